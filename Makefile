@@ -60,7 +60,7 @@ LDFLAGS := $(SANFLAGS) -pthread
 COPY := -Wl,--wrap=memcpy,--wrap=memmove
 # src/http2/block_pool.cc makes smaller tables of streams.
 STREAMS := -Wl,--wrap=nghttp2_map_init
-# src/storage/leveldb_inputs.cc mends a fault of LevelDB, and cuts tables where new rows come.
+# src/storage/leveldb/leveldb_inputs.cc mends a fault of LevelDB, and cuts tables where new rows come.
 MERGES := -Wl,--wrap=_ZN7leveldb10VersionSet14PickCompactionEv \
   -Wl,--wrap=_ZN7leveldb10VersionSet12CompactRangeEiPKNS_11InternalKeyES3_ \
   -Wl,--wrap=_ZN7leveldb10Compaction16ShouldStopBeforeERKNS_5SliceE
@@ -71,7 +71,7 @@ LLHTTP_LIB := $(if $(LLHTTP_SRC),,-l:libllhttp.a)
 ABSL := $(foreach name,raw_hash_set hash city low_level_hash throw_delegate strings raw_logging_internal, \
   $(if $(wildcard /usr/lib/*/libabsl_$(name).*),$(name)))
 # The allocator saves a twentieth of a request's instructions. Sanitizers bring their own of both, and know a shared LevelDB by
-# its name (test/tsan.txt); else it takes its checksums from src/storage/leveldb_env.cc, which only a static one does.
+# its name (test/tsan.txt); else it takes its checksums from src/storage/leveldb/leveldb_env.cc, which only a static one does.
 LDLIBS := $(if $(SAN),-lleveldb,-lmimalloc $(COPY) $(MERGES) -l:libleveldb.a) $(STREAMS) -l:libnghttp2.a -lprotobuf \
   $(LLHTTP_LIB) -lsnappy -lspdlog -lfmt -l:libyaml.a -lcares -ledit -lssl -lcrypto -lcrypt -lz -l:libdeflate.a \
   $(patsubst %,-labsl_%,$(ABSL))
@@ -216,7 +216,7 @@ $(PCH_DIR)/pch.h.gch: $(PCH_DIR)/pch.h $(GEN)/rpc.pb.h
 # Only what knows of failpoints is compiled anew for FAILPOINTS=1; the rest is the same, and ccache knows it.
 ifneq ($(FAILPOINTS),)
 FAILPOINT_H := $(shell grep -rl '"base/failpoint\.h"' src --include='*.h')
-FAILPOINT_CC := $(shell grep -rlE $(foreach h,base/failpoint.h $(FAILPOINT_H:src/%=%),-e '"$(h)"') src --include='*.cc')
+FAILPOINT_CC := $(shell grep -rlE $(foreach h,base/debug/failpoint.h $(FAILPOINT_H:src/%=%),-e '"$(h)"') src --include='*.cc')
 $(FAILPOINT_CC:src/%.cc=$(OUT)/obj/%.o): private CXXFLAGS += -DETCD_FAILPOINTS
 $(OUT)/obj/test/%.o: private CXXFLAGS += -DETCD_FAILPOINTS
 endif

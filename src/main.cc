@@ -9,8 +9,8 @@
 #include <string_view>
 #include <vector>
 
+#include "base/debug/stacks_on_quit.h"
 #include "base/signals.h"
-#include "base/stacks_on_quit.h"
 #include "cli/benchmark/benchmark_main.h"
 #include "cli/first_words.h"
 #include "cli/gateway/gateway_main.h"

@@ -4,9 +4,9 @@
 #include "api/services.h"
 #include "api/signal.h"
 #include "member/errors.h"
-#include "member/leader_guard.h"
 #include "member/metrics.h"
-#include "rpc/tracer.h"
+#include "member/watch/leader_guard.h"
+#include "rpc/trace/tracer.h"
 #include "wire/utf8.h"
 
 namespace api {

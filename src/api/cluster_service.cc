@@ -1,7 +1,7 @@
 #include "api/proto_call.h"
 #include "api/services.h"
 #include "member/errors.h"
-#include "member/reconfiguration.h"
+#include "member/replication/reconfiguration.h"
 #include "rpc.pb.h"
 
 namespace api {

@@ -3,7 +3,7 @@
 #include "api/key_line.h"
 #include "api/proto_call.h"
 #include "member/errors.h"
-#include "mvcc/creation_order.h"
+#include "mvcc/index/creation_order.h"
 #include "v3election.pb.h"
 
 namespace api {

@@ -3,7 +3,7 @@
 #include "api/services.h"
 #include "health.pb.h"
 #include "member/errors.h"
-#include "member/health.h"
+#include "member/observe/health.h"
 
 namespace api {
 namespace {

@@ -3,8 +3,8 @@
 #include "base/bytes.h"
 #include "member/errors.h"
 #include "member/leases.h"
-#include "member/watchers.h"
-#include "mvcc/creation_order.h"
+#include "member/watch/watchers.h"
+#include "mvcc/index/creation_order.h"
 #include "rpc.pb.h"
 
 namespace api {

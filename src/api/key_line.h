@@ -15,8 +15,8 @@
 
 #include "api/services.h"
 #include "api/signal.h"
-#include "member/access.h"
-#include "member/key_watch.h"
+#include "member/access/access.h"
+#include "member/watch/key_watch.h"
 #include "rpc.pb.h"
 
 namespace api {

@@ -10,9 +10,9 @@
 #include "base/fiber.h"
 #include "member/applier.h"
 #include "member/errors.h"
-#include "member/maintainer.h"
+#include "member/maintenance/maintainer.h"
 #include "member/metrics.h"
-#include "member/request_log.h"
+#include "member/observe/request_log.h"
 #include "mvcc/request.h"
 
 namespace api {

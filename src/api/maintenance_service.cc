@@ -2,12 +2,12 @@
 #include "api/services.h"
 #include "base/bytes.h"
 #include "base/log.h"
-#include "member/defragmenter.h"
 #include "member/errors.h"
-#include "member/maintainer.h"
-#include "member/reconfiguration.h"
-#include "member/state_report.h"
-#include "member/version_monitor.h"
+#include "member/maintenance/defragmenter.h"
+#include "member/maintenance/maintainer.h"
+#include "member/maintenance/version_monitor.h"
+#include "member/observe/state_report.h"
+#include "member/replication/reconfiguration.h"
 
 namespace api {
 namespace {

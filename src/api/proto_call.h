@@ -6,7 +6,7 @@
 #include "api/services.h"
 #include "member/errors.h"
 #include "member/node.h"
-#include "member/state_report.h"
+#include "member/observe/state_report.h"
 #include "rpc.pb.h"
 #include "rpc/server.h"
 

@@ -10,8 +10,8 @@
 #include "member/await_worker.h"
 #include "member/errors.h"
 #include "member/metrics.h"
-#include "member/request_log.h"
-#include "member/stand_still.h"
+#include "member/observe/request_log.h"
+#include "member/stall_detector.h"
 #include "mvcc/range_stream.h"
 #include "mvcc/request.h"
 

@@ -3,7 +3,7 @@
 
 #include <string>
 
-#include "member/access.h"
+#include "member/access/access.h"
 #include "member/node.h"
 #include "rpc/server.h"
 #include "wire/codec.h"

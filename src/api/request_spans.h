@@ -8,10 +8,10 @@
 #include <optional>
 #include <string_view>
 
-#include "member/access.h"
+#include "member/access/access.h"
 #include "member/node.h"
 #include "member/waiters.h"
-#include "rpc/tracer.h"
+#include "rpc/trace/tracer.h"
 #include "wire/codec.h"
 
 namespace api {

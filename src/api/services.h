@@ -11,7 +11,7 @@
 #include <vector>
 
 #include "api/audit_log.h"
-#include "member/access.h"
+#include "member/access/access.h"
 #include "member/node.h"
 #include "rpc/server.h"
 

@@ -6,11 +6,11 @@
 #include "api/services.h"
 #include "base/log.h"
 #include "member/await_worker.h"
-#include "member/database_export.h"
 #include "member/errors.h"
-#include "member/maintainer.h"
+#include "member/maintenance/database_export.h"
+#include "member/maintenance/maintainer.h"
 #include "member/metrics.h"
-#include "member/stand_still.h"
+#include "member/stall_detector.h"
 
 namespace api {
 namespace {

@@ -5,7 +5,7 @@
 #include "base/log.h"
 #include "member/errors.h"
 #include "member/metrics.h"
-#include "member/watch_session.h"
+#include "member/watch/watch_session.h"
 
 namespace api {
 namespace {

@@ -19,7 +19,7 @@
 #include <vector>
 
 #include "backup/keys.h"
-#include "backup/place.h"
+#include "backup/object_store.h"
 #include "backup/sealed_file.h"
 #include "base/clock.h"
 

@@ -8,7 +8,7 @@
 #include "cluster/member_client.h"
 #include "member/backup_duty.h"
 #include "member/node.h"
-#include "member/raft_driver.h"
+#include "member/replication/raft_driver.h"
 #include "peer/transport.h"
 
 namespace backup {

@@ -2,8 +2,8 @@
 
 #include "backup/trace.h"
 #include "member/node.h"
-#include "member/raft_driver.h"
-#include "member/snapshot_sender.h"
+#include "member/replication/raft_driver.h"
+#include "member/replication/snapshot_sender.h"
 #include "peer/transport.h"
 
 namespace backup {

@@ -5,7 +5,7 @@
 #include <functional>
 #include <memory>
 
-#include "backup/desk.h"
+#include "backup/io_worker.h"
 #include "backup/sealed_file.h"
 
 namespace member {

@@ -1,7 +1,7 @@
 #include "backup/keys.h"
 
 #include "base/bytes.h"
-#include "base/split.h"
+#include "base/text/split.h"
 #include "datadir/sha256.h"
 #include "io/real_disk.h"
 

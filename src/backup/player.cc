@@ -10,12 +10,12 @@
 #include "member/applier.h"
 #include "member/metrics.h"
 #include "member/node.h"
-#include "member/raft_driver.h"
+#include "member/replication/raft_driver.h"
 #include "mvcc/range_reader.h"
 #include "net/asio_loop.h"
 #include "raft/group.h"
 #include "storage/bolt/buckets.h"
-#include "storage/leveldb_engine.h"
+#include "storage/leveldb/leveldb_engine.h"
 
 namespace backup {
 namespace {

@@ -16,7 +16,7 @@
 #include <string_view>
 
 #include "backup/keys.h"
-#include "backup/place.h"
+#include "backup/object_store.h"
 #include "base/ids.h"
 #include "base/status.h"
 #include "datadir/sha256.h"

@@ -26,7 +26,7 @@
 #include "base/log_sinks.h"
 #include "base/log_time.h"
 #include "base/side_log.h"
-#include "base/utf8.h"
+#include "base/text/utf8.h"
 
 namespace base::log {
 namespace {

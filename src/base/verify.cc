@@ -4,8 +4,8 @@
 #include <cstdio>
 #include <cstdlib>
 
+#include "base/debug/stop_hook.h"
 #include "base/log.h"
-#include "base/stop_hook.h"
 
 namespace base {
 namespace {

@@ -10,8 +10,8 @@
 #include "net/spawn.h"
 #include "net/stream.h"
 #include "net/sys.h"
-#include "net/tls.h"
-#include "net/tls_policy.h"
+#include "net/tls/tls.h"
+#include "net/tls/tls_policy.h"
 
 namespace cli {
 

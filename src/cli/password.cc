@@ -8,7 +8,7 @@
 #include <istream>
 #include <ostream>
 
-#include "base/trimmed.h"
+#include "base/text/trimmed.h"
 #include "cli/line_reader.h"
 
 namespace cli {

@@ -6,8 +6,8 @@
 #include <cstdint>
 #include <string_view>
 
-#include "base/trimmed.h"
-#include "base/utf8.h"
+#include "base/text/trimmed.h"
+#include "base/text/utf8.h"
 #include "base/verify.h"
 #include "cli/text.h"
 

@@ -11,7 +11,7 @@
 #include "net/spawn.h"
 #include "net/wake.h"
 #include "rpc.pb.h"
-#include "rpc/channel.h"
+#include "rpc/client/channel.h"
 
 namespace client {
 

@@ -1,6 +1,6 @@
 #include "client/client_tls.h"
 
-#include "net/tls_policy.h"
+#include "net/tls/tls_policy.h"
 
 namespace client {
 namespace {

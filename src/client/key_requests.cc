@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "base/prefix.h"
+#include "base/text/prefix.h"
 
 namespace client {
 

@@ -5,7 +5,7 @@
 #include "base/log.h"
 #include "client/client.h"
 #include "net/spawn.h"
-#include "rpc/channel.h"
+#include "rpc/client/channel.h"
 
 namespace client {
 

@@ -6,7 +6,7 @@
 
 #include "client/client.h"
 #include "net/spawn.h"
-#include "rpc/channel.h"
+#include "rpc/client/channel.h"
 
 namespace client {
 

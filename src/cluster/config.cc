@@ -12,13 +12,13 @@
 
 #include "base/flags.h"
 #include "base/log.h"
-#include "base/split.h"
+#include "base/text/split.h"
 #include "cluster/config_limits.h"
 #include "cluster/default_host.h"
 #include "cluster/descriptors.h"
 #include "cluster/version.h"
 #include "net/sys.h"
-#include "net/tls_as_go.h"
+#include "net/tls/tls_as_go.h"
 #include "wire/utf8.h"
 
 namespace cluster {

@@ -4,7 +4,7 @@
 #include <map>
 
 #include "base/flags.h"
-#include "base/trimmed.h"
+#include "base/text/trimmed.h"
 
 namespace cluster {
 namespace {

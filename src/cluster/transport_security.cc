@@ -3,7 +3,7 @@
 #include <algorithm>
 
 #include "base/log.h"
-#include "net/self_signed.h"
+#include "net/tls/self_signed.h"
 
 namespace cluster {
 namespace {

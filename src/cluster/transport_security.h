@@ -5,7 +5,7 @@
 
 #include "base/status.h"
 #include "cluster/config.h"
-#include "net/tls_policy.h"
+#include "net/tls/tls_policy.h"
 #include "peer/dialer.h"
 
 namespace cluster {

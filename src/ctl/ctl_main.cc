@@ -4,10 +4,10 @@
 #include <string_view>
 
 #include "cli/completion.h"
-#include "ctl/commands.h"
-#include "ctl/own_commands.h"
+#include "ctl/commands/commands.h"
+#include "ctl/extra/checked_output.h"
+#include "ctl/extra/own_commands.h"
 #include "ctl/session.h"
-#include "ctl/told_all.h"
 
 namespace ctl {
 

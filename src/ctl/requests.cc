@@ -9,7 +9,7 @@
 #include <ostream>
 
 #include "base/flags.h"
-#include "base/prefix.h"
+#include "base/text/prefix.h"
 #include "cli/line_reader.h"
 #include "client/key_requests.h"
 

@@ -9,11 +9,11 @@
 
 #include "base/flags.h"
 #include "base/log.h"
-#include "base/trimmed.h"
+#include "base/text/trimmed.h"
 #include "cli/password.h"
 #include "cli/text.h"
 #include "client/srv_endpoints.h"
-#include "ctl/told_all.h"
+#include "ctl/extra/checked_output.h"
 
 namespace ctl {
 namespace {

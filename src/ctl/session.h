@@ -12,7 +12,7 @@
 #include "cli/command.h"
 #include "client/client.h"
 #include "ctl/dial_advice.h"
-#include "ctl/printer.h"
+#include "ctl/print/printer.h"
 
 namespace ctl {
 

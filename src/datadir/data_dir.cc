@@ -16,7 +16,7 @@
 #include "net/sys.h"
 #include "storage/bolt/buckets.h"
 #include "storage/bolt/reader.h"
-#include "storage/way_out.h"
+#include "storage/recovery_advice.h"
 
 namespace datadir {
 namespace {

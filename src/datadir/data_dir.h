@@ -17,7 +17,7 @@
 #include "datadir/bootstrap.h"
 #include "datadir/locked_file.h"
 #include "io/disk.h"
-#include "storage/leveldb_engine.h"
+#include "storage/leveldb/leveldb_engine.h"
 #include "storage/wal/wal.h"
 
 namespace datadir {

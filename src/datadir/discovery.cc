@@ -7,22 +7,22 @@
 #include <optional>
 
 #include "base/bytes.h"
-#include "base/clean_path.h"
 #include "base/clock.h"
 #include "base/flags.h"
 #include "base/log.h"
-#include "base/percent.h"
-#include "base/trimmed.h"
+#include "base/text/clean_path.h"
+#include "base/text/percent.h"
+#include "base/text/trimmed.h"
 #include "client/client.h"
 #include "cluster/membership.h"
 #include "datadir/registry.h"
 #include "net/dns.h"
 #include "net/spawn.h"
-#include "net/tls.h"
-#include "net/tls_policy.h"
+#include "net/tls/tls.h"
+#include "net/tls/tls_policy.h"
 #include "peer/fetch.h"
 #include "rpc.pb.h"
-#include "rpc/http_tunnel.h"
+#include "rpc/client/http_tunnel.h"
 
 namespace datadir {
 namespace {

@@ -8,8 +8,8 @@
 #include "datadir/received_database.h"
 #include "io/overlay_disk.h"
 #include "storage/bolt/database_engine.h"
-#include "storage/leveldb_engine.h"
-#include "storage/way_out.h"
+#include "storage/leveldb/leveldb_engine.h"
+#include "storage/recovery_advice.h"
 
 namespace datadir {
 namespace {

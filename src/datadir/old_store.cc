@@ -12,8 +12,8 @@
 #include "raft.pb.h"
 #include "storage/backend.h"
 #include "storage/keyspace.h"
+#include "storage/recovery_advice.h"
 #include "storage/snap/snap.h"
-#include "storage/way_out.h"
 
 namespace datadir {
 namespace {

@@ -6,8 +6,8 @@
 #include <filesystem>
 
 #include "base/bytes.h"
-#include "base/clean_path.h"
 #include "base/log.h"
+#include "base/text/clean_path.h"
 #include "cluster/conf_state_json.h"
 #include "cluster/config.h"
 #include "cluster/membership.h"
@@ -20,7 +20,7 @@
 #include "storage/bolt/buckets.h"
 #include "storage/bolt/reader.h"
 #include "storage/keyspace.h"
-#include "storage/leveldb_engine.h"
+#include "storage/leveldb/leveldb_engine.h"
 #include "storage/snap/snap.h"
 #include "storage/wal/wal.h"
 

@@ -15,7 +15,7 @@
 #include "datadir/received_database.h"
 #include "io/overlay_disk.h"
 #include "lease.pb.h"
-#include "mvcc/store_image.h"
+#include "mvcc/index/store_image.h"
 #include "raft_internal.pb.h"
 #include "storage/backend.h"
 #include "storage/bolt/buckets.h"

@@ -21,7 +21,7 @@
 #include "datadir/progress.h"
 #include "io/disk.h"
 #include "mvcc/revision.h"
-#include "storage/remains.h"
+#include "storage/salvage/salvage_engine.h"
 
 namespace datadir {
 

@@ -3,11 +3,11 @@
 #include <optional>
 
 #include "base/bytes.h"
-#include "base/failpoint.h"
+#include "base/debug/failpoint.h"
 #include "base/log.h"
 #include "datadir/received_database.h"
 #include "storage/keyspace.h"
-#include "storage/way_out.h"
+#include "storage/recovery_advice.h"
 
 namespace datadir {
 namespace {

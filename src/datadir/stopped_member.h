@@ -13,7 +13,7 @@
 #include "io/disk.h"
 #include "mvcc/hash_cache.h"
 #include "storage/bolt/reader.h"
-#include "storage/leveldb_engine.h"
+#include "storage/leveldb/leveldb_engine.h"
 
 namespace datadir {
 

@@ -10,7 +10,7 @@
 
 #include <algorithm>
 
-#include "base/trimmed.h"
+#include "base/text/trimmed.h"
 #include "base/verify.h"
 
 namespace http1 {

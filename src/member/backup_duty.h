@@ -1,4 +1,4 @@
-// What the rest of a member knows of the backup that it keeps (backup/keeper.h). Owner: core loop.
+// What the rest of a member knows of the backup that it keeps (backup/scheduler.h). Owner: core loop.
 #pragma once
 
 #include <optional>

@@ -5,7 +5,7 @@
 #include <utility>
 
 #include "base/bytes.h"
-#include "base/failpoint.h"
+#include "base/debug/failpoint.h"
 #include "member/metrics.h"
 #include "storage/keyspace.h"
 

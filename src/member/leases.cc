@@ -4,7 +4,7 @@
 #include <iterator>
 
 #include "base/bytes.h"
-#include "base/failpoint.h"
+#include "base/debug/failpoint.h"
 #include "base/fiber.h"
 #include "base/log.h"
 #include "cluster/member_client.h"
@@ -12,7 +12,7 @@
 #include "member/errors.h"
 #include "member/metrics.h"
 #include "member/node.h"
-#include "member/raft_driver.h"
+#include "member/replication/raft_driver.h"
 #include "rpc.pb.h"
 
 namespace member {

@@ -5,8 +5,8 @@
 #include <cstdio>
 #include <ctime>
 
-#include "base/clean_path.h"
-#include "base/utf8.h"
+#include "base/text/clean_path.h"
+#include "base/text/utf8.h"
 #include "etcdserver.pb.h"
 #include "storage/keyspace.h"
 #include "wire/json.h"

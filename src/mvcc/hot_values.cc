@@ -1,7 +1,7 @@
 #include "mvcc/hot_values.h"
 
 #include "base/verify.h"
-#include "mvcc/key_record.h"
+#include "mvcc/index/key_record.h"
 
 namespace mvcc {
 

@@ -8,7 +8,7 @@
 #include <string_view>
 
 #include "base/status.h"
-#include "mvcc/key_record.h"
+#include "mvcc/index/key_record.h"
 
 namespace storage {
 class EngineIterator;

@@ -19,7 +19,7 @@
 #include <vector>
 
 #include "base/status.h"
-#include "mvcc/key_index.h"
+#include "mvcc/index/key_index.h"
 #include "mvcc/pair_reader.h"
 #include "wire/codec.h"
 

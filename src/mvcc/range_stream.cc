@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "base/failpoint.h"
+#include "base/debug/failpoint.h"
 #include "base/verify.h"
 #include "mvcc/range_reader.h"
 #include "mvcc/request.h"

@@ -23,9 +23,9 @@
 #include "base/status.h"
 #include "mvcc/hash_cache.h"
 #include "mvcc/hot_values.h"
-#include "mvcc/key_index.h"
+#include "mvcc/index/key_index.h"
+#include "mvcc/index/store_image.h"
 #include "mvcc/revision.h"
-#include "mvcc/store_image.h"
 
 namespace storage {
 class Backend;

@@ -12,7 +12,7 @@
 #include <cstdint>
 #include <cstring>
 
-#include "net/glance.h"
+#include "net/readiness_probe.h"
 #include "net/sys.h"
 
 namespace net {

@@ -5,7 +5,7 @@
 #include <algorithm>
 
 #include "base/flags.h"
-#include "base/trimmed.h"
+#include "base/text/trimmed.h"
 
 namespace net {
 namespace {

@@ -1,7 +1,7 @@
 #include "peer/dialer.h"
 
-#include "net/tls.h"
-#include "net/tls_policy.h"
+#include "net/tls/tls.h"
+#include "net/tls/tls_policy.h"
 
 namespace peer {
 namespace {

@@ -2,7 +2,7 @@
 
 #include <charconv>
 
-#include "base/utf8.h"
+#include "base/text/utf8.h"
 #include "raft/logger.h"
 
 namespace raft {

@@ -14,7 +14,7 @@
 
 #include "base/clock.h"
 #include "base/status.h"
-#include "net/glance.h"
+#include "net/readiness_probe.h"
 #include "net/timer_queue.h"
 
 namespace rpc {

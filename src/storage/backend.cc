@@ -2,11 +2,11 @@
 
 #include <utility>
 
-#include "base/failpoint.h"
+#include "base/debug/failpoint.h"
 #include "base/verify.h"
 #include "storage/keyspace.h"
+#include "storage/leveldb/seal.h"
 #include "storage/pending.h"
-#include "storage/seal.h"
 
 namespace storage {
 

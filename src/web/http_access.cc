@@ -3,9 +3,9 @@
 #include <algorithm>
 
 #include "base/bytes.h"
-#include "base/clean_path.h"
 #include "base/flags.h"
-#include "base/percent.h"
+#include "base/text/clean_path.h"
+#include "base/text/percent.h"
 
 namespace web {
 

@@ -9,13 +9,13 @@
 
 #include "base/bytes.h"
 #include "base/log.h"
-#include "member/access.h"
+#include "member/access/access.h"
 #include "member/backup_duty.h"
 #include "member/errors.h"
-#include "member/maintainer.h"
+#include "member/maintenance/maintainer.h"
 #include "member/node.h"
-#include "member/reconfiguration.h"
-#include "member/state_report.h"
+#include "member/observe/state_report.h"
+#include "member/replication/reconfiguration.h"
 #include "web/http_access.h"
 
 namespace web {

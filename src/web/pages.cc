@@ -4,14 +4,14 @@
 #include <nlohmann/json.hpp>
 
 #include "base/bytes.h"
-#include "base/failpoint.h"
+#include "base/debug/failpoint.h"
 #include "base/log.h"
 #include "lease.pb.h"
 #include "member/errors.h"
 #include "member/leases.h"
 #include "member/metrics.h"
 #include "member/node.h"
-#include "rpc/packed_page.h"
+#include "rpc/gzip_response.h"
 #include "web/gateway.h"
 #include "web/member_pages.h"
 #include "web/page_files.h"

@@ -3,7 +3,7 @@
 #include <ctime>
 
 #include "base/bytes.h"
-#include "member/snapshot_receiver.h"
+#include "member/replication/snapshot_receiver.h"
 #include "net/spawn.h"
 #include "web/http_access.h"
 

@@ -16,9 +16,9 @@
 #include <nlohmann/json.hpp>
 #include <sstream>
 
-#include "base/heap_profile.h"
+#include "base/debug/heap_profile.h"
 #include "base/process_metrics.h"
-#include "web/function_names.h"
+#include "web/symbolizer.h"
 
 namespace web {
 

@@ -5,7 +5,7 @@
 #include "base/bytes.h"
 #include "base/flags.h"
 #include "browse.pb.h"
-#include "member/access.h"
+#include "member/access/access.h"
 #include "member/errors.h"
 #include "member/node.h"
 #include "mvcc/request.h"

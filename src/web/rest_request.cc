@@ -5,7 +5,7 @@
 #include "auth/errors.h"
 #include "base/bytes.h"
 #include "base/flags.h"
-#include "base/prefix.h"
+#include "base/text/prefix.h"
 #include "member/errors.h"
 #include "mvcc/request.h"
 #include "rpc.pb.h"

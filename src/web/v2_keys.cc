@@ -6,11 +6,11 @@
 #include <nlohmann/json.hpp>
 
 #include "base/bytes.h"
-#include "base/clean_path.h"
 #include "base/flags.h"
-#include "member/access.h"
+#include "base/text/clean_path.h"
+#include "member/access/access.h"
 #include "member/node.h"
-#include "member/reconfiguration.h"
+#include "member/replication/reconfiguration.h"
 #include "net/url.h"
 
 namespace web {

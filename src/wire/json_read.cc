@@ -5,7 +5,7 @@
 #include <charconv>
 
 #include "base/flags.h"
-#include "base/utf8.h"
+#include "base/text/utf8.h"
 #include "base/varint.h"
 #include "base/verify.h"
 #include "wire/json.h"

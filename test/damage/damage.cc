@@ -25,7 +25,7 @@
 #include "datadir/restore.h"
 #include "datadir/small_files.h"
 #include "io/mem_disk.h"
-#include "member/database_export.h"
+#include "member/maintenance/database_export.h"
 #include "member/metrics.h"
 #include "member/node.h"
 #include "rpc.pb.h"

@@ -7,7 +7,7 @@
 
 #include "io/real_disk.h"
 #include "storage/keyspace.h"
-#include "storage/leveldb_engine.h"
+#include "storage/leveldb/leveldb_engine.h"
 #include "wire/codec.h"
 
 namespace {

@@ -9,7 +9,7 @@
 
 #include "base/clock.h"
 #include "base/status.h"
-#include "rpc/channel.h"
+#include "rpc/client/channel.h"
 
 class BlockingClient {
  public:

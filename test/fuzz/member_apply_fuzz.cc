@@ -10,9 +10,9 @@
 #include <vector>
 
 #include "base/bytes.h"
+#include "base/debug/stop_hook.h"
 #include "base/log.h"
 #include "base/rng.h"
-#include "base/stop_hook.h"
 #include "datadir/data_dir.h"
 #include "etcdserver.pb.h"
 #include "io/mem_disk.h"
@@ -21,7 +21,7 @@
 #include "member/leases.h"
 #include "member/metrics.h"
 #include "member/node.h"
-#include "member/watchers.h"
+#include "member/watch/watchers.h"
 #include "membership.pb.h"
 #include "raft.pb.h"
 #include "rpc.pb.h"

@@ -11,8 +11,8 @@
 #include <utility>
 #include <vector>
 
-#include "base/stop_hook.h"
-#include "member/peer_messages.h"
+#include "base/debug/stop_hook.h"
+#include "member/replication/peer_messages.h"
 #include "raft/memory_log.h"
 #include "raft/raw_node.h"
 #include "wire/raft_message.h"

@@ -8,7 +8,7 @@
 #include <utility>
 
 #include "browse.pb.h"
-#include "member/access.h"
+#include "member/access/access.h"
 #include "sim/clients.h"
 #include "sim/three.h"
 #include "sim/users.h"

@@ -6,7 +6,7 @@
 #include "api/services.h"
 #include "base/verify.h"
 #include "member/leases.h"
-#include "member/watch_session.h"
+#include "member/watch/watch_session.h"
 
 namespace sim {
 

@@ -8,14 +8,14 @@
 
 #include "api/services.h"
 #include "base/bytes.h"
-#include "base/stop_hook.h"
+#include "base/debug/stop_hook.h"
 #include "datadir/data_dir.h"
-#include "datadir/small_files.h"
-#include "member/index_keeper.h"
-#include "member/peer_messages.h"
-#include "member/raft_driver.h"
 #include "datadir/received_database.h"
-#include "member/watchers.h"
+#include "datadir/small_files.h"
+#include "member/maintenance/index_keeper.h"
+#include "member/replication/peer_messages.h"
+#include "member/replication/raft_driver.h"
+#include "member/watch/watchers.h"
 #include "wire/codec.h"
 
 namespace sim {
@@ -447,7 +447,7 @@ void Machine::ask(const rpc::HttpRequest& request, std::function<void(rpc::HttpR
   pages_->serve(web::Port::kPeer, no_site, std::make_shared<PageCall>(request, std::move(done)));
 }
 
-// As member/snapshot_receiver.h, whose way over HTTP is not simulated: the file first, and durably, then raft.
+// As member/replication/snapshot_receiver.h, whose way over HTTP is not simulated: the file first, and durably, then raft.
 void Machine::take_snapshot(wire::RaftMessage message, std::string database, std::function<void(bool)> done) {
   const std::string path = datadir::received_database_path(config_.snap_dir(), message.snapshot->index);
   const std::string temporary = io::join(config_.snap_dir(), "db.tmp" + std::to_string(++received_));

@@ -14,8 +14,8 @@
 #include "base/log.h"
 #include "datadir/restore.h"
 #include "io/disk.h"
-#include "member/database_export.h"
-#include "member/defragmenter.h"
+#include "member/maintenance/database_export.h"
+#include "member/maintenance/defragmenter.h"
 #include "sim/sim_member.h"
 
 namespace {

@@ -6,8 +6,8 @@
 
 #include "base/log.h"
 #include "member/leases.h"
-#include "member/raft_driver.h"
-#include "member/reconfiguration.h"
+#include "member/replication/raft_driver.h"
+#include "member/replication/reconfiguration.h"
 #include "rpc.pb.h"
 #include "sim/clients.h"
 #include "sim/cluster.h"

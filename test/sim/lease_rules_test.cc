@@ -9,8 +9,8 @@
 
 #include "member/errors.h"
 #include "member/leases.h"
-#include "member/raft_driver.h"
-#include "member/reconfiguration.h"
+#include "member/replication/raft_driver.h"
+#include "member/replication/reconfiguration.h"
 #include "sim/three.h"
 
 namespace {

@@ -4,8 +4,8 @@
 
 #include "base/bytes.h"
 #include "cluster/membership.h"
-#include "member/raft_driver.h"
-#include "member/reconfiguration.h"
+#include "member/replication/raft_driver.h"
+#include "member/replication/reconfiguration.h"
 
 namespace sim {
 

@@ -4,7 +4,7 @@
 #include <utility>
 
 #include "member/node.h"
-#include "member/reconfiguration.h"
+#include "member/replication/reconfiguration.h"
 #include "sim/clients.h"
 
 namespace sim {

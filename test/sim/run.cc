@@ -3,10 +3,10 @@
 #include <algorithm>
 #include <map>
 
-#include "member/access.h"
+#include "member/access/access.h"
 #include "member/leases.h"
-#include "member/maintainer.h"
-#include "member/raft_driver.h"
+#include "member/maintenance/maintainer.h"
+#include "member/replication/raft_driver.h"
 #include "sim/checkers.h"
 #include "sim/history_files.h"
 #include "sim/nemesis.h"

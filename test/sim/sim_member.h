@@ -7,12 +7,12 @@
 #include <string>
 #include <utility>
 
+#include "base/debug/stop_hook.h"
 #include "base/rng.h"
-#include "base/stop_hook.h"
 #include "datadir/data_dir.h"
 #include "datadir/small_files.h"
 #include "io/mem_disk.h"
-#include "member/index_keeper.h"
+#include "member/maintenance/index_keeper.h"
 #include "member/metrics.h"
 #include "member/node.h"
 #include "mvcc/request.h"

@@ -6,7 +6,7 @@
 #include <string>
 #include <vector>
 
-#include "member/watch_session.h"
+#include "member/watch/watch_session.h"
 #include "sim/three.h"
 
 namespace {

@@ -4,7 +4,7 @@
 #include "cli/benchmark/load.h"
 #include "net/spawn.h"
 #include "rpc.pb.h"
-#include "rpc/channel.h"
+#include "rpc/client/channel.h"
 
 namespace cli::benchmark {
 namespace {

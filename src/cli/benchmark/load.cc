@@ -7,12 +7,12 @@
 #include <fstream>
 #include <ostream>
 
-#include "base/trimmed.h"
+#include "base/text/trimmed.h"
 #include "cli/password.h"
 #include "cli/text.h"
 #include "net/spawn.h"
 #include "rpc.pb.h"
-#include "rpc/channel.h"
+#include "rpc/client/channel.h"
 
 namespace cli::benchmark {
 namespace {

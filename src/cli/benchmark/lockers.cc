@@ -4,7 +4,7 @@
 #include "client/key_requests.h"
 #include "net/spawn.h"
 #include "rpc.pb.h"
-#include "rpc/channel.h"
+#include "rpc/client/channel.h"
 #include "v3lock.pb.h"
 
 namespace cli::benchmark {

@@ -9,7 +9,7 @@
 #include "io/tree.h"
 #include "mvcc/store.h"
 #include "storage/backend.h"
-#include "storage/leveldb_engine.h"
+#include "storage/leveldb/leveldb_engine.h"
 
 namespace cli::benchmark {
 namespace {

@@ -6,7 +6,7 @@
 #include "cli/benchmark/load.h"
 #include "cli/text.h"
 #include "rpc.pb.h"
-#include "rpc/channel.h"
+#include "rpc/client/channel.h"
 
 namespace cli::benchmark {
 namespace {

@@ -6,7 +6,7 @@
 #include "client/key_requests.h"
 #include "net/spawn.h"
 #include "rpc.pb.h"
-#include "rpc/channel.h"
+#include "rpc/client/channel.h"
 
 namespace cli::benchmark {
 namespace {

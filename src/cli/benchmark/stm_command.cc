@@ -11,7 +11,7 @@
 #include "cli/benchmark/stm.h"
 #include "net/spawn.h"
 #include "rpc.pb.h"
-#include "rpc/channel.h"
+#include "rpc/client/channel.h"
 
 namespace cli::benchmark {
 namespace {

@@ -2,7 +2,7 @@
 #include "cli/benchmark/key_maker.h"
 #include "cli/benchmark/load.h"
 #include "rpc.pb.h"
-#include "rpc/channel.h"
+#include "rpc/client/channel.h"
 
 namespace cli::benchmark {
 namespace {

@@ -7,7 +7,7 @@
 #include "cli/benchmark/phase.h"
 #include "cli/benchmark/watch_fleet.h"
 #include "rpc.pb.h"
-#include "rpc/channel.h"
+#include "rpc/client/channel.h"
 
 namespace cli::benchmark {
 namespace {

@@ -6,7 +6,7 @@
 #include <string>
 
 #include "base/flags.h"
-#include "base/split.h"
+#include "base/text/split.h"
 
 namespace cli {
 namespace {

@@ -13,9 +13,9 @@
 #include "datadir/bootstrap.h"
 #include "datadir/discovery.h"
 #include "io/real_disk.h"
-#include "net/certificate.h"
 #include "net/spawn.h"
 #include "net/sys.h"
+#include "net/tls/certificate.h"
 #include "peer/fetch.h"
 
 namespace cli {

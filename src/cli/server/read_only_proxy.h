@@ -10,7 +10,7 @@
 #include <vector>
 
 #include "base/clock.h"
-#include "net/tls_policy.h"
+#include "net/tls/tls_policy.h"
 #include "net/url.h"
 #include "peer/dialer.h"
 

@@ -14,7 +14,7 @@
 #include <string>
 #include <vector>
 
-#include "base/failpoint.h"
+#include "base/debug/failpoint.h"
 #include "base/log.h"
 #include "cli/server/flag_table.h"
 #include "cli/server/flags.h"

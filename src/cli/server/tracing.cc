@@ -5,9 +5,9 @@
 #include <map>
 
 #include "base/log.h"
-#include "base/percent.h"
-#include "base/split.h"
-#include "base/trimmed.h"
+#include "base/text/percent.h"
+#include "base/text/split.h"
+#include "base/text/trimmed.h"
 #include "wire/utf8.h"
 
 namespace cli {

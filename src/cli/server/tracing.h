@@ -9,7 +9,7 @@
 #include "base/loop.h"
 #include "base/metrics.h"
 #include "cluster/config.h"
-#include "rpc/tracer.h"
+#include "rpc/trace/tracer.h"
 
 namespace cli {
 

@@ -2,8 +2,8 @@
 #include <nlohmann/json.hpp>
 #include <ostream>
 
-#include "backup/salvage_log.h"
-#include "backup/salvage_rows.h"
+#include "backup/salvage/salvage_log.h"
+#include "backup/salvage/salvage_rows.h"
 #include "base/bytes.h"
 #include "base/flags.h"
 #include "base/log.h"

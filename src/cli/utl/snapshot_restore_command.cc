@@ -2,7 +2,7 @@
 
 #include "backup/replay.h"
 #include "base/log.h"
-#include "base/split.h"
+#include "base/text/split.h"
 #include "cli/progress_line.h"
 #include "cli/utl/commands.h"
 #include "cli/utl/lock_wait.h"

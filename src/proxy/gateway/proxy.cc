@@ -5,7 +5,7 @@
 #include "base/log.h"
 #include "net/stream.h"
 #include "net/sys.h"
-#include "net/tls.h"
+#include "net/tls/tls.h"
 
 namespace proxy::gateway {
 

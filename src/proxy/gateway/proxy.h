@@ -15,7 +15,7 @@
 #include "net/listener.h"
 #include "net/relay.h"
 #include "net/spawn.h"
-#include "net/tls_policy.h"
+#include "net/tls/tls_policy.h"
 #include "proxy/gateway/balancer.h"
 
 namespace proxy::gateway {

@@ -7,7 +7,7 @@
 
 #include "base/clock.h"
 #include "base/status.h"
-#include "rpc/channel.h"
+#include "rpc/client/channel.h"
 
 namespace proxy::grpc {
 

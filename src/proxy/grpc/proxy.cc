@@ -5,7 +5,7 @@
 #include "base/log.h"
 #include "net/spawn.h"
 #include "rpc.pb.h"
-#include "rpc/packed_page.h"
+#include "rpc/gzip_response.h"
 #include "v3election.pb.h"
 #include "v3lock.pb.h"
 

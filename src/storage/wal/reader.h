@@ -18,7 +18,7 @@
 
 #include "base/status.h"
 #include "io/disk.h"
-#include "storage/way_out.h"
+#include "storage/recovery_advice.h"
 
 namespace storage::wal {
 

@@ -5,7 +5,7 @@
 
 #include "base/bytes.h"
 #include "base/crc32c.h"
-#include "storage/mend.h"
+#include "storage/salvage/byte_repair.h"
 #include "storage/wal/contradiction.h"
 #include "storage/wal/record.h"
 

@@ -4,7 +4,7 @@
 
 #include "base/bytes.h"
 #include "base/crc32c.h"
-#include "base/failpoint.h"
+#include "base/debug/failpoint.h"
 #include "base/log.h"
 #include "base/varint.h"
 #include "base/verify.h"

@@ -8,7 +8,7 @@
 #include <utility>
 #include <vector>
 
-#include "backup/place.h"
+#include "backup/object_store.h"
 
 namespace backup {
 

@@ -1,5 +1,5 @@
 // Where a bucket is, and who asks: from the URL, variables and files.
-#include "backup/s3_settings.h"
+#include "backup/s3/s3_settings.h"
 
 #include <doctest/doctest.h>
 #include <stdlib.h>

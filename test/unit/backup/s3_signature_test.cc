@@ -1,5 +1,5 @@
 // The signature of the example in AWS's documentation ("Authenticating Requests: Using the Authorization Header").
-#include "backup/s3_signature.h"
+#include "backup/s3/s3_signature.h"
 
 #include <doctest/doctest.h>
 

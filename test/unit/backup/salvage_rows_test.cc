@@ -1,13 +1,13 @@
 // The index of the keys tells which rows a damaged table had.
-#include "backup/salvage_rows.h"
+#include "backup/salvage/salvage_rows.h"
 
 #include <doctest/doctest.h>
 
 #include "base/log.h"
 #include "io/mem_disk.h"
-#include "member/index_files.h"
+#include "member/maintenance/index_files.h"
 #include "mvcc/store.h"
-#include "storage/leveldb_engine.h"
+#include "storage/leveldb/leveldb_engine.h"
 
 namespace {
 

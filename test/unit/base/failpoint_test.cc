@@ -1,4 +1,4 @@
-#include "base/failpoint.h"
+#include "base/debug/failpoint.h"
 
 #include <doctest/doctest.h>
 

@@ -1,4 +1,4 @@
-#include "base/heap_profile.h"
+#include "base/debug/heap_profile.h"
 
 #include <doctest/doctest.h>
 

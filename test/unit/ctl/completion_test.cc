@@ -2,7 +2,7 @@
 
 #include <doctest/doctest.h>
 
-#include "ctl/commands.h"
+#include "ctl/commands/commands.h"
 
 namespace cli {
 namespace {

@@ -1,4 +1,4 @@
-#include "ctl/findings.h"
+#include "ctl/extra/findings.h"
 
 #include <doctest/doctest.h>
 

@@ -1,10 +1,10 @@
-#include "ctl/folder_walk.h"
+#include "ctl/extra/folder_walk.h"
 
 #include <doctest/doctest.h>
 
 #include <map>
 
-#include "ctl/readable.h"
+#include "ctl/extra/readable.h"
 
 using ctl::FolderEntry;
 

@@ -1,4 +1,4 @@
-#include "ctl/mirror.h"
+#include "ctl/commands/mirror.h"
 
 #include <doctest/doctest.h>
 

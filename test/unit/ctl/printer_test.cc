@@ -1,4 +1,4 @@
-#include "ctl/printer.h"
+#include "ctl/print/printer.h"
 
 #include <doctest/doctest.h>
 #include <google/protobuf/text_format.h>

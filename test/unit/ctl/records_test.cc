@@ -1,10 +1,10 @@
-#include "ctl/records.h"
+#include "ctl/extra/records.h"
 
 #include <doctest/doctest.h>
 
 #include <sstream>
 
-#include "ctl/changes.h"
+#include "ctl/extra/changes.h"
 
 using ctl::append_record;
 using ctl::change_text;

@@ -1,4 +1,4 @@
-#include "ctl/txn_grammar.h"
+#include "ctl/commands/txn_grammar.h"
 
 #include <doctest/doctest.h>
 

@@ -1,4 +1,4 @@
-#include "ctl/watch_grammar.h"
+#include "ctl/commands/watch_grammar.h"
 
 #include <doctest/doctest.h>
 #include <google/protobuf/text_format.h>

@@ -8,7 +8,7 @@
 
 #include "base/log.h"
 #include "stopped_data.h"
-#include "storage/leveldb_engine.h"
+#include "storage/leveldb/leveldb_engine.h"
 #include "storage/wal/wal.h"
 
 namespace {

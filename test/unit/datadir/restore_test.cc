@@ -3,8 +3,8 @@
 
 #include <doctest/doctest.h>
 
-#include "base/clean_path.h"
 #include "base/log.h"
+#include "base/text/clean_path.h"
 #include "stopped_data.h"
 #include "storage/wal/wal.h"
 

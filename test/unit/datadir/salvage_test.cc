@@ -9,7 +9,7 @@
 #include "lease.pb.h"
 #include "stopped_data.h"
 #include "storage/bolt/reader.h"
-#include "storage/leveldb_engine.h"
+#include "storage/leveldb/leveldb_engine.h"
 
 namespace {
 

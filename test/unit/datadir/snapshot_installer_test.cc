@@ -8,12 +8,12 @@
 
 #include "base/bytes.h"
 #include "base/rng.h"
-#include "io/mem_disk.h"
 #include "datadir/received_database.h"
+#include "io/mem_disk.h"
 #include "storage/bolt/buckets.h"
 #include "storage/bolt/writer.h"
 #include "storage/keyspace.h"
-#include "storage/leveldb_engine.h"
+#include "storage/leveldb/leveldb_engine.h"
 #include "storage/memory_engine.h"
 
 namespace {

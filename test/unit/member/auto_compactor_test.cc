@@ -1,4 +1,4 @@
-#include "member/auto_compactor.h"
+#include "member/maintenance/auto_compactor.h"
 
 #include <doctest/doctest.h>
 

@@ -1,4 +1,4 @@
-#include "member/corruption_checker.h"
+#include "member/maintenance/corruption_checker.h"
 
 #include <doctest/doctest.h>
 

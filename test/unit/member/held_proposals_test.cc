@@ -1,4 +1,4 @@
-#include "member/held_proposals.h"
+#include "member/replication/held_proposals.h"
 
 #include <doctest/doctest.h>
 

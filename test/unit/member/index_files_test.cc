@@ -1,5 +1,5 @@
 // Whatever was written, compacted, torn or damaged when: what the index on disk gives back is what all rows make.
-#include "member/index_files.h"
+#include "member/maintenance/index_files.h"
 
 #include <doctest/doctest.h>
 
@@ -7,7 +7,7 @@
 
 #include "base/rng.h"
 #include "io/mem_disk.h"
-#include "storage/seal.h"
+#include "storage/leveldb/seal.h"
 #include "unit/mvcc/fixture.h"
 #include "unit/mvcc/image_text.h"
 

@@ -1,4 +1,4 @@
-#include "member/leader_guard.h"
+#include "member/watch/leader_guard.h"
 
 #include <doctest/doctest.h>
 

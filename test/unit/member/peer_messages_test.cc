@@ -1,4 +1,4 @@
-#include "member/peer_messages.h"
+#include "member/replication/peer_messages.h"
 
 #include <doctest/doctest.h>
 

@@ -1,4 +1,4 @@
-#include "member/reconfiguration.h"
+#include "member/replication/reconfiguration.h"
 
 #include <doctest/doctest.h>
 

@@ -1,4 +1,4 @@
-#include "member/request_text.h"
+#include "member/observe/request_text.h"
 
 #include <doctest/doctest.h>
 

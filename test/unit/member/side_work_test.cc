@@ -1,5 +1,5 @@
 // Which work runs when, and what never does, with threads that are played by hand.
-#include "member/side_work.h"
+#include "member/access/side_work.h"
 
 #include <doctest/doctest.h>
 

@@ -1,4 +1,4 @@
-#include "member/traffic.h"
+#include "member/observe/traffic.h"
 
 #include <doctest/doctest.h>
 

@@ -1,4 +1,4 @@
-#include "member/version_monitor.h"
+#include "member/maintenance/version_monitor.h"
 
 #include <doctest/doctest.h>
 

@@ -6,7 +6,7 @@
 #include "base/bytes.h"
 #include "member/read_queue.h"
 #include "member/request_id.h"
-#include "member/stand_still.h"
+#include "member/stall_detector.h"
 #include "member/waiters.h"
 
 namespace {

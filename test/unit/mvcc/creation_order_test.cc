@@ -1,4 +1,4 @@
-#include "mvcc/creation_order.h"
+#include "mvcc/index/creation_order.h"
 
 #include "fixture.h"
 

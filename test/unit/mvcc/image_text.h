@@ -3,7 +3,7 @@
 
 #include <string>
 
-#include "mvcc/store_image.h"
+#include "mvcc/index/store_image.h"
 
 namespace mvcc_test {
 

@@ -1,5 +1,5 @@
 // The index on disk is the one that the rows make, or it is none.
-#include "mvcc/index_image.h"
+#include "mvcc/index/index_image.h"
 
 #include <algorithm>
 

@@ -1,5 +1,5 @@
 // The B+ tree against a sorted map: order, counts, sizes, cursors, and its own invariants.
-#include "mvcc/key_index.h"
+#include "mvcc/index/key_index.h"
 
 #include <doctest/doctest.h>
 

@@ -1,5 +1,5 @@
 // Generations of one key: what a read at a revision sees, and what a compaction leaves.
-#include "mvcc/key_record.h"
+#include "mvcc/index/key_record.h"
 
 #include <doctest/doctest.h>
 

@@ -8,8 +8,8 @@
 #include <string>
 #include <vector>
 
-#include "mvcc/watch_catch_up.h"
-#include "mvcc/watch_hub.h"
+#include "mvcc/watch/watch_catch_up.h"
+#include "mvcc/watch/watch_hub.h"
 #include "rpc.pb.h"
 #include "unit/mvcc/fixture.h"
 

@@ -8,18 +8,18 @@
 #include <algorithm>
 
 #include "base/rng.h"
-#include "net/certificate.h"
-#include "net/glance.h"
 #include "net/listener.h"
-#include "net/openssl_types.h"
+#include "net/readiness_probe.h"
 #include "net/resolve.h"
 #include "net/sockets_first.h"
 #include "net/spawn.h"
 #include "net/stream.h"
 #include "net/sys.h"
 #include "net/timer_queue.h"
-#include "net/tls.h"
-#include "net/tls_files.h"
+#include "net/tls/certificate.h"
+#include "net/tls/openssl_types.h"
+#include "net/tls/tls.h"
+#include "net/tls/tls_files.h"
 #include "net/wake.h"
 
 namespace {

@@ -6,10 +6,10 @@
 #include <filesystem>
 
 #include "net/listener.h"
-#include "net/self_signed.h"
 #include "net/spawn.h"
-#include "net/tls.h"
-#include "net/tls_policy.h"
+#include "net/tls/self_signed.h"
+#include "net/tls/tls.h"
+#include "net/tls/tls_policy.h"
 
 namespace {
 

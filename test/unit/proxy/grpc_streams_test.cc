@@ -6,7 +6,7 @@
 
 #include "proxy/grpc/proxy.h"
 #include "rpc.pb.h"
-#include "rpc/channel.h"
+#include "rpc/client/channel.h"
 #include "rpc/server.h"
 #include "unit/rpc/awaited.h"
 

@@ -5,7 +5,7 @@
 #include <functional>
 #include <stdexcept>
 
-#include "base/stop_hook.h"
+#include "base/debug/stop_hook.h"
 #include "raft/raft.h"
 #include "unit/raft/support.h"
 

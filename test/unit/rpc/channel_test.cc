@@ -1,6 +1,6 @@
 // The client channel against our own server, and against scripted HTTP/2 peers that misbehave. Loopback ports chosen by the
 // kernel.
-#include "rpc/channel.h"
+#include "rpc/client/channel.h"
 
 #include <doctest/doctest.h>
 

@@ -1,8 +1,8 @@
-#include "rpc/client_response.h"
+#include "rpc/client/client_response.h"
 
 #include <doctest/doctest.h>
 
-#include "rpc/endpoint.h"
+#include "rpc/client/endpoint.h"
 
 namespace rpc {
 namespace {

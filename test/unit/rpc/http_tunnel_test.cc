@@ -1,4 +1,4 @@
-#include "rpc/http_tunnel.h"
+#include "rpc/client/http_tunnel.h"
 
 #include <doctest/doctest.h>
 

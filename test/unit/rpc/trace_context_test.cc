@@ -1,4 +1,4 @@
-#include "rpc/trace_context.h"
+#include "rpc/trace/trace_context.h"
 
 #include <doctest/doctest.h>
 

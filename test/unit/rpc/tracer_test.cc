@@ -1,5 +1,5 @@
 // Spans from their call to the collector, on a clock that is moved by hand; the last test has a real connection.
-#include "rpc/tracer.h"
+#include "rpc/trace/tracer.h"
 
 #include <doctest/doctest.h>
 

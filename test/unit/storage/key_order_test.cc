@@ -1,4 +1,4 @@
-#include "storage/key_order.h"
+#include "storage/leveldb/key_order.h"
 
 #include <doctest/doctest.h>
 

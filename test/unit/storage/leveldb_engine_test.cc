@@ -1,5 +1,5 @@
 // LevelDB on our disk: the contract of Engine, exact prefixes after power cuts, and damage that is named.
-#include "storage/leveldb_engine.h"
+#include "storage/leveldb/leveldb_engine.h"
 
 #include <doctest/doctest.h>
 #include <leveldb/db.h>
@@ -22,11 +22,11 @@
 #include "io/mem_disk.h"
 #include "io/real_disk.h"
 #include "storage/backend.h"
-#include "storage/leveldb_env.h"
-#include "storage/leveldb_inputs.h"
-#include "storage/leveldb_rows.h"
+#include "storage/leveldb/leveldb_env.h"
+#include "storage/leveldb/leveldb_inputs.h"
+#include "storage/leveldb/leveldb_rows.h"
 #include "storage/memory_engine.h"
-#include "storage/overlay_engine.h"
+#include "storage/salvage/overlay_engine.h"
 #include "wire/codec.h"
 
 using base::Code;

@@ -1,5 +1,5 @@
 // What is read of damaged stores and logs: everything that is not damaged itself, and nothing that was never written.
-#include "storage/remains.h"
+#include "storage/salvage/salvage_engine.h"
 
 #include <doctest/doctest.h>
 
@@ -11,8 +11,8 @@
 #include "base/log.h"
 #include "base/rng.h"
 #include "io/mem_disk.h"
-#include "storage/leveldb_engine.h"
-#include "storage/leveldb_records.h"
+#include "storage/leveldb/leveldb_engine.h"
+#include "storage/leveldb/leveldb_records.h"
 #include "storage/wal/remains.h"
 #include "storage/wal/wal.h"
 

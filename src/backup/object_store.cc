@@ -1,0 +1,173 @@
+#include "backup/object_store.h"
+
+#include <algorithm>
+#include <atomic>
+
+#include "backup/s3/s3_store.h"
+#include "base/log.h"
+#include "io/real_disk.h"
+
+namespace backup {
+namespace {
+
+using base::Code;
+using base::Result;
+using base::Status;
+
+constexpr std::string_view kFileScheme = "file://", kBucketScheme = "s3://";
+constexpr std::string_view kUnfinished = ".part";
+constexpr int kFolderDepthMax = 3;
+
+class FileSource final : public Source {
+ public:
+  FileSource(std::unique_ptr<io::File> file, std::shared_ptr<const std::atomic<bool>> aborted)
+      : file_(std::move(file)), aborted_(std::move(aborted)) {}
+  Result<std::string> read(size_t n) override {
+    if (*aborted_) return Status(Code::kCancelled, "interrupted");
+    std::string bytes(n, '\0');
+    const Result<size_t> read = file_->read_at(at_, bytes.data(), n);
+    if (!read.ok()) return read.status();
+    bytes.resize(*read);
+    at_ += *read;
+    return bytes;
+  }
+
+ private:
+  const std::unique_ptr<io::File> file_;
+  const std::shared_ptr<const std::atomic<bool>> aborted_;
+  uint64_t at_ = 0;
+};
+
+class FileSink final : public Sink {
+ public:
+  FileSink(std::unique_ptr<io::File> file, std::string unfinished, std::string path)
+      : file_(std::move(file)), unfinished_(std::move(unfinished)), path_(std::move(path)) {}
+  ~FileSink() override {
+    if (finished_) return;
+    const Status removed = io::RealDisk().unlink(unfinished_);
+    if (!removed.ok()) base::log::warn("cannot remove an unfinished backup file", {{"error", removed}});
+  }
+  FileSink(const FileSink&) = delete;
+  FileSink& operator=(const FileSink&) = delete;
+
+  Status append(std::string_view bytes) override {
+    Status written = file_->write_at(size_, bytes);
+    size_ += bytes.size();
+    return written;
+  }
+  Status finish() override {
+    io::RealDisk disk;
+    Status done = file_->sync();
+    if (done.ok()) done = disk.rename_new(unfinished_, path_);
+    if (!done.ok()) return done;
+    finished_ = true;
+    return disk.sync_dir(io::parent(path_));
+  }
+
+ private:
+  const std::unique_ptr<io::File> file_;
+  const std::string unfinished_, path_;
+  uint64_t size_ = 0;
+  bool finished_ = false;
+};
+
+class Folder final : public Place {
+ public:
+  Folder(std::string root, const std::string& writer)
+      : root_(std::move(root)), suffix_("." + writer + std::string(kUnfinished)) {}
+
+  Result<std::vector<StoredFile>> list() override {
+    std::vector<StoredFile> files;
+    Status listed = add_files("", 0, &files);
+    if (!listed.ok()) return listed;
+    std::erase_if(files, [](const StoredFile& file) { return file.name.ends_with(kUnfinished); });
+    return files;
+  }
+
+  Result<std::unique_ptr<Source>> open(const std::string& name) override {
+    Result<std::unique_ptr<io::File>> file = disk_.open(io::join(root_, name), io::OpenMode::kRead);
+    if (!file.ok()) return file.status();
+    return std::unique_ptr<Source>(std::make_unique<FileSource>(std::move(*file), aborted_));
+  }
+
+  Result<std::unique_ptr<Sink>> create(const std::string& name, bool new_folder) override {
+    const std::string path = io::join(root_, name);
+    if (new_folder) {
+      if (Status made = io::make_dirs(disk_, io::parent(path)); !made.ok()) return made;
+    }
+    // Known before anything is written; whether it is still so is settled by the rename.
+    const Result<bool> taken = io::exists(disk_, path);
+    if (!taken.ok()) return taken.status();
+    if (*taken) return Status(Code::kAlreadyExists, "create " + path + ": file exists");
+    Result<std::unique_ptr<io::File>> file = disk_.open(path + suffix_, io::OpenMode::kTruncate);
+    if (!file.ok()) return file.status();
+    return std::unique_ptr<Sink>(std::make_unique<FileSink>(std::move(*file), path + suffix_, path));
+  }
+
+  Status remove(const std::string& name) override {
+    const std::string path = io::join(root_, name);
+    Status removed = disk_.unlink(path);
+    // The last one takes its folder along; of one that is not empty nothing happens.
+    if (removed.ok() && io::parent(path) != root_) (void)disk_.remove_dir(io::parent(path));
+    return removed;
+  }
+
+  Status remove_unfinished() override {
+    if (cleared_) return {};  // what fails later is removed by its sink
+    std::vector<StoredFile> files;
+    Status done = add_files("", 0, &files);
+    for (const StoredFile& file : files) {
+      if (!done.ok()) break;
+      if (file.name.ends_with(suffix_)) done = disk_.unlink(io::join(root_, file.name));
+    }
+    cleared_ = done.ok();
+    return done;
+  }
+
+  void abort() override { *aborted_ = true; }
+
+ private:
+  Status add_files(const std::string& below, int depth, std::vector<StoredFile>* files) {
+    const std::string folder = below.empty() ? root_ : io::join(root_, below);
+    Result<std::vector<std::string>> names = disk_.list(folder);
+    if (!names.ok()) return names.status().code() == Code::kNotFound ? Status() : names.status();
+    for (const std::string& entry : *names) {
+      const std::string name = below.empty() ? entry : io::join(below, entry);
+      const Result<io::FileInfo> info = disk_.stat(io::join(root_, name));
+      if (info.status().code() == Code::kNotFound) continue;  // removed meanwhile
+      if (!info.ok()) return info.status();
+      if (!info->is_dir) {
+        files->push_back({name, info->size_bytes});
+      } else if (depth + 1 < kFolderDepthMax) {
+        if (Status added = add_files(name, depth + 1, files); !added.ok()) return added;
+      }
+    }
+    return {};
+  }
+
+  const std::string root_, suffix_;
+  io::RealDisk disk_;
+  const std::shared_ptr<std::atomic<bool>> aborted_ = std::make_shared<std::atomic<bool>>(false);
+  bool cleared_ = false;
+};
+
+}  // namespace
+
+Result<std::unique_ptr<Place>> open_place(const std::string& url, const std::string& writer) {
+  if (url.starts_with(kBucketScheme)) {
+    const Result<S3Settings> settings = read_s3_settings(url, variable_of_process);
+    return settings.ok() ? open_bucket(*settings, variable_of_process) : settings.status();
+  }
+  if (!url.starts_with(kFileScheme)) {
+    const std::string shown = url.find('@') == std::string::npos ? ", not at \"" + url + "\"" : "";
+    return Status(Code::kInvalidArgument, "backups are kept at file:///path or s3://bucket/prefix" + shown);
+  }
+  std::string path = url.substr(kFileScheme.size());
+  while (path.size() > 1 && path.back() == '/') path.pop_back();
+  if (!path.starts_with('/') || path == "/") {
+    return Status(Code::kInvalidArgument, "\"" + url + "\" names no folder: file:///path has three slashes");
+  }
+  return std::unique_ptr<Place>(std::make_unique<Folder>(std::move(path), writer));
+}
+
+}  // namespace backup

@@ -1,0 +1,301 @@
+#include "backup/salvage/salvage_log.h"
+
+#include <algorithm>
+#include <memory>
+#include <optional>
+#include <set>
+
+#include "backup/player.h"
+#include "backup/quiet.h"
+#include "base/log.h"
+#include "datadir/store_head.h"
+#include "io/tree.h"
+#include "mvcc/index/store_image.h"
+#include "mvcc/revision.h"
+#include "raft_internal.pb.h"
+#include "storage/backend.h"
+#include "storage/bolt/rows.h"
+#include "storage/keyspace.h"
+#include "storage/leveldb/leveldb_engine.h"
+#include "storage/salvage/overlay_engine.h"
+#include "storage/wal/remains.h"
+
+namespace backup {
+namespace {
+
+using base::Index;
+using base::Result;
+using base::Status;
+using storage::Bucket;
+
+void remove(io::Disk& disk, const std::string& scratch) {
+  const Status removed = io::remove_tree(disk, scratch);
+  if (!removed.ok()) base::log::warn("cannot remove what a salvage left", {{"error", removed}});
+}
+
+std::string entries_text(Index first, Index last) {
+  return "entries " + std::to_string(first.value()) + " to " + std::to_string(last.value()) + " of the Raft log";
+}
+
+constexpr std::string_view kLastWrites = ": the last writes before the member ended may be missing";
+
+std::string unreadable_text(const Status& why) {
+  return "the Raft log cannot be read (" + std::string(why.text()) + ")" + std::string(kLastWrites);
+}
+
+std::string damaged_end_text(const std::string& where) {
+  return "the end of the Raft log is damaged, " + where + std::string(kLastWrites);
+}
+
+std::string early_end_text() { return "the Raft log ends before the store" + std::string(kLastWrites); }
+
+bool has_in_range(const std::set<std::string>& keys, const std::string& key, const std::string& range_end) {
+  if (range_end.empty()) return keys.contains(key);
+  const auto first = keys.lower_bound(key);
+  return first != keys.end() && (range_end == std::string(1, '\0') || *first < range_end);
+}
+
+bool needs_value(const etcdserverpb::PutRequest& put, const std::set<std::string>& keys) {
+  return put.ignore_value() && keys.contains(put.key());
+}
+
+bool needs_value(const etcdserverpb::TxnRequest& txn, const std::set<std::string>& keys) {
+  for (const etcdserverpb::Compare& compare : txn.compare()) {
+    if (compare.target() == etcdserverpb::Compare::VALUE && has_in_range(keys, compare.key(), compare.range_end())) return true;
+  }
+  for (const auto* operations : {&txn.success(), &txn.failure()}) {
+    for (const etcdserverpb::RequestOp& operation : *operations) {
+      if (operation.has_request_put() && needs_value(operation.request_put(), keys)) return true;
+      if (operation.has_request_txn() && needs_value(operation.request_txn(), keys)) return true;
+    }
+  }
+  return false;
+}
+
+// Whether what it does depends on the value of one of the keys.
+bool needs_value(const storage::WalEntry& entry, const std::set<std::string>& keys) {
+  etcdserverpb::InternalRaftRequest request;
+  if (keys.empty() || entry.type != storage::kEntryNormal || entry.data == nullptr) return false;
+  if (!request.ParseFromString(*entry.data)) return false;
+  return (request.has_put() && needs_value(request.put(), keys)) || (request.has_txn() && needs_value(request.txn(), keys));
+}
+
+// The last entry whose effects the store has; nullopt: that is lost, or a newer row may be.
+std::optional<datadir::StoreHead> find_position(const storage::Remains& remains) {
+  const std::string row = storage::row_key(Bucket::kMeta, "consistent_index");
+  const std::vector<storage::LostRows> lost = remains.lost();
+  const bool may_differ =
+      std::any_of(lost.begin(), lost.end(), [&](const storage::LostRows& rows) { return rows.from <= row && rows.to >= row; });
+  const Result<datadir::StoreHead> head = datadir::read_store_head(remains);
+  if (may_differ || !head.ok() || head->is_installing) return std::nullopt;
+  // Only a member that has just begun has none.
+  const std::unique_ptr<storage::EngineIterator> any = remains.iterate_outlines();
+  any->seek(std::string_view("\0", 1));
+  return head->index > Index(0) || !any->valid() ? std::optional(*head) : std::nullopt;
+}
+
+// Applies them; the last one that was.
+Result<Index> apply(datadir::Salvage& salvage, const datadir::StoreHead& head, const std::vector<storage::WalEntry>& entries,
+                    const std::string& scratch) {
+  const std::set<std::string> keys = salvage.keys_without_value();
+  const auto changes = std::make_shared<storage::MemoryEngine>();
+  Header base;
+  base.last = head.index;
+  base.last_term = head.term;
+  const Quiet quiet;
+  Result<std::unique_ptr<Player>> player =
+      Player::open(scratch, std::make_unique<storage::OverlayEngine>(salvage.remains(), changes), base);
+  if (!player.ok()) return player.status();
+  Index last = head.index;
+  for (const storage::WalEntry& entry : entries) {
+    if (needs_value(entry, keys)) break;
+    (*player)->apply({static_cast<raft::EntryType>(entry.type), entry.term, entry.index, entry.data});
+    last = entry.index;
+  }
+  (*player)->close();
+  salvage.go_on_from(std::make_unique<storage::OverlayEngine>(salvage.remains(), changes));
+  return last;
+}
+
+// --- the whole store out of the log ---
+
+// The segments of a log are removed from the oldest on.
+bool has_first_entry(io::Disk& disk, const std::string& wal_dir) {
+  const Result<std::vector<std::string>> names = disk.list(wal_dir);
+  if (!names.ok()) return false;
+  const auto first = std::find_if(names->begin(), names->end(), [](const std::string& name) { return name.ends_with(".wal"); });
+  return first != names->end() && first->ends_with("-0000000000000000.wal");
+}
+
+// Applies a log from its first entry on, as it is read.
+class Rebuild {
+ public:
+  explicit Rebuild(Player& player) : player_(player) {}
+
+  // False: an entry is missing, or the store did not begin with nothing.
+  bool run(io::Disk& disk, const std::string& wal_dir) {
+    const Status read = storage::wal::visit_remains(disk, wal_dir,
+                                                    {[this](const storage::WalEntry& entry) { take(entry); },
+                                                     [this](const storage::HardState& state) { apply_to(state.commit); },
+                                                     [this](const storage::WalSnapshot& snapshot) { look_at(snapshot); }});
+    if (is_whole_) apply_to(Index(UINT64_MAX));
+    return read.ok() && is_whole_;
+  }
+  Index applied() const { return applied_; }
+
+ private:
+  void take(const storage::WalEntry& entry) {
+    is_whole_ = is_whole_ && entry.index > applied_ && entry.index <= applied_ + waiting_.size() + 1;
+    if (!is_whole_) return;
+    waiting_.resize(entry.index - applied_ - 1);  // a new leader overwrote them
+    waiting_.push_back(entry);
+  }
+  void apply_to(Index commit) {
+    size_t count = 0;
+    for (; is_whole_ && count < waiting_.size() && waiting_[count].index <= commit; ++count) {
+      const storage::WalEntry& entry = waiting_[count];
+      player_.apply({static_cast<raft::EntryType>(entry.type), entry.term, entry.index, entry.data});
+      has_requests_ |= entry.type == storage::kEntryNormal;
+    }
+    applied_ = applied_ + count;
+    waiting_.erase(waiting_.begin(), waiting_.begin() + static_cast<ptrdiff_t>(count));
+  }
+  // A restore writes one right behind the founders: what it restored is in no entry.
+  void look_at(const storage::WalSnapshot& snapshot) {
+    if (snapshot.index > Index(0) && !has_requests_) is_whole_ = false;
+  }
+
+  Player& player_;
+  std::vector<storage::WalEntry> waiting_;
+  Index applied_;
+  bool is_whole_ = true, has_requests_ = false;
+};
+
+// Whether each row that was salvaged is in `whole`, or was compacted since.
+bool has_all(const storage::Engine& whole, const datadir::Salvage& salvage) {
+  mvcc::StoreImage compactions;
+  if (!mvcc::read_compactions(storage::View({}, whole, whole.snapshot()), &compactions).ok()) return false;
+  const std::string begin = storage::row_key(Bucket::kKey, ""), end = storage::bucket_end(Bucket::kKey);
+  const std::unique_ptr<storage::EngineIterator> row = salvage.remains().iterate_outlines(), same = whole.iterate_outlines();
+  same->seek(begin);
+  for (row->seek(begin); row->valid() && row->key() < end; row->next()) {
+    while (same->valid() && same->key() < row->key()) same->next();
+    const std::optional<mvcc::ParsedRowKey> parsed = mvcc::parse_row_key(row->key());
+    if (parsed && !parsed->tombstone && salvage.lacks_value(parsed->revision)) continue;
+    if (same->valid() && same->key() == row->key()) {
+      if (same->value_bytes() != row->value_bytes() || same->extend_crc(0) != row->extend_crc(0)) return false;
+      continue;
+    }
+    if (!parsed || parsed->revision.main > compactions.scheduled_compact) return false;
+  }
+  return same->status().ok();
+}
+
+// A member whose log still has its first entry can be made again from it.
+bool rebuild(datadir::Salvage& salvage, io::Disk& disk, const std::string& wal_dir, const std::string& scratch) {
+  if (!has_first_entry(disk, wal_dir)) return false;
+  Index applied;
+  {
+    const Quiet quiet;
+    storage::bolt::NoRows none;
+    const Result<std::unique_ptr<Player>> player = Player::open(scratch, none, Header());
+    if (!player.ok()) return false;
+    Rebuild replay(**player);
+    const bool is_whole = replay.run(disk, wal_dir);
+    applied = replay.applied();
+    (*player)->close();
+    if (!is_whole) return false;
+  }
+  Result<std::unique_ptr<storage::LevelDbEngine>> whole = storage::LevelDbEngine::open(disk, scratch + "/member/store");
+  if (!whole.ok() || !has_all(**whole, salvage)) return false;
+  salvage.take_instead(std::move(*whole));
+  salvage.add_harmless("the Raft log still has its first entry: the store was made again from it");
+  const Result<storage::wal::LogRemains> end = storage::wal::read_remains(disk, wal_dir, Index(UINT64_MAX));
+  if (!end.ok()) salvage.add_loss(unreadable_text(end.status()));
+  if (end.ok() && end->damaged_end) salvage.add_loss(damaged_end_text(*end->damaged_end));
+  const std::optional<datadir::StoreHead> head = find_position(salvage.remains());
+  if (head && applied < head->index) salvage.add_loss(early_end_text());
+  return true;
+}
+
+void see_writes(const etcdserverpb::DeleteRangeRequest& request, datadir::Salvage::Outdated& outdated) {
+  if (request.range_end().empty()) {
+    outdated.keys.insert(request.key());
+  } else {
+    outdated.ranges.emplace_back(request.key(), request.range_end());
+  }
+}
+
+void see_writes(const etcdserverpb::TxnRequest& txn, datadir::Salvage::Outdated& outdated) {
+  for (const auto* operations : {&txn.success(), &txn.failure()}) {
+    for (const etcdserverpb::RequestOp& operation : *operations) {
+      if (operation.has_request_put()) outdated.keys.insert(operation.request_put().key());
+      if (operation.has_request_delete_range()) see_writes(operation.request_delete_range(), outdated);
+      if (operation.has_request_txn()) see_writes(operation.request_txn(), outdated);
+    }
+  }
+}
+
+// What the store has of keys that entries behind `applied` may write is not their newest value.
+void tell_outdated(datadir::Salvage& salvage, io::Disk& disk, const std::string& wal_dir, Index applied) {
+  datadir::Salvage::Outdated outdated;
+  outdated.why = {wal_dir, 0, "an entry is left out"};
+  (void)storage::wal::visit_remains(
+      disk, wal_dir, {[&](const storage::WalEntry& entry) {
+        etcdserverpb::InternalRaftRequest request;
+        if (entry.index <= applied || entry.type != storage::kEntryNormal || entry.data == nullptr) return;
+        if (!request.ParseFromString(*entry.data)) return;
+        if (request.has_put()) outdated.keys.insert(request.put().key());
+        if (request.has_delete_range()) see_writes(request.delete_range(), outdated);
+        if (request.has_txn()) see_writes(request.txn(), outdated);
+        if (request.has_lease_revoke()) outdated.leases.insert(request.lease_revoke().id());
+      }});
+  salvage.set_outdated(std::move(outdated));
+}
+
+// Brings the store forward; what of the log is not in the result.
+std::vector<std::string> go_on(datadir::Salvage& salvage, io::Disk& disk, const std::string& wal_dir,
+                               const std::string& scratch) {
+  const std::optional<datadir::StoreHead> head = find_position(salvage.remains());
+  const Result<storage::wal::LogRemains> log = storage::wal::read_remains(disk, wal_dir, head ? head->index + 1 : Index(1));
+  if (!log.ok()) return {unreadable_text(log.status())};
+  if (!head) return {"nobody can tell which entries of the Raft log the store has" + std::string(kLastWrites)};
+  if (log->last < head->index) return {early_end_text()};
+  Index applied = head->index;
+  std::string why = "one of them is damaged, or missing";
+  if (scratch.empty()) {
+    why = "as was asked for";
+  } else if (!log->entries.empty() && salvage.lacks_names()) {
+    why = "what they do may depend on rows that are lost";
+  } else if (!log->entries.empty()) {
+    const Result<Index> done = apply(salvage, *head, log->entries, scratch);
+    remove(disk, scratch);
+    if (done.ok()) applied = *done;
+    if (!done.ok()) why = done.status().text();
+    if (done.ok() && applied < log->entries.back().index) why = "the first of them depends on a value that is lost";
+  }
+  std::vector<std::string> losses;
+  if (log->last > applied) {
+    losses.push_back(entries_text(applied + 1, log->last) + " are left out: " + why);
+    tell_outdated(salvage, disk, wal_dir, applied);
+  }
+  if (log->damaged_end) losses.push_back(damaged_end_text(*log->damaged_end));
+  return losses;
+}
+
+}  // namespace
+
+void apply_log(datadir::Salvage& salvage, io::Disk& disk, const std::string& wal_dir, const std::string& scratch) {
+  if (!scratch.empty() && salvage.lacks_anything()) {
+    if (rebuild(salvage, disk, wal_dir, scratch)) return;
+    remove(disk, scratch);
+  }
+  const std::vector<std::string> losses = go_on(salvage, disk, wal_dir, scratch);
+  for (const std::string& loss : losses) salvage.add_loss(loss);
+  if (!salvage.remains().ends_early()) return;
+  const std::string where = salvage.remains().ends_early()->text();
+  if (losses.empty()) return salvage.add_harmless(where + ": the Raft log had what was behind it");
+  salvage.add_loss(where + ": the store is as it was before that, and what was written later is missing");
+}
+
+}  // namespace backup

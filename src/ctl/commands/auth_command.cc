@@ -1,0 +1,76 @@
+#include <ostream>
+
+#include "ctl/commands/commands.h"
+#include "ctl/session.h"
+
+namespace ctl {
+namespace {
+
+using base::Status;
+using cli::fail;
+using cli::kExitBadArguments;
+using cli::kExitOk;
+using client::Retry;
+
+// Makes root's role and grants it if only that is missing.
+Exit run_enable(const Invocation& invocation) {
+  if (!invocation.arguments.empty()) return fail(kExitBadArguments, "auth enable command does not accept any arguments");
+  Setup setup;
+  Connection connection;
+  Exit exit = open_session(invocation, setup, connection);
+  if (exit.code != kExitOk) return exit;
+  const auto call = [&](const char* method, const google::protobuf::MessageLite& request,
+                        google::protobuf::MessageLite&& response) {
+    return connection.client->call(std::string("/etcdserverpb.Auth/") + method, request, Retry::kWrite, connection.end,
+                                   response);
+  };
+  using namespace etcdserverpb;
+  Status status = call("AuthEnable", AuthEnableRequest(), AuthEnableResponse());
+  if (status.text() == "etcdserver: root user does not have root role") {
+    AuthRoleAddRequest add;
+    add.set_name("root");
+    status = call("RoleAdd", add, AuthRoleAddResponse());
+    if (status.text() == "etcdserver: role name already exists") status = Status();
+    AuthUserGrantRoleRequest grant;
+    grant.set_user("root");
+    grant.set_role("root");
+    if (status.ok()) status = call("UserGrantRole", grant, AuthUserGrantRoleResponse());
+    if (status.ok()) status = call("AuthEnable", AuthEnableRequest(), AuthEnableResponse());
+  }
+  if (!status.ok()) return failed(status);
+  invocation.terminal.out << "Authentication Enabled\n";
+  return Exit();
+}
+
+Exit run_disable(const Invocation& invocation) {
+  if (!invocation.arguments.empty()) return fail(kExitBadArguments, "auth disable command does not accept any arguments");
+  Setup setup;
+  etcdserverpb::AuthDisableResponse response;
+  const Exit exit =
+      send(invocation, "/etcdserverpb.Auth/AuthDisable", etcdserverpb::AuthDisableRequest(), Retry::kWrite, setup, response);
+  if (exit.code == kExitOk) invocation.terminal.out << "Authentication Disabled\n";
+  return exit;
+}
+
+Exit run_auth_status(const Invocation& invocation) {
+  if (!invocation.arguments.empty()) return fail(kExitBadArguments, "auth status command does not accept any arguments");
+  Setup setup;
+  etcdserverpb::AuthStatusResponse response;
+  const Exit exit =
+      send(invocation, "/etcdserverpb.Auth/AuthStatus", etcdserverpb::AuthStatusRequest(), Retry::kRead, setup, response);
+  return exit.code == kExitOk ? setup.printer->auth_status(response) : exit;
+}
+
+}  // namespace
+
+std::unique_ptr<Command> make_auth_command() {
+  auto command = std::make_unique<Command>("auth <enable or disable>",
+                                           "Turns authentication on or off. `etcdctl auth --help` lists the subcommands");
+  command->details = "Turns authentication on or off";
+  command->add(make_plain_command("disable", "Lets everybody in again", run_disable));
+  command->add(make_plain_command("enable", "Lets in only users that log in, each with the rights of his roles", run_enable));
+  command->add(make_plain_command("status", "Tells whether authentication is on", run_auth_status));
+  return command;
+}
+
+}  // namespace ctl

@@ -1,0 +1,127 @@
+#include "ctl/commands/contender.h"
+
+#include "base/bytes.h"
+#include "base/log.h"
+#include "client/key_requests.h"
+
+namespace ctl {
+
+using base::Code;
+using base::Status;
+using client::queue_request;
+using client::Retry;
+using client::set_first;
+using etcdserverpb::RangeRequest;
+
+namespace {
+
+constexpr std::string_view kTxn = "/etcdserverpb.KV/Txn", kRange = "/etcdserverpb.KV/Range";
+
+Status interrupted() { return Status(Code::kCancelled, "context canceled"); }
+
+// What a watch of one key has told.
+struct Deletion {
+  bool over = false;
+  std::string refusal;
+};
+
+asio::awaitable<void> note(std::shared_ptr<Deletion> deletion, std::optional<client::WatchUpdate> update) {
+  if (update && !update->error.empty() && update->response.compact_revision() == 0) deletion->refusal = update->error;
+  if (!update || !update->response.events().empty()) deletion->over = true;
+  co_return;
+}
+
+}  // namespace
+
+Status Contender::ask(std::string_view method, const google::protobuf::MessageLite& request, Retry retry,
+                      google::protobuf::MessageLite& response) {
+  return ctl::ask(connection_.loop, *connection_.client, interrupts_, method, request, retry, response);
+}
+
+Status Contender::win(const std::string& name, const std::string& value, int64_t ttl_seconds) {
+  Status status = enter(name, value, ttl_seconds);
+  if (status.ok() && !at_front_) status = wait_for_front();
+  if (status.ok()) {
+    // The lease may have ended meanwhile, and the key with it.
+    RangeRequest request;
+    request.set_key(key_);
+    status = ask(kRange, request, Retry::kRead, pair_);
+    const bool mine = pair_.kvs_size() == 1 && pair_.kvs(0).create_revision() == created_;
+    if (status.ok() && !mine) status = Status(Code::kUnknown, kind_ + ": session is expired");
+    if (!at_front_) revision_ = pair_.header().revision();
+  }
+  if (!status.ok()) (void)give_up();
+  return status;
+}
+
+Status Contender::enter(const std::string& name, const std::string& value, int64_t ttl_seconds) {
+  if (ttl_seconds <= 0) {
+    base::log::write_named("etcd-client", base::log::Level::kWarn, "WithTTL(): TTL should be > 0, preserving current TTL",
+                           {{"current-session-ttl", kTtlSecondsDefault}});
+  }
+  etcdserverpb::LeaseGrantRequest grant;
+  grant.set_ttl(ttl_seconds > 0 ? ttl_seconds : kTtlSecondsDefault);
+  etcdserverpb::LeaseGrantResponse granted;
+  if (Status status = ask("/etcdserverpb.Lease/LeaseGrant", grant, Retry::kRead, granted); !status.ok()) return status;
+  lease_ = granted.id();
+  keeper_ = std::make_unique<client::LeaseKeeper>(*connection_.client, connection_.loop, connection_.clock, lease_);
+  keeper_->start(std::chrono::seconds(granted.ttl()), [](const etcdserverpb::LeaseKeepAliveResponse&) { return true; });
+
+  prefix_ = name + "/";
+  key_ = prefix_ + base::hex(static_cast<uint64_t>(lease_));
+  const etcdserverpb::TxnRequest request = queue_request(prefix_, key_, value, lease_);
+  etcdserverpb::TxnResponse response;
+  // A new lease has no key yet: if there is one, an attempt that seemed to fail has made it.
+  if (Status status = ask(kTxn, request, Retry::kRead, response); !status.ok()) return status;
+  if (response.responses_size() != 2) return Status(Code::kInternal, "bad answer to a transaction");
+  revision_ = created_ = response.header().revision();
+  if (!response.succeeded()) {
+    const etcdserverpb::RangeResponse& found = response.responses(0).response_range();
+    if (found.kvs_size() == 0) return Status(Code::kInternal, "bad answer to a transaction");
+    created_ = found.kvs(0).create_revision();
+  }
+  const etcdserverpb::RangeResponse& owner = response.responses(1).response_range();
+  at_front_ = owner.kvs_size() == 0 || owner.kvs(0).create_revision() == created_;
+  return Status();
+}
+
+// One after the other, the youngest of those who came before is waited for, so that each end wakes one.
+Status Contender::wait_for_front() {
+  for (;;) {
+    RangeRequest request;
+    set_first(prefix_, RangeRequest::DESCEND, request);
+    request.set_max_create_revision(created_ - 1);
+    etcdserverpb::RangeResponse response;
+    Status status = ask(kRange, request, Retry::kRead, response);
+    if (!status.ok() || response.kvs_size() == 0) return status;
+    status = wait_for_deletion(response.kvs(0), response.header().revision());
+    if (!status.ok()) return status;
+  }
+}
+
+// Also returns when the watch ends, as it does when what it has to tell is compacted: who waits looks again.
+Status Contender::wait_for_deletion(const mvccpb::KeyValue& pair, int64_t revision) {
+  etcdserverpb::WatchCreateRequest request;
+  request.set_key(pair.key());
+  request.set_start_revision(revision + 1);
+  request.add_filters(etcdserverpb::WatchCreateRequest::NOPUT);
+  const auto deletion = std::make_shared<Deletion>();
+  watcher_.watch(request, [deletion](std::optional<client::WatchUpdate> update) { return note(deletion, std::move(update)); });
+  run_loop(connection_.loop, [&] { return deletion->over || interrupts_.came() || lost(); });
+  if (interrupts_.came()) return interrupted();
+  if (lost()) return Status(Code::kUnknown, kind_ + ": session is expired");
+  return deletion->refusal.empty() ? Status() : Status(Code::kUnknown, deletion->refusal);
+}
+
+Status Contender::give_up() {
+  if (keeper_ != nullptr) keeper_->stop();
+  if (lease_ == 0) return Status();
+  etcdserverpb::LeaseRevokeRequest request;
+  request.set_id(std::exchange(lease_, 0));
+  etcdserverpb::LeaseRevokeResponse response;
+  const client::Client::Deadline deadline = connection_.deadline(setup_);
+  const Status status = connection_.client->call("/etcdserverpb.Lease/LeaseRevoke", request, Retry::kRead, deadline, response);
+  return status.text() == "etcdserver: requested lease not found" ? Status() : status;
+}
+
+}  // namespace ctl

@@ -1,0 +1,179 @@
+#include <deque>
+#include <ostream>
+
+#include "client/key_requests.h"
+#include "ctl/commands/commands.h"
+#include "ctl/commands/contender.h"
+
+namespace ctl {
+namespace {
+
+using base::Status;
+using cli::fail;
+using cli::kExitBadArguments;
+using cli::kExitError;
+using cli::kExitOk;
+using client::set_first;
+using client::set_prefix;
+using etcdserverpb::RangeRequest;
+using etcdserverpb::RangeResponse;
+
+constexpr const char* kElectDetails =
+    R"(With a proposal: waits until it is elected, prints the leader's key and stays the leader until it is interrupted.
+With -l: prints who leads, and each change of it or of what it proposes.)";
+
+struct ElectOptions {
+  bool listen = false;
+};
+
+// --- elect NAME PROPOSAL ----------------------------------------------------------------------------------------------------
+
+Exit campaign(Setup& setup, Connection& connection, const std::string& name, const std::string& proposal, Terminal& terminal) {
+  Contender candidate(setup, connection, "election");
+  const Status won = candidate.win(name, proposal, Contender::kTtlSecondsDefault);
+  if (!won.ok()) return failed(won);
+  Exit exit = setup.printer->range(candidate.pair());
+  terminal.out << std::flush;
+  if (exit.code == kExitOk) {
+    run_loop(connection.loop, [&] { return candidate.interrupts().came() || candidate.lost(); });
+    if (!candidate.interrupts().came()) return fail(kExitError, "elect: session expired");
+  }
+  const Status given_up = candidate.give_up();
+  return exit.code != kExitOk || given_up.ok() ? exit : failed(given_up);
+}
+
+// --- elect -l NAME ----------------------------------------------------------------------------------------------------------
+
+// Follows the oldest key below NAME/. One watch sees all of them, so that nothing is missed between two leaders.
+class Listener {
+ public:
+  Listener(Setup& setup, Connection& connection, const std::string& name, Terminal& terminal)
+      : setup_(setup),
+        connection_(connection),
+        terminal_(terminal),
+        prefix_(name + "/"),
+        interrupts_(connection.loop),
+        watcher_(*connection.client, connection.loop) {}
+
+  Exit run() {
+    Exit exit;
+    while (exit.code == kExitOk && !interrupts_.came()) {
+      exit = look_up();
+      if (exit.code == kExitOk && !watching_) watch();
+      while (exit.code == kExitOk && !look_again_ && !interrupts_.came()) {
+        run_loop(connection_.loop, [&] { return !updates_.empty() || interrupts_.came(); });
+        if (!interrupts_.came()) exit = take();
+      }
+    }
+    return exit;
+  }
+
+ private:
+  // Prints who leads now. Without a leader the first key that comes is the one.
+  Exit look_up() {
+    look_again_ = false;
+    RangeRequest request;
+    set_first(prefix_, RangeRequest::ASCEND, request);
+    RangeResponse response;
+    const Status status = ask(connection_.loop, *connection_.client, interrupts_, "/etcdserverpb.KV/Range", request,
+                              client::Retry::kRead, response);
+    if (interrupts_.came()) return Exit();
+    if (!status.ok()) return failed(status);
+    seen_ = response.header().revision();
+    leader_.clear();
+    if (response.kvs_size() == 0) return Exit();
+    leader_ = response.kvs(0).key();
+    response.clear_more();  // about candidates, not about the leader
+    response.clear_count();
+    return print(response);
+  }
+
+  void watch() {
+    watching_ = true;
+    etcdserverpb::WatchCreateRequest request;
+    set_prefix(prefix_, request);
+    request.set_start_revision(seen_ + 1);
+    watcher_.watch(request, [this](std::optional<client::WatchUpdate> update) { return keep(std::move(update)); });
+  }
+
+  asio::awaitable<void> keep(std::optional<client::WatchUpdate> update) {
+    updates_.push_back(std::move(update));
+    co_return;
+  }
+
+  Exit take() {
+    const std::optional<client::WatchUpdate> update = std::move(updates_.front());
+    updates_.pop_front();
+    if (!update) {  // It has ended, and the reason was told before.
+      watching_ = false;
+      look_again_ = true;
+      return Exit();
+    }
+    if (!update->error.empty() && update->response.compact_revision() == 0) return fail(kExitError, update->error);
+    for (const mvccpb::Event& event : update->response.events()) {
+      if (event.kv().mod_revision() <= seen_) continue;
+      const bool leads = event.kv().key() == leader_;
+      if (event.type() == mvccpb::Event::DELETE) {
+        look_again_ = look_again_ || leads;
+        continue;
+      }
+      if ((!leads && !leader_.empty()) || look_again_) continue;
+      leader_ = event.kv().key();
+      RangeResponse response;
+      *response.mutable_header() = update->response.header();
+      response.mutable_header()->set_revision(event.kv().mod_revision());
+      *response.add_kvs() = event.kv();
+      if (Exit exit = print(response); exit.code != kExitOk) return exit;
+    }
+    return Exit();
+  }
+
+  Exit print(const RangeResponse& response) {
+    Exit exit = setup_.printer->range(response);
+    terminal_.out << std::flush;
+    return exit;
+  }
+
+  Setup& setup_;
+  Connection& connection_;
+  Terminal& terminal_;
+  const std::string prefix_;
+  Interrupts interrupts_;
+  client::WatchClient watcher_;
+  std::deque<std::optional<client::WatchUpdate>> updates_;
+  std::string leader_;  // empty: nobody leads
+  int64_t seen_ = 0;    // events up to here are in what was looked up
+  bool watching_ = false, look_again_ = false;
+};
+
+Exit run_elect(const Invocation& invocation, const ElectOptions& options) {
+  const std::vector<std::string>& arguments = invocation.arguments;
+  if (arguments.size() != 1 && arguments.size() != 2) {
+    return fail(kExitBadArguments, "elect takes one election name argument and an optional proposal argument");
+  }
+  Setup setup;
+  Connection connection;
+  Exit exit = open_session(invocation, setup, connection);
+  if (exit.code != kExitOk) return exit;
+  if (arguments.size() == 1 && !options.listen) return fail(kExitBadArguments, "no proposal argument but -l not set");
+  if (arguments.size() == 2 && options.listen) return fail(kExitBadArguments, "proposal given but -l is set");
+  if (options.listen) {
+    Listener listener(setup, connection, arguments[0], invocation.terminal);
+    exit = listener.run();
+  } else {
+    exit = campaign(setup, connection, arguments[0], arguments[1], invocation.terminal);
+  }
+  leave(invocation, exit);
+}
+
+}  // namespace
+
+std::unique_ptr<Command> make_elect_command() {
+  auto command = std::make_unique<Command>("elect <election-name> [proposal]", "Observes and participates in leader election");
+  ElectOptions& options = command->run_with(run_elect);
+  command->flags().add("listen", &options.listen, "observation mode", 'l');
+  command->details = kElectDetails;
+  return command;
+}
+
+}  // namespace ctl

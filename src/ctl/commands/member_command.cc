@@ -1,0 +1,202 @@
+#include <algorithm>
+#include <cctype>
+#include <ostream>
+
+#include "base/flags.h"
+#include "base/text/split.h"
+#include "cli/text.h"
+#include "ctl/commands/commands.h"
+#include "ctl/requests.h"
+#include "ctl/session.h"
+#include "net/url.h"
+
+namespace ctl {
+namespace {
+
+using cli::fail;
+using cli::kExitBadArguments;
+using cli::kExitOk;
+using cli::parse_hex_id;
+
+constexpr const char* kMemberListDetails =
+    "Lists the members. With --write-out=simple a line has, with commas between: id, status, name, peer addresses, client\n"
+    "addresses, whether it is a learner.\n";
+
+struct ListOptions {
+  std::string consistency = "l";
+};
+
+Exit run_member_list(const Invocation& invocation, const ListOptions& options) {
+  bool serializable = false;
+  // etcdctl quotes the default of another command's flag in this error.
+  Exit exit = read_consistency(options.consistency, "l", serializable);
+  if (exit.code != kExitOk) return exit;
+  etcdserverpb::MemberListRequest request;
+  request.set_linearizable(!serializable);
+  Setup setup;
+  etcdserverpb::MemberListResponse response;
+  exit = send(invocation, "/etcdserverpb.Cluster/MemberList", request, client::Retry::kRead, setup, response);
+  return exit.code == kExitOk ? setup.printer->member_list(response) : exit;
+}
+
+std::unique_ptr<Command> make_list_command() {
+  auto command = std::make_unique<Command>("list", "Lists the members of the cluster");
+  ListOptions& options = command->run_with(run_member_list);
+  command->flags().add("consistency", &options.consistency, "l: linearizable, s: serializable");
+  command->details = kMemberListDetails;
+  return command;
+}
+
+// --- changes
+
+struct ChangeOptions {
+  std::string peer_urls;
+  bool learner = false;
+};
+
+// The peer URLs may also follow the name or id, without the flag.
+void take_urls_argument(std::vector<std::string>& arguments, ChangeOptions& options) {
+  if (arguments.size() != 2 || !options.peer_urls.empty() || arguments[1].find("://") == std::string::npos) return;
+  options.peer_urls = std::move(arguments.back());
+  arguments.pop_back();
+}
+
+// The one argument of remove, update and promote.
+Exit read_member_id(const std::vector<std::string>& arguments, uint64_t& id) {
+  if (arguments.size() != 1) return fail(kExitBadArguments, "member ID is not provided");
+  const base::Result<uint64_t> parsed = parse_hex_id(arguments[0]);
+  if (!parsed.ok()) {
+    return fail(kExitBadArguments, "bad member ID arg (" + std::string(parsed.status().text()) + "), expecting ID in Hex");
+  }
+  id = *parsed;
+  return Exit();
+}
+
+// The client looks at the URLs before it sends them.
+Exit read_peer_urls(const ChangeOptions& options, std::vector<std::string>& urls) {
+  if (options.peer_urls.empty()) return fail(kExitBadArguments, "member peer urls not provided");
+  urls = base::split(options.peer_urls, ',');
+  return Exit();
+}
+Exit check_urls(const std::vector<std::string>& urls) {
+  const base::Result<net::Urls> parsed = net::parse_urls(urls);
+  return parsed.ok() ? Exit() : failed(parsed.status());
+}
+
+std::string argument_error(const std::vector<std::string>& arguments) {
+  std::string text = "too many arguments";
+  for (const std::string& argument : arguments) {
+    std::string lower = argument.substr(0, 4);
+    for (char& c : lower) c = static_cast<char>(std::tolower(static_cast<unsigned char>(c)));
+    if (lower == "http") text += ", did you mean --peer-urls=" + argument;
+  }
+  return text;
+}
+
+// What the new member is to be started with.
+void print_environment(const std::string& name, const std::string& urls, const etcdserverpb::MemberAddResponse& response,
+                       std::ostream& out) {
+  std::string cluster;
+  for (const etcdserverpb::Member& member : response.members()) {
+    for (const std::string& url : member.peerurls()) {
+      cluster += (cluster.empty() ? "" : ",") + (member.id() == response.member().id() ? name : member.name()) + "=" + url;
+    }
+  }
+  out << "\nETCD_NAME=" << base::flags::quote(name) << "\nETCD_INITIAL_CLUSTER=" << base::flags::quote(cluster)
+      << "\nETCD_INITIAL_ADVERTISE_PEER_URLS=" << base::flags::quote(urls) << "\nETCD_INITIAL_CLUSTER_STATE=\"existing\"\n";
+}
+
+Exit run_member_add(const Invocation& invocation, ChangeOptions options) {
+  std::vector<std::string> arguments = invocation.arguments;
+  take_urls_argument(arguments, options);
+  if (arguments.empty()) return fail(kExitBadArguments, "member name not provided");
+  if (arguments.size() > 1) return fail(kExitBadArguments, argument_error(arguments));
+  etcdserverpb::MemberAddRequest request;
+  std::vector<std::string> urls;
+  Exit exit = read_peer_urls(options, urls);
+  if (exit.code == kExitOk) exit = check_urls(urls);
+  if (exit.code != kExitOk) return exit;
+  for (const std::string& url : urls) request.add_peerurls(url);
+  request.set_islearner(options.learner);
+  Setup setup;
+  etcdserverpb::MemberAddResponse response;
+  exit = send(invocation, "/etcdserverpb.Cluster/MemberAdd", request, client::Retry::kWrite, setup, response);
+  if (exit.code != kExitOk) return exit;
+  const std::string what = response.member().islearner() ? "added as learner to" : "added to";
+  exit = setup.printer->member_change(
+      {response.member().id(), what, response.header(), response.members(), &response.member(), response});
+  if (setup.printer->format() == Format::kSimple) {
+    print_environment(arguments[0], options.peer_urls, response, invocation.terminal.out);
+  }
+  return exit;
+}
+
+template <class Request, class Response>
+Exit change_member(const Invocation& invocation, const char* method, const char* what, uint64_t id, Request request) {
+  Setup setup;
+  Response response;
+  request.set_id(id);
+  const Exit exit = send(invocation, method, request, client::Retry::kWrite, setup, response);
+  if (exit.code != kExitOk) return exit;
+  return setup.printer->member_change({id, what, response.header(), response.members(), nullptr, response});
+}
+
+Exit run_remove(const Invocation& invocation) {
+  uint64_t id = 0;
+  if (Exit exit = read_member_id(invocation.arguments, id); exit.code != kExitOk) return exit;
+  return change_member<etcdserverpb::MemberRemoveRequest, etcdserverpb::MemberRemoveResponse>(
+      invocation, "/etcdserverpb.Cluster/MemberRemove", "removed from", id, {});
+}
+
+Exit run_update(const Invocation& invocation, ChangeOptions options) {
+  std::vector<std::string> arguments = invocation.arguments;
+  take_urls_argument(arguments, options);
+  uint64_t id = 0;
+  std::vector<std::string> urls;
+  Exit exit = read_member_id(arguments, id);
+  if (exit.code == kExitOk) exit = read_peer_urls(options, urls);
+  if (exit.code == kExitOk) exit = check_urls(urls);
+  if (exit.code != kExitOk) return exit;
+  etcdserverpb::MemberUpdateRequest request;
+  for (const std::string& url : urls) request.add_peerurls(url);
+  return change_member<etcdserverpb::MemberUpdateRequest, etcdserverpb::MemberUpdateResponse>(
+      invocation, "/etcdserverpb.Cluster/MemberUpdate", "updated in", id, std::move(request));
+}
+
+Exit run_promote(const Invocation& invocation) {
+  uint64_t id = 0;
+  if (Exit exit = read_member_id(invocation.arguments, id); exit.code != kExitOk) return exit;
+  return change_member<etcdserverpb::MemberPromoteRequest, etcdserverpb::MemberPromoteResponse>(
+      invocation, "/etcdserverpb.Cluster/MemberPromote", "promoted in", id, {});
+}
+
+std::unique_ptr<Command> make_member_add_command() {
+  auto command = std::make_unique<Command>("add <memberName> [options]", "Adds a member to the cluster");
+  ChangeOptions& options = command->run_with(run_member_add);
+  command->flags().add("peer-urls", &options.peer_urls, "peer URLs of the new member, with commas between");
+  command->flags().add("learner", &options.learner, "the member only listens until it is promoted");
+  return command;
+}
+
+std::unique_ptr<Command> make_update_command() {
+  auto command = std::make_unique<Command>("update <memberID> [options]", "Changes the peer URLs of a member");
+  ChangeOptions& options = command->run_with(run_update);
+  command->flags().add("peer-urls", &options.peer_urls, "its peer URLs from now on, with commas between");
+  return command;
+}
+
+}  // namespace
+
+std::unique_ptr<Command> make_member_command() {
+  auto command =
+      std::make_unique<Command>("member <subcommand>", "Members of the cluster. `etcdctl member --help` lists the subcommands");
+  command->details = "Members of the cluster";
+  command->add(make_member_add_command());
+  command->add(make_list_command());
+  command->add(make_plain_command("promote <memberID>", "Makes a voter of a learner", run_promote));
+  command->add(make_plain_command("remove <memberID>", "Removes a member from the cluster", run_remove));
+  command->add(make_update_command());
+  return command;
+}
+
+}  // namespace ctl

@@ -1,0 +1,122 @@
+#include <unistd.h>
+
+#include <algorithm>
+#include <ostream>
+#include <sstream>
+
+#include "base/text/utf8.h"
+#include "cli/line_reader.h"
+#include "ctl/commands/commands.h"
+#include "ctl/commands/txn_grammar.h"
+#include "ctl/session.h"
+
+namespace ctl {
+namespace {
+
+using cli::fail;
+using cli::kExitBadArguments;
+using cli::kExitInvalidInput;
+using cli::kExitOk;
+using cli::read_line;
+
+constexpr const char* kTxnDetails = R"(Reads a transaction from standard input and runs it: all of it or nothing.
+
+It has three parts, each ended by an empty line:
+1) compares, all of which must hold,
+2) requests to run if they do,
+3) requests to run if one does not.
+
+For example:
+
+---
+etcdctl txn -i
+# compares:
+mod("key1") > "0"
+
+# success requests (get, put, del):
+put key1 "changed"
+
+# failure requests (get, put, del):
+put key1 "new"
+put key2 "new as well"
+---
+
+Compares are create, mod, version, value or lease of a key, then one of = != < > and a number or text in quotes.)";
+
+struct TxnOptions {
+  bool interactive = false;
+};
+
+// As Go's strings.TrimSpace: a line copied from a page may end with a blank that is none in ASCII.
+std::string_view without_blanks(std::string_view text) {
+  const auto is_blank = [](uint32_t rune) {
+    return (rune >= '\t' && rune <= '\r') || rune == ' ' || rune == 0x85 || rune == 0xa0 || rune == 0x1680 ||
+           (rune >= 0x2000 && rune <= 0x200a) || rune == 0x2028 || rune == 0x2029 || rune == 0x202f || rune == 0x205f ||
+           rune == 0x3000;
+  };
+  size_t begin = text.size(), end = text.size();
+  for (size_t at = 0; at < text.size();) {
+    const base::Rune rune = base::decode_rune(text.substr(at));
+    if (!is_blank(rune.value)) {
+      begin = std::min(begin, at);
+      end = at + rune.bytes;
+    }
+    at += rune.bytes;
+  }
+  return text.substr(begin, end - begin);
+}
+
+// Lines up to an empty one, each given to `parse`.
+template <class Parse>
+Exit read_part(const Invocation& invocation, const TxnOptions& options, const char* title, Parse parse) {
+  Terminal& terminal = invocation.terminal;
+  if (options.interactive) terminal.out << title << "\n" << std::flush;
+  std::string line;
+  while (read_line(terminal, line)) {
+    const std::string_view text = without_blanks(line);
+    if (text.empty()) return Exit();
+    if (Exit exit = parse(text); exit.code != kExitOk) return exit;
+  }
+  return fail(kExitInvalidInput, "EOF");
+}
+
+Exit run_txn(const Invocation& invocation, const TxnOptions& options) {
+  if (!invocation.arguments.empty()) return fail(kExitBadArguments, "txn command does not accept argument");
+  Setup setup;
+  Connection connection;
+  Exit exit = open_session(invocation, setup, connection);
+  if (exit.code != kExitOk) return exit;
+  // A put without a value must not take the lines behind it for one. Whoever types may end one with control-D.
+  std::istringstream nothing;
+  const bool typed = ::isatty(STDIN_FILENO) == 1;
+  Terminal values{typed ? invocation.terminal.in : nothing, invocation.terminal.out, invocation.terminal.err};
+  etcdserverpb::TxnRequest request;
+  exit = read_part(invocation, options,
+                   "compares:", [&](std::string_view line) { return parse_compare(line, *request.add_compare()); });
+  if (exit.code != kExitOk) return exit;
+  exit = read_part(invocation, options, "success requests (get, put, del):", [&](std::string_view line) {
+    return parse_request(line, values, *request.add_success());
+  });
+  if (exit.code != kExitOk) return exit;
+  exit = read_part(invocation, options, "failure requests (get, put, del):", [&](std::string_view line) {
+    return parse_request(line, values, *request.add_failure());
+  });
+  if (exit.code != kExitOk) return exit;
+  etcdserverpb::TxnResponse response;
+  // As in etcdctl --command-timeout does not count here: it waits for the cluster until the user interrupts.
+  const base::Status status =
+      connection.client->call("/etcdserverpb.KV/Txn", request, client::Retry::kWrite, std::nullopt, response);
+  return status.ok() ? setup.printer->txn(response) : failed(status);
+}
+
+}  // namespace
+
+std::unique_ptr<Command> make_txn_command() {
+  auto command = std::make_unique<Command>("txn [options]", "Runs several requests as one transaction");
+  TxnOptions& options = command->run_with(run_txn);
+  command->flags().add("interactive", &options.interactive, "say what is asked for next", 'i');
+  command->details = kTxnDetails;
+  return command;
+}
+
+}  // namespace ctl

@@ -1,0 +1,17 @@
+#include <ostream>
+
+#include "cluster/config.h"
+#include "ctl/commands/commands.h"
+
+namespace ctl {
+
+std::unique_ptr<Command> make_version_command() {
+  auto command = std::make_unique<Command>("version", "Shows the version of etcdctl");
+  command->run = [](const Invocation& invocation) {
+    invocation.terminal.out << "etcdctl version: " << cluster::kVersion << "\nAPI version: " << cluster::kMinorVersion << "\n";
+    return Exit();
+  };
+  return command;
+}
+
+}  // namespace ctl

@@ -1,0 +1,78 @@
+#include "ctl/extra/folder_walk.h"
+
+#include <algorithm>
+#include <optional>
+
+#include "api/usage.h"
+#include "client/key_requests.h"
+
+namespace ctl {
+
+using base::Status;
+using client::keys_a_page;
+using client::set_prefix;
+
+namespace {
+
+// Keys asked for at a time. Some servers load the values of a page even where only keys are wanted.
+constexpr int64_t kPageKeysMax = 512, kPageKeysMin = 32;
+
+}  // namespace
+
+AskRange ask_range(Connection& connection, const Setup& setup) {
+  return [&](const etcdserverpb::RangeRequest& request, etcdserverpb::RangeResponse& response) {
+    return connection.client->call("/etcdserverpb.KV/Range", request, client::Retry::kRead, connection.deadline(setup),
+                                   response);
+  };
+}
+
+Status walk_folders(const WalkOptions& options, const AskRange& ask, const std::function<Status(FolderEntry)>& visit) {
+  etcdserverpb::RangeRequest request;
+  set_prefix(options.prefix, request);
+  request.set_keys_only(!options.sizes);
+  int64_t limit = kPageKeysMin;
+  std::optional<FolderEntry> open;  // the folder of the last key: more of it may follow
+  const auto close = [&] {
+    Status status;
+    if (open) status = visit(std::move(*open));
+    open.reset();
+    return status;
+  };
+  for (;;) {
+    request.set_limit(limit);
+    etcdserverpb::RangeResponse page;
+    if (Status status = ask(request, page); !status.ok()) return status;
+    for (const mvccpb::KeyValue& pair : page.kvs()) {
+      const std::string& key = pair.key();
+      const uint64_t bytes = options.sizes ? key.size() + pair.value().size() : 0;
+      if (!open || !key.starts_with(open->name)) {
+        if (Status status = close(); !status.ok()) return status;
+        const size_t size = api::folder_size(key, options.prefix.size(), options.depth);
+        if (size == 0) {
+          if (Status status = visit({key, false, 1, bytes}); !status.ok()) return status;
+          continue;
+        }
+        open = FolderEntry{key.substr(0, size), true, 0, 0};
+      }
+      ++open->keys;
+      open->bytes += bytes;
+    }
+    if (!page.more() || page.kvs().empty()) return close();
+    limit = std::min(limit * 2, kPageKeysMax);
+    if (options.sizes) limit = keys_a_page(page, limit);
+    request.set_key(page.kvs().rbegin()->key() + '\0');
+    if (!open || options.sizes) continue;
+    // The page ended inside a folder: its keys are counted by the server, and the next page begins behind it.
+    etcdserverpb::RangeRequest count;
+    set_prefix(open->name, count);
+    count.set_count_only(true);
+    etcdserverpb::RangeResponse counted;
+    if (Status status = ask(count, counted); !status.ok()) return status;
+    open->keys = std::max(open->keys, static_cast<uint64_t>(counted.count()));
+    request.set_key(count.range_end());
+    if (Status status = close(); !status.ok()) return status;
+    if (counted.count() > kPageKeysMax) limit = kPageKeysMin;
+  }
+}
+
+}  // namespace ctl

@@ -1,0 +1,218 @@
+// history and diff: both read the events that the cluster still knows.
+#include <map>
+#include <ostream>
+
+#include "client/key_requests.h"
+#include "ctl/extra/changes.h"
+#include "ctl/extra/folder_walk.h"
+#include "ctl/extra/key_events.h"
+#include "ctl/extra/own_commands.h"
+#include "ctl/extra/readable.h"
+
+namespace ctl {
+namespace {
+
+using base::Code;
+using base::Status;
+using cli::fail;
+using cli::kExitBadArguments;
+using cli::kExitOk;
+using cli::parse_int;
+using client::set_prefix;
+using mvccpb::Event;
+using mvccpb::KeyValue;
+
+constexpr const char* kHistoryDetails =
+    R"(Shows what became of a key, oldest change first, as far back as the cluster remembers: compaction forgets.)";
+
+constexpr const char* kDiffDetails =
+    R"(Shows how the keys of a revision differ from those of a later one (0 or none: now): + is new, ~ changed, - gone.
+With two arguments the second is a revision if it is a number.)";
+
+constexpr int kTimeouts = 6;                  // may pass until a server has found the first of many changes
+constexpr size_t kChangesBytesMax = 1 << 30;  // changes are gathered before they are shown
+
+Status too_much() {
+  return Status(Code::kResourceExhausted, "too many changes to show at once: name a prefix or fewer revisions");
+}
+
+Exit open(const Invocation& invocation, Setup& setup, Connection& connection) {
+  return open_session(invocation, setup, connection, {Format::kSimple, Format::kJson});
+}
+
+// One key as of a revision (0: now).
+Status look_up(const AskRange& ask, const std::string& key, int64_t revision, etcdserverpb::RangeResponse& response) {
+  etcdserverpb::RangeRequest request;
+  request.set_key(key);
+  request.set_revision(revision);
+  return ask(request, response);
+}
+
+// --- history ----------------------------------------------------------------------------------------------------------------
+
+struct History {
+  std::optional<KeyValue> oldest;  // what remained of older changes
+  std::vector<Event> events;
+};
+
+Status read_history(Connection& connection, base::Duration patience, const AskRange& ask, const std::string& key,
+                    History& history) {
+  etcdserverpb::RangeResponse now;
+  Status status = look_up(ask, key, 0, now);
+  if (!status.ok()) return status;
+  int64_t from = 1;
+  for (;;) {
+    const auto events = new KeyEvents(connection, patience);  // until the process ends
+    size_t bytes = 0;
+    history = History();
+    if (from > 1) {
+      etcdserverpb::RangeResponse then;
+      status = look_up(ask, key, from, then);
+      if (status.ok() && !then.kvs().empty() && then.kvs(0).mod_revision() < from) history.oldest = then.kvs(0);
+    }
+    if (status.ok()) {
+      status = events->read(key, "", from, now.header().revision(), [&](const Event& event) {
+        bytes += event.ByteSizeLong();
+        if (bytes > kChangesBytesMax) return too_much();
+        history.events.push_back(event);
+        return Status();
+      });
+    }
+    // Compacted, perhaps once more since the last look.
+    if (status.code() != Code::kOutOfRange || events->compacted() <= from) return status;
+    from = events->compacted();
+  }
+}
+
+void print_event(const Event& event, const std::string*& before, bool is_json, bool colours, std::ostream& out) {
+  const KeyValue& pair = event.kv();
+  const bool deleted = event.type() == Event::DELETE;
+  if (is_json) {
+    std::string json =
+        "{\"revision\":" + std::to_string(pair.mod_revision()) + ",\"type\":" + (deleted ? "\"DELETE\"" : "\"PUT\"");
+    if (!deleted) append_json_bytes(json += ",\"version\":" + std::to_string(pair.version()) + ",", "value", pair.value());
+    out << json << "}\n";
+  } else {
+    const std::string title = "revision " + std::to_string(pair.mod_revision()) +
+                              (deleted ? ", deleted" : ", version " + std::to_string(pair.version()));
+    out << change_text(title, before, deleted ? nullptr : &pair.value(), colours);
+  }
+  before = deleted ? nullptr : &pair.value();
+}
+
+Exit run_history(const Invocation& invocation) {
+  if (invocation.arguments.size() != 1) return fail(kExitBadArguments, "history takes one key");
+  Setup setup;
+  Connection connection;
+  if (Exit exit = open(invocation, setup, connection); exit.code != kExitOk) return exit;
+  Terminal& terminal = invocation.terminal;
+  History history;
+  const Status status = read_history(connection, kTimeouts * setup.command_timeout, ask_range(connection, setup),
+                                     invocation.arguments[0], history);
+  if (!status.ok()) leave(invocation, failed(status));
+  const bool is_json = setup.printer->format() == Format::kJson, colours = wants_colours(terminal);
+  const std::string* before = nullptr;
+  Event oldest;
+  if (history.oldest) {
+    *oldest.mutable_kv() = *history.oldest;
+    print_event(oldest, before, is_json, colours, terminal.out);
+  }
+  for (const Event& event : history.events) print_event(event, before, is_json, colours, terminal.out);
+  if (!history.oldest && history.events.empty()) terminal.err << "no change of this key is known\n";
+  leave(invocation, Exit());
+}
+
+// --- diff -------------------------------------------------------------------------------------------------------------------
+
+struct Change {
+  std::optional<std::string> before, after;
+};
+
+struct DiffRange {
+  int64_t from = 0, to = 0;  // to 0: now
+  std::string prefix;
+};
+
+Exit read_arguments(const std::vector<std::string>& arguments, DiffRange& range) {
+  if (arguments.empty() || arguments.size() > 3)
+    return fail(kExitBadArguments, "diff takes a revision, perhaps another one, perhaps a prefix");
+  const base::Result<int64_t> from = parse_int(arguments[0], 10);
+  if (!from.ok() || *from <= 0) return fail(kExitBadArguments, "bad revision: " + shown_name(arguments[0]));
+  range.from = *from;
+  if (arguments.size() == 1) return Exit();
+  const base::Result<int64_t> to = parse_int(arguments[1], 10);
+  if (to.ok() && *to >= 0)
+    range.to = *to;
+  else if (arguments.size() == 2)
+    range.prefix = arguments[1];
+  else
+    return fail(kExitBadArguments, "bad revision: " + shown_name(arguments[1]));
+  if (arguments.size() == 3) range.prefix = arguments[2];
+  return Exit();
+}
+
+Status read_changes(Connection& connection, base::Duration patience, const AskRange& ask, DiffRange range,
+                    std::map<std::string, Change>& changes) {
+  // Any key that the user may read will do to learn whether both revisions are known.
+  const std::string key = range.prefix.empty() ? "a" : range.prefix;
+  etcdserverpb::RangeResponse response;
+  Status status = look_up(ask, key, range.from, response);
+  if (status.ok()) status = look_up(ask, key, range.to, response);
+  if (!status.ok()) return status;
+  if (range.to == 0) range.to = response.header().revision();
+  if (range.to < range.from) return Status(Code::kInvalidArgument, "the second revision is older than the first");
+  etcdserverpb::RangeRequest keys;
+  set_prefix(range.prefix, keys);
+  size_t bytes = 0;
+  const auto events = new KeyEvents(connection, patience);  // until the process ends
+  return events->read(keys.key(), keys.range_end(), range.from + 1, range.to, [&](const Event& event) {
+    bytes += event.ByteSizeLong();
+    if (bytes > kChangesBytesMax) return too_much();
+    const auto [at, is_first] = changes.try_emplace(event.kv().key());
+    if (is_first && event.has_prev_kv()) at->second.before = event.prev_kv().value();
+    at->second.after.reset();
+    if (event.type() != Event::DELETE) at->second.after = event.kv().value();
+    return Status();
+  });
+}
+
+Exit run_diff(const Invocation& invocation) {
+  DiffRange range;
+  if (Exit exit = read_arguments(invocation.arguments, range); exit.code != kExitOk) return exit;
+  Setup setup;
+  Connection connection;
+  if (Exit exit = open(invocation, setup, connection); exit.code != kExitOk) return exit;
+  Terminal& terminal = invocation.terminal;
+  std::map<std::string, Change> changes;
+  const Status status =
+      read_changes(connection, kTimeouts * setup.command_timeout, ask_range(connection, setup), range, changes);
+  if (!status.ok()) leave(invocation, failed(status));
+  const bool colours = wants_colours(terminal);
+  for (const auto& [key, change] : changes) {
+    if (change.before == change.after) continue;
+    const std::string* const before = change.before ? &*change.before : nullptr;
+    const std::string* const after = change.after ? &*change.after : nullptr;
+    terminal.out << (setup.printer->format() == Format::kJson ? change_json(key, before, after)
+                                                              : change_text(shown_name(key), before, after, colours));
+  }
+  leave(invocation, Exit());
+}
+
+}  // namespace
+
+std::unique_ptr<Command> make_history_command() {
+  auto command = std::make_unique<Command>("history <key>", "Shows what became of a key, change by change");
+  command->details = kHistoryDetails;
+  command->run = run_history;
+  return command;
+}
+
+std::unique_ptr<Command> make_diff_command() {
+  auto command =
+      std::make_unique<Command>("diff <revision> [revision] [prefix]", "Shows which keys changed between two revisions");
+  command->details = kDiffDetails;
+  command->run = run_diff;
+  return command;
+}
+
+}  // namespace ctl

@@ -1,0 +1,77 @@
+#include "ctl/extra/key_events.h"
+
+#include "ctl/interrupts.h"
+#include "net/spawn.h"
+
+namespace ctl {
+
+using base::Code;
+using base::Status;
+
+namespace {
+
+constexpr auto kProgressInterval = std::chrono::milliseconds(50);
+
+}  // namespace
+
+Status KeyEvents::read(const std::string& key, const std::string& range_end, int64_t from, int64_t to,
+                       std::function<Status(const mvccpb::Event&)> visit) {
+  if (from > to) return Status();
+  visit_ = std::move(visit);
+  to_ = to;
+  etcdserverpb::WatchCreateRequest request;
+  request.set_key(key);
+  request.set_range_end(range_end);
+  request.set_start_revision(from);
+  request.set_prev_kv(true);
+  watcher_.watch(request, [this](std::optional<client::WatchUpdate> update) { return take(std::move(update)); });
+  net::spawn(connection_.loop.get_executor(), "progress", ask_progress());
+  while (!ended_) {
+    const auto told = [this, before = updates_] { return ended_ || updates_ != before; };
+    if (run_loop_for(connection_.loop, patience_, told)) continue;
+    end(Status(Code::kDeadlineExceeded, "no word about how far the history is read; if this is a proxy, ask a member itself"));
+  }
+  return status_;
+}
+
+asio::awaitable<void> KeyEvents::take(std::optional<client::WatchUpdate> update) {
+  ++updates_;
+  if (ended_) co_return;
+  if (!update) {
+    end(Status(Code::kCancelled, "watch is canceled by the server"));
+    co_return;
+  }
+  const etcdserverpb::WatchResponse& response = update->response;
+  if (response.canceled()) {
+    compacted_ = response.compact_revision();
+    end(Status(compacted_ > 0 ? Code::kOutOfRange : Code::kCancelled, update->error));
+    co_return;
+  }
+  for (const mvccpb::Event& event : response.events()) {
+    const bool late = event.kv().mod_revision() > to_;
+    Status status;
+    if (!late) status = visit_(event);
+    if (!late && status.ok()) continue;
+    end(std::move(status));
+    co_return;
+  }
+  // Sent only when the watch has caught up.
+  if (client::is_progress(response) && response.header().revision() >= to_) end(Status());
+}
+
+// Again and again: a server does not answer before the watch has caught up.
+asio::awaitable<void> KeyEvents::ask_progress() {
+  asio::steady_timer timer(connection_.loop);
+  while (!ended_) {
+    co_await watcher_.request_progress();
+    timer.expires_after(kProgressInterval);
+    co_await timer.async_wait(asio::use_awaitable);
+  }
+}
+
+void KeyEvents::end(Status status) {
+  status_ = std::move(status);
+  ended_ = true;
+}
+
+}  // namespace ctl

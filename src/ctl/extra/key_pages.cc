@@ -1,0 +1,57 @@
+#include "ctl/extra/key_pages.h"
+
+#include "client/key_requests.h"
+#include "ctl/interrupts.h"
+
+namespace ctl {
+
+using base::Code;
+using base::Result;
+using base::Status;
+using client::keys_a_page;
+using client::set_prefix;
+
+namespace {
+
+// Few keys first: their values may be large. A server written in Go counts all keys behind a page for each page, so few large
+// ones are better than many small ones.
+constexpr int64_t kPageKeysMax = 20'000, kPageKeysFirst = 64;
+
+}  // namespace
+
+KeyPages::KeyPages(Connection& connection, base::Duration page_timeout, const std::string& prefix, int64_t revision)
+    : connection_(connection), page_timeout_(page_timeout) {
+  set_prefix(prefix, request_);
+  request_.set_revision(revision);
+  request_.set_limit(kPageKeysFirst);
+}
+
+void KeyPages::ask() {
+  answer_ = std::make_shared<Answer>();
+  connection_.client->unary("/etcdserverpb.KV/Range", request_.SerializeAsString(), client::Retry::kRead, std::nullopt,
+                            [answer = answer_](Result<std::string> got) { *answer = std::move(got); });
+  if (connection_.loop.stopped()) connection_.loop.restart();
+  connection_.loop.poll();  // sends it
+}
+
+Status KeyPages::next(etcdserverpb::RangeResponse& page) {
+  page.Clear();
+  if (ended_) return Status();
+  if (answer_ == nullptr) ask();
+  if (!run_loop_for(connection_.loop, page_timeout_, [this] { return answer_->has_value(); })) {
+    return Status(Code::kDeadlineExceeded, "context deadline exceeded");
+  }
+  const Result<std::string> answer = std::move(**answer_);
+  answer_.reset();
+  if (!answer.ok()) return answer.status();
+  if (!page.ParseFromString(*answer)) return Status(Code::kInternal, "bad answer to a Range");
+  if (request_.revision() <= 0) request_.set_revision(page.header().revision());
+  ended_ = !page.more() || page.kvs().empty();
+  if (ended_) return Status();
+  request_.set_key(page.kvs().rbegin()->key() + '\0');
+  request_.set_limit(keys_a_page(page, kPageKeysMax));
+  ask();
+  return Status();
+}
+
+}  // namespace ctl

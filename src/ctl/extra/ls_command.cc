@@ -1,0 +1,195 @@
+// ls and tree: the same walk, printed as it comes or gathered first.
+#include <algorithm>
+#include <ostream>
+
+#include "api/usage.h"
+#include "cli/text.h"
+#include "ctl/extra/folder_walk.h"
+#include "ctl/extra/own_commands.h"
+#include "ctl/extra/readable.h"
+
+namespace ctl {
+namespace {
+
+using base::Code;
+using base::Status;
+using cli::fail;
+using cli::formatted;
+using cli::humanize_bytes;
+using cli::kExitBadArguments;
+using cli::kExitOk;
+
+constexpr const char* kLsDetails =
+    R"(Lists what lies below a prefix, one level deep: "/" ends the name of a folder. Each line has the number of keys
+and the name; a folder's ends with "/". Folders are skipped, not read, so that millions of keys below one cost little.)";
+
+constexpr const char* kTreeDetails =
+    R"(Draws the keys below a prefix as a tree: "/" ends the name of a folder. Behind a folder stands how
+many keys are in it.)";
+
+constexpr uint64_t kDepthMax = 64;             // what lies deeper is counted, not shown
+constexpr size_t kTreeEntriesMax = 1'000'000;  // a tree is gathered before it is drawn
+
+struct LsOptions {
+  bool sizes = false;
+  uint64_t depth = 0;
+};
+
+// Connects and walks. The format is judged first.
+Exit walk(const Invocation& invocation, LsOptions options, bool& is_json, const std::function<Status(FolderEntry)>& visit) {
+  if (invocation.arguments.size() > 1) return fail(kExitBadArguments, invocation.command.name() + " takes one prefix");
+  Setup setup;
+  Connection connection;
+  Exit exit = prepare(invocation, setup, {Format::kSimple, Format::kJson});
+  if (exit.code != kExitOk) return exit;
+  is_json = setup.printer->format() == Format::kJson;
+  exit = connect(setup.config, connection);
+  if (exit.code != kExitOk) return exit;
+  const WalkOptions what{invocation.arguments.empty() ? "" : invocation.arguments[0], options.depth, options.sizes};
+  const Status status = walk_folders(what, ask_range(connection, setup), visit);
+  return status.ok() ? Exit() : failed(status);
+}
+
+// Without the closing brace: a tree's folder has entries to add.
+std::string json_entry(std::string_view name, const FolderEntry& entry, bool sizes) {
+  std::string json = "{";
+  append_json_bytes(json, "name", name);
+  json += ",\"folder\":" + std::string(entry.is_folder ? "true" : "false") + ",\"keys\":" + std::to_string(entry.keys);
+  if (sizes) json += ",\"bytes\":" + std::to_string(entry.bytes);
+  return json;
+}
+
+Exit run_ls(const Invocation& invocation, LsOptions options) {
+  options.depth = 1;
+  std::ostream& out = invocation.terminal.out;
+  bool is_json = false;
+  FolderEntry total;
+  bool first = true;
+  const Exit exit = walk(invocation, options, is_json, [&](const FolderEntry& entry) {
+    total.keys += entry.keys;
+    total.bytes += entry.bytes;
+    if (is_json) {
+      out << (first ? "{\"entries\":[" : ",") << json_entry(entry.name, entry, options.sizes) << "}";
+    } else {
+      out << formatted("%10llu  ", static_cast<unsigned long long>(entry.keys));
+      if (options.sizes) out << formatted("%7s  ", humanize_bytes(entry.bytes).c_str());
+      out << shown_name(entry.name) << "\n";
+    }
+    first = false;
+    return Status();
+  });
+  if (exit.code != kExitOk || !is_json) return exit;
+  out << (first ? "{\"entries\":[" : "") << "],\"keys\":" << total.keys;
+  if (options.sizes) out << ",\"bytes\":" << total.bytes;
+  out << "}\n";
+  return exit;
+}
+
+// Draws entries that are sorted by name, so that those of a folder stand together.
+class Tree {
+ public:
+  Tree(const std::vector<FolderEntry>& entries, bool sizes, std::ostream& out) : entries_(entries), sizes_(sizes), out_(out) {}
+
+  // Those from `begin` to `end`, which share their first `prefix_size` bytes. `name_from`: where the names shown begin.
+  void draw(size_t begin, size_t end, size_t prefix_size, size_t name_from, const std::string& indent) const {
+    while (begin < end) {
+      const Group group = group_at(begin, end, prefix_size);
+      const bool top = name_from == 0, last = group.end == end;
+      out_ << indent << (top ? "" : last ? "└── " : "├── ") << shown_name(group.sum.name.substr(name_from));
+      if (group.sum.is_folder || sizes_) out_ << "  (";
+      if (group.sum.is_folder) out_ << group.sum.keys << (sizes_ ? ", " : "");
+      if (sizes_) out_ << humanize_bytes(group.sum.bytes);
+      out_ << (group.sum.is_folder || sizes_ ? ")\n" : "\n");
+      if (group.has_entries) {
+        const size_t size = group.sum.name.size();
+        draw(begin, group.end, size, size, top ? indent : indent + (last ? "    " : "│   "));
+      }
+      begin = group.end;
+    }
+  }
+
+  void write_json(size_t begin, size_t end, size_t prefix_size, size_t name_from) const {
+    out_ << "[";
+    while (begin < end) {
+      const Group group = group_at(begin, end, prefix_size);
+      out_ << json_entry(std::string_view(group.sum.name).substr(name_from), group.sum, sizes_);
+      if (group.has_entries) {
+        out_ << ",\"entries\":";
+        write_json(begin, group.end, group.sum.name.size(), group.sum.name.size());
+      }
+      out_ << (group.end == end ? "}" : "},");
+      begin = group.end;
+    }
+    out_ << "]";
+  }
+
+ private:
+  struct Group {
+    FolderEntry sum;
+    size_t end;
+    bool has_entries;  // not so for a key, nor for a folder that was skipped
+  };
+
+  Group group_at(size_t begin, size_t end, size_t prefix_size) const {
+    const FolderEntry& first = entries_[begin];
+    const size_t size = api::folder_size(first.name, prefix_size, 1);
+    if (size == 0 || (first.is_folder && size == first.name.size())) return {first, begin + 1, false};
+    Group group{{first.name.substr(0, size), true, 0, 0}, begin, true};
+    for (; group.end < end && entries_[group.end].name.starts_with(group.sum.name); ++group.end) {
+      group.sum.keys += entries_[group.end].keys;
+      group.sum.bytes += entries_[group.end].bytes;
+    }
+    return group;
+  }
+
+  const std::vector<FolderEntry>& entries_;
+  const bool sizes_;
+  std::ostream& out_;
+};
+
+Exit run_tree(const Invocation& invocation, LsOptions options) {
+  if (options.depth == 0 || options.depth > kDepthMax) options.depth = kDepthMax;
+  std::vector<FolderEntry> entries;
+  bool is_json = false;
+  const Exit exit = walk(invocation, options, is_json, [&](FolderEntry entry) {
+    if (entries.size() == kTreeEntriesMax) {
+      return Status(Code::kResourceExhausted, "more than " + std::to_string(kTreeEntriesMax) +
+                                                  " entries: name a longer prefix, or fewer levels with --depth");
+    }
+    entries.push_back(std::move(entry));
+    return Status();
+  });
+  if (exit.code != kExitOk) return exit;
+  const size_t prefix_size = invocation.arguments.empty() ? 0 : invocation.arguments[0].size();
+  std::ostream& out = invocation.terminal.out;
+  const Tree tree(entries, options.sizes, out);
+  if (!is_json) {
+    tree.draw(0, entries.size(), prefix_size, 0, "");
+    return exit;
+  }
+  out << "{\"entries\":";
+  tree.write_json(0, entries.size(), prefix_size, 0);
+  out << "}\n";
+  return exit;
+}
+
+}  // namespace
+
+std::unique_ptr<Command> make_ls_command() {
+  auto command = std::make_unique<Command>("ls [options] [prefix]", "Lists keys and folders of keys, one level deep");
+  LsOptions& options = command->run_with(run_ls);
+  command->flags().add("size", &options.sizes, "show the bytes of keys and values too; reads all of them", 's');
+  command->details = kLsDetails;
+  return command;
+}
+
+std::unique_ptr<Command> make_tree_command() {
+  auto command = std::make_unique<Command>("tree [options] [prefix]", "Draws the keys below a prefix as a tree");
+  LsOptions& options = command->run_with(run_tree);
+  command->flags().add("size", &options.sizes, "show the bytes of keys and values too; reads all of them", 's');
+  command->flags().add("depth", &options.depth, "levels to show (0: all); what lies deeper is only counted", 'L');
+  command->details = kTreeDetails;
+  return command;
+}
+
+}  // namespace ctl

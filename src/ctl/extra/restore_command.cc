@@ -1,0 +1,252 @@
+#include <csignal>
+#include <ostream>
+
+#include "backup/replay.h"
+#include "base/bytes.h"
+#include "cli/progress_line.h"
+#include "client/key_requests.h"
+#include "ctl/commands/mirror.h"
+#include "ctl/extra/changes.h"
+#include "ctl/extra/key_pages.h"
+#include "ctl/extra/own_commands.h"
+#include "ctl/extra/readable.h"
+#include "ctl/extra/scratch_folder.h"
+#include "ctl/session.h"
+#include "net/interruption.h"
+
+namespace ctl {
+namespace {
+
+using base::Code;
+using base::Result;
+using base::Status;
+using cli::fail;
+using cli::kExitBadArguments;
+using cli::kExitError;
+using cli::kExitInterrupted;
+using cli::kExitOk;
+using cli::ProgressLine;
+using client::set_prefix;
+
+constexpr const char* kRestoreDetails =
+    R"(Puts the keys that begin with --prefix back to what they were at a moment, out of the backup that members keep
+with --backup-url: changed and deleted ones come back, those made since are deleted. Each change is shown and then made, many in
+one transaction, which is refused if somebody has changed one of its keys meanwhile: run it again then. --dry-run only shows.
+Keys with a lease, then or now, are left alone: whoever held the lease is gone, or at work. --leased takes them, too, and puts
+them without a lease.)";
+
+struct RestoreOptions {
+  std::string from, at, prefix, key_file, cluster_id;
+  int64_t revision = 0;
+  bool dry_run = false, leased = false;
+  uint64_t txn_ops_max = 128;
+};
+
+// Goes through the keys of then and of now at once, both in order.
+class Restore {
+ public:
+  Restore(Connection& connection, const Setup& setup, const RestoreOptions& options, Terminal& terminal,
+          const net::Interruption& interruption)
+      : connection_(connection),
+        setup_(setup),
+        options_(options),
+        terminal_(terminal),
+        interruption_(interruption),
+        colours_(wants_colours(terminal)),
+        is_json_(setup.printer->format() == Format::kJson),
+        pages_(connection, setup.command_timeout, options.prefix, 0),
+        batch_(std::max<uint64_t>(1, options.txn_ops_max)) {}
+
+  Status run(const backup::Past& past) {
+    etcdserverpb::RangeRequest range;
+    set_prefix(options_.prefix, range);
+    Status done = next_page();
+    if (done.ok()) {
+      done = past.store().read(range.key(), range.range_end(), [this](std::string_view bytes) {
+        mvccpb::KeyValue then;
+        if (!then.ParseFromArray(bytes.data(), static_cast<int>(bytes.size())))
+          return Status(Code::kDataLoss, "a pair is damaged");
+        return take(&then);
+      });
+    }
+    if (done.ok()) done = take(nullptr);
+    return done.ok() ? send() : done;
+  }
+
+  void report(const backup::Replayed& reached) const {
+    std::ostream& out = terminal_.out;
+    if (is_json_) {
+      if (options_.dry_run) return;  // the changes were the answer
+      out << "{\"restored\":" << changed_ << ",\"unchanged\":" << unchanged_ << ",\"left_out\":" << left_out_
+          << ",\"revision\":" << reached.revision << "}\n";
+      return;
+    }
+    out << (options_.dry_run ? "would change " : "changed ") << changed_ << " keys to what they were at revision "
+        << reached.revision << " (" << backup::time_text(reached.unix_ms) << ")";
+    if (unchanged_ > 0) out << ", " << unchanged_ << " are the same";
+    if (left_out_ > 0) out << ", " << left_out_ << " with a lease left alone";
+    out << "\n";
+  }
+  uint64_t changed() const { return changed_; }
+
+ private:
+  Status next_page() {
+    if (interruption_.came()) return Status(Code::kCancelled, "interrupted");
+    at_ = 0;
+    return pages_.next(page_);
+  }
+
+  // Of the keys of now those before `then`, and the one that has its name. Null: all that are left.
+  Status take(const mvccpb::KeyValue* then) {
+    while (at_ < page_.kvs_size() && (then == nullptr || page_.kvs(at_).key() <= then->key())) {
+      const mvccpb::KeyValue now = page_.kvs(at_);
+      if (++at_ == page_.kvs_size()) {
+        if (Status read = next_page(); !read.ok()) return read;
+      }
+      const bool same_key = then != nullptr && now.key() == then->key();
+      if (Status done = change(&now, same_key ? then : nullptr); !done.ok() || same_key) return done;
+    }
+    return then == nullptr ? Status() : change(nullptr, then);
+  }
+
+  // One of them is null at most.
+  Status change(const mvccpb::KeyValue* now, const mvccpb::KeyValue* then) {
+    if (now != nullptr && then != nullptr && now->value() == then->value()) {
+      ++unchanged_;
+      return {};
+    }
+    const bool leased = (now != nullptr && now->lease() != 0) || (then != nullptr && then->lease() != 0);
+    if (leased && !options_.leased) {
+      ++left_out_;
+      return {};
+    }
+    const std::string& key = now != nullptr ? now->key() : then->key();
+    const std::string *before = now != nullptr ? &now->value() : nullptr, *after = then != nullptr ? &then->value() : nullptr;
+    if (!batch_.takes(key, after != nullptr ? after->size() : 0)) {
+      if (Status sent = send(); !sent.ok()) return sent;
+    }
+    if (!is_json_ || options_.dry_run) {
+      terminal_.out << (is_json_ ? change_json(key, before, after) : change_text(shown_name(key), before, after, colours_));
+    }
+    etcdserverpb::Compare& compare = *guards_.add_compare();
+    compare.set_key(key);
+    compare.set_target(etcdserverpb::Compare::MOD);
+    compare.set_result(etcdserverpb::Compare::EQUAL);
+    compare.set_mod_revision(now != nullptr ? now->mod_revision() : 0);
+    after != nullptr ? batch_.put(key, *after) : batch_.erase(key);
+    return {};
+  }
+
+  Status send() {
+    if (batch_.empty()) return {};
+    const size_t count = batch_.size();
+    etcdserverpb::TxnRequest request = batch_.request();
+    request.mutable_compare()->Swap(guards_.mutable_compare());
+    batch_.clear();
+    guards_.Clear();
+    if (interruption_.came()) return Status(Code::kCancelled, "interrupted");
+    // Nothing is changed that nobody was shown.
+    if (!terminal_.out.flush()) return Status(Code::kUnknown, "cannot write to standard output");
+    if (!options_.dry_run) {
+      etcdserverpb::TxnResponse response;
+      const Status done = connection_.client->call("/etcdserverpb.KV/Txn", request, client::Retry::kWrite,
+                                                   connection_.deadline(setup_), response);
+      if (!done.ok()) return done;
+      if (!response.succeeded()) {
+        return Status(Code::kAborted, "somebody has changed one of the last " + std::to_string(count) +
+                                          " keys meanwhile: they were left as they are; run it again");
+      }
+    }
+    changed_ += count;
+    return {};
+  }
+
+  Connection& connection_;
+  const Setup& setup_;
+  const RestoreOptions& options_;
+  Terminal& terminal_;
+  const net::Interruption& interruption_;
+  const bool colours_, is_json_;
+  KeyPages pages_;
+  etcdserverpb::RangeResponse page_;  // of the keys of now
+  int at_ = 0;                        // in it
+  MirrorBatch batch_;
+  etcdserverpb::TxnRequest guards_;  // the compares of the batch
+  uint64_t changed_ = 0, unchanged_ = 0, left_out_ = 0;
+};
+
+// The backup of the cluster that --cluster-id names, or else of the one we talk to: never of another by chance.
+Result<backup::Cluster> find_cluster(backup::Archive& archive, const RestoreOptions& options, Connection& connection,
+                                     const Setup& setup) {
+  if (!options.cluster_id.empty()) return archive.cluster(options.cluster_id);
+  etcdserverpb::StatusResponse status;
+  const Status asked = connection.client->call("/etcdserverpb.Maintenance/Status", etcdserverpb::StatusRequest(),
+                                               client::Retry::kRead, connection.deadline(setup), status);
+  return asked.ok() ? archive.cluster(base::hex(status.header().cluster_id())) : asked;
+}
+
+// `scratch` must outlive what is opened.
+Result<std::unique_ptr<backup::Past>> open_past(const Invocation& invocation, const RestoreOptions& options,
+                                                const backup::Moment& moment, backup::Archive& archive, Connection& connection,
+                                                const Setup& setup, ScratchFolder& scratch) {
+  const Result<backup::Cluster> cluster = find_cluster(archive, options, connection, setup);
+  if (!cluster.ok()) return cluster.status();
+  if (Status made = scratch.make("restore"); !made.ok()) return made;
+  ProgressLine line(invocation.terminal.err, "replaying");
+  // Below it: what is there is removed and made again, and nobody else may take its place meanwhile.
+  return backup::Past::open(archive, *cluster, moment, scratch.path() + "/store", line.progress());
+}
+
+Exit run_restore(const Invocation& invocation, const RestoreOptions& options) {
+  if (!invocation.arguments.empty()) return fail(kExitBadArguments, "restore takes no arguments, only flags");
+  if (options.from.empty()) return fail(kExitBadArguments, "restore needs --from, the URL of a backup");
+  if (!invocation.command.flags().changed("prefix")) {
+    return fail(kExitBadArguments, "restore needs --prefix, which keys to put back; --prefix '' takes all");
+  }
+  const Result<backup::Moment> moment = backup::Moment::parse(options.revision, options.at);
+  if (!moment.ok()) return fail(kExitBadArguments, std::string(moment.status().text()));
+  if (!moment->revision && !moment->unix_ms) return fail(kExitBadArguments, "restore needs --at or --revision");
+  Setup setup;
+  Connection connection;
+  Exit exit = open_session(invocation, setup, connection, {Format::kSimple, Format::kJson});
+  if (exit.code != kExitOk) return exit;
+  const Result<std::unique_ptr<backup::Archive>> archive = backup::Archive::open(options.from, options.key_file);
+  if (!archive.ok()) return failed(archive.status());
+  std::signal(SIGPIPE, SIG_IGN);  // a reader of the output that is gone is an error of writing, and the folder below is removed
+  ScratchFolder scratch;
+  const net::Interruption interruption([&archive] { (*archive)->place().abort(); });
+  const Result<std::unique_ptr<backup::Past>> past =
+      open_past(invocation, options, *moment, **archive, connection, setup, scratch);
+  if (interruption.came()) return fail(kExitInterrupted, "interrupted");
+  if (!past.ok()) return failed(past.status());
+  Restore restore(connection, setup, options, invocation.terminal, interruption);
+  const Status done = restore.run(**past);
+  if (!done.ok()) {
+    const std::string so_far = restore.changed() > 0 ? "; " + std::to_string(restore.changed()) + " keys are back already" : "";
+    return fail(interruption.came() ? kExitInterrupted : kExitError, std::string(done.text()) + so_far);
+  }
+  restore.report((*past)->reached());
+  return exit;
+}
+
+}  // namespace
+
+std::unique_ptr<Command> make_restore_command() {
+  auto command = std::make_unique<Command>("restore --from {url} --at {time} --prefix {prefix} [options]",
+                                           "Puts keys back to what they were at a moment, out of a backup");
+  RestoreOptions& options = command->run_with(run_restore);
+  FlagSet& flags = command->flags();
+  flags.add("from", &options.from, "the backup: what members were given as --backup-url");
+  flags.add("at", &options.at, "as of this time, like 2026-12-18T03:00:00Z");
+  flags.add("revision", &options.revision, "as of this revision");
+  flags.add("prefix", &options.prefix, "keys that begin with this");
+  flags.add("dry-run", &options.dry_run, "change nothing; show what would change");
+  flags.add("leased", &options.leased, "take keys with a lease, too; they come back without it");
+  flags.add("max-txn-ops", &options.txn_ops_max, "changes in one transaction");
+  flags.add("backup-key-file", &options.key_file, "the keys that the backup was encrypted with");
+  flags.add("cluster-id", &options.cluster_id, "whose backup; the default is that of the cluster that is asked");
+  command->details = kRestoreDetails;
+  return command;
+}
+
+}  // namespace ctl

@@ -1,0 +1,28 @@
+#include "ctl/extra/scratch_folder.h"
+
+#include <stdlib.h>
+
+#include <cerrno>
+#include <filesystem>
+
+#include "net/sys.h"
+
+namespace ctl {
+
+using base::Status;
+
+ScratchFolder::~ScratchFolder() {
+  std::error_code ignored;
+  if (!path_.empty() && !kept_) std::filesystem::remove_all(path_, ignored);
+}
+
+Status ScratchFolder::make(std::string_view command) {
+  std::error_code error;
+  std::string path = std::filesystem::temp_directory_path(error).string() + "/etcdctl-" + std::string(command) + "-XXXXXX";
+  if (!error && ::mkdtemp(path.data()) == nullptr) error.assign(errno, std::generic_category());
+  if (error) return Status(base::Code::kUnknown, "cannot make a temporary folder: " + net::errno_text(error.value()));
+  path_ = std::move(path);
+  return {};
+}
+
+}  // namespace ctl

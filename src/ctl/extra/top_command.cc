@@ -1,0 +1,352 @@
+#include <sys/ioctl.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <array>
+#include <bit>
+#include <cmath>
+#include <map>
+#include <optional>
+#include <ostream>
+
+#include "api/usage.h"
+#include "base/text/utf8.h"
+#include "browse.pb.h"
+#include "cli/text.h"
+#include "ctl/extra/own_commands.h"
+#include "ctl/extra/readable.h"
+#include "ctl/interrupts.h"
+
+namespace ctl {
+namespace {
+
+using base::Code;
+using base::Result;
+using base::Status;
+using browsepb::FolderTraffic;
+using browsepb::SlowCall;
+using cli::fail;
+using cli::formatted;
+using cli::humanize_bytes;
+using cli::kExitBadArguments;
+using cli::kExitError;
+using cli::kExitOk;
+
+constexpr const char* kTopDetails =
+    R"(Shows what the members are asked for, the busiest folders first: reads and writes, bytes of requests and answers, and
+how many connections they came on, all a second and as counted in the last few seconds; then the slowest calls of the last
+minute. Keys of Kubernetes are added up by resource. What watches are sent is not counted. On a terminal it goes on until it
+is interrupted, also while members are away.
+
+Members count only while somebody looks, so that the first figures come after up to three seconds.)";
+
+constexpr auto kInterval = std::chrono::seconds(2);
+constexpr auto kFirstPatience = std::chrono::seconds(4);  // for members that have only begun to count
+constexpr auto kPatience = std::chrono::seconds(1);       // then it is shown without those that have not answered
+constexpr size_t kClientWords = 8;                        // of the bits that connections are hashed to
+constexpr const char* kErase = "\x1b[H\x1b[J";
+
+struct TopOptions {
+  bool cluster = false, once = false;
+  uint64_t depth = 0, limit = 20;
+};
+
+struct Load {
+  double reads = 0, writes = 0, bytes_in = 0, bytes_out = 0;  // a second
+  std::array<uint64_t, kClientWords> clients{};
+
+  void add(const FolderTraffic& folder, double seconds) {
+    reads += static_cast<double>(folder.reads()) / seconds;
+    writes += static_cast<double>(folder.writes()) / seconds;
+    bytes_in += static_cast<double>(folder.bytes_in()) / seconds;
+    bytes_out += static_cast<double>(folder.bytes_out()) / seconds;
+    for (int i = 0; i < std::min<int>(folder.clients_size(), kClientWords); ++i) clients[i] |= folder.clients(i);
+  }
+  double calls() const { return reads + writes; }
+  // Linear counting: how many were probably hashed when so many bits are still clear.
+  int64_t client_count() const {
+    int set = 0;
+    for (const uint64_t word : clients) set += std::popcount(word);
+    constexpr double kBits = 64 * kClientWords;
+    return std::llround(-kBits * std::log(std::max(1.0, kBits - set) / kBits));
+  }
+};
+
+// What was found out in one round.
+struct Picture {
+  std::map<std::string, Load, std::less<>> folders;
+  Load total;
+  std::vector<SlowCall> slowest;
+  std::vector<std::pair<std::string, std::string>> silent;  // endpoint, why it tells nothing
+  size_t told = 0;
+};
+
+// Is asked again and again. What it answers comes when it comes.
+struct Member {
+  std::string endpoint;
+  std::unique_ptr<client::Client> client;  // null: logging in has failed
+  bool is_asked = false;                   // and has not answered
+  std::optional<browsepb::TrafficResponse> told;
+  std::string error;    // why it last told nothing
+  std::string refusal;  // why it could not be reached; empty: it was
+};
+using Members = std::vector<std::unique_ptr<Member>>;
+
+Exit connect_to(const Setup& setup, Connection& connection, Member& member) {
+  client::ClientConfig config = config_for(setup, member.endpoint);
+  config.quiet = true;  // What fails stands in the picture.
+  config.on_dialed = [&member, others = setup.config.on_dialed](const std::string& endpoint, const Status& outcome) {
+    member.refusal = outcome.text();
+    others(endpoint, outcome);
+  };
+  const Exit exit = connect(config, connection);
+  member.client = std::move(connection.client);
+  member.error = exit.error;
+  return exit;
+}
+
+std::string reason(const Status& status) {
+  if (status.code() == Code::kUnimplemented) return "another etcd, which does not count what it is asked for";
+  return std::string(status.text());
+}
+
+void ask(const Setup& setup, Connection& connection, Member& member) {
+  if (member.client == nullptr && connect_to(setup, connection, member).code != kExitOk) return;
+  if (member.is_asked) return;
+  member.is_asked = true;
+  member.told.reset();
+  member.client->unary("/browsepb.Browse/Traffic", "", client::Retry::kRead, connection.deadline(setup),
+                       [&member](const Result<std::string>& answer) {
+                         member.is_asked = false;
+                         member.error = answer.ok() ? "" : reason(answer.status());
+                         if (answer.ok() && !member.told.emplace().ParseFromString(*answer)) {
+                           member.told.reset();
+                           member.error = "bad answer to Traffic";
+                         }
+                       });
+}
+
+std::string why_silent(const Member& member) {
+  if (!member.refusal.empty()) return member.refusal;
+  return member.error.empty() ? "no answer yet" : member.error;
+}
+
+Picture gather(const Members& members, std::string_view prefix, const TopOptions& options) {
+  Picture out;
+  for (const std::unique_ptr<Member>& member : members) {
+    if (!member->told) {
+      out.silent.emplace_back(member->endpoint, why_silent(*member));
+      continue;
+    }
+    ++out.told;
+    const double seconds = std::max<double>(1, static_cast<double>(member->told->window_ms())) / 1000;
+    for (const FolderTraffic& folder : member->told->folders()) {
+      if (!folder.folder().starts_with(prefix)) continue;
+      out.folders[std::string(api::usage_part(folder.folder(), prefix.size(), options.depth))].add(folder, seconds);
+      out.total.add(folder, seconds);
+    }
+    for (const SlowCall& call : member->told->slowest()) {
+      if (call.key().starts_with(prefix)) out.slowest.push_back(call);
+    }
+  }
+  std::ranges::stable_sort(out.slowest, std::greater<>(), &SlowCall::took_us);
+  return out;
+}
+
+using Folder = std::pair<std::string_view, const Load*>;
+
+std::vector<Folder> busiest(const Picture& picture, uint64_t limit) {
+  std::vector<Folder> folders;
+  for (const auto& [name, load] : picture.folders) folders.emplace_back(name, &load);
+  std::ranges::stable_sort(folders, [](const Folder& a, const Folder& b) { return a.second->calls() > b.second->calls(); });
+  if (limit > 0 && folders.size() > limit) folders.resize(limit);
+  return folders;
+}
+
+std::string json_of(const Picture& picture, const TopOptions& options) {
+  const auto members = [](const Load& load) {
+    return formatted("\"reads\":%.1f,\"writes\":%.1f,\"bytes_in\":%.0f,\"bytes_out\":%.0f,\"clients\":%lld}", load.reads,
+                     load.writes, load.bytes_in, load.bytes_out, static_cast<long long>(load.client_count()));
+  };
+  std::string json = "{\"folders\":[";
+  for (const auto& [name, load] : busiest(picture, options.limit)) {
+    if (!json.ends_with('[')) json += ',';
+    append_json_bytes(json += '{', "name", name);
+    json += "," + members(*load);
+  }
+  json += "],\"total\":{" + members(picture.total) + ",\"slowest\":[";
+  for (const SlowCall& call : picture.slowest) {
+    if (!json.ends_with('[')) json += ',';
+    append_json_bytes(json += '{', "method", call.method());
+    append_json_bytes(json += ',', "key", call.key());
+    append_json_bytes(json += ',', "client", call.client());
+    json += formatted(",\"ms\":%.3f,\"seconds_ago\":%.1f}", static_cast<double>(call.took_us()) / 1000,
+                      static_cast<double>(call.ago_ms()) / 1000);
+  }
+  json += "],\"silent\":[";
+  for (const auto& [endpoint, why] : picture.silent) {
+    if (!json.ends_with('[')) json += ',';
+    append_json_bytes(json += '{', "endpoint", endpoint);
+    append_json_bytes(json += ',', "why", why);
+    json += '}';
+  }
+  return json + "]}\n";
+}
+
+// How much there is room for; 0: any.
+struct Room {
+  size_t rows = 0, columns = 0;
+};
+
+Room terminal_room() {
+  winsize size{};
+  if (::ioctl(STDOUT_FILENO, TIOCGWINSZ, &size) != 0) return {};
+  return {size.ws_row, size.ws_col};
+}
+
+std::string slowest_text(const Picture& picture, size_t shown_max) {
+  constexpr int64_t kSlowFromUs = 1000;
+  std::string out;
+  for (size_t i = 0; i < std::min(picture.slowest.size(), shown_max); ++i) {
+    const SlowCall& call = picture.slowest[i];
+    if (call.took_us() < kSlowFromUs) break;
+    if (i == 0) out += "\n SLOWEST  AGO  CALL\n";
+    out +=
+        formatted("%5.0f ms %3.0fs  ", static_cast<double>(call.took_us()) / 1000, static_cast<double>(call.ago_ms()) / 1000);
+    out += shown_name(call.method().substr(call.method().rfind('.') + 1)) + " ";
+    if (!call.key().empty()) out += shown_name(call.key()) + " ";
+    out += "from " + shown_name(call.client()) + "\n";
+  }
+  return out;
+}
+
+// A narrow terminal gets fewer figures, so that the names are seen; a low one fewer slow calls and folders.
+std::string text_of(const Picture& picture, const TopOptions& options, Room room) {
+  constexpr size_t kSlowestShown = 10, kRowsMin = 12, kColumnsMin = 72;
+  const bool narrow = room.columns > 0 && room.columns < kColumnsMin;
+  std::string end = slowest_text(picture, room.rows == 0 ? kSlowestShown : std::min(kSlowestShown, room.rows / 4));
+  for (const auto& [endpoint, why] : picture.silent) end += "\n" + shown_name(endpoint) + ": " + shown_name(why) + "\n";
+  std::string out = narrow ? "  READS/S  WRITES/S  NAME\n" : "  READS/S  WRITES/S      IN/S     OUT/S  CLIENTS  NAME\n";
+  const auto line = [&out, narrow](const Load& load, const std::string& name) {
+    out += formatted("%9.1f %9.1f  ", load.reads, load.writes);
+    if (!narrow) {
+      out +=
+          formatted("%8s %9s %8lld  ", humanize_bytes(static_cast<uint64_t>(load.bytes_in)).c_str(),
+                    humanize_bytes(static_cast<uint64_t>(load.bytes_out)).c_str(), static_cast<long long>(load.client_count()));
+    }
+    out += name + "\n";
+  };
+  uint64_t limit = options.limit;
+  if (room.rows > 0) {
+    const size_t others = 3 + static_cast<size_t>(std::ranges::count(end, '\n'));  // header, total, the cursor's line
+    const size_t left = std::max(room.rows, kRowsMin) - std::min(others, kRowsMin - 1);
+    limit = limit == 0 ? left : std::min<uint64_t>(limit, left);
+  }
+  for (const auto& [name, load] : busiest(picture, limit)) line(*load, name.empty() ? "(in no folder)" : shown_name(name));
+  line(picture.total, "(total)");
+  return out + end;
+}
+
+// Lines that are too long would push others off the terminal.
+std::string fitted(std::string_view text, Room room) {
+  std::string out;
+  size_t column = 0, row = 1;
+  while (!text.empty() && (room.rows == 0 || row < room.rows)) {
+    const size_t bytes = base::decode_rune(text).bytes;
+    const bool ends = text[0] == '\n';
+    if (ends || room.columns == 0 || column < room.columns) out += text.substr(0, bytes);
+    column = ends ? 0 : column + 1;
+    row += ends ? 1 : 0;
+    text.remove_prefix(bytes);
+  }
+  return out;
+}
+
+// Draws a picture each few seconds until it is interrupted. REQUIRES: `members` have been asked and have answered.
+void watch(const Invocation& invocation, const Setup& setup, const TopOptions& options, const std::string& prefix,
+           Connection& connection, const Members& members, const Interrupts& interrupts) {
+  const auto interrupted = [&] { return interrupts.came(); };
+  const auto answered = [&] {
+    return interrupts.came() || std::ranges::none_of(members, [](const auto& member) { return member->is_asked; });
+  };
+  Picture last;
+  base::Instant last_told = connection.clock.now();
+  while (!interrupts.came()) {
+    Picture picture = gather(members, prefix, options);
+    std::string away;
+    if (picture.told > 0) {
+      last = std::move(picture);
+      last_told = connection.clock.now();
+    } else {
+      last.silent = std::move(picture.silent);
+      const auto seconds = std::chrono::duration_cast<std::chrono::seconds>(connection.clock.now() - last_told).count();
+      away = "No member has answered for " + std::to_string(seconds) + " s; before that:\n";
+    }
+    Room room = terminal_room();
+    if (room.rows > 1 && !away.empty()) --room.rows;
+    const std::string text = away + text_of(last, options, room);
+    invocation.terminal.out << kErase << fitted(text, terminal_room()) << std::flush;
+    if (!invocation.terminal.out) return;
+    run_loop_for(connection.loop, kInterval, interrupted);
+    for (const std::unique_ptr<Member>& member : members) ask(setup, connection, *member);
+    run_loop_for(connection.loop, kPatience, answered);
+  }
+}
+
+Exit run_top(const Invocation& invocation, const TopOptions& options) {
+  if (invocation.arguments.size() > 1) return fail(kExitBadArguments, "top takes one prefix");
+  const std::string prefix = invocation.arguments.empty() ? "" : invocation.arguments[0];
+  Setup setup;
+  Exit exit = prepare(invocation, setup, {Format::kSimple, Format::kJson});
+  if (exit.code != kExitOk) return exit;
+  std::vector<std::string> endpoints;
+  exit = list_endpoints(setup, options.cluster, endpoints);
+  if (exit.code != kExitOk) return exit;
+  const bool is_json = setup.printer->format() == Format::kJson;
+  const bool goes_on = !is_json && !options.once && ::isatty(STDOUT_FILENO) != 0;
+  Connection connection;
+  Members members;
+  if (endpoints.empty()) exit = connect(setup.config, connection);
+  for (const std::string& endpoint : endpoints) {
+    Member& member = *members.emplace_back(std::make_unique<Member>());
+    member.endpoint = endpoint;
+    exit = connect_to(setup, connection, member);
+    if (exit.code != kExitOk && endpoints.size() == 1) return exit;
+  }
+  if (members.empty()) return exit;
+  std::optional<Interrupts> interrupts;
+  if (goes_on) interrupts.emplace(connection.loop);
+  for (const std::unique_ptr<Member>& member : members) {
+    if (member->client != nullptr) ask(setup, connection, *member);
+  }
+  const auto is_asked = [](const std::unique_ptr<Member>& member) { return member->is_asked; };
+  const auto has_told = [](const std::unique_ptr<Member>& member) { return member->told.has_value(); };
+  const auto answered = [&] { return (interrupts && interrupts->came()) || std::ranges::none_of(members, is_asked); };
+  if (goes_on) run_loop_for(connection.loop, kFirstPatience, answered);
+  run_loop(connection.loop, [&] { return answered() || (goes_on && std::ranges::any_of(members, has_told)); });
+  if (interrupts && interrupts->came()) leave(invocation, Exit());
+  const Picture picture = gather(members, prefix, options);
+  if (picture.told == 0) leave(invocation, fail(kExitError, picture.silent[0].first + ": " + picture.silent[0].second));
+  if (goes_on) {
+    watch(invocation, setup, options, prefix, connection, members, *interrupts);
+  } else {
+    invocation.terminal.out << (is_json ? json_of(picture, options) : text_of(picture, options, {}));
+  }
+  leave(invocation, Exit());
+}
+
+}  // namespace
+
+std::unique_ptr<Command> make_top_command() {
+  auto command = std::make_unique<Command>("top [options] [prefix]", "Shows what the members are asked for, and by how many");
+  TopOptions& options = command->run_with(run_top);
+  FlagSet& flags = command->flags();
+  flags.add("cluster", &options.cluster, "ask all members, not only the endpoints given");
+  flags.add("depth", &options.depth, "add up by so many parts of the name (0: one, or Kubernetes' resources)");
+  flags.add("limit", &options.limit, "folders shown (0: all)");
+  flags.add("once", &options.once, "print it once, also on a terminal");
+  command->details = kTopDetails;
+  return command;
+}
+
+}  // namespace ctl

@@ -1,0 +1,285 @@
+#include "member/access/access.h"
+
+#include "auth/errors.h"
+#include "auth/mac.h"
+#include "base/bytes.h"
+#include "base/log.h"
+#include "member/errors.h"
+#include "member/leases.h"
+#include "member/node.h"
+#include "raft_internal.pb.h"
+#include "wire/utf8.h"
+
+namespace member {
+
+using auth::Identity;
+using auth::Right;
+using base::Status;
+using wire::Op;
+
+namespace {
+
+constexpr std::string_view kBearer = "Bearer ";
+// With it a real gateway says that the certificate is its own and not its client's.
+constexpr std::string_view kGatewayField = "grpcgateway-accept";
+
+std::vector<base::Worker*> side_workers(const Environment& environment) {
+  const std::span<base::Worker* const> own = environment.side_workers;
+  return own.empty() ? std::vector<base::Worker*>{&environment.helper} : std::vector<base::Worker*>(own.begin(), own.end());
+}
+
+std::string secret(const Environment& environment) {
+  if (!environment.secret.empty()) return environment.secret;
+  std::string seed;
+  base::append_be64(seed, environment.seed);
+  return seed;
+}
+
+// Enough to find a token again in two logs, and of no use to anybody else.
+std::string fingerprint(std::string_view token) { return base::hex(base::load_be64(auth::mac("token", {token}).data())); }
+
+}  // namespace
+
+std::string_view token_of(const rpc::CallContext& context) {
+  if (context.metadata == nullptr) return {};
+  std::string_view token = context.metadata->find("token");
+  if (token.data() == nullptr) token = context.metadata->find("authorization");
+  if (token.starts_with(kBearer)) token.remove_prefix(kBearer.size());
+  return token;
+}
+
+Access::Access(Node& node)
+    : node_(node),
+      side_work_(side_workers(node.environment())),
+      logins_(node, store_, side_work_, tokens_, secret(node.environment())),
+      store_(node.backend(), [this](std::string_view password) { return logins_.hash_now(password); }),
+      tokens_(node, store_, side_work_),
+      lease_keys_([&node](base::LeaseId lease, const std::function<bool(std::string_view key)>& visit) {
+        node.leases().lessor().for_each_key(lease, visit);
+      }) {}
+
+Access::~Access() = default;
+
+Status Access::recover(base::Index applied) {
+  if (Status opened = tokens_.open(); !opened.ok()) return opened;
+  if (Status recovered = store_.recover(); !recovered.ok()) return recovered;
+  return tokens_.on_recover(applied);
+}
+
+base::Result<std::unique_ptr<auth::Image>> Access::restart(std::unique_ptr<auth::Image> image, base::Index index) {
+  const bool was_enabled = enabled();
+  std::unique_ptr<auth::Image> old = store_.restart(std::move(image));
+  if (Status known = tokens_.on_snapshot(was_enabled, index); !known.ok()) return known;
+  changed();
+  return old;
+}
+
+void Access::tick(base::Instant now) {
+  side_work_.expire(now);
+  tokens_.tick(now);
+}
+
+void Access::stop() {
+  looks_.clear();
+  side_work_.stop();
+}
+
+// --- who asks ---------------------------------------------------------------------------------------------------------------
+
+std::optional<Status> Access::identify(const rpc::CallContext& context, Identity* who) {
+  if (!enabled()) return Status();
+  const std::string_view token = token_of(context);
+  if (token.data() != nullptr) {
+    std::optional<Status> known = tokens_.find(token, who);
+    if (known && !known->ok()) base::log::warn("invalid auth token", {{"token-fingerprint", fingerprint(token)}});
+    return known;
+  }
+  const bool by_name = node_.config().client_tls.client_cert_auth && !context.tls_common_name.empty() &&
+                       (context.metadata == nullptr || context.metadata->find(kGatewayField).data() == nullptr);
+  // A name that is no text is no user's, and in an entry it would stop members written in Go.
+  if (by_name && wire::valid_utf8(context.tls_common_name)) {
+    *who = Identity{std::string(context.tls_common_name), store_.revision()};
+  }
+  return Status();
+}
+
+void Access::identify_later(const rpc::CallContext& context, std::function<void(Who)> done) {
+  tokens_.find_later(std::string(token_of(context)), context.peer, std::move(done));
+}
+
+Identity Access::ourselves() const { return enabled() ? Identity{std::string(auth::kRoot), store_.revision()} : Identity(); }
+
+// --- what they may do -------------------------------------------------------------------------------------------------------
+
+Status Access::refresh(Caller& caller) {
+  Identity& who = caller.who;
+  if (!enabled() || who.revision == store_.revision()) return {};
+  if (who.revision != 0) {
+    const std::optional<auth::Store::Credentials> credentials = store_.credentials(who.user);
+    if (!credentials) return auth::errors::denied();
+    if (credentials->since <= who.revision) {
+      who.revision = store_.revision();
+      return {};
+    }
+  }
+  // Authentication has come on since the call began, or its user logged in with what is no longer good.
+  Identity again;
+  const std::optional<Status> known = identify(*caller.context, &again);
+  if (!known) return who.revision == 0 ? auth::errors::bad_token() : auth::errors::old_revision();
+  if (known->ok()) who = std::move(again);
+  return *known;
+}
+
+Status Access::check_login(Caller& caller) {
+  if (Status known = refresh(caller); !known.ok()) return known;
+  return store_.check_login(caller.who);
+}
+
+Status Access::check_token(const Caller& caller) const {
+  constexpr int64_t kNsPerSecond = 1'000'000'000;
+  const bool over = enabled() && node_.environment().loop.clock().unix_ns() / kNsPerSecond >= caller.who.ends_s;
+  return over ? auth::errors::bad_token() : Status();
+}
+
+Status Access::check_admin(Caller& caller) {
+  if (Status known = refresh(caller); !known.ok()) return known;
+  return store_.check_admin(caller.who);
+}
+
+Status Access::check_keys(Caller& caller, Right right, const auth::KeyRange& range) {
+  if (!enabled()) return {};
+  if (caller.who.revision != store_.revision()) {
+    if (Status known = refresh(caller); !known.ok()) return known;
+  }
+  return store_.check_keys(caller.who, right, range);
+}
+
+base::Result<std::optional<auth::KeyRanges::Part>> Access::readable_from(Caller& caller, std::string_view key) {
+  if (Status known = refresh(caller); !known.ok()) return known;
+  return store_.readable_from(caller.who, key);
+}
+
+Status Access::check_request(Caller& caller, Op op, std::string_view body) {
+  if (!enabled()) return {};
+  if (Status known = refresh(caller); !known.ok()) return known;
+  return auth::check_request(store_, caller.who, op, body, lease_keys_);
+}
+
+Outcome Access::answer(Caller& caller, Op question, std::string_view body) {
+  if (question != Op::kAuthStatus) {
+    if (Status known = refresh(caller); !known.ok()) return {known, 0, {}};
+  }
+  base::Result<std::string> fields = store_.apply(caller.who, question, body);
+  if (!fields.ok()) return {fields.status(), 0, {}};
+  return {Status(), node_.store().current_revision(), std::move(*fields)};
+}
+
+bool Access::reaches_all(const Identity& who, Right right) const {
+  static constexpr std::string_view kZero("\0", 1);
+  return store_.check_keys(who, right, {kZero, kZero}).ok();
+}
+
+Status Access::check_lease(Caller& caller, Right right, base::LeaseId lease) {
+  if (!enabled()) return {};
+  if (Status known = check_login(caller); !known.ok()) return known;
+  if (reaches_all(caller.who, right)) return {};
+  return auth::check_lease(store_, caller.who, right, lease, lease_keys_);
+}
+
+void Access::when_admin(std::shared_ptr<Caller> caller, std::function<void(const Status&)> done) {
+  if (!enabled()) return done(Status());
+  // Who is refused here already waits for nobody.
+  if (Status here = check_admin(*caller); !here.ok() || node_.leader() == base::kNoNode) return done(here);
+  node_.linearizable_barrier([this, caller = std::move(caller), done = std::move(done)](const Status& read) {
+    const bool alone = !read.ok() && !node_.stopping() && node_.leader() == base::kNoNode;
+    done(read.ok() || alone ? check_admin(*caller) : read);
+  });
+}
+
+void Access::when_admin(const rpc::CallContext& context, std::function<void(const Status&)> done) {
+  if (!enabled()) return done(Status());
+  auto go_on = [this, &context, done = std::move(done)](Who who) {
+    if (!who.ok()) return done(who.status());
+    when_admin(std::make_shared<Caller>(Caller{&context, std::move(*who)}), done);
+  };
+  Identity who;
+  const std::optional<Status> known = identify(context, &who);
+  if (!known) return identify_later(context, std::move(go_on));
+  go_on(known->ok() ? Who(std::move(who)) : Who(*known));
+}
+
+void Access::token_for_members(const Caller& caller, std::function<void(const base::Result<std::string>&)> done) {
+  const std::string_view brought = token_of(*caller.context);
+  if (!enabled() || !brought.empty()) return done(std::string(brought));
+  tokens_.issue(caller.who.user, [done = std::move(done)](const Outcome& issued) {
+    etcdserverpb::AuthenticateResponse response;
+    if (!issued.status.ok()) return done(issued.status);
+    if (!response.ParseFromString(issued.fields)) return done(errors::unmarshal());
+    done(response.token());
+  });
+}
+
+// --- what stays open --------------------------------------------------------------------------------------------------------
+
+Access::Attention Access::on_change(Look look) {
+  looks_.emplace(++last_look_, std::move(look));
+  return Attention(*this, last_look_);
+}
+
+void Access::changed() {
+  ++changes_;
+  const bool idle = looks_left_ == 0;
+  looks_left_ = looks_.size();
+  if (idle && looks_left_ > 0) node_.environment().loop.post([this] { look_around(); });
+}
+
+// In turns, around and around, until all have run since the last change.
+void Access::look_around() {
+  for (size_t checks = 0; looks_left_ > 0 && checks < kChecksPerTurn;) {
+    if (looks_.empty()) looks_left_ = 0;
+    if (looks_left_ == 0) return;
+    auto next = looks_.upper_bound(looked_at_);
+    if (next == looks_.end()) next = looks_.begin();
+    --looks_left_;
+    looked_at_ = next->first;
+    const Look look = next->second;  // it may end itself
+    checks += 1 + look();
+  }
+  if (looks_left_ > 0) node_.environment().loop.post([this] { look_around(); });
+}
+
+// --- entries of the log -----------------------------------------------------------------------------------------------------
+
+Status Access::check_entry(const wire::InternalRequest& request) const {
+  if (!enabled()) return {};
+  const Identity who{std::string(request.header.username), request.header.auth_revision};
+  return auth::check_request(store_, who, request.op, request.body, lease_keys_);
+}
+
+Outcome Access::apply(base::Index index, const wire::InternalRequest& request) {
+  const Identity who{std::string(request.header.username), request.header.auth_revision};
+  const bool was_enabled = enabled();
+  const uint64_t revision = store_.revision();
+  base::Result<std::string> answer = store_.apply(who, request.op, request.body);
+  if (!answer.ok()) return {answer.status(), 0, {}};
+  if (request.op == Op::kAuthenticate) {
+    etcdserverpb::InternalAuthenticateRequest login;
+    VERIFY(login.ParseFromArray(request.body.data(), static_cast<int>(request.body.size())));
+    etcdserverpb::AuthenticateResponse response;
+    response.set_token(tokens_.on_login(login.name(), login.simple_token(), index));
+    *answer = response.SerializeAsString();
+  }
+  if (enabled() && !was_enabled) tokens_.on_enable(index);
+  if (!enabled() && was_enabled) tokens_.on_disable();
+  if (enabled() != was_enabled || store_.revision() != revision) changed();
+  return {Status(), node_.store().current_revision(), std::move(*answer)};
+}
+
+std::optional<Identity> Access::renewed(const wire::RequestHeader& header) const {
+  if (!enabled() || header.auth_revision == 0) return std::nullopt;
+  const std::optional<auth::Store::Credentials> credentials = store_.credentials(header.username);
+  if (!credentials || credentials->since > header.auth_revision) return std::nullopt;
+  return Identity{std::string(header.username), store_.revision()};
+}
+
+}  // namespace member

@@ -1,0 +1,131 @@
+#include "member/access/logins.h"
+
+#include "auth/errors.h"
+#include "auth/mac.h"
+#include "base/bytes.h"
+#include "base/log.h"
+#include "member/access/side_work.h"
+#include "member/access/tokens.h"
+#include "member/errors.h"
+#include "member/node.h"
+
+namespace member {
+
+using base::Result;
+using base::Status;
+
+namespace {
+
+int bcrypt_cost(const cluster::Config& config) {
+  const uint64_t cost = config.bcrypt_cost;
+  if (cost >= auth::kBcryptCostMin && cost <= auth::kBcryptCostMax) return static_cast<int>(cost);
+  base::log::warn("use default bcrypt cost instead of the invalid given cost", {{"min-cost", auth::kBcryptCostMin},
+                                                                                {"max-cost", auth::kBcryptCostMax},
+                                                                                {"default-cost", auth::kBcryptCostDefault},
+                                                                                {"given-cost", cost}});
+  return auth::kBcryptCostDefault;
+}
+
+}  // namespace
+
+Logins::Logins(Node& node, const auth::Store& store, SideWork& side_work, Tokens& tokens, std::string secret)
+    : node_(node),
+      store_(store),
+      side_work_(side_work),
+      tokens_(tokens),
+      secret_(std::move(secret)),
+      cost_(bcrypt_cost(node.config())),
+      remembered_(auth::mac(secret_, {"passwords"})) {}
+
+std::string Logins::new_salt() {
+  std::string number;
+  base::append_be64(number, ++salts_);
+  return auth::mac(secret_, {"salt", number}).substr(0, auth::kSaltBytes);
+}
+
+Result<std::string> Logins::hash_now(std::string_view password) { return auth::hash_password(password, cost_, new_salt()); }
+
+void Logins::hash(std::string password, std::function<void(Result<std::string>)> done) {
+  if (Status good = auth::check_password(password); !good.ok()) return done(good);
+  auto hashed = std::make_shared<Result<std::string>>(std::string());
+  side_work_.run(
+      SideWork::Kind::kLong, {}, node_.environment().loop.clock().now() + node_.request_timeout(),
+      [hashed, password = std::move(password), cost = cost_, salt = new_salt()] {
+        *hashed = auth::hash_password(password, cost, salt);
+      },
+      [hashed, done = std::move(done)](const Status& ran) {
+        if (!ran.ok()) return done(ran);
+        if (!hashed->ok()) return done(hashed->status());
+        done(base::base64_encode(**hashed));
+      });
+}
+
+// --- logins -----------------------------------------------------------------------------------------------------------------
+
+void Logins::log_in(std::string user, std::string password, std::string_view peer, Done done) {
+  auto login = std::make_shared<Login>(Login{std::move(user), std::move(password), std::string(peer), std::move(done)});
+  // A member that lags may not know the user yet, or still the old password.
+  node_.linearizable_barrier(
+      [this, login = std::move(login)](const Status& read) { read.ok() ? check(login) : login->done({read, 0, {}}); });
+}
+
+// With whatever is known now; comes here again when that has changed meanwhile.
+void Logins::check(const LoginPtr& login) {
+  if (!store_.enabled()) return login->done({auth::errors::not_enabled(), 0, {}});
+  const std::optional<auth::Store::Credentials> credentials = store_.credentials(login->user);
+  if (credentials && credentials->no_password) return refuse(login, auth::errors::no_password_user());
+  std::string hashed(credentials ? credentials->password : std::string_view());
+  if (!hashed.empty() && remembered_.knows(login->user, login->password, hashed)) return issue(login, std::move(hashed));
+  compare(login, std::move(hashed));
+}
+
+// An unknown user has no hash: that takes as long, and gives the same answer.
+void Logins::compare(const LoginPtr& login, std::string hashed) {
+  if (waiting_ >= kWaitingMax) return login->done({errors::too_many_requests(), 0, {}});
+  const std::string key = auth::mac(secret_, {login->user, login->password, hashed});
+  std::vector<LoginPtr>& same = comparing_[key];
+  same.push_back(login);
+  ++waiting_;
+  if (same.size() > 1) return;
+  auto matches = std::make_shared<bool>(false);
+  side_work_.run(
+      SideWork::Kind::kLong, login->peer, node_.environment().loop.clock().now() + node_.request_timeout(),
+      [matches, password = login->password, hashed, cost = cost_] { *matches = auth::matches(password, hashed, cost); },
+      [this, key, hashed, matches](const Status& ran) {
+        compared(key, hashed, ran.ok() ? Result<bool>(*matches) : Result<bool>(ran));
+      });
+}
+
+void Logins::compared(const std::string& key, const std::string& hashed, const Result<bool>& same) {
+  const auto found = comparing_.find(key);
+  const std::vector<LoginPtr> all = std::move(found->second);
+  comparing_.erase(found);
+  waiting_ -= all.size();
+  for (const LoginPtr& login : all) {
+    if (!same.ok()) {
+      login->done({same.status(), 0, {}});
+    } else if (!*same) {
+      if (!hashed.empty()) base::log::info("invalid password", {{"user-name", login->user}});
+      refuse(login, auth::errors::login_failed());
+    } else {
+      remembered_.remember(login->user, login->password, hashed);
+      check(login);
+    }
+  }
+}
+
+void Logins::issue(const LoginPtr& login, std::string hashed) {
+  tokens_.issue(login->user, [this, login, hashed = std::move(hashed)](Outcome outcome) {
+    const std::optional<auth::Store::Credentials> now = store_.credentials(login->user);
+    // The password was changed on the way: the token would be the new one's.
+    if (outcome.status.ok() && (!now || now->password != hashed)) return check(login);
+    login->done(std::move(outcome));
+  });
+}
+
+void Logins::refuse(const LoginPtr& login, const Status& why) const {
+  base::log::warn("invalid authentication was requested", {{"user", login->user}, {"error", why}});
+  login->done({why, 0, {}});
+}
+
+}  // namespace member

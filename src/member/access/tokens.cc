@@ -1,0 +1,271 @@
+#include "member/access/tokens.h"
+
+#include <algorithm>
+
+#include "auth/errors.h"
+#include "base/bytes.h"
+#include "base/log.h"
+#include "member/access/side_work.h"
+#include "member/errors.h"
+#include "member/node.h"
+#include "raft_internal.pb.h"
+#include "storage/keyspace.h"
+
+namespace member {
+
+using base::Index;
+using base::Result;
+using base::Status;
+
+namespace {
+
+// The entry that enabled authentication, in bucket meta: members written in Go have no such row and leave it alone.
+constexpr std::string_view kEnabledAtRow = "authEnabledIndex";
+
+// 0: not known.
+Result<Index> read_enabled_at(const storage::Backend& backend) {
+  const Result<std::optional<std::string>> row = storage::read_row(backend, storage::Bucket::kMeta, kEnabledAtRow);
+  if (!row.ok()) return row.status();
+  return Index(row->has_value() && (*row)->size() == sizeof(uint64_t) ? base::load_be64((*row)->data()) : 0);
+}
+
+Outcome answer_token(const Node& node, const std::string& token) {
+  etcdserverpb::AuthenticateResponse response;
+  response.set_token(token);
+  return {Status(), node.store().current_revision(), response.SerializeAsString()};
+}
+
+std::chrono::seconds simple_life(const cluster::Config& config) {
+  return std::chrono::seconds(std::min<uint64_t>(config.auth_token_ttl_s, uint64_t{1} << 30));
+}
+
+class Issue final : public Waiter {
+ public:
+  explicit Issue(std::function<void(Outcome)> done) : done_(std::move(done)) {}
+  void done(Outcome outcome) override { done_(std::move(outcome)); }
+
+ private:
+  std::function<void(Outcome)> done_;
+};
+
+}  // namespace
+
+Tokens::Tokens(Node& node, const auth::Store& store, SideWork& side_work)
+    : node_(node),
+      store_(store),
+      side_work_(side_work),
+      simple_(store, node.membership().cluster_id(), simple_life(node.config())) {}
+
+base::Duration Tokens::life() const { return kind_ == Kind::kJwt ? jwt_options_.ttl : simple_life(node_.config()); }
+
+Result<Tokens::Keys> Tokens::read_keys(io::Disk& disk, const auth::JwtOptions& options) {
+  Keys keys;
+  for (const auto& [path, into] :
+       {std::pair(&options.public_key_path, &keys.open), {&options.private_key_path, &keys.secret}}) {
+    if (path->empty()) continue;
+    Result<std::string> read = io::read_file(disk, *path, kKeyFileBytesMax);
+    if (!read.ok()) return read.status();
+    *into = std::move(*read);
+  }
+  return keys;
+}
+
+Status Tokens::open() {
+  const std::string& flag = node_.config().auth_token;
+  if (flag.empty()) kind_ = Kind::kNone;
+  if (!flag.starts_with("jwt,")) return {};
+  kind_ = Kind::kJwt;
+  Result<auth::JwtOptions> options = auth::parse_jwt_options(flag);
+  if (!options.ok()) return options.status();
+  jwt_options_ = std::move(*options);
+  Result<Keys> keys = read_keys(node_.environment().files, jwt_options_);
+  if (!keys.ok()) {
+    base::log::error("problem loading JWT options", {{"error", keys.status()}});
+    return Status(base::Code::kInvalidArgument, "auth: invalid auth options");
+  }
+  keys_ = std::move(*keys);
+  Result<std::shared_ptr<const auth::Jwt>> jwt = auth::Jwt::make(jwt_options_, keys_.open, keys_.secret);
+  if (!jwt.ok()) return jwt.status();
+  jwt_ = std::move(*jwt);
+  return {};
+}
+
+Status Tokens::on_recover(Index applied) {
+  time_ = time();
+  oldest_revision_ = store_.revision();
+  const Result<Index> stored = read_enabled_at(node_.backend());
+  if (!stored.ok()) return stored.status();
+  if (*stored <= applied) {
+    simple_.set_enabled_at(*stored);
+  } else {  // A restore began the log anew.
+    storage::erase_row(node_.backend(), storage::Bucket::kMeta, kEnabledAtRow);
+  }
+  return {};
+}
+
+void Tokens::enabled_at(Index index) {
+  oldest_revision_ = store_.revision();
+  simple_.set_enabled_at(index);
+}
+
+void Tokens::on_enable(Index index) {
+  std::string row;
+  base::append_be64(row, index.value());
+  storage::put_row(node_.backend(), storage::Bucket::kMeta, kEnabledAtRow, row);
+  enabled_at(index);
+}
+
+// It may have gone off and on again in what this member missed.
+Status Tokens::on_snapshot(bool was_enabled, Index index) {
+  const Result<Index> stored = read_enabled_at(node_.backend());
+  if (!stored.ok()) return stored.status();
+  if (!store_.enabled()) {
+    simple_.clear();
+  } else if (*stored > Index(0) && *stored != simple_.enabled_at()) {
+    enabled_at(*stored);
+  } else if (*stored == Index(0) && !was_enabled) {  // A member written in Go sent it.
+    enabled_at(index);
+  }
+  return {};
+}
+
+void Tokens::tick(base::Instant now) {
+  time_ = time();
+  if (kind_ != Kind::kJwt || looking_at_keys_ || now < look_at_keys_at_) return;
+  look_at_keys_at_ = now + kKeyFilesLookEvery;
+  look_at_key_files();
+}
+
+void Tokens::look_at_key_files() {
+  struct Look {
+    Keys keys;
+    Status status;
+    std::shared_ptr<const auth::Jwt> jwt;  // null: nothing has changed
+  };
+  auto look = std::make_shared<Look>();
+  looking_at_keys_ = true;
+  side_work_.run(
+      SideWork::Kind::kShort, {}, deadline(),
+      [look, &disk = node_.environment().files, options = jwt_options_, known = keys_] {
+        Result<Keys> keys = read_keys(disk, options);
+        look->status = keys.status();
+        if (!keys.ok() || *keys == known) return;
+        Result<std::shared_ptr<const auth::Jwt>> jwt = auth::Jwt::make(options, keys->open, keys->secret);
+        look->status = jwt.status();
+        if (!jwt.ok()) return;
+        look->keys = std::move(*keys);
+        look->jwt = std::move(*jwt);
+      },
+      [this, look](const Status& ran) {
+        looking_at_keys_ = false;
+        if (!ran.ok()) return;
+        if (!look->status.ok()) {
+          return base::log::warn("cannot read the keys of tokens again; the old ones count", {{"error", look->status}});
+        }
+        if (look->jwt == nullptr) return;
+        base::log::info("read the keys of tokens again");
+        jwt_ = look->jwt;
+        keys_ = std::move(look->keys);
+        remembered_.clear();
+      });
+}
+
+auth::SimpleTokens::Time Tokens::time() const {
+  const base::Clock& clock = node_.environment().loop.clock();
+  return {clock.now(), clock.unix_ns() / 1'000'000'000};
+}
+
+base::Instant Tokens::deadline() const { return node_.environment().loop.clock().now() + node_.request_timeout(); }
+
+// --- whose token ------------------------------------------------------------------------------------------------------------
+
+std::optional<Status> Tokens::find(std::string_view token, auth::Identity* who) {
+  if (kind_ == Kind::kNone) return auth::errors::bad_token();
+  if (kind_ == Kind::kJwt) {
+    const auto known = remembered_.find(token);
+    if (known == remembered_.end()) return std::nullopt;
+    if (time_.unix_s < known->second.expires_s) {
+      Who found = find_claims(known->second);
+      if (found.ok()) *who = std::move(*found);
+      return found.status();
+    }
+    remembered_.erase(known);
+    return auth::errors::bad_token();
+  }
+  if (const std::string* user = simple_.find_again(token, time_.now)) {
+    who->user = *user;
+    who->revision = store_.revision();
+    return Status();
+  }
+  const auth::SimpleTokens::Found found = simple_.find(token, node_.applied_index(), time_);
+  if (found.state == auth::SimpleTokens::State::kAhead) return std::nullopt;
+  if (found.state == auth::SimpleTokens::State::kBad) return auth::errors::bad_token();
+  who->user = found.user;
+  who->revision = store_.revision();
+  return Status();
+}
+
+// etcd refuses a web token once any user or role has changed. Here it is good until its own user did.
+Tokens::Who Tokens::find_claims(const auth::JwtClaims& claims) const {
+  const std::optional<auth::Store::Credentials> credentials = store_.credentials(claims.user);
+  if (!credentials) return auth::errors::bad_token();
+  if (claims.revision < credentials->since) return auth::errors::old_revision();
+  if (claims.revision < oldest_revision_ && jwt_->can_sign()) return auth::errors::old_revision();
+  return auth::Identity{claims.user, store_.revision(), claims.expires_s};
+}
+
+void Tokens::find_later(std::string token, std::string_view peer, std::function<void(Who)> done) {
+  if (kind_ == Kind::kSimple) {
+    // Its entry is committed if there is one: a read waits for it.
+    return node_.linearizable_barrier([this, token = std::move(token), done = std::move(done)](const Status& read) {
+      auth::Identity who;
+      const Status known = read.ok() ? find(token, &who).value_or(auth::errors::bad_token()) : read;
+      done(known.ok() ? Who(std::move(who)) : Who(known));
+    });
+  }
+  auto claims = std::make_shared<Result<auth::JwtClaims>>(auth::errors::bad_token());
+  auto text = std::make_shared<const std::string>(std::move(token));
+  side_work_.run(
+      SideWork::Kind::kShort, peer, deadline(),
+      [claims, text, jwt = jwt_, unix_s = time().unix_s] { *claims = jwt->read(*text, unix_s); },
+      [this, claims, text, jwt = jwt_, done = std::move(done)](const Status& ran) {
+        if (!ran.ok()) return done(ran);
+        if (!claims->ok()) {
+          base::log::debug("refused a web token", {{"error", claims->status()}});
+          return done(auth::errors::bad_token());
+        }
+        if (jwt == jwt_) {
+          if (remembered_.size() >= kRememberedMax) remembered_.erase(remembered_.begin());
+          remembered_.insert_or_assign(*text, **claims);
+        }
+        done(find_claims(**claims));
+      });
+}
+
+// --- new tokens -------------------------------------------------------------------------------------------------------------
+
+void Tokens::issue(const std::string& user, std::function<void(Outcome)> done) {
+  if (kind_ == Kind::kNone) return done({auth::errors::login_failed(), 0, {}});
+  if (kind_ == Kind::kSimple) {
+    etcdserverpb::InternalAuthenticateRequest request;
+    request.set_name(user);
+    request.set_simple_token(simple_.letters(user, time().unix_s));
+    return node_.propose_own(wire::Op::kAuthenticate, request.SerializeAsString(), std::make_unique<Issue>(std::move(done)));
+  }
+  const std::chrono::seconds ttl = std::chrono::duration_cast<std::chrono::seconds>(jwt_options_.ttl);
+  const auth::JwtClaims claims{user, store_.revision(), time().unix_s + ttl.count()};
+  auto token = std::make_shared<Result<std::string>>(std::string());
+  side_work_.run(
+      SideWork::Kind::kShort, {}, deadline(), [claims, token, jwt = jwt_] { *token = jwt->sign(claims); },
+      [this, token, done = std::move(done)](const Status& ran) {
+        const Status failed = ran.ok() ? token->status() : ran;
+        if (!failed.ok()) return done({failed, 0, {}});
+        done(answer_token(node_, **token));
+      });
+}
+
+std::string Tokens::on_login(std::string_view user, std::string_view letters, Index index) {
+  return kind_ == Kind::kSimple ? simple_.issue(user, letters, index, time()) : std::string();
+}
+
+}  // namespace member

@@ -1,0 +1,203 @@
+#include "member/maintenance/version_monitor.h"
+
+#include <algorithm>
+
+#include "base/bytes.h"
+#include "base/log.h"
+#include "cluster/member_client.h"
+#include "member/errors.h"
+#include "member/node.h"
+#include "membership.pb.h"
+
+namespace member {
+namespace {
+
+using base::NodeId;
+using base::Result;
+using base::Status;
+
+constexpr datadir::MinorVersion kUnknownClusterVersion{3, 0};  // of a new cluster in which somebody does not answer
+
+std::string minor_text(const datadir::MinorVersion& version) {
+  return std::to_string(version.major) + "." + std::to_string(version.minor);
+}
+
+}  // namespace
+
+struct VersionMonitor::Round {
+  size_t missing = 0;
+  std::map<NodeId, std::optional<datadir::MinorVersion>> servers;
+};
+
+std::optional<datadir::MinorVersion> decide_cluster_version(
+    std::optional<datadir::MinorVersion> current, const std::map<NodeId, std::optional<datadir::MinorVersion>>& servers,
+    std::optional<datadir::MinorVersion> downgrade) {
+  std::optional<datadir::MinorVersion> lowest;
+  for (const auto& [id, version] : servers) {
+    if (!version) return current ? std::nullopt : std::optional(kUnknownClusterVersion);
+    if (!lowest || *version < *lowest) lowest = version;
+  }
+  if (!current) return lowest ? lowest : kUnknownClusterVersion;
+  if (downgrade) {
+    const datadir::MinorVersion above{downgrade->major, downgrade->minor + 1};
+    return *current == above && lowest == above ? downgrade : std::nullopt;
+  }
+  if (lowest && *current < *lowest && current->major == lowest->major) return lowest;
+  return std::nullopt;
+}
+
+bool runs_everywhere(datadir::MinorVersion version, const std::map<NodeId, std::optional<datadir::MinorVersion>>& servers) {
+  return std::all_of(servers.begin(), servers.end(), [version](const auto& server) { return server.second == version; });
+}
+
+void VersionMonitor::start() {
+  wait();
+  wait_for_downgrade();
+}
+
+void VersionMonitor::stop() {
+  stopped_ = true;
+  node_.environment().loop.cancel(timer_);
+  node_.environment().loop.cancel(downgrade_timer_);
+  round_.reset();
+}
+
+void VersionMonitor::wait() {
+  timer_ = node_.environment().loop.after(node_.config().raft_write_timeout - kVersionCheckMargin, [this] {
+    wait();
+    check();
+  });
+}
+
+void VersionMonitor::wait_for_downgrade() {
+  if (node_.config().downgrade_check_time <= base::Duration(0)) return;
+  downgrade_timer_ = node_.environment().loop.after(node_.config().downgrade_check_time, [this] {
+    wait_for_downgrade();
+    if (!node_.membership().downgrade_target().empty()) check();
+  });
+}
+
+void VersionMonitor::check() {
+  if (stopped_ || proposing_ || round_ != nullptr || !node_.is_leader()) return;
+  round_ = std::make_shared<Round>();
+  const datadir::MinorVersion own = *datadir::parse_minor_version(cluster::kVersion);
+  cluster::MemberClient* client = node_.environment().members;
+  for (const auto& [id, member] : node_.membership().members()) {
+    round_->servers[id] = id == node_.id() ? std::optional(own) : std::nullopt;
+    if (id != node_.id() && client != nullptr) ++round_->missing;
+  }
+  if (round_->missing == 0) return finish(*std::exchange(round_, nullptr));
+  for (const auto& [id, member] : node_.membership().members()) {
+    if (id == node_.id()) continue;
+    peer::Question question;
+    question.target = "/version";
+    const std::weak_ptr<Round> round = round_;
+    client->ask(member, std::move(question), node_.request_timeout(), [this, round, id = id](Result<peer::Answer> answer) {
+      const std::shared_ptr<Round> still = round.lock();
+      if (still == nullptr) return;
+      Result<datadir::PeerVersions> told =
+          answer.ok() ? datadir::parse_version_answer(*answer) : Result<datadir::PeerVersions>(answer.status());
+      if (told.ok()) {
+        still->servers[id] = datadir::parse_minor_version(told->server);
+      } else {
+        base::log::warn("failed to get version", {{"remote-member-id", base::hex(id.value())}, {"error", told.status()}});
+      }
+      if (--still->missing == 0) finish(*std::exchange(round_, nullptr));
+    });
+  }
+}
+
+void VersionMonitor::finish(const Round& round) {
+  if (!node_.is_leader()) return;
+  const datadir::MinorVersion own = *datadir::parse_minor_version(cluster::kVersion);
+  for (const auto& [id, version] : round.servers) {
+    if (!version || !(own < *version)) continue;
+    base::log::warn("leader found higher-versioned member", {{"local-member-version", std::string(cluster::kVersion)},
+                                                             {"remote-member-id", base::hex(id.value())},
+                                                             {"remote-member-version", version->text()}});
+  }
+  const std::optional<datadir::MinorVersion> target = datadir::parse_minor_version(node_.membership().downgrade_target());
+  const std::optional<datadir::MinorVersion> next =
+      decide_cluster_version(datadir::parse_minor_version(node_.cluster_version()), round.servers, target);
+  if (next) return propose(*next);
+  const bool may_end = node_.config().downgrade_check_time > base::Duration(0);
+  if (target && may_end && runs_everywhere(*target, round.servers)) end_downgrade(*target);
+}
+
+void VersionMonitor::propose(datadir::MinorVersion version) {
+  const std::string& current = node_.cluster_version();
+  if (current.empty()) {
+    base::log::info("setting up initial cluster version using v3 API", {{"cluster-version", minor_text(version)}});
+  } else {
+    base::log::info("updating cluster version using v3 API",
+                    {{"from", minor_text(*datadir::parse_minor_version(current))}, {"to", minor_text(version)}});
+  }
+  proposing_ = true;
+  membershippb::ClusterVersionSetRequest request;
+  request.set_ver(version.text());
+  node_.propose_message(wire::Op::kClusterVersionSet, request, [this, version](const Status& done) {
+    proposing_ = false;
+    if (done.ok()) return base::log::info("cluster version is updated", {{"cluster-version", minor_text(version)}});
+    base::log::warn("failed to update cluster version", {{"error", done}});
+  });
+}
+
+// --- downgrades -------------------------------------------------------------------------------------------------------------
+
+void VersionMonitor::when_current(Answered done, std::function<void(datadir::MinorVersion)> next) {
+  // Before there is a version nobody may lead either, and waiting for it would only end in a timeout.
+  if (node_.cluster_version().empty()) return done(errors::no_cluster_version());
+  node_.linearizable_barrier([this, done = std::move(done), next = std::move(next)](const Status& read) {
+    if (!read.ok()) return done(read);
+    const std::optional<datadir::MinorVersion> current = datadir::parse_minor_version(node_.cluster_version());
+    current ? next(*current) : done(errors::no_cluster_version());
+  });
+}
+
+void VersionMonitor::validate_downgrade(std::string_view target, Answered done) {
+  std::optional<datadir::MinorVersion> wanted = datadir::parse_minor_version(target);
+  if (!wanted) wanted = datadir::parse_minor_version(std::string(target) + ".0");
+  if (!wanted) return done(errors::wrong_downgrade_format());
+  when_current(done, [this, wanted = *wanted, done](datadir::MinorVersion current) {
+    if (wanted.major != current.major || wanted.minor != current.minor - 1) return done(errors::invalid_downgrade_target());
+    if (!node_.membership().downgrade_target().empty()) return done(errors::downgrade_in_process());
+    done(minor_text(current));
+  });
+}
+
+void VersionMonitor::enable_downgrade(std::string_view target, Answered done) {
+  validate_downgrade(target, [this, done = std::move(done)](const Result<std::string>& valid) {
+    if (!valid.ok()) return done(valid.status());
+    // What was asked for is one below the cluster's version: that is what was just checked.
+    const datadir::MinorVersion current = *datadir::parse_minor_version(node_.cluster_version());
+    set_downgrade(datadir::MinorVersion{current.major, current.minor - 1}.text(), done);
+  });
+}
+
+void VersionMonitor::cancel_downgrade(Answered done) {
+  when_current(done, [this, done](datadir::MinorVersion) {
+    if (node_.membership().downgrade_target().empty()) return done(errors::no_downgrade());
+    set_downgrade("", done);
+  });
+}
+
+void VersionMonitor::set_downgrade(const std::string& target, Answered done) {
+  membershippb::DowngradeInfoSetRequest request;
+  request.set_enabled(!target.empty());
+  request.set_ver(target);
+  node_.propose_message(wire::Op::kDowngradeInfoSet, request, [this, done = std::move(done)](const Status& set) {
+    if (!set.ok()) return done(set);
+    done(minor_text(*datadir::parse_minor_version(node_.cluster_version())));
+  });
+}
+
+void VersionMonitor::end_downgrade(datadir::MinorVersion target) {
+  base::log::info("the cluster has been downgraded", {{"cluster-version", target.text()}});
+  proposing_ = true;
+  set_downgrade("", [this](const Result<std::string>& ended) {
+    proposing_ = false;
+    if (!ended.ok()) base::log::warn("failed to cancel downgrade", {{"error", ended.status()}});
+  });
+}
+
+}  // namespace member

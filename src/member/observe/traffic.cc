@@ -1,0 +1,161 @@
+#include "member/observe/traffic.h"
+
+#include <absl/strings/string_view.h>
+
+#include <algorithm>
+#include <functional>
+#include <utility>
+
+#include "wire/reader.h"
+
+namespace member {
+namespace {
+
+struct Asked {
+  std::string_view key;  // the first of the request
+  bool writes = false;
+};
+
+// The first field of that number; empty: there is none.
+std::string_view find_bytes(std::string_view message, uint32_t field) {
+  wire::Reader reader(message, 1);
+  for (uint32_t tag = 0; reader.next(&tag);) {
+    if (tag == wire::bytes_tag(field)) return reader.take_bytes();
+    reader.skip(tag);
+  }
+  return {};
+}
+
+// What a transaction does first stands for all of it; without anything to do, what it compares.
+Asked first_of_txn(std::string_view txn) {
+  constexpr uint32_t kCompare = 1, kSuccess = 2, kFailure = 3, kComparedKey = 3, kRange = 1, kTxn = 4;
+  for (uint32_t branch = kSuccess; branch <= kFailure;) {
+    wire::Reader op(find_bytes(txn, branch), 1);
+    uint32_t tag = 0;
+    if (!op.next(&tag)) {
+      ++branch;
+      continue;
+    }
+    const std::string_view request = op.take_bytes();
+    if (tag != wire::bytes_tag(kTxn)) return {find_bytes(request, 1), tag != wire::bytes_tag(kRange)};
+    txn = request;  // a transaction inside: what that one does first
+    branch = kSuccess;
+  }
+  return {find_bytes(find_bytes(txn, kCompare), kComparedKey), false};
+}
+
+constexpr std::string_view kService = "/etcdserverpb.KV/";
+
+// False: the call is about no key.
+bool read_call(const rpc::FinishedUnary& call, Asked* asked) {
+  if (!call.context.path.starts_with(kService)) return false;
+  const std::string_view method = call.context.path.substr(kService.size());
+  if (method == "Compact") return false;
+  if (method == "Txn") {
+    *asked = first_of_txn(call.request);
+  } else {
+    *asked = {find_bytes(call.request, 1), method != "Range"};
+  }
+  return true;
+}
+
+}  // namespace
+
+// With each part of the room that is taken, one level less gets folders of its own.
+Traffic::Folder& Traffic::folder_of(std::string_view key) {
+  std::array<size_t, kDepthMax + 1> ends{};
+  size_t depth = 0;
+  for (size_t at = 0; depth < kDepthMax; ends[++depth] = at) {
+    at = key.find('/', at);
+    if (at == std::string_view::npos || at >= kNameBytesMax) break;
+    ++at;
+  }
+  for (; depth > 0; --depth) {
+    const std::string_view name = key.substr(0, ends[depth]);
+    const auto known = counting_.find(absl::string_view(name.data(), name.size()));
+    if (known != counting_.end()) return known->second;
+    if (counting_.size() < kFoldersMax - (kFoldersMax >> (kDepthMax + 1 - depth))) return counting_[std::string(name)];
+  }
+  return counting_[std::string()];
+}
+
+void Traffic::count_folder(const rpc::FinishedUnary& call) {
+  const uint64_t number = calls_++;
+  int64_t weight = 1;
+  if (number >= kCallsEach) {
+    // One at random of each few: calls that come in turns are seen in their true shares.
+    if (number % kOneOf == 0) chosen_ = random_.below(kOneOf);
+    if (number % kOneOf != chosen_) return;
+    weight = kOneOf;
+  }
+  Asked asked;
+  if (!read_call(call, &asked)) return;
+  Folder& folder = folder_of(asked.key);
+  (asked.writes ? folder.writes : folder.reads) += weight;
+  folder.bytes_in += weight * call.request.size();
+  folder.bytes_out += weight * (call.source != nullptr ? call.source->size() : call.response.size());
+  const size_t bit = std::hash<std::string_view>()(call.context.peer) % (64 * folder.clients.size());
+  folder.clients[bit / 64] |= uint64_t{1} << (bit % 64);
+}
+
+void Traffic::keep(const rpc::FinishedUnary& call) {
+  if (slow_.size() == kSlowMax) slow_.pop_back();
+  Asked asked;
+  read_call(call, &asked);
+  slow_.insert(std::ranges::upper_bound(slow_, call.took, std::greater<>(), &Slow::took),
+               {std::string(call.context.path), std::string(asked.key.substr(0, kNameBytesMax)), std::string(call.context.peer),
+                call.took, clock_.now()});
+}
+
+void Traffic::end_window() {
+  const base::Instant now = clock_.now();
+  std::erase_if(slow_, [now](const Slow& call) { return now - call.ended > kSlowKept; });
+  if (!interest_.is_there || now - interest_.began < kWindow / 2) return;
+  counted_ = now - std::exchange(interest_.began, now);
+  last_.swap(counting_);
+  if (now - interest_.last > kAskedMax) {
+    interest_.is_there = false;
+    counted_ = {};
+    last_.clear();
+  }
+  counting_.clear();
+  calls_ = 0;
+  for (const auto& told : std::exchange(interest_.waiting, {})) told();
+}
+
+void Traffic::look(std::function<void()> told) const {
+  interest_.last = clock_.now();
+  if (!interest_.is_there) interest_.began = interest_.last;
+  interest_.is_there = true;
+  if (counted_.count() > 0 || stopped_) return told();
+  interest_.waiting.push_back(std::move(told));
+}
+
+void Traffic::stop() {
+  stopped_ = true;
+  for (const auto& told : std::exchange(interest_.waiting, {})) told();
+}
+
+void Traffic::tell(browsepb::TrafficResponse& response) const {
+  using std::chrono::duration_cast;
+  response.set_window_ms(duration_cast<std::chrono::milliseconds>(counted_).count());
+  for (const auto& [name, folder] : last_) {
+    browsepb::FolderTraffic& out = *response.add_folders();
+    out.set_folder(name);
+    out.set_reads(folder.reads);
+    out.set_writes(folder.writes);
+    out.set_bytes_in(static_cast<int64_t>(folder.bytes_in));
+    out.set_bytes_out(static_cast<int64_t>(folder.bytes_out));
+    for (const uint64_t bits : folder.clients) out.add_clients(bits);
+  }
+  for (const Slow& call : slow_) {
+    browsepb::SlowCall& out = *response.add_slowest();
+    out.set_method(call.method);
+    out.set_key(call.key);
+    out.set_client(call.client);
+    out.set_took_us(duration_cast<std::chrono::microseconds>(call.took).count());
+    out.set_ago_ms(duration_cast<std::chrono::milliseconds>(clock_.now() - call.ended).count());
+  }
+}
+
+}  // namespace member

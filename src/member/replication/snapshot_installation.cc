@@ -1,0 +1,119 @@
+#include "member/replication/snapshot_installation.h"
+
+#include <utility>
+
+#include "base/log.h"
+#include "base/verify.h"
+#include "datadir/snapshot_installer.h"
+#include "member/metrics.h"
+#include "storage/backend.h"
+
+namespace member {
+
+using base::Index;
+using base::Result;
+using base::Status;
+
+struct SnapshotInstallation::Job {
+  Index index;
+  base::Term term;
+  std::string path;
+  std::function<void()> done;
+  bool held = false;  // nothing else works on the store in the background
+  std::unique_ptr<datadir::SnapshotInstaller> installer;
+  Result<bool> stepped = false;
+  Status read;
+  Images images;
+
+  void read_images(const storage::Engine& engine, int64_t lease_ttl_min_s);
+};
+
+// Helper thread. For many keys this takes seconds.
+void SnapshotInstallation::Job::read_images(const storage::Engine& engine, int64_t lease_ttl_min_s) {
+  const storage::View view({}, engine, engine.snapshot());
+  Result<std::unique_ptr<mvcc::StoreImage>> store = mvcc::StoreImage::read(view);
+  Result<std::unique_ptr<lease::LessorImage>> leases = lease::LessorImage::read(view, lease_ttl_min_s);
+  Result<std::unique_ptr<auth::Image>> access = auth::Image::read(view);
+  for (const Status& status : {store.status(), leases.status(), access.status()}) {
+    if (!status.ok()) {
+      read = status;
+      return;
+    }
+  }
+  images = {std::move(*store), std::move(*leases), std::move(*access)};
+  for (const auto& [key, lease] : images.store->leased) images.leases->attach(base::LeaseId(lease), key);
+  images.store->leased = {};
+}
+
+SnapshotInstallation::~SnapshotInstallation() = default;
+
+bool SnapshotInstallation::installs(Index index) const { return job_ != nullptr && job_->index == index; }
+
+void SnapshotInstallation::start(Index index, base::Term term, std::string path, std::function<void()> done) {
+  VERIFY(!running());
+  environment_.metrics.snapshot_apply_in_progress.set(1);
+  job_ = std::make_shared<Job>();
+  job_->index = index;
+  job_->term = term;
+  job_->path = std::move(path);
+  job_->done = std::move(done);
+  owner_.hold_tasks([this] {
+    job_->held = true;
+    go_on();
+  });
+}
+
+void SnapshotInstallation::go_on() {
+  if (!job_->held || backend_.commit_running() || job_->installer != nullptr) return;
+  backend_.freeze();
+  job_->installer = std::make_unique<datadir::SnapshotInstaller>(engine_, environment_.files, job_->path, job_->index);
+  write_rows();
+}
+
+// A slice at a time.
+void SnapshotInstallation::write_rows() {
+  environment_.helper.submit(
+      [job = job_] { job->stepped = job->installer->step(); },
+      [this] {
+        const Result<bool>& stepped = job_->stepped;
+        if (!stepped.ok()) {
+          base::fatal("store: cannot take over the snapshot " + job_->path + ": " + stepped.status().to_string());
+        }
+        *stepped ? read_images() : write_rows();
+      });
+}
+
+void SnapshotInstallation::read_images() {
+  environment_.helper.submit(
+      [job = job_, engine = &engine_, ttl_min = owner_.lease_ttl_min_s()] { job->read_images(*engine, ttl_min); },
+      [this] {
+        if (!job_->read.ok()) base::fatal("store: a received snapshot cannot be read: " + job_->read.to_string());
+        finish();
+      });
+}
+
+void SnapshotInstallation::finish() {
+  const base::Instant before = environment_.loop.clock().now();
+  const Result<Exchanged> now = owner_.exchange(job_->images);
+  if (!now.ok()) base::fatal("store: a received snapshot cannot be read: " + now.status().to_string());
+  VERIFY(now->applied >= job_->index);
+  const std::shared_ptr<Job> job = std::exchange(job_, nullptr);
+  base::log::info("applied snapshot", {{"current-snapshot-index", job->index.value()},
+                                       {"current-applied-index", now->applied.value()},
+                                       {"incoming-leader-snapshot-index", job->index.value()},
+                                       {"incoming-leader-snapshot-term", job->term.value()},
+                                       {"rows-written", job->installer->rows_written()},
+                                       base::log::Field::duration("pause", (environment_.loop.clock().now() - before).count()),
+                                       {"current-rev", now->revision}});
+  environment_.helper.submit(
+      [&files = environment_.files, job] {
+        (void)files.unlink(job->path);
+        job->images = {};  // The index of before takes its time to destroy.
+      },
+      [] {});
+  environment_.metrics.snapshot_apply_in_progress.set(0);
+  std::exchange(job->done, nullptr)();
+  owner_.on_installed();
+}
+
+}  // namespace member

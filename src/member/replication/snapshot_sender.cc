@@ -1,0 +1,61 @@
+#include "member/replication/snapshot_sender.h"
+
+#include <functional>
+#include <string>
+
+#include "member/maintenance/database_export.h"
+#include "member/maintenance/maintainer.h"
+#include "member/node.h"
+
+namespace member {
+namespace {
+
+using base::Result;
+using base::Status;
+
+// Steps of the export are the helper thread's, one at a time; each closure shares it, so that it may end without the body.
+class ExportBody final : public peer::SnapshotBody {
+ public:
+  ExportBody(base::Worker& helper, std::shared_ptr<DatabaseExport> database)
+      : helper_(helper), database_(std::move(database)) {}
+
+  void open(std::function<void(Result<uint64_t>)> done) override { measure(helper_, database_, std::move(done)); }
+  void next(Done done) override { produce(helper_, database_, std::move(done)); }
+
+ private:
+  using Database = std::shared_ptr<DatabaseExport>;
+
+  static void measure(base::Worker& helper, const Database& database, std::function<void(Result<uint64_t>)> done) {
+    helper.submit([database] { database->step(); },
+                  [&helper, database, done = std::move(done)]() mutable {
+                    if (!database->status().ok()) return done(database->status());
+                    if (database->measured()) return done(database->size());
+                    measure(helper, database, std::move(done));
+                  });
+  }
+
+  static void produce(base::Worker& helper, const Database& database, Done done) {
+    if (!database->status().ok()) return done(database->status());
+    if (!database->buffer().empty()) return done(std::exchange(database->buffer(), std::string()));
+    if (!database->more()) return done(std::string());
+    helper.submit([database] { database->step(); },
+                  [&helper, database, done = std::move(done)]() mutable { produce(helper, database, std::move(done)); });
+  }
+
+  base::Worker& helper_;
+  const Database database_;
+};
+
+}  // namespace
+
+Result<std::unique_ptr<peer::SnapshotBody>> open_snapshot_body(Node& node) {
+  return open_snapshot_body(node, node.environment().helper);
+}
+
+Result<std::unique_ptr<peer::SnapshotBody>> open_snapshot_body(Node& node, base::Worker& worker) {
+  Result<std::shared_ptr<DatabaseExport>> database = node.maintainer().open_export();
+  if (!database.ok()) return database.status();
+  return std::unique_ptr<peer::SnapshotBody>(std::make_unique<ExportBody>(worker, std::move(*database)));
+}
+
+}  // namespace member

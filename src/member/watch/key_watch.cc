@@ -1,0 +1,52 @@
+#include "member/watch/key_watch.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "member/errors.h"
+#include "member/watch/watchers.h"
+
+namespace member {
+
+KeyWatch::KeyWatch(Watchers& watchers, std::function<void()> changed)
+    : watchers_(watchers), changed_(std::move(changed)), stream_(watchers.stopped() ? nullptr : watchers.hub().open(*this)) {
+  if (stream_ != nullptr) watchers_.add(this);
+}
+
+KeyWatch::~KeyWatch() { close(); }
+
+void KeyWatch::close() {
+  if (stream_ == nullptr) return;
+  watchers_.remove(this);
+  watchers_.hub().close(std::exchange(stream_, nullptr));
+}
+
+base::Result<int64_t> KeyWatch::add(const mvcc::WatchRequest& request) {
+  if (stream_ == nullptr) return errors::stopped();
+  return watchers_.hub().watch(stream_, request);
+}
+
+void KeyWatch::remove(int64_t watch_id) {
+  if (stream_ != nullptr) (void)watchers_.hub().cancel(stream_, watch_id);
+  std::erase_if(events_, [watch_id](const Events& events) { return events.watch_id == watch_id; });
+}
+
+std::optional<KeyWatch::Events> KeyWatch::take() {
+  if (events_.empty()) return std::nullopt;
+  const bool was_full = full();
+  Events first = std::move(events_.front());
+  events_.pop_front();
+  if (was_full && stream_ != nullptr) watchers_.hub().drained(stream_);
+  return first;
+}
+
+void KeyWatch::events(const mvcc::WatchEvents& events) { keep({events.watch_id, events.revision, events.body}); }
+
+void KeyWatch::compacted(int64_t watch_id, int64_t) { keep({watch_id, 0, nullptr}); }
+
+void KeyWatch::keep(Events events) {
+  events_.push_back(std::move(events));
+  changed_();
+}
+
+}  // namespace member

@@ -1,0 +1,298 @@
+#include "member/watch/watch_session.h"
+
+#include "auth/errors.h"
+#include "base/debug/failpoint.h"
+#include "base/log.h"
+#include "client/client.h"
+#include "member/errors.h"
+#include "member/metrics.h"
+#include "mvcc/request.h"
+#include "rpc.pb.h"
+#include "wire/watch.h"
+
+namespace member {
+
+using base::Code;
+using base::Result;
+using base::Status;
+
+namespace {
+constexpr int64_t kNoWatcher = -1;  // the id in responses that are about none
+
+// As etcd's clients know it: they log in again and go on where that helps.
+std::string cancel_reason(const Status& refused) {
+  const bool known = refused.code() == Code::kUnauthenticated || refused == auth::errors::old_revision() ||
+                     refused == auth::errors::user_empty();
+  const Status shown = known ? refused : auth::errors::denied();
+  return client::rpc_error_text(shown);
+}
+
+// The events of a long response, made while its stream takes them, in turns with everybody's long reads.
+class PagedEvents final : public rpc::PartSource {
+ public:
+  PagedEvents(Node& node, mvcc::PageReader reader) : node_(node), reader_(std::move(reader)) {}
+  uint64_t size() const override { return reader_.bytes(); }
+  void next(Done done) override {
+    node_.turns().add([this, done = std::move(done)] { make(done); });
+  }
+
+ private:
+  void make(const Done& done) {
+    Result<mvcc::WatchBody> page = reader_.next();
+    if (page.ok() && *page == nullptr) return node_.turns().add([this, done] { make(done); });
+    done(std::move(page));
+  }
+
+  Node& node_;
+  mvcc::PageReader reader_;
+};
+
+}  // namespace
+
+WatchSession::WatchSession(Node& node, std::shared_ptr<rpc::ServerStream> stream, Caller caller)
+    : node_(node),
+      watchers_(node.watchers()),
+      stream_(std::move(stream)),
+      caller_(std::move(caller)),
+      rights_looked_at_(node.access().changes()),
+      watch_stream_(watchers_.hub().open(*this)) {
+  number_ = watchers_.add(this);
+  on_change_ = node_.access().on_change([this] { return look_at_rights(); });
+}
+
+WatchSession::~WatchSession() { close(); }
+
+void WatchSession::close() {
+  if (watch_stream_ == nullptr) return;
+  on_change_ = {};
+  watchers_.remove(number_);
+  watchers_.hub().close(std::exchange(watch_stream_, nullptr));
+}
+
+// --- requests ---
+
+Result<std::string> WatchSession::handle(std::string_view message) {
+  etcdserverpb::WatchRequest request;
+  if (!request.ParseFromArray(message.data(), static_cast<int>(message.size()))) {
+    return Status(Code::kInternal,
+                  "grpc: failed to unmarshal the received message: proto: cannot parse invalid wire-format data");
+  }
+  if (watch_stream_ == nullptr) return errors::stopped();
+  switch (request.request_union_case()) {
+    case etcdserverpb::WatchRequest::kCreateRequest: {
+      const base::Clock& clock = node_.environment().loop.clock();
+      const base::Instant before = clock.now();
+      std::string answer = create(request.create_request());
+      node_.metrics().watch_control_duration.observe_ns((clock.now() - before).count());
+      return answer;
+    }
+    case etcdserverpb::WatchRequest::kCancelRequest: {
+      const int64_t id = request.cancel_request().watch_id();
+      if (!watchers_.hub().cancel(watch_stream_, id)) return std::string();
+      return head({.header = node_.header(), .watch_id = id, .canceled = true});
+    }
+    case etcdserverpb::WatchRequest::kProgressRequest:
+      watchers_.hub().request_progress(watch_stream_);
+      return std::string();
+    case etcdserverpb::WatchRequest::REQUEST_UNION_NOT_SET:
+      break;
+  }
+  base::log::info("invalid watch request type received in gRPC stream");
+  return std::string();
+}
+
+std::string WatchSession::create(const etcdserverpb::WatchCreateRequest& request) {
+  static constexpr std::string_view kSmallestKey("\0", 1);
+  mvcc::WatchRequest watch;
+  watch.range = {request.key().empty() ? kSmallestKey : std::string_view(request.key()), request.range_end()};
+  if (request.start_revision() < 0) return refuse(mvcc::errors::compacted().text());
+  Status allowed = node_.access().check_token(caller_);
+  if (allowed.ok()) {
+    allowed = node_.access().check_keys(caller_, auth::Right::kRead, {watch.range.begin, watch.range.range_end});
+  }
+  if (!allowed.ok()) return refuse(cancel_reason(allowed));
+  watch.start_revision = request.start_revision();
+  watch.watch_id = request.watch_id();
+  watch.prev_kv = request.prev_kv();
+  watch.fragment = request.fragment();
+  watch.progress_notify = request.progress_notify();
+  for (const int filter : request.filters()) {
+    watch.no_put = watch.no_put || filter == etcdserverpb::WatchCreateRequest::NOPUT;
+    watch.no_delete = watch.no_delete || filter == etcdserverpb::WatchCreateRequest::NODELETE;
+  }
+  const Result<int64_t> id = watchers_.hub().watch(watch_stream_, watch);
+  if (!id.ok()) return refuse(id.status().text());
+  if (watch.progress_notify) arm_progress();
+  return head({.header = node_.header(), .watch_id = *id, .created = true});
+}
+
+std::string WatchSession::refuse(std::string_view reason) const {
+  return head({.header = node_.header(), .watch_id = kNoWatcher, .created = true, .canceled = true, .cancel_reason = reason});
+}
+
+std::string WatchSession::head(const wire::WatchHead& head) const {
+  std::string bytes;
+  wire::append(head, bytes);
+  return bytes;
+}
+
+// --- responses ---
+
+void WatchSession::send(std::string prefix, mvcc::WatchBody body, size_t count) {
+  FAILPOINT(beforeSendWatchResponse);
+  const size_t bytes = prefix.size() + (body ? body->size() : 0);
+  count_queued(bytes, count);
+  (void)stream_->try_write(std::move(prefix), std::move(body));  // A dead stream is noticed by its reader.
+  watchers_.queued(bytes);
+}
+
+void WatchSession::count_queued(size_t bytes, size_t count) {
+  if (queued_bytes() == 0) queue_events_ = queue_bytes_ = 0;
+  queue_events_ += count;
+  queue_bytes_ += bytes;
+}
+
+size_t WatchSession::look_at_rights() {
+  if (watch_stream_ == nullptr) return 0;
+  rights_looked_at_ = node_.access().changes();
+  struct Ended {
+    int64_t id;
+    std::string reason;
+  };
+  std::vector<Ended> ended;
+  size_t count = 0;
+  watchers_.hub().for_each(watch_stream_, [&](int64_t id, const mvcc::RangeKey& range) {
+    ++count;
+    Status allowed = node_.access().check_keys(caller_, auth::Right::kRead, {range.begin, range.range_end});
+    if (allowed.ok() && has_missed(id)) allowed = auth::errors::denied();
+    if (!allowed.ok()) ended.push_back({id, cancel_reason(allowed)});
+  });
+  without_right_.clear();
+  for (const Ended& one : ended) {
+    if (!watchers_.hub().cancel(watch_stream_, one.id)) continue;
+    send(head({.header = node_.header(), .watch_id = one.id, .canceled = true, .cancel_reason = one.reason}), nullptr, 0);
+  }
+  return count;
+}
+
+// Between a change of rights and look_at_rights(): nothing that may not be read leaves, and nothing behind what was held back.
+bool WatchSession::may_hear(int64_t watch_id) {
+  if (has_missed(watch_id)) return false;
+  const std::optional<mvcc::RangeKey> range = watchers_.hub().range_of(watch_stream_, watch_id);
+  if (!range || node_.access().check_keys(caller_, auth::Right::kRead, {range->begin, range->range_end}).ok()) return true;
+  without_right_.push_back(watch_id);
+  return false;
+}
+
+bool WatchSession::has_missed(int64_t watch_id) const {
+  return std::ranges::find(without_right_, watch_id) != without_right_.end();
+}
+
+void WatchSession::events(const mvcc::WatchEvents& events) {
+  if (rights_looked_at_ != node_.access().changes() && !may_hear(events.watch_id)) return;
+  const wire::WatchHead head{.header = node_.header(events.revision), .watch_id = events.watch_id};
+  std::string prefix;
+  wire::append(head, prefix);
+  const size_t bytes_max = node_.config().max_request_bytes + cluster::kRequestOverheadBytes;
+  if (events.fragment && events.count > 1 && prefix.size() + events.body->size() >= bytes_max) {
+    return send_in_fragments(events, head);
+  }
+  send(std::move(prefix), events.body, events.count);
+}
+
+void WatchSession::send_in_fragments(const mvcc::WatchEvents& events, wire::WatchHead head) {
+  const size_t bytes_max = node_.config().max_request_bytes + cluster::kRequestOverheadBytes;
+  std::string prefix;
+  head.fragment = true;
+  wire::append(head, prefix);
+  std::string_view left = *events.body;
+  while (!left.empty()) {
+    size_t bytes = 0, count = 0;
+    while (bytes < left.size()) {
+      const size_t next = wire::first_watch_event(left.substr(bytes)).size();
+      if (count > 0 && prefix.size() + bytes + next >= bytes_max) break;
+      bytes += next;
+      ++count;
+    }
+    if (bytes == left.size()) {
+      prefix.clear();
+      head.fragment = false;
+      wire::append(head, prefix);
+    }
+    send(prefix, std::make_shared<const std::string>(left.substr(0, bytes)), count);
+    left.remove_prefix(bytes);
+  }
+}
+
+void WatchSession::long_events(const mvcc::LongWatchEvents& events) {
+  if (rights_looked_at_ != node_.access().changes() && !may_hear(events.watch_id)) return;
+  watchers_.look_after_long_revisions();
+  wire::WatchHead head{.header = node_.header(events.revision), .watch_id = events.watch_id};
+  const mvcc::WatchPages& pages = *events.pages;
+  const size_t bytes_max = node_.config().max_request_bytes + cluster::kRequestOverheadBytes;
+  size_t begin = 0;
+  if (events.fragment && pages.bytes() >= bytes_max) {
+    head.fragment = true;
+    size_t bytes = 0;
+    for (size_t page = 0; page < pages.pages(); bytes += pages.page_bytes(page++)) {
+      if (bytes == 0 || bytes + pages.page_bytes(page) < bytes_max) continue;
+      send_pages(head, events.pages, std::exchange(begin, page), page);
+      bytes = 0;
+    }
+    head.fragment = false;
+  }
+  send_pages(head, events.pages, begin, pages.pages());
+}
+
+void WatchSession::send_pages(const wire::WatchHead& head, const std::shared_ptr<const mvcc::WatchPages>& pages, size_t begin,
+                              size_t end) {
+  FAILPOINT(beforeSendWatchResponse);
+  std::string prefix;
+  wire::append(head, prefix);
+  auto events = std::make_unique<PagedEvents>(node_, mvcc::PageReader(pages, begin, end));
+  count_queued(prefix.size() + events->size(), pages->count() * (end - begin) / pages->pages());
+  (void)stream_->try_write_long(std::move(prefix), std::move(events));
+}
+
+void WatchSession::progress(int64_t watch_id, int64_t revision) {
+  const bool is_for_all = watch_id == mvcc::WatchHub::kAllWatchers;
+  if (is_for_all ? !without_right_.empty() : has_missed(watch_id)) return;
+  send(head({.header = node_.header(revision), .watch_id = watch_id}), nullptr, 0);
+}
+
+void WatchSession::compacted(int64_t watch_id, int64_t compact_revision) {
+  send(head({.header = node_.header(0), .watch_id = watch_id, .canceled = true, .compact_revision = compact_revision}), nullptr,
+       0);
+}
+
+double WatchSession::pending_events() const {
+  if (queue_bytes_ == 0) return 0;
+  return static_cast<double>(queue_events_) *
+         std::min(1.0, static_cast<double>(queued_bytes()) / static_cast<double>(queue_bytes_));
+}
+
+void WatchSession::drained() {
+  if (watch_stream_ != nullptr) watchers_.hub().drained(watch_stream_);
+}
+
+// --- progress by time ---
+
+// The first watcher that asks for it starts the stream's clock, which runs while there is one.
+void WatchSession::arm_progress() {
+  if (std::exchange(ticking_, true)) return;
+  node_.environment().loop.after(watchers_.next_progress_interval(), [weak = weak_from_this()] {
+    if (const auto self = weak.lock()) self->tick_progress();
+  });
+}
+
+void WatchSession::tick_progress() {
+  ticking_ = false;
+  if (watch_stream_ == nullptr) return;
+  const base::Clock& clock = node_.environment().loop.clock();
+  const base::Instant before = clock.now();
+  watchers_.hub().tick_progress(watch_stream_);
+  node_.metrics().watch_progress_duration.observe_ns((clock.now() - before).count());
+  if (watchers_.hub().wants_ticks(watch_stream_)) arm_progress();
+}
+
+}  // namespace member

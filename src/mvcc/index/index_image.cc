@@ -1,0 +1,326 @@
+#include "mvcc/index/index_image.h"
+
+#include <snappy.h>
+
+#include <algorithm>
+#include <bit>
+#include <utility>
+
+#include "base/bytes.h"
+#include "base/crc32c.h"
+#include "base/varint.h"
+#include "wire/reader.h"
+
+namespace mvcc {
+namespace {
+
+using base::append_varint;
+using base::Code;
+using base::Result;
+using base::Status;
+
+constexpr size_t kPieceBytes = 1u << 20;
+constexpr size_t kPieceBytesMax = 64u << 20;  // a key may be long
+constexpr size_t kHeadBytes = 8;
+constexpr uint32_t kPacked = 1u << 31;  // beside the bytes of a piece
+constexpr size_t kPlainBytes = 512;     // of a piece are never packed: the first key is looked for there
+constexpr uint64_t kTombstone = 1, kHasLease = 2;
+constexpr int kFlagBits = 2;
+
+void append_varint(std::string& out, int64_t value) { append_varint(out, static_cast<uint64_t>(value)); }
+
+size_t shared_bytes(std::string_view a, std::string_view b) {
+  const size_t most = std::min(a.size(), b.size());
+  return static_cast<size_t>(std::mismatch(a.begin(), a.begin() + static_cast<ptrdiff_t>(most), b.begin()).first - a.begin());
+}
+
+// `piece` with its head, packed; as it is where that makes it no shorter.
+std::string pack(std::string piece) {
+  const size_t plain = kHeadBytes + kPlainBytes;
+  if (piece.size() <= plain) return piece;
+  std::string out(plain + snappy::MaxCompressedLength(piece.size() - plain), '\0');
+  piece.copy(out.data(), plain);
+  size_t packed = 0;
+  snappy::RawCompress(piece.data() + plain, piece.size() - plain, out.data() + plain, &packed);
+  out.resize(plain + packed);
+  return out.size() < piece.size() ? out : piece;
+}
+
+// False: these are no such bytes.
+bool unpack(std::string_view bytes, std::string* body) {
+  const std::string_view packed = bytes.substr(std::min(kPlainBytes, bytes.size()));
+  size_t size = 0;
+  if (!snappy::GetUncompressedLength(packed.data(), packed.size(), &size) || size > kPieceBytesMax) return false;
+  body->resize(kPlainBytes + size);
+  bytes.copy(body->data(), kPlainBytes);
+  return snappy::RawUncompress(packed.data(), packed.size(), body->data() + kPlainBytes);
+}
+
+// The body of a piece. As wire::Reader, but made for numbers of some bytes, of which there are several a key.
+class Body {
+ public:
+  explicit Body(std::string_view bytes) : at_(bytes.data()), end_(bytes.data() + bytes.size()) {}
+  bool ok() const { return ok_; }
+  bool more() const { return at_ != end_; }
+
+  uint64_t take_varint() {
+    // Mostly foreseen: the next need not wait. Whether a char has a sign is up to the processor.
+    if (at_ != end_ && static_cast<signed char>(*at_) >= 0) return static_cast<uint64_t>(*at_++);
+    if (end_ - at_ < 8) return take_any_varint();
+    const uint64_t bytes = base::load_le64(at_);
+    const uint64_t ends = ~bytes & 0x8080808080808080;  // the top bit of each byte that ends a number
+    if (ends == 0) return take_any_varint();
+    // Those up to the first end, and then without the gaps between their seven bits: pairs, pairs of these, both halves.
+    uint64_t bits = bytes & (ends ^ (ends - 1)) & 0x7f7f7f7f7f7f7f7f;
+    bits = (bits & 0x007f007f007f007f) | (bits & 0x7f007f007f007f00) >> 1;
+    bits = (bits & 0x00003fff00003fff) | (bits & 0x3fff00003fff0000) >> 2;
+    bits = (bits & 0x000000000fffffff) | (bits & 0x0fffffff00000000) >> 4;
+    at_ += std::countr_zero(ends) / 8 + 1;
+    return bits;
+  }
+  int64_t take_int64() { return static_cast<int64_t>(take_varint()); }
+  std::string_view take_bytes() {
+    const uint64_t size = take_varint();
+    if (size > static_cast<size_t>(end_ - at_)) ok_ = false;
+    if (!ok_) return {};
+    at_ += size;
+    return {at_ - size, static_cast<size_t>(size)};
+  }
+
+ private:
+  uint64_t take_any_varint() {
+    uint64_t value;
+    if (base::take_varint(&at_, end_, &value)) return value;
+    at_ = end_;
+    ok_ = false;
+    return 0;
+  }
+
+  const char* at_;
+  const char* end_;
+  bool ok_ = true;
+};
+
+std::optional<Version> take_version(Body& in) {
+  const int64_t main = in.take_int64(), sub = in.take_int64();
+  const uint64_t size = in.take_varint();
+  if (!in.ok() || main <= 0 || sub < 0 || sub > kSubMax || size >> kFlagBits > UINT32_MAX) return std::nullopt;
+  return make_version({main, sub}, size >> kFlagBits, (size & kTombstone) != 0, (size & kHasLease) != 0);
+}
+
+}  // namespace
+
+// --- writing ---
+
+Status IndexWriter::add(const KeyRecord& record, int64_t lease) {
+  if (piece_.empty()) {
+    piece_.assign(kHeadBytes, '\0');
+    last_key_.clear();
+  }
+  const std::string_view key = record.key();
+  const size_t shared = shared_bytes(last_key_, key);
+  append_varint(piece_, uint64_t{shared});
+  append_varint(piece_, uint64_t{key.size() - shared});
+  piece_.append(key.substr(shared));
+  last_key_ = key;
+  const Version& first = record.version(0);
+  const std::optional<Located> put = record.find(first.main);
+  append_varint(piece_, uint64_t{record.versions()});
+  append_varint(piece_, put ? put->create_revision : 0);
+  append_varint(piece_, put ? put->key_version : 1);
+  for (size_t i = 0; i < record.versions(); ++i) {
+    const Version& version = record.version(i);
+    append_varint(piece_, version.main);
+    append_varint(piece_, uint64_t{version.sub});
+    append_varint(piece_, uint64_t{version.size} << kFlagBits | (version.tombstone ? kTombstone : 0) |
+                              (version.has_lease ? kHasLease : 0));
+  }
+  if (record.newest.has_lease && record.live()) append_varint(piece_, lease);
+  versions_ += record.versions();
+  return piece_.size() < kPieceBytes ? Status() : finish();
+}
+
+Status IndexWriter::finish() {
+  if (piece_.empty()) return {};
+  const size_t plain_bytes = piece_.size();
+  if (packs_) piece_ = pack(std::move(piece_));
+  const std::string_view bytes = std::string_view(piece_).substr(kHeadBytes);
+  base::store_le32(piece_.data(), static_cast<uint32_t>(bytes.size()) | (piece_.size() < plain_bytes ? kPacked : 0));
+  base::store_le32(piece_.data() + 4, base::crc32c(bytes));
+  digest_.crc = base::crc32c_extend(digest_.crc, std::string_view(piece_).substr(0, kHeadBytes));
+  digest_.bytes += piece_.size();
+  const Status written = write_(piece_);
+  piece_.clear();
+  return written;
+}
+
+// --- reading ---
+
+Result<IndexPieces> IndexPieces::open(Read read, const IndexDigest& digest) {
+  IndexPieces file(std::move(read));
+  IndexDigest found;
+  char bytes[kHeadBytes + kPlainBytes];
+  while (found.bytes < digest.bytes) {
+    const Result<size_t> got = file.read_(found.bytes, bytes, sizeof bytes);
+    if (!got.ok()) return got.status();
+    if (*got < kHeadBytes) break;
+    const uint32_t size = base::load_le32(bytes);
+    Piece piece{found.bytes + kHeadBytes, size & ~kPacked, (size & kPacked) != 0, base::load_le32(bytes + 4), {}};
+    if (piece.bytes > kPieceBytesMax) break;
+    wire::Reader body({bytes + kHeadBytes, std::min<size_t>(*got - kHeadBytes, piece.bytes)}, 0);
+    const uint64_t shared = body.take_varint();
+    const std::string_view key = body.take_bytes();
+    if (body.ok() && shared == 0) piece.first_key = key;
+    found.crc = base::crc32c_extend(found.crc, {bytes, kHeadBytes});
+    found.bytes = piece.offset + piece.bytes;
+    file.pieces_.push_back(std::move(piece));
+  }
+  if (found == digest) return file;
+  return Status(Code::kDataLoss, "damaged, or of another moment than the store");
+}
+
+bool IndexPieces::read(const Piece& piece, std::string* body) const {
+  std::string packed;
+  std::string& bytes = piece.packed ? packed : *body;
+  bytes.resize(piece.bytes);
+  const Result<size_t> got = read_(piece.offset, bytes.data(), piece.bytes);
+  const bool is_sound = got.ok() && *got == piece.bytes && base::crc32c(bytes) == piece.crc;
+  return is_sound && (!piece.packed || unpack(packed, body));
+}
+
+// --- many files as one ---
+
+// The records of one file.
+class IndexMerge::Source {
+ public:
+  // `age`: its place among the files.
+  Source(const IndexPieces& file, size_t age, const std::string& begin) : file_(file), age_(age) {
+    const std::vector<IndexPieces::Piece>& pieces = file.pieces();
+    for (size_t i = 1; i < pieces.size(); ++i) {
+      if (pieces[i].first_key && *pieces[i].first_key <= begin) next_piece_ = i;
+    }
+  }
+
+  // False: the end, or damaged().
+  bool next() {
+    while (!in_.more()) {
+      if (!in_.ok() || next_piece_ == file_.pieces().size()) return false;
+      if (!file_.read(file_.pieces()[next_piece_++], &body_)) return fail();
+      in_ = Body(body_);
+      key_.clear();
+      is_first_ = true;
+    }
+    const uint64_t shared = in_.take_varint();
+    const std::string_view rest = in_.take_bytes();
+    const uint64_t versions = in_.take_varint();
+    created_ = in_.take_int64();
+    key_version_ = in_.take_int64();
+    if (!in_.ok() || shared > key_.size() || versions == 0) return fail();
+    if (!std::exchange(is_first_, false) && rest <= std::string_view(key_).substr(shared)) return fail();
+    key_.resize(shared);
+    key_ += rest;
+    versions_.clear();
+    for (uint64_t i = 0; i < versions; ++i) {
+      const std::optional<Version> version = take_version(in_);
+      if (!version || (i > 0 && version->revision() <= versions_.back().revision())) return fail();
+      if (i > 0 && version->tombstone && versions_.back().tombstone) return fail();
+      versions_.push_back(*version);
+    }
+    lease_ = versions_.back().has_lease && !versions_.back().tombstone ? in_.take_int64() : 0;
+    return in_.ok() || fail();
+  }
+  bool damaged() const { return damaged_; }
+  size_t age() const { return age_; }
+  std::string_view key() const { return key_; }
+  int64_t lease() const { return lease_; }
+
+  // Adds the versions behind those that `record` has. False: they do not go on from there.
+  bool add_to(KeyRecord& record) const {
+    const Version& first = versions_.front();
+    if (record.empty()) {
+      record.restore(first, created_, key_version_);
+    } else if (record.is_followed_by(first, created_, key_version_)) {
+      add(record, first);
+    } else {
+      return false;
+    }
+    for (size_t i = 1; i < versions_.size(); ++i) add(record, versions_[i]);
+    return true;
+  }
+
+ private:
+  static void add(KeyRecord& record, const Version& version) { version.tombstone ? record.bury(version) : record.put(version); }
+  bool fail() {
+    damaged_ = true;
+    return false;
+  }
+
+  const IndexPieces& file_;
+  const size_t age_;
+  size_t next_piece_ = 0;
+  std::string body_;
+  Body in_{{}};
+  bool is_first_ = true;
+  bool damaged_ = false;
+  std::string key_;
+  std::vector<Version> versions_;
+  int64_t created_ = 0, key_version_ = 0, lease_ = 0;
+};
+
+IndexMerge::IndexMerge(const std::vector<IndexPieces>& files, int64_t finished_compact, std::string begin, std::string end)
+    : finished_compact_(finished_compact), end_(std::move(end)) {
+  for (size_t i = files.size(); i > 0; --i) {
+    auto source = std::make_unique<Source>(files[i - 1], i - 1, begin);
+    bool has_key = source->next();
+    while (has_key && source->key() < begin) has_key = source->next();
+    if (source->damaged()) damaged_ = i - 1;
+    if (!has_key) continue;
+    sources_.insert(sources_.begin(), std::move(source));
+    sort_in_first();
+  }
+}
+
+IndexMerge::~IndexMerge() = default;
+
+void IndexMerge::sort_in_first() {
+  const auto is_before = [](const Source& a, const Source& b) {
+    const int order = a.key().compare(b.key());
+    return order != 0 ? order < 0 : a.age() < b.age();
+  };
+  for (size_t at = 0; at + 1 < sources_.size() && is_before(*sources_[at + 1], *sources_[at]); ++at) {
+    std::swap(sources_[at], sources_[at + 1]);
+  }
+}
+
+// Takes the first file to its next key.
+void IndexMerge::advance() {
+  const Source& first = *sources_.front();
+  if (sources_.front()->next()) return sort_in_first();
+  if (first.damaged()) damaged_ = first.age();
+  sources_.erase(sources_.begin());
+}
+
+KeyRecord* IndexMerge::next() {
+  while (!damaged_ && !sources_.empty() && (end_.empty() || sources_.front()->key() < end_)) {
+    KeyRecord* record = KeyRecord::make(sources_.front()->key());
+    do {
+      const Source& source = *sources_.front();
+      lease_ = source.lease();
+      if (source.add_to(*record)) {
+        advance();
+      } else {
+        damaged_ = source.age();
+      }
+    } while (!damaged_ && !sources_.empty() && sources_.front()->key() == record->key());
+    const bool is_simple = record->live() && record->history == nullptr;  // nearly all are, and stay
+    const size_t dropped = damaged_ ? record->versions() : is_simple ? 0 : record->cut(finished_compact_).dropped;
+    if (dropped < record->versions()) {
+      record->drop_oldest(dropped);
+      return record;
+    }
+    KeyRecord::free(record);
+  }
+  return nullptr;
+}
+
+}  // namespace mvcc

@@ -1,0 +1,483 @@
+#include "mvcc/watch/watch_pages.h"
+
+#include <algorithm>
+#include <array>
+#include <optional>
+#include <utility>
+
+#include "base/varint.h"
+#include "base/verify.h"
+#include "mvcc/pair_reader.h"
+#include "mvcc/store.h"
+#include "mvcc/watch/watcher.h"
+#include "storage/backend.h"
+#include "storage/engine.h"
+#include "wire/watch.h"
+
+namespace mvcc {
+
+using base::Code;
+using base::Result;
+using base::Status;
+
+namespace {
+
+constexpr size_t kCallsPerView = 64;    // what was pending when a view was taken stays in memory with it
+constexpr size_t kWindowGrowth = 1024;  // the first has one page
+constexpr size_t kWindowsAtLeast = 16;  // into which the room for pages is divided, however many want one
+constexpr size_t kIdleWindows = 2;      // see Window::since
+constexpr size_t kWaitsMax = 64;
+constexpr size_t kRowsPerCall = 2048, kPrevsPerCall = 512, kPrevsAtOnce = 32;
+constexpr size_t kNotesForRow = 2;    // read, and their places made, in the time of a row
+constexpr size_t kRoomBehind = 1024;  // of a page, so that others fit in its place
+
+Status damaged(int64_t main) { return Status(Code::kDataLoss, "a row of revision " + std::to_string(main) + " is damaged"); }
+
+// As watchers get it: the row has the key alone.
+wire::KeyValue tombstone_pair(std::string_view key, int64_t main) { return {key, 0, main, 0, {}, 0}; }
+
+uint64_t take_varint(const std::string& bytes, size_t* at) {
+  uint64_t value = 0;
+  for (int shift = 0;; shift += 7) {
+    const auto byte = static_cast<uint8_t>(bytes[(*at)++]);
+    value |= static_cast<uint64_t>(byte & 0x7f) << shift;
+    if (byte < 0x80) return value;
+  }
+}
+
+// Small numbers of either sign are small without one.
+uint64_t fold(int64_t distance) { return static_cast<uint64_t>(distance) << 1 ^ static_cast<uint64_t>(distance >> 63); }
+int64_t unfold(uint64_t folded) { return static_cast<int64_t>(folded >> 1) ^ -static_cast<int64_t>(folded & 1); }
+
+// Null: no such version.
+const Version* find_version(const KeyRecord& record, Revision revision) {
+  for (size_t at = record.versions(); at-- > 0 && record.version(at).revision() >= revision;) {
+    if (record.version(at).revision() == revision) return &record.version(at);
+  }
+  return nullptr;
+}
+
+// Looks up keys that mostly follow each other. Dies with the next change of the index.
+class NearIndex {
+ public:
+  explicit NearIndex(const KeyIndex& index) : index_(index) {}
+  const KeyRecord* find(std::string_view key) {
+    if (at_.has_value() && at_->valid()) at_->next();
+    if (!at_.has_value() || !at_->valid() || at_->record().key() != key) at_ = index_.lower_bound(key);
+    return at_->valid() && at_->record().key() == key ? &at_->record() : nullptr;
+  }
+  // The record close behind the one found last that has this version; null: none has.
+  const KeyRecord* find_next(Revision revision) {
+    if (!at_.has_value()) return nullptr;
+    KeyIndex::Cursor next = *at_;
+    for (int steps = 0; next.valid() && steps < kStepsMax; ++steps) {
+      next.next();
+      if (!next.valid() || find_version(next.record(), revision) == nullptr) continue;
+      at_ = next;
+      return &next.record();
+    }
+    return nullptr;
+  }
+
+ private:
+  static constexpr int kStepsMax = 4;  // over keys that were deleted before
+  const KeyIndex& index_;
+  std::optional<KeyIndex::Cursor> at_;
+};
+
+}  // namespace
+
+// --- LongRevision -----------------------------------------------------------------------------------------------------------
+
+LongRevision::LongRevision(const Store& store, std::shared_ptr<const storage::View> view, int64_t main, bool with_prevs,
+                           std::shared_ptr<PageRoom> room)
+    : store_(store), main_(main), with_prevs_(with_prevs), room_(std::move(room)), view_(std::move(view)) {}
+
+LongRevision::~LongRevision() { room_->spare = {}; }
+
+// The rows can be had from any view as long as no compaction has reached the revision; then the last view is kept.
+Status LongRevision::open() {
+  const bool renewable = store_.compact_revision() < main_;
+  if (view_ != nullptr && (++opened_ % kCallsPerView != 0 || !renewable)) return {};
+  if (!renewable) return Status(Code::kUnavailable, "etcdserver: the events were compacted before the client read them");
+  rows_.reset();
+  prevs_.reset();
+  view_ = store_.backend().view();
+  return {};
+}
+
+void LongRevision::rest() {
+  if (std::exchange(used_, false)) return;
+  for (const WatchPages* pages : pages_) {
+    while (!pages->windows_.empty()) pages->give_up(pages->windows_.back().get());
+  }
+  room_->spare = {};
+  rows_.reset();
+  prevs_.reset();
+  view_.reset();
+}
+
+storage::EngineIterator& LongRevision::rows_at(int64_t sub) {
+  if (rows_ == nullptr) {
+    rows_ = view_->iterate_outlines();
+    rows_sub_ = -1;
+  }
+  if (rows_sub_ != sub) rows_->seek(RowKey({main_, sub}, false).view());
+  return *rows_;
+}
+
+bool LongRevision::at_row() const { return rows_->valid() && rows_->key() < RowKey({main_ + 1, 0}, false).view(); }
+
+void LongRevision::note(const Prev& prev) {
+  if (prev.revision.main == 0) {
+    notes_ += '\0';
+    return;
+  }
+  base::append_varint(notes_, fold(prev.revision.main - end_.prev_main) + 1);
+  base::append_varint(notes_, static_cast<uint64_t>(prev.revision.sub));
+  base::append_varint(notes_, prev.bytes);
+  base::append_varint(notes_, prev.deleted_key_bytes);
+  end_.prev_main = prev.revision.main;
+}
+
+LongRevision::Prev LongRevision::take_note(Place* place) const {
+  if (!with_prevs_) return {};
+  const uint64_t distance = take_varint(notes_, &place->note);
+  if (distance == 0) return {};
+  place->prev_main += unfold(distance - 1);
+  const auto sub = static_cast<int64_t>(take_varint(notes_, &place->note));
+  const size_t bytes = take_varint(notes_, &place->note);
+  return {{place->prev_main, sub}, bytes, take_varint(notes_, &place->note)};
+}
+
+// Mostly the rows are those of keys that follow each other, and the index knows them: then it is asked, not the engine.
+Result<bool> LongRevision::walk(size_t rows_max, const std::function<void(const Row&)>& visit) {
+  NearIndex index(store_.index());
+  if (!last_key_.empty()) (void)index.find(last_key_);
+  for (; rows_max > 0; --rows_max) {
+    if (const KeyRecord* record = index.find_next({main_, end_.sub})) {
+      const Version& version = *find_version(*record, {main_, end_.sub});
+      visit_row({end_, record->key(), version.tombstone != 0, version.size, 0}, record, visit);
+      continue;
+    }
+    storage::EngineIterator& rows = rows_at(end_.sub);
+    rows_sub_ = -1;
+    if (!at_row()) {
+      if (!rows.status().ok()) return rows.status();
+      return false;
+    }
+    const std::optional<ParsedRowKey> parsed = parse_row_key(rows.key());
+    wire::KeyValue pair;
+    if (parsed) {
+      if (!wire::parse(rows.value(), pair)) return damaged(main_);
+      end_.sub = parsed->revision.sub;
+      visit_row({end_, pair.key, parsed->tombstone, rows.value_bytes(), 0}, index.find(pair.key), visit);
+    }
+    rows.next();
+    rows_sub_ = end_.sub;
+  }
+  return true;
+}
+
+// `record`: of its key; null: the index has none any more.
+void LongRevision::visit_row(Row row, const KeyRecord* record, const std::function<void(const Row&)>& visit) {
+  if (row.is_delete) row.pair_bytes = wire::encoded_size(tombstone_pair(row.key, main_));
+  if (with_prevs_) {
+    Prev prev;
+    const bool has_prevs = record != nullptr && main_ - 1 >= store_.compact_revision();
+    if (const std::optional<Located> before = has_prevs ? record->find(main_ - 1) : std::nullopt;
+        before && !before->version.tombstone) {
+      prev = {before->version.revision(), before->version.size, row.is_delete ? row.key.size() : 0};
+      row.prev_bytes = prev.bytes;
+    }
+    note(prev);
+  }
+  visit(row);
+  last_key_ = row.key;
+  end_.note = notes_.size();
+  ++end_.sub;
+}
+
+// --- WatchPages -------------------------------------------------------------------------------------------------------------
+
+WatchPages::WatchPages(std::shared_ptr<LongRevision> revision, const RangeKey& range, uint8_t variant, size_t page_bytes)
+    : revision_(std::move(revision)),
+      begin_(range.begin),
+      range_end_(range.range_end),
+      variant_(variant),
+      page_bytes_(page_bytes) {
+  revision_->pages_.push_back(this);
+}
+
+WatchPages::~WatchPages() {
+  while (!windows_.empty()) give_up(windows_.back().get());
+  std::erase(revision_->pages_, this);
+}
+
+bool WatchPages::wants(std::string_view key, bool is_delete) const {
+  return (variant_ & (is_delete ? Watcher::kNoDelete : Watcher::kNoPut)) == 0 && RangeKey{begin_, range_end_}.contains(key);
+}
+
+void WatchPages::add(const LongRevision::Row& row) {
+  if (pages_.empty() || pages_.back().bytes >= page_bytes_) pages_.push_back({row.place});
+  const size_t prev_bytes = (variant_ & Watcher::kPrevKv) != 0 ? row.prev_bytes : 0;
+  const size_t bytes = wire::watch_event_size(row.is_delete, row.pair_bytes, prev_bytes);
+  Page& page = pages_.back();
+  if (!row.is_delete || prev_bytes == 0 || row.place.sub != page.begin.sub + static_cast<int64_t>(page.count)) {
+    page.needs_no_rows = false;
+  }
+  page.bytes += bytes;
+  ++page.count;
+  bytes_ += bytes;
+  ++count_;
+}
+
+// --- windows ---
+
+// Null: `page` is in none, or was given up.
+WatchPages::Window* WatchPages::window_of(size_t page) const {
+  for (const std::unique_ptr<Window>& window : windows_) {
+    const bool has = window->begin <= page && page < window->end;
+    if (has && (!window->made || window->bodies[page - window->begin] != nullptr)) return window.get();
+  }
+  return nullptr;
+}
+
+void WatchPages::give_up(Window& window, size_t page) const {
+  if (window.bodies[page - window.begin] == nullptr) return;
+  revision_->room_->spare.push_back(std::move(window.bodies[page - window.begin]));
+  revision_->room_->used -= pages_[page].bytes;
+}
+
+void WatchPages::give_up(const Window* window) const {
+  const auto found = std::ranges::find(windows_, window, &std::unique_ptr<Window>::get);
+  for (size_t page = window->begin; page < window->end; ++page) give_up(**found, page);
+  windows_.erase(found);
+}
+
+// Pages that all readers have behind them, and windows of which nobody took anything for a while. What is known of the window
+// that ends at `page` stays for the next.
+void WatchPages::give_up_unwanted(size_t page) const {
+  size_t lowest = pages_.size();
+  for (const PageReader* reader : readers_) lowest = std::min(lowest, reader->at_);
+  for (size_t i = windows_.size(); i-- > 0;) {
+    Window& window = *windows_[i];
+    if (window.since >= kIdleWindows || (window.end <= lowest && window.end != page)) {
+      give_up(&window);
+    } else if (window.made) {
+      for (size_t behind = window.begin; behind < std::min(lowest, window.end); ++behind) give_up(window, behind);
+    }
+  }
+}
+
+std::shared_ptr<std::string> WatchPages::take_body(const Page& page) const {
+  std::vector<std::shared_ptr<std::string>>& spare = revision_->room_->spare;
+  while (!spare.empty()) {
+    std::shared_ptr<std::string> body = std::move(spare.back());
+    spare.pop_back();
+    if (body.use_count() > 1 || body->capacity() < page.bytes) continue;  // on its way to a client yet; too small
+    if (!page.needs_no_rows) body->clear();                               // else all of it is written over
+    return body;
+  }
+  auto body = std::make_shared<std::string>();
+  body->reserve(std::max(page.bytes, page_bytes_ + kRoomBehind));
+  return body;
+}
+
+// With as many pages as there is room for, from `page` on; but large ones are for those who have taken all of the one before.
+// Null: others are about to make room.
+WatchPages::Window* WatchPages::begin_window(size_t page, bool may_wait) const {
+  const auto before = std::ranges::find(windows_, page, [](const std::unique_ptr<Window>& window) { return window->end; });
+  const size_t pages_max = before == windows_.end() ? 1 : ((*before)->end - (*before)->begin) * kWindowGrowth;
+  give_up_unwanted(page);
+  PageRoom& room = *revision_->room_;
+  if (may_wait && room.left() < room.bytes_max / 4 * 3) return nullptr;
+  const size_t bytes_max = std::max(room.left(), room.bytes_max / kWindowsAtLeast);
+  auto window = std::make_unique<Window>();
+  window->begin = window->end = page;
+  window->place = pages_[page].begin;
+  size_t bytes = 0, events = 0;
+  while (window->end < std::min(page + pages_max, pages_.size()) && window_of(window->end) == nullptr) {
+    const Page& next = pages_[window->end];
+    if (bytes > 0 && bytes + next.bytes > bytes_max) break;
+    window->bodies.push_back(take_body(next));
+    bytes += next.bytes;
+    events += next.count;
+    ++window->end;
+  }
+  room.spare = {};
+  room.used += bytes;
+  if ((variant_ & Watcher::kPrevKv) != 0) window->gaps.reserve(events);
+  for (const std::unique_ptr<Window>& other : windows_) ++other->since;
+  return windows_.emplace_back(std::move(window)).get();
+}
+
+// Does a part of the work; true: that was the last.
+Result<bool> WatchPages::make(Window& window) const {
+  Status done = revision_->open();
+  if (done.ok()) done = window.page < window.bodies.size() ? find_events(window) : fill_gaps(window);
+  if (!done.ok()) return done;
+  window.made = window.page == window.bodies.size() && window.runs.empty();
+  if (window.made) std::vector<Gap>().swap(window.gaps);
+  return window.made;
+}
+
+// The events but for the pairs before.
+Status WatchPages::find_events(Window& window) const {
+  LongRevision& revision = *revision_;
+  const size_t first_gap = window.gaps.size();
+  std::string whole;
+  for (size_t left = kRowsPerCall; window.page < window.bodies.size() && left > 0; --left) {
+    const Page& page = pages_[window.begin + window.page];
+    if (page.needs_no_rows) {
+      lay_out(window);
+      left -= std::min(left - 1, page.count / kNotesForRow);
+      continue;
+    }
+    storage::EngineIterator& rows = revision.rows_at(window.place.sub);
+    revision.rows_sub_ = -1;
+    if (!revision.at_row()) return rows.status().ok() ? damaged(revision.main()) : rows.status();
+    const std::optional<ParsedRowKey> parsed = parse_row_key(rows.key());
+    if (!parsed) {
+      rows.next();
+      revision.rows_sub_ = window.place.sub;
+      continue;
+    }
+    wire::KeyValue pair;
+    if (!wire::parse(rows.value(), pair)) return damaged(revision.main());
+    const LongRevision::Prev prev = revision.take_note(&window.place);
+    window.place.sub = parsed->revision.sub + 1;
+    if (wants(pair.key, parsed->tombstone)) {
+      std::string_view bytes = rows.value();
+      if (parsed->tombstone) {
+        whole.clear();
+        wire::append(tombstone_pair(pair.key, revision.main()), whole);
+        bytes = whole;
+      } else if (rows.value_bytes() != bytes.size()) {
+        if (Status read = rows.read_value(&whole); !read.ok()) return read;
+        bytes = whole;
+      }
+      std::string& body = *window.bodies[window.page];
+      const size_t prev_bytes = (variant_ & Watcher::kPrevKv) != 0 ? prev.bytes : 0;
+      wire::append_watch_event_with_room(parsed->tombstone, bytes, prev_bytes, body);
+      if (prev_bytes > 0) {
+        window.gaps.push_back({prev.revision.main, static_cast<uint32_t>(prev.revision.sub), static_cast<uint32_t>(window.page),
+                               static_cast<uint32_t>(body.size() - prev_bytes), static_cast<uint32_t>(prev_bytes), 0});
+      }
+      if (++window.events == page.count) {
+        if (body.size() != page.bytes) return damaged(revision.main());
+        ++window.page;
+        window.events = 0;
+      }
+    }
+    rows.next();
+    revision.rows_sub_ = window.place.sub;
+  }
+  if (window.gaps.size() > first_gap) {
+    std::sort(window.gaps.begin() + static_cast<ptrdiff_t>(first_gap), window.gaps.end());
+    window.runs.push_back({static_cast<uint32_t>(first_gap), static_cast<uint32_t>(window.gaps.size())});
+  }
+  const auto later = [&window](const Window::Run& a, const Window::Run& b) { return window.gaps[b.at] < window.gaps[a.at]; };
+  if (window.page == window.bodies.size()) std::make_heap(window.runs.begin(), window.runs.end(), later);
+  return {};
+}
+
+// A page that needs no rows: where its events will be.
+void WatchPages::lay_out(Window& window) const {
+  const Page& page = pages_[window.begin + window.page];
+  LongRevision::Place place = page.begin;
+  size_t at = 0;
+  for (size_t left = page.count; left > 0; --left) {
+    const LongRevision::Prev prev = revision_->take_note(&place);
+    at += wire::deletion_event_size(prev.deleted_key_bytes, revision_->main(), prev.bytes);
+    window.gaps.push_back({prev.revision.main, static_cast<uint32_t>(prev.revision.sub), static_cast<uint32_t>(window.page),
+                           static_cast<uint32_t>(at - prev.bytes), static_cast<uint32_t>(prev.bytes),
+                           static_cast<uint32_t>(prev.deleted_key_bytes)});
+  }
+  VERIFY(at == page.bytes);
+  window.bodies[window.page++]->resize(at);
+  if (window.begin + window.page < pages_.size()) window.place = pages_[window.begin + window.page].begin;
+}
+
+// The earliest pair of those that are left. REQUIRES: there is one.
+const WatchPages::Gap& WatchPages::take_gap(Window& window) {
+  const auto later = [&window](const Window::Run& a, const Window::Run& b) { return window.gaps[b.at] < window.gaps[a.at]; };
+  std::vector<Window::Run>& runs = window.runs;
+  std::pop_heap(runs.begin(), runs.end(), later);
+  const Gap& gap = window.gaps[runs.back().at];
+  if (++runs.back().at == runs.back().end) {
+    runs.pop_back();
+  } else {
+    std::push_heap(runs.begin(), runs.end(), later);
+  }
+  return gap;
+}
+
+Status WatchPages::fill_gaps(Window& window) const {
+  LongRevision& revision = *revision_;
+  if (revision.prevs_ == nullptr) revision.prevs_ = std::make_unique<PairReader>(*revision.view_);
+  std::array<const Gap*, kPrevsAtOnce> gaps;
+  std::array<PairReader::Place, kPrevsAtOnce> places;
+  for (size_t left = kPrevsPerCall / kPrevsAtOnce; left > 0 && !window.runs.empty(); --left) {
+    size_t count = 0;
+    for (; count < kPrevsAtOnce && !window.runs.empty(); ++count) {
+      const Gap& gap = take_gap(window);
+      gaps[count] = &gap;
+      places[count] = {{gap.main, gap.sub}, gap.bytes, window.bodies[gap.page]->data() + gap.at};
+      __builtin_prefetch(places[count].to, 1);  // they lie anywhere in the window
+    }
+    const Result<size_t> copied = revision.prevs_->copy({places.data(), count});
+    if (!copied.ok()) return copied.status();
+    if (*copied < count) return damaged(gaps[*copied]->main);
+    for (size_t i = 0; i < count; ++i) {
+      const Gap& gap = *gaps[i];
+      if (gap.deleted_key_bytes == 0) continue;
+      // The key is the first field of a pair: a byte, its size, and itself.
+      const size_t before_key = 1 + base::varint_size(gap.deleted_key_bytes);
+      if (gap.bytes < before_key + gap.deleted_key_bytes) return damaged(gap.main);
+      char* const prev = places[i].to;
+      wire::put_deletion_before(prev, gap.bytes, {prev + before_key, gap.deleted_key_bytes}, revision.main());
+    }
+  }
+  return {};
+}
+
+// --- PageReader -------------------------------------------------------------------------------------------------------------
+
+PageReader::PageReader(std::shared_ptr<const WatchPages> pages, size_t begin, size_t end)
+    : pages_(std::move(pages)), at_(begin), end_(end) {
+  for (size_t page = begin; page < end; ++page) bytes_ += pages_->page_bytes(page);
+}
+
+PageReader::PageReader(PageReader&& other) noexcept
+    : pages_(other.pages_), at_(other.at_), end_(other.end_), bytes_(other.bytes_) {
+  VERIFY(!other.known_);
+}
+
+PageReader::~PageReader() {
+  if (known_) std::erase(pages_->readers_, this);
+}
+
+// Whoever asks for a page that is not made yet does a part of the work on its window, so that nobody waits idly.
+Result<WatchBody> PageReader::next() {
+  VERIFY(!at_end());
+  if (!std::exchange(known_, true)) pages_->readers_.push_back(this);
+  pages_->revision_->used_ = true;
+  WatchPages::Window* window = pages_->window_of(at_);
+  if (window == nullptr) window = pages_->begin_window(at_, /*may_wait=*/waits_ < kWaitsMax);
+  if (window == nullptr) {
+    ++waits_;
+    return WatchBody();
+  }
+  waits_ = 0;
+  window->since = 0;
+  if (!window->made) {
+    const Result<bool> made = pages_->make(*window);
+    if (!made.ok()) pages_->give_up(window);
+    if (!made.ok()) return made.status();
+    if (!*made) return WatchBody();
+  }
+  return WatchBody(window->bodies[at_++ - window->begin]);
+}
+
+}  // namespace mvcc

@@ -1,0 +1,143 @@
+#include "net/tls/certificate.h"
+
+#include <openssl/err.h>
+#include <openssl/pem.h>
+#include <openssl/x509v3.h>
+
+#include <algorithm>
+#include <asio/ip/address.hpp>
+#include <ctime>
+#include <memory>
+#include <optional>
+
+namespace net {
+namespace {
+
+constexpr size_t kCertificatesOfFileMax = 100;
+
+char lower(char c) { return c >= 'A' && c <= 'Z' ? static_cast<char>(c - 'A' + 'a') : c; }
+
+bool equal_in_any_case(std::string_view a, std::string_view b) {
+  return std::ranges::equal(a, b, [](char x, char y) { return lower(x) == lower(y); });
+}
+
+bool is_label(std::string_view text) {
+  const auto fits = [](char c) {
+    return (lower(c) >= 'a' && lower(c) <= 'z') || (c >= '0' && c <= '9') || c == '_' || c == '-';
+  };
+  return !text.empty() && text.front() != '-' && std::ranges::all_of(text, fits);
+}
+
+bool is_host_name(std::string_view text) {
+  for (;;) {
+    const size_t dot = text.find('.');
+    if (!is_label(text.substr(0, dot))) return false;
+    if (dot == std::string_view::npos) return true;
+    text.remove_prefix(dot + 1);
+  }
+}
+
+// An address as text, in one spelling for all forms of it and without a zone.
+std::optional<std::string> address_in(std::string_view host) {
+  asio::error_code no_address;
+  const asio::ip::address address = asio::ip::make_address(std::string(host.substr(0, host.find('%'))), no_address);
+  if (no_address) return std::nullopt;
+  if (address.is_v6() && address.to_v6().is_v4_mapped()) {
+    return asio::ip::make_address_v4(asio::ip::v4_mapped, address.to_v6()).to_string();
+  }
+  return address.to_string();
+}
+
+std::optional<std::string> address_of(std::string_view bytes) {
+  asio::ip::address_v4::bytes_type four;
+  asio::ip::address_v6::bytes_type sixteen;
+  if (bytes.size() == four.size()) {
+    std::ranges::copy(bytes, reinterpret_cast<char*>(four.data()));
+    return asio::ip::make_address_v4(four).to_string();
+  }
+  if (bytes.size() != sixteen.size()) return std::nullopt;
+  std::ranges::copy(bytes, reinterpret_cast<char*>(sixteen.data()));
+  return address_in(asio::ip::make_address_v6(sixteen).to_string());
+}
+
+}  // namespace
+
+bool name_means(std::string_view name, std::string_view host) {
+  if (host.ends_with('.') && !name.ends_with('.')) host.remove_suffix(1);
+  if (host.empty() || host == ".") return false;
+  if (!name.starts_with("*.")) return equal_in_any_case(name, host);
+  const size_t dot = host.find('.');
+  if (dot == std::string_view::npos || !is_host_name(host) || !is_host_name(name.substr(2))) return false;
+  return equal_in_any_case(name.substr(2), host.substr(dot + 1));
+}
+
+TlsPeer names_of(const X509* certificate) {
+  TlsPeer out;
+  out.has_certificate = true;
+  auto* names = static_cast<GENERAL_NAMES*>(X509_get_ext_d2i(certificate, NID_subject_alt_name, nullptr, nullptr));
+  for (int i = 0; i < sk_GENERAL_NAME_num(names); ++i) {
+    int kind = 0;
+    const void* const value = GENERAL_NAME_get0_value(sk_GENERAL_NAME_value(names, i), &kind);
+    if (kind != GEN_DNS && kind != GEN_IPADD) continue;
+    const auto* text = static_cast<const ASN1_STRING*>(value);
+    const std::string_view bytes(reinterpret_cast<const char*>(ASN1_STRING_get0_data(text)),
+                                 static_cast<size_t>(ASN1_STRING_length(text)));
+    if (kind == GEN_DNS) out.dns_names.emplace_back(bytes);
+    if (kind != GEN_IPADD) continue;
+    if (std::optional<std::string> address = address_of(bytes)) out.ip_addresses.push_back(std::move(*address));
+  }
+  GENERAL_NAMES_free(names);
+  return out;
+}
+
+bool is_for_host(const X509* certificate, const std::string& host) {
+  const TlsPeer names = names_of(certificate);
+  if (const std::optional<std::string> address = address_in(host)) return std::ranges::count(names.ip_addresses, *address) > 0;
+  return std::ranges::any_of(names.dns_names, [&](const std::string& name) { return name_means(name, host); });
+}
+
+std::string other_host_text(const X509* certificate, const std::string& host) {
+  const TlsPeer names = names_of(certificate);
+  const bool is_address = address_in(host).has_value();
+  const std::vector<std::string>& valid = is_address ? names.ip_addresses : names.dns_names;
+  if (!valid.empty()) {
+    std::string list;
+    for (const std::string& name : valid) list += (list.empty() ? "" : ", ") + name;
+    return "x509: certificate is valid for " + list + ", not " + host;
+  }
+  if (is_address) return "x509: cannot validate certificate for " + host + " because it doesn't contain any IP SANs";
+  if (name_means(common_name_of(certificate), host)) {
+    return "x509: certificate relies on legacy Common Name field, use SANs instead";
+  }
+  return "x509: certificate is not valid for any names, but wanted to match " + host;
+}
+
+// Of several the last, as in Go: directories put the names of folders before that of who is in them.
+std::string common_name_of(const X509* certificate) {
+  const X509_NAME* const subject = X509_get_subject_name(certificate);
+  int last = -1;
+  for (int at = -1; (at = X509_NAME_get_index_by_NID(subject, NID_commonName, at)) >= 0;) last = at;
+  if (last < 0) return {};
+  unsigned char* text = nullptr;
+  const int size = ASN1_STRING_to_UTF8(&text, X509_NAME_ENTRY_get_data(X509_NAME_get_entry(subject, last)));
+  const std::string name =
+      size > 0 ? std::string(reinterpret_cast<const char*>(text), static_cast<size_t>(size)) : std::string();
+  OPENSSL_free(text);
+  ERR_clear_error();
+  return name;
+}
+
+std::vector<CertificateEnd> ends_in_file(const std::string& path) {
+  std::vector<CertificateEnd> out;
+  const std::unique_ptr<BIO, decltype(&BIO_free)> file(BIO_new_file(path.c_str(), "r"), &BIO_free);
+  while (file != nullptr && out.size() < kCertificatesOfFileMax) {
+    const std::unique_ptr<X509, decltype(&X509_free)> one(PEM_read_bio_X509(file.get(), nullptr, nullptr, nullptr), &X509_free);
+    std::tm end{};
+    if (one == nullptr || ASN1_TIME_to_tm(X509_get0_notAfter(one.get()), &end) != 1) break;
+    out.push_back({common_name_of(one.get()), timegm(&end)});
+  }
+  ERR_clear_error();
+  return out;
+}
+
+}  // namespace net

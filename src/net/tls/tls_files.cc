@@ -1,0 +1,299 @@
+#include "net/tls/tls_files.h"
+
+#include <openssl/err.h>
+#include <openssl/pem.h>
+#include <openssl/ssl.h>
+
+#include <algorithm>
+#include <cerrno>
+#include <filesystem>
+#include <fstream>
+#include <optional>
+#include <vector>
+
+#include "base/verify.h"
+#include "net/sys.h"
+#include "net/tls/openssl_types.h"
+
+namespace net {
+
+using base::Code;
+using base::Result;
+using base::Status;
+
+namespace {
+
+constexpr size_t kFileBytesMax = 4 << 20;
+constexpr int kRsaBitsMin = 1024;  // Go signs with no smaller key
+
+Status invalid(std::string text) { return Status(Code::kInvalidArgument, std::move(text)); }
+
+Result<std::string> read_file(const std::string& path) {
+  errno = 0;
+  std::ifstream file(path, std::ios::binary);
+  if (!file) return invalid("open " + path + ": " + errno_text(errno));
+  std::error_code ignored;
+  if (std::filesystem::is_directory(path, ignored)) return invalid("read " + path + ": is a directory");
+  std::string text;  // Its size is asked of nobody: pipes and devices tell none.
+  char piece[1 << 16];
+  while (file.read(piece, sizeof piece) || file.gcount() > 0) {
+    text.append(piece, static_cast<size_t>(file.gcount()));
+    if (text.size() > kFileBytesMax) return invalid("read " + path + ": file too large");
+  }
+  if (file.bad()) return invalid("read " + path + ": " + errno_text(errno));
+  return text;
+}
+
+// --- PEM --------------------------------------------------------------------------------------------------------------------
+
+struct PemBlock {
+  std::string type;  // "CERTIFICATE"
+  std::string bytes;
+  bool encrypted = false;
+
+  bool is_key() const { return type == "PRIVATE KEY" || type.ends_with(" PRIVATE KEY"); }
+};
+
+// The content of a PEM block; nullopt: not base64.
+std::optional<std::string> decode_base64(std::string_view text) {
+  std::string packed;
+  for (const char c : text) {
+    if (c != '\n' && c != '\r' && c != ' ' && c != '\t') packed += c;
+  }
+  const size_t padding = packed.ends_with("==") ? 2 : packed.ends_with('=') ? 1 : 0;
+  if (packed.size() % 4 != 0 || packed.find('=') < packed.size() - padding) return std::nullopt;
+  std::string bytes(packed.size() / 4 * 3, '\0');
+  const int size = EVP_DecodeBlock(reinterpret_cast<unsigned char*>(bytes.data()),
+                                   reinterpret_cast<const unsigned char*>(packed.data()), static_cast<int>(packed.size()));
+  if (size != static_cast<int>(bytes.size())) return std::nullopt;
+  bytes.erase(bytes.size() - padding);
+  return bytes;
+}
+
+// Takes the next well-formed block from `pem`, of whatever kind, as Go's pem.Decode does: what is no block, and blocks whose
+// lines are wrong, are passed over. nullopt: no more.
+std::optional<PemBlock> next_pem_block(std::string_view& pem) {
+  constexpr std::string_view kBegin = "-----BEGIN ", kEnd = "\n-----END ", kDashes = "-----";
+  const auto line_of = [](std::string_view text) { return text.substr(0, text.find('\n')); };
+  const auto trimmed = [](std::string_view line) { return line.substr(0, line.find_last_not_of(" \t\r") + 1); };
+  for (;;) {
+    const size_t end = pem.find(kEnd);
+    if (end == std::string_view::npos) return std::nullopt;
+    const std::string_view before = pem.substr(0, end + 1);
+    const std::string_view last = line_of(pem.substr(end + kEnd.size()));
+    const size_t begin = before.rfind(kBegin);
+    pem.remove_prefix(end + kEnd.size());
+    if (begin == std::string_view::npos || (begin > 0 && before[begin - 1] != '\n')) continue;
+    std::string_view body = before.substr(begin + kBegin.size());
+    const std::string_view kind = trimmed(line_of(body));  // with the dashes after it
+    if (!kind.ends_with(kDashes) || trimmed(last) != kind) continue;
+    PemBlock block;
+    block.type = kind.substr(0, kind.size() - kDashes.size());
+    block.encrypted = block.type == "ENCRYPTED PRIVATE KEY";
+    body.remove_prefix(std::min(line_of(body).size() + 1, body.size()));
+    while (!body.empty() && line_of(body).find(':') != std::string_view::npos) {
+      if (line_of(body).find("ENCRYPTED") != std::string_view::npos) block.encrypted = true;
+      body.remove_prefix(std::min(line_of(body).size() + 1, body.size()));
+    }
+    std::optional<std::string> bytes = decode_base64(body);
+    if (!bytes) continue;
+    block.bytes = std::move(*bytes);
+    return block;
+  }
+}
+
+// "[RSA PUBLIC KEY EC PARAMETERS]", as Go prints a list.
+std::string list_of(const std::vector<std::string>& types) {
+  std::string out = "[";
+  for (const std::string& type : types) out += (out.size() > 1 ? " " : "") + type;
+  return out + "]";
+}
+
+// The certificates of a file, in order.
+Result<std::vector<PemBlock>> certificate_blocks(std::string_view pem) {
+  std::vector<PemBlock> found;
+  std::vector<std::string> others;
+  while (std::optional<PemBlock> block = next_pem_block(pem)) {
+    if (block->type == "CERTIFICATE") {
+      found.push_back(std::move(*block));
+    } else {
+      others.push_back(std::move(block->type));
+    }
+  }
+  if (!found.empty()) return found;
+  if (others.empty()) return invalid("tls: failed to find any PEM data in certificate input");
+  if (others.size() == 1 && others[0].ends_with("PRIVATE KEY")) {
+    return invalid(
+        "tls: failed to find certificate PEM data in certificate input, but did find a private key; PEM inputs may have been "
+        "switched");
+  }
+  return invalid(
+      "tls: failed to find \"CERTIFICATE\" PEM block in certificate input after skipping PEM blocks of the following "
+      "types: " +
+      list_of(others));
+}
+
+Result<PemBlock> key_block(std::string_view pem) {
+  std::vector<std::string> others;
+  while (std::optional<PemBlock> block = next_pem_block(pem)) {
+    if (block->is_key()) return std::move(*block);
+    others.push_back(std::move(block->type));
+  }
+  if (others.empty()) return invalid("tls: failed to find any PEM data in key input");
+  if (others.size() == 1 && others[0] == "CERTIFICATE") {
+    return invalid("tls: found a certificate rather than a key in the PEM for the private key");
+  }
+  return invalid(
+      "tls: failed to find PEM block with type ending in \"PRIVATE KEY\" in key input after skipping PEM blocks of "
+      "the following types: " +
+      list_of(others));
+}
+
+// --- certificates and keys --------------------------------------------------------------------------------------------------
+
+// Empty: a curve without a name, or no curve.
+std::string curve_of(const EVP_PKEY* key) {
+  char name[64] = "";
+  size_t size = 0;
+  const bool named = EVP_PKEY_get_group_name(key, name, sizeof name, &size) == 1;
+  ERR_clear_error();
+  return named ? name : "";
+}
+
+Result<Certificate> parse_certificate(const std::string& der) {
+  const auto* at = reinterpret_cast<const unsigned char*>(der.data());
+  Certificate certificate(d2i_X509(nullptr, &at, static_cast<long>(der.size())));
+  ERR_clear_error();
+  if (certificate == nullptr) return invalid("x509: malformed certificate");
+  if (at != reinterpret_cast<const unsigned char*>(der.data() + der.size())) return invalid("x509: trailing data");
+  EVP_PKEY* const key = X509_get0_pubkey(certificate.get());
+  ERR_clear_error();
+  if (key == nullptr || EVP_PKEY_get_base_id(key) != EVP_PKEY_EC) return certificate;
+  const std::string curve = curve_of(key);
+  for (const std::string_view known : {"prime256v1", "secp224r1", "secp384r1", "secp521r1"}) {
+    if (curve == known) return certificate;
+  }
+  return invalid("x509: unsupported elliptic curve");
+}
+
+// Whether Go could sign with it in a handshake.
+Status check_kind(const EVP_PKEY* key) {
+  const int kind = key == nullptr ? EVP_PKEY_NONE : EVP_PKEY_get_base_id(key);
+  if (kind == EVP_PKEY_EC && curve_of(key) == "secp224r1") return invalid("tls: unsupported certificate curve (P-224)");
+  if (kind == EVP_PKEY_EC || kind == EVP_PKEY_ED25519) return Status();
+  if (kind != EVP_PKEY_RSA) return invalid("tls: unknown public key algorithm");
+  const int bits = EVP_PKEY_get_bits(key);
+  if (bits >= kRsaBitsMin) return Status();
+  return invalid("crypto/rsa: " + std::to_string(bits) + "-bit keys are insecure: at least " + std::to_string(kRsaBitsMin) +
+                 " are needed");
+}
+
+Result<Key> parse_key(const PemBlock& block) {
+  const auto* at = reinterpret_cast<const unsigned char*>(block.bytes.data());
+  Key key(block.encrypted ? nullptr : d2i_AutoPrivateKey(nullptr, &at, static_cast<long>(block.bytes.size())));
+  ERR_clear_error();
+  if (key != nullptr) return key;
+  return invalid(std::string("tls: failed to parse private key") +
+                 (block.encrypted ? ": it is protected by a pass phrase" : ""));
+}
+
+}  // namespace
+
+Status load_key_pair(asio::ssl::context& context, const std::string& cert_file, const std::string& key_file) {
+  if (cert_file.empty() || key_file.empty()) {
+    return invalid("KeyFile and CertFile must both be present[key: " + key_file + ", cert: " + cert_file + "]");
+  }
+  const Result<std::string> certificate_text = read_file(cert_file);
+  if (!certificate_text.ok()) return certificate_text.status();
+  const Result<std::string> key_text = read_file(key_file);
+  if (!key_text.ok()) return key_text.status();
+  const Result<std::vector<PemBlock>> blocks = certificate_blocks(*certificate_text);
+  if (!blocks.ok()) return blocks.status();
+  const Result<PemBlock> wrapped_key = key_block(*key_text);
+  if (!wrapped_key.ok()) return wrapped_key.status();
+  const Result<Certificate> leaf = parse_certificate(blocks->front().bytes);
+  if (!leaf.ok()) return leaf.status();
+  const Result<Key> key = parse_key(*wrapped_key);
+  if (!key.ok()) return key.status();
+
+  const EVP_PKEY* const public_key = X509_get0_pubkey(leaf->get());
+  if (Status usable = check_kind(public_key); !usable.ok()) return usable;
+  if (EVP_PKEY_get_base_id(public_key) != EVP_PKEY_get_base_id(key->get())) {
+    return invalid("tls: private key type does not match public key type");
+  }
+  if (EVP_PKEY_eq(public_key, key->get()) != 1) return invalid("tls: private key does not match public key");
+  SSL_CTX* const native = context.native_handle();
+  bool loaded = SSL_CTX_use_certificate(native, leaf->get()) == 1 && SSL_CTX_clear_chain_certs(native) == 1;
+  for (size_t i = 1; loaded && i < blocks->size(); ++i) {
+    const auto* at = reinterpret_cast<const unsigned char*>((*blocks)[i].bytes.data());
+    const Certificate above(d2i_X509(nullptr, &at, static_cast<long>((*blocks)[i].bytes.size())));
+    if (above != nullptr) loaded = SSL_CTX_add1_chain_cert(native, above.get()) == 1;
+  }
+  loaded = loaded && SSL_CTX_use_PrivateKey(native, key->get()) == 1;
+  const char* const reason = ERR_reason_error_string(ERR_peek_last_error());
+  ERR_clear_error();
+  return loaded ? Status() : invalid("tls: " + std::string(reason != nullptr ? reason : "unusable certificate"));
+}
+
+Status load_trusted(asio::ssl::context& context, const std::string& ca_file) {
+  const Result<std::string> bundle = read_file(ca_file);
+  if (!bundle.ok()) return bundle.status();
+  SSL_CTX* native = context.native_handle();
+  std::string_view left = *bundle;
+  while (const std::optional<PemBlock> block = next_pem_block(left)) {
+    const Result<Certificate> certificate = parse_certificate(block->bytes);
+    if (!certificate.ok()) return certificate.status();
+    (void)X509_STORE_add_cert(SSL_CTX_get_cert_store(native), certificate->get());
+    (void)SSL_CTX_add_client_CA(native, certificate->get());
+  }
+  ERR_clear_error();
+  return Status();
+}
+
+void complete_chain(asio::ssl::context& context) {
+  SSL_CTX* const native = context.native_handle();
+  STACK_OF(X509)* given = nullptr;
+  if (SSL_CTX_get0_certificate(native) == nullptr) return;
+  if (SSL_CTX_get0_chain_certs(native, &given) == 1 && sk_X509_num(given) > 0) return;
+  constexpr int kAsFarAsItGoes = SSL_BUILD_CHAIN_FLAG_IGNORE_ERROR | SSL_BUILD_CHAIN_FLAG_CLEAR_ERROR;
+  (void)SSL_CTX_build_cert_chain(native, SSL_BUILD_CHAIN_FLAG_NO_ROOT | kAsFarAsItGoes);
+  ERR_clear_error();
+}
+
+// --- revocation lists -------------------------------------------------------------------------------------------------------
+
+namespace {
+
+std::string bytes_of(const ASN1_INTEGER* serial) {
+  const Number number(ASN1_INTEGER_to_BN(serial, nullptr));
+  if (number == nullptr) return {};
+  std::string out(static_cast<size_t>(BN_num_bytes(number.get())), '\0');
+  BN_bn2bin(number.get(), reinterpret_cast<unsigned char*>(out.data()));
+  return out;
+}
+
+}  // namespace
+
+std::string serial_of(const X509* certificate) { return bytes_of(X509_get0_serialNumber(certificate)); }
+
+Result<std::set<std::string>> read_revoked(const std::string& crl_file) {
+  const Result<std::string> bytes = read_file(crl_file);
+  if (!bytes.ok()) return bytes.status();
+  const auto* at = reinterpret_cast<const unsigned char*>(bytes->data());
+  RevocationList list(d2i_X509_CRL(nullptr, &at, static_cast<long>(bytes->size())));
+  if (list == nullptr) {
+    const Bio text(BIO_new_mem_buf(bytes->data(), static_cast<int>(bytes->size())));
+    VERIFY(text != nullptr);
+    list.reset(PEM_read_bio_X509_CRL(text.get(), nullptr, nullptr, nullptr));
+  }
+  ERR_clear_error();
+  if (list == nullptr) return invalid("x509: malformed crl (" + crl_file + ")");
+  std::set<std::string> serials;
+  STACK_OF(X509_REVOKED)* entries = X509_CRL_get_REVOKED(list.get());
+  for (int i = 0; i < sk_X509_REVOKED_num(entries); ++i) {
+    serials.insert(bytes_of(X509_REVOKED_get0_serialNumber(sk_X509_REVOKED_value(entries, i))));
+  }
+  return serials;
+}
+
+}  // namespace net

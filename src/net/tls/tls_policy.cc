@@ -1,0 +1,164 @@
+#include "net/tls/tls_policy.h"
+
+#include <openssl/ssl.h>
+#include <sys/stat.h>
+
+#include "base/log.h"
+#include "net/tls/certificate.h"
+#include "net/tls/system_trust.h"
+#include "net/tls/tls.h"
+#include "net/tls/tls_as_go.h"
+#include "net/tls/tls_files.h"
+
+namespace net {
+
+using base::Result;
+using base::Status;
+
+namespace {
+
+constexpr long kClientCertificateBytesMax = 32 << 10;  // with its chain; thousands may send one before they are known
+constexpr int kTls13 = 3;                              // in TlsOptions
+
+// No reason not to start: there are ports without TLS, and curl gets in with suites that gRPC's clients do not take.
+void warn_of_suites(const TlsOptions& options, SSL_CTX* server) {
+  if (options.cipher_suites.empty() || options.version_max == 0 || options.version_max >= kTls13) return;
+  const base::log::Field suites("cipher-suites", options.cipher_suites);
+  if (SSL_CTX_get_min_proto_version(server) > SSL_CTX_get_max_proto_version(server)) {
+    base::log::warn("nobody can connect by TLS: none of the cipher suites given is one of TLS 1.2", {suites});
+  } else if (options.prefer_http2 && !fit_for_http2(options.cipher_suites)) {
+    base::log::warn(
+        "gRPC's clients may not get in: HTTP/2 wants a cipher suite like TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256 or "
+        "TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256",
+        {suites});
+  }
+}
+
+}  // namespace
+
+// --- TlsMaterial ------------------------------------------------------------------------------------------------------------
+
+TlsMaterial::TlsMaterial(const TlsOptions& options) : options_(options), client_(asio::ssl::context::tls_client) {
+  if (!options.only_dials) server_.emplace(asio::ssl::context::tls_server);
+}
+
+Status TlsMaterial::load_common(asio::ssl::context& context, const std::string& cert_file, const std::string& key_file) {
+  SSL_CTX* native = context.native_handle();
+  offer_as_go(context, options_.cipher_suites);
+  if (options_.version_min == kTls13) SSL_CTX_set_min_proto_version(native, TLS1_3_VERSION);
+  if (options_.version_max != 0) {
+    SSL_CTX_set_max_proto_version(native, options_.version_max == kTls13 ? TLS1_3_VERSION : TLS1_2_VERSION);
+  }
+  verify_as_go(context, &options_);
+  if (!cert_file.empty() || !key_file.empty()) {
+    if (Status loaded = load_key_pair(context, cert_file, key_file); !loaded.ok()) return loaded;
+  }
+  if (options_.trusted_ca_file.empty()) return Status();
+  if (Status loaded = load_trusted(context, options_.trusted_ca_file); !loaded.ok()) return loaded;
+  complete_chain(context);
+  return Status();
+}
+
+Status TlsMaterial::load() {
+  if (options_.client_cert_file.empty() != options_.client_key_file.empty()) {
+    return Status(base::Code::kInvalidArgument, "ClientKeyFile and ClientCertFile must both be present or both absent: key: " +
+                                                    options_.client_key_file + ", cert: " + options_.client_cert_file + "]");
+  }
+  if (server_) {
+    if (Status loaded = load_server(); !loaded.ok()) return loaded;
+  }
+  const bool other = !options_.client_cert_file.empty();
+  const std::string& shown = other ? options_.client_cert_file : options_.cert_file;
+  Status loaded = load_common(client_, shown, other ? options_.client_key_file : options_.key_file);
+  if (!loaded.ok()) return loaded;
+  SSL_CTX* const native = client_.native_handle();
+  if (options_.no_common_name && !shown.empty()) {
+    const std::string name = common_name_of(SSL_CTX_get0_certificate(native));
+    if (!name.empty()) {
+      return Status(base::Code::kInvalidArgument, "cert has non empty Common Name (" + name + "): " + shown);
+    }
+  }
+  if (options_.dials_http2) set_alpn_client(client_);
+  SSL_CTX_set_verify(native, options_.skip_verify ? SSL_VERIFY_NONE : SSL_VERIFY_PEER, nullptr);
+  return Status();
+}
+
+Status TlsMaterial::load_server() {
+  if (Status loaded = load_common(*server_, options_.cert_file, options_.key_file); !loaded.ok()) return loaded;
+  const bool require = options_.require_client_cert || !options_.trusted_ca_file.empty();
+  SSL_CTX* const native = server_->native_handle();
+  warn_of_suites(options_, native);
+  SSL_CTX_set_verify(native, require ? SSL_VERIFY_PEER | SSL_VERIFY_FAIL_IF_NO_PEER_CERT : SSL_VERIFY_NONE, nullptr);
+  if (require && options_.trusted_ca_file.empty()) trust_system(*server_);
+  constexpr unsigned char kSessionContext[] = "etcd";
+  SSL_CTX_set_session_id_context(native, kSessionContext, sizeof kSessionContext - 1);
+  SSL_CTX_set_max_cert_list(native, kClientCertificateBytesMax);
+  // With a list of revoked certificates nobody gets a ticket. The list is looked at after the handshake, when a client would
+  // have its ticket already, and a resumed session has lost the chain: who signed the certificate could not be looked up.
+  const bool resumes = options_.crl_file.empty();
+  SSL_CTX_set_num_tickets(native, resumes ? 1 : 0);
+  if (!resumes) SSL_CTX_set_options(native, SSL_OP_NO_TICKET);
+  SSL_CTX_set_session_cache_mode(native, SSL_SESS_CACHE_OFF);  // A client resumes by its ticket; we keep nothing of it.
+  set_alpn_server(*server_, options_.prefer_http2);
+  if (!require || options_.crl_file.empty()) return Status();  // The list may be missing if nobody is asked for a certificate.
+  Result<std::set<std::string>> revoked = read_revoked(options_.crl_file);
+  if (!revoked.ok()) return revoked.status();
+  revoked_ = std::move(*revoked);
+  return Status();
+}
+
+// Reading the system's authorities is more than half of a start, and a member that dials nobody by TLS needs none.
+asio::ssl::context& TlsMaterial::client() const {
+  std::call_once(authorities_read_, [this] {
+    if (options_.trusted_ca_file.empty()) trust_system(client_);
+  });
+  return client_;
+}
+
+std::optional<std::string> TlsMaterial::revoked_serial(const X509* certificate) const {
+  std::string serial = serial_of(certificate);
+  if (!revoked_.contains(serial)) return std::nullopt;
+  return serial;
+}
+
+// --- TlsPolicy --------------------------------------------------------------------------------------------------------------
+
+Result<std::shared_ptr<TlsPolicy>> TlsPolicy::open(const TlsOptions& options) {
+  std::shared_ptr<TlsPolicy> policy(new TlsPolicy(options));
+  policy->marks_ = policy->look();
+  auto material = std::make_shared<TlsMaterial>(options);
+  if (Status loaded = material->load(); !loaded.ok()) return loaded;
+  policy->material_ = std::move(material);
+  return policy;
+}
+
+TlsPolicy::Marks TlsPolicy::look() const {
+  Marks marks{};
+  size_t i = 0;
+  for (const std::string* path : {&options_.cert_file, &options_.key_file, &options_.client_cert_file,
+                                  &options_.client_key_file, &options_.trusted_ca_file, &options_.crl_file}) {
+    FileMark& mark = marks[i++];
+    struct stat found{};
+    if (path->empty() || stat(path->c_str(), &found) != 0) continue;
+    mark.modified_ns = static_cast<int64_t>(found.st_mtim.tv_sec) * 1'000'000'000 + found.st_mtim.tv_nsec;
+    mark.size = found.st_size;
+    mark.inode = found.st_ino;
+  }
+  return marks;
+}
+
+std::shared_ptr<const TlsMaterial> TlsPolicy::current() {
+  const Marks now = look();
+  if (now == marks_) return material_;
+  marks_ = now;
+  auto fresh = std::make_shared<TlsMaterial>(options_);
+  if (const Status loaded = fresh->load(); !loaded.ok()) {
+    base::log::warn("failed to read changed TLS files; those read before stay in use",
+                    {{"cert-file", options_.cert_file}, {"key-file", options_.key_file}, {"error", loaded}});
+    return material_;
+  }
+  material_ = std::move(fresh);
+  return material_;
+}
+
+}  // namespace net

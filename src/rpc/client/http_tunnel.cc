@@ -1,0 +1,198 @@
+#include "rpc/client/http_tunnel.h"
+
+#include <algorithm>
+#include <cstdlib>
+
+#include "base/bytes.h"
+#include "base/text/percent.h"
+#include "base/text/trimmed.h"
+#include "http1/writer.h"
+#include "net/sys.h"
+#include "net/url.h"
+#include "rpc/grpc_text.h"
+
+namespace rpc {
+
+using base::Code;
+using base::Result;
+using base::Status;
+
+namespace {
+
+constexpr uint16_t kDefaultPort = 443;  // grpc-go's for any proxy
+
+std::string lower(std::string_view text) {
+  std::string out(text);
+  for (char& c : out) c = c >= 'A' && c <= 'Z' ? static_cast<char>(c + 32) : c;
+  return out;
+}
+
+// The bytes of an address, IPv4 also where it stands in IPv6.
+std::string bytes_of(const asio::ip::address& address) {
+  const auto text = [](const auto& bytes) { return std::string(bytes.begin(), bytes.end()); };
+  if (address.is_v4()) return text(address.to_v4().to_bytes());
+  const asio::ip::address_v6 v6 = address.to_v6();
+  return v6.is_v4_mapped() ? text(asio::ip::make_address_v4(asio::ip::v4_mapped, v6).to_bytes()) : text(v6.to_bytes());
+}
+
+bool is_in_network(const asio::ip::address& address, const asio::ip::address& network, int prefix_bits) {
+  const std::string a = bytes_of(address), b = bytes_of(network);
+  if (a.size() != b.size()) return false;
+  for (int bit = 0; bit < prefix_bits; ++bit) {
+    const auto at = static_cast<size_t>(bit / 8);
+    if (((a[at] ^ b[at]) >> (7 - bit % 8) & 1) != 0) return false;
+  }
+  return true;
+}
+
+const char* environment(const char* name, const char* other_name) {
+  for (const char* one : {name, other_name}) {
+    const char* value = std::getenv(one);
+    if (value != nullptr && *value != '\0') return value;
+  }
+  return "";
+}
+
+}  // namespace
+
+std::string proxy_authorization(std::string_view userinfo) {
+  if (userinfo.empty()) return {};
+  const std::string user = base::percent_decoded(userinfo);
+  return "Basic " + base::base64_encode(user.find(':') == std::string::npos ? user + ":" : user);
+}
+
+ProxyRules::ProxyRules(std::string_view https_proxy, std::string_view no_proxy) {
+  if (https_proxy.empty()) return;
+  Result<net::Url> url = net::parse_url(https_proxy);
+  if (https_proxy.find("://") == https_proxy.npos) url = net::parse_url("http://" + std::string(https_proxy));
+  if (!url.ok() || url->hostname().empty()) return;
+  proxy_.host = url->hostname();
+  const Result<uint16_t> port = url->port_number();
+  if (!port.ok()) return;
+  proxy_.port = *port == 0 ? kDefaultPort : *port;
+  proxy_.authorization = proxy_authorization(url->userinfo);
+  all_direct_ = false;
+
+  while (!no_proxy.empty()) {
+    const size_t comma = std::min(no_proxy.find(','), no_proxy.size());
+    const std::string entry = lower(base::trimmed(no_proxy.substr(0, comma)));
+    no_proxy.remove_prefix(std::min(comma + 1, no_proxy.size()));
+    if (entry.empty()) continue;
+    if (entry == "*") {
+      all_direct_ = true;
+      return;
+    }
+    Exception exception;
+    asio::error_code no_address;
+    if (const size_t slash = entry.find('/'); slash != entry.npos) {
+      exception.address = asio::ip::make_address(entry.substr(0, slash), no_address);
+      const std::string bits = entry.substr(slash + 1);
+      const bool digits = !bits.empty() && bits.size() <= 3 && bits.find_first_not_of("0123456789") == bits.npos;
+      exception.prefix_bits = digits ? std::stoi(bits) : -1;
+      const int bits_max = exception.address.is_v4() ? 32 : 128;
+      if (!no_address && exception.prefix_bits >= 0 && exception.prefix_bits <= bits_max) exceptions_.push_back(exception);
+      continue;
+    }
+    std::string host = entry;
+    if (const Result<net::HostPort> parts = net::split_host_port(entry); parts.ok()) {
+      host = parts->host;
+      exception.port = parts->port;
+    }
+    exception.address = asio::ip::make_address(host, no_address);
+    if (no_address) {
+      if (host.starts_with("*.")) host.erase(0, 1);
+      if (host.empty()) continue;
+      exception.itself = host.front() != '.';
+      exception.suffix = exception.itself ? "." + host : host;
+    }
+    exceptions_.push_back(std::move(exception));
+  }
+}
+
+std::shared_ptr<const ProxyRules> ProxyRules::from_environment() {
+  const std::string_view proxy = environment("HTTPS_PROXY", "https_proxy");
+  return proxy.empty() ? nullptr : std::make_shared<const ProxyRules>(proxy, environment("NO_PROXY", "no_proxy"));
+}
+
+const HttpProxy* ProxyRules::proxy_for(const std::string& host, uint16_t port) const {
+  return all_direct_ || is_excepted(lower(host), port) ? nullptr : &proxy_;
+}
+
+bool ProxyRules::is_excepted(const std::string& host, uint16_t port) const {
+  if (host == "localhost") return true;
+  asio::error_code is_name;
+  const asio::ip::address address = asio::ip::make_address(host, is_name);
+  if (!is_name && (address.is_loopback() || is_in_network(address, asio::ip::make_address("127.0.0.0"), 8))) return true;
+  const std::string port_text = std::to_string(port);
+  return std::ranges::any_of(exceptions_, [&](const Exception& exception) {
+    if (!exception.port.empty() && exception.port != port_text) return false;
+    if (exception.suffix.empty()) {
+      if (is_name) return false;
+      if (exception.prefix_bits >= 0) return is_in_network(address, exception.address, exception.prefix_bits);
+      return bytes_of(address) == bytes_of(exception.address);
+    }
+    return is_name &&
+           (host.ends_with(exception.suffix) || (exception.itself && host == std::string_view(exception.suffix).substr(1)));
+  });
+}
+
+namespace {
+
+// Closes a stream when the deadline passes before this goes.
+class Patience {
+ public:
+  Patience(asio::io_context& loop, net::Stream& stream, base::Instant deadline)
+      : stream_(std::make_shared<net::Stream*>(&stream)), timer_(loop) {
+    timer_.expires_at(deadline);
+    timer_.async_wait([stream = stream_](const asio::error_code& error) {
+      if (!error && *stream != nullptr) (*stream)->close();
+    });
+  }
+  ~Patience() { *stream_ = nullptr; }
+
+ private:
+  std::shared_ptr<net::Stream*> stream_;
+  asio::steady_timer timer_;
+};
+
+// Sends `request` and reads the head of the answer, byte by byte: what follows it is the other end's already.
+asio::awaitable<Result<std::string>> ask_for_tunnel(net::Stream& stream, std::string request) {
+  const Status written = co_await stream.write_all(request);
+  if (!written.ok()) co_return Status(written.code(), "failed to write the HTTP request: " + std::string(written.text()));
+  std::string answer;
+  while (!answer.ends_with("\r\n\r\n") && !answer.ends_with("\n\n") && answer.size() < kTunnelAnswerBytesMax) {
+    char byte = 0;
+    const Result<size_t> got = co_await stream.read_some(&byte, 1);
+    if (!got.ok()) {
+      const std::string why(got.status().text() == "EOF" ? "unexpected EOF" : got.status().text());
+      co_return Status(Code::kUnavailable, "reading server HTTP response: " + why);
+    }
+    answer += byte;
+  }
+  co_return answer;
+}
+
+}  // namespace
+
+asio::awaitable<Result<std::unique_ptr<net::Stream>>> connect_through(asio::io_context& loop, HttpProxy proxy, std::string host,
+                                                                      uint16_t port, std::string user_agent,
+                                                                      base::Instant deadline) {
+  Result<std::unique_ptr<net::Stream>> stream = co_await net::connect_tcp(loop, proxy.host, proxy.port, deadline);
+  if (!stream.ok()) co_return stream.status();
+  const std::string target = net::join_host_port(host, port);
+  http1::Fields fields(1, {"User-Agent", user_agent});
+  if (!proxy.authorization.empty()) fields.emplace_back("Proxy-Authorization", proxy.authorization);
+  std::string request;
+  http1::append_request_head("CONNECT", target, target, fields, http1::Framing::kNone, 0, request);
+  Result<std::string> answer = std::string();
+  {
+    const Patience patience(loop, **stream, deadline);
+    answer = co_await ask_for_tunnel(**stream, std::move(request));
+  }
+  if (!answer.ok()) co_return answer.status();
+  const std::string_view after_version = std::string_view(*answer).substr(std::min(answer->find(' '), answer->size() - 1) + 1);
+  if (answer->starts_with("HTTP/1.") && after_version.starts_with("200")) co_return std::move(*stream);
+  co_return Status(Code::kUnavailable, "failed to do connect handshake, response: " + quote(*answer));
+}
+
+}  // namespace rpc

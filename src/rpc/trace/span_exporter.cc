@@ -1,0 +1,177 @@
+#include "rpc/trace/span_exporter.h"
+
+#include <algorithm>
+#include <map>
+
+#include "base/log.h"
+#include "rpc/client/channel.h"
+
+namespace rpc {
+
+using base::Code;
+using base::Result;
+using base::Status;
+
+namespace {
+
+constexpr std::string_view kExportPath = "/opentelemetry.proto.collector.trace.v1.TraceService/Export";
+constexpr size_t kSentBytesMax = 16u << 20;  // far above a batch of the longest spans
+
+// Whether it may take the same spans later.
+bool may_pass(const Status& status) {
+  switch (status.code()) {
+    case Code::kCancelled:
+    case Code::kDeadlineExceeded:
+    case Code::kAborted:
+    case Code::kOutOfRange:
+    case Code::kUnavailable:
+    case Code::kDataLoss:
+      return true;
+    default:
+      return false;
+  }
+}
+
+}  // namespace
+
+SpanExporter::Send SpanExporter::to_collector(asio::io_context& home, const base::Clock& clock, base::Worker& encoder,
+                                              const std::string& address) {
+  ChannelOptions options;
+  options.endpoints = {address};
+  options.send_bytes_max = kSentBytesMax;
+  const auto channel = std::make_shared<Channel>(home, clock, std::move(options));
+  return [channel, &clock, &encoder](const Batch& batch, const Done& done) {
+    const auto bytes = std::make_shared<std::string>();
+    encoder.submit([batch, bytes] { batch->SerializeToString(bytes.get()); },
+                   [channel, &clock, bytes, done] {
+                     CallOptions call;
+                     call.deadline = clock.now() + kSendTimeout;
+                     channel->unary(kExportPath, std::move(*bytes), std::move(call), done);
+                   });
+  };
+}
+
+SpanExporter::SpanExporter(base::Loop& loop, base::metrics::Registry& registry, otlp::Resource resource, Send send)
+    : loop_(loop),
+      resource_(std::move(resource)),
+      send_(std::move(send)),
+      sent_(registry, "etcd_debugging_tracing_spans_sent_total", "Spans that the collector of traces took."),
+      lost_(registry, "etcd_debugging_tracing_spans_dropped_total",
+            "Spans that were lost: the queue was full, or the collector did not take them.") {}
+
+void SpanExporter::add(const char* scope, otlp::Span span) {
+  if (state_ != State::kRunning) return;
+  if (queue_.size() >= kQueuedMax) return lose(1, Status(Code::kResourceExhausted, "the queue is full"));
+  queue_.push_back({scope, std::move(span)});
+  if (batch_ != nullptr) return;
+  queue_.size() >= kBatchMax ? send_next() : wait_for_more();
+}
+
+void SpanExporter::wait_for_more() {
+  if (timer_ != base::kNoTimer) return;
+  timer_ = loop_.after(kBatchEvery, [this] {
+    timer_ = base::kNoTimer;
+    send_next();
+  });
+}
+
+// REQUIRES: none is under way.
+void SpanExporter::send_next() {
+  loop_.cancel(std::exchange(timer_, base::kNoTimer));
+  if (queue_.empty()) return state_ == State::kStopping ? stopped() : void();
+  const auto batch = std::make_shared<otlp::ExportRequest>();
+  otlp::ResourceSpans& spans = *batch->add_resource_spans();
+  *spans.mutable_resource() = resource_;
+  std::map<const char*, otlp::ScopeSpans*> scopes;
+  for (batch_spans_ = 0; batch_spans_ < kBatchMax && !queue_.empty(); ++batch_spans_) {
+    otlp::ScopeSpans*& scope = scopes[queue_.front().scope];
+    if (scope == nullptr) {
+      scope = spans.add_scope_spans();
+      scope->mutable_scope()->set_name(queue_.front().scope);
+    }
+    *scope->add_spans() = std::move(queue_.front().span);
+    queue_.pop_front();
+  }
+  batch_ = batch;
+  batch_began_ = loop_.clock().now();
+  retry_after_ = kRetryFirst;
+  attempt();
+}
+
+void SpanExporter::attempt() {
+  sending_ = true;
+  send_(batch_, [self = std::weak_ptr(self_)](const Result<std::string>& answer) {
+    if (const auto alive = self.lock()) (*alive)->answered(answer);
+  });
+}
+
+void SpanExporter::answered(const Result<std::string>& answer) {
+  sending_ = false;
+  if (state_ == State::kStopped) return;
+  if (answer.ok()) {
+    if (std::exchange(away_told_, false)) base::log::info("the collector of traces takes them again");
+    otlp::ExportResponse response;
+    const bool readable = response.ParseFromString(*answer);
+    const int64_t told = readable ? response.partial_success().rejected_spans() : 0;
+    const size_t rejected = static_cast<size_t>(std::clamp<int64_t>(told, 0, static_cast<int64_t>(batch_spans_)));
+    sent_.add(batch_spans_ - rejected);
+    if (rejected > 0) lose(rejected, Status(Code::kInvalidArgument, response.partial_success().error_message()));
+  } else {
+    const base::Duration since = loop_.clock().now() - batch_began_;
+    if (may_pass(answer.status()) && state_ == State::kRunning && since + retry_after_ <= kRetryFor) {
+      if (!std::exchange(away_told_, true)) {
+        base::log::warn("the collector of traces does not answer; trying again", {{"error", answer.status()}});
+      }
+      timer_ = loop_.after(retry_after_, [this] {
+        timer_ = base::kNoTimer;
+        attempt();
+      });
+      retry_after_ = std::min(retry_after_ * 3 / 2, kRetryMax);
+      return;
+    }
+    lose(batch_spans_, answer.status());
+  }
+  batch_.reset();
+  if (state_ == State::kStopping || queue_.size() >= kBatchMax) {
+    send_next();
+  } else if (!queue_.empty()) {
+    wait_for_more();
+  }
+}
+
+void SpanExporter::lose(size_t spans, const Status& why) {
+  lost_.add(spans);
+  const base::Instant now = loop_.clock().now();
+  if (lost_told_ > 0 && now - lost_told_at_ < kToldEvery && state_ == State::kRunning) return;
+  base::log::warn("spans of traces were lost",
+                  {{"spans", lost_.value() - lost_told_}, {"spans-total", lost_.value()}, {"error", why}});
+  lost_told_ = lost_.value();
+  lost_told_at_ = now;
+}
+
+void SpanExporter::stop(base::Duration patience) {
+  if (state_ != State::kRunning) return;
+  state_ = State::kStopping;
+  loop_.after(patience, [self = std::weak_ptr(self_)] {
+    if (const auto alive = self.lock()) (*alive)->stopped();
+  });
+  if (batch_ == nullptr) return send_next();
+  if (sending_) return;
+  loop_.cancel(std::exchange(timer_, base::kNoTimer));
+  attempt();
+}
+
+void SpanExporter::stopped() {
+  if (state_ == State::kStopped) return;
+  const size_t left = queue_.size() + (batch_ == nullptr ? 0 : batch_spans_);
+  if (left > 0) lose(left, Status(Code::kDeadlineExceeded, "the member stops"));
+  state_ = State::kStopped;
+  if (const auto done = std::exchange(when_stopped_, nullptr)) done();
+}
+
+void SpanExporter::when_stopped(std::function<void()> done) {
+  if (state_ == State::kStopped) return done();
+  when_stopped_ = std::move(done);
+}
+
+}  // namespace rpc

@@ -1,0 +1,201 @@
+#include "storage/leveldb/leveldb_log.h"
+
+#include <algorithm>
+#include <functional>
+#include <optional>
+#include <set>
+#include <vector>
+
+#include "base/bytes.h"
+#include "base/log.h"
+#include "storage/leveldb/leveldb_records.h"
+#include "storage/leveldb/value_files.h"
+#include "storage/recovery_advice.h"
+
+namespace storage {
+
+using base::Code;
+using base::Result;
+using base::Status;
+
+namespace {
+
+constexpr uint64_t kSequenceStepMax = 1ULL << 40;
+constexpr uint64_t kRoomMin = 256u << 20;  // some merges take half of it
+
+Status data_loss(const std::string& what) {
+  return Status(Code::kDataLoss, "leveldb: " + what + "; this member's database is damaged: " + std::string(kWayOut));
+}
+
+class Checker {
+ public:
+  Checker(io::Disk& disk, std::string dir) : disk_(disk), dir_(std::move(dir)) {}
+
+  Result<LevelDbFiles> run() {
+    Result<std::vector<std::string>> names = disk_.list(dir_);
+    if (!names.ok()) return names.status();
+    names_.insert(names->begin(), names->end());
+    if (names_.count("CURRENT") == 0) return check_new();
+    if (Status done = read_manifest(); !done.ok()) return done;
+    if (Status done = check_tables(); !done.ok()) return done;
+    if (Status done = read_logs(); !done.ok()) return done;
+    if (Status done = make_room(); !done.ok()) return done;
+    const Result<uint64_t> bytes = sum_sizes();
+    if (!bytes.ok()) return bytes.status();
+    return LevelDbFiles{*bytes, manifest_.order};
+  }
+
+ private:
+  std::string path(const std::string& name) const { return io::join(dir_, name); }
+
+  // A database whose making was interrupted has a manifest and nothing else.
+  Result<LevelDbFiles> check_new() const {
+    for (const std::string& name : names_) {
+      if (name.ends_with(".ldb") || name.ends_with(".sst") || name.ends_with(".log")) {
+        return data_loss("file CURRENT is missing in " + dir_ + " though there is data (" + name + ")");
+      }
+    }
+    return LevelDbFiles();
+  }
+
+  // Cuts the torn record off, unless there is more behind it.
+  Status cut_or_report(const RecordReader& reader, const std::string& name, uint64_t file_bytes,
+                       const std::function<bool(std::string_view)>& plausible) {
+    const std::string where = path(name) + " at offset " + std::to_string(reader.start());
+    if (reader.more_behind(plausible)) {
+      return data_loss("damaged record in " + where + ", though records behind it were synced");
+    }
+    base::log::warn("cut off a torn record at the end of a database log",
+                    {{"path", path(name)}, {"offset", reader.start()}, {"bytes", file_bytes - reader.start()}});
+    Result<std::unique_ptr<io::File>> file = disk_.open(path(name), io::OpenMode::kReadWrite);
+    if (!file.ok()) return file.status();
+    if (Status done = (*file)->truncate(reader.start()); !done.ok()) return done;
+    return (*file)->sync();
+  }
+
+  Status read_manifest() {
+    const Result<std::string> current = io::read_file(disk_, path("CURRENT"), kCurrentBytesMax);
+    if (!current.ok()) return current.status();
+    if (!current->starts_with("MANIFEST-") || current->back() != '\n') return data_loss("damaged file " + path("CURRENT"));
+    const std::string name = current->substr(0, current->size() - 1);
+    if (names_.count(name) == 0) return data_loss("file " + path(name) + " is missing");
+    const Result<std::string> bytes = io::read_file(disk_, path(name), kLogFileBytesMax);
+    if (!bytes.ok()) return bytes.status();
+    RecordReader reader(*bytes);
+    bool any = false;
+    for (; reader.next(); any = true) {
+      if (!manifest_.apply(reader.record())) {
+        return data_loss("not a version edit in " + path(name) + " at offset " + std::to_string(reader.start()));
+      }
+    }
+    // The first record was synced before CURRENT named the file.
+    if (!any) return data_loss("damaged record in " + path(name) + " at offset 0");
+    if (!reader.broken()) return {};
+    return cut_or_report(reader, name, bytes->size(), [](std::string_view data) { return !data.empty(); });
+  }
+
+  Status check_tables() const {
+    for (const auto& [number, table] : manifest_.tables) {
+      std::string name = leveldb_file_name(number, ".ldb");
+      if (names_.count(name) == 0) name = leveldb_file_name(number, ".sst");
+      if (names_.count(name) == 0) return data_loss("file " + path(leveldb_file_name(number, ".ldb")) + " is missing");
+      const Result<io::FileInfo> info = disk_.stat(path(name));
+      if (!info.ok()) return info.status();
+      if (info->size_bytes != table.bytes) {
+        return data_loss("file " + path(name) + " has " + std::to_string(info->size_bytes) + " bytes instead of " +
+                         std::to_string(table.bytes));
+      }
+    }
+    return {};
+  }
+
+  // Tables that nobody needs LevelDB removes behind its first writes. On a full disk it would not come to these: a merge that
+  // found no room has left such tables, and they take it all.
+  Status make_room() {
+    if (!is_crowded(disk_, dir_)) return {};
+    for (auto name = names_.begin(); name != names_.end();) {
+      const bool is_unused = name->ends_with(".ldb") && !manifest_.tables.contains(std::strtoull(name->c_str(), nullptr, 10));
+      if (is_unused) {
+        if (Status done = disk_.unlink(path(*name)); !done.ok()) return done;
+      }
+      name = is_unused ? names_.erase(name) : std::next(name);
+    }
+    return {};
+  }
+
+  Status read_logs() {
+    std::vector<uint64_t> numbers;
+    for (const std::string& name : names_) {
+      if (!name.ends_with(".log") || name.find_first_not_of("0123456789") != name.size() - 4) continue;
+      const uint64_t number = std::strtoull(name.c_str(), nullptr, 10);
+      if (number >= manifest_.log_number || number == manifest_.previous_log_number) numbers.push_back(number);
+    }
+    std::sort(numbers.begin(), numbers.end());
+    if (manifest_.log_number != 0 && std::find(numbers.begin(), numbers.end(), manifest_.log_number) == numbers.end()) {
+      return data_loss("file " + path(leveldb_file_name(manifest_.log_number, ".log")) + " is missing");
+    }
+    for (const uint64_t number : numbers) {
+      if (Status done = read_log(leveldb_file_name(number, ".log")); !done.ok()) return done;
+    }
+    if (next_sequence_.has_value() && *next_sequence_ <= manifest_.last_sequence) {
+      return data_loss("the logs in " + dir_ + " end before sequence " + std::to_string(manifest_.last_sequence));
+    }
+    return {};
+  }
+
+  Status read_log(const std::string& name) {
+    const Result<std::string> bytes = io::read_file(disk_, path(name), kLogFileBytesMax);
+    if (!bytes.ok()) return bytes.status();
+    // A log is begun only after the last write to the one before was synced.
+    if (!torn_log_.empty() && !bytes->empty()) {
+      return data_loss("damaged record in " + path(torn_log_) + ", though " + path(name) + " has data");
+    }
+    RecordReader reader(*bytes);
+    while (reader.next()) {
+      const std::string where = path(name) + " at offset " + std::to_string(reader.start());
+      if (reader.record().size() < kBatchHeadBytes) return data_loss("not a write batch in " + where);
+      const uint64_t sequence = base::load_le64(reader.record().data());
+      const uint64_t count = base::load_le32(reader.record().data() + 8);
+      const bool follows = next_sequence_.has_value() ? sequence == *next_sequence_ : sequence <= manifest_.last_sequence + 1;
+      if (!follows) return data_loss("writes are missing before " + where);
+      next_sequence_ = sequence + count;
+    }
+    if (!reader.broken()) return {};
+    torn_log_ = name;
+    const uint64_t lowest = next_sequence_.value_or(0);
+    return cut_or_report(reader, name, bytes->size(), [lowest](std::string_view data) {
+      if (data.size() < kBatchHeadBytes) return false;
+      const uint64_t sequence = base::load_le64(data.data());
+      return sequence >= lowest && sequence - lowest < kSequenceStepMax;
+    });
+  }
+
+  Result<uint64_t> sum_sizes() const {
+    uint64_t sum = 0;
+    for (const std::string& name : names_) {
+      if (name.ends_with(kValueFileSuffix)) continue;  // counted by who knows them
+      const Result<io::FileInfo> info = disk_.stat(path(name));
+      if (!info.ok()) return info.status();
+      sum += info->size_bytes;
+    }
+    return sum;
+  }
+
+  io::Disk& disk_;
+  const std::string dir_;
+  std::set<std::string> names_;
+  Manifest manifest_;
+  std::optional<uint64_t> next_sequence_;
+  std::string torn_log_;
+};
+
+}  // namespace
+
+bool is_crowded(io::Disk& disk, const std::string& dir) {
+  const Result<uint64_t> room = disk.free_bytes(dir);
+  return room.ok() && *room < kRoomMin;
+}
+
+Result<LevelDbFiles> check_leveldb(io::Disk& disk, const std::string& dir) { return Checker(disk, dir).run(); }
+
+}  // namespace storage

@@ -1,0 +1,200 @@
+#include "storage/leveldb/leveldb_rows.h"
+
+#include <algorithm>
+#include <cstdlib>
+#include <cstring>
+#include <utility>
+
+#include "base/bytes.h"
+#include "base/crc32c.h"
+#include "base/varint.h"
+#include "storage/leveldb/key_order.h"
+#include "storage/leveldb/leveldb_records.h"
+#include "storage/leveldb/long_value.h"
+
+namespace storage {
+
+using base::Result;
+
+namespace {
+
+constexpr size_t kFooterBytes = 48;
+constexpr uint64_t kMagic = 0xdb4775248b80fb57;
+constexpr size_t kIndexBytesMax = 4u << 20, kBlockBytesMax = 1u << 30;
+constexpr size_t kWindowBytes = 64 << 10;
+constexpr size_t kPageBytes = 4096;
+constexpr uint64_t kGapBytesMax = 16 << 10;  // read over rather than begin anew
+
+// As base::take_varint, for numbers up to UINT32_MAX.
+inline bool take_number(const char** at, const char* end, uint32_t* number) {
+  uint64_t value;
+  if (!base::take_varint(at, end, &value) || value > UINT32_MAX) return false;
+  *number = static_cast<uint32_t>(value);
+  return true;
+}
+
+// Without the restarts and what follows them. Empty: damaged or compressed.
+std::string_view entries_of(std::string_view block) {
+  constexpr size_t kCountBytes = sizeof(uint32_t);
+  if (block.size() < kBlockTailBytes + kCountBytes || !is_whole_block(block)) return {};
+  if (block[block.size() - kBlockTailBytes] != 0) return {};
+  block.remove_suffix(kBlockTailBytes);
+  const uint64_t tail = (uint64_t{base::load_le32(block.data() + block.size() - kCountBytes)} + 1) * kCountBytes;
+  return tail <= block.size() ? block.substr(0, block.size() - tail) : std::string_view();
+}
+
+}  // namespace
+
+bool is_whole_block(std::string_view block) {
+  if (block.size() < kBlockTailBytes) return false;
+  const uint32_t crc = base::crc32c(block.substr(0, block.size() - sizeof(uint32_t)));
+  return base::load_le32(block.data() + block.size() - sizeof(uint32_t)) == masked_crc(crc);
+}
+
+std::optional<BlockPlace> find_index(const io::File& table) {
+  const Result<uint64_t> size = table.size();
+  char footer[kFooterBytes];
+  if (!size.ok() || *size < kFooterBytes) return std::nullopt;
+  const Result<size_t> got = table.read_at(*size - kFooterBytes, footer, kFooterBytes);
+  if (!got.ok() || *got != kFooterBytes || base::load_le64(footer + kFooterBytes - sizeof kMagic) != kMagic)
+    return std::nullopt;
+  // Offset and size of two blocks: one about filters, and the index.
+  const char* at = footer;
+  uint32_t handles[4];
+  for (uint32_t& number : handles) {
+    if (!take_number(&at, footer + kFooterBytes, &number)) return std::nullopt;
+  }
+  const auto [unused_offset, unused_bytes, offset, bytes] = handles;
+  if (bytes > kIndexBytesMax) return std::nullopt;
+  return BlockPlace{offset, bytes + kBlockTailBytes};
+}
+
+std::unique_ptr<LevelDbRows> LevelDbRows::open(io::Disk& disk, const std::string& path) {
+  Result<std::unique_ptr<io::File>> file = disk.open(path, io::OpenMode::kRead);
+  if (!file.ok()) return nullptr;
+  const std::optional<BlockPlace> place = find_index(**file);
+  if (!place) return nullptr;
+  std::string index(place->bytes, '\0');
+  const Result<size_t> read = (*file)->read_at(place->offset, index.data(), index.size());
+  if (!read.ok() || *read != index.size()) return nullptr;
+  std::unique_ptr<LevelDbRows> rows(new LevelDbRows(std::move(*file), std::move(index)));
+  return rows->read_index() ? std::move(rows) : nullptr;
+}
+
+// Its keys are written whole: each has a restart.
+bool LevelDbRows::read_index() {
+  const std::string_view entries = entries_of(index_);
+  const char* at = entries.data();
+  const char* const end = at + entries.size();
+  while (at < end) {
+    uint32_t shared, own, value, offset, bytes;
+    if (!take_number(&at, end, &shared) || !take_number(&at, end, &own) || !take_number(&at, end, &value)) return false;
+    if (shared != 0 || own < kKeyTailBytes || own > end - at) return false;
+    const std::string_view last(at, own - kKeyTailBytes);
+    at += own;
+    if (!take_number(&at, end, &offset) || !take_number(&at, end, &bytes) || bytes > kBlockBytesMax) return false;
+    blocks_.push_back({last, offset, static_cast<uint32_t>(bytes + kBlockTailBytes)});
+  }
+  return !blocks_.empty();
+}
+
+// The block as it is in the file; empty: it cannot be read.
+std::string_view LevelDbRows::read(const Block& block) {
+  const bool is_there = block.offset >= window_at_ && block.offset + block.bytes <= window_at_ + window_bytes_;
+  if (!is_there) {
+    // Who goes through the table will want what follows.
+    const bool goes_on = block.offset >= read_to_ && block.offset - read_to_ <= kGapBytesMax;
+    const size_t bytes = std::max<size_t>(goes_on ? kWindowBytes : 0, block.bytes);
+    if (window_room_ < bytes) {
+      window_room_ = std::max(bytes, kWindowBytes);
+      window_.reset(static_cast<char*>(std::aligned_alloc(kPageBytes, (window_room_ / kPageBytes + 2) * kPageBytes)));
+    }
+    // At the place in its page that it has in the file: AMD's Zen copies to one that is up to 31 bytes behind that at a tenth
+    // of the speed.
+    window_data_ = window_.get() + block.offset % kPageBytes;
+    const Result<size_t> got = file_->read_at(block.offset, window_data_, bytes);
+    window_at_ = block.offset;
+    window_bytes_ = got.ok() ? *got : 0;
+    if (window_bytes_ < block.bytes) return {};
+  }
+  read_to_ = block.offset + block.bytes;
+  return {window_data_ + (block.offset - window_at_), block.bytes};
+}
+
+// In front of its first entry.
+bool LevelDbRows::go_to_block(size_t block) {
+  block_ = block;
+  const std::string_view entries = entries_of(read(blocks_[block]));
+  next_ = entries.data();
+  end_ = next_ + entries.size();
+  key_bytes_ = 0;
+  return !entries.empty();
+}
+
+// Where it fails it stands where it stood.
+bool LevelDbRows::next() {
+  const char* at = next_;
+  uint32_t shared, own, value;
+  if (!take_number(&at, end_, &shared) || !take_number(&at, end_, &own) || !take_number(&at, end_, &value)) return false;
+  const size_t left = static_cast<size_t>(end_ - at);
+  if (shared > key_bytes_ || own > kKeyBytesMax || shared + own < kKeyTailBytes || shared + own > kKeyBytesMax) return false;
+  if (own > left || value > left - own) return false;
+  if (own <= kCopiedBytes && left >= kCopiedBytes) {  // what is copied too much is overwritten before anybody looks at it
+    std::memcpy(key_ + shared, at, kCopiedBytes);
+  } else {
+    std::memcpy(key_ + shared, at, own);
+  }
+  key_bytes_ = shared + own;
+  value_ = {at + own, value};
+  next_ = at + own + value;
+  return true;
+}
+
+bool LevelDbRows::find(std::string_view key) {
+  // Mostly it is the next one.
+  if (key_bytes_ > 0 && next_ < end_ && next()) {
+    const int found = compare_keys(current(), key);
+    if (found == 0) return is_value();
+    if (found > 0 || key > blocks_[block_].last) key_bytes_ = 0;
+  } else {
+    key_bytes_ = 0;
+  }
+  if (key_bytes_ == 0) {
+    const bool is_next = block_ + 1 < blocks_.size() && key > blocks_[block_].last && key <= blocks_[block_ + 1].last;
+    const auto found =
+        is_next ? blocks_.begin() + static_cast<ptrdiff_t>(block_) + 1
+                : std::partition_point(blocks_.begin(), blocks_.end(), [&](const Block& one) { return one.last < key; });
+    if (found == blocks_.end() || !go_to_block(static_cast<size_t>(found - blocks_.begin())) || !next()) return false;
+  }
+  while (compare_keys(current(), key) < 0) {
+    if (!next()) {
+      key_bytes_ = 0;
+      return false;
+    }
+  }
+  return compare_keys(current(), key) == 0 && is_value();
+}
+
+size_t LevelDbRows::copy(std::span<const KnownRow> rows) {
+  size_t copied = 0;
+  while (copied < rows.size()) {
+    const KnownRow& row = rows[copied];
+    if (next_ == end_) {
+      const bool is_near = key_bytes_ > 0 && block_ + 1 < blocks_.size() && row.key <= blocks_[block_ + 1].last;
+      if (!is_near || !go_to_block(block_ + 1)) break;
+    }
+    const char* const before = next_;
+    if (!next()) break;
+    const int order = compare_keys(current(), row.key);
+    if (order < 0) continue;
+    if (order > 0 || !is_value() || value_.size() != row.bytes || looks_like_reference(value_)) {
+      next_ = before;  // for find()
+      break;
+    }
+    std::memcpy(row.to, value_.data(), row.bytes);
+    ++copied;
+  }
+  return copied;
+}
+
+}  // namespace storage

@@ -1,0 +1,78 @@
+#include "storage/leveldb/leveldb_table.h"
+
+#include <leveldb/options.h>
+#include <leveldb/table.h>
+
+#include <algorithm>
+#include <memory>
+#include <optional>
+#include <utility>
+
+#include "storage/leveldb/leveldb_env.h"
+#include "storage/leveldb/leveldb_rows.h"
+
+namespace storage {
+
+using base::Code;
+using base::Result;
+using base::Status;
+
+namespace {
+
+// Remembers the first block whose checksum is wrong: LevelDB's iterators report it only after they have read on.
+class CheckedFile final : public leveldb::RandomAccessFile {
+ public:
+  CheckedFile(std::unique_ptr<leveldb::RandomAccessFile> file, uint64_t blocks_end)
+      : file_(std::move(file)), blocks_end_(blocks_end) {}
+
+  leveldb::Status Read(uint64_t offset, size_t n, leveldb::Slice* result, char* scratch) const override {
+    leveldb::Status done = file_->Read(offset, n, result, scratch);
+    if (!damaged_at_ && done.ok() && offset < blocks_end_ && (result->size() != n || !is_whole_block({result->data(), n}))) {
+      damaged_at_ = offset;
+    }
+    return done;
+  }
+  const std::optional<uint64_t>& damaged_at() const { return damaged_at_; }
+
+ private:
+  const std::unique_ptr<leveldb::RandomAccessFile> file_;
+  const uint64_t blocks_end_;
+  mutable std::optional<uint64_t> damaged_at_;
+};
+
+Status convert(const leveldb::Status& status, const std::string& path, const std::optional<uint64_t>& damaged_at) {
+  if (!status.IsCorruption() && !status.IsInvalidArgument()) return Status(Code::kInternal, status.ToString());
+  const std::string where = damaged_at ? path + " at offset " + std::to_string(*damaged_at) : LevelDbEnv::last_read();
+  return Status(Code::kDataLoss, "damaged block in " + (where.empty() ? path : where) + ": " + status.ToString());
+}
+
+}  // namespace
+
+Result<uint64_t> check_table(io::Disk& disk, const std::string& path) {
+  const Result<io::FileInfo> info = disk.stat(path);
+  if (!info.ok()) return info.status();
+  LevelDbEnv env(disk);
+  leveldb::RandomAccessFile* opened = nullptr;
+  if (const leveldb::Status status = env.NewRandomAccessFile(path, &opened); !status.ok()) return convert(status, path, {});
+  constexpr uint64_t kFooterBytes = 48;
+  const uint64_t blocks_end = info->size_bytes - std::min(info->size_bytes, kFooterBytes);
+  CheckedFile file(std::unique_ptr<leveldb::RandomAccessFile>(opened), blocks_end);
+  leveldb::Options options;  // the order of keys only matters to who seeks
+  options.env = &env;
+  options.paranoid_checks = true;
+  leveldb::Table* found = nullptr;
+  if (const leveldb::Status status = leveldb::Table::Open(options, &file, info->size_bytes, &found); !status.ok()) {
+    return convert(status, path, file.damaged_at());
+  }
+  const std::unique_ptr<leveldb::Table> table(found);
+  leveldb::ReadOptions read;
+  read.verify_checksums = true;
+  read.fill_cache = false;
+  const std::unique_ptr<leveldb::Iterator> row(table->NewIterator(read));
+  uint64_t rows = 0;
+  for (row->SeekToFirst(); row->Valid(); row->Next()) ++rows;
+  if (!row->status().ok()) return convert(row->status(), path, file.damaged_at());
+  return rows;
+}
+
+}  // namespace storage

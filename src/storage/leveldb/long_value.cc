@@ -1,0 +1,62 @@
+#include "storage/leveldb/long_value.h"
+
+#include "base/bytes.h"
+#include "base/crc32c.h"
+#include "base/varint.h"
+#include "wire/codec.h"
+#include "wire/reader.h"
+
+namespace storage {
+namespace {
+
+constexpr std::string_view kMark = "\xffval";  // begins no row of etcd's buckets: those are messages, JSON, numbers and names
+constexpr size_t kHeadBytes = kMark.size() + 5 * sizeof(uint32_t);
+constexpr uint32_t kValueField = 5;  // of mvccpb.KeyValue
+
+}  // namespace
+
+uint32_t Reference::extend_crc(uint32_t crc) const {
+  crc = base::crc32c_extend(crc, rest.substr(0, cut_at));
+  if (place.bytes > 0) crc = base::crc32c_join(crc, place.crc, place.bytes);
+  return base::crc32c_extend(crc, rest.substr(cut_at));
+}
+
+char* Reference::lay_out(char* value) const {
+  rest.copy(value, cut_at);
+  rest.copy(value + cut_at + place.bytes, std::string_view::npos, cut_at);
+  return value + cut_at;
+}
+
+bool looks_like_reference(std::string_view value) { return value.starts_with(kMark); }
+
+std::optional<Reference> parse_reference(std::string_view row) {
+  if (!looks_like_reference(row) || row.size() < kHeadBytes) return std::nullopt;
+  const auto number = [&row](size_t i) { return base::load_le32(row.data() + kMark.size() + i * sizeof(uint32_t)); };
+  Reference reference{{number(0), number(1), number(2), number(3)}, number(4), row.substr(kHeadBytes)};
+  if (reference.cut_at > reference.rest.size()) return std::nullopt;
+  return reference;
+}
+
+std::string encode_reference(const Reference& reference) {
+  std::string row;
+  row.reserve(kHeadBytes + reference.rest.size());
+  row = kMark;
+  const ValuePlace& place = reference.place;
+  for (const uint32_t number : {place.file, place.offset, place.bytes, place.crc, static_cast<uint32_t>(reference.cut_at)}) {
+    char bytes[sizeof number];
+    base::store_le32(bytes, number);
+    row.append(bytes, sizeof bytes);
+  }
+  return row.append(reference.rest);
+}
+
+LongPart find_long_part(std::string_view value) {
+  wire::KeyValue pair;
+  if (!wire::parse(value, pair) || pair.value.empty()) return {0, value.size()};
+  const size_t begin = static_cast<size_t>(pair.value.data() - value.data()), head = 1 + base::varint_size(pair.value.size());
+  // Only as we write it, in the shortest form.
+  if (begin < head || value[begin - head] != static_cast<char>(wire::bytes_tag(kValueField))) return {0, value.size()};
+  return {begin - head, head + pair.value.size()};
+}
+
+}  // namespace storage

@@ -1,0 +1,504 @@
+#include "storage/leveldb/value_files.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "base/bytes.h"
+#include "base/crc32c.h"
+#include "base/log.h"
+#include "base/verify.h"
+#include "io/big_files.h"
+#include "io/real_disk.h"
+#include "storage/recovery_advice.h"
+
+namespace storage {
+
+using base::Code;
+using base::Result;
+using base::Status;
+
+namespace {
+
+constexpr size_t kHeadBytes = 16;
+constexpr size_t kBufferBytes = 1u << 20;
+constexpr uint64_t kSyncBytes = 1u << 20;
+constexpr size_t kOwnWriteBytes = 256u << 10;  // longer parts are written without a copy
+constexpr size_t kWindowBytes = 256u << 10;
+constexpr uint64_t kSparesMin = 2;
+constexpr uint64_t kSmallParts = 64;  // a file that takes records is not dropped before it has this part of its size
+constexpr size_t kStateBytes = 24;
+constexpr size_t kNextBytes = 5;
+constexpr std::string_view kFileRow =
+                               "\xff"
+                               "file",
+                           kLastRow =
+                               "\xff"
+                               "last";
+
+Status data_loss(const std::string& what) {
+  return Status(Code::kDataLoss, what + "; this member's database is damaged: " + std::string(kWayOut));
+}
+
+std::string file_row(uint32_t number) {
+  std::string key(kFileRow);
+  base::append_be32(key, number);
+  return key;
+}
+
+std::string head_of(std::string_view key, std::string_view part, uint32_t part_crc) {
+  std::string head(kHeadBytes, '\0');
+  base::store_le32(head.data() + 4, static_cast<uint32_t>(part.size()));
+  base::store_le32(head.data() + 8, part_crc);
+  base::store_le32(head.data() + 12, static_cast<uint32_t>(key.size()));
+  head.append(key);
+  base::store_le32(head.data(), base::crc32c(std::string_view(head).substr(4)));
+  return head;
+}
+
+uint64_t record_bytes(std::string_view key, uint64_t part_bytes) { return kHeadBytes + key.size() + part_bytes; }
+
+}  // namespace
+
+std::string value_file_name(uint32_t number) {
+  const std::string digits = std::to_string(number);
+  return std::string(digits.size() < 8 ? 8 - digits.size() : 0, '0') + digits + std::string(kValueFileSuffix);
+}
+
+// Files open for reading, those read last.
+struct ValueFiles::Handles {
+  struct Handle {
+    uint32_t number;
+    uint64_t read_at;
+    std::shared_ptr<const io::File> file;
+  };
+
+  Result<std::shared_ptr<const io::File>> get(io::Disk& disk, const std::string& path, uint32_t number, size_t open_max) {
+    const std::lock_guard hold(mutex);
+    ++now;
+    for (Handle& handle : handles) {
+      if (handle.number != number) continue;
+      handle.read_at = now;
+      return handle.file;
+    }
+    Result<std::unique_ptr<io::File>> opened = disk.open(path, io::OpenMode::kRead);
+    if (!opened.ok()) return opened.status();
+    if (handles.size() >= open_max) {
+      handles.erase(std::min_element(handles.begin(), handles.end(),
+                                     [](const Handle& a, const Handle& b) { return a.read_at < b.read_at; }));
+    }
+    handles.push_back({number, now, std::move(*opened)});
+    return handles.back().file;
+  }
+  void close(uint32_t number) {
+    const std::lock_guard hold(mutex);
+    std::erase_if(handles, [number](const Handle& handle) { return handle.number == number; });
+  }
+
+  std::mutex mutex;
+  std::vector<Handle> handles;
+  uint64_t now = 0;
+};
+
+ValueFiles::ValueFiles(io::Disk& disk, std::string dir, const ValueFilesOptions& options)
+    : disk_(disk),
+      dir_(std::move(dir)),
+      options_(options),
+      handles_(std::make_unique<Handles>()),
+      set_(std::make_shared<const Set>()) {}
+
+ValueFiles::~ValueFiles() = default;
+
+std::string ValueFiles::path_of(uint32_t file) const { return io::join(dir_, value_file_name(file)); }
+
+void ValueFiles::publish(const std::function<void(Set&)>& change) {
+  Set next = *set_;  // only this thread replaces it
+  change(next);
+  const std::lock_guard hold(mutex_);
+  set_ = std::make_shared<const Set>(std::move(next));
+}
+
+// --- the start ---
+
+Status ValueFiles::load(std::string_view key, std::string_view row) {
+  if (key.size() == kFileRow.size() + 4 && key.starts_with(kFileRow) && row.size() == kStateBytes) {
+    State& state = files_[base::load_be32(key.data() + kFileRow.size())];
+    state = {base::load_le64(row.data()), base::load_le64(row.data() + 8), base::load_le32(row.data() + 16),
+             base::load_le32(row.data() + 20)};
+    return {};
+  }
+  bool sound = key == kLastRow;
+  while (sound && !row.empty()) {
+    const size_t bytes = row.size() < 4 ? 0 : base::load_le32(row.data());
+    sound = bytes > 0 && bytes <= row.size() - 4;
+    if (!sound) break;
+    last_keys_[row[4]] = row.substr(4, bytes);
+    row.remove_prefix(4 + bytes);
+  }
+  return sound ? Status() : data_loss("a row that names the files of values in " + dir_ + " makes no sense");
+}
+
+// The last record says whether it is the file that was written here: its head covers key, place and checksum.
+Status ValueFiles::check(uint32_t number, const State& state) const {
+  const std::string path = path_of(number);
+  const Result<io::FileInfo> info = disk_.stat(path);
+  if (!info.ok()) return info.status().code() == Code::kNotFound ? data_loss("file " + path + " is missing") : info.status();
+  if (info->size_bytes < state.size) {
+    return data_loss("file " + path + " has " + std::to_string(info->size_bytes) + " bytes instead of " +
+                     std::to_string(state.size));
+  }
+  const Result<std::unique_ptr<io::File>> file = disk_.open(path, io::OpenMode::kRead);
+  if (!file.ok()) return file.status();
+  char crc[4] = {};
+  const Result<size_t> got = (*file)->read_at(state.last_record, crc, sizeof crc);
+  if (!got.ok()) return got.status();
+  if (*got == sizeof crc && base::load_le32(crc) == state.last_crc) return {};
+  return data_loss("damaged record in " + path + " at offset " + std::to_string(state.last_record) +
+                   ", or it is the file of another member");
+}
+
+Status ValueFiles::open() {
+  const Result<std::vector<std::string>> names = disk_.list(dir_);
+  if (!names.ok()) return names.status();
+  for (const auto& [number, state] : files_) {
+    if (Status done = check(number, state); !done.ok()) return done;
+    size_bytes_ += state.size;
+  }
+  uint64_t removed = 0;
+  for (const std::string& name : *names) {
+    if (!name.ends_with(kValueFileSuffix)) continue;
+    const auto number = static_cast<uint32_t>(std::strtoul(name.c_str(), nullptr, 10));
+    if (files_.contains(number) && value_file_name(number) == name) continue;
+    const std::string path = io::join(dir_, name);
+    if (Status done = disk_.unlink(path); !done.ok()) return done;
+    ++removed;
+  }
+  if (removed > 0) base::log::info("removed files of values that nothing refers to", {{"path", dir_}, {"files", removed}});
+  if (!files_.empty()) next_number_ = files_.rbegin()->first + 1;
+  if (const auto next = last_keys_.find(kLedgerByte); next != last_keys_.end() && next->second.size() == kNextBytes) {
+    next_number_ = std::max(next_number_, base::load_be32(next->second.data() + 1));
+  }
+  publish([this](Set& set) {
+    for (const auto& [number, state] : files_) set.emplace(number, std::make_shared<const uint32_t>(number));
+  });
+  // The newest files with room go on taking records.
+  size_t free = 0;
+  for (auto file = files_.rbegin(); file != files_.rend() && free < std::size(targets_); ++file) {
+    if (file->second.size < options_.file_bytes / 2) targets_[free++].number = file->first;
+  }
+  for (Target& target : targets_) target.has_name = target.number != 0;
+  return {};
+}
+
+// --- reading ---
+
+Status ValueFiles::read(const Set& set, const ValuePlace& place, char* into) const {
+  const std::string path = path_of(place.file);
+  const std::string where = path + " at offset " + std::to_string(place.offset);
+  if (!set.contains(place.file)) return data_loss("file " + path + " is missing");
+  const Result<std::shared_ptr<const io::File>> file = handles_->get(disk_, path, place.file, options_.open_files_max);
+  if (!file.ok()) return file.status();
+  const Result<size_t> got = (*file)->read_at(place.offset, into, place.bytes);
+  if (!got.ok()) return got.status();
+  if (*got == place.bytes && base::crc32c({into, place.bytes}) == place.crc) return {};
+  return data_loss("damaged value in " + where);
+}
+
+// --- writing ---
+
+ValueFiles::State& ValueFiles::change(uint32_t file) {
+  const auto known = files_.find(file);
+  changed_.try_emplace(file, known == files_.end() ? std::nullopt : std::optional<State>(known->second));
+  return files_[file];
+}
+
+bool ValueFiles::is_target(uint32_t file) const {
+  return std::any_of(std::begin(targets_), std::end(targets_), [file](const Target& target) { return target.number == file; });
+}
+
+Status ValueFiles::open_target(Target& target) {
+  if (target.number != 0 && files_[target.number].size >= options_.file_bytes) {
+    if (Status done = flush(target); !done.ok()) return done;
+    // What was written to it in this round is synced with the round, in sync().
+    if (target.wrote) {
+      if (Status done = target.file->sync(); !done.ok()) return done;
+      if (!target.has_name) {
+        if (Status done = disk_.sync_dir(dir_); !done.ok()) return done;
+      }
+    }
+    target = Target();
+  }
+  if (target.file != nullptr) return {};
+  const bool is_new = target.number == 0;
+  const bool reuses = is_new && !spares_.empty();
+  const uint32_t number = is_new ? next_number_++ : target.number;
+  if (is_new) {
+    std::string& next = last_keys_[kLedgerByte] = kLedgerByte;
+    base::append_be32(next, next_number_);
+    last_keys_changed_ = true;
+  }
+  if (reuses) {
+    const Spare spare = spares_.back();
+    if (Status done = disk_.rename(path_of(spare.number), path_of(number)); !done.ok()) return done;
+    size_bytes_ -= spare.size;
+    spares_.pop_back();
+  }
+  Result<std::unique_ptr<io::File>> file =
+      disk_.open(path_of(number), is_new && !reuses ? io::OpenMode::kTruncate : io::OpenMode::kReadWrite);
+  if (!file.ok()) return file.status();
+  target.number = number;
+  target.file = std::move(*file);
+  target.written = target.synced = change(number).size;
+  return {};
+}
+
+Status ValueFiles::flush(Target& target) {
+  if (target.buffer.empty()) return {};
+  if (Status done = target.file->write_at(target.written, target.buffer); !done.ok()) return done;
+  target.written += target.buffer.size();
+  target.buffer.clear();
+  return {};
+}
+
+Result<ValuePlace> ValueFiles::add(Source source, std::string_view key, std::string_view part) {
+  Target& target = targets_[static_cast<size_t>(source)];
+  if (Status done = open_target(target); !done.ok()) return done;
+  State& state = change(target.number);
+  const uint32_t crc = base::crc32c(part);
+  const std::string head = head_of(key, part, crc);
+  state.last_record = static_cast<uint32_t>(state.size);
+  state.last_crc = base::load_le32(head.data());
+  const ValuePlace place{target.number, static_cast<uint32_t>(state.size + head.size()), static_cast<uint32_t>(part.size()),
+                         crc};
+  target.buffer.append(head);
+  target.wrote = true;
+  const bool own_write = part.size() >= kOwnWriteBytes;
+  if (!own_write) target.buffer.append(part);
+  if (own_write || target.buffer.size() >= kBufferBytes) {
+    if (Status done = flush(target); !done.ok()) return done;
+  }
+  if (own_write) {
+    if (Status done = target.file->write_at(target.written, part); !done.ok()) return done;
+    target.written += part.size();
+  }
+  // The log shares the disk: who waits for its sync waits for a slice of these, not for all.
+  if (target.written - target.synced >= kSyncBytes) {
+    if (Status done = target.file->sync(); !done.ok()) return done;
+    target.synced = target.written;
+  }
+  state.size += head.size() + part.size();
+  state.live += head.size() + part.size();
+  std::string& last = last_keys_[key.empty() ? '\0' : key[0]];
+  if (key > last) {
+    last = key;
+    last_keys_changed_ = true;
+  }
+  return place;
+}
+
+bool ValueFiles::may_have(std::string_view key) const {
+  if (files_.empty() || key.empty()) return false;
+  const auto last = last_keys_.find(key[0]);
+  return last != last_keys_.end() && key <= last->second;
+}
+
+void ValueFiles::forget(std::string_view key, const ValuePlace& place) {
+  if (place.bytes == 0 || !files_.contains(place.file)) return;
+  State& state = change(place.file);
+  const uint64_t bytes = record_bytes(key, place.bytes);
+  VERIFY(state.live >= bytes);
+  state.live -= bytes;
+}
+
+Status ValueFiles::sync() {
+  bool has_new = false;
+  for (Target& target : targets_) {
+    if (!target.wrote) continue;
+    if (Status done = flush(target); !done.ok()) return done;
+    if (target.buffer.capacity() > 2 * kBufferBytes) std::string().swap(target.buffer);
+    if (Status done = target.file->sync(); !done.ok()) return done;
+    target.synced = target.written;
+    target.wrote = false;
+    has_new |= !std::exchange(target.has_name, true);
+  }
+  if (has_new) {
+    if (Status done = disk_.sync_dir(dir_); !done.ok()) return done;
+  }
+  // Readers may meet references to new files as soon as these are written.
+  const auto is_new = [this](const auto& entry) { return !entry.second.has_value() && !set_->contains(entry.first); };
+  if (std::any_of(changed_.begin(), changed_.end(), is_new)) {
+    publish([&](Set& set) {
+      for (const auto& entry : changed_) {
+        if (is_new(entry)) set.emplace(entry.first, std::make_shared<const uint32_t>(entry.first));
+      }
+    });
+  }
+  return {};
+}
+
+void ValueFiles::for_each_change(const VisitRow& visit) {
+  for (const auto& [number, before] : changed_) {
+    const State& state = files_[number];
+    if (state.live == 0 && (!is_target(number) || state.size >= options_.file_bytes / kSmallParts)) {
+      dropped_.push_back(number);
+      if (before.has_value()) visit(file_row(number), {}, true);
+      continue;
+    }
+    std::string row;
+    base::append_le64(row, state.size);
+    base::append_le64(row, state.live);
+    base::append_le64(row, uint64_t{state.last_crc} << 32 | state.last_record);
+    visit(file_row(number), row, false);
+  }
+  if (!std::exchange(last_keys_changed_, false)) return;
+  std::string row;
+  for (const auto& [byte, key] : last_keys_) {
+    char bytes[4];
+    base::store_le32(bytes, static_cast<uint32_t>(key.size()));
+    row.append(bytes, sizeof bytes).append(key);
+  }
+  visit(kLastRow, row, false);
+}
+
+void ValueFiles::committed() {
+  for (const auto& [number, before] : changed_) size_bytes_ += files_[number].size - (before.has_value() ? before->size : 0);
+  changed_.clear();
+  if (dropped_.empty()) return;
+  publish([this](Set& set) {
+    for (const uint32_t number : dropped_) {
+      unused_.push_back({std::move(set.at(number)), files_[number].size});
+      set.erase(number);
+    }
+  });
+  for (const uint32_t number : dropped_) {
+    files_.erase(number);
+    for (Target& target : targets_) {
+      if (target.number == number) target = Target();
+    }
+  }
+  dropped_.clear();
+  if (files_.empty()) std::erase_if(last_keys_, [](const auto& last) { return last.first != kLedgerByte; });
+}
+
+void ValueFiles::undo() {
+  for (const auto& [number, before] : changed_) {
+    for (Target& target : targets_) {
+      if (target.number != number) continue;
+      if (before.has_value() && target.file != nullptr) (void)target.file->truncate(before->size);
+      target = Target();
+    }
+    if (before.has_value()) {
+      files_[number] = *before;
+      continue;
+    }
+    files_.erase(number);
+    publish([number = number](Set& set) { set.erase(number); });
+    handles_->close(number);
+    (void)disk_.unlink(path_of(number));
+  }
+  changed_.clear();
+  dropped_.clear();
+}
+
+// Then it belongs to a copy of the store that was made of links (cp -al), too, and may not be written to.
+bool ValueFiles::has_other_name(uint32_t file) const {
+  const Result<std::unique_ptr<io::File>> opened = disk_.open(path_of(file), io::OpenMode::kRead);
+  return !opened.ok() || io::count_names(**opened) > 1;
+}
+
+Status ValueFiles::reuse_or_remove() {
+  if (holds_files_ || unused_.empty()) return {};
+  uint64_t spare = 0, live = 0;
+  for (const Spare& file : spares_) spare += file.size;
+  for (const auto& file : files_) live += file.second.live;
+  for (auto unused = unused_.begin(); unused != unused_.end();) {
+    if (unused->number.use_count() > 1) {
+      ++unused;
+      continue;
+    }
+    const Spare file{*unused->number, unused->size};
+    handles_->close(file.number);
+    spares_.push_back(file);
+    spare += file.size;
+    unused = unused_.erase(unused);
+    if (spare <= std::max(live, kSparesMin * options_.file_bytes) && !has_other_name(file.number)) continue;
+    if (Status done = remove_spare().status(); !done.ok()) return done;
+    spare -= file.size;
+  }
+  return {};
+}
+
+Result<bool> ValueFiles::remove_spare() {
+  if (spares_.empty()) return false;
+  const Spare spare = spares_.back();
+  if (Status done = io::remove_in_slices(disk_, path_of(spare.number)); !done.ok()) return done;
+  size_bytes_ -= spare.size;
+  spares_.pop_back();
+  return true;
+}
+
+// --- moving ---
+
+std::optional<uint32_t> ValueFiles::choose(uint64_t dead_max, uint64_t live_divisor) {
+  uint64_t size = 0, live = 0;
+  const std::pair<const uint32_t, State>* least = nullptr;
+  for (const auto& file : files_) {
+    size += file.second.size;
+    live += file.second.live;
+    if (file.second.live == file.second.size) continue;
+    // Of equal parts: live / size, compared without dividing.
+    if (least == nullptr || static_cast<double>(file.second.live) * static_cast<double>(least->second.size) <
+                                static_cast<double>(least->second.live) * static_cast<double>(file.second.size)) {
+      least = &file;
+    }
+  }
+  if (least == nullptr || size - live <= std::max(dead_max, live / live_divisor)) return std::nullopt;
+  for (Target& target : targets_) {
+    if (target.number == least->first) target = Target();
+  }
+  return least->first;
+}
+
+uint64_t ValueFiles::bytes_of(uint32_t file) const { return files_.at(file).size; }
+uint64_t ValueFiles::live_bytes_of(uint32_t file) const { return files_.at(file).live; }
+
+void ValueFiles::drop(uint32_t file) { change(file).live = 0; }
+
+Result<std::unique_ptr<ValueWalk>> ValueWalk::open(const ValueFiles& files, uint32_t file) {
+  const std::string path = files.path_of(file);
+  Result<std::unique_ptr<io::File>> opened = files.disk().open(path, io::OpenMode::kRead);
+  if (!opened.ok()) return opened.status();
+  return std::unique_ptr<ValueWalk>(new ValueWalk(file, path, files.bytes_of(file), std::move(*opened)));
+}
+
+// Heads only: a long part is passed over.
+Result<std::string_view> ValueWalk::read(uint64_t offset, size_t bytes) {
+  if (offset < window_at_ || offset + bytes > window_at_ + window_.size()) {
+    const size_t ahead = place_.bytes < kWindowBytes / 4 ? kWindowBytes : kHeadBytes;
+    window_.resize(std::max(bytes, static_cast<size_t>(std::min<uint64_t>(ahead, end_ - offset))));
+    window_at_ = offset;
+    const Result<size_t> got = opened_->read_at(offset, window_.data(), window_.size());
+    if (!got.ok()) return got.status();
+    window_.resize(*got);
+  }
+  return std::string_view(window_).substr(offset - window_at_, bytes);
+}
+
+Result<bool> ValueWalk::next() {
+  if (next_ == end_) return false;
+  const auto damaged = [this] { return data_loss("damaged record in " + path_ + " at offset " + std::to_string(next_)); };
+  Result<std::string_view> head = read(next_, kHeadBytes);
+  if (!head.ok()) return head.status();
+  if (head->size() < kHeadBytes) return damaged();
+  const uint32_t crc = base::load_le32(head->data()), part_bytes = base::load_le32(head->data() + 4);
+  const uint32_t part_crc = base::load_le32(head->data() + 8), key_bytes = base::load_le32(head->data() + 12);
+  if (kHeadBytes + uint64_t{key_bytes} + part_bytes > end_ - next_) return damaged();
+  head = read(next_, kHeadBytes + key_bytes);
+  if (!head.ok()) return head.status();
+  if (head->size() < kHeadBytes + key_bytes || base::crc32c(head->substr(4)) != crc) return damaged();
+  key_ = head->substr(kHeadBytes);
+  place_ = {file_, static_cast<uint32_t>(next_ + kHeadBytes + key_bytes), part_bytes, part_crc};
+  next_ += kHeadBytes + key_bytes + uint64_t{part_bytes};
+  return true;
+}
+
+}  // namespace storage

@@ -1,0 +1,668 @@
+#include "storage/salvage/salvage_engine.h"
+
+#include <snappy.h>
+
+#include <algorithm>
+#include <set>
+#include <utility>
+
+#include "base/bytes.h"
+#include "base/crc32c.h"
+#include "base/varint.h"
+#include "base/verify.h"
+#include "storage/leveldb/key_order.h"
+#include "storage/leveldb/leveldb_records.h"
+#include "storage/leveldb/leveldb_rows.h"
+#include "storage/leveldb/value_files.h"
+#include "storage/salvage/byte_repair.h"
+
+namespace storage {
+
+using base::Code;
+using base::Result;
+using base::Status;
+
+namespace {
+
+constexpr size_t kKeyTailBytes = 8;  // behind the key of a row: u64le sequence << 8 | kind
+constexpr size_t kCrcBytes = 4;
+constexpr size_t kTableBytesMax = 1u << 30;
+constexpr size_t kOpenValueFilesMax = 32;
+constexpr std::string_view kUnfinishedKey = "\xffunfinished";  // as in leveldb_engine.cc
+
+Status read_only() { return Status(Code::kFailedPrecondition, "the store is only read"); }
+
+class Nothing final : public EngineSnapshot {};
+
+// --- blocks of tables ---
+
+// Goes over the entries of a block; its form: leveldb_rows.h.
+class Entries {
+ public:
+  explicit Entries(std::string_view entries) : at_(entries.data()), end_(at_ + entries.size()) {}
+  Entries() = default;
+
+  // False: the end, or what follows makes no sense.
+  bool next() {
+    uint64_t shared, own, value;
+    if (at_ == end_) return false;
+    is_sound_ = base::take_varint(&at_, end_, &shared) && base::take_varint(&at_, end_, &own) &&
+                base::take_varint(&at_, end_, &value) && shared <= key_.size() && own <= left() && value <= left() - own &&
+                shared + own >= kKeyTailBytes;
+    if (!is_sound_) {
+      at_ = end_;
+      return false;
+    }
+    key_.resize(shared);
+    key_.append(at_, own);
+    value_ = {at_ + own, value};
+    at_ += own + value;
+    return true;
+  }
+  bool is_sound() const { return is_sound_; }
+  std::string_view key() const { return {key_.data(), key_.size() - kKeyTailBytes}; }
+  std::string_view value() const { return value_; }
+  uint64_t sequence() const { return tail() >> 8; }
+  bool is_erase() const { return (tail() & 0xff) == 0; }
+
+ private:
+  size_t left() const { return static_cast<size_t>(end_ - at_); }
+  uint64_t tail() const { return base::load_le64(key_.data() + key_.size() - kKeyTailBytes); }
+
+  const char* at_ = nullptr;
+  const char* end_ = nullptr;
+  bool is_sound_ = true;
+  std::string key_;
+  std::string_view value_;
+};
+
+// Puts a changed byte right, if it is one alone.
+bool mend(std::string& block) {
+  if (block.size() < kBlockTailBytes) return false;
+  const size_t covered = block.size() - kCrcBytes;
+  const uint32_t crc = base::crc32c(std::string_view(block).substr(0, covered));
+  const uint32_t stored = base::load_le32(block.data() + covered);
+  return is_one_byte(stored ^ masked_crc(crc)) || mend_byte(block.data(), covered, crc ^ unmasked_crc(stored));
+}
+
+// The entries of a block as it is in the file; nullopt: damaged.
+std::optional<std::string> unpack(std::string block, bool* is_mended) {
+  *is_mended = !is_whole_block(block);
+  if (*is_mended && !mend(block)) return std::nullopt;
+  const char compression = block[block.size() - kBlockTailBytes];
+  block.resize(block.size() - kBlockTailBytes);
+  if (compression == 1) {
+    std::string plain;
+    if (!snappy::Uncompress(block.data(), block.size(), &plain)) return std::nullopt;
+    block = std::move(plain);
+  } else if (compression != 0) {
+    return std::nullopt;
+  }
+  constexpr size_t kCountBytes = sizeof(uint32_t);  // of the restarts behind the entries
+  if (block.size() < kCountBytes) return std::nullopt;
+  const uint64_t tail = (uint64_t{base::load_le32(block.data() + block.size() - kCountBytes)} + 1) * kCountBytes;
+  if (tail > block.size()) return std::nullopt;
+  block.resize(block.size() - tail);
+  Entries entries(block);
+  while (entries.next()) {
+  }
+  return entries.is_sound() ? std::optional(std::move(block)) : std::nullopt;
+}
+
+// Behind the block that begins at `at`; 0: its end is not to be found.
+size_t end_of_block(std::string_view file, size_t at) {
+  uint32_t crc = 0;
+  for (size_t end = at + 1; end + kCrcBytes <= file.size(); ++end) {
+    crc = base::crc32c_extend(crc, file.substr(end - 1, 1));
+    if (end - at >= kBlockTailBytes && base::load_le32(file.data() + end) == masked_crc(crc)) return end + kCrcBytes;
+  }
+  return 0;
+}
+
+// A table that is open.
+class OpenTable {
+ public:
+  struct Block {
+    std::string last;  // no key in it is above this
+    BlockPlace place;
+  };
+
+  static Result<std::unique_ptr<OpenTable>> open(io::Disk& disk, const std::string& path) {
+    Result<std::unique_ptr<io::File>> file = disk.open(path, io::OpenMode::kRead);
+    if (!file.ok()) return file.status();
+    std::unique_ptr<OpenTable> table(new OpenTable(std::move(*file)));
+    if (table->read_index()) return table;
+    table->blocks_.clear();
+    table->has_index_ = false;
+    const Result<std::string> bytes = io::read_file(disk, path, kTableBytesMax);
+    if (!bytes.ok()) return bytes.status();
+    table->find_blocks(*bytes);
+    return table;
+  }
+
+  const std::vector<Block>& blocks() const { return blocks_; }
+  bool has_index() const { return has_index_; }
+  // Behind the last block that could be found without an index, if there was more.
+  const std::optional<uint64_t>& rest() const { return rest_; }
+  // As unpack().
+  std::optional<std::string> read(const BlockPlace& place, bool* is_mended) const {
+    std::string block(place.bytes, '\0');
+    const Result<size_t> got = file_->read_at(place.offset, block.data(), block.size());
+    if (!got.ok() || *got != block.size()) return std::nullopt;
+    return unpack(std::move(block), is_mended);
+  }
+
+ private:
+  explicit OpenTable(std::unique_ptr<io::File> file) : file_(std::move(file)) {}
+
+  bool read_index() {
+    const std::optional<BlockPlace> place = find_index(*file_);
+    if (!place) return false;
+    bool is_mended = false;
+    const std::optional<std::string> index = read(*place, &is_mended);
+    if (!index) return false;
+    Entries entries(*index);
+    while (entries.next()) {
+      const char* at = entries.value().data();
+      uint64_t offset, bytes;
+      const char* const end = at + entries.value().size();
+      if (!base::take_varint(&at, end, &offset) || !base::take_varint(&at, end, &bytes)) return false;
+      if (bytes > kTableBytesMax) return false;
+      blocks_.push_back({std::string(entries.key()), {offset, bytes + kBlockTailBytes}});
+    }
+    return !blocks_.empty();
+  }
+
+  void find_blocks(std::string_view file) {
+    for (size_t at = 0;;) {
+      const size_t end = end_of_block(file, at);
+      if (end == 0) {
+        rest_ = at;
+        return;
+      }
+      bool is_mended = false;
+      const std::optional<std::string> block = unpack(std::string(file.substr(at, end - at)), &is_mended);
+      if (!block) return;  // it is the one about filters, behind all rows
+      Entries entries(*block);
+      while (entries.next()) {
+      }
+      blocks_.push_back({std::string(entries.key()), {at, end - at}});
+      at = end;
+    }
+  }
+
+  const std::unique_ptr<io::File> file_;
+  std::vector<Block> blocks_;
+  bool has_index_ = true;
+  std::optional<uint64_t> rest_;
+};
+
+}  // namespace
+
+// --- rows with all their copies ---
+
+class Remains::Rows {
+ public:
+  virtual ~Rows() = default;
+  virtual void seek(std::string_view key) = 0;
+  virtual void next() = 0;
+  bool valid() const { return valid_; }
+  // REQUIRES: valid(). Until it moves.
+  virtual std::string_view key() const = 0;
+  virtual std::string_view value() const = 0;
+  virtual uint64_t sequence() const = 0;
+  virtual bool is_erase() const = 0;
+
+ protected:
+  bool valid_ = false;
+};
+
+class Remains::LogRows final : public Remains::Rows {
+ public:
+  explicit LogRows(const std::map<std::string, LogRow, std::less<>>& rows) : rows_(rows) {}
+  void seek(std::string_view key) override {
+    at_ = rows_.lower_bound(key);
+    valid_ = at_ != rows_.end();
+  }
+  void next() override { valid_ = ++at_ != rows_.end(); }
+  std::string_view key() const override { return at_->first; }
+  std::string_view value() const override { return at_->second.value ? std::string_view(*at_->second.value) : ""; }
+  uint64_t sequence() const override { return at_->second.sequence; }
+  bool is_erase() const override { return !at_->second.value; }
+
+ private:
+  const std::map<std::string, LogRow, std::less<>>& rows_;
+  std::map<std::string, LogRow, std::less<>>::const_iterator at_;
+};
+
+class Remains::TableRows final : public Remains::Rows {
+ public:
+  TableRows(const Remains& remains, const std::vector<Table>& tables) : remains_(remains), tables_(tables) {}
+
+  void seek(std::string_view key) override {
+    const auto table = std::partition_point(tables_.begin(), tables_.end(), [&](const Table& one) { return one.last < key; });
+    open_table(static_cast<size_t>(table - tables_.begin()));
+    if (open_ != nullptr) {
+      const auto& blocks = open_->blocks();
+      const auto block = std::partition_point(blocks.begin(), blocks.end(), [&](const auto& one) { return one.last < key; });
+      block_ = static_cast<size_t>(block - blocks.begin());
+    }
+    next();
+    while (valid_ && entries_.key() < key) next();
+  }
+  void next() override {
+    while (!entries_.next()) {
+      if (valid_ = table_ < tables_.size(); !valid_) return;
+      if (open_ != nullptr && block_ < open_->blocks().size()) {
+        read_block();
+      } else {
+        if (open_ != nullptr && open_->rest()) lose(*open_->rest(), "damaged table");
+        open_table(table_ + 1);
+      }
+    }
+    valid_ = true;
+  }
+  std::string_view key() const override { return entries_.key(); }
+  std::string_view value() const override { return entries_.value(); }
+  uint64_t sequence() const override { return entries_.sequence(); }
+  bool is_erase() const override { return entries_.is_erase(); }
+
+ private:
+  void open_table(size_t table) {
+    table_ = table;
+    block_ = 0;
+    open_.reset();
+    entries_ = Entries();
+    if (table_ >= tables_.size()) return;
+    if (tables_[table_].is_foreign) return lose(0, "the content of another file");
+    Result<std::unique_ptr<OpenTable>> opened = OpenTable::open(remains_.disk_, tables_[table_].path);
+    if (!opened.ok()) return lose(0, std::string(opened.status().text()));
+    open_ = std::move(*opened);
+    if (!open_->has_index()) remains_.note_mended(tables_[table_].path, 0, "the table's index is damaged");
+  }
+
+  void read_block() {
+    const OpenTable::Block& block = open_->blocks()[block_];
+    bool is_mended = false;
+    std::optional<std::string> entries = open_->read(block.place, &is_mended);
+    if (!entries) lose(block.place.offset, "damaged block");
+    if (entries && is_mended) remains_.note_mended(tables_[table_].path, block.place.offset, "one byte was changed");
+    bytes_ = std::move(entries).value_or("");
+    entries_ = Entries(bytes_);
+    ++block_;
+  }
+
+  // What is between the block before block_ and it; behind the last one, to the end.
+  void lose(uint64_t offset, std::string what) {
+    const Table& table = tables_[table_];
+    std::string from = table.first, to = table.last;
+    if (open_ != nullptr) {
+      if (block_ > 0) from = open_->blocks()[block_ - 1].last;
+      if (block_ < open_->blocks().size()) to = std::min(to, open_->blocks()[block_].last);
+    }
+    remains_.note_lost(table, offset, std::move(what), std::move(from), std::move(to));
+  }
+
+  const Remains& remains_;
+  const std::vector<Table>& tables_;
+  size_t table_ = 0;                 // the one that is open
+  std::unique_ptr<OpenTable> open_;  // null: it cannot be read
+  size_t block_ = 0;                 // the next one
+  std::string bytes_;
+  Entries entries_;  // of bytes_
+};
+
+// --- the newest copies ---
+
+class Remains::Iterator final : public Remains::Walk {
+ public:
+  enum class What : uint8_t { kValues, kOutlines };
+
+  // `limit`: no row from there on.
+  Iterator(const Remains& remains, What what, std::string_view limit = {&kLedgerByte, 1})
+      : remains_(remains), what_(what), limit_(limit) {
+    sources_.push_back(std::make_unique<LogRows>(remains.log_rows_));
+    for (const std::vector<Table>& run : remains.runs_) sources_.push_back(std::make_unique<TableRows>(remains, run));
+  }
+
+  void seek(std::string_view key) override {
+    for (const auto& source : sources_) source->seek(key);
+    settle();
+  }
+  void seek_to_last_before(std::string_view limit) override {
+    std::string last;
+    for (seek(""); valid_ && key_ < limit; next()) last = key_;
+    valid_ = !last.empty();
+    if (valid_) seek(last);
+  }
+  bool valid() const override { return valid_; }
+  void next() override {
+    skip_row();
+    settle();
+  }
+  std::string_view key() const override { return key_; }
+  std::string_view value() const override {
+    if (!reference_) return newest_->value();
+    return what_ == What::kValues ? std::string_view(whole_) : reference_->rest;
+  }
+  size_t value_bytes() const override {
+    return what_ == What::kOutlines && reference_ ? reference_->value_bytes() : value().size();
+  }
+  uint32_t extend_crc(uint32_t crc) const override {
+    return what_ == What::kOutlines && reference_ ? reference_->extend_crc(crc) : EngineIterator::extend_crc(crc);
+  }
+  Status copy_value(char* to) const override {
+    return what_ == What::kOutlines && reference_ ? read(to) : EngineIterator::copy_value(to);
+  }
+  Status status() const override { return {}; }
+  const Damage& damage() const override { return damage_; }
+  const ValuePlace& place() const override { return reference_->place; }
+
+ private:
+  // Steps over all copies of the row.
+  void skip_row() {
+    for (const auto& source : sources_) {
+      while (source->valid() && source->key() == key_) source->next();
+    }
+  }
+
+  // To the next row that is not erased.
+  void settle() {
+    for (;; skip_row()) {
+      newest_ = nullptr;
+      for (const auto& source : sources_) {
+        if (!source->valid()) continue;
+        const int order = newest_ == nullptr ? -1 : compare_keys(source->key(), newest_->key());
+        if (order < 0 || (order == 0 && source->sequence() > newest_->sequence())) newest_ = source.get();
+      }
+      valid_ = newest_ != nullptr && (limit_.empty() || newest_->key() < limit_);
+      if (!valid_) return;
+      key_ = newest_->key();
+      const std::string& unfinished = remains_.unfinished_;
+      const bool came_ahead = !unfinished.empty() && key_[0] == unfinished[0] && key_ >= unfinished;
+      if (!newest_->is_erase() && !came_ahead) break;
+    }
+    reference_ = parse_reference(newest_->value());
+    if (!reference_ || what_ == What::kOutlines) return;
+    whole_.resize(reference_->value_bytes());
+    if (!read(whole_.data()).ok()) whole_ = reference_->rest;
+  }
+
+  Status read(char* to) const {
+    const ValuePlace& place = reference_->place;
+    char* const part = reference_->lay_out(to);
+    if (place.bytes == 0) return {};
+    if (const auto found = remains_.parts_.find({place.file, place.offset}); found != remains_.parts_.end()) {
+      found->second.copy(part, place.bytes);
+      return {};
+    }
+    damage_ = {remains_.path(value_file_name(place.file)), place.offset, "damaged value"};
+    std::unique_ptr<io::File>& file = files_[place.file];
+    if (file == nullptr) {
+      Result<std::unique_ptr<io::File>> opened = remains_.disk_.open(damage_.path, io::OpenMode::kRead);
+      if (opened.ok()) file = std::move(*opened);
+      if (!opened.ok()) damage_.what = opened.status().code() == Code::kNotFound ? "missing file" : opened.status().text();
+    }
+    const Result<size_t> got = file != nullptr ? file->read_at(place.offset, part, place.bytes) : Result<size_t>(0);
+    const bool is_right = got.ok() && *got == place.bytes && base::crc32c({part, place.bytes}) == place.crc;
+    if (files_.size() > kOpenValueFilesMax) files_.clear();
+    if (is_right) return {};
+    return Status(Code::kDataLoss, damage_.what + " " + damage_.path + " at offset " + std::to_string(damage_.offset));
+  }
+
+  const Remains& remains_;
+  const What what_;
+  const std::string limit_;
+  std::vector<std::unique_ptr<Rows>> sources_;
+  bool valid_ = false;
+  std::string key_;
+  Rows* newest_ = nullptr;                                       // of the copies of the row
+  std::optional<Reference> reference_;                           // in it
+  std::string whole_;                                            // value of such a row, if what_ is kValues
+  mutable std::map<uint32_t, std::unique_ptr<io::File>> files_;  // of values
+  mutable Damage damage_;
+};
+
+// --- the files ---
+
+struct Remains::Names {
+  std::set<uint64_t> logs, manifests;
+  std::map<uint64_t, std::string> tables;
+  std::map<uint64_t, uint64_t> sizes;  // of tables
+};
+
+Remains::~Remains() = default;
+
+Result<std::unique_ptr<Remains>> Remains::open(io::Disk& disk, const std::string& dir) {
+  std::unique_ptr<Remains> remains(new Remains(disk, dir));
+  if (Status listed = remains->list(); !listed.ok()) return listed;
+  return remains;
+}
+
+Status Remains::list() {
+  const Result<std::vector<std::string>> listed = disk_.list(dir_);
+  if (!listed.ok()) return listed.status();
+  Names names;
+  for (const std::string& name : *listed) {
+    const Result<io::FileInfo> info = disk_.stat(path(name));
+    if (info.ok()) size_bytes_ += info->size_bytes;
+    const std::string digits = name.substr(name.starts_with("MANIFEST-") ? 9 : 0);
+    const uint64_t number = std::strtoull(digits.c_str(), nullptr, 10);
+    if (name.starts_with("MANIFEST-")) names.manifests.insert(number);
+    if (name.ends_with(".log")) names.logs.insert(number);
+    if (!name.ends_with(".ldb") && !name.ends_with(".sst")) continue;
+    names.tables[number] = name;
+    if (info.ok()) names.sizes[number] = info->size_bytes;
+  }
+  knows_levels_ = read_manifest(names);
+  if (!knows_levels_) {
+    runs_.assign(1, {});
+    for (const auto& [number, name] : names.tables) {
+      Table table{path(name), number, 0, "", std::string(1, '\xff') + "\xff"};
+      const Result<std::unique_ptr<OpenTable>> opened = OpenTable::open(disk_, table.path);
+      if (opened.ok() && !(*opened)->blocks().empty()) {
+        bool is_mended = false;
+        const std::optional<std::string> block = (*opened)->read((*opened)->blocks().front().place, &is_mended);
+        Entries entries(block ? std::string_view(*block) : std::string_view());
+        if (entries.next()) table.first = entries.key();
+        if (!(*opened)->rest()) table.last = (*opened)->blocks().back().last;
+      }
+      runs_.front().push_back(std::move(table));
+    }
+  }
+  sort_tables();
+  read_logs(names);
+  std::string first;
+  const Result<bool> unfinished = get(kUnfinishedKey, &first);
+  if (unfinished.ok() && *unfinished) unfinished_ = std::move(first);
+  return {};
+}
+
+// False: it says too little, and all tables count.
+bool Remains::read_manifest(const Names& names) {
+  const Result<std::string> current = io::read_file(disk_, path("CURRENT"), kCurrentBytesMax);
+  std::string name = current.ok() ? current->substr(0, current->find('\n')) : "";
+  if (!name.starts_with("MANIFEST-") || !io::exists(disk_, path(name)).ok() || !*io::exists(disk_, path(name))) {
+    note_mended(path("CURRENT"), 0, "it names no manifest");
+    if (names.manifests.empty()) return false;
+    name = leveldb_file_name(*names.manifests.rbegin(), "");
+    name.insert(0, "MANIFEST-");
+  }
+  const Result<std::string> bytes = io::read_file(disk_, path(name), kLogFileBytesMax);
+  Manifest manifest;
+  RecordReader reader(bytes.ok() ? std::string_view(*bytes) : std::string_view());
+  bool any = false, is_sound = true;
+  for (; is_sound && reader.next(); any = true) is_sound = manifest.apply(reader.record());
+  if (is_sound && reader.broken()) {
+    // A last record that was never synced says nothing that counts. One that did count has left files that do not fit.
+    is_sound = names.logs.contains(manifest.log_number) &&
+               std::all_of(manifest.tables.begin(), manifest.tables.end(),
+                           [&](const auto& table) { return names.tables.contains(table.first); });
+  }
+  if (!any || !is_sound) {
+    note_mended(path(name), reader.start(), "damaged manifest: all tables are read");
+    return false;
+  }
+  log_number_ = manifest.log_number;
+  previous_log_number_ = manifest.previous_log_number;
+  last_sequence_ = manifest.last_sequence;
+  runs_.assign(1, {});
+  for (auto& [number, table] : manifest.tables) {
+    const auto own = names.sizes.find(number);
+    const bool is_own = own == names.sizes.end() || own->second == table.bytes;
+    // A table of another size is another one, unless it is damaged. The right one may have a wrong name.
+    const auto right = std::find_if(names.sizes.begin(), names.sizes.end(), [&, bytes = table.bytes](const auto& file) {
+      const auto owner = manifest.tables.find(file.first);
+      return file.second == bytes && (owner == manifest.tables.end() || owner->second.bytes != bytes);
+    });
+    const auto found = names.tables.find(!is_own && right != names.sizes.end() ? right->first : number);
+    const std::string file = path(found != names.tables.end() ? found->second : leveldb_file_name(number, ".ldb"));
+    bool is_foreign = false;
+    if (!is_own && right == names.sizes.end()) {
+      const Result<std::unique_ptr<OpenTable>> opened = OpenTable::open(disk_, file);
+      is_foreign = opened.ok() && (*opened)->has_index();
+    }
+    runs_.front().push_back({file, number, table.level, std::move(table.first), std::move(table.last), is_foreign});
+  }
+  return true;
+}
+
+// Into as few runs as there can be.
+void Remains::sort_tables() {
+  std::vector<Table> tables = std::move(runs_.front());
+  std::sort(tables.begin(), tables.end(), [](const Table& a, const Table& b) { return a.first < b.first; });
+  runs_.clear();
+  for (Table& table : tables) {
+    const auto run = std::find_if(runs_.begin(), runs_.end(), [&](const auto& one) { return one.back().last < table.first; });
+    if (run != runs_.end()) {
+      run->push_back(std::move(table));
+    } else {
+      runs_.emplace_back().push_back(std::move(table));
+    }
+  }
+}
+
+void Remains::read_logs(const Names& names) {
+  std::optional<uint64_t> next_sequence;
+  if (knows_levels_ && log_number_ != 0 && !names.logs.contains(log_number_)) {
+    ends_early_ = Damage{path(leveldb_file_name(log_number_, ".log")), 0, "missing file"};
+    return;
+  }
+  bool counts = true;
+  for (const uint64_t number : names.logs) {
+    if (knows_levels_ && number < log_number_ && number != previous_log_number_) continue;
+    const std::string file = path(leveldb_file_name(number, ".log"));
+    const Result<io::FileInfo> info = disk_.stat(file);
+    if (!counts && !ends_early_ && info.ok() && info->size_bytes > 0)
+      ends_early_ = Damage{file, 0, "writes are missing before it"};
+    counts = counts && read_log(number, next_sequence);
+  }
+}
+
+// False: what follows does not count.
+bool Remains::read_log(uint64_t number, std::optional<uint64_t>& next_sequence) {
+  const std::string file = path(leveldb_file_name(number, ".log"));
+  const Result<std::string> bytes = io::read_file(disk_, file, kLogFileBytesMax);
+  RecordReader reader(bytes.ok() ? std::string_view(*bytes) : std::string_view());
+  const auto end_here = [&](std::string what) {
+    ends_early_ = Damage{file, reader.start(), std::move(what)};
+    return false;
+  };
+  if (!bytes.ok()) return end_here(std::string(bytes.status().text()));
+  while (reader.next()) {
+    const std::string_view record = reader.record();
+    if (record.size() < kBatchHeadBytes) return end_here("damaged record");
+    uint64_t sequence = base::load_le64(record.data());
+    const bool follows = next_sequence ? sequence == *next_sequence : !knows_levels_ || sequence <= last_sequence_ + 1;
+    if (!follows) return end_here("writes are missing before it");
+    const char* at = record.data() + kBatchHeadBytes;
+    const char* const end = record.data() + record.size();
+    const auto take = [&](std::string_view* into) {
+      uint64_t size;
+      if (!base::take_varint(&at, end, &size) || size > static_cast<uint64_t>(end - at)) return false;
+      *into = {at, size};
+      at += size;
+      return true;
+    };
+    while (at < end) {
+      const bool is_put = *at++ != 0;
+      std::string_view key, value;
+      if (!take(&key) || (is_put && !take(&value))) return end_here("damaged record");
+      log_rows_[std::string(key)] = {sequence++, is_put ? std::optional<std::string>(value) : std::nullopt};
+    }
+    next_sequence = sequence;
+  }
+  if (!reader.broken()) return true;
+  // What a power cut tore was never promised to anybody.
+  const bool is_torn = !reader.more_behind([&](std::string_view data) {
+    return data.size() >= kBatchHeadBytes && base::load_le64(data.data()) >= next_sequence.value_or(0);
+  });
+  return is_torn ? false : end_here("damaged record");
+}
+
+void Remains::add_part(const ValuePlace& place, std::string part) {
+  VERIFY(part.size() == place.bytes && base::crc32c(part) == place.crc);
+  parts_[{place.file, place.offset}] = std::move(part);
+}
+
+void Remains::add_row(std::string_view key, std::optional<std::string> value) {
+  log_rows_[std::string(key)] = {UINT64_MAX, std::move(value)};
+}
+
+// --- what is told ---
+
+void Remains::note_lost(const Table& table, uint64_t offset, std::string what, std::string from, std::string to) const {
+  bool hides_older = false;
+  for (const std::vector<Table>& run : runs_) {
+    for (const Table& other : run) {
+      if (other.path == table.path || other.first > to || other.last < from) continue;
+      hides_older |= !knows_levels_ || other.level > table.level || (table.level == 0 && other.number < table.number);
+    }
+  }
+  const std::lock_guard hold(mutex_);
+  lost_.try_emplace(Place(table.path, offset),
+                    LostRows{{table.path, offset, std::move(what)}, std::move(from), std::move(to), hides_older});
+}
+
+void Remains::note_mended(const std::string& path, uint64_t offset, std::string what) const {
+  const std::lock_guard hold(mutex_);
+  mended_.try_emplace(Place(path, offset), std::move(what));
+}
+
+std::vector<LostRows> Remains::lost() const {
+  const std::lock_guard hold(mutex_);
+  std::vector<LostRows> all;
+  for (const auto& [place, rows] : lost_) all.push_back(rows);
+  return all;
+}
+
+std::vector<Damage> Remains::mended() const {
+  const std::lock_guard hold(mutex_);
+  std::vector<Damage> all;
+  for (const auto& [place, what] : mended_) all.push_back({place.first, place.second, what});
+  return all;
+}
+
+// --- the engine ---
+
+std::unique_ptr<Remains::Walk> Remains::walk() const { return std::make_unique<Iterator>(*this, Iterator::What::kOutlines); }
+
+Result<bool> Remains::get(std::string_view key, std::string* value, const EngineSnapshot* /*snapshot*/) const {
+  Iterator row(*this, Iterator::What::kValues, "");
+  row.seek(key);
+  if (!row.valid() || row.key() != key) return false;
+  *value = row.value();
+  return true;
+}
+
+std::unique_ptr<EngineIterator> Remains::iterate(const EngineSnapshot* /*snapshot*/) const {
+  return std::make_unique<Iterator>(*this, Iterator::What::kValues);
+}
+
+std::unique_ptr<EngineIterator> Remains::iterate_outlines(const EngineSnapshot* /*snapshot*/) const { return walk(); }
+
+std::shared_ptr<const EngineSnapshot> Remains::snapshot() const { return std::make_shared<const Nothing>(); }
+Status Remains::write(const Changes&, bool) { return read_only(); }
+Status Remains::compact(std::string_view, std::string_view) { return read_only(); }
+
+}  // namespace storage

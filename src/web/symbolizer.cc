@@ -1,0 +1,99 @@
+#include "web/symbolizer.h"
+
+#include <cxxabi.h>
+#include <dlfcn.h>
+#include <fcntl.h>
+#include <sys/mman.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <cstdlib>
+#include <sstream>
+
+namespace web {
+namespace {
+
+const int kOfThisProgram = 0;
+
+std::string as_written(std::string_view mangled) {
+  const std::string text(mangled);
+  int status = 0;
+  char* demangled = abi::__cxa_demangle(text.c_str(), nullptr, nullptr, &status);
+  std::string out = status == 0 && demangled != nullptr ? demangled : text;
+  std::free(demangled);
+  return out;
+}
+
+}  // namespace
+
+FunctionNames::FunctionNames() {
+  const int file = open("/proc/self/exe", O_RDONLY | O_CLOEXEC);
+  if (file < 0) return;
+  struct stat info = {};
+  if (fstat(file, &info) == 0 && info.st_size > 0) {
+    const auto size = static_cast<size_t>(info.st_size);
+    void* const at = mmap(nullptr, size, PROT_READ, MAP_PRIVATE, file, 0);
+    if (at != MAP_FAILED) file_ = {static_cast<const char*>(at), size};
+  }
+  close(file);
+  read_table();
+}
+
+FunctionNames::~FunctionNames() {
+  if (!file_.empty()) munmap(const_cast<char*>(file_.data()), file_.size());
+}
+
+template <class Piece>
+const Piece* FunctionNames::pieces(uint64_t offset, uint64_t count) const {
+  if (offset > file_.size() || offset % alignof(Piece) != 0 || count > (file_.size() - offset) / sizeof(Piece)) return nullptr;
+  return reinterpret_cast<const Piece*>(file_.data() + offset);
+}
+
+void FunctionNames::read_table() {
+  const auto* header = pieces<Elf64_Ehdr>(0, 1);
+  if (header == nullptr || !file_.starts_with(ELFMAG) || header->e_ident[EI_CLASS] != ELFCLASS64) return;
+  moves_ = header->e_type == ET_DYN;
+  const auto* sections = pieces<Elf64_Shdr>(header->e_shoff, header->e_shnum);
+  if (sections == nullptr) return;
+  for (const Elf64_Shdr* table = sections; table != sections + header->e_shnum; ++table) {
+    if (table->sh_type != SHT_SYMTAB || table->sh_link >= header->e_shnum) continue;
+    const uint64_t count = table->sh_size / sizeof(Elf64_Sym);
+    const auto* symbols = pieces<Elf64_Sym>(table->sh_offset, count);
+    const Elf64_Shdr& texts = sections[table->sh_link];
+    const char* text = pieces<char>(texts.sh_offset, texts.sh_size);
+    if (symbols == nullptr || text == nullptr) continue;
+    texts_ = {text, texts.sh_size};
+    for (const Elf64_Sym* symbol = symbols; symbol != symbols + count; ++symbol) {
+      if (ELF64_ST_TYPE(symbol->st_info) == STT_FUNC && symbol->st_size > 0) functions_.push_back(symbol);
+    }
+  }
+  std::sort(functions_.begin(), functions_.end(),
+            [](const Elf64_Sym* a, const Elf64_Sym* b) { return a->st_value < b->st_value; });
+}
+
+std::string_view FunctionNames::own_name(uint64_t place) const {
+  const auto behind = std::upper_bound(functions_.begin(), functions_.end(), place,
+                                       [](uint64_t at, const Elf64_Sym* symbol) { return at < symbol->st_value; });
+  if (behind == functions_.begin()) return {};
+  const Elf64_Sym& symbol = **(behind - 1);
+  if (place - symbol.st_value >= symbol.st_size || symbol.st_name >= texts_.size()) return {};
+  const std::string_view rest = texts_.substr(symbol.st_name);
+  return rest.substr(0, rest.find('\0'));
+}
+
+std::string FunctionNames::find(const void* address) const {
+  Dl_info info, own;
+  if (dladdr(address, &info) == 0) return {};
+  const uint64_t place = static_cast<const char*>(address) - static_cast<const char*>(info.dli_fbase);
+  if (dladdr(&kOfThisProgram, &own) != 0 && own.dli_fbase == info.dli_fbase) {
+    const std::string_view name = own_name(moves_ ? place : reinterpret_cast<uint64_t>(address));
+    if (!name.empty()) return as_written(name);
+  }
+  if (info.dli_sname != nullptr) return as_written(info.dli_sname);
+  std::ostringstream out;
+  out << (info.dli_fname == nullptr ? "?" : info.dli_fname) << "+0x" << std::hex << place;
+  return std::move(out).str();
+}
+
+}  // namespace web
