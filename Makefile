@@ -216,7 +216,7 @@ $(PCH_DIR)/pch.h.gch: $(PCH_DIR)/pch.h $(GEN)/rpc.pb.h
 # Only what knows of failpoints is compiled anew for FAILPOINTS=1; the rest is the same, and ccache knows it.
 ifneq ($(FAILPOINTS),)
 FAILPOINT_H := $(shell grep -rl '"base/failpoint\.h"' src --include='*.h')
-FAILPOINT_CC := $(shell grep -rlE $(foreach h,base/debug/failpoint.h $(FAILPOINT_H:src/%=%),-e '"$(h)"') src --include='*.cc')
+FAILPOINT_CC := $(shell grep -rlE $(foreach h,base/failpoint/failpoint.h $(FAILPOINT_H:src/%=%),-e '"$(h)"') src --include='*.cc')
 $(FAILPOINT_CC:src/%.cc=$(OUT)/obj/%.o): private CXXFLAGS += -DETCD_FAILPOINTS
 $(OUT)/obj/test/%.o: private CXXFLAGS += -DETCD_FAILPOINTS
 endif

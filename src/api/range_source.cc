@@ -33,7 +33,7 @@ class RangeSource final : public rpc::ChunkSource {
       : node_(node), reader_(std::move(reader)), count_(reader_->count()) {
     wire::append_range_head(node.header(revision), buffer_);
     size_ = buffer_.size() + reader_->size();
-    still_ = member::StandStill::watch(node_.environment().loop, [this] { give_up(); });
+    still_ = member::StallDetector::watch(node_.environment().loop, [this] { give_up(); });
     still_->begin_wait();
   }
   ~RangeSource() override { still_->stop(); }
@@ -87,7 +87,7 @@ class RangeSource final : public rpc::ChunkSource {
   member::Node& node_;
   std::unique_ptr<mvcc::RangeReader> reader_;  // null: given up
   std::optional<BigRead> place_{node_};
-  std::shared_ptr<member::StandStill> still_;
+  std::shared_ptr<member::StallDetector> still_;
   std::string buffer_;  // read and not handed over yet, from taken_ on
   size_t taken_ = 0;
   uint64_t given_ = 0;

@@ -86,7 +86,7 @@ std::function<void()> end_still(std::weak_ptr<rpc::ServerStream> weak) {
 }
 
 asio::awaitable<Status> send_snapshot(member::Node& node, std::shared_ptr<rpc::ServerStream> stream,
-                                      std::shared_ptr<member::StandStill> still) {
+                                      std::shared_ptr<member::StallDetector> still) {
   etcdserverpb::SnapshotRequest request;
   const Status read = co_await read_only_request(stream, &request);
   if (!read.ok()) co_return read;
@@ -142,8 +142,8 @@ asio::awaitable<Status> send_snapshot(member::Node& node, std::shared_ptr<rpc::S
 }
 
 asio::awaitable<Status> serve_snapshot(member::Node& node, member::Caller, std::shared_ptr<rpc::ServerStream> stream) {
-  const std::shared_ptr<member::StandStill> still =
-      member::StandStill::watch(node.environment().loop, end_still(std::weak_ptr<rpc::ServerStream>(stream)));
+  const std::shared_ptr<member::StallDetector> still =
+      member::StallDetector::watch(node.environment().loop, end_still(std::weak_ptr<rpc::ServerStream>(stream)));
   Status done = co_await send_snapshot(node, std::move(stream), still);
   still->stop();
   co_return done;

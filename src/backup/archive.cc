@@ -46,7 +46,7 @@ std::optional<Found> read_name(std::string_view name, bool* is_base) {
 }
 
 // Of pieces that have the same entries the one that has most of them stays.
-void drop_superseded(Line& line) {
+void drop_superseded(Timeline& line) {
   std::ranges::sort(line.pieces,
                     [](const Found& a, const Found& b) { return a.first != b.first ? a.first < b.first : a.level > b.level; });
   std::vector<Found> kept;
@@ -77,7 +77,7 @@ std::string file_name(const Header& header) {
 }
 
 Result<std::unique_ptr<Archive>> Archive::open(const std::string& url, const std::string& key_file, const std::string& writer) {
-  Result<std::unique_ptr<Place>> place = open_place(url, writer);
+  Result<std::unique_ptr<ObjectStore>> place = open_place(url, writer);
   if (!place.ok()) return place.status();
   Result<Keys> keys = Keys::read(key_file);
   if (!keys.ok()) return keys.status();
@@ -87,7 +87,7 @@ Result<std::unique_ptr<Archive>> Archive::open(const std::string& url, const std
 Result<std::vector<Cluster>> Archive::clusters() {
   Result<std::vector<StoredFile>> files = place_->list();
   if (!files.ok()) return files.status();
-  std::map<uint64_t, std::map<LineId, Line>> found;
+  std::map<uint64_t, std::map<LineId, Timeline>> found;
   for (StoredFile& file : *files) {
     const std::vector<std::string> parts = base::split(file.name, '/');
     if (parts.size() != 3 || parts[1].size() != 2 * kDigits + 1 || parts[1][kDigits] != '-') continue;
@@ -99,7 +99,7 @@ Result<std::vector<Cluster>> Archive::clusters() {
     if (!cluster || !term || !behind || !named) continue;
     named->name = std::move(file.name);
     named->size_bytes = file.size_bytes;
-    Line& into = found[*cluster][{Term(*term), Index(*behind)}];
+    Timeline& into = found[*cluster][{Term(*term), Index(*behind)}];
     into.id = {Term(*term), Index(*behind)};
     (is_base ? into.bases : into.pieces).push_back(std::move(*named));
   }
@@ -136,7 +136,7 @@ Result<std::unique_ptr<Writer>> Archive::create(const Header& header, bool new_l
   return std::make_unique<Writer>(std::move(*sink), header, keys_.current());
 }
 
-Result<std::unique_ptr<Reader>> Archive::read(const Cluster& cluster, const Line& line, Kind kind, const Found& file) {
+Result<std::unique_ptr<Reader>> Archive::read(const Cluster& cluster, const Timeline& line, Kind kind, const Found& file) {
   Result<std::unique_ptr<Source>> source = place_->open(file.name);
   if (!source.ok()) return source.status();
   Result<std::unique_ptr<Reader>> reader = Reader::open(std::move(*source), file.name, keys_);
@@ -150,7 +150,7 @@ Result<std::unique_ptr<Reader>> Archive::read(const Cluster& cluster, const Line
   return reader;
 }
 
-Result<Header> Archive::header(const Cluster& cluster, const Line& line, Kind kind, const Found& file) {
+Result<Header> Archive::header(const Cluster& cluster, const Timeline& line, Kind kind, const Found& file) {
   Result<std::unique_ptr<Reader>> reader = read(cluster, line, kind, file);
   if (!reader.ok()) return reader.status();
   return (*reader)->header();
@@ -158,7 +158,7 @@ Result<Header> Archive::header(const Cluster& cluster, const Line& line, Kind ki
 
 // When the last entry of a line had been applied; the smallest number if nobody can tell, as its last files are damaged or
 // their key is gone. Other errors, such as those of a place that is busy, may pass.
-Result<int64_t> Archive::end_of(const Cluster& cluster, const Line& line) {
+Result<int64_t> Archive::end_of(const Cluster& cluster, const Timeline& line) {
   int64_t end = INT64_MIN;
   for (const auto& [kind, files] : {std::pair(Kind::kBase, &line.bases), std::pair(Kind::kPiece, &line.pieces)}) {
     if (files->empty()) continue;
@@ -185,7 +185,7 @@ Result<uint64_t> Archive::remove(const std::vector<std::string>& names) {
 Result<uint64_t> Archive::prune(const Cluster& cluster, int64_t unix_ms) {
   std::map<LineId, Index> keep;  // of a line, the newest base that is old enough: what is before it may go
   Status unread;                 // of such a base nobody knows how old it is
-  for (const Line& line : cluster.lines) {
+  for (const Timeline& line : cluster.lines) {
     for (const Found& base : line.bases) {
       const Result<Header> read = header(cluster, line, Kind::kBase, base);
       if (read.ok() && read->unix_ms <= unix_ms) keep[line.id] = base.first;
@@ -195,7 +195,7 @@ Result<uint64_t> Archive::prune(const Cluster& cluster, int64_t unix_ms) {
   if (keep.empty() && !unread.ok()) return unread;
   std::vector<std::string> names;
   const auto add = [&names](const Found& file) { names.push_back(file.name); };
-  for (const Line& line : cluster.lines) {
+  for (const Timeline& line : cluster.lines) {
     const bool has_successor = !keep.empty() && line.id < keep.rbegin()->first;
     const Result<int64_t> end = has_successor ? end_of(cluster, line) : 0;
     if (!end.ok()) return end.status();

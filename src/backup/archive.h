@@ -33,7 +33,7 @@ struct Found {
   uint64_t level = 0;     // of a piece: see Header
 };
 
-struct Line {
+struct Timeline {
   LineId id;
   std::vector<Found> bases, pieces;     // ascending
   std::vector<std::string> superseded;  // pieces whose entries a merged one has, too
@@ -41,17 +41,17 @@ struct Line {
 
 struct Cluster {
   uint64_t id = 0;
-  std::vector<Line> lines;  // oldest first
+  std::vector<Timeline> lines;  // oldest first
 };
 
 class Archive {
  public:
-  Archive(std::unique_ptr<Place> place, Keys keys) : place_(std::move(place)), keys_(std::move(keys)) {}
+  Archive(std::unique_ptr<ObjectStore> place, Keys keys) : place_(std::move(place)), keys_(std::move(keys)) {}
   // Errors name what is wrong with the URL or the key file.
   static base::Result<std::unique_ptr<Archive>> open(const std::string& url, const std::string& key_file,
                                                      const std::string& writer = "");
 
-  Place& place() { return *place_; }
+  ObjectStore& place() { return *place_; }
   // Files of other names do not count.
   base::Result<std::vector<Cluster>> clusters();
   // The one there is, or that of `id` in hexadecimal. Errors: kNotFound; kInvalidArgument, with the ids to choose from.
@@ -59,8 +59,8 @@ class Archive {
 
   base::Result<std::unique_ptr<Writer>> create(const Header& header, bool new_line);
   // Refuses, as damage, a file that is not what its name says.
-  base::Result<std::unique_ptr<Reader>> read(const Cluster& cluster, const Line& line, Kind kind, const Found& file);
-  base::Result<Header> header(const Cluster& cluster, const Line& line, Kind kind, const Found& file);
+  base::Result<std::unique_ptr<Reader>> read(const Cluster& cluster, const Timeline& line, Kind kind, const Found& file);
+  base::Result<Header> header(const Cluster& cluster, const Timeline& line, Kind kind, const Found& file);
 
   // Removes what is needed for no moment since `unix_ms`; of each line the newest base from before it stays, with all behind
   // it, but a line that had ended before then, and has a successor, goes as a whole. How many files went.
@@ -68,9 +68,9 @@ class Archive {
 
  private:
   base::Result<uint64_t> remove(const std::vector<std::string>& names);
-  base::Result<int64_t> end_of(const Cluster& cluster, const Line& line);
+  base::Result<int64_t> end_of(const Cluster& cluster, const Timeline& line);
 
-  std::unique_ptr<Place> place_;
+  std::unique_ptr<ObjectStore> place_;
   Keys keys_;
 };
 

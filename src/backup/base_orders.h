@@ -32,7 +32,7 @@ std::optional<Reach> read_reach(std::string_view question);
 
 class BaseOrders {
  public:
-  BaseOrders(member::Node& node, Desk& desk) : node_(node), writer_(node, desk) {}
+  BaseOrders(member::Node& node, IoWorker& desk) : node_(node), writer_(node, desk) {}
 
   // --- as leader ---
   // A base of `line`; `new_line`: nothing of it may be there yet. `after`: the entry of the last base. REQUIRES: !running().

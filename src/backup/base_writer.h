@@ -26,7 +26,7 @@ class BaseWriter {
  public:
   using Done = std::function<void(const base::Result<WrittenBase>&)>;
 
-  BaseWriter(member::Node& node, Desk& desk) : node_(node), desk_(desk) {}
+  BaseWriter(member::Node& node, IoWorker& desk) : node_(node), desk_(desk) {}
 
   // `new_line`: nothing of the line may be there yet. `urgent`: nothing can be restored without it, so it is written as fast as
   // possible, else at most kBaseBytesPerSecond. `done` runs once, later, unless drop() comes before.
@@ -44,7 +44,7 @@ class BaseWriter {
   void finish(const std::shared_ptr<Base>& base, const base::Status& done);
 
   member::Node& node_;
-  Desk& desk_;
+  IoWorker& desk_;
   std::shared_ptr<Base> base_;  // null: none under way
 };
 

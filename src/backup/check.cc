@@ -12,7 +12,7 @@ using base::Status;
 Report check(Archive& archive, const Cluster& cluster, const datadir::Progress& progress) {
   Report report;
   uint64_t total = 0, done = 0;
-  for (const Line& line : cluster.lines) {
+  for (const Timeline& line : cluster.lines) {
     for (const std::vector<Found>* files : {&line.bases, &line.pieces}) {
       for (const Found& file : *files) total += file.size_bytes;
     }
@@ -21,7 +21,7 @@ Report check(Archive& archive, const Cluster& cluster, const datadir::Progress& 
     if (!status.ok() && report.problems.size() < kProblemsMax) report.problems.emplace_back(status.text());
     return status.ok();
   };
-  for (const Line& line : cluster.lines) {
+  for (const Timeline& line : cluster.lines) {
     if (line.bases.empty() && &line != &cluster.lines.back()) {
       note(Status(Code::kDataLoss, "nothing can be restored from " + line.pieces.front().name + " and what follows: no base"));
     }

@@ -10,10 +10,10 @@
 
 namespace backup {
 
-class Desk {
+class IoWorker {
  public:
   // Nobody else gives work to `worker`, which outlives what it was given.
-  Desk(base::Worker& worker, std::unique_ptr<Archive> archive) : worker_(worker), archive_(std::move(archive)) {}
+  IoWorker(base::Worker& worker, std::unique_ptr<Archive> archive) : worker_(worker), archive_(std::move(archive)) {}
 
   // `work` runs there, one after the other; then `done` here.
   void submit(std::function<void(Archive&)> work, std::function<void()> done) {
@@ -28,7 +28,7 @@ class Desk {
   base::Worker& worker() { return worker_; }
   // Nothing is under way.
   bool idle() const { return under_way_ == 0; }
-  // See Place::abort().
+  // See ObjectStore::abort().
   void abort() { archive_->place().abort(); }
 
  private:

@@ -37,7 +37,7 @@ std::optional<std::pair<size_t, size_t>> next_to_merge(const std::vector<Found>&
 
 namespace {
 
-Result<Found> merge(Archive& archive, const Cluster& cluster, const Line& line, size_t first, size_t count,
+Result<Found> merge(Archive& archive, const Cluster& cluster, const Timeline& line, size_t first, size_t count,
                     const std::atomic<bool>& wanted) {
   Header header;
   std::unique_ptr<Writer> writer;
@@ -101,9 +101,9 @@ Result<Found> merge(Archive& archive, const Cluster& cluster, const Line& line, 
 
 Result<Merger::Round> Merger::run(Archive& archive, const Cluster& cluster, const LineId& id, const std::atomic<bool>& wanted) {
   Round round;
-  const auto found = std::ranges::find(cluster.lines, id, &Line::id);
+  const auto found = std::ranges::find(cluster.lines, id, &Timeline::id);
   if (found == cluster.lines.end()) return round;
-  Line line = *found;
+  Timeline line = *found;
   std::set<std::string> superseded(line.superseded.begin(), line.superseded.end());
   bool is_refused = false;
   for (const std::string& name : line.superseded) {

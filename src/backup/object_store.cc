@@ -71,7 +71,7 @@ class FileSink final : public Sink {
   bool finished_ = false;
 };
 
-class Folder final : public Place {
+class Folder final : public ObjectStore {
  public:
   Folder(std::string root, const std::string& writer)
       : root_(std::move(root)), suffix_("." + writer + std::string(kUnfinished)) {}
@@ -153,7 +153,7 @@ class Folder final : public Place {
 
 }  // namespace
 
-Result<std::unique_ptr<Place>> open_place(const std::string& url, const std::string& writer) {
+Result<std::unique_ptr<ObjectStore>> open_place(const std::string& url, const std::string& writer) {
   if (url.starts_with(kBucketScheme)) {
     const Result<S3Settings> settings = read_s3_settings(url, variable_of_process);
     return settings.ok() ? open_bucket(*settings, variable_of_process) : settings.status();
@@ -167,7 +167,7 @@ Result<std::unique_ptr<Place>> open_place(const std::string& url, const std::str
   if (!path.starts_with('/') || path == "/") {
     return Status(Code::kInvalidArgument, "\"" + url + "\" names no folder: file:///path has three slashes");
   }
-  return std::unique_ptr<Place>(std::make_unique<Folder>(std::move(path), writer));
+  return std::unique_ptr<ObjectStore>(std::make_unique<Folder>(std::move(path), writer));
 }
 
 }  // namespace backup

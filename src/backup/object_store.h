@@ -33,9 +33,9 @@ class Sink {
   virtual base::Status finish() = 0;
 };
 
-class Place {
+class ObjectStore {
  public:
-  virtual ~Place() = default;
+  virtual ~ObjectStore() = default;
   // All files, in the order of their names; none when the place does not exist.
   virtual base::Result<std::vector<StoredFile>> list() = 0;
   virtual base::Result<std::unique_ptr<Source>> open(const std::string& name) = 0;
@@ -50,6 +50,6 @@ class Place {
 
 // `url`: file:///path or s3://bucket/prefix (s3_settings.h). `writer` tells those who write there at the same time apart;
 // empty: who only reads. kInvalidArgument names what is wrong with the URL.
-base::Result<std::unique_ptr<Place>> open_place(const std::string& url, const std::string& writer = "");
+base::Result<std::unique_ptr<ObjectStore>> open_place(const std::string& url, const std::string& writer = "");
 
 }  // namespace backup

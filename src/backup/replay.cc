@@ -49,7 +49,7 @@ Result<Start> choose(Archive& archive, const Cluster& cluster, const Moment& mom
   std::optional<Header> oldest;
   Status unread;  // an older base serves as well, only slower
   for (size_t i = cluster.lines.size(); i-- > 0;) {
-    const Line& line = cluster.lines[i];
+    const Timeline& line = cluster.lines[i];
     for (size_t j = line.bases.size(); j-- > 0;) {
       const Result<Header> header = archive.header(cluster, line, Kind::kBase, line.bases[j]);
       if (!header.ok()) {
@@ -266,7 +266,7 @@ class Replay {
 
   Archive& archive_;
   const Cluster& cluster_;
-  const Line& line_;
+  const Timeline& line_;
   const Found file_;  // the base's
   const Header base_;
   const Moment moment_;

@@ -56,7 +56,7 @@ std::vector<raft::Entry> read_last(io::Disk& disk, const std::string& log_dir, I
 
 }  // namespace
 
-struct Keeper::End {
+struct BackupScheduler::End {
   Header last;            // of the newest piece, or of the line's begin
   std::string digest;     // of that piece
   bool new_line = false;  // nothing of the line is written yet
@@ -67,7 +67,7 @@ struct Keeper::End {
   Status lost;  // why nobody can go on behind `last`
 };
 
-struct Keeper::Piece {
+struct BackupScheduler::LogChunk {
   Header header;
   std::vector<Mark> marks;
   std::vector<raft::Entry> entries;
@@ -132,7 +132,7 @@ struct Keeper::Piece {
   }
 };
 
-struct Keeper::Position {
+struct BackupScheduler::Position {
   Status status;           // why nothing could be read
   std::optional<End> end;  // none: there is no backup yet
   Status damage;           // of the newest piece
@@ -142,13 +142,13 @@ struct Keeper::Position {
   std::vector<raft::Entry> ours;  // the same, as far as the log on the disk reaches back; none: not even the last one
 };
 
-struct Keeper::Stranger {
+struct BackupScheduler::ForeignTimeline {
   LineId line;
   Index last;
   base::Instant since;
 };
 
-Keeper::Keeper(member::Node& node, std::unique_ptr<Desk> pieces, std::unique_ptr<Desk> rest, base::Duration keep)
+BackupScheduler::BackupScheduler(member::Node& node, std::unique_ptr<IoWorker> pieces, std::unique_ptr<IoWorker> rest, base::Duration keep)
     : node_(node),
       pieces_(std::move(pieces)),
       rest_(std::move(rest)),
@@ -163,9 +163,9 @@ Keeper::Keeper(member::Node& node, std::unique_ptr<Desk> pieces, std::unique_ptr
   node.maintainer().set_backup(this);
 }
 
-Keeper::~Keeper() = default;
+BackupScheduler::~BackupScheduler() = default;
 
-void Keeper::start() {
+void BackupScheduler::start() {
   node_.metrics().registry.before_expose([this] { refresh_metrics(); });
   earlier_marks_ = mark_file_->read();
   marks_in_file_ = earlier_marks_.size();
@@ -175,11 +175,11 @@ void Keeper::start() {
 }
 
 // In its own term, with all that was committed before it applied.
-bool Keeper::leads() const {
+bool BackupScheduler::leads() const {
   return node_.driver().leads() && node_.driver().applied_term() == node_.term() && !node_.installing();
 }
 
-void Keeper::tick() {
+void BackupScheduler::tick() {
   timer_ = node_.environment().loop.after(kMarkInterval, [this] { tick(); });
   mark();
   note_marks();
@@ -189,7 +189,7 @@ void Keeper::tick() {
 }
 
 // When what was applied since the last mark had been applied.
-void Keeper::mark() {
+void BackupScheduler::mark() {
   const base::Clock& clock = node_.environment().loop.clock();
   const Index applied = node_.applied_index();
   const int64_t now = unix_ms(clock);
@@ -212,7 +212,7 @@ void Keeper::mark() {
 }
 
 // For the next start: the place may be away until then.
-void Keeper::note_marks() {
+void BackupScheduler::note_marks() {
   const base::Instant now = node_.environment().loop.clock().now();
   if (now < next_note_ || marks_.empty() || marks_.back().index <= noted_) return;
   next_note_ = now + kNoteInterval;
@@ -229,7 +229,7 @@ void Keeper::note_marks() {
                                     [] {});
 }
 
-void Keeper::recall_marks() {
+void BackupScheduler::recall_marks() {
   std::vector<Mark> earlier = std::exchange(earlier_marks_, {});
   std::erase_if(earlier, [applied = node_.applied_index()](const Mark& mark) { return mark.index > applied; });
   if (earlier.empty()) return;
@@ -240,7 +240,7 @@ void Keeper::recall_marks() {
 
 // The log keeps what is behind it. A member that has just started does not know what the backup has; one that leads knows it
 // when it has looked, and needs until then what it needed as a follower.
-void Keeper::update_reach(int64_t now_unix_ms) {
+void BackupScheduler::update_reach(int64_t now_unix_ms) {
   const base::Instant now = node_.environment().loop.clock().now();
   const member::RaftDriver& driver = node_.driver();
   if (end_ != nullptr) {
@@ -257,7 +257,7 @@ void Keeper::update_reach(int64_t now_unix_ms) {
   node_.driver().keep_log_behind(*reach_);
 }
 
-void Keeper::tell_reach() {
+void BackupScheduler::tell_reach() {
   const member::Environment& world = node_.environment();
   const base::Instant now = world.loop.clock().now();
   if (!leads()) next_telling_ = now;
@@ -271,7 +271,7 @@ void Keeper::tell_reach() {
   }
 }
 
-Result<std::string> Keeper::answer(std::string_view question) {
+Result<std::string> BackupScheduler::answer(std::string_view question) {
   const std::optional<Reach> told = read_reach(question);
   if (!told) return orders_.answer(question);
   if (told->cluster_id == node_.membership().cluster_id() && told->term >= node_.term() && !node_.driver().leads()) {
@@ -281,7 +281,7 @@ Result<std::string> Keeper::answer(std::string_view question) {
   return std::string("{}");
 }
 
-void Keeper::look_at_clock(int64_t unix_ms) {
+void BackupScheduler::look_at_clock(int64_t unix_ms) {
   const base::Instant now = node_.environment().loop.clock().now();
   const int64_t offset = unix_ms - to_ms(now.time_since_epoch()), step = offset - clock_offset_ms_.value_or(offset);
   clock_offset_ms_ = offset;
@@ -292,13 +292,13 @@ void Keeper::look_at_clock(int64_t unix_ms) {
 }
 
 // Age of the oldest write that is not in the backup, as far as this member knows; 0: there is none.
-int64_t Keeper::unwritten_ms() const {
+int64_t BackupScheduler::unwritten_ms() const {
   const auto oldest = std::ranges::find_if(marks_, [this](const Mark& mark) { return reach_ && mark.index > *reach_; });
   if (oldest == marks_.end()) return 0;
   return std::max<int64_t>(unix_ms(node_.environment().loop.clock()) - oldest->unix_ms, 1);
 }
 
-std::optional<browsepb::BackupState> Keeper::state() {
+std::optional<browsepb::BackupState> BackupScheduler::state() {
   if (!leads()) return std::nullopt;
   if (!stopping_) mark();
   if (end_ == nullptr) begin_unsafe();  // nobody knows what is in it
@@ -312,13 +312,13 @@ std::optional<browsepb::BackupState> Keeper::state() {
   return state;
 }
 
-void Keeper::refresh_metrics() {
+void BackupScheduler::refresh_metrics() {
   const std::optional<browsepb::BackupState> now = state();
   behind_.set(now ? static_cast<double>(now->behind_ms()) / 1000 : 0);
   newest_.set(now ? static_cast<double>(newest_unix_ms_) / 1000 : 0);
 }
 
-void Keeper::tell_delay() {
+void BackupScheduler::tell_delay() {
   const std::optional<browsepb::BackupState> now = state();
   const int64_t behind = now ? now->behind_ms() : 0, first = to_ms(kBehindAlarm);
   if (behind >= alarm_ms_) {
@@ -335,7 +335,7 @@ void Keeper::tell_delay() {
   }
 }
 
-void Keeper::go_on() {
+void BackupScheduler::go_on() {
   if (busy_ || stopping_) return;
   if (!leads()) {
     unsafe_since_.reset();
@@ -351,7 +351,7 @@ void Keeper::go_on() {
   if (pieces_to_merge_ >= merge_at_ && !*merging_) merge();
 }
 
-bool Keeper::is_base_due() const {
+bool BackupScheduler::is_base_due() const {
   const int64_t age = unix_ms(node_.environment().loop.clock()) - end_->base_unix_ms;
   return !end_->has_base || end_->bytes_since_base > std::max(kBytesBetweenBasesMin, end_->base_bytes) ||
          age > std::chrono::milliseconds(kBaseInterval).count();
@@ -359,7 +359,7 @@ bool Keeper::is_base_due() const {
 
 // --- where the last leader stopped ------------------------------------------------------------------------------------------
 
-void Keeper::find_end() {
+void BackupScheduler::find_end() {
   busy_ = true;
   begin_unsafe();
   auto found = std::make_shared<Position>();
@@ -375,7 +375,7 @@ void Keeper::find_end() {
         if (!clusters.ok()) return;
         const auto cluster = std::ranges::find(*clusters, id, &Cluster::id);
         if (cluster == clusters->end()) return;
-        const Line& line = cluster->lines.back();
+        const Timeline& line = cluster->lines.back();
         found->newest_line = line.id;
         End end;
         end.has_base = !line.bases.empty();
@@ -423,7 +423,7 @@ void Keeper::find_end() {
       });
 }
 
-void Keeper::resolve(const Position& found) {
+void BackupScheduler::resolve(const Position& found) {
   const raft::MemoryLog& log = node_.driver().log();
   newest_line_ = found.newest_line;
   if (!found.damage.ok()) {
@@ -462,11 +462,11 @@ void Keeper::resolve(const Position& found) {
 }
 
 // What is there is not of our log: this cluster was restored, or another one with the same id writes there.
-void Keeper::meet_stranger(const End& end) {
+void BackupScheduler::meet_stranger(const End& end) {
   const base::Instant now = node_.environment().loop.clock().now();
   const bool same = stranger_ != nullptr && stranger_->line == end.last.line && stranger_->last == end.last.last;
   const bool grows = stranger_ != nullptr && !same;
-  if (!same) stranger_ = std::make_unique<Stranger>(Stranger{end.last.line, end.last.last, now});
+  if (!same) stranger_ = std::make_unique<ForeignTimeline>(ForeignTimeline{end.last.line, end.last.last, now});
   if (grows) {
     return fail(Status(Code::kFailedPrecondition, kNeighbour));
   }
@@ -481,7 +481,7 @@ void Keeper::meet_stranger(const End& end) {
 }
 
 // Everything before it is only in its base.
-void Keeper::begin_line() {
+void BackupScheduler::begin_line() {
   earlier_marks_.clear();
   mark();
   begin_unsafe();
@@ -501,7 +501,7 @@ void Keeper::begin_line() {
   begin_base();
 }
 
-void Keeper::begin_anew() {
+void BackupScheduler::begin_anew() {
   // A base that is under way shall end first: else, where the place cannot take what is written, there would never be one.
   if (!end_->has_base && orders_.running()) return;
   base::log::warn("the place of backups was away, or too slow, for so long that the log went on without it; a new line begins",
@@ -511,9 +511,9 @@ void Keeper::begin_anew() {
 
 // --- pieces -----------------------------------------------------------------------------------------------------------------
 
-void Keeper::begin_piece() {
+void BackupScheduler::begin_piece() {
   if (marks_.empty() || marks_.back().index <= end_->last.last) return;
-  auto piece = std::make_shared<Piece>();
+  auto piece = std::make_shared<LogChunk>();
   Header& header = piece->header;
   header = end_->last;
   header.kind = Kind::kPiece;
@@ -531,7 +531,7 @@ void Keeper::begin_piece() {
   gather(piece);
 }
 
-void Keeper::gather(const std::shared_ptr<Piece>& piece) {
+void BackupScheduler::gather(const std::shared_ptr<LogChunk>& piece) {
   const Header& header = piece->header;
   const Index next = header.first + piece->entries.size();
   const raft::MemoryLog& log = node_.driver().log();
@@ -545,7 +545,7 @@ void Keeper::gather(const std::shared_ptr<Piece>& piece) {
 }
 
 // The log in memory went on without it.
-void Keeper::read_back(const std::shared_ptr<Piece>& piece) {
+void BackupScheduler::read_back(const std::shared_ptr<LogChunk>& piece) {
   piece->entries.clear();
   // Only what is there for certain, and known by its term.
   while (!piece->marks.empty() && (piece->marks.back().index > node_.driver().saved() || piece->marks.back().term == Term(0))) {
@@ -560,7 +560,7 @@ void Keeper::read_back(const std::shared_ptr<Piece>& piece) {
   submit(piece);
 }
 
-void Keeper::submit(const std::shared_ptr<Piece>& piece) {
+void BackupScheduler::submit(const std::shared_ptr<LogChunk>& piece) {
   pieces_->submit(
       [piece, before = end_ != nullptr ? end_->last : Header()](Archive& archive) {
         if (piece->disk != nullptr) piece->read(before);
@@ -570,7 +570,7 @@ void Keeper::submit(const std::shared_ptr<Piece>& piece) {
       [this, piece] { finish_piece(*piece); });
 }
 
-void Keeper::finish_piece(const Piece& piece) {
+void BackupScheduler::finish_piece(const LogChunk& piece) {
   busy_ = false;
   if (!piece.log.ok()) {
     if (end_ != nullptr) end_->lost = piece.log;
@@ -603,17 +603,17 @@ void Keeper::finish_piece(const Piece& piece) {
   if (done.ok() && piece.disk != nullptr) go_on();
 }
 
-void Keeper::forget_end() {
+void BackupScheduler::forget_end() {
   orders_.cancel();
   *merging_ = false;
   end_.reset();
 }
 
-void Keeper::begin_unsafe() {
+void BackupScheduler::begin_unsafe() {
   if (!unsafe_since_) unsafe_since_ = node_.environment().loop.clock().now() - std::chrono::milliseconds(unwritten_ms());
 }
 
-void Keeper::fail(const Status& why) {
+void BackupScheduler::fail(const Status& why) {
   const base::Instant now = node_.environment().loop.clock().now();
   failures_.add();
   const bool is_new = failure_.ok();
@@ -628,13 +628,13 @@ void Keeper::fail(const Status& why) {
 
 // --- bases ------------------------------------------------------------------------------------------------------------------
 
-void Keeper::begin_base() {
+void BackupScheduler::begin_base() {
   next_base_ = node_.environment().loop.clock().now() + (end_->has_base ? kBaseRetry : kFirstBaseRetry);
   const Index after = end_->has_base ? end_->base_index : Index(0);
   orders_.begin(end_->last.line, end_->new_line, after, [this](const Result<WrittenBase>& written) { finish_base(written); });
 }
 
-void Keeper::finish_base(const Result<WrittenBase>& written) {
+void BackupScheduler::finish_base(const Result<WrittenBase>& written) {
   if (!written.ok()) {
     failures_.add();
     base::log::warn("cannot write a base of the backup; it is tried again", {{"error", written.status()}});
@@ -658,7 +658,7 @@ void Keeper::finish_base(const Result<WrittenBase>& written) {
 // --- what is there already --------------------------------------------------------------------------------------------------
 
 // From the cluster's files those of the line that is being written.
-void Keeper::merge() {
+void BackupScheduler::merge() {
   pieces_to_merge_ = 0;
   merging_ = std::make_shared<std::atomic<bool>>(true);
   if (merger_ == nullptr) merger_ = std::make_shared<Merger>();
@@ -680,7 +680,7 @@ void Keeper::merge() {
         if (!round.ok()) return;
         outcome->round = *round;
         outcome->keeps_all = merger->keeps_all();
-        const auto found = std::ranges::find(cluster->lines, line, &Line::id);
+        const auto found = std::ranges::find(cluster->lines, line, &Timeline::id);
         outcome->has_base = found != cluster->lines.end() && !found->bases.empty();
         outcome->has_neighbour = cluster->lines.back().id != line;
       },
@@ -701,7 +701,7 @@ void Keeper::merge() {
       });
 }
 
-void Keeper::prune() {
+void BackupScheduler::prune() {
   const base::Clock& clock = node_.environment().loop.clock();
   if (keep_ == base::Duration(0) || clock.now() < next_pruning_) return;
   const int64_t since = (clock.unix_ns() - keep_.count()) / kNsPerMs;
@@ -720,7 +720,7 @@ void Keeper::prune() {
 
 // --- the end ----------------------------------------------------------------------------------------------------------------
 
-void Keeper::stop(std::function<void()> done) {
+void BackupScheduler::stop(std::function<void()> done) {
   stopping_ = true;
   on_stopped_ = std::move(done);
   node_.environment().loop.cancel(timer_);
@@ -734,7 +734,7 @@ void Keeper::stop(std::function<void()> done) {
   if (!busy_) finish_stop();
 }
 
-void Keeper::finish_stop() {
+void BackupScheduler::finish_stop() {
   if (on_stopped_ == nullptr) return;
   if (!last_piece_ && end_ != nullptr && leads()) {
     last_piece_ = true;
@@ -746,13 +746,13 @@ void Keeper::finish_stop() {
   end_when_idle();
 }
 
-void Keeper::end_when_idle() {
+void BackupScheduler::end_when_idle() {
   if (on_stopped_ == nullptr) return;
   if (!is_stuck()) return end_stop();
   node_.environment().loop.after(std::chrono::milliseconds(10), [this] { end_when_idle(); });
 }
 
-void Keeper::end_stop() {
+void BackupScheduler::end_stop() {
   pieces_->abort();
   rest_->abort();
   node_.maintainer().set_backup(nullptr);

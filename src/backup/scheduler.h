@@ -52,13 +52,13 @@ inline constexpr auto kStrangerWait = std::chrono::seconds(5);
 inline constexpr auto kClockStep = std::chrono::seconds(5);
 inline constexpr auto kNoPruningAfterStep = std::chrono::hours(1);
 
-class Keeper final : public member::BackupDuty {
+class BackupScheduler final : public member::BackupDuty {
  public:
   // `keep` 0: everything stays.
-  Keeper(member::Node& node, std::unique_ptr<Desk> pieces, std::unique_ptr<Desk> rest, base::Duration keep);
-  ~Keeper() override;
-  Keeper(const Keeper&) = delete;
-  Keeper& operator=(const Keeper&) = delete;
+  BackupScheduler(member::Node& node, std::unique_ptr<IoWorker> pieces, std::unique_ptr<IoWorker> rest, base::Duration keep);
+  ~BackupScheduler() override;
+  BackupScheduler(const BackupScheduler&) = delete;
+  BackupScheduler& operator=(const BackupScheduler&) = delete;
 
   void start();
   // Writes what is left, if this member leads and the place takes it within kLastWordsMax, then runs `done`. Once.
@@ -71,9 +71,9 @@ class Keeper final : public member::BackupDuty {
 
  private:
   struct End;       // of what is written
-  struct Piece;     // on its way
+  struct LogChunk;     // on its way
   struct Position;  // as a new leader finds it
-  struct Stranger;  // a backup with another history
+  struct ForeignTimeline;  // a backup with another history
 
   bool leads() const;
   void tick();
@@ -95,10 +95,10 @@ class Keeper final : public member::BackupDuty {
   void begin_line();
   void begin_anew();
   void begin_piece();
-  void gather(const std::shared_ptr<Piece>& piece);
-  void read_back(const std::shared_ptr<Piece>& piece);
-  void submit(const std::shared_ptr<Piece>& piece);
-  void finish_piece(const Piece& piece);
+  void gather(const std::shared_ptr<LogChunk>& piece);
+  void read_back(const std::shared_ptr<LogChunk>& piece);
+  void submit(const std::shared_ptr<LogChunk>& piece);
+  void finish_piece(const LogChunk& piece);
   bool is_base_due() const;
   void begin_base();
   void finish_base(const base::Result<WrittenBase>& written);
@@ -110,7 +110,7 @@ class Keeper final : public member::BackupDuty {
   void end_stop();
 
   member::Node& node_;
-  const std::unique_ptr<Desk> pieces_, rest_;
+  const std::unique_ptr<IoWorker> pieces_, rest_;
   const base::Duration keep_;
   base::TimerId timer_ = base::kNoTimer;
   std::deque<Mark> marks_;           // of what is not written yet, or may not be
@@ -124,7 +124,7 @@ class Keeper final : public member::BackupDuty {
   std::unique_ptr<End> end_;                   // null: to be found
   std::optional<base::Instant> unsafe_since_;  // nothing can be restored from here on: the end is unknown, or a base is missing
   std::optional<LineId> newest_line_;          // at the place
-  std::unique_ptr<Stranger> stranger_;         // null: none was met
+  std::unique_ptr<ForeignTimeline> stranger_;         // null: none was met
   bool busy_ = false;                          // the desk has a piece, or looks for the end
   BaseOrders orders_;
   std::shared_ptr<Merger> merger_;  // the desk's; null: none of this line yet

@@ -192,7 +192,7 @@ Result<std::unique_ptr<Salvage>> Salvage::open(io::Disk& disk, const std::string
                       "/snap/db is the database of an etcd written in Go, which has no checksums: nobody "
                       "can tell what is damaged in it; 'etcdutl snapshot save' copies one that can be read");
   }
-  Result<std::unique_ptr<storage::Remains>> remains = storage::Remains::open(disk, salvage->store_dir_);
+  Result<std::unique_ptr<storage::SalvageEngine>> remains = storage::SalvageEngine::open(disk, salvage->store_dir_);
   if (!remains.ok()) return remains.status();
   salvage->remains_ = std::move(*remains);
   std::string index;
@@ -219,7 +219,7 @@ Status Salvage::survey(const Progress& progress, const FindRows& find_rows) {
     finished_compact_ = compactions.finished_compact;
     scheduled_compact_ = std::max(finished_compact_, compactions.scheduled_compact);
   }
-  const std::unique_ptr<storage::Remains::Walk> row = remains_->walk();
+  const std::unique_ptr<storage::SalvageEngine::Walk> row = remains_->walk();
   const uint64_t total = remains_->size_bytes();
   std::string value;
   uint64_t seen = 0;
@@ -236,7 +236,7 @@ Status Salvage::survey(const Progress& progress, const FindRows& find_rows) {
   return {};
 }
 
-Status Salvage::see_row(storage::Remains::Walk& row, std::string& value) {
+Status Salvage::see_row(storage::SalvageEngine::Walk& row, std::string& value) {
   Status read;
   if (const size_t bytes = row.value_bytes(); bytes != row.value().size()) {  // it is kept apart
     if (value.size() < bytes) value.resize(bytes);

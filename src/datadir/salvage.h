@@ -51,13 +51,13 @@ class Salvage {
     std::map<std::string, std::string> rows;  // pairs without their values, by the key of the row
     mvcc::Revision last;
   };
-  using FindRows = std::function<std::optional<KnownRows>(const storage::Remains& remains)>;
+  using FindRows = std::function<std::optional<KnownRows>(const storage::SalvageEngine& remains)>;
   // Reads all there is, once. First. `find_rows`: asked if rows are lost.
   base::Status survey(const Progress& progress, const FindRows& find_rows = nullptr);
   // Values that cannot be read may still be in the Raft log: their checksums tell. After survey().
   void find_values(const std::string& wal_dir);
   // The store as it was found. Values that cannot be read are empty in it.
-  const storage::Remains& remains() const { return *remains_; }
+  const storage::SalvageEngine& remains() const { return *remains_; }
   // Whether there were rows of which the keys are not known.
   bool lacks_names() const { return !nameless_.empty(); }
   bool lacks_anything() const { return lacks_names() || !unreadable_.empty() || !report_.other_losses.empty(); }
@@ -107,7 +107,7 @@ class Salvage {
 
   Salvage(io::Disk& disk, std::string store_dir) : disk_(disk), store_dir_(std::move(store_dir)) {}
   bool has_value(mvcc::Revision revision, std::string_view value);
-  base::Status see_row(storage::Remains::Walk& row, std::string& value);
+  base::Status see_row(storage::SalvageEngine::Walk& row, std::string& value);
   void see_revision(const mvcc::ParsedRowKey& row);
   void add_rows(const KnownRows& known);
   void judge_lost_rows();
@@ -120,7 +120,7 @@ class Salvage {
   io::Disk& disk_;
   const std::string store_dir_;
   std::unique_ptr<io::File> lock_;
-  std::unique_ptr<storage::Remains> remains_;
+  std::unique_ptr<storage::SalvageEngine> remains_;
   std::unique_ptr<storage::Engine> store_;  // null: the remains
 
   int64_t scheduled_compact_ = -1, finished_compact_ = -1;

@@ -3,7 +3,7 @@
 #include <optional>
 
 #include "base/bytes.h"
-#include "base/debug/failpoint.h"
+#include "base/failpoint/failpoint.h"
 #include "base/log.h"
 #include "datadir/received_database.h"
 #include "storage/keyspace.h"

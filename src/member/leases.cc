@@ -4,7 +4,7 @@
 #include <iterator>
 
 #include "base/bytes.h"
-#include "base/debug/failpoint.h"
+#include "base/failpoint/failpoint.h"
 #include "base/fiber.h"
 #include "base/log.h"
 #include "cluster/member_client.h"

@@ -11,8 +11,8 @@
 #include <utility>
 
 #include "base/clock.h"
+#include "base/debug/process_metrics.h"
 #include "base/metrics.h"
-#include "base/process_metrics.h"
 #include "base/status.h"
 
 namespace cluster {

@@ -3,10 +3,10 @@
 #include <google/protobuf/message.h>
 
 #include <algorithm>
+#include <thread>
 
-#include "base/beside.h"
 #include "base/bytes.h"
-#include "base/debug/failpoint.h"
+#include "base/failpoint/failpoint.h"
 #include "base/log.h"
 #include "base/metrics.h"
 #include "base/verify.h"
@@ -47,7 +47,7 @@ using storage::Bucket;
 constexpr uint64_t kEngineBytesPerRow = 18 + 8 + 4 + 2;
 constexpr uint64_t kEngineBytesPerLease = 9 + 14 + 8 + 4 + 2;  // the same with the row's value
 constexpr uint64_t kSmallBucketsBytes = 4096;     // members, versions, the applied index: in use before the first key is
-constexpr uint64_t kLeaseBytesBeside = 1u << 20;  // from here on a thread of their own reads leases in less time
+constexpr uint64_t kLeaseBytesParallelMin = 1u << 20;  // from here on a thread of their own reads leases in less time
 constexpr datadir::MinorVersion kStorageVersionSince{3, 6};
 constexpr base::Duration kPublishRetry = std::chrono::seconds(1);
 constexpr base::Duration kReadAllPause = std::chrono::milliseconds(500);  // clients wait for the end of the start
@@ -209,9 +209,9 @@ Status Node::recover_store() {
   {
     const auto read_leases = [&, view = backend_.view()] { leases = lease::LessorImage::read(*view, lease_ttl_min_s()); };
     const uint64_t bytes = engine_->range_bytes(storage::row_key(Bucket::kLease, ""), storage::bucket_end(Bucket::kLease));
-    std::optional<base::Beside> beside;
-    if (bytes >= kLeaseBytesBeside) {
-      beside.emplace(read_leases);
+    std::optional<std::jthread> reader;
+    if (bytes >= kLeaseBytesParallelMin) {
+      reader.emplace(read_leases);
     } else {
       read_leases();
     }
@@ -289,7 +289,7 @@ void Node::start(std::function<void()> on_ready) {
     });
   }
   defragmenter_->run_at_start();
-  tidier_.look();
+  value_log_gc_.look();
   index_->look();
   versions_->start();
   auto_compactor_->start();
@@ -710,7 +710,7 @@ void Node::stop(std::function<void()> done) {
   commits_.stop();
   maintainer_->stop();
   defragmenter_->stop();
-  tidier_.stop();
+  value_log_gc_.stop();
   versions_->stop();
   auto_compactor_->stop();
   corruption_checker_->stop();

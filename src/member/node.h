@@ -120,7 +120,7 @@ class Node final : private EngineCommits::Owner, private SnapshotInstallation::O
   Maintainer& maintainer() { return *maintainer_; }
   Defragmenter& defragmenter() { return *defragmenter_; }
   IndexKeeper& index() { return *index_; }
-  Tidier& tidier() { return tidier_; }
+  ValueLogGc& value_log_gc() { return value_log_gc_; }
   Health& health() { return health_; }
   // What may leave this member is commits().whole_view(): it must be gone before the node is. REQUIRES: !is_mid_entry().
   EngineCommits& commits() { return commits_; }
@@ -232,7 +232,7 @@ class Node final : private EngineCommits::Owner, private SnapshotInstallation::O
   std::unique_ptr<IndexKeeper> index_;
   std::unique_ptr<Maintainer> maintainer_;
   std::unique_ptr<Defragmenter> defragmenter_;
-  Tidier tidier_{*this};
+  ValueLogGc value_log_gc_{*this};
   Health health_;
   std::unique_ptr<Watchers> watchers_;
   std::unique_ptr<LeaderGuard> leader_guard_;

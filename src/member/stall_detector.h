@@ -10,14 +10,14 @@
 
 namespace member {
 
-inline constexpr base::Duration kStandStillMax = std::chrono::seconds(30);
+inline constexpr base::Duration kStallMax = std::chrono::seconds(30);
 
-class StandStill : public std::enable_shared_from_this<StandStill> {
+class StallDetector : public std::enable_shared_from_this<StallDetector> {
  public:
-  // `noticed` runs once, when a wait has lasted kStandStillMax. It may outlive whoever made this: let it hold weak pointers.
-  static std::shared_ptr<StandStill> watch(base::Loop& loop, std::function<void()> noticed) {
-    const std::shared_ptr<StandStill> made(new StandStill(loop, std::move(noticed)));
-    made->look_at(loop.clock().now() + kStandStillMax);
+  // `noticed` runs once, when a wait has lasted kStallMax. It may outlive whoever made this: let it hold weak pointers.
+  static std::shared_ptr<StallDetector> watch(base::Loop& loop, std::function<void()> noticed) {
+    const std::shared_ptr<StallDetector> made(new StallDetector(loop, std::move(noticed)));
+    made->look_at(loop.clock().now() + kStallMax);
     return made;
   }
   // From here on the other side is to take something; it did.
@@ -30,15 +30,15 @@ class StandStill : public std::enable_shared_from_this<StandStill> {
   }
 
  private:
-  StandStill(base::Loop& loop, std::function<void()> noticed) : loop_(loop), noticed_(std::move(noticed)) {}
+  StallDetector(base::Loop& loop, std::function<void()> noticed) : loop_(loop), noticed_(std::move(noticed)) {}
   void look_at(base::Instant when) {
     timer_ = loop_.at(when, [self = shared_from_this()] { self->look(); });
   }
   void look() {
     if (noticed_ == nullptr) return;
     const base::Instant now = loop_.clock().now();
-    if (since_ == base::Instant::max()) return look_at(now + kStandStillMax);
-    if (now - since_ < kStandStillMax) return look_at(since_ + kStandStillMax);
+    if (since_ == base::Instant::max()) return look_at(now + kStallMax);
+    if (now - since_ < kStallMax) return look_at(since_ + kStallMax);
     std::exchange(noticed_, nullptr)();
   }
 

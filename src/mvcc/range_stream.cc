@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "base/debug/failpoint.h"
+#include "base/failpoint/failpoint.h"
 #include "base/verify.h"
 #include "mvcc/range_reader.h"
 #include "mvcc/request.h"

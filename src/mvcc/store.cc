@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <utility>
 
-#include "base/debug/failpoint.h"
+#include "base/failpoint/failpoint.h"
 #include "base/fiber.h"
 #include "base/verify.h"
 #include "mvcc/compaction_task.h"

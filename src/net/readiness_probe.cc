@@ -5,24 +5,24 @@
 
 namespace net {
 
-asio::execution_context::id Glance::id;
+asio::execution_context::id ReadinessProbe::id;
 
-Glance::Glance(asio::execution_context& loop) : asio::execution_context::service(loop), set_(::epoll_create1(EPOLL_CLOEXEC)) {}
+ReadinessProbe::ReadinessProbe(asio::execution_context& loop) : asio::execution_context::service(loop), set_(::epoll_create1(EPOLL_CLOEXEC)) {}
 
-Glance::~Glance() {
+ReadinessProbe::~ReadinessProbe() {
   if (set_ >= 0) ::close(set_);
 }
 
 // What fails is not seen, and waits for the end of the turn.
-void Glance::add(int fd) {
+void ReadinessProbe::add(int fd) {
   epoll_event event{};
   event.events = EPOLLIN | EPOLLET;  // Once for what comes: somebody may not want to read it yet.
   (void)::epoll_ctl(set_, EPOLL_CTL_ADD, fd, &event);
 }
 
-void Glance::remove(int fd) { (void)::epoll_ctl(set_, EPOLL_CTL_DEL, fd, nullptr); }
+void ReadinessProbe::remove(int fd) { (void)::epoll_ctl(set_, EPOLL_CTL_DEL, fd, nullptr); }
 
-bool Glance::sees_somebody() {
+bool ReadinessProbe::any_readable() {
   epoll_event event{};
   return ::epoll_pwait(set_, &event, 1, 0, nullptr) > 0;
 }

@@ -8,20 +8,20 @@
 
 namespace net {
 
-// One for each io_context: asio::use_service<Glance>(loop).
-class Glance final : public asio::execution_context::service {
+// One for each io_context: asio::use_service<ReadinessProbe>(loop).
+class ReadinessProbe final : public asio::execution_context::service {
  public:
-  using key_type = Glance;
+  using key_type = ReadinessProbe;
   static asio::execution_context::id id;
 
-  explicit Glance(asio::execution_context& loop);
-  ~Glance() override;
+  explicit ReadinessProbe(asio::execution_context& loop);
+  ~ReadinessProbe() override;
 
   // A socket that is closed is removed by that.
   void add(int fd);
   void remove(int fd);
   // Something came on one of them since the last glance, and is not read yet. A system call of 0.2 us.
-  bool sees_somebody();
+  bool any_readable();
 
  private:
   void shutdown() override {}

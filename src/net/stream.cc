@@ -67,8 +67,8 @@ namespace {
 class SocketStream final : public Stream {
  public:
   SocketStream(asio::io_context& loop, int fd, std::string peer)
-      : glance_(asio::use_service<Glance>(loop)), descriptor_(loop, fd), fd_(fd), peer_(std::move(peer)) {
-    glance_.add(fd_);
+      : probe_(asio::use_service<ReadinessProbe>(loop)), descriptor_(loop, fd), fd_(fd), peer_(std::move(peer)) {
+    probe_.add(fd_);
   }
 
   IoResult try_read(char* to, size_t size_max) override {
@@ -125,7 +125,7 @@ class SocketStream final : public Stream {
   }
   void set_patient(bool patient) override {
     if (closed_ || patient == std::exchange(patient_, patient)) return;
-    patient ? glance_.remove(fd_) : glance_.add(fd_);
+    patient ? probe_.remove(fd_) : probe_.add(fd_);
   }
   const std::string& peer() const override { return peer_; }
   std::string local() const override {
@@ -171,7 +171,7 @@ class SocketStream final : public Stream {
     co_return Status();
   }
 
-  Glance& glance_;
+  ReadinessProbe& probe_;
   Descriptor descriptor_;
   const int fd_;
   const std::string peer_;

@@ -69,7 +69,7 @@ class Stream {
   // Silence of the program there is none of its business.
   virtual void set_dead_after(base::Duration) {}
 
-  // What comes on it can wait: it is not what a busy loop ends its turn for (glance.h). At first it is.
+  // What comes on it can wait: it is not what a busy loop ends its turn for (readiness_probe.h). At first it is.
   virtual void set_patient(bool) {}
 
   // For code that is not the hot path. kOutOfRange "EOF" at the end of the stream.

@@ -13,7 +13,7 @@ NetLoop::NetLoop(asio::io_context& io, asio::io_context& home, const base::Clock
       clock_(clock),
       core_(std::move(core)),
       timers_(io, clock),
-      others_(asio::use_service<net::Glance>(io)),
+      others_(asio::use_service<net::ReadinessProbe>(io)),
       read_buffer_(new char[kReadBufferBytes]) {}
 
 NetLoop::~NetLoop() = default;
@@ -91,14 +91,14 @@ void NetLoop::post_patient() {
 void NetLoop::serve_patient() {
   patient_posted_ = false;
   const base::Instant begin = clock_.now();
-  base::Duration glance_at = kPatientSliceMin, taken(0);
+  base::Duration probe_at = kPatientSliceMin, taken(0);
   do {
     serve_one_patient();
     if (dirty_patient_.empty() && standing_back_.empty()) return;
     taken = clock_.now() - begin;
-    if (taken < glance_at) continue;
-    if (others_.sees_somebody()) break;
-    glance_at = taken + kGlanceEvery;
+    if (taken < probe_at) continue;
+    if (others_.any_readable()) break;
+    probe_at = taken + kProbeEvery;
   } while (taken < kPatientSliceMax);
   post_patient();
 }

@@ -27,7 +27,7 @@ inline constexpr size_t kReadBufferBytes = 64 * 1024;
 inline constexpr size_t kCallsPooledMax = 1024;  // idle call objects kept for reuse, a loop
 // Patient connections have so much time between two looks at all sockets: more while nobody else wants something.
 inline constexpr std::chrono::microseconds kPatientSliceMin(100), kPatientSliceMax(1000);
-inline constexpr std::chrono::microseconds kGlanceEvery(50);  // once a slice has lasted for its least time
+inline constexpr std::chrono::microseconds kProbeEvery(50);  // once a slice has lasted for its least time
 
 // What the two halves of a call tell each other (see call.h).
 struct CallMessage {
@@ -139,7 +139,7 @@ class NetLoop : public std::enable_shared_from_this<NetLoop> {
   const base::Clock& clock_;
   const std::shared_ptr<ServerCore> core_;
   net::TimerQueue timers_;
-  net::Glance& others_;
+  net::ReadinessProbe& others_;
   std::unique_ptr<char[]> read_buffer_;
   std::string out_buffer_;
   std::unordered_set<Connection*> connections_;

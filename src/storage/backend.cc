@@ -2,7 +2,7 @@
 
 #include <utility>
 
-#include "base/debug/failpoint.h"
+#include "base/failpoint/failpoint.h"
 #include "base/verify.h"
 #include "storage/keyspace.h"
 #include "storage/leveldb/seal.h"

@@ -4,7 +4,7 @@
 #include <nlohmann/json.hpp>
 
 #include "base/bytes.h"
-#include "base/debug/failpoint.h"
+#include "base/failpoint/failpoint.h"
 #include "base/log.h"
 #include "lease.pb.h"
 #include "member/errors.h"

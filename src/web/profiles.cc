@@ -17,7 +17,7 @@
 #include <sstream>
 
 #include "base/debug/heap_profile.h"
-#include "base/process_metrics.h"
+#include "base/debug/process_metrics.h"
 #include "web/symbolizer.h"
 
 namespace web {

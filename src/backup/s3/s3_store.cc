@@ -287,7 +287,7 @@ class ObjectSink final : public Sink {
   bool finished_ = false;
 };
 
-class BucketPlace final : public Place {
+class BucketPlace final : public ObjectStore {
  public:
   explicit BucketPlace(std::shared_ptr<Bucket> bucket) : bucket_(std::move(bucket)) {}
 
@@ -374,7 +374,7 @@ class BucketPlace final : public Place {
 
 }  // namespace
 
-Result<std::unique_ptr<Place>> open_bucket(const S3Settings& settings, Variable variable) {
+Result<std::unique_ptr<ObjectStore>> open_bucket(const S3Settings& settings, Variable variable) {
   const Result<Credentials> credentials = find_credentials(variable);
   if (!credentials.ok()) return credentials.status();
   peer::PeerUrl address;
@@ -401,7 +401,7 @@ Result<std::unique_ptr<Place>> open_bucket(const S3Settings& settings, Variable 
     how.tls = std::move(*tls);
   }
   auto bucket = std::make_shared<Bucket>(settings, std::move(variable), std::move(how), std::move(address));
-  return std::unique_ptr<Place>(std::make_unique<BucketPlace>(std::move(bucket)));
+  return std::unique_ptr<ObjectStore>(std::make_unique<BucketPlace>(std::move(bucket)));
 }
 
 }  // namespace backup

@@ -13,6 +13,6 @@
 
 namespace backup {
 
-base::Result<std::unique_ptr<Place>> open_bucket(const S3Settings& settings, Variable variable);
+base::Result<std::unique_ptr<ObjectStore>> open_bucket(const S3Settings& settings, Variable variable);
 
 }  // namespace backup

@@ -81,7 +81,7 @@ bool needs_value(const storage::WalEntry& entry, const std::set<std::string>& ke
 }
 
 // The last entry whose effects the store has; nullopt: that is lost, or a newer row may be.
-std::optional<datadir::StoreHead> find_position(const storage::Remains& remains) {
+std::optional<datadir::StoreHead> find_position(const storage::SalvageEngine& remains) {
   const std::string row = storage::row_key(Bucket::kMeta, "consistent_index");
   const std::vector<storage::LostRows> lost = remains.lost();
   const bool may_differ =

@@ -13,7 +13,7 @@ namespace backup {
 
 using KnownRows = datadir::Salvage::KnownRows;
 
-std::optional<KnownRows> find_lost_rows(const storage::Remains& remains, io::Disk& disk, const std::string& member_dir) {
+std::optional<KnownRows> find_lost_rows(const storage::SalvageEngine& remains, io::Disk& disk, const std::string& member_dir) {
   std::string seal;
   const base::Result<bool> is_sealed = remains.get(storage::kSealKey, &seal);
   if (!is_sealed.ok() || !*is_sealed) return std::nullopt;

@@ -11,7 +11,7 @@
 namespace backup {
 
 // For Salvage::survey(). nullopt: there is no index, or it is damaged.
-std::optional<datadir::Salvage::KnownRows> find_lost_rows(const storage::Remains& remains, io::Disk& disk,
+std::optional<datadir::Salvage::KnownRows> find_lost_rows(const storage::SalvageEngine& remains, io::Disk& disk,
                                                           const std::string& member_dir);
 
 }  // namespace backup

@@ -168,7 +168,7 @@ class Process {
   std::unique_ptr<peer::Dialer> dialer_;
   std::unique_ptr<peer::HttpTransport> peers_;
   std::unique_ptr<member::Node> node_;
-  std::unique_ptr<backup::Keeper> backup_;  // null: none is kept
+  std::unique_ptr<backup::BackupScheduler> backup_;  // null: none is kept
   std::unique_ptr<member::SnapshotReceiver> receiver_;
   std::unique_ptr<web::PeerPort> peer_port_;
   std::unique_ptr<web::Pages> pages_;
@@ -396,8 +396,8 @@ Status Process::open() {
 
 Status Process::open_backup() {
   if (config_.backup_url.empty()) return {};
-  std::array<std::unique_ptr<backup::Desk>, 2> desks;
-  for (std::unique_ptr<backup::Desk>& desk : desks) {
+  std::array<std::unique_ptr<backup::IoWorker>, 2> desks;
+  for (std::unique_ptr<backup::IoWorker>& desk : desks) {
     // Each has a name of its own for what is unfinished.
     const std::string writer = base::hex(node_->id().value()) + (backup_threads_.empty() ? "" : "-rest");
     auto archive = backup::Archive::open(config_.backup_url, config_.backup_key_file, writer);
@@ -408,9 +408,9 @@ Status Process::open_backup() {
     backup_threads_.push_back(std::make_unique<net::WorkerThread>(home_, "etcd-backup"));
     base::Worker& worker = *backup_threads_.back();
     worker.submit([] { (void)setpriority(PRIO_PROCESS, static_cast<id_t>(gettid()), kSideNiceness); }, [] {});
-    desk = std::make_unique<backup::Desk>(worker, std::move(*archive));
+    desk = std::make_unique<backup::IoWorker>(worker, std::move(*archive));
   }
-  backup_ = std::make_unique<backup::Keeper>(*node_, std::move(desks[0]), std::move(desks[1]), config_.backup_keep);
+  backup_ = std::make_unique<backup::BackupScheduler>(*node_, std::move(desks[0]), std::move(desks[1]), config_.backup_keep);
   return {};
 }
 

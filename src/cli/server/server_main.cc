@@ -14,7 +14,7 @@
 #include <string>
 #include <vector>
 
-#include "base/debug/failpoint.h"
+#include "base/failpoint/failpoint.h"
 #include "base/log.h"
 #include "cli/server/flag_table.h"
 #include "cli/server/flags.h"

@@ -29,7 +29,7 @@ struct Stretch {
   uint64_t bytes = 0;
 };
 
-Result<Stretch> measure(backup::Archive& archive, const backup::Cluster& cluster, const backup::Line& line) {
+Result<Stretch> measure(backup::Archive& archive, const backup::Cluster& cluster, const backup::Timeline& line) {
   Stretch out;
   out.bases = line.bases.size();
   out.pieces = line.pieces.size();
@@ -60,7 +60,7 @@ Exit list(const Invocation& invocation, backup::Archive& archive, const BackupFl
   row("CLUSTER", "REVISION FROM", "WRITTEN AT", "TO", "WRITTEN AT", "FILES", "BYTES");
   for (const backup::Cluster& cluster : *clusters) {
     std::optional<backup::Header> before;
-    for (const backup::Line& line : cluster.lines) {
+    for (const backup::Timeline& line : cluster.lines) {
       if (line.bases.empty()) continue;
       Result<Stretch> found = measure(archive, cluster, line);
       if (!found.ok()) return fail(kExitError, std::string(found.status().text()));

@@ -121,7 +121,7 @@ Exit run_salvage(const Invocation& invocation, SalvageFlags flags) {
   base::Status done;
   {
     ProgressLine line(invocation.terminal.err, "reading");
-    done = salvage.survey(line.progress(), [&](const storage::Remains& remains) {
+    done = salvage.survey(line.progress(), [&](const storage::SalvageEngine& remains) {
       return backup::find_lost_rows(remains, disk, flags.data_dir + "/member");
     });
     if (done.ok()) salvage.find_values(flags.wal_dir);

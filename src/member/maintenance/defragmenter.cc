@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "base/debug/failpoint.h"
+#include "base/failpoint/failpoint.h"
 #include "base/log.h"
 #include "member/errors.h"
 #include "member/maintenance/maintainer.h"
@@ -36,7 +36,7 @@ void Defragmenter::run(std::function<void(const Status&)> done) {
   });
 }
 
-// Long values that are kept apart are the Tidier's.
+// Long values that are kept apart are the ValueLogGc's.
 uint64_t Defragmenter::dead_bytes() const {
   const uint64_t apart = node_.backend().engine().apart_bytes(), rows = node_.db_size_bytes() - apart;
   const uint64_t in_use = node_.db_size_in_use_bytes();

@@ -1,9 +1,9 @@
 #include "member/maintenance/index_files.h"
 
 #include <algorithm>
+#include <thread>
 #include <utility>
 
-#include "base/beside.h"
 #include "base/huge_pages.h"
 #include "base/log.h"
 #include "base/varint.h"
@@ -248,8 +248,8 @@ std::unique_ptr<mvcc::StoreImage> IndexFiles::read(const storage::View& view, si
   const std::string middle = find_middle(pieces);
   Part low, high;
   {
-    std::optional<base::Beside> beside;
-    if (!middle.empty()) beside.emplace([&] { high.read(pieces, image->finished_compact, middle, {}); });
+    std::optional<std::jthread> reader;
+    if (!middle.empty()) reader.emplace([&] { high.read(pieces, image->finished_compact, middle, {}); });
     low.read(pieces, image->finished_compact, {}, middle);
   }
   for (Part* part : {&low, &high}) {

@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "base/debug/failpoint.h"
+#include "base/failpoint/failpoint.h"
 #include "base/log.h"
 #include "base/verify.h"
 #include "member/errors.h"
@@ -243,7 +243,7 @@ void Maintainer::finish() {
     settle();
     node_.look_for_space();
     node_.defragmenter().run_if_worth();
-    node_.tidier().look();
+    node_.value_log_gc().look();
   }
   next();
 }

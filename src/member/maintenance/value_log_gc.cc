@@ -17,17 +17,17 @@ constexpr uint64_t kRestBytes = 4u << 20;  // put in an interval, at most
 
 }  // namespace
 
-void Tidier::look() {
+void ValueLogGc::look() {
   if (!std::exchange(running_, true)) step_after(kLookInterval);  // what was erased is committed by then
 }
 
-void Tidier::step_after(base::Duration pause) {
+void ValueLogGc::step_after(base::Duration pause) {
   node_.environment().loop.after(pause, [this] {
     if (!stopped_) step();
   });
 }
 
-bool Tidier::is_at_rest() {
+bool ValueLogGc::is_at_rest() {
   const base::Instant now = node_.environment().loop.clock().now();
   if (now - looked_at_ < kLookInterval) return at_rest_;
   looked_at_ = now;
@@ -36,7 +36,7 @@ bool Tidier::is_at_rest() {
   return at_rest_;
 }
 
-void Tidier::step() {
+void ValueLogGc::step() {
   const bool at_rest = is_at_rest();
   const auto more = std::make_shared<base::Result<bool>>(false);
   node_.environment().helper.submit(

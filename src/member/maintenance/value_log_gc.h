@@ -9,9 +9,9 @@ namespace member {
 
 class Node;
 
-class Tidier {
+class ValueLogGc {
  public:
-  explicit Tidier(Node& node) : node_(node) {}
+  explicit ValueLogGc(Node& node) : node_(node) {}
 
   // Something may have been erased.
   void look();

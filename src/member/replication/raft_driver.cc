@@ -5,7 +5,7 @@
 #include <tuple>
 
 #include "base/bytes.h"
-#include "base/debug/failpoint.h"
+#include "base/failpoint/failpoint.h"
 #include "base/log.h"
 #include "cluster/v2_store_json.h"
 #include "datadir/received_database.h"

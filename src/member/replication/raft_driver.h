@@ -16,7 +16,7 @@
 #include <unordered_set>
 #include <vector>
 
-#include "base/debug/failpoint.h"
+#include "base/failpoint/failpoint.h"
 #include "base/fiber.h"
 #include "datadir/data_dir.h"
 #include "member/node.h"

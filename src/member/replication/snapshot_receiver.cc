@@ -1,7 +1,7 @@
 #include "member/replication/snapshot_receiver.h"
 
 #include "base/bytes.h"
-#include "base/debug/failpoint.h"
+#include "base/failpoint/failpoint.h"
 #include "base/log.h"
 #include "cluster/config.h"
 #include "datadir/received_database.h"

@@ -1,7 +1,7 @@
 #include "member/watch/watch_session.h"
 
 #include "auth/errors.h"
-#include "base/debug/failpoint.h"
+#include "base/failpoint/failpoint.h"
 #include "base/log.h"
 #include "client/client.h"
 #include "member/errors.h"

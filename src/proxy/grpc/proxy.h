@@ -7,8 +7,8 @@
 #include <string>
 #include <unordered_map>
 
+#include "base/debug/process_metrics.h"
 #include "base/metrics.h"
-#include "base/process_metrics.h"
 #include "proxy/grpc/forwarder.h"
 #include "proxy/grpc/lease_renewals.h"
 #include "proxy/grpc/registration.h"

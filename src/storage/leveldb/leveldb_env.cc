@@ -8,7 +8,7 @@
 #include <mutex>
 
 #include "base/crc32c.h"
-#include "base/debug/failpoint.h"
+#include "base/failpoint/failpoint.h"
 #include "base/log.h"
 #include "storage/leveldb/leveldb_inputs.h"
 #include "storage/leveldb/leveldb_log.h"

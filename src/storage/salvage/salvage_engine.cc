@@ -201,7 +201,7 @@ class OpenTable {
 
 // --- rows with all their copies ---
 
-class Remains::Rows {
+class SalvageEngine::Rows {
  public:
   virtual ~Rows() = default;
   virtual void seek(std::string_view key) = 0;
@@ -217,7 +217,7 @@ class Remains::Rows {
   bool valid_ = false;
 };
 
-class Remains::LogRows final : public Remains::Rows {
+class SalvageEngine::LogRows final : public SalvageEngine::Rows {
  public:
   explicit LogRows(const std::map<std::string, LogRow, std::less<>>& rows) : rows_(rows) {}
   void seek(std::string_view key) override {
@@ -235,9 +235,9 @@ class Remains::LogRows final : public Remains::Rows {
   std::map<std::string, LogRow, std::less<>>::const_iterator at_;
 };
 
-class Remains::TableRows final : public Remains::Rows {
+class SalvageEngine::TableRows final : public SalvageEngine::Rows {
  public:
-  TableRows(const Remains& remains, const std::vector<Table>& tables) : remains_(remains), tables_(tables) {}
+  TableRows(const SalvageEngine& remains, const std::vector<Table>& tables) : remains_(remains), tables_(tables) {}
 
   void seek(std::string_view key) override {
     const auto table = std::partition_point(tables_.begin(), tables_.end(), [&](const Table& one) { return one.last < key; });
@@ -303,7 +303,7 @@ class Remains::TableRows final : public Remains::Rows {
     remains_.note_lost(table, offset, std::move(what), std::move(from), std::move(to));
   }
 
-  const Remains& remains_;
+  const SalvageEngine& remains_;
   const std::vector<Table>& tables_;
   size_t table_ = 0;                 // the one that is open
   std::unique_ptr<OpenTable> open_;  // null: it cannot be read
@@ -314,12 +314,12 @@ class Remains::TableRows final : public Remains::Rows {
 
 // --- the newest copies ---
 
-class Remains::Iterator final : public Remains::Walk {
+class SalvageEngine::Iterator final : public SalvageEngine::Walk {
  public:
   enum class What : uint8_t { kValues, kOutlines };
 
   // `limit`: no row from there on.
-  Iterator(const Remains& remains, What what, std::string_view limit = {&kLedgerByte, 1})
+  Iterator(const SalvageEngine& remains, What what, std::string_view limit = {&kLedgerByte, 1})
       : remains_(remains), what_(what), limit_(limit) {
     sources_.push_back(std::make_unique<LogRows>(remains.log_rows_));
     for (const std::vector<Table>& run : remains.runs_) sources_.push_back(std::make_unique<TableRows>(remains, run));
@@ -410,7 +410,7 @@ class Remains::Iterator final : public Remains::Walk {
     return Status(Code::kDataLoss, damage_.what + " " + damage_.path + " at offset " + std::to_string(damage_.offset));
   }
 
-  const Remains& remains_;
+  const SalvageEngine& remains_;
   const What what_;
   const std::string limit_;
   std::vector<std::unique_ptr<Rows>> sources_;
@@ -425,21 +425,21 @@ class Remains::Iterator final : public Remains::Walk {
 
 // --- the files ---
 
-struct Remains::Names {
+struct SalvageEngine::Names {
   std::set<uint64_t> logs, manifests;
   std::map<uint64_t, std::string> tables;
   std::map<uint64_t, uint64_t> sizes;  // of tables
 };
 
-Remains::~Remains() = default;
+SalvageEngine::~SalvageEngine() = default;
 
-Result<std::unique_ptr<Remains>> Remains::open(io::Disk& disk, const std::string& dir) {
-  std::unique_ptr<Remains> remains(new Remains(disk, dir));
+Result<std::unique_ptr<SalvageEngine>> SalvageEngine::open(io::Disk& disk, const std::string& dir) {
+  std::unique_ptr<SalvageEngine> remains(new SalvageEngine(disk, dir));
   if (Status listed = remains->list(); !listed.ok()) return listed;
   return remains;
 }
 
-Status Remains::list() {
+Status SalvageEngine::list() {
   const Result<std::vector<std::string>> listed = disk_.list(dir_);
   if (!listed.ok()) return listed.status();
   Names names;
@@ -479,7 +479,7 @@ Status Remains::list() {
 }
 
 // False: it says too little, and all tables count.
-bool Remains::read_manifest(const Names& names) {
+bool SalvageEngine::read_manifest(const Names& names) {
   const Result<std::string> current = io::read_file(disk_, path("CURRENT"), kCurrentBytesMax);
   std::string name = current.ok() ? current->substr(0, current->find('\n')) : "";
   if (!name.starts_with("MANIFEST-") || !io::exists(disk_, path(name)).ok() || !*io::exists(disk_, path(name))) {
@@ -528,7 +528,7 @@ bool Remains::read_manifest(const Names& names) {
 }
 
 // Into as few runs as there can be.
-void Remains::sort_tables() {
+void SalvageEngine::sort_tables() {
   std::vector<Table> tables = std::move(runs_.front());
   std::sort(tables.begin(), tables.end(), [](const Table& a, const Table& b) { return a.first < b.first; });
   runs_.clear();
@@ -542,7 +542,7 @@ void Remains::sort_tables() {
   }
 }
 
-void Remains::read_logs(const Names& names) {
+void SalvageEngine::read_logs(const Names& names) {
   std::optional<uint64_t> next_sequence;
   if (knows_levels_ && log_number_ != 0 && !names.logs.contains(log_number_)) {
     ends_early_ = Damage{path(leveldb_file_name(log_number_, ".log")), 0, "missing file"};
@@ -560,7 +560,7 @@ void Remains::read_logs(const Names& names) {
 }
 
 // False: what follows does not count.
-bool Remains::read_log(uint64_t number, std::optional<uint64_t>& next_sequence) {
+bool SalvageEngine::read_log(uint64_t number, std::optional<uint64_t>& next_sequence) {
   const std::string file = path(leveldb_file_name(number, ".log"));
   const Result<std::string> bytes = io::read_file(disk_, file, kLogFileBytesMax);
   RecordReader reader(bytes.ok() ? std::string_view(*bytes) : std::string_view());
@@ -600,18 +600,18 @@ bool Remains::read_log(uint64_t number, std::optional<uint64_t>& next_sequence) 
   return is_torn ? false : end_here("damaged record");
 }
 
-void Remains::add_part(const ValuePlace& place, std::string part) {
+void SalvageEngine::add_part(const ValuePlace& place, std::string part) {
   VERIFY(part.size() == place.bytes && base::crc32c(part) == place.crc);
   parts_[{place.file, place.offset}] = std::move(part);
 }
 
-void Remains::add_row(std::string_view key, std::optional<std::string> value) {
+void SalvageEngine::add_row(std::string_view key, std::optional<std::string> value) {
   log_rows_[std::string(key)] = {UINT64_MAX, std::move(value)};
 }
 
 // --- what is told ---
 
-void Remains::note_lost(const Table& table, uint64_t offset, std::string what, std::string from, std::string to) const {
+void SalvageEngine::note_lost(const Table& table, uint64_t offset, std::string what, std::string from, std::string to) const {
   bool hides_older = false;
   for (const std::vector<Table>& run : runs_) {
     for (const Table& other : run) {
@@ -624,19 +624,19 @@ void Remains::note_lost(const Table& table, uint64_t offset, std::string what, s
                     LostRows{{table.path, offset, std::move(what)}, std::move(from), std::move(to), hides_older});
 }
 
-void Remains::note_mended(const std::string& path, uint64_t offset, std::string what) const {
+void SalvageEngine::note_mended(const std::string& path, uint64_t offset, std::string what) const {
   const std::lock_guard hold(mutex_);
   mended_.try_emplace(Place(path, offset), std::move(what));
 }
 
-std::vector<LostRows> Remains::lost() const {
+std::vector<LostRows> SalvageEngine::lost() const {
   const std::lock_guard hold(mutex_);
   std::vector<LostRows> all;
   for (const auto& [place, rows] : lost_) all.push_back(rows);
   return all;
 }
 
-std::vector<Damage> Remains::mended() const {
+std::vector<Damage> SalvageEngine::mended() const {
   const std::lock_guard hold(mutex_);
   std::vector<Damage> all;
   for (const auto& [place, what] : mended_) all.push_back({place.first, place.second, what});
@@ -645,9 +645,9 @@ std::vector<Damage> Remains::mended() const {
 
 // --- the engine ---
 
-std::unique_ptr<Remains::Walk> Remains::walk() const { return std::make_unique<Iterator>(*this, Iterator::What::kOutlines); }
+std::unique_ptr<SalvageEngine::Walk> SalvageEngine::walk() const { return std::make_unique<Iterator>(*this, Iterator::What::kOutlines); }
 
-Result<bool> Remains::get(std::string_view key, std::string* value, const EngineSnapshot* /*snapshot*/) const {
+Result<bool> SalvageEngine::get(std::string_view key, std::string* value, const EngineSnapshot* /*snapshot*/) const {
   Iterator row(*this, Iterator::What::kValues, "");
   row.seek(key);
   if (!row.valid() || row.key() != key) return false;
@@ -655,14 +655,14 @@ Result<bool> Remains::get(std::string_view key, std::string* value, const Engine
   return true;
 }
 
-std::unique_ptr<EngineIterator> Remains::iterate(const EngineSnapshot* /*snapshot*/) const {
+std::unique_ptr<EngineIterator> SalvageEngine::iterate(const EngineSnapshot* /*snapshot*/) const {
   return std::make_unique<Iterator>(*this, Iterator::What::kValues);
 }
 
-std::unique_ptr<EngineIterator> Remains::iterate_outlines(const EngineSnapshot* /*snapshot*/) const { return walk(); }
+std::unique_ptr<EngineIterator> SalvageEngine::iterate_outlines(const EngineSnapshot* /*snapshot*/) const { return walk(); }
 
-std::shared_ptr<const EngineSnapshot> Remains::snapshot() const { return std::make_shared<const Nothing>(); }
-Status Remains::write(const Changes&, bool) { return read_only(); }
-Status Remains::compact(std::string_view, std::string_view) { return read_only(); }
+std::shared_ptr<const EngineSnapshot> SalvageEngine::snapshot() const { return std::make_shared<const Nothing>(); }
+Status SalvageEngine::write(const Changes&, bool) { return read_only(); }
+Status SalvageEngine::compact(std::string_view, std::string_view) { return read_only(); }
 
 }  // namespace storage

@@ -39,11 +39,11 @@ struct LostRows {
   bool hides_older = false;  // among them may be newer copies, or erasures, of rows that other tables still have
 };
 
-class Remains final : public Engine {
+class SalvageEngine final : public Engine {
  public:
   // `dir` holds a store that nobody has open; `disk` outlives this. Errors: those of listing and reading at all.
-  static base::Result<std::unique_ptr<Remains>> open(io::Disk& disk, const std::string& dir);
-  ~Remains() override;
+  static base::Result<std::unique_ptr<SalvageEngine>> open(io::Disk& disk, const std::string& dir);
+  ~SalvageEngine() override;
 
   // Over outlines (Engine::iterate_outlines).
   class Walk : public EngineIterator {
@@ -93,7 +93,7 @@ class Remains final : public Engine {
   };
   struct Names;
 
-  Remains(io::Disk& disk, std::string dir) : disk_(disk), dir_(std::move(dir)) {}
+  SalvageEngine(io::Disk& disk, std::string dir) : disk_(disk), dir_(std::move(dir)) {}
   base::Status list();
   bool read_manifest(const Names& names);
   void read_logs(const Names& names);

@@ -4,7 +4,7 @@
 
 #include "base/bytes.h"
 #include "base/crc32c.h"
-#include "base/debug/failpoint.h"
+#include "base/failpoint/failpoint.h"
 #include "base/log.h"
 #include "base/varint.h"
 #include "base/verify.h"
@@ -419,7 +419,7 @@ Status Wal::take_over(uint64_t synced_offset, uint64_t end_offset) {
   // A sync that failed (its process stopped itself) left bytes that can be read and are not on disk, and no later sync would
   // bring them there: they are written once more. sim seed 1008: they were built upon, and a power cut took them away.
   if (Status done = rewrite(tail, synced_offset, end_offset); !done.ok()) return done;
-  // Remains of a torn write, wherever they lie, must not come to light between new records.
+  // SalvageEngine of a torn write, wherever they lie, must not come to light between new records.
   if (Status done = tail.truncate(end_offset); !done.ok()) return done;
   if (Status done = tail.allocate(std::max(end_offset, options_.segment_bytes)); !done.ok()) return done;
   if (Status done = tail.sync(); !done.ok()) return done;

@@ -17,7 +17,7 @@ namespace backup {
 
 struct LineOfPieces {
   MemoryPlace* place = new MemoryPlace();
-  Archive archive{std::unique_ptr<Place>(place), Keys()};
+  Archive archive{std::unique_ptr<ObjectStore>(place), Keys()};
   LineId line{base::Term(1), base::Index(0)};
   uint64_t written = 0;  // entries
   uint64_t clock_epoch = 0;

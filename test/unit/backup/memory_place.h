@@ -12,7 +12,7 @@
 
 namespace backup {
 
-class MemoryPlace final : public Place {
+class MemoryPlace final : public ObjectStore {
  public:
   std::map<std::string, std::string> files;
 

@@ -60,7 +60,7 @@ void damage(io::Disk& disk, const std::string& text, size_t bytes) {
 datadir::SalvageReport salvage(io::Disk& disk, bool with_index) {
   auto opened = datadir::Salvage::open(disk, kDataDir, nullptr);
   REQUIRE_MESSAGE(opened.ok(), opened.status().to_string());
-  const auto find = [&disk](const storage::Remains& remains) { return backup::find_lost_rows(remains, disk, kMemberDir); };
+  const auto find = [&disk](const storage::SalvageEngine& remains) { return backup::find_lost_rows(remains, disk, kMemberDir); };
   REQUIRE((*opened)->survey(nullptr, with_index ? datadir::Salvage::FindRows(find) : nullptr).ok());
   const base::Status saved = (*opened)->save(kOut, false, nullptr);
   REQUIRE_MESSAGE(saved.ok(), saved.to_string());

@@ -1,4 +1,4 @@
-#include "base/debug/failpoint.h"
+#include "base/failpoint/failpoint.h"
 
 #include <doctest/doctest.h>
 

@@ -4,7 +4,7 @@
 
 #include <limits>
 
-#include "base/process_metrics.h"
+#include "base/debug/process_metrics.h"
 
 using namespace base::metrics;  // NOLINT: the whole test is about it
 

@@ -187,7 +187,7 @@ class HandLoop final : public base::Loop, public base::Clock {
 TEST_CASE("stand still: a wait that lasts is noticed once, work between waits is not") {
   HandLoop loop;
   int noticed = 0;
-  const auto watch = member::StandStill::watch(loop, [&noticed] { ++noticed; });
+  const auto watch = member::StallDetector::watch(loop, [&noticed] { ++noticed; });
   loop.run_until(kStart + 100s);  // Nobody waits.
   watch->begin_wait();
   loop.run_until(kStart + 129s);
@@ -199,7 +199,7 @@ TEST_CASE("stand still: a wait that lasts is noticed once, work between waits is
   CHECK(noticed == 1);
   loop.run_until(kStart + 900s);
   CHECK(noticed == 1);
-  const auto other = member::StandStill::watch(loop, [&noticed] { ++noticed; });
+  const auto other = member::StallDetector::watch(loop, [&noticed] { ++noticed; });
   other->begin_wait();
   other->stop();
   CHECK(loop.idle());

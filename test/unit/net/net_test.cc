@@ -434,23 +434,23 @@ TEST_CASE("net: a glance sees what came since the last one, but not on sockets t
   int ends[2];
   REQUIRE(socketpair(AF_UNIX, SOCK_STREAM, 0, ends) == 0);
   const StreamPtr ours = net::make_socket_stream(io, ends[0], "ours"), theirs = net::make_socket_stream(io, ends[1], "theirs");
-  auto& others = asio::use_service<net::Glance>(io);
-  CHECK_FALSE(others.sees_somebody());
+  auto& others = asio::use_service<net::ReadinessProbe>(io);
+  CHECK_FALSE(others.any_readable());
   CHECK(theirs->try_write("x").bytes == 1);
-  CHECK(others.sees_somebody());
-  CHECK_FALSE(others.sees_somebody());  // It was told, though nobody has read yet.
+  CHECK(others.any_readable());
+  CHECK_FALSE(others.any_readable());  // It was told, though nobody has read yet.
   CHECK(theirs->try_write("y").bytes == 1);
   char buffer[8];
   CHECK(ours->try_read(buffer, sizeof buffer).bytes == 2);
-  CHECK_FALSE(others.sees_somebody());
+  CHECK_FALSE(others.any_readable());
   ours->set_patient(true);
   CHECK(theirs->try_write("z").bytes == 1);
-  CHECK_FALSE(others.sees_somebody());
+  CHECK_FALSE(others.any_readable());
   ours->set_patient(false);
-  CHECK(others.sees_somebody());
+  CHECK(others.any_readable());
   ours->close();
   theirs->close();
-  CHECK_FALSE(others.sees_somebody());
+  CHECK_FALSE(others.any_readable());
 }
 
 TEST_CASE("net: closing a stream ends its waits") {

@@ -3,7 +3,7 @@
 
 #include <set>
 
-#include "base/process_metrics.h"
+#include "base/debug/process_metrics.h"
 #include "net/spawn.h"
 #include "unit/rpc/test_client.h"
 

@@ -21,7 +21,7 @@ using base::Rng;
 using base::Term;
 using storage::LevelDbEngine;
 using storage::LostRows;
-using storage::Remains;
+using storage::SalvageEngine;
 
 namespace {
 
@@ -76,7 +76,7 @@ struct Found {
 };
 
 Found read(io::Disk& disk) {
-  const auto remains = Remains::open(disk, kDir);
+  const auto remains = SalvageEngine::open(disk, kDir);
   REQUIRE_MESSAGE(remains.ok(), remains.status().to_string());
   Found found;
   const auto row = (*remains)->walk();
@@ -270,7 +270,7 @@ TEST_CASE("remains: a long value that cannot be read is named, and comes back wh
   const std::string path = files(disk, ".values").front();
   const std::string bytes = *io::read_file(disk, path, 1 << 30);
   REQUIRE(disk.unlink(path).ok());
-  const auto remains = Remains::open(disk, kDir);
+  const auto remains = SalvageEngine::open(disk, kDir);
   REQUIRE(remains.ok());
   const auto row = (*remains)->walk();
   std::string value;

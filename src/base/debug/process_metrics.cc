@@ -1,4 +1,4 @@
-#include "base/process_metrics.h"
+#include "base/debug/process_metrics.h"
 
 #include <dirent.h>
 #include <sys/resource.h>

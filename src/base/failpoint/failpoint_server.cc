@@ -11,7 +11,7 @@
 #include <cstdlib>
 #include <thread>
 
-#include "base/debug/failpoint.h"
+#include "base/failpoint/failpoint.h"
 
 namespace base::failpoint {
 

@@ -14,7 +14,7 @@
 #include <vector>
 
 #include "base/clock.h"
-#include "base/debug/failpoint_terms.h"
+#include "base/failpoint/failpoint_terms.h"
 #include "base/loop.h"
 #include "base/rng.h"
 

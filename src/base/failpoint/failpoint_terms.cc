@@ -1,4 +1,4 @@
-#include "base/debug/failpoint_terms.h"
+#include "base/failpoint/failpoint_terms.h"
 
 #include <cctype>
 #include <charconv>
