@@ -22,17 +22,14 @@ namespace http2 {
 #ifdef HTTP2_PLAIN_MALLOC
 
 nghttp2_mem* block_pool() { return nullptr; }
-SharedFrameBuffer::SharedFrameBuffer() = default;
-SharedFrameBuffer::~SharedFrameBuffer() = default;
 
 #else
 
 namespace {
 
 constexpr size_t kStepBytes = 32;
-constexpr size_t kClasses = 32;                  // blocks of up to kStepBytes * kClasses bytes are pooled, header included
-constexpr size_t kIdlePerClassMax = 2048;        // kept for reuse; more go back to malloc
-constexpr size_t kFrameBufferBytes = 16 * 1024;  // at least; nothing else that a new session takes is so large
+constexpr size_t kClasses = 32;            // blocks of up to kStepBytes * kClasses bytes are pooled, header included
+constexpr size_t kIdlePerClassMax = 2048;  // kept for reuse; more go back to malloc
 
 // In front of every pooled block. Since malloc's addresses are multiples of 16, those behind a header are not, which tells the
 // two kinds apart: the large blocks of a session have none, or each would be of malloc's next size. nghttp2 needs 8.
@@ -55,10 +52,6 @@ class Pool {
   }
 
   void* take(size_t bytes) {
-    if (making_session && bytes >= kFrameBufferBytes) {
-      if (frame_buffer_ == nullptr) frame_buffer_ = std::malloc(bytes);
-      return frame_buffer_;
-    }
     if (bytes > kStepBytes * kClasses - sizeof(Header)) return std::malloc(bytes);
     const size_t size_class = (bytes + sizeof(Header) + kStepBytes - 1) / kStepBytes - 1;
     void* memory = lists_[size_class];
@@ -75,7 +68,7 @@ class Pool {
   }
 
   void give(void* block) {
-    if (block == nullptr || block == frame_buffer_) return;
+    if (block == nullptr) return;
     if (!is_pooled(block)) return std::free(block);
     Header* header = header_of(block);
     const size_t size_class = header->size_class;
@@ -97,15 +90,12 @@ class Pool {
     return larger;
   }
 
-  bool making_session = false;
-
  private:
   static Header* header_of(void* block) { return static_cast<Header*>(block) - 1; }
   static bool is_pooled(void* block) { return reinterpret_cast<uintptr_t>(block) % alignof(std::max_align_t) != 0; }
 
   std::array<Idle*, kClasses> lists_{};
   std::array<size_t, kClasses> idle_{};
-  void* frame_buffer_ = nullptr;  // stays: a session may be freed after the thread's other objects
 };
 
 Pool& pool() {
@@ -125,39 +115,11 @@ void* pool_realloc(void* block, size_t bytes, void*) { return pool().change(bloc
 
 }  // namespace
 
-SharedFrameBuffer::SharedFrameBuffer() { pool().making_session = true; }
-SharedFrameBuffer::~SharedFrameBuffer() { pool().making_session = false; }
-
 nghttp2_mem* block_pool() {
   static nghttp2_mem mem = {nullptr, pool_malloc, pool_free, pool_calloc, pool_realloc};
   return &mem;
 }
 
 #endif
-
-// A session begins with a table for 256 streams: 4 KB, a third of what an idle connection takes. This one (ld --wrap) begins
-// with 16, as nghttp2's own does from version 1.53 on; either grows.
-extern "C" {
-int make_stream_table(void* table, nghttp2_mem* mem) asm("__wrap_nghttp2_map_init");
-int make_stream_table_of_nghttp2(void* table, nghttp2_mem* mem) asm("__real_nghttp2_map_init");
-}
-
-int make_stream_table(void* table, nghttp2_mem* mem) {
-#if NGHTTP2_VERSION_NUM == 0x013400
-  struct StreamTable {  // nghttp2_map of version 1.52
-    void* buckets;
-    nghttp2_mem* mem;
-    size_t streams;
-    uint32_t size, size_bits;
-  };
-  constexpr uint32_t kSizeBits = 4;
-  constexpr size_t kBucketBytes = 16;
-  void* buckets = mem->calloc(1u << kSizeBits, kBucketBytes, mem->mem_user_data);
-  *static_cast<StreamTable*>(table) = {buckets, mem, 0, 1u << kSizeBits, kSizeBits};
-  return buckets != nullptr ? 0 : NGHTTP2_ERR_NOMEM;
-#else
-  return make_stream_table_of_nghttp2(table, mem);
-#endif
-}
 
 }  // namespace http2

@@ -464,9 +464,6 @@ nghttp2_data_provider provider_of(Body* body) {
 
 Session::Session(Role role, Events& events, const SessionOptions& options)
     : impl_(std::make_unique<Impl>(role, events, options)) {
-  // A client's begins with the preface in it.
-  std::optional<SharedFrameBuffer> shared;
-  if (role == Role::kServer) shared.emplace();
   const int rc =
       role == Role::kServer
           ? nghttp2_session_server_new3(&impl_->session, Callbacks::table(), impl_.get(), Callbacks::options(), block_pool())

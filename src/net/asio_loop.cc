@@ -4,6 +4,7 @@
 
 #include "base/verify.h"
 #include "net/sockets_first.h"
+#include "net/turn_meter.h"
 
 namespace net {
 
@@ -36,6 +37,7 @@ void AsioLoop::arm() {
 }
 
 void AsioLoop::fire() {
+  note_work();
   armed_for_ = base::Instant::max();
   const base::Instant now = clock_.now();
   while (!due_.empty() && due_.begin()->first.first <= now) {
@@ -58,7 +60,7 @@ void LoopThread::stop() {
   thread_.join();
 }
 
-WorkerThread::WorkerThread(asio::io_context& home, const char* name) : home_(asio::use_service<Inbox>(home)) {
+WorkerThread::WorkerThread(asio::io_context& home, const char* name) : home_(home) {
   VERIFY(::sem_init(&waiting_, 0, 0) == 0);
   thread_ = std::thread([this] { run(); });
   pthread_setname_np(thread_.native_handle(), name);
@@ -92,7 +94,10 @@ void WorkerThread::run() {
     if (!job.work) return;
     job.work();
     job.work = nullptr;  // What it holds goes on this thread, as it did the work.
-    home_.put(std::move(job.done));
+    asio::post(home_, [done = std::move(job.done)] {
+      note_work();
+      done();
+    });
   }
 }
 

@@ -12,7 +12,6 @@
 #include <thread>
 
 #include "base/loop.h"
-#include "net/inbox.h"
 
 namespace net {
 
@@ -70,7 +69,7 @@ class WorkerThread final : public base::Worker {
   void run();
   void put(Job job);
 
-  Inbox& home_;
+  asio::io_context& home_;
   std::mutex mutex_;
   std::deque<Job> jobs_;
   ::sem_t waiting_;  // as many as jobs_. A condition variable would cost a system call more each time.

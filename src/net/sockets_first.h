@@ -1,9 +1,8 @@
-// Work that can wait for a moment, behind the sockets that are ready by then. What is posted in one turn of a loop Asio runs at
-// the beginning of the next, before the events that this turn found: who asks for something small would wait for all of it.
+// Posts work behind the sockets that are ready. Asio runs a posted handler before the socket events that its next poll finds, so
+// a small request would wait for all posted work. Posting twice lets those events go first.
 //
-//   posted as usual    turn 1: work posted    turn 2: WORK  r r      r: a request that came in during turn 1
+//   posted as usual    turn 1: work posted    turn 2: WORK  r r      r: a request that arrived during turn 1
 //   sockets first      turn 1: work posted    turn 2: r r            turn 3: WORK
-//   ... and none came  turn 1: work posted    turn 2: WORK
 #pragma once
 
 #include <asio.hpp>
@@ -13,16 +12,12 @@
 
 namespace net {
 
-inline thread_local size_t t_standing_back = 0;  // work of this thread's loop that waits for turn 3
-
-// From any thread. Work posted so runs in order.
+// Callable from any thread. Work posted this way runs in order.
 template <class Work>
 void post_behind_sockets(asio::io_context& loop, Work work) {
   asio::post(loop, [&loop, work = std::move(work)]() mutable {
-    if (t_standing_back == 0 && nobody_was_ready()) return work();
-    ++t_standing_back;
     asio::post(loop, [work = std::move(work)]() mutable {
-      --t_standing_back;
+      note_work();
       work();
     });
   });

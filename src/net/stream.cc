@@ -14,6 +14,7 @@
 
 #include "net/readiness_probe.h"
 #include "net/sys.h"
+#include "net/turn_meter.h"
 
 namespace net {
 
@@ -167,6 +168,7 @@ class SocketStream final : public Stream {
   asio::awaitable<Status> wait(Descriptor::wait_type direction) {
     if (closed_) co_return Status(Code::kCancelled, "use of closed network connection");
     const auto [error] = co_await descriptor_.async_wait(direction, kAwait);
+    note_work();
     if (closed_ || error) co_return Status(Code::kCancelled, "use of closed network connection");
     co_return Status();
   }

@@ -1,23 +1,27 @@
-// How long the turns of a loop take: a turn is what runs between two looks at the sockets, so whatever comes in meanwhile waits
-// for its end. Asio tells nobody when it looks; the program is linked so that it asks us (--wrap=epoll_wait in the Makefile).
+// Measures the turns of an event loop. A turn is what runs between two polls of the sockets, so a request that arrives meanwhile
+// waits for its end.
+//
+// Asio does not report its polls. Instead, each place where work enters the loop calls note_work(). The first call of a turn
+// starts the clock and posts a marker, which Asio runs right after its next poll and which stops the clock.
 #pragma once
 
+#include <asio.hpp>
 #include <chrono>
 
 #include "base/metrics.h"
 
 namespace net {
 
-// To ask for a thread's CPU time costs a microsecond: it is asked for once in so much time of turns.
+// Reading a thread's CPU time costs a microsecond, so it is read only after this much time spent in turns.
 inline constexpr auto kCpuTimeEvery = std::chrono::microseconds(500);
 
-// From now on, for the loop that runs on this thread. `turns`: by the clock; `running`: what the thread ran of each, so that a
-// turn which only waited for a processor is known from one that had so much to do. Of a turn above kCpuTimeEvery that is never
-// too little, and too much by that at most; of a shorter one, what the clock says. Both outlive the loop's run.
-void measure_turns(base::metrics::Histogram* turns, base::metrics::Histogram* running);
+// Starts measuring `loop`, which runs on this thread. `turns` gets the wall time of each turn and `running` its CPU time, which
+// distinguishes a busy turn from one that waited for a processor. The CPU time of a turn longer than kCpuTimeEvery is at most
+// that much too high; a shorter turn reports its wall time. All three arguments outlive the measurement.
+void measure_turns(asio::io_context& loop, base::metrics::Histogram* turns, base::metrics::Histogram* running);
 void stop_measuring_turns();
 
-// Whether the last look at the sockets of this thread's loop found none ready. False where nobody knows.
-bool nobody_was_ready();
+// Call at the start of a handler. Does nothing on a thread that is not measured.
+void note_work();
 
 }  // namespace net

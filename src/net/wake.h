@@ -7,6 +7,8 @@
 
 #include "base/verify.h"
 
+#include "net/turn_meter.h"
+
 namespace net {
 
 class Wake {
@@ -47,7 +49,10 @@ class Wake {
       notified_ = true;
       return;
     }
-    asio::post(loop_, [waiter = std::shared_ptr<Waiter>(std::move(waiter_))] { waiter->resume(); });
+    asio::post(loop_, [waiter = std::shared_ptr<Waiter>(std::move(waiter_))] {
+      note_work();
+      waiter->resume();
+    });
   }
   bool waiting() const { return waiter_ != nullptr; }
 

@@ -2,6 +2,7 @@
 
 #include "base/verify.h"
 #include "net/sockets_first.h"
+#include "net/turn_meter.h"
 #include "rpc/call.h"
 #include "rpc/connection.h"
 
@@ -29,6 +30,7 @@ void NetLoop::to_home(CallMessage message) {
   asio::post(io_, [self = shared_from_this()] {  // At the end of this turn: one wake-up for all of it.
     self->home_posted_ = false;
     asio::post(self->home_, [batch = std::make_shared<std::vector<CallMessage>>(std::exchange(self->home_batch_, {})), self] {
+      net::note_work();
       for (CallMessage& m : *batch) {
         Call* call = m.call;
         call->receive_at_home(std::move(m));
@@ -68,6 +70,7 @@ void NetLoop::mark_dirty(std::shared_ptr<Connection> connection) {
 }
 
 void NetLoop::flush_dirty() {
+  net::note_work();
   flush_posted_ = false;
   std::vector<std::shared_ptr<Connection>> now = std::exchange(dirty_, {});
   for (const std::shared_ptr<Connection>& connection : now) {

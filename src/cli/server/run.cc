@@ -15,7 +15,6 @@
 #include "api/services.h"
 #include "backup/scheduler.h"
 #include "base/bytes.h"
-#include "base/code_pages.h"
 #include "base/debug/heap_profile.h"
 #include "base/huge_pages.h"
 #include "base/log.h"
@@ -62,7 +61,6 @@ constexpr auto kPeerDialTimeout = std::chrono::seconds(1);  // and the election 
 // An append has up to 1 MiB of entries, or one that is larger: as large as a request may be, here or at a sender with other
 // flags.
 constexpr size_t kPeerBodyBytesMin = 16u << 20;
-constexpr auto kStartOver = std::chrono::milliseconds(10);  // since it was ready: who waited for it is served first
 constexpr auto kMemoryKept = std::chrono::seconds(10);      // by the allocator, after it was freed
 constexpr auto kStopPatience = std::chrono::seconds(5);
 constexpr auto kTracePatience = std::chrono::seconds(2);  // for the last spans
@@ -517,7 +515,6 @@ void Process::on_ready() {
   }
   base::log::info("notifying init daemon");
   if (notify_service_manager("READY=1")) base::log::info("successfully notified init daemon");
-  loop_.after(kStartOver, [] { base::release_code_pages(); });
 }
 
 void Process::begin_stop(int signal) {
@@ -608,11 +605,8 @@ int Process::run() {
     begin();
   }
   base::go_first();
-  net::measure_turns(&turns_, &turns_running_);
-  net::Inbox& inbox = asio::use_service<net::Inbox>(home_);
-  inbox.open();
+  net::measure_turns(home_, &turns_, &turns_running_);
   home_.run();
-  inbox.close();
   net::stop_measuring_turns();
   if (!status.ok()) {
     base::log::error("checkInitialHashKV failed", {{"error", status}});

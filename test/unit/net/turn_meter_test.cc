@@ -1,15 +1,11 @@
 #include "net/turn_meter.h"
 
 #include <doctest/doctest.h>
-#include <sys/epoll.h>
-#include <unistd.h>
 
 #include <ctime>
 #include <thread>
 
-// What the linker puts in the place of epoll_wait() in the server.
-extern "C" int epoll_wait_between_turns(int epoll, epoll_event* events, int events_max,
-                                        int timeout_ms) asm("__wrap_epoll_wait");
+#include "net/asio_loop.h"
 
 namespace {
 
@@ -26,11 +22,8 @@ void run_for(double seconds) {
   }
 }
 
-TEST_CASE("net: a turn that had much to do is known from one that only waited") {
+TEST_CASE("net: the turn meter distinguishes a busy turn from one that waited") {
   const base::metrics::Buckets bounds = base::metrics::exponential(kLongSeconds / 2, 2, 1);
-  const int epoll = ::epoll_create1(0);
-  epoll_event event{};
-  const auto look = [&] { CHECK(epoll_wait_between_turns(epoll, &event, 1, 0) == 0); };
   struct Row {
     const char* what;
     void (*turn)();
@@ -39,19 +32,46 @@ TEST_CASE("net: a turn that had much to do is known from one that only waited") 
   for (const Row& row : {Row{"works", [] { run_for(kLongSeconds); }, true},
                          Row{"waits", [] { std::thread([] { run_for(kLongSeconds); }).join(); }, false}}) {
     CAPTURE(row.what);
+    asio::io_context context{1};
+    const base::RealClock clock;
+    net::AsioLoop loop(context, clock);
     base::metrics::Histogram turns(bounds), running(bounds);
-    net::measure_turns(&turns, &running);
-    look();
-    row.turn();
-    look();
+    net::measure_turns(context, &turns, &running);
+    loop.post([] {});  // Shares a turn with the next task.
+    loop.post([&] {
+      row.turn();
+      loop.post([] {});
+    });
+    context.run();
     net::stop_measuring_turns();
-    look();
+    loop.post([] {});
+    context.restart();
+    context.run();
     CHECK(turns.count() == 2);
     CHECK(running.count() == 2);
     CHECK(turns.bucket(1) > 0);  // A busy machine makes any turn long.
     CHECK((running.bucket(1) > 0) == row.runs);
   }
-  ::close(epoll);
+}
+
+TEST_CASE("net: results of workers wake a sleeping loop, and none is lost or reordered") {
+  constexpr int kWorkers = 2, kTasks = 20'000;
+  asio::io_context context{1};
+  auto guard = asio::make_work_guard(context);
+  net::WorkerThread workers[kWorkers] = {{context, "one"}, {context, "two"}};
+  int ran = 0, next[kWorkers] = {};
+  for (int i = 0; i < kTasks; ++i) {
+    for (int worker = 0; worker < kWorkers; ++worker) {
+      const auto done = [&, worker, i] {
+        if (next[worker] == i) ++next[worker];
+        if (++ran == kWorkers * kTasks) guard.reset();
+      };
+      workers[worker].submit([] {}, done);
+    }
+  }
+  context.run();
+  CHECK(next[0] == kTasks);
+  CHECK(next[1] == kTasks);
 }
 
 }  // namespace
