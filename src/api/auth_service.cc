@@ -16,9 +16,9 @@ using base::Result;
 using base::Status;
 using member::Caller;
 using wire::Op;
-using SharedCall = std::shared_ptr<rpc::UnaryCall>;
+using AuthCall = std::shared_ptr<rpc::UnaryCall>;
 
-void answer(const member::Node& node, rpc::UnaryCall& call, member::Outcome outcome) {
+void answer_auth(const member::Node& node, rpc::UnaryCall& call, member::Outcome outcome) {
   if (!outcome.status.ok()) return call.finish(std::move(outcome.status));
   call.finish(with_header(node.header(outcome.revision), outcome.fields));
 }
@@ -26,7 +26,7 @@ void answer(const member::Node& node, rpc::UnaryCall& call, member::Outcome outc
 class ChangeWaiter final : public member::Waiter {
  public:
   ChangeWaiter(member::Node& node, rpc::UnaryCall call) : node_(node), call_(std::move(call)) {}
-  void done(member::Outcome outcome) override { answer(node_, call_, std::move(outcome)); }
+  void done(member::Outcome outcome) override { answer_auth(node_, call_, std::move(outcome)); }
 
  private:
   member::Node& node_;
@@ -108,7 +108,7 @@ void log_in(member::Node& node, Caller, rpc::UnaryCall call) {
   if (!read_request(call, &request)) return;
   const auto shared = std::make_shared<rpc::UnaryCall>(std::move(call));
   node.access().logins().log_in(request.name(), request.password(), shared->context().peer,
-                                [&node, shared](member::Outcome outcome) { answer(node, *shared, std::move(outcome)); });
+                                [&node, shared](member::Outcome outcome) { answer_auth(node, *shared, std::move(outcome)); });
 }
 
 // --- permissions ------------------------------------------------------------------------------------------------------------
@@ -163,7 +163,7 @@ void ask(member::Node& node, Caller caller, rpc::UnaryCall call) {
   const auto shared = std::make_shared<rpc::UnaryCall>(std::move(call));
   node.linearizable_barrier([&node, caller, shared](const Status& read) mutable {
     if (!read.ok()) return shared->finish(read);
-    answer(node, *shared, node.access().answer(caller, op, shared->request()));
+    answer_auth(node, *shared, node.access().answer(caller, op, shared->request()));
   });
 }
 

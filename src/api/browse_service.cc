@@ -146,7 +146,8 @@ class Listing {
   const std::string end_;
 };
 
-void answer_list(member::Node& node, member::Caller& caller, const browsepb::ListRequest& request, rpc::UnaryCall& call) {
+void answer_browse_list(member::Node& node, member::Caller& caller, const browsepb::ListRequest& request,
+                        rpc::UnaryCall& call) {
   browsepb::ListResponse response;
   fill_header(node, node.store().current_revision(), response.mutable_header());
   if (Status listed = Listing(node, caller, request, response).run(); !listed.ok()) return call.finish(std::move(listed));
@@ -361,7 +362,7 @@ void add_browse_service(Services& services) {
   using browsepb::HistoryRequest;
   using browsepb::ListRequest;
   using browsepb::UsageRequest;
-  services.unary("/browsepb.Browse/List", Needs::kRights, read<ListRequest, answer_list>, OnLearner::kServed);
+  services.unary("/browsepb.Browse/List", Needs::kRights, read<ListRequest, answer_browse_list>, OnLearner::kServed);
   services.unary("/browsepb.Browse/History", Needs::kRights, read<HistoryRequest, answer_history>, OnLearner::kServed);
   services.unary("/browsepb.Browse/Members", Needs::kLogin, answer_members, OnLearner::kServed);
   services.unary("/browsepb.Browse/Usage", Needs::kRights, read<UsageRequest, answer_usage>, OnLearner::kServed);

@@ -25,7 +25,7 @@ using SharedCall = std::shared_ptr<rpc::UnaryCall>;
 SharedCall share(rpc::UnaryCall call) { return std::make_shared<rpc::UnaryCall>(std::move(call)); }
 
 template <class Response>
-member::Reconfiguration::Done answer(member::Node& node, SharedCall call, Response response = {}) {
+member::Reconfiguration::Done answer_when_changed(member::Node& node, SharedCall call, Response response = {}) {
   return [&node, call = std::move(call), response = std::move(response)](const Status& status) mutable {
     if (!status.ok()) return call->finish(status);
     fill(node, response);
@@ -72,14 +72,15 @@ void add_member(member::Node& node, member::Caller, rpc::UnaryCall call) {
   etcdserverpb::MemberAddResponse response;
   fill_member(member, response.mutable_member());
   const SharedCall shared = share(std::move(call));
-  node.reconfiguration().add(member, answer(node, shared, std::move(response)), gone(shared));
+  node.reconfiguration().add(member, answer_when_changed(node, shared, std::move(response)), gone(shared));
 }
 
 void remove_member(member::Node& node, member::Caller, rpc::UnaryCall call) {
   etcdserverpb::MemberRemoveRequest request;
   if (!read_request(call, &request)) return;
   const SharedCall shared = share(std::move(call));
-  node.reconfiguration().remove(NodeId(request.id()), answer<etcdserverpb::MemberRemoveResponse>(node, shared), gone(shared));
+  node.reconfiguration().remove(NodeId(request.id()), answer_when_changed<etcdserverpb::MemberRemoveResponse>(node, shared),
+                                gone(shared));
 }
 
 void update_member(member::Node& node, member::Caller, rpc::UnaryCall call) {
@@ -89,8 +90,8 @@ void update_member(member::Node& node, member::Caller, rpc::UnaryCall call) {
   const std::vector<std::string> urls(request.peerurls().begin(), request.peerurls().end());
   if (!net::parse_urls(urls).ok()) return call.finish(member::errors::bad_member_urls());
   const SharedCall shared = share(std::move(call));
-  node.reconfiguration().update(NodeId(request.id()), urls, answer<etcdserverpb::MemberUpdateResponse>(node, shared),
-                                gone(shared));
+  node.reconfiguration().update(NodeId(request.id()), urls,
+                                answer_when_changed<etcdserverpb::MemberUpdateResponse>(node, shared), gone(shared));
 }
 
 void promote_member(member::Node& node, member::Caller caller, rpc::UnaryCall call) {
@@ -98,7 +99,7 @@ void promote_member(member::Node& node, member::Caller caller, rpc::UnaryCall ca
   if (!read_request(call, &request)) return;
   const SharedCall shared = share(std::move(call));
   const auto promote = [&node, id = NodeId(request.id()), shared](const base::Result<std::string>& token) {
-    const auto done = answer<etcdserverpb::MemberPromoteResponse>(node, shared);
+    const auto done = answer_when_changed<etcdserverpb::MemberPromoteResponse>(node, shared);
     token.ok() ? node.reconfiguration().promote(id, *token, done) : done(token.status());
   };
   // The leader asks again who it is.

@@ -125,7 +125,7 @@ void resign(member::Node& node, member::Caller caller, rpc::UnaryCall call) {
 
 // --- Leader, Observe --------------------------------------------------------------------------------------------------------
 
-Status may_read(member::Node& node, member::Caller& caller, const std::string& name) {
+Status may_read_election(member::Node& node, member::Caller& caller, const std::string& name) {
   return node.access().check_keys(caller, auth::Right::kRead, {line_prefix(name), line_end(name)});
 }
 
@@ -141,7 +141,7 @@ class LeaderReader final : public member::Reader {
       : node_(node), caller_(std::move(caller)), name_(std::move(name)), call_(std::move(call)) {}
   void read(const Status& status) override {
     if (!status.ok()) return call_.finish(status);
-    if (Status allowed = may_read(node_, caller_, name_); !allowed.ok()) return call_.finish(std::move(allowed));
+    if (Status allowed = may_read_election(node_, caller_, name_); !allowed.ok()) return call_.finish(std::move(allowed));
     v3electionpb::LeaderResponse response;
     if (!find_leader(node_, name_, response.mutable_kv())) return call_.finish(no_leader());
     fill_header(node_, node_.store().current_revision(), response.mutable_header());
@@ -183,7 +183,7 @@ class Observer {
   asio::awaitable<Status> run() {
     Status status = co_await read_barrier(node_);
     while (status.ok()) {
-      status = may_read(node_, caller_, name_);
+      status = may_read_election(node_, caller_, name_);
       if (!status.ok()) break;
       v3electionpb::LeaderResponse response;
       const bool found = find_leader(node_, name_, response.mutable_kv());
@@ -225,7 +225,7 @@ class Observer {
       const std::optional<member::KeyWatch::Events> events = watch_.take();
       if (!events) {
         Status slept = co_await sleep();
-        if (slept.ok()) slept = may_read(node_, caller_, name_);
+        if (slept.ok()) slept = may_read_election(node_, caller_, name_);
         if (!slept.ok()) co_return slept;
         continue;
       }
@@ -233,7 +233,7 @@ class Observer {
       if (events->body == nullptr || !happened.ParseFromString(*events->body)) co_return Status();
       for (mvccpb::Event& event : *happened.mutable_events()) {
         if (event.type() == mvccpb::Event::DELETE) co_return Status();
-        if (Status allowed = may_read(node_, caller_, name_); !allowed.ok()) co_return allowed;
+        if (Status allowed = may_read_election(node_, caller_, name_); !allowed.ok()) co_return allowed;
         v3electionpb::LeaderResponse response;
         response.mutable_kv()->Swap(event.mutable_kv());
         Status sent = co_await send(response, events->revision);

@@ -53,7 +53,7 @@ class Subscription {
   uint64_t id_;
 };
 
-asio::awaitable<Status> serve_watch(member::Node& node, member::Caller, std::shared_ptr<rpc::ServerStream> stream) {
+asio::awaitable<Status> serve_health_watch(member::Node& node, member::Caller, std::shared_ptr<rpc::ServerStream> stream) {
   HealthCheckRequest request;
   const Status read = co_await read_only_request(stream, &request);
   if (!read.ok()) co_return read;
@@ -88,7 +88,7 @@ void add_health_service(Services& services) {
   services.node().health().start_serving();
   services.unary("/grpc.health.v1.Health/Check", Needs::kNothing, answer_check);
   services.unary("/grpc.health.v1.Health/List", Needs::kNothing, answer_list);
-  services.stream("/grpc.health.v1.Health/Watch", Needs::kNothing, serve_watch);
+  services.stream("/grpc.health.v1.Health/Watch", Needs::kNothing, serve_health_watch);
 }
 
 }  // namespace api

@@ -73,7 +73,7 @@ void answer_move_leader(member::Node& node, member::Caller, rpc::UnaryCall call)
   if (!read_request(call, &request)) return;
   auto shared = std::make_shared<rpc::UnaryCall>(std::move(call));
   node.reconfiguration().move_leader(base::NodeId(request.targetid()), node.request_timeout(),
-                                     [&node, shared](const Status& done) {
+                                     [shared](const Status& done) {
                                        if (!done.ok()) return shared->finish(done);
                                        shared->finish(etcdserverpb::MoveLeaderResponse().SerializeAsString());
                                      });

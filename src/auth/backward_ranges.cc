@@ -8,7 +8,7 @@
 namespace auth {
 namespace {
 
-constexpr std::string_view kOpenEnd("\0", 1);
+constexpr std::string_view kUnboundedEnd("\0", 1);
 constexpr int kNone = -1;
 
 // Half-open; an empty end is the end of all keys.
@@ -104,7 +104,7 @@ bool contain_backward(const std::vector<KeyRange>& granted, const KeyRange& aske
     if (range.range_end.empty()) {
       tree.insert(range.key, std::string(range.key) + '\0');
     } else {
-      tree.insert(range.key, std::string(range.range_end == kOpenEnd ? std::string_view() : range.range_end));
+      tree.insert(range.key, std::string(range.range_end == kUnboundedEnd ? std::string_view() : range.range_end));
     }
   }
   return tree.reaches(asked);

@@ -22,11 +22,13 @@ std::string digits(uint64_t number) {
   return std::string(kDigits - text.size(), '0') + text;
 }
 
-std::optional<uint64_t> number(std::string_view text) { return text.size() == kDigits ? base::parse_hex(text) : std::nullopt; }
+std::optional<uint64_t> hex_number(std::string_view text) {
+  return text.size() == kDigits ? base::parse_hex(text) : std::nullopt;
+}
 
 // The numbers in a file's name; nullopt: somebody else's.
 std::optional<Found> read_name(std::string_view name, bool* is_base) {
-  const std::optional<uint64_t> first = number(name.substr(0, kDigits));
+  const std::optional<uint64_t> first = hex_number(name.substr(0, kDigits));
   if (!first) return std::nullopt;
   Found out;
   out.first = Index(*first);
@@ -37,7 +39,7 @@ std::optional<Found> read_name(std::string_view name, bool* is_base) {
   if (name.size() != level_at + 1 || name[0] != '-' || name.substr(1 + kDigits, kMergedSuffix.size()) != kMergedSuffix) {
     return std::nullopt;
   }
-  const std::optional<uint64_t> last = number(name.substr(1, kDigits));
+  const std::optional<uint64_t> last = hex_number(name.substr(1, kDigits));
   const char level = name[level_at];
   if (!last || level < '1' || level > '9') return std::nullopt;
   out.last = Index(*last);
@@ -92,8 +94,8 @@ Result<std::vector<Cluster>> Archive::clusters() {
     const std::vector<std::string> parts = base::split(file.name, '/');
     if (parts.size() != 3 || parts[1].size() != 2 * kDigits + 1 || parts[1][kDigits] != '-') continue;
     const std::string_view line = parts[1];
-    const std::optional<uint64_t> cluster = number(parts[0]), term = number(line.substr(0, kDigits)),
-                                  behind = number(line.substr(kDigits + 1));
+    const std::optional<uint64_t> cluster = hex_number(parts[0]), term = hex_number(line.substr(0, kDigits)),
+                                  behind = hex_number(line.substr(kDigits + 1));
     bool is_base = false;
     std::optional<Found> named = read_name(parts[2], &is_base);
     if (!cluster || !term || !behind || !named) continue;

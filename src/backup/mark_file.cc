@@ -12,7 +12,7 @@ using base::Status;
 using base::Term;
 
 constexpr size_t kFileBytesMax = 8u << 20;
-constexpr size_t kMarkBytes = 36;  // index, term, time, revision, and the checksum of these
+constexpr size_t kMarkFileBytes = 36;  // index, term, time, revision, and the checksum of these
 
 }  // namespace
 
@@ -20,9 +20,9 @@ std::vector<Mark> MarkFile::read() {
   std::vector<Mark> marks;
   const Result<std::string> bytes = io::read_file(disk_, path_, kFileBytesMax);
   if (!bytes.ok()) return marks;
-  for (size_ = 0; size_ + kMarkBytes <= bytes->size(); size_ += kMarkBytes) {
+  for (size_ = 0; size_ + kMarkFileBytes <= bytes->size(); size_ += kMarkFileBytes) {
     const char* at = bytes->data() + size_;
-    if (base::crc32c({at, kMarkBytes - 4}) != base::load_le32(at + kMarkBytes - 4)) break;
+    if (base::crc32c({at, kMarkFileBytes - 4}) != base::load_le32(at + kMarkFileBytes - 4)) break;
     const Mark mark{Index(base::load_le64(at)), static_cast<int64_t>(base::load_le64(at + 16)),
                     static_cast<int64_t>(base::load_le64(at + 24)), Term(base::load_le64(at + 8))};
     if (!marks.empty() && mark.index <= marks.back().index) break;

@@ -26,7 +26,7 @@ using base::Status;
 
 constexpr NodeId kNobody{1};  // of no member: it takes part in nothing
 constexpr int kEntriesBetweenTurns = 256;
-constexpr size_t kReadBytes = 1u << 20;
+constexpr size_t kPairsBatchBytes = 1u << 20;
 
 cluster::Config config_of(const std::string& folder) {
   cluster::Config config = cluster::Config::defaults();
@@ -126,7 +126,7 @@ base::Status Player::read(const std::string& key, const std::string& range_end, 
   if (Status measured = reader.measure_all(); !measured.ok()) return measured;
   for (;;) {
     std::vector<mvcc::PairBytes> pairs;
-    const Result<bool> more = reader.read_pairs(&pairs, kReadBytes);
+    const Result<bool> more = reader.read_pairs(&pairs, kPairsBatchBytes);
     if (!more.ok()) return more.status();
     for (const mvcc::PairBytes& pair : pairs) {
       if (Status seen = see(*pair); !seen.ok()) return seen;

@@ -148,7 +148,8 @@ struct BackupScheduler::ForeignTimeline {
   base::Instant since;
 };
 
-BackupScheduler::BackupScheduler(member::Node& node, std::unique_ptr<IoWorker> pieces, std::unique_ptr<IoWorker> rest, base::Duration keep)
+BackupScheduler::BackupScheduler(member::Node& node, std::unique_ptr<IoWorker> pieces, std::unique_ptr<IoWorker> rest,
+                                 base::Duration keep)
     : node_(node),
       pieces_(std::move(pieces)),
       rest_(std::move(rest)),

@@ -70,9 +70,9 @@ class BackupScheduler final : public member::BackupDuty {
   base::Result<std::string> answer(std::string_view question) override;
 
  private:
-  struct End;       // of what is written
-  struct LogChunk;     // on its way
-  struct Position;  // as a new leader finds it
+  struct End;              // of what is written
+  struct LogChunk;         // on its way
+  struct Position;         // as a new leader finds it
   struct ForeignTimeline;  // a backup with another history
 
   bool leads() const;
@@ -124,7 +124,7 @@ class BackupScheduler final : public member::BackupDuty {
   std::unique_ptr<End> end_;                   // null: to be found
   std::optional<base::Instant> unsafe_since_;  // nothing can be restored from here on: the end is unknown, or a base is missing
   std::optional<LineId> newest_line_;          // at the place
-  std::unique_ptr<ForeignTimeline> stranger_;         // null: none was met
+  std::unique_ptr<ForeignTimeline> stranger_;  // null: none was met
   bool busy_ = false;                          // the desk has a piece, or looks for the end
   BaseOrders orders_;
   std::shared_ptr<Merger> merger_;  // the desk's; null: none of this line yet

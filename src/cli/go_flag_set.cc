@@ -22,7 +22,7 @@ std::string_view name_in(std::string_view word) {
   return word.substr(0, word.find('='));
 }
 
-Parsed unknown_flag(std::string_view word) {
+Parsed undefined_flag(std::string_view word) {
   const std::string_view name = name_in(word);
   if (name.empty() || name[0] == '-') return failed("bad flag syntax: " + std::string(word));
   if (name == "help" || name == "h") return Parsed{GoFlagSet::Outcome::kHelp};
@@ -49,7 +49,7 @@ Parsed GoFlagSet::parse(std::span<const std::string> arguments) {
   std::vector<KnownFlag> known;
   for (const auto& [name, flag] : flags_) known.push_back({name, 0, flag.is_boolean});
   Arguments read = read_arguments(known, arguments, Dashes::kGo, PlainWords::kLast);
-  if (!read.unknown.empty()) return unknown_flag(read.unknown);
+  if (!read.unknown.empty()) return undefined_flag(read.unknown);
   for (const Arguments::Value& value : read.values) {
     const KnownFlag& flag = known[value.flag];
     const Status done = set(flag.name, value.text);

@@ -10,7 +10,7 @@ namespace {
 constexpr size_t kShortWord = 4;
 constexpr size_t kWordMax = 100;  // nobody mistypes a longer one
 
-char lower(char c) { return static_cast<char>(std::tolower(static_cast<unsigned char>(c))); }
+char lower_char(char c) { return static_cast<char>(std::tolower(static_cast<unsigned char>(c))); }
 
 // Two neighbours changed places, which is one slip and not two.
 bool swapped(std::string_view a, std::string_view b) {
@@ -28,7 +28,7 @@ size_t edit_distance(std::string_view a, std::string_view b) {
   for (size_t i = 1; i <= a.size(); ++i) {
     size_t diagonal = std::exchange(row[0], i);
     for (size_t j = 1; j <= b.size(); ++j) {
-      const size_t changed = diagonal + (lower(a[i - 1]) == lower(b[j - 1]) ? 0 : 1);
+      const size_t changed = diagonal + (lower_char(a[i - 1]) == lower_char(b[j - 1]) ? 0 : 1);
       diagonal = std::exchange(row[j], std::min({row[j] + 1, row[j - 1] + 1, changed}));
     }
   }

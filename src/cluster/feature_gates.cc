@@ -29,7 +29,7 @@ constexpr std::array<FeatureSpec, kFeatures + 2> kSpecs{{{"CompactHashCheck", kA
                                                          {"AllAlpha", kAlpha, false},
                                                          {"AllBeta", kBeta, false}}};
 
-Status invalid(std::string text) { return Status(Code::kInvalidArgument, std::move(text)); }
+Status invalid_gate(std::string text) { return Status(Code::kInvalidArgument, std::move(text)); }
 
 }  // namespace
 
@@ -44,11 +44,11 @@ Status FeatureGates::set(std::string_view text) {
     if (pair.empty()) continue;
     const size_t equals = pair.find('=');
     const std::string name(base::trimmed(pair.substr(0, equals)));
-    if (equals == std::string_view::npos) return invalid("missing bool value for " + name);
+    if (equals == std::string_view::npos) return invalid_gate("missing bool value for " + name);
     const std::string value(base::trimmed(pair.substr(equals + 1)));
     const Result<bool> on = base::flags::parse_bool(value);
     if (!on.ok()) {
-      return invalid("invalid value of " + name + "=" + value + ", err: strconv.ParseBool: parsing " +
+      return invalid_gate("invalid value of " + name + "=" + value + ", err: strconv.ParseBool: parsing " +
                      base::flags::quote(value) + ": invalid syntax");
     }
     pairs[name] = *on;
@@ -56,7 +56,7 @@ Status FeatureGates::set(std::string_view text) {
   std::map<size_t, bool> wanted;
   for (const auto& [name, on] : pairs) {
     const auto row = std::find_if(kSpecs.begin(), kSpecs.end(), [&](const FeatureSpec& s) { return s.name == name; });
-    if (row == kSpecs.end()) return invalid("unrecognized feature gate: " + name);
+    if (row == kSpecs.end()) return invalid_gate("unrecognized feature gate: " + name);
     wanted[static_cast<size_t>(row - kSpecs.begin())] = on;
   }
   for (const auto& [index, on] : wanted) said_[index] = on;

@@ -34,7 +34,7 @@ using base::Status;
 constexpr std::string_view kFailed = "failed to join discovery cluster (";
 constexpr auto kHttpTimeout = std::chrono::seconds(5);
 
-Status invalid(std::string text) { return Status(Code::kInvalidArgument, std::move(text)); }
+Status invalid_discovery(std::string text) { return Status(Code::kInvalidArgument, std::move(text)); }
 
 void pause(base::Duration how_long) {
   asio::io_context loop{1};
@@ -136,12 +136,12 @@ Result<Discovered> discover_by_srv(const cluster::Config& config, Founding found
   }
   if (!errors.empty()) base::log::warn("failed to resolve during SRV discovery", {{"error", errors}});
   constexpr std::string_view kDoing = "error setting up initial cluster: ";
-  if (cluster.empty()) return invalid(std::string(kDoing) + errors);
+  if (cluster.empty()) return invalid_discovery(std::string(kDoing) + errors);
   const Result<net::UrlsMap> members = net::parse_urls_map(cluster);
-  if (!members.ok()) return invalid(std::string(kDoing) + std::string(members.status().text()));
+  if (!members.ok()) return invalid_discovery(std::string(kDoing) + std::string(members.status().text()));
   if (founding == Founding::kJoins && !members->contains(config.name)) {
-    return invalid(std::string(kDoing) + "cannot find local etcd member " + base::flags::quote(config.name) +
-                   " in SRV records");
+    return invalid_discovery(std::string(kDoing) + "cannot find local etcd member " + base::flags::quote(config.name) +
+                             " in SRV records");
   }
   const auto resolve = [](const std::string& host_port) {
     return ask_dns<std::string>([&](net::Dns& dns) { return resolve_by(dns, host_port); });
@@ -181,7 +181,7 @@ class EtcdRegistry final : public Registry {
     Result<std::unique_ptr<client::Client>> client = client::Client::open(loop_, clock_, std::move(config));
     if (!client.ok()) {
       const std::string why(client.status().text());
-      return why.find("invalid user ID or password") != std::string::npos ? invalid(why) : client.status();
+      return why.find("invalid user ID or password") != std::string::npos ? invalid_discovery(why) : client.status();
     }
     client_ = std::move(*client);
     return {};
@@ -276,14 +276,14 @@ class ProxyDialer final : public peer::Dialer {
 };
 
 Result<peer::PeerUrl> with_port(const net::Url& url, const std::string& told) {
-  if (url.scheme != "http" && url.scheme != "https") return invalid("unsupported protocol scheme in " + told);
+  if (url.scheme != "http" && url.scheme != "https") return invalid_discovery("unsupported protocol scheme in " + told);
   std::string authority = url.host;
   if (url.port().empty()) {
     if (authority.ends_with(':')) authority.pop_back();
     authority += url.scheme == "http" ? ":80" : ":443";
   }
   const std::optional<peer::PeerUrl> parsed = peer::parse_peer_url(url.scheme + "://" + authority);
-  if (!parsed) return invalid("no host in " + told);
+  if (!parsed) return invalid_discovery("no host in " + told);
   return *parsed;
 }
 
@@ -315,7 +315,8 @@ class HttpRegistry final : public Registry {
 
   Result<std::vector<Founder>> founders() override {
     const Result<nlohmann::json> node = ask("GET", "", "");
-    if (!node.ok()) return node.status().code() == Code::kNotFound ? invalid("discovery: token not found") : node.status();
+    if (!node.ok())
+      return node.status().code() == Code::kNotFound ? invalid_discovery("discovery: token not found") : node.status();
     std::vector<Founder> out;
     const auto nodes = node->find("nodes");
     if (nodes == node->end() || !nodes->is_array()) return out;
@@ -343,7 +344,7 @@ class HttpRegistry final : public Registry {
     const Result<peer::PeerUrl> proxy = url.ok() ? with_port(*url, text) : url.status();
     if (!proxy.ok() || proxy->is_tls()) {
       const std::string why(proxy.ok() ? "connections to it are made in clear text" : proxy.status().text());
-      return invalid("invalid proxy address " + base::flags::quote(text) + ": " + why);
+      return invalid_discovery("invalid proxy address " + base::flags::quote(text) + ": " + why);
     }
     base::log::info("running proxy with discovery", {{"proxy-url", url->text}});
     const std::string authorization = rpc::proxy_authorization(url->userinfo);
@@ -381,7 +382,7 @@ class HttpRegistry final : public Registry {
     if (!answer.ok()) {
       const bool no_http =
           answer.status().code() == Code::kInvalidArgument || answer.status().code() == Code::kResourceExhausted;
-      return no_http ? invalid("discovery: bad discovery endpoint") : answer.status();
+      return no_http ? invalid_discovery("discovery: bad discovery endpoint") : answer.status();
     }
     const nlohmann::json body = nlohmann::json::parse(answer->body, nullptr, false);
     const bool good = answer->status == 200 || answer->status == 201;
@@ -390,12 +391,12 @@ class HttpRegistry final : public Registry {
     if (body.is_object() && part != body.end() && !good && part->is_number_integer()) {
       const int64_t code = part->get<int64_t>();
       if (code == 100) return Status(Code::kNotFound, "Key not found");
-      if (code == 105) return invalid("discovery: found duplicate id");
+      if (code == 105) return invalid_discovery("discovery: found duplicate id");
       const std::string why = std::to_string(code) + ": " + text(body, "message") + " (" + text(body, "cause") + ")";
-      return code == 300 || code == 301 ? Status(Code::kUnavailable, why) : invalid(why);
+      return code == 300 || code == 301 ? Status(Code::kUnavailable, why) : invalid_discovery(why);
     }
     if (answer->status >= 500) return Status(Code::kUnavailable, "the service answers " + std::to_string(answer->status));
-    return invalid("discovery: bad discovery endpoint");
+    return invalid_discovery("discovery: bad discovery endpoint");
   }
 
   peer::PeerUrl address_;
@@ -424,11 +425,12 @@ Result<std::string> join(const cluster::Config& config, const std::string& id, F
 
 Result<Discovered> discover(const cluster::Config& config, Founding founding) {
   if (!config.discovery_srv.empty()) return discover_by_srv(config, founding);
-  if (config.existing_cluster) return invalid("discovery URL should not be set when joining existing initial cluster");
+  if (config.existing_cluster)
+    return invalid_discovery("discovery URL should not be set when joining existing initial cluster");
   const std::string& token = config.discovery.endpoints.empty() ? config.discovery.v2_url : config.discovery.token;
   const base::NodeId self = cluster::member_id(net::texts(config.advertise_peer_urls), token);
   Result<std::string> cluster = join(config, base::hex(self.value()), founding);
-  if (!cluster.ok()) return invalid(std::string(kFailed) + std::string(cluster.status().text()) + ")");
+  if (!cluster.ok()) return invalid_discovery(std::string(kFailed) + std::string(cluster.status().text()) + ")");
   return Discovered{std::move(*cluster), token, nullptr};
 }
 

@@ -41,7 +41,7 @@ constexpr size_t kRevisionBytes = 17;
 constexpr std::string_view kUnfinished = ".restoring";  // behind the names of what is being made
 constexpr int64_t kBumpedRevisionMax = INT64_MAX / 2;   // as many are left to write to
 
-Status invalid(std::string text) { return Status(Code::kInvalidArgument, std::move(text)); }
+Status invalid_restore(std::string text) { return Status(Code::kInvalidArgument, std::move(text)); }
 
 std::string quoted(const std::string& text) { return '"' + text + '"'; }
 
@@ -112,7 +112,7 @@ class Unfinished {
 
 Status check_digest(io::File& file, uint64_t size, bool skip, const Progress& progress) {
   const bool has = has_digest(size);
-  if (!has && !skip) return invalid("snapshot missing hash but --skip-hash-check=false");
+  if (!has && !skip) return invalid_restore("snapshot missing hash but --skip-hash-check=false");
   if (skip) return {};
   Sha256 digest;
   std::string buffer(kReadBytes, '\0');
@@ -120,7 +120,7 @@ Status check_digest(io::File& file, uint64_t size, bool skip, const Progress& pr
   for (uint64_t at = 0; at < end;) {
     Result<size_t> n = file.read_at(at, buffer.data(), static_cast<size_t>(std::min<uint64_t>(kReadBytes, end - at)));
     if (!n.ok()) return n.status();
-    if (*n == 0) return invalid("unexpected EOF");
+    if (*n == 0) return invalid_restore("unexpected EOF");
     digest.add(std::string_view(buffer).substr(0, *n));
     at += *n;
     if (progress) progress(at, 2 * size);
@@ -282,7 +282,7 @@ Status write_store(io::Disk& disk, const std::string& dir, const RestoreOptions&
   if (options.mark_compacted && options.bump_revision > 0) {
     const int64_t latest = old->latest_revision;
     if (options.bump_revision > static_cast<uint64_t>(kBumpedRevisionMax - std::min(latest, kBumpedRevisionMax))) {
-      return invalid("--bump-revision " + std::to_string(options.bump_revision) + " leaves no revisions to write to");
+      return invalid_restore("--bump-revision " + std::to_string(options.bump_revision) + " leaves no revisions to write to");
     }
     const int64_t bumped = latest + static_cast<int64_t>(options.bump_revision);
     base::log::info("bumping latest revision",
@@ -360,9 +360,10 @@ std::string place_of_log(const RestoreOptions& options) {
 
 Status check_target(io::Disk& disk, const RestoreOptions& options) {
   Result<bool> empty = is_empty_or_missing(disk, options.data_dir);
-  if (!empty.ok() || !*empty) return invalid("data-dir " + quoted(options.data_dir) + " not empty or could not be read");
+  if (!empty.ok() || !*empty)
+    return invalid_restore("data-dir " + quoted(options.data_dir) + " not empty or could not be read");
   Result<bool> wal_there = io::exists(disk, options.wal_dir);
-  if (!wal_there.ok() || *wal_there) return invalid("wal-dir " + quoted(options.wal_dir) + " exists");
+  if (!wal_there.ok() || *wal_there) return invalid_restore("wal-dir " + quoted(options.wal_dir) + " exists");
   return {};
 }
 

@@ -284,7 +284,7 @@ void Salvage::add_rows(const KnownRows& known) {
   for (const std::string& key : erased) remains_->add_row(key, std::nullopt);
   for (const auto& [key, value] : known.rows) {
     const auto rows = std::find_if(lost.begin(), lost.end(),
-                                   [&key = key](const storage::LostRows& one) { return key >= one.from && key <= one.to; });
+                                   [&key](const storage::LostRows& one) { return key >= one.from && key <= one.to; });
     wire::KeyValue pair;
     if (there.contains(key) || rows == lost.end() || !wire::parse(value, pair)) continue;
     remains_->add_row(key, value);

@@ -30,7 +30,7 @@ Status for_each_row(storage::EngineIterator& row, Bucket bucket, const Visit& vi
   return row.valid() ? Status() : row.status();
 }
 
-uint64_t number(std::string_view value) { return value.size() == sizeof(uint64_t) ? base::load_be64(value.data()) : 0; }
+uint64_t load_number(std::string_view value) { return value.size() == sizeof(uint64_t) ? base::load_be64(value.data()) : 0; }
 
 Visit collect_ids(std::set<base::NodeId>& into) {
   return [&into](std::string_view key, std::string_view) {
@@ -38,7 +38,7 @@ Visit collect_ids(std::set<base::NodeId>& into) {
   };
 }
 
-Status refused(std::string text) { return Status(Code::kFailedPrecondition, std::move(text)); }
+Status refused_store(std::string text) { return Status(Code::kFailedPrecondition, std::move(text)); }
 
 }  // namespace
 
@@ -55,9 +55,9 @@ Result<StoreHead> read_store_head(const storage::Engine& engine) {
       {Bucket::kMembersRemoved, collect_ids(head.removed)},
       {Bucket::kMeta,
        [&](std::string_view key, std::string_view value) {
-         if (key == "consistent_index") head.index = base::Index(number(value));
+         if (key == "consistent_index") head.index = base::Index(load_number(value));
          if (key == "confState") head.has_conf_state = true;
-         if (key == "term") head.term = base::Term(number(value));
+         if (key == "term") head.term = base::Term(load_number(value));
          if (key == "storageVersion") head.storage_version = value;
          if (key == kInstallingRow) head.is_installing = true;
        }},
@@ -72,16 +72,16 @@ Status check_versions(const StoreHead& head) {
   const MinorVersion ours = *parse_minor_version(cluster::kVersion);
   const std::optional<MinorVersion> storage = parse_minor_version(head.storage_version);
   if (!head.storage_version.empty() && !storage) {
-    return refused("the storage version \"" + head.storage_version + "\" is no version");
+    return refused_store("the storage version \"" + head.storage_version + "\" is no version");
   }
   Status unsupported;
   if (storage && storage->major != ours.major) {
     base::log::error("Changing major storage version is not supported",
                      {{"storage-version", storage->text()}, {"target-storage-version", ours.text()}});
-    unsupported = refused("changing major storage version is not supported");
+    unsupported = refused_store("changing major storage version is not supported");
   } else if (storage && (*storage > ours || *storage < kOldestStorage)) {
     const MinorVersion unknown = *storage > ours ? *storage : MinorVersion{storage->major, storage->minor + 1};
-    unsupported = refused("version \"" + unknown.text() + "\" is not supported");
+    unsupported = refused_store("version \"" + unknown.text() + "\" is not supported");
   }
   if (!unsupported.ok()) {
     base::log::error("Failed to validate schema", {{"error", unsupported}});
@@ -93,7 +93,7 @@ Status check_versions(const StoreHead& head) {
   base::log::write(base::log::Level::kPanic, kTooLow,
                    {{"current-server-version", ours.text()},
                     {"determined-cluster-version", cluster->text().substr(0, cluster->text().rfind('.'))}});
-  return refused(kTooLow);
+  return refused_store(kTooLow);
 }
 
 }  // namespace datadir

@@ -33,11 +33,11 @@ constexpr size_t kIdlePerClassMax = 2048;  // kept for reuse; more go back to ma
 
 // In front of every pooled block. Since malloc's addresses are multiples of 16, those behind a header are not, which tells the
 // two kinds apart: the large blocks of a session have none, or each would be of malloc's next size. nghttp2 needs 8.
-struct Header {
+struct BlockHeader {
   uint32_t size_class;
   uint32_t bytes;  // that follow
 };
-static_assert(sizeof(Header) == 8 && alignof(std::max_align_t) == 16);
+static_assert(sizeof(BlockHeader) == 8 && alignof(std::max_align_t) == 16);
 
 struct Idle {
   Idle* next;
@@ -52,8 +52,8 @@ class Pool {
   }
 
   void* take(size_t bytes) {
-    if (bytes > kStepBytes * kClasses - sizeof(Header)) return std::malloc(bytes);
-    const size_t size_class = (bytes + sizeof(Header) + kStepBytes - 1) / kStepBytes - 1;
+    if (bytes > kStepBytes * kClasses - sizeof(BlockHeader)) return std::malloc(bytes);
+    const size_t size_class = (bytes + sizeof(BlockHeader) + kStepBytes - 1) / kStepBytes - 1;
     void* memory = lists_[size_class];
     if (memory != nullptr) {
       lists_[size_class] = lists_[size_class]->next;
@@ -61,16 +61,16 @@ class Pool {
     } else if (memory = std::malloc((size_class + 1) * kStepBytes); memory == nullptr) {
       return nullptr;
     }
-    auto* header = static_cast<Header*>(memory);
+    auto* header = static_cast<BlockHeader*>(memory);
     header->size_class = static_cast<uint32_t>(size_class);
-    header->bytes = static_cast<uint32_t>((size_class + 1) * kStepBytes - sizeof(Header));
+    header->bytes = static_cast<uint32_t>((size_class + 1) * kStepBytes - sizeof(BlockHeader));
     return header + 1;
   }
 
   void give(void* block) {
     if (block == nullptr) return;
     if (!is_pooled(block)) return std::free(block);
-    Header* header = header_of(block);
+    BlockHeader* header = header_of(block);
     const size_t size_class = header->size_class;
     if (idle_[size_class] >= kIdlePerClassMax) return std::free(header);
     ++idle_[size_class];
@@ -91,7 +91,7 @@ class Pool {
   }
 
  private:
-  static Header* header_of(void* block) { return static_cast<Header*>(block) - 1; }
+  static BlockHeader* header_of(void* block) { return static_cast<BlockHeader*>(block) - 1; }
   static bool is_pooled(void* block) { return reinterpret_cast<uintptr_t>(block) % alignof(std::max_align_t) != 0; }
 
   std::array<Idle*, kClasses> lists_{};

@@ -41,10 +41,12 @@ bool at_least_3_6(const std::string& version) {
 
 // What is in the log must parse: it did when it was proposed.
 template <class Message>
-bool read(std::string_view bytes, Message* out) {
+bool parse_request(std::string_view bytes, Message* out) {
   return out->ParseFromArray(bytes.data(), static_cast<int>(bytes.size()));
 }
-Outcome malformed() { return {Status(Code::kInternal, "etcdserver: the log entry holds a malformed request"), 0, {}}; }
+Outcome malformed_lease_request() {
+  return {Status(Code::kInternal, "etcdserver: the log entry holds a malformed request"), 0, {}};
+}
 
 lease::Options lessor_options(const cluster::Config& config) {
   lease::Options options;
@@ -114,7 +116,7 @@ bool Leases::may_work() const { return lessor_.is_primary() && !node_.stopping()
 
 Outcome Leases::grant(std::string_view body) {
   etcdserverpb::LeaseGrantRequest request;
-  if (!read(body, &request)) return malformed();
+  if (!parse_request(body, &request)) return malformed_lease_request();
   Result<int64_t> granted = lessor_.grant(LeaseId(request.id()), request.ttl(), node_.environment().loop.clock().now());
   if (!granted.ok()) return {granted.status(), 0, {}};
   node_.metrics().lease_granted.add();
@@ -129,7 +131,7 @@ Outcome Leases::grant(std::string_view body) {
 // The keys and the row go in one commit of the engine: one entry, one batch.
 Outcome Leases::revoke(std::string_view body) {
   etcdserverpb::LeaseRevokeRequest request;
-  if (!read(body, &request)) return malformed();
+  if (!parse_request(body, &request)) return malformed_lease_request();
   const LeaseId id(request.id());
   if (!lessor_.exists(id)) return {lease_not_found(), 0, {}};
   mvcc::Store::WriteTxn txn(node_.store());
@@ -154,7 +156,7 @@ Outcome Leases::revoke(std::string_view body) {
 
 Outcome Leases::checkpoint(std::string_view body) {
   etcdserverpb::LeaseCheckpointRequest request;
-  if (!read(body, &request)) return malformed();
+  if (!parse_request(body, &request)) return malformed_lease_request();
   const Instant now = node_.environment().loop.clock().now();
   for (const etcdserverpb::LeaseCheckpoint& one : request.checkpoints()) {
     lessor_.checkpoint(LeaseId(one.id()), one.remaining_ttl(), now);

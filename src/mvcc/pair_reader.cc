@@ -14,9 +14,9 @@ using base::Result;
 using base::Status;
 
 namespace {
-constexpr int64_t kNearRevisions = 64;  // rows this close are likely to be in one table of the engine
-constexpr size_t kFirstRunPairs = 2;    // twice as many are asked for at first,
-constexpr size_t kRunPairs = 32;        // and so many at most
+constexpr int64_t kSameTableRevisions = 64;  // rows this close are likely to be in one table of the engine
+constexpr size_t kFirstRunPairs = 2;         // twice as many are asked for at first,
+constexpr size_t kRunPairs = 32;             // and so many at most
 }  // namespace
 
 PairReader::PairReader(const storage::View& view) : view_(view) {}
@@ -25,7 +25,7 @@ PairReader::~PairReader() = default;
 Result<bool> PairReader::find(Revision revision) {
   const RowKey key(revision, false);
   const int64_t last = std::exchange(last_, revision).main;
-  is_alone_ = std::abs(revision.main - last) > kNearRevisions;
+  is_alone_ = std::abs(revision.main - last) > kSameTableRevisions;
   if (is_alone_) return view_.get(key.view(), &alone_);
   if (rows_ == nullptr) rows_ = view_.iterate_outlines();  // of rows that are passed over no value is needed
   if (rows_->find(key.view())) return true;

@@ -31,7 +31,7 @@ using Nested = std::unique_ptr<TxnRequest>;
 
 constexpr int64_t kPutOverheadBytes = 256;
 constexpr int64_t kLeaseBytes = 64;
-constexpr std::string_view kOpenEnd("\0", 1);
+constexpr std::string_view kUnboundedEnd("\0", 1);
 
 Status check(const RangeRequest& request) {
   if (request.key.empty()) return errors::empty_key();
@@ -179,7 +179,7 @@ class Touched {
 bool deleted_then_read(const std::vector<RequestOp>& ops, std::optional<std::string_view>* deleted_from) {
   for (const RequestOp& op : ops) {
     if (const auto* remove = std::get_if<DeleteRangeRequest>(&op)) {
-      if (remove->range_end == kOpenEnd) *deleted_from = std::min(deleted_from->value_or(remove->key), remove->key);
+      if (remove->range_end == kUnboundedEnd) *deleted_from = std::min(deleted_from->value_or(remove->key), remove->key);
     } else if (const auto* put = std::get_if<PutRequest>(&op)) {
       if ((put->ignore_value || put->ignore_lease) && *deleted_from && put->key >= **deleted_from) return true;
     } else if (const auto* nested = std::get_if<Nested>(&op)) {

@@ -7,7 +7,8 @@ namespace net {
 
 asio::execution_context::id ReadinessProbe::id;
 
-ReadinessProbe::ReadinessProbe(asio::execution_context& loop) : asio::execution_context::service(loop), set_(::epoll_create1(EPOLL_CLOEXEC)) {}
+ReadinessProbe::ReadinessProbe(asio::execution_context& loop)
+    : asio::execution_context::service(loop), set_(::epoll_create1(EPOLL_CLOEXEC)) {}
 
 ReadinessProbe::~ReadinessProbe() {
   if (set_ >= 0) ::close(set_);

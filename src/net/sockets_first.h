@@ -1,5 +1,5 @@
-// Posts work behind the sockets that are ready. Asio runs a posted handler before the socket events that its next poll finds, so
-// a small request would wait for all posted work. Posting twice lets those events go first.
+// Posts work behind the sockets that are ready. Asio runs a posted handler before the socket events that its next poll finds,
+// so a small request would wait for all posted work. Posting twice lets those events go first.
 //
 //   posted as usual    turn 1: work posted    turn 2: WORK  r r      r: a request that arrived during turn 1
 //   sockets first      turn 1: work posted    turn 2: r r            turn 3: WORK

@@ -1,5 +1,5 @@
-// Measures the turns of an event loop. A turn is what runs between two polls of the sockets, so a request that arrives meanwhile
-// waits for its end.
+// Measures the turns of an event loop. A turn is what runs between two polls of the sockets, so a request that arrives
+// meanwhile waits for its end.
 //
 // Asio does not report its polls. Instead, each place where work enters the loop calls note_work(). The first call of a turn
 // starts the clock and posts a marker, which Asio runs right after its next poll and which stops the clock.

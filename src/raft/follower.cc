@@ -13,7 +13,7 @@ using base::Status;
 
 namespace {
 
-Status dropped() { return {Code::kUnavailable, std::string(kProposalDropped)}; }
+Status not_forwarded() { return {Code::kUnavailable, std::string(kProposalDropped)}; }
 
 // A leader's entries follow one another from behind `m.index` on, in terms that never fall and never pass its own.
 bool well_formed(const Message& m) {
@@ -34,7 +34,7 @@ Status Raft::step_candidate(Message&& m) {
   switch (m.type) {
     case MessageType::kProp:
       log_line(LogLevel::kInfo, id_, " no leader at term ", term_, "; dropping proposal");
-      return dropped();
+      return not_forwarded();
     case MessageType::kApp:
       become_follower(m.term, m.from);
       handle_append(std::move(m));
@@ -80,11 +80,11 @@ Status Raft::step_candidate(Message&& m) {
 Status Raft::forward_proposal(Message&& m) {
   if (leader_ == kNoNode) {
     log_line(LogLevel::kInfo, id_, " no leader at term ", term_, "; dropping proposal");
-    return dropped();
+    return not_forwarded();
   }
   if (disable_proposal_forwarding_) {
     log_line(LogLevel::kInfo, id_, " not forwarding to leader ", leader_, " at term ", term_, "; dropping proposal");
-    return dropped();
+    return not_forwarded();
   }
   m.to = leader_;
   m.term = Term{};

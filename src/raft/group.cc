@@ -14,27 +14,27 @@ namespace {
 
 Status refused(std::string text) { return {Code::kFailedPrecondition, std::move(text)}; }
 
-std::string decimal(NodeId id) { return std::to_string(id.value()); }
+std::string id_text(NodeId id) { return std::to_string(id.value()); }
 
 // What both the input and the result of a change must keep.
 Status check(const Members& members) {
   const GroupConfig& config = members.config;
   for (const NodeSet& ids : {config.voters.all(), config.learners, config.learners_next}) {
     for (const NodeId id : ids) {
-      if (members.progress.count(id) == 0) return refused("no progress for " + decimal(id));
+      if (members.progress.count(id) == 0) return refused("no progress for " + id_text(id));
     }
   }
   for (const NodeId id : config.learners_next) {
-    if (!config.voters.outgoing.contains(id)) return refused(decimal(id) + " is in LearnersNext, but not Voters[1]");
+    if (!config.voters.outgoing.contains(id)) return refused(id_text(id) + " is in LearnersNext, but not Voters[1]");
     if (members.progress.at(id).is_learner) {
-      return refused(decimal(id) + " is in LearnersNext, but is already marked as learner");
+      return refused(id_text(id) + " is in LearnersNext, but is already marked as learner");
     }
   }
   for (const NodeId id : config.learners) {
-    if (config.voters.outgoing.contains(id)) return refused(decimal(id) + " is in Learners and Voters[1]");
-    if (config.voters.incoming.contains(id)) return refused(decimal(id) + " is in Learners and Voters[0]");
+    if (config.voters.outgoing.contains(id)) return refused(id_text(id) + " is in Learners and Voters[1]");
+    if (config.voters.incoming.contains(id)) return refused(id_text(id) + " is in Learners and Voters[0]");
     if (!members.progress.at(id).is_learner) {
-      return refused(decimal(id) + " is in Learners, but is not marked as learner");
+      return refused(id_text(id) + " is in Learners, but is not marked as learner");
     }
   }
   if (!config.voters.joint()) {

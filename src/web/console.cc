@@ -12,7 +12,7 @@ constexpr std::string_view kPolicy =
     "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; base-uri 'none'; "
     "form-action 'none'; frame-ancestors 'none'; require-trusted-types-for 'script'; trusted-types 'none'";
 
-void add_guards(rpc::Metadata& headers) {
+void add_console_headers(rpc::Metadata& headers) {
   headers.append("Content-Security-Policy", kPolicy);
   headers.append("X-Frame-Options", "DENY");
   headers.append("X-Content-Type-Options", "nosniff");
@@ -25,7 +25,7 @@ void add_guards(rpc::Metadata& headers) {
 
 void Console::serve(std::shared_ptr<rpc::HttpCall> call, Target target, rpc::Metadata headers) const {
   const rpc::HttpRequest& request = call->request();
-  add_guards(headers);
+  add_console_headers(headers);
   const std::string path = target.path.substr(kConsoleRoot.size());
   if (path.starts_with("v3/")) {
     if (request.headers.find("x-etcd-console").empty() || request.upgrade) {

@@ -271,7 +271,7 @@ class GatewaySocket : public std::enable_shared_from_this<GatewaySocket> {
 };
 
 // gorilla/websocket's answer to a handshake that is none.
-void refuse(rpc::HttpCall& call, int status) {
+void refuse_upgrade(rpc::HttpCall& call, int status) {
   rpc::HttpResponse response = plain_error(status, status == 405 ? "Method Not Allowed" : "Bad Request");
   response.headers.add("Sec-Websocket-Version", "13");
   call.finish(std::move(response));
@@ -284,7 +284,7 @@ void serve_gateway_socket(asio::any_io_executor executor, rpc::LocalCalls& calls
                           bool by_certificate) {
   const rpc::HttpRequest& request = call->request();
   const std::optional<std::string> accept = http1::websocket_accept(request.headers.find("sec-websocket-key"));
-  if (request.headers.find("sec-websocket-version") != "13" || !accept) return refuse(*call, 400);
+  if (request.headers.find("sec-websocket-version") != "13" || !accept) return refuse_upgrade(*call, 400);
   rpc::Metadata headers;
   headers.add("Upgrade", "websocket");
   headers.add("Connection", "Upgrade");

@@ -19,8 +19,8 @@ namespace web {
 class PeerPort {
  public:
   // All outlive it. `receiver` null: databases are refused.
-  PeerPort(asio::io_context& loop, const base::Clock& clock, peer::HttpTransport& transport, member::SnapshotReceiver* receiver)
-      : loop_(loop), clock_(clock), transport_(transport), receiver_(receiver) {}
+  PeerPort(const base::Clock& clock, peer::HttpTransport& transport, member::SnapshotReceiver* receiver)
+      : clock_(clock), transport_(transport), receiver_(receiver) {}
 
   // False: not one of ours.
   bool serve(const std::shared_ptr<rpc::HttpCall>& call);
@@ -36,7 +36,6 @@ class PeerPort {
   rpc::Metadata headers() const;
   rpc::Metadata stream_headers() const;
 
-  asio::io_context& loop_;
   const base::Clock& clock_;
   peer::HttpTransport& transport_;
   member::SnapshotReceiver* const receiver_;

@@ -272,8 +272,8 @@ void V2Keys::list_members(const Question& question, std::string_view below) cons
 
 void V2Keys::serve_keys(Question question, const Target& target) {
   const rpc::HttpRequest& asked = question.call->request();
-  constexpr std::string_view kMethods[] = {"HEAD", "GET", "PUT", "POST", "DELETE"};
-  if (std::ranges::find(kMethods, asked.method) == std::end(kMethods)) {
+  constexpr std::string_view kV2Methods[] = {"HEAD", "GET", "PUT", "POST", "DELETE"};
+  if (std::ranges::find(kV2Methods, asked.method) == std::end(kV2Methods)) {
     return finish_with(*question.call, question.cors, method_not_allowed("HEAD,GET,PUT,POST,DELETE"));
   }
   Request& request = question.request;

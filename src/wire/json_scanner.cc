@@ -6,8 +6,8 @@ namespace wire {
 namespace {
 
 bool is_space(char c) { return c == ' ' || c == '\t' || c == '\r' || c == '\n'; }
-bool is_digit(char c) { return c >= '0' && c <= '9'; }
-bool is_hex(char c) { return is_digit(c) || (c >= 'a' && c <= 'f') || (c >= 'A' && c <= 'F'); }
+bool is_decimal_digit(char c) { return c >= '0' && c <= '9'; }
+bool is_hex(char c) { return is_decimal_digit(c) || (c >= 'a' && c <= 'f') || (c >= 'A' && c <= 'F'); }
 
 // The byte as Go prints it: taken for a Latin-1 character, in single quotes.
 std::string quote_char(char c) {
@@ -109,7 +109,7 @@ bool JsonScanner::begin_value(char c) {
       literal_name_ = "null";
       break;
     default:
-      if (!is_digit(c)) return fail(c, "looking for beginning of value");
+      if (!is_decimal_digit(c)) return fail(c, "looking for beginning of value");
       step_ = Step::kDigits;
       return true;
   }
@@ -183,11 +183,11 @@ bool JsonScanner::take(char c) {
       if (--hex_left_ == 0) step_ = Step::kInString;
       return true;
     case Step::kMinus:
-      if (!is_digit(c)) return fail(c, "in numeric literal");
+      if (!is_decimal_digit(c)) return fail(c, "in numeric literal");
       step_ = c == '0' ? Step::kZero : Step::kDigits;
       return true;
     case Step::kDigits:
-      if (is_digit(c)) return true;
+      if (is_decimal_digit(c)) return true;
       [[fallthrough]];
     case Step::kZero:
       if (c == '.') {
@@ -199,11 +199,11 @@ bool JsonScanner::take(char c) {
       }
       return true;
     case Step::kPoint:
-      if (!is_digit(c)) return fail(c, "after decimal point in numeric literal");
+      if (!is_decimal_digit(c)) return fail(c, "after decimal point in numeric literal");
       step_ = Step::kFraction;
       return true;
     case Step::kFraction:
-      if (is_digit(c)) return true;
+      if (is_decimal_digit(c)) return true;
       if (c != 'e' && c != 'E') return end_value(c);
       step_ = Step::kExponent;
       return true;
@@ -214,11 +214,11 @@ bool JsonScanner::take(char c) {
       }
       [[fallthrough]];
     case Step::kExponentSign:
-      if (!is_digit(c)) return fail(c, "in exponent of numeric literal");
+      if (!is_decimal_digit(c)) return fail(c, "in exponent of numeric literal");
       step_ = Step::kExponentDigits;
       return true;
     case Step::kExponentDigits:
-      return is_digit(c) || end_value(c);
+      return is_decimal_digit(c) || end_value(c);
     case Step::kLiteral:
       if (c != *literal_) {
         return fail(c, "in literal " + std::string(literal_name_) + " (expecting '" + std::string(1, *literal_) + "')");

@@ -12,10 +12,10 @@ using base::NodeId;
 using base::Term;
 using base::varint_size;
 
-constexpr int kDepth = 8;  // Message > Snapshot > SnapshotMetadata > ConfState
+constexpr int kMessageDepth = 8;  // Message > Snapshot > SnapshotMetadata > ConfState
 
 // Field numbers are all below 16: a tag is one byte.
-size_t number_size(uint64_t value) { return value == 0 ? 0 : 1 + varint_size(value); }
+size_t varint_field_size(uint64_t value) { return value == 0 ? 0 : 1 + varint_size(value); }
 size_t framed_size(size_t size) { return 1 + varint_size(size) + size; }
 size_t bytes_size(std::string_view bytes) { return bytes.empty() ? 0 : framed_size(bytes.size()); }
 void put_number(std::string& out, uint32_t field, uint64_t value) {
@@ -46,19 +46,20 @@ void put_ids(std::string& out, uint32_t field, const std::vector<NodeId>& ids) {
   }
 }
 
-size_t size_of(const base::ConfState& state) {
+size_t encoded_size(const base::ConfState& state) {
   return ids_size(state.voters) + ids_size(state.learners) + ids_size(state.voters_outgoing) + ids_size(state.learners_next) +
          2;
 }
 size_t metadata_size(const RaftSnapshot& snapshot) {
-  return framed_size(size_of(snapshot.conf_state)) + number_size(snapshot.index.value()) + number_size(snapshot.term.value());
+  return framed_size(encoded_size(snapshot.conf_state)) + varint_field_size(snapshot.index.value()) +
+         varint_field_size(snapshot.term.value());
 }
-size_t size_of(const RaftSnapshot& snapshot) { return bytes_size(snapshot.data) + framed_size(metadata_size(snapshot)); }
+size_t encoded_size(const RaftSnapshot& snapshot) { return bytes_size(snapshot.data) + framed_size(metadata_size(snapshot)); }
 
 void append(const RaftSnapshot& snapshot, std::string& out) {
   put_bytes(out, 1, snapshot.data);
   put_head(out, 2, metadata_size(snapshot));
-  put_head(out, 1, size_of(snapshot.conf_state));
+  put_head(out, 1, encoded_size(snapshot.conf_state));
   put_ids(out, 1, snapshot.conf_state.voters);
   put_ids(out, 2, snapshot.conf_state.learners);
   put_ids(out, 3, snapshot.conf_state.voters_outgoing);
@@ -228,7 +229,7 @@ bool read_message(Reader& in, RaftMessage& m) {
 }  // namespace
 
 size_t encoded_size(const RaftEntry& entry) {
-  return number_size(entry.type) + number_size(entry.term.value()) + number_size(entry.index.value()) +
+  return varint_field_size(entry.type) + varint_field_size(entry.term.value()) + varint_field_size(entry.index.value()) +
          bytes_size(entry.payload());
 }
 
@@ -240,12 +241,12 @@ void append_entry(const RaftEntry& entry, std::string& out) {
 }
 
 size_t encoded_size(const RaftMessage& m) {
-  size_t size = number_size(static_cast<uint32_t>(m.type)) + number_size(m.to.value()) + number_size(m.from.value()) +
-                number_size(m.term.value()) + number_size(m.log_term.value()) + number_size(m.index.value()) +
-                number_size(m.commit.value()) + (m.reject ? 2 : 0) + number_size(m.reject_hint.value()) +
-                bytes_size(m.context) + number_size(m.vote.value());
+  size_t size = varint_field_size(static_cast<uint32_t>(m.type)) + varint_field_size(m.to.value()) +
+                varint_field_size(m.from.value()) + varint_field_size(m.term.value()) + varint_field_size(m.log_term.value()) +
+                varint_field_size(m.index.value()) + varint_field_size(m.commit.value()) + (m.reject ? 2 : 0) +
+                varint_field_size(m.reject_hint.value()) + bytes_size(m.context) + varint_field_size(m.vote.value());
   for (const RaftEntry& entry : m.entries) size += framed_size(encoded_size(entry));
-  if (m.snapshot != nullptr) size += framed_size(size_of(*m.snapshot));
+  if (m.snapshot != nullptr) size += framed_size(encoded_size(*m.snapshot));
   return size;
 }
 
@@ -263,7 +264,7 @@ void append_message(const RaftMessage& m, std::string& out) {
   }
   put_number(out, 8, m.commit.value());
   if (m.snapshot != nullptr) {
-    put_head(out, 9, size_of(*m.snapshot));
+    put_head(out, 9, encoded_size(*m.snapshot));
     append(*m.snapshot, out);
   }
   put_number(out, 10, m.reject ? 1 : 0);
@@ -273,14 +274,14 @@ void append_message(const RaftMessage& m, std::string& out) {
 }
 
 std::optional<RaftEntry> decode_raft_entry(std::string_view bytes) {
-  Reader in(bytes, kDepth);
+  Reader in(bytes, kMessageDepth);
   RaftEntry entry;
   if (!read_entry(in, entry)) return std::nullopt;
   return entry;
 }
 
 std::optional<RaftMessage> decode_raft_message(std::string_view bytes) {
-  Reader in(bytes, kDepth);
+  Reader in(bytes, kMessageDepth);
   RaftMessage message;
   if (!read_message(in, message)) return std::nullopt;
   return message;

@@ -128,8 +128,9 @@ class Machine {
 
  private:
   void wait(const bool& done) {
-    for (uint64_t i = 0; !done; ++i) {
-      if (i == kStepsMax || !loop_.step()) stop("the member stands still");
+    uint64_t steps = 0;
+    while (!done) {
+      if (steps++ == kStepsMax || !loop_.step()) stop("the member stands still");
     }
   }
 

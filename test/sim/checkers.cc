@@ -153,7 +153,7 @@ std::vector<std::string> values_of(const Operation& operation) {
   return values;
 }
 
-std::string name_of(const Operation& operation) {
+std::string operation_name(const Operation& operation) {
   return "client " + to_string(operation.client) + ", op " + to_string(static_cast<uint32_t>(operation.op)) + " at revision " +
          to_string(operation.revision) + ": ";
 }
@@ -202,23 +202,24 @@ std::string check_operations(const Oracle& oracle, const std::vector<Operation>&
         const int64_t at = oracle.revision_of(value);
         if (at == 0) continue;
         if (operation.outcome == Operation::kRefused)
-          return name_of(operation) + "was refused, and happened: " + operation.error;
-        if (oracle.at(at)->first_applied < operation.call) return name_of(operation) + "happened before it was asked for";
+          return operation_name(operation) + "was refused, and happened: " + operation.error;
+        if (oracle.at(at)->first_applied < operation.call)
+          return operation_name(operation) + "happened before it was asked for";
       }
       continue;
     }
     bool wrote = false;
     const std::string wrong = check_answered(oracle, operation, &wrote);
-    if (!wrong.empty()) return name_of(operation) + wrong;
-    if (wrote && !owned.insert(operation.revision).second) return name_of(operation) + "two writes own one revision";
+    if (!wrong.empty()) return operation_name(operation) + wrong;
+    if (wrote && !owned.insert(operation.revision).second) return operation_name(operation) + "two writes own one revision";
     const Transaction* transaction = oracle.at(operation.revision);
     if (transaction != nullptr && transaction->first_applied > operation.end) {
-      return name_of(operation) + "answered before its revision was";
+      return operation_name(operation) + "answered before its revision was";
     }
     if (read && !operation.linearizable) continue;
     // More than a client can know: what some member has applied is committed, and ReadIndex asks for no less.
     if (operation.revision < operation.applied + (wrote ? 1 : 0)) {
-      return name_of(operation) + "began when revision " + to_string(operation.applied) + " was applied somewhere";
+      return operation_name(operation) + "began when revision " + to_string(operation.applied) + " was applied somewhere";
     }
     marks.push_back({operation.call, false, &operation, wrote});
     marks.push_back({operation.end, true, &operation, wrote});
@@ -235,7 +236,8 @@ std::string check_operations(const Oracle& oracle, const std::vector<Operation>&
     }
     const int64_t least = floor[mark.operation] + (mark.wrote ? 1 : 0);
     if (mark.operation->revision < least) {
-      return name_of(*mark.operation) + "began after something at revision " + to_string(floor[mark.operation]) + " had ended";
+      return operation_name(*mark.operation) + "began after something at revision " + to_string(floor[mark.operation]) +
+             " had ended";
     }
     known = std::max(known, mark.operation->revision);
   }

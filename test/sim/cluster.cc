@@ -29,9 +29,9 @@ namespace {
 
 constexpr size_t kStoryLinesMax = 4000;
 constexpr uint64_t kSmallSegmentBytes = 32 << 10;
-constexpr size_t kLongValueBytes = 5;
-constexpr uint64_t kValueFileBytes = 16 << 10;
-constexpr member::IndexOptions kSmallIndex{20, 5, 3};
+constexpr size_t kClusterLongValueBytes = 5;
+constexpr uint64_t kClusterValueFileBytes = 16 << 10;
+constexpr member::IndexOptions kClusterIndex{20, 5, 3};
 constexpr base::Duration kSupervisorPause = 1s;
 constexpr std::string_view kNobodyToAsk = "could not retrieve cluster information";
 constexpr uint64_t kDamagedBytesMax = 8 << 20;  // from the beginning of a file
@@ -478,9 +478,9 @@ Cluster::Cluster(uint64_t seed, size_t members, bool varied, bool keeps_log)
   // Every second story has segments that are full soon.
   if (varied && seed % 2 == 0) datadir::set_wal_segment_bytes_for_test(kSmallSegmentBytes);
   // Every third keeps most values apart.
-  if (varied && seed % 3 == 0) datadir::set_long_values_for_test(kLongValueBytes, kValueFileBytes);
+  if (varied && seed % 3 == 0) datadir::set_long_values_for_test(kClusterLongValueBytes, kClusterValueFileBytes);
   // All that are varied write their index every few rows.
-  if (varied) member::set_index_options_for_test(kSmallIndex);
+  if (varied) member::set_index_options_for_test(kClusterIndex);
   network_.set_on_sent([this](NodeId from, const wire::RaftMessage& message) { sent(from, message); });
   world_.set_on_stopped([this](World::Owner owner, const MemberStopped& stopped) { on_stopped(owner, stopped); });
   std::string initial;

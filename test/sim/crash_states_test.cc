@@ -70,9 +70,9 @@ cluster::Config config() {
   return config;
 }
 
-class Machine final : public sim::SimMember {
+class CrashMachine final : public sim::SimMember {
  public:
-  explicit Machine(uint64_t seed, cluster::Config config = ::config()) : SimMember(std::move(config), seed) {}
+  explicit CrashMachine(uint64_t seed, cluster::Config config = ::config()) : SimMember(std::move(config), seed) {}
 
   // Starts on an empty disk and works until its power fails in the middle of change number `cut`, or until the end.
   // False: the run has no such change.
@@ -189,7 +189,7 @@ std::vector<std::pair<std::string, Choice>> choices(size_t pieces) {
   return all;
 }
 
-void check(Machine& machine, const Acknowledged& history) {
+void check(CrashMachine& machine, const Acknowledged& history) {
   const int64_t current = machine.node().store().current_revision();
   if (!history.puts.empty()) REQUIRE(current >= history.puts.rbegin()->first);
   const int64_t compacted = machine.node().store().compact_revision();
@@ -214,7 +214,7 @@ TEST_CASE("crash states: from each state that a cut may leave, a member starts w
   for (uint64_t cut = only == UINT64_MAX ? 0 : only;; cut += stride) {
     CAPTURE(cut);
     Acknowledged history;
-    Machine machine(kSeed);
+    CrashMachine machine(kSeed);
     const bool was_cut = machine.run(cut, history);
     const std::unique_ptr<io::MemDisk> left = machine.take_disk();
     const size_t pieces = count_pieces(*left);
@@ -224,7 +224,7 @@ TEST_CASE("crash states: from each state that a cut may leave, a member starts w
       CAPTURE(name);
       const std::unique_ptr<io::MemDisk> disk = left->clone();
       size_t piece = 0;
-      disk->power_cut([&piece, &choice = choice] { return choice(piece++); });
+      disk->power_cut([&piece, &choice] { return choice(piece++); });
       const Status booted = machine.boot_on(*disk);
       REQUIRE_MESSAGE(booted.ok(), booted.to_string());
       check(machine, history);
@@ -267,7 +267,7 @@ TEST_CASE("crash states: a restore that is cut off leaves all of the target or n
   Acknowledged history;
   std::string saved;
   {
-    Machine machine(kSeed);
+    CrashMachine machine(kSeed);
     REQUIRE(machine.run(UINT64_MAX, history) == false);
     saved = machine.saved();
   }
@@ -284,7 +284,7 @@ TEST_CASE("crash states: a restore that is cut off leaves all of the target or n
       CAPTURE(name);
       const std::unique_ptr<io::MemDisk> disk = left->clone();
       size_t piece = 0;
-      disk->power_cut([&piece, &choice = choice] { return choice(piece++); });
+      disk->power_cut([&piece, &choice] { return choice(piece++); });
       const base::Result<bool> there = io::exists(*disk, "/target/member");
       REQUIRE(there.ok());
       whole += *there;
@@ -293,7 +293,7 @@ TEST_CASE("crash states: a restore that is cut off leaves all of the target or n
         const Status again = restore(*disk);
         REQUIRE_MESSAGE(again.ok(), again.to_string());
       }
-      Machine machine(kSeed, config_of_target());
+      CrashMachine machine(kSeed, config_of_target());
       const Status booted = machine.boot_on(*disk);
       REQUIRE_MESSAGE(booted.ok(), booted.to_string());
       check(machine, history);

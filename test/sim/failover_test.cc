@@ -18,15 +18,15 @@ using base::Duration;
 using sim::Machine;
 using namespace std::chrono_literals;
 
-constexpr Duration kReadyWithin = 20s;
-constexpr Duration kPatience = 6s;  // less than the servers': what is lost between two leaders is not answered in time
+constexpr Duration kFailoverReadyWithin = 20s;
+constexpr Duration kFailoverPatience = 6s;  // less than the servers': what is lost between two leaders is not answered in time
 
 class Trial {
  public:
   explicit Trial(uint64_t seed) : cluster(seed, 3) {
     base::log::set_level(base::log::Level::kPanic);
     cluster.start_all();
-    REQUIRE(cluster.world().run_while_not(kReadyWithin, [this] { return agreed(); }));
+    REQUIRE(cluster.world().run_while_not(kFailoverReadyWithin, [this] { return agreed(); }));
     cluster.world().run_for(1s);
     REQUIRE(agreed());
   }
@@ -47,7 +47,7 @@ class Trial {
         [&machine, bytes = request.SerializeAsString()](member::Node&, sim::Cluster::Reply reply) {
           sim::serve(machine, wire::Op::kPut, bytes, std::move(reply));
         },
-        kPatience, [this](const sim::Answer& answer) { ++(answer.kind == sim::Answer::kOk ? done : failed); });
+        kFailoverPatience, [this](const sim::Answer& answer) { ++(answer.kind == sim::Answer::kOk ? done : failed); });
   }
 
   sim::Cluster cluster;
@@ -101,11 +101,11 @@ TEST_CASE("failover: reads that were under way when the leader died, or come whi
             [&machine, bytes = range.SerializeAsString()](member::Node&, sim::Cluster::Reply reply) {
               sim::serve(*machine, wire::Op::kRange, bytes, std::move(reply));
             },
-            kPatience, [&answered](const sim::Answer& answer) { answered += answer.kind == sim::Answer::kOk ? 1 : 0; });
+            kFailoverPatience, [&answered](const sim::Answer& answer) { answered += answer.kind == sim::Answer::kOk ? 1 : 0; });
       }
       trial.cluster.world().run_for(500us);
     }
-    REQUIRE(trial.cluster.world().run_while_not(kReadyWithin, [&trial] { return trial.agreed(); }));
+    REQUIRE(trial.cluster.world().run_while_not(kFailoverReadyWithin, [&trial] { return trial.agreed(); }));
     trial.cluster.world().run_for(1s);
     CHECK(answered == asked);
   }
@@ -118,7 +118,7 @@ TEST_CASE("failover: a member that founds a cluster alone is elected once") {
     sim::Cluster cluster(seed, 1);
     cluster.machines()[0]->set_slowness(20, 1);  // the vote for itself takes a while to be durable
     cluster.start_all();
-    REQUIRE(cluster.world().run_while_not(kReadyWithin, [&cluster] { return cluster.leader() != nullptr; }));
+    REQUIRE(cluster.world().run_while_not(kFailoverReadyWithin, [&cluster] { return cluster.leader() != nullptr; }));
     CHECK(cluster.leader()->node().term() == base::Term(2));  // 1 is that of the entries that name the members
   }
 }
@@ -136,7 +136,7 @@ TEST_CASE("failover: who believes a living leader gone disturbs nobody and finds
       trial.put(leader);
       trial.cluster.world().run_for(700ms);
     }
-    trial.cluster.world().run_for(kPatience);
+    trial.cluster.world().run_for(kFailoverPatience);
     CHECK(trial.cluster.leader() == &leader);
     CHECK(leader.node().term() == term);
     CHECK(trial.agreed());
@@ -159,7 +159,7 @@ TEST_CASE("failover: while the leadership is handed over every request is answer
       for (const auto& machine : trial.cluster.machines()) trial.put(*machine);
       trial.cluster.world().run_for(500us);
     }
-    trial.cluster.world().run_for(kPatience);
+    trial.cluster.world().run_for(kFailoverPatience);
     CHECK(handed_over);
     CHECK(trial.cluster.leader() != before);
     CHECK(trial.failed == 0);
@@ -184,7 +184,7 @@ TEST_CASE("failover: a leader that stops while the others do does not wait for o
     for (const auto& machine : trial.cluster.machines()) {
       if (machine.get() != &leader) machine->kill();
     }
-    REQUIRE(trial.cluster.world().run_while_not(kPatience, [&] { return over; }));
+    REQUIRE(trial.cluster.world().run_while_not(kFailoverPatience, [&] { return over; }));
     CHECK(trial.cluster.world().now() - stopped < 1s);
     CHECK((refused || trial.cluster.leader() != &leader));
   }
@@ -229,9 +229,10 @@ TEST_CASE("failover: a leader that was removed reads nothing old while the one t
   base::log::set_level(base::log::Level::kPanic);
   sim::Cluster cluster(3, 2);
   cluster.start_all();
-  REQUIRE(cluster.world().run_while_not(
-      kReadyWithin, [&] { return cluster.leader() != nullptr && cluster.machine(0).serves() && cluster.machine(1).serves(); }));
-  cluster.world().run_for(2 * kPatience);  // Connections count when they have lasted.
+  REQUIRE(cluster.world().run_while_not(kFailoverReadyWithin, [&] {
+    return cluster.leader() != nullptr && cluster.machine(0).serves() && cluster.machine(1).serves();
+  }));
+  cluster.world().run_for(2 * kFailoverPatience);  // Connections count when they have lasted.
   Machine& removed = *cluster.leader();
   Machine& left = cluster.machine(1 - removed.number());
   cluster.at_once(removed, [](member::Node& node) {
@@ -249,7 +250,7 @@ TEST_CASE("failover: a leader that was removed reads nothing old while the one t
         [&machine, op, bytes = request.SerializeAsString()](member::Node&, sim::Cluster::Reply reply) {
           sim::serve(machine, op, bytes, std::move(reply));
         },
-        kPatience, [revision](const sim::Answer& answer) { *revision = answer.revision; });
+        kFailoverPatience, [revision](const sim::Answer& answer) { *revision = answer.revision; });
     cluster.world().run_for(100ms);
     return *revision;
   };
@@ -278,7 +279,7 @@ TEST_CASE("failover: a leader that stood still renews no lease before a quorum s
         [body = grant.SerializeAsString()](member::Node& node, const sim::Cluster::Reply& reply) {
           node.propose_own(wire::Op::kLeaseGrant, body, std::make_unique<sim::ReplyWaiter>(reply));
         },
-        kPatience, [&granted](const sim::Answer& answer) { granted = answer.kind == sim::Answer::kOk; });
+        kFailoverPatience, [&granted](const sim::Answer& answer) { granted = answer.kind == sim::Answer::kOk; });
     REQUIRE(trial.cluster.world().run_while_not(2s, [&granted] { return granted; }));
     leader.pause();
     for (const auto& other : trial.cluster.machines()) {
@@ -294,7 +295,7 @@ TEST_CASE("failover: a leader that stood still renews no lease before a quorum s
             node.leases().renew(base::LeaseId(77),
                                 [reply](const base::Result<int64_t>& ttl) { reply(ttl.status(), ttl.ok() ? *ttl : 0, {}); });
           },
-          kPatience, [&answered](const sim::Answer& answer) { answered |= answer.kind == sim::Answer::kOk; });
+          kFailoverPatience, [&answered](const sim::Answer& answer) { answered |= answer.kind == sim::Answer::kOk; });
     };
     renew();
     trial.cluster.world().run_for(10ms);
@@ -309,6 +310,6 @@ TEST_CASE("failover: a leader that stood still renews no lease before a quorum s
     REQUIRE(trial.cluster.world().run_while_not(10s, [&trial] { return trial.agreed(); }));
     answered = false;
     renew();
-    CHECK(trial.cluster.world().run_while_not(kPatience, [&answered] { return answered; }));
+    CHECK(trial.cluster.world().run_while_not(kFailoverPatience, [&answered] { return answered; }));
   }
 }

@@ -18,7 +18,7 @@ using base::Instant;
 using base::LeaseId;
 using namespace std::chrono_literals;
 
-constexpr int kCutsPerSeed = 5;
+constexpr int kLeaseCutsPerSeed = 5;
 constexpr int64_t kLeasesMax = 50;
 // The look after ends, the log's sync and the apply of the revokes that come together.
 constexpr Duration kLateMax = 200ms;
@@ -170,13 +170,13 @@ class Holder final : public sim::SimMember {
   size_t renewed_ = 0;
 };
 
-size_t run_seed(uint64_t seed) {
+size_t run_lease_seed(uint64_t seed) {
   CAPTURE(seed);
   Holder member(seed);
   const base::Status booted = member.boot();
   REQUIRE_MESSAGE(booted.ok(), booted.to_string());
   const Duration longest = seed % 2 == 0 ? Duration(1500s) : Duration(60s);
-  for (int cut = 0; cut < kCutsPerSeed; ++cut) {
+  for (int cut = 0; cut < kLeaseCutsPerSeed; ++cut) {
     CAPTURE(cut);
     member.run(Duration(static_cast<int64_t>(member.rng().below(static_cast<uint64_t>(longest.count())))));
     member.restart();
@@ -191,10 +191,10 @@ size_t run_seed(uint64_t seed) {
 TEST_CASE("power cuts: no lease ends early, nor late beyond a bound, nor comes back") {
   base::log::set_level(base::log::Level::kError);
   const char* one = std::getenv("SEED");
-  if (one != nullptr) return (void)run_seed(std::strtoull(one, nullptr, 10));
+  if (one != nullptr) return (void)run_lease_seed(std::strtoull(one, nullptr, 10));
   const char* many = std::getenv("SEEDS");
   const uint64_t seeds = many != nullptr ? std::strtoull(many, nullptr, 10) : 40;
   size_t ended = 0;
-  for (uint64_t seed = 1; seed <= seeds; ++seed) ended += run_seed(seed);
+  for (uint64_t seed = 1; seed <= seeds; ++seed) ended += run_lease_seed(seed);
   CHECK(ended > 10 * seeds);
 }

@@ -17,11 +17,11 @@ using namespace std::chrono_literals;
 
 namespace {
 
-constexpr Duration kLook = 2ms;
+constexpr Duration kPlotPoll = 2ms;
 constexpr size_t kBigValueBytes = 600 << 10;  // more than goes with others into one message
 constexpr int kBigValuesOfAnInstallation = 20;
 
-std::string name_of(const Machine& machine) { return "member " + std::to_string(machine.number()); }
+std::string machine_name(const Machine& machine) { return "member " + std::to_string(machine.number()); }
 
 }  // namespace
 
@@ -67,8 +67,8 @@ void Plots::after(Duration span, Step step) {
 void Plots::when(std::function<bool()> condition, Duration limit, Step step) {
   if (condition()) return step();
   if (limit <= Duration(0)) return finish();
-  after(kLook, [this, condition = std::move(condition), limit, step = std::move(step)]() mutable {
-    when(std::move(condition), limit - kLook, std::move(step));
+  after(kPlotPoll, [this, condition = std::move(condition), limit, step = std::move(step)]() mutable {
+    when(std::move(condition), limit - kPlotPoll, std::move(step));
   });
 }
 
@@ -96,7 +96,7 @@ void Plots::apart(const std::vector<Machine*>& side, const std::vector<Machine*>
 
 void Plots::cut_power(Machine& machine) {
   if (!machine.up()) return;
-  cluster_.tell(name_of(machine) + " loses power");
+  cluster_.tell(machine_name(machine) + " loses power");
   machine.cut_power();
 }
 
@@ -174,7 +174,7 @@ void Plots::two_votes() {
   const std::vector<Machine*> far(others.begin(), half);
   std::vector<Machine*> near(half, others.end());
   near.push_back(leader);
-  begin("two votes of " + name_of(middle));
+  begin("two votes of " + machine_name(middle));
   apart(far, near, true);
   apart({&middle}, near, true);
   trap(
@@ -214,7 +214,7 @@ void Plots::figure_eight() {
     if (machine->node().is_learner()) return;
   }
   Machine& first = *leader;
-  begin("figure 8 from " + name_of(first));
+  begin("figure 8 from " + machine_name(first));
   std::vector<Machine*> others = all;
   std::erase(others, &first);
   apart({&first}, others, true);
@@ -286,7 +286,7 @@ void Plots::power_in_an_installation() {
   if (leader == nullptr) return;
   std::erase(all, leader);
   Machine& late = *all[rng().below(all.size())];
-  begin("power in an installation at " + name_of(late));
+  begin("power in an installation at " + machine_name(late));
   const base::Index was = late.node().applied_index();
   cut_power(late);
   // More than fits into one write of the engine, now and then: then there is a half.
@@ -317,7 +317,7 @@ void Plots::power_in_an_installation() {
 void Plots::deposed_leader() {
   Machine* leader = cluster_.leader();
   if (!has(Fault::kCuts) || leader == nullptr || cluster_.members().size() < 3) return;
-  begin(name_of(*leader) + " is cut off and asked");
+  begin(machine_name(*leader) + " is cut off and asked");
   if (act_ % 2 == 0 || !has(Fault::kTransfers)) return ask_cut_off(*leader, {});
   // The second time that it leads, and with company, but too little of it: nothing of the first time may count.
   std::vector<Machine*> voters, company;
@@ -366,7 +366,7 @@ void Plots::lead(Machine& from, Machine& to) {
 void Plots::stale_commit() {
   Machine* leader = cluster_.leader();
   if (!has(Fault::kCuts) || !has(Fault::kSlowDisk) || leader == nullptr || cluster_.members().size() < 3) return;
-  begin(name_of(*leader) + " is cut off when its followers have acknowledged, and disks are slow");
+  begin(machine_name(*leader) + " is cut off when its followers have acknowledged, and disks are slow");
   std::vector<Machine*> others = cluster_.members();
   std::erase(others, leader);
   trap(

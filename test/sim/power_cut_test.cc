@@ -15,8 +15,8 @@ namespace {
 using base::Status;
 
 constexpr int kCutsPerSeed = 6;
-constexpr int kInFlightMax = 20;
-constexpr int kKeys = 30;
+constexpr int kPutsInFlightMax = 20;
+constexpr int kPowerCutKeys = 30;
 
 // What one run of the member did, as its clients saw it.
 struct History {
@@ -26,9 +26,9 @@ struct History {
   uint64_t proposed = 0;
 };
 
-class PutWaiter final : public member::Waiter {
+class PowerCutPutWaiter final : public member::Waiter {
  public:
-  PutWaiter(History& history, int& in_flight, std::string key, std::string value)
+  PowerCutPutWaiter(History& history, int& in_flight, std::string key, std::string value)
       : history_(history), in_flight_(in_flight), key_(std::move(key)), value_(std::move(value)) {}
   void done(member::Outcome outcome) override {
     --in_flight_;
@@ -43,9 +43,9 @@ class PutWaiter final : public member::Waiter {
   const std::string key_, value_;
 };
 
-class CompactWaiter final : public member::Waiter {
+class PowerCutCompactWaiter final : public member::Waiter {
  public:
-  CompactWaiter(History& history, int64_t revision) : history_(history), revision_(revision) {}
+  PowerCutCompactWaiter(History& history, int64_t revision) : history_(history), revision_(revision) {}
   void done(member::Outcome outcome) override {
     if (outcome.status.ok()) history_.compacted = std::max(history_.compacted, revision_);
   }
@@ -55,9 +55,9 @@ class CompactWaiter final : public member::Waiter {
   const int64_t revision_;
 };
 
-class Machine final : public sim::SimMember {
+class PowerCutMachine final : public sim::SimMember {
  public:
-  explicit Machine(uint64_t seed) : SimMember(sim::small_config(), seed) {}
+  explicit PowerCutMachine(uint64_t seed) : SimMember(sim::small_config(), seed) {}
 
   // Load until `events` have happened, or the power fails in the middle of a write.
   void load(History& history, uint64_t events) {
@@ -65,7 +65,7 @@ class Machine final : public sim::SimMember {
     if (rng_.one_in(2)) disk_.lose_power_after(rng_.below(200));
     until_power_fails([&] {
       for (uint64_t i = 0; i < events && !disk_.lost_power(); ++i) {
-        if (in_flight < kInFlightMax && rng_.below(3) > 0) put(history, in_flight);
+        if (in_flight < kPutsInFlightMax && rng_.below(3) > 0) put(history, in_flight);
         if (rng_.one_in(200) && node_->store().current_revision() > 5) compact(history);
         if (!loop_->step()) break;
       }
@@ -74,14 +74,15 @@ class Machine final : public sim::SimMember {
 
  private:
   void put(History& history, int& in_flight) {
-    const std::string key = "key" + std::to_string(rng_.below(kKeys));
+    const std::string key = "key" + std::to_string(rng_.below(kPowerCutKeys));
     std::string value = "v" + std::to_string(++history.proposed);
     value.resize(value.size() + rng_.below(400), '.');
     wire::PutRequest request;
     request.key = key;
     request.value = value;
     ++in_flight;
-    node_->propose_own(wire::Op::kPut, wire::encode(request), std::make_unique<PutWaiter>(history, in_flight, key, value));
+    node_->propose_own(wire::Op::kPut, wire::encode(request),
+                       std::make_unique<PowerCutPutWaiter>(history, in_flight, key, value));
   }
 
   void compact(History& history) {
@@ -89,13 +90,13 @@ class Machine final : public sim::SimMember {
     request.revision = node_->store().current_revision() - static_cast<int64_t>(rng_.below(5));
     history.compaction_proposed = std::max(history.compaction_proposed, request.revision);
     node_->propose_own(wire::Op::kCompaction, wire::encode(request),
-                       std::make_unique<CompactWaiter>(history, request.revision));
+                       std::make_unique<PowerCutCompactWaiter>(history, request.revision));
   }
 };
 
 void run_seed(uint64_t seed) {
   CAPTURE(seed);
-  Machine machine(seed);
+  PowerCutMachine machine(seed);
   Status booted = machine.boot();
   REQUIRE_MESSAGE(booted.ok(), booted.to_string());
   History history;

@@ -18,7 +18,7 @@ namespace {
 constexpr size_t kEntriesMax = 50'000;
 constexpr uint32_t kConfChange = 1, kConfChangeV2 = 2;  // raftpb.EntryType
 
-std::string name_of(NodeId id) { return "member " + base::hex(id.value()); }
+std::string member_name(NodeId id) { return "member " + base::hex(id.value()); }
 std::string number(uint64_t value) { return std::to_string(value); }
 
 }  // namespace
@@ -31,7 +31,7 @@ void RaftWatch::forget(NodeId id) {
 std::string RaftWatch::voted(NodeId voter, Term term, NodeId candidate) {
   const auto [known, fresh] = votes_.emplace(InTerm(voter, term), candidate);
   if (fresh || known->second == candidate) return {};
-  return name_of(voter) + " voted for " + name_of(known->second) + " and for " + name_of(candidate) + " in term " +
+  return member_name(voter) + " voted for " + member_name(known->second) + " and for " + member_name(candidate) + " in term " +
          number(term.value());
 }
 
@@ -39,7 +39,7 @@ std::string RaftWatch::leads(NodeId id, const RaftMessage& message) {
   const Term term = message.term;
   const auto [known, fresh] = leaders_.emplace(term, id);
   if (!fresh && known->second != id) {
-    return name_of(known->second) + " and " + name_of(id) + " lead in term " + number(term.value());
+    return member_name(known->second) + " and " + member_name(id) + " lead in term " + number(term.value());
   }
   // Raft 5.4.2, figure 8: what it found in its log is committed by what it adds, never by itself. It is the message that
   // counts: one that waited for the disk may go out when its sender follows another, who told of more. A heartbeat tells a
@@ -47,7 +47,7 @@ std::string RaftWatch::leads(NodeId id, const RaftMessage& message) {
   if (message.type != RaftMessageType::kApp) return {};
   const auto asked = candidacies_.find({id, term});
   if (asked != candidacies_.end() && message.commit > asked->second.committed && message.commit <= asked->second.last) {
-    return name_of(id) + " committed entry " + number(message.commit.value()) + " of an older term, its own begins at " +
+    return member_name(id) + " committed entry " + number(message.commit.value()) + " of an older term, its own begins at " +
            number(asked->second.last.value() + 1);
   }
   return {};
@@ -70,7 +70,7 @@ std::string RaftWatch::appends(const Sender& sender, const RaftMessage& message)
     Index& before = last_change_[{sender.id, message.term}];
     if (entry.index <= before) continue;
     if (before > sender.applied) {
-      return name_of(sender.id) + " changes the members by entry " + number(entry.index.value()) + " while entry " +
+      return member_name(sender.id) + " changes the members by entry " + number(entry.index.value()) + " while entry " +
              number(before.value()) + " is not applied";
     }
     before = entry.index;

@@ -33,7 +33,7 @@ using sim::Three;
 using wire::Op;
 using namespace std::chrono_literals;
 
-etcdserverpb::PutRequest put_of(const std::string& value) {
+etcdserverpb::PutRequest put_request(const std::string& value) {
   etcdserverpb::PutRequest put;
   put.set_key("key");
   put.set_value(value);
@@ -44,7 +44,7 @@ etcdserverpb::PutRequest put_of(const std::string& value) {
 std::shared_ptr<const std::string> entry_of(uint64_t request_id, size_t value_bytes) {
   wire::RequestHeader header;
   header.id = request_id;
-  const std::string put = put_of(std::string(value_bytes, 'x')).SerializeAsString();
+  const std::string put = put_request(std::string(value_bytes, 'x')).SerializeAsString();
   return std::make_shared<const std::string>(wire::encode_internal_request(header, Op::kPut, put));
 }
 
@@ -63,7 +63,7 @@ TEST_CASE("rules: what an alarm forbids and what it leaves") {
   etcdserverpb::RangeRequest range;
   range.set_key("key");
   etcdserverpb::TxnRequest putting, erasing;
-  *putting.add_success()->mutable_request_put() = put_of("b");
+  *putting.add_success()->mutable_request_put() = put_request("b");
   *erasing.add_failure()->mutable_request_delete_range() = erase;
   etcdserverpb::CompactionRequest compaction;
   compaction.set_revision(2);
@@ -74,12 +74,12 @@ TEST_CASE("rules: what an alarm forbids and what it leaves") {
   };
   for (const bool corrupt : {false, true}) {
     Three group;
-    REQUIRE(group.propose(Op::kPut, put_of("a")).empty());
+    REQUIRE(group.propose(Op::kPut, put_request("a")).empty());
     REQUIRE(group.propose(Op::kLeaseGrant, grant).empty());
     const auto type = corrupt ? etcdserverpb::CORRUPT : etcdserverpb::NOSPACE;
     REQUIRE(group.alarm(etcdserverpb::AlarmRequest::ACTIVATE, type).empty());
     const std::string text = (corrupt ? member::errors::corrupt() : member::errors::no_space()).to_string();
-    const auto put = put_of("c");
+    const auto put = put_request("c");
     for (const Row& row : {Row{Op::kPut, &put, true, true}, Row{Op::kLeaseGrant, &more, true, true},
                            Row{Op::kTxn, &putting, true, true}, Row{Op::kTxn, &erasing, false, true},
                            Row{Op::kRange, &range, false, true}, Row{Op::kDeleteRange, &erase, false, true},
@@ -121,7 +121,7 @@ TEST_CASE("rules: who gets the store of another member has its alarms, no more a
   group.cluster.network().heal();
   group.settle();
   CHECK_FALSE(has(late, member::AlarmType::kNoSpace));
-  CHECK(group.propose(Op::kPut, put_of("x")).empty());
+  CHECK(group.propose(Op::kPut, put_request("x")).empty());
   group.settle();
   CHECK(group.cluster.failure().empty());
 }
@@ -135,7 +135,7 @@ TEST_CASE("rules: room for proposals that wait for a leader is had again when th
   Machine& asked = group.follower();
   const auto ask = [&] {
     for (int i = 0; i < kEach; ++i) {
-      group.ask(asked, Op::kPut, put_of(std::string(kValueBytes, static_cast<char>('a' + i))),
+      group.ask(asked, Op::kPut, put_request(std::string(kValueBytes, static_cast<char>('a' + i))),
                 [&done](const sim::Answer& answer) { done += answer.kind == sim::Answer::kOk ? 1 : 0; });
     }
     group.cluster.world().run_for(50ms);
@@ -159,7 +159,7 @@ TEST_CASE("rules: only so many proposals wait at a member, whoever is beyond hea
   Three group;
   Machine& asked = group.follower();
   group.leave_alone(asked);
-  const std::string body = put_of("x").SerializeAsString(), too_many = member::errors::too_many_requests().to_string();
+  const std::string body = put_request("x").SerializeAsString(), too_many = member::errors::too_many_requests().to_string();
   const auto propose = [&](size_t count) {
     group.at(asked, [&](member::Node& node) {
       for (size_t i = 0; i < count; ++i) {
@@ -186,7 +186,7 @@ TEST_CASE("rules: what a leader cannot commit has a bound, and who comes then he
   Three group;
   Machine& leader = *group.cluster.leader();
   for (const auto& machine : group.cluster.machines()) machine->set_slowness(kStuck, 1);
-  group.ask(leader, Op::kPut, put_of("x"), [](const sim::Answer&) {});
+  group.ask(leader, Op::kPut, put_request("x"), [](const sim::Answer&) {});
   group.cluster.world().run_for(50ms);
   const std::shared_ptr<const std::string> data = entry_of(1, kValueBytes);
   uint64_t taken = 0;
@@ -196,7 +196,7 @@ TEST_CASE("rules: what a leader cannot commit has a bound, and who comes then he
   CHECK(taken >= member::kUncommittedBytesMax - kValueBytes);
   CHECK(taken <= member::kUncommittedBytesMax + kValueBytes);
   REQUIRE(group.cluster.leader() == &leader);
-  group.ask(leader, Op::kPut, put_of("x"), [&error](const sim::Answer& answer) { error = answer.error; });
+  group.ask(leader, Op::kPut, put_request("x"), [&error](const sim::Answer& answer) { error = answer.error; });
   group.cluster.world().run_for(50ms);
   CHECK(error == member::errors::too_many_requests().to_string());
 }
@@ -257,7 +257,7 @@ TEST_CASE("rules: a snapshot of the log says the term of its last entry, also wh
   std::map<uint64_t, uint64_t> snapshots;  // index -> term
   for (int round = 0; round < 40; ++round) {
     for (int i = 0; i < 5; ++i) {
-      REQUIRE(group.propose(Op::kPut, put_of("x")).empty());
+      REQUIRE(group.propose(Op::kPut, put_request("x")).empty());
       group.cluster.world().run_for(10ms);
     }
     Machine& leader = *group.cluster.leader();
@@ -295,7 +295,7 @@ TEST_CASE("rules: the log begins before the last snapshot that it knows of, when
     for (base::Duration left = time; left > base::Duration(0); left -= 2ms) {
       cluster.at_once(machine, [&](member::Node& node) {
         const std::string value = std::to_string(++written) + std::string(kSegmentBytes / 2, 'x');
-        node.propose_own(Op::kPut, put_of(value).SerializeAsString(),
+        node.propose_own(Op::kPut, put_request(value).SerializeAsString(),
                      std::make_unique<sim::ReplyWaiter>([](const Status&, int64_t, const std::string&) {}));
       });
       cluster.world().run_for(2ms);
@@ -412,7 +412,7 @@ TEST_CASE("rules: a vote in a term that is known already is on disk before it le
 
 TEST_CASE("rules: who waits for a compaction hears of it when its rows are off the disk, and waits for no batch") {
   Three group;
-  for (int i = 0; i < 50; ++i) REQUIRE(group.propose(Op::kPut, put_of("value " + std::to_string(i))).empty());
+  for (int i = 0; i < 50; ++i) REQUIRE(group.propose(Op::kPut, put_request("value " + std::to_string(i))).empty());
   group.cluster.world().run_for(1s);
   etcdserverpb::CompactionRequest compaction;
   Machine& leader = *group.cluster.leader();
@@ -421,7 +421,7 @@ TEST_CASE("rules: who waits for a compaction hears of it when its rows are off t
   // Together with writes that have just begun to wait for their batch.
   for (const uint64_t expected_rows : {2, 3}) {
     CAPTURE(expected_rows);
-    REQUIRE(group.propose(Op::kPut, put_of("new")).empty());
+    REQUIRE(group.propose(Op::kPut, put_request("new")).empty());
     const base::Instant asked = group.cluster.world().now();
     base::Instant told = base::Instant::max();
     uint64_t rows = 0, left = 0;
@@ -464,7 +464,7 @@ TEST_CASE("rules: what passes the quota is done, said to be too much, and counts
   std::vector<std::string> said;
   std::vector<bool> told;
   for (int i = 0; i < kWrites; ++i) {
-    etcdserverpb::PutRequest put = put_of(std::string(kValueBytes, static_cast<char>('a' + i)));
+    etcdserverpb::PutRequest put = put_request(std::string(kValueBytes, static_cast<char>('a' + i)));
     put.set_key("key " + std::to_string(i));
     group.ask(*group.cluster.leader(), Op::kPut, put, [&](const sim::Answer& answer) {
       told.push_back(answer.kind == sim::Answer::kOk);
@@ -482,13 +482,13 @@ TEST_CASE("rules: what passes the quota is done, said to be too much, and counts
     CHECK(machine->node().store().current_revision() >= 1 + std::ranges::count(told, true) + 1);
     CHECK(machine->node().store().current_revision() == group.cluster.leader()->node().store().current_revision());
   }
-  CHECK(group.propose(Op::kPut, put_of("x")) == text);
+  CHECK(group.propose(Op::kPut, put_request("x")) == text);
 }
 
 TEST_CASE("rules: a disk that has no room for a defragmentation ends it, and not the member") {
   Three group;
   for (int i = 0; i < 10; ++i) {
-    REQUIRE(group.propose(Op::kPut, put_of(std::string(300'000, static_cast<char>('a' + i)))).empty());
+    REQUIRE(group.propose(Op::kPut, put_request(std::string(300'000, static_cast<char>('a' + i)))).empty());
   }
   Machine& leader = *group.cluster.leader();
   etcdserverpb::CompactionRequest compaction;
@@ -515,14 +515,14 @@ TEST_CASE("rules: an alarm that got lost on its way is raised again by the next 
   for (const auto& machine : group.cluster.machines()) {
     if (machine.get() != &small) group.cluster.network().cut(small.id(), machine->id());
   }
-  REQUIRE(group.propose(Op::kPut, put_of("a")).empty());
+  REQUIRE(group.propose(Op::kPut, put_request("a")).empty());
   REQUIRE(group.cluster.world().run_while_not(kReadyWithin, [&] { return small.node().no_space_proposed(); }));
   REQUIRE(group.cluster.world().run_while_not(kReadyWithin, [&] { return !small.node().no_space_proposed(); }));
   group.cluster.network().heal();
   group.settle();
   group.cluster.world().run_for(kPatience);
   CHECK_FALSE(raised());
-  REQUIRE(group.propose(Op::kPut, put_of("b")).empty());
+  REQUIRE(group.propose(Op::kPut, put_request("b")).empty());
   CHECK(group.cluster.world().run_while_not(kReadyWithin, raised));
   CHECK(*group.cluster.leader()->node().alarms().all().begin() == member::Alarm{small.id(), member::AlarmType::kNoSpace});
 }
@@ -559,7 +559,7 @@ TEST_CASE("rules: a proposal whose time is over is told why, as etcd tells it") 
   };
   const auto ask = [](Three& group, Machine& machine) {
     auto told = std::make_shared<Told>();
-    group.ask(machine, Op::kPut, put_of("x"),
+    group.ask(machine, Op::kPut, put_request("x"),
               [told](const sim::Answer& answer) { told->error = answer.kind == sim::Answer::kOk ? "done" : answer.error; });
     group.cluster.world().run_for(1ms);
     return told;
@@ -645,7 +645,7 @@ TEST_CASE("rules: changes of the members that are applied behind a received snap
   const raft::ConfState three = leader.node().driver().status().config.conf_state();
   late.set_slowness(1, 100'000);  // Its engine gets nothing done, so it soon stops applying.
   while (!late.node().backend().must_wait()) {
-    REQUIRE(group.propose(Op::kPut, put_of(std::string(1 << 20, 'x'))).empty());
+    REQUIRE(group.propose(Op::kPut, put_request(std::string(1 << 20, 'x'))).empty());
     group.cluster.world().run_for(10ms);
   }
   cluster::Member added;

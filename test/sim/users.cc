@@ -14,7 +14,7 @@ using namespace std::chrono_literals;
 namespace {
 
 constexpr std::string_view kBegin = "k", kEnd = "l";  // what the right is to
-constexpr uint64_t kKeys = 8;
+constexpr uint64_t kUserKeys = 8;
 
 std::string auth_path(std::string_view method) { return "/etcdserverpb.Auth/" + std::string(method); }
 
@@ -238,14 +238,14 @@ class UserClient final : public Client {
   void read() {
     etcdserverpb::RangeRequest request;
     request.set_serializable(rng().one_in(2));
-    request.set_key(rng().one_in(2) ? some_key("k", kKeys) : std::string(kBegin));
+    request.set_key(rng().one_in(2) ? some_key("k", kUserKeys) : std::string(kBegin));
     if (request.key() == kBegin) request.set_range_end(std::string(kEnd));
     run(Op::kRange, request.SerializeAsString(), request.serializable());
   }
 
   void put() {
     etcdserverpb::PutRequest request;
-    request.set_key(some_key("k", kKeys));
+    request.set_key(some_key("k", kUserKeys));
     request.set_value(history_.value());
     request.set_prev_kv(rng().one_in(2));
     run(Op::kPut, request.SerializeAsString(), false);

@@ -14,8 +14,8 @@ using base::Code;
 using base::Result;
 using base::Status;
 
-constexpr int64_t kTtlSeconds = 60;
-constexpr base::Duration kRenewInterval = std::chrono::seconds(kTtlSeconds) / 3;
+constexpr int64_t kLockTtlSeconds = 60;
+constexpr base::Duration kRenewInterval = std::chrono::seconds(kLockTtlSeconds) / 3;
 const std::string kName = "stmlock";
 
 class NoLock final : public Locker {
@@ -32,7 +32,7 @@ class Session {
 
   asio::awaitable<Status> open() {
     etcdserverpb::LeaseGrantRequest request;
-    request.set_ttl(kTtlSeconds);
+    request.set_ttl(kLockTtlSeconds);
     etcdserverpb::LeaseGrantResponse response;
     const Status granted = co_await call("/etcdserverpb.Lease/LeaseGrant", request.SerializeAsString(), &response);
     if (!granted.ok()) co_return granted;

@@ -13,7 +13,7 @@ namespace {
 
 constexpr base::Duration kCompactTimeout = std::chrono::seconds(5);
 
-struct Options {
+struct PutOptions {
   LoadFlags load;
   KeyFlags keys;
   bool sequential = false;
@@ -24,7 +24,7 @@ struct Options {
 
 class Puts final : public Workload {
  public:
-  Puts(const Options& options, uint64_t seed) : keys_(options.keys, seed), sequential_(options.sequential) {}
+  Puts(const PutOptions& options, uint64_t seed) : keys_(options.keys, seed), sequential_(options.sequential) {}
   void start(uint32_t client, rpc::Channel& channel, Load& load) override {
     const uint64_t number = sequential_ ? next_++ % keys_.space() : keys_.any();
     channel.unary("/etcdserverpb.KV/Put", keys_.put_request(number), load.call_options(),
@@ -96,7 +96,7 @@ Exit print_hash(const Invocation& invocation, Load& load) {
   return Exit();
 }
 
-Exit run_put(const Invocation& invocation, const Options& options) {
+Exit run_put(const Invocation& invocation, const PutOptions& options) {
   if (const base::Status checked = check(options.keys); !checked.ok()) return fail(kExitError, std::string(checked.text()));
   Load load(invocation, options.load);
   if (Exit exit = load.connect(); exit.code != kExitOk) return exit;
@@ -113,7 +113,7 @@ Exit run_put(const Invocation& invocation, const Options& options) {
 
 std::unique_ptr<Command> make_put_command() {
   auto command = std::make_unique<Command>("put", "Writes keys");
-  Options& options = command->run_with(run_put);
+  PutOptions& options = command->run_with(run_put);
   FlagSet& flags = command->flags();
   flags.add("key-size", &options.keys.key_size, "bytes of a key");
   flags.add("val-size", &options.keys.value_size, "bytes of a value");

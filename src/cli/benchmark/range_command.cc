@@ -14,7 +14,7 @@ namespace {
 constexpr int64_t kPageKeys = 10'000;
 constexpr std::string_view kRange = "/etcdserverpb.KV/Range";
 
-struct Options {
+struct RangeOptions {
   LoadFlags load;
   std::string consistency = "l";
   int64_t limit = 0;
@@ -90,7 +90,7 @@ class StreamedRanges final : public Workload {
   std::string request_;
 };
 
-etcdserverpb::RangeRequest make_request(const Options& options, const std::vector<std::string>& arguments) {
+etcdserverpb::RangeRequest make_request(const RangeOptions& options, const std::vector<std::string>& arguments) {
   etcdserverpb::RangeRequest request;
   if (!arguments.empty()) request.set_key(arguments[0]);
   if (arguments.size() > 1) request.set_range_end(arguments[1]);
@@ -107,7 +107,7 @@ Exit usage(const Invocation& invocation) {
   return Exit{kExitError, ""};
 }
 
-Exit run_range(const Invocation& invocation, const Options& options) {
+Exit run_range(const Invocation& invocation, const RangeOptions& options) {
   const size_t count = invocation.arguments.size();
   if (count > 2 || (count == 0 && !options.prefix)) return usage(invocation);
   if (options.paginate && options.limit > 0) return fail(kExitError, "--paginate and --limit are mutually exclusive");
@@ -138,7 +138,7 @@ Exit run_range(const Invocation& invocation, const Options& options) {
 
 std::unique_ptr<Command> make_range_command() {
   auto command = std::make_unique<Command>("range key [end-range]", "Reads a key or a range of keys");
-  Options& options = command->run_with(run_range);
+  RangeOptions& options = command->run_with(run_range);
   FlagSet& flags = command->flags();
   flags.add("rate", &options.load.rate, "most requests a second (0: no limit)");
   flags.add("total", &options.load.total, "number of requests");

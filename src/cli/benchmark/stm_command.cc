@@ -20,7 +20,7 @@ constexpr int64_t kKeyBytes = 16;
 constexpr int64_t kValueBytesMax = 1 << 30;
 constexpr int64_t kPercent = 100;
 
-struct Options {
+struct StmOptions {
   LoadFlags load;
   std::string isolation = "r", locker = "stm";
   int64_t keys = 1, keys_per_txn = 1, write_percent = 50, value_size = 8;
@@ -29,7 +29,7 @@ struct Options {
 // Transactions that read some keys and write a part of them, each again and again until it goes through.
 class Transactions final : public Workload {
  public:
-  Transactions(const Options& options, Isolation isolation, Load& load, uint64_t seed)
+  Transactions(const StmOptions& options, Isolation isolation, Load& load, uint64_t seed)
       : options_(options), isolation_(isolation), keys_(KeyFlags{kKeyBytes, options.value_size, options.keys}, seed) {
     const uint64_t total = static_cast<uint64_t>(std::max<int64_t>(options.load.total, 0));
     for (uint64_t i = 0; i < load.flags().clients && i < total; ++i) {
@@ -108,13 +108,13 @@ class Transactions final : public Workload {
     co_return base::Status(base::Code::kInternal, "grpc: failed to unmarshal the received message");
   }
 
-  const Options& options_;
+  const StmOptions& options_;
   const Isolation isolation_;
   KeyMaker keys_;
   std::vector<std::unique_ptr<Locker>> lockers_;  // by client
 };
 
-Exit check_options(const Options& options) {
+Exit check_stm_options(const StmOptions& options) {
   const auto wrong = [](const char* what, const std::string& range, int64_t got) {
     return fail(kExitError, "expected " + std::string(what) + range + ", got (" + std::to_string(got) + ")");
   };
@@ -129,8 +129,8 @@ Exit check_options(const Options& options) {
   return Exit();
 }
 
-Exit run_stm(const Invocation& invocation, const Options& options) {
-  if (Exit exit = check_options(options); exit.code != kExitOk) return exit;
+Exit run_stm(const Invocation& invocation, const StmOptions& options) {
+  if (Exit exit = check_stm_options(options); exit.code != kExitOk) return exit;
   Isolation isolation{};
   if (options.isolation == "c") {
     isolation = Isolation::kReadCommitted;
@@ -163,7 +163,7 @@ Exit run_stm(const Invocation& invocation, const Options& options) {
 
 std::unique_ptr<Command> make_stm_command() {
   auto command = std::make_unique<Command>("stm", "Transactions that are tried until nobody else was in between");
-  Options& options = command->run_with(run_stm);
+  StmOptions& options = command->run_with(run_stm);
   FlagSet& flags = command->flags();
   flags.add("isolation", &options.isolation,
             "c: read committed, r: repeatable reads, s: serializable, ss: serializable snapshot");

@@ -12,7 +12,7 @@ namespace {
 enum : size_t { kReads = 0, kWrites = 1 };
 constexpr uint64_t kDice = uint64_t{1} << 32;
 
-struct Options {
+struct TxnMixedOptions {
   LoadFlags load;
   KeyFlags keys;
   std::string end_key, consistency = "l";
@@ -23,7 +23,7 @@ struct Options {
 // Transactions of one read (of all keys, up to the limit) or one put, in the given proportion.
 class MixedTxns final : public Workload {
  public:
-  MixedTxns(const Options& options, uint64_t seed) : keys_(options.keys, seed), random_(seed + 1) {
+  MixedTxns(const TxnMixedOptions& options, uint64_t seed) : keys_(options.keys, seed), random_(seed + 1) {
     const double ratio = options.read_write_ratio;
     read_below_ = static_cast<uint64_t>(ratio / (1 + ratio) * static_cast<double>(kDice));
     etcdserverpb::TxnRequest request;
@@ -68,7 +68,7 @@ class MixedTxns final : public Workload {
   uint64_t count_[2] = {};
 };
 
-Exit run_txn_mixed(const Invocation& invocation, const Options& options) {
+Exit run_txn_mixed(const Invocation& invocation, const TxnMixedOptions& options) {
   if (const base::Status checked = check(options.keys); !checked.ok()) return fail(kExitError, std::string(checked.text()));
   if (!(options.read_write_ratio >= 0)) return fail(kExitError, "expected --rw-ratio not below 0");
   if (options.consistency != "l" && options.consistency != "s") {
@@ -94,7 +94,7 @@ Exit run_txn_mixed(const Invocation& invocation, const Options& options) {
 
 std::unique_ptr<Command> make_txn_mixed_command() {
   auto command = std::make_unique<Command>("txn-mixed key [end-range]", "Reads and writes in transactions");
-  Options& options = command->run_with(run_txn_mixed);
+  TxnMixedOptions& options = command->run_with(run_txn_mixed);
   FlagSet& flags = command->flags();
   flags.add("key-size", &options.keys.key_size, "bytes of a key");
   flags.add("val-size", &options.keys.value_size, "bytes of a value");

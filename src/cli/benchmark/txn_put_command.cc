@@ -9,7 +9,7 @@ namespace {
 
 constexpr int64_t kOpsMax = 1 << 20;
 
-struct Options {
+struct TxnPutOptions {
   LoadFlags load;
   KeyFlags keys;
   int64_t ops = 1;
@@ -18,7 +18,7 @@ struct Options {
 // Transactions of puts, keys in order.
 class TxnPuts final : public Workload {
  public:
-  TxnPuts(const Options& options, uint64_t seed) : keys_(options.keys, seed), ops_(options.ops) {}
+  TxnPuts(const TxnPutOptions& options, uint64_t seed) : keys_(options.keys, seed), ops_(options.ops) {}
   void start(uint32_t client, rpc::Channel& channel, Load& load) override {
     request_.clear_success();
     for (int64_t i = 0; i < ops_; ++i) {
@@ -37,7 +37,7 @@ class TxnPuts final : public Workload {
   etcdserverpb::TxnRequest request_;  // its memory is used again
 };
 
-Exit run_txn_put(const Invocation& invocation, const Options& options) {
+Exit run_txn_put(const Invocation& invocation, const TxnPutOptions& options) {
   if (const base::Status checked = check(options.keys); !checked.ok()) return fail(kExitError, std::string(checked.text()));
   if (options.ops > options.keys.key_space) {
     return fail(kExitError, "expected --txn-ops no larger than --key-space-size, got txn-ops(" + std::to_string(options.ops) +
@@ -59,7 +59,7 @@ Exit run_txn_put(const Invocation& invocation, const Options& options) {
 
 std::unique_ptr<Command> make_txn_put_command() {
   auto command = std::make_unique<Command>("txn-put", "Writes keys in transactions");
-  Options& options = command->run_with(run_txn_put);
+  TxnPutOptions& options = command->run_with(run_txn_put);
   FlagSet& flags = command->flags();
   flags.add("key-size", &options.keys.key_size, "bytes of a key");
   flags.add("val-size", &options.keys.value_size, "bytes of a value");

@@ -19,7 +19,7 @@ constexpr const char* kDetails =
     "Measures how fast watchers are made and how fast events reach them: every watcher watches one of --watched-key-total\n"
     "keys, then clients put these keys.";
 
-struct Options {
+struct WatchOptions {
   int64_t streams = 10, per_stream = 100, watched_keys = 1;
   int64_t put_rate = 0, put_total = 1000;
   int64_t key_size = 32, key_space = 1;
@@ -42,7 +42,7 @@ class WatchedPuts final : public Workload {
   etcdserverpb::PutRequest request_;
 };
 
-std::vector<std::string> make_keys(const Options& options, uint64_t seed) {
+std::vector<std::string> make_keys(const WatchOptions& options, uint64_t seed) {
   KeyMaker maker(KeyFlags{options.key_size, 0, options.key_space}, seed);
   std::vector<std::string> keys;
   for (uint64_t i = 0; i < static_cast<uint64_t>(options.watched_keys); ++i) {
@@ -64,7 +64,7 @@ uint64_t count_events(const std::vector<std::string>& keys, uint64_t watchers, u
   return events;
 }
 
-Exit check_options(const Options& options) {
+Exit check_options(const WatchOptions& options) {
   const base::Status checked = check(KeyFlags{options.key_size, 0, options.key_space});
   if (!checked.ok()) return fail(kExitError, std::string(checked.text()));
   if (options.streams < 1 || options.streams > kStreamsMax || options.per_stream < 0 ||
@@ -78,7 +78,7 @@ Exit check_options(const Options& options) {
   return Exit();
 }
 
-Exit run_watch(const Invocation& invocation, const Options& options) {
+Exit run_watch(const Invocation& invocation, const WatchOptions& options) {
   if (Exit exit = check_options(options); exit.code != kExitOk) return exit;
   LoadFlags flags{.total = options.put_total, .rate = options.put_rate, .has_bar = false};
   Load load(invocation, flags);
@@ -137,7 +137,7 @@ Exit run_watch(const Invocation& invocation, const Options& options) {
 
 std::unique_ptr<Command> make_watch_command() {
   auto command = std::make_unique<Command>("watch", "Makes watchers and sends them events");
-  Options& options = command->run_with(run_watch);
+  WatchOptions& options = command->run_with(run_watch);
   FlagSet& flags = command->flags();
   flags.add("streams", &options.streams, "number of watch streams");
   flags.add("watch-per-stream", &options.per_stream, "watchers on each stream");

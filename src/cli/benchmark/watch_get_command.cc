@@ -10,10 +10,10 @@
 namespace cli::benchmark {
 namespace {
 
-constexpr int64_t kWatchersMax = 100'000'000, kStreamsMax = 1'000'000, kEventsMax = 1'000'000;
+constexpr int64_t kGetWatchersMax = 100'000'000, kGetStreamsMax = 1'000'000, kEventsMax = 1'000'000;
 constexpr const char* kKey = "watchkey";
 
-struct Options {
+struct WatchGetOptions {
   int64_t watchers = 10'000, streams = 1, events = 8;
 };
 
@@ -71,11 +71,11 @@ base::Status write_history(Load& load, int64_t events, int64_t& revision) {
   return base::Status();
 }
 
-Exit run_watch_get(const Invocation& invocation, const Options& options) {
-  if (options.streams < 1 || options.streams > kStreamsMax || options.watchers < 0 || options.watchers > kWatchersMax ||
+Exit run_watch_get(const Invocation& invocation, const WatchGetOptions& options) {
+  if (options.streams < 1 || options.streams > kGetStreamsMax || options.watchers < 0 || options.watchers > kGetWatchersMax ||
       options.events < 0 || options.events > kEventsMax) {
-    return fail(kExitError, "expected --streams from 1 to " + std::to_string(kStreamsMax) + ", --watchers to " +
-                                std::to_string(kWatchersMax) + ", --events to " + std::to_string(kEventsMax));
+    return fail(kExitError, "expected --streams from 1 to " + std::to_string(kGetStreamsMax) + ", --watchers to " +
+                                std::to_string(kGetWatchersMax) + ", --events to " + std::to_string(kEventsMax));
   }
   Load load(invocation, LoadFlags{});
   if (Exit exit = load.connect(); exit.code != kExitOk) return exit;
@@ -114,7 +114,7 @@ Exit run_watch_get(const Invocation& invocation, const Options& options) {
 
 std::unique_ptr<Command> make_watch_get_command() {
   auto command = std::make_unique<Command>("watch-get", "Reads a key while many watchers catch up");
-  Options& options = command->run_with(run_watch_get);
+  WatchGetOptions& options = command->run_with(run_watch_get);
   FlagSet& flags = command->flags();
   flags.add("watchers", &options.watchers, "number of watchers");
   flags.add("streams", &options.streams, "number of watch streams");

@@ -14,31 +14,32 @@ namespace cli::benchmark {
 namespace {
 
 constexpr int64_t kSamplesMax = 500'000'000;  // 8 bytes each
-constexpr int64_t kStreamsMax = 1'000'000;
-constexpr int64_t kBytesMax = 1 << 30;
+constexpr int64_t kLatencyStreamsMax = 1'000'000;
+constexpr int64_t kLatencyValueBytesMax = 1 << 30;
 
-constexpr const char* kDetails = "Measures how long after a put its event reaches each of many watchers of the key.";
+constexpr const char* kLatencyDetails = "Measures how long after a put its event reaches each of many watchers of the key.";
 
-struct Options {
+struct LatencyOptions {
   int64_t streams = 10, per_stream = 10;
   bool prev_kv = false;
   int64_t put_total = 1000, put_rate = 100;
   int64_t key_size = 32, value_size = 32;
 };
 
-Exit check_options(const Options& options) {
-  if (options.streams < 1 || options.streams > kStreamsMax || options.per_stream < 0 || options.put_total < 0 ||
+Exit check_latency_options(const LatencyOptions& options) {
+  if (options.streams < 1 || options.streams > kLatencyStreamsMax || options.per_stream < 0 || options.put_total < 0 ||
       options.per_stream > kSamplesMax / options.streams / std::max<int64_t>(options.put_total, 1)) {
-    return fail(kExitError, "expected --streams from 1 to " + std::to_string(kStreamsMax) + " and at most " +
+    return fail(kExitError, "expected --streams from 1 to " + std::to_string(kLatencyStreamsMax) + " and at most " +
                                 std::to_string(kSamplesMax) + " events in all");
   }
-  if (options.key_size < 1 || options.key_size > kBytesMax || options.value_size < 0 || options.value_size > kBytesMax) {
-    return fail(kExitError, "expected --key-size from 1 and --val-size from 0 to " + std::to_string(kBytesMax));
+  if (options.key_size < 1 || options.key_size > kLatencyValueBytesMax || options.value_size < 0 ||
+      options.value_size > kLatencyValueBytesMax) {
+    return fail(kExitError, "expected --key-size from 1 and --val-size from 0 to " + std::to_string(kLatencyValueBytesMax));
   }
   return Exit();
 }
 
-std::string random_bytes(base::Rng& random, int64_t size) {
+std::string random_value(base::Rng& random, int64_t size) {
   std::string bytes(static_cast<size_t>(size), '\0');
   for (char& c : bytes) c = static_cast<char>(random.next());
   return bytes;
@@ -52,8 +53,8 @@ struct Times {
 
 // As many puts a second as wanted, one after the other; a second's worth may come at once after a pause, as Go's limiter has
 // it.
-asio::awaitable<void> put_all(Load& load, client::Client& client, const Options& options, std::string request, Times& times,
-                              Phase& phase) {
+asio::awaitable<void> put_all(Load& load, client::Client& client, const LatencyOptions& options, std::string request,
+                              Times& times, Phase& phase) {
   base::Duration slot(0);
   if (options.put_rate > 0) slot = std::chrono::nanoseconds(1'000'000'000) / options.put_rate;
   const base::Duration burst = slot * std::max<int64_t>(options.put_rate, 1);
@@ -77,16 +78,16 @@ asio::awaitable<void> put_all(Load& load, client::Client& client, const Options&
   }
 }
 
-Exit run_watch_latency(const Invocation& invocation, const Options& options) {
-  if (Exit exit = check_options(options); exit.code != kExitOk) return exit;
+Exit run_watch_latency(const Invocation& invocation, const LatencyOptions& options) {
+  if (Exit exit = check_latency_options(options); exit.code != kExitOk) return exit;
   Load load(invocation, LoadFlags{});
   if (Exit exit = load.connect(); exit.code != kExitOk) return exit;
   const base::Result<std::unique_ptr<client::Client>> put_client = load.open_client();
   if (!put_client.ok()) return fail(kExitError, "dial error: " + std::string(put_client.status().text()));
   base::Rng random(static_cast<uint64_t>(load.clock().unix_ns()));
   etcdserverpb::PutRequest put;
-  put.set_key(random_bytes(random, options.key_size));
-  put.set_value(random_bytes(random, options.value_size));
+  put.set_key(random_value(random, options.key_size));
+  put.set_value(random_value(random, options.value_size));
 
   const auto streams = static_cast<uint64_t>(options.streams), per_stream = static_cast<uint64_t>(options.per_stream);
   const auto puts = static_cast<uint64_t>(options.put_total);
@@ -155,7 +156,7 @@ Exit run_watch_latency(const Invocation& invocation, const Options& options) {
 
 std::unique_ptr<Command> make_watch_latency_command() {
   auto command = std::make_unique<Command>("watch-latency", "Time between a put and its events");
-  Options& options = command->run_with(run_watch_latency);
+  LatencyOptions& options = command->run_with(run_watch_latency);
   FlagSet& flags = command->flags();
   flags.add("streams", &options.streams, "number of watch streams");
   flags.add("watchers-per-stream", &options.per_stream, "watchers on each stream");
@@ -164,7 +165,7 @@ std::unique_ptr<Command> make_watch_latency_command() {
   flags.add("put-rate", &options.put_rate, "puts a second");
   flags.add("key-size", &options.key_size, "bytes of the key");
   flags.add("val-size", &options.value_size, "bytes of a value");
-  command->details = kDetails;
+  command->details = kLatencyDetails;
   return command;
 }
 

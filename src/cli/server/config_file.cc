@@ -24,7 +24,7 @@ using base::Status;
 using base::flags::quote;
 using Kind = FileValue::Kind;
 
-Status invalid(std::string text) { return Status(Code::kInvalidArgument, std::move(text)); }
+Status invalid_file(std::string text) { return Status(Code::kInvalidArgument, std::move(text)); }
 
 std::string lower(std::string_view text) {
   std::string out(text);
@@ -121,17 +121,17 @@ std::string_view swallowed_key(std::string_view text) {
   return {};
 }
 
-class Reader {
+class ConfigReader {
  public:
-  Reader(cluster::Config& config, std::vector<Note>& notes) : config_(config), notes_(notes) {}
+  ConfigReader(cluster::Config& config, std::vector<Note>& notes) : config_(config), notes_(notes) {}
 
   // Go decodes everything and reports the first type that did not fit, before any other mistake.
   Status read(const FileValue& root, bool& plain) {
     read_map(root, "");
-    if (!swallowed_.empty()) return invalid(swallowed_);
-    if (!type_error_.empty()) return invalid(type_error_);
+    if (!swallowed_.empty()) return invalid_file(swallowed_);
+    if (!type_error_.empty()) return invalid_file(type_error_);
     plain = plain_error_;
-    if (!error_.empty()) return invalid(error_);
+    if (!error_.empty()) return invalid_file(error_);
     return {};
   }
 
@@ -233,14 +233,14 @@ std::string system_error(std::string_view call, const std::string& path) {
 }
 
 Status too_large() {
-  return invalid("the configuration file is larger than " + std::to_string(kConfigFileBytesMax >> 20) + " MiB");
+  return invalid_file("the configuration file is larger than " + std::to_string(kConfigFileBytesMax >> 20) + " MiB");
 }
 
 }  // namespace
 
 Result<std::string> read_config_file(const std::string& path) {
   const int fd = ::open(path.c_str(), O_RDONLY | O_CLOEXEC);
-  if (fd < 0) return invalid(system_error("open", path));
+  if (fd < 0) return invalid_file(system_error("open", path));
   std::string text;
   std::array<char, 16384> buffer;
   ssize_t n = 0;
@@ -249,7 +249,7 @@ Result<std::string> read_config_file(const std::string& path) {
   }
   const std::string failed = n < 0 ? system_error("read", path) : "";
   ::close(fd);
-  if (!failed.empty()) return invalid(failed);
+  if (!failed.empty()) return invalid_file(failed);
   if (text.size() > kConfigFileBytesMax) return too_large();
   return text;
 }
@@ -259,11 +259,11 @@ Status read_config_text(std::string_view text, cluster::Config& config, bool& pl
   if (text.size() > kConfigFileBytesMax) return too_large();
   const std::string default_cluster = config.initial_cluster;
   const Result<FileValue::Shared> root = read_yaml(text);
-  if (!root.ok()) return invalid("error converting YAML to JSON: " + std::string(root.status().text()));
+  if (!root.ok()) return invalid_file("error converting YAML to JSON: " + std::string(root.status().text()));
   if ((*root)->kind == Kind::kMap) {
-    if (Status status = Reader(config, notes).read(**root, plain); !status.ok()) return status;
+    if (Status status = ConfigReader(config, notes).read(**root, plain); !status.ok()) return status;
   } else if ((*root)->kind != Kind::kNull) {
-    return invalid(type_error(std::string((*root)->kind_name()), "value", "embed.configYAML"));
+    return invalid_file(type_error(std::string((*root)->kind_name()), "value", "embed.configYAML"));
   }
   const bool discovers =
       !config.discovery_srv.empty() || !config.discovery.endpoints.empty() || !config.discovery.v2_url.empty();

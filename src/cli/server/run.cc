@@ -378,7 +378,7 @@ Status Process::open() {
   if (Status opened = open_backup(); !opened.ok()) return opened;
   const auto step = [this](raft::Message message) { return node_->driver().step_snapshot(std::move(message)); };
   receiver_ = std::make_unique<member::SnapshotReceiver>(home_, environment, config_.snap_dir(), *peers_, step);
-  peer_port_ = std::make_unique<web::PeerPort>(home_, clock_, *peers_, receiver_.get());
+  peer_port_ = std::make_unique<web::PeerPort>(clock_, *peers_, receiver_.get());
   pages_ = std::make_unique<web::Pages>(home_, *node_, config_);
   metrics_.registry.before_expose([this] {
     rpc::Server::Stats all;

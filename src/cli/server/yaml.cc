@@ -18,11 +18,11 @@ using base::Result;
 using base::Status;
 using Kind = FileValue::Kind;
 
-Status invalid(size_t line, const std::string& text) {
+Status invalid_line(size_t line, const std::string& text) {
   return Status(base::Code::kInvalidArgument, "yaml: line " + std::to_string(line) + ": " + text);
 }
 
-bool is_one_of(std::string_view word, std::span<const std::string_view> list) {
+bool is_any_of(std::string_view word, std::span<const std::string_view> list) {
   return std::find(list.begin(), list.end(), word) != list.end();
 }
 
@@ -42,9 +42,9 @@ FileValue plain_word(const std::string& word) {
   static constexpr std::array<std::string_view, 11> kFalse{"n",     "N",     "no",  "No",  "NO", "false",
                                                            "False", "FALSE", "off", "Off", "OFF"};
   static constexpr std::array<std::string_view, 5> kNull{"", "~", "null", "Null", "NULL"};
-  if (is_one_of(word, kNull)) return {};
-  if (is_one_of(word, kTrue)) return {Kind::kBool, "true"};
-  if (is_one_of(word, kFalse)) return {Kind::kBool, "false"};
+  if (is_any_of(word, kNull)) return {};
+  if (is_any_of(word, kTrue)) return {Kind::kBool, "true"};
+  if (is_any_of(word, kFalse)) return {Kind::kBool, "false"};
   const bool numeric = std::strchr("0123456789+-.", word[0]) != nullptr;
   if (!numeric) return {Kind::kString, word};
   std::string digits;
@@ -74,18 +74,18 @@ struct Event {
 
 std::string_view text_of(const yaml_char_t* text) { return text == nullptr ? "" : reinterpret_cast<const char*>(text); }
 
-class Reader {
+class YamlReader {
  public:
-  explicit Reader(std::string_view text) : text_(text) {
+  explicit YamlReader(std::string_view text) : text_(text) {
     VERIFY(yaml_parser_initialize(&parser_) != 0);
     yaml_parser_set_input_string(&parser_, reinterpret_cast<const unsigned char*>(text.data()), text.size());
     // An editor may have left out the mark that says UTF-16. No YAML begins with a zero byte or has one in second place.
     if (text.size() >= 2 && text[0] != '\0' && text[1] == '\0') yaml_parser_set_encoding(&parser_, YAML_UTF16LE_ENCODING);
     if (text.size() >= 2 && text[0] == '\0' && text[1] != '\0') yaml_parser_set_encoding(&parser_, YAML_UTF16BE_ENCODING);
   }
-  Reader(const Reader&) = delete;
-  Reader& operator=(const Reader&) = delete;
-  ~Reader() { yaml_parser_delete(&parser_); }
+  YamlReader(const YamlReader&) = delete;
+  YamlReader& operator=(const YamlReader&) = delete;
+  ~YamlReader() { yaml_parser_delete(&parser_); }
 
   Result<FileValue::Shared> read() {
     for (;;) {
@@ -113,9 +113,9 @@ class Reader {
       case YAML_ALIAS_EVENT: {
         const std::string name(text_of(event.data.alias.anchor));
         const auto found = anchors_.find(name);
-        if (found == anchors_.end()) return invalid(line, "unknown anchor '" + name + "' referenced");
+        if (found == anchors_.end()) return invalid_line(line, "unknown anchor '" + name + "' referenced");
         const bool inside = std::any_of(open_.begin(), open_.end(), [&](const Open& o) { return o.value == found->second; });
-        if (inside) return invalid(line, "anchor '" + name + "' value contains itself");
+        if (inside) return invalid_line(line, "anchor '" + name + "' value contains itself");
         return place(found->second, line, false);
       }
       case YAML_SCALAR_EVENT:
@@ -141,11 +141,12 @@ class Reader {
     const std::string word(reinterpret_cast<const char*>(scalar.value), scalar.length);
     std::string_view tag = text_of(scalar.tag);
     if (tag == "!") tag = {};  // as if there were none
-    constexpr std::string_view kPrefix = "tag:yaml.org,2002:";
-    const bool is_word = scalar.plain_implicit != 0 || (tag.starts_with(kPrefix) && !tag.ends_with(":str"));
+    constexpr std::string_view kTagPrefix = "tag:yaml.org,2002:";
+    const bool is_word = scalar.plain_implicit != 0 || (tag.starts_with(kTagPrefix) && !tag.ends_with(":str"));
     auto value = std::make_shared<FileValue>(is_word ? plain_word(word) : FileValue{Kind::kString, word});
     if (is_word && !tag.empty() && !tag.ends_with(tag_of(value->kind))) {
-      return invalid(line, "cannot decode " + base::flags::quote(word) + " as a !!" + std::string(tag.substr(kPrefix.size())));
+      return invalid_line(
+          line, "cannot decode " + base::flags::quote(word) + " as a !!" + std::string(tag.substr(kTagPrefix.size())));
     }
     const bool is_block = scalar.style == YAML_LITERAL_SCALAR_STYLE || scalar.style == YAML_FOLDED_SCALAR_STYLE;
     value->line = line;
@@ -161,7 +162,7 @@ class Reader {
 
   Status open(Kind kind, const yaml_char_t* name, size_t line) {
     if (open_.size() >= kYamlDepthMax) {
-      return invalid(line, "nested more than " + std::to_string(kYamlDepthMax) + " levels deep");
+      return invalid_line(line, "nested more than " + std::to_string(kYamlDepthMax) + " levels deep");
     }
     auto value = std::make_shared<FileValue>(FileValue{kind, ""});
     value->line = line;
@@ -186,8 +187,8 @@ class Reader {
       return {};
     }
     if (parent.key == nullptr) {
-      if (value->kind == Kind::kNull) return invalid(line, "no key before the colon");
-      if (value->kind == Kind::kList || value->kind == Kind::kMap) return invalid(line, "a list or map cannot be a key");
+      if (value->kind == Kind::kNull) return invalid_line(line, "no key before the colon");
+      if (value->kind == Kind::kList || value->kind == Kind::kMap) return invalid_line(line, "a list or map cannot be a key");
       parent.key = value;
       parent.merges = is_merge_word;
       return {};
@@ -200,7 +201,7 @@ class Reader {
 
   // What the map had under the same keys before counts no more; what comes later does. Of a list the first counts most.
   static Status merge(FileValue& map, const FileValue& from, size_t line) {
-    const Status wrong = invalid(line, "map merge requires map or sequence of maps as the value");
+    const Status wrong = invalid_line(line, "map merge requires map or sequence of maps as the value");
     if (from.kind == Kind::kList) {
       for (auto item = from.items.rbegin(); item != from.items.rend(); ++item) {
         if ((*item)->kind != Kind::kMap) return wrong;
@@ -221,19 +222,19 @@ class Reader {
       const auto ends = [&](char c) { return static_cast<size_t>(std::count(before.begin(), before.end(), c)); };
       const size_t line = 1 + std::max(ends('\n'), ends('\r'));
       const bool is_code_page = problem.find("UTF-8") != std::string::npos;
-      return invalid(line, problem + (is_code_page ? " (the file must be in UTF-8 or UTF-16)" : ""));
+      return invalid_line(line, problem + (is_code_page ? " (the file must be in UTF-8 or UTF-16)" : ""));
     }
     std::string more;
     const std::string_view context = parser_.context == nullptr ? "" : parser_.context;
     // The next line shows that the colon, or the blank behind it, is missing.
-    if (context == "while scanning a simple key") return invalid(parser_.context_mark.line + 1, problem);
+    if (context == "while scanning a simple key") return invalid_line(parser_.context_mark.line + 1, problem);
     if (!context.empty() && parser_.context_mark.line != parser_.problem_mark.line) {
       more = " (" + std::string(context) + " that begins in line " + std::to_string(parser_.context_mark.line + 1) + ")";
     }
     if (long_quote_ != nullptr && long_quote_->end_line == parser_.problem_mark.line + 1) {
       more = " (the quote opened in line " + std::to_string(long_quote_->line) + " ends here)";
     }
-    return invalid(parser_.problem_mark.line + 1, problem + more);
+    return invalid_line(parser_.problem_mark.line + 1, problem + more);
   }
 
   const std::string_view text_;
@@ -264,6 +265,6 @@ std::string_view FileValue::kind_name() const {
   return "null";
 }
 
-Result<FileValue::Shared> read_yaml(std::string_view text) { return Reader(text).read(); }
+Result<FileValue::Shared> read_yaml(std::string_view text) { return YamlReader(text).read(); }
 
 }  // namespace cli

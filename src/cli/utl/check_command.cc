@@ -9,7 +9,7 @@
 namespace cli::utl {
 namespace {
 
-constexpr const char* kDetails =
+constexpr const char* kCheckDetails =
     "Reads every byte of a stopped member's data directory that matters: the records of the log, the blocks of the store, its\n"
     "rows and what they promise each other, the members, and the snapshot files. It changes nothing. What is wrong is printed\n"
     "with its file and offset, and the exit code is then 1. Directories of an etcd written in Go can be looked at, too.\n";
@@ -40,7 +40,7 @@ Exit run_check(const Invocation& invocation, std::string wal_dir) {
 
 std::unique_ptr<Command> make_check_command() {
   auto command = std::make_unique<Command>("check <data-dir>", "Looks whether a data directory is sound");
-  command->details = kDetails;
+  command->details = kCheckDetails;
   std::string& wal_dir = command->run_with(run_check);
   command->flags().add("wal-dir", &wal_dir, "where the log is (default: inside of the data directory)");
   return command;

@@ -10,11 +10,11 @@
 namespace cli::utl {
 namespace {
 
-constexpr const char* kDetails =
+constexpr const char* kHashDetails =
     "Shows the hash over the history of all keys, as HashKV of a running member gives it. The file is a snapshot or the\n"
     "database of an etcd written in Go (member/snap/db); the data directory of a stopped member will do, too.\n";
 
-Exit show(const mvcc::KeyHash& hash, const std::string& format, std::ostream& out) {
+Exit show_hash(const mvcc::KeyHash& hash, const std::string& format, std::ostream& out) {
   const Row cells{std::to_string(hash.hash), std::to_string(hash.revision), std::to_string(hash.compact_revision)};
   if (format == "simple") {
     out << cells[0] << ", " << cells[1] << ", " << cells[2] << "\n";
@@ -46,14 +46,14 @@ Exit run_hashkv(const Invocation& invocation, int64_t revision) {
   const base::Result<mvcc::KeyHash> hash = datadir::hash_of_file(disk, invocation.arguments[0], revision,
                                                                 wait_for_lock(global_flags(invocation.command).lock_timeout));
   if (!hash.ok()) return fail(kExitError, std::string(hash.status().text()) + where_the_data_is(invocation.arguments[0]));
-  return show(*hash, format, invocation.terminal.out);
+  return show_hash(*hash, format, invocation.terminal.out);
 }
 
 }  // namespace
 
 std::unique_ptr<Command> make_hashkv_command() {
   auto command = std::make_unique<Command>("hashkv <filename>", "Shows the hash over the history of all keys");
-  command->details = kDetails;
+  command->details = kHashDetails;
   command->check_arguments = wrong_arguments;
   int64_t& revision = command->run_with(run_hashkv);
   command->flags().add("rev", &revision, "up to which revision (default: the newest)");

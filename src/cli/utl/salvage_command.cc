@@ -21,7 +21,7 @@ namespace {
 
 constexpr int kExitSomethingLost = 2;
 
-constexpr const char* kDetails =
+constexpr const char* kSalvageDetails =
     "For a member whose files are damaged, and that has neither a backup nor other members: makes a snapshot file of all that "
     "can\n"
     "still be read, and of what the Raft log has behind the store. The data directory is not changed. A key whose newest value "
@@ -150,7 +150,7 @@ Exit run_salvage(const Invocation& invocation, SalvageFlags flags) {
 std::unique_ptr<Command> make_salvage_command() {
   auto command = std::make_unique<Command>("salvage <filename> --data-dir {data dir}",
                                            "Makes a snapshot file of what can be read of a damaged member");
-  command->details = kDetails;
+  command->details = kSalvageDetails;
   SalvageFlags& values = command->run_with(run_salvage);
   FlagSet& flags = command->flags();
   flags.add("data-dir", &values.data_dir, "the data directory of a member that does not run (required)").required = true;

@@ -12,7 +12,7 @@
 namespace cli::utl {
 namespace {
 
-constexpr const char* kDetails =
+constexpr const char* kSaveDetails =
     "Makes a snapshot file of a stopped member's store, as 'etcdctl snapshot save' makes it of a running one. It is for "
     "machines\n"
     "whose member will not run again: 'snapshot restore' makes a new member of the file, of this version or of real etcd.\n";
@@ -50,7 +50,7 @@ std::unique_ptr<Command> make_snapshot_save_command() {
   auto command =
       std::make_unique<Command>("save <filename> --data-dir {data dir}", "Makes a snapshot file of a stopped member's store");
   std::string& data_dir = command->run_with(run_save);
-  command->details = kDetails;
+  command->details = kSaveDetails;
   command->flags().add("data-dir", &data_dir, "the data directory of a member that does not run (required)").required = true;
   return command;
 }

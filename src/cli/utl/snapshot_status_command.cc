@@ -11,11 +11,11 @@
 namespace cli::utl {
 namespace {
 
-constexpr const char* kDetails =
+constexpr const char* kStatusDetails =
     "Reads a whole snapshot file and shows what it holds. With --write-out=simple one line has, with commas between: hash,\n"
     "revision, number of keys, size, storage version.\n";
 
-Exit show(const datadir::SnapshotFileStatus& status, const std::string& format, std::ostream& out) {
+Exit show_status(const datadir::SnapshotFileStatus& status, const std::string& format, std::ostream& out) {
   const Row titles{"hash", "revision", "total keys", "total size", "version"};
   const Row cells{formatted("%x", status.hash), std::to_string(status.revision), std::to_string(status.keys),
                        humanize_bytes(status.size_bytes), status.version};
@@ -52,14 +52,14 @@ Exit run_status(const Invocation& invocation) {
       datadir::snapshot_file_status(disk, path, wait_for_lock(lock_timeout(invocation.command)));
   if (!status.ok()) return fail(kExitError, std::string(status.status().text()));
   if (format == "protobuf") return fail(kExitBadFeature, "protobuf not supported as output format");
-  return show(*status, format, invocation.terminal.out);
+  return show_status(*status, format, invocation.terminal.out);
 }
 
 }  // namespace
 
 std::unique_ptr<Command> make_snapshot_status_command() {
   auto command = std::make_unique<Command>("status <filename>", "Shows what a snapshot file holds");
-  command->details = kDetails;
+  command->details = kStatusDetails;
   command->run = run_status;
   return command;
 }

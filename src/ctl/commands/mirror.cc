@@ -25,7 +25,7 @@ using client::WatchUpdate;
 
 namespace {
 
-constexpr std::string_view kRange = "/etcdserverpb.KV/Range";
+constexpr std::string_view kRangeMethod = "/etcdserverpb.KV/Range";
 constexpr std::string_view kCompacted = "etcdserver: mvcc: required revision has been compacted";
 constexpr std::string_view kNoLeader = "etcdserver: no leader";
 constexpr auto kReportInterval = std::chrono::seconds(30);
@@ -154,7 +154,7 @@ Status Mirror::ask_revision(etcdserverpb::RangeResponse& response) {
   etcdserverpb::RangeRequest request;
   request.set_key(options_.prefix.empty() ? "foo" : options_.prefix);
   request.set_count_only(true);
-  return ask_either(source_, kRange, request, response);
+  return ask_either(source_, kRangeMethod, request, response);
 }
 
 Status Mirror::look_at_source() {
@@ -171,7 +171,7 @@ Status Mirror::look_at_destination() {
   request.set_key(prefix.empty() ? "foo" : prefix);
   request.set_count_only(true);
   etcdserverpb::RangeResponse response;
-  const Status status = ask_either(destination_, kRange, request, response);
+  const Status status = ask_either(destination_, kRangeMethod, request, response);
   destination_id_ = response.header().cluster_id();
   destination_revision_ = response.header().revision();
   return status.code() == Code::kPermissionDenied ? Status() : status;
@@ -266,7 +266,7 @@ Status Mirror::copy_pages(int64_t at, absl::flat_hash_set<uint64_t>& seen) {
   for (;;) {
     line.count(seen.size(), "keys");
     etcdserverpb::RangeResponse page;
-    if (Status status = ask_either(source_, kRange, request, page); !status.ok()) return status;
+    if (Status status = ask_either(source_, kRangeMethod, request, page); !status.ok()) return status;
     if (page.kvs().empty()) return send();
     absl::flat_hash_map<std::string, std::string> there;
     if (Status status = read_destination(page, there); !status.ok()) return status;
@@ -295,7 +295,7 @@ Status Mirror::read_destination(const etcdserverpb::RangeResponse& page, absl::f
   request.set_range_end(mirrored_key(options_, page.kvs().rbegin()->key()) + '\0');
   request.set_limit(page.kvs_size());
   etcdserverpb::RangeResponse response;
-  if (Status status = ask_either(destination_, kRange, request, response); !status.ok()) return status;
+  if (Status status = ask_either(destination_, kRangeMethod, request, response); !status.ok()) return status;
   for (mvccpb::KeyValue& pair : *response.mutable_kvs()) there.emplace(pair.key(), std::move(*pair.mutable_value()));
   return Status();
 }
@@ -309,7 +309,7 @@ Status Mirror::delete_gone(const absl::flat_hash_set<uint64_t>& seen) {
   request.set_limit(kPageKeysMax);
   for (;;) {
     etcdserverpb::RangeResponse page;
-    if (Status status = ask_either(destination_, kRange, request, page); !status.ok()) return status;
+    if (Status status = ask_either(destination_, kRangeMethod, request, page); !status.ok()) return status;
     for (const mvccpb::KeyValue& pair : page.kvs()) {
       mvccpb::KeyValue source;
       source.set_key(options_.prefix + pair.key().substr(prefix.size()));
@@ -440,7 +440,7 @@ asio::awaitable<void> Mirror::report() {
   etcdserverpb::RangeRequest request;
   request.set_key(options_.prefix.empty() ? "foo" : options_.prefix);
   request.set_count_only(true);
-  source_.unary(kRange, request.SerializeAsString(), Retry::kRead, std::nullopt,
+  source_.unary(kRangeMethod, request.SerializeAsString(), Retry::kRead, std::nullopt,
                 [this](const base::Result<std::string>& answer) {
                   etcdserverpb::RangeResponse response;
                   if (!answer.ok() || !response.ParseFromString(*answer)) return;

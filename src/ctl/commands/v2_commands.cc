@@ -170,10 +170,10 @@ Exit run_v2_get(const Invocation& invocation, const V2Options& options, Keys& ke
   return Exit();
 }
 
-void list(const Json& node, const V2Options& options, std::ostream& out) {
+void list_nodes(const Json& node, const V2Options& options, std::ostream& out) {
   out << text_of(node, "key") << (options.slash && is_dir(node) ? "/" : "") << '\n';
   if (!node.contains("nodes")) return;
-  for (const Json& below : node["nodes"]) list(below, options, out);
+  for (const Json& below : node["nodes"]) list_nodes(below, options, out);
 }
 
 Exit run_v2_ls(const Invocation& invocation, const V2Options& options, Keys& keys) {
@@ -183,7 +183,7 @@ Exit run_v2_ls(const Invocation& invocation, const V2Options& options, Keys& key
   const Json& node = answer.json["node"];
   if (!is_dir(node)) invocation.terminal.out << text_of(node, "key") << '\n';
   if (!node.contains("nodes")) return Exit();
-  for (const Json& below : node["nodes"]) list(below, options, invocation.terminal.out);
+  for (const Json& below : node["nodes"]) list_nodes(below, options, invocation.terminal.out);
   return Exit();
 }
 

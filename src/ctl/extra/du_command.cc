@@ -88,14 +88,14 @@ Status find_member(Connection& connection, const Setup& setup, const std::string
 }
 
 // Ours adds up by itself. While it has much to write that may take longer than a short command.
-constexpr int kTimeouts = 12;
-Status ask_member(Connection& connection, const Setup& setup, const std::string& prefix, uint64_t depth, Parts& found) {
+constexpr int kUsageTimeouts = 12;
+Status ask_usage(Connection& connection, const Setup& setup, const std::string& prefix, uint64_t depth, Parts& found) {
   browsepb::UsageRequest request;
   request.set_prefix(prefix);
   request.set_depth(depth);
   browsepb::UsageResponse response;
   const Status status = connection.client->call("/browsepb.Browse/Usage", request, client::Retry::kRead,
-                                                connection.clock.now() + kTimeouts * setup.command_timeout, response);
+                                                connection.clock.now() + kUsageTimeouts * setup.command_timeout, response);
   for (const browsepb::UsagePart& part : response.parts()) found[part.name()] = {part.keys(), part.versions(), part.bytes()};
   return status;
 }
@@ -128,7 +128,7 @@ Exit run_du(const Invocation& invocation, const DuOptions& options) {
   const std::string prefix = invocation.arguments.empty() ? "" : invocation.arguments[0];
   Parts found;
   Status status = find_member(connection, setup, prefix);
-  if (status.ok()) status = ask_member(connection, setup, prefix, options.depth, found);
+  if (status.ok()) status = ask_usage(connection, setup, prefix, options.depth, found);
   if (status.code() == Code::kUnimplemented) status = read_all(connection, setup, prefix, options.depth, found);
   if (!status.ok()) return failed(status);
   Usage total;

@@ -15,7 +15,7 @@ using client::set_prefix;
 namespace {
 
 // Keys asked for at a time. Some servers load the values of a page even where only keys are wanted.
-constexpr int64_t kPageKeysMax = 512, kPageKeysMin = 32;
+constexpr int64_t kWalkKeysMax = 512, kWalkKeysMin = 32;
 
 }  // namespace
 
@@ -30,7 +30,7 @@ Status walk_folders(const WalkOptions& options, const AskRange& ask, const std::
   etcdserverpb::RangeRequest request;
   set_prefix(options.prefix, request);
   request.set_keys_only(!options.sizes);
-  int64_t limit = kPageKeysMin;
+  int64_t limit = kWalkKeysMin;
   std::optional<FolderEntry> open;  // the folder of the last key: more of it may follow
   const auto close = [&] {
     Status status;
@@ -58,7 +58,7 @@ Status walk_folders(const WalkOptions& options, const AskRange& ask, const std::
       open->bytes += bytes;
     }
     if (!page.more() || page.kvs().empty()) return close();
-    limit = std::min(limit * 2, kPageKeysMax);
+    limit = std::min(limit * 2, kWalkKeysMax);
     if (options.sizes) limit = keys_a_page(page, limit);
     request.set_key(page.kvs().rbegin()->key() + '\0');
     if (!open || options.sizes) continue;
@@ -71,7 +71,7 @@ Status walk_folders(const WalkOptions& options, const AskRange& ask, const std::
     open->keys = std::max(open->keys, static_cast<uint64_t>(counted.count()));
     request.set_key(count.range_end());
     if (Status status = close(); !status.ok()) return status;
-    if (counted.count() > kPageKeysMax) limit = kPageKeysMin;
+    if (counted.count() > kWalkKeysMax) limit = kWalkKeysMin;
   }
 }
 

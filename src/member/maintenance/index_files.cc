@@ -18,7 +18,8 @@ using base::Result;
 using base::Status;
 
 constexpr std::string_view kNamePrefix = "index-";
-// Programs that wrote others could lose erasures (storage/leveldb/leveldb_inputs.cc): only who reads all rows finds what came back.
+// Programs that wrote others could lose erasures (storage/leveldb/leveldb_inputs.cc): only who reads all rows finds what came
+// back.
 constexpr char kSealFormat = 't';
 constexpr size_t kStepRows = 4'000;
 constexpr size_t kStepRecords = 16'000;

@@ -3,8 +3,8 @@
 //
 //   index-00000007   revisions 1 .. 900,000    index-00000012   .. 965,536    index-00000013   .. 1,031,072    then: rows
 //
-// Which files belong to the store stands in its seal (storage/leveldb/seal.h), which each commit renews, so that a store that somebody
-// else has written to has none. What is missing, damaged or outdated costs the time of reading the rows, nothing else.
+// Which files belong to the store stands in its seal (storage/leveldb/seal.h), which each commit renews, so that a store that
+// somebody else has written to has none. What is missing, damaged or outdated costs the time of reading the rows, nothing else.
 // Blocking. Owner: the thread that commits, in steps of some milliseconds; load() and forget() while it has nothing to do.
 #pragma once
 

@@ -92,7 +92,7 @@ void VersionMonitor::check() {
     peer::Question question;
     question.target = "/version";
     const std::weak_ptr<Round> round = round_;
-    client->ask(member, std::move(question), node_.request_timeout(), [this, round, id = id](Result<peer::Answer> answer) {
+    client->ask(member, std::move(question), node_.request_timeout(), [this, round, id](Result<peer::Answer> answer) {
       const std::shared_ptr<Round> still = round.lock();
       if (still == nullptr) return;
       Result<datadir::PeerVersions> told =

@@ -25,7 +25,7 @@ using google::protobuf::UnknownField;
 using google::protobuf::UnknownFieldSet;
 
 // Transactions nest deeper than protobuf's own limit.
-bool read(std::string_view bytes, Message* out) {
+bool parse_message(std::string_view bytes, Message* out) {
   google::protobuf::io::ArrayInputStream array(bytes.data(), static_cast<int>(bytes.size()));
   google::protobuf::io::CodedInputStream input(&array);
   input.SetRecursionLimit(wire::kDepthMax);
@@ -267,20 +267,20 @@ std::string message_text(const Message& message) {
 std::string put_text(std::string_view body) {
   etcdserverpb::PutRequest put;
   std::string out;
-  if (read(body, &put)) append_put(out, put);
+  if (parse_message(body, &put)) append_put(out, put);
   return out;
 }
 
 std::string txn_text(std::string_view body) {
   etcdserverpb::TxnRequest txn;
   std::string out;
-  if (read(body, &txn)) append_txn(out, txn);
+  if (parse_message(body, &txn)) append_txn(out, txn);
   return out;
 }
 
 std::string entry_text(std::string_view entry) {
   etcdserverpb::InternalRaftRequest request;
-  if (!read(entry, &request)) return {};
+  if (!parse_message(entry, &request)) return {};
   std::string out = "header:<";
   append_message(out, request.header());
   out += "> ";

@@ -17,7 +17,7 @@
 namespace storage {
 class EngineIterator;
 class View;
-}
+}  // namespace storage
 
 namespace mvcc {
 
@@ -28,7 +28,8 @@ struct StoreImage {
   KeyIndex index;
   int64_t newest = 1;  // main of the last row; 1: none
   int64_t scheduled_compact = -1, finished_compact = -1;
-  // Rows are there that the last compaction was to erase: earlier versions could lose erasures (storage/leveldb/leveldb_inputs.cc).
+  // Rows are there that the last compaction was to erase: earlier versions could lose erasures
+  // (storage/leveldb/leveldb_inputs.cc).
   bool has_leftovers = false;
   // Keys that are attached to a lease, ascending. They live in `index`. The store attaches them through its LeaseHooks; who has
   // done so before hands none over.

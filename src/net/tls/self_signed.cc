@@ -26,7 +26,7 @@ namespace {
 
 constexpr uint64_t kValidityYearsMax = 1000;
 
-Status invalid(std::string text) { return Status(Code::kInvalidArgument, std::move(text)); }
+Status invalid_certificate(std::string text) { return Status(Code::kInvalidArgument, std::move(text)); }
 
 Status openssl_failed(const char* what) {
   ERR_clear_error();
@@ -64,15 +64,15 @@ Status write_file(const std::string& path, const std::string& bytes, mode_t mode
   const std::string scratch = path + ".tmp";
   (void)unlink(scratch.c_str());
   const int fd = ::open(scratch.c_str(), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, mode);
-  if (fd < 0) return invalid("open " + path + ": " + errno_text(errno));
+  if (fd < 0) return invalid_certificate("open " + path + ": " + errno_text(errno));
   const bool written = ::write(fd, bytes.data(), bytes.size()) == static_cast<ssize_t>(bytes.size()) && fsync(fd) == 0;
   if (!written) {
-    Status failed = invalid("write " + path + ": " + errno_text(errno));
+    Status failed = invalid_certificate("write " + path + ": " + errno_text(errno));
     ::close(fd);
     return failed;
   }
   ::close(fd);
-  if (rename(scratch.c_str(), path.c_str()) != 0) return invalid("rename " + path + ": " + errno_text(errno));
+  if (rename(scratch.c_str(), path.c_str()) != 0) return invalid_certificate("rename " + path + ": " + errno_text(errno));
   return Status();
 }
 
@@ -87,7 +87,7 @@ Status make_private_folders(const std::string& dir) {
   for (size_t end = 0; end != std::string::npos;) {
     end = dir.find('/', end + 1);
     if (mkdir(dir.substr(0, end).c_str(), 0700) == 0 || errno == EEXIST) continue;
-    return invalid("mkdir " + dir + ": " + errno_text(errno));
+    return invalid_certificate("mkdir " + dir + ": " + errno_text(errno));
   }
   return Status();
 }
@@ -95,7 +95,7 @@ Status make_private_folders(const std::string& dir) {
 }  // namespace
 
 Status make_self_signed(const std::string& dir, const std::vector<std::string>& hosts, uint64_t validity_years) {
-  if (validity_years == 0) return invalid("selfSignedCertValidity is invalid,it should be greater than 0");
+  if (validity_years == 0) return invalid_certificate("selfSignedCertValidity is invalid,it should be greater than 0");
   const std::string cert_file = dir + "/cert.pem", key_file = dir + "/key.pem";
   if (access(cert_file.c_str(), F_OK) == 0 && access(key_file.c_str(), F_OK) == 0) return Status();
   if (Status made = make_private_folders(dir); !made.ok()) return made;

@@ -16,11 +16,11 @@ using base::Status;
 
 namespace {
 
-constexpr std::string_view kTxn = "/etcdserverpb.KV/Txn";
-constexpr std::string_view kWatch = "/etcdserverpb.Watch/Watch";
+constexpr std::string_view kTxnMethod = "/etcdserverpb.KV/Txn";
+constexpr std::string_view kWatchMethod = "/etcdserverpb.Watch/Watch";
 const std::string kRevoke = "REVOKE";  // the value by which an owner is asked to give its key up
-constexpr base::Duration kAskTimeout = std::chrono::seconds(5);
-constexpr base::Duration kRetryPause = std::chrono::seconds(1);
+constexpr base::Duration kLeasingTimeout = std::chrono::seconds(5);
+constexpr base::Duration kLeasingRetryPause = std::chrono::seconds(1);
 constexpr base::Duration kTakenFor = std::chrono::seconds(2);  // a key that others write is not taken again so soon
 constexpr base::Duration kTtl = std::chrono::seconds(Leasing::kTtlSeconds);
 constexpr base::Duration kOwnerPatience = kTtl + std::chrono::seconds(5);  // a dead owner's key ends with its lease
@@ -75,7 +75,7 @@ asio::awaitable<void> Leasing::run() {
     request.set_ttl(kTtlSeconds);
     pb::LeaseGrantResponse granted;
     const base::Instant asked = clock_.now();
-    Status status = co_await members_.ask("/etcdserverpb.Lease/LeaseGrant", request, granted, kAskTimeout);
+    Status status = co_await members_.ask("/etcdserverpb.Lease/LeaseGrant", request, granted, kLeasingTimeout);
     if (status.ok()) {
       lease_ = granted.id();
       lease_ends_ = asked + kTtl;
@@ -86,9 +86,9 @@ asio::awaitable<void> Leasing::run() {
       pb::LeaseRevokeRequest revoke;
       revoke.set_id(granted.id());
       pb::LeaseRevokeResponse revoked;
-      (void)co_await members_.ask("/etcdserverpb.Lease/LeaseRevoke", revoke, revoked, kRetryPause);
+      (void)co_await members_.ask("/etcdserverpb.Lease/LeaseRevoke", revoke, revoked, kLeasingRetryPause);
     }
-    (void)co_await members_.pause(kRetryPause);
+    (void)co_await members_.pause(kLeasingRetryPause);
   }
 }
 
@@ -106,12 +106,12 @@ asio::awaitable<void> Leasing::renew(int64_t lease) {
   while (co_await members_.pause(pause) && lease_ == lease) {
     const base::Instant asked = clock_.now();
     rpc::CallOptions options;
-    options.deadline = asked + kAskTimeout;
+    options.deadline = asked + kLeasingTimeout;
     const Result<int64_t> ttl = co_await members_.renew(lease, std::move(options));
     if (lease_ != lease) co_return;
     if (ttl.ok() && *ttl > 0) lease_ends_ = asked + kTtl;
     if ((ttl.ok() && *ttl <= 0) || clock_.now() >= lease_ends_) co_return reset();
-    pause = ttl.ok() ? kTtl / 3 : kRetryPause;
+    pause = ttl.ok() ? kTtl / 3 : kLeasingRetryPause;
   }
   if (members_.stopped() && stream_ != nullptr) stream_->cancel();
 }
@@ -121,7 +121,7 @@ asio::awaitable<Status> Leasing::follow_revokes(int64_t lease, int64_t revision)
   for (;;) {
     rpc::CallOptions options;
     options.wait_for_ready = true;
-    Result<std::unique_ptr<rpc::ClientStream>> opened = co_await members_.channel().stream(kWatch, std::move(options));
+    Result<std::unique_ptr<rpc::ClientStream>> opened = co_await members_.channel().stream(kWatchMethod, std::move(options));
     if (lease_ != lease) co_return Status(Code::kCancelled, "the session was reset");
     Status status = opened.status();
     if (opened.ok()) {
@@ -153,7 +153,7 @@ asio::awaitable<Status> Leasing::follow_revokes(int64_t lease, int64_t revision)
     }
     if (lease_ != lease || members_.stopped()) co_return Status(Code::kCancelled, "the session was reset");
     if (is_final(status)) co_return status;
-    (void)co_await members_.pause(kRetryPause);
+    (void)co_await members_.pause(kLeasingRetryPause);
   }
 }
 
@@ -172,9 +172,9 @@ asio::awaitable<void> Leasing::give_back(std::string key, int64_t revision) {
   request.add_success()->mutable_request_delete_range()->set_key(keys_.outer(prefix_ + key));
   for (;;) {
     pb::TxnResponse response;
-    const Status given = co_await members_.ask(std::string(kTxn), request, response, kAskTimeout);
+    const Status given = co_await members_.ask(std::string(kTxnMethod), request, response, kLeasingTimeout);
     if (given.ok() || lease_ != lease) co_return;
-    (void)co_await members_.pause(kRetryPause);
+    (void)co_await members_.pause(kLeasingRetryPause);
     if (members_.stopped()) co_return;
   }
 }
@@ -210,12 +210,12 @@ asio::awaitable<void> Leasing::idle(std::string key) {
 
 asio::awaitable<Result<pb::TxnResponse>> Leasing::commit(pb::TxnRequest request, const rpc::CallContext& client) {
   std::string bytes = request.SerializeAsString();
-  if (!keys_.to_members(kTxn, bytes)) co_return Status(Code::kInternal, "a request cannot be read");
+  if (!keys_.to_members(kTxnMethod, bytes)) co_return Status(Code::kInternal, "a request cannot be read");
   rpc::CallOptions options = Members::options_for(client);
-  Result<std::string> answer = co_await members_.channel().unary(kTxn, std::move(bytes), std::move(options));
+  Result<std::string> answer = co_await members_.channel().unary(kTxnMethod, std::move(bytes), std::move(options));
   if (!answer.ok()) co_return answer.status();
   pb::TxnResponse response;
-  if (keys_.to_client(kTxn, *answer) && response.ParseFromString(*answer)) co_return response;
+  if (keys_.to_client(kTxnMethod, *answer) && response.ParseFromString(*answer)) co_return response;
   co_return Status(Code::kInternal, "a member's answer cannot be read");
 }
 
@@ -432,7 +432,7 @@ asio::awaitable<Status> Leasing::wait_for_owner(std::string leasing_key, int64_t
   rpc::CallOptions options = Members::options_for(client);
   const base::Instant patience = clock_.now() + kOwnerPatience;
   options.deadline = std::min(client.deadline.value_or(patience), patience);
-  Result<std::unique_ptr<rpc::ClientStream>> stream = co_await members_.channel().stream(kWatch, std::move(options));
+  Result<std::unique_ptr<rpc::ClientStream>> stream = co_await members_.channel().stream(kWatchMethod, std::move(options));
   if (!stream.ok()) co_return stream.status();
   pb::WatchRequest request;
   pb::WatchCreateRequest& create = *request.mutable_create_request();

@@ -13,7 +13,7 @@ using base::Result;
 using base::Status;
 
 namespace {
-constexpr base::Duration kAskTimeout = std::chrono::seconds(5);
+constexpr base::Duration kMemberListTimeout = std::chrono::seconds(5);
 }
 
 bool is_final(const Status& status) {
@@ -80,7 +80,7 @@ asio::awaitable<void> Members::follow_addresses() {
   while (co_await pause(config_.sync_interval)) {
     const etcdserverpb::MemberListRequest request;
     etcdserverpb::MemberListResponse members;
-    const Status asked = co_await ask("/etcdserverpb.Cluster/MemberList", request, members, kAskTimeout);
+    const Status asked = co_await ask("/etcdserverpb.Cluster/MemberList", request, members, kMemberListTimeout);
     if (!asked.ok()) {
       base::log::warn("failed to ask for the members' addresses", {{"error", asked}});
       continue;

@@ -6,7 +6,7 @@ namespace proxy::grpc {
 
 namespace {
 constexpr base::Duration kAskInterval = std::chrono::seconds(1);
-constexpr base::Duration kAskTimeout = std::chrono::seconds(1);
+constexpr base::Duration kAuthStatusTimeout = std::chrono::seconds(1);
 }  // namespace
 
 bool OpenAccess::covers(const rpc::CallContext& client) const {
@@ -23,7 +23,7 @@ asio::awaitable<void> OpenAccess::follow() {
   do {
     const etcdserverpb::AuthStatusRequest request;
     etcdserverpb::AuthStatusResponse response;
-    const base::Status asked = co_await members_.ask("/etcdserverpb.Auth/AuthStatus", request, response, kAskTimeout);
+    const base::Status asked = co_await members_.ask("/etcdserverpb.Auth/AuthStatus", request, response, kAuthStatusTimeout);
     if (asked.ok() && !response.enabled()) {
       open_ = true;
     } else if (open_) {

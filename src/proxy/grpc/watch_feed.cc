@@ -15,7 +15,7 @@ using base::Status;
 namespace {
 
 constexpr std::string_view kWatch = "/etcdserverpb.Watch/Watch";
-constexpr base::Duration kPauseMin = std::chrono::milliseconds(10), kPauseMax = std::chrono::seconds(1);
+constexpr base::Duration kReconnectPauseMin = std::chrono::milliseconds(10), kReconnectPauseMax = std::chrono::seconds(1);
 constexpr size_t kUnreadBytesMax = 16 << 20;  // of a client that does not read; it can go on from where it was
 
 bool is_progress(const pb::WatchResponse& response) { return response.events().empty() && !response.canceled(); }
@@ -84,7 +84,7 @@ void WatchFeed::end() {
 // Nothing here waits for a member: a feed whose clients have gone must end while there is none.
 asio::awaitable<void> WatchFeed::run() {
   const std::shared_ptr<WatchFeed> self = shared_from_this();
-  base::Duration pause = kPauseMin;
+  base::Duration pause = kReconnectPauseMin;
   while (!over_) {
     rpc::CallOptions options = options_;
     Result<std::unique_ptr<rpc::ClientStream>> opened = co_await members_.channel().stream(kWatch, std::move(options));
@@ -94,7 +94,7 @@ asio::awaitable<void> WatchFeed::run() {
       const int64_t before = seen_;
       status = co_await serve(stream_);
       stream_->cancel();
-      if (seen_ > before) pause = kPauseMin;
+      if (seen_ > before) pause = kReconnectPauseMin;
     }
     if (over_) break;
     if (is_final(status) || in_fragments_) {
@@ -103,7 +103,7 @@ asio::awaitable<void> WatchFeed::run() {
     }
     (void)co_await members_.pause(pause);
     if (members_.stopped()) break;
-    pause = std::min(2 * pause, kPauseMax);
+    pause = std::min(2 * pause, kReconnectPauseMax);
   }
   over_ = true;
   stream_.reset();

@@ -16,7 +16,7 @@ using base::Status;
 namespace {
 
 constexpr size_t kProgressAskedMax = 16;  // of one client; more are dropped, as a member drops what it cannot answer
-constexpr std::string_view kRange = "/etcdserverpb.KV/Range";
+constexpr std::string_view kRangeMethod = "/etcdserverpb.KV/Range";
 constexpr base::Duration kAskAgain = std::chrono::milliseconds(100);  // while there is no member
 
 // What a feed is known by: what is watched, and the token. For as long as a watch is open, the member checks the rights of the
@@ -161,7 +161,7 @@ asio::awaitable<Result<pb::ResponseHeader>> WatchHub::ask_permission(const Sessi
   do {
     std::string bytes = question;
     rpc::CallOptions options = Members::options_for(session.client->context());
-    answer = co_await members_.channel().unary(kRange, std::move(bytes), std::move(options));
+    answer = co_await members_.channel().unary(kRangeMethod, std::move(bytes), std::move(options));
     if (answer.ok() || answer.status().code() != Code::kUnavailable || session.client->closed()) break;
   } while (co_await members_.pause(kAskAgain));
   if (!answer.ok()) co_return answer.status();

@@ -15,7 +15,7 @@ namespace {
 
 constexpr size_t kMetaRowsMax = 1024;  // etcd has six
 
-std::optional<Bucket> bucket_of(std::string_view name) {
+std::optional<Bucket> bucket_named(std::string_view name) {
   for (const Bucket bucket : kBuckets) {
     if (bucket_name(bucket) == name) return bucket;
   }
@@ -57,7 +57,7 @@ class DatabaseEngine::Iterator final : public EngineIterator {
   bool valid() const override { return valid_; }
   void next() override {
     for (valid_ = false; reader_->next();) {
-      const std::optional<Bucket> bucket = bucket_of(reader_->bucket());
+      const std::optional<Bucket> bucket = bucket_named(reader_->bucket());
       if (!bucket.has_value()) continue;
       key_ = row_key(*bucket, reader_->key());
       value_ = reader_->value();

@@ -25,7 +25,7 @@ constexpr size_t kAheadBytes = 64 << 10;
 constexpr uint64_t kSliceSyncBytes = 1u << 20;
 constexpr size_t kLogLineBytes = 512;
 
-leveldb::Status convert(const base::Status& status) {
+leveldb::Status to_leveldb(const base::Status& status) {
   if (status.ok()) return leveldb::Status::OK();
   const std::string text(status.text());
   return status.code() == Code::kNotFound ? leveldb::Status::NotFound(text) : leveldb::Status::IOError(text);
@@ -113,7 +113,7 @@ class SequentialFile final : public leveldb::SequentialFile {
   leveldb::Status Read(size_t n, leveldb::Slice* result, char* scratch) override {
     t_last_read.set(path_, offset_);
     const Result<size_t> got = file_->read_at(offset_, scratch, n);
-    if (!got.ok()) return convert(got.status());
+    if (!got.ok()) return to_leveldb(got.status());
     *result = leveldb::Slice(scratch, *got);
     offset_ += *got;
     return leveldb::Status::OK();
@@ -143,14 +143,14 @@ class RandomAccessFile final : public leveldb::RandomAccessFile {
     }
     // LevelDB's own thread merges several tables at once: what it read ahead of one would push out that of another.
     if (goes_on && t_background == nullptr && n < kAheadBytes) {
-      if (base::Status done = t_ahead.read(number_, *file_, offset); !done.ok()) return convert(done);
+      if (base::Status done = t_ahead.read(number_, *file_, offset); !done.ok()) return to_leveldb(done);
       if (t_ahead.copy(number_, offset, n, scratch)) {
         *result = leveldb::Slice(scratch, n);
         return leveldb::Status::OK();
       }
     }
     const Result<size_t> got = file_->read_at(offset, scratch, n);
-    if (!got.ok()) return convert(got.status());
+    if (!got.ok()) return to_leveldb(got.status());
     *result = leveldb::Slice(scratch, *got);
     return leveldb::Status::OK();
   }
@@ -186,9 +186,9 @@ class WritableFile final : public leveldb::WritableFile {
     } else {
       FAILPOINT(beforeSyncDataPages);
     }
-    if (base::Status done = file_->sync(); !done.ok()) return convert(done);
+    if (base::Status done = file_->sync(); !done.ok()) return to_leveldb(done);
     if (!name_is_durable_) {
-      if (base::Status done = disk_.sync_dir(io::parent(path_)); !done.ok()) return convert(done);
+      if (base::Status done = disk_.sync_dir(io::parent(path_)); !done.ok()) return to_leveldb(done);
       name_is_durable_ = true;
     }
     return leveldb::Status::OK();
@@ -200,7 +200,7 @@ class WritableFile final : public leveldb::WritableFile {
   leveldb::Status write_buffer() {
     if (buffer_.empty()) return leveldb::Status::OK();
     const base::Status done = file_->write_at(offset_, buffer_);
-    if (!done.ok()) return convert(done);
+    if (!done.ok()) return to_leveldb(done);
     offset_ += buffer_.size();
     env_.add_size(static_cast<int64_t>(buffer_.size()));
     unsynced_bytes_ += buffer_.size();
@@ -209,7 +209,7 @@ class WritableFile final : public leveldb::WritableFile {
     // The Raft log shares the disk: who waits for its sync waits for a slice of a table or of a big write, not for all of it.
     if (unsynced_bytes_ < kSliceSyncBytes || env_.holds_back()) return leveldb::Status::OK();
     unsynced_bytes_ = 0;
-    return convert(file_->sync());
+    return to_leveldb(file_->sync());
   }
 
   LevelDbEnv& env_;
@@ -268,14 +268,14 @@ std::vector<std::string> LevelDbEnv::recent_files() {
 
 leveldb::Status LevelDbEnv::NewSequentialFile(const std::string& path, leveldb::SequentialFile** result) {
   Result<std::unique_ptr<io::File>> file = disk_.open(path, io::OpenMode::kRead);
-  if (!file.ok()) return convert(file.status());
+  if (!file.ok()) return to_leveldb(file.status());
   *result = new SequentialFile(std::move(*file), path);
   return leveldb::Status::OK();
 }
 
 leveldb::Status LevelDbEnv::NewRandomAccessFile(const std::string& path, leveldb::RandomAccessFile** result) {
   Result<std::unique_ptr<io::File>> file = disk_.open(path, io::OpenMode::kRead);
-  if (!file.ok()) return convert(file.status());
+  if (!file.ok()) return to_leveldb(file.status());
   *result = new RandomAccessFile(std::move(*file), path);
   return leveldb::Status::OK();
 }
@@ -284,7 +284,7 @@ leveldb::Status LevelDbEnv::new_writable(const std::string& path, io::OpenMode h
   const bool is_log = path.ends_with(".log");
   const auto failed = [&](const base::Status& why) {
     if (is_log) log_error_ = why;
-    return convert(why);
+    return to_leveldb(why);
   };
   Result<std::unique_ptr<io::File>> file = disk_.open(path, how);
   if (!file.ok()) return failed(file.status());
@@ -323,7 +323,7 @@ bool LevelDbEnv::FileExists(const std::string& path) { return disk_.stat(path).o
 
 leveldb::Status LevelDbEnv::GetChildren(const std::string& dir, std::vector<std::string>* result) {
   Result<std::vector<std::string>> names = disk_.list(dir);
-  if (!names.ok()) return convert(names.status());
+  if (!names.ok()) return to_leveldb(names.status());
   *result = std::move(*names);
   return leveldb::Status::OK();
 }
@@ -344,32 +344,32 @@ leveldb::Status LevelDbEnv::unlink(const std::string& path) {
   const Result<io::FileInfo> old = disk_.stat(path);
   const base::Status done = disk_.unlink(path);
   if (done.ok() && old.ok()) add_size(-static_cast<int64_t>(old->size_bytes));
-  return convert(done);
+  return to_leveldb(done);
 }
 
-leveldb::Status LevelDbEnv::CreateDir(const std::string& dir) { return convert(disk_.make_dir(dir)); }
-leveldb::Status LevelDbEnv::RemoveDir(const std::string& dir) { return convert(disk_.remove_dir(dir)); }
+leveldb::Status LevelDbEnv::CreateDir(const std::string& dir) { return to_leveldb(disk_.make_dir(dir)); }
+leveldb::Status LevelDbEnv::RemoveDir(const std::string& dir) { return to_leveldb(disk_.remove_dir(dir)); }
 
 leveldb::Status LevelDbEnv::GetFileSize(const std::string& path, uint64_t* size) {
   const Result<io::FileInfo> info = disk_.stat(path);
-  if (!info.ok()) return convert(info.status());
+  if (!info.ok()) return to_leveldb(info.status());
   *size = info->size_bytes;
   return leveldb::Status::OK();
 }
 
 leveldb::Status LevelDbEnv::RenameFile(const std::string& from, const std::string& to) {
   const Result<io::FileInfo> replaced = disk_.stat(to);
-  if (base::Status done = disk_.rename(from, to); !done.ok()) return convert(done);
+  if (base::Status done = disk_.rename(from, to); !done.ok()) return to_leveldb(done);
   if (replaced.ok()) add_size(-static_cast<int64_t>(replaced->size_bytes));
   const base::Status synced = disk_.sync_dir(io::parent(to));
   if (!synced.ok() && io::base_name(to) == "CURRENT") is_current_unsure_ = true;
-  return convert(synced);
+  return to_leveldb(synced);
 }
 
 leveldb::Status LevelDbEnv::LockFile(const std::string& path, leveldb::FileLock** lock) {
   Result<std::unique_ptr<io::File>> file = disk_.open(path, io::OpenMode::kCreate);
-  if (!file.ok()) return convert(file.status());
-  if (base::Status done = (*file)->lock(); !done.ok()) return convert(done);
+  if (!file.ok()) return to_leveldb(file.status());
+  if (base::Status done = (*file)->lock(); !done.ok()) return to_leveldb(done);
   *lock = new Lock(std::move(*file));
   dir_ = io::parent(path);
   return leveldb::Status::OK();

@@ -40,7 +40,7 @@ class CheckedFile final : public leveldb::RandomAccessFile {
   mutable std::optional<uint64_t> damaged_at_;
 };
 
-Status convert(const leveldb::Status& status, const std::string& path, const std::optional<uint64_t>& damaged_at) {
+Status table_status(const leveldb::Status& status, const std::string& path, const std::optional<uint64_t>& damaged_at) {
   if (!status.IsCorruption() && !status.IsInvalidArgument()) return Status(Code::kInternal, status.ToString());
   const std::string where = damaged_at ? path + " at offset " + std::to_string(*damaged_at) : LevelDbEnv::last_read();
   return Status(Code::kDataLoss, "damaged block in " + (where.empty() ? path : where) + ": " + status.ToString());
@@ -53,16 +53,17 @@ Result<uint64_t> check_table(io::Disk& disk, const std::string& path) {
   if (!info.ok()) return info.status();
   LevelDbEnv env(disk);
   leveldb::RandomAccessFile* opened = nullptr;
-  if (const leveldb::Status status = env.NewRandomAccessFile(path, &opened); !status.ok()) return convert(status, path, {});
-  constexpr uint64_t kFooterBytes = 48;
-  const uint64_t blocks_end = info->size_bytes - std::min(info->size_bytes, kFooterBytes);
+  if (const leveldb::Status status = env.NewRandomAccessFile(path, &opened); !status.ok())
+    return table_status(status, path, {});
+  constexpr uint64_t kTableFooterBytes = 48;
+  const uint64_t blocks_end = info->size_bytes - std::min(info->size_bytes, kTableFooterBytes);
   CheckedFile file(std::unique_ptr<leveldb::RandomAccessFile>(opened), blocks_end);
   leveldb::Options options;  // the order of keys only matters to who seeks
   options.env = &env;
   options.paranoid_checks = true;
   leveldb::Table* found = nullptr;
   if (const leveldb::Status status = leveldb::Table::Open(options, &file, info->size_bytes, &found); !status.ok()) {
-    return convert(status, path, file.damaged_at());
+    return table_status(status, path, file.damaged_at());
   }
   const std::unique_ptr<leveldb::Table> table(found);
   leveldb::ReadOptions read;
@@ -71,7 +72,7 @@ Result<uint64_t> check_table(io::Disk& disk, const std::string& path) {
   const std::unique_ptr<leveldb::Iterator> row(table->NewIterator(read));
   uint64_t rows = 0;
   for (row->SeekToFirst(); row->Valid(); row->Next()) ++rows;
-  if (!row->status().ok()) return convert(row->status(), path, file.damaged_at());
+  if (!row->status().ok()) return table_status(row->status(), path, file.damaged_at());
   return rows;
 }
 

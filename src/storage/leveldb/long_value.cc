@@ -10,7 +10,7 @@ namespace storage {
 namespace {
 
 constexpr std::string_view kMark = "\xffval";  // begins no row of etcd's buckets: those are messages, JSON, numbers and names
-constexpr size_t kHeadBytes = kMark.size() + 5 * sizeof(uint32_t);
+constexpr size_t kReferenceBytes = kMark.size() + 5 * sizeof(uint32_t);
 constexpr uint32_t kValueField = 5;  // of mvccpb.KeyValue
 
 }  // namespace
@@ -30,16 +30,16 @@ char* Reference::lay_out(char* value) const {
 bool looks_like_reference(std::string_view value) { return value.starts_with(kMark); }
 
 std::optional<Reference> parse_reference(std::string_view row) {
-  if (!looks_like_reference(row) || row.size() < kHeadBytes) return std::nullopt;
+  if (!looks_like_reference(row) || row.size() < kReferenceBytes) return std::nullopt;
   const auto number = [&row](size_t i) { return base::load_le32(row.data() + kMark.size() + i * sizeof(uint32_t)); };
-  Reference reference{{number(0), number(1), number(2), number(3)}, number(4), row.substr(kHeadBytes)};
+  Reference reference{{number(0), number(1), number(2), number(3)}, number(4), row.substr(kReferenceBytes)};
   if (reference.cut_at > reference.rest.size()) return std::nullopt;
   return reference;
 }
 
 std::string encode_reference(const Reference& reference) {
   std::string row;
-  row.reserve(kHeadBytes + reference.rest.size());
+  row.reserve(kReferenceBytes + reference.rest.size());
   row = kMark;
   const ValuePlace& place = reference.place;
   for (const uint32_t number : {place.file, place.offset, place.bytes, place.crc, static_cast<uint32_t>(reference.cut_at)}) {

@@ -19,11 +19,11 @@ using base::Status;
 
 namespace {
 
-constexpr size_t kHeadBytes = 16;
-constexpr size_t kBufferBytes = 1u << 20;
+constexpr size_t kValueHeadBytes = 16;
+constexpr size_t kValueBufferBytes = 1u << 20;
 constexpr uint64_t kSyncBytes = 1u << 20;
 constexpr size_t kOwnWriteBytes = 256u << 10;  // longer parts are written without a copy
-constexpr size_t kWindowBytes = 256u << 10;
+constexpr size_t kValueWindowBytes = 256u << 10;
 constexpr uint64_t kSparesMin = 2;
 constexpr uint64_t kSmallParts = 64;  // a file that takes records is not dropped before it has this part of its size
 constexpr size_t kStateBytes = 24;
@@ -35,7 +35,7 @@ constexpr std::string_view kFileRow =
                                "\xff"
                                "last";
 
-Status data_loss(const std::string& what) {
+Status corrupt_value_file(const std::string& what) {
   return Status(Code::kDataLoss, what + "; this member's database is damaged: " + std::string(kWayOut));
 }
 
@@ -46,7 +46,7 @@ std::string file_row(uint32_t number) {
 }
 
 std::string head_of(std::string_view key, std::string_view part, uint32_t part_crc) {
-  std::string head(kHeadBytes, '\0');
+  std::string head(kValueHeadBytes, '\0');
   base::store_le32(head.data() + 4, static_cast<uint32_t>(part.size()));
   base::store_le32(head.data() + 8, part_crc);
   base::store_le32(head.data() + 12, static_cast<uint32_t>(key.size()));
@@ -55,7 +55,7 @@ std::string head_of(std::string_view key, std::string_view part, uint32_t part_c
   return head;
 }
 
-uint64_t record_bytes(std::string_view key, uint64_t part_bytes) { return kHeadBytes + key.size() + part_bytes; }
+uint64_t record_bytes(std::string_view key, uint64_t part_bytes) { return kValueHeadBytes + key.size() + part_bytes; }
 
 }  // namespace
 
@@ -134,17 +134,18 @@ Status ValueFiles::load(std::string_view key, std::string_view row) {
     last_keys_[row[4]] = row.substr(4, bytes);
     row.remove_prefix(4 + bytes);
   }
-  return sound ? Status() : data_loss("a row that names the files of values in " + dir_ + " makes no sense");
+  return sound ? Status() : corrupt_value_file("a row that names the files of values in " + dir_ + " makes no sense");
 }
 
 // The last record says whether it is the file that was written here: its head covers key, place and checksum.
 Status ValueFiles::check(uint32_t number, const State& state) const {
   const std::string path = path_of(number);
   const Result<io::FileInfo> info = disk_.stat(path);
-  if (!info.ok()) return info.status().code() == Code::kNotFound ? data_loss("file " + path + " is missing") : info.status();
+  if (!info.ok())
+    return info.status().code() == Code::kNotFound ? corrupt_value_file("file " + path + " is missing") : info.status();
   if (info->size_bytes < state.size) {
-    return data_loss("file " + path + " has " + std::to_string(info->size_bytes) + " bytes instead of " +
-                     std::to_string(state.size));
+    return corrupt_value_file("file " + path + " has " + std::to_string(info->size_bytes) + " bytes instead of " +
+                              std::to_string(state.size));
   }
   const Result<std::unique_ptr<io::File>> file = disk_.open(path, io::OpenMode::kRead);
   if (!file.ok()) return file.status();
@@ -152,8 +153,8 @@ Status ValueFiles::check(uint32_t number, const State& state) const {
   const Result<size_t> got = (*file)->read_at(state.last_record, crc, sizeof crc);
   if (!got.ok()) return got.status();
   if (*got == sizeof crc && base::load_le32(crc) == state.last_crc) return {};
-  return data_loss("damaged record in " + path + " at offset " + std::to_string(state.last_record) +
-                   ", or it is the file of another member");
+  return corrupt_value_file("damaged record in " + path + " at offset " + std::to_string(state.last_record) +
+                            ", or it is the file of another member");
 }
 
 Status ValueFiles::open() {
@@ -194,13 +195,13 @@ Status ValueFiles::open() {
 Status ValueFiles::read(const Set& set, const ValuePlace& place, char* into) const {
   const std::string path = path_of(place.file);
   const std::string where = path + " at offset " + std::to_string(place.offset);
-  if (!set.contains(place.file)) return data_loss("file " + path + " is missing");
+  if (!set.contains(place.file)) return corrupt_value_file("file " + path + " is missing");
   const Result<std::shared_ptr<const io::File>> file = handles_->get(disk_, path, place.file, options_.open_files_max);
   if (!file.ok()) return file.status();
   const Result<size_t> got = (*file)->read_at(place.offset, into, place.bytes);
   if (!got.ok()) return got.status();
   if (*got == place.bytes && base::crc32c({into, place.bytes}) == place.crc) return {};
-  return data_loss("damaged value in " + where);
+  return corrupt_value_file("damaged value in " + where);
 }
 
 // --- writing ---
@@ -273,7 +274,7 @@ Result<ValuePlace> ValueFiles::add(Source source, std::string_view key, std::str
   target.wrote = true;
   const bool own_write = part.size() >= kOwnWriteBytes;
   if (!own_write) target.buffer.append(part);
-  if (own_write || target.buffer.size() >= kBufferBytes) {
+  if (own_write || target.buffer.size() >= kValueBufferBytes) {
     if (Status done = flush(target); !done.ok()) return done;
   }
   if (own_write) {
@@ -314,7 +315,7 @@ Status ValueFiles::sync() {
   for (Target& target : targets_) {
     if (!target.wrote) continue;
     if (Status done = flush(target); !done.ok()) return done;
-    if (target.buffer.capacity() > 2 * kBufferBytes) std::string().swap(target.buffer);
+    if (target.buffer.capacity() > 2 * kValueBufferBytes) std::string().swap(target.buffer);
     if (Status done = target.file->sync(); !done.ok()) return done;
     target.synced = target.written;
     target.wrote = false;
@@ -391,7 +392,7 @@ void ValueFiles::undo() {
       continue;
     }
     files_.erase(number);
-    publish([number = number](Set& set) { set.erase(number); });
+    publish([number](Set& set) { set.erase(number); });
     handles_->close(number);
     (void)disk_.unlink(path_of(number));
   }
@@ -473,7 +474,7 @@ Result<std::unique_ptr<ValueWalk>> ValueWalk::open(const ValueFiles& files, uint
 // Heads only: a long part is passed over.
 Result<std::string_view> ValueWalk::read(uint64_t offset, size_t bytes) {
   if (offset < window_at_ || offset + bytes > window_at_ + window_.size()) {
-    const size_t ahead = place_.bytes < kWindowBytes / 4 ? kWindowBytes : kHeadBytes;
+    const size_t ahead = place_.bytes < kValueWindowBytes / 4 ? kValueWindowBytes : kValueHeadBytes;
     window_.resize(std::max(bytes, static_cast<size_t>(std::min<uint64_t>(ahead, end_ - offset))));
     window_at_ = offset;
     const Result<size_t> got = opened_->read_at(offset, window_.data(), window_.size());
@@ -485,19 +486,21 @@ Result<std::string_view> ValueWalk::read(uint64_t offset, size_t bytes) {
 
 Result<bool> ValueWalk::next() {
   if (next_ == end_) return false;
-  const auto damaged = [this] { return data_loss("damaged record in " + path_ + " at offset " + std::to_string(next_)); };
-  Result<std::string_view> head = read(next_, kHeadBytes);
+  const auto damaged = [this] {
+    return corrupt_value_file("damaged record in " + path_ + " at offset " + std::to_string(next_));
+  };
+  Result<std::string_view> head = read(next_, kValueHeadBytes);
   if (!head.ok()) return head.status();
-  if (head->size() < kHeadBytes) return damaged();
+  if (head->size() < kValueHeadBytes) return damaged();
   const uint32_t crc = base::load_le32(head->data()), part_bytes = base::load_le32(head->data() + 4);
   const uint32_t part_crc = base::load_le32(head->data() + 8), key_bytes = base::load_le32(head->data() + 12);
-  if (kHeadBytes + uint64_t{key_bytes} + part_bytes > end_ - next_) return damaged();
-  head = read(next_, kHeadBytes + key_bytes);
+  if (kValueHeadBytes + uint64_t{key_bytes} + part_bytes > end_ - next_) return damaged();
+  head = read(next_, kValueHeadBytes + key_bytes);
   if (!head.ok()) return head.status();
-  if (head->size() < kHeadBytes + key_bytes || base::crc32c(head->substr(4)) != crc) return damaged();
-  key_ = head->substr(kHeadBytes);
-  place_ = {file_, static_cast<uint32_t>(next_ + kHeadBytes + key_bytes), part_bytes, part_crc};
-  next_ += kHeadBytes + key_bytes + uint64_t{part_bytes};
+  if (head->size() < kValueHeadBytes + key_bytes || base::crc32c(head->substr(4)) != crc) return damaged();
+  key_ = head->substr(kValueHeadBytes);
+  place_ = {file_, static_cast<uint32_t>(next_ + kValueHeadBytes + key_bytes), part_bytes, part_crc};
+  next_ += kValueHeadBytes + key_bytes + uint64_t{part_bytes};
   return true;
 }
 

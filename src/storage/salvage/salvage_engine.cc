@@ -645,7 +645,9 @@ std::vector<Damage> SalvageEngine::mended() const {
 
 // --- the engine ---
 
-std::unique_ptr<SalvageEngine::Walk> SalvageEngine::walk() const { return std::make_unique<Iterator>(*this, Iterator::What::kOutlines); }
+std::unique_ptr<SalvageEngine::Walk> SalvageEngine::walk() const {
+  return std::make_unique<Iterator>(*this, Iterator::What::kOutlines);
+}
 
 Result<bool> SalvageEngine::get(std::string_view key, std::string* value, const EngineSnapshot* /*snapshot*/) const {
   Iterator row(*this, Iterator::What::kValues, "");

@@ -8,17 +8,12 @@
 #include "member/maintenance/index_files.h"
 #include "mvcc/store.h"
 #include "storage/leveldb/leveldb_engine.h"
+#include "unit/quiet_log.h"
 
 namespace {
 
 constexpr const char *kDataDir = "/data", *kMemberDir = "/data/member", *kStoreDir = "/data/member/store", *kOut = "/out.db";
 constexpr int kKeys = 600, kPuts = 900;
-
-struct QuietLog {
-  QuietLog() : before(base::log::level()) { base::log::set_level(base::log::Level::kError); }
-  ~QuietLog() { base::log::set_level(before); }
-  const base::log::Level before;
-};
 
 std::string key_of(int i) { return "key" + std::to_string(i % kKeys); }
 
@@ -60,7 +55,9 @@ void damage(io::Disk& disk, const std::string& text, size_t bytes) {
 datadir::SalvageReport salvage(io::Disk& disk, bool with_index) {
   auto opened = datadir::Salvage::open(disk, kDataDir, nullptr);
   REQUIRE_MESSAGE(opened.ok(), opened.status().to_string());
-  const auto find = [&disk](const storage::SalvageEngine& remains) { return backup::find_lost_rows(remains, disk, kMemberDir); };
+  const auto find = [&disk](const storage::SalvageEngine& remains) {
+    return backup::find_lost_rows(remains, disk, kMemberDir);
+  };
   REQUIRE((*opened)->survey(nullptr, with_index ? datadir::Salvage::FindRows(find) : nullptr).ok());
   const base::Status saved = (*opened)->save(kOut, false, nullptr);
   REQUIRE_MESSAGE(saved.ok(), saved.to_string());

@@ -30,7 +30,7 @@ TEST_CASE("metrics: numbers as Go prints them") {
 }
 
 TEST_CASE("metrics: the page is sorted and complete") {
-  Registry registry;
+  base::metrics::Registry registry;
   Single<Gauge> gauge(registry, "b_gauge", "Help with \\ and\nnewline.");
   Single<Counter> counter(registry, "a_total", "A.");
   Single<Histogram> histogram(registry, "c_seconds", "C.", exponential(0.001, 2, 3));
@@ -66,7 +66,7 @@ e_total{a="x\"y\\z\n",z="2"} 3
 }
 
 TEST_CASE("metrics: families keep their children, and not too many") {
-  Registry registry;
+  base::metrics::Registry registry;
   Family<Histogram> histograms(registry, "h", "H.", {"op"}, exponential(1, 10, 2));
   Histogram& put = histograms.with({"put"});
   put.observe_ns(5000000000);
@@ -82,7 +82,7 @@ TEST_CASE("metrics: families keep their children, and not too many") {
 }
 
 TEST_CASE("metrics: refreshed before each page, gone with their owner") {
-  Registry registry;
+  base::metrics::Registry registry;
   int calls = 0;
   registry.before_expose([&] { ++calls; });
   {
@@ -102,7 +102,7 @@ TEST_CASE("metrics: the process's own figures") {
   CHECK(now.threads >= 1);
   CHECK(now.start_time_seconds > 1.6e9);
   CHECK(now.heap_used_bytes > 0);
-  Registry registry;
+  base::metrics::Registry registry;
   const ProcessMetrics process(registry);
   const std::string page = registry.expose();
   CHECK(page.find("\n# TYPE process_cpu_seconds_total counter\n") != std::string::npos);

@@ -10,6 +10,7 @@
 #include "stopped_data.h"
 #include "storage/leveldb/leveldb_engine.h"
 #include "storage/wal/wal.h"
+#include "unit/quiet_log.h"
 
 namespace {
 
@@ -17,12 +18,6 @@ using base::Result;
 using datadir::DataDirReport;
 using storage::Bucket;
 using namespace datadir::stopped_data;
-
-struct QuietLog {
-  QuietLog() : before(base::log::level()) { base::log::set_level(base::log::Level::kError); }
-  ~QuietLog() { base::log::set_level(before); }
-  const base::log::Level before;
-};
 
 bool do_not_wait() { return false; }
 

@@ -10,6 +10,7 @@
 #include "io/tree.h"
 #include "raft.pb.h"
 #include "stopped_data.h"
+#include "unit/quiet_log.h"
 
 namespace {
 
@@ -24,12 +25,6 @@ using namespace datadir::stopped_data;
 
 constexpr const char* kThree = "default=http://localhost:2380,b=http://localhost:2381,c=http://localhost:2382";
 constexpr uint64_t kRestored = 3;  // entries of a restored log of three
-
-struct SilentLog {
-  SilentLog() : before(base::log::level()) { base::log::set_level(base::log::Level::kFatal); }
-  ~SilentLog() { base::log::set_level(before); }
-  const base::log::Level before;
-};
 
 Result<DataDir> start(io::Disk& disk, bool force_new_cluster = false) {
   cluster::Config config = cluster::Config::defaults();

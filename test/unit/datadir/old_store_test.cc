@@ -11,6 +11,7 @@
 #include "stopped_data.h"
 #include "storage/memory_engine.h"
 #include "storage/snap/snap.h"
+#include "unit/quiet_log.h"
 
 namespace {
 
@@ -26,12 +27,6 @@ using namespace datadir::stopped_data;
 
 constexpr uint64_t kSnapshot = 5, kApplied = 6;
 
-struct SilentLog {
-  SilentLog() : before(base::log::level()) { base::log::set_level(base::log::Level::kFatal); }
-  ~SilentLog() { base::log::set_level(before); }
-  const base::log::Level before;
-};
-
 cluster::Member member(uint64_t id) {
   cluster::Member out;
   out.id = NodeId(id);
@@ -40,7 +35,7 @@ cluster::Member member(uint64_t id) {
   return out;
 }
 
-storage::WalEntry change(uint64_t index, ConfChangeType type, uint64_t id) {
+storage::WalEntry change_entry(uint64_t index, ConfChangeType type, uint64_t id) {
   const std::string context = type == ConfChangeType::kRemoveNode ? "" : cluster::member_json(member(id));
   return {Term(2), Index(index), storage::kEntryConfChange,
           std::make_shared<const std::string>(raft::encode({0, type, NodeId(id), context}))};
@@ -79,15 +74,15 @@ void make_old(io::Disk& disk, bool has_keys = false) {
   REQUIRE(log.ok());
   storage::WalBatch batch;
   const storage::WalSnapshot snapshot{Index(kSnapshot), Term(2), {}};
-  (*log)->encode(
-      std::vector{change(kApplied, ConfChangeType::kAddNode, 4), change(kApplied + 1, ConfChangeType::kRemoveNode, 2)},
-      {Term(2), NodeId(1), Index(kApplied + 1)}, &batch, &snapshot);
+  (*log)->encode(std::vector{change_entry(kApplied, ConfChangeType::kAddNode, 4),
+                             change_entry(kApplied + 1, ConfChangeType::kRemoveNode, 2)},
+                 {Term(2), NodeId(1), Index(kApplied + 1)}, &batch, &snapshot);
   REQUIRE((*log)->write(batch).ok());
   const storage::SnapFile file{Index(kSnapshot), Term(2), {}, snapshot_json(has_keys)};
   REQUIRE(storage::SnapDir(disk, "/data/member/snap").save(file).ok());
 }
 
-Result<DataDir> start(io::Disk& disk, const std::string& neighbours_version = "3.7.1") {
+Result<DataDir> start_old(io::Disk& disk, const std::string& neighbours_version = "3.7.1") {
   cluster::Config config = cluster::Config::defaults();
   config.data_dir = kDataDir;
   return datadir::open_data_dir(config, disk, [&](const net::Url&, const std::string& path, base::Duration) {
@@ -98,7 +93,7 @@ Result<DataDir> start(io::Disk& disk, const std::string& neighbours_version = "3
   });
 }
 
-std::vector<uint64_t> ids(const std::vector<NodeId>& from) {
+std::vector<uint64_t> id_values(const std::vector<NodeId>& from) {
   std::vector<uint64_t> out;
   for (const NodeId id : from) out.push_back(id.value());
   return out;
@@ -111,14 +106,14 @@ TEST_CASE("old store: the members are those of the entry that the keys stand at"
   io::MemDisk disk;
   make_old(disk);
   for (int time = 0; time < 2; ++time) {
-    const Result<DataDir> data = start(disk);
+    const Result<DataDir> data = start_old(disk);
     REQUIRE_MESSAGE(data.ok(), data.status().to_string());
-    CHECK(ids(data->snapshot.conf_state.voters) == std::vector<uint64_t>{1, 2, 4});
+    CHECK(id_values(data->snapshot.conf_state.voters) == std::vector<uint64_t>{1, 2, 4});
     std::string value;
     REQUIRE(*data->engine->get(storage::row_key(Bucket::kMeta, "term"), &value));
     CHECK(value == number(2));
     REQUIRE(*data->engine->get(storage::row_key(Bucket::kMeta, "confState"), &value));
-    CHECK(ids(cluster::parse_conf_state(value)->voters) == std::vector<uint64_t>{1, 2, 4});
+    CHECK(id_values(cluster::parse_conf_state(value)->voters) == std::vector<uint64_t>{1, 2, 4});
     storage::Backend rows(*data->engine);
     cluster::Membership membership(rows, NodeId(1), 7, 1);
     REQUIRE(membership.recover().ok());
@@ -139,10 +134,10 @@ TEST_CASE("old store: without a key ever written, the log tells all") {
   Result<std::unique_ptr<storage::Wal>> log = storage::Wal::create(disk, kLogDir, metadata.SerializeAsString());
   REQUIRE(log.ok());
   storage::WalBatch batch;
-  (*log)->encode(std::vector{change(1, ConfChangeType::kAddNode, 1)}, {Term(2), NodeId(1), Index(1)}, &batch);
+  (*log)->encode(std::vector{change_entry(1, ConfChangeType::kAddNode, 1)}, {Term(2), NodeId(1), Index(1)}, &batch);
   REQUIRE((*log)->write(batch).ok());
   log->reset();
-  const Result<DataDir> data = start(disk);
+  const Result<DataDir> data = start_old(disk);
   REQUIRE_MESSAGE(data.ok(), data.status().to_string());
   std::string value;
   CHECK_FALSE(*data->engine->get(storage::row_key(Bucket::kMembers, "1"), &value));  // or adding it would be refused
@@ -178,7 +173,7 @@ TEST_CASE("old store: what cannot be taken over is refused, and left as it was")
     io::MemDisk disk;
     row.make(disk);
     const auto before = files_of(disk, kDataDir);
-    const Status started = start(disk, row.neighbours_version).status();
+    const Status started = start_old(disk, row.neighbours_version).status();
     CAPTURE(started.to_string());
     CHECK(started.text().find(row.text) != std::string_view::npos);
     CHECK(files_of(disk, kDataDir) == before);

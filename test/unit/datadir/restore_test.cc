@@ -7,17 +7,12 @@
 #include "base/text/clean_path.h"
 #include "stopped_data.h"
 #include "storage/wal/wal.h"
+#include "unit/quiet_log.h"
 
 namespace {
 
 using base::Status;
 using namespace datadir::stopped_data;
-
-struct QuietLog {
-  QuietLog() : before(base::log::level()) { base::log::set_level(base::log::Level::kFatal); }
-  ~QuietLog() { base::log::set_level(before); }
-  const base::log::Level before;
-};
 
 datadir::RestoreOptions options() {
   datadir::RestoreOptions options;
@@ -41,7 +36,7 @@ std::unique_ptr<io::MemDisk> disk_with_snapshot() {
 }  // namespace
 
 TEST_CASE("restore: a full disk, however full, leaves no target behind") {
-  const QuietLog quiet;
+  const SilentLog quiet;
   const uint64_t snapshot_bytes = disk_with_snapshot()->stat("/saved.db")->size_bytes;
   uint64_t refused = 0, room = 0;
   for (;; room += std::max<uint64_t>(4096, room / 4)) {
@@ -63,7 +58,7 @@ TEST_CASE("restore: a full disk, however full, leaves no target behind") {
 }
 
 TEST_CASE("restore: an error of the disk at any step leaves no target behind, or one that is whole") {
-  const QuietLog quiet;
+  const SilentLog quiet;
   uint64_t step = 0, refused = 0;
   for (;; ++step) {
     CAPTURE(step);
@@ -83,7 +78,7 @@ TEST_CASE("restore: an error of the disk at any step leaves no target behind, or
 }
 
 TEST_CASE("restore: the log goes where it is told to, however that is written") {
-  const QuietLog quiet;
+  const SilentLog quiet;
   for (const char* where : {"/data/member/wal", "/data//member/wal/", "/data/../data/member/wal", "/data/member/log", "/log"}) {
     CAPTURE(where);
     const auto disk = disk_with_snapshot();
@@ -97,7 +92,7 @@ TEST_CASE("restore: the log goes where it is told to, however that is written") 
 }
 
 TEST_CASE("restore: the newest revision is not raised past the last one there is") {
-  const QuietLog quiet;
+  const SilentLog quiet;
   datadir::RestoreOptions raised = options();
   raised.mark_compacted = true;
   for (const uint64_t much : {uint64_t{INT64_MAX} - 1, uint64_t{INT64_MAX}, UINT64_MAX}) {

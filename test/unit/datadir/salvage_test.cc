@@ -10,6 +10,7 @@
 #include "stopped_data.h"
 #include "storage/bolt/reader.h"
 #include "storage/leveldb/leveldb_engine.h"
+#include "unit/quiet_log.h"
 
 namespace {
 
@@ -18,12 +19,6 @@ using base::Result;
 using datadir::Salvage;
 using datadir::SalvageReport;
 using namespace datadir::stopped_data;
-
-struct QuietLog {
-  QuietLog() : before(base::log::level()) { base::log::set_level(base::log::Level::kError); }
-  ~QuietLog() { base::log::set_level(before); }
-  const base::log::Level before;
-};
 
 constexpr const char* kOut = "/out.db";
 
@@ -77,7 +72,7 @@ std::map<std::string, std::string> pairs(io::Disk& disk) {
 }
 
 // The file that has `text`, which is altered there.
-std::string alter(io::Disk& disk, const std::string& text, size_t bytes) {
+std::string alter_file(io::Disk& disk, const std::string& text, size_t bytes) {
   for (auto [path, content] : files_of(disk, kStoreDir)) {
     const size_t at = content.find(text);
     if (at == std::string::npos) continue;
@@ -139,8 +134,8 @@ TEST_CASE("salvage: a key without its newest value is left out and named; an old
   put(rows, 53, "older lost", 2000);
   put(rows, 54, "lost", 2000);
   make_ours(disk, rows);
-  const std::string path = alter(disk, "value 54 ", 3);
-  CHECK(alter(disk, "value 51 ", 3) == path);
+  const std::string path = alter_file(disk, "value 54 ", 3);
+  CHECK(alter_file(disk, "value 51 ", 3) == path);
   const SalvageReport report = salvage(disk);
   REQUIRE(report.lost.size() == 1);
   CHECK(report.lost[0].key == "lost");
@@ -171,7 +166,7 @@ TEST_CASE("salvage: where rows are lost with their keys, no key shows what it wa
   for (int64_t revision = 2; revision < 400; ++revision) put(rows, revision, "key" + std::to_string(revision % 300), 30);
   make_ours(disk, rows);
   flush(disk);
-  alter(disk, "value 200 ", 40);
+  alter_file(disk, "value 200 ", 40);
   const SalvageReport report = salvage(disk);
   CHECK_FALSE(report.lost.empty());
   CHECK(report.other_losses.size() == 1);
@@ -201,7 +196,7 @@ TEST_CASE("salvage: what a compaction left alone cannot hide behind older values
   rows[{"meta", "scheduledCompactRev"}] = rows[{"meta", "finishedCompactRev"}] = revision_key(399);
   make_ours(disk, rows);
   flush(disk);
-  alter(disk, "value 200 ", 40);
+  alter_file(disk, "value 200 ", 40);
   const SalvageReport report = salvage(disk);
   CHECK(report.lost.empty());
   CHECK(report.other_losses.size() == 1);

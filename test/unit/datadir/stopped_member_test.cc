@@ -6,6 +6,7 @@
 #include "base/log.h"
 #include "stopped_data.h"
 #include "storage/wal/wal.h"
+#include "unit/quiet_log.h"
 
 namespace {
 
@@ -15,16 +16,10 @@ using base::Status;
 using datadir::StoppedMember;
 using namespace datadir::stopped_data;
 
-struct QuietLog {
-  QuietLog() : before(base::log::level()) { base::log::set_level(base::log::Level::kError); }
-  ~QuietLog() { base::log::set_level(before); }
-  const base::log::Level before;
-};
-
-bool do_not_wait() { return false; }
+bool never_wait() { return false; }
 
 std::unique_ptr<StoppedMember> open(io::Disk& disk) {
-  Result<std::unique_ptr<StoppedMember>> member = StoppedMember::open(disk, kDataDir, do_not_wait);
+  Result<std::unique_ptr<StoppedMember>> member = StoppedMember::open(disk, kDataDir, never_wait);
   REQUIRE_MESSAGE(member.ok(), member.status().to_string());
   return std::move(*member);
 }
@@ -36,7 +31,7 @@ std::string version_of(io::Disk& disk) {
 }
 
 uint32_t hash_of(io::Disk& disk, int64_t revision = 0) {
-  const Result<mvcc::KeyHash> hash = datadir::hash_of_file(disk, kDataDir, revision, do_not_wait);
+  const Result<mvcc::KeyHash> hash = datadir::hash_of_file(disk, kDataDir, revision, never_wait);
   REQUIRE_MESSAGE(hash.ok(), hash.status().to_string());
   return hash->hash;
 }
@@ -45,7 +40,7 @@ uint32_t hash_of(io::Disk& disk, int64_t revision = 0) {
 
 TEST_CASE("stopped member: nothing there, or nothing that is a store") {
   io::MemDisk disk;
-  CHECK(StoppedMember::open(disk, kDataDir, do_not_wait).status().text() ==
+  CHECK(StoppedMember::open(disk, kDataDir, never_wait).status().text() ==
         "stat /data/member/snap/db: no such file or directory");
   write_file(disk, "/data/member/snap/db", "");
   CHECK(open(disk)->meta("term").status().code() == Code::kDataLoss);
@@ -83,10 +78,10 @@ TEST_CASE("stopped member: hashes of revisions that there are not") {
   io::MemDisk disk;
   make_ours(disk);
   const auto refusal = [&](int64_t revision) {
-    return std::string(datadir::hash_of_file(disk, kDataDir, revision, do_not_wait).status().text());
+    return std::string(datadir::hash_of_file(disk, kDataDir, revision, never_wait).status().text());
   };
   CHECK(refusal(2 + kKeys) == "mvcc: required revision is a future revision");
-  CHECK(datadir::hash_of_file(disk, "/nowhere", 0, do_not_wait).status().text() == "stat /nowhere: no such file or directory");
+  CHECK(datadir::hash_of_file(disk, "/nowhere", 0, never_wait).status().text() == "stat /nowhere: no such file or directory");
 }
 
 TEST_CASE("stopped member: a server that runs is waited for, and kept out while it is open") {
@@ -95,7 +90,7 @@ TEST_CASE("stopped member: a server that runs is waited for, and kept out while 
   SUBCASE("ours") {
     make_ours(disk);
     std::unique_ptr<StoppedMember> first = open(disk);
-    CHECK(StoppedMember::open(disk, kDataDir, do_not_wait).status().text() == "timeout");
+    CHECK(StoppedMember::open(disk, kDataDir, never_wait).status().text() == "timeout");
     int tries = 0;
     const auto wait = [&] {
       if (++tries == 3) first.reset();
@@ -108,7 +103,7 @@ TEST_CASE("stopped member: a server that runs is waited for, and kept out while 
     make_database(disk);
     auto log = storage::Wal::create(disk, kLogDir, "meta");
     REQUIRE(log.ok());
-    CHECK(StoppedMember::open(disk, kDataDir, do_not_wait).status().text() == "timeout");
+    CHECK(StoppedMember::open(disk, kDataDir, never_wait).status().text() == "timeout");
     log->reset();
     const std::unique_ptr<StoppedMember> member = open(disk);
     CHECK_FALSE(storage::Wal::open(disk, kLogDir, base::Index(0), base::Term(0)).ok());
@@ -122,8 +117,8 @@ TEST_CASE("stopped member: an etcd written in Go locks its database, wherever it
   Result<std::unique_ptr<io::File>> running = disk.open("/data/member/snap/db", io::OpenMode::kReadWrite);
   REQUIRE(running.ok());
   REQUIRE((*running)->lock().ok());
-  CHECK(StoppedMember::open(disk, kDataDir, do_not_wait).status().text() == "timeout");
-  CHECK(datadir::hash_of_file(disk, "/data/member/snap/db", 0, do_not_wait).status().text() == "timeout");
+  CHECK(StoppedMember::open(disk, kDataDir, never_wait).status().text() == "timeout");
+  CHECK(datadir::hash_of_file(disk, "/data/member/snap/db", 0, never_wait).status().text() == "timeout");
   int tries = 0;
   const auto wait = [&] {
     if (++tries == 3) running->reset();

@@ -8,6 +8,7 @@
 #include "datadir/received_database.h"
 #include "io/tree.h"
 #include "stopped_data.h"
+#include "unit/quiet_log.h"
 
 namespace {
 
@@ -16,21 +17,15 @@ using base::Result;
 using base::Status;
 using namespace datadir::stopped_data;
 
-struct SilentLog {
-  SilentLog() : before(base::log::level()) { base::log::set_level(base::log::Level::kFatal); }
-  ~SilentLog() { base::log::set_level(before); }
-  const base::log::Level before;
-};
-
-cluster::Config config_of(const std::string& wal_dir = "") {
+cluster::Config config_with_wal(const std::string& wal_dir = "") {
   cluster::Config config = cluster::Config::defaults();
   config.data_dir = kDataDir;
   config.wal_dir = wal_dir;
   return config;
 }
 
-Status start(io::Disk& disk, const std::string& wal_dir = "") {
-  return datadir::open_data_dir(config_of(wal_dir), disk, datadir::AskPeer()).status();
+Status start_with_wal(io::Disk& disk, const std::string& wal_dir = "") {
+  return datadir::open_data_dir(config_with_wal(wal_dir), disk, datadir::AskPeer()).status();
 }
 
 constexpr std::string_view kTooNew = "invalid downgrade; server version is lower than determined cluster version";
@@ -70,7 +65,7 @@ TEST_CASE("store head: what a member must not run on is refused before a byte is
         make_database(disk, changed);
       }
       const auto before = files_of(disk, kDataDir);
-      const Status started = start(disk);
+      const Status started = start_with_wal(disk);
       CHECK(started.ok() == row.text.empty());
       CHECK(started.text().find(row.text) != std::string_view::npos);
       if (!started.ok()) CHECK(files_of(disk, kDataDir) == before);
@@ -98,19 +93,19 @@ TEST_CASE("store head: a store whose log is elsewhere is nobody's new member") {
       make_database(disk, moved);
     }
     // The flag names a folder without a log, and there is one inside.
-    Status refused = start(disk, "/elsewhere");
+    Status refused = start_with_wal(disk, "/elsewhere");
     CHECK(refused.code() == Code::kDataLoss);
     CHECK(refused.text().find("start without --wal-dir") != std::string_view::npos);
     // The flag is forgotten.
     REQUIRE(io::remove_tree(disk, kLogDir).ok());
     const auto before = files_of(disk, kDataDir);
-    refused = start(disk);
+    refused = start_with_wal(disk);
     CHECK(refused.code() == Code::kDataLoss);
     CHECK(refused.text().find("name the log's folder with --wal-dir") != std::string_view::npos);
     CHECK(refused.text().find("remove") == std::string_view::npos);
     CHECK(files_of(disk, kDataDir) == before);
     // And put right.
-    CHECK(start(disk, "/log").ok());
+    CHECK(start_with_wal(disk, "/log").ok());
   }
 }
 

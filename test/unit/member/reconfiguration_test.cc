@@ -12,7 +12,7 @@ using cluster::Membership;
 using raft::ConfChange;
 using raft::ConfChangeType;
 
-struct Fixture {
+struct ReconfigurationFixture {
   storage::MemoryEngine engine;
   storage::Backend backend{engine};
   Membership membership{backend, NodeId(1), 77, 1};
@@ -36,7 +36,7 @@ TEST_CASE("reconfiguration: who counts when voters come, go or are promoted: tho
         Row{"two of three", 2, 1, 0, false, false, true},
         Row{"two of three; learners do not help", 2, 1, 2, false, false, true}}) {
     CAPTURE(row.rule);
-    Fixture f;
+    ReconfigurationFixture f;
     uint64_t id = 0;
     const auto add = [&](int count, bool started, bool learns) {
       for (int i = 0; i < count; ++i) {

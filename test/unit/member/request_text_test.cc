@@ -22,7 +22,7 @@ PutRequest put_of(const std::string& key, const std::string& value) {
   return put;
 }
 
-InternalRaftRequest entry_of(uint64_t id) {
+InternalRaftRequest request_with_id(uint64_t id) {
   InternalRaftRequest entry;
   entry.mutable_header()->set_id(id);
   return entry;
@@ -118,38 +118,38 @@ TEST_CASE("request text: nesting as deep as etcd lets through is shown") {
 }
 
 TEST_CASE("request text: entries, and never a password") {
-  InternalRaftRequest entry = entry_of(7);
+  InternalRaftRequest entry = request_with_id(7);
   *entry.mutable_put() = put_of("a", "12345");
   CHECK(member::entry_text(entry.SerializeAsString()) == "header:<ID:7> put:<key:\"a\" value_size:5 >");
-  entry = entry_of(7);
+  entry = request_with_id(7);
   entry.mutable_header()->set_username("root");
   entry.mutable_header()->set_auth_revision(3);
   entry.mutable_txn();
   CHECK(member::entry_text(entry.SerializeAsString()) ==
         "header:<ID:7 username:\"root\" auth_revision:3> txn:<compare:<> success:<> failure:<>>");
-  entry = entry_of(7);
+  entry = request_with_id(7);
   entry.mutable_lease_grant()->set_ttl(60);
   entry.mutable_lease_grant()->set_id(-3);
   CHECK(member::entry_text(entry.SerializeAsString()) == "header:<ID:7> lease_grant:<ttl:60-second id:-000000000000003>");
-  entry = entry_of(7);
+  entry = request_with_id(7);
   entry.mutable_lease_revoke()->set_id(0x123);
   CHECK(member::entry_text(entry.SerializeAsString()) == "header:<ID:7> lease_revoke:<id:0000000000000123>");
-  entry = entry_of(7);
+  entry = request_with_id(7);
   entry.mutable_delete_range()->set_key("a");
   entry.mutable_delete_range()->set_prev_kv(true);
   CHECK(member::entry_text(entry.SerializeAsString()) == "header:{ID:7} delete_range:{key:\"a\" prev_kv:true}");
-  entry = entry_of(7);
+  entry = request_with_id(7);
   entry.mutable_alarm();
   CHECK(member::entry_text(entry.SerializeAsString()) == "header:{ID:7} alarm:{}");
-  entry = entry_of(7);
+  entry = request_with_id(7);
   entry.mutable_auth_user_add()->set_name("u");
   entry.mutable_auth_user_add()->set_password("secret");
   CHECK(member::entry_text(entry.SerializeAsString()) == "header:<ID:7> auth_user_add:<name:u>");
-  entry = entry_of(7);
+  entry = request_with_id(7);
   entry.mutable_auth_user_change_password()->set_name("u");
   entry.mutable_auth_user_change_password()->set_password("secret");
   CHECK(member::entry_text(entry.SerializeAsString()) == "header:<ID:7> auth_user_change_password:<name:u>");
-  entry = entry_of(7);
+  entry = request_with_id(7);
   entry.mutable_authenticate()->set_name("u");
   entry.mutable_authenticate()->set_password("secret");
   entry.mutable_authenticate()->set_simple_token("t");

@@ -29,7 +29,7 @@ struct HandWorker final : base::Worker {
   std::function<void()> next;
 };
 
-struct Fixture {
+struct SideWorkFixture {
   HandWorker workers[3];
   SideWork work{{&workers[0], &workers[1], &workers[2]}};
   std::string ran;  // a letter each
@@ -55,7 +55,7 @@ struct Fixture {
 }  // namespace
 
 TEST_CASE("side work: long work leaves a thread for short work, which goes first") {
-  Fixture f;
+  SideWorkFixture f;
   for (const char name : {'A', 'B', 'C', 'D'}) f.add(Kind::kLong, name);
   CHECK(f.busy() == 2);
   CHECK(f.workers[0].busy());
@@ -71,7 +71,7 @@ TEST_CASE("side work: long work leaves a thread for short work, which goes first
 }
 
 TEST_CASE("side work: a crowd from one address keeps nobody else waiting") {
-  Fixture f;
+  SideWorkFixture f;
   for (int i = 0; i < 100; ++i) f.add(Kind::kLong, 'a', Instant(10s), "10.0.0.1:" + std::to_string(1000 + i));
   f.add(Kind::kLong, 'b', Instant(10s), "[::1]:7");
   f.add(Kind::kLong, 'c');
@@ -82,7 +82,7 @@ TEST_CASE("side work: a crowd from one address keeps nobody else waiting") {
 }
 
 TEST_CASE("side work: what waits too long never runs") {
-  Fixture f;
+  SideWorkFixture f;
   for (const char name : {'A', 'B', 'C'}) f.add(Kind::kLong, name, Instant(name == 'C' ? 3s : 1s));
   f.add(Kind::kLong, 'D', Instant(5s));
   f.work.expire(Instant(4s));
@@ -93,7 +93,7 @@ TEST_CASE("side work: what waits too long never runs") {
 }
 
 TEST_CASE("side work: the queues are bounded, and end with the member") {
-  Fixture f;
+  SideWorkFixture f;
   const auto come_from = [&f](const std::string& address, size_t count) {
     for (size_t i = 0; i < count; ++i) f.add(Kind::kLong, 'a', Instant(10s), address + ":" + std::to_string(i));
   };

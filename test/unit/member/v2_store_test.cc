@@ -16,7 +16,7 @@ using member::V2Store;
 
 constexpr int64_t kNow = 1'700'000'000'000'000'000, kSecond = 1'000'000'000;
 
-struct Fixture {
+struct V2Fixture {
   storage::MemoryEngine engine;
   storage::Backend backend{engine};
   V2Store store{backend};
@@ -36,7 +36,7 @@ struct Fixture {
 }  // namespace
 
 TEST_CASE("v2 store: answers are etcd's to the byte") {
-  Fixture f;
+  V2Fixture f;
   CHECK(
       f.set("/a", "<1>").body ==
       "{\"action\":\"set\",\"node\":{\"key\":\"/a\",\"value\":\"\\u003c1\\u003e\",\"modifiedIndex\":1,\"createdIndex\":1}}\n");
@@ -61,7 +61,7 @@ TEST_CASE("v2 store: answers are etcd's to the byte") {
 }
 
 TEST_CASE("v2 store: a folder beside names that sort before the slash") {
-  Fixture f;
+  V2Fixture f;
   for (const char* path : {"/d/a/1", "/d/a-b", "/d/a", "/d/a.c/2"}) f.set(path, "v");
   const std::string list = f.store.get("/d", false, kNow).body;
   for (const char* key : {"\"/d/a\"", "\"/d/a-b\"", "\"/d/a.c\""}) CHECK(list.find(key) != std::string::npos);
@@ -72,7 +72,7 @@ TEST_CASE("v2 store: a folder beside names that sort before the slash") {
 }
 
 TEST_CASE("v2 store: what is refused changes nothing") {
-  Fixture f;
+  V2Fixture f;
   f.set("/f", "v");
   f.set("/d/x", "v");
   const auto compare = [](const char* value, uint64_t index) {
@@ -116,7 +116,7 @@ TEST_CASE("v2 store: what is refused changes nothing") {
 }
 
 TEST_CASE("v2 store: keys with a TTL go when the log says so, and a restart changes nothing") {
-  Fixture f;
+  V2Fixture f;
   const V2Answer with_ttl = f.apply("PUT", "/t", [](Request& request) { request.set_expiration(kNow + 5 * kSecond / 2); });
   CHECK(with_ttl.body.find("\"expiration\":\"2023-11-14T22:13:22.5Z\",\"ttl\":3") != std::string::npos);
   f.apply("POST", "/queue", [](Request& request) { request.set_val("job"); });
@@ -140,7 +140,7 @@ TEST_CASE("v2 store: keys with a TTL go when the log says so, and a restart chan
 
 TEST_CASE("v2 store: a received store replaces an older one, and not a newer") {
   using storage::Bucket;
-  const auto rows = [](Fixture& f) {
+  const auto rows = [](V2Fixture& f) {
     std::map<std::string, std::string> out;
     const auto keep = [&out](std::string_view key, std::string_view value) { out.emplace(key, value); };
     REQUIRE(storage::for_each_row(f.backend, Bucket::kMeta, keep).ok());
@@ -148,7 +148,7 @@ TEST_CASE("v2 store: a received store replaces an older one, and not a newer") {
   };
   for (const bool sender_is_newer : {false, true}) {
     CAPTURE(sender_is_newer);
-    Fixture ours, sender;
+    V2Fixture ours, sender;
     ours.set("/old", "1");
     sender.set("/old", "1");
     sender.set("/sent", "2");
@@ -170,7 +170,7 @@ TEST_CASE("v2 store: a received store replaces an older one, and not a newer") {
 }
 
 TEST_CASE("v2 store: a wait ends with the first event that concerns it") {
-  Fixture f;
+  V2Fixture f;
   f.set("/d/a", "1");                                                              // 1
   f.set("/d/_secret", "2");                                                        // 2
   f.set("/other", "3");                                                            // 3

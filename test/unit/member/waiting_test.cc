@@ -18,7 +18,7 @@ using base::Instant;
 using base::Status;
 using namespace std::chrono_literals;
 
-const Instant kStart{Duration(5'000'000'000)};
+const Instant kWaitStart{Duration(5'000'000'000)};
 
 struct Log {
   std::vector<std::string> lines;
@@ -50,13 +50,13 @@ TEST_CASE("waiters: each hears once: its outcome, its deadline or the end") {
   Log log;
   member::Waiters waiters;
   for (uint64_t id = 1; id <= 4; ++id) {
-    waiters.add(id, std::make_unique<LoggingWaiter>(log, std::to_string(id)), kStart + id * 1s);
+    waiters.add(id, std::make_unique<LoggingWaiter>(log, std::to_string(id)), kWaitStart + id * 1s);
   }
   waiters.take(2)->done({});
   CHECK(waiters.take(2) == nullptr);
   CHECK(waiters.take(99) == nullptr);
   CHECK(waiters.ids() == std::vector<uint64_t>{1, 3, 4});
-  waiters.expire(kStart + 2s, [](Instant) { return Status(Code::kUnavailable, "late"); });
+  waiters.expire(kWaitStart + 2s, [](Instant) { return Status(Code::kUnavailable, "late"); });
   waiters.fail_all(Status(Code::kUnavailable, "end"));
   std::sort(log.lines.begin(), log.lines.end());
   CHECK(log.lines == std::vector<std::string>{"1:late", "2:", "3:end", "4:end"});
@@ -67,14 +67,14 @@ TEST_CASE("reads: one round for all that wait; those who come later wait for the
   Log log;
   member::RequestIds ids(1000);
   member::ReadQueue reads(ids);
-  CHECK(reads.take_request(kStart).empty());
-  reads.add(std::make_unique<LoggingReader>(log, "a"), kStart + 7s);
-  reads.add(std::make_unique<LoggingReader>(log, "b"), kStart + 7s);
-  const std::string first = reads.take_request(kStart);
+  CHECK(reads.take_request(kWaitStart).empty());
+  reads.add(std::make_unique<LoggingReader>(log, "a"), kWaitStart + 7s);
+  reads.add(std::make_unique<LoggingReader>(log, "b"), kWaitStart + 7s);
+  const std::string first = reads.take_request(kWaitStart);
   CHECK(first.size() == 8);
-  reads.add(std::make_unique<LoggingReader>(log, "c"), kStart + 7s);
-  CHECK(reads.take_request(kStart + 499ms).empty());
-  const std::string again = reads.take_request(kStart + 500ms);
+  reads.add(std::make_unique<LoggingReader>(log, "c"), kWaitStart + 7s);
+  CHECK(reads.take_request(kWaitStart + 499ms).empty());
+  const std::string again = reads.take_request(kWaitStart + 500ms);
   CHECK(again != first);
   reads.confirm(first, Index(10));  // any attempt's answer counts: with slow ways between members it is the first that comes
   reads.run(Index(9));
@@ -82,7 +82,7 @@ TEST_CASE("reads: one round for all that wait; those who come later wait for the
   reads.confirm(again, Index(11));  // too late to matter
   reads.run(Index(10));
   CHECK(log.lines == std::vector<std::string>{"a:", "b:"});
-  const std::string second = reads.take_request(kStart + 600ms);
+  const std::string second = reads.take_request(kWaitStart + 600ms);
   reads.confirm(second, Index(10));
   reads.run(Index(10));
   CHECK(log.lines.back() == "c:");
@@ -94,11 +94,11 @@ TEST_CASE("reads: answers to rounds of before are ignored and counted") {
   Log log;
   member::RequestIds ids(1000);
   member::ReadQueue reads(ids);
-  reads.add(std::make_unique<LoggingReader>(log, "a"), kStart + 7s);
-  const std::string lost = reads.take_request(kStart);
-  reads.expire(kStart + 7s, Status(Code::kUnavailable, "late"));
-  reads.add(std::make_unique<LoggingReader>(log, "b"), kStart + 14s);
-  const std::string next = reads.take_request(kStart);
+  reads.add(std::make_unique<LoggingReader>(log, "a"), kWaitStart + 7s);
+  const std::string lost = reads.take_request(kWaitStart);
+  reads.expire(kWaitStart + 7s, Status(Code::kUnavailable, "late"));
+  reads.add(std::make_unique<LoggingReader>(log, "b"), kWaitStart + 14s);
+  const std::string next = reads.take_request(kWaitStart);
   reads.confirm(lost, Index(1));
   reads.run(Index(100));
   CHECK(log.lines == std::vector<std::string>{"a:late"});
@@ -114,14 +114,14 @@ TEST_CASE("reads: a round is asked for again at once when its leader can answer"
   member::RequestIds ids(1000);
   member::ReadQueue reads(ids);
   reads.ask_again();
-  CHECK(reads.take_request(kStart).empty());
-  reads.add(std::make_unique<LoggingReader>(log, "a"), kStart + 7s);
-  CHECK_FALSE(reads.take_request(kStart).empty());
-  CHECK(reads.take_request(kStart + 1ms).empty());
+  CHECK(reads.take_request(kWaitStart).empty());
+  reads.add(std::make_unique<LoggingReader>(log, "a"), kWaitStart + 7s);
+  CHECK_FALSE(reads.take_request(kWaitStart).empty());
+  CHECK(reads.take_request(kWaitStart + 1ms).empty());
   reads.ask_again();
-  CHECK_FALSE(reads.take_request(kStart + 1ms).empty());
-  CHECK(reads.take_request(kStart + 2ms).empty());
-  reads.expire(kStart + 8s, Status(Code::kUnavailable, "late"));
+  CHECK_FALSE(reads.take_request(kWaitStart + 1ms).empty());
+  CHECK(reads.take_request(kWaitStart + 2ms).empty());
+  reads.expire(kWaitStart + 8s, Status(Code::kUnavailable, "late"));
   CHECK(log.lines == std::vector<std::string>{"a:late"});
   CHECK(reads.slow() == 1);
 }
@@ -130,11 +130,11 @@ TEST_CASE("reads: time and the end fail who waits, in a round or for one") {
   Log log;
   member::RequestIds ids(1000);
   member::ReadQueue reads(ids);
-  reads.add(std::make_unique<LoggingReader>(log, "a"), kStart + 1s);
-  CHECK_FALSE(reads.take_request(kStart).empty());
-  reads.add(std::make_unique<LoggingReader>(log, "b"), kStart + 1s);
-  reads.add(std::make_unique<LoggingReader>(log, "c"), kStart + 2s);
-  reads.expire(kStart + 1s, Status(Code::kUnavailable, "late"));
+  reads.add(std::make_unique<LoggingReader>(log, "a"), kWaitStart + 1s);
+  CHECK_FALSE(reads.take_request(kWaitStart).empty());
+  reads.add(std::make_unique<LoggingReader>(log, "b"), kWaitStart + 1s);
+  reads.add(std::make_unique<LoggingReader>(log, "c"), kWaitStart + 2s);
+  reads.expire(kWaitStart + 1s, Status(Code::kUnavailable, "late"));
   reads.fail_all(Status(Code::kUnavailable, "end"));
   CHECK(log.lines == std::vector<std::string>{"a:late", "b:late", "c:end"});
 }
@@ -177,7 +177,7 @@ class HandLoop final : public base::Loop, public base::Clock {
   bool idle() const { return task_ == nullptr; }
 
  private:
-  Instant now_ = kStart, when_{};
+  Instant now_ = kWaitStart, when_{};
   std::function<void()> task_;
   base::TimerId last_ = 0;
 };
@@ -188,16 +188,16 @@ TEST_CASE("stand still: a wait that lasts is noticed once, work between waits is
   HandLoop loop;
   int noticed = 0;
   const auto watch = member::StallDetector::watch(loop, [&noticed] { ++noticed; });
-  loop.run_until(kStart + 100s);  // Nobody waits.
+  loop.run_until(kWaitStart + 100s);  // Nobody waits.
   watch->begin_wait();
-  loop.run_until(kStart + 129s);
+  loop.run_until(kWaitStart + 129s);
   watch->end_wait();
   watch->begin_wait();
-  loop.run_until(kStart + 158s);
+  loop.run_until(kWaitStart + 158s);
   CHECK(noticed == 0);
-  loop.run_until(kStart + 159s);
+  loop.run_until(kWaitStart + 159s);
   CHECK(noticed == 1);
-  loop.run_until(kStart + 900s);
+  loop.run_until(kWaitStart + 900s);
   CHECK(noticed == 1);
   const auto other = member::StallDetector::watch(loop, [&noticed] { ++noticed; });
   other->begin_wait();

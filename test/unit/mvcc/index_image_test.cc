@@ -49,7 +49,7 @@ base::Result<mvcc::IndexPieces> open(const File& file) {
 }
 
 // False: a file is damaged.
-bool read(const std::vector<File>& files, const storage::View& view, const std::string& split, mvcc::StoreImage* image) {
+bool read_files(const std::vector<File>& files, const storage::View& view, const std::string& split, mvcc::StoreImage* image) {
   std::vector<mvcc::IndexPieces> pieces;
   for (const File& file : files) {
     auto opened = open(file);
@@ -100,7 +100,7 @@ TEST_CASE("index image: after any history, files of any rows and the rest are wh
     const auto from_rows = mvcc::StoreImage::read(*view);
     REQUIRE(from_rows.ok());
     mvcc::StoreImage image;
-    REQUIRE(read(files, *view, "key" + std::to_string(rng.below(40)), &image));
+    REQUIRE(read_files(files, *view, "key" + std::to_string(rng.below(40)), &image));
     image.newest = std::max<int64_t>(last.main, 1);
     image.index.verify_for_test();
     mvcc::RowReader rest(*view, last, image);
@@ -114,9 +114,9 @@ TEST_CASE("index image: after any history, files of any rows and the rest are wh
     if (file.bytes.empty()) continue;
     file.bytes[rng.below(file.bytes.size())] ^= static_cast<char>(1 + rng.below(255));
     mvcc::StoreImage damaged, cut;
-    CHECK_FALSE(read(files, *view, "key2", &damaged));
+    CHECK_FALSE(read_files(files, *view, "key2", &damaged));
     file.bytes.resize(rng.below(file.bytes.size()));
-    CHECK_FALSE(read(files, *view, "key2", &cut));
+    CHECK_FALSE(read_files(files, *view, "key2", &cut));
   }
 }
 

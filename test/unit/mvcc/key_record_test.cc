@@ -16,7 +16,7 @@ struct Free {
 };
 using Owned = std::unique_ptr<KeyRecord, Free>;
 
-Version version(int64_t main, bool tombstone = false, uint32_t sub = 0) {
+Version version_at(int64_t main, bool tombstone = false, uint32_t sub = 0) {
   Version v;
   v.main = main;
   v.sub = sub;
@@ -34,13 +34,13 @@ Owned make(const std::string& story) {
     at += used;
     if (at < story.size() && story[at] == 't') {
       if (record->empty()) {
-        record->restore(version(main, true), 0, 1);
+        record->restore(version_at(main, true), 0, 1);
       } else {
-        record->bury(version(main, true));
+        record->bury(version_at(main, true));
       }
       ++at;
     } else {
-      record->put(version(main));
+      record->put(version_at(main));
     }
     while (at < story.size() && story[at] == ' ') ++at;
   }
@@ -129,18 +129,18 @@ TEST_CASE("key record: what a compaction leaves, and reads after it") {
 
 TEST_CASE("key record: read back from what a compaction left") {
   const Owned put = Owned(KeyRecord::make("key"));
-  put->restore(version(9), 4, 3);
+  put->restore(version_at(9), 4, 3);
   CHECK(put->find(9)->create_revision == 4);
-  put->put(version(11));
+  put->put(version_at(11));
   CHECK(put->find(11)->key_version == 4);
   CHECK(put->find(10)->key_version == 3);
   CHECK(!put->find(8));
 
   const Owned buried = Owned(KeyRecord::make("key"));
-  buried->restore(version(5, true), 0, 1);
+  buried->restore(version_at(5, true), 0, 1);
   CHECK(!buried->live());
   CHECK(!buried->find(5));
-  buried->put(version(7));
+  buried->put(version_at(7));
   CHECK(buried->find(7)->create_revision == 7);
   CHECK(buried->find(7)->key_version == 1);
   CHECK(!buried->find(6));
@@ -148,9 +148,9 @@ TEST_CASE("key record: read back from what a compaction left") {
 
 TEST_CASE("key record: several versions of one transaction") {
   const Owned record = Owned(KeyRecord::make("key"));
-  record->put(version(2));
-  record->bury(version(3, true, 0));
-  record->put(version(3, false, 1));
+  record->put(version_at(2));
+  record->bury(version_at(3, true, 0));
+  record->put(version_at(3, false, 1));
   CHECK(record->find(3)->version.revision() == mvcc::Revision{3, 1});
   CHECK(record->find(3)->create_revision == 3);
   CHECK(record->find(2)->version.main == 2);

@@ -13,7 +13,7 @@ using etcdserverpb::RangeRequest;
 using etcdserverpb::RangeResponse;
 
 // Few keys, so that they have histories; prefixes of each other, zero bytes, and some that share more than eight bytes.
-std::string random_key(base::Rng& rng) {
+std::string random_model_key(base::Rng& rng) {
   std::string key = rng.one_in(3) ? "shared-prefix/" : "";
   const size_t length = 1 + rng.below(3);
   for (size_t i = 0; i < length; ++i) key += "ab\0z\xff"[rng.below(5)];
@@ -29,13 +29,13 @@ std::string random_end(base::Rng& rng, const std::string& key) {
     case 2:
       return key + "\xff";
     default:
-      return random_key(rng);
+      return random_model_key(rng);
   }
 }
 
 RangeRequest random_range(base::Rng& rng, int64_t current) {
   RangeRequest r;
-  r.set_key(random_key(rng));
+  r.set_key(random_model_key(rng));
   r.set_range_end(random_end(rng, r.key()));
   if (rng.one_in(4)) {
     r.set_key(std::string(1, '\0'));
@@ -119,7 +119,7 @@ class History {
     mvcc::Store::WriteTxn write(*f_.store);
     model_.begin();
     for (uint64_t ops = 1 + rng_.below(3); ops > 0; --ops) {
-      const std::string key = random_key(rng_);
+      const std::string key = random_model_key(rng_);
       if (rng_.one_in(4)) {
         const std::string end = rng_.one_in(3) ? random_end(rng_, key) : "";
         CHECK(write.delete_range(key, end) == model_.erase(key, end));

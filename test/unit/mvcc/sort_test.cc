@@ -15,7 +15,7 @@ struct Item {
 };
 
 // Shapes that take every path: few different keys, saws, runs up and down, nearly sorted, noise.
-uint32_t key(int kind, uint32_t i, uint32_t n) {
+uint32_t sort_key(int kind, uint32_t i, uint32_t n) {
   switch (kind) {
     case 0:
       return (i * 2654435761u >> 7) % 5;
@@ -75,7 +75,7 @@ TEST_CASE("sort as Go: equals come out in Go's order") {
     CAPTURE(row.n);
     CAPTURE(row.reverse);
     std::vector<Item> items;
-    for (uint32_t i = 0; i < row.n; ++i) items.push_back({key(row.kind, i, row.n), i});
+    for (uint32_t i = 0; i < row.n; ++i) items.push_back({sort_key(row.kind, i, row.n), i});
     if (row.reverse) {
       base::sort_as_go(items, [](const Item& a, const Item& b) { return b.key < a.key; });
     } else {

@@ -438,10 +438,10 @@ std::string read_on(mvcc::PageReader& reader, int pages = 1 << 30) {
 }  // namespace
 
 TEST_CASE("watch: the events of a revision with very many are made as they are taken, once for all who take them together") {
-  constexpr int kKeys = 12'000;  // more than the store tells one by one
+  constexpr int kManyKeys = 12'000;  // more than the store tells one by one
   WatchFixture world;
   std::string expected;
-  for (int i = 0; i < kKeys; ++i) {
+  for (int i = 0; i < kManyKeys; ++i) {
     const std::string key = "k" + std::to_string(100'000 + i);
     // Put in another order than that of the keys, and some with values that are kept apart.
     world.db.put(key, i % 1000 == 7 ? std::string(3000, 'v') : std::to_string(i));
@@ -457,7 +457,7 @@ TEST_CASE("watch: the events of a revision with very many are made as they are t
   request.no_delete = true;
   world.watch(stream, request);
   const int64_t main = world.db.store->current_revision() + 1;
-  for (int i = 0; i < kKeys; ++i) {
+  for (int i = 0; i < kManyKeys; ++i) {
     const std::string key = "k" + std::to_string(100'000 + i),
                       value = i % 1000 == 7 ? std::string(3000, 'v') : std::to_string(i);
     const std::string prev = wire::encode(wire::KeyValue{key, i + 2, i + 2, 1, value, 0});
@@ -465,16 +465,16 @@ TEST_CASE("watch: the events of a revision with very many are made as they are t
     wire::append_watch_event(true, wire::encode(wire::KeyValue{key, 0, main, 0, {}, 0}), &prev_view, expected);
   }
   mvcc::Store::WriteTxn all(*world.db.store);
-  CHECK(all.delete_range("k", "l") == kKeys);
+  CHECK(all.delete_range("k", "l") == kManyKeys);
   all.commit();
   world.run();
   CHECK(sink.whole == 0);
   REQUIRE(sink.pages.size() == 3);
   CHECK(sink.pages[0] == sink.pages[1]);
   const std::shared_ptr<const mvcc::WatchPages> with_prev = sink.pages[0], without = sink.pages[2];
-  CHECK(with_prev->count() == kKeys);
+  CHECK(with_prev->count() == kManyKeys);
   CHECK(with_prev->bytes() == expected.size());
-  CHECK(without->count() == kKeys);
+  CHECK(without->count() == kManyKeys);
   REQUIRE(with_prev->pages() >= 5);
   mvcc::PageReader quick(with_prev, 0, with_prev->pages()), slow(with_prev, 0, with_prev->pages());
   CHECK(quick.bytes() == expected.size());
@@ -505,19 +505,19 @@ TEST_CASE("watch: the events of a revision with very many are made as they are t
 }
 
 TEST_CASE("watch: streams of any pace get all of a long revision, however little room there is for its pages") {
-  constexpr int kKeys = 12'000;
+  constexpr int kManyKeys = 12'000;
   mvcc::WatchLimits limits;
   limits.page_bytes = 4'000;
   limits.pages_bytes = 200'000;
   WatchFixture world(limits);
-  for (int i = 0; i < kKeys; ++i) world.db.put("k" + std::to_string(i * 7 % kKeys), std::string(20, 'v'));
+  for (int i = 0; i < kManyKeys; ++i) world.db.put("k" + std::to_string(i * 7 % kManyKeys), std::string(20, 'v'));
   PagedSink sink;
   mvcc::WatchStream* stream = world.hub.open(sink);
   mvcc::WatchRequest request = watch_of("k", "l");
   request.prev_kv = true;
   world.watch(stream, request);
   mvcc::Store::WriteTxn all(*world.db.store);
-  CHECK(all.delete_range("k", "l") == kKeys);
+  CHECK(all.delete_range("k", "l") == kManyKeys);
   all.commit();
   world.run();
   REQUIRE(sink.pages.size() == 1);

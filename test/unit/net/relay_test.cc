@@ -73,7 +73,7 @@ std::string pass(Setup& setup, int from, int to, const std::string& bytes) {
   return got + " and no end";
 }
 
-std::string noise(size_t size, uint64_t seed) {
+std::string seeded_noise(size_t size, uint64_t seed) {
   base::Rng rng(seed);
   std::string bytes(size, 0);
   for (char& c : bytes) c = static_cast<char>(rng.next());
@@ -92,7 +92,7 @@ TEST_CASE("relay: a little and a lot arrive whole, one way after the other ended
   for (const size_t size : {size_t{1}, size_t{65536}, size_t{20} << 20}) {
     CAPTURE(size);
     Setup setup;
-    const std::string question = noise(size, 1), answer = noise(size, 2);
+    const std::string question = seeded_noise(size, 1), answer = seeded_noise(size, 2);
     CHECK(pass(setup, setup.client.fd(), setup.backend.fd(), question) == question);
     CHECK(setup.relay.pairs() == 1);
     CHECK(pass(setup, setup.backend.fd(), setup.client.fd(), answer) == answer);

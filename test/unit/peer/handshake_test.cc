@@ -7,7 +7,7 @@
 namespace peer {
 namespace {
 
-Identity us() {
+Identity own_identity() {
   Identity identity;
   identity.self = base::NodeId(0xa);
   identity.cluster_id = 0xcafe;
@@ -59,7 +59,8 @@ TEST_CASE("handshake: who may open a stream, and what the others hear") {
     if (!row.header.empty()) headers[row.header] = row.value;
     Channel channel{};
     base::NodeId from;
-    const std::optional<Refusal> refusal = check_stream(us(), request(row.method, row.path, headers), &channel, &from);
+    const std::optional<Refusal> refusal =
+        check_stream(own_identity(), request(row.method, row.path, headers), &channel, &from);
     CHECK((refusal ? refusal->status : 0) == row.status);
     CHECK((refusal ? refusal->text : "") == row.text);
     if (!refusal) CHECK(from == base::NodeId(0xb));
@@ -67,7 +68,7 @@ TEST_CASE("handshake: who may open a stream, and what the others hear") {
 }
 
 TEST_CASE("handshake: our own fields pass our own checks") {
-  const http1::Fields fields = request_fields(us(), base::NodeId(0xb), "application/protobuf");
+  const http1::Fields fields = request_fields(own_identity(), base::NodeId(0xb), "application/protobuf");
   Headers headers;
   for (auto [name, value] : fields) {
     for (char& c : name) c = static_cast<char>(std::tolower(static_cast<unsigned char>(c)));
@@ -76,7 +77,7 @@ TEST_CASE("handshake: our own fields pass our own checks") {
   CHECK(headers["x-raft-to"] == "b");
   CHECK(headers["x-peerurls"] == "http://127.0.0.1:2380");
   CHECK(headers["x-min-cluster-version"] == "3.0.0");
-  CHECK_FALSE(check_post(us(), request("POST", "/raft", headers)).has_value());
+  CHECK_FALSE(check_post(own_identity(), request("POST", "/raft", headers)).has_value());
   const Sender sender = sender_of(request("POST", "/raft", headers));
   CHECK(sender.id == base::NodeId(0xa));
   CHECK(sender.urls == std::vector<std::string>{"http://127.0.0.1:2380"});

@@ -34,17 +34,17 @@ std::string stopped_by(const std::function<void()>& task) {
   return "";
 }
 
-std::vector<Entry> entries_of(uint64_t first_index, const std::vector<uint64_t>& terms) {
+std::vector<Entry> entries_from(uint64_t first_index, const std::vector<uint64_t>& terms) {
   std::vector<Entry> entries;
   for (const uint64_t term : terms) entries.push_back(entry(term, first_index + entries.size()));
   return entries;
 }
 
-Message append(uint64_t term, uint64_t index, uint64_t log_term, const std::vector<uint64_t>& terms) {
+Message append_message(uint64_t term, uint64_t index, uint64_t log_term, const std::vector<uint64_t>& terms) {
   Message m = message(MessageType::kApp, 2, 1, term);
   m.index = Index(index);
   m.log_term = Term(log_term);
-  m.entries = entries_of(index + 1, terms);
+  m.entries = entries_from(index + 1, terms);
   return m;
 }
 
@@ -58,15 +58,15 @@ TEST_CASE("raft: a leader whose log contradicts what is committed is not followe
     bool followed;
   };
   for (const uint64_t compacted : {0, 6}) {
-    for (const Row& row : {Row{"the same entries again", append(9, 3, 1, {2, 2, 2, 4, 4, 4}), true},
-                           Row{"it replaces what is not committed", append(9, 8, 4, {9}), true},
-                           Row{"entries of a restored cluster", append(9, 3, 1, {9, 9}), false},
-                           Row{"they begin before ours end and go on behind", append(9, 6, 2, {9, 9, 9, 9}), false},
-                           Row{"nothing but the entry before", append(9, 5, 9, {}), false},
-                           Row{"the last committed one differs", append(9, 8, 9, {}), false}}) {
+    for (const Row& row : {Row{"the same entries again", append_message(9, 3, 1, {2, 2, 2, 4, 4, 4}), true},
+                           Row{"it replaces what is not committed", append_message(9, 8, 4, {9}), true},
+                           Row{"entries of a restored cluster", append_message(9, 3, 1, {9, 9}), false},
+                           Row{"they begin before ours end and go on behind", append_message(9, 6, 2, {9, 9, 9, 9}), false},
+                           Row{"nothing but the entry before", append_message(9, 5, 9, {}), false},
+                           Row{"the last committed one differs", append_message(9, 8, 9, {}), false}}) {
       CAPTURE(row.rule);
       CAPTURE(compacted);
-      Single member({1, 2, 3}, nullptr, {Term(4), NodeId(0), Index(8)}, entries_of(1, {1, 1, 1, 2, 2, 2, 4, 4, 4}));
+      Single member({1, 2, 3}, nullptr, {Term(4), NodeId(0), Index(8)}, entries_from(1, {1, 1, 1, 2, 2, 2, 4, 4, 4}));
       (void)member.work();
       if (compacted > 0) REQUIRE(member.log.compact(Index(compacted)).ok());
       const std::string said = stopped_by([&] { (void)member.node->step(row.append); });
@@ -87,7 +87,7 @@ TEST_CASE("raft: who gets the vote of a member that was restored from a snapshot
                          Row{"one that was elected since", kRestored + 2, 4, true},
                          Row{"one restored a minute earlier, and elected", kRestored - 60, 4, true}}) {
     CAPTURE(row.rule);
-    Single member({1, 2, 3}, nullptr, {Term(kRestored), NodeId(0), Index(3)}, entries_of(1, {1, 1, 1}));
+    Single member({1, 2, 3}, nullptr, {Term(kRestored), NodeId(0), Index(3)}, entries_from(1, {1, 1, 1}));
     Message m = message(MessageType::kVote, 2, 1, kRestored + 10);
     m.log_term = Term(row.last_term);
     m.index = Index(row.last_index);
@@ -102,9 +102,9 @@ TEST_CASE("raft: a member that was restored alone takes no entries of the cluste
   for (const bool restored : {false, true}) {
     CAPTURE(restored);
     const uint64_t term = restored ? kRestored : 5;
-    Single member({1, 2, 3}, nullptr, {Term(term), NodeId(0), Index(3)}, entries_of(1, {1, 1, 1}));
+    Single member({1, 2, 3}, nullptr, {Term(term), NodeId(0), Index(3)}, entries_from(1, {1, 1, 1}));
     (void)member.work();
-    const std::string said = stopped_by([&] { (void)member.node->step(append(term + 1, 3, 1, {2, 2, 4, term + 1})); });
+    const std::string said = stopped_by([&] { (void)member.node->step(append_message(term + 1, 3, 1, {2, 2, 4, term + 1})); });
     CHECK((said.find("the cluster goes on without the restore") != std::string::npos) == restored);
     CHECK(member.node->raft().log().last_index() == Index(restored ? 3 : 7));
   }

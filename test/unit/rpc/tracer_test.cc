@@ -50,7 +50,7 @@ class HandLoop final : public base::Loop, public base::Clock {
   std::map<base::TimerId, std::pair<Instant, std::function<void()>>> timers_;
 };
 
-struct Fixture {
+struct TracerFixture {
   HandLoop loop;
   base::metrics::Registry registry;
   std::vector<SpanExporter::Batch> batches;
@@ -81,7 +81,7 @@ void add(SpanExporter& exporter, size_t count) {
 }
 
 TEST_CASE("span exporter: a batch goes when it is full or after five seconds; a full queue takes no more") {
-  Fixture fixture;
+  TracerFixture fixture;
   const auto exporter = fixture.exporter();
   add(*exporter, SpanExporter::kBatchMax - 1);
   fixture.loop.pass(SpanExporter::kBatchEvery - 1ms);
@@ -105,7 +105,7 @@ TEST_CASE("span exporter: a batch goes when it is full or after five seconds; a 
 }
 
 TEST_CASE("span exporter: a collector that is away gets the batch again for a minute; one that refuses does not") {
-  Fixture fixture;
+  TracerFixture fixture;
   const auto exporter = fixture.exporter();
   add(*exporter, 2);
   fixture.loop.pass(SpanExporter::kBatchEvery);
@@ -133,7 +133,7 @@ TEST_CASE("span exporter: a collector that is away gets the batch again for a mi
 }
 
 TEST_CASE("span exporter: at the end all is sent once, and nobody waits for a silent collector") {
-  Fixture fixture;
+  TracerFixture fixture;
   const auto exporter = fixture.exporter();
   add(*exporter, SpanExporter::kBatchMax + 5);
   bool stopped = false;
@@ -159,7 +159,7 @@ std::string text_of(const otlp::Span& span, const std::string& key) {
 }
 
 TEST_CASE("tracer: a call's span continues its caller's trace, what is inside of it ends with it") {
-  Fixture fixture;
+  TracerFixture fixture;
   Tracer::Options options;
   options.server_host = "::1";
   options.server_port = 2379;
@@ -206,7 +206,7 @@ TEST_CASE("tracer: a call's span continues its caller's trace, what is inside of
 }
 
 TEST_CASE("tracer: ids that it makes are sampled by their share") {
-  Fixture fixture;
+  TracerFixture fixture;
   Tracer::Options options;
   options.samples_per_million = 2000;
   const auto tracer = std::make_shared<Tracer>(fixture.loop, 7, fixture.exporter(), options);

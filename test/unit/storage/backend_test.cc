@@ -44,7 +44,7 @@ Model all_rows(const View& view) {
   return rows;
 }
 
-Model rows_of(const storage::Engine& engine) {
+Model engine_rows(const storage::Engine& engine) {
   Model rows;
   auto it = engine.iterate();
   for (it->seek(""); it->valid(); it->next()) rows[std::string(it->key())] = it->value();
@@ -80,9 +80,9 @@ TEST_CASE("backend: what is put is seen at once, and after the commit") {
   CHECK(get(backend, "d") == "(none)");
   backend.erase("a");
   CHECK(get(backend, "a") == "(none)");
-  CHECK(rows_of(engine).empty());
+  CHECK(engine_rows(engine).empty());
   REQUIRE(backend.commit_now().ok());
-  CHECK(rows_of(engine) == Model{{"b", "33"}, {"c", ""}});
+  CHECK(engine_rows(engine) == Model{{"b", "33"}, {"c", ""}});
   backend.erase("b");
   backend.put("a", "back");
   CHECK(get(backend, "b") == "(none)");
@@ -200,7 +200,7 @@ TEST_CASE("backend: model of random puts, erases, views, iterations and commits"
       } else if (what < 97) {
         REQUIRE(backend.run(*running).ok());
         durable = at_commit;
-        CHECK(rows_of(engine) == durable);
+        CHECK(engine_rows(engine) == durable);
         if (rng.one_in(2)) views.emplace_back(backend.view(), now);  // between the write and its end
         backend.finish_commit(std::move(running), Status());
         running = nullptr;
@@ -211,7 +211,7 @@ TEST_CASE("backend: model of random puts, erases, views, iterations and commits"
       backend.finish_commit(std::move(running), Status());
     }
     REQUIRE(backend.commit_now().ok());
-    CHECK(rows_of(engine) == now);
+    CHECK(engine_rows(engine) == now);
     for (const auto& [view, then] : views) CHECK(all_rows(*view) == then);
   }
 }

@@ -86,7 +86,7 @@ Result<Written> write(const Database& database, size_t step = 10'000) {
   return out;
 }
 
-Result<std::unique_ptr<Reader>> open(const std::string& bytes) {
+Result<std::unique_ptr<Reader>> open_bolt(const std::string& bytes) {
   static io::MemDisk disk;
   auto file = disk.open("db", io::OpenMode::kTruncate);
   REQUIRE(file.ok());
@@ -94,8 +94,8 @@ Result<std::unique_ptr<Reader>> open(const std::string& bytes) {
   return Reader::open(std::move(*file));
 }
 
-Result<Database> read(const std::string& bytes) {
-  auto reader = open(bytes);
+Result<Database> read_bolt(const std::string& bytes) {
+  auto reader = open_bolt(bytes);
   if (!reader.ok()) return reader.status();
   Database database;
   for (const std::string& name : (*reader)->buckets()) database[name];
@@ -161,7 +161,7 @@ TEST_CASE("bolt: what is written is read back, at every size at which the tree's
     const Result<Written> written = write(database);
     REQUIRE(written.ok());
     check_pages(written->bytes);
-    const Result<Database> again = read(written->bytes);
+    const Result<Database> again = read_bolt(written->bytes);
     REQUIRE(again.ok());
     CHECK(*again == database);
   }
@@ -176,7 +176,7 @@ TEST_CASE("bolt: any number of leaves gives branches of two children at least") 
     const Result<Written> written = write(database);
     REQUIRE(written.ok());
     check_pages(written->bytes);
-    const Result<Database> again = read(written->bytes);
+    const Result<Database> again = read_bolt(written->bytes);
     REQUIRE(again.ok());
     CHECK(*again == database);
   }
@@ -203,7 +203,7 @@ TEST_CASE("bolt: random databases, and memory does not grow with them") {
     check_pages(written->bytes);
     // Two more rows and the branches that they close, but not the database.
     CHECK(written->held_max <= 20'000 + 2 * largest + 64 * 1024);
-    const Result<Database> again = read(written->bytes);
+    const Result<Database> again = read_bolt(written->bytes);
     REQUIRE(again.ok());
     CHECK(*again == database);
   }
@@ -232,17 +232,17 @@ TEST_CASE("bolt: a cut-off file is noticed wherever it is cut, and the damage is
   const std::string bytes = write(database)->bytes;
   for (size_t size = 0; size < bytes.size(); size += 1000) {
     CAPTURE(size);
-    const Result<Database> got = read(bytes.substr(0, size));
+    const Result<Database> got = read_bolt(bytes.substr(0, size));
     CHECK(got.status().code() == Code::kDataLoss);
   }
   // A trailer, as snapshots have one, is none of its business.
-  CHECK(read(bytes + std::string(32, 'h')).ok());
+  CHECK(read_bolt(bytes + std::string(32, 'h')).ok());
   // The fields of the first leaf's page header and first elements, one byte after the other.
   size_t noticed = 0;
   for (size_t at = 2 * 4096; at < 2 * 4096 + 64; ++at) {
     std::string damaged = bytes;
     damaged[at] = static_cast<char>(damaged[at] ^ 0x55);
-    const Result<Database> got = read(damaged);
+    const Result<Database> got = read_bolt(damaged);
     if (got.ok()) continue;
     ++noticed;
     CHECK(got.status().code() == Code::kDataLoss);
@@ -257,11 +257,11 @@ TEST_CASE("bolt: one damaged meta does no harm, two do") {
   const std::string bytes = write(database)->bytes;
   std::string damaged = bytes;
   damaged[20] = static_cast<char>(damaged[20] ^ 1);
-  const Result<Database> one = read(damaged);
+  const Result<Database> one = read_bolt(damaged);
   REQUIRE(one.ok());
   CHECK(*one == database);
   damaged[4096 + 20] = static_cast<char>(damaged[4096 + 20] ^ 1);
-  CHECK(read(damaged).status().code() == Code::kDataLoss);
+  CHECK(read_bolt(damaged).status().code() == Code::kDataLoss);
 }
 
 TEST_CASE("bolt: pages that point in a circle, and pages used twice, end the walk") {
@@ -276,7 +276,7 @@ TEST_CASE("bolt: pages that point in a circle, and pages used twice, end the wal
     for (const uint64_t target : {static_cast<uint64_t>(id), uint64_t{2}, uint64_t{0}, uint64_t{1} << 60}) {
       std::string damaged = bytes;
       base::store_le64(damaged.data() + id * 4096 + 16 + 16 + 8, target);  // the second child
-      CHECK(read(damaged).status().code() == Code::kDataLoss);
+      CHECK(read_bolt(damaged).status().code() == Code::kDataLoss);
     }
   }
   CHECK(branches > 0);
@@ -299,7 +299,7 @@ TEST_CASE("bolt: a store's rows go out through a view and come back through an e
   std::string bytes;
   REQUIRE(!*writer.read(&bytes, 1u << 30));
 
-  auto reader = open(bytes);
+  auto reader = open_bolt(bytes);
   REQUIRE(reader.ok());
   CHECK((*reader)->buckets() == storage::bolt::bucket_names());
   CHECK((*reader)->size_bytes() == bytes.size());
@@ -374,7 +374,7 @@ TEST_CASE("bolt: a snapshot of real etcd is read, hashed as etcdutl does, import
 
   const Result<Written> written = write(database);
   REQUIRE(written.ok());
-  const Result<Database> again = read(written->bytes);
+  const Result<Database> again = read_bolt(written->bytes);
   REQUIRE(again.ok());
   CHECK(*again == database);
 

@@ -28,6 +28,7 @@
 #include "storage/memory_engine.h"
 #include "storage/salvage/overlay_engine.h"
 #include "wire/codec.h"
+#include "unit/quiet_log.h"
 
 using base::Code;
 using base::Rng;
@@ -48,12 +49,6 @@ constexpr bool kSharedLevelDb = true;
 #else
 constexpr bool kSharedLevelDb = false;
 #endif
-
-struct QuietLog {
-  QuietLog() : before(base::log::level()) { base::log::set_level(base::log::Level::kError); }
-  ~QuietLog() { base::log::set_level(before); }
-  const base::log::Level before;
-};
 
 // While it lives, manifests end after so many merges.
 struct ShortManifests {

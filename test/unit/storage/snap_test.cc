@@ -8,6 +8,7 @@
 #include "base/log.h"
 #include "base/rng.h"
 #include "io/mem_disk.h"
+#include "unit/quiet_log.h"
 
 using base::Code;
 using base::Index;
@@ -26,12 +27,6 @@ SnapFile snap(uint64_t term, uint64_t index, std::string data = "{}") {
   out.data = std::move(data);
   return out;
 }
-
-struct QuietLog {
-  QuietLog() : before(base::log::level()) { base::log::set_level(base::log::Level::kError); }
-  ~QuietLog() { base::log::set_level(before); }
-  const base::log::Level before;
-};
 
 }  // namespace
 

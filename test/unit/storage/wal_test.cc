@@ -12,6 +12,7 @@
 #include "io/mem_disk.h"
 #include "storage/wal/record.h"
 #include "storage/wal/remains.h"
+#include "unit/quiet_log.h"
 
 using base::Code;
 using base::Index;
@@ -30,7 +31,7 @@ using storage::WalSnapshot;
 
 namespace {
 
-const std::string kDir = "/data/member/wal";
+const std::string kWalDir = "/data/member/wal";
 constexpr uint64_t kSmallSegment = 16 << 10;
 
 WalOptions small_segments() {
@@ -38,12 +39,6 @@ WalOptions small_segments() {
   options.segment_bytes = kSmallSegment;
   return options;
 }
-
-struct QuietLog {
-  QuietLog() : before(base::log::level()) { base::log::set_level(base::log::Level::kError); }
-  ~QuietLog() { base::log::set_level(before); }
-  const base::log::Level before;
-};
 
 WalEntry entry(uint64_t index, uint64_t term, std::string data) {
   return {Term(term), Index(index), storage::kEntryNormal, std::make_shared<const std::string>(std::move(data))};
@@ -59,20 +54,20 @@ bool is_prefix(const std::vector<WalEntry>& part, const std::vector<WalEntry>& w
 }
 
 size_t purge(io::Disk& disk, const Wal& log, size_t keep_count, Index unread = Index(UINT64_MAX)) {
-  const base::Result<size_t> removed = Wal::purge(disk, kDir, keep_count, log.first_locked(), unread);
+  const base::Result<size_t> removed = Wal::purge(disk, kWalDir, keep_count, log.first_locked(), unread);
   REQUIRE_MESSAGE(removed.ok(), removed.status().to_string());
   return *removed;
 }
 
 std::unique_ptr<Wal> create(io::Disk& disk, const WalOptions& options = {}) {
-  auto log = Wal::create(disk, kDir, "meta", options);
+  auto log = Wal::create(disk, kWalDir, "meta", options);
   REQUIRE_MESSAGE(log.ok(), log.status().to_string());
   return std::move(*log);
 }
 
-std::pair<std::unique_ptr<Wal>, WalContents> open(io::Disk& disk, const WalOptions& options = {}, Index index = Index(0),
+std::pair<std::unique_ptr<Wal>, WalContents> open_wal(io::Disk& disk, const WalOptions& options = {}, Index index = Index(0),
                                                   Term term = Term(0)) {
-  auto opened = Wal::open(disk, kDir, index, term, options);
+  auto opened = Wal::open(disk, kWalDir, index, term, options);
   REQUIRE_MESSAGE(opened.ok(), opened.status().to_string());
   return std::move(*opened);
 }
@@ -84,7 +79,7 @@ Status save(Wal& log, const std::vector<WalEntry>& entries, HardState state, con
 }
 
 std::string first_segment(size_t sequence = 0, size_t first_index = 0) {
-  return io::join(kDir, storage::wal::segment_name({sequence, first_index}));
+  return io::join(kWalDir, storage::wal::segment_name({sequence, first_index}));
 }
 
 // A writer that does what a member may do, and remembers it.
@@ -122,11 +117,11 @@ TEST_CASE("wal: the first bytes are etcd's") {
   io::MemDisk disk;
   // Node 952d73781cdfb102 of cluster b60512969eeabe04, as a restore by etcd 3.5 wrote it.
   const std::string metadata("\x08\x82\xe2\xfe\xe6\x81\xef\xdc\x96\x95\x01\x10\x84\xfc\xaa\xf7\xe9\xd2\xc4\x82\xb6\x01", 22);
-  REQUIRE(Wal::create(disk, kDir, metadata).ok());
-  CHECK(*disk.list(kDir) == std::vector<std::string>{"0000000000000000-0000000000000000.wal"});
+  REQUIRE(Wal::create(disk, kWalDir, metadata).ok());
+  CHECK(*disk.list(kWalDir) == std::vector<std::string>{"0000000000000000-0000000000000000.wal"});
   CHECK(disk.stat(first_segment())->size_bytes == 64'000'000);
   CHECK(disk.stat(first_segment())->mode == 0600);
-  CHECK(disk.stat(kDir)->mode == 0700);
+  CHECK(disk.stat(kWalDir)->mode == 0700);
   const std::string bytes = *io::read_file(disk, first_segment(), 100'000'000);
   CHECK(base::hex_bytes(bytes.substr(0, 88)) ==
         "04000000000000840804100000000000"
@@ -179,7 +174,7 @@ TEST_CASE("wal: what is written comes back, over many segments and restarts") {
       if (rng.one_in(3)) REQUIRE(log->prepare().ok());
       if (!rng.one_in(25)) continue;
       log.reset();
-      auto [reopened, contents] = open(disk, small_segments());
+      auto [reopened, contents] = open_wal(disk, small_segments());
       log = std::move(reopened);
       CHECK(contents.metadata == "meta");
       CHECK(contents.state == story.state);
@@ -223,7 +218,7 @@ TEST_CASE("wal: after a power cut at any moment nothing synced is lost and the l
       REQUIRE(disk.lost_power());
       log.reset();
       disk.power_cut(rng);
-      auto [reopened, contents] = open(disk, small_segments());
+      auto [reopened, contents] = open_wal(disk, small_segments());
       log = std::move(reopened);
       REQUIRE_FALSE(contents.is_shortened);
       REQUIRE(is_prefix(synced, contents.entries));
@@ -263,7 +258,7 @@ TEST_CASE("wal: what was readable after a failed sync and was built upon stays")
         if (done.ok() && rng.one_in(4)) done = log->prepare().status();
       }
       log.reset();
-      auto [reopened, contents] = open(disk, small_segments());
+      auto [reopened, contents] = open_wal(disk, small_segments());
       REQUIRE(is_prefix(contents.entries, story.entries));
       built_upon += contents.entries.size() == story.entries.size() ? 1 : 0;
       log = std::move(reopened);
@@ -275,7 +270,7 @@ TEST_CASE("wal: what was readable after a failed sync and was built upon stays")
     REQUIRE(save(*log, {story.entries.back()}, story.state).ok());
     log.reset();
     disk.power_cut(rng);
-    const WalContents contents = open(disk, small_segments()).second;
+    const WalContents contents = open_wal(disk, small_segments()).second;
     REQUIRE(contents.entries.size() == story.entries.size());
     REQUIRE(is_prefix(story.entries, contents.entries));
   }
@@ -312,7 +307,7 @@ TEST_CASE("wal: no failed sync, no full disk and no power cut, in a start either
         if (has_room) disk.set_capacity(io::MemDisk::kDefaultCapacityBytes);
         if (rng.one_in(2)) disk.lose_power_after(rng.below(8));
         Result<std::pair<std::unique_ptr<Wal>, WalContents>> opened =
-            Wal::open(disk, kDir, Index(0), Term(0), small_segments(), [&](const WalContents& read) {
+            Wal::open(disk, kWalDir, Index(0), Term(0), small_segments(), [&](const WalContents& read) {
               REQUIRE_FALSE(read.is_shortened);
               torn += read.cut_bytes != 0 ? 1 : 0;
               return Status();
@@ -358,14 +353,14 @@ TEST_CASE("wal: a torn last record is cut off") {
   SUBCASE("its first sectors are lost, head and all") {
     REQUIRE((*file)->write_at((before + 7) / 8 * 8, std::string(1024, '\0')).ok());
   }
-  auto [reopened, contents] = open(disk);
+  auto [reopened, contents] = open_wal(disk);
   CHECK(contents.entries.size() == 1);
   CHECK(contents.cut_bytes > 0);
   CHECK(contents.is_shortened == is_shortened);
   // And the log goes on behind the cut.
   REQUIRE(save(*reopened, {entry(2, 2, "again")}, {Term(2), NodeId(1), Index(1)}).ok());
   reopened.reset();
-  auto [once_more, after] = open(disk);
+  auto [once_more, after] = open_wal(disk);
   CHECK(after.cut_bytes == 0);
   REQUIRE(after.entries.size() == 2);
   CHECK(*after.entries[1].data == "again");
@@ -390,8 +385,8 @@ TEST_CASE("wal: damage never loses what was synced without saying so") {
       if (!added.empty()) logs.push_back(story.entries);
     }
     log.reset();
-    const std::vector<std::string> names = *disk.list(kDir);
-    const std::string path = io::join(kDir, names[rng.below(names.size())]);
+    const std::vector<std::string> names = *disk.list(kWalDir);
+    const std::string path = io::join(kWalDir, names[rng.below(names.size())]);
     const std::string bytes = *io::read_file(disk, path, 1 << 20);
     const uint64_t at = rng.below(bytes.find_last_not_of('\0') + 1);
     // The last two batches with entries may be mistaken for torn, and those that share a lost sector with them; no other.
@@ -408,11 +403,11 @@ TEST_CASE("wal: damage never loses what was synced without saying so") {
     for (auto other = logs.end() - static_cast<ptrdiff_t>(doubtful) - 1; other != logs.end(); ++other) {
       certain.erase(std::mismatch(certain.begin(), certain.end(), other->begin(), other->end(), same).first, certain.end());
     }
-    const auto opened = Wal::open(disk, kDir, Index(0), Term(0), small_segments());
+    const auto opened = Wal::open(disk, kWalDir, Index(0), Term(0), small_segments());
     if (!opened.ok()) {
       REQUIRE(opened.status().code() == Code::kDataLoss);
       const std::string_view text = opened.status().text();
-      const bool names_place = text.find(kDir) != std::string_view::npos &&
+      const bool names_place = text.find(kWalDir) != std::string_view::npos &&
                                text.find("restore its data directory from a backup") != std::string_view::npos;
       REQUIRE_MESSAGE(names_place, opened.status().to_string());
       ++refused;
@@ -439,12 +434,12 @@ TEST_CASE("wal: a flipped bit takes no synced entry away") {
       REQUIRE(save(*log, {entry(i, 1, std::move(data))}, {Term(1), NodeId(1), Index(i - 1)}).ok());
     }
     log.reset();
-    const std::vector<std::string> names = *disk.list(kDir);
-    const std::string path = io::join(kDir, names[rng.below(names.size())]);
+    const std::vector<std::string> names = *disk.list(kWalDir);
+    const std::string path = io::join(kWalDir, names[rng.below(names.size())]);
     const uint64_t used = io::read_file(disk, path, 1 << 20)->find_last_not_of('\0') + 1;
     const uint64_t at = rng.below(used);
     disk.damage_for_test(path, at, static_cast<uint8_t>(1u << rng.below(8)));
-    const auto opened = Wal::open(disk, kDir, Index(0), Term(0), small_segments());
+    const auto opened = Wal::open(disk, kWalDir, Index(0), Term(0), small_segments());
     refused += opened.ok() ? 0 : 1;
     harmless += opened.ok() ? 1 : 0;
     if (opened.ok()) REQUIRE(opened->second.entries.size() == count);
@@ -470,17 +465,17 @@ TEST_CASE("wal: snapshots, and opening at one") {
   CHECK(log->last_index() == Index(9));
   log.reset();
 
-  const auto valid = Wal::valid_snapshots(disk, kDir);
+  const auto valid = Wal::valid_snapshots(disk, kWalDir);
   REQUIRE(valid.ok());
   CHECK(*valid == std::vector<WalSnapshot>{WalSnapshot{}, at2});
-  CHECK(*Wal::newest_snapshot(disk, kDir) == at2);
-  auto [reopened, contents] = open(disk, {}, Index(2), Term(1));
+  CHECK(*Wal::newest_snapshot(disk, kWalDir) == at2);
+  auto [reopened, contents] = open_wal(disk, {}, Index(2), Term(1));
   REQUIRE(contents.entries.size() == 2);
   CHECK(*contents.entries[0].data == "c");
   CHECK(contents.start == at2);
   reopened.reset();
-  CHECK(Wal::open(disk, kDir, Index(3), Term(1)).status().code() == Code::kNotFound);
-  CHECK(Wal::open(disk, kDir, Index(2), Term(5)).status().code() == Code::kDataLoss);
+  CHECK(Wal::open(disk, kWalDir, Index(3), Term(1)).status().code() == Code::kNotFound);
+  CHECK(Wal::open(disk, kWalDir, Index(2), Term(5)).status().code() == Code::kDataLoss);
 }
 
 TEST_CASE("wal: a member's own snapshot, recorded behind a newer one that another member sent, is not the one to start from") {
@@ -492,11 +487,11 @@ TEST_CASE("wal: a member's own snapshot, recorded behind a newer one that anothe
   REQUIRE(save(*log, {}, {}, &at3).ok());
   REQUIRE(save(*log, {entry(11, 1, "k")}, {Term(1), NodeId(1), Index(11)}).ok());
   log.reset();
-  const auto valid = Wal::valid_snapshots(disk, kDir);
+  const auto valid = Wal::valid_snapshots(disk, kWalDir);
   REQUIRE(valid.ok());
   CHECK(*valid == std::vector<WalSnapshot>{WalSnapshot{}, at3, at10});
-  CHECK(*Wal::newest_snapshot(disk, kDir) == at10);
-  const auto [reopened, contents] = open(disk, {}, valid->back().index, valid->back().term);
+  CHECK(*Wal::newest_snapshot(disk, kWalDir) == at10);
+  const auto [reopened, contents] = open_wal(disk, {}, valid->back().index, valid->back().term);
   REQUIRE(contents.entries.size() == 1);
   CHECK(*contents.entries[0].data == "k");
 }
@@ -515,16 +510,16 @@ TEST_CASE("wal: nothing is left of a log that another member's snapshot took the
     if (goes_on) REQUIRE(save(*log, {entry(4, 5, "new")}, {}).ok());
     // Who reads on from before has no way across.
     const auto is_new = [](std::span<const WalEntry> read) { return read.back().term == Term(5); };
-    CHECK(Wal::entries_from(disk, kDir, Index(2), is_new).status().code() == Code::kNotFound);
-    CHECK(Wal::entries_from(disk, kDir, Index(4), is_new).ok() == goes_on);
-    const base::Result<storage::wal::LogRemains> remains = storage::wal::read_remains(disk, kDir, Index(4));
+    CHECK(Wal::entries_from(disk, kWalDir, Index(2), is_new).status().code() == Code::kNotFound);
+    CHECK(Wal::entries_from(disk, kWalDir, Index(4), is_new).ok() == goes_on);
+    const base::Result<storage::wal::LogRemains> remains = storage::wal::read_remains(disk, kWalDir, Index(4));
     REQUIRE(remains.ok());
     CHECK(remains->entries.size() == (goes_on ? 1 : 0));
     CHECK(remains->last == Index(goes_on ? 4 : 3));
     log.reset();
     for (const bool looks_for_start : {false, true}) {
       CAPTURE(looks_for_start);
-      auto opened = looks_for_start ? Wal::open_newest(disk, kDir) : Wal::open(disk, kDir, at3.index, at3.term);
+      auto opened = looks_for_start ? Wal::open_newest(disk, kWalDir) : Wal::open(disk, kWalDir, at3.index, at3.term);
       REQUIRE(opened.ok());
       CHECK(opened->second.start == at3);
       REQUIRE(opened->second.entries.size() == (goes_on ? 1 : 0));
@@ -555,13 +550,13 @@ TEST_CASE("wal: the newest snapshot is found without reading what is before it")
       }
     }
     log.reset();
-    const auto all = Wal::valid_snapshots(disk, kDir);
+    const auto all = Wal::valid_snapshots(disk, kWalDir);
     REQUIRE(all.ok());
-    const auto newest = Wal::newest_snapshot(disk, kDir);
+    const auto newest = Wal::newest_snapshot(disk, kWalDir);
     REQUIRE_MESSAGE(newest.ok(), newest.status().to_string());
     CHECK(newest->index == all->back().index);
-    const storage::WalContents expected = open(disk, small_segments(), newest->index, newest->term).second;
-    const auto found = Wal::open_newest(disk, kDir, small_segments());
+    const storage::WalContents expected = open_wal(disk, small_segments(), newest->index, newest->term).second;
+    const auto found = Wal::open_newest(disk, kWalDir, small_segments());
     REQUIRE_MESSAGE(found.ok(), found.status().to_string());
     CHECK(found->second.start == expected.start);
     CHECK(found->second.metadata == expected.metadata);
@@ -577,13 +572,13 @@ TEST_CASE("wal: the newest snapshot is found without reading what is before it")
 
 TEST_CASE("wal: one process at a time; readers do not mind") {
   io::MemDisk disk;
-  CHECK_FALSE(*Wal::exists(disk, kDir));
-  CHECK(Wal::open(disk, kDir, Index(0), Term(0)).status().code() == Code::kNotFound);
+  CHECK_FALSE(*Wal::exists(disk, kWalDir));
+  CHECK(Wal::open(disk, kWalDir, Index(0), Term(0)).status().code() == Code::kNotFound);
   auto log = create(disk);
-  CHECK(*Wal::exists(disk, kDir));
-  CHECK(Wal::create(disk, kDir, "meta").status().code() == Code::kAlreadyExists);
-  CHECK(Wal::open(disk, kDir, Index(0), Term(0)).status().code() == Code::kFailedPrecondition);
-  CHECK(Wal::valid_snapshots(disk, kDir).ok());
+  CHECK(*Wal::exists(disk, kWalDir));
+  CHECK(Wal::create(disk, kWalDir, "meta").status().code() == Code::kAlreadyExists);
+  CHECK(Wal::open(disk, kWalDir, Index(0), Term(0)).status().code() == Code::kFailedPrecondition);
+  CHECK(Wal::valid_snapshots(disk, kWalDir).ok());
 }
 
 TEST_CASE("wal: old segments are released and purged from the oldest on") {
@@ -596,19 +591,19 @@ TEST_CASE("wal: old segments are released and purged from the oldest on") {
     REQUIRE(save(*log, {entry(index, 1, std::string(1000, 'x'))}, {Term(1), NodeId(1), Index(index)}).ok());
   }
   CHECK(purge(disk, *log, 2) == 0);  // all are locked
-  const std::vector<std::string> names = *disk.list(kDir);
+  const std::vector<std::string> names = *disk.list(kWalDir);
   const uint64_t third = storage::wal::parse_segment_name(names[2])->first_index;
   REQUIRE(log->release_to(Index(third + 1)).ok());
   CHECK(log->locked_segments() == 4);
   CHECK(purge(disk, *log, 5) == 1);
   CHECK(purge(disk, *log, 1) == 1);
-  CHECK(disk.list(kDir)->front() == names[2]);
-  CHECK(disk.list(kDir)->back() == "spare.tmp");
+  CHECK(disk.list(kWalDir)->front() == names[2]);
+  CHECK(disk.list(kWalDir)->back() == "spare.tmp");
   REQUIRE(log->release_to(Index(index + 2)).ok());
   CHECK(log->locked_segments() == 1);
   CHECK(purge(disk, *log, 0) == 3);
-  CHECK(Wal::open(disk, kDir, Index(1), Term(1), small_segments()).status().code() == Code::kDataLoss);
-  CHECK(*disk.list(kDir) == std::vector<std::string>{names.back(), "spare.tmp"});
+  CHECK(Wal::open(disk, kWalDir, Index(1), Term(1), small_segments()).status().code() == Code::kDataLoss);
+  CHECK(*disk.list(kWalDir) == std::vector<std::string>{names.back(), "spare.tmp"});
 }
 
 TEST_CASE("wal: a segment that nobody needs becomes a new one, whenever the power fails") {
@@ -634,15 +629,15 @@ TEST_CASE("wal: a segment that nobody needs becomes a new one, whenever the powe
         works = save(*log, {}, {}, &snapshot).ok() && log->release_to(snapshot.index).ok();
         if (!works) break;
         released = saved;
-        works = Wal::purge(disk, kDir, 1, log->first_locked()).ok();
+        works = Wal::purge(disk, kWalDir, 1, log->first_locked()).ok();
       }
     }
     log.reset();
     disk.power_cut(rng);
-    const base::Result<WalSnapshot> newest = Wal::newest_snapshot(disk, kDir);
+    const base::Result<WalSnapshot> newest = Wal::newest_snapshot(disk, kWalDir);
     REQUIRE_MESSAGE(newest.ok(), newest.status().to_string());
     CHECK(newest->index >= Index(released));
-    const auto [reopened, contents] = open(disk, small_segments(), newest->index, newest->term);
+    const auto [reopened, contents] = open_wal(disk, small_segments(), newest->index, newest->term);
     CHECK(newest->index.value() + contents.entries.size() >= saved);
     CHECK(newest->index.value() + contents.entries.size() <= saved + 1);
   }
@@ -661,7 +656,7 @@ TEST_CASE("wal: what somebody has yet to read stays, and is read while the log i
   for (uint64_t index = 1; index <= 40; ++index) put(index, 1);
   for (uint64_t index = 31; index <= 80; ++index) put(index, 2);  // a new leader replaced some
   const auto read = [&](uint64_t first, uint64_t last, uint64_t term) {
-    return Wal::entries_from(disk, kDir, Index(first), [&](std::span<const WalEntry> entries) {
+    return Wal::entries_from(disk, kWalDir, Index(first), [&](std::span<const WalEntry> entries) {
       return entries.back().index == Index(last) && entries.back().term == Term(term);
     });
   };
@@ -676,13 +671,13 @@ TEST_CASE("wal: what somebody has yet to read stays, and is read while the log i
   CHECK(read(35, 80, 3).status().code() == Code::kNotFound);
 
   REQUIRE(log->release_to(Index(81)).ok());
-  const size_t segments = disk.list(kDir)->size();
+  const size_t segments = disk.list(kWalDir)->size();
   CHECK(purge(disk, *log, 1, Index(1)) == 0);
   CHECK(purge(disk, *log, 1, Index(35)) > 0);
   CHECK(read(35, 80, 2).ok());
   CHECK(read(1, 80, 2).status().code() == Code::kNotFound);
   CHECK(purge(disk, *log, 1) > 0);
-  CHECK(disk.list(kDir)->size() < segments - 2);
+  CHECK(disk.list(kWalDir)->size() < segments - 2);
   CHECK(read(35, 80, 2).status().code() == Code::kNotFound);
 }
 
@@ -697,13 +692,13 @@ TEST_CASE("wal: whatever the snapshot that segments are released for, the log op
       ++index;
       REQUIRE(save(*log, {entry(index, 1, std::string(1000, 'x'))}, {Term(1), NodeId(1), Index(index)}).ok());
     }
-    const auto third = static_cast<int64_t>(storage::wal::parse_segment_name((*disk.list(kDir))[2])->first_index);
+    const auto third = static_cast<int64_t>(storage::wal::parse_segment_name((*disk.list(kWalDir))[2])->first_index);
     const WalSnapshot snapshot{Index(static_cast<uint64_t>(third + from_third)), Term(1), {}};
     REQUIRE(save(*log, {}, {}, &snapshot).ok());
     REQUIRE(log->release_to(snapshot.index).ok());
     CHECK(purge(disk, *log, 1) > 0);
     log.reset();
-    const auto [reopened, contents] = open(disk, small_segments(), snapshot.index, snapshot.term);
+    const auto [reopened, contents] = open_wal(disk, small_segments(), snapshot.index, snapshot.term);
     CHECK(contents.entries.size() == index - snapshot.index.value());
   }
 }
@@ -725,7 +720,7 @@ TEST_CASE("wal: a snapshot's record is on disk when it is written, and each segm
     }
     log.reset();
     disk.power_cut(rng);
-    const auto [reopened, contents] = open(disk, small_segments(), snapshot.index, snapshot.term);
+    const auto [reopened, contents] = open_wal(disk, small_segments(), snapshot.index, snapshot.term);
     CHECK(contents.entries.size() == index - snapshot.index.value());
     CHECK(contents.state.term == state.term);
     CHECK(contents.state.vote == state.vote);
@@ -743,7 +738,7 @@ TEST_CASE("wal: a snapshot's record is on disk when it is written, and each segm
   REQUIRE(log->release_to(Index(index + 1)).ok());
   CHECK(purge(disk, *log, 1) == 2);
   log.reset();
-  const auto [reopened, contents] = open(disk, small_segments(), snapshot.index, snapshot.term);
+  const auto [reopened, contents] = open_wal(disk, small_segments(), snapshot.index, snapshot.term);
   CHECK(contents.state == state);
 }
 
@@ -755,22 +750,22 @@ TEST_CASE("wal: a missing segment is named") {
     REQUIRE(save(*log, {entry(index, 1, std::string(3000, 'x'))}, {Term(1), NodeId(1), Index(index)}).ok());
   }
   log.reset();
-  const std::vector<std::string> names = *disk.list(kDir);
+  const std::vector<std::string> names = *disk.list(kWalDir);
   SUBCASE("in the middle") {
-    REQUIRE(disk.unlink(io::join(kDir, names[1])).ok());
-    const Status status = Wal::open(disk, kDir, Index(0), Term(0), small_segments()).status();
+    REQUIRE(disk.unlink(io::join(kWalDir, names[1])).ok());
+    const Status status = Wal::open(disk, kWalDir, Index(0), Term(0), small_segments()).status();
     CHECK(status.code() == Code::kDataLoss);
-    CHECK(status.text().find("segment missing in " + kDir + " before " + names[2]) != std::string_view::npos);
+    CHECK(status.text().find("segment missing in " + kWalDir + " before " + names[2]) != std::string_view::npos);
   }
   SUBCASE("at the end: the commit index gives it away") {
-    REQUIRE(disk.unlink(io::join(kDir, names[3])).ok());
-    const auto opened = Wal::open(disk, kDir, Index(0), Term(0), small_segments());
+    REQUIRE(disk.unlink(io::join(kWalDir, names[3])).ok());
+    const auto opened = Wal::open(disk, kWalDir, Index(0), Term(0), small_segments());
     // Only its head was there: nothing is missing.
     CHECK(opened.ok());
   }
   SUBCASE("at the start") {
-    REQUIRE(disk.unlink(io::join(kDir, names[0])).ok());
-    CHECK(Wal::open(disk, kDir, Index(0), Term(0), small_segments()).status().code() == Code::kDataLoss);
+    REQUIRE(disk.unlink(io::join(kWalDir, names[0])).ok());
+    CHECK(Wal::open(disk, kWalDir, Index(0), Term(0), small_segments()).status().code() == Code::kDataLoss);
   }
 }
 
@@ -779,9 +774,9 @@ TEST_CASE("wal: disk trouble is reported") {
   io::MemDisk disk;
   SUBCASE("no space for the first segment") {
     disk.set_capacity(1 << 20);
-    CHECK(Wal::create(disk, kDir, "meta").status().code() == Code::kResourceExhausted);
+    CHECK(Wal::create(disk, kWalDir, "meta").status().code() == Code::kResourceExhausted);
     disk.set_capacity(128 << 20);
-    CHECK(Wal::create(disk, kDir, "meta").ok());
+    CHECK(Wal::create(disk, kWalDir, "meta").ok());
   }
   SUBCASE("no space for the next one") {
     auto log = create(disk, small_segments());
@@ -799,13 +794,13 @@ TEST_CASE("wal: disk trouble is reported") {
       REQUIRE(write(index).ok());
       while (log->wants_preparing()) REQUIRE(log->prepare().ok());
     }
-    CHECK(*disk.free_bytes(kDir) == 4000);
+    CHECK(*disk.free_bytes(kWalDir) == 4000);
     disk.set_capacity(3 * kSmallSegment);  // somebody gave some back
     for (; index <= 20; ++index) REQUIRE(write(index).ok());
     while (log->wants_preparing()) REQUIRE(log->prepare().ok());
     CHECK(log->locked_segments() == 2);
     log.reset();
-    CHECK(open(disk, small_segments()).second.entries.size() == 20);
+    CHECK(open_wal(disk, small_segments()).second.entries.size() == 20);
   }
   SUBCASE("a failed sync") {
     auto log = create(disk);
@@ -818,13 +813,13 @@ TEST_CASE("wal: disk trouble is reported") {
     disk.fail_sync_after(0);
     CHECK_FALSE(save(*log, {entry(2, 1, std::string(3000, 'b'))}, {Term(1), NodeId(1), Index(1)}).ok());
     log.reset();  // The process stops itself; the machine goes on.
-    auto again = open(disk);
+    auto again = open_wal(disk);
     CHECK(again.second.entries.size() == 2);
     REQUIRE(save(*again.first, {entry(3, 1, "c")}, {Term(1), NodeId(1), Index(2)}).ok());
     again.first.reset();
     Rng rng(1);
     disk.power_cut(rng);
-    CHECK(open(disk).second.entries.size() == 3);
+    CHECK(open_wal(disk).second.entries.size() == 3);
   }
   SUBCASE("of a log that is mostly certainly synced only the end is written once more") {
     auto log = create(disk);
@@ -833,7 +828,7 @@ TEST_CASE("wal: disk trouble is reported") {
     }
     log.reset();
     const uint64_t before = disk.changes();
-    auto again = open(disk);
+    auto again = open_wal(disk);
     CHECK(again.second.entries.size() == 20);
     // The last batch in two pieces at most, a new size, the reservation, two syncs, the names of two prepared files.
     CHECK(disk.changes() - before <= 8);
@@ -855,7 +850,7 @@ TEST_CASE("wal: an empty batch behind a full segment leaves the cut to the next 
   auto log = create(disk);
   REQUIRE(save(*log, {entry(1, 1, std::string(kSmallSegment, 'x'))}, state).ok());
   log.reset();
-  log = std::move(open(disk, small_segments()).first);
+  log = std::move(open_wal(disk, small_segments()).first);
   WalBatch batch;
   log->encode({}, HardState(), &batch);
   CHECK(batch.empty());
@@ -865,7 +860,7 @@ TEST_CASE("wal: an empty batch behind a full segment leaves the cut to the next 
   REQUIRE(save(*log, {entry(3, 1, "in the next")}, HardState()).ok());
   CHECK(log->locked_segments() == 2);
   log.reset();
-  const WalContents contents = std::move(open(disk, small_segments()).second);
+  const WalContents contents = std::move(open_wal(disk, small_segments()).second);
   CHECK(contents.entries.size() == 3);
   CHECK(contents.state == state);
 }

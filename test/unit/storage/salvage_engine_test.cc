@@ -15,6 +15,7 @@
 #include "storage/leveldb/leveldb_records.h"
 #include "storage/wal/remains.h"
 #include "storage/wal/wal.h"
+#include "unit/quiet_log.h"
 
 using base::Index;
 using base::Rng;
@@ -26,13 +27,7 @@ using storage::SalvageEngine;
 namespace {
 
 using Model = std::map<std::string, std::string>;
-const std::string kDir = "/data/member/db";
-
-struct QuietLog {
-  QuietLog() : before(base::log::level()) { base::log::set_level(base::log::Level::kError); }
-  ~QuietLog() { base::log::set_level(before); }
-  const base::log::Level before;
-};
+const std::string kStoreDir = "/data/member/db";
 
 std::string name(uint64_t n) {
   std::string out = "f";
@@ -45,7 +40,7 @@ void fill(io::Disk& disk, Rng& rng, std::vector<Model>& models, int writes = 60)
   storage::LevelDbOptions options;
   options.write_buffer_bytes = 64 << 10;
   options.long_value_bytes = 300;
-  auto engine = LevelDbEngine::open(disk, kDir, options);
+  auto engine = LevelDbEngine::open(disk, kStoreDir, options);
   REQUIRE_MESSAGE(engine.ok(), engine.status().to_string());
   Model model;
   for (int i = 0; i < writes; ++i) {
@@ -76,7 +71,7 @@ struct Found {
 };
 
 Found read(io::Disk& disk) {
-  const auto remains = SalvageEngine::open(disk, kDir);
+  const auto remains = SalvageEngine::open(disk, kStoreDir);
   REQUIRE_MESSAGE(remains.ok(), remains.status().to_string());
   Found found;
   const auto row = (*remains)->walk();
@@ -96,9 +91,9 @@ Found read(io::Disk& disk) {
 
 std::vector<std::string> files(io::Disk& disk, const std::string& suffix) {
   std::vector<std::string> paths;
-  const std::vector<std::string> names = *disk.list(kDir);
+  const std::vector<std::string> names = *disk.list(kStoreDir);
   for (const std::string& file : names) {
-    const std::string path = io::join(kDir, file);
+    const std::string path = io::join(kStoreDir, file);
     if (file.ends_with(suffix) && disk.stat(path)->size_bytes > 0) paths.push_back(path);
   }
   REQUIRE_FALSE(paths.empty());
@@ -107,15 +102,15 @@ std::vector<std::string> files(io::Disk& disk, const std::string& suffix) {
 
 // Those that belong to the store: a merge that the end of the process interrupted may have left one more.
 std::vector<std::string> tables_of_store(io::Disk& disk) {
-  std::string manifest_name = *io::read_file(disk, kDir + "/CURRENT", 100);
+  std::string manifest_name = *io::read_file(disk, kStoreDir + "/CURRENT", 100);
   manifest_name.pop_back();  // the end of the line
-  const std::string edits = *io::read_file(disk, io::join(kDir, manifest_name), 1 << 20);
+  const std::string edits = *io::read_file(disk, io::join(kStoreDir, manifest_name), 1 << 20);
   storage::Manifest manifest;
   storage::RecordReader reader(edits);
   while (reader.next()) REQUIRE(manifest.apply(reader.record()));
   std::vector<std::string> paths;
   for (const auto& [number, table] : manifest.tables) {
-    paths.push_back(io::join(kDir, storage::leveldb_file_name(number, ".ldb")));
+    paths.push_back(io::join(kStoreDir, storage::leveldb_file_name(number, ".ldb")));
   }
   return paths;
 }
@@ -162,7 +157,7 @@ TEST_CASE("remains: a sound store is read as it is, with its manifest and withou
     CHECK(found.rows == models.back());
     CHECK(found.lost.empty());
     CHECK_FALSE(found.ends_early);
-    REQUIRE(disk.unlink(kDir + "/CURRENT").ok());
+    REQUIRE(disk.unlink(kStoreDir + "/CURRENT").ok());
     CHECK(read(disk).rows == models.back());
     for (const std::string& path : files(disk, "")) {
       if (path.find("MANIFEST") != std::string::npos) damage(disk, path, 20, 10, rng);
@@ -270,7 +265,7 @@ TEST_CASE("remains: a long value that cannot be read is named, and comes back wh
   const std::string path = files(disk, ".values").front();
   const std::string bytes = *io::read_file(disk, path, 1 << 30);
   REQUIRE(disk.unlink(path).ok());
-  const auto remains = SalvageEngine::open(disk, kDir);
+  const auto remains = SalvageEngine::open(disk, kStoreDir);
   REQUIRE(remains.ok());
   const auto row = (*remains)->walk();
   std::string value;
