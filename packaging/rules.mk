@@ -1,0 +1,77 @@
+# Dependencies, installation and packages. Included by the Makefile.
+
+# --- dependencies ---
+# Nothing else in the tree installs anything. Where releases name a package differently, the names have a | between them.
+LLHTTP_DEV := $(if $(LLHTTP_SRC),node-llhttp,$(if $(wildcard /usr/include/llhttp.h),libllhttp-dev,libllhttp-dev|node-llhttp))
+DEPS_BUILD := ca-certificates g++ protobuf-compiler libprotobuf-dev libasio-dev libssl-dev libnghttp2-dev \
+  libmimalloc-dev $(LLHTTP_DEV) libleveldb-dev libsnappy-dev libabsl-dev libcli11-dev nlohmann-json3-dev libyaml-dev \
+  libspdlog-dev libgoogle-perftools4t64|libgoogle-perftools4 libc-ares-dev libcrypt-dev libedit-dev zlib1g-dev \
+  libdeflate-dev libpugixml-dev
+DEPS_TEST := $(DEPS_BUILD) doctest-dev python3 git procps openssl clang-format-19 shellcheck flake8 mypy
+DEPS_BENCH := $(DEPS_TEST) nghttp2-client valgrind
+DEPS_FUZZ := $(DEPS_TEST) clang-19 libclang-rt-19-dev llvm-19
+DEPS_INTEROP := $(DEPS_TEST) curl python3-etcd3 python3-etcd3gw python3-prometheus-client sslscan debootstrap systemd-container
+
+# $(call install,PACKAGES): what is missing of them, by the first name that the package lists know, else the last. The lists are
+# fetched only if the first try fails.
+install = @is_there() { [ "$$(dpkg-query -W -f '$${db:Status-Status}' "$$1" 2>/dev/null)" = installed ]; }; \
+  has() { for one in $${1//|/ }; do is_there $$one && return; done; return 1; }; \
+  missing=$$(for p in $(foreach package,$(1),'$(package)'); do has "$$p" || echo "$$p"; done); \
+  [ -z "$$missing" ] && exit 0; \
+  names() { for all in $$missing; do for p in $${all//|/ }; do [ -n "$$(apt-cache madison $$p 2>/dev/null)" ] && break; done; \
+    echo $$p; done; }; \
+  root=; [ "$$(id -u)" = 0 ] || root=sudo; \
+  get="$$root env DEBIAN_FRONTEND=noninteractive apt-get -o DPkg::Lock::Timeout=300 install -y --no-install-recommends"; \
+  echo "  DEPS  installing:" $$missing; \
+  $$get $$(names) || { $$root apt-get update && $$get $$(names); }
+
+.PHONY: deps deps-test deps-bench deps-fuzz deps-interop
+deps:  ## install what the build needs and is missing (Debian packages; sudo only if needed)
+	$(call install,$(DEPS_BUILD))
+deps-test:  ## ... and what the tests need
+	$(call install,$(DEPS_TEST))
+deps-bench:  ## ... and what bench and callgrind-gate need
+	$(call install,$(DEPS_BENCH))
+deps-fuzz:  ## ... and what fuzz needs
+	$(call install,$(DEPS_FUZZ))
+deps-interop:  ## ... and what interop needs (Go itself is not installed)
+	$(call install,$(DEPS_INTEROP))
+
+# --- installation ---
+PREFIX ?= /usr/local
+BINDIR := $(DESTDIR)$(PREFIX)/bin
+SHARE := $(DESTDIR)$(PREFIX)/share
+MANDIR := $(SHARE)/man
+UNITDIR ?= $(PREFIX)/lib/systemd/system
+# program:shell:where completions lie below share/.
+COMPLETIONS := $(foreach p,etcdctl etcdutl,$(p):bash:bash-completion/completions/$(p) $(p):zsh:zsh/site-functions/_$(p) \
+  $(p):fish:fish/vendor_completions.d/$(p).fish)
+
+.PHONY: install uninstall deb dist
+install: all  ## install below PREFIX (default /usr/local) and DESTDIR: programs, man pages, completions, systemd unit, its user
+	install -d $(BINDIR) $(MANDIR)/man1 $(DESTDIR)$(UNITDIR) $(DESTDIR)$(PREFIX)/lib/sysusers.d $(SHARE)/etcd
+	install -m 755 -s $(OUT)/bin/etcd $(BINDIR)/etcd
+	for name in $(NAMES); do ln -sfn etcd $(BINDIR)/$$name; done
+	install -m 644 man/*.1 $(MANDIR)/man1/
+	for c in $(COMPLETIONS); do IFS=: read -r program shell file <<< "$$c"; install -d "$$(dirname "$(SHARE)/$$file")"; \
+	  $(OUT)/bin/$$program completion $$shell > "$(SHARE)/$$file"; done
+	install -m 644 packaging/etcd.default packaging/etcd.conf.yml packaging/monitoring/* $(SHARE)/etcd/
+	sed 's|@BINDIR@|$(PREFIX)/bin|' packaging/etcd.service > $(DESTDIR)$(UNITDIR)/etcd.service
+	chmod 644 $(DESTDIR)$(UNITDIR)/etcd.service
+	install -m 644 packaging/sysusers.d/etcd.conf $(DESTDIR)$(PREFIX)/lib/sysusers.d/etcd.conf
+	@[ -n "$(DESTDIR)" ] || getent passwd etcd >/dev/null || systemd-sysusers $(PREFIX)/lib/sysusers.d/etcd.conf || \
+	  echo "The service needs a user: useradd --system --home-dir /var/lib/etcd --shell /usr/sbin/nologin etcd"
+uninstall:  ## remove what install put there
+	rm -f $(BINDIR)/etcd $(NAMES:%=$(BINDIR)/%) $(patsubst man/%,$(MANDIR)/man1/%,$(wildcard man/*.1))
+	rm -f $(DESTDIR)$(UNITDIR)/etcd.service $(DESTDIR)$(PREFIX)/lib/sysusers.d/etcd.conf
+	rm -f $(foreach c,$(COMPLETIONS),$(SHARE)/$(lastword $(subst :, ,$(c))))
+	rm -rf $(SHARE)/etcd
+deb: all  ## a Debian package of the programs: build/etcd_VERSION_ARCH.deb
+	@packaging/deb $(OUT) $(VERSION)
+
+dist: deps  ## static programs that run on any Linux: build/etcd-vVERSION-linux-ARCH.tar.gz
+	@$(MAKE) --no-print-directory dist-tarball
+.PHONY: dist-tarball
+dist-tarball: $(OUT)/obj/src/main.o $(OUT)/obj/packaging/static_libs.o $(LIBS)
+	$(call begin,DIST,$(OUT)/etcd-v$(VERSION)-linux.tar.gz)
+	$(Q)packaging/dist $(OUT) $(VERSION) $^ $(MERGES) $(if $(LLHTTP_SRC),,-lllhttp)

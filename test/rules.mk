@@ -1,0 +1,147 @@
+# Test programs and the targets that run them. Included by the Makefile.
+#
+#   REFERENCE=dir  real etcd's programs, for interop and bench (default build/reference; `make reference` builds them with Go)
+
+# --- programs ---
+# The modules do the work of a test, so the test's own code needs less optimization.
+$(OUT)/obj/test/%.o $(OUT)/obj/unity/test/%.o: private CXXFLAGS += -Itest $(if $(DEV),,-O1)
+DOCTEST_MAIN := $(OUT)/obj/test/unit/main.o
+
+# test/unit/MOD and test/script/MOD each become one program, $(OUT)/test/unit_MOD and script_MOD.
+UNIT_MODULES := $(filter $(MODULES),$(notdir $(wildcard test/unit/*)))
+SCRIPT_MODULES := $(filter $(MODULES),$(notdir $(wildcard test/script/*)))
+define test_program  # kind, module
+$(OUT)/test/$(1)_$(2): $(DOCTEST_MAIN) $(call objects,test/$(1)/$(2)) $(LIBS_$(2))
+	$$(link)
+.PHONY: $(1)-$(2)
+$(1)-$(2): $(OUT)/test/$(1)_$(2)
+	$(Q)$$< --no-intro
+endef
+$(foreach m,$(UNIT_MODULES),$(eval $(call test_program,unit,$(m))))
+$(foreach m,$(SCRIPT_MODULES),$(eval $(call test_program,script,$(m))))
+
+SIM := $(OUT)/test/sim
+$(SIM): $(DOCTEST_MAIN) $(call objects,test/sim) $(LIBS)
+	$(link)
+DAMAGE := $(OUT)/test/damage
+$(DAMAGE): $(OUT)/obj/test/damage/damage.o $(LIBS)
+	$(link)
+CLIENTS := $(patsubst test/e2e/%.cc,$(OUT)/test/%,$(wildcard test/e2e/*_client.cc))
+$(CLIENTS): $(OUT)/test/%: $(OUT)/obj/test/e2e/%.o $(LIBS)
+	$(link)
+BENCHES := $(patsubst test/bench/%.cc,$(OUT)/test/bench_%,$(wildcard test/bench/*.cc))
+$(BENCHES): $(OUT)/test/bench_%: $(OUT)/obj/test/bench/%.o $(LIBS)
+	$(link)
+# Each fuzz target is built twice: replay_NAME runs the saved inputs and some mutations, fuzz_NAME searches with libFuzzer.
+FUZZERS := $(patsubst test/fuzz/%_fuzz.cc,%,$(wildcard test/fuzz/*_fuzz.cc))
+REPLAYS := $(FUZZERS:%=$(OUT)/test/replay_%)
+$(REPLAYS): $(OUT)/test/replay_%: $(OUT)/obj/test/fuzz/%_fuzz.o $(OUT)/obj/test/fuzz/replay/main.o $(LIBS)
+	$(link)
+$(OUT)/test/fuzz_%: private LDFLAGS += -fsanitize=fuzzer
+$(FUZZERS:%=$(OUT)/test/fuzz_%): $(OUT)/test/fuzz_%: $(OUT)/obj/test/fuzz/%_fuzz.o $(LIBS)
+	$(link)
+
+# --- running them ---
+REFERENCE ?= build/reference
+TEXT_TESTS := test/tidy/tidy test/tidy/canary test/torture/history_test.py
+UNIT_PROGRAMS := $(SIM) $(UNIT_MODULES:%=$(OUT)/test/unit_%) $(SCRIPT_MODULES:%=$(OUT)/test/script_%) $(DAMAGE)
+E2E_TESTS := $(sort $(wildcard test/e2e/*_test.py))
+# Options of the sanitizers. test/run adds a folder for their reports and counts each report as a failure.
+SAN_ENV = $(if $(SAN),SANITIZER=$(SAN) UBSAN_OPTIONS=print_stacktrace=1 \
+  ASAN_OPTIONS=detect_stack_use_after_return=1:strict_string_checks=1:check_initialization_order=1 \
+  TSAN_OPTIONS=suppressions=$(abspath test/tsan.txt):history_size=4:second_deadlock_stack=1)
+E2E_ENV = $(SAN_ENV) ETCD_BIN=$(abspath $(OUT)/bin) \
+  ETCD_TEST_PROGRAMS=$(abspath $(OUT)/test) ETCD_REFERENCE=$(abspath $(REFERENCE)/bin)
+
+.PHONY: test test-programs check tidy lint unit script e2e
+test: deps-test  ## install dependencies, build, and run all tests that need no real etcd
+	@$(MAKE) --no-print-directory test-programs
+	@$(E2E_ENV) test/run $(TEXT_TESTS) $(UNIT_PROGRAMS) $(REPLAYS) $(E2E_TESTS)
+test-programs: all $(UNIT_PROGRAMS) $(REPLAYS) $(CLIENTS) $(BENCHES)
+check: $(UNIT_PROGRAMS) $(REPLAYS)  ## before each commit: tidy, unit and script tests, a short simulation, saved fuzz inputs
+	@$(SAN_ENV) test/run $(TEXT_TESTS) $^
+tidy:  ## the rules of the tree (includes, banned calls, dead files), and format and lint of new files
+	$(Q)test/tidy/tidy
+lint: generated  ## clang-tidy over new files; takes minutes
+	$(Q)test/tidy/lint --tidy
+unit: $(UNIT_MODULES:%=unit-%)  ## unit tests; unit-MOD runs those of one module
+script: $(SCRIPT_MODULES:%=script-%)  ## script tests; script-MOD runs those of one module
+e2e: all $(CLIENTS)  ## end-to-end tests; for one: make e2e E2E_TESTS=test/e2e/kv_test.py
+	@$(E2E_ENV) test/run $(E2E_TESTS)
+
+# --- simulation ---
+.PHONY: sim sim-night sim-mutants
+sim: $(SIM)  ## a whole cluster on one thread in virtual time; SEED=n replays one run
+	@$< --no-intro
+sim-night: $(SIM)  ## the same with new seeds until stopped; failing seeds go to test/sim/regressions.txt
+	$(Q)test/sim/night $<
+# Copies of some sources with planted bugs are linked in front of the libraries. The originals are compiled alone,
+# so that the linker can leave them out.
+MUTANT_FILES := $(sort $(shell sed -n 's/^file: //p' test/sim/mutants/mutants.txt)) src/switch.cc
+$(OUT)/mutants/%.o: $(OUT)/mutants/%.cc $(PCH) | generated
+	$(compile)
+$(OUT)/test/sim_mutants: $(DOCTEST_MAIN) $(call objects,test/sim) $(MUTANT_FILES:%.cc=$(OUT)/mutants/%.o) $(LIBS)
+	$(link)
+sim-mutants:  ## show that the simulator finds each bug of test/sim/mutants; slow
+	$(Q)test/sim/mutants/plant $(OUT)/mutants
+	$(Q)$(MAKE) --no-print-directory ALONE="$(MUTANT_FILES)" $(OUT)/test/sim_mutants
+	$(Q)test/sim/mutants/hunt $(OUT)/test/sim_mutants
+
+# --- fuzzing and damage ---
+FUZZ_SECONDS ?= 60
+FLIPS ?= 20000
+.PHONY: fuzz fuzz-all fuzz-search damage damage-files
+fuzz: deps-fuzz  ## search with libFuzzer, FUZZ_SECONDS=60 for each target; for one: make fuzz FUZZERS=NAME
+	@$(MAKE) --no-print-directory CLANG=1 SAN=address,undefined,fuzzer-no-link OUT=build/fuzz fuzz-search
+fuzz-all:  ## the same as fuzz with SECONDS=n for each target
+	@$(MAKE) --no-print-directory fuzz FUZZ_SECONDS=$(SECONDS)
+fuzz-search: $(FUZZERS:%=$(OUT)/test/fuzz_%)
+	@failed=0; for f in $(FUZZERS); do mkdir -p $(OUT)/corpus/$$f test/fuzz/corpus/$$f; echo "== $$f"; \
+	  $(OUT)/test/fuzz_$$f -max_total_time=$(FUZZ_SECONDS) -rss_limit_mb=1024 -timeout=10 -print_final_stats=1 -verbosity=0 \
+	    -artifact_prefix=$(OUT)/corpus/$$f- $(OUT)/corpus/$$f test/fuzz/corpus/$$f || failed=$$((failed + 1)); \
+	done; echo "$$(($(words $(FUZZERS)) - failed)) passed, $$failed failed"; [ $$failed = 0 ]
+damage: $(DAMAGE)  ## flip FLIPS=20000 bits of members' files, one a start: SEED=n, VERBOSE=1
+	@FLIPS=$(FLIPS) $<
+damage-files: all  ## damage files of real members: SECONDS=60 alone, then as one of three (ARGS=--cluster: only that); SEED=n
+	@for how in $(or $(ARGS),"" --cluster); do \
+	  $(E2E_ENV) test/damage/files --seconds $(SECONDS) $(if $(SEED),--seed $(SEED)) $$how; done
+
+# Faults at real processes. SECONDS and KILLS bound it, SEED=n repeats the order of the faults.
+.PHONY: torture rewriting failpoints
+SECONDS ?= 60
+torture: all  ## faults at three real members under load: SECONDS=60 KILLS=n SEED=n ARGS=--namespaces
+	@test/torture/torture.py --server $(abspath $(OUT)/bin/etcd) --seconds $(SECONDS) $(if $(KILLS),--kills $(KILLS)) \
+	  $(if $(SEED),--seed $(SEED)) $(ARGS)
+rewriting: all  ## values of 10 KB written anew while the member is killed: SECONDS=3600 KILLS=20 ARGS="--gb 30"
+	@test/torture/rewriting.py --server $(abspath $(OUT)/bin/etcd) --seconds $(SECONDS) $(if $(KILLS),--kills $(KILLS)) \
+	  $(if $(SEED),--seed $(SEED)) $(ARGS)
+failpoints:  ## a build with etcd's failpoints in build/failpoints, and what holds for them
+	@$(MAKE) --no-print-directory FAILPOINTS=1 all
+	@ETCD_BIN=$(abspath build/failpoints/bin) test/e2e/failpoints.py
+
+# --- beside real etcd ---
+.PHONY: reference interop interop-quick raft-scripts bench bench-cluster callgrind-gate fresh-machine
+reference:  ## build real etcd 3.7.4 and 3.6.17 with Go into build/reference, for interop and bench
+	@test/e2e/build_reference $(REFERENCE)
+interop: deps-interop  ## what needs Go and Python: real etcdctl, differential runs, client libraries, the fresh machine
+	@$(MAKE) --no-print-directory all $(CLIENTS) $(filter %/script_raft,$(UNIT_PROGRAMS)) reference
+	@$(E2E_ENV) test/e2e/interop all
+interop-quick:  ## the part of interop that fits in ten minutes and installs nothing
+	@$(MAKE) --no-print-directory all $(CLIENTS) $(filter %/script_raft,$(UNIT_PROGRAMS)) reference
+	@$(E2E_ENV) test/e2e/interop quick
+raft-scripts: $(OUT)/test/script_raft  ## the Raft stories of etcd-io/raft 3.7.0, fetched by Go, against src/raft
+	@dir=$$(GOFLAGS=-mod=mod go mod download -json go.etcd.io/raft/v3@v3.7.0 | sed -n 's/.*"Dir": "\(.*\)",*/\1/p'); \
+	  RAFT_TESTDATA=$$dir/testdata $<
+bench: deps-bench  ## the table of test/bench/README.md: ours beside real etcd where REFERENCE has it
+	@$(MAKE) --no-print-directory all $(BENCHES)
+	@$(E2E_ENV) test/bench/bench $(ARGS)
+bench-cluster: deps-bench  ## three members beside three of etcd: speed, leaders lost, a member that joins
+	@$(MAKE) --no-print-directory all
+	@$(E2E_ENV) test/bench/cluster_bench $(ARGS)
+callgrind-gate: deps-bench  ## instructions per Range and per Put against their limits
+	@$(MAKE) --no-print-directory all
+	@$(E2E_ENV) test/bench/callgrind_gate
+fresh-machine: deps-interop  ## the README's commands in a bare Debian, the package in a booted one (debootstrap; needs root)
+	@test/e2e/interop_fresh_machine.py
+	@$(MAKE) --no-print-directory deb
+	@$(E2E_ENV) test/e2e/interop_service.py
