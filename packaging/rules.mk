@@ -7,10 +7,10 @@ DEPS_BUILD := ca-certificates g++ protobuf-compiler libprotobuf-dev libasio-dev 
   libmimalloc-dev $(LLHTTP_DEV) libleveldb-dev libsnappy-dev libabsl-dev libcli11-dev nlohmann-json3-dev libyaml-dev \
   libspdlog-dev libgoogle-perftools4t64|libgoogle-perftools4 libc-ares-dev libcrypt-dev libedit-dev zlib1g-dev \
   libdeflate-dev libpugixml-dev
-DEPS_TEST := $(DEPS_BUILD) doctest-dev python3 git procps openssl clang-format-19 shellcheck flake8 mypy
+DEPS_TEST := $(DEPS_BUILD) doctest-dev python3 git procps openssl curl clang-format-19 shellcheck flake8 mypy
 DEPS_BENCH := $(DEPS_TEST) nghttp2-client valgrind
 DEPS_FUZZ := $(DEPS_TEST) clang-19 libclang-rt-19-dev llvm-19
-DEPS_INTEROP := $(DEPS_TEST) curl python3-etcd3 python3-etcd3gw python3-prometheus-client sslscan debootstrap systemd-container
+DEPS_INTEROP := $(DEPS_TEST) python3-etcd3 python3-etcd3gw python3-prometheus-client sslscan debootstrap systemd-container
 
 # $(call install,PACKAGES): what is missing of them, by the first name that the package lists know, else the last. The lists are
 # fetched only if the first try fails.

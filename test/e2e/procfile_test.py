@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 """The Procfile's lines, as a process manager runs them, with other ports and folders: a cluster of three, of which a member is
-killed and started again as the README tells."""
+killed and started again as man/operations.md describes."""
 
 import hashlib
 import re

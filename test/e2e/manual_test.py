@@ -1,0 +1,281 @@
+#!/usr/bin/env python3
+"""Runs the command blocks of man/*.md as written, with loopback ports and temporary directories for the example addresses and
+paths. The line before a block is `<!-- test: NAME -->` or `<!-- not run: REASON -->`."""
+
+import datetime
+import json
+import re
+import shlex
+import shutil
+import subprocess
+import tempfile
+import unittest
+from pathlib import Path
+
+import harness
+from harness import wait_until
+
+EXAMPLE_ID = "8211f1d0f64f3269"
+EXAMPLE_TIME = "2026-12-18T03:00:00Z"
+PROGRAMS = {"etcd": harness.SERVER, "etcdctl": harness.CTL, "etcdutl": str(harness.BIN / "etcdutl")}
+# (page, the line before the block, its text)
+BLOCKS = [(page.name, marker, text) for page in sorted((harness.TOP / "man").glob("*.md"))
+          for marker, text in re.findall(r"^(.*)\n *```(?:sh|ini)\n((?s:.*?))```", page.read_text(), re.MULTILINE)]
+
+
+def block(name):
+    """The commands or settings of the block with this name, one per item."""
+    (text,) = [text for _, marker, text in BLOCKS if marker == f"<!-- test: {name} -->"]
+    return text.replace("\\\n", " ").strip().splitlines()
+
+
+class Host:
+    """The machine 10.0.0.N of the manual."""
+
+    def __init__(self, scratch):
+        self.folder = Path(tempfile.mkdtemp(dir=scratch))
+        self.peer, self.client, self.local = (f"127.0.0.1:{harness.free_port()}" for _ in range(3))
+        self.process = self.log = None
+
+    def stop(self):
+        self.process.terminate()
+        self.process.wait(harness.STOP_SECONDS_MAX)
+
+    def kill(self):
+        if self.process:
+            self.process.kill()
+            self.process.wait()
+
+
+class Manual(unittest.TestCase):
+    def setUp(self):
+        self.scratch = Path(tempfile.mkdtemp(prefix="etcd-e2e-"))
+        self.addCleanup(shutil.rmtree, self.scratch, ignore_errors=True)
+        self.values = {}  # real values for EXAMPLE_ID and EXAMPLE_TIME
+        self.hosts = {}
+        self.add_hosts(1, 2, 3, 4)
+
+    def add_hosts(self, *numbers):
+        for number in numbers:
+            self.hosts[number] = Host(self.scratch)
+            self.addCleanup(self.hosts[number].kill)
+
+    # --- running the manual's text ---
+
+    def localize(self, text, number=1):
+        """Adapts a command or setting to host `number`. The manual shows m1; the list of all members stays as it is."""
+        host = self.hosts[number]
+        parts = re.split(r"((?:--initial-cluster |ETCD_INITIAL_CLUSTER=)\S+)", text)
+        parts[::2] = [re.sub(r"\bm1\b", f"m{number}", part).replace("10.0.0.1:", f"10.0.0.{number}:") for part in parts[::2]]
+        text = re.sub(r"(127\.0\.0\.1|localhost):2379", host.local, "".join(parts))
+        text = re.sub(r"10\.0\.0\.(\d+):2380", lambda found: self.hosts[int(found[1])].peer, text)
+        text = re.sub(r"10\.0\.0\.(\d+):2379", lambda found: self.hosts[int(found[1])].client, text)
+        paths = {"/var/lib/etcd": host.folder / "data", "/var/log/etcd": host.folder, "/etc/etcd": self.scratch,
+                 "/backups/etcd": self.scratch / "backup"}
+        for example, value in {"IP:10.0.0.1,": "", **paths, **self.values}.items():
+            text = text.replace(example, str(value))
+        self.assertNotRegex(text, r"10\.0\.0\.|:23(79|80)\b", "an example address is left")
+        return text
+
+    def attempt(self, command, number=1, stdin=""):
+        """Runs a command in a shell without a terminal. The default endpoint of etcdctl is that of the host."""
+        functions = "".join(f'{name}() {{ {shlex.quote(path)} "$@"; }}; ' for name, path in PROGRAMS.items())
+        environment = {"no_proxy": "*"}
+        if "--endpoints" not in command:
+            environment["ETCDCTL_ENDPOINTS"] = self.hosts[number].local
+        return subprocess.run(["bash", "-e", "-o", "pipefail", "-c", functions + self.localize(command, number)], input=stdin,
+                              capture_output=True, text=True, cwd=self.scratch, timeout=harness.COMMAND_SECONDS_MAX,
+                              env=harness.clean_environment(environment), start_new_session=True)
+
+    def shell(self, command, number=1, stdin=""):
+        done = self.attempt(command, number, stdin)
+        self.assertEqual(done.returncode, 0, f"{command}\n{done.stdout}{done.stderr}")
+        return done.stdout
+
+    def run_all(self, commands, number=1):
+        return [self.shell(command, number) for command in commands]
+
+    def once_accepted(self, command):
+        """For a command that the cluster refuses until its members are connected or have caught up."""
+        return wait_until(command, lambda: (done := self.attempt(command)).returncode == 0 and done.stdout)
+
+    def launch(self, number, command, settings=()):
+        host = self.hosts[number]
+        program, *flags = shlex.split(self.localize(command, number))
+        variables = dict(shlex.split(self.localize(line, number))[0].split("=", 1) for line in settings)
+        host.process = subprocess.Popen([PROGRAMS[program], *flags], stdin=subprocess.DEVNULL, stdout=subprocess.PIPE,
+                                        stderr=subprocess.STDOUT, cwd=host.folder, env=harness.clean_environment(variables))
+        host.log = harness.Output(host.process.stdout)
+
+    def start(self, numbers, command, settings=()):
+        for number in numbers:
+            self.launch(number, command, settings)
+        for number in numbers:
+            log = self.hosts[number].log
+            self.assertTrue(log.wait_for(harness.READY, harness.START_SECONDS_MAX), log.text())
+
+    def start_cluster(self, numbers=(1, 2, 3), settings=()):
+        self.start(numbers, *block("start"), settings)
+
+    def start_alone(self, settings=()):
+        self.start([1], re.sub(r",m2=\S+", "", *block("start")), settings)
+
+    def put(self, key, value="value"):
+        self.once_accepted(f"etcdctl put {key} {value}")
+
+    def get(self, key, number=1):
+        return self.shell(f"etcdctl --endpoints http://10.0.0.1:2379 get {key} --print-value-only", number).strip()
+
+    def member_id(self, listing, text):
+        return next(line.split(",")[0] for line in listing.splitlines() if text in line)
+
+    def check_status(self, commands, members=3):
+        (table,) = self.run_all(commands)
+        self.assertEqual(table.count(" http://127.0.0.1:"), members, table)
+
+    def restore_cluster(self):
+        """Replaces all machines by new ones that are restored from saved.db."""
+        for host in self.hosts.values():
+            host.kill()
+        self.add_hosts(1, 2, 3)
+        for number in (1, 2, 3):
+            self.run_all(block("restore"), number)
+        self.start_cluster()
+
+    # --- tests ---
+
+    def test_every_block_is_run_or_has_a_reason(self):
+        used = set(re.findall(r'block\("([a-z-]+)"\)', Path(__file__).read_text()))
+        for page, marker, text in BLOCKS:
+            with self.subTest(page=page, text=text):
+                self.assertRegex(marker, r"^<!-- (test|not run): .+ -->$")
+        self.assertEqual({marker.split()[2] for _, marker, _ in BLOCKS if marker.startswith("<!-- test:")}, used)
+
+    def test_replace_a_member_then_restore_and_salvage(self):
+        self.start_cluster()
+        self.put("first")
+        self.check_status(block("status"))
+
+        self.hosts[3].kill()
+        self.put("second")
+        listing, remove, add = block("replace")
+        self.values[EXAMPLE_ID] = self.member_id(self.shell(listing), ", m3, ")
+        self.once_accepted(remove)
+        printed = re.search(r'ETCD_INITIAL_CLUSTER="(.*)"', self.once_accepted(add))[1]
+        written = re.search(r"--initial-cluster (\S+)", self.localize(*block("join"), 4))[1]
+        self.assertEqual(set(printed.split(",")), set(written.split(",")))
+        self.start([4], *block("join"))
+        self.assertEqual(self.get("first", 4), "value")
+        self.check_status(block("status"))
+
+        self.assertIn("3.7.0", self.run_all(block("save"))[1])
+        self.restore_cluster()
+        self.assertEqual([self.get("first", number) for number in (1, 2, 3)], ["value"] * 3)
+        self.put("third")
+
+        self.hosts[1].kill()
+        self.assertIn("nothing is lost", self.run_all(block("salvage"))[0])
+
+    def test_grow_with_a_learner(self):
+        self.start_alone()
+        self.put("first")
+        printed = re.search(r'ETCD_INITIAL_CLUSTER="(.*)"', self.once_accepted(*block("add-learner")))[1]
+        self.start([4], re.sub(r"--initial-cluster \S+", f"--initial-cluster {printed}", *block("join")))
+        self.values[EXAMPLE_ID] = self.member_id(self.shell("etcdctl member list"), self.hosts[4].peer)
+        self.once_accepted(*block("promote"))
+        self.assertNotIn("true", self.shell("etcdctl member list"))
+        self.assertEqual(self.get("first", 4), "value")
+
+    def test_migration(self):
+        """interop_rolling.py and interop_downgrade.py run Go etcd on these files. Here this program imports them again."""
+        self.start_alone()
+        self.put("first")
+        self.run_all(block("prepare"))
+        member = self.hosts[1].folder / "data/member"
+        self.hosts[1].stop()
+        self.assertFalse((member / "snap/db").exists())
+        self.run_all(block("migrate"))
+        shutil.rmtree(member / "store")
+        self.start_alone()
+        self.check_status(block("migration-status"), members=1)
+        self.assertEqual(self.get("first"), "value")
+
+        self.put("second")
+        self.run_all(block("downgrade"))
+        wait_until("storage version 3.6",
+                   lambda: '"StorageVersion" : "3.6.0"' in self.shell("etcdctl endpoint status -w fields"))
+        self.hosts[1].stop()
+        self.assertIn(b"second", (member / "snap/db").read_bytes())
+
+    def test_restore_to_a_point_in_time(self):
+        def backed_up():
+            return self.attempt("etcdctl restore --from file:///backups/etcd --prefix /app/ --dry-run "
+                                f"--revision {revision}").returncode == 0
+
+        self.start_alone(block("backup-settings"))
+        for value in ("first", "good"):
+            revision = json.loads(self.once_accepted(f"etcdctl put /app/a {value} -w json"))["header"]["revision"]
+            wait_until("the backup has the put", backed_up)
+        self.values[EXAMPLE_TIME] = datetime.datetime.now(datetime.timezone.utc).strftime("%Y-%m-%dT%H:%M:%S.%fZ")
+        revision = json.loads(self.shell("etcdctl put /app/a bad -w json"))["header"]["revision"]
+        wait_until("the backup has the put", backed_up)
+        self.run_all(block("backup-check"))
+
+        self.run_all(block("restore-moment"))
+        preview, restore = block("restore-keys")
+        self.assertIn("/app/a", self.shell(preview))
+        self.assertEqual(self.get("/app/a"), "bad")
+        self.shell(restore)
+        self.assertEqual(self.get("/app/a"), "good")
+        self.put("/app/a", "later")
+        self.restore_cluster()
+        self.assertEqual(self.get("/app/a", 3), "good")
+
+    def test_recover_from_one_member(self):
+        self.start_alone()
+        self.put("first")
+        self.hosts[1].stop()
+        self.run_all(block("save-stopped"))
+        (self.scratch / "survivor.db").rename(self.scratch / "saved.db")
+        self.restore_cluster()
+        self.assertEqual(self.get("first", 2), "value")
+
+    def test_tls(self):
+        self.run_all(block("certificates"))
+        self.start((1, 2, 3), "etcd", block("tls-settings"))
+        done = self.attempt(*block("tls-client"))
+        self.assertEqual((done.stdout + done.stderr).count(" is healthy"), 3, done.stderr)
+
+    def test_users_and_audit_log(self):
+        self.start_alone(block("audit-settings"))
+        for command in block("users"):
+            self.shell(command, stdin="secret\nsecret\n")
+        self.shell("etcdctl --user app:secret put /app/a value")
+        self.assertIn("permission denied", self.attempt("etcdctl --user app:secret put /other value").stderr)
+        wait_until("the audit line", lambda: "/other" in (self.hosts[1].folder / "audit.log").read_text())
+
+    def test_rest_commands_and_monitoring(self):
+        self.start_alone()
+        self.assertIn("etcd_server_has_leader 1", self.run_all(block("health"))[1])
+        _, value, listing, *_ = self.run_all(block("rest"))
+        self.assertEqual(value, "hello")
+        self.assertIn("app/greeting", listing)
+
+        with subprocess.Popen(shlex.split(self.localize(*block("rest-watch"))), stdout=subprocess.PIPE,
+                              env=harness.clean_environment({"no_proxy": "*"})) as watch:
+            try:
+                events = harness.Output(watch.stdout)
+                wait_until("an event", lambda: self.shell("etcdctl put app/watched 1") and "app/watched" in events.text())
+            finally:
+                watch.kill()
+
+        _, folder, tree, history, difference, *_ = self.run_all(block("commands"))
+        for output in (folder, tree, difference, (self.scratch / "app.jsonl").read_text()):
+            self.assertIn("greeting", output)
+        self.assertRegex(history, "(?s)hello.*goodbye")
+        self.run_all(block("compact"))
+        self.assertIn("compacted", self.attempt("etcdctl get app/greeting --rev 2").stderr)
+
+
+if __name__ == "__main__":
+    harness.main(at_a_time=3)
