@@ -42,17 +42,20 @@ PREFIX ?= /usr/local
 BINDIR := $(DESTDIR)$(PREFIX)/bin
 SHARE := $(DESTDIR)$(PREFIX)/share
 MANDIR := $(SHARE)/man
+DOCDIR := $(SHARE)/doc/etcd-cpp
+MANUAL := $(wildcard man/*.md man/*.png)
 UNITDIR ?= $(PREFIX)/lib/systemd/system
 # program:shell:where completions lie below share/.
 COMPLETIONS := $(foreach p,etcdctl etcdutl,$(p):bash:bash-completion/completions/$(p) $(p):zsh:zsh/site-functions/_$(p) \
   $(p):fish:fish/vendor_completions.d/$(p).fish)
 
 .PHONY: install uninstall deb dist
-install: all  ## install below PREFIX (default /usr/local) and DESTDIR: programs, man pages, completions, systemd unit, its user
-	install -d $(BINDIR) $(MANDIR)/man1 $(DESTDIR)$(UNITDIR) $(DESTDIR)$(PREFIX)/lib/sysusers.d $(SHARE)/etcd
+install: all  ## install below PREFIX (default /usr/local) and DESTDIR: programs, manual, completions, systemd unit, its user
+	install -d $(BINDIR) $(MANDIR)/man1 $(DOCDIR) $(DESTDIR)$(UNITDIR) $(DESTDIR)$(PREFIX)/lib/sysusers.d $(SHARE)/etcd
 	install -m 755 -s $(OUT)/bin/etcd $(BINDIR)/etcd
 	for name in $(NAMES); do ln -sfn etcd $(BINDIR)/$$name; done
 	install -m 644 man/*.1 $(MANDIR)/man1/
+	install -m 644 $(MANUAL) $(DOCDIR)/
 	for c in $(COMPLETIONS); do IFS=: read -r program shell file <<< "$$c"; install -d "$$(dirname "$(SHARE)/$$file")"; \
 	  $(OUT)/bin/$$program completion $$shell > "$(SHARE)/$$file"; done
 	install -m 644 packaging/etcd.default packaging/etcd.conf.yml packaging/monitoring/* $(SHARE)/etcd/
@@ -65,7 +68,7 @@ uninstall:  ## remove what install put there
 	rm -f $(BINDIR)/etcd $(NAMES:%=$(BINDIR)/%) $(patsubst man/%,$(MANDIR)/man1/%,$(wildcard man/*.1))
 	rm -f $(DESTDIR)$(UNITDIR)/etcd.service $(DESTDIR)$(PREFIX)/lib/sysusers.d/etcd.conf
 	rm -f $(foreach c,$(COMPLETIONS),$(SHARE)/$(lastword $(subst :, ,$(c))))
-	rm -rf $(SHARE)/etcd
+	rm -rf $(SHARE)/etcd $(DOCDIR)
 deb: all  ## a Debian package of the programs: build/etcd_VERSION_ARCH.deb
 	@packaging/deb $(OUT) $(VERSION)
 

@@ -33,6 +33,8 @@ class Install(unittest.TestCase):
             self.assertIn("3.7.4", version)
             for page in ("etcd.1", "etcd-gateway.1", "etcd-grpc-proxy.1", "etcdctl.1", "benchmark.1"):
                 self.assertEqual((prefix / "share/man/man1" / page).read_text(), (harness.TOP / "man" / page).read_text())
+            for page in (harness.TOP / "man").glob("*.md"):
+                self.assertEqual((prefix / "share/doc/etcd-cpp" / page.name).read_text(), page.read_text())
             unit = (prefix / "lib/systemd/system/etcd.service").read_text()
             self.assertIn("ExecStart=/opt/etcd/bin/etcd $DAEMON_ARGS\n", unit)
             self.assertNotRegex(unit, "@[A-Za-z_]+@")
@@ -78,7 +80,7 @@ class Install(unittest.TestCase):
         for path in ("./usr/bin/etcd", "./usr/bin/etcdctl -> etcd", "./usr/share/man/man1/etcd.1.gz",
                      "./lib/systemd/system/etcd.service", "./usr/share/bash-completion/completions/etcdctl",
                      "./usr/share/zsh/vendor-completions/_etcdctl", "./usr/share/fish/vendor_completions.d/etcdutl.fish",
-                     "./etc/etcd/etcd.conf.yml"):
+                     "./etc/etcd/etcd.conf.yml", "./usr/share/doc/etcd-cpp/operations.md"):
             self.assertIn(path, listed)
         needs = subprocess.run(["dpkg-deb", "--field", packages[0], "Depends"], capture_output=True, text=True,
                                check=True).stdout
