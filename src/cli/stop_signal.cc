@@ -3,6 +3,7 @@
 #include <unistd.h>
 
 #include <csignal>
+#include <cstdio>
 
 #include "base/log.h"
 #include "cli/server/notify.h"
@@ -23,6 +24,13 @@ void die_of(int signal) {
   if (signal == 0 || ::getpid() == 1) return;
   std::signal(signal, SIG_DFL);
   std::raise(signal);
+}
+
+void end_process(int signal, int exit_code) {
+  base::log::flush();
+  (void)std::fflush(nullptr);
+  die_of(signal);
+  ::_exit(exit_code);
 }
 
 }  // namespace cli

@@ -10,5 +10,8 @@ namespace cli {
 asio::awaitable<int> wait_for_stop_signal();
 // Returns if `signal` is 0, or if this is process 1 of a container, which cannot.
 void die_of(int signal);
+// Flushes the log and ends the process: by `signal` if die_of() can, otherwise with `exit_code`. Runs no destructors, because a
+// stopped event loop may still own suspended calls that point into the objects around it.
+[[noreturn]] void end_process(int signal, int exit_code);
 
 }  // namespace cli

@@ -235,8 +235,8 @@ asio::awaitable<void> Gateway::live() {
 int Gateway::run() {
   net::spawn(loop_.get_executor(), "gateway", live());
   loop_.run();
+  if (stopped_by_ != 0) end_process(stopped_by_, 0);
   base::log::flush();
-  die_of(stopped_by_);
   return code_;
 }
 

@@ -247,9 +247,7 @@ int Process::run() {
   }
   net::spawn(loop_.get_executor(), "grpc proxy", live());
   loop_.run();
-  base::log::flush();
-  die_of(stopped_by_);
-  return 0;
+  end_process(stopped_by_, 0);
 }
 
 }  // namespace

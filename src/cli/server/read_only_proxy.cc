@@ -279,8 +279,8 @@ asio::awaitable<void> ReadOnlyProxy::live() {
 int ReadOnlyProxy::run() {
   net::spawn(loop_.get_executor(), "read-only proxy", live());
   loop_.run();
+  if (stopped_by_ != 0) end_process(stopped_by_, 0);
   base::log::flush();
-  die_of(stopped_by_);
   return code_;
 }
 

@@ -20,6 +20,7 @@
 #include "base/log.h"
 #include "base/scheduling.h"
 #include "base/side_log.h"
+#include "base/verify.h"
 #include "cli/server/notify.h"
 #include "cli/server/tracing.h"
 #include "cli/stop_signal.h"
@@ -57,11 +58,11 @@ using base::Status;
 
 constexpr auto kClientDrainPatience = std::chrono::seconds(3);
 constexpr auto kPeerDrainPatience = std::chrono::milliseconds(100);  // for the ends of the streams
-constexpr auto kPeerDialTimeout = std::chrono::seconds(1);  // and the election timeout
+constexpr auto kPeerDialTimeout = std::chrono::seconds(1);           // and the election timeout
 // An append has up to 1 MiB of entries, or one that is larger: as large as a request may be, here or at a sender with other
 // flags.
 constexpr size_t kPeerBodyBytesMin = 16u << 20;
-constexpr auto kMemoryKept = std::chrono::seconds(10);      // by the allocator, after it was freed
+constexpr auto kMemoryKept = std::chrono::seconds(10);  // by the allocator, after it was freed
 constexpr auto kStopPatience = std::chrono::seconds(5);
 constexpr auto kTracePatience = std::chrono::seconds(2);  // for the last spans
 constexpr size_t kSecretBytes = 32;
@@ -88,6 +89,10 @@ size_t peer_body_bytes_max(const cluster::Config& config) {
 }
 
 // One member as a process: threads, ports, signals. Everything happens on the core loop.
+//
+// A Process whose core loop has run is never destroyed. The loop may still own suspended calls, such as one that was forwarded
+// to the leader. Destroying such a call uses the servers, the metrics and the node, and destroying those uses the loop, so no
+// order of destruction is safe. close() releases the files, and the process exits with the suspended calls in place.
 class Process {
  public:
   explicit Process(const cluster::Config& config)
@@ -95,17 +100,11 @@ class Process {
         loop_(home_, clock_),
         metrics_(config),
         signals_(home_),
-        disk_worker_(home_, "etcd-disk"),
-        helper_worker_(home_, "etcd-helper") {}
+        disk_worker_(std::in_place, home_, "etcd-disk"),
+        helper_worker_(std::in_place, home_, "etcd-helper") {}
 
+  // Returns an exit code if the start fails before the core loop runs. Otherwise it ends the process.
   int run();
-  int stopped_by() const { return stopped_by_; }
-  // Whether the cluster may still be, or is to be, one of an older etcd.
-  bool may_go_back() const {
-    const std::string version = node_ == nullptr ? std::string() : node_->membership().cluster_version();
-    const auto cluster = datadir::parse_minor_version(version), ours = datadir::parse_minor_version(cluster::kVersion);
-    return cluster.has_value() && *cluster < *ours;
-  }
 
  private:
   struct Front {  // one server and the ports it will serve once the member is ready
@@ -140,6 +139,8 @@ class Process {
   void begin_stop(int signal);
   void leave_cluster();
   asio::awaitable<void> stop_all();
+  bool cluster_is_older() const;
+  void close();
   int fail(const Status& status);
 
   const cluster::Config config_;
@@ -177,19 +178,22 @@ class Process {
       methods_;  // by the path's bytes, which a method has for life
   const char* last_path_ = nullptr;
   const member::GrpcMethodMetrics* last_method_ = nullptr;
+  uint64_t calls_in_flight_ = 0;
   asio::signal_set signals_;
   int stopped_by_ = 0;
   std::vector<base::Worker*> side_workers_;
-  const char* failed_text_ = "discovery failed";  // etcd's word for most starts that fail
-  net::WorkerThread disk_worker_, helper_worker_;  // last: what they are at ends before anything above goes
+  const char* failed_text_ = "discovery failed";                  // etcd's word for most starts that fail
+  std::optional<net::WorkerThread> disk_worker_, helper_worker_;  // last: their jobs use the members above
   std::vector<std::unique_ptr<net::WorkerThread>> side_threads_;
   std::vector<std::unique_ptr<net::WorkerThread>> backup_threads_;  // none: no backup is kept
 };
 
-// Nothing is destroyed.
-[[noreturn]] void end_process(int stopped_by) {
-  die_of(stopped_by);
-  ::_exit(0);
+// Writes the store as a bbolt database, so that an older etcd can be started on the same directory.
+void leave_database(const cluster::Config& config) {
+  io::RealDisk disk;
+  const auto member = datadir::StoppedMember::open(disk, config.data_dir, [] { return false; });
+  const Status left = member.ok() ? (*member)->leave_database() : member.status();
+  if (!left.ok()) base::log::warn("cannot leave a database for an older etcd", {{"error", left}});
 }
 
 std::vector<asio::io_context*> Process::net_loops() {
@@ -259,10 +263,10 @@ Status Process::bind() {
 // One for each core, and one for what is short. The first is as good as any thread, so that who logs in alone does not wait for
 // whatever else this machine does; the others are of low priority: a crowd takes what is left.
 void Process::start_side_workers() {
-  disk_worker_.submit(base::go_first, [] {});
+  disk_worker_->submit(base::go_first, [] {});
   // The store's commits and compactions let others go first, but have as large a share of the time as any: a starved commit
   // would hold up all writes. (LevelDB's thread takes after this one.)
-  helper_worker_.submit(base::stand_back, [] {});
+  helper_worker_->submit(base::stand_back, [] {});
   const unsigned count = std::clamp(std::thread::hardware_concurrency(), 1u, kSideWorkersMax) + 1;
   for (unsigned i = 0; i < count; ++i) {
     side_threads_.push_back(std::make_unique<net::WorkerThread>(home_, "etcd-side"));
@@ -319,7 +323,7 @@ datadir::AskPeer Process::ask_and_turn_away(datadir::AskPeer ask) {
     const auto asked = std::make_shared<std::packaged_task<base::Result<peer::Answer>()>>(
         [&ask, url, path, timeout] { return ask(url, path, timeout); });
     std::future<base::Result<peer::Answer>> answer = asked->get_future();
-    helper_worker_.submit([asked] { (*asked)(); }, [] {});
+    helper_worker_->submit([asked] { (*asked)(); }, [] {});
     while (answer.wait_for(kLook) != std::future_status::ready) {
       for (const Front& front : fronts_) {
         if (front.port != web::Port::kPeer) continue;
@@ -370,8 +374,8 @@ Status Process::open() {
   for (char& byte : secret) byte = static_cast<char>(entropy());
   start_side_workers();
   tracer_ = start_tracing(config_, home_, loop_, *side_workers_.back(), metrics_.registry, seed);
-  const member::Environment environment{loop_,    disk_worker_,    helper_worker_, disk_,  seed,
-                                        metrics_, &member_client_, peers_.get(),   secret, side_workers_, &traffic_};
+  const member::Environment environment{loop_,           *disk_worker_, *helper_worker_, disk_,         seed,     metrics_,
+                                        &member_client_, peers_.get(),  secret,          side_workers_, &traffic_};
   base::Result<std::unique_ptr<member::Node>> node = member::Node::open(config_, environment, std::move(*data));
   if (!node.ok()) return node.status();
   node_ = std::move(*node);
@@ -381,12 +385,9 @@ Status Process::open() {
   peer_port_ = std::make_unique<web::PeerPort>(clock_, *peers_, receiver_.get());
   pages_ = std::make_unique<web::Pages>(home_, *node_, config_);
   metrics_.registry.before_expose([this] {
-    rpc::Server::Stats all;
-    for (const Front& front : fronts_) {
-      const rpc::Server::Stats stats = front.server->stats();
-      all.connections += stats.connections;
-      all.streams += stats.streams;
-    }
+    uint64_t tasks = calls_in_flight_;
+    for (const Front& front : fronts_) tasks += front.server->stats().connections;
+    metrics_.tasks.set(static_cast<double>(tasks));
     auth_revision_.set(static_cast<double>(node_->access().store().revision()));
   });
   return {};
@@ -438,6 +439,7 @@ void Process::serve(Front& front) {
     api::add_all_services(services);
     server.set_call_observer(
         [this](std::string_view path, bool streaming, std::optional<base::Code> ended, base::Duration took) {
+          ended ? --calls_in_flight_ : ++calls_in_flight_;
           const member::GrpcMethodMetrics* method = metrics_of(path);
           if (method == nullptr) return;
           if (ended)
@@ -557,14 +559,33 @@ asio::awaitable<void> Process::stop_all() {
     if (tracer_ == nullptr) return home_.stop();
     tracer_->exporter().when_stopped([this] { home_.stop(); });
   };
-  const auto stop_member = [this, end] {
-    peers_->stop([this, end] { node_->stop(end); });
-  };
+  const auto stop_member = [this, end] { peers_->stop([this, end] { node_->stop(end); }); };
   backup_ != nullptr ? backup_->stop(stop_member) : stop_member();
   loop_.after(kStopPatience, [this] {
-    base::log::warn("the store did not come to rest in time; what is not there yet is in the log");
+    base::log::warn("timed out waiting for the final store commit; the remaining entries are in the WAL");
     home_.stop();
   });
+}
+
+// True while the cluster version is below ours: the cluster has older members, or is being downgraded.
+bool Process::cluster_is_older() const {
+  const auto cluster = datadir::parse_minor_version(node_->membership().cluster_version());
+  return cluster.has_value() && *cluster < *datadir::parse_minor_version(cluster::kVersion);
+}
+
+// Joins the threads, then closes the store, the WAL and the audit log. REQUIRES: the core loop has stopped.
+void Process::close() {
+  VERIFY(home_.stopped());
+  for (const auto& thread : net_threads_) thread->stop();
+  backup_threads_.clear();
+  side_threads_.clear();
+  helper_worker_.reset();
+  disk_worker_.reset();
+  for (Front& front : fronts_) front.listeners.clear();
+  backup_.reset();
+  node_.reset();
+  audit_.reset();
+  audit_lines_.reset();
 }
 
 int Process::fail(const Status& status) {
@@ -610,17 +631,20 @@ int Process::run() {
   net::stop_measuring_turns();
   if (!status.ok()) {
     base::log::error("checkInitialHashKV failed", {{"error", status}});
-    return fail(status);
+    close();
+    end_process(0, fail(status));
   }
-  for (const auto& thread : net_threads_) thread->stop();
   base::log::info("closed etcd server", {{"name", config_.name},
                                          {"data-dir", config_.data_dir},
                                          {"advertise-peer-urls", texts(config_.advertise_peer_urls)},
                                          {"advertise-client-urls", texts(config_.advertise_client_urls)}});
   base::log::flush();
-  // Nobody can end a thread that waits for a file system, and to wait for it might take for ever.
-  if (backup_ != nullptr && backup_->is_stuck()) end_process(stopped_by_);
-  return 0;
+  // A thread that is blocked in a file system call cannot be cancelled, so joining it could take forever.
+  if (backup_ != nullptr && backup_->is_stuck()) end_process(stopped_by_, 0);
+  const bool may_be_downgraded = stopped_by_ != 0 && cluster_is_older();
+  close();
+  if (may_be_downgraded) leave_database(config_);
+  end_process(stopped_by_, 0);
 }
 
 void Process::begin() {
@@ -643,31 +667,11 @@ void Process::begin() {
   if (backup_ != nullptr) backup_->start();
 }
 
-// Who goes back to an older etcd stops this program and starts that one on the same directory.
-void leave_database(const cluster::Config& config) {
-  io::RealDisk disk;
-  const auto member = datadir::StoppedMember::open(disk, config.data_dir, [] { return false; });
-  const Status left = member.ok() ? (*member)->leave_database() : member.status();
-  if (!left.ok()) base::log::warn("cannot leave a database for an older etcd", {{"error", left}});
-  base::log::flush();
-}
-
 }  // namespace
 
 int run(const cluster::Config& config) {
-  int stopped_by = 0;
-  bool may_go_back = false;
   if (web::profiles_enabled(config)) base::heap_profile::start();
-  {
-    Process process(config);
-    const int code = process.run();
-    stopped_by = process.stopped_by();
-    if (stopped_by == 0) return code;
-    may_go_back = process.may_go_back();
-  }
-  if (may_go_back) leave_database(config);
-  if (getpid() == 1) return 0;
-  end_process(stopped_by);
+  return Process(config).run();
 }
 
 }  // namespace cli

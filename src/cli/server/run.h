@@ -9,7 +9,8 @@ namespace cli {
 // Instead of an exit code: discovery found the cluster full, and --discovery-fallback is "proxy".
 inline constexpr int kFallsBackToProxy = -1;
 
-// Returns the exit code; dies by the signal that stopped it, as etcd does (exit 0 as process 1). Errors at start are logged.
+// Returns an exit code only if the start fails; the error is logged. Otherwise it ends the process: by the signal that stopped
+// it, as etcd does (exit code 0 as process 1).
 int run(const cluster::Config& config);
 
 }  // namespace cli
