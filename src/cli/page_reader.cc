@@ -8,10 +8,9 @@
 
 #include "base/flags.h"
 #include "net/spawn.h"
-#include "net/stream.h"
 #include "net/sys.h"
-#include "net/tls/tls.h"
 #include "net/tls/tls_policy.h"
+#include "peer/fetch.h"
 
 namespace cli {
 
@@ -21,7 +20,6 @@ using base::Status;
 
 namespace {
 
-constexpr size_t kChunkBytes = 64 << 10;
 constexpr uint16_t kHttpPort = 80, kHttpsPort = 443;
 
 struct Address {
@@ -68,55 +66,22 @@ void on_handshake(const SSL* connection, int where, int) {
   static_cast<PageFacts*>(SSL_CTX_get_ex_data(SSL_get_SSL_CTX(connection), facts_index()))->certificate_end = ::timegm(&end);
 }
 
-// "Date: Tue, 15 Nov 1994 08:12:31 GMT" among the header's lines.
-std::optional<int64_t> date_of(const std::string& header) {
-  constexpr std::string_view kName = "\r\nDate: ";
-  const size_t at = header.find(kName);
+// Parses a Date header: "Tue, 15 Nov 1994 08:12:31 GMT".
+std::optional<int64_t> date_of(const std::string& value) {
   std::tm date = {};
-  if (at == std::string::npos ||
-      ::strptime(header.c_str() + at + kName.size(), "%a, %d %b %Y %H:%M:%S GMT", &date) == nullptr) {
-    return std::nullopt;
-  }
+  if (::strptime(value.c_str(), "%a, %d %b %Y %H:%M:%S GMT", &date) == nullptr) return std::nullopt;
   return ::timegm(&date);
 }
 
-// HTTP/1.0: the answer ends with the connection and comes in one piece.
-asio::awaitable<Result<std::string>> exchange(std::unique_ptr<net::Stream> stream, std::string request,
-                                              std::shared_ptr<Answer> answer) {
-  Status status = co_await stream->handshake();
-  if (status.ok()) status = co_await stream->write_all(request);
-  std::string page, chunk(kChunkBytes, '\0');
-  while (status.ok()) {
-    const Result<size_t> got = co_await stream->read_some(chunk.data(), chunk.size());
-    if (!got.ok()) {
-      if (got.status().code() == Code::kOutOfRange) break;  // the end
-      co_return got.status();
-    }
-    page.append(chunk, 0, *got);
-    if (page.size() > kPageBytesMax) status = Status(Code::kResourceExhausted, "the page is too large");
-  }
-  if (!status.ok()) co_return status;
-  const size_t body = page.find("\r\n\r\n");
-  if (!page.starts_with("HTTP/1.") || body == std::string::npos) {
-    co_return Status(Code::kInternal, "malformed HTTP response");
-  }
-  answer->facts.date = date_of(page.substr(0, body));
-  co_return page.substr(body + 4);
-}
-
-asio::awaitable<void> fetch(asio::io_context& loop, Address address, std::string path,
-                            std::shared_ptr<const net::TlsMaterial> tls, base::Instant deadline,
-                            std::shared_ptr<Answer> answer) {
-  Result<std::unique_ptr<net::Stream>> connected = co_await net::connect_tcp(loop, address.host, address.port, deadline);
-  if (!connected.ok()) {
-    answer->page = connected.status();
+asio::awaitable<void> fetch_page(asio::io_context& loop, peer::DialOptions how, peer::Question question,
+                                 base::Instant deadline, std::shared_ptr<Answer> answer) {
+  Result<peer::Answer> response = co_await peer::fetch(loop, std::move(how), std::move(question), deadline);
+  if (!response.ok()) {
+    answer->page = response.status();
     co_return;
   }
-  std::unique_ptr<net::Stream> stream = std::move(*connected);
-  if (tls != nullptr) stream = net::make_tls_client(std::move(stream), std::move(tls), address.host);
-  const std::string host = net::join_host_port(address.host, address.port);
-  const std::string request = "GET " + path + " HTTP/1.0\r\nHost: " + host + "\r\n\r\n";
-  answer->page = co_await exchange(std::move(stream), request, answer);
+  answer->facts.date = date_of(std::string(response->find("date")));
+  answer->page = std::move(response->body);
 }
 
 }  // namespace
@@ -125,20 +90,25 @@ Result<std::string> read_page(asio::io_context& loop, const base::Clock& clock, 
                               const std::string& path, const client::TlsFiles& tls, base::Duration timeout, PageFacts* facts) {
   Result<Address> address = parse_address(endpoint);
   if (!address.ok()) return address.status();
-  std::shared_ptr<const net::TlsMaterial> material;
+  peer::DialOptions how;
   if (address->tls) {
     const Result<std::shared_ptr<net::TlsPolicy>> opened = client::open_tls(tls, "https://" + address->host, false);
     if (!opened.ok()) return opened.status();
-    material = (*opened)->current();
+    how.tls = *opened;
   }
   const auto answer = std::make_shared<Answer>();
-  if (material != nullptr) {
-    SSL_CTX* const native = material->client().native_handle();
-    SSL_CTX_set_ex_data(native, facts_index(), &answer->facts);  // fetch() keeps both
+  if (how.tls != nullptr) {
+    SSL_CTX* const native = how.tls->current()->client().native_handle();
+    SSL_CTX_set_ex_data(native, facts_index(), &answer->facts);  // fetch_page() keeps both alive
     SSL_CTX_set_info_callback(native, on_handshake);
   }
   const base::Instant deadline = clock.now() + timeout;
-  net::spawn(loop.get_executor(), "page", fetch(loop, std::move(*address), path, std::move(material), deadline, answer));
+  peer::Question question;
+  question.address = {address->tls ? "https" : "http", address->host, address->port,
+                      net::join_host_port(address->host, address->port)};
+  question.target = path;
+  question.answer_bytes_max = kPageBytesMax;
+  net::spawn(loop.get_executor(), "page", fetch_page(loop, std::move(how), std::move(question), deadline, answer));
   while (!answer->page && clock.now() < deadline) {
     if (loop.stopped()) loop.restart();
     loop.run_one_until(deadline);

@@ -1,69 +1,13 @@
 #include "peer/fetch.h"
 
 #include <algorithm>
-#include <array>
 #include <optional>
 
-#include "http1/writer.h"
 #include "net/spawn.h"
+#include "net/timer_queue.h"
+#include "peer/http_client.h"
 
 namespace peer {
-namespace {
-
-using base::Code;
-using base::Result;
-using base::Status;
-
-// Closes the stream at the deadline, which ends whatever waits on it.
-class Deadline {
- public:
-  Deadline(asio::io_context& loop, base::Instant when, std::shared_ptr<net::Stream> stream)
-      : timer_(loop), fired_(std::make_shared<bool>(false)) {
-    timer_.expires_at(when);
-    timer_.async_wait([fired = fired_, stream = std::move(stream)](const asio::error_code& error) {
-      if (error) return;
-      *fired = true;
-      stream->close();
-    });
-  }
-  bool passed() const { return *fired_; }
-
- private:
-  asio::steady_timer timer_;
-  std::shared_ptr<bool> fired_;
-};
-
-std::string request_bytes(const Question& question) {
-  std::string bytes;
-  const auto framing = question.body.empty() && question.method == "GET" ? http1::Framing::kNone : http1::Framing::kLength;
-  http1::Fields fields = question.fields;
-  fields.emplace_back("Connection", "close");
-  http1::append_request_head(question.method, question.target, question.address.authority, fields, framing,
-                             question.body.size(), bytes);
-  return bytes + question.body;
-}
-
-// What came, up to the end of the answer or of the stream.
-asio::awaitable<Result<Answer>> read_answer(net::Stream* stream, std::string method, size_t bytes_max) {
-  http1::Limits limits;
-  limits.body_bytes_max = bytes_max;
-  http1::Parser parser(http1::Role::kClient, limits);
-  parser.expect_answer_to(method);
-  Answer answer;
-  std::array<char, kFetchReadBytes> buffer;
-  for (;;) {
-    Result<size_t> read = co_await stream->read_some(buffer.data(), buffer.size());
-    const bool ended = !read.ok() && read.status().code() == Code::kOutOfRange;
-    if (!read.ok() && !ended) co_return read.status();
-    std::string_view input(buffer.data(), ended ? 0 : *read);
-    const Result<bool> whole = take_answer(parser, &input, ended, &answer);
-    if (!whole.ok()) co_return whole.status();
-    if (*whole) co_return answer;
-    if (ended) co_return Status(Code::kUnavailable, "EOF");
-  }
-}
-
-}  // namespace
 
 std::string_view Answer::find(std::string_view name) const {
   for (const auto& [key, value] : fields) {
@@ -72,41 +16,29 @@ std::string_view Answer::find(std::string_view name) const {
   return {};
 }
 
-Result<bool> take_answer(http1::Parser& parser, std::string_view* input, bool ended, Answer* answer) {
-  for (;;) {
-    switch (ended ? parser.finish() : parser.next(input)) {
-      case http1::Event::kHead:
-        answer->status = parser.head().status;
-        answer->fields = parser.head().fields;
-        break;
-      case http1::Event::kBody:
-        answer->body += parser.body();
-        break;
-      case http1::Event::kEnd:
-        return true;
-      case http1::Event::kError:
-        return parser.error();
-      case http1::Event::kNeedMore:
-        return false;
-    }
-  }
-}
-
 namespace {
+
+using base::Code;
+using base::Result;
+using base::Status;
 
 asio::awaitable<Result<Answer>> fetch_by(asio::io_context& loop, std::unique_ptr<Dialer> dialer, Question question,
                                          base::Instant deadline, base::Instant connected_by) {
-  Result<std::unique_ptr<net::Stream>> dialled = co_await dialer->dial(question.address, std::min(deadline, connected_by));
-  if (!dialled.ok()) co_return dialled.status();
-  std::shared_ptr<net::Stream> stream = std::move(*dialled);
-  Deadline watch(loop, deadline, stream);
-  Status sent = co_await stream->handshake();
-  std::string bytes = request_bytes(question);
-  if (sent.ok()) sent = co_await stream->write_all(bytes);
-  Result<Answer> answer = sent.ok() ? Result<Answer>(Answer()) : Result<Answer>(sent);
-  if (sent.ok()) answer = co_await read_answer(stream.get(), question.method, question.answer_bytes_max);
-  stream->close();
-  if (!answer.ok() && watch.passed()) co_return Status(Code::kDeadlineExceeded, "context deadline exceeded");
+  const base::RealClock clock;
+  net::TimerQueue timers(loop, clock);
+  HttpClient client(*dialer, timers);
+  client.set_deadline(deadline);
+  question.fields.emplace_back("Connection", "close");
+  const Status opened = co_await client.open(question.address, std::min(deadline, connected_by));
+  Result<Answer> answer = opened.ok() ? Result<Answer>(Answer()) : Result<Answer>(opened);
+  if (opened.ok()) answer = co_await client.exchange(&question, base::Duration::max());
+  client.close();
+  // A timer that has just expired is already queued on the loop. Let it run before `timers` is destroyed.
+  timers.stop();
+  co_await asio::post(loop, asio::use_awaitable);
+  const Code code = answer.status().code();
+  if (code == Code::kDeadlineExceeded && clock.now() >= deadline) co_return Status(code, "context deadline exceeded");
+  if (code == Code::kOutOfRange) co_return Status(Code::kUnavailable, "EOF");
   co_return answer;
 }
 

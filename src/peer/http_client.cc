@@ -1,5 +1,8 @@
 #include "peer/http_client.h"
 
+#include "net/sys.h"
+#include "net/tls/tls.h"
+
 namespace peer {
 namespace {
 
@@ -7,28 +10,59 @@ using base::Code;
 using base::Result;
 using base::Status;
 
+constexpr size_t kBodySliceBytes = 256u << 10;  // the stall timeout applies to each slice of a request body
+
 }  // namespace
 
 asio::awaitable<Status> HttpClient::open(std::string url, base::Duration timeout) {
   stream_.reset();
-  timed_out_ = false;
   std::optional<PeerUrl> where = parse_peer_url(url);
-  if (!where) co_return Status(Code::kInvalidArgument, "no URL of a member: " + url);
-  authority_ = where->authority;
-  const base::Instant deadline = timers_.clock().now() + timeout;
-  Result<std::unique_ptr<net::Stream>> stream = co_await dialer_.dial(std::move(*where), deadline);
+  if (!where) co_return Status(Code::kInvalidArgument, "invalid peer URL: " + url);
+  co_return co_await open(std::move(*where), timers_.clock().now() + timeout);
+}
+
+asio::awaitable<Status> HttpClient::open(PeerUrl address, base::Instant connected_by) {
+  stream_.reset();
+  timed_out_ = false;
+  authority_ = address.authority;
+  Result<std::unique_ptr<net::Stream>> stream = co_await dialer_.dial(std::move(address), connected_by);
   if (!stream.ok()) co_return stream.status();
   if (closed_) co_return Status(Code::kCancelled, "context canceled");
   stream_ = std::move(*stream);
+  co_return co_await start();
+}
+
+asio::awaitable<Status> HttpClient::start() {
   http1::Limits limits;
   limits.body_bytes_max = UINT64_MAX;
   parser_ = std::make_unique<http1::Parser>(http1::Role::kClient, limits);
   buffer_.resize(kClientReadBytes);
   unparsed_ = {};
-  timers_.arm(timer_, timers_.clock().now() + kHandshakeTimeout);
+  arm(kHandshakeTimeout);
   Status shaken = co_await stream_->handshake();
   timers_.disarm(timer_);
   co_return timed_out_ ? Status(Code::kDeadlineExceeded, "net/http: TLS handshake timeout") : shaken;
+}
+
+asio::awaitable<Status> HttpClient::tunnel(PeerUrl target, http1::Fields fields, std::shared_ptr<const net::TlsMaterial> tls,
+                                           base::Duration stall) {
+  authority_ = net::join_host_port(target.host, target.port);
+  Status sent = co_await request("CONNECT", authority_, std::move(fields), 0, stall);
+  if (!sent.ok()) co_return sent;
+  Result<http1::Event> event = co_await next(stall);
+  if (!event.ok()) co_return event.status();
+  if (const int status = head().status; status / 100 != 2) {
+    co_return Status(Code::kUnavailable,
+                     "CONNECT " + authority_ + " refused: " + std::to_string(status) + " " + http1::reason_phrase(status));
+  }
+  authority_ = target.authority;
+  stream_ = net::make_tls_client(std::move(stream_), std::move(tls), target.host);
+  co_return co_await start();
+}
+
+void HttpClient::arm(base::Duration stall) {
+  const base::Instant now = timers_.clock().now();
+  timers_.arm(timer_, stall < deadline_ - now ? now + stall : deadline_);
 }
 
 void HttpClient::close() {
@@ -45,7 +79,7 @@ void HttpClient::stalled() {
 Status HttpClient::why(Status status) { return timed_out_ ? Status(Code::kDeadlineExceeded, "i/o timeout") : status; }
 
 asio::awaitable<Status> HttpClient::write(std::string bytes, base::Duration stall) {
-  timers_.arm(timer_, timers_.clock().now() + stall);
+  arm(stall);
   Status written = co_await stream_->write_all(bytes);
   timers_.disarm(timer_);
   if (!written.ok()) co_return why(std::move(written));
@@ -57,7 +91,8 @@ asio::awaitable<Status> HttpClient::request(std::string method, std::string path
                                             base::Duration stall) {
   std::string head;
   parser_->expect_answer_to(method);
-  const http1::Framing framing = method == "GET" ? http1::Framing::kNone : http1::Framing::kLength;
+  const bool has_body = length > 0 || method == "POST" || method == "PUT";
+  const http1::Framing framing = has_body ? http1::Framing::kLength : http1::Framing::kNone;
   http1::append_request_head(method, path, authority_, fields, framing, length, head);
   co_return co_await write(std::move(head), stall);
 }
@@ -78,26 +113,46 @@ asio::awaitable<Result<http1::Event>> HttpClient::next(base::Duration stall) {
       if (parser_->finish() == http1::Event::kEnd) co_return http1::Event::kEnd;
       co_return Status(Code::kOutOfRange, "EOF");
     }
-    timers_.arm(timer_, timers_.clock().now() + stall);
+    arm(stall);
     Status ready = co_await stream_->readable();
     timers_.disarm(timer_);
     if (!ready.ok()) co_return why(std::move(ready));
   }
 }
 
-asio::awaitable<Result<HttpClient::Answer>> HttpClient::answer(base::Duration stall) {
+asio::awaitable<Result<Answer>> HttpClient::answer(base::Duration stall, size_t bytes_max) {
   Answer out;
   for (;;) {
     Result<http1::Event> event = co_await next(stall);
     if (!event.ok()) co_return event.status();
-    if (*event == http1::Event::kBody && out.body.size() < kAnswerBodyBytesMax) {
-      out.body += body().substr(0, kAnswerBodyBytesMax - out.body.size());
+    if (*event == http1::Event::kBody) {
+      if (body().size() > bytes_max - out.body.size()) {
+        stream_->close();
+        co_return Status(Code::kResourceExhausted, "http: body too large");
+      }
+      out.body += body();
     }
     if (*event != http1::Event::kEnd) continue;
     out.status = head().status;
-    if (!head().keep_alive) stream_->close();
+    out.fields = head().fields;
+    // Bytes after the response would be mistaken for the next one.
+    if (!head().keep_alive || !unparsed_.empty()) stream_->close();
     co_return out;
   }
+}
+
+asio::awaitable<Result<Answer>> HttpClient::exchange(const Question* question, base::Duration stall) {
+  authority_ = question->address.authority;
+  Status sent = co_await request(question->method, question->target, question->fields, question->body.size(), stall);
+  for (size_t at = 0; sent.ok() && at < question->body.size(); at += kBodySliceBytes) {
+    std::string slice = question->body.substr(at, kBodySliceBytes);
+    sent = co_await write(std::move(slice), stall);
+  }
+  // A server that rejects a request may respond and close before it has read the body.
+  Result<Answer> response = co_await answer(stall, question->answer_bytes_max);
+  if (!sent.ok() || !response.ok()) stream_->close();
+  if (!sent.ok() && !response.ok()) co_return sent;
+  co_return response;
 }
 
 }  // namespace peer

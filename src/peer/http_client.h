@@ -1,9 +1,9 @@
-// One HTTP/1.1 connection that we opened to another member, used by one coroutine at a time. Every wait has an end: connecting
-// has a deadline, a read or a write that stalls closes the connection. Owner: core loop.
+// The HTTP/1.1 client: one outgoing connection, used by one coroutine at a time. Raft streams use it directly; single requests
+// (fetch.h), the tools and S3 backups are built on it. Every wait is bounded: connecting has a deadline, and a read or write
+// that stalls closes the connection. Owner: one loop.
 #pragma once
 
 #include <asio.hpp>
-#include <functional>
 #include <memory>
 #include <string>
 #include <string_view>
@@ -15,56 +15,67 @@
 #include "net/stream.h"
 #include "net/timer_queue.h"
 #include "peer/dialer.h"
+#include "peer/fetch.h"
+
+namespace net {
+class TlsMaterial;
+}
 
 namespace peer {
 
 inline constexpr size_t kClientReadBytes = 64 * 1024;    // one read
-inline constexpr size_t kAnswerBodyBytesMax = 64 << 10;  // of answers that are kept
+inline constexpr size_t kAnswerBodyBytesMax = 64 << 10;  // default bound of a buffered response body
 
 class HttpClient {
  public:
-  // All outlive it.
+  // Both outlive the client.
   HttpClient(Dialer& dialer, net::TimerQueue& timers) : dialer_(dialer), timers_(timers) {}
   ~HttpClient() { close(); }
   HttpClient(const HttpClient&) = delete;
   HttpClient& operator=(const HttpClient&) = delete;
 
-  // `timeout`: until connected; TLS may take kHandshakeTimeout more.
+  // The limit covers connecting; the TLS handshake may take kHandshakeTimeout more.
   asio::awaitable<base::Status> open(std::string url, base::Duration timeout);
-  // From now on: see net::Stream. REQUIRES: open.
+  asio::awaitable<base::Status> open(PeerUrl address, base::Instant connected_by);
+  // Asks the proxy that this client is connected to for a tunnel (CONNECT), then starts TLS with `target` through it.
+  asio::awaitable<base::Status> tunnel(PeerUrl target, http1::Fields fields, std::shared_ptr<const net::TlsMaterial> tls,
+                                       base::Duration stall);
+  // No read, write or handshake waits beyond `deadline`, whatever its stall timeout.
+  void set_deadline(base::Instant deadline) { deadline_ = deadline; }
+  // See net::Stream. REQUIRES: open.
   void set_dead_after(base::Duration timeout) { stream_->set_dead_after(timeout); }
   bool is_open() const { return stream_ != nullptr && !stream_->closed(); }
-  // Ends what is under way with kCancelled. Idempotent.
+  // Fails pending operations with kCancelled. Idempotent.
   void close();
 
-  // Begins a request; its body, if `length` is not 0, is written after it.
+  // Sends a whole request and reads the whole response. `question` outlives the call. Any error closes the connection.
+  asio::awaitable<base::Result<Answer>> exchange(const Question* question, base::Duration stall);
+
+  // --- streaming ---
+  // Sends the head of a request. The caller then writes `length` bytes of body.
   asio::awaitable<base::Status> request(std::string method, std::string path, http1::Fields fields, uint64_t length,
                                         base::Duration stall);
   asio::awaitable<base::Status> write(std::string bytes, base::Duration stall);
-
-  // The next part of the answer: kHead, kBody or kEnd; the error says why there is none. kOutOfRange "EOF" when the other side
-  // has closed.
+  // The next part of the response: kHead, kBody or kEnd. kOutOfRange "EOF" when the server has closed the connection.
   asio::awaitable<base::Result<http1::Event>> next(base::Duration stall);
   const http1::Head& head() const { return parser_->head(); }
   std::string_view body() const { return parser_->body(); }
-
-  struct Answer {
-    int status = 0;
-    std::string body;  // the first kAnswerBodyBytesMax of it
-  };
-  // The whole answer.
-  asio::awaitable<base::Result<Answer>> answer(base::Duration stall);
+  // The whole response. kResourceExhausted if its body is longer than `bytes_max`.
+  asio::awaitable<base::Result<Answer>> answer(base::Duration stall, size_t bytes_max = kAnswerBodyBytesMax);
 
   uint64_t bytes_sent() const { return bytes_sent_; }
   uint64_t bytes_received() const { return bytes_received_; }
 
  private:
+  asio::awaitable<base::Status> start();
+  void arm(base::Duration stall);
+  void stalled();
   base::Status why(base::Status status);
 
   Dialer& dialer_;
   net::TimerQueue& timers_;
   net::Timer timer_{[](void* self) { static_cast<HttpClient*>(self)->stalled(); }, this};
-  void stalled();
+  base::Instant deadline_ = base::Instant::max();
 
   std::unique_ptr<net::Stream> stream_;
   std::unique_ptr<http1::Parser> parser_;

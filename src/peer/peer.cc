@@ -413,7 +413,7 @@ asio::awaitable<Status> Peer::post_message(HttpClient& client, const RaftMessage
   Status sent = co_await client.request("POST", "/raft", std::move(fields), bytes, shared_->timeouts.write);
   if (sent.ok()) sent = co_await client.write(std::move(body), shared_->timeouts.write);
   if (!sent.ok()) co_return sent;
-  Result<HttpClient::Answer> answer = co_await client.answer(kPipelineTimeout);
+  Result<Answer> answer = co_await client.answer(kPipelineTimeout);
   if (!answer.ok()) co_return answer.status();
   sent_bytes_.add(bytes);
   if (answer->status == 204) co_return Status();
@@ -509,7 +509,7 @@ asio::awaitable<Status> Peer::send_database(HttpClient& client, const RaftMessag
   }
   if (!sent.ok()) co_return sent;
   if (closed_) co_return Status(Code::kCancelled, "context canceled");
-  Result<HttpClient::Answer> answer = co_await client.answer(kSnapshotAnswerTimeout);
+  Result<Answer> answer = co_await client.answer(kSnapshotAnswerTimeout);
   if (!answer.ok()) co_return answer.status();
   if (answer->status == 204) co_return Status();
   if (answer->status == 403 && shared_->events != nullptr) shared_->events->on_self_removed();
@@ -666,7 +666,7 @@ asio::awaitable<Status> Peer::probe_once(HttpClient& client, base::Duration* rou
   http1::Fields fields;
   Status sent = co_await client.request("GET", "/raft/probing", std::move(fields), 0, kProbeTimeout);
   if (!sent.ok()) co_return sent;
-  Result<HttpClient::Answer> answer = co_await client.answer(kProbeTimeout);
+  Result<Answer> answer = co_await client.answer(kProbeTimeout);
   if (!answer.ok()) co_return answer.status();
   *round_trip = shared_->now() - began;
   if (answer->status != 200) co_return Status(Code::kUnavailable, "unexpected http status " + std::to_string(answer->status));
