@@ -1,5 +1,7 @@
 #include "backup/object_store.h"
 
+#include <sys/stat.h>
+
 #include <algorithm>
 #include <atomic>
 
@@ -17,6 +19,12 @@ using base::Status;
 constexpr std::string_view kFileScheme = "file://", kBucketScheme = "s3://";
 constexpr std::string_view kUnfinished = ".part";
 constexpr int kFolderDepthMax = 3;
+
+std::string modification_time(const std::string& path) {
+  struct stat facts = {};
+  if (::stat(path.c_str(), &facts) != 0) return {};
+  return std::to_string(int64_t{facts.st_mtim.tv_sec} * 1'000'000'000 + facts.st_mtim.tv_nsec);
+}
 
 class FileSource final : public Source {
  public:
@@ -71,9 +79,9 @@ class FileSink final : public Sink {
   bool finished_ = false;
 };
 
-class Folder final : public ObjectStore {
+class DirectoryStore final : public ObjectStore {
  public:
-  Folder(std::string root, const std::string& writer)
+  DirectoryStore(std::string root, const std::string& writer)
       : root_(std::move(root)), suffix_("." + writer + std::string(kUnfinished)) {}
 
   Result<std::vector<StoredFile>> list() override {
@@ -95,7 +103,7 @@ class Folder final : public ObjectStore {
     if (new_folder) {
       if (Status made = io::make_dirs(disk_, io::parent(path)); !made.ok()) return made;
     }
-    // Known before anything is written; whether it is still so is settled by the rename.
+    // Fail early if the name exists. The rename in finish() makes the final, atomic check.
     const Result<bool> taken = io::exists(disk_, path);
     if (!taken.ok()) return taken.status();
     if (*taken) return Status(Code::kAlreadyExists, "create " + path + ": file exists");
@@ -104,16 +112,29 @@ class Folder final : public ObjectStore {
     return std::unique_ptr<Sink>(std::make_unique<FileSink>(std::move(*file), path + suffix_, path));
   }
 
+  Status replace(const std::string& name, std::string_view bytes) override {
+    const std::string path = io::join(root_, name);
+    if (Status made = io::make_dirs(disk_, io::parent(path)); !made.ok()) return made;
+    Result<std::unique_ptr<io::File>> file = disk_.open(path + suffix_, io::OpenMode::kTruncate);
+    if (!file.ok()) return file.status();
+    Status done = (*file)->write_at(0, bytes);
+    if (done.ok()) done = (*file)->sync();
+    if (done.ok()) done = disk_.rename(path + suffix_, path);
+    if (done.ok()) return disk_.sync_dir(io::parent(path));
+    (void)disk_.unlink(path + suffix_);
+    return done;
+  }
+
   Status remove(const std::string& name) override {
     const std::string path = io::join(root_, name);
     Status removed = disk_.unlink(path);
-    // The last one takes its folder along; of one that is not empty nothing happens.
+    // Remove the directory with its last file. This fails harmlessly while it is not empty.
     if (removed.ok() && io::parent(path) != root_) (void)disk_.remove_dir(io::parent(path));
     return removed;
   }
 
   Status remove_unfinished() override {
-    if (cleared_) return {};  // what fails later is removed by its sink
+    if (cleared_) return {};  // after the first pass, each sink removes its own leftovers
     std::vector<StoredFile> files;
     Status done = add_files("", 0, &files);
     for (const StoredFile& file : files) {
@@ -137,7 +158,7 @@ class Folder final : public ObjectStore {
       if (info.status().code() == Code::kNotFound) continue;  // removed meanwhile
       if (!info.ok()) return info.status();
       if (!info->is_dir) {
-        files->push_back({name, info->size_bytes});
+        files->push_back({name, info->size_bytes, modification_time(io::join(root_, name))});
       } else if (depth + 1 < kFolderDepthMax) {
         if (Status added = add_files(name, depth + 1, files); !added.ok()) return added;
       }
@@ -159,15 +180,15 @@ Result<std::unique_ptr<ObjectStore>> open_place(const std::string& url, const st
     return settings.ok() ? open_bucket(*settings, variable_of_process) : settings.status();
   }
   if (!url.starts_with(kFileScheme)) {
-    const std::string shown = url.find('@') == std::string::npos ? ", not at \"" + url + "\"" : "";
-    return Status(Code::kInvalidArgument, "backups are kept at file:///path or s3://bucket/prefix" + shown);
+    const std::string shown = url.find('@') == std::string::npos ? ", not \"" + url + "\"" : "";
+    return Status(Code::kInvalidArgument, "the backup URL must be file:///path or s3://bucket/prefix" + shown);
   }
   std::string path = url.substr(kFileScheme.size());
   while (path.size() > 1 && path.back() == '/') path.pop_back();
   if (!path.starts_with('/') || path == "/") {
-    return Status(Code::kInvalidArgument, "\"" + url + "\" names no folder: file:///path has three slashes");
+    return Status(Code::kInvalidArgument, "\"" + url + "\" does not name a directory: file:///path has three slashes");
   }
-  return std::unique_ptr<ObjectStore>(std::make_unique<Folder>(std::move(path), writer));
+  return std::unique_ptr<ObjectStore>(std::make_unique<DirectoryStore>(std::move(path), writer));
 }
 
 }  // namespace backup

@@ -1,5 +1,5 @@
-// Where backups are kept: files that are written once, under names with slashes. A name is there when its file is whole, and
-// nobody can take a name twice. Blocking; one thread at a time, but for abort(). Errors: io/disk.h's codes.
+// Backup storage: write-once files whose names may contain slashes. A file appears only when it is complete, and an existing
+// name cannot be written again. Blocking; one thread at a time, except for abort(). Errors use the codes of io/disk.h.
 #pragma once
 
 #include <cstdint>
@@ -15,6 +15,7 @@ namespace backup {
 struct StoredFile {
   std::string name;
   uint64_t size_bytes = 0;
+  std::string version = {};  // changes when the file is rewritten (ETag, modification time); empty if unknown
 };
 
 class Source {
@@ -24,32 +25,35 @@ class Source {
   virtual base::Result<std::string> read(size_t n) = 0;
 };
 
-// A file that is being written; destroyed before finish() has returned ok, it leaves nothing behind.
+// A file that is being written. If it is destroyed before finish() has succeeded, it leaves nothing behind.
 class Sink {
  public:
   virtual ~Sink() = default;
   virtual base::Status append(std::string_view bytes) = 0;
-  // Durable, and under its name, when this returns ok. kAlreadyExists: somebody else has that name.
+  // On success the file is durable and visible. kAlreadyExists: another writer has created this name. kAborted: the service
+  // discarded the upload, and the file must be written again.
   virtual base::Status finish() = 0;
 };
 
 class ObjectStore {
  public:
   virtual ~ObjectStore() = default;
-  // All files, in the order of their names; none when the place does not exist.
+  // All files, sorted by name; none if the directory or prefix does not exist.
   virtual base::Result<std::vector<StoredFile>> list() = 0;
   virtual base::Result<std::unique_ptr<Source>> open(const std::string& name) = 0;
-  // `new_folder`: the first of its folder; for others kNotFound when that is gone.
+  // `new_folder` creates the parent directory. Without it, a missing directory gives kNotFound.
   virtual base::Result<std::unique_ptr<Sink>> create(const std::string& name, bool new_folder) = 0;
+  // The exception to write-once: atomically creates or overwrites a small file, and its directory. One request on S3.
+  virtual base::Status replace(const std::string& name, std::string_view bytes) = 0;
   virtual base::Status remove(const std::string& name) = 0;
-  // Removes what this writer left unfinished when it was killed. REQUIRES: it writes nothing now.
+  // Removes what this writer left unfinished when it was killed. REQUIRES: it has no open Sink.
   virtual base::Status remove_unfinished() = 0;
-  // Any thread: ends what is under way, where that is possible, and all that comes. For good.
+  // Any thread. Fails the current operation, where possible, and all later ones.
   virtual void abort() {}
 };
 
-// `url`: file:///path or s3://bucket/prefix (s3_settings.h). `writer` tells those who write there at the same time apart;
-// empty: who only reads. kInvalidArgument names what is wrong with the URL.
+// `url`: file:///path or s3://bucket/prefix (s3_settings.h). `writer` distinguishes concurrent writers and is empty for a
+// reader. kInvalidArgument says what is wrong with the URL.
 base::Result<std::unique_ptr<ObjectStore>> open_place(const std::string& url, const std::string& writer = "");
 
 }  // namespace backup

@@ -206,12 +206,13 @@ class S3(unittest.TestCase):
 
     def test_what_is_no_place_is_refused_without_showing_secrets(self):
         for url, environment, said in (
-                ("s3://me:hushhush@bucket", {}, "no credentials belong into the URL"),
-                ("s3://bucket?secret=hushhush", {}, "may say endpoint="),
+                ("s3://me:hushhush@bucket", {}, "must not contain credentials"),
+                ("s3://bucket?secret=hushhush", {}, "unknown option in the backup URL"),
                 ("s3://bucket", {"AWS_ACCESS_KEY_ID": "hushhush"}, "there are no credentials for S3"),
                 ("ftp://me:hushhush@host", {}, "s3://bucket/prefix")):
             with self.subTest(url=url):
-                done = utl("backup", "list", url, environment={"HOME": str(self.dir), **environment})
+                done = utl("backup", "list", url,
+                           environment={**self.bucket.environment, "AWS_SECRET_ACCESS_KEY": "", **environment})
                 self.assertEqual(done.returncode, 1)
                 self.assertIn(said, done.stderr)
                 self.assertNotIn("hush", done.stdout + done.stderr)

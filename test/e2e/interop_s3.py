@@ -4,6 +4,7 @@ random moments are restored and compared with what the clients saw. KILLS=100 ta
 
 import hashlib
 import http.client
+import os
 import shutil
 import signal
 import subprocess
@@ -14,7 +15,8 @@ from pathlib import Path
 
 import backup_test
 import harness
-from s3_mock import signature
+from object_store_driver import Store
+from s3_mock import UNSET, signature
 
 PROGRAMS = harness.TOP / "build/seaweedfs"
 KEY_ID, SECRET, REGION = "AKIDREAL", "real+Secret/key", "us-east-1"
@@ -35,7 +37,7 @@ class Service:
                         f"-s3.config={self.dir}/s3.json", f"-s3.port={self.port}", f"-s3.port.grpc={harness.free_port()}",
                         "-s3.port.iceberg=0", "-master.volumeSizeLimitMB=64", "-volume.max=100", *ports]
         self.process = None
-        self.environment = {"AWS_ENDPOINT_URL": f"http://127.0.0.1:{self.port}", "AWS_ACCESS_KEY_ID": KEY_ID,
+        self.environment = {**UNSET, "AWS_ENDPOINT_URL": f"http://127.0.0.1:{self.port}", "AWS_ACCESS_KEY_ID": KEY_ID,
                             "AWS_SECRET_ACCESS_KEY": SECRET, "AWS_CONFIG_FILE": "/dev/null"}
 
     def start(self):
@@ -89,6 +91,22 @@ class RealService(backup_test.AnyPlace):
         service.start()
         self.url, self.environment = "s3://backups/etcd", service.environment
         self.check_kills([service.restart, lambda: None, service.stand_still])
+
+    def test_the_object_store(self):
+        service = Service()
+        self.addCleanup(shutil.rmtree, service.dir, ignore_errors=True)
+        self.addCleanup(service.stop)
+        service.start()
+        with Store("s3://backups/it's <a> & \"b\" + ü", service.environment) as store:
+            files = {"a/small": b"small", "a/large": os.urandom(17 << 20)}
+            for name, data in files.items():
+                self.assertEqual(store.put(name, data), "OK")
+                self.assertEqual(store.get(name), data)
+                self.assertIn("AlreadyExists", store.put(name, b"other"))
+            self.assertEqual(store.names(), sorted(files))
+            self.assertIn("NotFound", store.get("a/none"))
+            self.assertEqual([store.replace("a/small", b"new"), store.get("a/small")], ["OK", b"new"])
+        self.assertEqual(store.log.text(), "")  # it enforces If-None-Match
 
 
 if __name__ == "__main__":

@@ -1,39 +1,33 @@
-// What is to be known of a bucket before the first request: from its URL, and from the variables and files that AWS' tools
-// read. Errors never show a secret, and none of a URL that might have one in it.
+// Where a bucket is and how to talk to it, from the backup URL and AWS's configuration (aws_config.h). Errors never show a
+// secret, nor a URL that might hold one.
 //
-//   s3://bucket/prefix?endpoint=https://host:port&region=eu-west-1&path-style=true
+//   s3://bucket/prefix?endpoint=https://host:port&region=eu-west-1&path-style=true&sse=aws:kms
 #pragma once
 
-#include <functional>
 #include <string>
 
+#include "backup/s3/aws_config.h"
 #include "backup/s3/s3_signature.h"
+#include "base/clock.h"
 #include "base/status.h"
 
 namespace backup {
 
-// Empty for a variable that is not set.
-using Variable = std::function<std::string(const char* name)>;
-std::string variable_of_process(const char* name);
-
 struct S3Settings {
   std::string bucket;
-  std::string prefix;      // of all names: empty, or with a slash at its end
-  bool is_tls = true;      // how to reach it
+  std::string prefix;  // of all keys: empty, or ends with a slash
+  bool is_tls = true;
   std::string host;        // with its port, if one was given
-  std::string path = "/";  // before a name, encoded: "/", or "/bucket/"
+  std::string path = "/";  // what precedes a key in a request, encoded: "/" or "/bucket/"
   std::string region;
-  std::string ca_file;  // who signs the service's certificate; empty: the system knows
+  std::string ca_file;         // empty: the system's certificate authorities
+  Pairs encryption_headers;    // server-side encryption, sent when an object is created
+  bool instance_role = false;  // the URL allows credentials from EC2 instance metadata
+  base::Duration stall_timeout = std::chrono::seconds(30);
 };
 
-// The URL wins over variables (AWS_ENDPOINT_URL_S3, AWS_ENDPOINT_URL, AWS_REGION, AWS_DEFAULT_REGION), and these over the
-// config file (AWS_CONFIG_FILE, ~/.aws/config: endpoint_url, region, addressing_style of AWS_PROFILE). Without an endpoint it
-// is Amazon's. The bucket stands in the path at other endpoints, unless path-style=false or the file's addressing_style say
-// else.
+// The URL overrides the environment, which overrides the config file. Without an endpoint the service is Amazon's. Other
+// endpoints get the bucket in the path, unless path-style=false or the profile's addressing_style says otherwise.
 base::Result<S3Settings> read_s3_settings(const std::string& url, const Variable& variable);
-
-// AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY and AWS_SESSION_TOKEN; or else those of AWS_PROFILE in AWS_SHARED_CREDENTIALS_FILE
-// (~/.aws/credentials) or the config file. Read for each request: they may be changed while a member runs.
-base::Result<Credentials> find_credentials(const Variable& variable);
 
 }  // namespace backup

@@ -3,14 +3,13 @@
 #include <openssl/evp.h>
 
 #include <algorithm>
-#include <charconv>
-#include <ctime>
+#include <pugixml.hpp>
+#include <sstream>
 
-#include "backup/s3/http_caller.h"
+#include "backup/s3/s3_client.h"
 #include "base/bytes.h"
 #include "base/log.h"
-#include "base/text/percent.h"
-#include "net/tls/tls_policy.h"
+#include "datadir/sha256.h"
 
 namespace backup {
 namespace {
@@ -19,292 +18,310 @@ using base::Code;
 using base::Result;
 using base::Status;
 
-constexpr size_t kFirstReadBytes = 256u << 10;  // holds most pieces, and is not much where only a header is wanted
-constexpr size_t kObjectReadBytes = 4u << 20;
-constexpr size_t kPartBytes = 8u << 20;  // services take 10000 parts of 5 MiB or more
-constexpr size_t kAnswerBytesMax = kObjectReadBytes + (64u << 10);
-constexpr size_t kReasonBytesMax = 200;
-constexpr int kUnknownHeader = 501;  // what services say that cannot refuse a name that is taken
-constexpr int kTries = 4;
-constexpr auto kFirstPause = std::chrono::milliseconds(200);  // twice as long each time
-constexpr int64_t kUploadOldAfterS = 24 * 3600;
+constexpr size_t kFirstReadBytes = 256u << 10;  // covers most log chunks, and is cheap when only a header is needed
+// S3 wants parts of at least 5 MiB, and Cloudflare R2 wants all but the last to have the same size.
+constexpr size_t kPartBytes = 8u << 20;
+constexpr size_t kPartsMax = 10000;
+constexpr int kListPagesMax = 100'000;
+constexpr int64_t kAbandonedUploadAgeS = 24 * 3600;
 
-// --- XML --------------------------------------------------------------------------------------------------------------------
-
-// What stands between the first <name> and </name> behind `at`, which moves behind it; nullopt: no more.
-std::optional<std::string_view> element(std::string_view xml, const std::string& name, size_t* at) {
-  const std::string open = "<" + name + ">", close = "</" + name + ">";
-  const size_t begin = xml.find(open, *at);
-  const size_t end = begin == std::string_view::npos ? begin : xml.find(close, begin);
-  if (end == std::string_view::npos) return std::nullopt;
-  *at = end + close.size();
-  return xml.substr(begin + open.size(), end - begin - open.size());
-}
-
-std::string text_of(std::string_view xml, const std::string& name) {
-  size_t begin = 0;
-  std::string text(element(xml, name, &begin).value_or(""));
-  for (const auto& [escape, plain] : {std::pair("&lt;", "<"), std::pair("&gt;", ">"), std::pair("&quot;", "\""),
-                                      std::pair("&#34;", "\""), std::pair("&apos;", "'"), std::pair("&amp;", "&")}) {
-    for (size_t at = 0; (at = text.find(escape, at)) != std::string::npos; ++at) {
-      text.replace(at, std::string_view(escape).size(), plain);
-    }
-  }
-  return text;
-}
-
-std::string md5(std::string_view bytes) {
-  std::string out(EVP_MAX_MD_SIZE, '\0');
+// Buckets with Object Lock require this header. It is left out where OpenSSL forbids MD5.
+Pairs content_md5(std::string_view bytes) {
+  std::string digest(EVP_MAX_MD_SIZE, '\0');
   unsigned size = 0;
-  if (EVP_Digest(bytes.data(), bytes.size(), reinterpret_cast<unsigned char*>(out.data()), &size, EVP_md5(), nullptr) != 1) {
-    return {};  // an OpenSSL that is not allowed to
+  if (EVP_Digest(bytes.data(), bytes.size(), reinterpret_cast<unsigned char*>(digest.data()), &size, EVP_md5(), nullptr) != 1) {
+    return {};
   }
-  out.resize(size);
-  return out;
+  digest.resize(size);
+  return {{"content-md5", base::base64_encode(digest)}};
 }
 
-bool is_good(const peer::Answer& answer) { return answer.status >= 200 && answer.status < 300; }
+// The root element of `body` if the document is well formed and its root is called `name`; else an empty node.
+pugi::xml_node parse_result(pugi::xml_document& xml, const std::string& body, const char* name) {
+  if (!xml.load_buffer(body.data(), body.size(), pugi::parse_default | pugi::parse_ws_pcdata_single)) return {};
+  return xml.child(name);
+}
 
-// --- requests ---------------------------------------------------------------------------------------------------------------
+// --- the bucket ---
 
-struct Ask {
-  std::string method = "GET", name;  // empty: the bucket itself
-  Pairs query = {};                  // sorted
-  std::string_view body = {};
-  Pairs headers = {};
-};
-
+// What the store, its sources and its sinks share.
 class Bucket {
  public:
-  Bucket(S3Settings settings, Variable variable, peer::DialOptions how, peer::PeerUrl address)
-      : settings_(std::move(settings)), variable_(std::move(variable)), caller_(std::move(how), std::move(address)) {}
+  Bucket(const S3Settings& settings, const Variable& variable) : client_(settings, variable) {}
 
-  const std::string& prefix() const { return settings_.prefix; }
-  void abort() { caller_.abort(); }
+  S3Client& client() { return client_; }
+  const std::string& prefix() const { return client_.settings().prefix; }
+  bool enforces_conditions() const { return conditions_ == Conditions::kEnforced; }
 
-  // Any answer but a failure of the service, which is tried again. `tries`: how often it took.
-  Result<peer::Answer> ask(const Ask& ask, int* tries = nullptr) {
-    Result<peer::Answer> answer = Status(Code::kUnavailable, "");
-    auto pause = kFirstPause;
-    for (int i = 1; i <= kTries; ++i, pause *= 2) {
-      if (tries != nullptr) *tries = i;
-      answer = ask_once(ask);
-      if (answer.ok() ? !is_passing(answer->status) : answer.status().code() != Code::kUnavailable) break;
-      if (i < kTries) caller_.pause(pause);
+  S3Call put_call(const std::string& key, std::string_view bytes) const {
+    S3Call call{"PUT", key, {}, bytes, content_md5(bytes)};
+    for (const auto& header : client_.settings().encryption_headers) call.headers.push_back(header);
+    return call;
+  }
+
+  // All objects whose keys start with `start`, under their full keys.
+  Result<std::vector<StoredFile>> list(const std::string& start) {
+    std::vector<StoredFile> objects;
+    S3Call call;
+    std::string token;
+    for (int page = 0; page < kListPagesMax; ++page) {
+      call.query = {{"list-type", "2"}, {"prefix", start}};
+      if (!token.empty()) call.query.emplace_back("continuation-token", token);
+      const Result<S3Response> response = client_.require(call);
+      if (!response.ok()) return response.status();
+      pugi::xml_document xml;
+      const pugi::xml_node result = parse_result(xml, response->http.body, "ListBucketResult");
+      if (result.empty()) break;
+      for (const pugi::xml_node object : result.children("Contents")) {
+        StoredFile file{object.child_value("Key"), object.child("Size").text().as_ullong(), object.child_value("ETag")};
+        if (file.name.starts_with(start)) objects.push_back(std::move(file));
+      }
+      if (!result.child("IsTruncated").text().as_bool()) return objects;
+      const std::string next = result.child_value("NextContinuationToken");
+      if (next.empty() || next == token) break;
+      token = next;
     }
-    if (!answer.ok()) return Status(answer.status().code(), title(ask) + ": " + std::string(answer.status().text()));
-    if (is_passing(answer->status)) return refused(ask, *answer);
-    return answer;
+    return not_s3_error(call);
   }
 
-  // The same, where only a good answer is of use.
-  Result<peer::Answer> get(const Ask& ask) {
-    Result<peer::Answer> answer = this->ask(ask);
-    if (answer.ok() && !is_good(*answer)) return refused(ask, *answer);
-    return answer;
+  // S3 answers 403 instead of 404 for a missing object unless the caller may list the whole bucket. A listing settles it.
+  bool listing_lacks(const std::string& key) {
+    Result<std::vector<StoredFile>> objects = list(key);
+    if (objects.status().code() == Code::kPermissionDenied) objects = list(prefix());  // the policy may name only this one
+    return objects.ok() && std::ranges::none_of(*objects, [&](const StoredFile& file) { return file.name == key; });
   }
 
-  // Writes a name that nobody has. Whoever can do no such thing is asked to write it all the same.
-  Result<peer::Answer> write_new(Ask ask, int* tries = nullptr) {
-    const Pairs headers = ask.headers;
-    if (refuses_taken_) ask.headers.emplace_back("if-none-match", "*");
-    Result<peer::Answer> answer = this->ask(ask, tries);
-    if (!answer.ok() || answer->status != kUnknownHeader || !std::exchange(refuses_taken_, false)) return answer;
-    ask.headers = headers;
-    return this->ask(ask, tries);
+  // kAlreadyExists if there is an object with this key.
+  Status check_absent(const std::string& key) {
+    const S3Call call{"GET", key, {}, {}, {{"range", "bytes=0-0"}}};  // a response to HEAD would not explain an error
+    const Result<S3Response> response = client_.send(call);
+    if (!response.ok()) return response.status();
+    const int status = response->http.status;
+    if (status == 206 || status == 416) return Status(Code::kAlreadyExists, "PUT " + key + ": the object already exists");
+    if (status == 404 || (status == 403 && (enforces_conditions() || listing_lacks(key)))) return {};
+    return response->ok() ? not_s3_error(call) : s3_error(call, *response);
   }
 
-  // A page of somebody in between, a proxy or a portal, has a good status, too.
-  static Status no_answer_of_s3(const Ask& ask) {
-    return Status(Code::kUnavailable, title(ask) + ": what answers there is no S3 service");
+  // Sends a request that creates an object, with the condition that its key is new if the service accepts that condition.
+  Result<S3Response> create_object(const S3Call& call) {
+    if (conditions_ == Conditions::kRejected) return client_.send(call);
+    Result<S3Response> response = client_.send(conditional(call));
+    if (!response.ok() || !is_unimplemented(*response)) return response;
+    response = client_.send(call);
+    if (response.ok() && response->ok()) report_unsupported(Conditions::kRejected);
+    return response;
   }
 
-  static Status refused(const Ask& ask, const peer::Answer& answer) {
-    const int status = answer.status;
-    const std::string code = text_of(answer.body, "Code"), region(answer.find("x-amz-bucket-region"));
-    std::string text = title(ask) + ": HTTP status " + std::to_string(status);
-    std::string reason = code + (code.empty() ? "" : ": ") + text_of(answer.body, "Message");
-    std::ranges::replace_if(reason, [](unsigned char c) { return c < 0x20 || c > 0x7e; }, '?');
-    if (!reason.empty()) text += ", " + reason.substr(0, kReasonBytesMax);
-    if (!region.empty() && (status == 301 || status == 307 || status == 400)) text += " (the bucket is in " + region + ")";
-    return Status(status == 404                    ? Code::kNotFound
-                  : status == 412 || status == 409 ? Code::kAlreadyExists
-                  : status == 401 || status == 403 ? Code::kPermissionDenied
-                  : status == 507                  ? Code::kResourceExhausted
-                                                   : Code::kUnavailable,
-                  text);
+  // Finds out whether the service enforces the condition, by repeating a PUT that has just succeeded. A service that ignores
+  // the condition stores the same bytes again, so the test needs neither an object of its own nor the right to delete.
+  void probe_conditions(const S3Call& succeeded) {
+    if (conditions_ != Conditions::kUnknown) return;
+    const Result<S3Response> response = client_.send(conditional(succeeded));
+    if (!response.ok()) return;
+    if (response->http.status == 412) conditions_ = Conditions::kEnforced;
+    if (response->ok()) report_unsupported(Conditions::kIgnored);
   }
 
  private:
-  // 409: another request for the same name is under way.
-  static bool is_passing(int status) {
-    return (status >= 500 && status != kUnknownHeader && status != 507) || status == 408 || status == 409 || status == 429;
+  enum class Conditions { kUnknown, kEnforced, kIgnored, kRejected };
+
+  static S3Call conditional(S3Call call) {
+    call.headers.emplace_back("if-none-match", "*");
+    return call;
   }
 
-  static std::string title(const Ask& ask) { return ask.method + " " + (ask.name.empty() ? "of the bucket" : ask.name); }
-
-  Result<peer::Answer> ask_once(const Ask& ask) {
-    const Result<Credentials> credentials = find_credentials(variable_);
-    if (!credentials.ok()) return credentials.status();
-    S3Request request{ask.method, settings_.host, settings_.path + base::percent_encoded(ask.name, "/"),
-                      ask.query,  ask.headers,    ask.body};
-    if (ask.name.empty() && request.path.size() > 1) request.path.pop_back();
-    sign(request, *credentials, settings_.region, base::RealClock().unix_ns() / 1'000'000'000);
-    HttpCall call;
-    call.method = ask.method;
-    call.target = request.path + (ask.query.empty() ? "" : "?" + query_text(ask.query));
-    call.fields = std::move(request.headers);
-    call.body = ask.body;
-    call.answer_bytes_max = kAnswerBytesMax;
-    return caller_.call(call);
+  static bool is_unimplemented(const S3Response& response) {
+    return response.http.status == 501 || response.error_code == "NotImplemented";
   }
 
-  const S3Settings settings_;
-  const Variable variable_;
-  HttpCaller caller_;
-  bool refuses_taken_ = true;  // the service does
+  void report_unsupported(Conditions found) {
+    conditions_ = found;
+    base::log::warn(
+        "the S3 service does not enforce If-None-Match; simultaneous writers can overwrite each other's backup files",
+        {{"bucket", client_.settings().bucket}, {"header", found == Conditions::kIgnored ? "ignored" : "rejected"}});
+  }
+
+  S3Client client_;
+  Conditions conditions_ = Conditions::kUnknown;
 };
 
-// --- files ------------------------------------------------------------------------------------------------------------------
+// --- reading ---
 
 class ObjectSource final : public Source {
  public:
-  ObjectSource(std::shared_ptr<Bucket> bucket, std::string name) : bucket_(std::move(bucket)), name_(std::move(name)) {}
+  ObjectSource(std::shared_ptr<Bucket> bucket, std::string key) : bucket_(std::move(bucket)), key_(std::move(key)) {}
 
+  // Appends the next range of the object to the buffer.
   Status fill() {
-    const size_t size = at_ == 0 ? kFirstReadBytes : kObjectReadBytes;
-    Ask ask{"GET", name_};
-    ask.headers = {{"range", "bytes=" + std::to_string(at_) + "-" + std::to_string(at_ + size - 1)}};
-    const Result<peer::Answer> answer = bucket_->ask(ask);
-    if (!answer.ok()) return answer.status();
-    ended_ = answer->status == 416;  // exactly at its end
+    const size_t size = offset_ == 0 ? kFirstReadBytes : kS3BodyBytesMax;
+    S3Call call{"GET", key_};
+    call.headers = {{"range", "bytes=" + std::to_string(offset_) + "-" + std::to_string(offset_ + size - 1)}};
+    const Result<S3Response> response = bucket_->client().send(call);
+    if (!response.ok()) return response.status();
+    const peer::Answer& http = response->http;
+    ended_ = http.status == 416;  // the previous range ended exactly at the end
     if (ended_) return {};
-    if (!is_good(*answer)) return Bucket::refused(ask, *answer);
-    if (answer->status != 206) return Bucket::no_answer_of_s3(ask);
-    buffer_ += answer->body;
-    at_ += answer->body.size();
-    ended_ = answer->body.size() < size;
+    if (http.status == 403 && bucket_->listing_lacks(key_)) return Status(Code::kNotFound, "GET " + key_ + ": no such object");
+    if (!response->ok()) return s3_error(call, *response);
+    if (http.status != 206) return not_s3_error(call);
+    buffer_ += http.body;
+    offset_ += http.body.size();
+    ended_ = http.body.size() < size;
     return {};
   }
 
   Result<std::string> read(size_t n) override {
-    while (buffer_.size() - read_ < n && !ended_) {
-      buffer_.erase(0, std::exchange(read_, 0));
+    while (buffer_.size() - consumed_ < n && !ended_) {
+      buffer_.erase(0, std::exchange(consumed_, 0));
       if (Status filled = fill(); !filled.ok()) return filled;
     }
-    std::string bytes = buffer_.substr(read_, n);
-    read_ += bytes.size();
+    std::string bytes = buffer_.substr(consumed_, n);
+    consumed_ += bytes.size();
     return bytes;
   }
 
  private:
   const std::shared_ptr<Bucket> bucket_;
-  const std::string name_;
-  uint64_t at_ = 0;
+  const std::string key_;
+  uint64_t offset_ = 0;  // in the object
   std::string buffer_;
-  size_t read_ = 0;  // of buffer_
+  size_t consumed_ = 0;  // of buffer_
   bool ended_ = false;
 };
 
+// --- writing ---
+
 class ObjectSink final : public Sink {
  public:
-  ObjectSink(std::shared_ptr<Bucket> bucket, std::string name) : bucket_(std::move(bucket)), name_(std::move(name)) {}
+  ObjectSink(std::shared_ptr<Bucket> bucket, std::string key) : bucket_(std::move(bucket)), key_(std::move(key)) {}
   ~ObjectSink() override {
-    if (finished_ || upload_.empty()) return;
-    const Result<peer::Answer> given_up = bucket_->get({"DELETE", name_, {{"uploadId", upload_}}});
-    if (!given_up.ok()) base::log::warn("cannot give up the upload of a backup file", {{"error", given_up.status()}});
+    if (finished_ || upload_id_.empty()) return;
+    const Result<S3Response> response = bucket_->client().require({"DELETE", key_, {{"uploadId", upload_id_}}});
+    const Code code = response.status().code();
+    if (response.ok() || code == Code::kNotFound || code == Code::kAborted) return;  // it is gone
+    base::log::warn("cannot abort the multipart upload of a backup file", {{"error", response.status()}});
   }
   ObjectSink(const ObjectSink&) = delete;
   ObjectSink& operator=(const ObjectSink&) = delete;
 
   Status append(std::string_view bytes) override {
-    buffer_ += bytes;
-    return buffer_.size() < kPartBytes ? Status() : put_part();
+    while (failure_.ok() && !bytes.empty()) {
+      const std::string_view taken = bytes.substr(0, kPartBytes - buffer_.size());
+      buffer_ += taken;
+      bytes.remove_prefix(taken.size());
+      if (buffer_.size() == kPartBytes) failure_ = upload_part();
+    }
+    return failure_;
   }
 
   Status finish() override {
-    Status done = upload_.empty() ? put_whole() : complete();
-    finished_ = done.ok();
-    return done;
+    if (failure_.ok()) failure_ = upload_id_.empty() ? put_object() : complete_upload();
+    finished_ = failure_.ok();
+    return failure_;
   }
 
  private:
-  // Buckets that keep their objects locked want the digest.
-  static Pairs digest_header(const std::string& digest) {
-    return digest.empty() ? Pairs() : Pairs{{"content-md5", base::base64_encode(digest)}};
-  }
-
-  Status put_whole() {
-    const std::string digest = md5(buffer_);
-    const Ask ask{"PUT", name_, {}, buffer_, digest_header(digest)};
-    int tries = 0;
-    const Result<peer::Answer> put = bucket_->write_new(ask, &tries);
-    if (!put.ok()) return put.status();
-    if (put->status == 412 && tries > 1 && is_there(digest)) return {};  // an earlier try had arrived
-    if (!is_good(*put)) return Bucket::refused(ask, *put);
-    return put->find("etag").empty() ? Bucket::no_answer_of_s3(ask) : Status();
-  }
-
-  bool is_there(const std::string& digest) {
-    const Result<peer::Answer> found = bucket_->get({"HEAD", name_});
-    return found.ok() && !digest.empty() && found->find("etag") == "\"" + base::hex_bytes(digest) + "\"";
-  }
-
-  Status put_part() {
-    if (upload_.empty()) {
-      const Ask ask{"POST", name_, {{"uploads", ""}}};
-      const Result<peer::Answer> begun = bucket_->get(ask);
-      if (!begun.ok()) return begun.status();
-      upload_ = text_of(begun->body, "UploadId");
-      if (upload_.empty()) return Bucket::no_answer_of_s3(ask);
+  Status put_object() {
+    const S3Call call = bucket_->put_call(key_, buffer_);
+    const Result<S3Response> response = bucket_->create_object(call);
+    if (!response.ok()) return response.status();
+    if (!response->ok()) {
+      uploaded_.add(buffer_);
+      return settle(call, *response);
     }
-    const std::string number = std::to_string(++count_);
-    const Ask ask{"PUT", name_, {{"partNumber", number}, {"uploadId", upload_}}, buffer_, digest_header(md5(buffer_))};
-    const Result<peer::Answer> put = bucket_->get(ask);
-    if (!put.ok()) return put.status();
-    const std::string tag(put->find("etag"));
-    if (tag.empty()) return Bucket::no_answer_of_s3(ask);
-    parts_ += "<Part><PartNumber>" + number + "</PartNumber><ETag>" + tag + "</ETag></Part>";
+    if (response->http.find("etag").empty()) return not_s3_error(call);
+    bucket_->probe_conditions(call);
+    return {};
+  }
+
+  Status start_upload() {
+    const S3Call call{"POST", key_, {{"uploads", ""}}, {}, bucket_->client().settings().encryption_headers};
+    const Result<S3Response> response = bucket_->client().require(call);
+    if (!response.ok()) return response.status();
+    pugi::xml_document xml;
+    upload_id_ = parse_result(xml, response->http.body, "InitiateMultipartUploadResult").child_value("UploadId");
+    return upload_id_.empty() ? not_s3_error(call) : Status();
+  }
+
+  Status upload_part() {
+    if (Status started = upload_id_.empty() ? start_upload() : Status(); !started.ok()) return started;
+    if (etags_.size() == kPartsMax) return Status(Code::kResourceExhausted, "PUT " + key_ + ": more parts than S3 allows");
+    const std::string number = std::to_string(etags_.size() + 1);
+    const S3Call call{"PUT", key_, {{"partNumber", number}, {"uploadId", upload_id_}}, buffer_, content_md5(buffer_)};
+    const Result<S3Response> response = bucket_->client().require(call);
+    if (!response.ok()) return response.status();
+    if (response->http.find("etag").empty()) return not_s3_error(call);
+    etags_.emplace_back(response->http.find("etag"));
+    uploaded_.add(buffer_);
     buffer_.clear();
     return {};
   }
 
-  Status complete() {
-    if (Status put = buffer_.empty() ? Status() : put_part(); !put.ok()) return put;
-    const std::string body = "<CompleteMultipartUpload>" + parts_ + "</CompleteMultipartUpload>";
-    const Ask ask{"POST", name_, {{"uploadId", upload_}}, body};
-    const Result<peer::Answer> done = bucket_->write_new(ask);
-    if (!done.ok()) return done.status();
-    // Putting parts together may fail behind a good status.
-    if (!is_good(*done) || done->body.find("<Error>") != std::string::npos) return Bucket::refused(ask, *done);
-    return done->body.find("<CompleteMultipartUploadResult") == std::string::npos ? Bucket::no_answer_of_s3(ask) : Status();
+  std::string list_of_parts() const {
+    pugi::xml_document xml;
+    pugi::xml_node root = xml.append_child("CompleteMultipartUpload");
+    for (size_t i = 0; i < etags_.size(); ++i) {
+      pugi::xml_node part = root.append_child("Part");
+      part.append_child("PartNumber").text().set(std::to_string(i + 1).c_str());
+      part.append_child("ETag").text().set(etags_[i].c_str());
+    }
+    std::ostringstream text;
+    xml.save(text, "", pugi::format_raw | pugi::format_no_declaration);
+    return text.str();
+  }
+
+  Status complete_upload() {
+    if (Status uploaded = buffer_.empty() ? Status() : upload_part(); !uploaded.ok()) return uploaded;
+    // The check in create() is as old as the upload.
+    if (Status absent = bucket_->enforces_conditions() ? Status() : bucket_->check_absent(key_); !absent.ok()) return absent;
+    const std::string body = list_of_parts();
+    const S3Call call{"POST", key_, {{"uploadId", upload_id_}}, body, {{"content-type", "application/xml"}}};
+    const Result<S3Response> response = bucket_->create_object(call);
+    if (!response.ok()) return response.status();
+    if (!response->ok()) return settle(call, *response);
+    pugi::xml_document xml;
+    return parse_result(xml, response->http.body, "CompleteMultipartUploadResult").empty() ? not_s3_error(call) : Status();
+  }
+
+  // When the response to a successful attempt is lost, the retry finds the key taken (412) or the upload gone (404). The write
+  // then counts only if the object holds our bytes. ETags cannot show that: they are not digests in encrypted buckets.
+  Status settle(const S3Call& call, const S3Response& rejection) {
+    const int status = rejection.http.status;
+    if (!rejection.retried || (status != 412 && status != 404)) return s3_error(call, rejection);
+    ObjectSource object(bucket_, key_);
+    datadir::Sha256 stored;
+    for (;;) {
+      const Result<std::string> bytes = object.read(kS3BodyBytesMax);
+      if (bytes.status().code() == Code::kNotFound)
+        return Status(Code::kAborted, std::string(s3_error(call, rejection).text()));
+      if (!bytes.ok()) return bytes.status();
+      if (bytes->empty()) break;
+      stored.add(*bytes);
+    }
+    return stored.finish() == uploaded_.finish() ? Status() : s3_error(call, rejection);
   }
 
   const std::shared_ptr<Bucket> bucket_;
-  const std::string name_;
-  std::string buffer_, upload_, parts_;
-  int count_ = 0;
+  const std::string key_;
+  std::string buffer_;  // at most one part
+  std::string upload_id_;
+  std::vector<std::string> etags_;  // of the uploaded parts
+  datadir::Sha256 uploaded_;
+  Status failure_;  // the first one; a file with a missing part must never be completed
   bool finished_ = false;
 };
 
-class BucketPlace final : public ObjectStore {
+// --- the store ---
+
+class S3Store final : public ObjectStore {
  public:
-  explicit BucketPlace(std::shared_ptr<Bucket> bucket) : bucket_(std::move(bucket)) {}
+  explicit S3Store(std::shared_ptr<Bucket> bucket) : bucket_(std::move(bucket)) {}
 
   Result<std::vector<StoredFile>> list() override {
-    std::vector<StoredFile> files;
-    Ask ask;
-    ask.query = {{"list-type", "2"}, {"prefix", bucket_->prefix()}};
-    const Status listed = each_of(ask, "ListBucketResult", "Contents", "NextContinuationToken", [&](std::string_view object) {
-      StoredFile file{text_of(object, "Key")};
-      if (!file.name.starts_with(bucket_->prefix())) return;
-      file.name.erase(0, bucket_->prefix().size());
-      const std::string size = text_of(object, "Size");
-      (void)std::from_chars(size.data(), size.data() + size.size(), file.size_bytes);
-      files.push_back(std::move(file));
-    });
-    if (!listed.ok()) return listed;
-    std::ranges::sort(files, {}, &StoredFile::name);
+    Result<std::vector<StoredFile>> files = bucket_->list(bucket_->prefix());
+    if (!files.ok()) return files;
+    for (StoredFile& file : *files) file.name.erase(0, bucket_->prefix().size());
+    std::ranges::sort(*files, {}, &StoredFile::name);
     return files;
   }
 
@@ -314,94 +331,55 @@ class BucketPlace final : public ObjectStore {
     return std::unique_ptr<Source>(std::move(source));
   }
 
-  // Services that do not know if-none-match are at least asked whether it is there.
+  // The check saves a useless upload, and is the only protection where the service ignores If-None-Match.
   Result<std::unique_ptr<Sink>> create(const std::string& name, bool) override {
-    // Not HEAD, which would not say why it is refused.
-    const Ask ask{"GET", bucket_->prefix() + name, {}, {}, {{"range", "bytes=0-0"}}};
-    const Result<peer::Answer> there = bucket_->ask(ask);
-    if (!there.ok()) return there.status();
-    if (there->status == 200) return Bucket::no_answer_of_s3(ask);
-    if (there->status == 206 || there->status == 416) return Status(Code::kAlreadyExists, "PUT " + ask.name + ": there is one");
-    if (there->status != 404) return Bucket::refused(ask, *there);
-    return std::unique_ptr<Sink>(std::make_unique<ObjectSink>(bucket_, ask.name));
+    const std::string key = bucket_->prefix() + name;
+    if (Status absent = bucket_->check_absent(key); !absent.ok()) return absent;
+    return std::unique_ptr<Sink>(std::make_unique<ObjectSink>(bucket_, key));
   }
 
-  Status remove(const std::string& name) override { return bucket_->get({"DELETE", bucket_->prefix() + name}).status(); }
+  Status replace(const std::string& name, std::string_view bytes) override {
+    const S3Call call = bucket_->put_call(bucket_->prefix() + name, bytes);
+    const Result<S3Response> response = bucket_->client().require(call);
+    if (!response.ok()) return response.status();
+    return response->http.find("etag").empty() ? not_s3_error(call) : Status();
+  }
 
-  // Nothing depends on it: a service may not know these calls, or not allow them.
+  Status remove(const std::string& name) override {
+    return bucket_->client().require({"DELETE", bucket_->prefix() + name}).status();
+  }
+
+  // Best effort, on the first page of uploads: a service may not implement or permit these requests.
   Status remove_unfinished() override {
     if (std::exchange(cleared_, true)) return {};
-    const std::time_t old = base::RealClock().unix_ns() / 1'000'000'000 - kUploadOldAfterS;
-    std::tm parts{};
-    gmtime_r(&old, &parts);
-    char text[32];
-    const std::string since(text, std::strftime(text, sizeof text, "%Y-%m-%dT%H:%M:%S", &parts));
-    std::vector<Ask> given_up;
-    Ask ask;
-    ask.query = {{"prefix", bucket_->prefix()}, {"uploads", ""}};
-    (void)each_of(ask, "ListMultipartUploadsResult", "Upload", "", [&](std::string_view upload) {
-      if (text_of(upload, "Initiated") >= since || !text_of(upload, "Key").starts_with(bucket_->prefix())) return;
-      given_up.push_back({"DELETE", text_of(upload, "Key"), {{"uploadId", text_of(upload, "UploadId")}}});
-    });
-    for (const Ask& one : given_up) (void)bucket_->get(one);
+    S3Client& client = bucket_->client();
+    const Result<S3Response> response = client.require({"GET", "", {{"prefix", bucket_->prefix()}, {"uploads", ""}}});
+    if (!response.ok()) return {};
+    pugi::xml_document xml;
+    const pugi::xml_node result = parse_result(xml, response->http.body, "ListMultipartUploadsResult");
+    for (const pugi::xml_node upload : result.children("Upload")) {
+      const std::string key = upload.child_value("Key"), id = upload.child_value("UploadId");
+      const std::optional<int64_t> started_s = parse_aws_time(upload.child_value("Initiated"));
+      const bool abandoned = started_s && *started_s < client.now_s() - kAbandonedUploadAgeS;
+      if (abandoned && !id.empty() && key.starts_with(bucket_->prefix()))
+        (void)client.send({"DELETE", key, {{"uploadId", id}}});
+    }
     return {};
   }
 
-  void abort() override { bucket_->abort(); }
+  void abort() override { bucket_->client().abort(); }
 
  private:
-  // All `item`s of a listing, page by page; `next_page`: the element that names the page behind one. Empty: one page is enough.
-  Status each_of(Ask ask, const std::string& whole, const std::string& item, const std::string& next_page,
-                 const std::function<void(std::string_view)>& see) {
-    const Pairs query = ask.query;
-    for (;;) {
-      const Result<peer::Answer> answer = bucket_->get(ask);
-      if (!answer.ok()) return answer.status();
-      if (answer->body.find("<" + whole) == std::string::npos) return Bucket::no_answer_of_s3(ask);
-      size_t at = 0;
-      while (const std::optional<std::string_view> found = element(answer->body, item, &at)) see(*found);
-      if (next_page.empty() || text_of(answer->body, "IsTruncated") != "true") return {};
-      const std::string next = text_of(answer->body, next_page);
-      if (next.empty() || next == ask.query.front().second) return Bucket::no_answer_of_s3(ask);
-      ask.query = query;
-      ask.query.insert(ask.query.begin(), {"continuation-token", next});
-    }
-  }
-
   const std::shared_ptr<Bucket> bucket_;
   bool cleared_ = false;
 };
 
 }  // namespace
 
-Result<std::unique_ptr<ObjectStore>> open_bucket(const S3Settings& settings, Variable variable) {
-  const Result<Credentials> credentials = find_credentials(variable);
-  if (!credentials.ok()) return credentials.status();
-  peer::PeerUrl address;
-  address.scheme = settings.is_tls ? "https" : "http";
-  address.authority = address.host = settings.host;
-  address.port = settings.is_tls ? 443 : 80;
-  const size_t colon = settings.host.rfind(':');
-  if (colon != std::string::npos && !settings.host.ends_with(']')) {
-    const std::string port = settings.host.substr(colon + 1);
-    const auto [end, error] = std::from_chars(port.data(), port.data() + port.size(), address.port);
-    if (error != std::errc() || end != port.data() + port.size() || address.port == 0) {
-      return Status(Code::kInvalidArgument, "the endpoint of S3 has no possible port");
-    }
-    address.host.resize(colon);
-  }
-  if (address.host.starts_with('[') && address.host.ends_with(']'))
-    address.host = address.host.substr(1, address.host.size() - 2);
-  peer::DialOptions how;
-  if (settings.is_tls) {
-    net::TlsOptions options;
-    options.trusted_ca_file = settings.ca_file;
-    Result<std::shared_ptr<net::TlsPolicy>> tls = net::TlsPolicy::open(options);
-    if (!tls.ok()) return tls.status();
-    how.tls = std::move(*tls);
-  }
-  auto bucket = std::make_shared<Bucket>(settings, std::move(variable), std::move(how), std::move(address));
-  return std::unique_ptr<ObjectStore>(std::make_unique<BucketPlace>(std::move(bucket)));
+Result<std::unique_ptr<ObjectStore>> open_bucket(const S3Settings& settings, const Variable& variable) {
+  auto bucket = std::make_shared<Bucket>(settings, variable);
+  if (Status usable = bucket->client().check(); !usable.ok()) return usable;
+  return std::unique_ptr<ObjectStore>(std::make_unique<S3Store>(std::move(bucket)));
 }
 
 }  // namespace backup

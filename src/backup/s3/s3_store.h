@@ -1,9 +1,9 @@
-// A bucket of an S3-compatible service as a place for backups. Blocking; one thread at a time, but for abort().
-// Source: the services' documentation of PutObject, GetObject, ListObjectsV2 and multipart uploads.
+// An ObjectStore in a bucket of an S3-compatible service. Blocking; one thread at a time, except for abort().
+// Source: the services' documentation of PutObject, GetObject, ListObjectsV2, multipart uploads and conditional writes.
 //
-// A file of up to kPartBytes is one PUT; a larger one goes up in parts, and is there when the service has put them together.
-// Both ask the service to refuse a name that is taken. What a killed writer leaves are parts of an upload, which nobody sees;
-// the next one gives up those that are a day old.
+// A small file is one PUT. A larger one is a multipart upload, and appears when the service has assembled the parts. Both send
+// `If-None-Match: *`, so that the service refuses an existing key. A writer that is killed leaves an invisible, incomplete
+// upload; remove_unfinished() aborts those that are a day old.
 #pragma once
 
 #include <memory>
@@ -13,6 +13,7 @@
 
 namespace backup {
 
-base::Result<std::unique_ptr<ObjectStore>> open_bucket(const S3Settings& settings, Variable variable);
+// Checks the configuration but makes no request, so a member starts while the service is down.
+base::Result<std::unique_ptr<ObjectStore>> open_bucket(const S3Settings& settings, const Variable& variable);
 
 }  // namespace backup

@@ -33,6 +33,10 @@ class MemoryPlace final : public ObjectStore {
   base::Result<std::unique_ptr<Sink>> create(const std::string& name, bool) override {
     return std::unique_ptr<Sink>(std::make_unique<File>(*this, name));
   }
+  base::Status replace(const std::string& name, std::string_view bytes) override {
+    files[name] = bytes;
+    return {};
+  }
   bool keeps_all = false;
   base::Status remove(const std::string& name) override {
     if (keeps_all) return base::Status(base::Code::kPermissionDenied, "it stays");

@@ -1,4 +1,4 @@
-// Where a bucket is, and who asks: from the URL, variables and files.
+// The location, credentials and proxy of a bucket, from the URL, variables and files. No test here makes a connection.
 #include "backup/s3/s3_settings.h"
 
 #include <doctest/doctest.h>
@@ -8,6 +8,8 @@
 #include <filesystem>
 #include <fstream>
 #include <map>
+
+#include "backup/s3/s3_credentials.h"
 
 namespace backup {
 namespace {
@@ -21,7 +23,11 @@ Variable from(Variables variables) {
   };
 }
 
-// A file that is gone at the end of the test.
+base::Result<CredentialSource> source_of(const Variables& variables, const std::string& url = "s3://b") {
+  return find_credential_source(from(variables), *read_s3_settings(url, from(variables)));
+}
+
+// A temporary file.
 struct File {
   std::string path = std::filesystem::temp_directory_path().string() + "/s3-settings-XXXXXX";
   explicit File(const std::string& text) {
@@ -37,7 +43,7 @@ struct File {
 
 }  // namespace
 
-TEST_CASE("s3: where the bucket is") {
+TEST_CASE("s3: the URL, variables and config file locate the bucket") {
   struct Row {
     const char* url;
     Variables variables;
@@ -76,9 +82,11 @@ TEST_CASE("s3: where the bucket is") {
   }
 }
 
-TEST_CASE("s3: what is no URL of a bucket is refused, and never shows a secret") {
+TEST_CASE("s3: an invalid URL is refused without showing a secret") {
   for (const char* url : {"s3://", "s3:///x", "s3://key:hushhush@b/x", "s3://b/x?secret=hushhush", "s3://b?path-style=maybe",
-                          "s3://b?endpoint=http://me:hushhush@h", "s3://b?endpoint=h:9", "s3://b?endpoint=http://"}) {
+                          "s3://b?endpoint=http://me:hushhush@h", "s3://b?endpoint=h:9", "s3://b?endpoint=http://",
+                          "s3://b?endpoint=http://h:0", "s3://b?sse=rot13", "s3://b?sse=AES256&sse-kms-key-id=k",
+                          "s3://b?timeout=0s", "s3://b?timeout=5", "s3://b?instance-role=yes"}) {
     CAPTURE(url);
     const base::Result<S3Settings> settings = read_s3_settings(url, from({}));
     CHECK(settings.status().code() == base::Code::kInvalidArgument);
@@ -86,20 +94,83 @@ TEST_CASE("s3: what is no URL of a bucket is refused, and never shows a secret")
   }
 }
 
-TEST_CASE("s3: credentials of variables, of the file of a profile, and none") {
+TEST_CASE("s3: static credentials come from variables or from a profile") {
   const File file(
       "# ours\n[default]\naws_access_key_id = A\naws_secret_access_key = B=/+\n\n[night]\naws_access_key_id=C\n"
       "aws_secret_access_key=D\naws_session_token=E\n");
-  const Credentials by_variable = *find_credentials(from({{"AWS_ACCESS_KEY_ID", "X"}, {"AWS_SECRET_ACCESS_KEY", "Y"}}));
-  CHECK(by_variable.secret == "Y");
+  CHECK(source_of({{"AWS_ACCESS_KEY_ID", "X"}, {"AWS_SECRET_ACCESS_KEY", "Y"}})->keys.secret == "Y");
   Variables variables{{"AWS_SHARED_CREDENTIALS_FILE", file.path}};
-  CHECK(find_credentials(from(variables))->secret == "B=/+");
+  CHECK(source_of(variables)->keys.secret == "B=/+");
   variables["AWS_PROFILE"] = "night";
-  CHECK(find_credentials(from(variables))->token == "E");
+  CHECK(source_of(variables)->keys.token == "E");
   variables["AWS_PROFILE"] = "day";
-  const base::Result<Credentials> none = find_credentials(from(variables));
+  const base::Result<CredentialSource> none = source_of(variables);
   CHECK(none.status().code() == base::Code::kUnauthenticated);
   CHECK(none.status().text().find("[day]") != std::string::npos);
+}
+
+TEST_CASE("s3: the config file is read as AWS's tools read it") {
+  const File config(
+      "\xEF\xBB\xBF[ profile  \"a\" ] # ours\r\nServices = local\r\nendpoint_url = http://all\r\nca_bundle = /ca.pem\r\n"
+      "[profile b]\n  dynamodb =\n    endpoint_url = http://tables\n  endpoint_url = http://all\n"
+      "[profile c]\nservices = lokal\n"
+      "[services local]\ns3 =\n  endpoint_url = http://objects\nsts =\n  endpoint_url = http://tokens\n");
+  Variables variables{{"AWS_CONFIG_FILE", config.path}, {"AWS_PROFILE", "a"}};
+  CHECK(read_s3_settings("s3://b", from(variables))->host == "objects");
+  CHECK(read_s3_settings("s3://b", from(variables))->ca_file == "/ca.pem");
+  variables.insert({{"AWS_WEB_IDENTITY_TOKEN_FILE", "/token"}, {"AWS_ROLE_ARN", "arn"}});
+  CHECK(source_of(variables)->endpoint.address.host == "tokens");
+  variables["AWS_PROFILE"] = "b";
+  CHECK(read_s3_settings("s3://b", from(variables))->host == "all");
+  variables["AWS_PROFILE"] = "c";
+  CHECK(read_s3_settings("s3://b", from(variables)).status().text().find("[services lokal]") != std::string::npos);
+}
+
+TEST_CASE("s3: instance metadata is a source only when it is enabled") {
+  Variables variables{{"AWS_EC2_METADATA_SERVICE_ENDPOINT", "http://127.0.0.1:1"}};
+  CHECK(!source_of(variables).ok());
+  CHECK(source_of(variables, "s3://b?instance-role=true")->kind == CredentialSource::Kind::kInstanceRole);
+  variables["AWS_EC2_METADATA_DISABLED"] = "TRUE";
+  CHECK(!source_of(variables, "s3://b?instance-role=true").ok());
+  variables["AWS_EC2_METADATA_DISABLED"] = "false";
+  CHECK(source_of(variables)->endpoint.address.port == 1);
+  const File config("[default]\nrole_arn = arn\nsource_profile = other\n");
+  variables["AWS_CONFIG_FILE"] = config.path;
+  CHECK(source_of(variables).status().text().find("role_arn") != std::string::npos);
+}
+
+TEST_CASE("s3: container credentials need https or a local agent") {
+  for (const char* url : {"http://127.0.0.1:9/c", "http://localhost/c", "http://[::1]/c", "https://agent.invalid/c"}) {
+    CAPTURE(url);
+    CHECK(source_of({{"AWS_CONTAINER_CREDENTIALS_FULL_URI", url}}).ok());
+  }
+  for (const char* url : {"http://agent.invalid/c", "http://127.invalid/c", "127.0.0.1/c"}) {
+    CAPTURE(url);
+    CHECK(!source_of({{"AWS_CONTAINER_CREDENTIALS_FULL_URI", url}}).ok());
+  }
+}
+
+TEST_CASE("s3: NO_PROXY lists the hosts that are reached directly") {
+  struct Row {
+    const char* no_proxy;
+    const char* url;
+    bool direct;
+  };
+  for (const Row& row :
+       {Row{"", "https://s3.invalid", false}, Row{"", "http://s3.invalid", true}, Row{"*", "https://s3.invalid", true},
+        Row{"a, S3.invalid", "https://b.s3.invalid", true}, Row{".s3.invalid", "https://s3.invalid", true},
+        Row{"*.invalid", "https://s3.invalid", true}, Row{"3.invalid", "https://s3.invalid", false},
+        Row{"s3.invalid:443", "https://s3.invalid", true}, Row{"s3.invalid:9000", "https://s3.invalid", false},
+        Row{"127.0.0.0/9", "https://127.127.0.1", true}, Row{"127.0.0.0/9", "https://127.128.0.1", false},
+        Row{"0.1", "https://127.0.0.1", false}, Row{"::1", "https://[::1]:9", true}, Row{"::/64", "https://[::1]", true}}) {
+    CAPTURE(row.no_proxy);
+    CAPTURE(row.url);
+    const auto proxy =
+        find_proxy(from({{"HTTPS_PROXY", "proxy.invalid:3128"}, {"NO_PROXY", row.no_proxy}}), parse_http_url(row.url)->address);
+    CHECK(proxy->has_value() == !row.direct);
+  }
+  const auto socks = find_proxy(from({{"https_proxy", "socks5://me:hush@h"}}), parse_http_url("https://s3.invalid")->address);
+  CHECK(socks.status().text() == "HTTPS_PROXY is not an http:// or https:// URL");
 }
 
 }  // namespace backup

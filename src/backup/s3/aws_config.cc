@@ -1,0 +1,122 @@
+#include "backup/s3/aws_config.h"
+
+#include <absl/strings/ascii.h>
+
+#include <cstdlib>
+
+#include "base/text/split.h"
+#include "base/text/trimmed.h"
+#include "io/real_disk.h"
+
+namespace backup {
+namespace {
+
+using base::Code;
+using base::Result;
+using base::Status;
+
+constexpr size_t kIniBytesMax = 1u << 20;
+constexpr std::string_view kByteOrderMark = "\xEF\xBB\xBF";
+
+using IniFile = std::map<std::string, IniSection>;
+
+// `[ profile  "a" ]  # comment` gives `profile a`.
+std::string section_name(std::string_view line) {
+  const std::string_view inside = base::trimmed(line.substr(1, line.find(']') - 1));
+  const size_t blank = inside.find_first_of(" \t");
+  if (blank == std::string_view::npos) return std::string(inside);
+  return std::string(inside.substr(0, blank)) + " " + std::string(base::trimmed(inside.substr(blank), " \t\"'"));
+}
+
+IniFile parse_ini(std::string_view text) {
+  if (text.starts_with(kByteOrderMark)) text.remove_prefix(kByteOrderMark.size());
+  IniFile file;
+  IniSection* section = nullptr;
+  std::string parent;  // the last key without a value, with a dot appended
+  size_t parent_indent = 0;
+  for (const std::string& raw : base::split(text, '\n')) {
+    const std::string_view line = base::trimmed(raw);
+    if (line.starts_with('#') || line.starts_with(';')) continue;
+    if (line.starts_with('[')) {
+      section = &file[section_name(line)];
+      parent.clear();
+      continue;
+    }
+    const size_t equals = line.find('=');
+    if (section == nullptr || equals == std::string_view::npos) continue;
+    const std::string key = absl::AsciiStrToLower(std::string(base::trimmed(line.substr(0, equals))));
+    const std::string_view value = base::trimmed(line.substr(equals + 1));
+    const size_t indent = raw.find_first_not_of(" \t");
+    if (indent <= parent_indent) parent.clear();
+    if (parent.empty() && value.empty()) {
+      parent = key + ".";
+      parent_indent = indent;
+    } else {
+      (*section)[parent + key] = value;
+    }
+  }
+  return file;
+}
+
+// `name` is the variable that overrides the file's location below the home directory.
+Result<IniFile> read_ini(const Variable& variable, const char* name, const char* below_home, std::string* path) {
+  const std::string named = variable(name);
+  *path = named.empty() ? variable("HOME") + below_home : named;
+  io::RealDisk disk;
+  const Result<std::string> text = io::read_file(disk, *path, kIniBytesMax);
+  if (text.ok()) return parse_ini(*text);
+  const Code code = text.status().code();
+  if (named.empty() || (code != Code::kPermissionDenied && code != Code::kResourceExhausted)) return IniFile();
+  return Status(Code::kInvalidArgument, std::string(name) + ": " + std::string(text.status().text()));
+}
+
+}  // namespace
+
+std::string variable_of_process(const char* name) {
+  const char* value = std::getenv(name);
+  return value != nullptr ? value : "";
+}
+
+std::string setting(const IniSection& section, const std::string& key) {
+  const auto found = section.find(key);
+  return found == section.end() ? std::string() : found->second;
+}
+
+Result<AwsProfile> read_aws_profile(const Variable& variable) {
+  AwsProfile profile;
+  profile.name = variable("AWS_PROFILE");
+  if (profile.name.empty()) profile.name = "default";
+  std::string config_path;
+  Result<IniFile> config = read_ini(variable, "AWS_CONFIG_FILE", "/.aws/config", &config_path);
+  if (!config.ok()) return config.status();
+  Result<IniFile> keys = read_ini(variable, "AWS_SHARED_CREDENTIALS_FILE", "/.aws/credentials", &profile.credentials_path);
+  if (!keys.ok()) return keys.status();
+  profile.credentials = (*keys)[profile.name];
+  profile.config = (*config)["profile " + profile.name];
+  if (profile.name == "default") profile.config.merge((*config)["default"]);
+  if (const std::string services = setting(profile.config, "services"); !services.empty()) {
+    const auto found = config->find("services " + services);
+    if (found == config->end()) {
+      return Status(Code::kInvalidArgument,
+                    config_path + ": profile " + profile.name + " refers to [services " + services + "], which is missing");
+    }
+    profile.services = found->second;
+  }
+  return profile;
+}
+
+std::string configured_endpoint(const Variable& variable, const AwsProfile& profile, const std::string& service,
+                                const char* service_variable) {
+  const std::string nested = service + ".endpoint_url";
+  for (const std::string& url : {variable(service_variable), variable("AWS_ENDPOINT_URL"), setting(profile.services, nested),
+                                 setting(profile.config, nested), setting(profile.config, "endpoint_url")}) {
+    if (!url.empty()) return url;
+  }
+  return {};
+}
+
+std::string amazon_host(const std::string& service, const std::string& region) {
+  return service + "." + region + ".amazonaws.com" + (region.starts_with("cn-") ? ".cn" : "");
+}
+
+}  // namespace backup

@@ -1,0 +1,89 @@
+#include "backup/s3/http_route.h"
+
+#include <absl/strings/ascii.h>
+#include <arpa/inet.h>
+
+#include <algorithm>
+#include <array>
+#include <charconv>
+
+#include "base/text/split.h"
+#include "base/text/trimmed.h"
+#include "net/url.h"
+
+namespace backup {
+namespace {
+
+using base::Code;
+using base::Result;
+using base::Status;
+
+constexpr uint16_t kHttpPort = 80, kHttpsPort = 443;
+
+std::string in_either_case(const Variable& variable, const std::string& name) {
+  const std::string value = variable(name.c_str());
+  return std::string(base::trimmed(value.empty() ? variable(absl::AsciiStrToUpper(name).c_str()) : value));
+}
+
+// Whether the IP address `host` lies in `range` ("10.0.0.0/8", "fd00::/8").
+bool in_cidr_range(const std::string& host, const std::string& range) {
+  const size_t slash = range.find('/');
+  const bool v6 = range.find(':') != std::string::npos;
+  std::array<unsigned char, 16> ours{}, network{};
+  size_t bits = 0;
+  if (::inet_pton(v6 ? AF_INET6 : AF_INET, host.c_str(), ours.data()) != 1 ||
+      ::inet_pton(v6 ? AF_INET6 : AF_INET, range.substr(0, slash).c_str(), network.data()) != 1 ||
+      std::from_chars(range.data() + slash + 1, range.data() + range.size(), bits).ec != std::errc() ||
+      bits > (v6 ? 128u : 32u)) {
+    return false;
+  }
+  for (size_t bit = 0; bit < bits; ++bit) {
+    if (((ours[bit / 8] ^ network[bit / 8]) & (0x80 >> (bit % 8))) != 0) return false;
+  }
+  return true;
+}
+
+bool no_proxy_matches(std::string entry, const std::string& host, uint16_t port) {
+  if (entry == "*") return true;
+  if (entry.find('/') != std::string::npos) return in_cidr_range(host, entry);
+  if (const Result<net::HostPort> split = net::split_host_port(entry); split.ok()) {
+    if (split->port != std::to_string(port)) return false;
+    entry = split->host;
+  }
+  const std::string domain(base::trimmed(entry, "*.[]"));
+  return !domain.empty() && (host == domain || (!net::is_ip(host) && host.ends_with("." + domain)));
+}
+
+}  // namespace
+
+std::optional<HttpUrl> parse_http_url(std::string_view text) {
+  const Result<net::Url> url = net::parse_url(text);
+  if (!url.ok() || (url->scheme != "http" && url->scheme != "https") || url->hostname().empty()) return std::nullopt;
+  const Result<uint16_t> port =
+      url->port().empty() ? Result<uint16_t>(url->is_tls() ? kHttpsPort : kHttpPort) : url->port_number();
+  if (!port.ok() || *port == 0) return std::nullopt;
+  HttpUrl out;
+  out.address = {url->scheme, url->hostname(), *port, url->host};
+  out.userinfo = url->userinfo;
+  text = text.substr(0, text.find('#'));
+  if (const size_t path = text.find_first_of("/?", text.find("://") + 3); path != std::string_view::npos) {
+    out.target = (text[path] == '?' ? "/" : "") + std::string(text.substr(path));
+  }
+  return out;
+}
+
+Result<std::optional<HttpUrl>> find_proxy(const Variable& variable, const peer::PeerUrl& address) {
+  const std::string name = address.scheme + "_proxy";
+  const std::string value = in_either_case(variable, name);
+  if (value.empty()) return std::optional<HttpUrl>();
+  std::string exceptions = absl::AsciiStrToLower(in_either_case(variable, "no_proxy"));
+  std::ranges::replace(exceptions, ' ', ',');
+  for (const std::string& entry : base::split(exceptions, ',')) {
+    if (no_proxy_matches(entry, absl::AsciiStrToLower(address.host), address.port)) return std::optional<HttpUrl>();
+  }
+  std::optional<HttpUrl> proxy = parse_http_url(value.find("://") == std::string::npos ? "http://" + value : value);
+  if (!proxy) return Status(Code::kInvalidArgument, absl::AsciiStrToUpper(name) + " is not an http:// or https:// URL");
+  return proxy;
+}
+
+}  // namespace backup

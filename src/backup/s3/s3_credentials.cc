@@ -1,0 +1,314 @@
+#include "backup/s3/s3_credentials.h"
+
+#include <absl/strings/ascii.h>
+#include <absl/time/time.h>
+
+#include <algorithm>
+#include <nlohmann/json.hpp>
+#include <pugixml.hpp>
+
+#include "backup/s3/credential_process.h"
+#include "base/log.h"
+#include "base/text/trimmed.h"
+#include "io/real_disk.h"
+#include "net/url.h"
+
+namespace backup {
+namespace {
+
+using base::Code;
+using base::Result;
+using base::Status;
+using SourceKind = CredentialSource::Kind;
+
+constexpr size_t kTokenBytesMax = 64u << 10;  // of a token file, and of a response with credentials
+constexpr int64_t kRefreshMarginS = 15 * 60;  // refresh this long before the expiry, or halfway to it if that is later
+constexpr int64_t kRefreshRetryS = 10;
+constexpr int64_t kUnlimitedLifetimeS = 3600;  // assumed for credentials without an expiry
+constexpr auto kLocalAgentTimeout = std::chrono::seconds(5);
+constexpr auto kCredentialProcessTimeout = std::chrono::minutes(1);
+constexpr const char* kEcsAgentUrl = "http://169.254.170.2";
+constexpr const char* kInstanceMetadataUrl = "http://169.254.169.254";
+constexpr const char* kInstanceMetadataUrlV6 = "http://[fd00:ec2::254]";
+
+// --- choosing the source ---
+
+Status misconfigured(const std::string& text) { return Status(Code::kUnauthenticated, text); }
+
+std::optional<CredentialSource> static_source(Credentials keys) {
+  if (keys.key_id.empty() || keys.secret.empty()) return std::nullopt;
+  CredentialSource source;
+  source.keys = std::move(keys);
+  return source;
+}
+
+Credentials keys_in(const IniSection& section) {
+  return {setting(section, "aws_access_key_id"), setting(section, "aws_secret_access_key"),
+          setting(section, "aws_session_token")};
+}
+
+// A variable overrides the credentials file, which overrides the config file.
+std::string profile_value(const Variable& variable, const AwsProfile& profile, const char* name, const std::string& key) {
+  std::string value = name == nullptr ? "" : variable(name);
+  if (value.empty()) value = setting(profile.credentials, key);
+  return value.empty() ? setting(profile.config, key) : value;
+}
+
+Result<CredentialSource> remote_source(SourceKind kind, const std::string& url, const std::string& what) {
+  std::optional<HttpUrl> endpoint = parse_http_url(url);
+  if (!endpoint) return misconfigured(what + " is not an http:// or https:// URL");
+  CredentialSource source;
+  source.kind = kind;
+  source.endpoint = std::move(*endpoint);
+  return source;
+}
+
+Result<CredentialSource> web_identity_source(const Variable& variable, const AwsProfile& profile, const std::string& region,
+                                             const std::string& token_file) {
+  std::string url = configured_endpoint(variable, profile, "sts", "AWS_ENDPOINT_URL_STS");
+  if (url.empty()) url = "https://" + amazon_host("sts", region);
+  Result<CredentialSource> source = remote_source(SourceKind::kWebIdentity, url, "the STS endpoint");
+  if (!source.ok()) return source;
+  source->token_file = token_file;
+  source->role_arn = profile_value(variable, profile, "AWS_ROLE_ARN", "role_arn");
+  source->session_name = profile_value(variable, profile, "AWS_ROLE_SESSION_NAME", "role_session_name");
+  if (source->session_name.empty()) source->session_name = "etcd-backup";
+  if (source->role_arn.empty()) return misconfigured("a web identity token file is configured, but AWS_ROLE_ARN is not set");
+  return source;
+}
+
+// Plain HTTP may carry credentials only from this machine, or from the link-local agents of ECS and EKS.
+bool is_container_agent(const std::string& host) {
+  return host == "localhost" || host == "::1" || (net::is_ip(host) && host.starts_with("127.")) || host == "169.254.170.2" ||
+         host == "169.254.170.23" || host == "fd00:ec2::23";
+}
+
+Result<CredentialSource> container_source(const Variable& variable, const std::string& url) {
+  Result<CredentialSource> source = remote_source(SourceKind::kContainer, url, "the container credentials URI");
+  if (!source.ok()) return source;
+  if (!source->endpoint.address.is_tls() && !is_container_agent(source->endpoint.address.host)) {
+    return misconfigured("the container credentials URI must use https, a loopback address, or the agent of ECS or EKS");
+  }
+  source->token = variable("AWS_CONTAINER_AUTHORIZATION_TOKEN");
+  source->token_file = variable("AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE");
+  return source;
+}
+
+Result<CredentialSource> instance_role_source(const Variable& variable, const AwsProfile& profile) {
+  std::string url = profile_value(variable, profile, "AWS_EC2_METADATA_SERVICE_ENDPOINT", "ec2_metadata_service_endpoint");
+  const std::string mode =
+      profile_value(variable, profile, "AWS_EC2_METADATA_SERVICE_ENDPOINT_MODE", "ec2_metadata_service_endpoint_mode");
+  if (url.empty()) url = absl::AsciiStrToLower(mode) == "ipv6" ? kInstanceMetadataUrlV6 : kInstanceMetadataUrl;
+  return remote_source(SourceKind::kInstanceRole, url, "the instance metadata endpoint");
+}
+
+// --- fetching temporary credentials ---
+
+struct TemporaryCredentials {
+  Credentials keys;
+  std::optional<int64_t> expires_at_s;
+};
+
+Result<TemporaryCredentials> checked(Credentials keys, const std::string& expiration) {
+  if (keys.key_id.empty() || keys.secret.empty()) return misconfigured("the response lacks AccessKeyId or SecretAccessKey");
+  const std::optional<int64_t> expires_at_s = parse_aws_time(expiration);
+  if (!expiration.empty() && !expires_at_s) return misconfigured("Expiration is not an RFC 3339 time");
+  return TemporaryCredentials{std::move(keys), expires_at_s};
+}
+
+Result<TemporaryCredentials> from_json(const Result<std::string>& text, SourceKind kind) {
+  if (!text.ok()) return text.status();
+  const nlohmann::json object = nlohmann::json::parse(*text, nullptr, false);
+  if (!object.is_object()) return misconfigured("the response is not a JSON object");
+  const auto field = [&](const char* name) {
+    const auto found = object.find(name);
+    return found != object.end() && found->is_string() ? found->get<std::string>() : std::string();
+  };
+  const bool process = kind == SourceKind::kProcess;
+  if (process && (!object.contains("Version") || object["Version"] != 1)) return misconfigured("Version must be 1");
+  return checked({field("AccessKeyId"), field("SecretAccessKey"), field(process ? "SessionToken" : "Token")},
+                 field("Expiration"));
+}
+
+// The file is read for every refresh, because Kubernetes rotates it.
+Result<std::string> read_token(const CredentialSource& source) {
+  if (source.token_file.empty()) return source.token;
+  io::RealDisk disk;
+  const Result<std::string> text = io::read_file(disk, source.token_file, kTokenBytesMax);
+  if (!text.ok()) return text.status();
+  const std::string token(base::trimmed(*text));
+  if (token.empty()) return misconfigured(source.token_file + " is empty");
+  return token;
+}
+
+peer::Question request_to(const HttpUrl& endpoint) {
+  peer::Question question;
+  question.address = endpoint.address;
+  question.target = endpoint.target;
+  question.answer_bytes_max = kTokenBytesMax;
+  return question;
+}
+
+// kUnavailable makes the S3 client retry.
+Status http_failure(int status, const std::string& detail) {
+  return Status(status >= 500 || status == 429 ? Code::kUnavailable : Code::kUnauthenticated,
+                "HTTP status " + std::to_string(status) + (detail.empty() ? "" : ", " + detail));
+}
+
+// The body of a 200 response from an agent on this machine or its link, which no proxy can reach.
+Result<std::string> ask_local_agent(BlockingHttp& http, peer::Question question) {
+  const HttpOptions direct{kLocalAgentTimeout, false, false};
+  Result<peer::Answer> answer = http.call(std::move(question), direct);
+  if (!answer.ok()) return answer.status();
+  if (answer->status != 200) return http_failure(answer->status, "");
+  return std::move(answer->body);
+}
+
+// AssumeRoleWithWebIdentity is not signed: the token is the proof.
+Result<TemporaryCredentials> assume_role(BlockingHttp& http, const CredentialSource& source, base::Duration timeout) {
+  const Result<std::string> token = read_token(source);
+  if (!token.ok()) return token.status();
+  peer::Question question = request_to(source.endpoint);
+  question.method = "POST";
+  question.fields.emplace_back("Content-Type", "application/x-www-form-urlencoded");
+  question.body = query_text({{"Action", "AssumeRoleWithWebIdentity"},
+                              {"RoleArn", source.role_arn},
+                              {"RoleSessionName", source.session_name},
+                              {"Version", "2011-06-15"},
+                              {"WebIdentityToken", *token}});
+  const HttpOptions once{timeout, true, false};
+  const Result<peer::Answer> answer = http.call(std::move(question), once);
+  if (!answer.ok()) return answer.status();
+  pugi::xml_document xml;
+  (void)xml.load_buffer(answer->body.data(), answer->body.size());
+  const pugi::xml_node root = xml.document_element();
+  if (answer->status != 200) return http_failure(answer->status, root.child("Error").child_value("Code"));
+  const pugi::xml_node keys = root.child("AssumeRoleWithWebIdentityResult").child("Credentials");
+  return checked({keys.child_value("AccessKeyId"), keys.child_value("SecretAccessKey"), keys.child_value("SessionToken")},
+                 keys.child_value("Expiration"));
+}
+
+Result<std::string> ask_container_agent(BlockingHttp& http, const CredentialSource& source) {
+  const Result<std::string> token = read_token(source);
+  if (!token.ok()) return token.status();
+  peer::Question question = request_to(source.endpoint);
+  if (!token->empty()) question.fields.emplace_back("Authorization", *token);
+  return ask_local_agent(http, std::move(question));
+}
+
+// IMDSv2: a session token, then the name of the role, then its credentials.
+Result<std::string> ask_instance_metadata(BlockingHttp& http, const CredentialSource& source) {
+  peer::Question question = request_to(source.endpoint);
+  const std::string root = question.target + (question.target.ends_with('/') ? "" : "/") + "latest/";
+  peer::Question session = question;
+  session.method = "PUT";
+  session.target = root + "api/token";
+  session.fields.emplace_back("X-aws-ec2-metadata-token-ttl-seconds", "300");
+  Result<std::string> token = ask_local_agent(http, std::move(session));
+  if (!token.ok()) return token;
+  question.fields.emplace_back("X-aws-ec2-metadata-token", base::trimmed(*token));
+  question.target = root + "meta-data/iam/security-credentials/";
+  const Result<std::string> roles = ask_local_agent(http, question);
+  if (!roles.ok())
+    return Status(roles.status().code(), "cannot find the instance's role: " + std::string(roles.status().text()));
+  question.target += base::trimmed(std::string_view(*roles).substr(0, roles->find('\n')));
+  return ask_local_agent(http, std::move(question));
+}
+
+Result<TemporaryCredentials> fetch_credentials(BlockingHttp& http, const CredentialSource& source, base::Duration timeout) {
+  const auto named = [](const std::string& name, Result<TemporaryCredentials> result) -> Result<TemporaryCredentials> {
+    if (result.ok()) return result;
+    // Other codes, such as kNotFound for a token file, would be read as statements about the object.
+    const Code code = result.status().code();
+    const bool kept = code == Code::kUnavailable || code == Code::kCancelled;
+    return Status(kept ? code : Code::kUnauthenticated, name + ": " + std::string(result.status().text()));
+  };
+  if (source.kind == SourceKind::kWebIdentity) return named("web identity credentials", assume_role(http, source, timeout));
+  if (source.kind == SourceKind::kContainer) {
+    return named("container credentials", from_json(ask_container_agent(http, source), source.kind));
+  }
+  if (source.kind == SourceKind::kInstanceRole) {
+    return named("instance role credentials", from_json(ask_instance_metadata(http, source), source.kind));
+  }
+  VERIFY(source.kind == SourceKind::kProcess);
+  return named("credential_process",
+               from_json(run_credential_process(source.command, kCredentialProcessTimeout, http.aborted()), source.kind));
+}
+
+}  // namespace
+
+std::optional<int64_t> parse_aws_time(const std::string& text) {
+  absl::Time time;
+  if (!absl::ParseTime(absl::RFC3339_full, text, &time, nullptr)) return std::nullopt;
+  if (time == absl::InfiniteFuture() || time == absl::InfinitePast()) return std::nullopt;
+  return absl::ToUnixSeconds(time);
+}
+
+Result<CredentialSource> find_credential_source(const Variable& variable, const S3Settings& settings) {
+  const Credentials exported{variable("AWS_ACCESS_KEY_ID"), variable("AWS_SECRET_ACCESS_KEY"), variable("AWS_SESSION_TOKEN")};
+  if (std::optional<CredentialSource> source = static_source(exported)) return *source;
+  const Result<AwsProfile> profile = read_aws_profile(variable);
+  if (!profile.ok()) return profile.status();
+  const auto configured = [&](const char* name, const std::string& key) {
+    return profile_value(variable, *profile, name, key);
+  };
+
+  if (const std::string file = configured("AWS_WEB_IDENTITY_TOKEN_FILE", "web_identity_token_file"); !file.empty()) {
+    return web_identity_source(variable, *profile, settings.region, file);
+  }
+  if (std::optional<CredentialSource> source = static_source(keys_in(profile->credentials))) return *source;
+  if (const std::string command = configured(nullptr, "credential_process"); !command.empty()) {
+    CredentialSource source;
+    source.kind = SourceKind::kProcess;
+    source.command = command;
+    return source;
+  }
+  if (std::optional<CredentialSource> source = static_source(keys_in(profile->config))) return *source;
+  // Falling through to the machine's role would use another identity than the profile asks for.
+  for (const char* key : {"role_arn", "sso_session", "sso_start_url"}) {
+    if (configured(nullptr, key).empty()) continue;
+    return misconfigured("profile " + profile->name + " uses " + key +
+                         ", which is not supported; use another profile with `credential_process = aws configure "
+                         "export-credentials --profile " +
+                         profile->name + "`");
+  }
+  if (const std::string path = variable("AWS_CONTAINER_CREDENTIALS_RELATIVE_URI"); !path.empty()) {
+    return container_source(variable, kEcsAgentUrl + path);
+  }
+  if (const std::string url = variable("AWS_CONTAINER_CREDENTIALS_FULL_URI"); !url.empty()) {
+    return container_source(variable, url);
+  }
+  const std::string disabled = absl::AsciiStrToLower(variable("AWS_EC2_METADATA_DISABLED"));
+  if (disabled == "false" || (settings.instance_role && disabled != "true")) return instance_role_source(variable, *profile);
+  return misconfigured("there are no credentials for S3: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, add [" +
+                       profile->name + "] to " + profile->credentials_path + ", or allow the EC2 instance role with " +
+                       (disabled == "true" ? "AWS_EC2_METADATA_DISABLED=false" : "instance-role=true in the backup URL"));
+}
+
+Result<Credentials> CredentialProvider::get(int64_t now_s) {
+  if (cached_ && now_s < refresh_at_s_) return *cached_;
+  const Result<CredentialSource> source = find_credential_source(variable_, settings_);
+  if (source.ok() && source->kind == SourceKind::kStatic) {
+    cached_.reset();
+    return source->keys;
+  }
+  const Result<TemporaryCredentials> fresh =
+      source.ok() ? fetch_credentials(http_, *source, settings_.stall_timeout) : source.status();
+  if (fresh.ok()) {
+    cached_ = fresh->keys;
+    expires_at_s_ = fresh->expires_at_s.value_or(now_s + kUnlimitedLifetimeS);
+    const int64_t lifetime_s = expires_at_s_ - now_s;
+    // Credentials that seem expired on arrival are still tried, because our clock may be ahead.
+    refresh_at_s_ = lifetime_s > 0 ? expires_at_s_ - std::min(kRefreshMarginS, (lifetime_s + 1) / 2) : now_s + kRefreshRetryS;
+    return *cached_;
+  }
+  if (!cached_ || now_s >= expires_at_s_ || fresh.status().code() == Code::kCancelled) return fresh.status();
+  base::log::warn("cannot refresh the S3 credentials; using the current ones until they expire",
+                  {{"seconds-left", expires_at_s_ - now_s}, {"error", fresh.status()}});
+  refresh_at_s_ = std::min(now_s + kRefreshRetryS, expires_at_s_);
+  return *cached_;
+}
+
+bool CredentialProvider::invalidate() { return std::exchange(cached_, std::nullopt).has_value(); }
+
+}  // namespace backup
