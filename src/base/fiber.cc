@@ -9,7 +9,7 @@
 
 #include "base/verify.h"
 
-// Sanitizers must be told that the stack changes.
+// Sanitizers must be notified of each stack switch.
 #if defined(__SANITIZE_ADDRESS__)
 #include <sanitizer/common_interface_defs.h>
 #elif defined(__SANITIZE_THREAD__)
@@ -75,13 +75,13 @@ void Fiber::Context::leave() {
 #endif
 }
 
-// makecontext() hands on integers only.
+// makecontext() passes only integers.
 void Fiber::Context::run(unsigned high, unsigned low) {
   auto* self = reinterpret_cast<Context*>(static_cast<uintptr_t>(high) << 32 | low);
 #if defined(__SANITIZE_ADDRESS__)
   __sanitizer_finish_switch_fiber(nullptr, &self->caller_stack, &self->caller_size);
 #endif
-  // An exception finds no way off this stack: it goes on in resume(). Tests throw where a process would stop.
+  // An exception cannot unwind past this stack, so resume() rethrows it. Tests throw where a real process would abort.
   try {
     self->work();
   } catch (...) {

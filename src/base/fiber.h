@@ -1,8 +1,8 @@
-// Work with a stack of its own, which can stop in the middle and go on later. So long work of the core loop is written as plain
-// loops, and still leaves the loop to others: where a loop may grow with the data it calls Fiber::worked(). Outside of a fiber
-// that does nothing. A fiber belongs to the thread that made it.
+// A stackful coroutine: work that can pause and resume later. It lets long work on the core loop be written as plain loops that
+// still yield. A loop that grows with the data calls Fiber::worked(), which does nothing outside a fiber. A fiber belongs to
+// the thread that created it.
 //
-// What runs between two turns of a fiber sees its half-done work. Whoever calls worked() says what holds at that point.
+// Code that runs while a fiber is paused sees its unfinished work. Each caller of worked() documents what holds at that point.
 #pragma once
 
 #include <cstddef>
@@ -13,26 +13,26 @@ namespace base {
 
 class Fiber {
  public:
-  // About a microsecond each: an entry of an index looked at, or a tenth of a row read from disk.
+  // A unit is about a microsecond: one index entry visited, or a tenth of a row read from disk.
   static constexpr size_t kUnitsPerTurn = 2000;
-  static constexpr size_t kStackBytes = 1u << 20;  // address space; memory as far as it is used
+  static constexpr size_t kStackBytes = 1u << 20;  // address space; only touched pages use memory
 
   explicit Fiber(std::function<void()> work);
-  // What an unfinished one has on its stack is not destroyed.
+  // Objects on the stack of an unfinished fiber are not destroyed.
   ~Fiber();
   Fiber(const Fiber&) = delete;
   Fiber& operator=(const Fiber&) = delete;
 
-  // Runs the work for a turn; true: it has ended. REQUIRES: not from inside a fiber, and not ended yet.
+  // Runs the work for one turn and returns true if it has finished. REQUIRES: not inside a fiber, and not finished.
   bool resume();
-  // The same without pauses: until the work has ended, or calls pause().
+  // Like resume(), but runs until the work finishes or calls pause().
   bool hurry();
-  // From now on cancelled() is true inside: nobody waits for the result.
+  // Makes cancelled() true inside the fiber: the result is no longer needed.
   void cancel();
 
   // --- from inside
   static bool inside();
-  // Counts `units` done and pauses when a turn is over.
+  // Counts `units` of work, and pauses when the turn is used up.
   static void worked(size_t units);
   static void pause();
   static bool cancelled();

@@ -4,13 +4,13 @@
 
 #include <fstream>
 
-extern "C" [[gnu::weak]] void mi_option_set_enabled(mi_option_t option, bool enable);  // no mimalloc with sanitizers
+extern "C" [[gnu::weak]] void mi_option_set_enabled(mi_option_t option, bool enable);  // null in sanitizer builds
 extern "C" [[gnu::weak]] void mi_collect(bool force) noexcept;
 
 namespace base {
 namespace {
 
-// Those that somebody has set aside are for somebody else: the allocator would take them first.
+// Reserved huge pages are meant for other programs, but the allocator would take them first.
 bool are_any_reserved() {
   std::ifstream file("/proc/sys/vm/nr_hugepages");
   long count = 0;

@@ -1,12 +1,12 @@
-// What the allocator gets from the system, and gives back.
+// Controls how the allocator takes memory from the kernel and returns it.
 //
-// Memory that is about to be filled in one go comes as huge pages where the kernel gives some on request: it is asked for them
-// some hundred times less often, and what is looked up there later misses fewer translations.
+// Memory that is about to be filled at once is requested as transparent huge pages. That causes hundreds of times fewer page
+// faults, and fewer TLB misses later.
 #pragma once
 
 namespace base {
 
-// While it lives, what the allocator gets from the system is meant for huge pages. One at a time.
+// While an instance exists, the allocator requests huge pages. Only one may exist at a time.
 class HugePages {
  public:
   HugePages();
@@ -15,8 +15,8 @@ class HugePages {
   HugePages& operator=(const HugePages&) = delete;
 };
 
-// Gives back what all threads have freed in large pieces. The allocator does that only when more is asked for, which after a
-// burst may be never. For a thread that has little memory itself: all of that is looked at.
+// Returns large freed blocks of all threads to the kernel. The allocator does that only on a later allocation, which may never
+// follow a burst. Call it on a thread with a small heap, because it scans the caller's heap.
 void give_back_memory();
 
 }  // namespace base

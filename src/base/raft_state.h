@@ -1,4 +1,4 @@
-// What Raft, its log on the disk and the messages between members all speak of, as plain structs.
+// Plain structs shared by Raft, the WAL and the peer messages.
 #pragma once
 
 #include <vector>
@@ -7,11 +7,11 @@
 
 namespace base {
 
-// Who takes part, as of an entry (raftpb.ConfState).
+// The membership as of a log entry (raftpb.ConfState).
 struct ConfState {
   std::vector<NodeId> voters;
   std::vector<NodeId> learners;
-  std::vector<NodeId> voters_outgoing;  // in a joint configuration: the voters of before
+  std::vector<NodeId> voters_outgoing;  // the previous voters, in a joint configuration
   std::vector<NodeId> learners_next;    // outgoing voters that become learners
   bool auto_leave = false;
 

@@ -11,7 +11,7 @@ namespace {
 
 constexpr uint64_t kShortestSliceNs = 100'000;
 
-// What sched_setattr(2) takes, in its first version. Not all of the C libraries that we build with know it.
+// The first version of the argument of sched_setattr(2). Some C libraries that we support do not declare it.
 struct Attributes {
   uint32_t size = sizeof(Attributes), policy = 0;
   uint64_t flags = 0;
@@ -22,7 +22,7 @@ struct Attributes {
 
 }  // namespace
 
-// Whoever started us with another policy wants that.
+// Keep a policy that the operator chose.
 
 void go_first() {
   Attributes wanted;

@@ -1,12 +1,11 @@
-// Which of our threads the kernel runs first where they share a processor. Their shares of the time stay equal.
+// Scheduler hints for threads that share a processor. They change which thread runs first, not its share of CPU time.
 #pragma once
 
 namespace base {
 
-// This thread is woken often and soon done, and clients wait for it: it interrupts those that run for longer (Linux 6.12 and
-// later; no change before).
+// Marks this thread as latency-sensitive: it preempts threads that run longer. No effect before Linux 6.12.
 void go_first();
-// This thread's work can wait for a moment: it interrupts nobody.
+// Marks this thread as batch work: it does not preempt others when it wakes.
 void stand_back();
 
 }  // namespace base

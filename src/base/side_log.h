@@ -1,4 +1,4 @@
-// Logs beside the main one, for lines that their owner makes.
+// Additional logs, such as the audit log, whose owner formats the lines.
 #pragma once
 
 #include <memory>
@@ -8,20 +8,20 @@
 
 namespace base::log {
 
-// Outputs, rotation and a writing thread of its own. Past kQueueLinesMax
-// waiting lines the oldest are dropped and counted. Any thread.
+// Has its own outputs, rotation and writer thread. When more than kQueueLinesMax lines are queued, the oldest are dropped and
+// counted. Thread-safe.
 class SideLog {
  public:
   static constexpr size_t kQueueLinesMax = 8192;
 
-  // Level and console of the options do not count. Errors: as configure().
+  // Ignores the level and console options. Errors are those of configure().
   static Result<std::unique_ptr<SideLog>> open(const Options& options);
-  // Waits at most two seconds until all is written.
+  // Waits up to two seconds for queued lines to be written.
   ~SideLog();
   SideLog(const SideLog&) = delete;
   SideLog& operator=(const SideLog&) = delete;
 
-  // `line`: without its end.
+  // `line` has no trailing newline.
   void write(std::string_view line);
   uint64_t lines_dropped() const;
 

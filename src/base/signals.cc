@@ -7,7 +7,7 @@
 namespace base {
 namespace {
 
-// The kernel names as the sender of SIGPIPE who wrote.
+// For a SIGPIPE caused by a write, the kernel reports the writing process as the sender.
 void take(int number, siginfo_t* info, void*) {
   if (number != SIGPIPE || info->si_pid != getpid()) return;
   std::signal(SIGPIPE, SIG_DFL);

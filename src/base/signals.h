@@ -1,11 +1,11 @@
-// What a process does about signals that it has no use for.
+// Handling of signals that the program does not use.
 #pragma once
 
 namespace base {
 
-// Signals that end no Go program from outside end this one neither: SIGUSR1, SIGUSR2, SIGPIPE, SIGALRM, SIGPOLL, SIGPWR and
-// others of their kind. A write to a pipe that nobody reads still does. Those that are ignored already stay so; programs that
-// are started from here find the defaults. For main(), before there are threads.
+// Signals that a Go program survives when another process sends them do not terminate this one either: SIGUSR1, SIGUSR2,
+// SIGPIPE, SIGALRM, SIGPOLL, SIGPWR and similar. Writing to a closed pipe still does. Signals that are already ignored stay
+// ignored; child processes get the defaults. Call from main() before any thread starts.
 void outlive_stray_signals();
 
 }  // namespace base

@@ -1,5 +1,4 @@
-// One long buffer a thread keeps when it is used up, for who needs the next one. It is in the processor's cache, where what the
-// allocator gives mostly is not.
+// Each thread keeps one large used buffer for reuse. It is likely to be in the CPU cache, unlike a new allocation.
 #pragma once
 
 #include <cstddef>
@@ -13,14 +12,14 @@ class SpareBuffer {
  public:
   static constexpr size_t kBytesMax = 512 << 10;
 
-  // Empty, with or without room.
+  // Returns an empty string, which may have capacity.
   static std::string take() { return std::exchange(kept(), {}); }
   static void keep(std::string buffer) {
     if (buffer.capacity() > kBytesMax || buffer.capacity() <= kept().capacity()) return;
     buffer.clear();
     kept() = std::move(buffer);
   }
-  // For bytes that several look at: the last of them keeps the buffer.
+  // Shares `bytes`. When the last reference is dropped, the buffer is kept for reuse.
   static std::shared_ptr<const std::string> lend(std::string buffer) {
     const auto lent = std::make_shared<Lent>(std::move(buffer));
     return {lent, &lent->bytes};

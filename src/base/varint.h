@@ -1,4 +1,4 @@
-// Protobuf's numbers of variable length: seven bits a byte, the lowest first; the highest bit says that more follow.
+// Protobuf varints: seven bits per byte, least significant first; the high bit means that more bytes follow.
 #pragma once
 
 #include <cstddef>
@@ -11,7 +11,7 @@ inline constexpr size_t kVarintBytesMax = 10;
 
 inline size_t varint_size(uint64_t value) { return static_cast<size_t>((63 - __builtin_clzll(value | 1)) / 7) + 1; }
 
-// Returns the place behind it. REQUIRES: room for varint_size(value) bytes.
+// Returns the position after the varint. REQUIRES: room for varint_size(value) bytes.
 inline char* put_varint(char* at, uint64_t value) {
   for (; value >= 0x80; value >>= 7) *at++ = static_cast<char>(value | 0x80);
   *at++ = static_cast<char>(value);
@@ -23,7 +23,7 @@ inline void append_varint(std::string& out, uint64_t value) {
   out.append(bytes, static_cast<size_t>(put_varint(bytes, value) - bytes));
 }
 
-// As take_varint, for numbers of more than a byte.
+// The slow path of take_varint, for more than one byte.
 [[gnu::noinline]] inline bool take_long_varint(const char** at, const char* end, uint64_t* value, size_t bytes_max) {
   uint64_t sum = 0;
   const char* from = *at;
@@ -39,8 +39,8 @@ inline void append_varint(std::string& out, uint64_t value) {
   return false;
 }
 
-// Takes the number at `*at`. False, and nothing has changed: it is cut off, or has more than `bytes_max` bytes. More bytes than
-// needed are as good as any; of ten, the bits beyond the 64th are lost.
+// Reads the varint at `*at` and advances. Returns false, changing nothing, if it is truncated or longer than `bytes_max`.
+// Non-minimal encodings are accepted, and bits beyond the 64th are dropped.
 inline bool take_varint(const char** at, const char* end, uint64_t* value, size_t bytes_max = kVarintBytesMax) {
   if (*at == end || static_cast<unsigned char>(**at) >= 0x80) return take_long_varint(at, end, value, bytes_max);
   *value = static_cast<unsigned char>(*(*at)++);

@@ -11,14 +11,15 @@
 namespace cli {
 namespace {
 
-// Go's spellings that CLI11 would read otherwise are marked before it reads them, and unmarked in what it returns: a word that
-// looks like a flag may be the value of the one before it.
-//   --name=        CLI11 would take the next word as the value     --name=<mark>
-//   -name          it knows only one letter after one dash         --<mark>name, a second name of the flag
-//   -n=value       it would keep the '='                           -n<mark>=value
+// Go spellings that CLI11 would misread get a marker before parsing. The marker is removed from the results, because a word
+// that looks like a flag may be the value of the previous flag.
 //
-// The mark is a byte that no word has which may be a flag or its value: CLI11 2.4 takes no control codes in names, and in a
-// value that is put, which is neither, there may be all bytes.
+// - `--name=` becomes `--name=<mark>`: CLI11 would take the next word as the value.
+// - `-name` becomes `--<mark>name`, an alias of the flag: CLI11 allows only one letter after a single dash.
+// - `-n=value` becomes `-n<mark>=value`: CLI11 would keep the '='.
+//
+// The marker is a byte that occurs in no word that could be a flag or a flag's value. CLI11 2.4 rejects control codes in names,
+// and the value of a put, which is a positional argument, may contain every byte.
 char choose_mark(std::span<const std::string> line) {
   constexpr int kHighest = 0xff, kLowest = 0x80;
   std::array<bool, kHighest + 1> taken{};
@@ -60,7 +61,7 @@ std::string value_text(std::string value, char mark) {
   return unmarked(std::move(value), mark);
 }
 
-// A word that begins as a flag does. CLI11 takes "---x" and "-5" for plain ones.
+// Whether a word starts like a flag. CLI11 treats "---x" and "-5" as positional arguments.
 bool looks_like_flag(std::string_view word) { return word.size() > 1 && word[0] == '-'; }
 
 class Reader : CLI::App {
@@ -79,7 +80,7 @@ class Reader : CLI::App {
       if (flag.shorthand != 0 && shorthands.insert(flag.shorthand).second) spellings += std::string(",-") + flag.shorthand;
       add(std::move(spellings), flag.is_boolean, i);
     }
-    // "-o=false" for a switch is read as "-o" and this one.
+    // For a boolean, "-o=false" is parsed as "-o" followed by this flag.
     if (dashes == Dashes::kPosix) add(std::string("-") + mark, false, Arguments::kNone);
   }
 
@@ -113,7 +114,7 @@ class Reader : CLI::App {
       if (flag != Arguments::kNone) {
         out.values.push_back({flag, std::move(text)});
       } else if (!out.values.empty()) {
-        out.values.back().text = text.substr(1);  // behind the '='
+        out.values.back().text = text.substr(1);  // after the '='
       }
     }
   }
@@ -123,12 +124,12 @@ class Reader : CLI::App {
     bool plain_only = false;
     for (size_t i = 0; i < missing_.size(); ++i) {
       const auto& [kind, text] = missing_[i];
-      const size_t place = line.size() - (missing_.size() - i);  // on the line, if all behind it is left over, too
+      const size_t place = line.size() - (missing_.size() - i);  // valid if all later words are left over, too
       std::string word = plain_only ? line[place] : looks_like_flag(text) ? unmarked(text, mark_) : text;
       if (!plain_only && kind == Kind::POSITIONAL_MARK) {
         plain_only = true;
       } else if (plain_only || (kind == Kind::NONE && !looks_like_flag(word))) {
-        // It is with prefix_command() from the first plain word on, and always behind "--".
+        // That is so after "--", and with prefix_command() from the first positional argument on.
         if (get_prefix_command() && !plain_only) out.first_plain = place;
         plain_only = plain_only || get_prefix_command();
         out.plain.push_back(std::move(word));
@@ -140,7 +141,7 @@ class Reader : CLI::App {
 
   const Dashes dashes_;
   const char mark_;
-  std::unordered_map<const CLI::Option*, size_t> flags_;  // to the number of the known flag
+  std::unordered_map<const CLI::Option*, size_t> flags_;  // to the index of the known flag
 };
 
 }  // namespace

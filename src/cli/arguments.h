@@ -1,6 +1,6 @@
-// Takes a command line apart: flags with their values, and plain arguments. CLI11 does the reading; arguments.cc alone includes
-// it, because its header is heavy. What a value means and how a mistake is worded belongs to flag_set.h (spf13/pflag) and
-// go_flag_set.h (Go's package flag). Pure; any thread.
+// Splits a command line into flags with their values and positional arguments. CLI11 does the parsing; only arguments.cc
+// includes it, because its header is slow to compile. The meaning of values and the error texts belong to flag_set.h
+// (spf13/pflag) and go_flag_set.h (Go's flag package). Pure; any thread.
 #pragma once
 
 #include <cstddef>
@@ -10,7 +10,7 @@
 
 namespace cli {
 
-// A flag that may stand on the line.
+// A flag that the command accepts.
 struct KnownFlag {
   std::string name;
   char shorthand = 0;
@@ -24,24 +24,24 @@ enum class Dashes {
 
 enum class PlainWords {
   kAnywhere,  // flags may follow them
-  kLast,      // the first one ends the flags
+  kLast,      // the first one ends flag parsing
 };
 
 struct Arguments {
   static constexpr size_t kNone = static_cast<size_t>(-1);
 
   struct Value {
-    size_t flag;  // which of the known flags
+    size_t flag;  // index into the known flags
     std::string text;
   };
-  std::vector<Value> values;       // in the order of the line; "true" for a switch alone
-  std::vector<std::string> plain;  // what is no flag, and all after "--"
-  size_t first_plain = kNone;      // where `plain` begins on the line; only with PlainWords::kLast, and not behind a "--"
-  std::string unknown;             // the first word that should be a flag and is none: "--foo=1", "-x", "---"
+  std::vector<Value> values;       // in command-line order; "true" for a boolean without a value
+  std::vector<std::string> plain;  // positional arguments, including everything after "--"
+  size_t first_plain = kNone;      // index of the first positional argument; only with PlainWords::kLast, and not after "--"
+  std::string unknown;             // the first unknown or malformed flag: "--foo=1", "-x", "---"
   bool lacks_value = false;        // the last word is a flag without its value
 };
 
-// Of two known flags with the same name or shorthand the first counts.
+// If two known flags have the same name or shorthand, the first wins.
 Arguments read_arguments(std::span<const KnownFlag> flags, std::span<const std::string> line, Dashes dashes, PlainWords plain);
 
 }  // namespace cli

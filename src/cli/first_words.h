@@ -1,4 +1,4 @@
-// What argv[1] of `etcd` may be, if it is no flag (main.cc).
+// The subcommands that argv[1] of `etcd` may name (see main.cc).
 #pragma once
 
 #include <string>

@@ -1,4 +1,4 @@
-// Commands of this group are named in full only: a prefix such as "t" goes on meaning the command that etcd's etcdctl has.
+// Commands in this group cannot be abbreviated, so a prefix such as "t" still selects the command that etcd's etcdctl selects.
 #pragma once
 
 namespace cli {

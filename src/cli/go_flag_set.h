@@ -1,5 +1,5 @@
-// The flags of a member as Go's flag package takes them: -f v, --f=v, booleans without a value, the last one counts, "--" and
-// the first plain word end the flags. CLI11 takes the line apart (arguments.h); the error texts are Go's. Pure; any thread.
+// Parses server flags like Go's flag package: -f v, --f=v, booleans without a value, the last occurrence wins, and "--" or the
+// first positional argument ends the flags. CLI11 splits the line (arguments.h); the error texts are Go's. Pure; any thread.
 #pragma once
 
 #include <functional>
@@ -16,8 +16,8 @@ namespace cli {
 
 struct GoFlag {
   std::string name;
-  bool is_boolean = false;  // may stand without a value
-  // Takes the value; an error is printed after `invalid value "v" for flag -name: `.
+  bool is_boolean = false;  // may appear without a value
+  // Stores the value. An error is printed after `invalid value "v" for flag -name: `.
   std::function<base::Status(std::string_view)> set;
 };
 
@@ -27,15 +27,15 @@ class GoFlagSet {
   struct Parsed {
     Outcome outcome = Outcome::kOk;
     std::string error;              // kError: Go's line, e.g. `flag provided but not defined: -x`
-    std::string unknown = {};       // kError: the name that is not defined, if that is the mistake
-    std::vector<std::string> rest;  // what came after the flags
+    std::string unknown = {};       // kError: the undefined flag's name, if that is the error
+    std::vector<std::string> rest;  // the arguments after the flags
   };
 
   // REQUIRES: the name is new.
   void add(GoFlag flag);
-  // Values are set in the order of the line, up to the first that does not fit.
+  // Sets values in command-line order and stops at the first invalid one.
   Parsed parse(std::span<const std::string> arguments);
-  // As from the command line, for values from elsewhere. REQUIRES: the flag exists.
+  // Sets a flag from another source, such as the environment. REQUIRES: the flag exists.
   base::Status set(std::string_view name, std::string_view value);
   bool has(std::string_view name) const { return flags_.contains(name); }
   bool is_set(std::string_view name) const { return set_.contains(name); }

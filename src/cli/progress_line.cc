@@ -7,7 +7,7 @@
 namespace cli {
 namespace {
 
-// It leaves the cursor at the line's begin: what is logged meanwhile writes over it.
+// Leaves the cursor at the start of the line, so that log output overwrites the progress text.
 constexpr std::string_view kEraseLine = "\r\x1b[K";
 constexpr auto kSilence = std::chrono::seconds(1);
 constexpr auto kInterval = std::chrono::milliseconds(200);

@@ -1,4 +1,4 @@
-// A line on the terminal that says how far long work is: for people who watch, never in a pipe or a file.
+// Shows the progress of long work on one terminal line. Writes nothing to a pipe or a file.
 #pragma once
 
 #include <asio.hpp>
@@ -14,25 +14,25 @@ namespace cli {
 
 class ProgressLine {
  public:
-  // `doing`: "restoring". `err` is what stderr is for the command; nothing is written to it unless that is a terminal.
+  // `doing` is a verb such as "restoring". `err` is the command's stderr; it is used only if that is a terminal.
   ProgressLine(std::ostream& err, std::string doing);
   // Erases the line.
   ~ProgressLine();
   ProgressLine(const ProgressLine&) = delete;
   ProgressLine& operator=(const ProgressLine&) = delete;
 
-  // To be handed to the work; must not outlive this. Empty when nobody watches.
+  // Returns a callback for the work, or an empty one without a terminal. It must not outlive this object.
   datadir::Progress progress();
   // "restoring 31 %"
   void show(uint64_t done, uint64_t total);
-  // "importing 1,250,000 keys", for work whose end is not known. Nothing in the first second.
+  // "importing 1,250,000 keys", for work of unknown size. Shows nothing during the first second.
   void count(uint64_t done, std::string_view what);
-  // "defragmenting 12 s", from now on, for work that tells nothing while `loop` runs.
+  // "defragmenting 12 s", updated while `loop` runs, for work that reports no progress.
   void count_seconds(asio::io_context& loop);
 
  private:
   using Clock = std::chrono::steady_clock;
-  // Whether it is time for the next count.
+  // Whether the line is due for an update.
   bool due();
   void draw(const std::string& how_far);
 

@@ -8,11 +8,11 @@ namespace cli {
 namespace {
 
 constexpr size_t kShortWord = 4;
-constexpr size_t kWordMax = 100;  // nobody mistypes a longer one
+constexpr size_t kWordMax = 100;  // longer words get no suggestion
 
 char lower_char(char c) { return static_cast<char>(std::tolower(static_cast<unsigned char>(c))); }
 
-// Two neighbours changed places, which is one slip and not two.
+// Whether two adjacent letters are swapped, which counts as one typo.
 bool swapped(std::string_view a, std::string_view b) {
   if (a.size() != b.size()) return false;
   const auto [at, other] = std::mismatch(a.begin(), a.end(), b.begin());
@@ -37,11 +37,11 @@ size_t edit_distance(std::string_view a, std::string_view b) {
 
 std::string closest(std::string_view word, std::span<const std::string> candidates) {
   if (word.empty() || word.size() > kWordMax) return {};
-  size_t best = word.size() <= kShortWord ? 2 : 3;  // one more than may be
+  size_t best = word.size() <= kShortWord ? 2 : 3;  // the limit plus one
   std::string found;
   for (const std::string& candidate : candidates) {
     const size_t edits = swapped(word, candidate) ? 1 : edit_distance(word, candidate);
-    if (edits < best && edits < word.size()) best = edits, found = candidate;  // something of it stays
+    if (edits < best && edits < word.size()) best = edits, found = candidate;  // part of the word must match
   }
   return found;
 }

@@ -1,4 +1,4 @@
-// The word that was probably meant. Pure.
+// "Did you mean" suggestions for mistyped words. Pure.
 #pragma once
 
 #include <cstddef>
@@ -9,10 +9,10 @@
 
 namespace cli {
 
-// Edits (a letter more, less or another) between two words, without regard to case. O(|a| |b|).
+// Case-insensitive Levenshtein distance. O(|a| |b|).
 size_t edit_distance(std::string_view a, std::string_view b);
 
-// The candidate with the fewest edits, if a slip of the finger explains them: two at most, one in short words. Else "".
+// The closest candidate within two edits (one for short words), or "" if there is none.
 std::string closest(std::string_view word, std::span<const std::string> candidates);
 
 }  // namespace cli

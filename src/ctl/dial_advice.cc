@@ -10,12 +10,12 @@ namespace ctl {
 namespace {
 
 struct Cause {
-  std::string_view words;   // of the error
-  std::string_view advice;  // in front of the endpoints
+  std::string_view words;   // text to look for in the error
+  std::string_view advice;  // printed before the endpoints
 };
 constexpr Cause kCauses[] = {
     {"connection refused", "nothing listens at"},
-    {"connect: no such file", "nothing listens at"},  // a unix socket whose member is gone
+    {"connect: no such file", "nothing listens at"},  // a unix socket that no longer exists
     {"looked like an HTTP/1.1 header", "no port for etcd's clients, perhaps the one for the other members:"},
     {"does not look like a TLS handshake", "no TLS there, write http:// and leave the certificates out:"},
     {"certificate signed by unknown authority", "--cacert has to name the authority of the certificate of"},

@@ -1,5 +1,6 @@
-// What a user can do when no endpoint could be reached. The client goes on trying, as etcdctl does: the member may just be
-// starting; so all that comes of a wrong port or scheme is "context deadline exceeded", with the cause deep in a log line.
+// Advice for the user when no endpoint is reachable. The client keeps retrying, as etcdctl does, because the member may be
+// starting. Without this advice a wrong port or scheme would show only as "context deadline exceeded", with the cause buried in
+// a log line.
 #pragma once
 
 #include <map>
@@ -11,13 +12,13 @@ namespace ctl {
 
 class DialAdvice {
  public:
-  // On a terminal the first failure of an endpoint is told at once.
+  // On a terminal, prints the first failure of each endpoint at once.
   void dialed(const std::string& endpoint, const base::Status& outcome);
-  // A line for each cause with its endpoints; empty if one was reached, or nothing is known about the causes.
+  // One line per cause, with its endpoints. Empty if an endpoint was reached or no cause is known.
   std::string text() const;
 
  private:
-  std::map<std::string, std::string> endpoints_;  // by advice, commas between them
+  std::map<std::string, std::string> endpoints_;  // advice -> comma-separated endpoints
   bool connected_ = false;
 };
 

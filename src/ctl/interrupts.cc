@@ -38,7 +38,7 @@ bool run_loop_for(asio::io_context& loop, base::Duration patience, const std::fu
 
 Status ask(asio::io_context& loop, client::Client& client, const Interrupts& interrupts, std::string_view method,
            const google::protobuf::MessageLite& request, client::Retry retry, google::protobuf::MessageLite& response) {
-  // The answer may come when nobody waits for it any more.
+  // Shared, because the response may arrive after this function has returned.
   const auto answer = std::make_shared<std::optional<Result<std::string>>>();
   client.unary(method, request.SerializeAsString(), retry, std::nullopt,
                [answer](Result<std::string> got) { *answer = std::move(got); });

@@ -1,4 +1,4 @@
-// For commands that run until they are interrupted: SIGINT and SIGTERM end their waits, not the process, so that they can clean
+// For commands that run until interrupted: SIGINT and SIGTERM end their waits instead of the process, so that they can clean
 // up.
 #pragma once
 
@@ -14,7 +14,7 @@ class Interrupts {
  public:
   explicit Interrupts(asio::io_context& loop) : signals_(loop, SIGINT, SIGTERM) { wait(); }
   bool came() const { return came_; }
-  // Runs for each one that comes.
+  // `callback` runs for each signal.
   void on_signal(std::function<void(int)> callback) { callback_ = std::move(callback); }
 
  private:
@@ -24,13 +24,13 @@ class Interrupts {
   bool came_ = false;
 };
 
-// Runs the loop until `done` says so.
+// Runs the loop until `done` returns true.
 void run_loop(asio::io_context& loop, const std::function<bool()>& done);
-// The same, but not for longer than `patience`. False: that was over first. For calls beside which we read or write what may
-// stand still for minutes, a pipe: a deadline of their own would pass meanwhile, though the answer has come.
+// The same with a timeout; returns false when it expires. Use it for calls that are in flight while we block on a pipe: an
+// ordinary deadline would expire meanwhile, even though the response has arrived.
 bool run_loop_for(asio::io_context& loop, base::Duration patience, const std::function<bool()>& done);
 
-// As Client::call, without a time limit; an interrupt ends it with kCancelled.
+// Like Client::call, but without a deadline. An interrupt ends it with kCancelled.
 base::Status ask(asio::io_context& loop, client::Client& client, const Interrupts& interrupts, std::string_view method,
                  const google::protobuf::MessageLite& request, client::Retry retry, google::protobuf::MessageLite& response);
 

@@ -1,4 +1,4 @@
-// Sockets on their way to be connected: TCP, to the first address of a name that answers, and unix.
+// Connects sockets: unix, and TCP to the first address of a host name that answers.
 #include <netinet/in.h>
 #include <sys/socket.h>
 #include <sys/un.h>
@@ -23,7 +23,7 @@ using base::Status;
 
 namespace {
 
-constexpr auto kNextAddressDelay = std::chrono::milliseconds(300);  // Go's
+constexpr auto kNextAddressDelay = std::chrono::milliseconds(300);  // as in Go
 
 struct Target {
   sockaddr_storage address{};
@@ -35,7 +35,7 @@ struct Target {
 
 using Descriptor = asio::posix::basic_stream_descriptor<asio::io_context::executor_type>;
 
-// Ends the wait for the descriptor when the deadline passes before this goes.
+// Cancels the wait on a descriptor if the deadline passes before this object is destroyed.
 class Watchdog {
  public:
   Watchdog(asio::io_context& loop, base::Instant deadline, Descriptor* waiting)
@@ -58,7 +58,7 @@ Status dial_error(const Target& target, const char* call, int why) {
   return Status(ours ? Code::kResourceExhausted : Code::kUnavailable, target.text + ": " + call + ": " + errno_text(why));
 }
 
-// `waits`, if not null, holds the descriptor while the kernel connects: who cancels it ends the try.
+// If not null, `waits` holds the descriptor while the kernel connects, so that the caller can cancel the attempt.
 asio::awaitable<Result<Socket>> dial(asio::io_context& loop, Target target, base::Instant deadline,
                                      Descriptor** waits = nullptr) {
   Socket socket(::socket(target.address.ss_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0));
@@ -88,7 +88,7 @@ asio::awaitable<Result<Socket>> dial(asio::io_context& loop, Target target, base
   co_return std::move(socket);
 }
 
-// The peer's address as its stream tells it.
+// The peer's address, as Stream::peer() reports it.
 std::string peer_text(int fd) {
   sockaddr_storage address{};
   socklen_t size = sizeof address;
@@ -116,8 +116,8 @@ Target target_of(const asio::ip::tcp::endpoint& endpoint, const asio::ip::addres
   return target;
 }
 
-// One name, several addresses: a dead one must not use up the time of the others. Each is tried when the one before it has
-// failed, or has said nothing for kNextAddressDelay; the first that answers wins. (RFC 8305)
+// Happy Eyeballs (RFC 8305): a dead address must not use up the time of the others. The next address is tried when the previous
+// one fails or stays silent for kNextAddressDelay. The first connection wins.
 struct Race {
   explicit Race(asio::io_context& loop) : changed(loop), delay(loop) {}
   struct Try {
@@ -147,7 +147,7 @@ asio::awaitable<void> compete(std::shared_ptr<Race> race, asio::io_context& loop
   race->changed.notify();
 }
 
-// Errors are those of the first address, as Go tells them.
+// On failure, returns the error of the first address, as Go does.
 asio::awaitable<Result<Socket>> dial_any(asio::io_context& loop, std::vector<Target> targets, base::Instant deadline) {
   const auto race = std::make_shared<Race>(loop);
   race->tries.resize(targets.size());

@@ -1,5 +1,5 @@
-// For commands whose work blocks and leaves something behind when it is killed: the first SIGINT, SIGTERM or SIGHUP only runs
-// `stop`, on a thread of its own, which makes the work end with an error; the next one ends the process.
+// For blocking commands that would leave files behind if killed. The first SIGINT, SIGTERM or SIGHUP runs `stop` on a separate
+// thread, which makes the work fail cleanly. A second signal terminates the process.
 #pragma once
 
 #include <asio.hpp>

@@ -14,10 +14,10 @@ ReadinessProbe::~ReadinessProbe() {
   if (set_ >= 0) ::close(set_);
 }
 
-// What fails is not seen, and waits for the end of the turn.
+// If this fails, the socket is not probed and waits for the end of the turn.
 void ReadinessProbe::add(int fd) {
   epoll_event event{};
-  event.events = EPOLLIN | EPOLLET;  // Once for what comes: somebody may not want to read it yet.
+  event.events = EPOLLIN | EPOLLET;  // Edge-triggered, because the owner may not want to read the data yet.
   (void)::epoll_ctl(set_, EPOLL_CTL_ADD, fd, &event);
 }
 

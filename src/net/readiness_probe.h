@@ -1,7 +1,7 @@
-// Whether somebody waits for a loop that is busy: a second epoll set of its sockets, which is asked without waiting. Work that
-// may take a while asks now and then, and ends its turn early; the loop then reads the socket, as always.
+// Lets long work check whether a socket is waiting: a second epoll set of the loop's sockets, polled without blocking. The work
+// probes it periodically and ends its turn early, and the loop then reads the socket as usual.
 //
-// Sockets whose requests are such work themselves are left out (Stream::set_patient). Owner: the loop's thread.
+// Sockets that cause such work themselves are excluded (Stream::set_patient). Owner: the loop's thread.
 #pragma once
 
 #include <asio.hpp>
@@ -17,10 +17,10 @@ class ReadinessProbe final : public asio::execution_context::service {
   explicit ReadinessProbe(asio::execution_context& loop);
   ~ReadinessProbe() override;
 
-  // A socket that is closed is removed by that.
+  // Closing a socket also removes it.
   void add(int fd);
   void remove(int fd);
-  // Something came on one of them since the last glance, and is not read yet. A system call of 0.2 us.
+  // Whether unread data has arrived on a socket since the last call. Costs one system call of 0.2 us.
   bool any_readable();
 
  private:

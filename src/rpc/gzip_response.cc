@@ -7,7 +7,7 @@
 namespace rpc {
 namespace {
 
-// "gzip;q=0" takes none; other weights do not matter, since there is nothing else to choose from.
+// "gzip;q=0" refuses gzip. Other weights do not matter, since we offer no other encoding.
 bool takes_gzip(std::string_view accepted) {
   for (const std::string_view choice : base::split(accepted, ',')) {
     const size_t end = choice.find(';');

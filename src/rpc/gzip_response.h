@@ -1,11 +1,11 @@
-// Pages that monitors read again and again go as gzip to who takes it: a tenth of the bytes.
+// Compresses pages that monitoring scrapes, to about a tenth of their size, for clients that accept gzip.
 #pragma once
 
 #include "rpc/server.h"
 
 namespace rpc {
 
-// `response` as it is, or with its body packed if the request's Accept-Encoding names gzip. Costs a pass over the body.
+// Returns `response`, with its body compressed if the request's Accept-Encoding includes gzip. O(body).
 HttpResponse packed_for(const HttpRequest& request, HttpResponse response);
 
 }  // namespace rpc

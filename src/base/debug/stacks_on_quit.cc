@@ -18,15 +18,15 @@ namespace {
 
 constexpr int kQuitCode = 2;
 constexpr int kFramesMax = 64;
-constexpr int kPatienceMs = 100;  // for a thread to tell its stack
+constexpr int kPatienceMs = 100;  // how long a thread may take to print its stack
 
-int told[2] = {-1, -1};  // a pipe: a byte for each thread that has told its stack
+int told[2] = {-1, -1};  // a pipe; each thread writes a byte when it has printed its stack
 
 pid_t self() { return static_cast<pid_t>(syscall(SYS_gettid)); }
 
 void say(std::string_view text) { (void)!write(STDERR_FILENO, text.data(), text.size()); }
 
-// Places in this program are told as offsets: it does not export its names.
+// Addresses inside this program are printed as offsets, because it exports no symbols.
 void say_own_stack() {
   void* frames[kFramesMax];
   backtrace_symbols_fd(frames, backtrace(frames, kFramesMax), STDERR_FILENO);
@@ -42,7 +42,7 @@ extern "C" void tell_own_stack(int) {
 // `folder`: /proc/self/task.
 void say_name(int folder, std::string_view thread) {
   constexpr std::string_view kComm = "/comm";
-  char path[32] = {}, name[32];  // A thread's number has ten digits at most.
+  char path[32] = {}, name[32];  // A thread id has at most ten digits.
   std::copy(kComm.begin(), kComm.end(), std::copy(thread.begin(), thread.end(), path));
   const int file = openat(folder, path, O_RDONLY | O_CLOEXEC);
   const ssize_t size = file < 0 ? 0 : read(file, name, sizeof name);
@@ -90,7 +90,7 @@ extern "C" void tell_all_stacks(int) {
 
 void tell_stacks_on_quit() {
   void* frame = nullptr;
-  (void)backtrace(&frame, 1);  // Loads what it needs now: not allowed in a signal handler.
+  (void)backtrace(&frame, 1);  // The first call loads libgcc, which a signal handler must not do.
   struct sigaction action{};
   action.sa_handler = tell_all_stacks;
   (void)sigaction(SIGQUIT, &action, nullptr);

@@ -1,10 +1,10 @@
-// What SIGQUIT does to this process: the stacks of all threads on stderr, then the end with exit code 2, as it is with Go
-// programs. It is how people look at a process that hangs, so nothing here takes a lock or asks for memory.
+// SIGQUIT prints the stacks of all threads to stderr and exits with code 2, as in a Go program. Operators use it on a hung
+// process, so nothing here takes a lock or allocates.
 #pragma once
 
 namespace base {
 
-// From now on, also where the signal was ignored. For main(), before there are threads.
+// Installs the handler, even if the signal was ignored. Call from main() before any thread starts.
 void tell_stacks_on_quit();
 
 }  // namespace base

@@ -1,5 +1,5 @@
-// The shortest path that means the same: no double slashes, "." and "..", no slash at the end; "/" for none. Nothing leads
-// above the root. As Go's path.Clean of "/" + path.
+// Normalizes a path like Go's path.Clean("/" + path): removes double slashes, ".", ".." and a trailing slash. An empty path
+// becomes "/", and ".." never leaves the root.
 #pragma once
 
 #include <string>

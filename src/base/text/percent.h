@@ -1,4 +1,4 @@
-// Bytes as URLs and forms hold them: letters, digits, "-_.~" and `also_plain` as they are, the rest as %XX.
+// Percent-encoding for URLs and forms: letters, digits, "-_.~" and `also_plain` stay, and other bytes become %XX.
 #pragma once
 
 #include <optional>
@@ -26,7 +26,7 @@ inline std::string percent_encoded(std::string_view text, std::string_view also_
   return out;
 }
 
-// The way back. What is no %XX stays as it is.
+// Decodes %XX. A malformed escape is kept unchanged.
 inline std::string percent_decoded(std::string_view text) {
   std::string out;
   for (size_t i = 0; i < text.size(); ++i) {

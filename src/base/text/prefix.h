@@ -1,4 +1,4 @@
-// Where the keys end that begin with a prefix.
+// The end of the key range of a prefix.
 #pragma once
 
 #include <string>
@@ -6,7 +6,7 @@
 
 namespace base {
 
-// The first key behind all that begin with `prefix`; empty: there is none.
+// The smallest key greater than all keys with `prefix`, or empty if there is none.
 inline std::string end_of_prefix(std::string_view prefix) {
   const size_t last = prefix.find_last_not_of('\xff');
   std::string end(prefix.substr(0, last == std::string_view::npos ? 0 : last + 1));

@@ -1,4 +1,4 @@
-// A text without the white space at both ends.
+// Strips white space from both ends of a string.
 #pragma once
 
 #include <string_view>

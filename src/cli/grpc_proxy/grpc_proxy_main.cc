@@ -115,7 +115,7 @@ int grpc_proxy_main(int argc, char** argv) {
   const Executed executed = execute(*root, {command_line.begin() + 1, command_line.end()}, terminal);
   std::cout.flush();
   base::log::flush();
-  if (executed.usage_error) std::cerr << executed.exit.error;  // once more, as etcd
+  if (executed.usage_error) std::cerr << executed.exit.error;  // etcd prints it twice, too
   return executed.exit.code;
 }
 

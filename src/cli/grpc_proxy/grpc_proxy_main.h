@@ -26,9 +26,9 @@ struct Options {
   int64_t send_bytes_max = 1536 << 10, receive_bytes_max = 0x7fffffff;
   base::Duration keepalive_min_time = std::chrono::seconds(5), keepalive_interval = std::chrono::hours(2),
                  keepalive_timeout = std::chrono::seconds(20);
-  std::string cert, key, cacert;  // towards members
+  std::string cert, key, cacert;  // for connections to members
   bool insecure_skip_tls_verify = false;
-  std::string cert_file, key_file, trusted_ca_file, client_crl_file;  // towards clients
+  std::string cert_file, key_file, trusted_ca_file, client_crl_file;  // for connections from clients
   std::vector<std::string> cipher_suites;
   bool auto_tls = false;
   uint64_t self_signed_cert_validity = 1;
@@ -39,14 +39,14 @@ struct Options {
   uint64_t concurrent_streams_max = 0xffffffff;
 };
 
-// What is wrong with them, in etcd's words; empty: nothing.
+// Validates the options. Returns etcd's error text, or empty if they are valid.
 std::string check(const Options& options);
-// Until a signal ends it; the exit code.
+// Runs until a signal arrives and returns the exit code.
 int run(const Options& options, const std::vector<std::string>& command_line);
 
 }  // namespace grpc_proxy
 
-// argv as etcd was given it: argv[1] is "grpc-proxy".
+// Takes the original argv, in which argv[1] is "grpc-proxy".
 int grpc_proxy_main(int argc, char** argv);
 
 }  // namespace cli

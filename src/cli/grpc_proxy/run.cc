@@ -1,5 +1,5 @@
-// The proxy as a process, in etcd's order: certificates, the port, the way to the members, serving.
-// Source of behaviour: etcd server/etcdmain/grpc_proxy.go.
+// Runs the proxy process. It starts in etcd's order: certificates, listener, connection to the members, serving. Source of
+// behaviour: etcd server/etcdmain/grpc_proxy.go.
 #include <cstdio>
 
 #include "base/log.h"
@@ -52,9 +52,9 @@ class Process {
   base::RealClock clock_;
   asio::io_context loop_{1};
   web::Profiles profiles_;
-  std::shared_ptr<net::TlsPolicy> tls_;  // towards clients; null: none
-  std::string metrics_url_;              // a member's; empty: none can be asked
-  peer::DialOptions dialling_;           // for that
+  std::shared_ptr<net::TlsPolicy> tls_;  // for clients; null without TLS
+  std::string metrics_url_;              // of a member; empty if none is available
+  peer::DialOptions dialling_;           // for metrics_url_
   std::unique_ptr<proxy::grpc::Proxy> proxy_;
   std::unique_ptr<rpc::Server> server_;
   int stopped_by_ = 0;
@@ -113,7 +113,7 @@ Status Process::find_members(proxy::grpc::Config& config) {
   files.key = options_.key;
   files.trusted_ca = options_.cacert;
   files.insecure_skip_verify = options_.insecure_skip_tls_verify;
-  files.no_common_name = true;  // Members would take every client for the user that the certificate names.
+  files.no_common_name = true;  // Otherwise members would treat every client as the user named in the certificate.
   Result<std::shared_ptr<net::TlsPolicy>> tls = client::open_tls(files, endpoints.front());
   if (!tls.ok()) return tls.status();
   if (*tls != nullptr && options_.insecure_skip_tls_verify) {
@@ -131,7 +131,7 @@ Status Process::find_members(proxy::grpc::Config& config) {
   if (!policy.ok()) return policy.status();
   dialling_.tls = std::move(*policy);
   const std::vector<std::string> urls = client::with_scheme(endpoints, *tls != nullptr);
-  metrics_url_ = urls[static_cast<uint64_t>(clock_.unix_ns()) / 1000 % urls.size()];  // proxies share the work
+  metrics_url_ = urls[static_cast<uint64_t>(clock_.unix_ns()) / 1000 % urls.size()];  // spreads proxies over the members
   if (metrics_url_.find("://") == std::string::npos && !metrics_url_.starts_with("unix"))
     metrics_url_ = "http://" + metrics_url_;
 

@@ -20,10 +20,10 @@ namespace {
 
 constexpr size_t kIndentLevelsMax = 20;  // deeper levels are not indented further
 constexpr size_t kHexLineBytes = 32;
-constexpr size_t kCompareCellsMax = 4 << 20;  // lines times lines; larger texts are replaced as a whole
+constexpr size_t kCompareCellsMax = 4 << 20;  // product of the line counts; larger texts are shown as replaced entirely
 constexpr size_t kContextLines = 2;
 
-// JSON with a line for each member. Its numbers and texts stay as they were written. REQUIRES: it is valid.
+// Pretty-prints JSON with one member per line, keeping the spelling of numbers and strings. REQUIRES: valid JSON.
 std::string indented(std::string_view json) {
   constexpr std::string_view kSpace = " \t\r\n";
   std::string out;
@@ -60,7 +60,7 @@ std::string indented(std::string_view json) {
   return out;
 }
 
-// The numbers and values of the fields of what Kubernetes stores as protobuf; empty if it is something else.
+// Lists the field numbers and values of a Kubernetes protobuf object. Empty for any other value.
 std::string kubernetes_fields(std::string_view value) {
   constexpr std::string_view kMark("k8s\0", 4);
   google::protobuf::UnknownFieldSet fields;
@@ -76,13 +76,13 @@ bool is_json(std::string_view value) {
   return !text.empty() && (text[0] == '{' || text[0] == '[') && nlohmann::json::accept(text);
 }
 
-// For each line of `before` and `after`, in the order of a reader: ' ' both have it, '-' or '+' one has it.
+// One line of a diff: ' ' if both sides have it, '-' if only `before` has it, '+' if only `after` has it.
 struct Step {
   char kind;
   const std::string* line;
 };
 
-// The longest common sequence, by dynamic programming over what remains when equal ends are left out.
+// Computes the longest common subsequence by dynamic programming, after trimming the common prefix and suffix.
 std::vector<Step> steps(const std::vector<std::string>& before, const std::vector<std::string>& after) {
   size_t head = 0, tail = 0;
   const size_t least = std::min(before.size(), after.size());
@@ -93,7 +93,7 @@ std::vector<Step> steps(const std::vector<std::string>& before, const std::vecto
   for (size_t i = 0; i < head; ++i) out.push_back({' ', &before[i]});
   size_t row = 0, column = 0;
   if (rows > 0 && columns > 0 && rows <= kCompareCellsMax / columns) {
-    // common[i * width + j]: how many lines the parts behind i and j have in common.
+    // common[i * width + j] is the length of the longest common subsequence of the suffixes from i and j.
     const size_t width = columns + 1;
     std::vector<uint32_t> common((rows + 1) * width, 0);
     for (size_t i = rows; i-- > 0;) {

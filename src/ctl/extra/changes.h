@@ -1,4 +1,4 @@
-// Values as people read them, and what changed between two of them, line by line. Pure, but for the look at the terminal.
+// Formats values for reading, and diffs two values line by line. Pure, except for the terminal check.
 #pragma once
 
 #include <string>
@@ -11,18 +11,18 @@ namespace ctl {
 
 using cli::Terminal;
 
-// The lines of a text; JSON objects and lists with a line for each member; the numbered fields of what Kubernetes stores; other
-// bytes in hexadecimal, 32 a line.
+// Splits a value into lines: text as it is, JSON with one member per line, a Kubernetes object as numbered fields, and other
+// bytes in hexadecimal, 32 per line.
 std::vector<std::string> readable_lines(std::string_view value);
 
-// Lines of `after` with "+ " in front, those that only `before` has with "- ", and two lines around them; "..." stands for the
-// rest. None if nothing changed.
+// A diff with "+ " and "- " prefixes and two lines of context; "..." replaces the other lines. Empty if nothing changed.
 std::vector<std::string> changed_lines(const std::vector<std::string>& before, const std::vector<std::string>& after);
 
-// Whether stdout is a terminal of somebody who has not asked for no colours (NO_COLOR).
+// Whether stdout is a terminal and NO_COLOR is not set.
 bool wants_colours(const Terminal& terminal);
 
-// A line with the title and then what changed, indented. Null: there is no value. With colours, green is new and red is gone.
+// The title, followed by the indented diff. A null value means that the key is absent. With colours, additions are green and
+// removals red.
 std::string change_text(std::string_view title, const std::string* before, const std::string* after, bool colours);
 // The same as a line of JSON: {"key":...,"before":...,"after":...}
 std::string change_json(std::string_view key, const std::string* before, const std::string* after);

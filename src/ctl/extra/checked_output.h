@@ -1,4 +1,4 @@
-// Whoever saves what a command prints must learn that it is not all there. etcd's own commands do not tell; ours do.
+// Our own commands fail if their output could not be written completely. etcd's commands do not check that.
 #pragma once
 
 #include <ostream>
@@ -8,7 +8,7 @@
 
 namespace ctl {
 
-// `exit`, unless the command succeeded and its output is lost.
+// Returns `exit`, or an error if the command succeeded but writing its output failed.
 inline cli::Exit told_all(const cli::Invocation& invocation, cli::Exit exit) {
   const bool lost = !invocation.terminal.out.flush();
   if (!lost || exit.code != cli::kExitOk || invocation.command.group != cli::kFullNamesGroup) return exit;

@@ -14,7 +14,7 @@ using client::set_prefix;
 
 namespace {
 
-// Keys asked for at a time. Some servers load the values of a page even where only keys are wanted.
+// Page size in keys. Some servers load the values of a page even for a keys-only request.
 constexpr int64_t kWalkKeysMax = 512, kWalkKeysMin = 32;
 
 }  // namespace
@@ -31,7 +31,7 @@ Status walk_folders(const WalkOptions& options, const AskRange& ask, const std::
   set_prefix(options.prefix, request);
   request.set_keys_only(!options.sizes);
   int64_t limit = kWalkKeysMin;
-  std::optional<FolderEntry> open;  // the folder of the last key: more of it may follow
+  std::optional<FolderEntry> open;  // the folder of the last key, which may continue
   const auto close = [&] {
     Status status;
     if (open) status = visit(std::move(*open));
@@ -62,7 +62,7 @@ Status walk_folders(const WalkOptions& options, const AskRange& ask, const std::
     if (options.sizes) limit = keys_a_page(page, limit);
     request.set_key(page.kvs().rbegin()->key() + '\0');
     if (!open || options.sizes) continue;
-    // The page ended inside a folder: its keys are counted by the server, and the next page begins behind it.
+    // The page ended inside a folder. Let the server count its keys, and start the next page after it.
     etcdserverpb::RangeRequest count;
     set_prefix(open->name, count);
     count.set_count_only(true);

@@ -1,5 +1,5 @@
-// Goes through keys as if each "/" ended the name of a folder. A folder at the wanted depth is skipped: whatever lies below it
-// costs two requests. Plain Range requests, so any etcd 3 will do.
+// Walks keys as a tree in which "/" ends a folder name. A folder at the requested depth is skipped at a cost of two requests,
+// whatever it holds. Uses only Range requests, so it works with any etcd 3.
 #pragma once
 
 #include <cstdint>
@@ -15,11 +15,11 @@ namespace ctl {
 
 using AskRange = std::function<base::Status(const etcdserverpb::RangeRequest&, etcdserverpb::RangeResponse&)>;
 
-// Each request gets --command-timeout. All given must outlive the function.
+// Each request gets --command-timeout. The arguments must outlive the returned function.
 AskRange ask_range(Connection& connection, const Setup& setup);
 
 struct FolderEntry {
-  std::string name;  // from the key's first byte on; a folder's ends with "/"
+  std::string name;  // the full path; a folder's ends with "/"
   bool is_folder = false;
   uint64_t keys = 0;
   uint64_t bytes = 0;  // of keys and values, if asked for
@@ -31,8 +31,8 @@ struct WalkOptions {
   bool sizes = false;  // reads every value, so nothing is skipped
 };
 
-// Calls `visit` for each entry in the order of their names; an error of its own ends the walk. Each request sees the keys as
-// they are then: changes meanwhile may or may not be seen.
+// Calls `visit` for each entry in name order; an error from it ends the walk. Each request reads the current revision, so
+// concurrent changes may or may not be seen.
 base::Status walk_folders(const WalkOptions& options, const AskRange& ask,
                           const std::function<base::Status(FolderEntry)>& visit);
 

@@ -59,7 +59,7 @@ asio::awaitable<void> KeyEvents::take(std::optional<client::WatchUpdate> update)
   if (client::is_progress(response) && response.header().revision() >= to_) end(Status());
 }
 
-// Again and again: a server does not answer before the watch has caught up.
+// Repeats the request, because a server ignores it until the watch has caught up.
 asio::awaitable<void> KeyEvents::ask_progress() {
   asio::steady_timer timer(connection_.loop);
   while (!ended_) {

@@ -1,5 +1,4 @@
-// What happened to keys between two revisions, as far as the cluster remembers, read by a watch. Owner: the loop of the
-// connection.
+// Reads the events between two revisions through a watch, as far as they are not compacted. Owner: the connection's loop.
 #pragma once
 
 #include <functional>
@@ -12,18 +11,18 @@ namespace ctl {
 
 class KeyEvents {
  public:
-  // Reading coroutines may be in the middle of something afterwards: this and the connection must live until the process ends,
-  // and it must end without destructors. `patience`: for a server that says nothing.
+  // Coroutines may still be suspended after a read, so this object and the connection must live until the process exits without
+  // running destructors. `patience` is the timeout for a silent server.
   KeyEvents(Connection& connection, base::Duration patience)
       : connection_(connection), patience_(patience), watcher_(*connection.client, connection.loop) {}
 
-  // Calls `visit` for each event from revision `from` to `to`, in order, each with the pair as it was before; its own error
-  // ends the reading. `range_end` as in a WatchCreateRequest. REQUIRES: 0 < from, `to` is not in the future, and it was not
-  // called before: a server never tells how far a stream is on which a watch was refused. kOutOfRange: older ones than
-  // compacted() are forgotten. kDeadlineExceeded: the server has fallen silent, or never tells, as etcd's own grpc-proxy.
+  // Calls `visit` in order for each event from revision `from` to `to`, each with its previous key-value; an error from it ends
+  // the read. `range_end` is as in a WatchCreateRequest. REQUIRES: 0 < from, `to` is not in the future, and this is the first
+  // call, because a server sends no progress on a stream where a watch was refused. kOutOfRange: revisions before compacted()
+  // are gone. kDeadlineExceeded: the server went silent or never sends progress, like etcd's grpc-proxy.
   base::Status read(const std::string& key, const std::string& range_end, int64_t from, int64_t to,
                     std::function<base::Status(const mvccpb::Event&)> visit);
-  // The oldest revision that can be read; 0: not known.
+  // The oldest readable revision, or 0 if unknown.
   int64_t compacted() const { return compacted_; }
 
  private:

@@ -13,8 +13,8 @@ using client::set_prefix;
 
 namespace {
 
-// Few keys first: their values may be large. A server written in Go counts all keys behind a page for each page, so few large
-// ones are better than many small ones.
+// Start with a small page, since values may be large. A Go server counts all remaining keys for every page, so a few large
+// pages are cheaper than many small ones.
 constexpr int64_t kPageKeysMax = 20'000, kPageKeysFirst = 64;
 
 }  // namespace
@@ -31,7 +31,7 @@ void KeyPages::ask() {
   connection_.client->unary("/etcdserverpb.KV/Range", request_.SerializeAsString(), client::Retry::kRead, std::nullopt,
                             [answer = answer_](Result<std::string> got) { *answer = std::move(got); });
   if (connection_.loop.stopped()) connection_.loop.restart();
-  connection_.loop.poll();  // sends it
+  connection_.loop.poll();  // sends the request
 }
 
 Status KeyPages::next(etcdserverpb::RangeResponse& page) {

@@ -1,5 +1,5 @@
-// Reads all keys that begin with a prefix page by page, as of one revision, by plain Range requests. While a page is worked on
-// the next one is on its way. Owner: the loop of the connection.
+// Reads all keys with a prefix in pages, at one revision, using Range requests. The next page is prefetched while the caller
+// works on the current one. Owner: the connection's loop.
 #pragma once
 
 #include <memory>
@@ -13,11 +13,11 @@ namespace ctl {
 
 class KeyPages {
  public:
-  // `revision` 0: as things are when the first page is read. `connection` must outlive this.
+  // `revision` 0 means the revision at which the first page is read. `connection` must outlive this object.
   KeyPages(Connection& connection, base::Duration page_timeout, const std::string& prefix, int64_t revision);
-  // Replaces `page`; one without keys is the end.
+  // Replaces `page` with the next one. An empty page marks the end.
   base::Status next(etcdserverpb::RangeResponse& page);
-  // What the pages show; 0 before the first.
+  // The revision of the pages, or 0 before the first.
   int64_t revision() const { return request_.revision(); }
 
  private:
@@ -27,7 +27,7 @@ class KeyPages {
   Connection& connection_;
   const base::Duration page_timeout_;
   etcdserverpb::RangeRequest request_;
-  std::shared_ptr<Answer> answer_;  // null: nothing was asked
+  std::shared_ptr<Answer> answer_;  // null: no request is in flight
   bool ended_ = false;
 };
 

@@ -12,13 +12,13 @@ namespace {
 using cli::formatted;
 using cli::hex_escaped;
 
-// Control codes, ends of lines that only Unicode knows, and marks that turn the direction of writing.
+// Control codes, Unicode line separators and bidirectional marks.
 bool is_control(uint32_t rune) {
   return rune < 0x20 || (rune >= 0x7f && rune < 0xa0) || rune == 0x200e || rune == 0x200f ||
          (rune >= 0x2028 && rune <= 0x202e) || (rune >= 0x2066 && rune <= 0x2069) || rune == 0x61c || rune == 0xfeff;
 }
 
-// How many bytes at the front stand for themselves in JSON and on a terminal, seen byte by byte: letters, digits, most signs.
+// The length of the ASCII prefix that needs no escaping in JSON or on a terminal.
 size_t plain_bytes(std::string_view text) {
   const auto plain = [](char c) { return c >= 0x20 && c < 0x7f && c != '"' && c != '\\'; };
   return static_cast<size_t>(std::find_if_not(text.begin(), text.end(), plain) - text.begin());

@@ -1,5 +1,4 @@
-// Users' bytes for people and for JSON: control codes never reach a terminal raw, bytes that are no text are not guessed at.
-// Pure.
+// Escapes user data for terminals and JSON. Control codes never reach a terminal, and binary data is never shown as text. Pure.
 #pragma once
 
 #include <string>
@@ -7,17 +6,17 @@
 
 namespace ctl {
 
-// Whether all of it is valid UTF-8. Control codes are text.
+// Whether `bytes` is valid UTF-8. Control codes count as text.
 bool is_text(std::string_view bytes);
 
-// One line for a terminal: what would move the cursor, change the direction of writing or is no text becomes \n, \x1b or
-// \u202e, and a backslash is doubled.
+// Escapes a name into one terminal line. Control codes, bidirectional marks and invalid UTF-8 become \x1b, \u202e and the like,
+// and a backslash is doubled.
 std::string shown_name(std::string_view bytes);
-// The same for the text of a value, which keeps its backslashes and tabs. REQUIRES: no end of line in it that should stay one.
+// The same for one line of a value, but backslashes and tabs are kept. A newline in it is escaped.
 std::string shown_line(std::string_view text);
 
-// Appends a member of a JSON object: `"key":"text"`, or `"key_base64":"AP8="` for bytes that are no UTF-8. The text is readable
-// but for control codes, which are escaped.
+// Appends a JSON member: `"key":"text"`, or `"key_base64":"AP8="` if the bytes are not UTF-8. Only control codes, quotes and
+// backslashes are escaped.
 void append_json_bytes(std::string& json, std::string_view name, std::string_view bytes);
 
 }  // namespace ctl

@@ -1,4 +1,4 @@
-// A temporary folder that only we can read.
+// A temporary folder that only the current user can read.
 #pragma once
 
 #include <string>
@@ -11,18 +11,18 @@ namespace ctl {
 class ScratchFolder {
  public:
   ScratchFolder() = default;
-  // Removes it with all that is in it, unless it is kept.
+  // Removes the folder and its contents, unless it was marked to be kept.
   ~ScratchFolder();
   ScratchFolder(const ScratchFolder&) = delete;
   ScratchFolder& operator=(const ScratchFolder&) = delete;
 
-  // Once. `command` becomes a part of its name.
+  // Creates the folder, with `command` in its name. Call once.
   base::Status make(std::string_view command);
   void keep() { kept_ = true; }
   const std::string& path() const { return path_; }
 
  private:
-  std::string path_;  // empty: it is not there
+  std::string path_;  // empty until it is created
   bool kept_ = false;
 };
 

@@ -24,7 +24,7 @@ using base::Status;
 using storage::Bucket;
 using storage::bolt::Reader;
 
-// Two hashes of a key: no two keys share both.
+// Two hashes of a key, which together make a collision negligible.
 using KeyHash = std::pair<uint64_t, uint64_t>;
 KeyHash hash_of(std::string_view key) { return {absl::HashOf(1, key), absl::HashOf(2, key)}; }
 
@@ -44,7 +44,7 @@ Status check_file(io::Disk& disk, const std::string& path) {
   return datadir::check_digest(**file, *size, !datadir::has_digest(*size), nullptr);
 }
 
-// Each revision of a key, the oldest first. `pair` of a tombstone has the key alone.
+// Visits every revision row, oldest first. For a tombstone, `pair` has only the key.
 Status each_row(Reader& rows, const std::function<Status(mvcc::ParsedRowKey, mvccpb::KeyValue)>& visit) {
   const std::string_view bucket = storage::bucket_name(Bucket::kKey);
   rows.skip_to(bucket);

@@ -1,4 +1,4 @@
-// The keys of a snapshot file, for `import`: of any etcd 3 or ours, or a database that a stopped member of real etcd left.
+// Reads the keys of a snapshot file for `import`. It accepts snapshots of any etcd 3, and the database of a stopped Go member.
 // Blocking.
 #pragma once
 
@@ -11,12 +11,12 @@
 
 namespace ctl {
 
-// Whether it is such a file, and not a text.
+// Whether the file is a snapshot rather than text.
 bool is_snapshot(const std::string& path);
 
-// Calls `visit` for each key that begins with `prefix`, once, as it was at the file's end; its own error ends the reading. The
-// order is that of their last changes. The file is read twice, and once more for its digest if it has one, before the first
-// call. Memory: 40 bytes a key. kDataLoss: damaged.
+// Calls `visit` once with the final value of each key that has `prefix`, in the order of their last changes; an error from it
+// ends the read. The file is read twice, and before the first call once more if it has a digest. Uses 40 bytes of memory per
+// key. kDataLoss: the file is corrupt.
 base::Status read_snapshot(const std::string& path, std::string_view prefix,
                            const std::function<base::Status(mvccpb::KeyValue)>& visit);
 

@@ -37,7 +37,7 @@ bool is_host_name(std::string_view text) {
   }
 }
 
-// An address as text, in one spelling for all forms of it and without a zone.
+// The canonical text of an IP address, without its zone.
 std::optional<std::string> address_in(std::string_view host) {
   asio::error_code no_address;
   const asio::ip::address address = asio::ip::make_address(std::string(host.substr(0, host.find('%'))), no_address);
@@ -112,7 +112,7 @@ std::string other_host_text(const X509* certificate, const std::string& host) {
   return "x509: certificate is not valid for any names, but wanted to match " + host;
 }
 
-// Of several the last, as in Go: directories put the names of folders before that of who is in them.
+// Takes the last common name, as Go does: directory services list containers before the entry itself.
 std::string common_name_of(const X509* certificate) {
   const X509_NAME* const subject = X509_get_subject_name(certificate);
   int last = -1;

@@ -1,4 +1,4 @@
-// Whom a certificate is for, judged as Go's crypto/x509 does it: by its alternative names alone. Pure.
+// Matches certificates against host names like Go's crypto/x509, by subject alternative names only. Pure.
 #pragma once
 
 #include <openssl/types.h>
@@ -12,15 +12,15 @@
 
 namespace net {
 
-// Whether a name in a certificate means `host`. "*." stands for one whole label; letters count in any case, and a dot at the
-// end of `host` for nothing. Underscores are letters like others.
+// Whether a name in a certificate matches `host`. "*." matches one whole label. Case and a trailing dot in `host` are ignored,
+// and underscores are allowed.
 bool name_means(std::string_view name, std::string_view host);
 
-// Its alternative names, of those kinds that hosts have.
+// The certificate's DNS names and IP addresses.
 TlsPeer names_of(const X509* certificate);
-// `host`: a name or an address.
+// `host` is a name or an IP address.
 bool is_for_host(const X509* certificate, const std::string& host);
-// Why it is not: "x509: certificate is valid for a.org, not b.org".
+// The error for a mismatch: "x509: certificate is valid for a.org, not b.org".
 std::string other_host_text(const X509* certificate, const std::string& host);
 // In UTF-8; empty if it has none.
 std::string common_name_of(const X509* certificate);
@@ -29,7 +29,7 @@ struct CertificateEnd {
   std::string common_name;
   int64_t not_after = 0;  // seconds since 1970
 };
-// Of all certificates in a PEM file; none if it cannot be read. Reads the file.
+// Reads the expiry of each certificate in a PEM file. Empty if the file cannot be read.
 std::vector<CertificateEnd> ends_in_file(const std::string& path);
 
 }  // namespace net

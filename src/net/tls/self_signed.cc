@@ -59,7 +59,7 @@ std::string alternative_names(const std::vector<std::string>& hosts) {
   return names;
 }
 
-// Complete under its name or not there: a start that dies in between leaves nothing half made.
+// Writes atomically, so that a crash leaves no partial file.
 Status write_file(const std::string& path, const std::string& bytes, mode_t mode) {
   const std::string scratch = path + ".tmp";
   (void)unlink(scratch.c_str());
@@ -82,7 +82,7 @@ std::string text_of(BIO* bio) {
   return std::string(data, static_cast<size_t>(size));
 }
 
-// What is not there yet of `dir`, for nobody else to look into: the data directory may be among it.
+// Creates the missing folders of `dir` with mode 0700, since the data directory may be one of them.
 Status make_private_folders(const std::string& dir) {
   for (size_t end = 0; end != std::string::npos;) {
     end = dir.find('/', end + 1);
@@ -119,7 +119,7 @@ Status make_self_signed(const std::string& dir, const std::vector<std::string>& 
   bool made = add_extension(certificate.get(), NID_key_usage, "critical,digitalSignature,keyEncipherment,cRLSign") &&
               add_extension(certificate.get(), NID_ext_key_usage, "serverAuth") &&
               add_extension(certificate.get(), NID_basic_constraints, "critical,CA:TRUE");
-  made = made && add_extension(certificate.get(), NID_subject_key_identifier, "hash");  // which strict clients want of a CA
+  made = made && add_extension(certificate.get(), NID_subject_key_identifier, "hash");  // strict clients require this of a CA
   const std::string names = alternative_names(hosts);
   if (!names.empty()) made = made && add_extension(certificate.get(), NID_subject_alt_name, names);
   if (!made || X509_sign(certificate.get(), key.get(), EVP_sha512()) == 0) return openssl_failed("x509: certificate creation");

@@ -1,4 +1,4 @@
-// Certificates that nobody vouches for, made for --auto-tls.
+// Self-signed certificates for --auto-tls.
 #pragma once
 
 #include <cstdint>
@@ -9,7 +9,8 @@
 
 namespace net {
 
-// Makes DIR/cert.pem and DIR/key.pem (0600, ECDSA P-521, self-signed for `hosts`: names or addresses), unless both are there.
+// Creates DIR/cert.pem and DIR/key.pem (mode 0600, ECDSA P-521) for `hosts`, which are names or IP addresses, unless both files
+// exist.
 base::Status make_self_signed(const std::string& dir, const std::vector<std::string>& hosts, uint64_t validity_years);
 
 }  // namespace net

@@ -21,9 +21,9 @@ namespace fs = std::filesystem;
 
 constexpr const char* kFolders = "/etc/ssl/certs:/etc/pki/tls/certs";
 
-constexpr const char* kBundle = "ca-certificates.crt";  // of all that have links, where there are any
+constexpr const char* kBundle = "ca-certificates.crt";  // repeats the certificates that have hash links
 
-// Links within a folder are those by hashes. What they lead to OpenSSL has seen.
+// Skips links within the folder: they are hash links, whose targets OpenSSL has already seen.
 void read_folder(X509_LOOKUP* lookup, const std::string& folder) {
   std::set<std::string> seen;
   std::vector<std::string> names;
@@ -52,7 +52,7 @@ void read_folders(X509_LOOKUP* lookup) {
 int make_state(X509_LOOKUP* lookup) { return X509_LOOKUP_set_method_data(lookup, new std::once_flag); }
 void free_state(X509_LOOKUP* lookup) { delete static_cast<std::once_flag*>(X509_LOOKUP_get_method_data(lookup)); }
 
-// Called by OpenSSL for who signed a certificate and is in none of the places it knows; from any thread.
+// OpenSSL calls this, from any thread, for an issuer that it did not find elsewhere.
 int find(X509_LOOKUP* lookup, X509_LOOKUP_TYPE type, const X509_NAME* name, X509_OBJECT* found) {
   if (type != X509_LU_X509) return 0;
   std::call_once(*static_cast<std::once_flag*>(X509_LOOKUP_get_method_data(lookup)), [lookup] { read_folders(lookup); });
@@ -62,7 +62,7 @@ int find(X509_LOOKUP* lookup, X509_LOOKUP_TYPE type, const X509_NAME* name, X509
   X509* const certificate = held == nullptr ? nullptr : X509_OBJECT_get0_X509(held);
   const bool given = certificate != nullptr && X509_OBJECT_set1_X509(found, certificate) == 1;
   X509_STORE_unlock(store);
-  if (given) X509_free(certificate);  // The store holds it; who asked counts its own use.
+  if (given) X509_free(certificate);  // The store keeps a reference, and the caller takes its own.
   return given ? 1 : 0;
 }
 

@@ -1,13 +1,12 @@
-// The authorities that this machine trusts: those that OpenSSL finds, and those that only Go's TLS would.
+// The system's trusted CAs: those that OpenSSL finds, plus those that only Go's TLS would find.
 #pragma once
 
 #include <asio/ssl/context.hpp>
 
 namespace net {
 
-// SSL_CERT_FILE and SSL_CERT_DIR (folders with ':' between) take the places of the system's file and folders. In a folder every
-// file counts, as in Go: OpenSSL opens only those that a link named by a hash leads to. They are read when a chain ends
-// elsewhere.
+// SSL_CERT_FILE and SSL_CERT_DIR (a list separated by ':') replace the system's file and folders. As in Go, every file in a
+// folder counts, whereas OpenSSL opens only files with hash links. These files are read when OpenSSL finds no issuer.
 void trust_system(asio::ssl::context& context);
 
 }  // namespace net

@@ -20,7 +20,7 @@ namespace net {
 
 namespace {
 
-// OpenSSL's own lists are longer: RSA key exchange, SHA-224, finite fields.
+// OpenSSL's defaults also include RSA key exchange, SHA-224 and finite-field groups.
 constexpr const char* kCipherSuites13 = "TLS_AES_128_GCM_SHA256:TLS_AES_256_GCM_SHA384:TLS_CHACHA20_POLY1305_SHA256";
 constexpr const char* kCipherSuites =
     "ECDHE-ECDSA-AES128-GCM-SHA256:ECDHE-RSA-AES128-GCM-SHA256:ECDHE-ECDSA-AES256-GCM-SHA384:ECDHE-RSA-AES256-GCM-SHA384:"
@@ -62,7 +62,7 @@ constexpr std::string_view kCipherSuiteNames[] = {
     "TLS_RSA_WITH_RC4_128_SHA",
 };
 
-// Go's names are the registry's, but for two old spellings. TLS 1.3's suites are not to be chosen, as in Go.
+// Go uses the IANA names, plus two old spellings. As in Go, TLS 1.3 suites are not configurable.
 void set_cipher_suites(SSL_CTX* context, const std::vector<std::string>& suites) {
   if (suites.empty()) {
     SSL_CTX_set_cipher_list(context, kCipherSuites);
@@ -76,7 +76,7 @@ void set_cipher_suites(SSL_CTX* context, const std::vector<std::string>& suites)
     list += (list.empty() ? "" : ":") + std::string(name);
   }
   if (list.empty() || SSL_CTX_set_cipher_list(context, list.c_str()) != 1) {
-    SSL_CTX_set_min_proto_version(context, TLS1_3_VERSION);  // nothing is left of TLS 1.2
+    SSL_CTX_set_min_proto_version(context, TLS1_3_VERSION);  // no TLS 1.2 suite is left
   }
   ERR_clear_error();
 }
@@ -100,13 +100,12 @@ bool fit_for_http2(const std::vector<std::string>& names) {
 
 void offer_as_go(asio::ssl::context& context, const std::vector<std::string>& cipher_suites) {
   SSL_CTX* const native = context.native_handle();
-  // OpenSSL's levels would also judge the certificate that we show. What they say of algorithms the lists here say.
+  // OpenSSL's security levels would also reject our own certificate. The lists here restrict the algorithms instead.
   SSL_CTX_set_security_level(native, 0);
   SSL_CTX_set_min_proto_version(native, TLS1_2_VERSION);
   SSL_CTX_set_options(
       native, SSL_OP_NO_RENEGOTIATION | SSL_OP_NO_COMPRESSION | SSL_OP_CIPHER_SERVER_PREFERENCE | SSL_OP_PRIORITIZE_CHACHA);
-  // What is shown above our certificate is known once the files are read (complete_chain). OpenSSL would search for it, and
-  // verify it, at each handshake.
+  // complete_chain() builds our chain once, when the files are read. OpenSSL would build and verify it in every handshake.
   SSL_CTX_set_mode(native, SSL_MODE_NO_AUTO_CHAIN);
   VERIFY(SSL_CTX_set_ciphersuites(native, kCipherSuites13) == 1);
   VERIFY(SSL_CTX_set1_groups_list(native, kGroups) == 1);
@@ -118,7 +117,7 @@ void offer_as_go(asio::ssl::context& context, const std::vector<std::string>& ci
 
 namespace {
 
-constexpr int kStrengthLevel = 1;     // OpenSSL's: RSA keys of 1024 bits, no SHA-1
+constexpr int kStrengthLevel = 1;     // OpenSSL's level 1: RSA keys of 1024 bits, no SHA-1
 constexpr int kSecurityBitsMin = 80;  // the same in bits
 
 bool is_allowed(X509* certificate, const TlsOptions& options) {
@@ -127,7 +126,7 @@ bool is_allowed(X509* certificate, const TlsOptions& options) {
   return options.allowed_hostnames.empty() || std::ranges::any_of(options.allowed_hostnames, has_name);
 }
 
-// The signature's digest and the key are of kStrengthLevel.
+// Whether the key and the signature's digest meet kStrengthLevel.
 bool is_strong(X509* certificate) {
   int signature_bits = 0;
   return EVP_PKEY_get_security_bits(X509_get0_pubkey(certificate)) >= kSecurityBitsMin &&
@@ -139,7 +138,7 @@ const SSL* connection_of(X509_STORE_CTX* chain) {
   return static_cast<const SSL*>(X509_STORE_CTX_get_ex_data(chain, SSL_get_ex_data_X509_STORE_CTX_idx()));
 }
 
-// Whether all certificates of a verified chain may be used for `usage`, an XKU_ bit. One that names no usage may be for all.
+// Whether every certificate of a verified chain permits `usage`, an XKU_ bit. A certificate without that extension permits all.
 bool permits(X509_STORE_CTX* verified, uint32_t usage) {
   const STACK_OF(X509)* const certificates = X509_STORE_CTX_get0_chain(verified);
   for (int i = 0; i < sk_X509_num(certificates); ++i) {
@@ -152,10 +151,10 @@ uint32_t usage_of_peer(X509_STORE_CTX* chain) {
   return SSL_is_server(connection_of(chain)) == 1 ? XKU_SSL_CLIENT : XKU_SSL_SERVER;
 }
 
-// Whether a certificate we trust may sign others: OpenSSL verifies it as the end of a chain of its own, with the time and
-// strength that `chain` asks for. Constraints on names rule it out: they would have to be held against the leaf.
+// Whether a trusted certificate may sign others. OpenSSL verifies it as its own chain, with the time and strength that `chain`
+// requires. Name constraints disqualify it, because they would have to be checked against the leaf.
 bool is_usable_authority(X509_STORE_CTX* chain, X509* authority) {
-  constexpr int kIsAuthority = 1;  // X509_check_ca gives more for what only old software takes for one
+  constexpr int kIsAuthority = 1;  // X509_check_ca returns larger values for legacy CAs
   if (X509_check_ca(authority) != kIsAuthority) return false;
   if (X509_get_ext_by_NID(authority, NID_name_constraints, -1) >= 0) return false;
   const StoreContext above(X509_STORE_CTX_new());
@@ -169,11 +168,11 @@ bool is_usable_authority(X509_STORE_CTX* chain, X509* authority) {
          permits(above.get(), usage_of_peer(chain));
 }
 
-// To OpenSSL a leaf that is called like the authority that signed it looks signed by itself, and it looks no further. Go goes
-// by the signature. What is asked of a leaf OpenSSL looks at all the same; who signed it is what is looked at here.
+// OpenSSL treats a leaf with the same subject as its issuer as self-signed and stops there, while Go checks the signature.
+// OpenSSL still checks the leaf itself; this function checks its issuer.
 bool is_signed_by_namesake(X509_STORE_CTX* chain) {
   X509* const leaf = X509_STORE_CTX_get0_cert(chain);
-  if (!is_strong(leaf)) return false;  // OpenSSL takes it for an anchor, whose signature it does not look at.
+  if (!is_strong(leaf)) return false;  // OpenSSL treats it as a trust anchor and does not check its signature.
   STACK_OF(X509)* namesakes = X509_STORE_CTX_get1_certs(chain, X509_get_issuer_name(leaf));
   bool found = false;
   for (int i = 0; i < sk_X509_num(namesakes) && !found; ++i) {
@@ -185,7 +184,7 @@ bool is_signed_by_namesake(X509_STORE_CTX* chain) {
   return found;
 }
 
-// Called by OpenSSL at each step of a verification. Overrules one finding, and hands all others to who else listens.
+// OpenSSL's verify callback. It overrides one error and passes all others to the previous callback.
 int step_of_verification(int good, X509_STORE_CTX* chain) {
   if (good == 0 && X509_STORE_CTX_get_error(chain) == X509_V_ERR_DEPTH_ZERO_SELF_SIGNED_CERT && is_signed_by_namesake(chain)) {
     X509_STORE_CTX_set_error(chain, X509_V_OK);
@@ -197,7 +196,7 @@ int step_of_verification(int good, X509_STORE_CTX* chain) {
 
 void free_text(void*, void* text, CRYPTO_EX_DATA*, int, long, void*) { delete static_cast<std::string*>(text); }
 
-// Where a connection keeps what out_of_time() gives.
+// The ex_data index under which a connection stores the text for out_of_time().
 int time_index() {
   static const int index = SSL_get_ex_new_index(0, nullptr, nullptr, nullptr, free_text);
   return index;
@@ -208,7 +207,7 @@ std::string rfc3339_of(const std::tm& time) {
   return std::string(text, std::strftime(text, sizeof text, "%Y-%m-%dT%H:%M:%SZ", &time));
 }
 
-// For who reads the log: it may be the clock that is wrong.
+// Records the times for the log, because the clock may be what is wrong.
 void note_time(X509_STORE_CTX* chain) {
   const int why = X509_STORE_CTX_get_error(chain);
   if (why != X509_V_ERR_CERT_HAS_EXPIRED && why != X509_V_ERR_CERT_NOT_YET_VALID) return;
@@ -224,7 +223,7 @@ void note_time(X509_STORE_CTX* chain) {
   SSL_set_ex_data(connection, time_index(), new std::string(text));
 }
 
-// OpenSSL's own verification without its view of what a certificate is for, then Go's, then the list of who may.
+// Runs OpenSSL's verification without its purpose check, then Go's usage check, then the list of allowed names.
 int verify_chain(X509_STORE_CTX* chain, void* options) {
   X509_VERIFY_PARAM* const asked = X509_STORE_CTX_get0_param(chain);
   X509_VERIFY_PARAM_set_auth_level(asked, kStrengthLevel);

@@ -24,7 +24,7 @@ using base::Status;
 namespace {
 
 constexpr size_t kFileBytesMax = 4 << 20;
-constexpr int kRsaBitsMin = 1024;  // Go signs with no smaller key
+constexpr int kRsaBitsMin = 1024;  // Go refuses to sign with a smaller key
 
 Status invalid(std::string text) { return Status(Code::kInvalidArgument, std::move(text)); }
 
@@ -34,7 +34,7 @@ Result<std::string> read_file(const std::string& path) {
   if (!file) return invalid("open " + path + ": " + errno_text(errno));
   std::error_code ignored;
   if (std::filesystem::is_directory(path, ignored)) return invalid("read " + path + ": is a directory");
-  std::string text;  // Its size is asked of nobody: pipes and devices tell none.
+  std::string text;  // Read until the end, because pipes and devices report no size.
   char piece[1 << 16];
   while (file.read(piece, sizeof piece) || file.gcount() > 0) {
     text.append(piece, static_cast<size_t>(file.gcount()));
@@ -54,7 +54,7 @@ struct PemBlock {
   bool is_key() const { return type == "PRIVATE KEY" || type.ends_with(" PRIVATE KEY"); }
 };
 
-// The content of a PEM block; nullopt: not base64.
+// Decodes the body of a PEM block; nullopt if it is not base64.
 std::optional<std::string> decode_base64(std::string_view text) {
   std::string packed;
   for (const char c : text) {
@@ -70,8 +70,8 @@ std::optional<std::string> decode_base64(std::string_view text) {
   return bytes;
 }
 
-// Takes the next well-formed block from `pem`, of whatever kind, as Go's pem.Decode does: what is no block, and blocks whose
-// lines are wrong, are passed over. nullopt: no more.
+// Removes and returns the next well-formed block of any type, like Go's pem.Decode. Other text and malformed blocks are
+// skipped. nullopt at the end.
 std::optional<PemBlock> next_pem_block(std::string_view& pem) {
   constexpr std::string_view kBegin = "-----BEGIN ", kEnd = "\n-----END ", kDashes = "-----";
   const auto line_of = [](std::string_view text) { return text.substr(0, text.find('\n')); };
@@ -151,7 +151,7 @@ Result<PemBlock> key_block(std::string_view pem) {
 
 // --- certificates and keys --------------------------------------------------------------------------------------------------
 
-// Empty: a curve without a name, or no curve.
+// Empty for an unnamed curve, or a key that has none.
 std::string curve_of(const EVP_PKEY* key) {
   char name[64] = "";
   size_t size = 0;
@@ -176,7 +176,7 @@ Result<Certificate> parse_certificate(const std::string& der) {
   return invalid("x509: unsupported elliptic curve");
 }
 
-// Whether Go could sign with it in a handshake.
+// Checks that Go could sign a handshake with this key.
 Status check_kind(const EVP_PKEY* key) {
   const int kind = key == nullptr ? EVP_PKEY_NONE : EVP_PKEY_get_base_id(key);
   if (kind == EVP_PKEY_EC && curve_of(key) == "secp224r1") return invalid("tls: unsupported certificate curve (P-224)");

@@ -1,5 +1,5 @@
-// Certificates, keys and revocation lists from files into OpenSSL, as Go's crypto/tls reads them; errors are Go's, and name the
-// file when it cannot be read. A pass phrase is never asked for.
+// Loads certificates, keys and revocation lists into OpenSSL the way Go's crypto/tls reads them. Errors are Go's and name a
+// file that cannot be read. It never prompts for a passphrase.
 #pragma once
 
 #include <openssl/types.h>
@@ -12,18 +12,18 @@
 
 namespace net {
 
-// A certificate with those above it, and its key, into `context`. Errors: a file that holds neither, a key that does not fit,
-// is protected by a pass phrase, or is of a kind that no handshake could use.
+// Loads a certificate chain and its key into `context`. Fails if a file holds neither, or if the key does not match, is
+// encrypted, or is of a type that no handshake can use.
 base::Status load_key_pair(asio::ssl::context& context, const std::string& cert_file, const std::string& key_file);
 
-// The certificates that `context` trusts: every block of the file must hold one, text and broken blocks between them are passed
-// over, and a file without any trusts nobody, as in Go. Errors: `x509: malformed certificate`, `open ...`.
+// Loads the CAs that `context` trusts. As in Go, every PEM block must hold a certificate, other text and malformed blocks are
+// skipped, and a file without certificates trusts nothing. Errors: `x509: malformed certificate`, `open ...`.
 base::Status load_trusted(asio::ssl::context& context, const std::string& ca_file);
 
-// A certificate whose file has none above it is shown with those that lie between it and an authority that `context` trusts.
+// If the certificate file has no chain, adds the intermediates that lead to a CA which `context` trusts.
 void complete_chain(asio::ssl::context& context);
 
-// The serial numbers, as serial_of() has them, that a list in DER or PEM names.
+// The serial numbers in a DER or PEM revocation list, in the form of serial_of().
 base::Result<std::set<std::string>> read_revoked(const std::string& crl_file);
 // Big-endian, without leading zeros.
 std::string serial_of(const X509* certificate);

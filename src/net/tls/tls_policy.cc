@@ -17,10 +17,10 @@ using base::Status;
 
 namespace {
 
-constexpr long kClientCertificateBytesMax = 32 << 10;  // with its chain; thousands may send one before they are known
+constexpr long kClientCertificateBytesMax = 32 << 10;  // including its chain; thousands of unauthenticated clients may send one
 constexpr int kTls13 = 3;                              // in TlsOptions
 
-// No reason not to start: there are ports without TLS, and curl gets in with suites that gRPC's clients do not take.
+// Only a warning: other ports may not use TLS, and curl works with suites that gRPC clients reject.
 void warn_of_suites(const TlsOptions& options, SSL_CTX* server) {
   if (options.cipher_suites.empty() || options.version_max == 0 || options.version_max >= kTls13) return;
   const base::log::Field suites("cipher-suites", options.cipher_suites);
@@ -93,21 +93,22 @@ Status TlsMaterial::load_server() {
   constexpr unsigned char kSessionContext[] = "etcd";
   SSL_CTX_set_session_id_context(native, kSessionContext, sizeof kSessionContext - 1);
   SSL_CTX_set_max_cert_list(native, kClientCertificateBytesMax);
-  // With a list of revoked certificates nobody gets a ticket. The list is looked at after the handshake, when a client would
-  // have its ticket already, and a resumed session has lost the chain: who signed the certificate could not be looked up.
+  // Session tickets are disabled when there is a revocation list. The list is checked after the handshake, when the client
+  // already has its ticket, and a resumed session no longer has the chain needed to look up the issuer.
   const bool resumes = options_.crl_file.empty();
   SSL_CTX_set_num_tickets(native, resumes ? 1 : 0);
   if (!resumes) SSL_CTX_set_options(native, SSL_OP_NO_TICKET);
-  SSL_CTX_set_session_cache_mode(native, SSL_SESS_CACHE_OFF);  // A client resumes by its ticket; we keep nothing of it.
+  SSL_CTX_set_session_cache_mode(native,
+                                 SSL_SESS_CACHE_OFF);  // Clients resume with tickets, so the server keeps no session state.
   set_alpn_server(*server_, options_.prefer_http2);
-  if (!require || options_.crl_file.empty()) return Status();  // The list may be missing if nobody is asked for a certificate.
+  if (!require || options_.crl_file.empty()) return Status();  // The list may be missing if no client certificate is required.
   Result<std::set<std::string>> revoked = read_revoked(options_.crl_file);
   if (!revoked.ok()) return revoked.status();
   revoked_ = std::move(*revoked);
   return Status();
 }
 
-// Reading the system's authorities is more than half of a start, and a member that dials nobody by TLS needs none.
+// Created lazily: loading the system's CAs takes more than half of a start, and many members never dial with TLS.
 asio::ssl::context& TlsMaterial::client() const {
   std::call_once(authorities_read_, [this] {
     if (options_.trusted_ca_file.empty()) trust_system(client_);

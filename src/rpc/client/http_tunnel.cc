@@ -19,7 +19,7 @@ using base::Status;
 
 namespace {
 
-constexpr uint16_t kDefaultPort = 443;  // grpc-go's for any proxy
+constexpr uint16_t kDefaultPort = 443;  // grpc-go's default for any proxy
 
 std::string lower(std::string_view text) {
   std::string out(text);
@@ -27,7 +27,7 @@ std::string lower(std::string_view text) {
   return out;
 }
 
-// The bytes of an address, IPv4 also where it stands in IPv6.
+// The bytes of an address. An IPv4-mapped IPv6 address yields its IPv4 bytes.
 std::string bytes_of(const asio::ip::address& address) {
   const auto text = [](const auto& bytes) { return std::string(bytes.begin(), bytes.end()); };
   if (address.is_v4()) return text(address.to_v4().to_bytes());
@@ -138,7 +138,7 @@ bool ProxyRules::is_excepted(const std::string& host, uint16_t port) const {
 
 namespace {
 
-// Closes a stream when the deadline passes before this goes.
+// Closes a stream if the deadline passes before this object is destroyed.
 class Patience {
  public:
   Patience(asio::io_context& loop, net::Stream& stream, base::Instant deadline)
@@ -155,7 +155,7 @@ class Patience {
   asio::steady_timer timer_;
 };
 
-// Sends `request` and reads the head of the answer, byte by byte: what follows it is the other end's already.
+// Sends `request` and reads the response header byte by byte, because the bytes after it belong to the tunnel.
 asio::awaitable<Result<std::string>> ask_for_tunnel(net::Stream& stream, std::string request) {
   const Status written = co_await stream.write_all(request);
   if (!written.ok()) co_return Status(written.code(), "failed to write the HTTP request: " + std::string(written.text()));

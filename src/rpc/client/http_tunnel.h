@@ -1,5 +1,5 @@
-// Connections through an HTTP proxy, for clients that the environment tells to use one. Names and rules are those of Go's
-// net/http and grpc-go: HTTPS_PROXY says where it is, for clear text too, NO_PROXY for whom it is not; both also in lower case.
+// Connects through an HTTP proxy named in the environment. The rules are those of Go's net/http and grpc-go: HTTPS_PROXY names
+// the proxy, also for clear-text connections, and NO_PROXY lists the exceptions. Both may be in lower case.
 #pragma once
 
 #include <asio.hpp>
@@ -17,27 +17,27 @@ namespace rpc {
 struct HttpProxy {
   std::string host;
   uint16_t port = 0;
-  std::string authorization;  // of the field Proxy-Authorization; empty: none
+  std::string authorization;  // value of Proxy-Authorization, or empty
 };
 
-// That field for `userinfo`, the user and password of the proxy's URL as they stand there. Empty for nobody.
+// The Proxy-Authorization value for the percent-encoded `userinfo` of a proxy URL. Empty if `userinfo` is empty.
 std::string proxy_authorization(std::string_view userinfo);
 
 class ProxyRules {
  public:
-  // `https_proxy`: a URL, or host:port. `no_proxy`: names (with all below them; ".a.org" for those below alone), addresses and
-  // networks, each with a port or for all, and "*". What cannot be read is passed over.
+  // `https_proxy` is a URL or host:port. `no_proxy` lists domains (including subdomains; ".a.org" matches only subdomains),
+  // addresses and networks, each with an optional port, or "*". Malformed entries are ignored.
   ProxyRules(std::string_view https_proxy, std::string_view no_proxy);
   // Null when the environment names no proxy.
   static std::shared_ptr<const ProxyRules> from_environment();
 
-  // Null: connect directly, as always to this machine itself.
+  // Returns null for a direct connection. Loopback addresses are never proxied.
   const HttpProxy* proxy_for(const std::string& host, uint16_t port) const;
 
  private:
   struct Exception {
     std::string suffix;   // ".a.org"; empty: an address or a network
-    bool itself = false;  // "a.org" too
+    bool itself = false;  // also matches "a.org"
     std::string port;     // empty: any
     asio::ip::address address;
     int prefix_bits = -1;  // of a network
@@ -51,8 +51,8 @@ class ProxyRules {
 
 inline constexpr size_t kTunnelAnswerBytesMax = 16 * 1024;
 
-// A stream to `host` that the proxy made at our request (CONNECT). Errors: those of connecting to the proxy, or what it said:
-// `failed to do connect handshake, response: "HTTP/1.1 403 Forbidden..."`.
+// Opens a CONNECT tunnel to `host`. Fails with the error of connecting to the proxy, or with its response: `failed to do
+// connect handshake, response: "HTTP/1.1 403 Forbidden..."`.
 asio::awaitable<base::Result<std::unique_ptr<net::Stream>>> connect_through(asio::io_context& loop, HttpProxy proxy,
                                                                             std::string host, uint16_t port,
                                                                             std::string user_agent, base::Instant deadline);

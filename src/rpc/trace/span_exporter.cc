@@ -15,9 +15,9 @@ using base::Status;
 namespace {
 
 constexpr std::string_view kExportPath = "/opentelemetry.proto.collector.trace.v1.TraceService/Export";
-constexpr size_t kSentBytesMax = 16u << 20;  // far above a batch of the longest spans
+constexpr size_t kSentBytesMax = 16u << 20;  // far above the largest batch
 
-// Whether it may take the same spans later.
+// Whether the export may succeed on a retry.
 bool may_pass(const Status& status) {
   switch (status.code()) {
     case Code::kCancelled:
@@ -75,7 +75,7 @@ void SpanExporter::wait_for_more() {
   });
 }
 
-// REQUIRES: none is under way.
+// REQUIRES: no export is in flight.
 void SpanExporter::send_next() {
   loop_.cancel(std::exchange(timer_, base::kNoTimer));
   if (queue_.empty()) return state_ == State::kStopping ? stopped() : void();

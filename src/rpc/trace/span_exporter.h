@@ -1,6 +1,6 @@
-// Spans on their way to a collector: a bounded queue, sent in batches with the figures of the OpenTelemetry SDK. A batch is
-// tried again for a minute while the collector is away; then it is lost, as are spans that find the queue full. What is lost is
-// counted, and the log says it once a minute. Owner: core loop.
+// Exports spans to a collector from a bounded queue, in batches with the OpenTelemetry SDK's default limits. A batch is retried
+// for a minute and then dropped, as are spans that arrive at a full queue. Dropped spans are counted and logged once a minute.
+// Owner: core loop.
 #pragma once
 
 #include <asio.hpp>
@@ -29,20 +29,20 @@ class SpanExporter {
 
   using Batch = std::shared_ptr<const otlp::ExportRequest>;
   using Done = std::function<void(base::Result<std::string> answer)>;
-  // Calls `done` once, later, with the collector's answer.
+  // Calls `done` once, asynchronously, with the collector's response.
   using Send = std::function<void(Batch batch, Done done)>;
-  // Over gRPC without TLS. `encoder`: encodes the batches.
+  // Sends over gRPC without TLS. `encoder` is the worker that encodes the batches.
   static Send to_collector(asio::io_context& home, const base::Clock& clock, base::Worker& encoder, const std::string& address);
 
   SpanExporter(base::Loop& loop, base::metrics::Registry& registry, otlp::Resource resource, Send send);
   SpanExporter(const SpanExporter&) = delete;
   SpanExporter& operator=(const SpanExporter&) = delete;
 
-  // `scope`: what made it; lives for ever.
+  // `scope` names the instrumentation scope and has static lifetime.
   void add(const char* scope, otlp::Span span);
-  // Sends what is left, each batch once, for at most `patience`. No span is taken after it.
+  // Sends the remaining batches without retries, for at most `patience`. Later spans are dropped.
   void stop(base::Duration patience);
-  // Calls `done` when stop() is through, at once if it is.
+  // Calls `done` when stop() has finished, or at once if it already has.
   void when_stopped(std::function<void()> done);
 
  private:
@@ -63,7 +63,7 @@ class SpanExporter {
   base::metrics::Single<base::metrics::Counter> sent_, lost_;
   std::deque<Queued> queue_;
   base::TimerId timer_ = base::kNoTimer;  // for the next batch, or the next attempt
-  Batch batch_;                           // under way or tried again; null: none
+  Batch batch_;                           // in flight or awaiting a retry; may be null
   size_t batch_spans_ = 0;
   base::Instant batch_began_{};
   base::Duration retry_after_{};
@@ -73,7 +73,7 @@ class SpanExporter {
   base::Instant lost_told_at_{};
   enum class State { kRunning, kStopping, kStopped } state_ = State::kRunning;
   std::function<void()> when_stopped_;
-  const std::shared_ptr<SpanExporter*> self_ = std::make_shared<SpanExporter*>(this);  // answers may come after us
+  const std::shared_ptr<SpanExporter*> self_ = std::make_shared<SpanExporter*>(this);  // responses may arrive after destruction
 };
 
 }  // namespace rpc

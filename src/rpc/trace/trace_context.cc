@@ -9,8 +9,8 @@
 namespace rpc {
 namespace {
 
-constexpr size_t kStateMembersMax = 32, kStateTextMax = 256;  // W3C's
-constexpr size_t kStateBytesMax = 1024;                       // W3C asks for 512 at least
+constexpr size_t kStateMembersMax = 32, kStateTextMax = 256;  // W3C limits
+constexpr size_t kStateBytesMax = 1024;                       // W3C requires at least 512
 constexpr double kMillion = 1e6;
 
 int hex_digit(char c) {
@@ -18,7 +18,7 @@ int hex_digit(char c) {
   return c >= 'a' && c <= 'f' ? c - 'a' + 10 : -1;  // Upper case is not allowed.
 }
 
-// Takes the field up to the next '-' out of `text`, `size` bytes in hex; false: it is something else.
+// Removes the field before the next '-' from `text` and decodes it. Returns false unless it is `size` bytes of hex.
 bool take(std::string_view& text, size_t size, std::string* out) {
   const size_t dash = text.find('-');
   const std::string_view part = text.substr(0, dash);
@@ -48,7 +48,7 @@ bool is_state_value(std::string_view value) {
   return !value.empty() && value.size() <= kStateTextMax && std::ranges::all_of(value, allowed);
 }
 
-// Without the spaces between members; empty if one of them is wrong.
+// Strips the spaces between list members. Returns empty if a member is malformed.
 std::string parse_state(std::string_view text) {
   if (text.size() > kStateBytesMax) return {};
   std::vector<std::string_view> keys;
@@ -85,7 +85,7 @@ std::optional<TraceContext> parse_trace_context(std::string_view parent, std::st
   return out;
 }
 
-// With the SDK's arithmetic: members of both kinds choose the same traces.
+// Uses the SDK's arithmetic, so that our members and Go members sample the same traces.
 TraceSampler::TraceSampler(int64_t per_million)
     : ids_below_(static_cast<uint64_t>(static_cast<double>(per_million) / kMillion * static_cast<double>(uint64_t{1} << 63))) {}
 

@@ -1,5 +1,5 @@
-// Which trace a call belongs to, as W3C's Trace Context has it in `traceparent` and `tracestate`, and which calls begin one.
-// Pure. Behaviour follows the OpenTelemetry SDK for Go, as etcd configures it.
+// Parses W3C Trace Context (`traceparent` and `tracestate`) and decides which calls start a trace. Pure. Follows the
+// OpenTelemetry SDK for Go, as etcd configures it.
 #pragma once
 
 #include <cstdint>
@@ -15,14 +15,14 @@ struct TraceContext {
   std::string trace_id;  // 16 bytes, not all 0
   std::string span_id;   // 8 bytes, not all 0
   uint8_t flags = 0;
-  std::string state;  // of the tools that the trace went through: "a=1,b=2"
+  std::string state;  // vendor state: "a=1,b=2"
   bool sampled() const { return (flags & kSampled) != 0; }
 };
 
-// What the caller's fields say; nullopt: nothing, or nothing that can be read. A `state` that is wrong is left out alone.
+// Parses the caller's headers; nullopt if they are missing or malformed. A malformed `state` is dropped on its own.
 std::optional<TraceContext> parse_trace_context(std::string_view parent, std::string_view state);
 
-// Chooses a share of the traces that begin here by their id, so that all members choose the same.
+// Samples a fraction of new traces by trace id, so that all members make the same choice.
 class TraceSampler {
  public:
   explicit TraceSampler(int64_t per_million);
@@ -30,7 +30,7 @@ class TraceSampler {
   bool samples(std::string_view trace_id) const;
 
  private:
-  const uint64_t ids_below_;  // of 2^63
+  const uint64_t ids_below_;  // out of 2^63
 };
 
 }  // namespace rpc

@@ -16,7 +16,7 @@ using base::Status;
 
 namespace {
 
-// Dashboards know spans by the names of the libraries that make them in etcd.
+// Dashboards identify spans by the names of the libraries that create them in etcd.
 constexpr char kCallScope[] = "go.opentelemetry.io/contrib/instrumentation/google.golang.org/grpc/otelgrpc";
 constexpr char kInnerScope[] = "go.etcd.io/etcd";
 constexpr uint32_t kParentKnown = 0x100, kParentRemote = 0x200;
@@ -32,7 +32,7 @@ const char* status_name(Code code) {
   return kNames[std::min<size_t>(static_cast<size_t>(code), std::size(kNames) - 1)];
 }
 
-// The server's fault and not the caller's.
+// Whether the code reports a server error rather than a client error.
 bool is_fault(Code code) {
   return code == Code::kUnknown || code == Code::kDeadlineExceeded || code == Code::kUnimplemented || code == Code::kInternal ||
          code == Code::kUnavailable || code == Code::kDataLoss;
@@ -40,7 +40,7 @@ bool is_fault(Code code) {
 
 std::string readable(std::string_view bytes) {
   std::string out(bytes.substr(0, TraceSpan::kTextBytesMax));
-  if (bytes.size() > out.size()) {  // Not in the middle of a character.
+  if (bytes.size() > out.size()) {  // Truncate at a character boundary.
     const size_t lead = out.find_last_not_of(
         "\x80\x81\x82\x83\x84\x85\x86\x87\x88\x89\x8a\x8b\x8c\x8d\x8e\x8f"
         "\x90\x91\x92\x93\x94\x95\x96\x97\x98\x99\x9a\x9b\x9c\x9d\x9e\x9f"
@@ -79,7 +79,7 @@ class TracedCall final : public detail::UnaryState {
     found_.reset();
     if (!cancelled()) {
       span_.end_call(answer);
-    } else {  // Nobody hears the answer.
+    } else {  // The client is gone.
       span_.end_call(late ? Status(Code::kDeadlineExceeded, "context deadline exceeded")
                           : Status(Code::kCancelled, "context canceled"));
     }
@@ -95,7 +95,8 @@ class TracedCall final : public detail::UnaryState {
 };
 
 absl::flat_hash_map<const CallContext*, TraceSpan*>& spans_of_calls() {
-  static auto& spans = *new absl::flat_hash_map<const CallContext*, TraceSpan*>;  // Streams may end when the process does.
+  static auto& spans = *new absl::flat_hash_map<const CallContext*,
+                                                TraceSpan*>;  // Never destroyed, because streams may end during process exit.
   return spans;
 }
 
@@ -129,7 +130,7 @@ void TraceSpan::text(const char* key, std::string_view value) {
 void TraceSpan::number(const char* key, int64_t value) { attribute(*span_->mutable_attributes(), key).set_int_value(value); }
 void TraceSpan::truth(const char* key, bool value) { attribute(*span_->mutable_attributes(), key).set_bool_value(value); }
 
-// The wall clock may have been set meanwhile: no span ends before it began.
+// Uses the monotonic clock, so that a clock adjustment cannot make a span end before it starts.
 uint64_t TraceSpan::unix_at(Instant at) const {
   return span_->start_time_unix_nano() + static_cast<uint64_t>(std::max<int64_t>(0, (at - began_).count()));
 }
@@ -193,11 +194,11 @@ Tracer::Tracer(const base::Clock& clock, uint64_t seed, std::unique_ptr<SpanExpo
       server_host_(std::move(options.server_host)),
       server_port_(options.server_port) {}
 
-// `bytes`: 8 or 16.
+// `bytes` is 8 or 16.
 std::string Tracer::new_id(size_t bytes) {
   std::string id;
   while (id.size() < bytes) {
-    const uint64_t word = rng_.next() | 1;  // Never all 0; the sampler does not look at the last bit.
+    const uint64_t word = rng_.next() | 1;  // An id must not be zero, and the sampler ignores the last bit.
     for (int shift = 56; shift >= 0; shift -= 8) id += static_cast<char>(word >> shift);
   }
   return id;

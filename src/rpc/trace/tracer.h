@@ -1,6 +1,5 @@
-// Traces of calls as OpenTelemetry has them: a span for each call that is chosen, and inside of it whatever its handler begins.
-// The caller's trace is continued, and its choice is ours. Owner: core loop. Source: otelgrpc 0.68, the OpenTelemetry SDK for
-// Go.
+// OpenTelemetry tracing: one span for each sampled call, with the child spans that its handler starts. The caller's trace and
+// sampling decision are continued. Owner: core loop. Source: otelgrpc 0.68, the OpenTelemetry SDK for Go.
 #pragma once
 
 #include <memory>
@@ -20,30 +19,30 @@ namespace rpc {
 
 class Tracer;
 
-// Something that takes its time. Exported when it ends; may live longer than its tracer, and then goes nowhere.
+// A timed operation, exported when it ends. A span that outlives its tracer is dropped.
 class TraceSpan {
  public:
-  static constexpr size_t kTextBytesMax = 1024;  // of a text; the rest is cut off
+  static constexpr size_t kTextBytesMax = 1024;  // longer attribute values are truncated
 
   TraceSpan(std::weak_ptr<Tracer> tracer, const char* scope, otlp::Span span, base::Instant began);
   TraceSpan(TraceSpan&&) = default;
   TraceSpan& operator=(TraceSpan&&) = delete;
   ~TraceSpan() { end(); }
 
-  // Bytes that are no text are escaped.
+  // Invalid UTF-8 is escaped.
   void text(const char* key, std::string_view value);
   void number(const char* key, int64_t value);
   void truth(const char* key, bool value);
   void event(const char* name, base::Instant at);
-  // An event for an error that is not the call's answer alone.
+  // Records an exception event, in addition to the call's status.
   void failed(const base::Status& why, base::Instant at);
 
-  // One inside of this one.
+  // Starts a child span.
   TraceSpan begin(const char* name) const;
-  // `inner` ends with this one.
+  // `inner` ends when this span ends.
   void hold(TraceSpan inner) { held_.push_back(std::move(inner)); }
   void end();
-  // Of a call, with its answer.
+  // Ends the span of a call with the call's status.
   void end_call(const base::Status& status);
 
  private:
@@ -51,18 +50,18 @@ class TraceSpan {
 
   std::weak_ptr<Tracer> tracer_;
   const char* scope_;
-  std::unique_ptr<otlp::Span> span_;  // null: it has ended, or moved
+  std::unique_ptr<otlp::Span> span_;  // null once ended or moved from
   base::Instant began_;
   std::vector<TraceSpan> held_;
 };
 
-// The span of a call that is traced, for its handler and whoever works for it; null: the call is not traced. It is found by the
-// address of the call's context, which stays for as long as the call.
+// The span of a call, or null if the call is not traced. It is looked up by the address of the call's context, which is stable
+// for the life of the call.
 TraceSpan* find_span(const CallContext& context);
-extern size_t traced_calls;  // under way; those that are not traced pay for this test alone
+extern size_t traced_calls;  // in flight; an untraced call pays only for testing this
 inline TraceSpan* span_of(const CallContext& context) { return traced_calls == 0 ? nullptr : find_span(context); }
 
-// Makes `span` that of a call for as long as this lives.
+// Registers `span` as a call's span for the lifetime of this object.
 class SpanOfCall {
  public:
   SpanOfCall(const CallContext& context, TraceSpan& span);
@@ -77,15 +76,15 @@ class SpanOfCall {
 class Tracer : public std::enable_shared_from_this<Tracer> {
  public:
   struct Options {
-    int64_t samples_per_million = 0;  // of the traces that begin here
-    std::string server_host;          // what spans say of where calls come to
-    int64_t server_port = 0;          // 0: it has none
+    int64_t samples_per_million = 0;  // for traces that start here
+    std::string server_host;          // the server address reported in spans
+    int64_t server_port = 0;          // 0: no port
   };
   Tracer(const base::Clock& clock, uint64_t seed, std::unique_ptr<SpanExporter> exporter, Options options);
 
-  // The span of a call that begins; nullopt: it is not traced.
+  // Starts the span of a new call; nullopt if the call is not sampled.
   std::optional<TraceSpan> begin(const CallContext& context);
-  // The same call, with a span that ends when it is finished, if it is traced.
+  // Returns the call. If it is sampled, it has a span that ends when the call finishes.
   UnaryCall follow(UnaryCall call);
   SpanExporter& exporter() { return *exporter_; }
 
