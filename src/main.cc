@@ -107,7 +107,7 @@ int main(int argc, char** argv) {
   base::outlive_stray_signals();
   const Mode* mode = mode_of_program(argc > 0 ? base_name(argv[0]) : "");
   if (mode != &kModes[0]) return mode->run(argc, argv);
-  base::tell_stacks_on_quit();
+  base::print_stacks_on_quit();
   const std::string_view first = argc > 1 ? argv[1] : "", second = argc > 2 ? argv[2] : "";
   // Files are etcdutl's, what asks a member is etcdctl's.
   if (first == "snapshot" && (second == "restore" || second == "status")) {

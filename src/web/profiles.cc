@@ -1,13 +1,9 @@
 #include "web/profiles.h"
 
-#include <dirent.h>
 #include <dlfcn.h>
-#include <execinfo.h>
 #include <sys/resource.h>
-#include <sys/syscall.h>
 #include <unistd.h>
 
-#include <atomic>
 #include <charconv>
 #include <csignal>
 #include <cstdio>
@@ -18,6 +14,7 @@
 
 #include "base/debug/heap_profile.h"
 #include "base/debug/process_metrics.h"
+#include "base/debug/thread_stacks.h"
 #include "web/symbolizer.h"
 
 namespace web {
@@ -29,8 +26,6 @@ namespace {
 
 constexpr size_t kSymbolBytesMax = 1 << 20;  // of a request for names
 constexpr size_t kSymbolsMax = 100'000;
-constexpr int kStackFramesMax = 64;
-constexpr size_t kThreadsMax = 512;                              // whose stacks are told
 constexpr auto kStackPatience = std::chrono::milliseconds(100);  // for threads to tell theirs
 
 struct Named {
@@ -81,44 +76,6 @@ std::string index_page() {
          rows + "</table>\n<p>\nProfile descriptions:\n<ul>\n" + descriptions + "</ul>\n</p>\n</body>\n</html>\n";
 }
 
-// --- stacks of all threads: each is sent a signal and writes its own ---
-
-struct ThreadStack {
-  std::atomic<pid_t> thread{0};
-  void* frames[kStackFramesMax] = {};
-  std::atomic<int> depth{0};  // 0: has not told yet; frames are written once, before
-};
-// For ever: a thread may take its signal long after we have stopped waiting for it.
-ThreadStack stack_slots[kThreadsMax];
-std::atomic<size_t> stack_slots_used{0};
-
-extern "C" void tell_stack(int) {
-  const int saved = errno;
-  const auto self = static_cast<pid_t>(syscall(SYS_gettid));
-  const size_t used = stack_slots_used.load(std::memory_order_acquire);
-  for (size_t i = 0; i < used; ++i) {
-    ThreadStack& slot = stack_slots[i];
-    if (slot.thread.load(std::memory_order_relaxed) != self) continue;
-    if (slot.depth.load(std::memory_order_relaxed) == 0) {
-      slot.depth.store(backtrace(slot.frames, kStackFramesMax), std::memory_order_release);
-    }
-    break;
-  }
-  errno = saved;
-}
-
-std::vector<pid_t> threads() {
-  std::vector<pid_t> out;
-  DIR* directory = opendir("/proc/self/task");
-  if (directory == nullptr) return out;
-  while (const dirent* entry = readdir(directory)) {
-    const pid_t thread = atoi(entry->d_name);
-    if (thread > 0 && out.size() < kThreadsMax) out.push_back(thread);
-  }
-  closedir(directory);
-  return out;
-}
-
 std::string hex_address(const void* address) {
   char text[24];
   (void)std::snprintf(text, sizeof text, "0x%zx", reinterpret_cast<size_t>(address));
@@ -144,26 +101,6 @@ const CpuProfiler& cpu_profiler() {
   return profiler;
 }
 
-void ask_for_stacks() {
-  static bool installed = false;
-  const int signal_number = SIGRTMIN + 6;
-  if (!std::exchange(installed, true)) {
-    void* frame = nullptr;
-    (void)backtrace(&frame, 1);  // Loads what it needs now: not allowed in a signal handler.
-    struct sigaction action = {};
-    action.sa_handler = tell_stack;
-    action.sa_flags = SA_RESTART;
-    (void)sigaction(signal_number, &action, nullptr);
-  }
-  const std::vector<pid_t> all = threads();
-  for (size_t i = 0; i < all.size(); ++i) {
-    stack_slots[i].thread.store(all[i], std::memory_order_relaxed);
-    stack_slots[i].depth.store(0, std::memory_order_relaxed);
-  }
-  stack_slots_used.store(all.size(), std::memory_order_release);
-  for (const pid_t thread : all) (void)syscall(SYS_tgkill, getpid(), thread, signal_number);
-}
-
 // `go tool pprof` takes an address off by one: what was called before the call returned. A stack needs one address at least.
 constexpr std::string_view kNowhere = " 0x1";
 // It reads on behind a count profile's last stack only when a line begins like this.
@@ -172,19 +109,15 @@ constexpr std::string_view kMemoryMap = "\n--- Memory map: ---\n";
 // Go's text form of a goroutine profile, a thread for a goroutine.
 std::string stacks_page() {
   const FunctionNames names;
-  const size_t used = stack_slots_used.load(std::memory_order_relaxed);
-  std::string out = "goroutine profile: total " + std::to_string(used) + "\n";
-  for (size_t i = 0; i < used; ++i) {
-    const std::string thread = std::to_string(stack_slots[i].thread.load(std::memory_order_relaxed));
-    std::string name = read_file(("/proc/self/task/" + thread + "/comm").c_str());
-    if (name.ends_with('\n')) name.pop_back();
-    const int depth = stack_slots[i].depth.load(std::memory_order_acquire);
+  std::string out = "goroutine profile: total " + std::to_string(base::thread_stacks().size()) + "\n";
+  for (const base::ThreadStack& stack : base::thread_stacks()) {
+    const std::span<void* const> frames(stack.frames, static_cast<size_t>(stack.depth.load()));
+    base::ThreadStack::NameBuffer name;
     out += "1 @";
-    for (int k = 0; k < depth; ++k) out += " " + hex_address(stack_slots[i].frames[k]);
-    if (depth == 0) out += kNowhere;
-    out += "\n# thread " + thread + " " + name + "\n";
-    for (int k = 0; k < depth; ++k)
-      out += "#\t" + hex_address(stack_slots[i].frames[k]) + "\t" + names.find(stack_slots[i].frames[k]) + "\n";
+    for (void* frame : frames) out += " " + hex_address(frame);
+    if (frames.empty()) out += kNowhere;
+    out += "\n# thread " + std::to_string(stack.thread.load()) + " " + std::string(stack.name(name)) + "\n";
+    for (void* frame : frames) out += "#\t" + hex_address(frame) + "\t" + names.find(frame) + "\n";
     out += "\n";
   }
   return out.append(kMemoryMap) + read_file("/proc/self/maps");
@@ -234,7 +167,7 @@ void Profiles::serve(std::shared_ptr<HttpCall> call, const Target& target, const
   }
   if (name == "goroutine") return serve_stacks(std::move(call), cors);
   if (name == "threadcreate") {
-    const std::string total = std::to_string(threads().size());
+    const std::string total = std::to_string(base::metrics::read_process_figures().threads);
     return finish(text_page("threadcreate profile: total " + total + "\n" + total + " @" + std::string(kNowhere) + "\n"));
   }
   if (name == "block" || name == "mutex") {
@@ -246,7 +179,8 @@ void Profiles::serve(std::shared_ptr<HttpCall> call, const Target& target, const
 }
 
 void Profiles::serve_stacks(std::shared_ptr<HttpCall> call, const rpc::Metadata& cors) {
-  ask_for_stacks();
+  base::prepare_thread_stacks();
+  base::request_thread_stacks();
   const auto timer = std::make_shared<asio::steady_timer>(home_, kStackPatience);
   timer->async_wait([timer, call, cors](const asio::error_code&) { finish_with(*call, cors, text_page(stacks_page())); });
 }

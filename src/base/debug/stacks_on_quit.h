@@ -5,6 +5,6 @@
 namespace base {
 
 // Installs the handler, even if the signal was ignored. Call from main() before any thread starts.
-void tell_stacks_on_quit();
+void print_stacks_on_quit();
 
 }  // namespace base
