@@ -104,7 +104,7 @@ class SocketListener final : public Listener {
     if (now < next_log_) return;
     next_log_ = now + kLogPause;
     const base::log::Field address("address", address_), error("error", errno_text(why));
-    base::log::warn("cannot accept connections for the moment", {address, error});
+    base::log::warn("failed to accept a connection; pausing", {address, error});
   }
 
   Descriptor descriptor_;

@@ -73,7 +73,7 @@ class OldManual(unittest.TestCase):
             member.client_url = f"http://127.0.0.1:{harness.free_port()}"
             start()
             member.restart()
-            self.assertTrue(proxy.log.wait_for("the members changed", harness.START_SECONDS_MAX), proxy.log.text())
+            self.assertTrue(proxy.log.wait_for("the member list changed", harness.START_SECONDS_MAX), proxy.log.text())
             self.assertEqual(proxy.ctl("get", "a", "--print-value-only").stdout, "b\n")
             proxy.stop()
             proxy.flags.append("--listen-client-urls=https://127.0.0.1:0")

@@ -250,11 +250,11 @@ class Tls(unittest.TestCase):
         suite = "TLS_ECDHE_ECDSA_WITH_AES_128_CBC_SHA"  # not what HTTP/2 wants, but some use it
         with TlsMember(*self.flags("--tls-max-version=TLS1.2", f"--cipher-suites={suite}")) as member:
             member.ctl("put", "a", "1", f"--cacert={self.ca.file}")
-            self.assertIn("gRPC's clients may not get in", member.log.text())
+            self.assertIn("gRPC clients may fail", member.log.text())
         with TlsMember(*self.flags("--tls-max-version=TLS1.2", "--cipher-suites=TLS_AES_128_GCM_SHA256")) as member:
             with self.assertRaises(ssl.SSLError):
                 version_page(member.client_url, context_for(self.ca))
-            self.assertIn("nobody can connect by TLS", member.log.text())
+            self.assertIn("TLS connections will fail", member.log.text())
 
     def test_self_made(self):
         with TlsMember("--auto-tls") as member:
@@ -349,7 +349,7 @@ class Tls(unittest.TestCase):
             with open(live["crt"], "w", encoding="ascii") as file:
                 file.write("half a fi")
             self.assertEqual(version_page(member.client_url, new), 200)
-            self.assertIn("those read before stay in use", member.log.text())
+            self.assertIn("keeping the previous ones", member.log.text())
 
     def test_who_says_nothing(self):
         with TlsMember(*self.flags()) as member:

@@ -25,10 +25,10 @@ void warn_of_suites(const TlsOptions& options, SSL_CTX* server) {
   if (options.cipher_suites.empty() || options.version_max == 0 || options.version_max >= kTls13) return;
   const base::log::Field suites("cipher-suites", options.cipher_suites);
   if (SSL_CTX_get_min_proto_version(server) > SSL_CTX_get_max_proto_version(server)) {
-    base::log::warn("nobody can connect by TLS: none of the cipher suites given is one of TLS 1.2", {suites});
+    base::log::warn("TLS connections will fail: no configured cipher suite supports TLS 1.2", {suites});
   } else if (options.prefer_http2 && !fit_for_http2(options.cipher_suites)) {
     base::log::warn(
-        "gRPC's clients may not get in: HTTP/2 wants a cipher suite like TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256 or "
+        "gRPC clients may fail: HTTP/2 requires a cipher suite such as TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256 or "
         "TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256",
         {suites});
   }
@@ -154,7 +154,7 @@ std::shared_ptr<const TlsMaterial> TlsPolicy::current() {
   marks_ = now;
   auto fresh = std::make_shared<TlsMaterial>(options_);
   if (const Status loaded = fresh->load(); !loaded.ok()) {
-    base::log::warn("failed to read changed TLS files; those read before stay in use",
+    base::log::warn("failed to reload TLS files; keeping the previous ones",
                     {{"cert-file", options_.cert_file}, {"key-file", options_.key_file}, {"error", loaded}});
     return material_;
   }

@@ -55,9 +55,9 @@ SpanExporter::SpanExporter(base::Loop& loop, base::metrics::Registry& registry, 
     : loop_(loop),
       resource_(std::move(resource)),
       send_(std::move(send)),
-      sent_(registry, "etcd_debugging_tracing_spans_sent_total", "Spans that the collector of traces took."),
+      sent_(registry, "etcd_debugging_tracing_spans_sent_total", "Spans that the trace collector accepted."),
       lost_(registry, "etcd_debugging_tracing_spans_dropped_total",
-            "Spans that were lost: the queue was full, or the collector did not take them.") {}
+            "Spans dropped because the queue was full or the collector did not accept them.") {}
 
 void SpanExporter::add(const char* scope, otlp::Span span) {
   if (state_ != State::kRunning) return;
@@ -109,7 +109,7 @@ void SpanExporter::answered(const Result<std::string>& answer) {
   sending_ = false;
   if (state_ == State::kStopped) return;
   if (answer.ok()) {
-    if (std::exchange(away_told_, false)) base::log::info("the collector of traces takes them again");
+    if (std::exchange(away_told_, false)) base::log::info("trace collector is reachable again");
     otlp::ExportResponse response;
     const bool readable = response.ParseFromString(*answer);
     const int64_t told = readable ? response.partial_success().rejected_spans() : 0;
@@ -120,7 +120,7 @@ void SpanExporter::answered(const Result<std::string>& answer) {
     const base::Duration since = loop_.clock().now() - batch_began_;
     if (may_pass(answer.status()) && state_ == State::kRunning && since + retry_after_ <= kRetryFor) {
       if (!std::exchange(away_told_, true)) {
-        base::log::warn("the collector of traces does not answer; trying again", {{"error", answer.status()}});
+        base::log::warn("trace collector is unreachable; retrying", {{"error", answer.status()}});
       }
       timer_ = loop_.after(retry_after_, [this] {
         timer_ = base::kNoTimer;
@@ -143,7 +143,7 @@ void SpanExporter::lose(size_t spans, const Status& why) {
   lost_.add(spans);
   const base::Instant now = loop_.clock().now();
   if (lost_told_ > 0 && now - lost_told_at_ < kToldEvery && state_ == State::kRunning) return;
-  base::log::warn("spans of traces were lost",
+  base::log::warn("dropped trace spans",
                   {{"spans", lost_.value() - lost_told_}, {"spans-total", lost_.value()}, {"error", why}});
   lost_told_ = lost_.value();
   lost_told_at_ = now;
