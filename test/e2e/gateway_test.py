@@ -210,7 +210,7 @@ class Gateway(unittest.TestCase):
                 body = json.dumps({"create_request": {"key": b64("gone")}}).encode()
                 client.sendall(b"POST /v3/watch HTTP/1.1\r\nHost: x\r\nContent-Length: %d\r\n\r\n%s" % (len(body), body))
                 self.assertIn(b"created", client.recv(65536))
-        deadline = time.monotonic() + 10
+        deadline = time.monotonic() + harness.COMMAND_SECONDS_MAX
         while True:
             watchers = [line for line in self.member.get("/metrics")[2].decode().splitlines()
                         if line.startswith("etcd_debugging_mvcc_watcher_total ")]

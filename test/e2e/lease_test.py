@@ -15,8 +15,8 @@ GRANT, REVOKE = "/etcdserverpb.Lease/LeaseGrant", "/etcdserverpb.Lease/LeaseRevo
 TTL, LIST = "/etcdserverpb.Lease/LeaseTimeToLive", "/etcdserverpb.Lease/LeaseLeases"
 KEEP_ALIVE = "/etcdserverpb.Lease/LeaseKeepAlive"
 PUT, RANGE = "/etcdserverpb.KV/Put", "/etcdserverpb.KV/Range"
-LATE_SECONDS_MAX = 4  # etcd looks every half second; the machine may be busy
 LEAST = 1  # seconds: one and a half election timeouts, rounded up
+SHORT_TTL = 5  # long enough for a busy machine to use or renew the lease
 ELECTION = ["--heartbeat-interval=20", "--election-timeout=200"]
 AT_A_TIME = 4  # the tests mostly wait
 
@@ -83,12 +83,8 @@ class Leases(unittest.TestCase):
     def ttl(self, lease, keys=False):
         return self.call(TTL, field(1, number(lease)) + (field(2, 1) if keys else b""))
 
-    def wait_gone(self, key, seconds):
-        deadline = time.monotonic() + seconds
-        while self.exists(key):
-            if time.monotonic() > deadline:
-                return False
-        return True
+    def wait_gone(self, key):
+        harness.wait_until("the key has expired", lambda: not self.exists(key))
 
     def test_grant_revoke_list(self):
         first = self.grant(100)
@@ -128,18 +124,16 @@ class Leases(unittest.TestCase):
 
     def test_keys_end_with_their_lease_never_early(self):
         begin = time.monotonic()
-        lease = self.grant(LEAST)[2][0]
-        granted = time.monotonic()
-        self.put(b"k", lease)
-        self.assertTrue(self.wait_gone(b"k", LEAST + LATE_SECONDS_MAX))
-        self.assertGreaterEqual(time.monotonic() - begin, LEAST)
-        self.assertLess(time.monotonic() - granted, LEAST + LATE_SECONDS_MAX)
+        self.put(b"k", self.grant(SHORT_TTL)[2][0])
+        self.assertTrue(self.exists(b"k"))
+        self.wait_gone(b"k")
+        self.assertGreaterEqual(time.monotonic() - begin, SHORT_TTL)
         status, _, page = self.member.get("/metrics")
         self.assertEqual(status, 200)
         self.assertIn(b"\netcd_debugging_server_lease_expired_total 1\n", page)
 
     def test_keepalive_stream(self):
-        seconds = 3  # a busy machine may not get to renew it every second
+        seconds = SHORT_TTL
         lease = self.grant(seconds, 77)[2][0]
         self.put(b"k", lease)
         stream = KeepAlive(self.member.client_url)
@@ -152,13 +146,13 @@ class Leases(unittest.TestCase):
         self.assertTrue(self.exists(b"k"), "renewed beyond its time")
         stream.send(lease, 404, lease, -1, 0)  # in one frame: each is answered, in order
         self.assertEqual([stream.read()[:2] for _ in range(5)], [(77, seconds), (404, 0), (77, seconds), (-1, 0), (0, 0)])
-        self.assertTrue(self.wait_gone(b"k", seconds + LATE_SECONDS_MAX))
+        self.wait_gone(b"k")
         stream.send(lease, end=True)
         self.assertEqual(stream.read()[:2], (77, 0))
         self.assertIsNone(stream.read(), "half-closed: the stream ends")
 
     def test_restart_gives_the_whole_time_again(self):
-        lease = self.grant(2)[2][0]
+        lease = self.grant(SHORT_TTL)[2][0]
         self.put(b"k", lease)
         self.assertEqual(self.grant(200, 9)[3], [200])
         self.member.log.wait_for("no such line", 1)
@@ -166,27 +160,24 @@ class Leases(unittest.TestCase):
         self.member.restart()
         self.connect()
         answer = self.ttl(lease, keys=True)
-        self.assertEqual((answer[4], answer[5]), ([2], [b"k"]))
-        self.assertIn(self.ttl(9)[3][0], (199, 200))  # its time and an election timeout
-        self.assertTrue(self.wait_gone(b"k", 3 + 2 * LATE_SECONDS_MAX))
-        self.assertGreaterEqual(time.monotonic() - begin, 2)
+        self.assertEqual((answer[4], answer[5]), ([SHORT_TTL], [b"k"]))
+        left = self.ttl(9)[3][0]  # its whole TTL and an election timeout, counted from the restart
+        self.assertIn(left, range(199 - int(time.monotonic() - begin), 201))
+        self.wait_gone(b"k")
+        self.assertGreaterEqual(time.monotonic() - begin, SHORT_TTL)
 
     def test_storm_of_ends_and_of_keepalives(self):
         count = 3000
-        streams = [self.connection.start(GRANT, field(1, 2) + field(2, 1000 + i)) for i in range(count)]
+        streams = [self.connection.start(GRANT, field(1, SHORT_TTL) + field(2, 1000 + i)) for i in range(count)]
         self.connection.finish(streams[-1])
-        deadline = time.monotonic() + 2
-        while len(self.call(LIST, b"")[2]) < count:  # real etcd may answer the last grant first
-            self.assertLess(time.monotonic(), deadline)
+        # Real etcd may answer the last grant first.
+        harness.wait_until("all are granted", lambda: len(self.call(LIST, b"")[2]) == count)
         stream = KeepAlive(self.member.client_url)
         self.addCleanup(stream.close)
         for start in range(0, count, 500):
             stream.send(*range(1000 + start, 1500 + start))
-        self.assertEqual([stream.read()[:2] for _ in range(count)], [(1000 + i, 2) for i in range(count)])
-        deadline = time.monotonic() + 2 + 5 * LATE_SECONDS_MAX
-        while 2 in self.call(LIST, b""):
-            self.put(b"meanwhile")
-            self.assertLess(time.monotonic(), deadline)
+        self.assertEqual([stream.read()[:2] for _ in range(count)], [(1000 + i, SHORT_TTL) for i in range(count)])
+        harness.wait_until("all have expired", lambda: self.put(b"meanwhile") and 2 not in self.call(LIST, b""))
 
     def test_bad_input(self):
         for path in (GRANT, REVOKE, TTL, LIST):

@@ -84,7 +84,7 @@ class Snapshots(Maintenance):
                 while connection.read_frame()[0] != raw_grpc.DATA:
                     pass
         self.member.ctl("put", "away", "still here")
-        deadline = time.monotonic() + 10
+        deadline = time.monotonic() + harness.COMMAND_SECONDS_MAX
         while True:  # The server hears of the last of them a little later.
             try:
                 chunks, _ = self.snapshot()

@@ -202,16 +202,10 @@ class Modes(unittest.TestCase):
         self.assertEqual(as_link, as_word)
 
     @unittest.skipUnless(harness.is_ours(), "start-up time is ours")
-    def test_an_empty_member_is_ready_soon(self):
-        times = []
-        for _ in range(5):
-            with harness.Member() as member:
-                lines = member.log_objects()
-                stamps = {line["msg"]: line["ts"] for line in reversed(lines)}
-                seconds = [float(stamps[text][17:26]) for text in ("Running: ", harness.READY)]
-                times.append((seconds[1] - seconds[0]) % 60)
-        # The design's bound is 0.1 s, measured by `make bench` on a quiet machine; here only that nothing waits for a timer.
-        self.assertLess(min(times), 0.5, json.dumps(times))
+    def test_an_empty_member_is_ready_without_an_election_timeout(self):
+        # The timeout is longer than the harness waits for a start. `make bench` measures the time.
+        with harness.Member("--heartbeat-interval=10000", "--election-timeout=50000") as member:
+            self.assertEqual(member.ctl("put", "a", "b").stdout, "OK\n")
 
 
 if __name__ == "__main__":
