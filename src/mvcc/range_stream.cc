@@ -61,7 +61,7 @@ Result<int64_t> RangeStream::pin_revision() {
   if (asked > 0 && asked < store_.compact_revision()) return errors::compacted();
   if (revision_ == 0) {
     revision_ = current;
-    if (asked == 0) request_.revision = current;
+    if (asked <= 0) request_.revision = current;  // as in Range, a negative revision means the current one
   }
   return asked > 0 ? asked : current;
 }

@@ -372,6 +372,33 @@ TEST_CASE("store: a stream of ranges ends at its limit, however its chunks grew,
   }
 }
 
+TEST_CASE("store: a stream of the current revision keeps that revision in all chunks") {
+  for (const int64_t revision : {int64_t{0}, int64_t{-1}, INT64_MIN}) {
+    CAPTURE(revision);
+    Fixture f;
+    for (int i = 100; i < 200; ++i) f.put("key" + std::to_string(i), "old");
+    wire::RangeRequest request;
+    request.key = "key";
+    request.range_end = "kez";
+    request.revision = revision;
+    mvcc::RangeStream stream(*f.store, request, 1 << 20);
+    etcdserverpb::RangeStreamResponse chunk;
+    int pairs = 0;
+    for (bool more = true; more;) {
+      std::string message;
+      more = *stream.next({}, &message);
+      REQUIRE(chunk.ParseFromString(message));
+      for (const auto& pair : chunk.range_response().kvs()) CHECK(pair.value() == "old");
+      pairs += chunk.range_response().kvs_size();
+      f.put("key199", "new");
+      f.put("key200", "new");
+    }
+    CHECK(pairs == 100);
+    CHECK(chunk.range_response().count() == 100);
+    CHECK(chunk.range_response().header().revision() == 101);
+  }
+}
+
 TEST_CASE("store: an image in its place ends slow readers and forgets the compaction that was to come") {
   Fixture f;
   for (int i = 0; i < 3000; ++i) f.put("key" + std::to_string(i), std::string(100, 'v'));
