@@ -10,17 +10,19 @@
 #include "cluster/conf_state_json.h"
 #include "cluster/membership.h"
 #include "datadir/found_store.h"
+#include "datadir/index/saved_index.h"
 #include "datadir/locked_file.h"
 #include "datadir/received_database.h"
 #include "etcdserver.pb.h"
 #include "io/overlay_disk.h"
+#include "mvcc/index/index_compare.h"
 #include "mvcc/revision.h"
-#include "mvcc/store.h"
 #include "storage/backend.h"
 #include "storage/bolt/database_engine.h"
 #include "storage/keyspace.h"
 #include "storage/leveldb/leveldb_engine.h"
 #include "storage/leveldb/leveldb_table.h"
+#include "storage/leveldb/seal.h"
 #include "storage/snap/snap.h"
 #include "storage/wal/wal.h"
 #include "wire/codec.h"
@@ -50,13 +52,13 @@ std::string hex_text(std::string_view bytes) {
 class Check {
  public:
   Check(io::Disk& disk, std::string data_dir, std::string wal_dir, const Progress& progress)
-      : disk_(disk), unchanged_(disk), progress_(progress), member_dir_(data_dir + "/member"), wal_dir_(std::move(wal_dir)) {
+      : disk_(disk), overlay_(disk), progress_(progress), member_dir_(data_dir + "/member"), wal_dir_(std::move(wal_dir)) {
     if (wal_dir_.empty()) wal_dir_ = member_dir_ + "/wal";
   }
 
   Result<DataDirReport> run(const std::function<bool()>& wait) {
     if (Status kind = find_store(wait); !kind.ok()) return kind;
-    if (Status locked = keep_others_out(wait); !locked.ok()) return locked;
+    if (Status locked = lock_directory(wait); !locked.ok()) return locked;
     check_log();
     check_tables();
     check_store();
@@ -67,7 +69,7 @@ class Check {
  private:
   void fact(std::string text) { report_.facts.push_back(std::move(text)); }
   // The store is read twice: its tables, then its rows.
-  void tell(uint64_t bytes_read) const {
+  void report_progress(uint64_t bytes_read) const {
     if (progress_) progress_(std::min(bytes_read, 2 * store_bytes_), 2 * store_bytes_);
   }
   void problem(std::string text) {
@@ -82,13 +84,13 @@ class Check {
     const Result<bool> database = io::exists(disk_, snap_dir() + "/db");
     if (ours.ok() && *ours && database.ok() && *database) ours = is_ours_newer(disk_, member_dir_, wait);
     if (!ours.ok() && ours.status().code() != Code::kDataLoss) return ours.status();
-    ours_ = !ours.ok() || *ours;  // what is damaged is looked at
+    ours_ = !ours.ok() || *ours;  // a damaged store of ours is the one to check
     if (ours_) return {};
     return disk_.stat(store_path()).status();
   }
 
-  // What a server locks: our store's file, or the newest segment of the log.
-  Status keep_others_out(const std::function<bool()>& wait) {
+  // Takes the locks that a server takes: our store's LOCK file, or Go etcd's database and newest WAL segment.
+  Status lock_directory(const std::function<bool()>& wait) {
     std::string path = store_dir() + "/LOCK";
     if (!ours_) {
       Result<std::unique_ptr<io::File>> database = open_locked(disk_, store_path(), io::OpenMode::kRead, wait);
@@ -110,7 +112,7 @@ class Check {
     Result<std::vector<storage::WalSnapshot>> snapshots = storage::Wal::valid_snapshots(disk_, wal_dir_);
     if (!snapshots.ok()) return problem(std::string(snapshots.status().text()));
     if (!snapshots->empty()) snapshot_ = snapshots->back();
-    auto opened = storage::Wal::open(unchanged_, wal_dir_, snapshot_.index, snapshot_.term);
+    auto opened = storage::Wal::open(overlay_, wal_dir_, snapshot_.index, snapshot_.term);
     if (!opened.ok()) return problem(std::string(opened.status().text()));
     log_ = std::move(opened->second);
     if (ours_ && log_->is_shortened) {
@@ -140,7 +142,7 @@ class Check {
     for (const std::string& name : *names) store_bytes_ += size_of(name);
     uint64_t rows = 0, files = 0, bytes = 0;
     for (const std::string& name : *names) {
-      tell(bytes += size_of(name));
+      report_progress(bytes += size_of(name));
       Result<uint64_t> checked = storage::check_table(disk_, io::join(store_dir(), name));
       if (!checked.ok()) problem(std::string(checked.status().text()));
       if (checked.ok()) rows += *checked;
@@ -160,7 +162,7 @@ class Check {
       store_bytes_ = engine_->size_bytes();
       return {};
     }
-    Result<std::unique_ptr<storage::LevelDbEngine>> engine = storage::LevelDbEngine::open(unchanged_, store_dir());
+    Result<std::unique_ptr<storage::LevelDbEngine>> engine = storage::LevelDbEngine::open(overlay_, store_dir());
     if (!engine.ok()) return engine.status();
     engine_ = std::move(*engine);
     return {};
@@ -170,18 +172,44 @@ class Check {
     if (Status opened = open_engine(); !opened.ok()) return problem(std::string(opened.text()));
     storage::Backend backend(*engine_);
     if (Status rows = check_rows(backend); !rows.ok()) return problem(std::string(rows.text()));
-    mvcc::Store store(backend);
-    if (Status recovered = store.recover(); !recovered.ok()) {
-      problem(store_path() + ": " + std::string(recovered.text()));
+    const std::shared_ptr<const storage::View> view = backend.view();
+    if (const Result<std::unique_ptr<mvcc::StoreImage>> read = mvcc::StoreImage::read(*view); !read.ok()) {
+      problem(store_path() + ": " + std::string(read.status().text()));
     } else {
-      fact("keys: " + number(rows_) + " rows, revision " + std::to_string(store.current_revision()) + ", compacted " +
-           std::to_string(store.compact_revision()));
+      const mvcc::StoreImage& image = **read;
+      fact("keys: " + number(rows_) + " rows, revision " + std::to_string(std::max(image.newest, image.compact_revision())) +
+           ", compacted " + std::to_string(image.compact_revision()));
+      if (ours_) check_saved_index(*view, image);
     }
     check_position(backend);
     check_members(backend);
   }
 
-  // What is told of a key so far; two hashes of a name stand for it, as two keys never share both.
+  // Loads the saved index as a start would and compares it with the index built from the rows.
+  void check_saved_index(const storage::View& view, const mvcc::StoreImage& from_rows) {
+    std::string row;
+    const Result<bool> sealed = engine_->get(storage::kSealKey, &row);
+    if (!sealed.ok()) return problem(std::string(sealed.status().text()));
+    const IndexSeal seal = parse_index_seal(*sealed ? row : std::string());
+    const std::string name = "saved index in " + member_dir_;
+    if (seal.files.empty()) return fact(name + ": none");
+    const SavedIndex saved = load_saved_index(view, disk_, member_dir_, seal.files);
+    if (seal.is_legacy) {
+      fact(name + ": written by an earlier release; the next start reads all keys");
+      // That release also wrote valid files that fail to load, so only a complete chain is compared.
+      if (saved.files.size() != seal.files.size()) return;
+    }
+    for (const Status& damage : saved.damage) {
+      problem(std::string(damage.text()) + "; no data is lost, the next start reads these keys from the store");
+    }
+    if (saved.image == nullptr) return fact(name + ": not usable; the next start reads all keys");
+    const Status same = mvcc::compare_images(*saved.image, from_rows);
+    if (same.ok()) return fact(name + ": " + number(saved.files.size()) + " files, equal to the rows");
+    problem(name + " differs from the rows: " + std::string(same.text()) + "; remove " + member_dir_ + "/" +
+            std::string(kIndexFilePrefix) + "* and compare this member with the others (etcdctl endpoint hashkv)");
+  }
+
+  // The last seen state of a key. Two 64-bit hashes stand in for the key, to save memory.
   struct Generation {
     int64_t create_revision = 0, version = 0;
     bool live = false;
@@ -202,7 +230,7 @@ class Check {
     absl::flat_hash_map<KeyName, Generation> keys;
     uint64_t bytes = store_bytes_;
     for (row->seek(std::string(1, '\0')); row->valid(); row->next()) {
-      tell(bytes += row->key().size() + row->value().size());
+      report_progress(bytes += row->key().size() + row->value().size());
       const bool known = std::any_of(std::begin(storage::kBuckets), std::end(storage::kBuckets),
                                      [&](Bucket bucket) { return row->key()[0] == static_cast<char>(bucket); });
       if (!known) problem(store_path() + ": a row of no bucket: " + hex_text(row->key()));
@@ -221,7 +249,7 @@ class Check {
         (parsed ? std::to_string(parsed->revision.main) + "/" + std::to_string(parsed->revision.sub) : hex_text(row_key));
     if (!parsed) return problem(where + " has no revision for a key");
     if (!wire::parse(value, pair)) return problem(where + " is not a KeyValue");
-    if (value.empty()) return;  // a restore that raised the revision left it
+    if (value.empty()) return;  // placeholder written by a restore that bumped the revision
     const KeyName name(absl::HashOf(1, pair.key), absl::HashOf(2, pair.key));
     Generation& before = keys[name];
     if (parsed->tombstone) {
@@ -253,7 +281,7 @@ class Check {
     return base::load_be64((*row)->data());
   }
 
-  // The log entry that the store stands at.
+  // Checks the store's applied index and term against the log.
   void check_position(storage::Backend& backend) {
     Result<uint64_t> index = meta_number(backend, "consistent_index");
     Result<uint64_t> term = meta_number(backend, "term");
@@ -265,7 +293,7 @@ class Check {
     const Result<uint64_t> installing = meta_number(backend, std::string(kInstallingRow).c_str());
     const std::string received = received_database_path(snap_dir(), Index(installing.ok() ? *installing : 0));
     if (const Result<bool> there = io::exists(disk_, received); installing.ok() && *installing > 0 && there.ok() && !*there) {
-      problem(store_path() + ": it is in the middle of taking over a snapshot, and " + received + " is not there");
+      problem(store_path() + ": a snapshot installation is unfinished and " + received + " is missing");
     }
     if (*index < snapshot_.index.value()) {
       problem("the store of " + member_dir_ + " ends at entry " + number(*index) + ", before the snapshot of the log at " +
@@ -287,26 +315,26 @@ class Check {
     cluster::Membership membership(backend, self_, cluster_id_, 0);
     if (Status read = membership.recover(); !read.ok()) return problem(store_path() + ": " + std::string(read.text()));
     fact("members: " + number(membership.members().size()) + ", removed " + number(membership.removed().size()));
-    if (membership.members().empty()) return;  // what founds them may not be applied yet
+    if (membership.members().empty()) return;  // the bootstrap entries may not be applied yet
     if (log_.has_value() && membership.find(self_) == nullptr && !membership.is_removed(self_)) {
       problem(store_path() + ": member " + base::hex(self_.value()) + ", whose log this is, is not in the store");
     }
     Result<std::optional<std::string>> row = storage::read_row(backend, Bucket::kMeta, "confState");
     if (!row.ok()) return problem(std::string(row.status().text()));
-    if (!row->has_value() || !ours_) return;  // that of an etcd in Go may lag
+    if (!row->has_value() || !ours_) return;  // Go etcd's confState may lag
     Result<raft::ConfState> state = cluster::parse_conf_state(**row);
     if (!state.ok()) return problem(store_path() + ": " + std::string(state.status().text()));
-    bool is_of_these = state->voters.size() + state->learners.size() == membership.members().size();
+    bool matches_members = state->voters.size() + state->learners.size() == membership.members().size();
     for (const auto* ids : {&state->voters, &state->learners}) {
       for (const NodeId id : *ids) {
         const cluster::Member* member = membership.find(id);
-        is_of_these = is_of_these && member != nullptr;
+        matches_members = matches_members && member != nullptr;
         if (member == nullptr || member->is_learner == (ids == &state->learners)) continue;
         problem(store_path() + ": confState and members disagree whether " + base::hex(id.value()) + " is a learner");
       }
     }
-    // Real etcdutl leaves it so when it restores a snapshot.
-    if (!is_of_these) fact("confState is of another cluster: the member goes by the list of members");
+    // Go's etcdutl leaves this state behind when it restores a snapshot.
+    if (!matches_members) fact("confState belongs to another cluster; the member list is used instead");
   }
 
   void check_snapshot_files() {
@@ -333,7 +361,7 @@ class Check {
   }
 
   io::Disk& disk_;
-  io::OverlayDisk unchanged_;
+  io::OverlayDisk overlay_;
   const Progress& progress_;
   uint64_t store_bytes_ = 0;
   const std::string member_dir_;

@@ -1,6 +1,7 @@
-// Looks through a stopped member's data directory as no start does: every record of the log, every block of the store, what
-// its rows promise each other, and whether log, store, members and snapshot files fit together. Changes nothing. Knows ours
-// and the directories of an etcd written in Go. Blocking; memory: the log behind its newest snapshot and the index of the keys.
+// Checks a stopped member's data directory more thoroughly than a start does: every WAL record, table block and value record,
+// the consistency of the rows, the saved index against the rows, and whether log, store, members and snapshot files agree.
+// Changes nothing. Handles our directories and Go etcd's. Blocking. Memory: the log after its newest snapshot, and two key
+// indexes.
 #pragma once
 
 #include <functional>
@@ -13,14 +14,14 @@
 namespace datadir {
 
 struct DataDirReport {
-  std::vector<std::string> facts;     // what was looked at and found sound, one line each
+  std::vector<std::string> facts;     // what was checked, one line each
   std::vector<std::string> problems;  // each names the file, and the offset where there is one
 };
 
-// More problems than these are not told.
+// Further problems are not reported.
 inline constexpr size_t kProblemsMax = 100;
 
-// `wal_dir` empty: inside of the data directory. `wait` as in StoppedMember::open. An error: it could not be looked at.
+// An empty `wal_dir` means the default. `wait` is as in StoppedMember::open. An error means that the check could not run.
 base::Result<DataDirReport> check_data_dir(io::Disk& disk, const std::string& data_dir, const std::string& wal_dir,
                                            const std::function<bool()>& wait, const Progress& progress = nullptr);
 

@@ -5,9 +5,7 @@
 #include "base/failpoint/failpoint.h"
 #include "base/log.h"
 #include "member/errors.h"
-#include "member/maintenance/maintainer.h"
 #include "member/metrics.h"
-#include "member/node.h"
 
 namespace member {
 
@@ -21,37 +19,39 @@ int64_t difference(uint64_t now, uint64_t before) { return static_cast<int64_t>(
 
 }  // namespace
 
-Defragmenter::Defragmenter(Node& node) : node_(node) {}
+Defragmenter::Defragmenter(const Environment& environment, const cluster::Config& config, storage::Engine& engine, Hooks hooks)
+    : environment_(environment), config_(config), engine_(engine), hooks_(std::move(hooks)) {}
+
 Defragmenter::~Defragmenter() = default;
 
-void Defragmenter::run(std::function<void(const Status&)> done) {
+void Defragmenter::run(Done done) {
   if (stopped_) return done(errors::stopped());
   if (waiting_.size() >= kDefragmentsWaitingMax) return done(errors::too_many_requests());
   waiting_.push_back(std::move(done));
   if (running_) return;
   running_ = true;
-  node_.metrics().defrag_inflight.set(1);
-  node_.maintainer().when_compacted([this](const Status&) {
+  environment_.metrics.defrag_inflight.set(1);
+  hooks_.when_compacted([this](const Status&) {
     if (!stopped_) begin();
   });
 }
 
-// Long values that are kept apart are the ValueLogGc's.
+// Value files are left out: ValueLogGc reclaims their space.
 uint64_t Defragmenter::dead_bytes() const {
-  const uint64_t apart = node_.backend().engine().apart_bytes(), rows = node_.db_size_bytes() - apart;
-  const uint64_t in_use = node_.db_size_in_use_bytes();
+  const uint64_t apart = engine_.apart_bytes(), rows = hooks_.size_bytes() - apart;
+  const uint64_t in_use = hooks_.in_use_bytes();
   return rows - std::min(rows, in_use - std::min(in_use, apart));
 }
 
 void Defragmenter::run_if_worth() {
-  if (running_ || dead_bytes() < std::max(kDeadBytesMax, node_.db_size_in_use_bytes()) + dead_left_) return;
+  if (running_ || dead_bytes() < std::max(kDeadBytesMax, hooks_.in_use_bytes()) + dead_left_) return;
   run([](const Status&) {});
 }
 
 void Defragmenter::run_at_start() {
-  const uint64_t threshold = node_.config().bootstrap_defrag_threshold_megabytes * 1024 * 1024;
+  const uint64_t threshold = config_.bootstrap_defrag_threshold_megabytes * 1024 * 1024;
   if (threshold == 0) return;
-  const uint64_t size = node_.db_size_bytes(), in_use = node_.db_size_in_use_bytes();
+  const uint64_t size = hooks_.size_bytes(), in_use = hooks_.in_use_bytes();
   if (size - in_use < threshold) {
     base::log::info("Skipping defragmentation", {{"current-db-size-bytes", size},
                                                  {"current-db-size", cluster::size_text(size)},
@@ -67,26 +67,26 @@ void Defragmenter::run_at_start() {
 void Defragmenter::begin() {
   if (const std::optional<std::string> text = FAILPOINT_TEXT(defragOpenFileError))
     return fail(Status(base::Code::kUnknown, *text));
-  began_ = node_.environment().loop.clock().now();
-  size_before_ = node_.db_size_bytes();
-  in_use_before_ = node_.db_size_in_use_bytes();
-  base::log::info("defragmenting", {{"path", path_of(node_.config())},
+  began_ = environment_.loop.clock().now();
+  size_before_ = hooks_.size_bytes();
+  in_use_before_ = hooks_.in_use_bytes();
+  base::log::info("defragmenting", {{"path", path_of(config_)},
                                     {"current-db-size-bytes", size_before_},
                                     {"current-db-size", cluster::size_text(size_before_)},
                                     {"current-db-size-in-use-bytes", in_use_before_},
                                     {"current-db-size-in-use", cluster::size_text(in_use_before_)}});
   FAILPOINT(defragBeforeCopy);  // nothing is rewritten yet
-  slices_ = std::make_unique<storage::Slices>(node_.backend().engine(), kDefragmentSliceBytes);
+  slices_ = std::make_unique<storage::Slices>(engine_, kDefragmentSliceBytes);
   more_ = lacks_room_ = false;
   if (size_before_ - in_use_before_ < kDeadBytesKept + in_use_before_ / 16) {
-    // Nothing to do. Who watches the health hears of both ends.
-    node_.environment().loop.after(kDefragmentPause, [this] {
+    // There is nothing to reclaim. The pause lets health watchers see both the start and the end.
+    environment_.loop.after(kDefragmentPause, [this] {
       if (!stopped_) on_copied();
     });
     return;
   }
-  // What is in memory goes to disk first: only then do the sizes of ranges tell where the rows are.
-  node_.environment().helper.submit(
+  // Flush the memtable first, because range sizes count only rows in tables.
+  environment_.helper.submit(
       [this] {
         more_ = true;
         compact({});
@@ -94,11 +94,11 @@ void Defragmenter::begin() {
       [this] { on_copied(); });
 }
 
-// Helper thread. What is rewritten is there twice for a while, and after a merge that finds no room nothing can be written.
+// Helper thread. Rewritten rows take twice their space for a while, and LevelDB refuses all writes once it runs out of space.
 void Defragmenter::compact(const storage::Slices::Range& range) {
-  const base::Result<uint64_t> room = node_.environment().files.free_bytes(path_of(node_.config()));
+  const base::Result<uint64_t> room = environment_.files.free_bytes(path_of(config_));
   lacks_room_ = room.ok() && *room < kDefragmentRoomMin;
-  if (!lacks_room_) status_ = node_.backend().engine().compact(range.begin, range.limit);
+  if (!lacks_room_) status_ = engine_.compact(range.begin, range.limit);
 }
 
 void Defragmenter::on_copied() {
@@ -108,11 +108,11 @@ void Defragmenter::on_copied() {
 
 void Defragmenter::next() {
   if (stopped_) return;
-  node_.environment().helper.submit(
-      [this, engine = &node_.backend().engine()] {
+  environment_.helper.submit(
+      [this] {
         const std::optional<storage::Slices::Range> range = lacks_room_ ? std::nullopt : slices_->next();
         if (range.has_value()) return compact(*range);
-        const base::Result<bool> tidied = engine->tidy(storage::Engine::Tidiness::kAll);
+        const base::Result<bool> tidied = engine_.tidy(storage::Engine::Tidiness::kAll);
         status_ = tidied.status();
         more_ = tidied.ok() && *tidied;
       },
@@ -123,24 +123,24 @@ void Defragmenter::on_slice() {
   if (!status_.ok()) base::fatal("store: the state of the disk is unknown after a failed write: " + status_.to_string());
   if (stopped_) return;
   if (!more_ && lacks_room_) {
-    const Status why(base::Code::kResourceExhausted, "no space left on device: to defragment takes " +
-                                                         cluster::size_text(kDefragmentRoomMin) + " of it for a while");
-    base::log::warn("cannot defragment", {{"path", path_of(node_.config())}, {"error", why}});
+    const Status why(base::Code::kResourceExhausted, "no space left on device: defragmentation needs " +
+                                                         cluster::size_text(kDefragmentRoomMin) + " of free space");
+    base::log::warn("cannot defragment", {{"path", path_of(config_)}, {"error", why}});
     return fail(why);
   }
   if (!more_) return finish();
-  node_.environment().loop.after(kDefragmentPause, [this] { next(); });
+  environment_.loop.after(kDefragmentPause, [this] { next(); });
 }
 
 void Defragmenter::finish() {
   FAILPOINT(defragBeforeRename);
-  const base::Duration took = node_.environment().loop.clock().now() - began_;
-  const uint64_t size = node_.db_size_bytes(), in_use = node_.db_size_in_use_bytes();
+  const base::Duration took = environment_.loop.clock().now() - began_;
+  const uint64_t size = hooks_.size_bytes(), in_use = hooks_.in_use_bytes();
   dead_left_ = size - in_use;
-  node_.metrics().defrag_inflight.set(0);
-  node_.metrics().defrag_duration.observe_ns(took.count());
+  environment_.metrics.defrag_inflight.set(0);
+  environment_.metrics.defrag_duration.observe_ns(took.count());
   base::log::info("finished defragmenting directory",
-                  {{"path", path_of(node_.config())},
+                  {{"path", path_of(config_)},
                    {"current-db-size-bytes-diff", difference(size, size_before_)},
                    {"current-db-size-bytes", size},
                    {"current-db-size", cluster::size_text(size)},
@@ -152,21 +152,21 @@ void Defragmenter::finish() {
 }
 
 void Defragmenter::fail(const Status& why) {
-  node_.metrics().defrag_inflight.set(0);
+  environment_.metrics.defrag_inflight.set(0);
   end(why);
 }
 
 void Defragmenter::end(const Status& how) {
   slices_.reset();
   running_ = false;
-  std::vector<std::function<void(const Status&)>> waiting;
+  std::vector<Done> waiting;
   waiting.swap(waiting_);
   for (auto& done : waiting) done(how);
 }
 
 void Defragmenter::stop() {
   stopped_ = true;
-  std::vector<std::function<void(const Status&)>> waiting;
+  std::vector<Done> waiting;
   waiting.swap(waiting_);
   for (auto& done : waiting) done(errors::stopped());
 }

@@ -1,5 +1,5 @@
-// Defragmentation: the engine is rewritten range by range on the helper thread, while requests go on. A commit waits for one
-// range at most (kDefragmentSliceBytes), and nobody waits for a commit. Log lines and metrics are etcd's.
+// Online defragmentation: rewrites the engine range by range on the helper thread while requests continue. A commit waits for
+// at most one range (kDefragmentSliceBytes), and requests do not wait for commits. Log lines and metrics are etcd's.
 // Owner: core loop. Source: etcd storage/backend defrag, v3rpc/maintenance.go.
 #pragma once
 
@@ -9,6 +9,8 @@
 
 #include "base/clock.h"
 #include "base/status.h"
+#include "cluster/config.h"
+#include "member/environment.h"
 #include "storage/slices.h"
 
 namespace member {
@@ -16,30 +18,41 @@ namespace member {
 class Node;
 
 inline constexpr uint64_t kDefragmentSliceBytes = 8u << 20;
-// Less than this and a sixteenth of what is in use: there is nothing to give back.
+// Less dead space than this plus a sixteenth of the space in use is not worth a rewrite.
 inline constexpr uint64_t kDeadBytesKept = 1u << 20;
-inline constexpr uint64_t kDeadBytesMax = 64u << 20;  // more, and more than what is in use, is given back unasked
-// Free on the disk, or rows stay where they are. Long values are moved with less.
+// Dead space above both this and the space in use is reclaimed automatically.
+inline constexpr uint64_t kDeadBytesMax = 64u << 20;
+// With less free disk space, rows are not rewritten. Long values are still moved.
 inline constexpr uint64_t kDefragmentRoomMin = 32u << 20;
-// Between two ranges: LevelDB's thread does its own work, and commits have the helper thread.
+// The pause between two ranges, for LevelDB's own compactions and for commits.
 inline constexpr base::Duration kDefragmentPause = std::chrono::milliseconds(10);
-// Requests that wait for the one that runs; more are refused.
+// Requests that may wait for the running defragmentation; more are refused.
 inline constexpr size_t kDefragmentsWaitingMax = 64;
 
 class Defragmenter {
  public:
+  using Done = std::function<void(const base::Status&)>;
+  struct Hooks {
+    std::function<uint64_t()> size_bytes;    // of the database, as reported to clients
+    std::function<uint64_t()> in_use_bytes;  // likewise
+    // Calls its argument once all compactions applied so far are durable.
+    std::function<void(Done)> when_compacted;
+  };
+
+  // `environment`, `config` and `engine` outlive this object.
+  Defragmenter(const Environment& environment, const cluster::Config& config, storage::Engine& engine, Hooks hooks);
   explicit Defragmenter(Node& node);
   ~Defragmenter();
   Defragmenter(const Defragmenter&) = delete;
   Defragmenter& operator=(const Defragmenter&) = delete;
 
-  // Starts one, or joins the one under way. First what compactions applied so far erase is made durable: then it has
-  // something to give back. `done` hears the end; errors: too many requests, server stopped, no room on the disk.
-  void run(std::function<void(const base::Status&)> done);
-  // After a compaction: starts one if more than half of what is on disk is dead. LevelDB itself gives it back only when it
-  // comes to rewrite those files.
+  // Starts a defragmentation or joins the running one. It first waits for pending compactions, so that their space is
+  // reclaimed too. Errors: too many requests, server stopped, no disk space.
+  void run(Done done);
+  // Starts one if more than half of the store is dead space, which LevelDB reclaims only when it happens to rewrite those
+  // files. Call it after a compaction.
   void run_if_worth();
-  // --bootstrap-defrag-threshold-megabytes: starts one if it promises to free so much.
+  // Starts one if it can free --bootstrap-defrag-threshold-megabytes.
   void run_at_start();
   void stop();
 
@@ -51,16 +64,20 @@ class Defragmenter {
   void next();
   void on_slice();
   void finish();
-  void fail(const base::Status& why);  // nothing was lost: the engine is as it was
+  void fail(const base::Status& why);  // the engine's contents are unchanged
   void end(const base::Status& how);
 
-  Node& node_;
-  std::vector<std::function<void(const base::Status&)>> waiting_;
-  std::unique_ptr<storage::Slices> slices_;  // not null: one is under way
+  const Environment& environment_;
+  const cluster::Config& config_;
+  storage::Engine& engine_;
+  const Hooks hooks_;
+  std::vector<Done> waiting_;
+  std::unique_ptr<storage::Slices> slices_;  // not null while ranges are being rewritten
   base::Instant began_{};
   uint64_t size_before_ = 0, in_use_before_ = 0;
-  uint64_t dead_left_ = 0;  // by the last one: a view may hold it
-  bool more_ = false, lacks_room_ = false;  // the helper thread's answers, and
+  uint64_t dead_left_ = 0;  // dead space that the last run could not free, as when a view held it
+  // Results of the helper thread's last step.
+  bool more_ = false, lacks_room_ = false;
   base::Status status_;
   bool running_ = false;
   bool stopped_ = false;

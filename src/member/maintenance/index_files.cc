@@ -1,118 +1,51 @@
 #include "member/maintenance/index_files.h"
 
 #include <algorithm>
-#include <thread>
 #include <utility>
 
-#include "base/huge_pages.h"
 #include "base/log.h"
-#include "base/varint.h"
-#include "storage/keyspace.h"
+#include "base/verify.h"
 #include "storage/leveldb/seal.h"
-#include "wire/reader.h"
 
 namespace member {
-namespace {
 
 using base::Result;
 using base::Status;
+using datadir::IndexFile;
 
-constexpr std::string_view kNamePrefix = "index-";
-// Programs that wrote others could lose erasures (storage/leveldb/leveldb_inputs.cc): only who reads all rows finds what came
-// back.
-constexpr char kSealFormat = 't';
-constexpr size_t kStepRows = 4'000;
-constexpr size_t kStepRecords = 16'000;
-constexpr size_t kPiecesToSplit = 4;        // from here on two threads read faster than one
-constexpr size_t kKeyBytesMax = 32u << 20;  // in memory at once
-constexpr size_t kHugeVersions = 200'000;   // of a file: what it makes fills huge pages
-
-// Up to which revision `view` has all rows, but for those that compactions erased.
-int64_t find_newest(const storage::View& view) {
-  mvcc::StoreImage compactions;
-  if (!mvcc::read_compactions(view, &compactions).ok()) return 0;
-  const std::unique_ptr<storage::EngineIterator> row = view.iterate_outlines();
-  row->seek_to_last_before(storage::bucket_end(storage::Bucket::kKey));
-  const std::optional<mvcc::ParsedRowKey> last = row->valid() ? mvcc::parse_row_key(row->key()) : std::nullopt;
-  return std::max({compactions.scheduled_compact, compactions.finished_compact, last ? last->revision.main : 0});
-}
-
-// The keys of an image in their order, each with its lease.
-class Keys {
- public:
-  explicit Keys(const mvcc::StoreImage& image) : leased_(image.leased), at_(image.index.begin()) {}
-  bool more() const { return at_.valid(); }
-  // Adds up to `count` more to an IndexWriter, or what has its add().
-  template <class Writer>
-  Status add_to(Writer& writer, size_t count) {
-    for (; at_.valid() && count > 0; --count, at_.next()) {
-      const mvcc::KeyRecord& record = at_.record();
-      while (next_leased_ < leased_.size() && leased_[next_leased_].first < record.key()) ++next_leased_;
-      const bool has_lease = next_leased_ < leased_.size() && leased_[next_leased_].first == record.key();
-      if (Status done = writer.add(record, has_lease ? leased_[next_leased_].second : 0); !done.ok()) return done;
-    }
-    return {};
-  }
-
- private:
-  const std::vector<std::pair<std::string_view, int64_t>>& leased_;
-  mvcc::KeyIndex::Cursor at_;
-  size_t next_leased_ = 0;
-};
-
-// The keys of a part of the order, from all files.
-struct Part {
-  mvcc::KeyIndex index;
-  std::vector<std::pair<std::string_view, int64_t>> leased;
-  std::optional<size_t> damaged;
-
-  void read(const std::vector<mvcc::IndexPieces>& files, int64_t finished_compact, const std::string& begin,
-            const std::string& end) {
-    mvcc::IndexMerge merge(files, finished_compact, begin, end);
-    while (mvcc::KeyRecord* record = merge.next()) {
-      if (merge.lease() != 0) leased.emplace_back(record->key(), merge.lease());
-      index.append(record);
-    }
-    damaged = merge.damaged();
-  }
-};
-
-// A key with about as many before it as behind it; empty: there are too few for two threads.
-std::string find_middle(const std::vector<mvcc::IndexPieces>& files) {
-  const auto most = std::max_element(files.begin(), files.end(), [](const mvcc::IndexPieces& a, const mvcc::IndexPieces& b) {
-    return a.pieces().size() < b.pieces().size();
-  });
-  const size_t pieces = most->pieces().size();
-  return pieces < kPiecesToSplit ? std::string() : most->pieces()[pieces / 2].first_key.value_or(std::string());
-}
-
-}  // namespace
-
-// A file that is being written. It goes again unless it is kept.
+// A file that is being written. The destructor deletes it unless keep() was called.
 class IndexFiles::Output {
  public:
-  Output(io::Disk& disk, std::string path) : disk_(disk), path_(std::move(path)) {}
+  Output(io::Disk& disk, std::string path, size_t piece_bytes)
+      : disk_(disk),
+        path_(std::move(path)),
+        writer_([this](std::string_view bytes) { return write(bytes); }, /*compress=*/true, piece_bytes) {}
   ~Output() {
     if (file_ != nullptr && !kept_) (void)disk_.unlink(path_);
   }
-  // Each piece is synced by itself: a commit that waits for the disk does not wait for long.
-  Status add(const mvcc::KeyRecord& record, int64_t lease) { return writer_.add(record, lease); }
+  Output(const Output&) = delete;
+  Output& operator=(const Output&) = delete;
+
+  mvcc::IndexWriter& writer() { return writer_; }
   Status finish() {
     Status done = writer_.finish();
+    if (done.ok() && file_ == nullptr) done = write({});  // a merge may leave no keys; the file must exist anyway
     if (done.ok()) done = disk_.sync_dir(io::parent(path_));
     return done;
   }
   void keep() { kept_ = true; }
-  const mvcc::IndexWriter& writer() const { return writer_; }
 
  private:
+  // Syncs each piece, so that a commit never waits behind one large sync.
   Status write(std::string_view bytes) {
     if (file_ == nullptr) {
       Result<std::unique_ptr<io::File>> opened = disk_.open(path_, io::OpenMode::kTruncate);
       if (!opened.ok()) return opened.status();
       file_ = std::move(*opened);
     }
-    if (Status done = file_->write_at(end_, bytes); !done.ok()) return done;
+    if (!bytes.empty()) {
+      if (Status done = file_->write_at(end_, bytes); !done.ok()) return done;
+    }
     end_ += bytes.size();
     return file_->sync();
   }
@@ -122,188 +55,118 @@ class IndexFiles::Output {
   std::unique_ptr<io::File> file_;
   uint64_t end_ = 0;
   bool kept_ = false;
-  mvcc::IndexWriter writer_{[this](std::string_view bytes) { return write(bytes); }, /*packs=*/true};
+  mvcc::IndexWriter writer_;
 };
 
+// The rows of one new file.
 struct IndexFiles::Rows {
-  explicit Rows(std::shared_ptr<const storage::View> given) : view(std::move(given)) {}
+  Rows(std::shared_ptr<const storage::View> given, bool mid_transaction)
+      : view(std::move(given)), is_mid_transaction(mid_transaction) {}
+
+  // IndexFile::compact_max of a chain that ends where the reader is.
+  int64_t compact_max() const {
+    // If the chain may end inside a transaction, only the earlier revisions are complete.
+    const int64_t complete = reader->last().main - (more || is_mid_transaction ? 1 : 0);
+    // A finished compaction erases nothing more. A scheduled one erases no row after the end of the view.
+    return std::max(complete, more ? image.finished_compact : image.compact_revision());
+  }
+
   const std::shared_ptr<const storage::View> view;
-  // One file's, once they are read:
-  mvcc::StoreImage image;
+  const bool is_mid_transaction;
+  mvcc::StoreImage image;  // the rows read so far, and the compaction revisions of `view`
   std::unique_ptr<mvcc::RowReader> reader;
-  bool more = true;  // rows in the view
-  std::optional<Keys> keys;
+  bool more = true;                       // `view` may have more rows
+  std::optional<mvcc::ImageCursor> keys;  // set once reading has ended
   std::unique_ptr<Output> output;
 };
 
 struct IndexFiles::Merge {
-  size_t first = 0;  // of the files that become one; the last of them is the newest
+  size_t first = 0;        // the files from this position to the newest become one
+  int64_t compacted = -1;  // versions that a compaction at this revision erases are left out
   std::vector<mvcc::IndexPieces> pieces;
   std::unique_ptr<mvcc::IndexMerge> records;
   std::unique_ptr<Output> output;
 };
 
 IndexFiles::IndexFiles(storage::Backend& backend, io::Disk& disk, std::string dir, const IndexOptions& options)
-    : backend_(backend), disk_(disk), dir_(std::move(dir)), options_(options) {}
+    : backend_(backend), disk_(disk), dir_(std::move(dir)), options_(options) {
+  VERIFY(options.run_rows > 0 && options.files_max > 0 && options.step_rows > 0 && options.step_records > 0);
+}
+
 IndexFiles::~IndexFiles() = default;
-
-std::string IndexFiles::path_in(const std::string& dir, uint32_t number) {
-  const std::string digits = std::to_string(number);
-  return io::join(dir, std::string(kNamePrefix) + std::string(digits.size() < 8 ? 8 - digits.size() : 0, '0') + digits);
-}
-
-std::string IndexFiles::seal() const {
-  if (files_.empty()) return {};
-  std::string out(1, kSealFormat);
-  for (const File& file : files_) {
-    for (const uint64_t number : {uint64_t{file.number}, file.digest.bytes, uint64_t{file.digest.crc}, file.versions,
-                                  static_cast<uint64_t>(file.last.main), static_cast<uint64_t>(file.last.sub)}) {
-      base::append_varint(out, number);
-    }
-  }
-  return out;
-}
-
-std::optional<std::vector<IndexFiles::File>> IndexFiles::parse_seal(std::string_view seal) {
-  if (!seal.starts_with(kSealFormat)) return std::nullopt;
-  std::vector<File> files;
-  wire::Reader in(seal.substr(1), 0);
-  while (in.more()) {
-    File& file = files.emplace_back();
-    file.number = static_cast<uint32_t>(in.take_varint());
-    file.digest.bytes = in.take_varint();
-    file.digest.crc = static_cast<uint32_t>(in.take_varint());
-    file.versions = in.take_varint();
-    file.last.main = in.take_int64();
-    file.last.sub = in.take_int64();
-  }
-  return in.ok() ? std::optional(std::move(files)) : std::nullopt;
-}
 
 // --- at the start ---
 
 std::optional<IndexFiles::Sealed> IndexFiles::open_sealed(io::Disk& disk, const std::string& dir, std::string_view seal) {
-  const std::optional<std::vector<File>> files = parse_seal(seal);
-  if (!files || files->empty()) return std::nullopt;
+  const std::vector<IndexFile> files = datadir::parse_index_seal(seal).files;
+  if (files.empty()) return std::nullopt;
   Sealed sealed;
-  for (const File& file : *files) {
-    Result<mvcc::IndexPieces> opened = open(disk, path_in(dir, file.number), file);
+  for (const IndexFile& file : files) {
+    Result<mvcc::IndexPieces> opened = datadir::open_index_file(disk, dir, file);
     if (!opened.ok()) return std::nullopt;
     sealed.pieces.push_back(std::move(*opened));
   }
-  sealed.last = files->back().last;
+  sealed.last = files.back().last;
   return sealed;
 }
 
-Result<mvcc::IndexPieces> IndexFiles::open(io::Disk& disk, const std::string& path, const File& file) {
-  Result<std::unique_ptr<io::File>> opened = disk.open(path, io::OpenMode::kRead);
-  if (!opened.ok()) return opened.status();
-  const std::shared_ptr<const io::File> shared = std::move(*opened);
-  return mvcc::IndexPieces::open(
-      [shared](uint64_t offset, char* into, size_t bytes) { return shared->read_at(offset, into, bytes); }, file.digest);
-}
-
-// What the rows behind the files make of the index, as one more file, but in memory: to look for each of their keys among
-// millions would take longer than all else.
-Result<mvcc::IndexPieces> IndexFiles::read_rows_behind(const storage::View& view, mvcc::StoreImage* image) {
-  mvcc::StoreImage behind;
-  mvcc::RowReader rows(view, files_.back().last, behind);
-  if (const Result<bool> read = rows.read(SIZE_MAX); !read.ok()) return read.status();
-  rows.finish();
-  rows_behind_ = rows.rows();
-  image->newest = rows.last().main;
-  const auto bytes = std::make_shared<std::string>();
-  const auto write = [&](std::string_view piece) {
-    *bytes += piece;
-    return Status();
-  };
-  mvcc::IndexWriter writer(write, /*packs=*/false);
-  Status written = Keys(behind).add_to(writer, SIZE_MAX);
-  if (written.ok()) written = writer.finish();
-  if (!written.ok()) return written;
-  const auto read = [bytes](uint64_t offset, char* into, size_t size) { return bytes->copy(into, size, offset); };
-  return mvcc::IndexPieces::open(read, writer.digest());
-}
-
-// Null: one of the files is damaged. `sound`: how many before it are not.
-std::unique_ptr<mvcc::StoreImage> IndexFiles::read(const storage::View& view, size_t* sound) {
-  const auto give_up = [&](size_t file, const Status& why) {
-    base::log::warn("cannot use the index; reading keys from the store",
-                    {{"path", path_of(files_[file].number)}, {"error", why}});
-    *sound = file;
-    return nullptr;
-  };
-  std::vector<mvcc::IndexPieces> pieces;
-  for (size_t i = 0; i < files_.size(); ++i) {
-    Result<mvcc::IndexPieces> opened = open(files_[i]);
-    if (!opened.ok()) return give_up(i, opened.status());
-    pieces.push_back(std::move(*opened));
-  }
-  std::optional<base::HugePages> huge;
-  if (files_.front().versions >= kHugeVersions) huge.emplace();
-  auto image = std::make_unique<mvcc::StoreImage>();
-  if (const Status read = mvcc::read_compactions(view, image.get()); !read.ok()) return give_up(0, read);
-  Result<mvcc::IndexPieces> behind = read_rows_behind(view, image.get());
-  if (!behind.ok()) return give_up(0, behind.status());
-  pieces.push_back(std::move(*behind));
-  const std::string middle = find_middle(pieces);
-  Part low, high;
-  {
-    std::optional<std::jthread> reader;
-    if (!middle.empty()) reader.emplace([&] { high.read(pieces, image->finished_compact, middle, {}); });
-    low.read(pieces, image->finished_compact, {}, middle);
-  }
-  for (Part* part : {&low, &high}) {
-    if (part->damaged == files_.size()) return give_up(0, Status(base::Code::kDataLoss, "rows do not go on from it"));
-    if (part->damaged) return give_up(*part->damaged, Status(base::Code::kDataLoss, "damaged"));
-    image->index.append(std::move(part->index));
-    image->leased.insert(image->leased.end(), part->leased.begin(), part->leased.end());
-  }
-  image->index.finish();
-  return image;
-}
-
 std::unique_ptr<mvcc::StoreImage> IndexFiles::load() {
-  std::string seal;
-  const Result<bool> sealed = backend_.engine().get(storage::kSealKey, &seal);
-  if (sealed.ok() && *sealed) files_ = parse_seal(seal).value_or(std::vector<File>());
   const storage::View view({}, backend_.engine(), backend_.engine().snapshot());
-  // A seal can be on disk before the last rows that its files have.
-  const int64_t newest = find_newest(view);
-  while (!files_.empty() && files_.back().last.main > newest) files_.pop_back();
-  std::unique_ptr<mvcc::StoreImage> image;
-  while (image == nullptr && !files_.empty()) {
-    size_t sound = 0;
-    image = read(view, &sound);
-    if (image == nullptr) files_.resize(sound);
+  std::string row;
+  const Result<bool> sealed = backend_.engine().get(storage::kSealKey, &row);
+  datadir::IndexSeal seal = datadir::parse_index_seal(sealed.ok() && *sealed ? row : std::string());
+  if (seal.is_legacy) {
+    base::log::info("ignoring the index that an earlier release saved; reading keys from the store", {{"path", dir_}});
+    seal.files.clear();
   }
-  backend_.keep_seal(this->seal());
-  if (image != nullptr) {
-    base::log::info("read the index of keys", {{"keys", image->index.size()}, {"rows-behind", rows_behind_}});
+  datadir::SavedIndex saved = datadir::load_saved_index(view, disk_, dir_, std::move(seal.files), options_.load);
+  for (const Status& why : saved.damage) {
+    base::log::warn("cannot use the index; reading keys from the store", {{"path", dir_}, {"error", why}});
   }
-  // What is left of a process that was killed, or of an earlier version.
+  if (saved.is_outdated) {
+    base::log::info("the saved index is older than the last compaction; reading keys from the store", {{"path", dir_}});
+  }
+  files_ = std::move(saved.files);
+  rows_behind_ = saved.rows_behind;
+  if (saved.image != nullptr) {
+    base::log::info("read the index of keys", {{"keys", saved.image->index.size()}, {"rows-behind", rows_behind_}});
+  }
+  for (const IndexFile& file : files_) next_number_ = std::max(next_number_, file.number + 1);
+  renew_seal();
+  remove_unlisted_files();
+  return std::move(saved.image);
+}
+
+// Deletes rejected files and those left by a killed process or an earlier release.
+void IndexFiles::remove_unlisted_files() {
   const Result<std::vector<std::string>> names = disk_.list(dir_);
-  if (!names.ok()) return image;
+  if (!names.ok()) return;
   for (const std::string& name : *names) {
-    const bool is_known = std::any_of(files_.begin(), files_.end(),
-                                      [&](const File& file) { return io::base_name(path_of(file.number)) == name; });
-    if (is_known || (!name.starts_with(kNamePrefix) && name != "index")) continue;
+    const bool is_listed = std::any_of(files_.begin(), files_.end(),
+                                       [&](const IndexFile& file) { return io::base_name(path_of(file.number)) == name; });
+    if (is_listed || (!name.starts_with(datadir::kIndexFilePrefix) && name != "index")) continue;
     if (const Status removed = disk_.unlink(io::join(dir_, name)); !removed.ok()) {
-      base::log::warn("cannot remove an index", {{"path", io::join(dir_, name)}, {"error", removed}});
+      base::log::warn("cannot remove an index file", {{"path", io::join(dir_, name)}, {"error", removed}});
     }
   }
-  for (const File& file : files_) next_number_ = std::max(next_number_, file.number + 1);
-  return image;
 }
 
 // --- while the member runs ---
 
+void IndexFiles::renew_seal() {
+  // Each file continues the one before it, and a longer chain survives at least the same compactions.
+  for (size_t i = 1; i < files_.size(); ++i) {
+    VERIFY(files_[i - 1].last < files_[i].last && files_[i - 1].compact_max <= files_[i].compact_max);
+  }
+  backend_.keep_seal(datadir::encode_index_seal(files_));
+}
+
 void IndexFiles::forget() {
   rows_.reset();
   merge_.reset();
-  for (const File& file : files_) unused_.push_back(file.number);
+  for (const IndexFile& file : files_) unused_.push_back(file.number);
   files_.clear();
-  backend_.keep_seal({});
+  renew_seal();
 }
 
 void IndexFiles::give_up(const Status& why) {
@@ -311,14 +174,14 @@ void IndexFiles::give_up(const Status& why) {
   forget();
 }
 
-void IndexFiles::begin_rows(std::shared_ptr<const storage::View> view) {
+void IndexFiles::begin_rows(std::shared_ptr<const storage::View> view, bool is_mid_transaction) {
   merge_.reset();
-  rows_ = std::make_unique<Rows>(std::move(view));
+  rows_ = std::make_unique<Rows>(std::move(view), is_mid_transaction);
 }
 
 bool IndexFiles::begin_merge() {
   if (files_.size() <= options_.files_max) return false;
-  // From the newest on, as long as the next older one is not greater than all of these: so each version is written few times.
+  // Starting at the newest file, take older ones while they are no larger than those taken. This bounds write amplification.
   size_t first = files_.size() - 1;
   for (uint64_t versions = files_[first].versions; first > 0 && files_[first - 1].versions <= versions;) {
     versions += files_[--first].versions;
@@ -327,19 +190,22 @@ bool IndexFiles::begin_merge() {
   auto merge = std::make_unique<Merge>();
   merge->first = first;
   for (size_t i = first; i < files_.size(); ++i) {
-    Result<mvcc::IndexPieces> opened = open(files_[i]);
+    Result<mvcc::IndexPieces> opened = datadir::open_index_file(disk_, dir_, files_[i]);
     if (!opened.ok()) {
       give_up(opened.status());
       return false;
     }
     merge->pieces.push_back(std::move(*opened));
   }
-  mvcc::StoreImage compactions;
-  const storage::View view({}, backend_.engine(), backend_.engine().snapshot());
-  if (const Status read = mvcc::read_compactions(view, &compactions); !read.ok()) return false;
-  // Only what the file holds may be taken out of it: a tombstone may be all that says that a key of an older file is gone.
-  merge->records = std::make_unique<mvcc::IndexMerge>(merge->pieces, first == 0 ? compactions.finished_compact : -1);
-  merge->output = std::make_unique<Output>(disk_, path_of(next_number_));
+  // Only a merge of the whole chain may drop versions: a tombstone may be the only record that a key of an older file is gone.
+  if (first == 0) {
+    mvcc::StoreImage compactions;
+    const storage::View view({}, backend_.engine(), backend_.engine().snapshot());
+    if (const Status read = mvcc::read_compactions(view, &compactions); !read.ok()) return false;
+    merge->compacted = compactions.finished_compact;
+  }
+  merge->records = std::make_unique<mvcc::IndexMerge>(merge->pieces, merge->compacted);
+  merge->output = std::make_unique<Output>(disk_, path_of(next_number_), options_.load.piece_bytes);
   merge_ = std::move(merge);
   return true;
 }
@@ -354,64 +220,82 @@ bool IndexFiles::step() {
   return false;
 }
 
+// The first phase of a new file. False: there are no new rows, so there will be no file.
+Result<bool> IndexFiles::read_rows() {
+  Rows& rows = *rows_;
+  if (rows.reader == nullptr) {
+    if (Status read = mvcc::read_compactions(*rows.view, &rows.image); !read.ok()) return read;
+    if (!survives_compaction(rows.image.finished_compact)) {
+      return Status(base::Code::kFailedPrecondition, "a compaction erased rows that were not saved yet");
+    }
+    const mvcc::Revision after = files_.empty() ? mvcc::Revision{1, -1} : files_.back().last;
+    rows.reader = std::make_unique<mvcc::RowReader>(*rows.view, after, rows.image);
+  }
+  const Result<bool> more = rows.reader->read(std::min(options_.step_rows, options_.run_rows - rows.reader->rows()));
+  if (!more.ok()) return more;
+  rows.more = *more;
+  if (rows.more && rows.reader->rows() < options_.run_rows && rows.reader->key_bytes() < options_.run_key_bytes) return true;
+  if (rows.reader->rows() == 0) {
+    if (files_.empty()) return false;
+    files_.back().compact_max = std::max(files_.back().compact_max, rows.compact_max());
+    renew_seal();
+    return false;
+  }
+  rows.reader->finish();
+  rows.keys.emplace(rows.image);
+  rows.output = std::make_unique<Output>(disk_, path_of(next_number_), options_.load.piece_bytes);
+  return true;
+}
+
 Result<bool> IndexFiles::step_rows() {
   Rows& rows = *rows_;
-  if (!rows.keys) {
-    if (rows.reader == nullptr) {
-      const mvcc::Revision after = files_.empty() ? mvcc::Revision{1, -1} : files_.back().last;
-      rows.reader = std::make_unique<mvcc::RowReader>(*rows.view, after, rows.image);
-    }
-    const Result<bool> more = rows.reader->read(std::min(kStepRows, options_.run_rows - rows.reader->rows()));
-    if (!more.ok()) return more;
-    rows.more = *more;
-    const bool has_room = rows.reader->rows() < options_.run_rows && rows.reader->key_bytes() < kKeyBytesMax;
-    if (rows.more && has_room) return true;
-    if (rows.reader->rows() == 0) return false;
-    rows.reader->finish();
-    rows.keys.emplace(rows.image);
-    rows.output = std::make_unique<Output>(disk_, path_of(next_number_));
-    return true;
-  }
-  if (Status done = rows.keys->add_to(*rows.output, kStepRecords); !done.ok()) return done;
+  if (!rows.keys) return read_rows();
+  mvcc::IndexWriter& writer = rows.output->writer();
+  if (Status done = rows.keys->add_to(writer, options_.step_records); !done.ok()) return done;
   if (rows.keys->more()) return true;
   if (Status done = rows.output->finish(); !done.ok()) return done;
-  const mvcc::IndexWriter& writer = rows.output->writer();
-  files_.push_back({next_number_++, writer.digest(), writer.versions(), rows.reader->last()});
+
+  IndexFile file{next_number_++, writer.digest(), writer.versions(), rows.reader->last()};
+  file.compact_min = rows.image.finished_compact;
+  file.compact_max = std::max(rows.compact_max(), files_.empty() ? int64_t{-1} : files_.back().compact_max);
+  files_.push_back(file);
   rows.output->keep();
-  backend_.keep_seal(seal());
+  renew_seal();
   if (!rows.more) return false;
-  rows_ = std::make_unique<Rows>(rows.view);
+  rows_ = std::make_unique<Rows>(rows.view, rows.is_mid_transaction);
   return true;
 }
 
 Result<bool> IndexFiles::step_merge() {
   Merge& merge = *merge_;
-  for (size_t i = 0; i < kStepRecords; ++i) {
+  mvcc::IndexWriter& writer = merge.output->writer();
+  for (size_t i = 0; i < options_.step_records; ++i) {
     mvcc::KeyRecord* record = merge.records->next();
-    if (record == nullptr) {
-      if (merge.records->damaged()) {
-        return Status(base::Code::kDataLoss, "damaged: " + path_of(files_[merge.first + *merge.records->damaged()].number));
-      }
-      if (Status done = merge.output->finish(); !done.ok()) return done;
-      for (size_t old = merge.first; old < files_.size(); ++old) unused_.push_back(files_[old].number);
-      const mvcc::IndexWriter& writer = merge.output->writer();
-      const File merged{next_number_++, writer.digest(), writer.versions(), files_.back().last};
-      files_.resize(merge.first);
-      files_.push_back(merged);
-      merge.output->keep();
-      backend_.keep_seal(seal());
-      return false;
+    if (record != nullptr) {
+      const Status done = writer.add(*record, merge.records->lease());
+      mvcc::KeyRecord::free(record);
+      if (!done.ok()) return done;
+      continue;
     }
-    const Status done = merge.output->add(*record, merge.records->lease());
-    mvcc::KeyRecord::free(record);
-    if (!done.ok()) return done;
+    if (const std::optional<size_t> damaged = merge.records->damaged()) {
+      return Status(base::Code::kDataLoss, path_of(files_[merge.first + *damaged].number) + ": corrupt index file");
+    }
+    if (Status done = merge.output->finish(); !done.ok()) return done;
+    const IndexFile newest = files_.back();
+    for (size_t old = merge.first; old < files_.size(); ++old) unused_.push_back(files_[old].number);
+    files_.resize(merge.first);
+    files_.push_back({next_number_++, writer.digest(), writer.versions(), newest.last,
+                      std::max(newest.compact_min, merge.compacted), newest.compact_max});
+    merge.output->keep();
+    renew_seal();
+    return false;
   }
   return true;
 }
 
 void IndexFiles::finish() {
   storage::WriteBatch sealing;
-  sealing.put(storage::kSealKey, seal());
+  sealing.put(storage::kSealKey, datadir::encode_index_seal(files_));
   const Status done = backend_.engine().write(sealing, /*sync=*/true);
   if (!done.ok()) base::log::warn("cannot seal the store; the next start reads all keys", {{"error", done}});
 }

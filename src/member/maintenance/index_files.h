@@ -1,98 +1,92 @@
-// The key index on disk, beside the store: what a start reads instead of all rows. Each file has what a run of rows made of it
-// (mvcc/index/index_image.h), later ones go on from earlier ones, and the rows behind the last are read from the store.
+// Writes and merges the files of the saved key index. datadir/index/saved_index.h describes the chain of files and when it may
+// be used. Each commit renews the store's seal, which lists the files.
 //
-//   index-00000007   revisions 1 .. 900,000    index-00000012   .. 965,536    index-00000013   .. 1,031,072    then: rows
-//
-// Which files belong to the store stands in its seal (storage/leveldb/seal.h), which each commit renews, so that a store that
-// somebody else has written to has none. What is missing, damaged or outdated costs the time of reading the rows, nothing else.
-// Blocking. Owner: the thread that commits, in steps of some milliseconds; load() and forget() while it has nothing to do.
+// Invariant: a compaction erases rows only while survives_compaction() is true for its revision. If a caller breaks this, the
+// chain is discarded instead of extended or loaded.
+// Blocking. Owner: the thread that commits, in steps of a few milliseconds. Other threads may call it while no step runs.
 #pragma once
 
 #include <cstdint>
-#include <functional>
 #include <memory>
 #include <optional>
 #include <string>
 #include <vector>
 
+#include "datadir/index/saved_index.h"
 #include "io/disk.h"
-#include "mvcc/index/index_image.h"
-#include "mvcc/index/store_image.h"
 #include "storage/backend.h"
 
 namespace member {
 
+// Every size threshold of the saved index. All must be at least 1.
 struct IndexOptions {
-  size_t run_rows = 65'536;  // that a start reads at most, about
-  size_t rows_min = 10'000;  // fewer are read as fast from the store
-  size_t files_max = 8;      // with more, some are made one
+  size_t run_rows = 65'536;          // rows per new file, and so roughly the most that a start reads from the store
+  size_t rows_min = 10'000;          // fewer rows are scanned as fast as a file is read
+  size_t files_max = 8;              // more files than this are merged
+  size_t run_key_bytes = 32u << 20;  // a file also ends at this many key bytes, which are all in memory at once
+  size_t step_rows = 4'000;          // rows read in one step
+  size_t step_records = 16'000;      // keys written in one step
+  uint64_t stop_rows_max = 500'000;  // a stopping member saves at most this many rows, which takes about a second
+  datadir::IndexLoadOptions load;
 };
 
 class IndexFiles {
  public:
-  // `dir`: where the files are. What is given outlives this.
+  // `dir` holds the files. `backend` and `disk` outlive this object.
   IndexFiles(storage::Backend& backend, io::Disk& disk, std::string dir, const IndexOptions& options);
   ~IndexFiles();
 
-  // For tools: the files that a store's seal names, and the last row that they have.
+  // For salvage: the files that a seal lists, and the last row that they cover.
   struct Sealed {
     std::vector<mvcc::IndexPieces> pieces;
     mvcc::Revision last;
   };
-  // nullopt: there are none, or one is damaged. `disk` outlives them.
+  // nullopt if the seal lists no files or one of them is damaged. `disk` outlives the result.
   static std::optional<Sealed> open_sealed(io::Disk& disk, const std::string& dir, std::string_view seal);
 
-  // The index of a store that is about to be opened; null: there is none that fits.
+  // Loads the index of a store that is being opened and deletes unusable files. Null: the caller must scan the rows.
   std::unique_ptr<mvcc::StoreImage> load();
-  // Another database took the place of the store, or its rows are about to be erased. Removes the files.
+  // Discards the chain, for example because a snapshot replaced the store. remove_unused() deletes its files.
   void forget();
   bool empty() const { return files_.empty(); }
-  // That load() found behind the last file.
+  // The number of rows that load() read after the last file.
   size_t rows_behind() const { return rows_behind_; }
+  // False: the newest rows must be saved before a compaction at `revision` erases anything.
+  bool survives_compaction(int64_t revision) const { return files_.empty() || files_.back().survives_compaction(revision); }
 
-  // Begins to write what `view` has of rows that are in no file, however few there are. Rows may not be erased before
-  // it is done, unless the files have them already.
-  void begin_rows(std::shared_ptr<const storage::View> view);
-  // Begins to make some files one, if there are too many. False: there are not.
+  // Starts saving the rows of `view` that no file covers, however few. Afterwards the chain survives every compaction that is
+  // scheduled in `view`. `is_mid_transaction`: the view may have only a part of its newest revision.
+  void begin_rows(std::shared_ptr<const storage::View> view, bool is_mid_transaction = false);
+  // Starts merging files if there are too many; false if there are not.
   bool begin_merge();
-  // Each stop of a member leaves one; so many do not wait for the next that is due.
+  // Each clean stop adds a file. With this many, a merge should not wait for the next regular write.
   bool has_far_too_many() const { return files_.size() > 2 * options_.files_max; }
-  // Goes on. False: done. What cannot be written is told to the log and forgotten.
+  // Does one step; false when finished. An error is logged and discards the chain.
   bool step();
-  // Removes the files that the seal names no more, once a commit has put it.
+  // Deletes the files that the seal no longer lists, once a commit has written that seal.
   void remove_unused();
   bool has_unused() const { return !unused_.empty(); }
-  // Seals the store. REQUIRES: no commit follows.
+  // Writes the seal. REQUIRES: no commit follows.
   void finish();
 
  private:
-  struct File {
-    uint32_t number = 0;
-    mvcc::IndexDigest digest;
-    uint64_t versions = 0;
-    mvcc::Revision last;  // of its rows
-  };
   class Output;
-  struct Rows;   // being read and written
-  struct Merge;  // of files
+  struct Rows;   // state of begin_rows()
+  struct Merge;  // state of begin_merge()
 
-  static std::string path_in(const std::string& dir, uint32_t number);
-  std::string path_of(uint32_t number) const { return path_in(dir_, number); }
-  std::string seal() const;
-  static std::optional<std::vector<File>> parse_seal(std::string_view seal);
-  static base::Result<mvcc::IndexPieces> open(io::Disk& disk, const std::string& path, const File& file);
-  base::Result<mvcc::IndexPieces> open(const File& file) const { return open(disk_, path_of(file.number), file); }
-  base::Result<mvcc::IndexPieces> read_rows_behind(const storage::View& view, mvcc::StoreImage* image);
-  std::unique_ptr<mvcc::StoreImage> read(const storage::View& view, size_t* sound);
+  std::string path_of(uint32_t number) const { return datadir::index_file_path(dir_, number); }
+  void remove_unlisted_files();
   base::Result<bool> step_rows();
+  base::Result<bool> read_rows();
   base::Result<bool> step_merge();
+  void renew_seal();
   void give_up(const base::Status& why);
 
   storage::Backend& backend_;
   io::Disk& disk_;
   const std::string dir_;
   const IndexOptions options_;
-  std::vector<File> files_;  // from old to new
+  std::vector<datadir::IndexFile> files_;  // oldest first
   std::vector<uint32_t> unused_;
   uint32_t next_number_ = 1;
   size_t rows_behind_ = 0;

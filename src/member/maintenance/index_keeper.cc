@@ -2,9 +2,7 @@
 
 #include <utility>
 
-#include "member/maintenance/maintainer.h"
-#include "member/node.h"
-#include "member/watch/watchers.h"
+#include "base/verify.h"
 #include "mvcc/store.h"
 #include "mvcc/task.h"
 
@@ -12,7 +10,6 @@ namespace member {
 namespace {
 
 IndexOptions g_options;
-constexpr uint64_t kStopRowsMax = 500'000;  // about a second: a stop takes no longer for the next start's sake
 
 constexpr auto kPostponedFor = std::chrono::seconds(1);
 constexpr int kPostponedMax = 10;
@@ -23,7 +20,7 @@ void set_index_options_for_test(const IndexOptions& options) { g_options = optio
 
 class IndexKeeper::Task final : public mvcc::Task {
  public:
-  // kRows: a compaction waits for them, the rest can wait for it.
+  // kRows leaves out the merge, because a compaction is waiting.
   enum class What : uint8_t { kRows, kRowsAndMerge, kRemoval };
   Task(IndexKeeper& keeper, What what) : keeper_(keeper), what_(what) { ++keeper_.tasks_; }
   ~Task() override { --keeper_.tasks_; }
@@ -38,10 +35,12 @@ class IndexKeeper::Task final : public mvcc::Task {
     if (!begun_) return begin();
     if (more_) return false;
     if (what_ != What::kRemoval) {
-      keeper_.revision_ = revision_;
+      // The chain now has every row that the compactions scheduled so far can erase, or it was discarded.
+      VERIFY(keeper_.files_.survives_compaction(compact_revision_));
+      keeper_.has_saved_ = true;
       keeper_.rows_ = rows_;
     }
-    if (keeper_.files_.has_unused()) keeper_.node_.commits().renew();
+    if (keeper_.files_.has_unused()) keeper_.hooks_.request_commit();
     return true;
   }
   const base::Status& status() const override { return status_; }
@@ -49,41 +48,47 @@ class IndexKeeper::Task final : public mvcc::Task {
  private:
   bool begin() {
     begun_ = true;
-    revision_ = keeper_.node_.store().current_revision();
-    rows_ = keeper_.node_.store().statistics().rows;
-    if (what_ != What::kRemoval) keeper_.files_.begin_rows(keeper_.node_.backend().view());
+    compact_revision_ = keeper_.store_.compact_revision();
+    rows_ = keeper_.store_.statistics().rows;
+    if (what_ != What::kRemoval) keeper_.begin_rows();
     return false;
   }
 
   IndexKeeper& keeper_;
   const What what_;
-  int64_t revision_ = 0;
+  int64_t compact_revision_ = -1;
   uint64_t rows_ = 0;
   bool begun_ = false, more_ = true;
   const base::Status status_;
 };
 
-IndexKeeper::IndexKeeper(Node& node)
-    : node_(node),
+IndexKeeper::IndexKeeper(const Environment& environment, const mvcc::Store& store, std::string dir, Hooks hooks)
+    : loop_(environment.loop),
+      store_(store),
+      hooks_(std::move(hooks)),
       options_(g_options),
-      files_(node.backend(), node.environment().files, node.config().member_dir(), options_) {}
+      files_(store.backend(), environment.files, std::move(dir), options_) {}
 
-IndexKeeper::~IndexKeeper() { node_.environment().loop.cancel(timer_); }
+IndexKeeper::~IndexKeeper() { loop_.cancel(timer_); }
 
-uint64_t IndexKeeper::rows_behind() const {
-  if (revision_ < 0 && files_.empty()) return node_.store().versions();
-  return node_.store().statistics().rows - rows_ + (revision_ < 0 ? files_.rows_behind() : 0);
+uint64_t IndexKeeper::unsaved_rows() const {
+  if (!has_saved_ && files_.empty()) return store_.versions();
+  return store_.statistics().rows - rows_ + (has_saved_ ? 0 : files_.rows_behind());
+}
+
+void IndexKeeper::begin_rows() {
+  files_.begin_rows(store_.backend().view(), /*is_mid_transaction=*/!store_.is_present(store_.current_revision()));
 }
 
 void IndexKeeper::look() {
-  if (tasks_ > 0 || node_.stopping()) return;
+  if (tasks_ > 0 || hooks_.is_stopping()) return;
   const bool writes =
-      files_.has_far_too_many() || (node_.store().versions() >= options_.rows_min && rows_behind() >= options_.run_rows);
+      files_.has_far_too_many() || (store_.versions() >= options_.rows_min && unsaved_rows() >= options_.run_rows);
   if (!writes && !files_.has_unused()) return;
-  // Watchers that wait for what these rows were go first, for a while.
-  if (writes && postponed_ < kPostponedMax && node_.watchers().is_busy()) {
+  // Watchers that are catching up on these rows have priority for a limited time.
+  if (writes && postponed_ < kPostponedMax && hooks_.are_watchers_busy()) {
     if (timer_ != base::kNoTimer) return;
-    timer_ = node_.environment().loop.after(kPostponedFor, [this] {
+    timer_ = loop_.after(kPostponedFor, [this] {
       timer_ = base::kNoTimer;
       ++postponed_;
       look();
@@ -91,24 +96,27 @@ void IndexKeeper::look() {
     return;
   }
   postponed_ = 0;
-  node_.maintainer().run(std::make_unique<Task>(*this, writes ? Task::What::kRowsAndMerge : Task::What::kRemoval));
+  hooks_.run_task(std::make_unique<Task>(*this, writes ? Task::What::kRowsAndMerge : Task::What::kRemoval));
 }
 
 std::unique_ptr<mvcc::Task> IndexKeeper::prepare_compaction() {
-  if (files_.empty() || revision_ >= node_.store().compact_revision()) return nullptr;
+  if (files_.survives_compaction(store_.compact_revision())) return nullptr;
   return std::make_unique<Task>(*this, Task::What::kRows);
 }
 
 void IndexKeeper::forget() {
   files_.forget();
-  revision_ = -1;
-  rows_ = node_.store().statistics().rows;
+  has_saved_ = false;
+  rows_ = store_.statistics().rows;
 }
 
 void IndexKeeper::finish() {
-  const uint64_t rows = rows_behind();
-  if (node_.store().versions() < options_.rows_min || rows < options_.rows_min || rows > kStopRowsMax) return;
-  files_.begin_rows(node_.backend().view());
+  const uint64_t rows = unsaved_rows();
+  const bool is_worth_saving = store_.versions() >= options_.rows_min && rows >= options_.rows_min;
+  // A compaction that is still queued would make the next start reject the chain.
+  const bool is_outdated = !files_.survives_compaction(store_.compact_revision());
+  if ((!is_worth_saving && !is_outdated) || rows > options_.stop_rows_max) return;
+  begin_rows();
   while (files_.step()) {
   }
   files_.finish();

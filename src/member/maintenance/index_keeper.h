@@ -1,16 +1,20 @@
-// Keeps the index on disk (index_files.h) near what is in memory, so that a start is quick however the member ended: by tasks
-// of the maintainer, as rows are put. Owner: core loop.
+// Decides when the saved key index (index_files.h) is extended, so that a start is fast however the member ended. The work
+// runs as background tasks. Owner: core loop.
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <memory>
+#include <string>
 
 #include "base/loop.h"
+#include "member/environment.h"
 #include "member/maintenance/index_files.h"
 
 namespace mvcc {
+class Store;
 class Task;
-}
+}  // namespace mvcc
 
 namespace member {
 
@@ -18,35 +22,51 @@ class Node;
 
 class IndexKeeper {
  public:
+  struct Hooks {
+    // Queues a task. Tasks and compactions run one at a time.
+    std::function<void(std::unique_ptr<mvcc::Task>)> run_task;
+    // Requests a commit even if nothing changed, so that the new seal is written.
+    std::function<void()> request_commit;
+    std::function<bool()> are_watchers_busy;
+    std::function<bool()> is_stopping;
+  };
+
+  // `dir` holds the files. `environment` and `store` outlive this object.
+  IndexKeeper(const Environment& environment, const mvcc::Store& store, std::string dir, Hooks hooks);
   explicit IndexKeeper(Node& node);
   ~IndexKeeper();
+  IndexKeeper(const IndexKeeper&) = delete;
+  IndexKeeper& operator=(const IndexKeeper&) = delete;
 
-  // Null: the rows must be read.
+  // Null: the caller must scan the rows.
   std::unique_ptr<mvcc::StoreImage> load() { return files_.load(); }
-  // The member has started, or rows were committed.
+  // Starts a task if one is due. Call it at the start and after each commit.
   void look();
-  // What must be done before a compaction erases rows: they may be all that says that a key is gone. Null: nothing.
+  // Returns the task that must finish before a compaction erases rows, or null. REQUIRES: no task is running.
   std::unique_ptr<mvcc::Task> prepare_compaction();
-  // Another database has taken the place of the store. No task is under way.
+  // A snapshot has replaced the store. REQUIRES: no task is running.
   void forget();
-  // The last commit is done, no task is under way. On the thread that commits.
+  // Saves the newest rows at shutdown. Runs on the thread that commits. REQUIRES: the last commit is done and no task runs.
   void finish();
 
  private:
   class Task;
-  uint64_t rows_behind() const;
+  uint64_t unsaved_rows() const;
+  void begin_rows();
 
-  Node& node_;
+  base::Loop& loop_;
+  const mvcc::Store& store_;
+  const Hooks hooks_;
   const IndexOptions options_;
   IndexFiles files_;
-  uint64_t rows_ = 0;                     // that the store had put when they were last written
-  int64_t revision_ = -1;                 // which it was at then
-  base::TimerId timer_ = base::kNoTimer;  // to look again
-  int postponed_ = 0;                     // so often
-  int tasks_ = 0;                         // that wait or run: files_ may be theirs
+  bool has_saved_ = false;                // rows were saved since load() or forget()
+  uint64_t rows_ = 0;                     // the store's count of written rows at that time
+  base::TimerId timer_ = base::kNoTimer;  // ends a postponement
+  int postponed_ = 0;                     // postponements in a row
+  int tasks_ = 0;                         // queued or running; they may be using files_ on the helper thread
 };
 
-// Of members that are opened from now on.
+// Applies to members that are opened from now on.
 void set_index_options_for_test(const IndexOptions& options);
 
 }  // namespace member

@@ -4,50 +4,54 @@
 #include <utility>
 
 #include "base/verify.h"
-#include "member/node.h"
 
 namespace member {
 namespace {
 
 using storage::Engine;
 
-constexpr base::Duration kStepPause = std::chrono::milliseconds(2);  // commits have the helper thread in between
-constexpr base::Duration kLookInterval = std::chrono::seconds(1);
-constexpr uint64_t kRestBytes = 4u << 20;  // put in an interval, at most
+constexpr base::Duration kStepPause = std::chrono::milliseconds(2);  // leaves the helper thread to commits
+constexpr base::Duration kSampleInterval = std::chrono::seconds(1);
+
+uint64_t g_value_gc_idle_bytes = kValueGcIdleBytes;
 
 }  // namespace
 
+void set_value_gc_idle_bytes_for_test(uint64_t bytes) { g_value_gc_idle_bytes = bytes; }
+
+ValueLogGc::ValueLogGc(const Environment& environment, Engine& engine, std::function<uint64_t()> put_bytes)
+    : environment_(environment), engine_(engine), put_bytes_(std::move(put_bytes)) {}
+
 void ValueLogGc::look() {
-  if (!std::exchange(running_, true)) step_after(kLookInterval);  // what was erased is committed by then
+  if (!std::exchange(running_, true)) step_after(kSampleInterval);  // the erasures are committed by then
 }
 
 void ValueLogGc::step_after(base::Duration pause) {
-  node_.environment().loop.after(pause, [this] {
+  environment_.loop.after(pause, [this] {
     if (!stopped_) step();
   });
 }
 
-bool ValueLogGc::is_at_rest() {
-  const base::Instant now = node_.environment().loop.clock().now();
-  if (now - looked_at_ < kLookInterval) return at_rest_;
-  looked_at_ = now;
-  const uint64_t put_bytes = node_.store().statistics().put_bytes;
-  at_rest_ = put_bytes - std::exchange(put_bytes_, put_bytes) <= kRestBytes;
-  return at_rest_;
+bool ValueLogGc::is_idle() {
+  const base::Instant now = environment_.loop.clock().now();
+  if (now - sampled_at_ < kSampleInterval) return idle_;
+  sampled_at_ = now;
+  const uint64_t put_bytes = put_bytes_();
+  idle_ = put_bytes - std::exchange(sampled_put_bytes_, put_bytes) <= g_value_gc_idle_bytes;
+  return idle_;
 }
 
 void ValueLogGc::step() {
-  const bool at_rest = is_at_rest();
+  VERIFY(running_);
+  const bool idle = is_idle();
   const auto more = std::make_shared<base::Result<bool>>(false);
-  node_.environment().helper.submit(
-      [engine = &node_.backend().engine(), more, at_rest] {
-        *more = engine->tidy(at_rest ? Engine::Tidiness::kAtRest : Engine::Tidiness::kBusy);
-      },
-      [this, more, at_rest] {
+  environment_.helper.submit(
+      [engine = &engine_, more, idle] { *more = engine->tidy(idle ? Engine::Tidiness::kAtRest : Engine::Tidiness::kBusy); },
+      [this, more, idle] {
         if (!more->ok()) base::fatal("store: cannot move values: " + more->status().to_string());
         if (stopped_) return;
         if (**more) return step_after(kStepPause);
-        if (!at_rest) return step_after(kLookInterval);
+        if (!idle) return step_after(kSampleInterval);
         running_ = false;
       });
 }

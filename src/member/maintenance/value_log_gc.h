@@ -1,9 +1,14 @@
-// Gives back the space of long values that compactions erased, unasked: storage::Engine::tidy in steps on the helper thread,
-// each a pause apart, while requests go on. While much is written it lets more lie than at rest. Owner: core loop.
+// Garbage collection of value files. It reclaims the space of long values that compactions erased, by calling
+// storage::Engine::tidy in short steps on the helper thread while requests continue. Under heavy writes it tolerates more
+// garbage than when idle. storage/leveldb/value_files.h states the invariants. Owner: core loop.
 #pragma once
 
+#include <cstdint>
+#include <functional>
+
 #include "base/clock.h"
-#include "base/loop.h"
+#include "member/environment.h"
+#include "storage/engine.h"
 
 namespace member {
 
@@ -11,23 +16,31 @@ class Node;
 
 class ValueLogGc {
  public:
-  explicit ValueLogGc(Node& node) : node_(node) {}
+  // `put_bytes` returns the total size of all puts so far. `environment` and `engine` outlive this object.
+  ValueLogGc(const Environment& environment, storage::Engine& engine, std::function<uint64_t()> put_bytes);
+  explicit ValueLogGc(Node& node);
 
-  // Something may have been erased.
+  // Starts a collection unless one is running. Call it after rows were erased.
   void look();
   void stop() { stopped_ = true; }
 
  private:
   void step_after(base::Duration pause);
   void step();
-  bool is_at_rest();
+  bool is_idle();
 
-  Node& node_;
-  base::Instant looked_at_{};
-  uint64_t put_bytes_ = 0;  // when it last looked
-  bool at_rest_ = false;
+  const Environment& environment_;
+  storage::Engine& engine_;
+  const std::function<uint64_t()> put_bytes_;
+  base::Instant sampled_at_{};
+  uint64_t sampled_put_bytes_ = 0;
+  bool idle_ = false;
   bool running_ = false;
   bool stopped_ = false;
 };
+
+// A member counts as idle if it puts at most this many bytes per second.
+inline constexpr uint64_t kValueGcIdleBytes = 4u << 20;
+void set_value_gc_idle_bytes_for_test(uint64_t bytes);
 
 }  // namespace member

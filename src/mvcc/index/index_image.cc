@@ -19,11 +19,10 @@ using base::Code;
 using base::Result;
 using base::Status;
 
-constexpr size_t kPieceBytes = 1u << 20;
 constexpr size_t kPieceBytesMax = 64u << 20;  // a key may be long
 constexpr size_t kHeadBytes = 8;
-constexpr uint32_t kPacked = 1u << 31;  // beside the bytes of a piece
-constexpr size_t kPlainBytes = 512;     // of a piece are never packed: the first key is looked for there
+constexpr uint32_t kPacked = 1u << 31;  // flag in the length of a piece
+constexpr size_t kPlainBytes = 512;     // stay uncompressed, so that open() can read the first key
 constexpr uint64_t kTombstone = 1, kHasLease = 2;
 constexpr int kFlagBits = 2;
 
@@ -34,8 +33,8 @@ size_t shared_bytes(std::string_view a, std::string_view b) {
   return static_cast<size_t>(std::mismatch(a.begin(), a.begin() + static_cast<ptrdiff_t>(most), b.begin()).first - a.begin());
 }
 
-// `piece` with its head, packed; as it is where that makes it no shorter.
-std::string pack(std::string piece) {
+// Compresses a piece, header included, unless that does not make it shorter.
+std::string compress_piece(std::string piece) {
   const size_t plain = kHeadBytes + kPlainBytes;
   if (piece.size() <= plain) return piece;
   std::string out(plain + snappy::MaxCompressedLength(piece.size() - plain), '\0');
@@ -46,8 +45,8 @@ std::string pack(std::string piece) {
   return out.size() < piece.size() ? out : piece;
 }
 
-// False: these are no such bytes.
-bool unpack(std::string_view bytes, std::string* body) {
+// False: the bytes are malformed.
+bool decompress_piece(std::string_view bytes, std::string* body) {
   const std::string_view packed = bytes.substr(std::min(kPlainBytes, bytes.size()));
   size_t size = 0;
   if (!snappy::GetUncompressedLength(packed.data(), packed.size(), &size) || size > kPieceBytesMax) return false;
@@ -56,7 +55,7 @@ bool unpack(std::string_view bytes, std::string* body) {
   return snappy::RawUncompress(packed.data(), packed.size(), body->data() + kPlainBytes);
 }
 
-// The body of a piece. As wire::Reader, but made for numbers of some bytes, of which there are several a key.
+// Reads the body of a piece. Like wire::Reader, but faster for multi-byte varints, of which each key has several.
 class Body {
  public:
   explicit Body(std::string_view bytes) : at_(bytes.data()), end_(bytes.data() + bytes.size()) {}
@@ -64,13 +63,13 @@ class Body {
   bool more() const { return at_ != end_; }
 
   uint64_t take_varint() {
-    // Mostly foreseen: the next need not wait. Whether a char has a sign is up to the processor.
+    // One-byte fast path, which the branch predictor handles well. The cast is needed where char is unsigned.
     if (at_ != end_ && static_cast<signed char>(*at_) >= 0) return static_cast<uint64_t>(*at_++);
     if (end_ - at_ < 8) return take_any_varint();
     const uint64_t bytes = base::load_le64(at_);
     const uint64_t ends = ~bytes & 0x8080808080808080;  // the top bit of each byte that ends a number
     if (ends == 0) return take_any_varint();
-    // Those up to the first end, and then without the gaps between their seven bits: pairs, pairs of these, both halves.
+    // Keep the bytes of the first varint, then close the gaps between their 7-bit groups in three steps.
     uint64_t bits = bytes & (ends ^ (ends - 1)) & 0x7f7f7f7f7f7f7f7f;
     bits = (bits & 0x007f007f007f007f) | (bits & 0x7f007f007f007f00) >> 1;
     bits = (bits & 0x00003fff00003fff) | (bits & 0x3fff00003fff0000) >> 2;
@@ -123,11 +122,10 @@ Status IndexWriter::add(const KeyRecord& record, int64_t lease) {
   append_varint(piece_, uint64_t{key.size() - shared});
   piece_.append(key.substr(shared));
   last_key_ = key;
-  const Version& first = record.version(0);
-  const std::optional<Located> put = record.find(first.main);
+  const Located first = record.locate(0);
   append_varint(piece_, uint64_t{record.versions()});
-  append_varint(piece_, put ? put->create_revision : 0);
-  append_varint(piece_, put ? put->key_version : 1);
+  append_varint(piece_, first.create_revision);
+  append_varint(piece_, first.version.tombstone ? 1 : first.key_version);
   for (size_t i = 0; i < record.versions(); ++i) {
     const Version& version = record.version(i);
     append_varint(piece_, version.main);
@@ -137,13 +135,13 @@ Status IndexWriter::add(const KeyRecord& record, int64_t lease) {
   }
   if (record.newest.has_lease && record.live()) append_varint(piece_, lease);
   versions_ += record.versions();
-  return piece_.size() < kPieceBytes ? Status() : finish();
+  return piece_.size() < piece_bytes_ ? Status() : finish();
 }
 
 Status IndexWriter::finish() {
   if (piece_.empty()) return {};
   const size_t plain_bytes = piece_.size();
-  if (packs_) piece_ = pack(std::move(piece_));
+  if (compress_) piece_ = compress_piece(std::move(piece_));
   const std::string_view bytes = std::string_view(piece_).substr(kHeadBytes);
   base::store_le32(piece_.data(), static_cast<uint32_t>(bytes.size()) | (piece_.size() < plain_bytes ? kPacked : 0));
   base::store_le32(piece_.data() + 4, base::crc32c(bytes));
@@ -152,6 +150,17 @@ Status IndexWriter::finish() {
   const Status written = write_(piece_);
   piece_.clear();
   return written;
+}
+
+Status ImageCursor::add_to(IndexWriter& writer, size_t count) {
+  const std::vector<std::pair<std::string_view, int64_t>>& leased = image_.leased;
+  for (; at_.valid() && count > 0; --count, at_.next()) {
+    const KeyRecord& record = at_.record();
+    while (next_leased_ < leased.size() && leased[next_leased_].first < record.key()) ++next_leased_;
+    const bool has_lease = next_leased_ < leased.size() && leased[next_leased_].first == record.key();
+    if (Status done = writer.add(record, has_lease ? leased[next_leased_].second : 0); !done.ok()) return done;
+  }
+  return {};
 }
 
 // --- reading ---
@@ -176,24 +185,24 @@ Result<IndexPieces> IndexPieces::open(Read read, const IndexDigest& digest) {
     file.pieces_.push_back(std::move(piece));
   }
   if (found == digest) return file;
-  return Status(Code::kDataLoss, "damaged, or of another moment than the store");
+  return Status(Code::kDataLoss, "the index file is corrupt or does not belong to this store");
 }
 
 bool IndexPieces::read(const Piece& piece, std::string* body) const {
   std::string packed;
-  std::string& bytes = piece.packed ? packed : *body;
+  std::string& bytes = piece.compressed ? packed : *body;
   bytes.resize(piece.bytes);
   const Result<size_t> got = read_(piece.offset, bytes.data(), piece.bytes);
-  const bool is_sound = got.ok() && *got == piece.bytes && base::crc32c(bytes) == piece.crc;
-  return is_sound && (!piece.packed || unpack(packed, body));
+  const bool is_intact = got.ok() && *got == piece.bytes && base::crc32c(bytes) == piece.crc;
+  return is_intact && (!piece.compressed || decompress_piece(packed, body));
 }
 
-// --- many files as one ---
+// --- merging ---
 
 // The records of one file.
 class IndexMerge::Source {
  public:
-  // `age`: its place among the files.
+  // `age` is the file's position in the chain.
   Source(const IndexPieces& file, size_t age, const std::string& begin) : file_(file), age_(age) {
     const std::vector<IndexPieces::Piece>& pieces = file.pieces();
     for (size_t i = 1; i < pieces.size(); ++i) {
@@ -201,7 +210,7 @@ class IndexMerge::Source {
     }
   }
 
-  // False: the end, or damaged().
+  // False at the end, or if damaged().
   bool next() {
     while (!in_.more()) {
       if (!in_.ok() || next_piece_ == file_.pieces().size()) return false;
@@ -234,7 +243,7 @@ class IndexMerge::Source {
   std::string_view key() const { return key_; }
   int64_t lease() const { return lease_; }
 
-  // Adds the versions behind those that `record` has. False: they do not go on from there.
+  // Appends this file's versions of the key to `record`. False: they do not continue its history.
   bool add_to(KeyRecord& record) const {
     const Version& first = versions_.front();
     if (record.empty()) {
@@ -292,7 +301,7 @@ void IndexMerge::sort_in_first() {
   }
 }
 
-// Takes the first file to its next key.
+// Moves the first source to its next key.
 void IndexMerge::advance() {
   const Source& first = *sources_.front();
   if (sources_.front()->next()) return sort_in_first();
@@ -312,7 +321,7 @@ KeyRecord* IndexMerge::next() {
         damaged_ = source.age();
       }
     } while (!damaged_ && !sources_.empty() && sources_.front()->key() == record->key());
-    const bool is_simple = record->live() && record->history == nullptr;  // nearly all are, and stay
+    const bool is_simple = record->live() && record->history == nullptr;  // the common case; no compaction changes it
     const size_t dropped = damaged_ ? record->versions() : is_simple ? 0 : record->cut(finished_compact_).dropped;
     if (dropped < record->versions()) {
       record->drop_oldest(dropped);

@@ -1,11 +1,11 @@
-// The key index as bytes, in key order, so that a start need not make it from all rows. What a run of rows made of it is one
-// file; several, each of later rows than the one before, are read as one (IndexMerge). Pure: who calls has the files.
+// The file format of the saved key index, in key order. One file holds the versions of one run of rows; IndexMerge reads a
+// chain of files as one. No I/O happens here: the caller supplies read and write functions.
 //
-//   file     pieces, each: u32 bytes, kPacked if so | u32 crc32c of them | them. Each can be read without those before it.
-//   packed   the first 512 bytes of the body | snappy of the others
-//   body     records, each: varint bytes shared with the key before, varint bytes that follow, these; varint versions;
-//            varint create revision and version of the first; of each: varint main, varint sub, varint size * 4 + flags;
-//            varint lease of the newest, if it has one
+//   file         pieces, each readable alone: u32 length, top bit set if compressed | u32 crc32c of the bytes | bytes
+//   compressed   the first 512 bytes of the body | snappy of the rest
+//   body         records, each: varint bytes shared with the previous key, varint length of the rest, the rest; varint number
+//                of versions; varint create revision and version of the first one; for each version: varint main, varint sub,
+//                varint size * 4 + flags; varint lease of the newest version, if it has one
 #pragma once
 
 #include <cstdint>
@@ -18,10 +18,13 @@
 
 #include "base/status.h"
 #include "mvcc/index/key_record.h"
+#include "mvcc/index/store_image.h"
 
 namespace mvcc {
 
-// What names a file of these: all heads of its pieces, hence all of it.
+inline constexpr size_t kIndexPieceBytes = 1u << 20;
+
+// Identifies a file. The checksum covers all piece headers, which hold the checksums of the pieces.
 struct IndexDigest {
   uint64_t bytes = 0;
   uint32_t crc = 0;
@@ -30,11 +33,12 @@ struct IndexDigest {
 
 class IndexWriter {
  public:
-  using Write = std::function<base::Status(std::string_view bytes)>;  // behind what was written before
-  // `packs`: to a fifth, or half, in a millisecond a MB; as much to read it.
-  IndexWriter(Write write, bool packs) : write_(std::move(write)), packs_(packs) {}
+  using Write = std::function<base::Status(std::string_view bytes)>;  // appends one piece
+  // Compression leaves a fifth to a half of the bytes, and costs about a millisecond per MB in each direction.
+  IndexWriter(Write write, bool compress, size_t piece_bytes = kIndexPieceBytes)
+      : write_(std::move(write)), compress_(compress), piece_bytes_(piece_bytes) {}
 
-  // `lease`: of the newest version, if it has one. REQUIRES: the keys ascend.
+  // `lease` is that of the newest version, if it has one. REQUIRES: keys ascend.
   base::Status add(const KeyRecord& record, int64_t lease);
   // Writes the last piece.
   base::Status finish();
@@ -43,29 +47,44 @@ class IndexWriter {
 
  private:
   const Write write_;
-  const bool packs_;
+  const bool compress_;
+  const size_t piece_bytes_;
   std::string piece_;
   std::string last_key_;
   IndexDigest digest_;
   uint64_t versions_ = 0;
 };
 
-// The pieces of a file.
+// Feeds the keys of an image, with their leases, to an IndexWriter incrementally. The image outlives this object.
+class ImageCursor {
+ public:
+  explicit ImageCursor(const StoreImage& image) : image_(image), at_(image.index.begin()) {}
+  bool more() const { return at_.valid(); }
+  // Adds up to `count` more keys.
+  base::Status add_to(IndexWriter& writer, size_t count);
+
+ private:
+  const StoreImage& image_;
+  KeyIndex::Cursor at_;
+  size_t next_leased_ = 0;
+};
+
+// The pieces of one file.
 class IndexPieces {
  public:
   using Read = std::function<base::Result<size_t>(uint64_t offset, char* into, size_t bytes)>;
   struct Piece {
-    uint64_t offset = 0;  // behind its head
+    uint64_t offset = 0;  // of the bytes after the header
     uint32_t bytes = 0;
-    bool packed = false;
+    bool compressed = false;
     uint32_t crc = 0;
-    std::optional<std::string> first_key;  // nullopt: a long one
+    std::optional<std::string> first_key;  // nullopt if it is too long for the uncompressed part
   };
 
-  // Looks at the heads of all pieces. kDataLoss: this is not the file that `digest` names.
+  // Reads all piece headers. kDataLoss: the file does not match `digest`.
   static base::Result<IndexPieces> open(Read read, const IndexDigest& digest);
   const std::vector<Piece>& pieces() const { return pieces_; }
-  // False: it is not what was written.
+  // False: the piece is unreadable or corrupt.
   bool read(const Piece& piece, std::string* body) const;
 
  private:
@@ -74,20 +93,20 @@ class IndexPieces {
   std::vector<Piece> pieces_;
 };
 
-// The keys of several files in order, each with all its versions but those that compactions have erased. Any thread.
+// Yields the keys of a chain of files in order, each with the versions that survive a compaction. Any thread.
 class IndexMerge {
  public:
-  // `files`: oldest first; they outlive this. Only the keys from `begin` on and below `end`; empty: no bound.
+  // `files` are oldest first and outlive this object. Only keys in [begin, end) are read; an empty bound means none.
   IndexMerge(const std::vector<IndexPieces>& files, int64_t finished_compact, std::string begin = {}, std::string end = {});
   ~IndexMerge();
   IndexMerge(const IndexMerge&) = delete;
   IndexMerge& operator=(const IndexMerge&) = delete;
 
-  // The next one, which is the caller's to free; null: the end, or a damaged file.
+  // The next record, which the caller must free. Null at the end or when a file is damaged.
   KeyRecord* next();
-  // Of its newest version; 0: none.
+  // The lease of that record's newest version, or 0.
   int64_t lease() const { return lease_; }
-  // The file that is damaged, by its place in `files`.
+  // The position in `files` of a file that is corrupt or does not continue the earlier ones.
   std::optional<size_t> damaged() const { return damaged_; }
 
  private:
@@ -97,7 +116,7 @@ class IndexMerge {
 
   const int64_t finished_compact_;
   const std::string end_;
-  std::vector<std::unique_ptr<Source>> sources_;  // by key, those of the same from old to new
+  std::vector<std::unique_ptr<Source>> sources_;  // sorted by current key, then from oldest to newest
   int64_t lease_ = 0;
   std::optional<size_t> damaged_;
 };

@@ -117,8 +117,14 @@ std::optional<Located> KeyRecord::find(int64_t at) const {
       std::partition_point(versions, versions + history->size, [at](const Version& v) { return v.main <= at; });
   if (above == versions) return std::nullopt;
   const size_t position = static_cast<size_t>(above - versions) - 1;
-  const Version& v = versions[position];
-  if (v.tombstone) return std::nullopt;
+  if (versions[position].tombstone) return std::nullopt;
+  return locate(position);
+}
+
+Located KeyRecord::locate(size_t position) const {
+  const Version& v = version(position);
+  if (v.tombstone) return Located{v, 0, 0};
+  if (history == nullptr) return Located{v, created, key_version};
   const std::span<const Generation> closed = history->generations();
   const auto g = std::partition_point(closed.begin(), closed.end(), [&](const Generation& c) { return c.end <= position; });
   // Counted from the last put of the generation: after a compaction its beginning is gone.

@@ -88,6 +88,9 @@ struct KeyRecord {
 
   // The version that a read at `at` sees.
   std::optional<Located> find(int64_t at) const;
+  // The version at `position`, counted from the oldest, even if a later one has the same main revision. A tombstone has create
+  // revision 0 and version 0.
+  Located locate(size_t position) const;
   size_t versions() const { return empty() ? 0 : 1 + (history != nullptr ? history->size : 0); }
 
   // What Compact(at) makes of the record: versions [0, dropped) go, and `kept` (if any) is the newest one that stays at or

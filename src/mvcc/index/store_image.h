@@ -1,5 +1,5 @@
-// What a store keeps in memory, read from its rows. Made on any thread, then handed to the store: a database that another
-// member sent takes seconds to be read, and the core loop has heartbeats to answer meanwhile.
+// A store's in-memory state, built from its rows. It is built on any thread and then handed to the store, because reading a
+// received snapshot takes seconds and the core loop must keep answering heartbeats.
 #pragma once
 
 #include <absl/container/flat_hash_map.h>
@@ -26,45 +26,47 @@ inline constexpr std::string_view kFinishedCompactRow = "finishedCompactRev";
 
 struct StoreImage {
   KeyIndex index;
-  int64_t newest = 1;  // main of the last row; 1: none
+  int64_t newest = 1;  // main revision of the last row; 1 if there is none
   int64_t scheduled_compact = -1, finished_compact = -1;
-  // Rows are there that the last compaction was to erase: earlier versions could lose erasures
-  // (storage/leveldb/leveldb_inputs.cc).
+  // Some rows that the last compaction erased are present. Earlier releases could lose deletions inside LevelDB.
   bool has_leftovers = false;
-  // Keys that are attached to a lease, ascending. They live in `index`. The store attaches them through its LeaseHooks; who has
-  // done so before hands none over.
+  // The keys that are attached to a lease, ascending; the views point into `index`. The store attaches them through its
+  // LeaseHooks. A caller that has attached them already clears this list.
   std::vector<std::pair<std::string_view, int64_t>> leased;
 
-  // Walks all rows. kDataLoss: a row that cannot be understood.
+  // The newest compaction, finished or not; -1 if there is none.
+  int64_t compact_revision() const { return scheduled_compact > finished_compact ? scheduled_compact : finished_compact; }
+
+  // Scans all rows. kDataLoss: a row cannot be parsed.
   static base::Result<std::unique_ptr<StoreImage>> read(const storage::View& view);
 };
 
-// The revisions of compactions, which are in rows of bucket `meta`.
+// Sets the compaction revisions of `image` from bucket `meta`.
 base::Status read_compactions(const storage::View& view, StoreImage* image);
 
-// Adds rows to an image, some at a time.
+// Adds rows to an image incrementally.
 class RowReader {
  public:
-  // The rows behind `after`, of which no compaction has erased any. What `image` has is of those before; it outlives this.
+  // Reads the rows after `after`. `image` is empty or holds the earlier rows, and outlives this object.
   RowReader(const storage::View& view, Revision after, StoreImage& image);
   ~RowReader();
   RowReader(const RowReader&) = delete;
   RowReader& operator=(const RowReader&) = delete;
 
-  // Reads up to `rows_max` more. False: there are no more. kDataLoss as StoreImage::read.
+  // Reads up to `rows_max` more rows; false at the end. Errors as in StoreImage::read.
   base::Result<bool> read(size_t rows_max);
-  // Of the last row read; `after` before the first.
+  // The revision of the last row read; `after` before the first.
   Revision last() const { return last_; }
   size_t rows() const { return rows_; }
-  size_t key_bytes() const { return key_bytes_; }  // of all their keys
-  // Tells the image its keys with a lease. Nothing may be read any more.
+  size_t key_bytes() const { return key_bytes_; }  // total of the rows read
+  // Fills the image's list of leased keys. No read may follow.
   void finish();
 
  private:
   base::Status add(std::string_view key, std::string_view value, size_t bytes);
 
   StoreImage& image_;
-  const bool goes_on_;  // the image had keys
+  const bool goes_on_;  // the image was not empty at the start
   Revision last_;
   size_t rows_ = 0, key_bytes_ = 0;
   const std::unique_ptr<storage::EngineIterator> row_;

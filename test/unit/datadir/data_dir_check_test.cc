@@ -7,8 +7,12 @@
 #include <functional>
 
 #include "base/log.h"
+#include "datadir/index/saved_index.h"
+#include "mvcc/revision.h"
 #include "stopped_data.h"
+#include "storage/backend.h"
 #include "storage/leveldb/leveldb_engine.h"
+#include "storage/leveldb/seal.h"
 #include "storage/wal/wal.h"
 #include "unit/quiet_log.h"
 
@@ -162,6 +166,44 @@ TEST_CASE("data dir check: damaged files are named") {
     CHECK(problems.find(row.ending == std::string("CURRENT") ? "/data/member/store" : path) != std::string::npos);
     CHECK(files_of(disk, kDataDir) == before);
   }
+}
+
+TEST_CASE("data dir check: the saved index is compared with the rows") {
+  const QuietLog quiet;
+  io::MemDisk disk;
+  make_ours(disk);
+  const std::string path = datadir::index_file_path("/data/member", 1);
+  std::string seal;
+  {
+    auto engine = storage::LevelDbEngine::open(disk, kStoreDir);
+    REQUIRE(engine.ok());
+    const auto image = mvcc::StoreImage::read(storage::View({}, **engine, nullptr));
+    mvcc::IndexWriter writer([&](std::string_view bytes) { return io::write_file_durably(disk, path, bytes); }, true);
+    REQUIRE(mvcc::ImageCursor(**image).add_to(writer, SIZE_MAX).ok());
+    REQUIRE(writer.finish().ok());
+    seal = datadir::encode_index_seal({{1, writer.digest(), writer.versions(), {41, 0}, -1, 40}});
+  }
+  alter(disk, [&](storage::WriteBatch& batch) { batch.put(storage::kSealKey, seal); });
+  CHECK(all(check(disk).problems) == "");
+  CHECK(all(check(disk).facts).find("1 files, equal to the rows") != std::string::npos);
+
+  std::string expected = path;
+  SUBCASE("missing") { REQUIRE(disk.unlink(path).ok()); }
+  SUBCASE("corrupt") { disk.damage_for_test(path, 20, 1); }
+  SUBCASE("it lists a key that the rows lack") {
+    SUBCASE("current format") {}
+    SUBCASE("legacy format") {
+      constexpr size_t kCompactionFieldsBytes = 11;  // the varints of -1 and 40
+      seal = "t" + seal.substr(1, seal.size() - 1 - kCompactionFieldsBytes);
+    }
+    alter(disk, [&](storage::WriteBatch& batch) {
+      batch.erase(mvcc::RowKey({2, 0}, false).view());
+      batch.put(storage::kSealKey, seal);
+    });
+    expected = "differs from the rows: key \"key0\"";
+  }
+  const std::string problems = all(check(disk).problems);
+  CHECK_MESSAGE(problems.find(expected) != std::string::npos, problems);
 }
 
 TEST_CASE("data dir check: a missing segment and an unfinished end of the log") {

@@ -1,4 +1,4 @@
-// Whatever was written, compacted, torn or damaged when: what the index on disk gives back is what all rows make.
+// The saved index equals a scan of the rows or is not used, after any mix of writes, compactions, crashes and damage.
 #include "member/maintenance/index_files.h"
 
 #include <doctest/doctest.h>
@@ -7,9 +7,11 @@
 
 #include "base/rng.h"
 #include "io/mem_disk.h"
+#include "mvcc/index/index_compare.h"
 #include "storage/leveldb/seal.h"
 #include "unit/mvcc/fixture.h"
 #include "unit/mvcc/image_text.h"
+#include "unit/quiet_log.h"
 
 using mvcc_test::Fixture;
 
@@ -23,9 +25,40 @@ void run(member::IndexFiles& files, Fixture& fixture) {
   }
 }
 
+// Loads the saved index as after a kill. True if it was used; it must then equal the rows.
+bool loads(storage::Engine& engine, io::Disk& disk, const member::IndexOptions& options = kOptions) {
+  storage::Backend backend(engine);
+  const auto image = member::IndexFiles(backend, disk, "/m", options).load();
+  if (image == nullptr) return false;
+  const base::Status same = mvcc::compare_images(*image, **mvcc::StoreImage::read(*backend.view()));
+  CHECK_MESSAGE(same.ok(), same.to_string());
+  return true;
+}
+
+// One transaction of puts and deletes over few keys, so that it often touches a key twice.
+void write_random_txn(Fixture& fixture, base::Rng& rng) {
+  mvcc::Store::WriteTxn txn(*fixture.store);
+  for (uint64_t n = 1 + rng.below(5); n > 0; --n) {
+    const std::string key = "key" + std::to_string(rng.below(12));
+    if (rng.one_in(2)) {
+      txn.put(key, "value", base::LeaseId(static_cast<int64_t>(rng.below(3))));
+    } else {
+      txn.delete_range(key, rng.one_in(5) ? "kez" : "");
+    }
+  }
+  txn.commit();
+}
+
+void damage(io::MemDisk& disk, const std::string& path, base::Rng& rng) {
+  const uint64_t size = disk.stat(path)->size_bytes, kind = size == 0 ? 0 : rng.below(3);
+  if (kind == 0) REQUIRE(disk.unlink(path).ok());
+  if (kind == 1) REQUIRE((*disk.open(path, io::OpenMode::kReadWrite))->truncate(rng.below(size)).ok());
+  if (kind == 2) disk.damage_for_test(path, rng.below(size), static_cast<uint8_t>(1 + rng.below(255)));
+}
+
 }  // namespace
 
-TEST_CASE("index files: after any end, what they give is what all rows make") {
+TEST_CASE("index files: after any crash they load to the same index as the rows") {
   size_t loaded = 0, merged = 0;
   for (uint64_t seed = 0; seed < 150; ++seed) {
     CAPTURE(seed);
@@ -54,7 +87,7 @@ TEST_CASE("index files: after any end, what they give is what all rows make") {
         REQUIRE(fixture.backend->commit_now().ok());
         files->remove_unused();
       } else if (rng.one_in(50)) {
-        // A kill, mostly with a power cut: what was not committed is gone, and files that no seal names yet may be there.
+        // A kill or a power cut: uncommitted rows are lost, and files that no seal lists may remain.
         fixture.store.reset();
         fixture.backend = std::make_unique<storage::Backend>(fixture.engine);
         if (rng.one_in(2)) disk.power_cut(rng);
@@ -76,7 +109,7 @@ TEST_CASE("index files: after any end, what they give is what all rows make") {
   CHECK(merged > 20);
 }
 
-TEST_CASE("index files: a damaged one and what follows it are read from the store; another's seal has none") {
+TEST_CASE("index files: rows replace a damaged file and its successors; a foreign seal lists no files") {
   for (uint64_t seed = 0; seed < 60; ++seed) {
     CAPTURE(seed);
     base::Rng rng(seed);
@@ -97,7 +130,7 @@ TEST_CASE("index files: a damaged one and what follows it are read from the stor
     const auto image = after.load();
     CHECK((image == nullptr) == (path == "/m/index-00000001"));
     if (image != nullptr) CHECK(mvcc_test::text(*image) == mvcc_test::text(**all));
-    // The next ones take the place of what is gone.
+    // New files replace the rejected ones.
     run(after, fixture);
     fixture.put("a", "b");
     REQUIRE(fixture.backend->commit_now().ok());
@@ -114,7 +147,7 @@ TEST_CASE("index files: a damaged one and what follows it are read from the stor
   }
 }
 
-TEST_CASE("index files: those of another program are left alone, and the rows are read") {
+TEST_CASE("index files: a seal of another format is ignored") {
   io::MemDisk disk;
   REQUIRE(io::make_dirs(disk, "/m").ok());
   Fixture fixture;
@@ -124,7 +157,7 @@ TEST_CASE("index files: those of another program are left alone, and the rows ar
   REQUIRE(fixture.backend->commit_now().ok());
   std::string seal;
   REQUIRE(fixture.engine.get(storage::kSealKey, &seal).ok());
-  for (const char format : {'r', 's', 'u'}) {
+  for (const char format : {'r', 's', 't', 'u'}) {
     seal[0] = format;
     storage::WriteBatch sealing;
     sealing.put(storage::kSealKey, seal);
@@ -133,7 +166,7 @@ TEST_CASE("index files: those of another program are left alone, and the rows ar
   }
 }
 
-TEST_CASE("index files: a commit that was begun before the rows they have may seal them, and be the last") {
+TEST_CASE("index files: files that are ahead of the last commit are dropped") {
   io::MemDisk disk;
   REQUIRE(io::make_dirs(disk, "/m").ok());
   Fixture fixture;
@@ -149,5 +182,81 @@ TEST_CASE("index files: a commit that was begun before the rows they have may se
   const auto image = left.load();
   REQUIRE(image != nullptr);
   CHECK(mvcc_test::text(*image) == mvcc_test::text(**mvcc::StoreImage::read(*after.view())));
+  fixture.backend->finish_commit(commit, base::Status());
+}
+
+TEST_CASE("index files: intact files always load, and damage to any file never changes the index") {
+  const QuietLog quiet;
+  size_t used_prefix = 0, scanned = 0;
+  for (uint64_t seed = 0; seed < 200; ++seed) {
+    CAPTURE(seed);
+    base::Rng rng(seed);
+    const auto up_to = [&rng](uint64_t most) { return static_cast<size_t>(1 + rng.below(most)); };
+    const member::IndexOptions options{up_to(30), 1, up_to(5), up_to(200), up_to(9), up_to(9), 1000, {up_to(100), up_to(8)}};
+    io::MemDisk disk;
+    REQUIRE(io::make_dirs(disk, "/m").ok());
+    Fixture fixture;
+    member::IndexFiles files(*fixture.backend, disk, "/m", options);
+    fixture.put("first", "value");
+    run(files, fixture);
+    for (size_t i = up_to(80); i > 0; --i) {
+      write_random_txn(fixture, rng);
+      if (rng.one_in(10)) run(files, fixture);
+      if (rng.one_in(10) && files.begin_merge()) {
+        while (files.step()) {
+        }
+      }
+      const int64_t revision = fixture.store->current_revision() - static_cast<int64_t>(rng.below(3));
+      if (rng.one_in(25) && fixture.store->compact(revision).ok()) {
+        if (!files.survives_compaction(revision)) run(files, fixture);
+        REQUIRE(files.survives_compaction(revision));
+        fixture.run_compactions();
+        REQUIRE(fixture.backend->commit_now().ok());
+      }
+    }
+    fixture.put("last", "value");
+    REQUIRE(fixture.backend->commit_now().ok());
+    files.remove_unused();
+    REQUIRE(loads(fixture.engine, disk, options));
+
+    const std::vector<std::string> names = *disk.list("/m");
+    damage(disk, io::join("/m", names[rng.one_in(2) ? names.size() - 1 : rng.below(names.size())]), rng);
+    ++(loads(fixture.engine, disk, options) ? used_prefix : scanned);
+  }
+  CHECK(used_prefix > 20);
+  CHECK(scanned > 20);
+}
+
+TEST_CASE("index files: a chain is neither loaded nor extended across a compaction that it missed") {
+  const QuietLog quiet;
+  io::MemDisk disk;
+  REQUIRE(io::make_dirs(disk, "/m").ok());
+  Fixture fixture;
+  member::IndexFiles files(*fixture.backend, disk, "/m", kOptions);
+  fixture.put("deleted", "value");
+  run(files, fixture);
+  fixture.erase("deleted");
+  fixture.compact(fixture.put("kept", "value"));
+  SUBCASE("loaded") {}
+  SUBCASE("extended") {
+    run(files, fixture);
+    CHECK(files.empty());
+  }
+  REQUIRE(fixture.backend->commit_now().ok());
+  CHECK_FALSE(loads(fixture.engine, disk));
+}
+
+TEST_CASE("index files: files that lack compacted versions are not used while the store still has those rows") {
+  io::MemDisk disk;
+  REQUIRE(io::make_dirs(disk, "/m").ok());
+  Fixture fixture;
+  member::IndexFiles files(*fixture.backend, disk, "/m", kOptions);
+  fixture.put("key", "old");
+  const int64_t revision = fixture.put("key", "new");
+  const auto commit = fixture.backend->begin_commit();
+  fixture.compact(revision);
+  run(files, fixture);
+  REQUIRE(fixture.backend->run(*commit).ok());
+  CHECK_FALSE(loads(fixture.engine, disk));
   fixture.backend->finish_commit(commit, base::Status());
 }

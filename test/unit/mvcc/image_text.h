@@ -1,4 +1,4 @@
-// All that an image of a store says, to be compared.
+// Prints a store image as text, for comparisons.
 #pragma once
 
 #include <string>

@@ -1,4 +1,4 @@
-// The index on disk is the one that the rows make, or it is none.
+// Index files decode to the same index as the rows, or are rejected.
 #include "mvcc/index/index_image.h"
 
 #include <algorithm>
@@ -17,7 +17,7 @@ struct File {
   mvcc::IndexDigest digest;
 };
 
-// What `view` has behind `last`, which moves.
+// Encodes the rows of `view` after `last`, and advances `last`.
 File write_rows(const storage::View& view, bool packs, mvcc::Revision* last) {
   mvcc::StoreImage image;
   mvcc::RowReader rows(view, *last, image);
@@ -74,7 +74,7 @@ bool read_files(const std::vector<File>& files, const storage::View& view, const
 
 }  // namespace
 
-TEST_CASE("index image: after any history, files of any rows and the rest are what all rows make") {
+TEST_CASE("index image: files plus the remaining rows equal a full scan, for any history") {
   for (uint64_t seed = 0; seed < 200; ++seed) {
     CAPTURE(seed);
     base::Rng rng(seed);
@@ -87,7 +87,7 @@ TEST_CASE("index image: after any history, files of any rows and the rest are wh
         fixture.erase(key);
       } else if (rng.one_in(40) &&
                  fixture.store->current_revision() > std::max<int64_t>(fixture.store->compact_revision(), 1) + 1) {
-        // As the member does: nothing is erased that no file has.
+        // As in a member, rows are saved before a compaction can erase them.
         if (!files.empty()) files.push_back(write_rows(*fixture.backend->view(), rng.one_in(2), &last));
         fixture.compact(fixture.store->current_revision() - static_cast<int64_t>(rng.below(2)));
       } else if (rng.one_in(40)) {
@@ -120,7 +120,7 @@ TEST_CASE("index image: after any history, files of any rows and the rest are wh
   }
 }
 
-TEST_CASE("index image: many keys in order, joined from parts, make a sound tree") {
+TEST_CASE("index image: sorted keys appended in parts form a valid tree") {
   for (const int parts : {1, 2, 3, 7}) {
     mvcc::KeyIndex index;
     int key = 10'000;

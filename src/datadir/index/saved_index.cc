@@ -1,0 +1,221 @@
+#include "datadir/index/saved_index.h"
+
+#include <algorithm>
+#include <thread>
+#include <utility>
+
+#include "base/huge_pages.h"
+#include "base/varint.h"
+#include "base/verify.h"
+#include "storage/backend.h"
+#include "storage/keyspace.h"
+#include "wire/reader.h"
+
+namespace datadir {
+namespace {
+
+using base::Code;
+using base::Result;
+using base::Status;
+
+// The first byte of a seal. After it come varints for each file: number, bytes, crc, versions, last.main, last.sub,
+// compact_min, compact_max. The legacy format lacks the last two.
+constexpr char kSealFormat = 'v';
+constexpr char kLegacySealFormat = 't';
+
+// The store's current revision. `compactions` is from the same view.
+int64_t find_current_revision(const storage::View& view, const mvcc::StoreImage& compactions) {
+  const std::unique_ptr<storage::EngineIterator> row = view.iterate_outlines();
+  row->seek_to_last_before(storage::bucket_end(storage::Bucket::kKey));
+  const std::optional<mvcc::ParsedRowKey> last = row->valid() ? mvcc::parse_row_key(row->key()) : std::nullopt;
+  return std::max({compactions.compact_revision(), last ? last->revision.main : 0});
+}
+
+// The keys of one key range, merged from all files.
+struct KeyRangeImage {
+  mvcc::KeyIndex index;
+  std::vector<std::pair<std::string_view, int64_t>> leased;
+  std::optional<size_t> damaged;
+
+  void read(const std::vector<mvcc::IndexPieces>& files, int64_t finished_compact, const std::string& begin,
+            const std::string& end) {
+    mvcc::IndexMerge merge(files, finished_compact, begin, end);
+    while (mvcc::KeyRecord* record = merge.next()) {
+      if (merge.lease() != 0) leased.emplace_back(record->key(), merge.lease());
+      index.append(record);
+    }
+    damaged = merge.damaged();
+  }
+};
+
+// A key that splits the work into two similar halves; empty if there is too little for two threads.
+std::string find_middle_key(const std::vector<mvcc::IndexPieces>& files, size_t pieces_min) {
+  const auto most = std::max_element(files.begin(), files.end(), [](const mvcc::IndexPieces& a, const mvcc::IndexPieces& b) {
+    return a.pieces().size() < b.pieces().size();
+  });
+  const size_t pieces = most->pieces().size();
+  if (pieces == 0 || pieces < pieces_min) return {};
+  return most->pieces()[pieces / 2].first_key.value_or(std::string());
+}
+
+class IndexLoader {
+ public:
+  IndexLoader(const storage::View& view, io::Disk& disk, const std::string& dir, const IndexLoadOptions& options)
+      : view_(view), disk_(disk), dir_(dir), options_(options) {}
+
+  SavedIndex load(std::vector<IndexFile> chain) {
+    // Errors of the store itself are left to the scan of the rows, which reports them.
+    if (!mvcc::read_compactions(view_, &compactions_).ok()) return {};
+    std::vector<IndexFile>& files = result_.files;
+    files = std::move(chain);
+
+    // Rule 3: drop the files that are ahead of the store.
+    const int64_t current = find_current_revision(view_, compactions_);
+    const auto is_ahead = [&](const IndexFile& file) {
+      return std::max(file.last.main, file.compact_max) > current || file.compact_min > compactions_.finished_compact;
+    };
+    files.erase(std::find_if(files.begin(), files.end(), is_ahead), files.end());
+
+    // Each failed attempt shortens the chain (rule 2), so rule 4 is checked again for the new last file.
+    while (result_.image == nullptr && !files.empty()) {
+      if (!files.back().survives_compaction(compactions_.compact_revision())) {
+        result_.is_outdated = true;
+        files.clear();
+      } else {
+        read_chain();
+      }
+    }
+    VERIFY(files.empty() == (result_.image == nullptr));
+    if (files.empty()) result_.rows_behind = 0;
+    return std::move(result_);
+  }
+
+ private:
+  // Drops the file at `position` and all later ones.
+  void drop_from(size_t position, const Status& why) {
+    const std::string path = index_file_path(dir_, result_.files[position].number);
+    result_.damage.emplace_back(why.code(), path + ": " + std::string(why.text()));
+    result_.files.resize(position);
+  }
+
+  // Sets the image, or shortens the chain.
+  void read_chain() {
+    const std::vector<IndexFile>& files = result_.files;
+    std::vector<mvcc::IndexPieces> pieces;
+    for (size_t i = 0; i < files.size(); ++i) {
+      Result<mvcc::IndexPieces> opened = open_index_file(disk_, dir_, files[i]);
+      if (!opened.ok()) return drop_from(i, opened.status());
+      pieces.push_back(std::move(*opened));
+    }
+    std::optional<base::HugePages> huge;
+    if (files.front().versions >= options_.huge_pages_versions_min) huge.emplace();
+    auto image = std::make_unique<mvcc::StoreImage>();
+    image->scheduled_compact = compactions_.scheduled_compact;
+    image->finished_compact = compactions_.finished_compact;
+    Result<mvcc::IndexPieces> behind = read_rows_behind(image.get());
+    if (!behind.ok()) return result_.files.clear();
+    pieces.push_back(std::move(*behind));
+
+    const std::string middle = find_middle_key(pieces, options_.parallel_pieces_min);
+    KeyRangeImage low, high;
+    {
+      std::optional<std::jthread> reader;
+      if (!middle.empty()) reader.emplace([&] { high.read(pieces, image->finished_compact, middle, {}); });
+      low.read(pieces, image->finished_compact, {}, middle);
+    }
+    for (KeyRangeImage* part : {&low, &high}) {
+      if (part->damaged == files.size()) {
+        return drop_from(0, Status(Code::kDataLoss, "the rows of the store do not continue the saved index"));
+      }
+      if (part->damaged) return drop_from(*part->damaged, Status(Code::kDataLoss, "corrupt index file"));
+      image->index.append(std::move(part->index));
+      image->leased.insert(image->leased.end(), part->leased.begin(), part->leased.end());
+    }
+    image->index.finish();
+    result_.image = std::move(image);
+  }
+
+  // Encodes the rows after the last file as one more file, in memory. Merging it is much faster than looking up each of its
+  // keys among millions.
+  Result<mvcc::IndexPieces> read_rows_behind(mvcc::StoreImage* image) {
+    mvcc::StoreImage behind;
+    mvcc::RowReader rows(view_, result_.files.back().last, behind);
+    if (const Result<bool> read = rows.read(SIZE_MAX); !read.ok()) return read.status();
+    rows.finish();
+    result_.rows_behind = rows.rows();
+    image->newest = rows.last().main;
+    const auto bytes = std::make_shared<std::string>();
+    const auto write = [&](std::string_view piece) {
+      *bytes += piece;
+      return Status();
+    };
+    mvcc::IndexWriter writer(write, /*compress=*/false, options_.piece_bytes);
+    Status written = mvcc::ImageCursor(behind).add_to(writer, SIZE_MAX);
+    if (written.ok()) written = writer.finish();
+    if (!written.ok()) return written;
+    const auto read = [bytes](uint64_t offset, char* into, size_t size) { return bytes->copy(into, size, offset); };
+    return mvcc::IndexPieces::open(read, writer.digest());
+  }
+
+  const storage::View& view_;
+  io::Disk& disk_;
+  const std::string& dir_;
+  const IndexLoadOptions& options_;
+  mvcc::StoreImage compactions_;  // only its compaction revisions are set
+  SavedIndex result_;
+};
+
+}  // namespace
+
+std::string encode_index_seal(const std::vector<IndexFile>& files) {
+  if (files.empty()) return {};
+  std::string out(1, kSealFormat);
+  for (const IndexFile& file : files) {
+    for (const uint64_t number : {uint64_t{file.number}, file.digest.bytes, uint64_t{file.digest.crc}, file.versions}) {
+      base::append_varint(out, number);
+    }
+    for (const int64_t revision : {file.last.main, file.last.sub, file.compact_min, file.compact_max}) {
+      base::append_varint(out, static_cast<uint64_t>(revision));
+    }
+  }
+  return out;
+}
+
+IndexSeal parse_index_seal(std::string_view seal) {
+  IndexSeal parsed;
+  parsed.is_legacy = seal.starts_with(kLegacySealFormat);
+  if (!parsed.is_legacy && !seal.starts_with(kSealFormat)) return {};
+  wire::Reader in(seal.substr(1), 0);
+  while (in.more()) {
+    IndexFile& file = parsed.files.emplace_back();
+    file.number = static_cast<uint32_t>(in.take_varint());
+    file.digest.bytes = in.take_varint();
+    file.digest.crc = static_cast<uint32_t>(in.take_varint());
+    file.versions = in.take_varint();
+    file.last.main = in.take_int64();
+    file.last.sub = in.take_int64();
+    file.compact_min = parsed.is_legacy ? -1 : in.take_int64();
+    file.compact_max = parsed.is_legacy ? file.last.main : in.take_int64();
+  }
+  return in.ok() ? parsed : IndexSeal();
+}
+
+std::string index_file_path(const std::string& dir, uint32_t number) {
+  const std::string digits = std::to_string(number);
+  return io::join(dir, std::string(kIndexFilePrefix) + std::string(digits.size() < 8 ? 8 - digits.size() : 0, '0') + digits);
+}
+
+Result<mvcc::IndexPieces> open_index_file(io::Disk& disk, const std::string& dir, const IndexFile& file) {
+  Result<std::unique_ptr<io::File>> opened = disk.open(index_file_path(dir, file.number), io::OpenMode::kRead);
+  if (!opened.ok()) return opened.status();
+  const std::shared_ptr<const io::File> shared = std::move(*opened);
+  return mvcc::IndexPieces::open(
+      [shared](uint64_t offset, char* into, size_t bytes) { return shared->read_at(offset, into, bytes); }, file.digest);
+}
+
+SavedIndex load_saved_index(const storage::View& view, io::Disk& disk, const std::string& dir, std::vector<IndexFile> files,
+                            const IndexLoadOptions& options) {
+  return IndexLoader(view, disk, dir, options).load(std::move(files));
+}
+
+}  // namespace datadir
