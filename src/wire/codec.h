@@ -1,7 +1,8 @@
 // Hand codec for the messages of the hot path. Reading gives views into the input, writing is exact in size and copies each
 // stored pair once. Accepts and rejects what protobuf accepts and rejects (test/fuzz/codec_fuzz.cc holds the two together):
 // unknown fields and mismatched wire types are skipped, the last scalar wins, a repeated singular message is merged, the last
-// member of a oneof wins. Everything else goes through the generated classes (rpc.pb.h, ...).
+// member of a oneof wins. Like Go, and unlike protobuf's C++ parser, it also accepts tags and lengths padded to ten bytes.
+// Everything else goes through the generated classes (rpc.pb.h, ...).
 //
 // Views live as long as the bytes they were read from. Pure; no locks, no clocks; safe on any thread.
 #pragma once
@@ -182,7 +183,7 @@ struct InternalRequest {
 // The body of a request is not looked into; it may be malformed when this is true.
 [[nodiscard]] bool parse(std::string_view bytes, InternalRequest& out);
 
-// The bytes of an entry, from a request as the client sent it. `body` must be a well-formed message of `op` (parsed once).
+// The bytes of an entry. `body` is a well-formed message of `op` and is copied unchanged; see canonical.h.
 // Fields come in the order of their numbers, as protobuf in Go writes them.
 std::string encode_internal_request(const RequestHeader& header, Op op, std::string_view body);
 size_t internal_request_size(const RequestHeader& header, Op op, size_t body_size);

@@ -287,7 +287,7 @@ bool read_fields(Reader& in, RequestHeader& out) {
 template <class Message>
 bool parse_whole(std::string_view bytes, Message& out) {
   out = Message();
-  Reader in(bytes, kDepthMax);
+  Reader in(bytes, kDepthMax, Reader::kGoPrefixBytesMax);
   return read_fields(in, out);
 }
 

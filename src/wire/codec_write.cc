@@ -263,7 +263,7 @@ void append_message(const Message& m, std::string& out) {
   VERIFY(writer.at() == out.data() + out.size());
 }
 
-// An entry's payload: the request as it came, framed by the header.
+// An entry's payload: the request, framed by the header.
 struct Entry {
   const RequestHeader& header;
   uint32_t field;

@@ -4,7 +4,7 @@ namespace wire {
 
 size_t Reader::take_size() {
   uint64_t size = 0;
-  if (!varint(kTagBytesMax, &size)) return 0;
+  if (!varint(prefix_bytes_max_, &size)) return 0;
   if (size > kSizeMax || size > static_cast<size_t>(end_ - at_)) ok_ = false;
   return ok_ ? static_cast<size_t>(size) : 0;
 }

@@ -16,15 +16,18 @@ constexpr uint32_t bytes_tag(uint32_t field) { return tag_of(field, WireType::kB
 
 class Reader {
  public:
+  // The longest tag or length that protobuf accepts in C++ and in Go.
+  static constexpr int kCppPrefixBytesMax = 5, kGoPrefixBytesMax = 10;
+
   // `depth_left`: how many more levels may open below this message.
-  Reader(std::string_view bytes, int depth_left)
-      : at_(bytes.data()), end_(bytes.data() + bytes.size()), depth_left_(depth_left) {}
+  Reader(std::string_view bytes, int depth_left, int prefix_bytes_max = kCppPrefixBytesMax)
+      : at_(bytes.data()), end_(bytes.data() + bytes.size()), depth_left_(depth_left), prefix_bytes_max_(prefix_bytes_max) {}
 
   // True: `tag` is the next field's and its value must be taken or skipped. False: the end, or malformed (see ok()).
   bool next(uint32_t* tag) {
     if (at_ == end_ || !ok_) return false;
     uint64_t value = 0;
-    if (!varint(kTagBytesMax, &value)) return false;
+    if (!varint(prefix_bytes_max_, &value)) return false;
     *tag = static_cast<uint32_t>(value);
     return true;
   }
@@ -55,7 +58,7 @@ class Reader {
     const std::string_view bytes = take_bytes();
     if (!ok_) return;
     if (depth_left_ <= 0) return fail();
-    Reader inner(bytes, depth_left_ - 1);
+    Reader inner(bytes, depth_left_ - 1, prefix_bytes_max_);
     if (!read_fields(inner)) fail();
   }
 
@@ -69,7 +72,6 @@ class Reader {
   void fail() { ok_ = false; }
 
  private:
-  static constexpr int kTagBytesMax = 5;
   static constexpr int kVarintBytesMax = 10;
   static constexpr uint32_t kSizeMax = 0x7fffffff - 16;
 
@@ -98,6 +100,7 @@ class Reader {
   const char* at_;
   const char* end_;
   int depth_left_;
+  int prefix_bytes_max_;
   bool ok_ = true;
 };
 

@@ -1,5 +1,5 @@
-// Where entries hold a change of the keys of version 2 (Op::kV2): in a field of our own, which members written in Go skip. In
-// field 2, where those up to 3.5 have it, members of 3.6 would die of it. Both are read.
+// The field of a log entry that holds a change of the v2 keys (Op::kV2). It is a field of our own, which Go members skip. etcd
+// up to 3.5 uses field 2, but etcd 3.6 crashes on that. Both fields are read.
 #pragma once
 
 #include <cstdint>

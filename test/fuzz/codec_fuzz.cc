@@ -3,12 +3,14 @@
 #include <google/protobuf/io/coded_stream.h>
 #include <google/protobuf/stubs/logging.h>
 
+#include <algorithm>
 #include <cstdint>
 #include <cstdlib>
 #include <string>
 
 #include "raft_internal.pb.h"
 #include "rpc.pb.h"
+#include "wire/canonical.h"
 #include "wire/codec.h"
 
 namespace {
@@ -23,17 +25,38 @@ bool parse_reference(std::string_view bytes, google::protobuf::Message& out) {
   return out.ParseFromCodedStream(&in) && in.ConsumedEntireMessage();
 }
 
+// Five bytes in a row with the continuation bit: the input may hold a tag or size that only Go and the codec accept.
+bool may_have_long_prefix(std::string_view bytes) {
+  int run = 0;
+  return std::ranges::any_of(bytes, [&run](char byte) { return (run = (byte & 0x80) != 0 ? run + 1 : 0) >= 5; });
+}
+
 template <class Ours, class Reference>
 void compare(std::string_view bytes) {
   Ours ours;
   Reference reference;
   const bool taken = wire::parse(bytes, ours);
-  require(taken == parse_reference(bytes, reference));
-  if (!taken) return;
+  const bool reference_taken = parse_reference(bytes, reference);
+  require(taken == reference_taken || (taken && may_have_long_prefix(bytes)));
+  if (!reference_taken) return;
   reference.DiscardUnknownFields();
   const std::string written = wire::encode(ours);
   require(written == reference.SerializeAsString());
   require(written.size() == wire::encoded_size(ours));
+}
+
+// Whatever has a canonical encoding means the same in it, to the codec and to protobuf, and that encoding is final.
+template <class Ours, class Reference>
+void compare_request(wire::Op op, std::string_view bytes) {
+  compare<Ours, Reference>(bytes);
+  Ours ours;
+  const std::optional<std::string> canonical = wire::canonical_request(op, bytes, wire::UnknownFields::kKeep);
+  if (!canonical || !wire::parse(bytes, ours)) return;
+  Reference reference;
+  require(parse_reference(*canonical, reference));
+  reference.DiscardUnknownFields();
+  require(wire::encode(ours) == reference.SerializeAsString());
+  require(wire::canonical_request(op, *canonical, wire::UnknownFields::kKeep) == canonical);
 }
 
 // What the body of `op` says once unknown fields are gone.
@@ -86,19 +109,19 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   const std::string_view bytes(reinterpret_cast<const char*>(data) + 1, size - 1);
   switch (data[0] % 8) {
     case 0:
-      compare<wire::RangeRequest, etcdserverpb::RangeRequest>(bytes);
+      compare_request<wire::RangeRequest, etcdserverpb::RangeRequest>(wire::Op::kRange, bytes);
       break;
     case 1:
-      compare<wire::PutRequest, etcdserverpb::PutRequest>(bytes);
+      compare_request<wire::PutRequest, etcdserverpb::PutRequest>(wire::Op::kPut, bytes);
       break;
     case 2:
-      compare<wire::DeleteRangeRequest, etcdserverpb::DeleteRangeRequest>(bytes);
+      compare_request<wire::DeleteRangeRequest, etcdserverpb::DeleteRangeRequest>(wire::Op::kDeleteRange, bytes);
       break;
     case 3:
-      compare<wire::TxnRequest, etcdserverpb::TxnRequest>(bytes);
+      compare_request<wire::TxnRequest, etcdserverpb::TxnRequest>(wire::Op::kTxn, bytes);
       break;
     case 4:
-      compare<wire::CompactionRequest, etcdserverpb::CompactionRequest>(bytes);
+      compare_request<wire::CompactionRequest, etcdserverpb::CompactionRequest>(wire::Op::kCompaction, bytes);
       break;
     case 5:
       compare<wire::KeyValue, mvccpb::KeyValue>(bytes);

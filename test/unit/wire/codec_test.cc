@@ -72,8 +72,8 @@ TEST_CASE("codec: what is taken and what is refused") {
       {"varint without end", "\x18\xff", false},
       {"varint of eleven bytes", "\x18\xff\xff\xff\xff\xff\xff\xff\xff\xff\xff\x01", false},
       {"varint of ten bytes", "\x18\xff\xff\xff\xff\xff\xff\xff\xff\xff\x7f", true},
-      {"tag in six bytes", std::string("\x98\x80\x80\x80\x80\x00\x01", 7), false},
-      {"size in six bytes", std::string("\x0a\x80\x80\x80\x80\x80\x00", 7), false},
+      {"tag in eleven bytes", "\x98" + std::string(9, '\x80') + std::string("\x00\x01", 2), false},
+      {"size in eleven bytes", "\x0a" + std::string(10, '\x80') + std::string(1, '\0'), false},
       {"size in five bytes", std::string("\x0a\x80\x80\x80\x80\x00", 6), true},
   };
   for (const Row& row : rows) {
@@ -82,6 +82,14 @@ TEST_CASE("codec: what is taken and what is refused") {
     CHECK(parse(row.bytes, put) == row.taken);
     CHECK(etcdserverpb::PutRequest().ParseFromString(row.bytes) == row.taken);
   }
+}
+
+TEST_CASE("codec: tags and sizes may be padded to ten bytes, as in Go") {
+  PutRequest put;
+  const std::string padding = std::string(8, '\x80') + std::string(1, '\0');
+  const std::string bytes = "\x8a" + padding + "\x81" + padding + "k";
+  REQUIRE(parse(bytes, put));
+  CHECK(put.key == "k");
 }
 
 std::string framed(char tag, const std::string& message) {
@@ -128,7 +136,7 @@ TEST_CASE("codec: repeated singular messages are merged, oneof members replaced"
   CHECK(std::get<PutRequest>(txn.success.at(0)).value == "v");
 }
 
-TEST_CASE("codec: a log entry is the client's bytes in a frame, as protobuf would write it") {
+TEST_CASE("codec: a log entry is the request in a frame, as protobuf would write it") {
   etcdserverpb::PutRequest put;
   put.set_key("k");
   put.set_value(std::string(1000, 'v'));
