@@ -15,7 +15,7 @@ SHELL := /bin/bash
 .DEFAULT_GOAL := all
 .SECONDARY:
 MAKEFLAGS += --no-builtin-rules $(if $(filter 0,$(MAKELEVEL)),-j$(shell nproc))
-VERSION := 3.7.4
+VERSION := 3.7.5
 
 # --- compiler and flags ---
 KIND := $(if $(DEV),/dev)$(if $(SAN),$(if $(findstring thread,$(SAN)),/tsan,/asan))$(if $(FAILPOINTS),/failpoints)

@@ -57,7 +57,7 @@ const Mode* find_mode(std::string_view name) {
   return nullptr;
 }
 
-// Copies are renamed: "etcdctl-3.7.4", "my-etcdctl".
+// Copies are renamed: "etcdctl-3.7.5", "my-etcdctl".
 const Mode* mode_of_program(std::string_view name) {
   for (const Mode& mode : kModes) {
     if (&mode != &kModes[0] && name.find(mode.name) != name.npos) return &mode;

@@ -121,7 +121,7 @@ failpoints:  ## a build with etcd's failpoints in build/failpoints, and what hol
 
 # --- beside real etcd ---
 .PHONY: reference interop interop-quick raft-scripts bench bench-cluster callgrind-gate fresh-machine
-reference:  ## build real etcd 3.7.4 and 3.6.17 with Go into build/reference, for interop and bench
+reference:  ## build real etcd 3.7.5 and 3.6 with Go into build/reference, for interop and bench
 	@test/e2e/build_reference $(REFERENCE)
 interop: deps-interop  ## what needs Go and Python: real etcdctl, differential runs, client libraries, the fresh machine
 	@$(MAKE) --no-print-directory all $(CLIENTS) $(filter %/script_raft,$(UNIT_PROGRAMS)) reference

@@ -1,5 +1,5 @@
 // Everything a member is told at start, from flags, environment or file (cli/server/flags.h fills it). Plain data: parsed,
-// durations in nanoseconds, sizes in bytes. Defaults are etcd's 3.7.4. Source of behaviour: etcd server/embed/config.go.
+// durations in nanoseconds, sizes in bytes. Defaults are etcd's 3.7.5. Source of behaviour: etcd server/embed/config.go.
 #pragma once
 
 #include <cstdint>
@@ -18,7 +18,7 @@ namespace cluster {
 
 using base::Duration;
 
-inline constexpr std::string_view kVersion = "3.7.4";      // --version, /version, Status
+inline constexpr std::string_view kVersion = "3.7.5";      // --version, /version, Status
 inline constexpr std::string_view kMinorVersion = "3.7";   // cluster version of a new cluster
 inline constexpr int64_t kQuotaBytesDefault = int64_t{2} << 30;
 inline constexpr int64_t kQuotaBytesMax = int64_t{8} << 30;  // more is warned about

@@ -172,7 +172,7 @@ class PeerPortTest(unittest.TestCase):
                     got = harness.http_request(member.peer_url, path, method, body, given)
                     self.assertEqual((got[0], got[2]), (status, text))
                     self.assertEqual(got[1].get("X-Etcd-Cluster-ID"), None if status == 405 else cluster)
-                    self.assertEqual(got[1].get("X-Server-Version"), "3.7.4" if "/stream/" in path else None)
+                    self.assertEqual(got[1].get("X-Server-Version"), "3.7.5" if "/stream/" in path else None)
             for path, clean in (("/raft/stream", "/raft/stream/"), ("/members/promote", "/members/promote/"),
                                 ("//members", "/members"), ("/raft/./probing", "/raft/probing")):
                 with self.subTest(path=path):
@@ -193,7 +193,7 @@ class PeerPortTest(unittest.TestCase):
             for _ in range(2):
                 _, headers, listed = harness.http_request(member.peer_url, "/members")
                 number = next(one["id"] for one in json.loads(listed) if one["name"] == member.name)
-                given = {"X-Server-From": f"{sender:x}", "X-Server-Version": "3.7.4", "X-Min-Cluster-Version": "3.0.0",
+                given = {"X-Server-From": f"{sender:x}", "X-Server-Version": "3.7.5", "X-Min-Cluster-Version": "3.0.0",
                          "X-Etcd-Cluster-ID": headers["X-Etcd-Cluster-ID"], "X-Raft-To": f"{number:x}"}
                 about = field(2, number) + field(3, sender) + field(4, 99)
                 database = field(1, 7) + about + field(9, field(2, field(2, 99) + field(3, 2)))

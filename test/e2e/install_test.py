@@ -30,7 +30,7 @@ class Install(unittest.TestCase):
             for name in ("etcdctl", "benchmark"):
                 self.assertEqual(os.readlink(prefix / "bin" / name), "etcd")
             version = subprocess.run([prefix / "bin/etcdctl", "version"], capture_output=True, text=True, check=True).stdout
-            self.assertIn("3.7.4", version)
+            self.assertIn("3.7.5", version)
             for page in ("etcd.1", "etcd-gateway.1", "etcd-grpc-proxy.1", "etcdctl.1", "benchmark.1"):
                 self.assertEqual((prefix / "share/man/man1" / page).read_text(), (harness.TOP / "man" / page).read_text())
             for page in (harness.TOP / "man").glob("*.md"):
@@ -45,12 +45,12 @@ class Install(unittest.TestCase):
     def test_renamed_copies(self):
         """The program is in the name, whatever stands around it."""
         with tempfile.TemporaryDirectory(prefix="etcd-renamed-") as folder:
-            for name, said in (("etcdctl-3.7.4", "etcdctl version: "), ("my_etcdutl", "etcdutl version: ")):
+            for name, said in (("etcdctl-3.7.5", "etcdctl version: "), ("my_etcdutl", "etcdutl version: ")):
                 os.symlink(harness.BIN / "etcd", Path(folder, name))
                 shown = subprocess.run([Path(folder, name), "version"], capture_output=True, text=True, check=True).stdout
                 self.assertTrue(shown.startswith(said), shown)
-            os.symlink(harness.BIN / "etcd", Path(folder, "etcd-3.7.4"))
-            shown = subprocess.run([Path(folder, "etcd-3.7.4"), "--version"], capture_output=True, text=True, check=True).stdout
+            os.symlink(harness.BIN / "etcd", Path(folder, "etcd-3.7.5"))
+            shown = subprocess.run([Path(folder, "etcd-3.7.5"), "--version"], capture_output=True, text=True, check=True).stdout
             self.assertTrue(shown.startswith("etcd Version: "), shown)
 
     def test_settings_name_every_flag(self):
@@ -91,7 +91,7 @@ class Install(unittest.TestCase):
             program = Path(root, "usr/bin/etcd")
             self.assertEqual(stat.S_IMODE(program.stat().st_mode), 0o755)
             version = subprocess.run([program, "--version"], capture_output=True, text=True, check=True).stdout
-            self.assertIn("etcd Version: 3.7.4", version)
+            self.assertIn("etcd Version: 3.7.5", version)
 
 
 if __name__ == "__main__":

@@ -63,7 +63,7 @@ class PythonClient(unittest.TestCase):
         revision = self.client.get("g")[1].mod_revision
         self.client.compact(revision, physical=True)
         self.assertEqual(self.client.get("g")[0], b"4")
-        self.assertEqual(self.client.status().version, "3.7.4")
+        self.assertEqual(self.client.status().version, "3.7.5")
         self.assertEqual([member.name for member in self.client.members], ["default"])
 
 
@@ -91,7 +91,7 @@ class GatewayClient(unittest.TestCase):
         self.assertFalse(self.client.replace("gw/c", "1", "4"))
 
     def test_status_and_members(self):
-        self.assertEqual(self.client.status()["version"], "3.7.4")
+        self.assertEqual(self.client.status()["version"], "3.7.5")
         self.assertEqual([member["name"] for member in self.client.members()], ["default"])
 
     def test_watch(self):

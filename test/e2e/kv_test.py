@@ -134,14 +134,14 @@ class Cluster(OneMember):
     def test_endpoint_status_health_and_hash(self):
         status = self.json("endpoint", "status")[0]["Status"]
         self.assertEqual(status["leader"], status["header"]["member_id"])
-        self.assertEqual(status["version"], "3.7.4")
+        self.assertEqual(status["version"], "3.7.5")
         self.assertTrue(self.json("endpoint", "health")[0]["health"])
         first = self.json("endpoint", "hashkv")[0]["HashKV"]["hash"]
         self.ctl("put", "hash", "1")
         self.assertNotEqual(self.json("endpoint", "hashkv")[0]["HashKV"]["hash"], first)
 
     def test_versions(self):
-        self.assertEqual(self.ctl("version").stdout, "etcdctl version: 3.7.4\nAPI version: 3.7\n")
+        self.assertEqual(self.ctl("version").stdout, "etcdctl version: 3.7.5\nAPI version: 3.7\n")
 
 
 class Restart(unittest.TestCase):

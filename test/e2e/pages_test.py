@@ -25,7 +25,7 @@ class Pages(unittest.TestCase):
         self.assertEqual(status, 200)
         self.assertEqual(headers["Content-Type"], "application/json")
         versions = json.loads(body)
-        self.assertEqual(versions["etcdserver"], "3.7.4")
+        self.assertEqual(versions["etcdserver"], "3.7.5")
         for text in versions.values():
             self.assertRegex(text, r"^\d+\.\d+\.\d+$")
 

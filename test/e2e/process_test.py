@@ -147,7 +147,7 @@ class Flags(unittest.TestCase):
 
     def test_version(self):
         done = harness.run_server("--version")
-        self.assertEqual((done.returncode, done.stdout.splitlines()[0]), (0, "etcd Version: 3.7.4"))
+        self.assertEqual((done.returncode, done.stdout.splitlines()[0]), (0, "etcd Version: 3.7.5"))
 
     def test_help_names_the_flags(self):
         done = harness.run_server("--help")

@@ -296,7 +296,7 @@ TEST_CASE("config: sizes for people") {
 
 TEST_CASE("version: four lines") {
   const std::string text = cluster::version_text();
-  CHECK(text.starts_with("etcd Version: 3.7.4\nGit SHA: "));
+  CHECK(text.starts_with("etcd Version: 3.7.5\nGit SHA: "));
   CHECK(text.find("\nGo OS/Arch: linux/") != std::string::npos);
   CHECK(std::count(text.begin(), text.end(), '\n') == 4);
 }

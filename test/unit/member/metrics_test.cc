@@ -22,7 +22,7 @@ TEST_CASE("metrics: what a fresh member shows") {
   metrics->set_cluster_version("3.7");
   const std::string page = metrics->expose();
   for (const char* line :
-       {"etcd_server_version{server_version=\"3.7.4\"} 1", "etcd_cluster_version{cluster_version=\"3.7\"} 1",
+       {"etcd_server_version{server_version=\"3.7.5\"} 1", "etcd_cluster_version{cluster_version=\"3.7\"} 1",
         "etcd_server_id{server_id=\"8e9e05c52164694d\"} 1", "etcd_server_quota_backend_bytes 2.147483648e+09",
         "etcd_debugging_mvcc_compact_revision -1", "etcd_server_feature_enabled{name=\"AllBeta\",stage=\"BETA\"} 0",
         "etcd_server_feature_enabled{name=\"FastLeaseKeepAlive\",stage=\"BETA\"} 1",
