@@ -29,6 +29,20 @@ using base::Status;
 using member::Access;
 using member::Caller;
 
+// A member whose data cannot be trusted still serves the calls that are needed to diagnose and replace it.
+bool is_diagnostic(std::string_view path) {
+  if (path.starts_with("/etcdserverpb.Maintenance/")) return !path.ends_with("/Snapshot");
+  return path.starts_with("/etcdserverpb.Cluster/") || path.starts_with("/grpc.health.v1.Health/") ||
+         path == "/etcdserverpb.Auth/Authenticate" || path == "/etcdserverpb.Auth/AuthStatus" ||
+         path == "/browsepb.Browse/Members";
+}
+
+Status admit_method(std::string_view kind, const member::Node& node, const rpc::CallContext& context, const Method& method) {
+  const Status& failure = node.health().failure();
+  if (failure.ok() || is_diagnostic(method.path)) return admit(kind, node, context, method.on_learner);
+  return node.alarms().any(member::AlarmType::kCorrupt) ? member::errors::corrupt() : failure;
+}
+
 // --- unary calls ------------------------------------------------------------------------------------------------------------
 
 void follow(AuditLog* audit, rpc::UnaryCall& call, const std::string& user) {
@@ -49,7 +63,7 @@ void serve_known(member::Node& node, const Method& method, AuditLog* audit, cons
 }
 
 void serve_unary(member::Node& node, const Method& method, AuditLog* audit, rpc::UnaryCall call) {
-  if (Status admitted = admit("unary", node, call.context(), method.on_learner); !admitted.ok()) {
+  if (Status admitted = admit_method("unary", node, call.context(), method); !admitted.ok()) {
     follow(audit, call, {});
     return call.finish(std::move(admitted));
   }
@@ -99,8 +113,9 @@ Status check_needs(Access& access, Needs needs, Caller& caller) {
 // `user`: who asks is written there, unless null.
 asio::awaitable<Status> serve_stream(member::Node& node, std::shared_ptr<const Method> method,
                                      std::shared_ptr<rpc::ServerStream> stream, std::string* user) {
-  Status admitted = admit("stream", node, stream->context(), method->on_learner);
+  Status admitted = admit_method("stream", node, stream->context(), *method);
   if (!admitted.ok()) co_return admitted;
+  if (!is_diagnostic(method->path)) node.health().end_on_failure(stream);
   if (member::needs_leader(stream->context())) node.leader_guard().add(stream);
   Access& access = node.access();
   Caller caller{&stream->context(), {}};

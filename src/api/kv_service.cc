@@ -40,15 +40,15 @@ class WriteWaiter final : public member::Waiter {
   rpc::UnaryCall call_;
 };
 
-// A Txn that only reads, at work.
+// A read-only Txn in progress.
 class ReadTxn : public std::enable_shared_from_this<ReadTxn> {
  public:
-  // `began`: when it came.
+  // `began`: when the call arrived.
   ReadTxn(member::Node& node, member::Caller caller, rpc::UnaryCall call, base::Instant began)
       : node_(node),
         caller_(std::move(caller)),
         call_(std::move(call)),
-        came_(began),
+        arrived_(began),
         began_(node.environment().loop.clock().now()) {}
 
   void run() {
@@ -59,12 +59,12 @@ class ReadTxn : public std::enable_shared_from_this<ReadTxn> {
       return finish();
     }
     if (node_.big_reads >= kBigReadsMax) return call_.finish(member::errors::too_many_requests());
-    place_.emplace(node_);
+    big_read_.emplace(node_);
     const std::shared_ptr<ReadTxn> self = shared_from_this();
     hold_.emplace(node_.store(), *oldest);
     node_.turns().add_long([self] { self->work(); }, [self] { return !self->node_.stopping() && !self->call_.cancelled(); },
                            [self] {
-                             self->place_.reset();
+                             self->big_read_.reset();
                              self->hold_.reset();
                              self->finish();
                            });
@@ -78,16 +78,16 @@ class ReadTxn : public std::enable_shared_from_this<ReadTxn> {
     return false;
   }
   void work() {
-    if (!allowed()) return;  // Its right may have ended while it waited, and it would read what was written since.
+    if (!allowed()) return;  // The permission may have been revoked while the read was queued.
     reply_ = mvcc::execute_read(node_.store(), Op::kTxn, call_.request());
-    if (!base::Fiber::cancelled()) return;  // Else what it found may be cut short.
+    if (!base::Fiber::cancelled()) return;  // Otherwise the result may be incomplete.
     reply_ = node_.stopping() ? member::errors::stopped() : Status(Code::kUnavailable, "etcdserver: the read was ended");
   }
   void finish() {
     const base::Duration took = node_.environment().loop.clock().now() - began_;
     node_.metrics().record_request("ReadonlyTxn", reply_.ok(), took);
-    if (member::is_slow(node_, took) || began_ - came_ + took > member::kTraceFrom) {
-      member::FinishedTxn finished{call_.request(), reply_.status(), {}, 0, began_ - came_, took};
+    if (member::is_slow(node_, took) || began_ - arrived_ + took > member::kTraceFrom) {
+      member::FinishedTxn finished{call_.request(), reply_.status(), {}, 0, began_ - arrived_, took};
       if (reply_.ok()) finished.fields = reply_->fields, finished.revision = reply_->revision;
       member::log_slow_read_txn(node_, finished);
     }
@@ -98,9 +98,9 @@ class ReadTxn : public std::enable_shared_from_this<ReadTxn> {
   member::Node& node_;
   member::Caller caller_;
   rpc::UnaryCall call_;
-  const base::Instant came_, began_;
+  const base::Instant arrived_, began_;
   std::optional<mvcc::Store::Hold> hold_;
-  std::optional<BigRead> place_;
+  std::optional<BigRead> big_read_;
   base::Result<mvcc::Reply> reply_ = Status(Code::kInternal, "not executed");
 };
 
@@ -159,7 +159,7 @@ class CompactWaiter final : public member::Waiter {
   rpc::UnaryCall call_;
 };
 
-// The checks of the API layer; false: answered.
+// Validates the request. False: the call has been answered with the error.
 bool check(const member::Node& node, rpc::UnaryCall& call, Op op, mvcc::Checked* checked) {
   Status status = mvcc::check_request(op, call.request(), node.config().max_txn_ops, checked);
   if (status.ok()) return true;
@@ -188,14 +188,17 @@ void write(member::Node& node, member::Caller caller, rpc::UnaryCall call) {
     return node.linearizable_read(std::move(reader));
   }
   const std::string_view body = call.request();
-  if (op == Op::kCompaction) {
-    propose_for(node, caller, op, body, std::make_unique<CompactWaiter>(node, checked.physical, std::move(call)));
-  } else {
-    if (op == Op::kTxn && member::rules_of(node) == mvcc::Rules::kUpTo36) {
-      if (Status status = mvcc::check_ranges(node.store(), body); !status.ok()) return call.finish(std::move(status));
-    }
-    propose_for(node, caller, op, body, std::make_unique<WriteWaiter>(node, std::move(call)));
+  if (op == Op::kTxn && member::rules_of(node.membership()) == mvcc::Rules::kUpTo36) {
+    if (Status status = mvcc::check_ranges(node.store(), body); !status.ok()) return call.finish(std::move(status));
   }
+  std::unique_ptr<member::Waiter> waiter;
+  if (op == Op::kCompaction) {
+    waiter = std::make_unique<CompactWaiter>(node, checked.physical, std::move(call));
+  } else {
+    waiter = std::make_unique<WriteWaiter>(node, std::move(call));
+  }
+  if (is_traced(caller)) return propose_traced(node, caller, op, body, std::move(waiter));
+  node.propose(caller.who, op, body, std::move(waiter));
 }
 
 }  // namespace

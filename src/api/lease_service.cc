@@ -1,5 +1,5 @@
 // etcdserverpb.Lease: LeaseGrant, LeaseRevoke, LeaseKeepAlive, LeaseTimeToLive, LeaseLeases. Grants and revokes go through the
-// log; the other calls are questions for the primary. Source: feature map 3.8; etcd v3rpc/lease.go.
+// log; the other calls are answered by the leader. Source: feature map 3.8; etcd v3rpc/lease.go.
 #include <algorithm>
 #include <set>
 
@@ -42,17 +42,21 @@ class LeaseWaiter final : public member::Waiter {
 void grant(member::Node& node, member::Caller caller, rpc::UnaryCall call) {
   etcdserverpb::LeaseGrantRequest request;
   if (!read_request(call, &request)) return;
-  // Every member must come to the same id: it is chosen here.
-  if (request.id() == 0) request.set_id(node.new_lease_id().value());
-  propose_for(node, caller, wire::Op::kLeaseGrant, request.SerializeAsString(),
-              std::make_unique<LeaseWaiter>(node, std::move(call)));
+  std::string body(call.request());
+  if (request.id() == 0) {
+    // The id is chosen before proposing, so that all members grant the same one. The last occurrence of a field wins.
+    etcdserverpb::LeaseGrantRequest chosen;
+    chosen.set_id(node.new_lease_id().value());
+    body += chosen.SerializeAsString();
+  }
+  propose_for(node, caller, wire::Op::kLeaseGrant, body, std::make_unique<LeaseWaiter>(node, std::move(call)));
 }
 
 void revoke(member::Node& node, member::Caller caller, rpc::UnaryCall call) {
   etcdserverpb::LeaseRevokeRequest request;
   if (!read_request(call, &request)) return;
-  propose_for(node, caller, wire::Op::kLeaseRevoke, request.SerializeAsString(),
-              std::make_unique<LeaseWaiter>(node, std::move(call)));
+  const std::string body(call.request());
+  propose_for(node, caller, wire::Op::kLeaseRevoke, body, std::make_unique<LeaseWaiter>(node, std::move(call)));
 }
 
 Status may_read(member::Node& node, member::Caller& caller, const std::vector<std::string>& keys) {
@@ -88,7 +92,7 @@ void time_to_live(member::Node& node, member::Caller caller, rpc::UnaryCall call
   node.leases().find(LeaseId(request.id()), request.keys(),
                      [&node, caller, shared, id = request.id()](Result<member::Leases::Found> found) mutable {
                        if (!found.ok() && found.status().code() != Code::kNotFound) return shared->finish(found.status());
-                       // The keys that are about to be told, wherever the list comes from.
+                       // Check the keys that are about to be returned, also if the leader supplied the list.
                        if (found.ok()) {
                          if (Status known = may_read(node, caller, found->keys); !known.ok()) return shared->finish(known);
                        }
@@ -199,8 +203,8 @@ asio::awaitable<Status> may_renew(member::Node& node, member::Caller& caller, Le
   co_return node.access().check_lease(caller, auth::Right::kWrite, id);
 }
 
-// Ends the stream as soon as its caller may not renew one of the leases any more that it keeps alive, and not only when the
-// next renewal is due. What it renewed beyond kLeasesMax is judged then.
+// Ends the stream as soon as its caller loses the permission to renew one of its leases, without waiting for the next renewal.
+// Leases beyond the first kLeasesMax are checked only at their next renewal.
 class RenewalGuard {
  public:
   static constexpr size_t kLeasesMax = 1000;
@@ -243,7 +247,7 @@ asio::awaitable<Status> keep_alive(member::Node& node, member::Caller caller, st
     if (!message->has_value()) co_return Status();
     etcdserverpb::LeaseKeepAliveRequest request;
     if (!request.ParseFromString(**message)) co_return receive_failed(node, member::errors::unmarshal());
-    // The revision is of before: a client must not see a keepalive succeed at a revision that already revoked its lease.
+    // Take the revision first: a client must not see a keepalive succeed at a revision that already revoked its lease.
     const wire::ResponseHeader header = node.header();
     const LeaseId id(request.id());
     if (node.access().enabled()) {

@@ -18,13 +18,16 @@ using base::Status;
 void answer_status(member::Node& node, member::Caller, rpc::UnaryCall call) {
   etcdserverpb::StatusRequest request;
   if (!read_request(call, &request)) return;
-  const etcdserverpb::StatusResponse response = member::status_of(node);
+  etcdserverpb::StatusResponse response = member::status_of(node);
+  if (const std::string problem = node.divergence().state().text(); !problem.empty()) response.add_errors(problem);
   call.finish(response.SerializeAsString());
 }
 
 void answer_hash_kv(member::Node& node, member::Caller, rpc::UnaryCall call) {
   etcdserverpb::HashKVRequest request;
   if (!read_request(call, &request)) return;
+  // etcd returns the hash of no rows, which is the same on all members whatever they hold.
+  if (request.revision() < 0) return call.finish(member::errors::negative_revision());
   auto shared = std::make_shared<rpc::UnaryCall>(std::move(call));
   node.maintainer().hash_kv(request.revision(), [&node, shared](const base::Result<member::HashAnswer>& hash) {
     if (!hash.ok()) return shared->finish(hash.status());
@@ -72,11 +75,10 @@ void answer_move_leader(member::Node& node, member::Caller, rpc::UnaryCall call)
   etcdserverpb::MoveLeaderRequest request;
   if (!read_request(call, &request)) return;
   auto shared = std::make_shared<rpc::UnaryCall>(std::move(call));
-  node.reconfiguration().move_leader(base::NodeId(request.targetid()), node.request_timeout(),
-                                     [shared](const Status& done) {
-                                       if (!done.ok()) return shared->finish(done);
-                                       shared->finish(etcdserverpb::MoveLeaderResponse().SerializeAsString());
-                                     });
+  node.reconfiguration().move_leader(base::NodeId(request.targetid()), node.request_timeout(), [shared](const Status& done) {
+    if (!done.ok()) return shared->finish(done);
+    shared->finish(etcdserverpb::MoveLeaderResponse().SerializeAsString());
+  });
 }
 
 void answer_downgrade(member::Node& node, member::Caller, rpc::UnaryCall call) {
@@ -124,17 +126,15 @@ class AlarmWaiter final : public member::Waiter {
 };
 
 void propose_alarm(member::Node& node, member::Caller caller, rpc::UnaryCall call) {
-  etcdserverpb::AlarmRequest request;
-  if (!read_request(call, &request)) return;
-  const std::string body = request.SerializeAsString();
+  const std::string body(call.request());
   propose_for(node, caller, wire::Op::kAlarm, body, std::make_unique<AlarmWaiter>(node, std::move(call)));
 }
 
-// Everybody who is logged in may look, only root may change.
+// Any authenticated user may list alarms; only root may change them.
 void answer_alarm(member::Node& node, member::Caller caller, rpc::UnaryCall call) {
   etcdserverpb::AlarmRequest request;
   if (!read_request(call, &request)) return;
-  if (!etcdserverpb::AlarmRequest::AlarmAction_IsValid(request.action())) {  // Real etcd dies of it.
+  if (!etcdserverpb::AlarmRequest::AlarmAction_IsValid(request.action())) {  // Go members would crash on it.
     return call.finish(Status(Code::kInvalidArgument, "etcdserver: unknown alarm action " + std::to_string(request.action())));
   }
   const bool changes = request.action() != etcdserverpb::AlarmRequest::GET;

@@ -3,6 +3,7 @@
 
 #include <google/protobuf/message.h>
 
+#include "api/request_spans.h"
 #include "api/services.h"
 #include "member/errors.h"
 #include "member/node.h"
@@ -28,6 +29,13 @@ inline asio::awaitable<base::Status> read_only_request(std::shared_ptr<rpc::Serv
   if (!first.ok()) co_return first.status();
   if (!first->has_value()) co_return base::Status(base::Code::kUnknown, "EOF");
   co_return request->ParseFromString(**first) ? base::Status() : member::errors::unmarshal();
+}
+
+// Node::propose() on behalf of a caller.
+inline void propose_for(member::Node& node, const member::Caller& caller, wire::Op op, std::string_view body,
+                        std::unique_ptr<member::Waiter> waiter) {
+  if (is_traced(caller)) return propose_traced(node, caller, op, body, std::move(waiter));
+  node.propose(caller.who, op, body, std::move(waiter));
 }
 
 using member::fill_header;

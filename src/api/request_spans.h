@@ -16,14 +16,10 @@
 
 namespace api {
 
+inline bool is_traced(const member::Caller& caller) { return rpc::span_of(*caller.context) != nullptr; }
+// Node::propose() inside a span. A `waiter` that owns the call ends the call's span too. REQUIRES: is_traced(caller).
 void propose_traced(member::Node& node, const member::Caller& caller, wire::Op op, std::string_view body,
                     std::unique_ptr<member::Waiter> waiter);
-// Node::propose() for a caller. A `waiter` that owns the call ends the call's span, too.
-inline void propose_for(member::Node& node, const member::Caller& caller, wire::Op op, std::string_view body,
-                        std::unique_ptr<member::Waiter> waiter) {
-  if (rpc::span_of(*caller.context) != nullptr) return propose_traced(node, caller, op, body, std::move(waiter));
-  node.propose(caller.who, op, body, std::move(waiter));
-}
 
 // A Range or a Txn that only reads, from here until the call ends. REQUIRES: `body` is such a request.
 void trace_read(rpc::TraceSpan& call, wire::Op op, std::string_view body, bool streamed = false);

@@ -7,7 +7,7 @@
 #include <optional>
 #include <utility>
 
-#include "api/request_spans.h"
+#include "api/proto_call.h"
 #include "base/clock.h"
 #include "member/node.h"
 

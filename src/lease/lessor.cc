@@ -35,6 +35,12 @@ constexpr Instant kTold = Instant::min();
 
 constexpr uint64_t kGoldenRatio = 0x9e3779b97f4a7c15;
 
+// The id checksum is the sum of these terms. They are not linear, so that {1, 4} and {2, 3} differ.
+uint64_t checksum_term(LeaseId id) {
+  const uint64_t product = static_cast<uint64_t>(id.value()) * kGoldenRatio;
+  return (product ^ product >> 32) * kGoldenRatio;
+}
+
 // Each lease is somewhere else in memory: who looks at all has them come while it is at others.
 template <class Lease>
 void fetch_ahead(const std::vector<Lease*>& leases, size_t at) {
@@ -66,6 +72,7 @@ Result<std::unique_ptr<LessorImage>> LessorImage::read(const storage::View& view
   auto image = std::make_unique<LessorImage>();
   image->leases_.reserve(leases.size());
   for (auto& [id, lease] : leases) image->leases_[id] = std::move(lease);
+  for (const auto& [id, lease] : image->leases_) image->id_checksum_ += checksum_term(id);
   return image;
 }
 
@@ -73,6 +80,7 @@ void LessorImage::attach(LeaseId id, std::string_view key) { Lessor::attach_in(l
 
 std::unique_ptr<LessorImage> Lessor::restart(std::unique_ptr<LessorImage> image) {
   leases_.swap(image->leases_);
+  std::swap(id_checksum_, image->id_checksum_);
   deadlines_.clear();
   checkpoints_.clear();
   primary_ = false;
@@ -87,6 +95,7 @@ base::Result<int64_t> Lessor::grant(LeaseId id, int64_t ttl_s, Instant now) {
   lease->ttl_s = std::max(ttl_s, options_.ttl_seconds_min);
   Lease& granted = *lease;
   leases_.emplace(id, std::move(lease));
+  id_checksum_ += checksum_term(id);
   if (primary_) start(id, granted, now);
   write(id, granted);
   return granted.ttl_s;
@@ -116,7 +125,7 @@ std::vector<std::string> Lessor::keys_behind(LeaseId id, std::string_view after,
 }
 
 void Lessor::erase(LeaseId id) {
-  leases_.erase(id);  // Its marks in the heaps no longer agree with anything.
+  if (leases_.erase(id) != 0) id_checksum_ -= checksum_term(id);  // Its marks in the heaps are stale from now on.
   storage::erase_row(backend_, Bucket::kLease, row_key(id));
 }
 

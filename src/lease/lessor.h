@@ -112,6 +112,7 @@ class Lessor {
   std::vector<Info> list(Instant now) const;  // by what remains, then by id
   std::vector<Info> unsorted(Instant now) const;
   size_t size() const { return leases_.size(); }
+  uint64_t id_checksum() const { return id_checksum_; }  // depends only on the set of lease ids
   int64_t ttl_seconds_min() const { return options_.ttl_seconds_min; }
   void set_persist_checkpoints(bool persist) { options_.persist_checkpoints = persist; }
 
@@ -149,6 +150,7 @@ class Lessor {
   bool primary_ = false;
   uint64_t demotions_ = 0;
   LeaseMap leases_;
+  uint64_t id_checksum_ = 0;
   std::vector<Mark> deadlines_;    // min-heap: expiry, or the retry of a revoke
   std::vector<Mark> checkpoints_;  // min-heap
 };
@@ -162,6 +164,7 @@ class LessorImage {
  private:
   friend class Lessor;
   Lessor::LeaseMap leases_;
+  uint64_t id_checksum_ = 0;
 };
 
 // By what remains, then by id.

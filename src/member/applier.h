@@ -1,6 +1,7 @@
-// What committed entries do: decodes each, applies it to the store, the membership, the alarms, and tells who waits for it.
-// Same entries, same effects on every member; an entry that cannot be understood stops the member and is named.
-// Owner: core loop. Source: wire-and-disk 5; etcd server/etcdserver/apply.
+// Applies committed entries: decodes each one and changes the store, the alarms or the membership. Leases and auth are reached
+// through the Owner. Invariant: the same entries have the same effects on every member, so no decision here depends on a flag,
+// the clock or the size of the local store. An entry that cannot be decoded stops the process. Owner: core loop. Source:
+// wire-and-disk 5; etcd server/etcdserver/apply.
 #pragma once
 
 #include <array>
@@ -16,29 +17,83 @@
 #include "raft/types.h"
 #include "wire/codec.h"
 
+namespace cluster {
+class Membership;
+}
+
 namespace member {
 
-class Node;
+class Alarms;
+class AppliedChecksums;
+class V2Store;
+struct Metrics;
 
 // etcd's names of requests in metrics and logs.
 std::string_view op_name(wire::Op op);
 
-// By the cluster's version; unknown: the current ones.
-mvcc::Rules rules_of(const Node& node);
+// The semantics of transactions at the cluster's version; the current ones while it is undecided.
+mvcc::Rules rules_of(const cluster::Membership& membership);
+
+struct AppliedEntry {
+  std::string_view bytes;  // the InternalRaftRequest
+  const wire::InternalRequest& request;
+  Outcome outcome;
+  base::Duration took;
+  bool failed;  // as etcd's metrics and logs count it
+};
 
 class Applier {
  public:
-  explicit Applier(Node& node) : node_(node) {}
+  // All of it outlives the Applier.
+  struct Parts {
+    storage::Backend& backend;
+    mvcc::Store& store;
+    Alarms& alarms;
+    cluster::Membership& membership;
+    V2Store& v2_store;
+    AppliedChecksums& checksums;
+    Waiters& waiters;
+    Metrics& metrics;
+    const base::Clock& clock;
+  };
 
-  // REQUIRES: each index once, ascending, behind the consistent index the store was opened with.
+  // The rest of the member.
+  class Owner {
+   public:
+    // Before any effect of the entry.
+    virtual void begin_entry(base::Index index, base::Term term) = 0;
+    virtual base::Status check_permissions(const wire::InternalRequest& request) const = 0;
+    virtual Outcome apply_lease_request(const wire::InternalRequest& request) = 0;
+    virtual Outcome apply_auth_request(base::Index index, const wire::InternalRequest& request) = 0;
+    virtual void apply_cluster_version(base::Index index, const std::string& version) = 0;
+    // Adds a summary of the leases and the auth store. O(1).
+    virtual void add_state_to(AppliedChecksums& checksums) const = 0;
+
+    virtual void on_empty_entry(base::Term term) = 0;
+    // `waiter`: null unless this member proposed the entry and still waits for it; it was to wait until `deadline`.
+    virtual void on_request_applied(AppliedEntry entry, std::unique_ptr<Waiter> waiter, base::Instant deadline) = 0;
+    // `result` not ok: the change was rejected.
+    virtual void on_conf_change_applied(const raft::ConfChange& change, const base::Status& result) = 0;
+
+   protected:
+    ~Owner() = default;
+  };
+
+  Applier(const Parts& parts, Owner& owner) : parts_(parts), owner_(owner) {}
+
+  // REQUIRES: each index once, ascending, after the consistent index that the store was opened with.
   void apply(base::Index index, base::Term term, const std::shared_ptr<const std::string>& data);
-  // Validates the change against the membership and applies it; the change to hand to Raft (node 0: refused, changes nothing).
+  // Validates the change against the membership and applies it. Returns the change for Raft (node 0: rejected, no effect).
   raft::ConfChange apply_conf_change(base::Index index, base::Term term, const std::shared_ptr<const std::string>& data);
-  // The `confState` row, once Raft has the change.
+  // Writes the `confState` row, once Raft has the change.
   void save_conf_state(const raft::ConfState& state);
 
  private:
-  using OpMetrics = std::array<base::metrics::Histogram*, 2>;  // [0]: failed, [1]: good; null until one was
+  using OpMetrics = std::array<base::metrics::Histogram*, 2>;  // indexed by success; null until first used
+  void apply_request(base::Index index, base::Term term, std::string_view data, wire::InternalRequest& request);
+  void apply_old_request(base::Index index, base::Term term, std::string_view data);
+  void finish_checksum(base::Index index);
+  base::Status check_alarms(const wire::InternalRequest& request) const;
   Outcome execute(base::Index index, const wire::InternalRequest& request, mvcc::Answer answer);
   Outcome execute_kv(const wire::InternalRequest& request, mvcc::Answer answer);
   Outcome execute_v2(std::string_view body);
@@ -46,11 +101,9 @@ class Applier {
   Outcome set_member_attributes(std::string_view body);
   Outcome set_cluster_version(base::Index index, std::string_view body);
   Outcome set_downgrade(std::string_view body);
-  void apply_old_request(base::Index index, base::Term term, std::string_view data);
-  base::Status refuse(const wire::InternalRequest& request) const;
-  void raise_no_space();
 
-  Node& node_;
+  const Parts parts_;
+  Owner& owner_;
   std::map<wire::Op, OpMetrics> metrics_;
 };
 

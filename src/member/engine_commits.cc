@@ -21,7 +21,7 @@ Result<uint64_t> read_meta_number(const storage::Backend& backend, std::string_v
   Result<std::optional<std::string>> row = storage::read_row(backend, Bucket::kMeta, key);
   if (!row.ok()) return row.status();
   if (!row->has_value()) return uint64_t{0};
-  if ((*row)->size() != 8) return Status(base::Code::kDataLoss, "the store's meta row " + std::string(key) + " is damaged");
+  if ((*row)->size() != 8) return Status(base::Code::kDataLoss, "the store's meta row " + std::string(key) + " is corrupt");
   return base::load_be64((*row)->data());
 }
 

@@ -15,7 +15,7 @@ namespace member {
 namespace {
 
 constexpr std::string_view kMembers = "/members/", kAttributes = "/attributes", kVersion = "/version";
-// The entry's own message, around a request that may itself nest as deep as wire/ reads.
+// The entry wraps a request, which may itself nest as deep as wire/ reads.
 constexpr int kEntryDepthMax = wire::kDepthMax + 2;
 
 template <class Request>
@@ -45,11 +45,40 @@ bool is_well_formed(std::string_view data) {
   return request.ParseFromCodedStream(&in) && in.ConsumedEntireMessage();
 }
 
+bool is_decodable(std::string_view data, const wire::InternalRequest& request) {
+  switch (request.op) {
+    case wire::Op::kRange:
+      return parses<wire::RangeRequest>(request.body);
+    case wire::Op::kPut:
+      return parses<wire::PutRequest>(request.body);
+    case wire::Op::kDeleteRange:
+      return parses<wire::DeleteRangeRequest>(request.body);
+    case wire::Op::kTxn:
+      return parses<wire::TxnRequest>(request.body);
+    case wire::Op::kCompaction:
+      return parses<wire::CompactionRequest>(request.body);
+    default:
+      return is_well_formed(data);
+  }
+}
+
+bool canonicalize(raft::Entry& entry, wire::UnknownFields unknown) {
+  wire::InternalRequest request;
+  const bool is_request = entry.type == raft::EntryType::kNormal && wire::parse(entry.payload(), request);
+  if (!is_request || !request.has_header || request.op == wire::Op::kNone || request.op == wire::Op::kV2) return true;
+  const std::optional<std::string> body = wire::canonical_request(request.op, request.body, unknown);
+  if (!body) return false;
+  if (*body != request.body) {
+    entry.data = std::make_shared<const std::string>(wire::encode_internal_request(request.header, request.op, *body));
+  }
+  return true;
+}
+
 bool can_apply(const raft::Entry& entry) {
   using wire::Op;
   const std::string_view data = entry.payload();
   if (entry.type == raft::EntryType::kConfChange) return can_apply_change(data);
-  if (entry.type != raft::EntryType::kNormal) return false;  // Nobody writes them (wire-and-disk 4.9).
+  if (entry.type != raft::EntryType::kNormal) return false;  // No version writes them (wire-and-disk 4.9).
   if (data.empty()) return true;
   wire::InternalRequest request;
   if (!wire::parse(data, request) || (!request.has_header && !is_well_formed(data))) {
@@ -58,15 +87,11 @@ bool can_apply(const raft::Entry& entry) {
   }
   switch (request.op) {
     case Op::kRange:
-      return parses<wire::RangeRequest>(request.body);
     case Op::kPut:
-      return parses<wire::PutRequest>(request.body);
     case Op::kDeleteRange:
-      return parses<wire::DeleteRangeRequest>(request.body);
     case Op::kTxn:
-      return parses<wire::TxnRequest>(request.body);
     case Op::kCompaction:
-      return parses<wire::CompactionRequest>(request.body);
+      return is_decodable(data, request);
     case Op::kV2:
       return request.has_header && parses_v2(request.body) && is_well_formed(data);
     case Op::kLeaseGrant:
@@ -76,7 +101,7 @@ bool can_apply(const raft::Entry& entry) {
     case Op::kClusterMemberAttrSet:
     case Op::kDowngradeInfoSet:
     case Op::kDowngradeVersionTest:
-    case Op::kClusterVersionSet:  // One above ours stops us as it stops etcd: who proposes it knows the versions of all.
+    case Op::kClusterVersionSet:  // A version above ours stops us, as it stops etcd; the leader has checked all versions.
       return is_well_formed(data);
     case Op::kAuthUserAdd:
     case Op::kAuthRoleAdd: {
@@ -102,7 +127,7 @@ std::optional<OldRequest> read_old_request(std::string_view data) {
     } else if (field >= 2 && field <= 4 && tag == wire::bytes_tag(field)) {
       *texts[field - 2] = in.take_bytes();
     } else if (field <= 4) {
-      return std::nullopt;  // of another type than these fields have
+      return std::nullopt;  // a known field with the wrong wire type
     } else {
       in.skip(tag);
     }

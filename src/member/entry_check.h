@@ -1,5 +1,5 @@
-// What an entry of the log may hold: a request of version 3, or one of the two that members up to 3.5 wrote in the form of
-// version 2. Whatever else stands there is damage. Pure. Source: etcd server/internal/legacyv2, etcdserver/apply/apply.go.
+// Validation of log entries. An entry holds a v3 request, or one of the two requests that members up to 3.5 wrote in the v2
+// format. Anything else is corruption. Pure. Source: etcd server/internal/legacyv2, etcdserver/apply/apply.go.
 #pragma once
 
 #include <optional>
@@ -7,24 +7,31 @@
 #include <string_view>
 
 #include "raft/types.h"
+#include "wire/canonical.h"
 
 namespace member {
 
-// Whether every member could go on after this entry: what no member can apply stops all of them, for ever. For entries that
-// others propose, before they enter the log.
+// Whether every member could apply this entry; one that cannot be applied stops all members permanently. For proposals from
+// other members, before they enter the log.
 bool can_apply(const raft::Entry& entry);
 
-// Whether the bytes are an InternalRaftRequest, down to the last field. Slow: for entries that something may be wrong with.
-bool is_well_formed(std::string_view data);
+// Rewrites a proposal from another member in the canonical encoding: earlier versions of this program forward the bytes of
+// their clients. False: it has no such encoding, and must not enter the log. REQUIRES: can_apply(entry).
+bool canonicalize(raft::Entry& entry, wire::UnknownFields unknown);
 
-// How members up to 3.5 tell the cluster's version, and their name and client URLs.
+// Whether the bytes are a valid InternalRaftRequest, down to the last field. Slow: for entries that look suspicious.
+bool is_well_formed(std::string_view data);
+// Whether the code that applies `request`, which was parsed from `data`, can decode its body. Slow too.
+bool is_decodable(std::string_view data, const wire::InternalRequest& request);
+
+// How members up to 3.5 publish the cluster version, and their own name and client URLs.
 struct OldRequest {
   uint64_t id = 0;
   std::string method, path, value;
 
-  // One of those two; nobody writes any other today.
+  // Whether it is one of those two; no supported version writes any other.
   bool is_metadata() const;
-  // The member that the path names; nullopt: it is about the cluster's version.
+  // The member that the path names; nullopt: the request sets the cluster version.
   std::optional<base::NodeId> member() const;
   std::string text() const;  // as etcd logs it
 };

@@ -24,7 +24,7 @@ using base::LeaseId;
 using base::Result;
 using base::Status;
 
-constexpr size_t kKeysStep = 1000;  // of a lease, looked at in one go
+constexpr size_t kKeysStep = 1000;  // keys of a lease that are handled in one step
 constexpr size_t kDeleteUnits = 4;  // see Fiber::worked()
 
 Status lease_not_found() { return Status(Code::kNotFound, "etcdserver: requested lease not found"); }
@@ -39,7 +39,7 @@ bool at_least_3_6(const std::string& version) {
   return parts[0] > 3 || (parts[0] == 3 && parts[1] >= 6);
 }
 
-// What is in the log must parse: it did when it was proposed.
+// A request in the log parsed when it was proposed, so a failure means corruption.
 template <class Message>
 bool parse_request(std::string_view bytes, Message* out) {
   return out->ParseFromArray(bytes.data(), static_cast<int>(bytes.size()));
@@ -128,7 +128,7 @@ Outcome Leases::grant(std::string_view body) {
   return {Status(), node_.store().current_revision(), response.SerializeAsString()};
 }
 
-// The keys and the row go in one commit of the engine: one entry, one batch.
+// The keys and the lease's row are erased in the same engine commit.
 Outcome Leases::revoke(std::string_view body) {
   etcdserverpb::LeaseRevokeRequest request;
   if (!parse_request(body, &request)) return malformed_lease_request();
@@ -146,10 +146,10 @@ Outcome Leases::revoke(std::string_view body) {
   node_.metrics().lease_revoked.add();
   const auto waiting = revoke_waits_.find(id);
   if (waiting != revoke_waits_.end()) {
-    const std::vector<GoOn> all = std::move(waiting->second);
+    const std::vector<Continuation> all = std::move(waiting->second);
     revoke_waits_.erase(waiting);
     revoke_waits_count_ -= all.size();
-    for (const GoOn& go_on : all) go_on(Status());
+    for (const Continuation& resume : all) resume(Status());
   }
   return {Status(), node_.store().current_revision(), {}};
 }
@@ -165,16 +165,16 @@ Outcome Leases::checkpoint(std::string_view body) {
   return {Status(), node_.store().current_revision(), {}};
 }
 
-// --- what happens to the member ---------------------------------------------------------------------------------------------
+// --- events of the member ---
 
-// Once a term: leases that are over get no new time while their revokes are on the way. The leader before us renewed leases
-// until it stepped down, up to two election timeouts after the others had lost it.
+// Runs once per term, so that expired leases get no new time while their revokes are in flight. The previous leader may have
+// renewed leases until it stepped down, up to two election timeouts after the others lost contact with it.
 void Leases::on_leading(base::Term term) {
   if (std::exchange(leading_term_, term) == term) return;
   const auto extend = 2 * std::chrono::milliseconds(node_.config().election_ms);
   lessor_.promote(node_.environment().loop.clock().now(), extend);
-  if (!lessor_.is_primary()) return;  // It took some turns, and somebody else leads by now.
-  stood_still_ = false;
+  if (!lessor_.is_primary()) return;  // Promotion took several turns, and another member leads by now.
+  stalled_ = false;
   end_waits(leader_waits_, Status());
   arm();
 }
@@ -183,13 +183,13 @@ void Leases::on_following() {
   lessor_.demote();
   node_.environment().loop.cancel(timer_);
   timer_ = base::kNoTimer;
-  // Who waits for the end of a lease asks again: the new leader may have given it time.
+  // Renewals that wait for a revoke are retried: the new leader may have extended the lease.
   const auto all = std::exchange(revoke_waits_, {});
   revoke_waits_count_ = 0;
   for (const auto& [id, waits] : all) {
-    for (const GoOn& go_on : waits) go_on(Status());
+    for (const Continuation& resume : waits) resume(Status());
   }
-  // Who leads is asked, by those who waited for somebody to lead.
+  // Requests that waited for a leader are forwarded to it.
   if (node_.leader() != base::kNoNode && !node_.stopping()) end_waits(leader_waits_, Status());
 }
 
@@ -200,19 +200,19 @@ void Leases::on_applied() {
   all.swap(applied_waits_);
   for (Wait& wait : all) {
     if (wait.applied <= applied) {
-      wait.go_on(Status());
+      wait.resume(Status());
     } else {
       applied_waits_.push_back(std::move(wait));
     }
   }
 }
 
-// A quorum's word from before a pause, or from while another member was told to lead, says nothing about now.
+// A quorum's confirmation from before a stall, or from during a leadership transfer, does not prove that we still lead.
 void Leases::tick(Instant now) {
   const auto late = kTicksMissedMax * std::chrono::milliseconds(node_.config().heartbeat_ms);
   if ((last_tick_ != Instant() && now - last_tick_ > late) || node_.driver().hands_over()) {
-    stood_still_ = true;
-    stood_still_at_ = now;
+    stalled_ = true;
+    stalled_at_ = now;
   }
   last_tick_ = now;
   const auto expire = [now](std::vector<Wait>& waits, const Status& status) {
@@ -221,7 +221,7 @@ void Leases::tick(Instant now) {
     all.swap(waits);
     for (Wait& wait : all) {
       if (wait.deadline <= now) {
-        wait.go_on(status);
+        wait.resume(status);
       } else {
         waits.push_back(std::move(wait));
       }
@@ -237,58 +237,60 @@ void Leases::stop() {
   end_waits(leader_waits_, errors::stopped());
 }
 
-// --- who waits --------------------------------------------------------------------------------------------------------------
+// --- waiting ---
 
 void Leases::add_wait(std::vector<Wait>& waits, Wait wait) {
-  if (node_.stopping()) return wait.go_on(errors::stopped());
-  if (waits.size() >= kWaitsMax) return wait.go_on(errors::too_many_requests());
+  if (node_.stopping()) return wait.resume(errors::stopped());
+  if (waits.size() >= kWaitsMax) return wait.resume(errors::too_many_requests());
   waits.push_back(std::move(wait));
 }
 
 void Leases::end_waits(std::vector<Wait>& waits, const Status& status) {
   const std::vector<Wait> all = std::exchange(waits, {});
-  for (const Wait& wait : all) wait.go_on(status);
+  for (const Wait& wait : all) wait.resume(status);
 }
 
-// What is committed now may hold the lease that is asked for.
-void Leases::wait_applied(GoOn go_on) {
+// An entry that is committed but not applied may grant the requested lease.
+void Leases::wait_applied(Continuation resume) {
   const base::Index committed = node_.committed_index();
-  if (committed <= node_.applied_index()) return go_on(Status());
-  add_wait(applied_waits_, {committed, node_.environment().loop.clock().now() + kAppliedWaitMax, std::move(go_on)});
+  if (committed <= node_.applied_index()) return resume(Status());
+  add_wait(applied_waits_, {committed, node_.environment().loop.clock().now() + kAppliedWaitMax, std::move(resume)});
 }
 
 bool Leases::leadership_in_doubt() const {
-  if (stood_still_ || node_.driver().hands_over()) return true;
+  if (stalled_ || node_.driver().hands_over()) return true;
   const base::Duration span = node_.environment().loop.clock().now() - last_tick_;
   return span > kTicksMissedMax * std::chrono::milliseconds(node_.config().heartbeat_ms);
 }
 
-// etcd's ensureLeadership and waitAppliedIndex. A read that comes back may have been confirmed by another leader: then we are
-// no longer it. A lease that we do not know may be one that another leader has granted.
-void Leases::when_primary(LeaseId id, GoOn go_on) {
-  const auto when_applied = [this, go_on] {
-    wait_applied([this, go_on](const Status& applied) {
-      go_on(applied.ok() && !lessor_.is_primary() ? errors::not_primary() : applied);
+// etcd's ensureLeadership and waitAppliedIndex. A follower refuses at once. The barrier may be confirmed by another leader, so
+// leadership is checked again afterwards. An unknown lease may have been granted by another leader.
+void Leases::when_primary(LeaseId id, Continuation resume) {
+  if (!node_.is_leader()) return resume(errors::not_primary());
+  const auto when_applied = [this, resume] {
+    wait_applied([this, resume](const Status& applied) {
+      resume(applied.ok() && !lessor_.is_primary() ? errors::not_primary() : applied);
     });
   };
   if (!leadership_in_doubt() && lessor_.exists(id)) return when_applied();
   const Instant asked = node_.environment().loop.clock().now();
-  node_.linearizable_barrier([this, asked, go_on, when_applied](const Status& read) {
-    if (!read.ok() || !may_work() || !node_.driver().leads()) return go_on(errors::not_primary());
-    if (stood_still_at_ <= asked) stood_still_ = false;
+  node_.linearizable_barrier([this, asked, resume, when_applied](const Status& read) {
+    if (!read.ok() || !may_work() || !node_.driver().leads()) return resume(errors::not_primary());
+    if (stalled_at_ <= asked) stalled_ = false;
     when_applied();
   });
 }
 
-// For as long as any request waits. Alone, a leader other than us cannot come.
-void Leases::wait_leader(GoOn go_on) {
-  add_wait(leader_waits_, {base::Index(0), node_.environment().loop.clock().now() + node_.request_timeout(), std::move(go_on)});
+// Waits for at most the request timeout.
+void Leases::wait_leader(Continuation resume) {
+  add_wait(leader_waits_,
+           {base::Index(0), node_.environment().loop.clock().now() + node_.request_timeout(), std::move(resume)});
 }
 
-// --- questions --------------------------------------------------------------------------------------------------------------
+// --- renewals and lookups ---
 
 std::optional<Result<int64_t>> Leases::renew_now(LeaseId id) {
-  if (FAILPOINT_ARMED(beforeCheckpointInLeaseRenew)) return std::nullopt;  // It may hold up the renewal alone.
+  if (FAILPOINT_ARMED(beforeCheckpointInLeaseRenew)) return std::nullopt;  // The failpoint must delay only this renewal.
   if (!may_work() || leadership_in_doubt() || !fast_keep_alive_) return std::nullopt;
   if (!lessor_.exists(id) || lessor_.renewal_needs_checkpoint(id)) return std::nullopt;
   Result<int64_t> ttl = lessor_.renew(id, node_.environment().loop.clock().now());
@@ -297,13 +299,13 @@ std::optional<Result<int64_t>> Leases::renew_now(LeaseId id) {
   return ttl;
 }
 
-// sim lease seed 3: a lease that a promotion gave more than its TTL ends earlier once it is renewed.
+// Re-arms the timer: if a promotion gave a lease more than its TTL, a renewal makes it expire earlier.
 void Leases::renewed() {
   node_.metrics().lease_renewed.add();
   arm();
 }
 
-// After a pause, unless the client has given up by then.
+// Retries after a pause, unless the deadline would have passed by then.
 template <class Done>
 void Leases::ask_again(Instant deadline, const Done& done, std::function<void()> again) {
   base::Loop& loop = node_.environment().loop;
@@ -321,7 +323,7 @@ void Leases::renew_until(LeaseId id, Instant deadline, Renewed done) {
   if (may_work()) {
     return renew_here(id, [this, id, deadline, done = std::move(done)](Result<int64_t> ttl) {
       if (ttl.ok() || ttl.status().code() != Code::kFailedPrecondition) return done(std::move(ttl));
-      // We no longer lead, or do not know: whoever does is asked.
+      // We no longer lead, or cannot confirm it, so the request goes to the leader.
       if (!may_work()) return renew_until(id, deadline, done);
       ask_again(deadline, done, [this, id, deadline, done] { renew_until(id, deadline, done); });
     });
@@ -333,7 +335,7 @@ void Leases::renew_until(LeaseId id, Instant deadline, Renewed done) {
                       [this, id, deadline, done = std::move(done)](Result<std::string> answer) {
                         if (answer.ok()) {
                           etcdserverpb::LeaseKeepAliveResponse response;
-                          // Without the lease's id it is no answer, whatever the status was: an empty one parses as well.
+                          // An empty body parses too, so only a response with the lease's id counts.
                           if (response.ParseFromString(*answer) && response.id() == id.value()) return done(response.ttl());
                         } else if (answer.status().code() == Code::kNotFound || node_.stopping()) {
                           return done(answer.status());
@@ -369,17 +371,17 @@ void Leases::renew_here(LeaseId id, Renewed done) {
   when_primary(id, [this, id, done = std::move(done)](const Status& leads) {
     if (!leads.ok()) return done(leads);
     base::failpoint::Gate gate;  // this renewal's own
-    const auto go_on = [this, id, done] { checkpoint_and_finish(id, done); };
-    if (FAILPOINT_PASS(beforeCheckpointInLeaseRenew, gate, node_.environment().loop, go_on)) go_on();
+    const auto resume = [this, id, done] { checkpoint_and_finish(id, done); };
+    if (FAILPOINT_PASS(beforeCheckpointInLeaseRenew, gate, node_.environment().loop, resume)) resume();
   });
 }
 
 void Leases::checkpoint_and_finish(LeaseId id, const Renewed& done) {
   if (!lessor_.begin_clearing(id)) return finish_renewal(id, done);
-  // The followers must not take what the last checkpoint left for what there is.
+  // Clear the last checkpoint first, or the followers would keep its shorter remaining TTL.
   node_.propose_own(wire::Op::kLeaseCheckpoint, checkpoint_body({{id, 0}}),
-                std::make_unique<CheckpointWaiter>([this, id, done](const Status& taken_back) {
-                  taken_back.ok() ? finish_renewal(id, done) : done(errors::not_primary());  // Who asks tries again.
+                std::make_unique<CheckpointWaiter>([this, id, done](const Status& cleared) {
+                  cleared.ok() ? finish_renewal(id, done) : done(errors::not_primary());  // The caller retries.
                 }));
 }
 
@@ -387,7 +389,7 @@ void Leases::finish_renewal(LeaseId id, Renewed done) {
   Result<int64_t> ttl = lessor_.renew(id, node_.environment().loop.clock().now());
   if (ttl.ok()) renewed();
   if (ttl.ok() || ttl.status().code() != Code::kAborted) return done(std::move(ttl));
-  // Over: the answer is there once the keys are gone.
+  // The lease has expired. The renewal is answered once its keys are deleted.
   if (revoke_waits_count_ >= kWaitsMax) return done(errors::too_many_requests());
   ++revoke_waits_count_;
   revoke_waits_[id].push_back([this, id, done = std::move(done)](const Status&) { finish_renewal(id, done); });
@@ -447,7 +449,7 @@ void Leases::find_here(LeaseId id, bool with_keys, FoundDone done) {
       return keys.size() == kKeysStep;
     };
     if (!more()) return done(std::move(*collected));
-    // Keys that come or go meanwhile may be told or not, as if we had been asked a little sooner or later.
+    // Keys that are attached or detached meanwhile may or may not be listed.
     node_.turns().add_long(
         [more] {
           while (!base::Fiber::cancelled() && more()) base::Fiber::worked(kKeysStep / 4);
@@ -464,9 +466,9 @@ Result<Leases::Found> Leases::look_up(LeaseId id) const {
   return Found{info->granted_ttl_s, std::chrono::duration_cast<std::chrono::seconds>(info->remaining).count(), {}};
 }
 
-// --- the primary's work -----------------------------------------------------------------------------------------------------
+// --- expiry and checkpoints ---
 
-// The next scan: when the earliest lease may be over, a checkpoint is due or, behind a batch of revokes, half of it is applied.
+// Schedules the next scan: when the earliest lease may expire, a checkpoint is due, or half of a batch of revokes is applied.
 void Leases::arm() {
   if (!may_work()) return;
   Instant next = Instant::max();
@@ -488,15 +490,15 @@ void Leases::arm() {
 void Leases::scan() {
   if (!may_work()) return;
   last_scan_ = node_.environment().loop.clock().now();
-  // What another leader would be told of the time that is left is older than what it knows.
+  // A checkpoint forwarded to another leader would be older than what that leader knows.
   if (!checkpoint_in_flight_ && node_.driver().leads()) propose_checkpoints(last_scan_);
   if (last_scan_ >= paused_until_) revoke_expired(last_scan_);
   arm();
 }
 
 void Leases::revoke_expired(Instant now) {
-  // A leader that stood still may have been replaced without knowing it yet; handed on to the new leader, what it has to say of
-  // ends would take leases that were renewed there (etcd's TestLeaseRevoke_IgnoreOldLeader).
+  // A stalled leader may have been replaced without knowing it. Forwarded to the new leader, its revokes would end leases that
+  // were renewed there (etcd's TestLeaseRevoke_IgnoreOldLeader).
   if (!node_.driver().leads()) {
     paused_until_ = now + kRevokePause;
     return;
@@ -518,7 +520,7 @@ void Leases::revoke_done(LeaseId id, const Status& status) {
     node_.metrics().lease_expired.add();
   } else if (!node_.stopping()) {
     base::log::warn("failed to revoke lease", {{"lease-id", id_text(id)}, {"error", status}});
-    // Somebody else revoked it meanwhile: no reason to hold back.
+    // A lease that a client revoked meanwhile is no reason to back off.
     if (status.code() != Code::kNotFound) paused_until_ = node_.environment().loop.clock().now() + kRevokePause;
   }
   arm();
@@ -528,11 +530,11 @@ void Leases::propose_checkpoints(Instant now) {
   const std::vector<lease::Checkpoint> due = lessor_.due_checkpoints(now, kCheckpointsPerEntryMax);
   if (due.empty()) return;
   checkpoint_in_flight_ = true;
-  const auto told = [this](const Status&) {
+  const auto on_applied = [this](const Status&) {
     checkpoint_in_flight_ = false;
     arm();
   };
-  node_.propose_in_term(wire::Op::kLeaseCheckpoint, checkpoint_body(due), std::make_unique<CheckpointWaiter>(told));
+  node_.propose_in_term(wire::Op::kLeaseCheckpoint, checkpoint_body(due), std::make_unique<CheckpointWaiter>(on_applied));
   if (!checkpoint_in_flight_) lessor_.put_off(due, now + kRevokePause);  // Refused at once.
 }
 

@@ -93,11 +93,11 @@ class Leases final : public mvcc::LeaseHooks {
 
  private:
   friend class RevokeWaiter;
-  using GoOn = std::function<void(const base::Status&)>;
+  using Continuation = std::function<void(const base::Status&)>;
   struct Wait {
     base::Index applied;  // 0: for a leader
     base::Instant deadline;
-    GoOn go_on;
+    Continuation resume;
   };
 
   void renew_until(base::LeaseId id, base::Instant deadline, Renewed done);
@@ -110,9 +110,9 @@ class Leases final : public mvcc::LeaseHooks {
   // We may have stood still for so long that somebody else leads by now: nothing is promised before a quorum says no.
   bool leadership_in_doubt() const;
   // Ok: we lead, and know of lease `id` if there is one.
-  void when_primary(base::LeaseId id, GoOn go_on);
-  void wait_applied(GoOn go_on);
-  void wait_leader(GoOn go_on);
+  void when_primary(base::LeaseId id, Continuation resume);
+  void wait_applied(Continuation resume);
+  void wait_leader(Continuation resume);
   void add_wait(std::vector<Wait>& waits, Wait wait);
   void end_waits(std::vector<Wait>& waits, const base::Status& status);
   void checkpoint_and_finish(base::LeaseId id, const Renewed& done);
@@ -135,12 +135,12 @@ class Leases final : public mvcc::LeaseHooks {
   bool backlog_ = false;  // the last scan left leases that are over
   base::Instant paused_until_{}, last_scan_{}, timer_at_{};
   base::TimerId timer_ = base::kNoTimer;
-  base::Instant last_tick_{}, stood_still_at_{};
-  bool stood_still_ = false;  // and no quorum has confirmed us since
+  base::Instant last_tick_{}, stalled_at_{};
+  bool stalled_ = false;  // and no quorum has confirmed us since
   base::Term leading_term_;   // of the last promotion
 
   std::vector<Wait> applied_waits_, leader_waits_;
-  absl::btree_map<base::LeaseId, std::vector<GoOn>> revoke_waits_;  // renewals of leases that are over
+  absl::btree_map<base::LeaseId, std::vector<Continuation>> revoke_waits_;  // renewals of leases that are over
   size_t revoke_waits_count_ = 0;
 };
 

@@ -127,7 +127,7 @@ void Metrics::record_range(bool good, base::Duration took) {
 }
 
 void Metrics::record_request(std::string_view type, bool good, base::Duration took) {
-  // Nearly every request is of the kind of the one before.
+  // Most requests have the same type as the previous one.
   if (last_request_ == request_.end() || last_request_->first.first != type || last_request_->first.second != good) {
     last_request_ = request_.try_emplace({type, good}, nullptr).first;
     base::metrics::Histogram*& row = last_request_->second;
@@ -137,7 +137,7 @@ void Metrics::record_request(std::string_view type, bool good, base::Duration to
 }
 
 void Metrics::record_client_request(std::string_view kind, std::string_view client_api_version) {
-  // Nearly every call comes from the same kind of client as the one before.
+  // Most calls come from the same kind of client as the previous one.
   if (last_client_ == nullptr || last_client_kind_ != kind || last_client_version_ != client_api_version) {
     const std::string version(client_api_version.empty() ? "unknown" : client_api_version);
     last_client_ = &client_requests.with({std::string(kind), version});

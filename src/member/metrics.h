@@ -89,6 +89,10 @@ struct Metrics {
   Counter learner_promote_successes{registry, "etcd_server_learner_promote_successes", "Learners promoted here."};
   Counters learner_promote_failures{registry, "etcd_server_learner_promote_failures", "Refused promotions by reason.",
                                     {"Reason"}};
+  Gauge data_diverged{registry, "etcd_server_data_diverged",
+                      "1 if this member's data differs from the majority, so that it refuses clients."};
+  Gauge data_disputed{registry, "etcd_server_data_disputed",
+                      "1 if this member's data differs from another member's and no majority decides."};
   Gauge quota_backend_bytes{registry, "etcd_server_quota_backend_bytes", "Bytes the store may hold."};
   Gauge snapshot_apply_in_progress{registry, "etcd_server_snapshot_apply_in_progress_total",
                                    "1 while a received snapshot is applied."};

@@ -12,14 +12,13 @@
 #include "base/verify.h"
 #include "cluster/conf_state_json.h"
 #include "member/access/access.h"
-#include "member/applier.h"
 #include "member/errors.h"
 #include "member/leases.h"
 #include "member/maintenance/auto_compactor.h"
 #include "member/maintenance/corruption_checker.h"
 #include "member/maintenance/defragmenter.h"
 #include "member/maintenance/index_keeper.h"
-#include "member/maintenance/maintainer.h"
+#include "member/maintenance/quota.h"
 #include "member/maintenance/version_monitor.h"
 #include "member/metrics.h"
 #include "member/replication/raft_driver.h"
@@ -28,10 +27,10 @@
 #include "member/watch/leader_guard.h"
 #include "member/watch/watchers.h"
 #include "membership.pb.h"
-#include "rpc.pb.h"
 #include "storage/keyspace.h"
 #include "storage/leveldb/seal.h"
 #include "storage/recovery_advice.h"
+#include "wire/utf8.h"
 
 namespace member {
 namespace {
@@ -46,13 +45,10 @@ using storage::Bucket;
 // The row's key, LevelDB's sequence number and lengths, and its share of filter and index.
 constexpr uint64_t kEngineBytesPerRow = 18 + 8 + 4 + 2;
 constexpr uint64_t kEngineBytesPerLease = 9 + 14 + 8 + 4 + 2;  // the same with the row's value
-constexpr uint64_t kSmallBucketsBytes = 4096;     // members, versions, the applied index: in use before the first key is
-constexpr uint64_t kLeaseBytesParallelMin = 1u << 20;  // from here on a thread of their own reads leases in less time
-constexpr datadir::MinorVersion kStorageVersionSince{3, 6};
+constexpr uint64_t kSmallBucketsBytes = 4096;     // members, versions, the applied index: used even by an empty store
+constexpr uint64_t kLeaseBytesParallelMin = 1u << 20;  // above this, reading leases on a second thread is faster
 constexpr base::Duration kPublishRetry = std::chrono::seconds(1);
-constexpr base::Duration kReadAllPause = std::chrono::milliseconds(500);  // clients wait for the end of the start
-// Scripts compact, defragment and disarm: they find the alarm that they are told to end.
-constexpr base::Duration kSpacePause = std::chrono::seconds(3);
+constexpr base::Duration kReadAllPause = std::chrono::milliseconds(500);  // so that the start itself is not delayed
 
 storage::BackendOptions backend_options(const cluster::Config& config) {
   storage::BackendOptions options;
@@ -61,7 +57,7 @@ storage::BackendOptions backend_options(const cluster::Config& config) {
   return options;
 }
 
-// A waiter or reader made of a function, for what is not on the hot path.
+// Adapters for callbacks, used off the hot path.
 class CallbackWaiter final : public Waiter {
  public:
   explicit CallbackWaiter(std::function<void(const Status&)> done) : done_(std::move(done)) {}
@@ -80,20 +76,12 @@ class CallbackReader final : public Reader {
   std::function<void(const Status&)> done_;
 };
 
-// What members write of themselves. The limit is for clients: a member that could not write this would never serve.
+// Requests that members make about themselves. They are exempt from the size limit, or a member could never become ready.
 bool is_about_members(wire::Op op) {
   return op == wire::Op::kClusterMemberAttrSet || op == wire::Op::kClusterVersionSet || op == wire::Op::kDowngradeInfoSet;
 }
 
-etcdserverpb::AlarmRequest no_space(NodeId member, etcdserverpb::AlarmRequest::AlarmAction action) {
-  etcdserverpb::AlarmRequest request;
-  request.set_memberid(member.value());
-  request.set_action(action);
-  request.set_alarm(etcdserverpb::NOSPACE);
-  return request;
-}
-
-// A start reads no values that are kept apart, and with an index no rows: what is damaged is found behind it.
+// A start reads no separately stored values, and no rows if there is a saved index. This finds corruption afterwards.
 void read_all_once(Maintainer& maintainer) {
   maintainer.hash_kv(0, [](const base::Result<HashAnswer>& read) {
     if (read.status().code() == base::Code::kDataLoss) base::fatal("store: " + read.status().to_string());
@@ -128,12 +116,9 @@ Node::Node(const cluster::Config& config, Environment environment, datadir::Data
       request_ids_(environment.seed ^ data.self.value()),
       lease_ids_(~environment.seed ^ data.self.value()),
       reads_(request_ids_),
-      applier_(std::make_unique<Applier>(*this)),
       leader_guard_(std::make_unique<LeaderGuard>(std::chrono::milliseconds(config.election_ms))),
-      versions_(std::make_unique<VersionMonitor>(*this)),
-      auto_compactor_(std::make_unique<AutoCompactor>(*this)),
+      versions_(std::make_unique<VersionMonitor>(config_, environment_, backend_, membership_, *this)),
       reconfiguration_(std::make_unique<Reconfiguration>(*this)),
-      corruption_checker_(std::make_unique<CorruptionChecker>(*this)),
       turns_(environment.loop) {}
 
 Node::~Node() = default;
@@ -143,14 +128,6 @@ base::Result<std::unique_ptr<Node>> Node::open(const cluster::Config& config, En
   Status recovered = node->recover(data);
   if (!recovered.ok()) return recovered;
   return node;
-}
-
-Status Node::recover_applied() {
-  if (Status applied = commits_.recover(); !applied.ok()) return applied;
-  base::Result<std::optional<std::string>> version = storage::read_row(backend_, Bucket::kMeta, "storageVersion");
-  if (!version.ok()) return version.status();
-  storage_version_ = version->value_or("");
-  return {};
 }
 
 // All members of the cluster, each as what it is.
@@ -181,7 +158,7 @@ base::Result<raft::ConfState> Node::recover_members(const datadir::DataDir& data
     if (!membership_.members().empty() && ids(state) != ids(members)) {
       base::log::warn("the store's confState is of another cluster; going by its members", {{"was", **row}});
       state = members;
-      applier_->save_conf_state(state);
+      storage::put_row(backend_, Bucket::kMeta, "confState", cluster::conf_state_json(state));
     }
   } else {
     // A received database of an old version has no such row, and ours may not be durable yet.
@@ -202,7 +179,8 @@ Status Node::recover_store() {
   store_ = std::make_unique<mvcc::Store>(backend_, options);
   store_->set_leases(leases_.get());
   watchers_ = std::make_unique<Watchers>(environment_, config_, *store_);
-  store_->set_observer(watchers_.get());
+  checksums_.set_next(watchers_.get());
+  store_->set_observer(&checksums_);
   index_ = std::make_unique<IndexKeeper>(*this);
   base::Result<std::unique_ptr<lease::LessorImage>> leases = Status(base::Code::kInternal, "not read");
   std::unique_ptr<mvcc::StoreImage> image;
@@ -229,9 +207,23 @@ Status Node::recover_store() {
   return {};
 }
 
+void Node::create_parts() {
+  const Applier::Parts parts{backend_,   *store_,  alarms_,   membership_,              *v2_store_,
+                             checksums_, waiters_, metrics(), environment_.loop.clock()};
+  applier_ = std::make_unique<Applier>(parts, static_cast<Applier::Owner&>(*this));
+  maintainer_ = std::make_unique<Maintainer>(config_, environment_, *store_, commits_, static_cast<Maintainer::Owner&>(*this));
+  defragmenter_ = std::make_unique<Defragmenter>(*this);
+  auto_compactor_ = std::make_unique<AutoCompactor>(config_, environment_.loop, *store_, *this);
+  corruption_checker_ = std::make_unique<CorruptionChecker>(config_, environment_, membership_, *store_, *maintainer_, *this);
+  quota_ =
+      std::make_unique<Quota>(config_, environment_, membership_, alarms_, *this, [this] { return db_size_in_use_bytes(); });
+  divergence_ = std::make_unique<DivergenceMonitor>(environment_, membership_, *store_, checksums_, *this,
+                                                    static_cast<DivergenceMonitor::Owner&>(*this));
+}
+
 Status Node::recover(datadir::DataDir& data) {
-  // 1. How far the store is. It may be behind the log, never behind the snapshot that the log begins with.
-  if (Status applied = recover_applied(); !applied.ok()) return applied;
+  // 1. The applied index. It may lag the log, but never the snapshot that the log begins with.
+  if (Status applied = commits_.recover(); !applied.ok()) return applied;
   const Index applied = commits_.index();
   base::log::info("restore consistentIndex", {{"index", applied.value()}});
   if (applied < data.snapshot.index) {
@@ -241,9 +233,10 @@ Status Node::recover(datadir::DataDir& data) {
                                              ": the store was damaged or replaced; " + std::string(storage::kWayOut));
   }
 
-  // 2. Who is in the cluster, and who may do what.
+  // 2. Membership, versions, alarms and auth.
   base::Result<raft::ConfState> members = recover_members(data);
   if (!members.ok()) return members.status();
+  if (Status status = versions_->recover(); !status.ok()) return status;
   if (Status status = alarms_.recover(); !status.ok()) return status;
   if (Status status = v2_store_->recover(); !status.ok()) return status;
   if (Status status = access_->recover(applied); !status.ok()) return status;
@@ -257,10 +250,9 @@ Status Node::recover(datadir::DataDir& data) {
 
   // 3. Keys and leases.
   if (Status status = recover_store(); !status.ok()) return status;
-  maintainer_ = std::make_unique<Maintainer>(*this);
-  defragmenter_ = std::make_unique<Defragmenter>(*this);
+  create_parts();
 
-  // 4. The log: entries behind the last applied one are applied again.
+  // 4. The log: entries after the applied index are applied again.
   driver_ = std::make_unique<RaftDriver>(*this, config_, environment_, data);
   return driver_->start(data, applied, commits_.term(), *members);
 }
@@ -274,9 +266,6 @@ void Node::start(std::function<void()> on_ready) {
        {"cluster-id", base::hex(membership_.cluster_id())},
        {"cluster-version", membership_.cluster_version().empty() ? "to_be_decided" : membership_.cluster_version()}});
   environment_.metrics.set_server_id(base::hex(id().value()));
-  if (!cluster_version().empty()) {
-    environment_.metrics.set_cluster_version(cluster_version().substr(0, cluster_version().rfind('.')));
-  }
   for (const Alarm& alarm : alarms_.all()) {
     environment_.metrics.set_alarm(base::hex(alarm.member.value()), std::string(alarm_name(alarm.type)), true);
   }
@@ -294,11 +283,12 @@ void Node::start(std::function<void()> on_ready) {
   versions_->start();
   auto_compactor_->start();
   corruption_checker_->start();
+  divergence_->start();
   driver_->start_peers();
   tick();
 }
 
-// One tick of raft's clock each heartbeat interval; missed ones are not made up for in a burst.
+// Ticks Raft's clock once per heartbeat interval. Missed ticks are not made up for.
 void Node::tick() {
   const base::Instant now = environment_.loop.clock().now();
   const base::Duration interval = std::chrono::milliseconds(config_.heartbeat_ms);
@@ -309,13 +299,20 @@ void Node::tick() {
   access_->tick(now);
   leases_->tick(now);
   leader_guard_->tick(now, leader() != base::kNoNode);
+  quota_->tick(now);
+  if (alarms_.any(AlarmType::kNoSpace)) auto_compactor_->compact_urgently();
+  // A diverged leader would send its data to the followers in snapshots.
+  if (divergence_->has_diverged() && driver_->leads() && now >= next_transfer_at_) {
+    next_transfer_at_ = now + request_timeout();
+    if (const NodeId next = driver_->successor(); next != base::kNoNode) driver_->transfer_leader(next);
+  }
 }
 
 base::Duration Node::request_timeout() const {
   return std::chrono::seconds(5) + 2 * std::chrono::milliseconds(config_.election_ms);
 }
 
-// etcd's texts by cause: nobody ever led, the leader was a new one, or whoever leads was out of reach.
+// etcd's timeout errors by cause: there was no leader, the leader had just changed, or it was unreachable.
 Status Node::timeout_reason(base::Instant deadline) const {
   const base::Instant began = deadline - request_timeout();
   if (leader() == base::kNoNode && began >= lost_leader_at_) return errors::deadline_exceeded();
@@ -334,9 +331,9 @@ Status Node::timeout_reason(base::Instant deadline) const {
   return count > members.size() / 2 ? errors::timeout() : errors::timeout_connection_lost();
 }
 
-// Their clients hear at once what they would hear when their time is over: Kubernetes' controllers, for example, lose their own
-// elections when a request of theirs takes that long.
-void Node::end_lost(const std::vector<uint64_t>& lost) {
+// Fails lost proposals without waiting for their timeout. Kubernetes controllers, for example, lose their own leader elections
+// when a request takes that long.
+void Node::fail_lost(const std::vector<uint64_t>& lost) {
   for (const uint64_t id : lost) {
     std::unique_ptr<Waiter> waiter = waiters_.take(id);
     if (waiter == nullptr) waiter = conf_change_waiters_.take(id);
@@ -376,7 +373,7 @@ void Node::propose_in_term(wire::Op op, std::string_view body, std::unique_ptr<W
 }
 
 void Node::propose(const auth::Identity& who, wire::Op op, std::string_view body, std::unique_ptr<Waiter> waiter,
-                   const std::function<Status(uint64_t id, std::shared_ptr<const std::string> data)>& put_in) {
+                   const std::function<Status(uint64_t id, std::shared_ptr<const std::string> data)>& submit) {
   const auto refuse = [&waiter](Status status) { waiter->done({std::move(status), 0, {}}); };
   if (stopping_) return refuse(errors::stopped());
   const bool priority = op == wire::Op::kLeaseRevoke && config_.feature_gates.enabled(cluster::Feature::kPriorityRequest);
@@ -384,18 +381,44 @@ void Node::propose(const auth::Identity& who, wire::Op op, std::string_view body
   if (driver_->committed() - driver_->applied() > gap_max || waiters_.size() >= kProposalsMax || driver_->full()) {
     return refuse(errors::too_many_requests());
   }
-  wire::RequestHeader header;
-  header.id = request_ids_.next();
-  header.username = who.user;
-  header.auth_revision = who.revision;
-  if (!is_about_members(op) && wire::internal_request_size(header, op, body.size()) > config_.max_request_bytes) {
+  wire::InternalRequest request;
+  request.op = op;
+  request.body = body;
+  request.header.id = request_ids_.next();
+  if (op != wire::Op::kAuthenticate) {  // etcd logs a login without an identity.
+    request.header.username = who.user;
+    request.header.auth_revision = who.revision;
+  }
+  if (!wire::valid_utf8(request.header.username)) return refuse(errors::unmarshal());
+
+  // Every decoder in the cluster must read the entry alike, so a client's encoding never enters the log.
+  std::optional<std::string> canonical;
+  if (!is_about_members(op) && op != wire::Op::kV2) {
+    canonical = wire::canonical_request(op, body, loggable_unknown_fields());
+    if (!canonical) return refuse(errors::unmarshal());
+    request.body = *canonical;
+  }
+  if (!is_about_members(op) &&
+      wire::internal_request_size(request.header, op, request.body.size()) > config_.max_request_bytes) {
     environment_.metrics.record_request(op_name(op), true, base::Duration(0));  // As etcd counts it.
     return refuse(errors::request_too_large());
   }
-  auto data = std::make_shared<const std::string>(wire::encode_internal_request(header, op, body));
-  if (Status status = put_in(header.id, std::move(data)); !status.ok()) return refuse(std::move(status));
-  waiters_.add(header.id, std::move(waiter), environment_.loop.clock().now() + request_timeout());
+
+  // The writes in flight count against the quota too. One without permission will fail at apply, and must not raise the alarm.
+  const auto cost = static_cast<uint64_t>(mvcc::request_cost(op, request.body));
+  if (cost > 0 && !quota_->has_room_for(waiters_.total_cost() + cost) && check_permissions(request).ok()) {
+    return quota_->refuse(cost, std::move(waiter));
+  }
+
+  auto data = std::make_shared<const std::string>(wire::encode_internal_request(request.header, op, request.body));
+  if (Status status = submit(request.header.id, std::move(data)); !status.ok()) return refuse(std::move(status));
+  waiters_.add(request.header.id, std::move(waiter), environment_.loop.clock().now() + request_timeout(), cost);
   environment_.metrics.proposals_pending.set(static_cast<double>(waiters_.size()));
+}
+
+wire::UnknownFields Node::loggable_unknown_fields() const {
+  const bool shares_log_with_3_6 = !membership_.downgrade_target().empty() || rules_of(membership_) == mvcc::Rules::kUpTo36;
+  return shares_log_with_3_6 ? wire::UnknownFields::kKeepUnlessMistyped : wire::UnknownFields::kKeep;
 }
 
 void Node::propose_conf_change(raft::ConfChange change, std::unique_ptr<Waiter> waiter) {
@@ -418,7 +441,7 @@ void Node::linearizable_read(std::unique_ptr<Reader> reader) {
   read_when_confirmed(std::move(reader), driver_->knows_all_writes());
 }
 
-// Always later: callers go on with what they were doing.
+// Never completes inline unless it fails, so callers need not be reentrant.
 void Node::linearizable_barrier(std::function<void(const Status&)> done) {
   read_when_confirmed(std::make_unique<CallbackReader>(std::move(done)), false);
 }
@@ -436,9 +459,9 @@ Status Node::serializable_read_check() const {
   return {};
 }
 
-// At the end of each turn of the driver: reads that may run now, a round for those that wait, the engine's next commit.
+// Ends each turn of the driver: runs confirmed reads, starts the next ReadIndex round, and schedules the next commit.
 void Node::after_turn() {
-  // Alone, there is nobody to wait for before an election.
+  // A single voter need not wait for an election timeout.
   if (leader() == base::kNoNode && !stopping_) driver_->campaign_if_alone();
   driver_->release_proposals();
   reads_.run(driver_->applied());
@@ -486,9 +509,9 @@ void Node::on_went_ahead() {
   stopping_ ? commit_or_end() : commits_.schedule();
 }
 
-// A member stops when all that it has applied is durable.
+// Shutdown completes once everything applied is durable.
 void Node::commit_or_end() {
-  if (is_mid_entry()) return;  // The driver's next turns come back here.
+  if (is_mid_entry()) return;  // The driver's next turn calls this again.
   if (commits_.begin() || !on_stopped_) return;
   // Nothing is applied any more: peers have been stopped, and so have proposals.
   environment_.helper.submit([this] { index_->finish(); }, std::exchange(on_stopped_, nullptr));
@@ -516,8 +539,9 @@ base::Result<Exchanged> Node::exchange(Images& images) {
   index_->forget();
   turns_.end_long();
   backend_.thaw();
-  Status status = recover_applied();
+  Status status = commits_.recover();
   if (status.ok()) status = membership_.recover();
+  if (status.ok()) status = versions_->recover();
   if (status.ok()) status = alarms_.recover();
   if (status.ok()) status = v2_store_->recover();
   if (!status.ok()) return status;
@@ -528,9 +552,8 @@ base::Result<Exchanged> Node::exchange(Images& images) {
   images.leases = leases_->restart(std::move(images.leases));
   images.store = store_->restart(std::move(images.store));
   if (!membership_.cluster_version().empty()) {
-    environment_.metrics.set_cluster_version(membership_.cluster_version().substr(0, membership_.cluster_version().rfind('.')));
     leases_->on_cluster_version();
-    tell_if_ready();
+    report_if_ready();
   }
   commits_.forget_applied();
   watchers_->on_restart(revision_before);
@@ -539,11 +562,13 @@ base::Result<Exchanged> Node::exchange(Images& images) {
 
 void Node::on_installed() {
   if (publishing_ && !published_) {
-    // What we proposed may be in the snapshot, and then nobody would ever tell.
+    // Our proposal may be inside the snapshot, in which case its waiter would never be answered.
     publishing_ = false;
     publish();
   }
   maintainer_->resume();
+  quota_->on_space_freed();
+  divergence_->on_store_replaced();
   commits_.schedule();
 }
 
@@ -564,26 +589,13 @@ void Node::on_leader_change(NodeId from, NodeId to) {
   if (from != base::kNoNode) lost_leader_at_ = environment_.loop.clock().now();
   if (to != id()) leases_->on_following();
   if (to == base::kNoNode) return;
-  given_before_ = waiters_.ids();
-  std::ranges::copy(conf_change_waiters_.ids(), std::back_inserter(given_before_));
-  std::erase_if(given_before_, [held = driver_->held_requests()](uint64_t id) { return held.contains(id); });
+  sent_to_old_leader_ = waiters_.ids();
+  std::ranges::copy(conf_change_waiters_.ids(), std::back_inserter(sent_to_old_leader_));
+  std::erase_if(sent_to_old_leader_, [held = driver_->held_requests()](uint64_t id) { return held.contains(id); });
   publish();
 }
 
-// The first entry of a leader's term is applied: what it decides for the cluster it may decide now. A refused change of the
-// members leaves an empty entry, too.
-void Node::on_empty_entry(Term term) {
-  if (is_leader() && term == this->term()) leases_->on_leading(term);
-  if (term == this->term() && !given_before_.empty()) {
-    // What an earlier leader left in the log is applied by now. The rest is lost, unless it got to a member that passes it on.
-    environment_.loop.after(std::chrono::milliseconds(config_.election_ms),
-                            [this, lost = std::exchange(given_before_, {})] { end_lost(lost); });
-  }
-  reads_.ask_again();
-  versions_->check();
-}
-
-// Client traffic is served once this member's name and URLs are in the log, in this run.
+// Clients are served only after this process has published its name and URLs through the log.
 void Node::publish() {
   if (publishing_ || stopping_ || on_ready_ == nullptr) return;
   publishing_ = true;
@@ -611,96 +623,43 @@ void Node::publish() {
                      {"cluster-id", base::hex(membership_.cluster_id())},
                      base::log::Field::duration("publish-timeout", request_timeout().count())});
     published_ = true;
-    tell_if_ready();
-    look_for_space();
+    report_if_ready();
+    quota_->on_space_freed();
   });
 }
 
-// Before the cluster has a version every call would be refused.
-void Node::tell_if_ready() {
+// Until the cluster has a version, every call would be refused.
+void Node::report_if_ready() {
   if (published_ && on_ready_ != nullptr && !membership_.cluster_version().empty()) std::exchange(on_ready_, nullptr)();
 }
 
-void Node::adopt_cluster_version(const std::string& version) {
-  const bool first = membership_.cluster_version().empty();
-  const std::optional<datadir::MinorVersion> parsed = datadir::parse_minor_version(version);
-  if (!parsed) return base::log::warn("ignored a cluster version of the log", {{"version", version}});
-  if (*parsed > *datadir::parse_minor_version(cluster::kVersion)) {
-    base::fatal("invalid downgrade; server version is lower than determined cluster version: " + version);
-  }
-  const auto minor_of = [](const std::string& whole) { return whole.substr(0, whole.rfind('.')); };
-  const std::string minor = minor_of(version);
-  std::vector<base::log::Field> fields{{"cluster-id", base::hex(membership_.cluster_id())},
-                                       {"local-member-id", base::hex(id().value())}};
-  if (!first) fields.emplace_back("from", minor_of(membership_.cluster_version()));
-  fields.emplace_back(first ? "cluster-version" : "to", minor);
-  base::log::write_fields(base::log::Level::kInfo, first ? "set initial cluster version" : "updated cluster version", fields);
-  membership_.set_cluster_version(version);
-  leases_->on_cluster_version();
-  environment_.metrics.set_cluster_version(minor);
-  base::log::info("enabled capabilities for version", {{"cluster-version", minor}});
-  if (storage_version_ != version && *parsed >= kStorageVersionSince) {
-    storage_version_ = version;
-    storage::put_row(backend_, Bucket::kMeta, "storageVersion", version);
-    base::log::info("updated storage version", {{"new-storage-version", version}});
-    if (const std::string& target = membership_.downgrade_target(); !target.empty()) {
-      base::log::info("The server is ready to downgrade",
-                      {{"target-version", target}, {"server-version", std::string(cluster::kVersion)}});
-    }
-  }
-  tell_if_ready();
+const std::string& Node::storage_version() const { return versions_->storage_version(); }
+
+// --- maintenance ---
+
+void Node::hash_kv(int64_t revision, std::function<void(const base::Result<HashAnswer>&)> done) {
+  maintainer_->hash_kv(revision, std::move(done));
 }
 
-// --- space ------------------------------------------------------------------------------------------------------------------
+void Node::on_diverged() { health_.fail(errors::diverged()); }
 
-int64_t Node::quota_bytes() const {
-  return config_.quota_backend_bytes == 0 ? cluster::kQuotaBytesDefault : config_.quota_backend_bytes;
+std::unique_ptr<mvcc::Task> Node::prepare_compaction() { return index_->prepare_compaction(); }
+
+void Node::on_compacted() {
+  quota_->on_space_freed();
+  defragmenter_->run_if_worth();
+  value_log_gc_.look();
 }
+
+int64_t Node::quota_bytes() const { return quota_->limit_bytes(); }
 uint64_t Node::db_size_bytes() const { return engine_->size_bytes() + backend_.pending_row_bytes(); }
-// What the versions that the index knows take after a defragmentation, about: the rest is what LevelDB has not dropped yet.
+// Estimates the size after a defragmentation from the index. The rest is garbage that LevelDB has not dropped yet.
 uint64_t Node::db_size_in_use_bytes() const {
   return std::min(db_size_bytes(), kSmallBucketsBytes + store_->row_bytes() + store_->versions() * kEngineBytesPerRow +
                                        leases_->lessor().size() * kEngineBytesPerLease);
 }
 
-bool Node::over_quota(int64_t cost) const {
-  if (quota_bytes() < 0 || cost <= 0) return false;
-  return db_size_in_use_bytes() + static_cast<uint64_t>(cost) >= static_cast<uint64_t>(quota_bytes());
-}
-
-void Node::propose_no_space_alarm() {
-  no_space_proposed_ = true;
-  propose_message(wire::Op::kAlarm, no_space(id(), etcdserverpb::AlarmRequest::ACTIVATE),
-                  [this](const Status&) { no_space_proposed_ = false; });
-}
-
-void Node::look_for_space() {
-  // A tenth of it: with less the next writes would bring the alarm back.
-  const auto has_space = [this] { return !stopping_ && !over_quota(std::max<int64_t>(quota_bytes() / 10, 1)); };
-  if (space_proposed_ || !has_space()) return;
-  for (const Alarm& alarm : alarms_.list(AlarmType::kNoSpace)) {
-    // Who has left the cluster cannot end its own.
-    const bool is_orphan = is_leader() && alarm.member != base::kNoNode && membership_.find(alarm.member) == nullptr;
-    if (alarm.member != id() && !is_orphan) continue;
-    space_proposed_ = true;
-    environment_.loop.after(kSpacePause, [this, member = alarm.member, has_space] {
-      space_proposed_ = has_space() && alarms_.any(AlarmType::kNoSpace);
-      if (!space_proposed_) return;
-      base::log::info("there is space again; ending the alarm", {{"from", base::hex(member.value())},
-                                                                 {"quota-size-bytes", quota_bytes()},
-                                                                 {"backend-size-in-use-bytes", db_size_in_use_bytes()}});
-      propose_message(wire::Op::kAlarm, no_space(member, etcdserverpb::AlarmRequest::DEACTIVATE), [this](const Status& ended) {
-        space_proposed_ = false;
-        // The next one, or this one once more.
-        const base::Duration pause = ended.ok() ? base::Duration(0) : kPublishRetry;
-        environment_.loop.after(pause, [this] { look_for_space(); });
-      });
-    });
-    return;
-  }
-}
-
-// --- the end ----------------------------------------------------------------------------------------------------------------
+// --- shutdown ---------------------------------------------------------------------------------------------------------------
 
 void Node::stop(std::function<void()> done) {
   VERIFY(!stopping_);
@@ -714,6 +673,7 @@ void Node::stop(std::function<void()> done) {
   versions_->stop();
   auto_compactor_->stop();
   corruption_checker_->stop();
+  divergence_->stop();
   access_->stop();
   watchers_->stop();
   leases_->stop();

@@ -1,8 +1,8 @@
-// A member at work: the log, the state machine and what stands between them, without any socket. Everything from outside comes
-// through the constructor, so the simulator runs this class unchanged. Owner: core loop, all of it.
+// A running member: the Raft log, the state machine and everything between them, without sockets. All I/O comes in through the
+// Environment, so the simulator runs this class unchanged. Owner: core loop.
 //
 //   propose()  -> raft -> WAL (disk worker) -> commit -> Applier -> Waiter::done
-//   linearizable_read() -> one ReadIndex round for all that wait -> Reader::read
+//   linearizable_read() -> one ReadIndex round for all waiting reads -> Reader::read
 //
 // Source of behaviour: etcd server/etcdserver/server.go.
 #pragma once
@@ -17,8 +17,13 @@
 #include "cluster/membership.h"
 #include "datadir/data_dir.h"
 #include "member/alarms.h"
+#include "member/applied_checksums.h"
+#include "member/applier.h"
+#include "member/consensus.h"
 #include "member/engine_commits.h"
 #include "member/environment.h"
+#include "member/maintenance/divergence_monitor.h"
+#include "member/maintenance/maintainer.h"
 #include "member/maintenance/value_log_gc.h"
 #include "member/observe/health.h"
 #include "member/read_queue.h"
@@ -28,42 +33,43 @@
 #include "member/waiters.h"
 #include "mvcc/store.h"
 #include "storage/backend.h"
+#include "wire/canonical.h"
 #include "wire/codec.h"
 
 namespace auth {
 struct Identity;
 }
 
-namespace google::protobuf {
-class Message;
-}
-
 namespace member {
 
 class Access;
-class Applier;
 class AutoCompactor;
 class CorruptionChecker;
 class Defragmenter;
 class LeaderGuard;
 class Leases;
 class IndexKeeper;
-class Maintainer;
+class Quota;
 class RaftDriver;
 class Reconfiguration;
 class V2Store;
 class VersionMonitor;
 class Watchers;
 
-// etcd's flow limit: entries committed but not applied; twice that for revokes with feature PriorityRequest.
+// etcd's backpressure limit on entries that are committed but not applied. Revokes get twice that with PriorityRequest.
 inline constexpr uint64_t kCommitApplyGapMax = 5000;
-// Proposals that wait for their entry; over it, `too many requests`. Their bytes are bounded by kUncommittedBytesMax.
+// Proposals that wait for their entry; further ones get `too many requests`. kUncommittedBytesMax bounds their bytes.
 inline constexpr size_t kProposalsMax = 200'000;
 inline constexpr size_t kReadsMax = 500'000;
-// A change of the membership waits as long as its client does, but no longer than this.
+// A membership change waits as long as its client does, but no longer than this.
 inline constexpr auto kConfChangeWaitMax = std::chrono::hours(1);
 
-class Node final : private EngineCommits::Owner, private SnapshotInstallation::Owner {
+class Node final : public Consensus,
+                   private Applier::Owner,
+                   private DivergenceMonitor::Owner,
+                   private EngineCommits::Owner,
+                   private Maintainer::Owner,
+                   private SnapshotInstallation::Owner {
  public:
   // Reads all state back into memory (store, members, alarms). REQUIRES: data from open_data_dir.
   static base::Result<std::unique_ptr<Node>> open(const cluster::Config& config, Environment environment,
@@ -74,30 +80,35 @@ class Node final : private EngineCommits::Owner, private SnapshotInstallation::O
 
   // Starts ticking and proposing; `on_ready` runs once, when this member has published itself and may serve clients.
   void start(std::function<void()> on_ready);
-  // `removed` runs once, when this member was removed from the cluster and the others know: it must stop.
+  // `removed` runs once, when this member has been removed from the cluster and must stop.
   void set_on_removed(std::function<void()> removed) { on_removed_ = std::move(removed); }
-  // The log or another member says that we are out.
+  // The log or another member reports that this member was removed.
   void on_removed(base::Duration delay);
   // Ends every wait with `server stopped`, makes what is applied durable, then runs `done`. Nothing may be called after.
   void stop(std::function<void()> done);
   bool stopping() const { return stopping_; }
 
   // --- requests ---
-  // Puts a request into the log for `who`, as of whose rights it is judged when it is applied; `waiter` hears how that went, or
-  // why it will never know. `body`: a well-formed message of `op`. Refusals (size, flow, stop) come at once through the waiter.
+  // Proposes a request, in its canonical encoding. The permissions of `who` are checked when it is applied. `waiter` gets the
+  // outcome, or the reason why that will remain unknown. A refusal (size, quota, backpressure, shutdown) means that nothing was
+  // proposed; it may reach the waiter before this returns.
   void propose(const auth::Identity& who, wire::Op op, std::string_view body, std::unique_ptr<Waiter> waiter);
-  // The same for what this member asks of itself: nobody's rights are looked at.
+  // The same for a request of this member's own, which has root's permissions.
   void propose_own(wire::Op op, std::string_view body, std::unique_ptr<Waiter> waiter);
-  // What only a leader may say, in its own term: it is neither handed to another leader nor kept until there is one. Who does
-  // not lead, or hands over, is refused at once.
+  // For a request that is valid only in the leader's current term: it is never forwarded or queued. It is refused at once
+  // unless this member leads and is not transferring the leadership.
   void propose_in_term(wire::Op op, std::string_view body, std::unique_ptr<Waiter> waiter);
-  // The same for a change of the membership; its id is filled in. `waiter` hears the membership's own words. Without a leader
-  // it is kept until there is one; it ends when its client is gone.
+  void propose_message(wire::Op op, const google::protobuf::Message& message,
+                       std::function<void(const base::Status&)> done) override;
+  // Proposes a membership change and fills in its id. `waiter` gets the errors of cluster::Membership. Without a leader the
+  // change is queued until there is one or its client disconnects.
   void propose_conf_change(raft::ConfChange change, std::unique_ptr<Waiter> waiter);
   // Runs `reader` when the state machine holds everything that was acknowledged before this call.
   void linearizable_read(std::unique_ptr<Reader> reader);
-  void linearizable_barrier(std::function<void(const base::Status&)> done);
+  void linearizable_barrier(std::function<void(const base::Status&)> done) override;
   base::Status serializable_read_check() const;
+  // Which unknown fields of a request may enter the log at the cluster's version.
+  wire::UnknownFields loggable_unknown_fields() const;
 
   // --- answers ---
   wire::ResponseHeader header(int64_t revision) const;
@@ -113,8 +124,8 @@ class Node final : private EngineCommits::Owner, private SnapshotInstallation::O
   Applier& applier() { return *applier_; }
   mvcc::Store& store() { return *store_; }
   const mvcc::Store& store() const { return *store_; }
-  // An entry is applied in part, because it takes several turns: what is in the store is not of one moment.
-  bool is_mid_entry() const;
+  // An entry that takes several turns is partly applied, so the store is not a consistent snapshot.
+  bool is_mid_entry() const override;
   storage::Backend& backend() { return backend_; }
   const storage::Backend& backend() const { return backend_; }
   Maintainer& maintainer() { return *maintainer_; }
@@ -122,7 +133,11 @@ class Node final : private EngineCommits::Owner, private SnapshotInstallation::O
   IndexKeeper& index() { return *index_; }
   ValueLogGc& value_log_gc() { return value_log_gc_; }
   Health& health() { return health_; }
-  // What may leave this member is commits().whole_view(): it must be gone before the node is. REQUIRES: !is_mid_entry().
+  const Health& health() const { return health_; }
+  Quota& quota() { return *quota_; }
+  AppliedChecksums& checksums() { return checksums_; }
+  const DivergenceMonitor& divergence() const { return *divergence_; }
+  // Exports use commits().whole_view(), which must be released before the node is. REQUIRES: !is_mid_entry().
   EngineCommits& commits() { return commits_; }
   Watchers& watchers() { return *watchers_; }
   RaftDriver& driver() { return *driver_; }
@@ -138,49 +153,52 @@ class Node final : private EngineCommits::Owner, private SnapshotInstallation::O
   Turns& turns() { return turns_; }
 
   base::NodeId id() const { return membership_.self(); }
-  base::NodeId leader() const;
+  base::NodeId leader() const override;
   base::Term term() const;
   base::Index committed_index() const;
   base::Index applied_index() const;
-  bool is_leader() const { return leader() == id(); }
-  base::LeaseId new_lease_id();  // positive, of no lease there is, and drawn: no other member gives it out
+  bool is_leader() const override { return leader() == id(); }
+  base::LeaseId new_lease_id();  // positive, unused and random, so that no other member picks it
   bool is_learner() const { return membership_.is_learner(id()); }
   const std::string& cluster_version() const { return membership_.cluster_version(); }
-  const std::string& storage_version() const { return storage_version_; }
-  int64_t quota_bytes() const;     // as Status shows it; the default filled in
-  std::string raft_status_json() const;  // as /debug/vars shows it
-  uint64_t db_size_bytes() const;  // engine and what is not there yet
-  uint64_t db_size_in_use_bytes() const;
-  // True if `cost` more bytes would pass the quota (wire-and-disk 5.3). What counts is in use: the rest comes back by itself.
-  bool over_quota(int64_t cost) const;
-  // There may be room again, after a compaction or with another quota: then the alarm that this member raised ends.
-  void look_for_space();
+  const std::string& storage_version() const;
+  int64_t quota_bytes() const;              // as Status shows it; the default filled in
+  std::string raft_status_json() const;     // as /debug/vars shows it
+  uint64_t db_size_bytes() const override;  // the engine plus the uncommitted batch
+  uint64_t db_size_in_use_bytes() const override;
 
-  // A received snapshot takes the place of everything in the store: `path` is its database. `done` runs when it has.
+  // Replaces the whole store by the received database at `path`, then runs `done`.
   void install_snapshot(base::Index index, base::Term term, std::string path, std::function<void()> done);
   bool installing() const { return installation_.running(); }
   bool installs(base::Index index) const { return installation_.installs(index); }
 
-  // --- for Applier and RaftDriver ---
-  cluster::Membership& mutable_membership() { return membership_; }
-  Alarms& mutable_alarms() { return alarms_; }
-  std::unique_ptr<Waiter> take_waiter(uint64_t request_id, base::Instant* deadline = nullptr) {
-    return waiters_.take(request_id, deadline);
-  }
-  std::unique_ptr<Waiter> take_conf_change_waiter(uint64_t request_id) { return conf_change_waiters_.take(request_id); }
-  base::Duration request_timeout() const;
-  void on_empty_entry(base::Term term);
+  // --- for RaftDriver ---
+  base::Duration request_timeout() const override;
   void on_leader_change(base::NodeId from, base::NodeId to);
   void on_read_state(std::string_view context, base::Index index) { reads_.confirm(context, index); }
   void after_turn();
-  void adopt_cluster_version(const std::string& version);
-  bool no_space_proposed() const { return no_space_proposed_; }
-  void propose_no_space_alarm();
-  // What members tell each other through the log.
-  void propose_message(wire::Op op, const google::protobuf::Message& message, std::function<void(const base::Status&)> done);
 
  private:
   Node(const cluster::Config& config, Environment environment, datadir::DataDir& data);
+
+  // Applier::Owner, in node_apply.cc
+  void begin_entry(base::Index index, base::Term term) override;
+  base::Status check_permissions(const wire::InternalRequest& request) const override;
+  Outcome apply_lease_request(const wire::InternalRequest& request) override;
+  Outcome apply_auth_request(base::Index index, const wire::InternalRequest& request) override;
+  void apply_cluster_version(base::Index index, const std::string& version) override;
+  void add_state_to(AppliedChecksums& checksums) const override;
+  void on_empty_entry(base::Term term) override;
+  void on_request_applied(AppliedEntry entry, std::unique_ptr<Waiter> waiter, base::Instant deadline) override;
+  void on_conf_change_applied(const raft::ConfChange& change, const base::Status& result) override;
+
+  // DivergenceMonitor::Owner
+  void hash_kv(int64_t revision, std::function<void(const base::Result<HashAnswer>&)> done) override;
+  void on_diverged() override;
+
+  // Maintainer::Owner
+  std::unique_ptr<mvcc::Task> prepare_compaction() override;
+  void on_compacted() override;
 
   // EngineCommits::Owner
   bool may_commit() const override { return !installing() && !is_mid_entry(); }
@@ -199,18 +217,18 @@ class Node final : private EngineCommits::Owner, private SnapshotInstallation::O
   void on_installed() override;
 
   base::Status recover(datadir::DataDir& data);
-  base::Status recover_applied();  // what the store has applied
   base::Status recover_store();
+  void create_parts();  // those that need the store
   base::Result<raft::ConfState> recover_members(const datadir::DataDir& data);
   void tick();
   void expire_waits(base::Instant now);
   void publish();
-  void tell_if_ready();
+  void report_if_ready();
   base::Status timeout_reason(base::Instant deadline) const;
-  void end_lost(const std::vector<uint64_t>& lost);
-  // `put_in` gives it to Raft, or keeps it; not ok: refused.
+  void fail_lost(const std::vector<uint64_t>& lost);
+  // `submit` passes the entry to Raft or queues it; an error refuses it.
   void propose(const auth::Identity& who, wire::Op op, std::string_view body, std::unique_ptr<Waiter> waiter,
-               const std::function<base::Status(uint64_t id, std::shared_ptr<const std::string> data)>& put_in);
+               const std::function<base::Status(uint64_t id, std::shared_ptr<const std::string> data)>& submit);
 
   const cluster::Config config_;
   Environment environment_;
@@ -221,12 +239,13 @@ class Node final : private EngineCommits::Owner, private SnapshotInstallation::O
   std::unique_ptr<V2Store> v2_store_;
   std::unique_ptr<Access> access_;
   std::unique_ptr<Leases> leases_;
+  AppliedChecksums checksums_;
   std::unique_ptr<mvcc::Store> store_;
   RequestIds request_ids_;
   base::Rng lease_ids_;
   Waiters waiters_;
   Waiters conf_change_waiters_;
-  std::vector<uint64_t> given_before_;  // requests that leaders before this one were given, and that were not applied by then
+  std::vector<uint64_t> sent_to_old_leader_;  // ids of the requests that were in flight when the leader changed
   ReadQueue reads_;
   std::unique_ptr<Applier> applier_;
   std::unique_ptr<IndexKeeper> index_;
@@ -240,20 +259,21 @@ class Node final : private EngineCommits::Owner, private SnapshotInstallation::O
   std::unique_ptr<AutoCompactor> auto_compactor_;
   std::unique_ptr<Reconfiguration> reconfiguration_;
   std::unique_ptr<CorruptionChecker> corruption_checker_;
+  std::unique_ptr<Quota> quota_;
+  std::unique_ptr<DivergenceMonitor> divergence_;
   std::unique_ptr<RaftDriver> driver_;
   Turns turns_;
 
   EngineCommits commits_{backend_, environment_, *this};
   SnapshotInstallation installation_{backend_, *engine_, environment_, *this};
 
-  std::string storage_version_;
   base::TimerId tick_timer_ = base::kNoTimer;
   base::Instant next_tick_{};
-  base::Instant lost_leader_at_{}, leader_since_{};  // the last time each
+  base::Instant next_transfer_at_{};                 // of the leadership, while diverged
+  base::Instant lost_leader_at_{}, leader_since_{};  // the most recent of each
   std::function<void()> on_ready_;
   bool publishing_ = false;
   bool published_ = false;
-  bool no_space_proposed_ = false, space_proposed_ = false;  // the alarm; its end
   bool stopping_ = false;
   std::function<void()> on_stopped_;
   std::function<void()> on_removed_;

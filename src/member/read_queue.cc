@@ -38,7 +38,7 @@ void ReadQueue::confirm(std::string_view context, base::Index index) {
   if (context.size() != 8) return;
   const uint64_t id = base::load_be64(context.data());
   if (current_.empty() || id < first_id_ || id > current_id_) {
-    if (id >= first_id_ && id <= current_id_) return;  // an attempt whose round another one has confirmed
+    if (id >= first_id_ && id <= current_id_) return;  // Another attempt has already confirmed this round.
     base::log::warn(
         "ignored out-of-date read index response; local node read indexes queueing up and waiting to be in sync with leader",
         {{"received-request-id", id}});

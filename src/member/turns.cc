@@ -20,7 +20,7 @@ void Turns::schedule() {
 void Turns::turn() {
   scheduled_ = false;
   const base::Instant end = loop_.clock().now() + kTurnMax;
-  // Not what the pieces themselves ask for: that is for the next turn.
+  // Pieces that are added during this turn run in the next one.
   size_t left = std::min(pieces_.size(), kPiecesMax);
   do {
     const std::function<void()> piece = std::move(pieces_.front());
@@ -31,21 +31,21 @@ void Turns::turn() {
 }
 
 void Turns::add_long(std::function<void()> work, std::function<bool()> wanted, std::function<void()> done) {
-  const Place at = long_.emplace(long_.end(), std::move(work), std::move(wanted), std::move(done));
+  const Position at = long_.emplace(long_.end(), std::move(work), std::move(wanted), std::move(done));
   add([this, at, generation = generation_] {
-    if (generation == generation_) go_on(at);
+    if (generation == generation_) resume(at);
   });
 }
 
-void Turns::go_on(Place at) {
+void Turns::resume(Position at) {
   if (!at->wanted()) at->fiber.cancel();
   if (at->fiber.resume()) return finish(at);
   add([this, at, generation = generation_] {
-    if (generation == generation_) go_on(at);
+    if (generation == generation_) resume(at);
   });
 }
 
-void Turns::finish(Place at) {
+void Turns::finish(Position at) {
   const std::function<void()> done = std::move(at->done);
   long_.erase(at);
   done();
@@ -53,13 +53,13 @@ void Turns::finish(Place at) {
 
 void Turns::end_long() {
   while (!long_.empty()) {
-    const Place at = long_.begin();
+    const Position at = long_.begin();
     at->fiber.cancel();
     while (!at->fiber.hurry()) {
     }
     finish(at);
   }
-  ++generation_;  // behind it: what an end has begun was ended, too
+  ++generation_;  // Last, because a `done` callback may have added work, which was ended too.
 }
 
 }  // namespace member

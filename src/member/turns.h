@@ -31,7 +31,6 @@ class Turns {
   void add_long(std::function<void()> work, std::function<bool()> wanted, std::function<void()> done);
   // Cancels all long work and runs it to its end, now: what it reads from is about to go.
   void end_long();
-  size_t long_work() const { return long_.size(); }
 
  private:
   struct Long {
@@ -41,11 +40,11 @@ class Turns {
     std::function<bool()> wanted;
     std::function<void()> done;
   };
-  using Place = std::list<Long>::iterator;
+  using Position = std::list<Long>::iterator;
   void schedule();
   void turn();
-  void go_on(Place at);
-  void finish(Place at);
+  void resume(Position at);
+  void finish(Position at);
 
   base::Loop& loop_;
   const std::shared_ptr<bool> alive_;

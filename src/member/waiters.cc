@@ -11,10 +11,11 @@ Waiters::~Waiters() {
   for (const Deadline& due : deadlines_) waiting_.erase(due.id);
 }
 
-void Waiters::add(uint64_t id, std::unique_ptr<Waiter> waiter, base::Instant deadline) {
+void Waiters::add(uint64_t id, std::unique_ptr<Waiter> waiter, base::Instant deadline, uint64_t cost) {
   VERIFY(deadlines_.empty() || deadlines_.back().at <= deadline);
-  const bool fresh = waiting_.emplace(id, Waiting{std::move(waiter), deadline}).second;
+  const bool fresh = waiting_.emplace(id, Waiting{std::move(waiter), deadline, cost}).second;
   VERIFY(fresh);
+  total_cost_ += cost;
   deadlines_.push_back({deadline, id});
 }
 
@@ -23,6 +24,7 @@ std::unique_ptr<Waiter> Waiters::take(uint64_t id, base::Instant* deadline) {
   if (found == waiting_.end()) return nullptr;
   std::unique_ptr<Waiter> waiter = std::move(found->second.waiter);
   if (deadline != nullptr) *deadline = found->second.deadline;
+  total_cost_ -= found->second.cost;
   waiting_.erase(found);
   drop_finished();
   return waiter;
@@ -30,6 +32,7 @@ std::unique_ptr<Waiter> Waiters::take(uint64_t id, base::Instant* deadline) {
 
 void Waiters::fail_all(const base::Status& status) {
   auto all = std::exchange(waiting_, {});
+  total_cost_ = 0;
   for (const Deadline& due : std::exchange(deadlines_, {})) {
     if (const auto found = all.find(due.id); found != all.end()) found->second.waiter->done({status, 0, {}});
   }

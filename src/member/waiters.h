@@ -36,8 +36,9 @@ class Waiters {
   Waiters() = default;
   Waiters(const Waiters&) = delete;
   ~Waiters();
+  // `cost`: the bytes of quota that the request holds while it waits.
   // REQUIRES: an id not in use; `deadline` not before that of the last add.
-  void add(uint64_t id, std::unique_ptr<Waiter> waiter, base::Instant deadline);
+  void add(uint64_t id, std::unique_ptr<Waiter> waiter, base::Instant deadline, uint64_t cost = 0);
   // Null if nobody waits for `id` (another member proposed it, or the wait ended).
   std::unique_ptr<Waiter> take(uint64_t id) { return take(id, nullptr); }
   std::unique_ptr<Waiter> take(uint64_t id, base::Instant* deadline);
@@ -49,6 +50,7 @@ class Waiters {
   void drop_abandoned(const base::Status& status);
   std::vector<uint64_t> ids() const;  // ascending
   size_t size() const { return waiting_.size(); }
+  uint64_t total_cost() const { return total_cost_; }
   bool contains(uint64_t id) const { return waiting_.contains(id); }
 
  private:
@@ -61,9 +63,11 @@ class Waiters {
   struct Waiting {
     std::unique_ptr<Waiter> waiter;
     base::Instant deadline;
+    uint64_t cost;
   };
   absl::flat_hash_map<uint64_t, Waiting> waiting_;
   std::deque<Deadline> deadlines_;
+  uint64_t total_cost_ = 0;
 };
 
 template <class Reason>

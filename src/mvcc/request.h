@@ -20,6 +20,7 @@ namespace mvcc {
 struct Reply {
   int64_t revision = 0;  // for the header
   std::string fields;    // the response but for the header
+  uint64_t branches = 0;  // of a transaction: a checksum of the results of its compares, nested ones included
 };
 
 // What the server decides the way of a request by.

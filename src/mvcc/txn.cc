@@ -317,6 +317,7 @@ Result<Reply> Txn::run(Store::WriteTxn* write) {
   }
   if (!unread_.ok()) return unread_;
   Reply reply{now(write), {}};
+  for (const bool succeeded : path_) reply.branches = 3 * reply.branches + (succeeded ? 1 : 2);
   if (answer_ == Answer::kWanted) {
     // Without a header it still writes the field, of no bytes.
     reply.fields = wire::encode(response);

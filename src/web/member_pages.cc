@@ -157,6 +157,15 @@ void serve_hash(member::Node& node, const Call& call) {
   });
 }
 
+void serve_checksums(member::Node& node, const Call& call, std::string_view from_text) {
+  if (!allow_only(*call, "GET", *call)) return;
+  const std::optional<uint64_t> from = base::parse_hex(from_text);
+  if (!from) return refuse(node, *call, 400, "the index is not a hexadecimal number");
+  const member::ChecksumRun run = node.checksums().since(base::Index(*from));
+  answer(node, *call, 200, "application/octet-stream",
+         member::encode_checksums(node.membership().cluster_id(), node.id(), run));
+}
+
 void serve_downgrade(member::Node& node, const Call& call) {
   if (!allow_only(*call, "GET", *call)) return;
   node.linearizable_barrier([&node, call](const Status& read) {
@@ -181,6 +190,8 @@ bool serve_member_page(member::Node& node, const Call& call, const std::string& 
     serve_members(node, call);
   } else if (path == "/members/hashkv") {
     serve_hash(node, call);
+  } else if (path.starts_with(member::kChecksumsPage)) {
+    serve_checksums(node, call, std::string_view(path).substr(member::kChecksumsPage.size()));
   } else if (path.starts_with(kPromotePrefix)) {
     serve_promotion(node, call, std::string_view(path).substr(kPromotePrefix.size()));
   } else if (path == member::kStatePage) {

@@ -72,6 +72,7 @@ Status run_local_check(const member::Node& node, Check::Kind kind) {
   if (kind == Check::kDataCorruption && node.alarms().any(member::AlarmType::kCorrupt)) {
     return Status(base::Code::kUnknown, "alarm activated: CORRUPT");
   }
+  if (kind == Check::kDataCorruption) return node.health().failure();
   if (kind == Check::kNonLearner && node.is_learner()) return Status(base::Code::kUnknown, "not supported for learner");
   if (kind == Check::kSerializableRead) return node.serializable_read_check();
   return {};
@@ -185,6 +186,9 @@ void Pages::serve_client(const ClientSite& site, Visit visit) {
   }
   if (v2_keys_ != nullptr && V2Keys::owns(path)) {
     if (!admit_host(visit) || !admit_origin(visit)) return;
+    if (const Status& failure = node_.health().failure(); !failure.ok()) {
+      return visit.finish(plain_error(503, std::string(failure.text())));
+    }
     return v2_keys_->serve(visit.call, visit.target, visit.cors);
   }
   if (!admit_http(site, visit)) return;
@@ -315,6 +319,7 @@ void Pages::serve_health(const Visit& visit) {
                                                                             " alarm:" + std::string(alarm_name(alarm.type))}});
     return answer("ALARM " + std::string(alarm_name(alarm.type)));
   }
+  if (const Status& failure = node_.health().failure(); !failure.ok()) return answer(std::string(failure.text()));
   if (!serializable && node_.leader() == base::kNoNode) {
     base::log::warn("serving /health false; no leader");
     return answer("RAFT NO LEADER");

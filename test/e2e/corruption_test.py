@@ -92,12 +92,13 @@ class CorruptionTest(unittest.TestCase):
             away = self.follower_with_other_data(cluster)
             away.start()
             blamed = member_id(away)
+            healthy = next(member for member in cluster.members if member is not away)  # `away` soon refuses clients.
             for i in range(5):
-                cluster.ctl("put", "other", str(i))
+                cluster.put("other", str(i), at=healthy)
             # A check that comes before a follower has compacted cannot tell who is wrong and blames member 0, as etcd's.
             for compacted in range(4, 9):
-                cluster.ctl("put", "other", "more")
-                cluster.ctl("compact", str(compacted))
+                healthy.ctl("put", "other", "more")
+                healthy.ctl("compact", str(compacted))
                 wait_until("an alarm", lambda: "CORRUPT" in cluster.ctl("alarm", "list").stdout)
                 if "memberID" in cluster.ctl("alarm", "list").stdout:
                     break

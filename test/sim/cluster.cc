@@ -120,7 +120,7 @@ bool certainly_refused(const Status& status) {
     case base::Code::kUnauthenticated:
       return true;
     default:
-      return status.text() == "etcdserver: too many requests";
+      return status.text() == "etcdserver: too many requests" || status.text() == "etcdserver: mvcc: database space exceeded";
   }
 }
 
@@ -145,10 +145,13 @@ class Machine::Tap final : public mvcc::Observer {
     const std::string wrong = cluster.oracle().record(main, std::move(changes), cluster.world().now());
     if (!wrong.empty()) cluster.fail("member " + std::to_string(machine_.number_) + " applied: " + wrong);
     if (cluster.oracle().again() > again && !machine_.ready_) probe("a member applied entries again after a restart");
+    if (const std::string problem = machine_.node_->divergence().state().text(); !problem.empty()) {
+      cluster.fail("member " + std::to_string(machine_.number_) + " reports: " + problem);
+    }
     cluster.world().trace(static_cast<uint64_t>(main));
-    machine_.node_->watchers().on_commit(main, events);
+    machine_.node_->checksums().on_commit(main, events);
   }
-  void on_compact(int64_t revision) override { machine_.node_->watchers().on_compact(revision); }
+  void on_compact(int64_t revision) override { machine_.node_->checksums().on_compact(revision); }
 
  private:
   Machine& machine_;

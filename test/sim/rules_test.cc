@@ -17,6 +17,7 @@
 #include "member/errors.h"
 #include "member/maintenance/defragmenter.h"
 #include "member/maintenance/maintainer.h"
+#include "member/maintenance/quota.h"
 #include "member/replication/raft_driver.h"
 #include "member/replication/reconfiguration.h"
 #include "sim/probe.h"
@@ -446,7 +447,7 @@ TEST_CASE("rules: who waits for a compaction hears of it when its rows are off t
   }
 }
 
-TEST_CASE("rules: what passes the quota is done, said to be too much, and counts before it is on the disk") {
+TEST_CASE("rules: writes in flight count against the quota, and a refused write is not applied") {
   Three group;
   Machine& leader = *group.cluster.leader();
   constexpr int kWrites = 8;
@@ -473,13 +474,14 @@ TEST_CASE("rules: what passes the quota is done, said to be too much, and counts
   }
   group.cluster.world().run_for(kPatience);
   REQUIRE(said.size() == kWrites);
-  CHECK(told.front());
+  CHECK(std::ranges::count(told, true) > 0);
   CHECK(std::ranges::count(said, text) > kWrites / 2);  // Answers may overtake each other.
   CHECK(std::ranges::count(told, true) < kWrites / 2);
   for (const auto& machine : group.cluster.machines()) {
     CAPTURE(machine->number());
-    CHECK(machine->node().alarms().all().size() == 3);  // each for itself
-    CHECK(machine->node().store().current_revision() >= 1 + std::ranges::count(told, true) + 1);
+    CHECK(machine->node().alarms().all().size() == 1);
+    CHECK(machine->node().alarms().all().contains({group.cluster.leader()->id(), member::AlarmType::kNoSpace}));
+    CHECK(machine->node().store().current_revision() == 1 + std::ranges::count(told, true));
     CHECK(machine->node().store().current_revision() == group.cluster.leader()->node().store().current_revision());
   }
   CHECK(group.propose(Op::kPut, put_request("x")) == text);
@@ -516,8 +518,8 @@ TEST_CASE("rules: an alarm that got lost on its way is raised again by the next 
     if (machine.get() != &small) group.cluster.network().cut(small.id(), machine->id());
   }
   REQUIRE(group.propose(Op::kPut, put_request("a")).empty());
-  REQUIRE(group.cluster.world().run_while_not(kReadyWithin, [&] { return small.node().no_space_proposed(); }));
-  REQUIRE(group.cluster.world().run_while_not(kReadyWithin, [&] { return !small.node().no_space_proposed(); }));
+  REQUIRE(group.cluster.world().run_while_not(kReadyWithin, [&] { return small.node().quota().is_raising_alarm(); }));
+  REQUIRE(group.cluster.world().run_while_not(kReadyWithin, [&] { return !small.node().quota().is_raising_alarm(); }));
   group.cluster.network().heal();
   group.settle();
   group.cluster.world().run_for(kPatience);

@@ -3,7 +3,6 @@
 #include <algorithm>
 
 #include "base/log.h"
-#include "member/node.h"
 #include "mvcc/request.h"
 #include "rpc.pb.h"
 
@@ -17,43 +16,49 @@ using base::log::Field;
 
 int64_t retention_of(const cluster::Config& config) {
   return config.auto_compaction_mode == cluster::CompactionMode::kPeriodic ? config.auto_compaction_period.count()
-                                                                  : config.auto_compaction_revisions;
+                                                                           : config.auto_compaction_revisions;
 }
 
-Duration look_interval_of(cluster::CompactionMode mode, int64_t retention) {
+Duration check_interval_of(cluster::CompactionMode mode, int64_t retention) {
   if (mode == cluster::CompactionMode::kRevision) return CompactionPlan::kRevisionInterval;
   const Duration interval = std::min(Duration(retention), CompactionPlan::kPeriodicIntervalMax);
-  return std::max(interval / CompactionPlan::kLooksPerInterval, CompactionPlan::kLookMin);
+  return std::max(interval / CompactionPlan::kSamplesPerInterval, CompactionPlan::kCheckIntervalMin);
 }
 
 }  // namespace
 
-// --- when and where ---------------------------------------------------------------------------------------------------------
+// --- the schedule ---
 
 CompactionPlan::CompactionPlan(cluster::CompactionMode mode, int64_t retention, Instant now)
     : mode_(mode),
       retention_(retention),
-      look_(look_interval_of(mode, retention)),
-      kept_(static_cast<size_t>(std::max<int64_t>(retention, 0) / look_.count()) + 1),
+      check_interval_(check_interval_of(mode, retention)),
+      kept_(static_cast<size_t>(std::max<int64_t>(retention, 0) / check_interval_.count()) + 1),
       between_(retention),
       last_at_(now) {}
 
 void CompactionPlan::begin_wait(int64_t revision) {
   if (mode_ == cluster::CompactionMode::kRevision) return;
   revisions_.push_back(revision);
-  if (revisions_.size() > kept_) revisions_.pop_front();
+  if (revisions_.size() <= kept_) return;
+  last_dropped_ = revisions_.front();
+  revisions_.pop_front();
+}
+
+int64_t CompactionPlan::expired_revision(int64_t revision) const {
+  return mode_ == cluster::CompactionMode::kRevision ? revision - retention_ : last_dropped_;
 }
 
 std::optional<int64_t> CompactionPlan::due(Instant now, int64_t revision, bool leading) {
   if (!leading) return std::nullopt;
   if (mode_ == cluster::CompactionMode::kRevision) {
-    const int64_t at = revision - retention_;
+    const int64_t at = expired_revision(revision);
     if (at <= 0 || at == last_revision_) return std::nullopt;
     return at;
   }
   const int64_t at = revisions_.front();
   if (now - last_at_ < between_ || at == last_revision_) return std::nullopt;
-  between_ = std::min(between_, kPeriodicIntervalMax);  // only the first waits for the whole of a long period
+  between_ = std::min(between_, kPeriodicIntervalMax);  // Only the first compaction waits for a whole long period.
   return at;
 }
 
@@ -62,13 +67,15 @@ void CompactionPlan::compacted(Instant now, int64_t revision) {
   last_at_ = now;
 }
 
-// --- at work ----------------------------------------------------------------------------------------------------------------
+// --- running it ---
 
-AutoCompactor::AutoCompactor(Node& node)
-    : node_(node),
-      mode_(node.config().auto_compaction_mode),
-      retention_(retention_of(node.config())),
-      plan_(mode_, retention_, node.environment().loop.clock().now()) {}
+AutoCompactor::AutoCompactor(const cluster::Config& config, base::Loop& loop, const mvcc::Store& store, Consensus& consensus)
+    : loop_(loop),
+      store_(store),
+      consensus_(consensus),
+      mode_(config.auto_compaction_mode),
+      retention_(retention_of(config)),
+      plan_(mode_, retention_, loop.clock().now()) {}
 
 void AutoCompactor::start() {
   if (retention_ != 0) wait();
@@ -76,37 +83,53 @@ void AutoCompactor::start() {
 
 void AutoCompactor::stop() {
   stopped_ = true;
-  node_.environment().loop.cancel(timer_);
+  loop_.cancel(timer_);
 }
 
 void AutoCompactor::wait() {
   if (stopped_) return;
-  plan_.begin_wait(node_.store().current_revision());
-  timer_ = node_.environment().loop.after(plan_.look_interval(), [this] { look(); });
+  plan_.begin_wait(store_.current_revision());
+  timer_ = loop_.after(plan_.check_interval(), [this] { check(); });
 }
 
-void AutoCompactor::look() {
-  const Instant now = node_.environment().loop.clock().now();
-  const std::optional<int64_t> at = plan_.due(now, node_.store().current_revision(), node_.is_leader());
+void AutoCompactor::check() {
+  const std::optional<int64_t> at = plan_.due(loop_.clock().now(), store_.current_revision(), consensus_.is_leader());
   if (!at) return wait();
+  compact(*at, [this] { wait(); });
+}
+
+void AutoCompactor::compact_urgently() {
+  if (retention_ == 0 || stopped_ || !consensus_.is_leader() || loop_.clock().now() < next_urgent_) return;
+  const int64_t at = plan_.expired_revision(store_.current_revision());
+  if (at <= std::max<int64_t>(store_.compact_revision(), 0)) return;
+  next_urgent_ = Instant::max();
+  compact(at, [this] { next_urgent_ = loop_.clock().now() + kUrgentInterval; });
+}
+
+void AutoCompactor::compact(int64_t revision, std::function<void()> done) {
   if (mode_ == cluster::CompactionMode::kPeriodic) {
-    base::log::info("starting auto periodic compaction", {{"revision", *at}, Field::duration("compact-period", retention_)});
+    base::log::info("starting auto periodic compaction",
+                    {{"revision", revision}, Field::duration("compact-period", retention_)});
   } else {
-    base::log::info("starting auto revision compaction", {{"revision", *at}, {"revision-compaction-retention", retention_}});
+    base::log::info("starting auto revision compaction",
+                    {{"revision", revision}, {"revision-compaction-retention", retention_}});
   }
   etcdserverpb::CompactionRequest request;
-  request.set_revision(*at);
-  node_.propose_message(wire::Op::kCompaction, request,
-                        [this, revision = *at, now](const Status& status) { finish(revision, now, status); });
+  request.set_revision(revision);
+  consensus_.propose_message(wire::Op::kCompaction, request,
+                             [this, revision, started = loop_.clock().now(), done = std::move(done)](const Status& status) {
+                               finish(revision, started, status);
+                               done();
+                             });
 }
 
 void AutoCompactor::finish(int64_t revision, Instant started, const Status& status) {
   if (stopped_) return;
-  const Instant now = node_.environment().loop.clock().now();
-  // Somebody was there before.
+  const Instant now = loop_.clock().now();
+  // A client may have compacted further already.
   const bool done = status.ok() || status == mvcc::errors::compacted();
   const Field retention = mode_ == cluster::CompactionMode::kPeriodic ? Field::duration("compact-period", retention_)
-                                                             : Field("revision-compaction-retention", retention_);
+                                                                      : Field("revision-compaction-retention", retention_);
   const std::string_view kind = mode_ == cluster::CompactionMode::kPeriodic ? "periodic" : "revision";
   if (done) {
     plan_.compacted(now, revision);
@@ -116,10 +139,9 @@ void AutoCompactor::finish(int64_t revision, Instant started, const Status& stat
     base::log::warn("failed auto " + std::string(kind) + " compaction",
                     {{"revision", revision},
                      retention,
-                     Field::duration("retry-interval", plan_.look_interval().count()),
+                     Field::duration("retry-interval", plan_.check_interval().count()),
                      {"error", status}});
   }
-  wait();
 }
 
 }  // namespace member

@@ -1,5 +1,5 @@
-// Compaction by itself: --auto-compaction-mode and --auto-compaction-retention. Every member remembers, only the leader
-// compacts. CompactionPlan decides and is told the time; AutoCompactor waits, proposes and logs. Owner: core loop.
+// Automatic compaction: --auto-compaction-mode and --auto-compaction-retention. Every member samples revisions; only the leader
+// compacts. CompactionPlan is the pure schedule; AutoCompactor waits, proposes and logs. Owner: core loop.
 // Source: feature map 4 (flags); etcd server/etcdserver/api/v3compactor.
 #pragma once
 
@@ -10,60 +10,75 @@
 #include "base/loop.h"
 #include "base/status.h"
 #include "cluster/config.h"
+#include "member/consensus.h"
+
+namespace mvcc {
+class Store;
+}
 
 namespace member {
 
-class Node;
-
-// By time: the revision is looked up ten times a period (ten times an hour for longer ones); the first compaction comes after a
-// whole period, the next every period or every hour, at the revision of a period and a look ago. By revision: every five
-// minutes, so many revisions below the current one. A revision that was compacted at is not compacted at again.
+// Periodic mode: the revision is sampled ten times per period (ten times per hour for longer periods). The first compaction
+// comes after a whole period, the next ones every period or every hour, at the revision of one period and one sample ago.
+// Revision mode: every five minutes, `retention` revisions below the current one. No revision is compacted twice.
 class CompactionPlan {
  public:
   static constexpr base::Duration kRevisionInterval = std::chrono::minutes(5);
   static constexpr base::Duration kPeriodicIntervalMax = std::chrono::hours(1);
-  static constexpr int kLooksPerInterval = 10;
-  // Below it looks would only burn CPU (etcd spins there, or fails to divide).
-  static constexpr base::Duration kLookMin = std::chrono::milliseconds(1);
+  static constexpr int kSamplesPerInterval = 10;
+  // A shorter interval would only waste CPU (etcd spins there, or divides by zero).
+  static constexpr base::Duration kCheckIntervalMin = std::chrono::milliseconds(1);
 
-  // `retention`: nanoseconds by time, revisions by revision.
+  // `retention`: nanoseconds in periodic mode, revisions in revision mode.
   CompactionPlan(cluster::CompactionMode mode, int64_t retention, base::Instant now);
 
-  // A wait begins at `revision`, to be followed by due() after look_interval().
+  // Samples `revision`. due() follows after check_interval().
   void begin_wait(int64_t revision);
-  base::Duration look_interval() const { return look_; }
-  // The wait is over: where to compact now. `revision`: the current one.
+  base::Duration check_interval() const { return check_interval_; }
+  // The revision to compact at, if a compaction is due. `revision`: the current one.
   std::optional<int64_t> due(base::Instant now, int64_t revision, bool leading);
-  // What due() said is done, or was done by somebody else. Not called after a failure: the next wait tries again.
+  // The highest revision that the retention allows to compact at, whatever the schedule; 0 or less: none.
+  int64_t expired_revision(int64_t revision) const;
+  // The compaction is done, by us or by a client. After a failure this is not called, so the next check retries.
   void compacted(base::Instant now, int64_t revision);
 
  private:
   const cluster::CompactionMode mode_;
   const int64_t retention_;
-  const base::Duration look_;
-  const size_t kept_;       // revisions to remember: the first of so many is a period old
-  base::Duration between_;  // least time between compactions
+  const base::Duration check_interval_;
+  const size_t kept_;       // samples to keep, so that the oldest is one period old
+  base::Duration between_;  // minimum time between compactions
   base::Instant last_at_;
   int64_t last_revision_ = 0;
   std::deque<int64_t> revisions_;
+  int64_t last_dropped_ = 0;  // the newest sample that is older than a period
 };
 
 class AutoCompactor {
  public:
-  explicit AutoCompactor(Node& node);
-  void start();  // nothing, if the flags say so
+  static constexpr base::Duration kUrgentInterval = std::chrono::seconds(1);
+
+  // All arguments outlive this.
+  AutoCompactor(const cluster::Config& config, base::Loop& loop, const mvcc::Store& store, Consensus& consensus);
+  void start();  // does nothing unless automatic compaction is configured
   void stop();
+  // The store is full: compacts what the retention allows without waiting for the schedule, at most once per kUrgentInterval.
+  void compact_urgently();
 
  private:
   void wait();
-  void look();
+  void check();
+  void compact(int64_t revision, std::function<void()> done);
   void finish(int64_t revision, base::Instant started, const base::Status& status);
 
-  Node& node_;
+  base::Loop& loop_;
+  const mvcc::Store& store_;
+  Consensus& consensus_;
   const cluster::CompactionMode mode_;
   const int64_t retention_;
   CompactionPlan plan_;
   base::TimerId timer_ = base::kNoTimer;
+  base::Instant next_urgent_{};  // max: an urgent compaction is being proposed
   bool stopped_ = false;
 };
 

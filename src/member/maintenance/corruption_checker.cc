@@ -8,7 +8,6 @@
 #include "base/log.h"
 #include "cluster/member_client.h"
 #include "member/errors.h"
-#include "member/node.h"
 #include "mvcc/request.h"
 #include "rpc.pb.h"
 
@@ -22,8 +21,8 @@ using base::Status;
 using base::log::Field;
 using base::log::Level;
 
-// Without what clients see before it.
-std::string_view inside_text(const Status& status) {
+// The error text without the prefix that clients see.
+std::string_view unprefixed_text(const Status& status) {
   std::string_view text = status.text();
   constexpr std::string_view kPrefix = "etcdserver: ";
   if (text.starts_with(kPrefix)) text.remove_prefix(kPrefix.size());
@@ -38,10 +37,19 @@ std::string id_list(const std::vector<NodeId>& ids) {
 
 }  // namespace
 
-// --- what hashes mean ---
+// --- interpreting hashes ---
+
+peer::Question hash_question(uint64_t cluster_id, int64_t revision) {
+  peer::Question question;
+  question.target = "/members/hashkv";
+  question.fields.emplace_back("Content-Type", "application/json");
+  question.fields.emplace_back("X-Etcd-Cluster-ID", base::hex(cluster_id));
+  question.body = revision == 0 ? "{}" : "{\"revision\":" + std::to_string(revision) + "}";
+  return question;
+}
 
 Result<HashAnswer> parse_hash_answer(const peer::Answer& answer) {
-  const auto says = [&](const Status& status) { return answer.body.find(inside_text(status)) != std::string::npos; };
+  const auto says = [&](const Status& status) { return answer.body.find(unprefixed_text(status)) != std::string::npos; };
   if (answer.status == 400 && says(mvcc::errors::compacted())) return mvcc::errors::compacted();
   if (answer.status == 400 && says(mvcc::errors::future_revision())) return mvcc::errors::future_revision();
   if (answer.status == 412 && says(errors::cluster_id_mismatch())) return errors::cluster_id_mismatch();
@@ -211,9 +219,19 @@ CompactHashVerdict judge_compact_hash(NodeId leader, const mvcc::KeyHash& own, c
   return verdict;
 }
 
-// --- asking ---
+// --- requesting hashes ---
 
-// One revision asked of all others at once; answers keep the order of the members.
+CorruptionChecker::CorruptionChecker(const cluster::Config& config, const Environment& environment,
+                                     const cluster::Membership& membership, const mvcc::Store& store, Maintainer& maintainer,
+                                     Consensus& consensus)
+    : config_(config),
+      environment_(environment),
+      membership_(membership),
+      store_(store),
+      maintainer_(maintainer),
+      consensus_(consensus) {}
+
+// A request for one revision's hash to all other members. The answers are in member order.
 struct CorruptionChecker::Question {
   int64_t revision;
   std::vector<PeerHash> peers;
@@ -225,33 +243,28 @@ void CorruptionChecker::ask_peers(int64_t revision, Hashes done) {
   auto question = std::make_shared<Question>();
   question->revision = revision;
   question->done = std::move(done);
-  for (const auto& [id, member] : node_.membership().members()) {
-    if (id == node_.id() || member.peer_urls.empty()) continue;
+  for (const auto& [id, member] : membership_.members()) {
+    if (id == membership_.self() || member.peer_urls.empty()) continue;
     question->peers.push_back({id, member.peer_urls, Status(Code::kUnavailable, "not asked")});
   }
-  if (node_.environment().members == nullptr) question->peers.clear();
+  if (environment_.members == nullptr) question->peers.clear();
   question->missing = question->peers.size();
   if (question->peers.empty()) return question->done({});
   for (size_t i = 0; i < question->peers.size(); ++i) ask_endpoint(question, i, 0);
 }
 
-// A member's URLs in turn until one gives a hash.
+// Tries the member's URLs in turn until one returns a hash.
 void CorruptionChecker::ask_endpoint(std::shared_ptr<Question> question, size_t peer, size_t endpoint) {
   PeerHash& hash = question->peers[peer];
   cluster::Member member;
   member.id = hash.id;
   member.peer_urls = {hash.endpoints[endpoint]};
-  peer::Question http;
-  http.target = "/members/hashkv";
-  http.fields.emplace_back("Content-Type", "application/json");
-  http.fields.emplace_back("X-Etcd-Cluster-ID", base::hex(node_.membership().cluster_id()));
-  http.body = question->revision == 0 ? "{}" : "{\"revision\":" + std::to_string(question->revision) + "}";
-  auto told = [this, question, peer, endpoint](const Result<peer::Answer>& answer) {
+  auto on_answer = [this, question, peer, endpoint](const Result<peer::Answer>& answer) {
     if (stopped_) return;
     PeerHash& asked = question->peers[peer];
     asked.answer = answer.ok() ? parse_hash_answer(*answer) : Result<HashAnswer>(answer.status());
     if (!asked.answer.ok()) {
-      base::log::warn("failed hash kv request", {{"local-member-id", base::hex(node_.id().value())},
+      base::log::warn("failed hash kv request", {{"local-member-id", base::hex(membership_.self().value())},
                                                  {"requested-revision", question->revision},
                                                  {"remote-peer-endpoint", asked.endpoints[endpoint]},
                                                  {"error", asked.answer.status()}});
@@ -259,21 +272,22 @@ void CorruptionChecker::ask_endpoint(std::shared_ptr<Question> question, size_t 
     }
     if (--question->missing == 0) question->done(std::move(question->peers));
   };
-  node_.environment().members->ask(member, std::move(http), node_.request_timeout(), std::move(told));
+  environment_.members->ask(member, hash_question(membership_.cluster_id(), question->revision), consensus_.request_timeout(),
+                            std::move(on_answer));
 }
 
 // --- before the member serves ---
 
 void CorruptionChecker::check_initially(Done done) {
-  const std::string self = base::hex(node_.id().value());
+  const std::string self = base::hex(membership_.self().value());
   base::log::info("starting initial corruption check",
-                  {{"local-member-id", self}, Field::duration("timeout", node_.request_timeout().count())});
-  node_.maintainer().hash_kv(0, [this, self, done = std::move(done)](const Result<HashAnswer>& own) {
+                  {{"local-member-id", self}, Field::duration("timeout", consensus_.request_timeout().count())});
+  maintainer_.hash_kv(0, [this, self, done = std::move(done)](const Result<HashAnswer>& own) {
     if (!own.ok()) {
       return done(Status(Code::kDataLoss, self + " failed to fetch hash (" + std::string(own.status().text()) + ")"));
     }
     ask_peers(own->revision, [this, self, done, own = *own](const std::vector<PeerHash>& peers) {
-      if (count_initial_mismatches(node_.id(), own, peers) > 0) {
+      if (count_initial_mismatches(membership_.self(), own, peers) > 0) {
         return done(Status(Code::kDataLoss, self + " found data inconsistency with peers"));
       }
       base::log::info("initial corruption checking passed; no corruption", {{"local-member-id", self}});
@@ -282,31 +296,31 @@ void CorruptionChecker::check_initially(Done done) {
   });
 }
 
-// --- from time to time ---
+// --- periodically ---
 
 void CorruptionChecker::start() {
-  if (const base::Duration interval = node_.config().corrupt_check_time; interval > base::Duration(0)) {
-    base::log::info("enabled corruption checking",
-                    {{"local-member-id", base::hex(node_.id().value())}, Field::duration("interval", interval.count())});
-    periodic_at_ = node_.environment().loop.clock().now();
+  if (const base::Duration interval = config_.corrupt_check_time; interval > base::Duration(0)) {
+    base::log::info("enabled corruption checking", {{"local-member-id", base::hex(membership_.self().value())},
+                                                    Field::duration("interval", interval.count())});
+    periodic_at_ = environment_.loop.clock().now();
     wait_periodic();
   }
-  if (node_.config().feature_gates.enabled(cluster::Feature::kCompactHashCheck)) wait_compact_hash();
+  if (config_.feature_gates.enabled(cluster::Feature::kCompactHashCheck)) wait_compact_hash();
 }
 
 void CorruptionChecker::stop() {
   stopped_ = true;
-  node_.environment().loop.cancel(periodic_timer_);
-  node_.environment().loop.cancel(compact_hash_timer_);
+  environment_.loop.cancel(periodic_timer_);
+  environment_.loop.cancel(compact_hash_timer_);
 }
 
-// A check that takes longer than the interval leaves out those that were due meanwhile.
+// A check that takes longer than the interval skips those that were due meanwhile.
 void CorruptionChecker::wait_periodic() {
-  const base::Instant now = node_.environment().loop.clock().now();
-  periodic_at_ = std::max(periodic_at_ + node_.config().corrupt_check_time, now);
-  periodic_timer_ = node_.environment().loop.at(periodic_at_, [this] {
+  const base::Instant now = environment_.loop.clock().now();
+  periodic_at_ = std::max(periodic_at_ + config_.corrupt_check_time, now);
+  periodic_timer_ = environment_.loop.at(periodic_at_, [this] {
     periodic_timer_ = base::kNoTimer;
-    if (!node_.is_leader()) return wait_periodic();
+    if (!consensus_.is_leader()) return wait_periodic();
     check_periodically([this](const Status& checked) {
       if (stopped_) return;
       if (!checked.ok()) base::log::warn("failed to check hash KV", {{"error", checked}});
@@ -316,15 +330,15 @@ void CorruptionChecker::wait_periodic() {
 }
 
 void CorruptionChecker::check_periodically(Done done) {
-  node_.maintainer().hash_kv(0, [this, done = std::move(done)](const Result<HashAnswer>& own) {
+  maintainer_.hash_kv(0, [this, done = std::move(done)](const Result<HashAnswer>& own) {
     if (stopped_ || !own.ok()) return done(own.status());
     ask_peers(own->revision, [this, done, own = *own](std::vector<PeerHash> peers) {
-      // What they have applied is applied here as well after this.
-      node_.linearizable_barrier([this, done, own, peers = std::move(peers)](const Status& read) {
+      // After the barrier, this member has applied everything that the peers had applied.
+      consensus_.linearizable_barrier([this, done, own, peers = std::move(peers)](const Status& read) {
         if (stopped_ || !read.ok()) return done(read);
-        node_.maintainer().hash_kv(0, [this, done, own, peers](const Result<HashAnswer>& later) {
+        maintainer_.hash_kv(0, [this, done, own, peers](const Result<HashAnswer>& later) {
           if (stopped_ || !later.ok()) return done(later.status());
-          const std::optional<NodeId> corrupt = judge_periodic(node_.id(), own, *later, peers);
+          const std::optional<NodeId> corrupt = judge_periodic(membership_.self(), own, *later, peers);
           if (corrupt) raise_alarm(*corrupt);
           done(Status());
         });
@@ -336,16 +350,16 @@ void CorruptionChecker::check_periodically(Done done) {
 // --- at compacted revisions ---
 
 void CorruptionChecker::wait_compact_hash() {
-  compact_hash_timer_ = node_.environment().loop.after(node_.config().compact_hash_check_time, [this] {
+  compact_hash_timer_ = environment_.loop.after(config_.compact_hash_check_time, [this] {
     compact_hash_timer_ = base::kNoTimer;
-    node_.is_leader() ? check_compact_hashes() : wait_compact_hash();
+    consensus_.is_leader() ? check_compact_hashes() : wait_compact_hash();
   });
 }
 
 void CorruptionChecker::check_compact_hashes() {
-  base::log::info("starting compact hash check", {{"local-member-id", base::hex(node_.id().value())},
-                                                  Field::duration("timeout", node_.request_timeout().count())});
-  auto hashes = std::make_shared<std::vector<mvcc::KeyHash>>(node_.store().hashes().all());
+  base::log::info("starting compact hash check", {{"local-member-id", base::hex(membership_.self().value())},
+                                                  Field::duration("timeout", consensus_.request_timeout().count())});
+  auto hashes = std::make_shared<std::vector<mvcc::KeyHash>>(store_.hashes().all());
   std::erase_if(*hashes, [this](const mvcc::KeyHash& hash) { return hash.revision <= latest_revision_checked_; });
   std::reverse(hashes->begin(), hashes->end());  // The newest first.
   check_next_compact_hash(std::move(hashes), 0);
@@ -356,7 +370,7 @@ void CorruptionChecker::check_next_compact_hash(std::shared_ptr<std::vector<mvcc
   const mvcc::KeyHash own = (*hashes)[next];
   ask_peers(own.revision, [this, hashes = std::move(hashes), next, own](const std::vector<PeerHash>& peers) {
     if (peers.empty()) return check_next_compact_hash(hashes, next + 1);
-    const CompactHashVerdict verdict = judge_compact_hash(node_.id(), own, peers);
+    const CompactHashVerdict verdict = judge_compact_hash(membership_.self(), own, peers);
     if (verdict.all_equal) latest_revision_checked_ = std::max(latest_revision_checked_, own.revision);
     for (const NodeId corrupt : verdict.corrupt) raise_alarm(corrupt);
     verdict.conclusive ? finish_compact_hashes(next + 1) : check_next_compact_hash(hashes, next + 1);
@@ -373,8 +387,8 @@ void CorruptionChecker::raise_alarm(NodeId corrupt) {
   request.set_memberid(corrupt.value());
   request.set_action(etcdserverpb::AlarmRequest::ACTIVATE);
   request.set_alarm(etcdserverpb::CORRUPT);
-  // Applying it says so in the log; the next check raises it again if this proposal is lost.
-  node_.propose_message(wire::Op::kAlarm, request, [](const Status&) {});
+  // The alarm is logged when it is applied. If this proposal is lost, the next check raises it again.
+  consensus_.propose_message(wire::Op::kAlarm, request, [](const Status&) {});
 }
 
 }  // namespace member

@@ -13,13 +13,14 @@
 #include "base/ids.h"
 #include "base/loop.h"
 #include "base/status.h"
+#include "cluster/config.h"
+#include "cluster/membership.h"
+#include "member/consensus.h"
 #include "member/maintenance/maintainer.h"
 #include "mvcc/hash_cache.h"
 #include "peer/fetch.h"
 
 namespace member {
-
-class Node;
 
 // What one member said when it was asked for the hash at a revision.
 struct PeerHash {
@@ -28,6 +29,8 @@ struct PeerHash {
   base::Result<HashAnswer> answer;
 };
 
+// GET /members/hashkv. `revision` 0: the current one.
+peer::Question hash_question(uint64_t cluster_id, int64_t revision);
 // The answer to GET /members/hashkv. Errors: compacted, future revision, cluster ID mismatch, as clients know them; else what
 // the member said.
 base::Result<HashAnswer> parse_hash_answer(const peer::Answer& answer);
@@ -50,7 +53,9 @@ CompactHashVerdict judge_compact_hash(base::NodeId leader, const mvcc::KeyHash& 
 class CorruptionChecker {
  public:
   using Done = std::function<void(const base::Status&)>;
-  explicit CorruptionChecker(Node& node) : node_(node) {}
+  // All arguments outlive this.
+  CorruptionChecker(const cluster::Config& config, const Environment& environment, const cluster::Membership& membership,
+                    const mvcc::Store& store, Maintainer& maintainer, Consensus& consensus);
   CorruptionChecker(const CorruptionChecker&) = delete;
   CorruptionChecker& operator=(const CorruptionChecker&) = delete;
 
@@ -72,7 +77,12 @@ class CorruptionChecker {
   void finish_compact_hashes(size_t checked);
   void raise_alarm(base::NodeId corrupt);
 
-  Node& node_;
+  const cluster::Config& config_;
+  const Environment& environment_;
+  const cluster::Membership& membership_;
+  const mvcc::Store& store_;
+  Maintainer& maintainer_;
+  Consensus& consensus_;
   base::TimerId periodic_timer_ = base::kNoTimer, compact_hash_timer_ = base::kNoTimer;
   base::Instant periodic_at_{};
   bool stopped_ = false;

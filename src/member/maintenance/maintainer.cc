@@ -5,13 +5,12 @@
 #include "base/failpoint/failpoint.h"
 #include "base/log.h"
 #include "base/verify.h"
+#include "cluster/config.h"
+#include "member/engine_commits.h"
 #include "member/errors.h"
 #include "member/maintenance/database_export.h"
 #include "member/maintenance/database_hash_task.h"
-#include "member/maintenance/defragmenter.h"
-#include "member/maintenance/index_keeper.h"
 #include "member/metrics.h"
-#include "member/node.h"
 #include "mvcc/compaction_task.h"
 #include "mvcc/hash_task.h"
 #include "mvcc/store.h"
@@ -23,11 +22,11 @@ using base::Result;
 using base::Status;
 
 constexpr base::Duration kSleepBetweenBatches = std::chrono::milliseconds(1);
-constexpr base::Duration kLookAgain = std::chrono::milliseconds(5);  // while an entry is applied, or a long read is under way
+constexpr base::Duration kRetryDelay = std::chrono::milliseconds(5);  // while an entry is applied, or a long read is under way
 
 }  // namespace
 
-// One task and what comes after it.
+// A task and its completion.
 struct Maintainer::Work {
   std::unique_ptr<mvcc::Task> task;              // null: a compaction, fetched from the store when its turn comes
   mvcc::CompactionTask* compaction = nullptr;    // the same, if it is one
@@ -36,9 +35,11 @@ struct Maintainer::Work {
   base::Instant began{};
 };
 
-Maintainer::Maintainer(Node& node) : node_(node) {}
+Maintainer::Maintainer(const cluster::Config& config, const Environment& environment, mvcc::Store& store,
+                       EngineCommits& commits, Owner& owner)
+    : config_(config), environment_(environment), store_(store), commits_(commits), owner_(owner) {}
 
-// Whoever streams one may live longer than the store.
+// A stream may hold its export longer than the store lives.
 Maintainer::~Maintainer() {
   for (const std::weak_ptr<DatabaseExport>& weak : exports_) {
     if (const std::shared_ptr<DatabaseExport> open = weak.lock()) open->close();
@@ -46,7 +47,7 @@ Maintainer::~Maintainer() {
 }
 
 void Maintainer::start() {
-  if (node_.store().compaction_waiting()) on_compaction();
+  if (store_.compaction_waiting()) on_compaction();
 }
 
 void Maintainer::on_compaction() {
@@ -56,7 +57,7 @@ void Maintainer::on_compaction() {
 
 void Maintainer::when_compacted(std::function<void(const Status&)> done) {
   if (stopped_) return done(errors::stopped());
-  waiting_.push_back({node_.store().compact_revision(), 0, std::move(done)});
+  waiting_.push_back({store_.compact_revision(), 0, std::move(done)});
   settle();
 }
 
@@ -68,41 +69,41 @@ void Maintainer::run(std::unique_ptr<mvcc::Task> task) {
 
 void Maintainer::hash_kv(int64_t revision, std::function<void(const Result<HashAnswer>&)> done) {
   if (stopped_) return done(errors::stopped());
-  const int64_t current = node_.store().current_revision();
-  // 0 asks for the present, not for what a compaction at 0 remembered.
-  const mvcc::KeyHash* cached = revision == 0 ? nullptr : node_.store().hashes().find(revision);
+  const int64_t current = store_.current_revision();
+  // Revision 0 means the current one, not the cached hash of a compaction at 0.
+  const mvcc::KeyHash* cached = revision == 0 ? nullptr : store_.hashes().find(revision);
   if (cached != nullptr) {
     return done(HashAnswer{cached->hash, cached->compact_revision, cached->revision, current});
   }
   if (queue_.size() >= kHashesWaitingMax) return done(errors::too_many_requests());
   auto work = std::make_unique<Work>();
-  auto task = std::make_unique<mvcc::HashTask>(node_.store(), revision);
-  work->done = [&node = node_, done = std::move(done), task = task.get()](const Status& status) {
+  auto task = std::make_unique<mvcc::HashTask>(store_, revision);
+  work->done = [this, done = std::move(done), task = task.get()](const Status& status) {
     if (!status.ok()) return done(status);
     const mvcc::KeyHash& hash = task->result();
-    done(HashAnswer{hash.hash, hash.compact_revision, hash.revision, node.store().current_revision()});
+    done(HashAnswer{hash.hash, hash.compact_revision, hash.revision, store_.current_revision()});
   };
   work->task = std::move(task);
-  work->duration = &node_.metrics().hash_rev_duration;
+  work->duration = &environment_.metrics.hash_rev_duration;
   submit(std::move(work));
 }
 
 void Maintainer::hash_database(std::function<void(const Result<DatabaseHashAnswer>&)> done) {
   if (stopped_) return done(errors::stopped());
-  if (node_.is_mid_entry()) {
-    node_.environment().loop.after(kLookAgain, [this, done = std::move(done)] { hash_database(done); });
+  if (owner_.is_mid_entry()) {
+    environment_.loop.after(kRetryDelay, [this, done = std::move(done)] { hash_database(done); });
     return;
   }
   if (queue_.size() >= kHashesWaitingMax) return done(errors::too_many_requests());
   auto work = std::make_unique<Work>();
-  auto task = std::make_unique<DatabaseHashTask>(node_.commits().whole_view());
-  const int64_t revision = node_.store().current_revision();
+  auto task = std::make_unique<DatabaseHashTask>(commits_.whole_view());
+  const int64_t revision = store_.current_revision();
   work->done = [done = std::move(done), task = task.get(), revision](const Status& status) {
     if (!status.ok()) return done(status);
     done(DatabaseHashAnswer{task->hash(), revision});
   };
   work->task = std::move(task);
-  work->duration = &node_.metrics().hash_duration;
+  work->duration = &environment_.metrics.hash_duration;
   submit(std::move(work));
 }
 
@@ -115,8 +116,8 @@ Result<std::shared_ptr<DatabaseExport>> Maintainer::open_export() {
   if (stopped_) return errors::stopped();
   std::erase_if(exports_, [](const std::weak_ptr<DatabaseExport>& weak) { return weak.expired(); });
   if (exports_.size() >= kExportsMax) return errors::too_many_requests();
-  if (node_.is_mid_entry()) return Status(base::Code::kUnavailable, "etcdserver: an entry is being applied");
-  auto opened = std::make_shared<DatabaseExport>(node_.commits().whole_view());
+  if (owner_.is_mid_entry()) return Status(base::Code::kUnavailable, "etcdserver: an entry is being applied");
+  auto opened = std::make_shared<DatabaseExport>(commits_.whole_view());
   exports_.push_back(opened);
   return opened;
 }
@@ -142,7 +143,7 @@ void Maintainer::give_up() {
 void Maintainer::resume() {
   VERIFY(holding_);
   holding_ = false;
-  if (node_.store().compaction_waiting()) on_compaction();
+  if (store_.compaction_waiting()) on_compaction();
   next();
   settle();
 }
@@ -153,12 +154,12 @@ void Maintainer::next() {
     running_ = std::move(queue_.front());
     queue_.pop_front();
     if (running_->task == nullptr) {
-      if (std::unique_ptr<mvcc::Task> before = node_.index().prepare_compaction()) {
+      if (std::unique_ptr<mvcc::Task> before = owner_.prepare_compaction()) {
         queue_.push_front(std::exchange(running_, std::make_unique<Work>()));
         running_->task = std::move(before);
         break;
       }
-      std::unique_ptr<mvcc::CompactionTask> compaction = node_.store().next_compaction();
+      std::unique_ptr<mvcc::CompactionTask> compaction = store_.next_compaction();
       running_->compaction = compaction.get();
       running_->task = std::move(compaction);
     }
@@ -166,7 +167,7 @@ void Maintainer::next() {
     running_.reset();  // Merged into one that ran already.
   }
   if (running_ == nullptr) return;
-  running_->began = node_.environment().loop.clock().now();
+  running_->began = environment_.loop.clock().now();
   go_on();
 }
 
@@ -174,12 +175,12 @@ void Maintainer::go_on() {
   if (stopped_ || holding_) return;
   mvcc::Task* task = running_->task.get();
   if (!task->wants_read()) {
-    return node_.environment().loop.post([this, at = generation_] {
+    return environment_.loop.post([this, at = generation_] {
       if (at == generation_) step();
     });
   }
   reading_ = true;
-  node_.environment().helper.submit([task] { task->read(); },
+  environment_.helper.submit([task] { task->read(); },
                                     [this] {
                                       reading_ = false;
                                       if (holding_) return held_();
@@ -189,28 +190,28 @@ void Maintainer::go_on() {
 
 void Maintainer::step() {
   if (stopped_ || holding_) return;
-  if (running_->compaction != nullptr && !node_.store().may_step_compaction(running_->compaction->revision())) {
-    node_.environment().loop.after(kLookAgain, [this, at = generation_] {
+  if (running_->compaction != nullptr && !store_.may_step_compaction(running_->compaction->revision())) {
+    environment_.loop.after(kRetryDelay, [this, at = generation_] {
       if (at == generation_) step();
     });
     return;
   }
   const bool trims_index = running_->compaction != nullptr && running_->compaction->trims_index();
-  const base::Instant before = node_.environment().loop.clock().now();
+  const base::Instant before = environment_.loop.clock().now();
   const bool finished = running_->task->step();
-  const base::Duration pause = node_.environment().loop.clock().now() - before;
+  const base::Duration pause = environment_.loop.clock().now() - before;
   if (running_->compaction != nullptr) {
-    Metrics& metrics = node_.metrics();
+    Metrics& metrics = environment_.metrics;
     (trims_index ? metrics.index_compaction_pause_ms : metrics.compaction_pause_ms)
         .observe(static_cast<double>(pause.count()) / 1e6);
-    node_.commits().schedule();
+    commits_.schedule();
   }
   if (finished) return finish();
   if (running_->compaction == nullptr || !running_->task->wants_read()) return go_on();
-  const base::Duration sleep = node_.config().compaction_sleep_interval > base::Duration(0)
-                                   ? node_.config().compaction_sleep_interval
+  const base::Duration sleep = config_.compaction_sleep_interval > base::Duration(0)
+                                   ? config_.compaction_sleep_interval
                                    : kSleepBetweenBatches;
-  node_.environment().loop.after(sleep, [this, at = generation_] {
+  environment_.loop.after(sleep, [this, at = generation_] {
     if (stopped_ || at != generation_) return;
     FAILPOINT(compactAfterCommitBatch);
     go_on();
@@ -219,19 +220,19 @@ void Maintainer::step() {
 
 void Maintainer::finish() {
   const std::unique_ptr<Work> work = std::move(running_);
-  const base::Duration took = node_.environment().loop.clock().now() - work->began;
+  const base::Duration took = environment_.loop.clock().now() - work->began;
   const Status& status = work->task->status();
   if (work->compaction == nullptr) {
     if (status.ok() && work->duration != nullptr) work->duration->observe_ns(took.count());
     if (work->done) work->done(status);
   } else if (!status.ok()) {
-    base::fatal("store: compaction met damage: " + status.to_string());
+    base::fatal("store: compaction found corrupt data: " + status.to_string());
   } else {
-    Metrics& metrics = node_.metrics();
+    Metrics& metrics = environment_.metrics;
     metrics.compaction_total_ms.observe(static_cast<double>(took.count()) / 1e6);
     metrics.compaction_keys.add(work->compaction->erased());
-    metrics.compaction_last.set(static_cast<double>(node_.environment().loop.clock().unix_ns() / 1'000'000'000));
-    const uint64_t size = node_.db_size_bytes(), in_use = node_.db_size_in_use_bytes();
+    metrics.compaction_last.set(static_cast<double>(environment_.loop.clock().unix_ns() / 1'000'000'000));
+    const uint64_t size = owner_.db_size_bytes(), in_use = owner_.db_size_in_use_bytes();
     base::log::info("finished scheduled compaction", {{"compact-revision", work->compaction->revision()},
                                                       base::log::Field::duration("took", took.count()),
                                                       {"number-of-keys-compacted", work->compaction->erased()},
@@ -241,24 +242,22 @@ void Maintainer::finish() {
                                                       {"current-db-size-in-use-bytes", in_use},
                                                       {"current-db-size-in-use", cluster::size_text(in_use)}});
     settle();
-    node_.look_for_space();
-    node_.defragmenter().run_if_worth();
-    node_.value_log_gc().look();
+    owner_.on_compacted();
   }
   next();
 }
 
-// Who waits for a compaction is answered when the commit that erases its last rows has ended: the one that runs, unless some
-// of them still wait for the next.
+// Compaction waiters are answered once the last erased rows are committed: by the running commit, or by the next one if some of
+// them are still pending.
 void Maintainer::settle() {
-  const int commits = node_.backend().commit_running() && node_.backend().pending_changes() > 0 ? 2 : 1;
+  const int commits = store_.backend().commit_running() && store_.backend().pending_changes() > 0 ? 2 : 1;
   for (Waiting& waiting : waiting_) {
-    if (waiting.commits_left == 0 && node_.store().finished_compact_revision() >= waiting.revision) {
+    if (waiting.commits_left == 0 && store_.finished_compact_revision() >= waiting.revision) {
       waiting.commits_left = commits;
     }
   }
-  if (node_.backend().pending_changes() == 0 && !node_.backend().commit_running()) return on_commit();
-  node_.commits().schedule();
+  if (store_.backend().pending_changes() == 0 && !store_.backend().commit_running()) return on_commit();
+  commits_.schedule();
 }
 
 bool Maintainer::awaits_commit() const {

@@ -10,20 +10,26 @@
 #include <vector>
 
 #include "base/status.h"
+#include "member/environment.h"
 
 namespace base::metrics {
 class Histogram;
 }
 
-namespace mvcc {
-class Task;
+namespace cluster {
+struct Config;
 }
+
+namespace mvcc {
+class Store;
+class Task;
+}  // namespace mvcc
 
 namespace member {
 
 class BackupDuty;
 class DatabaseExport;
-class Node;
+class EngineCommits;
 
 struct HashAnswer {
   uint32_t hash = 0;
@@ -44,7 +50,25 @@ inline constexpr size_t kExportsMax = 8;
 
 class Maintainer {
  public:
-  explicit Maintainer(Node& node);
+  // The rest of the member.
+  class Owner {
+   public:
+    // An entry is partly applied, so the store is not a consistent snapshot.
+    virtual bool is_mid_entry() const = 0;
+    // A task that must run before the next physical compaction; null: none.
+    virtual std::unique_ptr<mvcc::Task> prepare_compaction() = 0;
+    // A physical compaction has finished.
+    virtual void on_compacted() = 0;
+    virtual uint64_t db_size_bytes() const = 0;
+    virtual uint64_t db_size_in_use_bytes() const = 0;
+
+   protected:
+    ~Owner() = default;
+  };
+
+  // All arguments outlive this.
+  Maintainer(const cluster::Config& config, const Environment& environment, mvcc::Store& store, EngineCommits& commits,
+             Owner& owner);
   ~Maintainer();
   Maintainer(const Maintainer&) = delete;
   Maintainer& operator=(const Maintainer&) = delete;
@@ -93,7 +117,11 @@ class Maintainer {
   void settle();
   void submit(std::unique_ptr<Work> work);
 
-  Node& node_;
+  const cluster::Config& config_;
+  const Environment& environment_;
+  mvcc::Store& store_;
+  EngineCommits& commits_;
+  Owner& owner_;
   BackupDuty* backup_ = nullptr;
   std::deque<std::unique_ptr<Work>> queue_;
   std::unique_ptr<Work> running_;

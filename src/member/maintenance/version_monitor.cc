@@ -6,8 +6,9 @@
 #include "base/log.h"
 #include "cluster/member_client.h"
 #include "member/errors.h"
-#include "member/node.h"
+#include "member/metrics.h"
 #include "membership.pb.h"
+#include "storage/keyspace.h"
 
 namespace member {
 namespace {
@@ -16,11 +17,14 @@ using base::NodeId;
 using base::Result;
 using base::Status;
 
-constexpr datadir::MinorVersion kUnknownClusterVersion{3, 0};  // of a new cluster in which somebody does not answer
+constexpr datadir::MinorVersion kUnknownClusterVersion{3, 0};  // of a new cluster in which a member does not answer
+constexpr datadir::MinorVersion kStorageVersionSince{3, 6};
 
 std::string minor_text(const datadir::MinorVersion& version) {
   return std::to_string(version.major) + "." + std::to_string(version.minor);
 }
+
+std::string without_patch(const std::string& version) { return version.substr(0, version.rfind('.')); }
 
 }  // namespace
 
@@ -50,6 +54,46 @@ bool runs_everywhere(datadir::MinorVersion version, const std::map<NodeId, std::
   return std::all_of(servers.begin(), servers.end(), [version](const auto& server) { return server.second == version; });
 }
 
+Status VersionMonitor::recover() {
+  Result<std::optional<std::string>> row = storage::read_row(backend_, storage::Bucket::kMeta, "storageVersion");
+  if (!row.ok()) return row.status();
+  storage_version_ = row->value_or("");
+  const std::string& version = membership_.cluster_version();
+  if (!version.empty()) environment_.metrics.set_cluster_version(without_patch(version));
+  return {};
+}
+
+bool VersionMonitor::adopt(const std::string& version) {
+  const std::optional<datadir::MinorVersion> parsed = datadir::parse_minor_version(version);
+  if (!parsed) {
+    base::log::warn("ignored a malformed cluster version in the log", {{"version", version}});
+    return false;
+  }
+  if (*parsed > *datadir::parse_minor_version(cluster::kVersion)) {
+    base::fatal("invalid downgrade; server version is lower than determined cluster version: " + version);
+  }
+  const bool first = membership_.cluster_version().empty();
+  const std::string minor = without_patch(version);
+  std::vector<base::log::Field> fields{{"cluster-id", base::hex(membership_.cluster_id())},
+                                       {"local-member-id", base::hex(membership_.self().value())}};
+  if (!first) fields.emplace_back("from", without_patch(membership_.cluster_version()));
+  fields.emplace_back(first ? "cluster-version" : "to", minor);
+  base::log::write_fields(base::log::Level::kInfo, first ? "set initial cluster version" : "updated cluster version", fields);
+  membership_.set_cluster_version(version);
+  environment_.metrics.set_cluster_version(minor);
+  base::log::info("enabled capabilities for version", {{"cluster-version", minor}});
+  if (storage_version_ != version && *parsed >= kStorageVersionSince) {
+    storage_version_ = version;
+    storage::put_row(backend_, storage::Bucket::kMeta, "storageVersion", version);
+    base::log::info("updated storage version", {{"new-storage-version", version}});
+    if (const std::string& target = membership_.downgrade_target(); !target.empty()) {
+      base::log::info("The server is ready to downgrade",
+                      {{"target-version", target}, {"server-version", std::string(cluster::kVersion)}});
+    }
+  }
+  return true;
+}
+
 void VersionMonitor::start() {
   wait();
   wait_for_downgrade();
@@ -57,58 +101,58 @@ void VersionMonitor::start() {
 
 void VersionMonitor::stop() {
   stopped_ = true;
-  node_.environment().loop.cancel(timer_);
-  node_.environment().loop.cancel(downgrade_timer_);
+  environment_.loop.cancel(timer_);
+  environment_.loop.cancel(downgrade_timer_);
   round_.reset();
 }
 
 void VersionMonitor::wait() {
-  timer_ = node_.environment().loop.after(node_.config().raft_write_timeout - kVersionCheckMargin, [this] {
+  timer_ = environment_.loop.after(config_.raft_write_timeout - kVersionCheckMargin, [this] {
     wait();
     check();
   });
 }
 
 void VersionMonitor::wait_for_downgrade() {
-  if (node_.config().downgrade_check_time <= base::Duration(0)) return;
-  downgrade_timer_ = node_.environment().loop.after(node_.config().downgrade_check_time, [this] {
+  if (config_.downgrade_check_time <= base::Duration(0)) return;
+  downgrade_timer_ = environment_.loop.after(config_.downgrade_check_time, [this] {
     wait_for_downgrade();
-    if (!node_.membership().downgrade_target().empty()) check();
+    if (!membership_.downgrade_target().empty()) check();
   });
 }
 
 void VersionMonitor::check() {
-  if (stopped_ || proposing_ || round_ != nullptr || !node_.is_leader()) return;
+  if (stopped_ || proposing_ || round_ != nullptr || !consensus_.is_leader()) return;
   round_ = std::make_shared<Round>();
   const datadir::MinorVersion own = *datadir::parse_minor_version(cluster::kVersion);
-  cluster::MemberClient* client = node_.environment().members;
-  for (const auto& [id, member] : node_.membership().members()) {
-    round_->servers[id] = id == node_.id() ? std::optional(own) : std::nullopt;
-    if (id != node_.id() && client != nullptr) ++round_->missing;
+  cluster::MemberClient* client = environment_.members;
+  for (const auto& [id, member] : membership_.members()) {
+    round_->servers[id] = id == membership_.self() ? std::optional(own) : std::nullopt;
+    if (id != membership_.self() && client != nullptr) ++round_->missing;
   }
   if (round_->missing == 0) return finish(*std::exchange(round_, nullptr));
-  for (const auto& [id, member] : node_.membership().members()) {
-    if (id == node_.id()) continue;
+  for (const auto& [id, member] : membership_.members()) {
+    if (id == membership_.self()) continue;
     peer::Question question;
     question.target = "/version";
     const std::weak_ptr<Round> round = round_;
-    client->ask(member, std::move(question), node_.request_timeout(), [this, round, id](Result<peer::Answer> answer) {
-      const std::shared_ptr<Round> still = round.lock();
-      if (still == nullptr) return;
-      Result<datadir::PeerVersions> told =
+    client->ask(member, std::move(question), consensus_.request_timeout(), [this, round, id](Result<peer::Answer> answer) {
+      const std::shared_ptr<Round> running = round.lock();
+      if (running == nullptr) return;
+      Result<datadir::PeerVersions> versions =
           answer.ok() ? datadir::parse_version_answer(*answer) : Result<datadir::PeerVersions>(answer.status());
-      if (told.ok()) {
-        still->servers[id] = datadir::parse_minor_version(told->server);
+      if (versions.ok()) {
+        running->servers[id] = datadir::parse_minor_version(versions->server);
       } else {
-        base::log::warn("failed to get version", {{"remote-member-id", base::hex(id.value())}, {"error", told.status()}});
+        base::log::warn("failed to get version", {{"remote-member-id", base::hex(id.value())}, {"error", versions.status()}});
       }
-      if (--still->missing == 0) finish(*std::exchange(round_, nullptr));
+      if (--running->missing == 0) finish(*std::exchange(round_, nullptr));
     });
   }
 }
 
 void VersionMonitor::finish(const Round& round) {
-  if (!node_.is_leader()) return;
+  if (!consensus_.is_leader()) return;
   const datadir::MinorVersion own = *datadir::parse_minor_version(cluster::kVersion);
   for (const auto& [id, version] : round.servers) {
     if (!version || !(own < *version)) continue;
@@ -116,16 +160,16 @@ void VersionMonitor::finish(const Round& round) {
                                                              {"remote-member-id", base::hex(id.value())},
                                                              {"remote-member-version", version->text()}});
   }
-  const std::optional<datadir::MinorVersion> target = datadir::parse_minor_version(node_.membership().downgrade_target());
+  const std::optional<datadir::MinorVersion> target = datadir::parse_minor_version(membership_.downgrade_target());
   const std::optional<datadir::MinorVersion> next =
-      decide_cluster_version(datadir::parse_minor_version(node_.cluster_version()), round.servers, target);
+      decide_cluster_version(datadir::parse_minor_version(membership_.cluster_version()), round.servers, target);
   if (next) return propose(*next);
-  const bool may_end = node_.config().downgrade_check_time > base::Duration(0);
+  const bool may_end = config_.downgrade_check_time > base::Duration(0);
   if (target && may_end && runs_everywhere(*target, round.servers)) end_downgrade(*target);
 }
 
 void VersionMonitor::propose(datadir::MinorVersion version) {
-  const std::string& current = node_.cluster_version();
+  const std::string& current = membership_.cluster_version();
   if (current.empty()) {
     base::log::info("setting up initial cluster version using v3 API", {{"cluster-version", minor_text(version)}});
   } else {
@@ -135,7 +179,7 @@ void VersionMonitor::propose(datadir::MinorVersion version) {
   proposing_ = true;
   membershippb::ClusterVersionSetRequest request;
   request.set_ver(version.text());
-  node_.propose_message(wire::Op::kClusterVersionSet, request, [this, version](const Status& done) {
+  consensus_.propose_message(wire::Op::kClusterVersionSet, request, [this, version](const Status& done) {
     proposing_ = false;
     if (done.ok()) return base::log::info("cluster version is updated", {{"cluster-version", minor_text(version)}});
     base::log::warn("failed to update cluster version", {{"error", done}});
@@ -145,11 +189,11 @@ void VersionMonitor::propose(datadir::MinorVersion version) {
 // --- downgrades -------------------------------------------------------------------------------------------------------------
 
 void VersionMonitor::when_current(Answered done, std::function<void(datadir::MinorVersion)> next) {
-  // Before there is a version nobody may lead either, and waiting for it would only end in a timeout.
-  if (node_.cluster_version().empty()) return done(errors::no_cluster_version());
-  node_.linearizable_barrier([this, done = std::move(done), next = std::move(next)](const Status& read) {
+  // Without a cluster version there may be no leader either, so the barrier would only time out.
+  if (membership_.cluster_version().empty()) return done(errors::no_cluster_version());
+  consensus_.linearizable_barrier([this, done = std::move(done), next = std::move(next)](const Status& read) {
     if (!read.ok()) return done(read);
-    const std::optional<datadir::MinorVersion> current = datadir::parse_minor_version(node_.cluster_version());
+    const std::optional<datadir::MinorVersion> current = datadir::parse_minor_version(membership_.cluster_version());
     current ? next(*current) : done(errors::no_cluster_version());
   });
 }
@@ -160,7 +204,7 @@ void VersionMonitor::validate_downgrade(std::string_view target, Answered done) 
   if (!wanted) return done(errors::wrong_downgrade_format());
   when_current(done, [this, wanted = *wanted, done](datadir::MinorVersion current) {
     if (wanted.major != current.major || wanted.minor != current.minor - 1) return done(errors::invalid_downgrade_target());
-    if (!node_.membership().downgrade_target().empty()) return done(errors::downgrade_in_process());
+    if (!membership_.downgrade_target().empty()) return done(errors::downgrade_in_process());
     done(minor_text(current));
   });
 }
@@ -168,15 +212,15 @@ void VersionMonitor::validate_downgrade(std::string_view target, Answered done) 
 void VersionMonitor::enable_downgrade(std::string_view target, Answered done) {
   validate_downgrade(target, [this, done = std::move(done)](const Result<std::string>& valid) {
     if (!valid.ok()) return done(valid.status());
-    // What was asked for is one below the cluster's version: that is what was just checked.
-    const datadir::MinorVersion current = *datadir::parse_minor_version(node_.cluster_version());
+    // The target was just validated to be one minor version below the cluster's.
+    const datadir::MinorVersion current = *datadir::parse_minor_version(membership_.cluster_version());
     set_downgrade(datadir::MinorVersion{current.major, current.minor - 1}.text(), done);
   });
 }
 
 void VersionMonitor::cancel_downgrade(Answered done) {
   when_current(done, [this, done](datadir::MinorVersion) {
-    if (node_.membership().downgrade_target().empty()) return done(errors::no_downgrade());
+    if (membership_.downgrade_target().empty()) return done(errors::no_downgrade());
     set_downgrade("", done);
   });
 }
@@ -185,9 +229,9 @@ void VersionMonitor::set_downgrade(const std::string& target, Answered done) {
   membershippb::DowngradeInfoSetRequest request;
   request.set_enabled(!target.empty());
   request.set_ver(target);
-  node_.propose_message(wire::Op::kDowngradeInfoSet, request, [this, done = std::move(done)](const Status& set) {
+  consensus_.propose_message(wire::Op::kDowngradeInfoSet, request, [this, done = std::move(done)](const Status& set) {
     if (!set.ok()) return done(set);
-    done(minor_text(*datadir::parse_minor_version(node_.cluster_version())));
+    done(minor_text(*datadir::parse_minor_version(membership_.cluster_version())));
   });
 }
 

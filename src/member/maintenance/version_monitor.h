@@ -14,11 +14,13 @@
 #include "base/ids.h"
 #include "base/loop.h"
 #include "base/status.h"
+#include "cluster/config.h"
+#include "cluster/membership.h"
 #include "datadir/bootstrap.h"
+#include "member/consensus.h"
+#include "member/environment.h"
 
 namespace member {
-
-class Node;
 
 inline constexpr base::Duration kVersionCheckMargin = std::chrono::seconds(1);  // sooner than members' writes time out
 
@@ -34,7 +36,17 @@ bool runs_everywhere(datadir::MinorVersion version,
 
 class VersionMonitor {
  public:
-  explicit VersionMonitor(Node& node) : node_(node) {}
+  // All arguments outlive this.
+  VersionMonitor(const cluster::Config& config, const Environment& environment, storage::Backend& backend,
+                 cluster::Membership& membership, Consensus& consensus)
+      : config_(config), environment_(environment), backend_(backend), membership_(membership), consensus_(consensus) {}
+
+  // Reads the storage version, at a start and after a snapshot. REQUIRES: the membership is recovered.
+  base::Status recover();
+  const std::string& storage_version() const { return storage_version_; }  // empty: none is recorded
+  // Applies a cluster version from the log. False: it is malformed and was ignored. One above our own stops the process.
+  bool adopt(const std::string& version);
+
   void start();
   void stop();
   // A round now, if we lead and none is under way.
@@ -59,7 +71,12 @@ class VersionMonitor {
   // Runs `next` with the cluster's version once this member knows all that was acknowledged; else `done` hears why not.
   void when_current(Answered done, std::function<void(datadir::MinorVersion current)> next);
 
-  Node& node_;
+  const cluster::Config& config_;
+  const Environment& environment_;
+  storage::Backend& backend_;
+  cluster::Membership& membership_;
+  Consensus& consensus_;
+  std::string storage_version_;
   base::TimerId timer_ = base::kNoTimer, downgrade_timer_ = base::kNoTimer;
   std::shared_ptr<Round> round_;
   bool proposing_ = false;

@@ -1,10 +1,14 @@
 #include "member/observe/health.h"
 
+#include <utility>
+
 #include "base/log.h"
+#include "rpc/server.h"
 
 namespace member {
 
 void Health::start_serving() {
+  if (!failure_.ok()) return;
   base::log::info("grpc service status changed", {{"service", ""}, {"status", "SERVING"}});
   set(true);
 }
@@ -12,6 +16,22 @@ void Health::start_serving() {
 void Health::stop_serving(std::string_view reason) {
   base::log::warn("grpc service status changed", {{"service", ""}, {"status", "NOT_SERVING"}, {"reason", reason}});
   set(false);
+}
+
+void Health::fail(base::Status error) {
+  failure_ = std::move(error);
+  stop_serving(failure_.text());
+  for (const std::weak_ptr<rpc::ServerStream>& weak : std::exchange(streams_, {})) {
+    if (const std::shared_ptr<rpc::ServerStream> stream = weak.lock()) stream->end(failure_);
+  }
+}
+
+void Health::end_on_failure(const std::shared_ptr<rpc::ServerStream>& stream) {
+  if (streams_.size() >= sweep_at_) {
+    std::erase_if(streams_, [](const std::weak_ptr<rpc::ServerStream>& weak) { return weak.expired(); });
+    sweep_at_ = 2 * streams_.size() + 1;
+  }
+  streams_.push_back(stream);
 }
 
 void Health::set(bool serving) {

@@ -1,20 +1,35 @@
-// What grpc.health.v1 says of this server: one service, the empty name, SERVING but while a defragmentation is under way with
-// the feature gate StopGRPCServiceOnDefrag. Owner: core loop. Source: etcd v3rpc/health.go, grpc-go health.
+// Whether this member serves clients, as grpc.health.v1 reports it for the one service with the empty name. It pauses during a
+// defragmentation with the feature gate StopGRPCServiceOnDefrag, and ends for good when the member's data cannot be trusted.
+// Owner: core loop. Source: etcd v3rpc/health.go, grpc-go health.
 #pragma once
 
 #include <cstdint>
 #include <functional>
 #include <map>
+#include <memory>
 #include <string_view>
+#include <vector>
+
+#include "base/status.h"
+
+namespace rpc {
+class ServerStream;
+}
 
 namespace member {
 
 class Health {
  public:
   bool serving() const { return serving_; }
-  // Logs the change as etcd does, and tells who listens if it is one. `reason`: why not serving.
+  // Both log as etcd does, and notify the subscribers of a change. After fail(), start_serving() does nothing.
   void start_serving();
   void stop_serving(std::string_view reason);
+
+  // Stops serving for good, and ends the registered streams with `error`.
+  void fail(base::Status error);
+  // The error that clients get; ok before fail().
+  const base::Status& failure() const { return failure_; }
+  void end_on_failure(const std::shared_ptr<rpc::ServerStream>& stream);
 
   // `changed` runs on each change until unsubscribe(). It must not subscribe or unsubscribe.
   uint64_t subscribe(std::function<void()> changed);
@@ -24,8 +39,11 @@ class Health {
   void set(bool serving);
 
   bool serving_ = true;
+  base::Status failure_;
   uint64_t last_id_ = 0;
   std::map<uint64_t, std::function<void()>> listeners_;
+  std::vector<std::weak_ptr<rpc::ServerStream>> streams_;
+  size_t sweep_at_ = 0;  // the size of streams_ at which the ended ones are dropped
 };
 
 }  // namespace member

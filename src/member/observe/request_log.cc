@@ -30,7 +30,7 @@ bool read(std::string_view bytes, Message* out) {
   return out->ParseFromCodedStream(&input) && input.ConsumedEntireMessage();
 }
 
-// Answers inside etcd have a header that says the revision and nothing else, until they leave.
+// Inside etcd, a response's header holds only the revision until the response is sent.
 size_t with_revision_size(int64_t revision, size_t fields_bytes) {
   std::string header;
   wire::append_range_head({0, 0, revision, 0}, header);
@@ -43,7 +43,7 @@ size_t with_header_size(const Node& node, int64_t revision, size_t fields_bytes)
   return header.size() + fields_bytes;
 }
 
-// What etcd's own function for the entry gives back, as `size:N`; empty where it gives nothing.
+// The size of the response that etcd's applier returns, as `size:N`; empty where it returns none.
 std::string applied_size(const Node& node, const AppliedEntry& entry) {
   using wire::Op;
   const Outcome& outcome = entry.outcome;
@@ -112,7 +112,7 @@ void log_trace(Node& node, const char* operation, const std::string& detail, Dur
   }
   const int64_t end = node.environment().loop.clock().unix_ns();
   const auto time = [](int64_t unix_ns) { return "\"" + base::log::timestamp(unix_ns) + "\""; };
-  // Like etcd's, the number only tells two lines apart.
+  // As in etcd, the id only serves to distinguish lines.
   static uint64_t last = 0;
   last = last * 6364136223846793005u + 1442695040888963407u + static_cast<uint64_t>(end);
   base::log::info("trace", {{"trace_id", static_cast<int64_t>(last >> 33)},

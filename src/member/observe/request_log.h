@@ -9,7 +9,7 @@
 
 #include "base/clock.h"
 #include "base/status.h"
-#include "member/waiters.h"
+#include "member/applier.h"
 #include "rpc/server.h"
 #include "wire/codec.h"
 
@@ -22,15 +22,7 @@ inline constexpr base::Duration kTraceFrom = std::chrono::milliseconds(100);
 // Whether a read that took so long leaves any line.
 bool is_slow(const Node& node, base::Duration took);
 
-// An entry was applied in `took`: `apply request took too long` if that is above --warning-apply-duration, and `failed to apply
-// request` if `failed`.
-struct AppliedEntry {
-  std::string_view bytes;  // the InternalRaftRequest
-  const wire::InternalRequest& request;
-  const Outcome& outcome;
-  base::Duration took;
-  bool failed;
-};
+// Logs `apply request took too long` above --warning-apply-duration, and `failed to apply request` if the entry failed.
 void log_applied(Node& node, const AppliedEntry& entry);
 
 // A Put or Txn that this member proposed `took` ago, more than kTraceFrom, is answered now.

@@ -289,7 +289,7 @@ std::string entry_text(std::string_view entry) {
            "-second id:" + lease_id_text(request.lease_grant().id()) + ">";
   }
   if (request.has_lease_revoke()) return out + "lease_revoke:<id:" + lease_id_text(request.lease_revoke().id()) + ">";
-  // The letters of its token are nobody's business.
+  // The token must not appear in the log.
   if (request.has_authenticate()) return out + "authenticate:<name:" + request.authenticate().name() + ">";
   if (request.has_auth_user_add()) return out + "auth_user_add:<name:" + request.auth_user_add().name() + ">";
   if (request.has_auth_user_change_password()) {

@@ -6,7 +6,7 @@
 
 using base::NodeId;
 
-TEST_CASE("alarms: raised once, listed by type, cleared, kept in rows") {
+TEST_CASE("alarms: raised once, listed by type, cleared and persisted") {
   storage::MemoryEngine engine;
   storage::Backend backend(engine);
   member::Alarms alarms(backend);

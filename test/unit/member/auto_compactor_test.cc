@@ -15,7 +15,7 @@ using namespace std::chrono_literals;
 
 constexpr Instant kStart{1000s};
 
-// A member with one new revision a second whose plan is asked as the shell asks it. A compaction takes no time.
+// A member with one new revision a second that drives its plan as AutoCompactor does. A compaction takes no time.
 struct Run {
   CompactionPlan plan;
   Instant now = kStart;
@@ -29,7 +29,7 @@ struct Run {
 
   void until(Duration end) {
     for (;;) {
-      const Instant next = now + plan.look_interval();
+      const Instant next = now + plan.check_interval();
       if (next > kStart + end) return;
       plan.begin_wait(revision());
       now = next;
@@ -43,7 +43,7 @@ struct Run {
 
 }  // namespace
 
-TEST_CASE("auto compaction: by time, when and where") {
+TEST_CASE("auto compaction: the times and revisions of periodic mode") {
   struct Row {
     std::string rule;
     Duration period;
@@ -64,18 +64,18 @@ TEST_CASE("auto compaction: by time, when and where") {
   for (const Row& row : rows) {
     CAPTURE(row.rule);
     Run run(CompactionMode::kPeriodic, row.period.count());
-    CHECK(run.plan.look_interval() == row.look);
+    CHECK(run.plan.check_interval() == row.look);
     run.until(row.end);
     CHECK(run.compactions == row.compactions);
   }
 }
 
-TEST_CASE("auto compaction: by time, without new revisions nothing is compacted again") {
+TEST_CASE("auto compaction: periodic mode does not compact the same revision twice") {
   CompactionPlan plan(CompactionMode::kPeriodic, Duration(10s).count(), kStart);
   int compactions = 0;
   for (Instant now = kStart; now < kStart + 100s;) {
     plan.begin_wait(7);
-    now += plan.look_interval();
+    now += plan.check_interval();
     if (const auto at = plan.due(now, 7, true)) {
       CHECK(*at == 7);
       plan.compacted(now, *at);
@@ -85,7 +85,7 @@ TEST_CASE("auto compaction: by time, without new revisions nothing is compacted 
   CHECK(compactions == 1);
 }
 
-TEST_CASE("auto compaction: by time, a failure is tried again at the next look, with the revision of then") {
+TEST_CASE("auto compaction: periodic mode retries a failure at the next check, with a newer revision") {
   Run run(CompactionMode::kPeriodic, Duration(10s).count());
   run.failing = true;
   run.until(12s);
@@ -95,7 +95,7 @@ TEST_CASE("auto compaction: by time, a failure is tried again at the next look, 
   CHECK(run.compactions == "10@1 11@1 12@2 13@3 23@13");
 }
 
-TEST_CASE("auto compaction: a follower remembers revisions and does not compact; made leader it goes on at once") {
+TEST_CASE("auto compaction: a follower only samples revisions, and compacts as soon as it leads") {
   Run run(CompactionMode::kPeriodic, Duration(10s).count());
   run.leading = false;
   run.until(25s);
@@ -113,9 +113,9 @@ TEST_CASE("auto compaction: a follower remembers revisions and does not compact;
   CHECK(by_revision.compactions == "600@501");
 }
 
-TEST_CASE("auto compaction: by revision, every five minutes, so many below the current one") {
+TEST_CASE("auto compaction: revision mode compacts every five minutes and keeps the retention") {
   Run run(CompactionMode::kRevision, 400);
-  CHECK(run.plan.look_interval() == 5min);
+  CHECK(run.plan.check_interval() == 5min);
   run.until(16min);
   CHECK(run.compactions == "600@201 900@501");  // At 300 there were only 301 revisions.
 
@@ -126,4 +126,15 @@ TEST_CASE("auto compaction: by revision, every five minutes, so many below the c
   plan.compacted(kStart, 1);
   CHECK_FALSE(plan.due(kStart, 11, true));
   CHECK(plan.due(kStart, 12, true) == 2);
+}
+
+TEST_CASE("auto compaction: an urgent compaction never takes a revision that is within the retention") {
+  Run periodic(CompactionMode::kPeriodic, Duration(10h + 1min).count());
+  periodic.until(10h);
+  CHECK(periodic.plan.expired_revision(periodic.revision()) == 0);
+  periodic.until(10h + 30min);
+  const int64_t age_s = periodic.revision() - periodic.plan.expired_revision(periodic.revision());
+  CHECK(age_s >= 10 * 3600 + 60);
+  CHECK(age_s <= 10 * 3600 + 15 * 60);
+  CHECK(Run(CompactionMode::kRevision, 100).plan.expired_revision(130) == 30);
 }

@@ -25,7 +25,7 @@ PeerHash silent(uint64_t id, Status why = Status(Code::kUnavailable, "connection
 
 }  // namespace
 
-TEST_CASE("corruption: a start is refused for another hash at the same compaction only") {
+TEST_CASE("corruption: a start is refused only for a different hash at the same compact revision") {
   struct Row {
     const char* rule;
     std::vector<PeerHash> peers;
@@ -49,7 +49,7 @@ TEST_CASE("corruption: a start is refused for another hash at the same compactio
   }
 }
 
-TEST_CASE("corruption: whom the periodic check blames") {
+TEST_CASE("corruption: which member the periodic check blames") {
   struct Row {
     const char* rule;
     HashAnswer own, later;
@@ -82,7 +82,7 @@ TEST_CASE("corruption: whom the periodic check blames") {
   }
 }
 
-TEST_CASE("corruption: whom the hashes of compactions blame") {
+TEST_CASE("corruption: which members the compaction hash check blames") {
   struct Row {
     const char* rule;
     std::vector<PeerHash> peers;
@@ -119,7 +119,7 @@ TEST_CASE("corruption: whom the hashes of compactions blame") {
   }
 }
 
-TEST_CASE("corruption: answers of other members") {
+TEST_CASE("corruption: parsing the responses of other members") {
   const auto parse = [](int status, std::string body) {
     peer::Answer answer;
     answer.status = status;

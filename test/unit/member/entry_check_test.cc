@@ -26,7 +26,7 @@ std::string entry_of(wire::Op op, const std::string& body) {
 
 }  // namespace
 
-TEST_CASE("entries: which every member can apply") {
+TEST_CASE("entries: which entries every member can apply") {
   using raft::EntryType;
   struct Row {
     const char* rule;
@@ -67,7 +67,7 @@ TEST_CASE("entries: which every member can apply") {
   }
 }
 
-TEST_CASE("entries: what a request of version 2 says") {
+TEST_CASE("entries: decoding a v2 request") {
   const auto version = member::read_old_request(old_request("PUT", "/0/version"));
   REQUIRE(version);
   CHECK_FALSE(version->member());
@@ -75,4 +75,17 @@ TEST_CASE("entries: what a request of version 2 says") {
   CHECK(version->text() == R"(RequestV2{ID:7 Method:"PUT" Path:"/0/version"})");
   CHECK(member::read_old_request(old_request("PUT", "/0/members/2a/attributes"))->member() == base::NodeId(0x2a));
   CHECK_FALSE(member::read_old_request("\x10\x07"));  // a method that is a number
+}
+
+TEST_CASE("entries: a forwarded proposal is rewritten in the canonical encoding") {
+  const auto entry_with = [](std::string_view body) {
+    return raft::make_entry(wire::encode_internal_request({7, "user", 3}, wire::Op::kDeleteRange, body));
+  };
+  raft::Entry entry = entry_with(std::string("\x0a\x01k\x12\x00", 5));
+  REQUIRE(member::canonicalize(entry, wire::UnknownFields::kKeep));
+  CHECK(entry.payload() == entry_with("\x0a\x01k").payload());
+  raft::Entry overflowing = entry_with("\x0a\x01k\x78" + std::string(9, '\xff') + "\x7f");  // Go cannot decode it.
+  CHECK_FALSE(member::canonicalize(overflowing, wire::UnknownFields::kKeep));
+  raft::Entry empty = raft::make_entry("");
+  CHECK(member::canonicalize(empty, wire::UnknownFields::kKeep));
 }

@@ -2,6 +2,6 @@
 
 #include <doctest/doctest.h>
 
-TEST_CASE("errors: who does not know the text of a busy member learns from the code that it may try again") {
+TEST_CASE("errors: the status code of an overloaded member tells clients that they may retry") {
   CHECK(member::errors::too_many_requests().code() == base::Code::kResourceExhausted);
 }

@@ -48,7 +48,7 @@ TEST_CASE("request text: a message is one line of protobuf's text form") {
   CHECK(member::message_text(unknown) == "99:5 100:\"hi\" 101:0x10 102:{1:1}");
 }
 
-TEST_CASE("request text: what cannot be seen is escaped, in the way of either form") {
+TEST_CASE("request text: unprintable bytes are escaped as each format does") {
   struct Row {
     const char* rule;
     std::string key;
@@ -109,7 +109,7 @@ TEST_CASE("request text: a transaction shows no value, however deep") {
         "request_delete_range:{key:\"d\"}>");
 }
 
-TEST_CASE("request text: nesting as deep as etcd lets through is shown") {
+TEST_CASE("request text: the deepest nesting that etcd accepts is shown") {
   TxnRequest txn;
   TxnRequest* at = &txn;
   for (int i = 0; i < 128; ++i) at = at->add_success()->mutable_request_txn();
@@ -117,7 +117,7 @@ TEST_CASE("request text: nesting as deep as etcd lets through is shown") {
   CHECK(member::txn_text(txn.SerializeAsString()).find("key:\"deep\" value_size:1") != std::string::npos);
 }
 
-TEST_CASE("request text: entries, and never a password") {
+TEST_CASE("request text: log entries are shown without passwords") {
   InternalRaftRequest entry = request_with_id(7);
   *entry.mutable_put() = put_of("a", "12345");
   CHECK(member::entry_text(entry.SerializeAsString()) == "header:<ID:7> put:<key:\"a\" value_size:5 >");
@@ -157,7 +157,7 @@ TEST_CASE("request text: entries, and never a password") {
   CHECK(member::entry_text("\x07") == "");
 }
 
-TEST_CASE("request text: errors by their name inside") {
+TEST_CASE("request text: errors have etcd's internal texts") {
   const auto inside = [](const char* text) { return std::string(member::internal_error_text(Status(Code::kUnknown, text))); };
   CHECK(inside("etcdserver: requested lease not found") == "lease not found");
   CHECK(inside("etcdserver: mvcc: required revision has been compacted") == "mvcc: required revision has been compacted");

@@ -5,7 +5,7 @@
 using base::NodeId;
 using datadir::MinorVersion;
 
-TEST_CASE("versions: the leader proposes the lowest, and only up") {
+TEST_CASE("versions: the leader proposes the lowest member version and never lowers the cluster's") {
   using Servers = std::map<NodeId, std::optional<MinorVersion>>;
   const MinorVersion v36{3, 6}, v37{3, 7}, v30{3, 0}, v40{4, 0};
   struct Row {
@@ -33,7 +33,7 @@ TEST_CASE("versions: a downgrade is done when all members run the target") {
   CHECK_FALSE(member::runs_everywhere(v36, {{NodeId(1), v36}, {NodeId(2), std::nullopt}}));
 }
 
-TEST_CASE("versions: a cluster that goes down does so by one version, and is not raised again") {
+TEST_CASE("versions: a downgrade lowers the version by one, and it is not raised again meanwhile") {
   using Servers = std::map<NodeId, std::optional<MinorVersion>>;
   const MinorVersion v35{3, 5}, v36{3, 6}, v37{3, 7};
   struct Row {

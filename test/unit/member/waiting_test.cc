@@ -46,7 +46,7 @@ class LoggingReader final : public member::Reader {
 
 }  // namespace
 
-TEST_CASE("waiters: each hears once: its outcome, its deadline or the end") {
+TEST_CASE("waiters: each completes once, by its outcome, its deadline or shutdown") {
   Log log;
   member::Waiters waiters;
   for (uint64_t id = 1; id <= 4; ++id) {
@@ -63,7 +63,7 @@ TEST_CASE("waiters: each hears once: its outcome, its deadline or the end") {
   CHECK(waiters.size() == 0);
 }
 
-TEST_CASE("reads: one round for all that wait; those who come later wait for the next") {
+TEST_CASE("reads: waiting reads share one round, and later reads wait for the next") {
   Log log;
   member::RequestIds ids(1000);
   member::ReadQueue reads(ids);
@@ -90,7 +90,7 @@ TEST_CASE("reads: one round for all that wait; those who come later wait for the
   CHECK(reads.slow() == 0);
 }
 
-TEST_CASE("reads: answers to rounds of before are ignored and counted") {
+TEST_CASE("reads: responses to earlier rounds are ignored and counted") {
   Log log;
   member::RequestIds ids(1000);
   member::ReadQueue reads(ids);
@@ -109,7 +109,7 @@ TEST_CASE("reads: answers to rounds of before are ignored and counted") {
   CHECK(log.lines.back() == "b:");
 }
 
-TEST_CASE("reads: a round is asked for again at once when its leader can answer") {
+TEST_CASE("reads: a round is retried at once when the leader becomes able to answer") {
   Log log;
   member::RequestIds ids(1000);
   member::ReadQueue reads(ids);
@@ -126,7 +126,7 @@ TEST_CASE("reads: a round is asked for again at once when its leader can answer"
   CHECK(reads.slow() == 1);
 }
 
-TEST_CASE("reads: time and the end fail who waits, in a round or for one") {
+TEST_CASE("reads: deadlines and shutdown fail reads, both in a round and queued") {
   Log log;
   member::RequestIds ids(1000);
   member::ReadQueue reads(ids);
@@ -139,7 +139,7 @@ TEST_CASE("reads: time and the end fail who waits, in a round or for one") {
   CHECK(log.lines == std::vector<std::string>{"a:late", "b:late", "c:end"});
 }
 
-TEST_CASE("request ids: one after the other, and far from those of any other start") {
+TEST_CASE("request ids: consecutive, and far from those of any other process") {
   std::vector<uint64_t> firsts;
   for (uint64_t seed = 0; seed < 1000; ++seed) {
     member::RequestIds ids(seed);
@@ -184,7 +184,7 @@ class HandLoop final : public base::Loop, public base::Clock {
 
 }  // namespace
 
-TEST_CASE("stand still: a wait that lasts is noticed once, work between waits is not") {
+TEST_CASE("stall detector: a long wait is reported once, and work between waits does not count") {
   HandLoop loop;
   int noticed = 0;
   const auto watch = member::StallDetector::watch(loop, [&noticed] { ++noticed; });

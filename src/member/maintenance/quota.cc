@@ -1,0 +1,131 @@
+#include "member/maintenance/quota.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "base/bytes.h"
+#include "base/log.h"
+#include "cluster/member_client.h"
+#include "member/errors.h"
+#include "mvcc/request.h"
+#include "rpc.pb.h"
+
+namespace member {
+namespace {
+
+using base::NodeId;
+using base::Status;
+using etcdserverpb::AlarmRequest;
+
+constexpr base::Duration kClearRetry = std::chrono::seconds(1);
+
+AlarmRequest no_space_request(NodeId member, AlarmRequest::AlarmAction action) {
+  AlarmRequest request;
+  request.set_memberid(member.value());
+  request.set_action(action);
+  request.set_alarm(etcdserverpb::NOSPACE);
+  return request;
+}
+
+}  // namespace
+
+Quota::Quota(const cluster::Config& config, const Environment& environment, const cluster::Membership& membership,
+             const Alarms& alarms, Consensus& consensus, std::function<uint64_t()> used_bytes)
+    : limit_bytes_(config.quota_backend_bytes == 0 ? cluster::kQuotaBytesDefault : config.quota_backend_bytes),
+      environment_(environment),
+      membership_(membership),
+      alarms_(alarms),
+      consensus_(consensus),
+      used_bytes_(std::move(used_bytes)) {}
+
+bool Quota::has_room_for(uint64_t bytes) const {
+  return limit_bytes_ < 0 || used_bytes_() + bytes < static_cast<uint64_t>(limit_bytes_);
+}
+
+// --- raising the alarm ---
+
+void Quota::refuse(uint64_t cost, std::unique_ptr<Waiter> waiter) {
+  if (alarms_.any(AlarmType::kNoSpace) || refused_.size() >= kRefusalsWaitingMax) {
+    return waiter->done({errors::no_space(), 0, {}});
+  }
+  refused_.push_back(std::move(waiter));
+  refused_cost_ = std::max(refused_cost_, cost);
+  raise_alarm();
+}
+
+// Writes that other members proposed count against this member's quota too.
+void Quota::on_applied(wire::Op op, std::string_view body) {
+  if (!has_room_for(0) && !alarms_.any(AlarmType::kNoSpace) && mvcc::request_cost(op, body) > 0) raise_alarm();
+}
+
+// If the proposal is lost, the next write raises the alarm again.
+void Quota::raise_alarm() {
+  if (std::exchange(raising_, true)) return;
+  may_clear_own_ = true;
+  base::log::warn("message exceeded backend quota; raising alarm",
+                  {{"quota-size-bytes", limit_bytes_}, {"backend-size-in-use-bytes", used_bytes_()}});
+  const AlarmRequest request = no_space_request(membership_.self(), AlarmRequest::ACTIVATE);
+  consensus_.propose_message(wire::Op::kAlarm, request, [this](const Status&) {
+    raising_ = false;
+    for (const std::unique_ptr<Waiter>& waiter : std::exchange(refused_, {})) waiter->done({errors::no_space(), 0, {}});
+  });
+}
+
+// --- clearing the alarm ---
+
+void Quota::on_space_freed() { may_clear_own_ = may_clear_own_ || alarms_.any(AlarmType::kNoSpace); }
+
+// A tenth of the quota must be free, or the next writes would bring the alarm back; more if the refused write was larger.
+bool Quota::has_recovered() const {
+  const auto limit = static_cast<uint64_t>(std::max<int64_t>(limit_bytes_, 0));
+  return has_room_for(std::clamp(refused_cost_, limit / 10, limit / 2));
+}
+
+void Quota::tick(base::Instant now) {
+  const bool raised = alarms_.any(AlarmType::kNoSpace);
+  if (!raised && !raising_) {
+    may_clear_own_ = false;
+    refused_cost_ = 0;
+  }
+  if (!raised || !has_recovered()) {
+    may_clear_own_ = may_clear_own_ || raised;  // The store is full, so whatever frees space ends the alarm's cause.
+    recovered_since_ = base::Instant::max();
+    return;
+  }
+  recovered_since_ = std::min(recovered_since_, now);
+  if (attempts_running_ > 0 || now < next_attempt_) return;
+  next_attempt_ = now + kClearRetry;
+  for (const Alarm& alarm : alarms_.list(AlarmType::kNoSpace)) try_to_clear(alarm.member, now - recovered_since_);
+}
+
+void Quota::try_to_clear(NodeId member, base::Duration recovered_for) {
+  const bool is_own = member == membership_.self();
+  if (member == base::kNoNode || recovered_for < (is_own || consensus_.is_leader() ? kClearDelay : kFollowerClearDelay)) return;
+  if (membership_.is_removed(member)) return clear(member);
+  const cluster::Member* other = is_own ? nullptr : membership_.find(member);
+  if (other == nullptr) {
+    if (may_clear_own_) clear(member);
+    return;
+  }
+  // A member that responds decides for itself: its quota may be smaller, or its store larger.
+  if (environment_.members == nullptr) return;
+  peer::Question probe;
+  probe.target = "/version";
+  ++attempts_running_;
+  environment_.members->ask(*other, std::move(probe), kProbeTimeout, [this, member](const base::Result<peer::Answer>& answer) {
+    --attempts_running_;
+    if (!answer.ok() && has_recovered()) clear(member);
+  });
+}
+
+void Quota::clear(NodeId member) {
+  if (consensus_.leader() == base::kNoNode || !alarms_.all().contains({member, AlarmType::kNoSpace})) return;
+  base::log::info(
+      "enough space is free; clearing the NOSPACE alarm",
+      {{"from", base::hex(member.value())}, {"quota-size-bytes", limit_bytes_}, {"backend-size-in-use-bytes", used_bytes_()}});
+  ++attempts_running_;
+  consensus_.propose_message(wire::Op::kAlarm, no_space_request(member, AlarmRequest::DEACTIVATE),
+                             [this](const Status&) { --attempts_running_; });
+}
+
+}  // namespace member

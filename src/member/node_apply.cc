@@ -1,0 +1,88 @@
+// Node as the owner of its Applier: routes requests to the leases and the auth store, and answers the waiting client.
+#include "auth/errors.h"
+#include "base/log.h"
+#include "member/access/access.h"
+#include "member/leases.h"
+#include "member/maintenance/maintainer.h"
+#include "member/maintenance/quota.h"
+#include "member/maintenance/version_monitor.h"
+#include "member/metrics.h"
+#include "member/node.h"
+#include "member/observe/request_log.h"
+#include "member/replication/raft_driver.h"
+#include "member/replication/reconfiguration.h"
+
+namespace member {
+
+void Node::begin_entry(base::Index index, base::Term term) { commits_.set_applied(index, term); }
+
+base::Status Node::check_permissions(const wire::InternalRequest& request) const { return access_->check_entry(request); }
+
+Outcome Node::apply_lease_request(const wire::InternalRequest& request) {
+  if (request.op == wire::Op::kLeaseGrant) return leases_->grant(request.body);
+  if (request.op == wire::Op::kLeaseRevoke) return leases_->revoke(request.body);
+  return leases_->checkpoint(request.body);
+}
+
+Outcome Node::apply_auth_request(base::Index index, const wire::InternalRequest& request) {
+  return access_->apply(index, request);
+}
+
+void Node::apply_cluster_version(base::Index index, const std::string& version) {
+  const std::string before = cluster_version();
+  if (!versions_->adopt(version)) return;
+  leases_->on_cluster_version();
+  if (datadir::parse_minor_version(version) < datadir::parse_minor_version(before)) {
+    base::log::info("Cluster version downgrade detected, forcing snapshot",
+                    {{"prev-cluster-version", before}, {"new-cluster-version", version}});
+    driver_->force_snapshot(index);
+  }
+  report_if_ready();
+}
+
+void Node::add_state_to(AppliedChecksums& checksums) const {
+  checksums.add(leases_->lessor().size());
+  checksums.add(leases_->lessor().id_checksum());
+  checksums.add(access_->store().revision());
+  checksums.add(access_->enabled() ? 1 : 0);
+}
+
+// A new leader's first entry is empty; once it is applied, the leader may make decisions for the cluster. A configuration
+// change that Raft rejected leaves an empty entry too.
+void Node::on_empty_entry(base::Term term) {
+  if (is_leader() && term == this->term()) leases_->on_leading(term);
+  if (term == this->term() && !sent_to_old_leader_.empty()) {
+    // Whatever an earlier leader left in the log is applied by now. The rest is lost, unless another member still forwards it.
+    environment_.loop.after(std::chrono::milliseconds(config_.election_ms),
+                            [this, lost = std::exchange(sent_to_old_leader_, {})] { fail_lost(lost); });
+  }
+  reads_.ask_again();
+  versions_->check();
+}
+
+void Node::on_request_applied(AppliedEntry entry, std::unique_ptr<Waiter> waiter, base::Instant deadline) {
+  const wire::InternalRequest& request = entry.request;
+  if (entry.outcome.status.ok()) {
+    if (request.op == wire::Op::kCompaction) maintainer_->on_compaction();
+    quota_->on_applied(request.op, request.body);
+  }
+  if (entry.took > config_.warning_apply_duration || entry.failed) log_applied(*this, entry);
+  if (waiter == nullptr) return;
+  if (entry.failed && entry.outcome.status == auth::errors::old_revision()) {
+    // Another user's permissions changed in the meantime. Every member skipped the entry, so it is safe to propose it again.
+    if (const std::optional<auth::Identity> who = access_->renewed(request.header)) {
+      return propose(*who, request.op, request.body, std::move(waiter));
+    }
+  }
+  const base::Duration took = environment_.loop.clock().now() - (deadline - request_timeout());
+  metrics().record_request(op_name(request.op), true, took);
+  if (took > kTraceFrom) log_slow_write(*this, entry, took);
+  waiter->done(std::move(entry.outcome));
+}
+
+void Node::on_conf_change_applied(const raft::ConfChange& change, const base::Status& result) {
+  if (const std::unique_ptr<Waiter> waiter = conf_change_waiters_.take(change.id)) waiter->done({result, 0, {}});
+  if (result.ok() && change.type == raft::ConfChangeType::kRemoveNode && change.node_id == id()) on_removed(kRemovedStopDelay);
+}
+
+}  // namespace member
