@@ -1,0 +1,95 @@
+#!/usr/bin/env python3
+"""With default flags, a member whose data differs from the majority stops serving clients, and no other member does."""
+
+import json
+import subprocess
+import unittest
+
+import harness
+from harness import Cluster, wait_until
+
+DIVERGED = "this member's data differs from the majority"
+VERIFIED = "the stored data matches that of another member"
+
+
+def restart_with_other_value(member, key, value):
+    member.ctl("get", key)  # It has applied the put.
+    member.stop()
+    subprocess.run([harness.PROGRAMS / "alter_store_client", member.data_dir / "member" / "store", key, value], check=True,
+                   capture_output=True)
+    member.start()
+
+
+def errors_of(member):
+    return " ".join(member.status().get("errors", []))
+
+
+class Divergence(unittest.TestCase):
+    def check_only_one_is_out(self, cluster, altered, evidence):
+        line = altered.log.wait_for(DIVERGED, 30 * harness.PATIENCE)
+        self.assertTrue(line, altered.log.text())
+        self.assertEqual(json.loads(line)["evidence"], evidence)
+        self.assertIn(f"data diverged: this member differs from the majority (log index {json.loads(line)['index']})",
+                      errors_of(altered))
+        for path, body in (("range", '{"key": "a2V5", "serializable": true}'), ("put", '{"key": "a2V5"}')):
+            status, _, answer = altered.get("/v3/kv/" + path, "POST", body)
+            self.assertEqual(status, 503)
+            self.assertIn(DIVERGED, json.loads(answer)["message"])
+        self.assertEqual([altered.get(path)[0] for path in ("/readyz", "/health", "/kv/key", "/livez")], [503, 503, 503, 200])
+        self.assertIn(b"\netcd_server_data_diverged 1\n", altered.get("/metrics")[2])
+        for member in cluster.members:
+            if member is not altered:
+                cluster.put("after", "v", at=member)
+                self.assertEqual((member.get("/readyz")[0], errors_of(member)), (200, ""))
+
+    def test_a_restart_with_another_value_of_the_same_size(self):
+        with Cluster() as cluster:
+            cluster.put("key", "value")
+            cluster.put("newer", "value")
+            cluster.ctl("compact", "--physical", cluster.leader().status()["header"]["revision"])
+            altered = cluster.followers()[0]
+            restart_with_other_value(altered, "key", "VALUE")
+            watch = harness.http_connection(altered.client_url, harness.COMMAND_SECONDS_MAX)
+            self.addCleanup(watch.close)
+            watch.request("POST", "/v3/watch", '{"create_request": {"key": "a2V5"}}')
+            self.assertIn(DIVERGED, watch.getresponse().read().decode())  # The stream ends.
+            self.check_only_one_is_out(cluster, altered, "HashKV")
+
+    def test_a_difference_in_the_index_shows_at_the_next_entry(self):
+        with Cluster() as cluster:
+            cluster.put("key", "value")
+            altered = cluster.followers()[0]
+            restart_with_other_value(altered, "key", "a longer value")
+            self.check_only_one_is_out(cluster, altered, "checksum of applied entry")
+
+    def test_two_members_report_a_difference_and_keep_serving(self):
+        with Cluster(size=2) as cluster:
+            cluster.put("key", "value")
+            restart_with_other_value(cluster.members[0], "key", "a longer value")
+            for member in cluster.members:
+                wait_until("a dispute", lambda: "data disputed" in errors_of(member))
+                cluster.put("after", "v", at=member)
+
+    def test_restarts_snapshots_compactions_and_other_flags_accuse_no_member(self):
+        with Cluster("--snapshot-count=5", "--snapshot-catchup-entries=1") as cluster:
+            leader, late = cluster.leader(), cluster.followers()[0]
+            late.kill()
+            for i in range(12):
+                cluster.put(f"key{i % 3}", str(i), at=leader)
+            leader.ctl("lease", "grant", "600")
+            leader.ctl("user", "add", "reader", "--no-password")
+            leader.ctl("del", "key0")
+            leader.ctl("compact", leader.status()["header"]["revision"])
+            late.flags += ["--election-timeout=3000", "--max-learners=3"]  # The first raises its minimum lease TTL.
+            late.start()
+            self.assertTrue(late.log.wait_for(VERIFIED, 30 * harness.PATIENCE), late.log.text())
+            leader.ctl("lease", "grant", "1")
+            leader.restart()
+            self.assertTrue(leader.log.wait_for(VERIFIED, 30 * harness.PATIENCE), leader.log.text())
+            for member in cluster.members:
+                self.assertEqual(errors_of(member), "")
+                self.assertNotIn("data differs", member.log.text())
+
+
+if __name__ == "__main__":
+    harness.main(at_a_time=2)
