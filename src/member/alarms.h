@@ -1,5 +1,5 @@
-// Alarms of the cluster: which member raised what. Set and cleared by log entries only, so every member switches at one log
-// position. Rows: bucket `alarm`, key = marshalled AlarmMember, empty value. Owner: core loop. Source: etcd alarms package.
+// The cluster's alarms: which member raised which. Only log entries raise and clear them, so all members switch at the same
+// index. Rows: bucket `alarm`, key = marshalled AlarmMember, empty value. Owner: core loop. Source: etcd alarms package.
 #pragma once
 
 #include <set>
@@ -26,7 +26,7 @@ class Alarms {
   explicit Alarms(storage::Backend& backend) : backend_(backend) {}
   base::Status recover();
 
-  // Raising what is raised, or kNone, changes nothing. True if it is new.
+  // True if the alarm is new. Raising an active alarm, or kNone, has no effect.
   bool activate(Alarm alarm);
   // True if it was raised.
   bool deactivate(Alarm alarm);

@@ -1,5 +1,5 @@
-// A coroutine of the loop lets others do something and goes on when it is done: a worker on its thread, or the loop itself in
-// turns. A worker's closure owns what it touches: the coroutine may be gone when it runs.
+// Lets a coroutine wait for work on a worker thread, or for long work in turns of the loop. A worker's closure must own its
+// data, because the coroutine may be destroyed before the closure runs.
 #pragma once
 
 #include <asio.hpp>

@@ -1,5 +1,5 @@
-// The threads and the world a member runs in. Everything from outside comes in through here, so that the simulator runs the
-// same code in virtual time, on a disk that forgets.
+// The threads and I/O that a member uses. Everything external comes in through here, so that the simulator can run the same
+// code in virtual time, on a disk that loses unsynced writes.
 #pragma once
 
 #include <cstdint>
@@ -29,11 +29,11 @@ struct Environment {
   io::Disk& files;
   uint64_t seed;
   Metrics& metrics;
-  cluster::MemberClient* members = nullptr;     // asks other members; null: there are none to ask
-  peer::Transport* peers = nullptr;             // the way to other members; null: there are none
+  cluster::MemberClient* members = nullptr;     // requests to other members; null: there are none
+  peer::Transport* peers = nullptr;             // Raft messages to other members; null: there are none
   std::string secret;                           // random bytes of this process, for salts; empty: made from `seed`
   std::span<base::Worker* const> side_workers;  // passwords and signatures; empty: `helper` does it
-  const Traffic* traffic = nullptr;             // what clients ask for; null: nobody counts
+  const Traffic* traffic = nullptr;             // statistics of client requests; null: none are kept
 };
 
 }  // namespace member

@@ -1,5 +1,5 @@
-// The errors of etcd's catalogue that the glue itself gives, with the code and text that go on the wire (feature map 2.1, 2.2).
-// Clients recover the error from the text: byte-exact. Errors of the store come from mvcc/ already in this form.
+// The errors that a member returns, with etcd's codes and texts (feature map 2.1, 2.2). Clients identify an error by its text,
+// so the texts must match byte for byte. The store's errors are in mvcc/request.h.
 #pragma once
 
 #include "base/status.h"
@@ -21,15 +21,15 @@ inline Status timeout_leader_fail() {
 inline Status timeout_connection_lost() {
   return Status(Code::kUnavailable, "etcdserver: request timed out, possibly due to connection lost");
 }
-// Of a proposal that nobody was there to be given to.
+// A proposal timed out while there was no leader.
 inline Status deadline_exceeded() { return Status(Code::kDeadlineExceeded, "context deadline exceeded"); }
 inline Status timeout_waiting_applied() {
   return Status(Code::kUnavailable, "etcdserver: request timed out, waiting for the applied index took too long");
 }
-// Of a member that does not lead, to another member.
+// A follower's response to a lease request that another member forwarded.
 inline Status not_primary() { return Status(Code::kFailedPrecondition, "not a primary lessor"); }
 inline Status request_too_large() { return Status(Code::kInvalidArgument, "etcdserver: request is too large"); }
-// etcd's own table gives it this code, but from etcd it travels with Unknown, which says to no client that it may try again.
+// etcd defines this code but sends Unknown, which tells no client that it may retry.
 inline Status too_many_requests() { return Status(Code::kResourceExhausted, "etcdserver: too many requests"); }
 inline Status too_many_parts() {
   return Status(Code::kResourceExhausted, "too many parts: name a longer prefix, or a smaller --depth");
@@ -84,7 +84,7 @@ inline Status too_many_learners() {
   return Status(Code::kFailedPrecondition, "etcdserver: too many learner members in cluster");
 }
 inline Status unhealthy() { return Status(Code::kUnavailable, "etcdserver: unhealthy cluster"); }
-// Both travel with Unknown, as from etcd (R2.65, R2.66).
+// etcd sends both with code Unknown (R2.65, R2.66).
 inline Status not_enough_started_members() {
   return Status(Code::kUnknown, "etcdserver: re-configuration failed due to not enough started members");
 }

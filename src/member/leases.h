@@ -1,9 +1,9 @@
-// The member's leases at work: the lessor between the log, the clock and those who ask. On the primary it proposes the end of
-// leases that are over and what long ones have left; who must wait (for an entry, for a revoke, for a leader) waits here.
-// Owner: core loop. Source: feature map 3.8; wire-and-disk 5.6; etcd server/lease, etcdserver/v3_server.go.
+// A member's leases: connects the lessor to the log, the clock and client requests. On the leader it proposes revokes of
+// expired leases and checkpoints of long ones. Requests that need an entry, a revoke or a leader wait here. Owner: core loop.
+// Source: feature map 3.8; wire-and-disk 5.6; etcd server/lease, etcdserver/v3_server.go.
 //
-// Invariants: a lease ends by an entry of the log, never before its time; at most kRevokesInFlightMax of those entries are
-// under way, so a million leases that end together neither crowd out other proposals nor wait longer than the log needs.
+// Invariants: a lease ends only by a log entry, and never early. At most kRevokesInFlightMax revokes are in flight, so a
+// million leases that expire together neither crowd out other proposals nor take longer than the log needs.
 #pragma once
 
 #include <absl/container/btree_map.h>
@@ -28,19 +28,19 @@ class Node;
 
 class Leases final : public mvcc::LeaseHooks {
  public:
-  // A batch that one sync of the log takes together, and that is applied in about a millisecond.
+  // A batch that fits one WAL sync and is applied in about a millisecond.
   static constexpr size_t kRevokesInFlightMax = 512;
-  // Ends within this time of each other are looked for together.
+  // Leases that expire within this time of each other are found by one scan.
   static constexpr base::Duration kScanSpacing = std::chrono::milliseconds(20);
-  // After a revoke that failed (an alarm, no leader): about the rate etcd never exceeds.
+  // The backoff after a failed revoke (an alarm, no leader); about etcd's highest rate.
   static constexpr base::Duration kRevokePause = std::chrono::milliseconds(500);
   static constexpr size_t kCheckpointsPerEntryMax = 1000;
   static constexpr base::Duration kAppliedWaitMax = std::chrono::seconds(1);
   static constexpr size_t kWaitsMax = 100'000;
-  static constexpr size_t kLeaseAnswerBytesMax = 100u << 20;  // of the leader's, with the keys of a lease; etcd's bound
-  // A member that misses so many ticks has stood still.
+  static constexpr size_t kLeaseAnswerBytesMax = 100u << 20;  // of the leader's response with a lease's keys; etcd's limit
+  // A member that misses this many ticks has stalled.
   static constexpr int kTicksMissedMax = 3;
-  // Between two questions to a leader that does not answer as one; for one question.
+  // The pause between retries of a request forwarded to the leader, and the timeout of each.
   static constexpr base::Duration kAskLeaderPause = std::chrono::milliseconds(50);
   static constexpr base::Duration kAskLeaderTimeout = std::chrono::seconds(2);
 
@@ -48,8 +48,8 @@ class Leases final : public mvcc::LeaseHooks {
   Leases(const Leases&) = delete;
   Leases& operator=(const Leases&) = delete;
 
-  // From an image, which a received database brings with its keys; at a start they come from the store, afterwards. Gives back
-  // what was known before.
+  // Replaces all state and returns the old, which is slow to destroy. The image of a snapshot has its keys attached; at a start
+  // the store attaches them afterwards.
   std::unique_ptr<lease::LessorImage> restart(std::unique_ptr<lease::LessorImage> image);
 
   // --- mvcc::LeaseHooks
@@ -62,20 +62,20 @@ class Leases final : public mvcc::LeaseHooks {
   Outcome revoke(std::string_view body);
   Outcome checkpoint(std::string_view body);
 
-  // --- what happens to the member -------------------------------------------------------------------------------------------
-  void on_leading(base::Term term);  // the first entry of our term is applied; what comes again for a term is nothing new
-  void on_following();               // somebody else leads, or nobody
+  // --- events of the member ---
+  void on_leading(base::Term term);  // the first entry of our term is applied; repeated calls in a term do nothing
+  void on_following();               // another member leads, or none
   void on_cluster_version();
   void on_applied();
   void tick(base::Instant now);  // of raft's clock
   void stop();
 
-  // --- questions for the primary --------------------------------------------------------------------------------------------
-  // Each runs `done` once, maybe at once. They wait for a leader as long as any request, then ask it: alone, it is us.
-  // The TTL after renewing. kNotFound: no such lease (any more).
+  // --- requests of clients ---
+  // Each runs `done` once, possibly before it returns. They wait for a leader up to the request timeout and forward to it.
+  // renew() gives the new TTL. kNotFound: no such lease.
   using Renewed = std::function<void(base::Result<int64_t>)>;
   void renew(base::LeaseId id, Renewed done);
-  // The same when nothing has to be waited for; nullopt: call renew().
+  // The fast path, for when nothing has to be waited for; nullopt: call renew().
   std::optional<base::Result<int64_t>> renew_now(base::LeaseId id);
   struct Found {
     int64_t granted_ttl_s = 0;
@@ -85,7 +85,7 @@ class Leases final : public mvcc::LeaseHooks {
   using FoundDone = std::function<void(base::Result<Found>)>;
   void find(base::LeaseId id, bool with_keys, FoundDone done);
 
-  // --- questions that came from another member: kFailedPrecondition unless we are the primary -------------------------------
+  // --- requests forwarded by another member: kFailedPrecondition unless we lead ---
   void renew_here(base::LeaseId id, Renewed done);
   void find_here(base::LeaseId id, bool with_keys, FoundDone done);
 
@@ -102,14 +102,14 @@ class Leases final : public mvcc::LeaseHooks {
 
   void renew_until(base::LeaseId id, base::Instant deadline, Renewed done);
   void find_until(base::LeaseId id, bool with_keys, base::Instant deadline, FoundDone done);
-  // Asks the leader on its peer port. `done` gets the body of its answer; kNotFound: it has no such lease; kUnavailable: ask
-  // again, whoever leads then.
+  // Forwards a request to the leader's peer port; `done` gets the response body. kNotFound: no such lease. kUnavailable: retry
+  // with the leader of that time.
   void ask_leader(std::string path, std::string body, std::function<void(base::Result<std::string>)> done);
   template <class Done>
   void ask_again(base::Instant deadline, const Done& done, std::function<void()> again);
-  // We may have stood still for so long that somebody else leads by now: nothing is promised before a quorum says no.
+  // We may have stalled long enough for another leader to be elected, so a quorum must confirm us before a lease is renewed.
   bool leadership_in_doubt() const;
-  // Ok: we lead, and know of lease `id` if there is one.
+  // Resumes with ok once we lead and have applied the grant of lease `id`, if there is one.
   void when_primary(base::LeaseId id, Continuation resume);
   void wait_applied(Continuation resume);
   void wait_leader(Continuation resume);
@@ -132,7 +132,7 @@ class Leases final : public mvcc::LeaseHooks {
 
   size_t revokes_in_flight_ = 0;
   bool checkpoint_in_flight_ = false;
-  bool backlog_ = false;  // the last scan left leases that are over
+  bool backlog_ = false;  // the last scan left expired leases
   base::Instant paused_until_{}, last_scan_{}, timer_at_{};
   base::TimerId timer_ = base::kNoTimer;
   base::Instant last_tick_{}, stalled_at_{};
@@ -140,7 +140,7 @@ class Leases final : public mvcc::LeaseHooks {
   base::Term leading_term_;   // of the last promotion
 
   std::vector<Wait> applied_waits_, leader_waits_;
-  absl::btree_map<base::LeaseId, std::vector<Continuation>> revoke_waits_;  // renewals of leases that are over
+  absl::btree_map<base::LeaseId, std::vector<Continuation>> revoke_waits_;  // renewals of expired leases
   size_t revoke_waits_count_ = 0;
 };
 

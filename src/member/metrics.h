@@ -1,5 +1,5 @@
-// The metrics of a member under etcd's names, one table (feature map 10). The parts get a reference and write; only the thread
-// named in a group writes it. Parts that come later add their rows here. Owner of families and expose(): core loop.
+// A member's metrics, under etcd's names (feature map 10). Each group is written only by the thread that its heading names.
+// Owner of the families and of expose(): core loop.
 #pragma once
 
 #include <array>

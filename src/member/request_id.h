@@ -1,6 +1,6 @@
-// Ids of requests in the log: each pairs an entry with the waiter of the member that proposed it. Members draw where they begin
-// to count from 63 bits, so no two of them use the same one. (etcd's own consist of the member's low 16 bits and the time: two
-// members that agree in those can take each other's answers.) Owner: core loop.
+// Request ids, which match a log entry with the waiter on the member that proposed it. Each process counts from a random 63-bit
+// number, so ids do not collide. (etcd builds them from the low 16 bits of the member id and the time, so two members that
+// share those bits can receive each other's results.) Owner: core loop.
 #pragma once
 
 #include <cstdint>
@@ -11,7 +11,7 @@ namespace member {
 
 class RequestIds {
  public:
-  // `seed`: another one in each process and each start.
+  // `seed` must differ between processes and between starts.
   explicit RequestIds(uint64_t seed) : last_(base::Rng(seed).next() >> 1) {}
   uint64_t next() { return ++last_; }
 

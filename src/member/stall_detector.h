@@ -1,5 +1,5 @@
-// Notices that the other side of a transfer takes nothing any more, so that what is kept for it can be given up: a view of the
-// store holds what compactions would give back, and there is room for few of them. Owner: core loop.
+// Detects that the receiver of a transfer has stopped reading, so that the transfer can be aborted. Each transfer pins a view
+// of the store, which keeps compacted data on disk, and only a few may run at once. Owner: core loop.
 #pragma once
 
 #include <functional>
@@ -14,16 +14,16 @@ inline constexpr base::Duration kStallMax = std::chrono::seconds(30);
 
 class StallDetector : public std::enable_shared_from_this<StallDetector> {
  public:
-  // `noticed` runs once, when a wait has lasted kStallMax. It may outlive whoever made this: let it hold weak pointers.
+  // `noticed` runs once, when a wait has lasted kStallMax. It may outlive its creator, so it must hold only weak pointers.
   static std::shared_ptr<StallDetector> watch(base::Loop& loop, std::function<void()> noticed) {
     const std::shared_ptr<StallDetector> made(new StallDetector(loop, std::move(noticed)));
     made->look_at(loop.clock().now() + kStallMax);
     return made;
   }
-  // From here on the other side is to take something; it did.
+  // Bracket each wait for the receiver.
   void begin_wait() { since_ = loop_.clock().now(); }
   void end_wait() { since_ = base::Instant::max(); }
-  // REQUIRES: at the end, whatever happened.
+  // Must be called when the transfer ends, however it ends.
   void stop() {
     loop_.cancel(timer_);
     noticed_ = nullptr;
@@ -44,7 +44,7 @@ class StallDetector : public std::enable_shared_from_this<StallDetector> {
 
   base::Loop& loop_;
   std::function<void()> noticed_;
-  base::Instant since_ = base::Instant::max();  // max: nobody waits
+  base::Instant since_ = base::Instant::max();  // max: not waiting
   base::TimerId timer_ = base::kNoTimer;
 };
 

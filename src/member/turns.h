@@ -1,6 +1,6 @@
-// Long reads of all clients in short turns of the core loop. There is one queue: each pass of the loop runs pieces of it for
-// kTurnMax at most, whoever they are for, so what else the loop has to do waits for that and not for all readers. Pieces run in
-// the order in which they came, so readers share alike. Owner: core loop.
+// Time slicing of long reads on the core loop. All clients share one FIFO queue, so they get equal shares. Each pass of the
+// loop runs pieces from it for at most kTurnMax, which bounds the delay of other work however many reads there are. Owner: core
+// loop.
 #pragma once
 
 #include <deque>
@@ -16,7 +16,7 @@ namespace member {
 class Turns {
  public:
   static constexpr base::Duration kTurnMax = std::chrono::milliseconds(3);
-  static constexpr size_t kPiecesMax = 8;  // of one turn: their bytes are encoded and sent behind it
+  static constexpr size_t kPiecesMax = 8;  // per turn: their output is encoded and sent afterwards
 
   explicit Turns(base::Loop& loop) : loop_(loop), alive_(std::make_shared<bool>(true)) {}
   ~Turns() { *alive_ = false; }
@@ -26,10 +26,10 @@ class Turns {
   // Runs `piece`, which is short, in one of the next turns.
   void add(std::function<void()> piece);
 
-  // Runs `work` on a fiber: base::Fiber::worked() in it ends its piece. `wanted` is asked before each further piece; once it
-  // says no, the work sees that it is cancelled. Then runs `done`, outside of the fiber.
+  // Runs `work` on a fiber, which yields at base::Fiber::worked(). `wanted` is checked before each slice; once it returns
+  // false, the fiber is cancelled. `done` runs afterwards, outside the fiber.
   void add_long(std::function<void()> work, std::function<bool()> wanted, std::function<void()> done);
-  // Cancels all long work and runs it to its end, now: what it reads from is about to go.
+  // Cancels all long work and runs it to completion now, because the data that it reads is about to be replaced.
   void end_long();
 
  private:
@@ -50,7 +50,7 @@ class Turns {
   const std::shared_ptr<bool> alive_;
   std::deque<std::function<void()>> pieces_;
   std::list<Long> long_;
-  uint64_t generation_ = 0;  // of long_: pieces of work that end_long() ended find nothing to do
+  uint64_t generation_ = 0;  // of long_: invalidates the queued pieces of work that end_long() ended
   bool scheduled_ = false;
 };
 

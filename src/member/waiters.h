@@ -1,5 +1,5 @@
-// Requests that wait for their entry to be applied: by request id, with one deadline each. No coroutine, no timer per request:
-// deadlines are handed out in ascending order, so a queue of them is enough. Owner: core loop.
+// Requests that wait for their entry to be applied, by request id, each with a deadline. Deadlines are added in ascending
+// order, so a queue replaces a timer or coroutine per request. Owner: core loop.
 #pragma once
 
 #include <absl/container/flat_hash_map.h>
@@ -14,7 +14,7 @@
 
 namespace member {
 
-// What applying an entry gave: an error, or the response message without its header and the revision the header shows.
+// The result of applying an entry: an error, or the response without its header, and the revision for that header.
 struct Outcome {
   base::Status status;
   int64_t revision = 0;
@@ -24,13 +24,13 @@ struct Outcome {
 class Waiter {
  public:
   virtual ~Waiter() = default;
-  // Called exactly once: with the outcome, or with the reason why there will be none to see.
+  // Called exactly once: with the outcome, or with the reason why it will remain unknown.
   virtual void done(Outcome outcome) = 0;
-  // Nobody will hear the outcome; asked of those that may wait for long.
+  // Whether the client has gone. Checked only for requests that may wait for long.
   virtual bool abandoned() const { return false; }
 };
 
-// Whatever ends several waits ends them in the order in which they began.
+// Operations that complete several waiters do so in the order in which they were added.
 class Waiters {
  public:
   Waiters() = default;
@@ -39,14 +39,14 @@ class Waiters {
   // `cost`: the bytes of quota that the request holds while it waits.
   // REQUIRES: an id not in use; `deadline` not before that of the last add.
   void add(uint64_t id, std::unique_ptr<Waiter> waiter, base::Instant deadline, uint64_t cost = 0);
-  // Null if nobody waits for `id` (another member proposed it, or the wait ended).
+  // Null if no request waits for `id`: another member proposed it, or it has timed out.
   std::unique_ptr<Waiter> take(uint64_t id) { return take(id, nullptr); }
   std::unique_ptr<Waiter> take(uint64_t id, base::Instant* deadline);
-  // Ends the waits whose deadline is not after `now`; `reason` tells each why, from when it began.
+  // Fails the waiters whose deadline is not after `now`, each with `reason(deadline)`.
   template <class Reason>
   void expire(base::Instant now, Reason reason);
   void fail_all(const base::Status& status);
-  // Ends the waits whose waiters are abandoned(). O(size).
+  // Fails the waiters that are abandoned(). O(size).
   void drop_abandoned(const base::Status& status);
   std::vector<uint64_t> ids() const;  // ascending
   size_t size() const { return waiting_.size(); }

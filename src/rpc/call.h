@@ -79,7 +79,6 @@ class Call final : public detail::UnaryState, public http2::Body {
   }
   const CallContext& context() const override { return context_; }
   std::string_view request() const override { return request_; }
-  const std::string& request_path() const { return path_; }
   bool cancelled() const override { return cancelled_.load(std::memory_order_relaxed); }
   void finish(std::string message) override;
   void finish(base::Status status) override;

@@ -1,7 +1,7 @@
-// Compares this member's data with the other members', by hashes asked over the peer ports: before the member serves (feature
-// InitialCorruptCheck), from time to time (--corrupt-check-time), and at compacted revisions (feature CompactHashCheck). The
-// leader raises the CORRUPT alarm through the log; a member that starts refuses to. What hashes mean is decided by pure
-// functions. Owner: core loop. Source: wire-and-disk 3.8, 6.8; etcd server/etcdserver/corrupt.go.
+// etcd's optional corruption checks, which compare HashKV over the peer ports and therefore include Go members: before serving
+// (feature InitialCorruptCheck), periodically (--corrupt-check-time), and at compacted revisions (feature CompactHashCheck). On
+// a mismatch the leader raises the CORRUPT alarm through the log, and a starting member exits. The verdicts are pure functions.
+// See also divergence_monitor.h. Owner: core loop. Source: wire-and-disk 3.8, 6.8; etcd server/etcdserver/corrupt.go.
 #pragma once
 
 #include <functional>
@@ -22,7 +22,7 @@
 
 namespace member {
 
-// What one member said when it was asked for the hash at a revision.
+// One member's response to a request for the hash at a revision.
 struct PeerHash {
   base::NodeId id;
   std::vector<std::string> endpoints;
@@ -31,18 +31,18 @@ struct PeerHash {
 
 // GET /members/hashkv. `revision` 0: the current one.
 peer::Question hash_question(uint64_t cluster_id, int64_t revision);
-// The answer to GET /members/hashkv. Errors: compacted, future revision, cluster ID mismatch, as clients know them; else what
-// the member said.
+// Parses the response to that request. Errors: compacted, future revision and cluster ID mismatch, with the texts that clients
+// get; otherwise the member's own text.
 base::Result<HashAnswer> parse_hash_answer(const peer::Answer& answer);
 
-// How many members have another hash at the same compaction. Logs what it sees.
+// Counts and logs the members that have a different hash at the same compact revision.
 int count_initial_mismatches(base::NodeId self, const HashAnswer& own, const std::vector<PeerHash>& peers);
-// Whom to blame, nullopt: nobody. `own` was taken before the peers were asked, `later` when all they had answered with was
-// applied here as well. Logs what it sees.
+// The member to blame, if any. `own` was taken before the peers were asked, `later` after this member had applied all that they
+// had. Logs each mismatch.
 std::optional<base::NodeId> judge_periodic(base::NodeId self, const HashAnswer& own, const HashAnswer& later,
                                            const std::vector<PeerHash>& peers);
-// Whom to blame for differing from the hash that a compaction left at the leader: all but the majority, or member 0 if there is
-// none. `conclusive`: all were compared, or somebody is blamed; else an older hash may tell more. Logs what it sees.
+// Compares with the hash that the leader cached at a compaction, and logs the result. Blames all members outside the majority,
+// or member 0 if there is none. `conclusive`: all were compared or one is blamed; otherwise an older hash may show more.
 struct CompactHashVerdict {
   bool conclusive = false;
   bool all_equal = false;  // and all were asked
@@ -59,9 +59,9 @@ class CorruptionChecker {
   CorruptionChecker(const CorruptionChecker&) = delete;
   CorruptionChecker& operator=(const CorruptionChecker&) = delete;
 
-  // Before Node::start(). kDataLoss: other members hold other data. Members that cannot be asked are no reason to refuse.
+  // Call before Node::start(). kDataLoss: other members hold different data. Unreachable members are ignored.
   void check_initially(Done done);
-  void start();  // nothing, if the flags say so
+  void start();  // does nothing unless a check is enabled
   void stop();
 
  private:

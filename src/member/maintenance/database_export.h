@@ -1,5 +1,5 @@
-// The whole store as the bytes of a bbolt database, in steps for the helper thread: what Maintenance.Snapshot streams. One
-// pinned view, so writes go on meanwhile and are not in it. Memory: kExportPieceBytes and a row.
+// Exports the whole store as a bbolt database, in steps on the helper thread, for Maintenance.Snapshot. It reads one pinned
+// view, so writes continue meanwhile and are not included. Memory: kExportPieceBytes and one row.
 #pragma once
 
 #include <cstdint>
@@ -12,7 +12,7 @@
 
 namespace member {
 
-// What one step of the helper thread looks at: a commit that waits behind it waits some milliseconds.
+// The work of one step. A commit that is queued behind it waits a few milliseconds.
 inline constexpr size_t kExportMeasureBytes = 2u << 20;
 inline constexpr size_t kExportPieceBytes = 256u << 10;
 
@@ -24,7 +24,7 @@ class DatabaseExport {
   DatabaseExport& operator=(const DatabaseExport&) = delete;
 
   // --- on the helper thread ---
-  // One step: finds out more of the size, then, once it is known, appends a piece to buffer().
+  // Measures part of the database or, once the size is known, appends a piece to buffer().
   void step();
 
   // --- between steps ---
@@ -35,7 +35,7 @@ class DatabaseExport {
   std::string& buffer() { return buffer_; }  // what the caller has not taken yet
   // SHA-256 of all bytes. REQUIRES: not more().
   const std::string& digest() const { return digest_; }
-  // Lets the view go: the store is about to. step() must not be called any more.
+  // Releases the view before the store is destroyed. step() must not be called afterwards.
   void close();
 
  private:

@@ -1,6 +1,6 @@
-// The store's work in the background: commits' bookkeeping, physical compaction, hashes. One piece of work at a time, in
-// bounded steps: rows are read on the helper thread from a view, what follows from them is decided on the core loop.
-// Owner: core loop. Source: etcd mvcc compaction and hash; wire-and-disk 6.6-6.8.
+// Runs the store's background tasks: physical compactions, hashes and index files. One task runs at a time, in bounded steps:
+// the helper thread reads rows from a view, and the core loop acts on the result. Owner: core loop. Source: etcd mvcc
+// compaction and hash; wire-and-disk 6.6-6.8.
 #pragma once
 
 #include <cstdint>
@@ -45,7 +45,7 @@ struct DatabaseHashAnswer {
 
 // HashKV and Hash requests that wait; more are refused.
 inline constexpr size_t kHashesWaitingMax = 64;
-// Snapshots streamed at once; more are refused. Each keeps what compactions drop meanwhile on disk.
+// Snapshots streamed at once; more are refused. Each one keeps compacted data on disk.
 inline constexpr size_t kExportsMax = 8;
 
 class Maintainer {
@@ -73,33 +73,33 @@ class Maintainer {
   Maintainer(const Maintainer&) = delete;
   Maintainer& operator=(const Maintainer&) = delete;
 
-  void start();  // goes on with a compaction that a restart interrupted
+  void start();  // resumes a compaction that a restart interrupted
   void stop();
-  // Begins nothing and ends between two steps; `held` is called then. What is asked for meanwhile waits.
+  // Pauses between two steps, then calls `held`. Tasks that are submitted meanwhile are queued.
   void hold(std::function<void()> held);
-  // While held: what is under way or waits is given up, hashes are refused.
+  // Aborts the running task and the queued ones; hashes fail. REQUIRES: held.
   void give_up();
-  // Ends hold(); a compaction that waits begins.
+  // Ends hold(), and starts a pending compaction.
   void resume();
 
   // A compaction was applied: its physical part is due.
   void on_compaction();
   // Runs `done` when every compaction applied so far is physically done and durable.
   void when_compacted(std::function<void(const base::Status&)> done);
-  // Runs `task` when its turn comes. It is destroyed unfinished when the store begins anew or the member stops.
+  // Queues `task`. It is destroyed unfinished if a snapshot replaces the store or the member stops.
   void run(std::unique_ptr<mvcc::Task> task);
   void hash_kv(int64_t revision, std::function<void(const base::Result<HashAnswer>&)> done);
   // Over everything in the store (Maintenance.Hash).
   void hash_database(std::function<void(const base::Result<DatabaseHashAnswer>&)> done);
-  // The store as of now, to be read step by step on the helper thread. Errors: too many requests, server stopped; while
-  // Node::is_mid_entry() it is unavailable.
+  // A snapshot of the store, to be read in steps on the helper thread. Errors: too many requests, server stopped, and
+  // kUnavailable while an entry is partly applied.
   base::Result<std::shared_ptr<DatabaseExport>> open_export();
   // The engine has taken a commit.
   void on_commit();
-  // Somebody waits for the next commit: it should not wait for its time.
+  // A request waits for the next commit, so that commit should not be delayed.
   bool awaits_commit() const;
 
-  // Null: this member keeps no backup. It outlives this, or is taken back.
+  // Null: this member makes no backups. `backup` outlives this, or is reset first.
   void set_backup(BackupDuty* backup) { backup_ = backup; }
   BackupDuty* backup() const { return backup_; }
 
@@ -130,7 +130,7 @@ class Maintainer {
   bool reading_ = false;  // the helper thread has running_'s task
   bool stopped_ = false;
   bool holding_ = false;
-  uint64_t generation_ = 0;  // of the store: steps posted before it began anew are nobody's
+  uint64_t generation_ = 0;  // of the store: invalidates the steps posted before a snapshot replaced it
   std::function<void()> held_;
 };
 

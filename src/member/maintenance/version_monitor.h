@@ -1,5 +1,6 @@
-// The cluster's version: the lowest of its members', found out and proposed by the leader, when its first entry is applied and
-// every --raft-write-timeout less a second. It rises by itself. It goes down by one minor version while a downgrade job is on:
+// The cluster version, which is the lowest version of any member, and the storage version that follows it. The leader
+// determines and proposes it after its first entry is applied, and then every --raft-write-timeout less a second. It rises
+// automatically, and falls by one minor version during a downgrade:
 //
 //   enable 3.6 -> the leader proposes 3.6 -> members are replaced by 3.6, one after the other -> the leader ends the job
 //
@@ -24,8 +25,8 @@ namespace member {
 
 inline constexpr base::Duration kVersionCheckMargin = std::chrono::seconds(1);  // sooner than members' writes time out
 
-// What to propose when the members' servers have these versions (nullopt: a member did not tell); nullopt: nothing.
-// `downgrade`: the version to go down to; one minor version below what the cluster and its lowest member have.
+// The cluster version to propose, if any, for these server versions (nullopt: the member did not respond). `downgrade`: the
+// target of a running downgrade, one minor version below the cluster and its lowest member.
 std::optional<datadir::MinorVersion> decide_cluster_version(
     std::optional<datadir::MinorVersion> current, const std::map<base::NodeId, std::optional<datadir::MinorVersion>>& servers,
     std::optional<datadir::MinorVersion> downgrade = std::nullopt);
@@ -49,11 +50,11 @@ class VersionMonitor {
 
   void start();
   void stop();
-  // A round now, if we lead and none is under way.
+  // Polls the members' versions now, if we lead and no poll is running.
   void check();
 
-  // The downgrade job, from any member. `target`: "3.6" or "3.6.1". They give the cluster's version as it is, "3.7", or etcd's
-  // errors.
+  // Downgrade requests, which any member accepts. `target`: "3.6" or "3.6.1". The result is the current cluster version
+  // ("3.7"), or one of etcd's errors.
   using Answered = std::function<void(base::Result<std::string>)>;
   void validate_downgrade(std::string_view target, Answered done);
   void enable_downgrade(std::string_view target, Answered done);
@@ -66,9 +67,9 @@ class VersionMonitor {
   void wait();
   void wait_for_downgrade();
   void end_downgrade(datadir::MinorVersion target);
-  // `target` empty: off.
+  // An empty `target` ends the downgrade.
   void set_downgrade(const std::string& target, Answered done);
-  // Runs `next` with the cluster's version once this member knows all that was acknowledged; else `done` hears why not.
+  // Runs `next` with the cluster version after a read barrier; on failure, `done` gets the error.
   void when_current(Answered done, std::function<void(datadir::MinorVersion current)> next);
 
   const cluster::Config& config_;

@@ -1,6 +1,6 @@
-// The lines about single requests: entries and reads that took long or failed, what a call asked and got, where its time went.
-// Callers compare the time first; what is here costs a parse and a string. Owner: core loop.
-// Source: etcd etcdserver/txn/util.go, api/v3rpc/interceptor.go, pkg/traceutil.
+// Log lines about single requests: slow or failed entries and reads, request statistics and traces. Callers check the duration
+// first, because each line costs a parse and a string. Owner: core loop. Source: etcd etcdserver/txn/util.go,
+// api/v3rpc/interceptor.go, pkg/traceutil.
 #pragma once
 
 #include <optional>
@@ -17,26 +17,26 @@ namespace member {
 
 class Node;
 
-// A request that took longer leaves a "trace" line.
+// A request that takes longer logs a "trace" line.
 inline constexpr base::Duration kTraceFrom = std::chrono::milliseconds(100);
-// Whether a read that took so long leaves any line.
+// Whether a read of this duration logs any line.
 bool is_slow(const Node& node, base::Duration took);
 
 // Logs `apply request took too long` above --warning-apply-duration, and `failed to apply request` if the entry failed.
 void log_applied(Node& node, const AppliedEntry& entry);
 
-// A Put or Txn that this member proposed `took` ago, more than kTraceFrom, is answered now.
+// Logs the trace of a Put or Txn that this member proposed `took` ago. REQUIRES: `took` exceeds kTraceFrom.
 void log_slow_write(Node& node, const AppliedEntry& entry, base::Duration took);
 
 // A Range that took longer than --warning-apply-duration or kTraceFrom.
 struct FinishedRange {
   std::string_view request;
   base::Status status;
-  std::string_view fields;       // the answer without its header, if it is here
-  uint64_t pairs = 0, bytes = 0;  // of an answer that is not
+  std::string_view fields;       // the response without its header, unless it is streamed
+  uint64_t pairs = 0, bytes = 0;  // of a streamed response
   int64_t revision = 0;
-  base::Duration waited;  // for the members to agree that the read is not stale; 0 for a serializable one
-  base::Duration took;    // that included
+  base::Duration waited;  // for the ReadIndex round; 0 for a serializable read
+  base::Duration took;    // including `waited`
 };
 void log_slow_range(Node& node, const FinishedRange& range);
 
@@ -47,13 +47,13 @@ struct FinishedTxn {
   std::string_view fields;
   int64_t revision = 0;
   base::Duration waited;
-  base::Duration took;  // that not included
+  base::Duration took;  // excluding `waited`
 };
 void log_slow_read_txn(Node& node, const FinishedTxn& txn);
 
-// A unary call has its answer: `request stats`, for slow ones and for all at level debug.
+// Logs `request stats` for a finished unary call, if it was slow or the level is debug.
 void log_call(const base::Clock& clock, const rpc::FinishedUnary& call);
-// What that line has as `request content`: the request as text, without values; empty for others than those on keys.
+// That line's `request content`: the request as text, without values. Empty except for requests on keys.
 std::string request_content(const rpc::FinishedUnary& call);
 
 }  // namespace member

@@ -28,7 +28,7 @@ std::string txn_text(std::string_view body);
 // parse.
 std::string entry_text(std::string_view entry);
 
-// What etcd calls an error inside, where the text for clients is another one: `lease not found`, `mvcc: ...`.
+// etcd's internal text of an error, where it differs from the one that clients get: `lease not found`, `mvcc: ...`.
 std::string_view internal_error_text(const base::Status& status);
 
 }  // namespace member
