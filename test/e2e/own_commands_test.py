@@ -139,7 +139,7 @@ class OwnCommands(unittest.TestCase):
     def test_edit(self):
         lease = self.run_ctl("lease", "grant", "600").split()[1]
         self.run_ctl("put", "edited", "old", f"--lease={lease}")
-        editor = {"EDITOR": "sed -i s/old/new/"}
+        editor = {"VISUAL": "", "EDITOR": "sed -i s/old/new/"}
         self.assertRegex(self.run_ctl("edit", "edited", environment=editor), r"^changed, revision \d+\n$")
         pair = json.loads(self.run_ctl("get", "edited", "-w", "json"))["kvs"][0]
         self.assertEqual((pair["value"], f"{pair['lease']:016x}"), ("bmV3", lease.zfill(16)))
@@ -149,7 +149,7 @@ class OwnCommands(unittest.TestCase):
         put = f"{harness.CTL} --endpoints={self.member.client_url} put edited theirs"
         script.write_text(f"#!/bin/sh\n{put} && echo mine > $1\n")
         script.chmod(0o700)
-        late = self.member.ctl("edit", "edited", environment={"EDITOR": str(script)}, check=False)
+        late = self.member.ctl("edit", "edited", environment={"VISUAL": str(script)}, check=False)
         self.assertEqual(late.returncode, 1)
         kept = late.stderr.split()[-1]
         with open(kept) as file:
@@ -158,7 +158,7 @@ class OwnCommands(unittest.TestCase):
         self.assertEqual(self.run_ctl("get", "edited"), "edited\ntheirs\n")
         # One that saved and died.
         script.write_text("#!/bin/sh\necho hours > $1\nkill -9 $$\n")
-        died = self.member.ctl("edit", "edited", environment={"EDITOR": str(script)}, check=False)
+        died = self.member.ctl("edit", "edited", environment={"VISUAL": str(script)}, check=False)
         kept = died.stderr.split()[-1]
         with open(kept) as file:
             self.assertEqual(file.read(), "hours\n")
@@ -170,7 +170,7 @@ class OwnCommands(unittest.TestCase):
         script = self.member.root / "windows-editor"
         script.write_text("#!/bin/sh\nprintf '\\r\\n' >> $1\n")
         script.chmod(0o700)
-        self.assertEqual(self.run_ctl("edit", "lines", environment={"EDITOR": str(script)}), "not changed\n")
+        self.assertEqual(self.run_ctl("edit", "lines", environment={"VISUAL": str(script)}), "not changed\n")
 
     def test_texts_from_windows(self):
         """A mark at the begin of a file is passed over; what is no UTF-8 is called so."""
@@ -299,8 +299,8 @@ class OwnCommands(unittest.TestCase):
     @unittest.skipIf(harness.is_ours(), "ours does")
     def test_top_of_another_etcd(self):
         refused = self.member.ctl("top", check=False)
-        self.assertEqual((refused.returncode, refused.stderr), (1, f"Error: {self.member.client_url}: another etcd, which does "
-                                                                   "not count what it is asked for\n"))
+        self.assertEqual((refused.returncode, refused.stderr), (1, f"Error: {self.member.client_url}: this server does not "
+                                                                   "report traffic (Go etcd)\n"))
 
     def test_progress_is_for_people(self):
         lines = "".join(f'{{"key":"progress/{number}","value":""}}\n' for number in range(1000))

@@ -27,12 +27,12 @@ using cli::kExitInvalidInput;
 using cli::kExitOk;
 
 constexpr const char* kEditDetails =
-    R"(Opens the value in $EDITOR (without one, in vi) and puts it back when the editor ends, if nobody has
-changed the key meanwhile. A key that does not exist is made. The lease of a key stays.)";
+    R"(Opens the value in $VISUAL, $EDITOR or vi, and saves it when the editor exits, unless another client has changed the key
+in the meantime. A key that does not exist is created. The key keeps its lease.)";
 
 constexpr size_t kValueBytesMax = 64 << 20;
 
-// A file that only we can read, gone at the end unless it is kept.
+// A private temporary file, deleted on destruction unless keep() was called.
 class ScratchFile {
  public:
   Status write(const std::string& text, bool is_json) {
@@ -50,10 +50,18 @@ class ScratchFile {
   std::string path_;
 };
 
-// Runs $EDITOR, which may have arguments of its own, on our terminal. Interrupts are the editor's meanwhile.
+// A shell command, which may include arguments.
+std::string editor_command() {
+  for (const char* variable : {"VISUAL", "EDITOR"}) {
+    const char* value = std::getenv(variable);
+    if (value != nullptr && !base::trimmed(value).empty()) return value;
+  }
+  return "vi";
+}
+
+// Runs the editor on this terminal. While it runs, SIGINT and SIGQUIT affect only the editor.
 Status run_editor(const std::string& path) {
-  const char* chosen = std::getenv("EDITOR");
-  std::string command = std::string(chosen == nullptr || *chosen == '\0' ? "vi" : chosen) + " \"$1\"";
+  std::string command = editor_command() + " \"$1\"";
   std::string shell = "sh", option = "-c", file = path;
   char* const words[] = {shell.data(), option.data(), command.data(), shell.data(), file.data(), nullptr};
   struct sigaction ignore = {}, interrupt = {}, quit = {};
@@ -80,7 +88,7 @@ Status run_editor(const std::string& path) {
   return Status(Code::kAborted, "the editor failed; the key was not changed");
 }
 
-// With a connection of its own: the editor may be open for hours.
+// Uses its own connection: the editor may be open for hours.
 Status read_pair(const Setup& setup, const std::string& key, mvccpb::KeyValue& pair, Exit& exit) {
   Connection connection;
   exit = connect(setup.config, connection);
@@ -112,7 +120,7 @@ Status put_back(const Setup& setup, const mvccpb::KeyValue& pair, const std::str
       connection.client->call("/etcdserverpb.KV/Txn", request, client::Retry::kWrite, connection.deadline(setup), response);
   if (!status.ok()) return status;
   revision = response.header().revision();
-  return response.succeeded() ? status : Status(Code::kAborted, "somebody else has changed the key meanwhile");
+  return response.succeeded() ? status : Status(Code::kAborted, "another client has changed the key meanwhile");
 }
 
 Exit run_edit(const Invocation& invocation) {
@@ -127,7 +135,7 @@ Exit run_edit(const Invocation& invocation) {
   if (exit.code != kExitOk) return exit;
   if (!status.ok()) return failed(status);
   const std::string& before = pair.value();
-  if (!is_text(before)) return fail(kExitInvalidInput, "the value is no text that an editor would leave as it is");
+  if (!is_text(before)) return fail(kExitInvalidInput, "the value is not UTF-8 text, so an editor could corrupt it");
   ScratchFile file;
   const std::string_view start = base::trimmed(before).substr(0, 1);
   status = file.write(before, start == "{" || start == "[");
@@ -135,10 +143,10 @@ Exit run_edit(const Invocation& invocation) {
   status = run_editor(file.path());
   base::Result<std::string> edited = file.read();
   if (status.ok()) status = edited.status();
-  // An editor that died may have saved an hour's work before.
+  // An editor that crashed may have saved the user's work first.
   if (!status.ok() && (!edited.ok() || *edited == before)) return failed(status);
   std::string value = std::move(*edited);
-  // Editors end the last line, which most values do not; in a text from Windows with two bytes.
+  // Editors append a final newline (LF or CRLF), which most values do not have.
   if (!before.ends_with('\n') && value.ends_with('\n')) {
     value.pop_back();
     if (!before.ends_with('\r') && value.ends_with('\r')) value.pop_back();
