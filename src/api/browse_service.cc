@@ -1,6 +1,5 @@
-// browsepb.Browse: the keys as a tree, what a key was before, how all members are and what they are asked for. Keys are looked
-// up in the index in memory: a listing jumps over each folder, so one of millions of keys costs as much as one of two. Ours,
-// not etcd's.
+// browsepb.Browse, an extension of etcd's API: keys as a tree, search, key history, space usage, cluster health and traffic.
+// Keys come from the in-memory index. A listing skips over each folder, so its cost does not depend on the folders' sizes.
 #include <algorithm>
 #include <map>
 
@@ -28,10 +27,18 @@ using base::Status;
 constexpr int64_t kListedDefault = 200;
 constexpr int64_t kListedMax = 1000;
 constexpr size_t kListedBytesMax = 2u << 20;  // names may be long
+// The work of one search call: about a millisecond of the core loop.
+constexpr size_t kSearchKeysMax = 20'000, kSearchBytesMax = 1u << 20;
+constexpr size_t kSearchTextBytesMax = 256;
 
 int64_t bounded(int64_t limit) { return limit <= 0 ? kListedDefault : std::min(limit, kListedMax); }
 
-// The earlier of two ends, of which an empty one is the end of all keys.
+void assign_lower_case(std::string_view text, std::string& out) {
+  out.assign(text);
+  for (char& c : out) c = c >= 'A' && c <= 'Z' ? static_cast<char>(c - 'A' + 'a') : c;
+}
+
+// The smaller of two range ends; an empty end means the end of all keys.
 std::string_view earlier(std::string_view a, std::string_view b) { return a.empty() || (!b.empty() && b < a) ? b : a; }
 
 class Listing {
@@ -39,15 +46,18 @@ class Listing {
   Listing(member::Node& node, member::Caller& caller, const browsepb::ListRequest& request, browsepb::ListResponse& response)
       : access_(node.access()),
         index_(node.store().index()),
+        compact_revision_(node.store().compact_revision()),
         caller_(caller),
         request_(request),
         response_(response),
-        end_(end_of_prefix(request.prefix())) {}
+        end_(end_of_prefix(request.prefix())),
+        is_search_(!request.contains().empty() || request.deleted()) {}
 
   Status run() {
     Result<int64_t> all = count(request_.prefix(), end_);
     if (!all.ok()) return all.status();
     response_.set_keys(*all);
+    if (is_search_) return search();
     const int64_t limit = bounded(request_.limit());
     std::string at = begin();
     for (size_t bytes = 0;;) {
@@ -67,13 +77,49 @@ class Listing {
   }
 
  private:
-  // The first key behind an entry; empty: there is none.
+  // Scans keys in order until a bound is reached. Invariant: last_scanned is a key that the caller may read.
+  Status search() {
+    if (request_.contains().size() > kSearchTextBytesMax) {
+      return Status(base::Code::kInvalidArgument,
+                    "the search text is longer than " + std::to_string(kSearchTextBytesMax) + " bytes");
+    }
+    std::string text, name;
+    assign_lower_case(request_.contains(), text);
+    std::string_view last;
+    size_t keys = 0, bytes = 0;
+    for (std::string at = begin();;) {
+      const Result<std::optional<KeyRanges::Part>> part = access_.readable_from(caller_, at);
+      if (!part.ok() || !part->has_value()) return part.status();
+      const std::string_view end = earlier(end_, (*part)->end);
+      for (mvcc::KeyIndex::Cursor cursor = index_.lower_bound((*part)->begin); cursor.valid(); cursor.next()) {
+        const mvcc::KeyRecord& record = cursor.record();
+        if (!end.empty() && record.key() >= end) break;
+        if (keys == kSearchKeysMax || bytes >= kSearchBytesMax || response_.entries_size() >= bounded(request_.limit())) {
+          response_.set_more(true);
+          response_.set_last_scanned(std::string(last));
+          return {};
+        }
+        last = record.key();
+        ++keys;
+        bytes += last.size();
+        const bool is_restorable = !record.live() && record.versions() > 1 && record.newest.main > compact_revision_;
+        if (!(request_.deleted() ? is_restorable : record.live())) continue;
+        assign_lower_case(last.substr(request_.prefix().size()), name);
+        if (name.find(text) == std::string::npos) continue;
+        if (Status added = add(record, *response_.add_entries()); !added.ok()) return added;
+      }
+      if (end == end_) return {};
+      at = std::string(end);
+    }
+  }
+
+  // The first possible key after an entry; empty if there is none.
   static std::string behind(const std::string& name, bool folder) {
     return folder ? end_of_prefix(name) : name + std::string(1, '\0');
   }
-  // Behind the prefix, where the folder that `name` is in ends; npos: it is a key of its own.
+  // The length of the folder below the prefix that contains `name`; npos if it is in no folder.
   size_t folder_bytes(std::string_view name) const {
-    if (request_.delimiter().empty() || !name.starts_with(request_.prefix())) return std::string_view::npos;
+    if (is_search_ || request_.delimiter().empty() || !name.starts_with(request_.prefix())) return std::string_view::npos;
     const size_t at = name.find(request_.delimiter(), request_.prefix().size());
     return at == std::string_view::npos ? at : at + request_.delimiter().size();
   }
@@ -85,7 +131,7 @@ class Listing {
     return at.empty() ? after : at;
   }
 
-  // The first key from `at` on that exists, has the prefix and may be read; null: there is none.
+  // Finds the first live, readable key with the prefix at or after `at`; leaves `found` null if there is none.
   Status next_readable(std::string at, const mvcc::KeyRecord** found) const {
     for (;;) {
       const Result<std::optional<KeyRanges::Part>> part = access_.readable_from(caller_, at);
@@ -104,7 +150,7 @@ class Listing {
     }
   }
 
-  // Keys in [from, to) that exist and may be read. Costs a step for each gap in what the caller may read there.
+  // Counts the live, readable keys in [from, to). Costs one step for each permitted range in it.
   Result<int64_t> count(std::string from, std::string_view to) const {
     int64_t sum = 0;
     for (;;) {
@@ -140,10 +186,12 @@ class Listing {
 
   member::Access& access_;
   const mvcc::KeyIndex& index_;
+  const int64_t compact_revision_;
   member::Caller& caller_;
   const browsepb::ListRequest& request_;
   browsepb::ListResponse& response_;
   const std::string end_;
+  const bool is_search_;
 };
 
 void answer_browse_list(member::Node& node, member::Caller& caller, const browsepb::ListRequest& request,
@@ -165,7 +213,7 @@ void answer_history(member::Node& node, member::Caller& caller, const browsepb::
   const mvcc::KeyRecord* record = node.store().index().find(request.key());
   for (size_t left = record == nullptr ? 0 : record->versions(); left > 0; --left) {
     const mvcc::Version& version = record->version(left - 1);
-    const bool oldest = version.main <= compacted;  // what was before it cannot be read
+    const bool oldest = version.main <= compacted;  // earlier versions are compacted
     if (oldest && version.tombstone) break;
     if (request.before() > 0 && version.main >= request.before()) continue;
     if (response.changes_size() >= bounded(request.limit())) {
@@ -182,11 +230,11 @@ void answer_history(member::Node& node, member::Caller& caller, const browsepb::
   call.finish(response.SerializeAsString());
 }
 
-// Adds up what keys take: the index has their sizes, so no value is read. It looks at a few keys at a time. While others want
-// the loop it then rests for twenty times as long, so that writes hardly notice it; several of them share that time.
-class Summing : public std::enable_shared_from_this<Summing> {
+// Sums the sizes of keys from the index, without reading any value. It works in short steps. While the loop is busy it
+// throttles itself to a twentieth of the time, which concurrent scans share, so that writes are barely delayed.
+class UsageScan : public std::enable_shared_from_this<UsageScan> {
  public:
-  Summing(member::Node& node, member::Caller caller, const browsepb::UsageRequest& request, rpc::UnaryCall call)
+  UsageScan(member::Node& node, member::Caller caller, const browsepb::UsageRequest& request, rpc::UnaryCall call)
       : node_(node),
         caller_(std::move(caller)),
         loop_(node.environment().loop),
@@ -201,7 +249,7 @@ class Summing : public std::enable_shared_from_this<Summing> {
   void work() {
     if (node_.stopping()) return call_.finish(member::errors::stopped());
     if (call_.cancelled()) return call_.finish(Status(base::Code::kCancelled, "context canceled"));
-    if (Status allowed = check(); !allowed.ok()) return call_.finish(std::move(allowed));  // Again: this may take a while.
+    if (Status allowed = check(); !allowed.ok()) return call_.finish(std::move(allowed));  // Permissions may have changed.
     const base::Instant began = loop_.clock().now();
     const bool more = add_some();
     if (parts_.size() > kUsagePartsMax) return call_.finish(member::errors::too_many_parts());
@@ -211,9 +259,9 @@ class Summing : public std::enable_shared_from_this<Summing> {
   }
 
  private:
-  static constexpr size_t kKeysATime = 2000;                                   // some 50 µs
-  static constexpr base::Duration kTimeMax = std::chrono::microseconds(200);   // of which we rest a multiple
-  static constexpr base::Duration kPassAlone = std::chrono::microseconds(20);  // of the loop, if nobody else wants it
+  static constexpr size_t kVersionsPerStep = 2000;                             // about 50 µs
+  static constexpr base::Duration kTimeMax = std::chrono::microseconds(200);   // caps the step time that kRest multiplies
+  static constexpr base::Duration kPassAlone = std::chrono::microseconds(20);  // one pass of an idle loop
   static constexpr base::Duration kBusyKept = std::chrono::milliseconds(20);
   static constexpr int kRest = 20;
   static constexpr size_t kSharersMax = 8;
@@ -233,24 +281,30 @@ class Summing : public std::enable_shared_from_this<Summing> {
                 [self = shared_from_this()] { self->work(); });
   }
 
-  // From at_ on; false: that was all.
+  // Continues at at_. Returns false at the end of the range.
   bool add_some() {
     mvcc::KeyIndex::Cursor cursor = node_.store().index().lower_bound(at_);
-    for (size_t seen = 0; cursor.valid(); cursor.next(), ++seen) {
+    for (size_t seen = 0; cursor.valid(); cursor.next()) {
       const mvcc::KeyRecord& record = cursor.record();
       if (!end_.empty() && record.key() >= end_) return false;
-      if (seen == kKeysATime) {
+      if (seen >= kVersionsPerStep) {
         at_ = record.key();
         return true;
       }
-      if (record.live()) add(record);
+      seen += std::max<size_t>(record.versions(), 1);
+      add(record);
     }
     return false;
   }
 
   void add(const mvcc::KeyRecord& record) {
+    uint64_t history_bytes = 0;
+    for (size_t i = 0; i + (record.live() ? 1 : 0) < record.versions(); ++i) history_bytes += record.version(i).size;
+    if (!record.live() && history_bytes == 0) return;
     if (!last_has_all_ || !record.key().starts_with(last_->first)) find_part(record.key());
     Usage& usage = last_->second;
+    usage.history_bytes += history_bytes;
+    if (!record.live()) return;
     ++usage.keys;
     usage.versions += static_cast<uint64_t>(record.key_version);
     usage.bytes += record.key_bytes + value_bytes(record);
@@ -263,14 +317,14 @@ class Summing : public std::enable_shared_from_this<Summing> {
     last_has_all_ = usage_part(last_->first + "x/", prefix_.size(), depth_) == last_->first;
   }
 
-  // The stored pair without what is not the value's: key, numbers, the tag and the size of the value.
+  // The size of the stored pair minus the key, the numeric fields, and the value's tag and length.
   static uint64_t value_bytes(const mvcc::KeyRecord& record) {
     wire::KeyValue pair;
     pair.key = record.key();
     pair.create_revision = record.created;
     pair.mod_revision = record.newest.main;
     pair.version = record.key_version;
-    if (record.newest.has_lease) pair.lease = INT64_MAX;  // as long as nearly all
+    if (record.newest.has_lease) pair.lease = INT64_MAX;  // the encoded size of almost every lease id
     const size_t others = wire::encoded_size(pair);
     if (record.newest.size <= others + 2) return 0;
     uint64_t bytes = record.newest.size - others - 2;
@@ -287,6 +341,7 @@ class Summing : public std::enable_shared_from_this<Summing> {
       part.set_keys(usage.keys);
       part.set_versions(usage.versions);
       part.set_bytes(usage.bytes);
+      part.set_history_bytes(usage.history_bytes);
     }
     call_.finish(response.SerializeAsString());
   }
@@ -299,50 +354,62 @@ class Summing : public std::enable_shared_from_this<Summing> {
   const uint64_t depth_;
   rpc::UnaryCall call_;
   std::string at_;
-  int64_t revision_;  // at the last rest
+  int64_t revision_;  // at the last pause
   base::Instant busy_until_{};
   std::map<std::string, Usage> parts_;
   std::map<std::string, Usage>::iterator last_ = parts_.end();
-  bool last_has_all_ = false;  // all keys that begin with its name, not only those beside deeper folders
+  bool last_has_all_ = false;  // last_ covers every key with its prefix, including deeper folders
 };
 
 void answer_usage(member::Node& node, member::Caller& caller, const browsepb::UsageRequest& request, rpc::UnaryCall& call) {
   if (node.big_reads >= kBigReadsMax) return call.finish(member::errors::too_many_requests());
-  std::make_shared<Summing>(node, caller, request, std::move(call))->work();
+  std::make_shared<UsageScan>(node, caller, request, std::move(call))->work();
 }
 
-std::string about_members(const member::Node& node, const member::Caller& caller, std::vector<browsepb::MemberState> states) {
-  browsepb::MembersResponse response;
+void finish_members(member::Node& node, const member::Caller& caller, bool is_root, browsepb::MembersResponse response,
+                    rpc::UnaryCall& call) {
   fill_header(node, node.store().current_revision(), response.mutable_header());
-  for (browsepb::MemberState& state : states) *response.add_members() = std::move(state);
   response.set_auth_enabled(node.access().enabled());
   response.set_user(caller.who.user);
-  return response.SerializeAsString();
+  response.set_is_root(is_root);
+  call.finish(response.SerializeAsString());
 }
 
+// Uses only local state to check permissions, so that it works without a quorum.
 void answer_members(member::Node& node, member::Caller caller, rpc::UnaryCall call) {
   browsepb::MembersRequest request;
   if (!read_request(call, &request)) return;
-  if (request.caller_only()) return call.finish(about_members(node, caller, {}));
+  const Status root = node.access().enabled() ? node.access().check_admin(caller) : Status();
+  if (request.caller_only()) return finish_members(node, caller, root.ok(), {}, call);
+  if (request.compare_data() && !root.ok()) return call.finish(root);
   const auto shared = std::make_shared<rpc::UnaryCall>(std::move(call));
-  member::ask_all_states(node, [&node, caller, shared](std::vector<browsepb::MemberState> states) {
-    shared->finish(about_members(node, caller, std::move(states)));
-  });
+  const auto done = [&node, caller, is_root = root.ok(), shared](std::vector<browsepb::MemberState> states) {
+    if (node.stopping()) return shared->finish(member::errors::stopped());
+    finish_members(node, caller, is_root, member::report_on(node, std::move(states)), *shared);
+  };
+  member::ask_all_states(node, request.compare_data(), done);
 }
 
 void answer_traffic(member::Node& node, member::Caller /*caller*/, rpc::UnaryCall call) {
   const member::Traffic* const traffic = node.environment().traffic;
+  const std::string client(call.context().peer);
   const auto shared = std::make_shared<rpc::UnaryCall>(std::move(call));
-  const auto answer = [&node, traffic, shared] {
+  const auto answer = [&node, traffic, client, shared] {
     browsepb::TrafficResponse response;
     fill_header(node, node.store().current_revision(), response.mutable_header());
-    if (traffic != nullptr) traffic->tell(response);
+    if (traffic != nullptr) traffic->report(response);
+    // The caller's own login is not part of the load that it wants to see.
+    auto& slowest = *response.mutable_slowest();
+    const auto is_own_login = [&client](const browsepb::SlowCall& slow) {
+      return slow.client() == client && slow.method() == "/etcdserverpb.Auth/Authenticate";
+    };
+    slowest.erase(std::remove_if(slowest.begin(), slowest.end(), is_own_login), slowest.end());
     shared->finish(response.SerializeAsString());
   };
-  traffic == nullptr ? answer() : traffic->look(answer);
+  traffic == nullptr ? answer() : traffic->poll(answer);
 }
 
-// Reads the request, waits until this member knows all that was acknowledged if that is asked for, and answers.
+// Parses the request and answers it, after a read barrier unless it is serializable.
 template <class Request, void (*answer)(member::Node&, member::Caller&, const Request&, rpc::UnaryCall&)>
 void read(member::Node& node, member::Caller caller, rpc::UnaryCall call) {
   Request request;

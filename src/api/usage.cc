@@ -18,7 +18,7 @@ namespace {
 
 constexpr std::string_view kKubernetes = "/registry/";
 
-// Groups of resources have a dot in their names; "services" has two kinds below it.
+// API groups have a dot in their name and contain resources; "services" contains two kinds too.
 std::string_view resource(std::string_view key) {
   const size_t first = folder_size(key, kKubernetes.size(), 1);
   const std::string_view name = key.substr(kKubernetes.size(), first - std::min(first, kKubernetes.size()));

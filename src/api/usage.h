@@ -1,4 +1,4 @@
-// What keys take, added up by parts of their names, as if each "/" ended the name of a folder. Pure.
+// Groups keys into folders for `du` and `top`, treating each "/" as the end of a folder name. Pure.
 #pragma once
 
 #include <cstdint>
@@ -10,14 +10,15 @@ inline constexpr size_t kUsagePartsMax = 1'000'000;
 
 struct Usage {
   uint64_t keys = 0, versions = 0, bytes = 0;
+  uint64_t history_bytes = 0;  // of old versions and deleted keys
 };
 
-// How long the part of `key` is that names its folder at `depth` below the first `prefix_size` bytes; 0 if the key lies above
-// that. A "/" where a name begins is part of it: "/a/b" lies in "/a/".
+// The length of the folder that contains `key`, `depth` levels below its first `prefix_size` bytes; 0 if the key is not that
+// deep. A leading "/" belongs to the name: "/a/b" is in "/a/".
 size_t folder_size(std::string_view key, size_t prefix_size, uint64_t depth);
 
-// The part that a key is added to: the folder at `depth` below the prefix; the prefix itself for a key beside the folders. With
-// depth 0 keys of Kubernetes go by resource ("/registry/pods/", "/registry/example.com/widgets/"), others as with depth 1.
+// The group of a key: its folder `depth` levels below the prefix, or the prefix itself if the key is in no folder. With depth
+// 0, Kubernetes keys are grouped by resource ("/registry/pods/", "/registry/example.com/widgets/") and others as with depth 1.
 std::string_view usage_part(std::string_view key, size_t prefix_size, uint64_t depth);
 
 }  // namespace api

@@ -13,6 +13,7 @@
 #include "member/node.h"
 #include "rpc/gzip_response.h"
 #include "web/gateway.h"
+#include "web/health_monitor.h"
 #include "web/member_pages.h"
 #include "web/page_files.h"
 #include "web/v2_keys.h"
@@ -113,7 +114,7 @@ bool Pages::admit_origin(Visit& visit) const {
 }
 
 Pages::Pages(asio::io_context& home, member::Node& node, const cluster::Config& config)
-    : node_(node), config_(config), profiles_(home) {
+    : node_(node), config_(config), profiles_(home), health_monitor_(std::make_shared<HealthMonitor>(node)) {
   if (config.enable_v2) v2_keys_ = std::make_unique<V2Keys>(home, node);
 }
 
@@ -205,6 +206,17 @@ void Pages::serve_client(const ClientSite& site, Visit visit) {
   if (path == "/version") {
     return visit.finish(visit.is_get() ? with_body("application/json", version_json(node_)) : method_not_allowed("GET"));
   }
+  if (path == kHealthReportPage) {
+    visit.cors = {};
+    if (!admit_origin(visit)) return;
+    if (!visit.is_get()) return visit.finish(method_not_allowed("GET"));
+    return health_monitor_->serve_report([visit](HttpResponse response) { visit.finish(std::move(response)); });
+  }
+  // Only browsers ask for HTML; scripts keep getting etcd's 404.
+  if (path == "/" && site.console != nullptr && visit.is_get() &&
+      visit.call->request().headers.find("accept").find("text/html") != std::string_view::npos) {
+    return visit.finish(redirect("GET", std::string(kConsoleRoot)));
+  }
   if (path.starts_with("/debug/")) return serve_debug(std::move(visit));
   serve_checked_pages(visit);
 }
@@ -264,6 +276,7 @@ void Pages::serve_leases(std::shared_ptr<HttpCall> call, bool renew) {
 void Pages::serve_checked_pages(const Visit& visit) {
   const std::string& path = visit.target.path;
   if (path == "/metrics") {
+    health_monitor_->on_scrape();
     HttpResponse page = with_body("text/plain; version=0.0.4; charset=utf-8; escaping=underscores", node_.metrics_text());
     return visit.finish(rpc::packed_for(visit.call->request(), std::move(page)));
   }

@@ -22,6 +22,7 @@ class Node;
 
 namespace web {
 
+class HealthMonitor;
 class V2Keys;
 
 // What a client port serves besides the pages; null: it does not.
@@ -71,6 +72,7 @@ class Pages {
   const cluster::Config& config_;
   Profiles profiles_;
   RecentRequests recent_requests_;
+  const std::shared_ptr<HealthMonitor> health_monitor_;
   std::unique_ptr<V2Keys> v2_keys_;  // null: not served
 };
 

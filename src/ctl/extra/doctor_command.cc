@@ -1,146 +1,108 @@
-#include <chrono>
+#include <algorithm>
 #include <ostream>
 
 #include "base/bytes.h"
-#include "cli/page_reader.h"
-#include "ctl/extra/findings.h"
+#include "ctl/extra/cluster_survey.h"
+#include "ctl/extra/metrics_facts.h"
 #include "ctl/extra/own_commands.h"
 #include "ctl/extra/readable.h"
-#include "ctl/session.h"
 
 namespace ctl {
 namespace {
 
-using base::Status;
 using cli::fail;
 using cli::kExitBadArguments;
 using cli::kExitError;
 using cli::kExitOk;
-using cli::PageFacts;
-using cli::read_page;
 
 constexpr const char* kDoctorDetails =
-    R"(Looks at all members of the cluster once: whether they answer, agree and keep up, their versions, disks, space,
-alarms, certificates and clocks. Each finding says what to do. The exit code is 0 if there is none, else 1.)";
+    R"(Checks every member of the cluster: quorum, connections between members, equal data, lag, alarms, space, disks, backup,
+versions, certificates and clocks. Prints each finding with its remedy, and how many more failures the cluster can survive.
+It also works without a quorum. The exit code is 1 if there is a finding, otherwise 0; notes do not count.)";
 
-constexpr double kShare = 0.99;
+struct DoctorOptions {
+  bool skip_hash = false;
+};
 
-// Without a majority the members still know each other.
-Status list_members(const Setup& setup, Connection& connection, etcdserverpb::MemberListResponse& response) {
-  const etcdserverpb::MemberListRequest request;
-  return connection.client->call("/etcdserverpb.Cluster/MemberList", request, client::Retry::kRead, connection.deadline(setup),
-                                 response);
-}
-
-void ask_member(const Setup& setup, MemberFacts& member) {
-  Connection connection;
-  if (const Exit exit = connect(config_for(setup, member.endpoint), connection); exit.code != kExitOk) {
-    member.error = exit.error;
-    return;
-  }
-  const etcdserverpb::StatusRequest request;
-  const Status status = connection.client->call("/etcdserverpb.Maintenance/Status", request, client::Retry::kRead,
-                                                connection.deadline(setup), member.status);
-  if (!status.ok()) {
-    member.error = status.text();
-    return;
-  }
-  PageFacts facts;
-  const base::Result<std::string> page = read_page(connection.loop, connection.clock, member.endpoint, "/metrics",
-                                                   setup.config.tls, setup.command_timeout, &facts);
-  if (page.ok()) {
-    member.sync_seconds = quantile(*page, "etcd_disk_wal_fsync_duration_seconds", kShare);
-    member.commit_seconds = quantile(*page, "etcd_disk_backend_commit_duration_seconds", kShare);
-  }
-  const auto now = std::chrono::duration<double>(std::chrono::system_clock::now().time_since_epoch()).count();
-  // The date was cut to whole seconds.
-  if (facts.date) member.clock_ahead_seconds = static_cast<double>(*facts.date) + 0.5 - now;
-  if (facts.certificate_end) member.certificate_seconds = static_cast<double>(*facts.certificate_end) - now;
-}
-
-void print_json(const std::vector<MemberFacts>& members, const std::vector<Finding>& findings, std::ostream& out) {
-  std::string json = "{\"findings\":[";
-  for (const Finding& finding : findings) {
+std::string findings_json(const google::protobuf::RepeatedPtrField<browsepb::Finding>& findings) {
+  std::string json = "[";
+  for (const browsepb::Finding& finding : findings) {
     if (!json.ends_with('[')) json += ',';
-    append_json_bytes(json += '{', "where", finding.where);
-    append_json_bytes(json += ',', "what", finding.what);
-    append_json_bytes(json += ',', "advice", finding.advice);
+    append_json_bytes(json += '{', "where", finding.where());
+    append_json_bytes(json += ',', "what", finding.what());
+    append_json_bytes(json += ',', "advice", finding.advice());
+    append_json_bytes(json += ',', "check", finding.check());
+    append_json_bytes(json += ',', "severity", finding.severity());
     json += '}';
   }
-  json += "],\"members\":[";
-  for (const MemberFacts& member : members) {
-    if (!json.ends_with('[')) json += ',';
-    append_json_bytes(json += '{', "name", member.name);
-    append_json_bytes(json += ',', "endpoint", member.endpoint);
-    if (!member.error.empty()) append_json_bytes(json += ',', "error", member.error);
-    if (!member.status.version().empty()) append_json_bytes(json += ',', "version", member.status.version());
-    const auto add = [&](const char* name, const std::optional<double>& value) {
-      if (value) json.append(",\"").append(name).append("\":").append(std::to_string(*value));
-    };
-    add("wal_fsync_p99_seconds", member.sync_seconds);
-    add("backend_commit_p99_seconds", member.commit_seconds);
-    add("clock_ahead_seconds", member.clock_ahead_seconds);
-    add("certificate_ends_in_seconds", member.certificate_seconds);
-    json += '}';
-  }
-  out << json << "]}\n";
+  return json + "]";
 }
 
-Exit run_doctor(const Invocation& invocation) {
+std::string member_json(const browsepb::MemberState& state, int64_t unix_s) {
+  constexpr double kShare = 0.99;
+  std::string json = "{";
+  append_json_bytes(json, "name", state.member().name().empty() ? base::hex(state.member().id()) : state.member().name());
+  append_json_bytes(json += ',', "endpoint", state.endpoint());
+  if (!state.has_status() && !state.error().empty()) append_json_bytes(json += ',', "error", state.error());
+  if (!state.status().version().empty()) append_json_bytes(json += ',', "version", state.status().version());
+  if (state.member().islearner()) json += ",\"learner\":true";
+  const auto add = [&json](const char* name, const std::optional<double>& value) {
+    if (value) json.append(",\"").append(name).append("\":").append(std::to_string(*value));
+  };
+  add("wal_fsync_p99_seconds", quantile(state.wal_syncs(), kShare));
+  add("backend_commit_p99_seconds", quantile(state.commits(), kShare));
+  if (state.status().has_header()) add("clock_ahead_seconds", static_cast<double>(state.clock_ahead_ms()) / 1000);
+  const auto served = std::ranges::find(state.certificates(), "clients", &browsepb::Certificate::use);
+  if (served != state.certificates().end())
+    add("certificate_ends_in_seconds", static_cast<double>(served->not_after() - unix_s));
+  return json + "}";
+}
+
+void print_report_json(const member::ClusterFacts& facts, const browsepb::HealthReport& report, std::ostream& out) {
+  out << "{\"findings\":" << findings_json(report.findings()) << ",\"members\":[";
+  for (const browsepb::MemberState& state : facts.members) {
+    out << (&state == facts.members.data() ? "" : ",") << member_json(state, facts.unix_s);
+  }
+  out << "],\"notes\":" << findings_json(report.notes()) << ",\"voters\":" << report.voters()
+      << ",\"working_voters\":" << report.working_voters() << ",\"failures_tolerated\":" << report.failures_tolerated()
+      << ",\"members_compared\":" << report.members_compared() << "}\n";
+}
+
+void print_report(size_t members, const browsepb::HealthReport& report, std::ostream& out) {
+  const auto print_all = [&out](const auto& findings, const char* label) {
+    for (const browsepb::Finding& finding : findings) {
+      out << label << shown_name(finding.where()) << ": " << shown_name(finding.what()) << "\n    " << finding.advice() << "\n";
+    }
+  };
+  if (report.findings().empty()) out << members << (members == 1 ? " member" : " members") << ": nothing to be done\n";
+  print_all(report.findings(), "");
+  print_all(report.notes(), "note: ");
+  out << report.summary() << "\n";
+}
+
+Exit run_doctor(const Invocation& invocation, const DoctorOptions& options) {
   if (!invocation.arguments.empty()) return fail(kExitBadArguments, "doctor takes no arguments");
   Setup setup;
-  Connection connection;
+  member::ClusterFacts facts;
   Exit exit = prepare(invocation, setup, {Format::kSimple, Format::kJson});
+  if (exit.code == kExitOk) exit = survey_cluster(setup, !options.skip_hash, facts);
   if (exit.code != kExitOk) return exit;
-  const bool is_json = setup.printer->format() == Format::kJson;
-  setup.config.quiet = true;  // what fails is told in our own words
-  exit = connect(setup.config, connection);
-  if (exit.code != kExitOk) return exit;
-  etcdserverpb::MemberListResponse list;
-  if (const Status status = list_members(setup, connection, list); !status.ok()) return failed(status);
-  std::vector<MemberFacts> members;
-  for (const etcdserverpb::Member& listed : list.members()) {
-    MemberFacts& member = members.emplace_back();
-    member.name = listed.name().empty() ? base::hex(listed.id()) : listed.name();
-    member.id = listed.id();
-    member.is_learner = listed.islearner();
-    const MemberFacts unasked = member;
-    for (const std::string& url : listed.clienturls()) {
-      MemberFacts asked = unasked;
-      asked.endpoint = url;
-      ask_member(setup, asked);
-      const bool is_own = asked.error.empty() && asked.status.header().member_id() == asked.id;
-      // One of its addresses may be that of localhost, where another member answers: that says less than silence at the others.
-      if (is_own || member.error.empty()) member = std::move(asked);
-      if (is_own) break;
-    }
-  }
-  etcdserverpb::AlarmRequest request;
-  request.set_action(etcdserverpb::AlarmRequest::GET);
-  etcdserverpb::AlarmResponse response;
-  // Without a majority nobody can tell; that is a finding already.
-  (void)connection.client->call("/etcdserverpb.Maintenance/Alarm", request, client::Retry::kRead, connection.deadline(setup),
-                                response);
-  const std::vector<Finding> findings = judge(members, {response.alarms().begin(), response.alarms().end()});
-  std::ostream& out = invocation.terminal.out;
-  if (is_json) {
-    print_json(members, findings, out);
-  } else if (findings.empty()) {
-    out << members.size() << (members.size() == 1 ? " member" : " members") << ": nothing to be done\n";
+  const browsepb::HealthReport report = member::assess_health(facts);
+  if (setup.printer->format() == Format::kJson) {
+    print_report_json(facts, report, invocation.terminal.out);
   } else {
-    for (const Finding& finding : findings) {
-      out << shown_name(finding.where) << ": " << shown_name(finding.what) << "\n    " << finding.advice << "\n";
-    }
+    print_report(facts.members.size(), report, invocation.terminal.out);
   }
-  return findings.empty() ? exit : fail(kExitError, "");
+  return report.findings().empty() ? exit : fail(kExitError, "");
 }
 
 }  // namespace
 
 std::unique_ptr<Command> make_doctor_command() {
-  auto command = std::make_unique<Command>("doctor", "Looks at the whole cluster and says what to do");
+  auto command = std::make_unique<Command>("doctor [options]", "Checks the health of the cluster and suggests remedies");
+  DoctorOptions& options = command->run_with(run_doctor);
+  command->flags().add("skip-hash", &options.skip_hash, "do not compare the members' data, which reads all of it");
   command->details = kDoctorDetails;
-  command->run = run_doctor;
   return command;
 }
 

@@ -26,20 +26,23 @@ using cli::kExitBadArguments;
 using cli::kExitOk;
 
 constexpr const char* kDuDetails =
-    R"(Adds up what the keys below a prefix take, the largest part first: bytes of keys and values, how many
-keys there are, and how often they were written since they were made. Keys of Kubernetes, below /registry/, are added up by
-resource, others by the first part of their name that ends with "/", or by more of them with --depth. Members of
-real etcd are asked for all values.)";
+    R"(Shows how much space the keys below a prefix take, largest group first: the bytes of live keys and values, the number of
+keys, and the number of writes to them. If there are old versions or deleted keys, HISTORY shows their bytes, which a
+compaction frees. Kubernetes keys (below /registry/) are grouped by resource, other keys by their first folder, or by more
+folders with --depth. Go etcd has to send all values for this, and does not report history.)";
 
 struct DuOptions {
   uint64_t depth = 0;
 };
 
+// The history column and field appear only where there is history.
 void print(const std::vector<std::pair<std::string, Usage>>& parts, const Usage& total, Format format, std::ostream& out) {
+  const bool has_history = total.history_bytes > 0;
   if (format == Format::kJson) {
-    const auto members = [](const Usage& usage) {
+    const auto members = [has_history](const Usage& usage) {
       return "\"bytes\":" + std::to_string(usage.bytes) + ",\"keys\":" + std::to_string(usage.keys) +
-             ",\"versions\":" + std::to_string(usage.versions) + "}";
+             ",\"versions\":" + std::to_string(usage.versions) +
+             (has_history ? ",\"history_bytes\":" + std::to_string(usage.history_bytes) : "") + "}";
     };
     std::string json = "{\"parts\":[";
     for (const auto& [name, usage] : parts) {
@@ -51,20 +54,23 @@ void print(const std::vector<std::pair<std::string, Usage>>& parts, const Usage&
     return;
   }
   if (format == Format::kTable) {
+    Row header = {"name", "bytes", "keys", "versions"};
+    if (has_history) header.emplace_back("history");
     std::vector<Row> rows;
     for (const auto& [name, usage] : parts) {
       rows.push_back({name.empty() ? "(in no folder)" : shown_name(name), humanize_bytes(usage.bytes),
                       std::to_string(usage.keys), std::to_string(usage.versions)});
+      if (has_history) rows.back().push_back(humanize_bytes(usage.history_bytes));
     }
-    out << draw_table({"name", "bytes", "keys", "versions"}, rows);
+    out << draw_table(header, rows);
     return;
   }
   const auto line = [&](const Usage& usage, const std::string& name) {
     out << formatted("%9s %10llu %10llu  ", humanize_bytes(usage.bytes).c_str(), static_cast<unsigned long long>(usage.keys),
                      static_cast<unsigned long long>(usage.versions))
-        << name << "\n";
+        << (has_history ? formatted("%8s  ", humanize_bytes(usage.history_bytes).c_str()) : "") << name << "\n";
   };
-  out << "    BYTES       KEYS   VERSIONS  NAME\n";
+  out << "    BYTES       KEYS   VERSIONS  " << (has_history ? " HISTORY  " : "") << "NAME\n";
   for (const auto& [name, usage] : parts) line(usage, name.empty() ? "(in no folder)" : shown_name(name));
   line(total, "(total)");
 }
@@ -75,9 +81,10 @@ void add(const Usage& part, Usage& sum) {
   sum.keys += part.keys;
   sum.bytes += part.bytes;
   sum.versions += part.versions;
+  sum.history_bytes += part.history_bytes;
 }
 
-// Whether somebody is there, which must not take as long as the work.
+// Checks that a member answers, with the short command timeout; the scan itself gets a longer one.
 Status find_member(Connection& connection, const Setup& setup, const std::string& prefix) {
   etcdserverpb::RangeRequest request;
   request.set_key(prefix.empty() ? "a" : prefix);
@@ -87,7 +94,7 @@ Status find_member(Connection& connection, const Setup& setup, const std::string
   return ask_range(connection, setup)(request, response);
 }
 
-// Ours adds up by itself. While it has much to write that may take longer than a short command.
+// The server does the scan. It throttles the scan under write load, so this may take longer than other commands.
 constexpr int kUsageTimeouts = 12;
 Status ask_usage(Connection& connection, const Setup& setup, const std::string& prefix, uint64_t depth, Parts& found) {
   browsepb::UsageRequest request;
@@ -96,7 +103,9 @@ Status ask_usage(Connection& connection, const Setup& setup, const std::string& 
   browsepb::UsageResponse response;
   const Status status = connection.client->call("/browsepb.Browse/Usage", request, client::Retry::kRead,
                                                 connection.clock.now() + kUsageTimeouts * setup.command_timeout, response);
-  for (const browsepb::UsagePart& part : response.parts()) found[part.name()] = {part.keys(), part.versions(), part.bytes()};
+  for (const browsepb::UsagePart& part : response.parts()) {
+    found[part.name()] = {part.keys(), part.versions(), part.bytes(), part.history_bytes()};
+  }
   return status;
 }
 
@@ -122,19 +131,23 @@ Exit run_du(const Invocation& invocation, const DuOptions& options) {
   Connection connection;
   Exit exit = prepare(invocation, setup, {Format::kSimple, Format::kJson, Format::kTable});
   if (exit.code != kExitOk) return exit;
-  setup.config.quiet = true;  // real etcd refuses the first question
+  setup.config.quiet = true;  // Go etcd rejects the Usage call
   exit = connect(setup.config, connection);
   if (exit.code != kExitOk) return exit;
   const std::string prefix = invocation.arguments.empty() ? "" : invocation.arguments[0];
   Parts found;
   Status status = find_member(connection, setup, prefix);
   if (status.ok()) status = ask_usage(connection, setup, prefix, options.depth, found);
-  if (status.code() == Code::kUnimplemented) status = read_all(connection, setup, prefix, options.depth, found);
+  if (status.code() == Code::kUnimplemented) {
+    invocation.terminal.err << "note: this server does not report history; only live keys are counted\n";
+    status = read_all(connection, setup, prefix, options.depth, found);
+  }
   if (!status.ok()) return failed(status);
   Usage total;
   for (const auto& [name, part] : found) add(part, total);
   std::vector<std::pair<std::string, Usage>> parts(found.begin(), found.end());
-  std::stable_sort(parts.begin(), parts.end(), [](const auto& a, const auto& b) { return a.second.bytes > b.second.bytes; });
+  std::ranges::stable_sort(parts, std::greater<>(),
+                           [](const auto& part) { return part.second.bytes + part.second.history_bytes; });
   print(parts, total, setup.printer->format(), invocation.terminal.out);
   return exit;
 }
@@ -144,7 +157,7 @@ Exit run_du(const Invocation& invocation, const DuOptions& options) {
 std::unique_ptr<Command> make_du_command() {
   auto command = std::make_unique<Command>("du [options] [prefix]", "Shows which keys fill the store");
   DuOptions& options = command->run_with(run_du);
-  command->flags().add("depth", &options.depth, "add up by so many parts of the name (0: one, or Kubernetes' resources)");
+  command->flags().add("depth", &options.depth, "group by this many folder levels (0: one level, or by Kubernetes resource)");
   command->details = kDuDetails;
   return command;
 }

@@ -1,4 +1,6 @@
+#include <poll.h>
 #include <sys/ioctl.h>
+#include <termios.h>
 #include <unistd.h>
 
 #include <algorithm>
@@ -33,17 +35,16 @@ using cli::kExitError;
 using cli::kExitOk;
 
 constexpr const char* kTopDetails =
-    R"(Shows what the members are asked for, the busiest folders first: reads and writes, bytes of requests and answers, and
-how many connections they came on, all a second and as counted in the last few seconds; then the slowest calls of the last
-minute. Keys of Kubernetes are added up by resource. What watches are sent is not counted. On a terminal it goes on until it
-is interrupted, also while members are away.
+    R"(Shows the load on the members, busiest folders first: reads, writes, request and response bytes per second, and the number
+of connections, measured over the last few seconds; then the slowest calls of the last minute. Kubernetes keys are grouped by
+resource. Watch traffic is not counted. On a terminal it refreshes until you press q or Ctrl-C, even while members are down.
 
-Members count only while somebody looks, so that the first figures come after up to three seconds.)";
+Members count only while a client polls them, so the first figures take up to three seconds.)";
 
 constexpr auto kInterval = std::chrono::seconds(2);
-constexpr auto kFirstPatience = std::chrono::seconds(4);  // for members that have only begun to count
-constexpr auto kPatience = std::chrono::seconds(1);       // then it is shown without those that have not answered
-constexpr size_t kClientWords = 8;                        // of the bits that connections are hashed to
+constexpr auto kFirstPatience = std::chrono::seconds(4);  // for members that have just started counting
+constexpr auto kPatience = std::chrono::seconds(1);       // then the screen is drawn without the slow members
+constexpr size_t kClientWords = 8;                        // of the bitmap that connections are hashed into
 constexpr const char* kErase = "\x1b[H\x1b[J";
 
 struct TopOptions {
@@ -52,7 +53,7 @@ struct TopOptions {
 };
 
 struct Load {
-  double reads = 0, writes = 0, bytes_in = 0, bytes_out = 0;  // a second
+  double reads = 0, writes = 0, bytes_in = 0, bytes_out = 0;  // per second
   std::array<uint64_t, kClientWords> clients{};
 
   void add(const FolderTraffic& folder, double seconds) {
@@ -63,7 +64,7 @@ struct Load {
     for (int i = 0; i < std::min<int>(folder.clients_size(), kClientWords); ++i) clients[i] |= folder.clients(i);
   }
   double calls() const { return reads + writes; }
-  // Linear counting: how many were probably hashed when so many bits are still clear.
+  // Linear counting: estimates the number of connections from the bits that are still clear.
   int64_t client_count() const {
     int set = 0;
     for (const uint64_t word : clients) set += std::popcount(word);
@@ -72,29 +73,29 @@ struct Load {
   }
 };
 
-// What was found out in one round.
+// The result of one polling round.
 struct Picture {
   std::map<std::string, Load, std::less<>> folders;
   Load total;
   std::vector<SlowCall> slowest;
-  std::vector<std::pair<std::string, std::string>> silent;  // endpoint, why it tells nothing
-  size_t told = 0;
+  std::vector<std::pair<std::string, std::string>> silent;  // endpoint and error
+  size_t answered = 0;
 };
 
-// Is asked again and again. What it answers comes when it comes.
+// A member that is polled asynchronously.
 struct Member {
   std::string endpoint;
-  std::unique_ptr<client::Client> client;  // null: logging in has failed
-  bool is_asked = false;                   // and has not answered
-  std::optional<browsepb::TrafficResponse> told;
-  std::string error;    // why it last told nothing
-  std::string refusal;  // why it could not be reached; empty: it was
+  std::unique_ptr<client::Client> client;  // null: the login failed
+  bool is_asked = false;                   // a request is in flight
+  std::optional<browsepb::TrafficResponse> traffic;
+  std::string error;    // of the last request
+  std::string refusal;  // of the last connection attempt; empty: connected
 };
 using Members = std::vector<std::unique_ptr<Member>>;
 
 Exit connect_to(const Setup& setup, Connection& connection, Member& member) {
   client::ClientConfig config = config_for(setup, member.endpoint);
-  config.quiet = true;  // What fails stands in the picture.
+  config.quiet = true;  // Failures are shown on the screen.
   config.on_dialed = [&member, others = setup.config.on_dialed](const std::string& endpoint, const Status& outcome) {
     member.refusal = outcome.text();
     others(endpoint, outcome);
@@ -106,7 +107,7 @@ Exit connect_to(const Setup& setup, Connection& connection, Member& member) {
 }
 
 std::string reason(const Status& status) {
-  if (status.code() == Code::kUnimplemented) return "another etcd, which does not count what it is asked for";
+  if (status.code() == Code::kUnimplemented) return "this server does not report traffic (Go etcd)";
   return std::string(status.text());
 }
 
@@ -114,13 +115,13 @@ void ask(const Setup& setup, Connection& connection, Member& member) {
   if (member.client == nullptr && connect_to(setup, connection, member).code != kExitOk) return;
   if (member.is_asked) return;
   member.is_asked = true;
-  member.told.reset();
+  member.traffic.reset();
   member.client->unary("/browsepb.Browse/Traffic", "", client::Retry::kRead, connection.deadline(setup),
                        [&member](const Result<std::string>& answer) {
                          member.is_asked = false;
                          member.error = answer.ok() ? "" : reason(answer.status());
-                         if (answer.ok() && !member.told.emplace().ParseFromString(*answer)) {
-                           member.told.reset();
+                         if (answer.ok() && !member.traffic.emplace().ParseFromString(*answer)) {
+                           member.traffic.reset();
                            member.error = "bad answer to Traffic";
                          }
                        });
@@ -134,18 +135,18 @@ std::string why_silent(const Member& member) {
 Picture gather(const Members& members, std::string_view prefix, const TopOptions& options) {
   Picture out;
   for (const std::unique_ptr<Member>& member : members) {
-    if (!member->told) {
+    if (!member->traffic) {
       out.silent.emplace_back(member->endpoint, why_silent(*member));
       continue;
     }
-    ++out.told;
-    const double seconds = std::max<double>(1, static_cast<double>(member->told->window_ms())) / 1000;
-    for (const FolderTraffic& folder : member->told->folders()) {
+    ++out.answered;
+    const double seconds = std::max<double>(1, static_cast<double>(member->traffic->window_ms())) / 1000;
+    for (const FolderTraffic& folder : member->traffic->folders()) {
       if (!folder.folder().starts_with(prefix)) continue;
       out.folders[std::string(api::usage_part(folder.folder(), prefix.size(), options.depth))].add(folder, seconds);
       out.total.add(folder, seconds);
     }
-    for (const SlowCall& call : member->told->slowest()) {
+    for (const SlowCall& call : member->traffic->slowest()) {
       if (call.key().starts_with(prefix)) out.slowest.push_back(call);
     }
   }
@@ -193,7 +194,7 @@ std::string json_of(const Picture& picture, const TopOptions& options) {
   return json + "]}\n";
 }
 
-// How much there is room for; 0: any.
+// The terminal's size; 0: unlimited.
 struct Room {
   size_t rows = 0, columns = 0;
 };
@@ -220,7 +221,7 @@ std::string slowest_text(const Picture& picture, size_t shown_max) {
   return out;
 }
 
-// A narrow terminal gets fewer figures, so that the names are seen; a low one fewer slow calls and folders.
+// A narrow terminal gets fewer columns so that the names fit; a short one gets fewer rows.
 std::string text_of(const Picture& picture, const TopOptions& options, Room room) {
   constexpr size_t kSlowestShown = 10, kRowsMin = 12, kColumnsMin = 72;
   const bool narrow = room.columns > 0 && room.columns < kColumnsMin;
@@ -247,7 +248,7 @@ std::string text_of(const Picture& picture, const TopOptions& options, Room room
   return out + end;
 }
 
-// Lines that are too long would push others off the terminal.
+// Truncates the text to the terminal: wrapped lines would scroll the top off the screen.
 std::string fitted(std::string_view text, Room room) {
   std::string out;
   size_t column = 0, row = 1;
@@ -262,24 +263,69 @@ std::string fitted(std::string_view text, Room room) {
   return out;
 }
 
-// Draws a picture each few seconds until it is interrupted. REQUIRES: `members` have been asked and have answered.
+// Detects the q key. While this lives, the terminal delivers keys without Enter and does not echo them.
+class QuitKey {
+ public:
+  // A background job must not touch the terminal: it would be stopped.
+  QuitKey() : active_(!is_background() && ::tcgetattr(STDIN_FILENO, &saved_) == 0) {
+    if (!active_) return;
+    termios raw = saved_;
+    raw.c_lflag &= ~static_cast<tcflag_t>(ICANON | ECHO);
+    raw.c_cc[VMIN] = 1;
+    raw.c_cc[VTIME] = 0;
+    ::tcsetattr(STDIN_FILENO, TCSANOW, &raw);
+  }
+  ~QuitKey() {
+    if (active_ && !is_background()) ::tcsetattr(STDIN_FILENO, TCSANOW, &saved_);
+  }
+  QuitKey(const QuitKey&) = delete;
+  QuitKey& operator=(const QuitKey&) = delete;
+
+  // Does not block.
+  bool pressed() {
+    pollfd input{STDIN_FILENO, POLLIN, 0};
+    char key = 0;
+    while (active_ && !pressed_ && !is_background() && ::poll(&input, 1, 0) == 1 && ::read(STDIN_FILENO, &key, 1) == 1) {
+      pressed_ = key == 'q' || key == 'Q';
+    }
+    return pressed_;
+  }
+
+ private:
+  static bool is_background() {
+    const pid_t foreground = ::tcgetpgrp(STDIN_FILENO);
+    return foreground > 0 && foreground != ::getpgrp();
+  }
+
+  termios saved_{};
+  const bool active_;
+  bool pressed_ = false;
+};
+
+// Redraws the screen every few seconds until the user quits. REQUIRES: at least one of `members` has answered.
 void watch(const Invocation& invocation, const Setup& setup, const TopOptions& options, const std::string& prefix,
            Connection& connection, const Members& members, const Interrupts& interrupts) {
-  const auto interrupted = [&] { return interrupts.came(); };
+  constexpr auto kKeyInterval = std::chrono::milliseconds(100);
+  QuitKey quit_key;
+  const auto interrupted = [&] { return interrupts.came() || quit_key.pressed(); };
   const auto answered = [&] {
-    return interrupts.came() || std::ranges::none_of(members, [](const auto& member) { return member->is_asked; });
+    return interrupted() || std::ranges::none_of(members, [](const auto& member) { return member->is_asked; });
+  };
+  const auto wait = [&](base::Duration time, const std::function<bool()>& done) {
+    const base::Instant end = connection.clock.now() + time;
+    while (!done() && connection.clock.now() < end) run_loop_for(connection.loop, kKeyInterval, done);
   };
   Picture last;
-  base::Instant last_told = connection.clock.now();
-  while (!interrupts.came()) {
+  base::Instant last_answer = connection.clock.now();
+  while (!interrupted()) {
     Picture picture = gather(members, prefix, options);
     std::string away;
-    if (picture.told > 0) {
+    if (picture.answered > 0) {
       last = std::move(picture);
-      last_told = connection.clock.now();
+      last_answer = connection.clock.now();
     } else {
       last.silent = std::move(picture.silent);
-      const auto seconds = std::chrono::duration_cast<std::chrono::seconds>(connection.clock.now() - last_told).count();
+      const auto seconds = std::chrono::duration_cast<std::chrono::seconds>(connection.clock.now() - last_answer).count();
       away = "No member has answered for " + std::to_string(seconds) + " s; before that:\n";
     }
     Room room = terminal_room();
@@ -287,9 +333,10 @@ void watch(const Invocation& invocation, const Setup& setup, const TopOptions& o
     const std::string text = away + text_of(last, options, room);
     invocation.terminal.out << kErase << fitted(text, terminal_room()) << std::flush;
     if (!invocation.terminal.out) return;
-    run_loop_for(connection.loop, kInterval, interrupted);
+    wait(kInterval, interrupted);
+    if (interrupted()) return;
     for (const std::unique_ptr<Member>& member : members) ask(setup, connection, *member);
-    run_loop_for(connection.loop, kPatience, answered);
+    wait(kPatience, answered);
   }
 }
 
@@ -320,13 +367,13 @@ Exit run_top(const Invocation& invocation, const TopOptions& options) {
     if (member->client != nullptr) ask(setup, connection, *member);
   }
   const auto is_asked = [](const std::unique_ptr<Member>& member) { return member->is_asked; };
-  const auto has_told = [](const std::unique_ptr<Member>& member) { return member->told.has_value(); };
+  const auto has_traffic = [](const std::unique_ptr<Member>& member) { return member->traffic.has_value(); };
   const auto answered = [&] { return (interrupts && interrupts->came()) || std::ranges::none_of(members, is_asked); };
   if (goes_on) run_loop_for(connection.loop, kFirstPatience, answered);
-  run_loop(connection.loop, [&] { return answered() || (goes_on && std::ranges::any_of(members, has_told)); });
+  run_loop(connection.loop, [&] { return answered() || (goes_on && std::ranges::any_of(members, has_traffic)); });
   if (interrupts && interrupts->came()) leave(invocation, Exit());
   const Picture picture = gather(members, prefix, options);
-  if (picture.told == 0) leave(invocation, fail(kExitError, picture.silent[0].first + ": " + picture.silent[0].second));
+  if (picture.answered == 0) leave(invocation, fail(kExitError, picture.silent[0].first + ": " + picture.silent[0].second));
   if (goes_on) {
     watch(invocation, setup, options, prefix, connection, members, *interrupts);
   } else {
@@ -338,13 +385,14 @@ Exit run_top(const Invocation& invocation, const TopOptions& options) {
 }  // namespace
 
 std::unique_ptr<Command> make_top_command() {
-  auto command = std::make_unique<Command>("top [options] [prefix]", "Shows what the members are asked for, and by how many");
+  auto command =
+      std::make_unique<Command>("top [options] [prefix]", "Shows the load on the members by folder, and the slowest calls");
   TopOptions& options = command->run_with(run_top);
   FlagSet& flags = command->flags();
   flags.add("cluster", &options.cluster, "ask all members, not only the endpoints given");
-  flags.add("depth", &options.depth, "add up by so many parts of the name (0: one, or Kubernetes' resources)");
+  flags.add("depth", &options.depth, "group by this many folder levels (0: one level, or by Kubernetes resource)");
   flags.add("limit", &options.limit, "folders shown (0: all)");
-  flags.add("once", &options.once, "print it once, also on a terminal");
+  flags.add("once", &options.once, "print once and exit, even on a terminal");
   command->details = kTopDetails;
   return command;
 }

@@ -1,85 +1,277 @@
 #include "member/observe/state_report.h"
 
+#include <algorithm>
+#include <cmath>
 #include <memory>
 #include <nlohmann/json.hpp>
+#include <utility>
 
+#include "base/bytes.h"
+#include "base/debug/process_metrics.h"
 #include "cluster/member_client.h"
 #include "cluster/transport_security.h"
 #include "member/backup_duty.h"
 #include "member/errors.h"
+#include "member/maintenance/corruption_checker.h"
 #include "member/maintenance/maintainer.h"
+#include "member/metrics.h"
 #include "member/node.h"
+#include "member/observe/health_model.h"
+#include "member/replication/raft_driver.h"
 #include "net/tls/certificate.h"
+#include "peer/transport.h"
 
 namespace member {
 namespace {
 
 using browsepb::MemberState;
 
-constexpr auto kStateWaitMax = std::chrono::milliseconds(1500);  // a page waits for it
+constexpr auto kDiskWaitMax = std::chrono::seconds(1);
+constexpr auto kDiskPollInterval = std::chrono::milliseconds(10);
+constexpr auto kStateWaitMax = std::chrono::milliseconds(2500);  // kDiskWaitMax and a round trip
+constexpr auto kHashWaitMax = std::chrono::seconds(60);
 constexpr size_t kStateBytesMax = 256u << 10;
 
-void add_certificates(const char* use, const std::string& path, MemberState& state) {
-  if (path.empty()) return;
-  for (const net::CertificateEnd& end : net::ends_in_file(path)) {
-    browsepb::Certificate& certificate = *state.add_certificates();
-    certificate.set_use(use);
-    certificate.set_name(end.common_name);
-    certificate.set_not_after(end.not_after);
+int64_t unix_ms_of(const Node& node) { return node.environment().loop.clock().unix_ns() / 1'000'000; }
+
+// --- this member ---
+
+void fill_latencies(const base::metrics::Histogram& histogram, browsepb::Latencies& out) {
+  uint64_t count = 0;
+  for (size_t i = 0; i < histogram.bounds().size(); ++i) {
+    count += histogram.bucket(i);
+    browsepb::Latencies::Bucket& bucket = *out.add_buckets();
+    bucket.set_bound_us(std::llround(histogram.bounds()[i] * 1e6));
+    bucket.set_count(count);
   }
+  out.set_count(count + histogram.bucket(histogram.bounds().size()));
 }
 
-// All but who it is about, which is known already.
-void take_state(MemberState from, MemberState& into) {
-  *into.mutable_status() = std::move(*from.mutable_status());
-  into.mutable_certificates()->Swap(from.mutable_certificates());
-}
-
-// The answers of all members, until the last one is there.
-struct Gathering {
-  std::vector<MemberState> states;
-  size_t left = 0;
-  std::function<void(std::vector<MemberState>)> done;
-  void finish_one() {
-    if (--left == 0) done(std::move(states));
-  }
-};
-using GatheringPtr = std::shared_ptr<Gathering>;
-
-peer::Question question(std::string_view page) {
-  peer::Question out;
-  out.target = page;
-  out.answer_bytes_max = kStateBytesMax;
-  return out;
-}
-
-void ask_version(Node& node, const cluster::Member& member, const GatheringPtr& all, size_t slot) {
-  node.environment().members->ask(member, question("/version"), kStateWaitMax, [all, slot](base::Result<peer::Answer> answer) {
-    const auto json = answer.ok() ? nlohmann::json::parse(answer->body, nullptr, false) : nlohmann::json();
-    const bool told = json.is_object() && json.contains("etcdserver") && json["etcdserver"].is_string();
-    if (told) all->states[slot].mutable_status()->set_version(json["etcdserver"].get<std::string>());
-    all->states[slot].set_error(told ? "it tells its version alone" : "it does not tell");
-    all->finish_one();
-  });
-}
-
-void ask_state(Node& node, const cluster::Member& member, const GatheringPtr& all, size_t slot) {
-  const auto told = [&node, member, all, slot](base::Result<peer::Answer> answer) {
-    MemberState& state = all->states[slot];
-    MemberState read;
-    if (!answer.ok()) {
-      state.set_error(std::string(answer.status().text()));
-    } else if (answer->status == 404) {
-      return ask_version(node, member, all, slot);
-    } else if (answer->status != 200 || !read.ParseFromString(answer->body)) {
-      state.set_error("it answers with HTTP status " + std::to_string(answer->status));
-    } else {
-      take_state(std::move(read), state);
+// Everything that needs no disk access.
+MemberState state_in_memory(Node& node) {
+  MemberState state;
+  *state.mutable_status() = status_of(node);
+  state.set_unix_ms(unix_ms_of(node));
+  if (const peer::Transport* peers = node.environment().peers) {
+    state.set_peers_known(true);
+    for (const auto& [id, member] : node.membership().members()) {
+      if (peers->reaches(id)) state.add_connected_peers(id.value());
     }
-    all->finish_one();
-  };
-  node.environment().members->ask(member, question(kStatePage), kStateWaitMax, told);
+  }
+  fill_latencies(node.metrics().wal_fsync_duration, *state.mutable_wal_syncs());
+  fill_latencies(node.metrics().backend_commit_duration, *state.mutable_commits());
+  const base::metrics::ProcessFigures process = base::metrics::read_process_figures();
+  state.set_open_fds(process.open_fds);
+  state.set_max_fds(process.max_fds);
+  state.set_backup_configured(node.maintainer().backup() != nullptr);
+  if (const std::optional<browsepb::BackupState> backup = find_backup_state(state.status())) *state.mutable_backup() = *backup;
+  return state;
 }
+
+// Blocks. Reads only what never changes while the member runs, so any thread may call it.
+MemberState state_on_disk(const cluster::Config& config, io::Disk& disk) {
+  MemberState state;
+  const auto add_certificates = [&state](const std::string& use, const std::string& path) {
+    if (path.empty()) return;
+    const std::vector<net::CertificateEnd> ends = net::ends_in_file(path);
+    // A CA file is read only at startup, and may have been a pipe.
+    if (ends.empty() && !use.ends_with("(authority)")) state.add_unreadable_certificates(use);
+    for (const net::CertificateEnd& end : ends) {
+      browsepb::Certificate& certificate = *state.add_certificates();
+      certificate.set_use(use);
+      certificate.set_name(end.common_name);
+      certificate.set_not_after(end.not_after);
+    }
+  };
+  add_certificates("clients", cluster::certificate_file(config, cluster::TlsSide::kClients));
+  add_certificates("clients (authority)", config.client_tls.trusted_ca_file);
+  add_certificates("members", cluster::certificate_file(config, cluster::TlsSide::kMembers));
+  add_certificates("members (dialing)", config.peer_tls.client_cert_file);
+  add_certificates("members (authority)", config.peer_tls.trusted_ca_file);
+  for (const std::string& dir : {config.member_dir(), config.effective_wal_dir()}) {
+    const base::Result<uint64_t> bytes = disk.free_bytes(dir);
+    if (bytes.ok() && (state.disk_free_bytes() == 0 || *bytes < state.disk_free_bytes())) {
+      state.set_disk_free_bytes(std::max<uint64_t>(*bytes, 1));
+    }
+  }
+  return state;
+}
+
+// Waits until the helper thread has read the files and a pending WAL write has finished, but no longer than kDiskWaitMax.
+class StateReading : public std::enable_shared_from_this<StateReading> {
+ public:
+  StateReading(Node& node, std::function<void(MemberState)> done)
+      : node_(node),
+        done_(std::move(done)),
+        state_(state_in_memory(node)),
+        saved_(node.driver().saved()),
+        deadline_(node.environment().loop.clock().now() + kDiskWaitMax) {}
+
+  void start() {
+    const auto self = shared_from_this();
+    const auto files = std::make_shared<MemberState>();
+    state_.set_files_unchecked(true);
+    node_.environment().helper.submit(
+        [files, &config = node_.config(), &disk = node_.environment().files] { *files = state_on_disk(config, disk); },
+        [self, files] {
+          self->state_.MergeFrom(*files);
+          self->state_.set_files_unchecked(false);
+        });
+    poll();
+  }
+
+ private:
+  void poll() {
+    base::Loop& loop = node_.environment().loop;
+    if (node_.stopping()) return done_(state_);
+    const RaftDriver& driver = node_.driver();
+    wal_moved_ = wal_moved_ || driver.saved() != saved_ || driver.saved() >= driver.log().last_index();
+    if ((!wal_moved_ || state_.files_unchecked()) && loop.clock().now() < deadline_) {
+      loop.after(kDiskPollInterval, [self = shared_from_this()] { self->poll(); });
+      return;
+    }
+    state_.set_wal_stalled(!wal_moved_);
+    done_(state_);
+  }
+
+  Node& node_;
+  const std::function<void(MemberState)> done_;
+  MemberState state_;
+  const base::Index saved_;  // at the start
+  const base::Instant deadline_;
+  bool wal_moved_ = false;
+};
+
+// --- all members ---
+
+// Two rounds of parallel requests: the states, then optionally the hashes at a revision that all members have.
+class StateGathering : public std::enable_shared_from_this<StateGathering> {
+ public:
+  StateGathering(Node& node, bool compare_data, std::function<void(std::vector<MemberState>)> done)
+      : node_(node), compare_data_(compare_data), done_(std::move(done)) {
+    for (const auto& [id, member] : node.membership().members()) {
+      members_.push_back(member);
+      fill_member(member, states_.emplace_back().mutable_member());
+    }
+  }
+
+  void start() {
+    pending_ = members_.size() + 1;
+    for (size_t slot = 0; slot < members_.size(); ++slot) ask_state(slot);
+    finish_one();
+  }
+
+ private:
+  void ask_peer(size_t slot, peer::Question question, base::Duration timeout, cluster::MemberClient::Done done) {
+    cluster::MemberClient* const client = node_.environment().members;
+    if (client == nullptr || node_.stopping()) return done(errors::stopped());
+    question.answer_bytes_max = kStateBytesMax;
+    client->ask(members_[slot], std::move(question), timeout, std::move(done));
+  }
+
+  static peer::Question get_page(std::string_view page) {
+    peer::Question question;
+    question.target = page;
+    return question;
+  }
+
+  void take_state(size_t slot, MemberState state) {
+    state.mutable_member()->Swap(states_[slot].mutable_member());
+    states_[slot] = std::move(state);
+    finish_one();
+  }
+
+  void fail(size_t slot, std::string error) {
+    const cluster::Member& member = members_[slot];
+    // The URL is reported separately.
+    if (const size_t end = error.find("\": "); error.starts_with("Get \"") && end != std::string::npos) error.erase(0, end + 3);
+    // The model takes a nameless member without an error as never started.
+    if (!member.name.empty()) states_[slot].set_error(std::move(error));
+    if (!member.peer_urls.empty()) states_[slot].set_endpoint(member.peer_urls.back());
+    finish_one();
+  }
+
+  void ask_state(size_t slot) {
+    const auto self = shared_from_this();
+    if (members_[slot].id == node_.id()) {
+      return read_state(node_, [self, slot](MemberState state) { self->take_state(slot, std::move(state)); });
+    }
+    ask_peer(slot, get_page(kStatePage), kStateWaitMax,
+             [self, slot, sent_ms = unix_ms_of(node_)](const base::Result<peer::Answer>& answer) {
+               self->on_state(slot, sent_ms, answer);
+             });
+  }
+
+  void on_state(size_t slot, int64_t sent_ms, const base::Result<peer::Answer>& answer) {
+    if (!answer.ok()) return fail(slot, std::string(answer.status().text()));
+    if (answer->status == 404) return ask_version(slot);
+    MemberState state;
+    if (answer->status != 200 || !state.ParseFromString(answer->body)) {
+      return fail(slot, "unexpected response with HTTP status " + std::to_string(answer->status));
+    }
+    const etcdserverpb::ResponseHeader& header = state.status().header();
+    if (header.cluster_id() != node_.membership().cluster_id() || header.member_id() != members_[slot].id.value()) {
+      return fail(slot, "member " + base::hex(header.member_id()) + " of cluster " + base::hex(header.cluster_id()) +
+                            " answers there instead");
+    }
+    if (state.unix_ms() != 0) state.set_clock_ahead_ms(clock_ahead_ms(state.unix_ms(), sent_ms, unix_ms_of(node_)));
+    take_state(slot, std::move(state));
+  }
+
+  void ask_version(size_t slot) {
+    const auto self = shared_from_this();
+    ask_peer(slot, get_page("/version"), kStateWaitMax, [self, slot](const base::Result<peer::Answer>& answer) {
+      const auto json = answer.ok() ? nlohmann::json::parse(answer->body, nullptr, false) : nlohmann::json();
+      if (!json.is_object() || !json.contains("etcdserver") || !json["etcdserver"].is_string()) {
+        return self->fail(slot, "the server there reports no etcd version");
+      }
+      MemberState state;
+      state.mutable_status()->set_version(json["etcdserver"].get<std::string>());
+      state.set_error("Go etcd reports only its version to other members");
+      self->take_state(slot, std::move(state));
+    });
+  }
+
+  void ask_hash(size_t slot, int64_t revision) {
+    if (!states_[slot].has_status() || node_.stopping()) return finish_one();
+    const auto take = [self = shared_from_this(), slot, revision](const base::Result<HashAnswer>& answer) {
+      MemberState& state = self->states_[slot];
+      if (answer.ok()) {
+        state.mutable_hash()->mutable_header()->set_revision(answer->current_revision);
+        state.mutable_hash()->set_hash(answer->hash);
+        state.mutable_hash()->set_compact_revision(answer->compact_revision);
+        state.mutable_hash()->set_hash_revision(revision);
+      } else {
+        state.set_hash_error(std::string(answer.status().text()));
+      }
+      self->finish_one();
+    };
+    if (members_[slot].id == node_.id()) return node_.maintainer().hash_kv(revision, take);
+    peer::Question question = get_page("/members/hashkv");
+    question.fields.emplace_back("Content-Type", "application/json");
+    question.fields.emplace_back("X-Etcd-Cluster-ID", base::hex(node_.membership().cluster_id()));
+    question.body = "{\"revision\":" + std::to_string(revision) + "}";
+    ask_peer(slot, std::move(question), kHashWaitMax, [take](const base::Result<peer::Answer>& answer) {
+      take(answer.ok() ? parse_hash_answer(*answer) : base::Result<HashAnswer>(answer.status()));
+    });
+  }
+
+  void finish_one() {
+    if (--pending_ > 0) return;
+    const int64_t revision = std::exchange(compare_data_, false) ? revision_to_compare(states_) : 0;
+    if (revision == 0) return done_(std::move(states_));
+    pending_ = members_.size() + 1;
+    for (size_t slot = 0; slot < members_.size(); ++slot) ask_hash(slot, revision);
+    finish_one();
+  }
+
+  Node& node_;
+  bool compare_data_;
+  const std::function<void(std::vector<MemberState>)> done_;
+  std::vector<cluster::Member> members_;  // a copy: the membership may change meanwhile
+  std::vector<MemberState> states_;       // parallel to members_
+  size_t pending_ = 0;                    // responses, plus one while the requests are being sent
+};
 
 }  // namespace
 
@@ -117,7 +309,7 @@ etcdserverpb::StatusResponse status_of(Node& node) {
   response.mutable_downgradeinfo()->set_targetversion(downgrade);
   if (node.leader() == base::kNoNode) response.add_errors(std::string(errors::no_leader().text()));
   for (const Alarm& alarm : node.alarms().all()) {
-    // As protobuf's text has it: what is zero is left out.
+    // Protobuf's text format omits a field that is zero.
     const std::string member = alarm.member == base::kNoNode ? "" : "memberID:" + std::to_string(alarm.member.value()) + " ";
     response.add_errors(member + "alarm:" + std::string(alarm_name(alarm.type)));
   }
@@ -128,43 +320,23 @@ etcdserverpb::StatusResponse status_of(Node& node) {
 }
 
 void read_state(Node& node, std::function<void(MemberState)> done) {
-  const auto state = std::make_shared<MemberState>();
-  *state->mutable_status() = status_of(node);
-  const cluster::Config& config = node.config();
-  node.environment().helper.submit(
-      [state, client = cluster::certificate_file(config, cluster::TlsSide::kClients),
-       client_authority = config.client_tls.trusted_ca_file,
-       peer = cluster::certificate_file(config, cluster::TlsSide::kMembers), peer_authority = config.peer_tls.trusted_ca_file] {
-        add_certificates("clients", client, *state);
-        add_certificates("clients (authority)", client_authority, *state);
-        add_certificates("members", peer, *state);
-        add_certificates("members (authority)", peer_authority, *state);
-      },
-      [state, done = std::move(done)] { done(std::move(*state)); });
+  std::make_shared<StateReading>(node, std::move(done))->start();
 }
 
-void ask_all_states(Node& node, std::function<void(std::vector<MemberState>)> done) {
-  const auto all = std::make_shared<Gathering>();
-  all->done = std::move(done);
-  all->left = 1;  // until all are asked
-  for (const auto& [id, member] : node.membership().members()) {
-    fill_member(member, all->states.emplace_back().mutable_member());
-  }
-  size_t slot = 0;
-  for (const auto& [id, member] : node.membership().members()) {
-    if (id == node.id()) {
-      ++all->left;
-      read_state(node, [all, slot](MemberState state) {
-        take_state(std::move(state), all->states[slot]);
-        all->finish_one();
-      });
-    } else if (node.environment().members != nullptr) {
-      ++all->left;
-      ask_state(node, member, all, slot);
-    }
-    ++slot;
-  }
-  all->finish_one();
+void ask_all_states(Node& node, bool compare_data, std::function<void(std::vector<MemberState>)> done) {
+  std::make_shared<StateGathering>(node, compare_data, std::move(done))->start();
+}
+
+browsepb::MembersResponse report_on(const Node& node, std::vector<MemberState> states) {
+  ClusterFacts facts;
+  facts.members = std::move(states);
+  facts.unix_s = unix_ms_of(node) / 1000;
+  facts.observer = node.config().name;
+  browsepb::MembersResponse response;
+  fill_header(node, node.store().current_revision(), response.mutable_header());
+  *response.mutable_health() = assess_health(facts);
+  for (MemberState& state : facts.members) *response.add_members() = std::move(state);
+  return response;
 }
 
 }  // namespace member

@@ -1,5 +1,5 @@
-// How this member is, as Status answers it, and how all are: the others are asked on their peer ports. A member that real etcd
-// runs tells its version alone. Owner: core loop.
+// Collects the facts for the health model (health_model.h): this member's own state, and the other members' states over their
+// peer ports. None of it needs a quorum. A Go etcd member reports only its version and its hash. Owner: core loop.
 #pragma once
 
 #include <functional>
@@ -17,15 +17,18 @@ namespace member {
 
 class Node;
 
-inline constexpr std::string_view kStatePage = "/members/state";  // on the peer port: a MemberState
+inline constexpr std::string_view kStatePage = "/members/state";  // on the peer port; returns a MemberState
 
 void fill_header(const Node& node, int64_t revision, etcdserverpb::ResponseHeader* header);
 void fill_member(const cluster::Member& member, etcdserverpb::Member* out);
 
 etcdserverpb::StatusResponse status_of(Node& node);
-// With what is in its configuration: certificates and when they end. Their files are read on the helper thread.
+// Calls `done` once, within about a second even if the disk is stalled. Files are read on the helper thread.
 void read_state(Node& node, std::function<void(browsepb::MemberState)> done);
-// In the order of their ids; `done` runs once, within kStateWaitMax and a moment.
-void ask_all_states(Node& node, std::function<void(std::vector<browsepb::MemberState>)> done);
+// The states of all members, sorted by id. Calls `done` once: within a few seconds, or with `compare_data` when every member
+// has hashed its keys or timed out.
+void ask_all_states(Node& node, bool compare_data, std::function<void(std::vector<browsepb::MemberState>)> done);
+// The header, the states and their assessment.
+browsepb::MembersResponse report_on(const Node& node, std::vector<browsepb::MemberState> states);
 
 }  // namespace member

@@ -12,11 +12,11 @@ namespace member {
 namespace {
 
 struct Asked {
-  std::string_view key;  // the first of the request
+  std::string_view key;  // the first key of the request
   bool writes = false;
 };
 
-// The first field of that number; empty: there is none.
+// The first field with that number; empty if there is none.
 std::string_view find_bytes(std::string_view message, uint32_t field) {
   wire::Reader reader(message, 1);
   for (uint32_t tag = 0; reader.next(&tag);) {
@@ -26,7 +26,7 @@ std::string_view find_bytes(std::string_view message, uint32_t field) {
   return {};
 }
 
-// What a transaction does first stands for all of it; without anything to do, what it compares.
+// A transaction is attributed to its first operation or, if it has none, to its first comparison.
 Asked first_of_txn(std::string_view txn) {
   constexpr uint32_t kCompare = 1, kSuccess = 2, kFailure = 3, kComparedKey = 3, kRange = 1, kTxn = 4;
   for (uint32_t branch = kSuccess; branch <= kFailure;) {
@@ -38,7 +38,7 @@ Asked first_of_txn(std::string_view txn) {
     }
     const std::string_view request = op.take_bytes();
     if (tag != wire::bytes_tag(kTxn)) return {find_bytes(request, 1), tag != wire::bytes_tag(kRange)};
-    txn = request;  // a transaction inside: what that one does first
+    txn = request;  // nested transaction
     branch = kSuccess;
   }
   return {find_bytes(find_bytes(txn, kCompare), kComparedKey), false};
@@ -46,7 +46,7 @@ Asked first_of_txn(std::string_view txn) {
 
 constexpr std::string_view kService = "/etcdserverpb.KV/";
 
-// False: the call is about no key.
+// Returns false if the call has no key.
 bool read_call(const rpc::FinishedUnary& call, Asked* asked) {
   if (!call.context.path.starts_with(kService)) return false;
   const std::string_view method = call.context.path.substr(kService.size());
@@ -61,7 +61,7 @@ bool read_call(const rpc::FinishedUnary& call, Asked* asked) {
 
 }  // namespace
 
-// With each part of the room that is taken, one level less gets folders of its own.
+// The fuller the table, the shallower a folder must be to get its own entry.
 Traffic::Folder& Traffic::folder_of(std::string_view key) {
   std::array<size_t, kDepthMax + 1> ends{};
   size_t depth = 0;
@@ -83,7 +83,7 @@ void Traffic::count_folder(const rpc::FinishedUnary& call) {
   const uint64_t number = calls_++;
   int64_t weight = 1;
   if (number >= kCallsEach) {
-    // One at random of each few: calls that come in turns are seen in their true shares.
+    // Sample at a random position, so that periodic call patterns keep their true shares.
     if (number % kOneOf == 0) chosen_ = random_.below(kOneOf);
     if (number % kOneOf != chosen_) return;
     weight = kOneOf;
@@ -99,6 +99,8 @@ void Traffic::count_folder(const rpc::FinishedUnary& call) {
 }
 
 void Traffic::keep(const rpc::FinishedUnary& call) {
+  // These calls wait on purpose: for a window to end, or for other members.
+  if (call.context.path == "/browsepb.Browse/Traffic" || call.context.path == "/browsepb.Browse/Members") return;
   if (slow_.size() == kSlowMax) slow_.pop_back();
   Asked asked;
   read_call(call, &asked);
@@ -110,33 +112,33 @@ void Traffic::keep(const rpc::FinishedUnary& call) {
 void Traffic::end_window() {
   const base::Instant now = clock_.now();
   std::erase_if(slow_, [now](const Slow& call) { return now - call.ended > kSlowKept; });
-  if (!interest_.is_there || now - interest_.began < kWindow / 2) return;
+  if (!interest_.active || now - interest_.began < kWindow / 2) return;
   counted_ = now - std::exchange(interest_.began, now);
   last_.swap(counting_);
   if (now - interest_.last > kAskedMax) {
-    interest_.is_there = false;
+    interest_.active = false;
     counted_ = {};
     last_.clear();
   }
   counting_.clear();
   calls_ = 0;
-  for (const auto& told : std::exchange(interest_.waiting, {})) told();
+  for (const auto& ready : std::exchange(interest_.waiting, {})) ready();
 }
 
-void Traffic::look(std::function<void()> told) const {
+void Traffic::poll(std::function<void()> ready) const {
   interest_.last = clock_.now();
-  if (!interest_.is_there) interest_.began = interest_.last;
-  interest_.is_there = true;
-  if (counted_.count() > 0 || stopped_) return told();
-  interest_.waiting.push_back(std::move(told));
+  if (!interest_.active) interest_.began = interest_.last;
+  interest_.active = true;
+  if (counted_.count() > 0 || stopped_) return ready();
+  interest_.waiting.push_back(std::move(ready));
 }
 
 void Traffic::stop() {
   stopped_ = true;
-  for (const auto& told : std::exchange(interest_.waiting, {})) told();
+  for (const auto& ready : std::exchange(interest_.waiting, {})) ready();
 }
 
-void Traffic::tell(browsepb::TrafficResponse& response) const {
+void Traffic::report(browsepb::TrafficResponse& response) const {
   using std::chrono::duration_cast;
   response.set_window_ms(duration_cast<std::chrono::milliseconds>(counted_).count());
   for (const auto& [name, folder] : last_) {

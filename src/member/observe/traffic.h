@@ -1,7 +1,7 @@
-// What clients ask a member for, by folder, and their slowest calls: for `etcdctl top`. Folders are counted only while somebody
-// looks: windows of a few seconds, one after the other, of which the last whole one is told. Of many calls one in sixteen is
-// looked at and stands for the others. Memory is fixed: once there are many folders, further ones are added to the folder above
-// them, so that the sums stay true. Owner: core loop.
+// Counts client requests by folder and keeps the slowest calls, for `etcdctl top` and the console. Folders are counted only
+// while a client polls, in windows of a few seconds; the last complete window is reported. Under heavy load one call in sixteen
+// is sampled. Memory is fixed: when the table fills up, new folders are counted under their parent, so totals stay correct.
+// Owner: core loop.
 #pragma once
 
 #include <absl/container/flat_hash_map.h>
@@ -28,27 +28,27 @@ class Traffic {
   static constexpr size_t kDepthMax = 4;  // "/registry/pods/default/"
   static constexpr size_t kNameBytesMax = 200;
   static constexpr size_t kSlowMax = 16;
-  static constexpr base::Duration kAskedMax = std::chrono::seconds(15);  // whoever did not ask for so long has gone
-  static constexpr uint64_t kCallsEach = 2048;                           // in a window; of further ones each kOneOf-th counts
+  static constexpr base::Duration kAskedMax = std::chrono::seconds(15);  // counting stops this long after the last poll
+  static constexpr uint64_t kCallsEach = 2048;                           // per window; beyond that, one in kOneOf is sampled
   static constexpr uint64_t kOneOf = 16;
 
   explicit Traffic(const base::Clock& clock) : clock_(clock) {}
 
-  // A call has its answer. Costs two comparisons while nobody looks.
+  // Records a finished call. Costs two comparisons while no client polls.
   void count(const rpc::FinishedUnary& call) {
-    if (interest_.is_there) count_folder(call);
+    if (interest_.active) count_folder(call);
     if (slow_.size() < kSlowMax || call.took > slow_.back().took) keep(call);
   }
   // To be called each kWindow.
   void end_window();
-  // Somebody looks. Calls `told` once there is something to tell(): at once, unless nobody has looked lately.
-  void look(std::function<void()> told) const;
-  void tell(browsepb::TrafficResponse& response) const;
-  // Nobody is kept waiting any more.
+  // Records a poll. Calls `ready` as soon as report() has a complete window: at once if counting is already on.
+  void poll(std::function<void()> ready) const;
+  void report(browsepb::TrafficResponse& response) const;
+  // Releases all waiting polls, now and from now on.
   void stop();
 
  private:
-  // Connections: bits that they are hashed to.
+  // A bitmap that connections are hashed into.
   using Clients = std::array<uint64_t, 8>;
   struct Folder {
     int64_t reads = 0, writes = 0;
@@ -62,10 +62,10 @@ class Traffic {
   };
   using Folders = absl::flat_hash_map<std::string, Folder>;
 
-  // Those who look change nothing that is told, only whether it is counted.
+  // Polling does not change the figures, only whether they are collected.
   struct Interest {
-    bool is_there = false;
-    base::Instant last{}, began{};  // `began`: the window
+    bool active = false;
+    base::Instant last{}, began{};  // the last poll; the start of the window
     std::vector<std::function<void()>> waiting;
   };
 
@@ -76,9 +76,9 @@ class Traffic {
   const base::Clock& clock_;
   mutable Interest interest_;
   bool stopped_ = false;
-  base::Duration counted_{0};  // how long the last window was; 0: there is none
+  base::Duration counted_{0};  // length of the last window; 0: none
   uint64_t calls_ = 0;         // in this window
-  uint64_t chosen_ = 0;        // of the present kOneOf calls, the one that counts
+  uint64_t chosen_ = 0;        // which of the current kOneOf calls is sampled
   base::Rng random_{1};
   Folders counting_, last_;
   std::vector<Slow> slow_;  // the slowest first

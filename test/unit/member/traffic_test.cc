@@ -23,7 +23,7 @@ struct Asked {
 
   Asked() { look(); }
   void look() {
-    traffic.look([] {});
+    traffic.poll([] {});
   }
   void end_window() {
     clock.at += 2s;
@@ -42,7 +42,7 @@ struct Asked {
   }
   browsepb::TrafficResponse told() const {
     browsepb::TrafficResponse response;
-    traffic.tell(response);
+    traffic.report(response);
     return response;
   }
 };
@@ -82,7 +82,7 @@ TEST_CASE("traffic: calls are counted by the folder of their first key, a window
   CHECK(asked.told().folders_size() == 0);
 }
 
-TEST_CASE("traffic: folders are counted only while somebody looks") {
+TEST_CASE("traffic: folders are counted only while a client polls") {
   HandClock clock;
   member::Traffic traffic(clock);
   const rpc::CallContext context{"/etcdserverpb.KV/Range"};
@@ -94,28 +94,28 @@ TEST_CASE("traffic: folders are counted only while somebody looks") {
     clock.at += 2s;
     traffic.end_window();
     browsepb::TrafficResponse response;
-    traffic.tell(response);
+    traffic.report(response);
     return response.folders_size() == 0 ? 0 : response.folders(0).reads();
   };
   CHECK(counted() == 0);
   int told = 0;
-  traffic.look([&] { ++told; });
-  // A window that has only begun goes on.
+  traffic.poll([&] { ++told; });
+  // A window that has just begun continues.
   traffic.end_window();
   CHECK(told == 0);
   CHECK(counted() == 3);
   CHECK(told == 1);
-  traffic.look([&] { ++told; });
+  traffic.poll([&] { ++told; });
   CHECK(told == 2);
   for (int i = 0; i < 7; ++i) CHECK(counted() == 3);
   CHECK(counted() == 0);
-  traffic.look([&] { ++told; });
+  traffic.poll([&] { ++told; });
   CHECK(told == 2);
   traffic.stop();
   CHECK(told == 3);
 }
 
-TEST_CASE("traffic: a transaction inside of another one counts as what it does first") {
+TEST_CASE("traffic: a transaction inside another one is attributed to its first operation") {
   Asked asked;
   auto inner = std::make_unique<wire::TxnRequest>();
   inner->compare.emplace_back().key = "/compared/key";
@@ -146,7 +146,7 @@ TEST_CASE("traffic: many folders take no more room, and none of their calls is l
     all += folder.reads();
     if (folder.folder().starts_with("a/")) below_a += folder.reads();
   }
-  // Few of them are looked at, and stand for the others.
+  // The counts are estimated from a sample.
   CHECK(std::abs(below_a - kCalls) < 20);
   CHECK(std::abs(all - 2 * kCalls) < 20);
 }
@@ -154,7 +154,7 @@ TEST_CASE("traffic: many folders take no more room, and none of their calls is l
 TEST_CASE("traffic: of very many calls each folder keeps its share") {
   Asked asked;
   constexpr int kCalls = 160'000;
-  for (int i = 0; i < kCalls; ++i) asked.get(i % 16 == 0 ? "rare/key" : "often/key");  // as regular as what looks at them
+  for (int i = 0; i < kCalls; ++i) asked.get(i % 16 == 0 ? "rare/key" : "often/key");  // the same period as the sampling
   asked.end_window();
   const browsepb::TrafficResponse told = asked.told();
   REQUIRE(told.folders_size() == 2);

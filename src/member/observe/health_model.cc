@@ -1,0 +1,569 @@
+#include "member/observe/health_model.h"
+
+#include <algorithm>
+#include <cstdlib>
+#include <map>
+#include <set>
+#include <utility>
+
+#include "base/bytes.h"
+#include "base/text/trimmed.h"
+#include "base/verify.h"
+
+namespace member {
+namespace {
+
+using browsepb::MemberState;
+
+constexpr HealthCheck kHealthChecks[] = {
+    {"no_quorum", Severity::kCritical},
+    {"no_leader", Severity::kCritical},
+    {"no_commit", Severity::kCritical, false},
+    {"no_space", Severity::kCritical},
+    {"corrupt", Severity::kCritical},
+    {"data_mismatch", Severity::kCritical},
+    {"disk_stalled", Severity::kCritical},
+    {"backup_failing", Severity::kCritical},
+    {"certificate_expired", Severity::kCritical},
+    {"other_cluster", Severity::kCritical, false},
+    {"member_down", Severity::kWarning},
+    {"member_not_started", Severity::kWarning},
+    {"member_isolated", Severity::kWarning},
+    {"peer_link_down", Severity::kWarning},
+    {"leader_disagreement", Severity::kWarning},
+    {"even_voters", Severity::kWarning},
+    {"mixed_versions", Severity::kWarning},
+    {"downgrade_enabled", Severity::kWarning},
+    {"unknown_alarm", Severity::kWarning},
+    {"lagging", Severity::kWarning},
+    {"quota_nearly_full", Severity::kWarning},
+    {"disk_nearly_full", Severity::kWarning},
+    {"fragmented", Severity::kWarning},
+    {"slow_disk", Severity::kWarning},
+    {"file_descriptors", Severity::kWarning},
+    {"clock_skew", Severity::kWarning},
+    {"certificate_expiring", Severity::kWarning},
+    {"certificate_unreadable", Severity::kWarning},
+    {"backup_not_configured", Severity::kWarning},
+    {"wrong_address", Severity::kWarning, false},
+    {"advertised_url", Severity::kNote},
+    {"learner", Severity::kNote},
+    {"expired_authority", Severity::kNote},
+    {"unchecked", Severity::kNote},
+};
+
+constexpr int64_t kClockSkewMsMax = 2000;
+constexpr int64_t kSecondsPerDay = 86'400;
+constexpr int64_t kCertificateDaysMin = 28;  // a certificate that was just issued for 30 days is fine
+constexpr uint64_t kLagEntriesMax = 5'000;   // beyond this a member refuses writes
+constexpr int64_t kBackupBehindMsMax = 10'000;
+constexpr int64_t kQuotaPercentMax = 80, kFdPercentMax = 80;
+constexpr int64_t kUnusedBytesMin = 100 << 20;       // less is not worth a defragmentation
+constexpr uint64_t kDiskFreeBytesMin = 200'000'000;  // three WAL segments
+
+// A disk is slow if at least `percent` of its syncs, and at least `count` of them, took longer than `bound_us`. The count keeps
+// a few slow syncs at startup from accusing a fresh member.
+struct SlowDiskRule {
+  int64_t bound_us;
+  uint64_t percent, count;
+};
+constexpr SlowDiskRule kSlowDiskRules[] = {{512'000, 1, 3}, {64'000, 5, 5}, {16'000, 25, 10}};
+constexpr int64_t kCommitSlowdown = 4;  // a backend commit writes much more than a WAL sync
+
+std::string size_text(int64_t bytes) {
+  int64_t tenths = std::max<int64_t>(bytes, 0) / 100;
+  for (const char* unit : {" kB", " MB", " GB"}) {
+    if (tenths < 10'000) return std::to_string(tenths / 10) + "." + std::to_string(tenths % 10) + unit;
+    tenths /= 1000;
+  }
+  return std::to_string(tenths / 10) + " TB";
+}
+
+std::string count_text(int64_t count, const std::string& noun) {
+  return std::to_string(count) + " " + noun + (count == 1 ? "" : "s");
+}
+
+std::string name_of(const MemberState& state) {
+  return state.member().name().empty() ? base::hex(state.member().id()) : state.member().name();
+}
+
+bool has_details(const MemberState& state) { return state.status().has_header(); }
+
+// Old versions of etcd do not report their applied index.
+uint64_t applied_index_of(const MemberState& state) {
+  return state.status().raftappliedindex() == 0 ? state.status().raftindex() : state.status().raftappliedindex();
+}
+
+uint64_t newest_index_of(const std::vector<MemberState>& members) {
+  uint64_t newest = 0;
+  for (const MemberState& state : members) newest = std::max(newest, state.status().raftindex());
+  return newest;
+}
+
+// Whether the status shows the revision at exactly its applied index. Go etcd reads the two at different moments, so a later
+// response must confirm the revision.
+bool is_at_rest(const MemberState& state) {
+  const etcdserverpb::StatusResponse& status = state.status();
+  if (status.raftappliedindex() == 0 || status.raftappliedindex() != status.raftindex()) return false;
+  return state.unix_ms() != 0 || (state.has_hash() && state.hash().header().revision() == status.header().revision());
+}
+
+bool is_disconnected_from(const MemberState& state, const MemberState& peer) {
+  return state.peers_known() && std::ranges::count(state.connected_peers(), peer.member().id()) == 0;
+}
+
+// "certificate", "peer CA certificate \"name\"", ...
+std::string certificate_text(std::string_view use, const std::string& name) {
+  const bool is_peer = use.starts_with("members");
+  if (use.ends_with("(authority)")) return std::string(is_peer ? "peer" : "client") + " CA certificate \"" + name + "\"";
+  if (use.ends_with("(dialing)")) return "peer client certificate";
+  return is_peer ? "peer certificate" : "certificate";
+}
+
+class Assessment {
+ public:
+  explicit Assessment(const ClusterFacts& facts) : facts_(facts), members_(facts.members) {}
+
+  browsepb::HealthReport run() {
+    find_leader();
+    check_quorum();
+    check_shape();
+    check_alarms();
+    check_data();
+    check_backup();
+    for (const MemberState& state : members_) check_member(state);
+    for (const AddressProblem& problem : facts_.addresses) check_address(problem);
+    for (browsepb::Finding& warning : warnings_) *report_.add_findings() = std::move(warning);
+    return std::move(report_);
+  }
+
+ private:
+  void add(std::string_view check, std::string where, std::string what, std::string advice) {
+    const HealthCheck* known = std::ranges::find(kHealthChecks, check, &HealthCheck::name);
+    VERIFY(known != std::end(kHealthChecks));
+    const bool is_critical = known->severity == Severity::kCritical, is_note = known->severity == Severity::kNote;
+    browsepb::Finding& finding = is_critical ? *report_.add_findings()
+                                 : is_note   ? *report_.add_notes()
+                                             : warnings_.emplace_back();
+    finding.set_check(std::string(check));
+    finding.set_severity(is_critical ? "critical" : is_note ? "note" : "warning");
+    finding.set_where(std::move(where));
+    finding.set_what(std::move(what));
+    finding.set_advice(std::move(advice));
+  }
+
+  std::string name_by_id(uint64_t id) const {
+    const auto found = std::ranges::find(members_, id, [](const MemberState& state) { return state.member().id(); });
+    return found != members_.end() ? name_of(*found) : id == 0 ? "cluster" : base::hex(id);
+  }
+
+  // --- quorum ---
+
+  // The leader of the newest term in which any member knows one.
+  void find_leader() {
+    for (const MemberState& state : members_) {
+      if (state.status().leader() == 0 || state.status().raftterm() < leader_term_) continue;
+      if (leader_ != 0 && state.status().raftterm() == leader_term_) continue;
+      leader_ = state.status().leader();
+      leader_term_ = state.status().raftterm();
+    }
+  }
+
+  // Other members run, and this one has a connection to none of them.
+  bool is_isolated(const MemberState& state) const {
+    size_t running = 0, disconnected = 0;
+    for (const MemberState& peer : members_) {
+      if (&peer == &state || !peer.has_status()) continue;
+      ++running;
+      if (is_disconnected_from(state, peer)) ++disconnected;
+    }
+    return running > 0 && disconnected == running;
+  }
+
+  bool misses_leader(const MemberState& state) const {
+    return leader_ != 0 && has_details(state) && state.status().leader() == 0;
+  }
+
+  void check_quorum() {
+    int voters = 0, answering = 0, working = 0;
+    for (const MemberState& state : members_) {
+      if (state.member().islearner()) continue;
+      ++voters;
+      if (!state.has_status()) continue;
+      ++answering;
+      // The only voter needs no connection to a learner.
+      const bool is_cut_off = state.member().id() != leader_ && is_isolated(state);
+      if (!is_cut_off && !misses_leader(state) && !state.wal_stalled()) ++working;
+    }
+    const int quorum = voters / 2 + 1;
+    // A committed request proves a quorum, even if the observer cannot reach it.
+    const bool committed = facts_.commit && facts_.commit->ok();
+    int tolerated = committed ? std::max(working - quorum, 0) : -1;
+    if (!committed && answering < quorum) {
+      add("no_quorum", "cluster",
+          std::to_string(answering) + " of " + std::to_string(voters) + " voters answer: it cannot write",
+          "start the members that are down; if they are running, repair the network to them. Only if their data is lost for "
+          "good, recover with --force-new-cluster or from a snapshot");
+    } else if (!committed && leader_ == 0) {
+      add("no_leader", "cluster", "no member knows a leader: it cannot write",
+          "check that the members reach each other at their peer URLs (network, firewall, peer certificates)");
+    } else if (facts_.commit && !committed) {
+      add("no_commit", "cluster",
+          "it has a leader, but a test request was not committed: " + std::string(facts_.commit->text()),
+          "check the leader's disk and log, and the network between the members");
+    } else if (!committed) {
+      tolerated = std::max(working - quorum, -1);
+    }
+    report_.set_voters(voters);
+    report_.set_working_voters(working);
+    report_.set_failures_tolerated(tolerated);
+    const std::string outlook = tolerated < 0    ? "the cluster cannot commit writes"
+                                : tolerated == 0 ? "the cluster cannot survive the failure of a voter"
+                                                 : "the cluster can survive " + count_text(tolerated, "more failure");
+    report_.set_summary(std::to_string(working) + " of " + count_text(voters, "voter") + " available; " + outlook);
+  }
+
+  void check_shape() {
+    const int voters = report_.voters();
+    if (voters == 2) {
+      add("even_voters", "cluster", "two voters: it stops when either fails", "add a third voter");
+    } else if (voters > 0 && voters % 2 == 0) {
+      add("even_voters", "cluster",
+          std::to_string(voters) + " voters, an even number: they survive no more failures than " + std::to_string(voters - 1),
+          "add or remove one voter");
+    }
+    std::set<std::string> versions;
+    std::set<uint64_t> leaders;
+    std::string downgrade;
+    for (const MemberState& state : members_) {
+      const etcdserverpb::StatusResponse& status = state.status();
+      if (!status.version().empty()) versions.insert(status.version());
+      if (status.leader() != 0) leaders.insert(status.leader());
+      if (status.downgradeinfo().enabled()) downgrade = status.downgradeinfo().targetversion();
+    }
+    if (leaders.size() > 1) {
+      add("leader_disagreement", "cluster", "members follow different leaders",
+          "check again, since an election may be in progress; if it persists, check the network between the members");
+    }
+    if (versions.size() > 1) {
+      std::string all;
+      for (const std::string& version : versions) all += (all.empty() ? "" : ", ") + version;
+      add("mixed_versions", "cluster", "members run different versions: " + all, "finish the upgrade, one member at a time");
+    }
+    if (!downgrade.empty()) {
+      add("downgrade_enabled", "cluster", "a downgrade to " + downgrade + " is enabled and not finished",
+          "restart each member with that version, or run `etcdctl downgrade cancel`");
+    }
+  }
+
+  // --- alarms and data ---
+
+  // A status lists alarms as "memberID:123 alarm:NOSPACE". Unlike the Alarm call, that needs no quorum.
+  void check_alarms() {
+    constexpr std::string_view kMember = "memberID:", kAlarm = "alarm:";
+    std::set<std::pair<uint64_t, std::string>> alarms;
+    for (const etcdserverpb::AlarmMember& alarm : facts_.alarms) {
+      const bool is_known = etcdserverpb::AlarmType_IsValid(alarm.alarm());
+      alarms.emplace(alarm.memberid(), is_known ? etcdserverpb::AlarmType_Name(alarm.alarm()) : "UNKNOWN");
+    }
+    for (const MemberState& state : members_) {
+      for (const std::string& error : state.status().errors()) {
+        const size_t at = error.find(kAlarm);
+        if (at == std::string::npos) continue;
+        const uint64_t id = error.starts_with(kMember) ? std::strtoull(error.c_str() + kMember.size(), nullptr, 10) : 0;
+        const std::string type = error.substr(at + kAlarm.size());
+        alarms.emplace(id, type.substr(0, type.find(' ')));
+      }
+    }
+    for (const auto& [id, type] : alarms) {
+      if (type == "NOSPACE") {
+        add("no_space", name_by_id(id), "alarm NOSPACE: the cluster refuses writes",
+            "compact, defrag, then `etcdctl alarm disarm`; or raise --quota-backend-bytes. `etcdctl du` shows what fills the "
+            "store");
+      } else if (type == "CORRUPT") {
+        add("corrupt", name_by_id(id), "alarm CORRUPT: the members' data differs, and the cluster refuses writes",
+            "remove the corrupt member, delete its data directory and add it again, then `etcdctl alarm disarm`");
+      } else if (type != "NONE") {
+        add("unknown_alarm", name_by_id(id), "alarm " + type + " is active", "see the documentation of the server's version");
+      }
+    }
+  }
+
+  void blame(const MemberState& state, bool has_majority, const std::string& evidence) {
+    if (!blamed_.insert(&state).second) return;
+    add("data_mismatch", name_of(state),
+        std::string("holds different data than ") + (has_majority ? "the majority: " : "another member: ") + evidence,
+        has_majority ? "remove the member, delete its data directory and add it again"
+                     : "no majority agrees: save a snapshot of each member, decide which is right and replace the others");
+  }
+
+  // Members that must agree, by the value that each of them reported.
+  using Votes = std::map<int64_t, std::vector<const MemberState*>>;
+
+  void blame_minority(const Votes& votes, const std::string& evidence) {
+    if (votes.size() < 2) return;
+    size_t total = 0;
+    for (const auto& [value, states] : votes) total += states.size();
+    const bool has_majority = std::ranges::any_of(votes, [total](const auto& vote) { return 2 * vote.second.size() > total; });
+    for (const auto& [value, states] : votes) {
+      if (2 * states.size() > total) continue;
+      for (const MemberState* state : states) blame(*state, has_majority, evidence);
+    }
+  }
+
+  // Members of this server compare their data continuously and report the verdict in their status.
+  void check_own_verdict(const MemberState& state) {
+    for (const std::string& error : state.status().errors()) {
+      const bool is_diverged = error.starts_with("data diverged:");
+      if (!is_diverged && !error.starts_with("data disputed:")) continue;
+      blame(state, is_diverged, std::string(base::trimmed(std::string_view(error).substr(error.find(':') + 1))));
+    }
+  }
+
+  void check_data() {
+    std::map<std::pair<int64_t, int64_t>, Votes> hashes;  // hashes are comparable at equal revision and compaction
+    std::map<uint64_t, Votes> revisions;                  // by applied index
+    std::map<std::pair<int64_t, int64_t>, int> group_sizes;
+    const auto group_of = [](const MemberState& state) {
+      return std::pair<int64_t, int64_t>(state.hash().hash_revision(), std::max<int64_t>(state.hash().compact_revision(), 0));
+    };
+    for (const MemberState& state : members_) {
+      check_own_verdict(state);
+      if (is_at_rest(state)) revisions[state.status().raftappliedindex()][state.status().header().revision()].push_back(&state);
+      if (!state.has_hash()) continue;
+      hashes[group_of(state)][state.hash().hash()].push_back(&state);
+      ++group_sizes[group_of(state)];
+    }
+    for (const auto& [group, votes] : hashes)
+      blame_minority(votes, "its hash differs at revision " + std::to_string(group.first));
+    for (const auto& [index, votes] : revisions) {
+      blame_minority(votes, "its revision differs after log entry " + std::to_string(index));
+    }
+    for (const MemberState& state : members_) {
+      if (state.has_hash() && group_sizes[group_of(state)] > 1) {
+        report_.set_members_compared(report_.members_compared() + 1);
+      } else if (state.has_status() && (state.has_hash() || !state.hash_error().empty())) {
+        add("unchecked", name_of(state),
+            "its data was not compared: " +
+                (state.has_hash() ? "no other member has a hash at the same compaction" : state.hash_error()),
+            "check again later, as root if authentication is on");
+      }
+    }
+  }
+
+  void check_backup() {
+    const bool any_configured = std::ranges::any_of(members_, &MemberState::backup_configured);
+    for (const MemberState& state : members_) {
+      const browsepb::BackupState& backup = state.backup();
+      const std::string advice =
+          "check that the --backup-url storage is reachable, writable and not full; read the member's log and run "
+          "`etcdutl backup verify`";
+      if (backup.starting()) {
+        add("unchecked", name_of(state), "the backup is starting and has not been checked yet", "check again in a minute");
+      } else if (!backup.error().empty()) {
+        add("backup_failing", name_of(state), "the backup is failing: " + backup.error(), advice);
+      } else if (backup.behind_ms() > kBackupBehindMsMax) {  // older releases report no error
+        add("backup_failing", name_of(state),
+            "the backup is failing: it lacks the writes of the last " + count_text(backup.behind_ms() / 1000, "second"),
+            advice);
+      }
+      if (any_configured && state.unix_ms() != 0 && !state.backup_configured() && !state.member().islearner()) {
+        add("backup_not_configured", name_of(state), "has no --backup-url: the backup stops whenever this member leads",
+            "give all members the same backup flags");
+      }
+    }
+  }
+
+  // --- one member ---
+
+  void check_member(const MemberState& state) {
+    const etcdserverpb::Member& listed = state.member();
+    const std::string name = name_of(state);
+    if (!state.has_status()) {
+      if (listed.name().empty() && state.error().empty()) {
+        return add("member_not_started", name, "was added and has never started",
+                   listed.islearner() ? "start it, or remove it" : "start it, or remove it: it counts toward the quorum");
+      }
+      return add("member_down", name,
+                 "does not answer" + (state.endpoint().empty() ? "" : " at " + state.endpoint()) + ": " + state.error(),
+                 "check that it runs and is reachable, and read its log; if its data is lost, remove it and add it again");
+    }
+    if (listed.islearner()) add("learner", name, "is a learner and does not vote", "`etcdctl member promote` makes it a voter");
+    if (!has_details(state)) {
+      return add("unchecked", name, "runs, but its state is unknown: " + state.error(),
+                 "run `etcdctl doctor` with this member's client URL among the endpoints");
+    }
+    if (state.files_unchecked()) {
+      add("unchecked", name, "its certificates and free disk space were not read in time", "check again later");
+    }
+    check_links(state);
+    check_progress(state);
+    check_space(state);
+    check_latency(name, state.wal_syncs(), 1, "WAL syncs");
+    check_latency(name, state.commits(), kCommitSlowdown, "backend commits");
+    check_process(state);
+    check_certificates(state);
+  }
+
+  void check_links(const MemberState& state) {
+    const std::string advice = "check the network, firewall and peer certificates between the members' peer URLs";
+    if (is_isolated(state) && state.member().id() != leader_) {
+      return add("member_isolated", name_of(state), "is cut off from its peers: it has no connection to any other member",
+                 advice);
+    }
+    if (misses_leader(state)) {
+      return add("member_isolated", name_of(state), "is cut off from the leader, " + name_by_id(leader_), advice);
+    }
+    for (const MemberState& peer : members_) {
+      if (&peer == &state || !peer.has_status() || !is_disconnected_from(state, peer)) continue;
+      // One finding for each fault: not for links of an isolated member, and not from both ends.
+      const bool peer_is_cut_off = (is_isolated(peer) && peer.member().id() != leader_) || misses_leader(peer);
+      if (peer_is_cut_off || (&peer < &state && is_disconnected_from(peer, state))) continue;
+      add("peer_link_down", name_of(state), "has no connection to " + name_of(peer), advice);
+    }
+  }
+
+  void check_progress(const MemberState& state) {
+    if (state.wal_stalled()) {
+      add("disk_stalled", name_of(state), "its disk is stalled: a WAL write has not finished for a second",
+          "check the disk and the kernel log; if the member leads, `etcdctl move-leader`");
+    }
+    const uint64_t committed = facts_.committed_index.value_or(newest_index_of(members_)), applied = applied_index_of(state);
+    if (applied != 0 && committed > applied + kLagEntriesMax) {
+      add("lagging", name_of(state), "lags " + std::to_string(committed - applied) + " entries behind",
+          "check its disk, CPU and network");
+    }
+  }
+
+  void check_space(const MemberState& state) {
+    const int64_t size = state.status().dbsize(), in_use = state.status().dbsizeinuse(), quota = state.status().dbsizequota();
+    // Go etcd counts its whole file against the quota; this server counts only the bytes in use.
+    const int64_t counted = state.unix_ms() != 0 ? in_use : size;
+    if (quota > 0 && counted > quota / 100 * kQuotaPercentMax) {
+      add("quota_nearly_full", name_of(state),
+          "uses " + size_text(counted) + " of its quota of " + size_text(quota) + "; at the quota it refuses writes",
+          "`etcdctl du` shows what fills the store; compact and defrag, or raise --quota-backend-bytes");
+    }
+    const int64_t unused = in_use == 0 ? 0 : size - in_use;
+    if (unused > kUnusedBytesMin && unused > size / 2) {
+      add("fragmented", name_of(state), size_text(unused) + " of its " + size_text(size) + " on disk are unused",
+          "`etcdctl defrag`, one member at a time");
+    }
+    if (state.disk_free_bytes() != 0 && state.disk_free_bytes() < kDiskFreeBytesMin) {
+      add("disk_nearly_full", name_of(state),
+          "its disk has only " + size_text(static_cast<int64_t>(state.disk_free_bytes())) + " free",
+          "free up space or enlarge the disk: the member stops when it cannot write its log");
+    }
+  }
+
+  void check_latency(const std::string& name, const browsepb::Latencies& latencies, int64_t slowdown, const std::string& what) {
+    for (const SlowDiskRule& rule : kSlowDiskRules) {
+      // Operations beyond a bucket's bound certainly took longer than it; nothing is assumed about those inside.
+      const auto bucket = std::ranges::find_if(latencies.buckets(), [&](const browsepb::Latencies::Bucket& one) {
+        return one.bound_us() >= rule.bound_us * slowdown;
+      });
+      if (bucket == latencies.buckets().end() || bucket->count() > latencies.count()) continue;
+      const uint64_t slow = latencies.count() - bucket->count();
+      if (slow < rule.count || slow * 100 < rule.percent * latencies.count()) continue;
+      return add("slow_disk", name,
+                 "slow disk: " + std::to_string(slow) + " of " + std::to_string(latencies.count()) + " " + what +
+                     " took longer than " + std::to_string(bucket->bound_us() / 1000) + " ms",
+                 "give it a faster disk, or a disk of its own (--wal-dir)");
+    }
+  }
+
+  void check_process(const MemberState& state) {
+    if (state.max_fds() > 0 && state.open_fds() * 100 / state.max_fds() > kFdPercentMax) {
+      add("file_descriptors", name_of(state),
+          "uses " + std::to_string(state.open_fds()) + " of " + std::to_string(state.max_fds()) + " file descriptors",
+          "raise the limit (LimitNOFILE), or find the client that leaks connections");
+    }
+    if (const int64_t ahead = state.clock_ahead_ms(); std::abs(ahead) > kClockSkewMsMax) {
+      add("clock_skew", name_of(state),
+          "its clock is " + std::to_string((std::abs(ahead) + 500) / 1000) + (ahead > 0 ? " s ahead of " : " s behind ") +
+              facts_.observer + "'s",
+          "synchronize both clocks with NTP");
+    }
+  }
+
+  void check_certificates(const MemberState& state) {
+    for (const browsepb::Certificate& certificate : state.certificates()) {
+      const int64_t left = certificate.not_after() - facts_.unix_s;
+      if (left >= kCertificateDaysMin * kSecondsPerDay) continue;
+      const bool is_authority = certificate.use().ends_with("(authority)");
+      const std::string its = "its " + certificate_text(certificate.use(), certificate.name());
+      const std::string advice =
+          is_authority ? "add a new CA to the trusted CA file of every member and client, restart the members one "
+                         "at a time, then reissue the certificates"
+                       : "replace the certificate and key files; the member reloads them without a restart";
+      const auto is_valid_sibling = [&](const browsepb::Certificate& other) {
+        return other.use() == certificate.use() && other.not_after() > facts_.unix_s;
+      };
+      if (left >= 0) {
+        const std::string when = left < kSecondsPerDay ? "less than a day" : count_text(left / kSecondsPerDay, "day");
+        add("certificate_expiring", name_of(state), its + " ends in " + when, advice);
+      } else if (is_authority && std::ranges::any_of(state.certificates(), is_valid_sibling)) {  // left over from a rotation
+        add("expired_authority", name_of(state), its + " has expired", "remove it from the trusted CA file");
+      } else {
+        add("certificate_expired", name_of(state), its + " has expired", advice);
+      }
+    }
+    for (const std::string& use : state.unreadable_certificates()) {
+      add("certificate_unreadable", name_of(state),
+          "the file of its " + certificate_text(use, "") + " is missing or unreadable",
+          "restore the file: the member needs it for its next start");
+    }
+  }
+
+  void check_address(const AddressProblem& problem) {
+    const std::string name = name_by_id(problem.member_id), silent = "does not answer at " + problem.url + ": " + problem.error;
+    switch (problem.kind) {
+      case AddressProblem::Kind::kAdvertised:
+        return add(
+            "advertised_url", name, "runs, but from here it " + silent,
+            "expected behind NAT or a mapped port; clients that use the member list need a reachable --advertise-client-urls");
+      case AddressProblem::Kind::kOtherMember:
+        return add("wrong_address", name, "another member answers at " + problem.url,
+                   "give it an --advertise-client-urls of its own");
+      case AddressProblem::Kind::kEndpoint:
+        return add("wrong_address", name, silent, "correct --endpoints, or check the member's client port and certificate");
+      case AddressProblem::Kind::kOtherCluster:
+        return add("other_cluster", name, "a member of a different cluster answers at the endpoint " + problem.url,
+                   "correct --endpoints; if it was meant to join this cluster, delete its data directory and add it with "
+                   "`etcdctl member add`");
+      case AddressProblem::Kind::kPeer:
+        return add("peer_link_down", name, "the other members cannot reach its peer URL " + problem.url + ": " + problem.error,
+                   "check the firewall and the peer certificate, or correct the URL with `etcdctl member update`");
+    }
+  }
+
+  const ClusterFacts& facts_;
+  const std::vector<MemberState>& members_;
+  uint64_t leader_ = 0, leader_term_ = 0;
+  std::set<const MemberState*> blamed_;
+  std::vector<browsepb::Finding> warnings_;  // follow the critical findings
+  browsepb::HealthReport report_;
+};
+
+}  // namespace
+
+std::span<const HealthCheck> health_checks() { return kHealthChecks; }
+
+browsepb::HealthReport assess_health(const ClusterFacts& facts) { return Assessment(facts).run(); }
+
+int64_t revision_to_compare(const std::vector<MemberState>& members) {
+  if (std::ranges::count_if(members, &MemberState::has_status) < 2) return 0;
+  const uint64_t newest = newest_index_of(members);
+  int64_t revision = 0;
+  for (const MemberState& state : members) {
+    const int64_t own = state.status().header().revision();
+    if (own > 0 && applied_index_of(state) + kLagEntriesMax >= newest && (revision == 0 || own < revision)) revision = own;
+  }
+  return revision;
+}
+
+int64_t clock_ahead_ms(int64_t remote_ms, int64_t sent_ms, int64_t received_ms) {
+  return remote_ms > received_ms ? remote_ms - received_ms : std::min<int64_t>(remote_ms - sent_ms, 0);
+}
+
+}  // namespace member

@@ -1,0 +1,63 @@
+// The health model: turns facts about the members into findings with remedies, and counts how many more failures the cluster
+// can survive. `etcdctl doctor`, the console and the metrics behind packaging/monitoring/alerts.yml all use it; they differ
+// only in how they collect the facts. Pure.
+//
+// Invariant: a fact that was not measured never produces a finding. At most it produces a note.
+#pragma once
+
+#include <cstdint>
+#include <optional>
+#include <span>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "base/status.h"
+#include "browse.pb.h"
+#include "rpc.pb.h"
+
+namespace member {
+
+enum class Severity : uint8_t { kCritical, kWarning, kNote };
+
+struct HealthCheck {
+  std::string_view name;
+  Severity severity;
+  bool in_metrics = true;  // false: only doctor, or a comparison on request, can measure it
+};
+std::span<const HealthCheck> health_checks();
+
+// A URL that failed although its member runs.
+struct AddressProblem {
+  enum class Kind : uint8_t {
+    kAdvertised,   // unreachable from the observer, as behind a mapped port
+    kOtherMember,  // another member of this cluster answers at the advertised URL
+    kEndpoint,     // the user named it
+    kOtherCluster,
+    kPeer,  // unreachable from the other members
+  };
+  Kind kind;
+  uint64_t member_id;  // 0: unknown
+  std::string url, error;
+};
+
+struct ClusterFacts {
+  std::vector<browsepb::MemberState> members;
+  std::vector<etcdserverpb::AlarmMember> alarms;  // in addition to those in the members' statuses
+  std::vector<AddressProblem> addresses;
+  std::optional<base::Status> commit;  // the outcome of a request that was sent through the log
+  // Committed before any of the statuses was read. Without it, the statuses must be from one moment.
+  std::optional<uint64_t> committed_index;
+  int64_t unix_s = 0;
+  std::string observer = "this machine";  // whose clock the members' clocks are compared with
+};
+
+browsepb::HealthReport assess_health(const ClusterFacts& facts);
+
+// The newest revision that every member has which is not lagging; 0: fewer than two members run.
+int64_t revision_to_compare(const std::vector<browsepb::MemberState>& members);
+
+// By how much a remote clock is at least ahead (negative: behind), if it read `remote` between local `sent` and `received`.
+int64_t clock_ahead_ms(int64_t remote_ms, int64_t sent_ms, int64_t received_ms);
+
+}  // namespace member

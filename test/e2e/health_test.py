@@ -1,0 +1,259 @@
+#!/usr/bin/env python3
+"""The health model on running clusters: doctor, the console's report and the metrics must name the same troubles."""
+
+import contextlib
+import json
+import re
+import shutil
+import socket
+import socketserver
+import subprocess
+import tempfile
+import threading
+import unittest
+
+import harness
+from certificates import Authority, openssl
+from faulty_disk import FaultyDisk
+from harness import Cluster, Member, wait_until
+
+# These depend on the machine that runs the tests.
+ENVIRONMENT = {"slow_disk", "disk_nearly_full"}
+
+
+def troubles(report):
+    return {(one["check"], one["where"]) for one in report.get("findings", []) if one["check"] not in ENVIRONMENT}
+
+
+def doctor(target, *flags):
+    done = target.ctl("doctor", "-w", "json", *flags, check=False)
+    report = json.loads(done.stdout) if done.stdout else {"findings": [{"check": "error", "where": done.stderr}]}
+    assert done.returncode != 0 if report["findings"] else done.returncode == 0, done
+    return report
+
+
+def console(member, **request):
+    return json.loads(member.get("/v3/browse/members", "POST", json.dumps(request))[2])["health"]
+
+
+def metrics(member):
+    page = member.get("/metrics")[2].decode()
+    found = re.findall(r'^etcd_server_health_finding\{check="(\w+)",member="(\w+)",severity="\w+"\} 1$', page, re.M)
+    tolerated = re.search(r"^etcd_server_failures_tolerated (\S+)$", page, re.M)
+    return {"findings": [{"check": check, "where": where} for check, where in found],
+            "failures_tolerated": int(tolerated[1]) if tolerated else None}
+
+
+class Forwarder(socketserver.ThreadingTCPServer):
+    """A mapped port in front of one of the test's members. It can cut connections by their first bytes."""
+    daemon_threads = allow_reuse_address = True
+
+    def __init__(self, url):
+        self.target = ("127.0.0.1", int(url.rsplit(":", 1)[1]))
+        super().__init__(("127.0.0.1", harness.free_port()), None)
+        self.url = f"http://127.0.0.1:{self.server_address[1]}"
+        self.blocked = None
+        threading.Thread(target=self.serve_forever, daemon=True).start()
+
+    def finish_request(self, request, _):
+        def pump(source, sink, data):
+            with contextlib.suppress(OSError):
+                while (data := data or source.recv(65536)) and (self.blocked is None or self.blocked not in head):
+                    sink.sendall(data)
+                    data = b""
+            with contextlib.suppress(OSError):
+                sink.shutdown(socket.SHUT_RDWR)
+        with contextlib.suppress(OSError), socket.create_connection(self.target) as server:
+            head = request.recv(65536)
+            threading.Thread(target=pump, args=(request, server, head), daemon=True).start()
+            pump(server, request, b"")
+
+    def __exit__(self, *_):
+        self.shutdown()
+        self.server_close()
+
+
+@contextlib.contextmanager
+def partitionable_cluster(**options):
+    """Yields a running cluster and a function that cuts one member off from its peers."""
+    cluster = Cluster(**options)
+    with contextlib.ExitStack() as stack:
+        ports = {member: stack.enter_context(Forwarder(member.peer_url)) for member in cluster.members}
+        initial = ",".join(f"{member.name}={port.url}" for member, port in ports.items())
+        for member, port in ports.items():
+            member.flags = [f"--initial-cluster={initial}", f"--initial-advertise-peer-urls={port.url}"]
+
+        def cut_off(victim):
+            sender = f"{int(victim.status()['header']['member_id']):x}".encode()
+            for member, port in ports.items():
+                port.blocked = b"" if member is victim else sender
+        yield stack.enter_context(cluster), cut_off
+
+
+class HealthCase(unittest.TestCase):
+    def expect(self, ask, expected, tolerated):
+        """Waits until the report is exactly this, and returns it."""
+        seen = []
+
+        def matches():
+            seen[:] = [ask()]
+            return (troubles(seen[0]), seen[0].get("failures_tolerated", 0)) == (expected, tolerated)
+        try:
+            wait_until("the expected report", matches)
+        except AssertionError:
+            self.fail(f"expected {expected} and {tolerated} failures tolerated, got {seen}")
+        return seen[0]
+
+
+class Health(HealthCase):
+    def expect_everywhere(self, member, expected, tolerated):
+        self.expect(lambda: console(member), expected, tolerated)
+        self.expect(lambda: metrics(member), expected, tolerated)
+        return self.expect(lambda: doctor(member), expected, tolerated)
+
+    def test_members_fail_one_after_another(self):
+        with Cluster() as cluster:
+            first, second, third = cluster.members
+            self.assertEqual(self.expect_everywhere(first, set(), 1)["members_compared"], 3)
+            third.kill()
+            self.expect_everywhere(first, {("member_down", "m2")}, 0)
+            second.kill()
+            self.expect_everywhere(first, {("no_quorum", "cluster"), ("member_down", "m1"), ("member_down", "m2")}, -1)
+
+    def test_a_learner_does_not_count_and_a_fourth_voter_does_not_help(self):
+        with Cluster() as cluster:
+            learner = cluster.add(learner=True)
+            report = self.expect(lambda: doctor(cluster), {("member_not_started", cluster.id_of(learner))}, 1)
+            self.assertNotIn("quorum", report["findings"][0]["advice"])
+            learner.start()
+            self.assertEqual(self.expect(lambda: doctor(learner), set(), 1)["voters"], 3)
+            voter = cluster.members[0]
+            number = next(one["ID"] for one in json.loads(voter.ctl("member", "list", "-w", "json").stdout)["members"]
+                          if one.get("isLearner"))
+            wait_until("the promotion", lambda: voter.ctl("member", "promote", f"{number:x}", check=False).returncode == 0)
+            self.expect(lambda: doctor(voter), {("even_voters", "cluster")}, 1)
+
+    def test_a_member_cut_off_from_its_peers(self):
+        with partitionable_cluster() as (cluster, cut_off):
+            self.expect(lambda: doctor(cluster), set(), 1)
+            victim, other = cluster.leader(), cluster.followers()[0]
+            cut_off(victim)
+            for asked in (other, victim):
+                self.expect(lambda: doctor(asked), {("member_isolated", victim.name)}, 0)
+            self.expect(lambda: console(other), {("member_down", victim.name)}, 0)
+
+    def test_a_member_that_its_peers_cannot_reach(self):
+        with Cluster() as cluster:
+            hidden, asked = cluster.followers()
+            wrong = f"http://127.0.0.1:{harness.free_port()}"
+            cluster.ctl("member", "update", cluster.id_of(hidden), f"--peer-urls={wrong}")
+            wait_until("the peer URL to be named", lambda: any(
+                one["where"] == hidden.name and wrong in one["what"] for one in doctor(asked)["findings"]))
+
+    def test_a_member_with_different_data(self):
+        with Cluster() as cluster:
+            cluster.put("key", "value")
+            cluster.wait_for_equal_hashes()
+            altered, asked = cluster.followers()
+            altered.stop()
+            subprocess.run([harness.PROGRAMS / "alter_store_client", altered.data_dir / "member/store", "key", "other"],
+                           check=True, capture_output=True)
+            altered.start()
+            for ask in (lambda: doctor(asked), lambda: console(asked, compare_data=True)):
+                wait_until("the mismatch", lambda: ("data_mismatch", altered.name) in troubles(ask()))
+                self.assertEqual({where for _, where in troubles(ask())}, {altered.name})
+            self.assertEqual(doctor(asked, "--skip-hash")["members_compared"], 0)
+
+    def test_a_mapped_port_is_healthy(self):
+        with Member(f"--advertise-client-urls=http://127.0.0.1:{harness.free_port()}") as member:
+            with Forwarder(member.client_url) as mapped:
+                done = harness.ctl("doctor", "-w", "json", endpoint=mapped.url, check=False)
+        report = json.loads(done.stdout)
+        self.assertEqual((troubles(report), [note["check"] for note in report["notes"]]), (set(), ["advertised_url"]))
+
+    def test_endpoints_of_two_clusters(self):
+        with Member() as one, Member() as other:
+            done = harness.ctl("doctor", "-w", "json", endpoint=f"{one.client_url},{other.client_url}", check=False)
+            self.assertEqual(troubles(json.loads(done.stdout)), {("other_cluster", "cluster")})
+
+    def test_peer_certificate_and_authority_expire(self):
+        with tempfile.TemporaryDirectory() as folder:
+            authority = Authority(folder)
+            openssl("req", "-x509", "-new", "-key", authority.key, "-days", "3", "-subj", "/CN=ca", "-out", authority.file)
+            pair = authority.sign("peer", names="IP:127.0.0.1", days=2)
+            flags = [f"--peer-cert-file={pair[0]}", f"--peer-key-file={pair[1]}", f"--peer-trusted-ca-file={authority.file}"]
+            with Member(*flags, peer_scheme="https") as member:
+                report = self.expect_everywhere(member, {("certificate_expiring", "default")}, 0)
+                self.assertRegex(str(report["findings"]),
+                                 r'peer certificate ends in \d day.*peer CA certificate "ca" ends in \d')
+                pair[0].unlink()
+                self.assertIn(("certificate_unreadable", "default"), troubles(doctor(member)))
+
+    def test_a_full_store(self):
+        with Member("--quota-backend-bytes=500000") as member:
+            wait_until("the alarm", lambda: member.ctl("put", "big", stdin="x" * 300_000, check=False).returncode != 0)
+            for ask in (doctor, console, metrics):
+                wait_until("the finding", lambda: ("no_space", "default") in troubles(ask(member)))
+
+    def test_a_failing_backup(self):
+        with tempfile.TemporaryDirectory() as folder, Member(f"--backup-url=file://{folder}/backup") as member:
+            member.ctl("put", "a", "1")
+            wait_until("a checked backup", lambda: not (report := console(member)).get("notes") and not troubles(report))
+            shutil.move(f"{folder}/backup", f"{folder}/moved")
+            open(f"{folder}/backup", "w").close()
+            member.ctl("put", "a", "2")
+            self.expect_everywhere(member, {("backup_failing", "default")}, 0)
+
+    def test_a_stalled_disk(self):
+        with tempfile.TemporaryDirectory() as folder:
+            disk = FaultyDisk(folder)
+            with Member(environment=disk.environment) as member:
+                disk.stand_still()
+                self.assertIn(("disk_stalled", "default"), troubles(doctor(member, "--command-timeout=2s")))
+                disk.slow_down(0)
+                self.expect(lambda: doctor(member), set(), 0)
+
+    def test_a_slow_disk(self):
+        with tempfile.TemporaryDirectory() as folder:
+            disk = FaultyDisk(folder)
+            with Member(environment=disk.environment) as member:
+                disk.slow_down(70)
+                for _ in range(6):
+                    member.ctl("put", "a", "b")
+                self.assertIn("slow_disk", [finding["check"] for finding in doctor(member)["findings"]])
+
+    def test_a_member_that_hangs(self):
+        with Cluster() as cluster:
+            hung, asked = cluster.followers()
+            hung.pause()
+            self.expect(lambda: doctor(asked, "--command-timeout=2s", "--skip-hash"), {("member_down", hung.name)}, 0)
+
+    def test_authentication_without_a_quorum(self):
+        with Cluster("--bcrypt-cost=4") as cluster:
+            survivor = cluster.members[0]
+            for command in ("user add root:pw", "user grant-role root root", "user add plain:pw", "auth enable"):
+                survivor.ctl(*command.split())
+            self.expect(lambda: doctor(survivor, "--user=root:pw"), set(), 1)
+            limited = self.expect(lambda: doctor(survivor, "--user=plain:pw"), set(), 1)
+            self.assertEqual((limited["members_compared"], {note["check"] for note in limited["notes"]}), (0, {"unchecked"}))
+            self.assertIn("authentication failed", survivor.ctl("doctor", "--user=root:wrong", check=False).stderr)
+            self.assertEqual(survivor.get("/health/report")[0], 401)
+            for member in cluster.members[1:]:
+                member.kill()
+            expected = {("no_quorum", "cluster"), ("member_down", "m1"), ("member_down", "m2")}
+            self.expect(lambda: doctor(survivor, "--user=root:pw"), expected, -1)
+            public = survivor.get("/health/report")[2].decode()
+            self.assertEqual(troubles(json.loads(public)["health"]), expected)
+            self.assertNotRegex(public, "127.0.0.1|dbSize|revision")
+
+    def test_every_check_in_the_metrics_has_an_alert_rule(self):
+        table = re.findall(r'\{"(\w+)", Severity::k(?:Critical|Warning)\}',
+                           (harness.TOP / "src/member/observe/health_model.cc").read_text())
+        rules = (harness.TOP / "packaging/monitoring/alerts.yml").read_text()
+        alerted = {name for names in re.findall(r'check=~"([\w|]+)"', rules) for name in names.split("|")}
+        self.assertGreater(len(table), 20)
+        self.assertEqual(set(table) - {"backup_failing"}, alerted)  # The backup has faster metrics of its own.
+
+
+if __name__ == "__main__":
+    harness.main()
