@@ -1,4 +1,4 @@
-# Prometheus alert rules for a cluster; the job that scrapes the members is called etcd.
+# Prometheus alert rules for a cluster. They assume that the job that scrapes the members is named etcd.
 groups:
   - name: etcd
     rules:
@@ -8,21 +8,14 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} does not answer"
-          action: "Look at its log. Replace it if its disk or machine is lost: etcdctl member remove, member add."
-      - alert: EtcdOneFailureFromNoQuorum
-        expr: count by (job) (up{job="etcd"} == 1) <= floor(count by (job) (up{job="etcd"}) / 2) + 1 and count by (job) (up{job="etcd"} == 0) > 0
-        for: 3m
-        labels: {severity: critical}
-        annotations:
-          summary: "Too many members are down: the cluster takes no writes now, or will not after one more failure"
-          action: "Bring the missing members back, or replace them, before anything else."
+          action: "Read its log. Replace it if its disk or machine is lost: etcdctl member remove, member add."
       - alert: EtcdNoLeader
         expr: etcd_server_has_leader{job="etcd"} == 0
         for: 1m
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} knows no leader: it serves no writes and no linearizable reads"
-          action: "See whether a majority of the members runs and reaches each other at the peer port."
+          action: "Check that a majority of the members is running and that they can reach each other's peer port."
       - alert: EtcdManyLeaderChanges
         expr: increase(etcd_server_leader_changes_seen_total{job="etcd"}[15m]) >= 4
         for: 5m
@@ -43,7 +36,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }}: {{ $value }} proposals failed within 15 minutes"
-          action: "These writes timed out and their clients got an error. Look at EtcdNoLeader, EtcdSlowDisk and the network between the members."
+          action: "These writes timed out and their clients got an error. Check EtcdNoLeader, EtcdSlowDisk and the network between the members."
       - alert: EtcdRequestsFail
         expr: >-
           100 * sum by (instance, grpc_method) (rate(grpc_server_handled_total{job="etcd",
@@ -68,19 +61,135 @@ groups:
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }}: as it grows now, the store is full within four hours"
-          action: "etcdctl du shows what fills the store, etcdctl top --cluster who writes. Then compact old revisions."
+          summary: "{{ $labels.instance }}: at its current growth, the store will be full within four hours"
+          action: "etcdctl du shows what fills the store, and etcdctl top --cluster shows the writes. Then compact old revisions."
       - alert: EtcdFewFileDescriptors
         expr: process_open_fds{job="etcd"} / process_max_fds{job="etcd"} > 0.8
         for: 10m
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} uses {{ $value | humanizePercentage }} of its file descriptors"
-          action: "Raise LimitNOFILE of the service, or find the client that opens connections without end."
+          action: "Raise LimitNOFILE of the service, or find the client that leaks connections."
+      - alert: EtcdMemberDiverged
+        expr: etcd_server_data_diverged{job="etcd"} == 1
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} holds different data than the majority and refuses clients"
+          action: "Remove the member, delete its data directory and add it again."
+      - alert: EtcdDataDisputed
+        expr: etcd_server_data_disputed{job="etcd"} == 1
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} holds different data than another member, and no majority decides"
+          action: "Start any member that is down. Otherwise save a snapshot of each member and decide which one is right."
+      - alert: EtcdBackupNotRestorable
+        expr: etcd_server_backup_healthy{job="etcd"} == 0
+        for: 30s
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }}: a restore from the backup would not give the current data"
+          action: "etcdctl doctor shows the error (check backup_failing). Repair the storage, then run etcdutl backup verify."
       - alert: EtcdBackupBehind
-        expr: etcd_server_backup_behind_seconds{job="etcd"} > 60
-        for: 5m
+        expr: etcd_server_backup_behind_seconds{job="etcd"} > 30
+        for: 30s
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }}: the backup lacks the writes of the last {{ $value | humanizeDuration }}"
-          action: "This member's log says why: the folder or bucket is full, slow, gone or refused."
+          action: "The member's log has the cause: the directory or bucket is full, slow, missing or denies access."
+  # These rules use the health model of etcdctl doctor and the console. Each member reports what it sees of the whole cluster.
+  # A member without a leader may be the one that is cut off, so its view of the other members is ignored.
+  - name: etcd-health-model
+    rules:
+      - alert: EtcdNoQuorum
+        expr: >-
+          max by (job) (etcd_server_health_finding{job="etcd", check=~"no_quorum|no_leader"})
+          unless on (job) etcd_server_has_leader == 1
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "The cluster has no quorum and cannot write"
+          action: "Start the members that are down, or repair the network between them. etcdctl doctor names them."
+      - alert: EtcdOneFailureFromNoQuorum
+        expr: >-
+          max by (job) (etcd_server_failures_tolerated{job="etcd"}) < 1
+          and on (job) etcd_server_health_finding{job="etcd", check=~"member_down|member_not_started|member_isolated|disk_stalled"}
+        for: 3m
+        labels: {severity: critical}
+        annotations:
+          summary: "Too many members are unavailable: the cluster cannot write, or will stop after one more failure"
+          action: "Bring the missing members back, or replace them, before anything else."
+      - alert: EtcdMemberUnavailable
+        expr: >-
+          max by (job, check, member) (etcd_server_health_finding{job="etcd", check=~"member_down|member_not_started|member_isolated"}
+          and on (instance) etcd_server_has_leader == 1)
+        for: 3m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.member }} does not take part in the cluster ({{ $labels.check }})"
+          action: "Check that it runs, and the network, firewall and peer certificates between the members."
+      - alert: EtcdPeerTrouble
+        expr: >-
+          max by (job, check, member) (etcd_server_health_finding{job="etcd", check=~"peer_link_down|leader_disagreement|lagging"}
+          and on (instance) etcd_server_has_leader == 1)
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.member }}: replication is impaired ({{ $labels.check }})"
+          action: "Check the network between the members, and the member's disk and CPU."
+      - alert: EtcdDataMismatch
+        expr: >-
+          max by (job, check, member) (etcd_server_health_finding{job="etcd", check=~"corrupt|data_mismatch"})
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.member }}: the members' data differs ({{ $labels.check }})"
+          action: "etcdctl doctor compares the members. Remove the one that differs, delete its data directory and add it again."
+      - alert: EtcdAlarm
+        expr: >-
+          max by (job, check, member) (etcd_server_health_finding{job="etcd", check=~"no_space|unknown_alarm"})
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.member }} raised an alarm ({{ $labels.check }}); the cluster refuses writes"
+          action: "For NOSPACE: compact and defrag, or raise --quota-backend-bytes; then etcdctl alarm disarm."
+      - alert: EtcdDiskStalled
+        expr: >-
+          max by (job, check, member) (etcd_server_health_finding{job="etcd", check=~"disk_stalled"})
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.member }}: writes to the WAL do not finish"
+          action: "Check the disk and the kernel log."
+      - alert: EtcdCertificateExpired
+        expr: >-
+          max by (job, check, member) (etcd_server_health_finding{job="etcd", check=~"certificate_expired"})
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.member }}: a certificate or CA has expired"
+          action: "Replace it. etcdctl doctor names the certificate."
+      - alert: EtcdCertificateExpiring
+        expr: >-
+          max by (job, check, member) (etcd_server_health_finding{job="etcd", check=~"certificate_expiring|certificate_unreadable"})
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.member }}: a certificate or CA expires within 28 days, or its file is unreadable"
+          action: "Replace it. etcdctl doctor names the certificate."
+      - alert: EtcdResourcesLow
+        expr: >-
+          max by (job, check, member) (etcd_server_health_finding{job="etcd", check=~"quota_nearly_full|disk_nearly_full|fragmented|slow_disk|file_descriptors"})
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.member }}: {{ $labels.check }}"
+          action: "etcdctl doctor shows the figures and the remedy."
+      - alert: EtcdMisconfigured
+        expr: >-
+          max by (job, check, member) (etcd_server_health_finding{job="etcd", check=~"even_voters|mixed_versions|downgrade_enabled|clock_skew|backup_not_configured"})
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.member }}: {{ $labels.check }}"
+          action: "Expected during a migration or an upgrade. Otherwise etcdctl doctor shows the remedy."
