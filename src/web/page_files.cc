@@ -34,6 +34,16 @@ constexpr PageFile kPageFiles[] = {
 #include "page/base.js.inc"
     },
     {
+        "overview.js",
+        kScript,
+#include "page/overview.js.inc"
+    },
+    {
+        "folder.js",
+        kScript,
+#include "page/folder.js.inc"
+    },
+    {
         "keys.js",
         kScript,
 #include "page/keys.js.inc"

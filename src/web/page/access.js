@@ -1,5 +1,6 @@
-// Users, roles and what they may do: all of it for root, for others their own rights.
-import { action, ask_person, base64, bytes_of, call, end_of, field, from_text, h, notify, session, show } from './base.js';
+// Users, roles and permissions. Root manages all of them; other users see their own permissions. Every change asks first.
+import { ask, button, buttons, bytes_of, call, el, end_of, field, fill, from_text, h, notify, quiet, select, session, show,
+  warning } from './base.js';
 
 const kRights = { READ: 'read', WRITE: 'write', READWRITE: 'read and write' };
 
@@ -10,243 +11,80 @@ function range_text(key, end) {
   return `${show(key)} to ${end === '\0' ? 'the end' : show(end)}`;
 }
 
-const permission = (type, key, end) => [h('span', { class: 'tag' }, kRights[type]), ' ', h('code', {}, range_text(key, end))];
+const permission = (type, key, end) => [el('span', 'tag', kRights[type]), ' ', el('code', '', range_text(key, end)), ' '];
+const items = (rows, none) => (rows.length ? el('ul', 'bare', rows.map((row) => el('li', '', row))) : quiet(none));
+const card = (title, ...body) => el('article', 'card', el('h3', '', title), body);
+const name_field = () => field('Name', 'name', { required: true });
+const password_field = () => field('Password', 'password', { type: 'password', required: true, autocomplete: 'new-password' });
 
-function own_rights() {
-  return h(
-    'section',
-    { class: 'card' },
-    h('h2', {}, 'Your rights'),
-    session.rights.length
-      ? h(
-          'ul',
-          { class: 'bare' },
-          session.rights.map((given) =>
-            h('li', {}, permission(given.type, given.key, given.end), h('span', { class: 'about' }, ` by role ${given.role}`)),
-          ),
-        )
-      : h('p', {}, 'You have no rights to keys. Ask whoever looks after this cluster.'),
-  );
+const place = el('div');
+
+// A button that opens a dialog with `fields()`, sends `request(data)` to auth/`path` and redraws the page.
+function change(label, title, fields, path, request) {
+  const is_destructive = /revoke|delete/.test(path);
+  return button(label, async () => {
+    const given = await ask(title, fields(), label, is_destructive);
+    if (!given) return;
+    await call('auth/' + path, request(given));
+    if (path === 'enable') return location.reload();
+    notify('Done.');
+    await draw();
+  }, path.endsWith('revoke') ? 'plain' : is_destructive && 'danger');
 }
+const no_fields = () => [];
 
-const small = (label, run, kind = 'plain') => h('button', { class: kind, onclick: action(run) }, label);
-
-async function user_card(name, roles, again) {
+async function user_card(name, roles) {
   const theirs = (await call('auth/user/get', { name })).roles || [];
-  const free = roles.filter((role) => !theirs.includes(role));
-  return h(
-    'article',
-    { class: 'card' },
-    h('h3', {}, name),
-    theirs.length
-      ? h(
-          'ul',
-          { class: 'bare' },
-          theirs.map((role) =>
-            h(
-              'li',
-              {},
-              h('span', { class: 'tag' }, role),
-              ' ',
-              small('take away', async () => {
-                await call('auth/user/revoke', { name, role });
-                await again();
-              }),
-            ),
-          ),
-        )
-      : h('p', { class: 'quiet' }, 'No roles.'),
-    h(
-      'div',
-      { class: 'buttons' },
-      free.length > 0 &&
-        small(
-          'Give a role',
-          async () => {
-            const given = await ask_person(
-              `A role for ${name}`,
-              [
-                h(
-                  'label',
-                  { class: 'field' },
-                  h('span', {}, 'Role'),
-                  h(
-                    'select',
-                    { name: 'role' },
-                    free.map((role) => h('option', {}, role)),
-                  ),
-                ),
-              ],
-              'Give',
-            );
-            if (given) (await call('auth/user/grant', { user: name, role: given.role }), await again());
-          },
-          '',
-        ),
-      small(
-        'New password',
-        async () => {
-          const given = await ask_person(
-            `New password for ${name}`,
-            [field('Password', 'password', { type: 'password', required: true, autocomplete: 'new-password' })],
-            'Set',
-          );
-          if (given) (await call('auth/user/changepw', { name, password: given.password }), notify('The password is set.'));
-        },
-        '',
-      ),
-      small(
-        'Delete',
-        async () => {
-          if (await ask_person(`Delete user ${name}?`, [], 'Delete', true))
-            (await call('auth/user/delete', { name }), await again());
-        },
-        'danger',
-      ),
-    ),
-  );
+  const free = roles.filter((role) => !theirs.includes(role)).map((role) => [role, role]);
+  return card(name,
+    items(theirs.map((role) => [el('span', 'tag', role), ' ',
+      change('Revoke', `Revoke role ${role} from ${name}?`, no_fields, 'user/revoke', () => ({ name, role }))]), 'No roles.'),
+    buttons(
+      free.length > 0 && change('Grant role', `Grant a role to ${name}`, () => select('Role', 'role', free), 'user/grant',
+        ({ role }) => ({ user: name, role })),
+      change('Change password', `New password for ${name}`, password_field, 'user/changepw', (given) => ({ name, ...given })),
+      change('Delete', `Delete user ${name}?`, no_fields, 'user/delete', () => ({ name }))));
 }
 
-async function role_card(role, again) {
-  const given = (await call('auth/role/get', { role })).perm || [];
-  if (role === 'root') return h('article', { class: 'card' }, h('h3', {}, role), h('p', {}, 'May do everything.'));
-  return h(
-    'article',
-    { class: 'card' },
-    h('h3', {}, role),
-    given.length
-      ? h(
-          'ul',
-          { class: 'bare' },
-          given.map((one) =>
-            h(
-              'li',
-              {},
-              permission(one.permType || 'READ', bytes_of(one.key), bytes_of(one.range_end)),
-              ' ',
-              small('take away', async () => {
-                await call('auth/role/revoke', { role, key: one.key, range_end: one.range_end });
-                await again();
-              }),
-            ),
-          ),
-        )
-      : h('p', { class: 'quiet' }, 'No permissions.'),
-    h(
-      'div',
-      { class: 'buttons' },
-      small(
-        'Permit',
-        async () => {
-          const asked = await ask_person(
-            `What ${role} may do`,
-            [
-              h(
-                'label',
-                { class: 'field' },
-                h('span', {}, 'Right'),
-                h(
-                  'select',
-                  { name: 'type' },
-                  Object.entries(kRights).map(([value, text]) => h('option', { value }, text)),
-                ),
-              ),
-              field('Key', 'key', { class: 'code', placeholder: 'empty: all keys' }),
-              h(
-                'label',
-                { class: 'check' },
-                h('input', { type: 'checkbox', name: 'prefix', checked: true }),
-                'and all that begin with it',
-              ),
-            ],
-            'Permit',
-          );
-          if (!asked) return;
-          const key = from_text(asked.key),
-            end = key === '' ? '\0' : asked.prefix ? end_of(key) : '';
-          await call('auth/role/grant', {
-            name: role,
-            perm: { permType: asked.type, key: base64(key || '\0'), range_end: base64(end) },
-          });
-          await again();
-        },
-        '',
-      ),
-      small(
-        'Delete',
-        async () => {
-          if (await ask_person(`Delete role ${role}?`, [], 'Delete', true))
-            (await call('auth/role/delete', { role }), await again());
-        },
-        'danger',
-      ),
-    ),
-  );
+async function role_card(role) {
+  if (role === 'root') return card(role, quiet('Has all permissions.'));
+  const granted = ((await call('auth/role/get', { role })).perm || []).map(({ permType = 'READ', key, range_end }) => {
+    const text = () => permission(permType, bytes_of(key), bytes_of(range_end));
+    return [text(), change('Revoke', `Revoke this permission from ${role}?`, () => el('p', '', text()), 'role/revoke',
+      () => ({ role, key, range_end }))];
+  });
+  const fields = () => [select('Access', 'type', Object.entries(kRights)),
+    field('Key', 'key', { class: 'code', placeholder: 'empty: all keys' }),
+    el('label', 'check', h('input', { type: 'checkbox', name: 'prefix', checked: true }), 'As a prefix')];
+  const request = (given) => {
+    const key = from_text(given.key), end = key === '' || given.prefix ? end_of(key) : '';
+    return { name: role, perm: { permType: given.type, key: btoa(key || '\0'), range_end: btoa(end) } };
+  };
+  return card(role, items(granted, 'No permissions.'), buttons(
+    change('Grant permission', `Grant a permission to ${role}`, fields, 'role/grant', request),
+    change('Delete', `Delete role ${role}?`, no_fields, 'role/delete', () => ({ role }))));
 }
 
-async function draw(place) {
-  const again = () => draw(place);
-  const enabled = Boolean((await call('auth/status')).enabled);
-  const users = (await call('auth/user/list')).users || [],
-    roles = (await call('auth/role/list')).roles || [];
-  const add_user = action(async () => {
-    const given = await ask_person(
-      'New user',
-      [
-        field('Name', 'name', { required: true }),
-        field('Password', 'password', { type: 'password', required: true, autocomplete: 'new-password' }),
-      ],
-      'Add',
-    );
-    if (given) (await call('auth/user/add', given), await again());
-  });
-  const add_role = action(async () => {
-    const given = await ask_person('New role', [field('Name', 'name', { required: true })], 'Add');
-    if (given) (await call('auth/role/add', given), await again());
-  });
-  place.replaceChildren(
-    ...[
-      h(
-        'p',
-        { class: enabled ? 'quiet' : 'warning' },
-        enabled
-          ? 'Who wants something has to log in.'
-          : 'Authentication is off: everybody who reaches a member may do everything. ' +
-              'It can be switched on once there is a user root with role root.',
-      ),
-      !enabled &&
-        users.includes('root') &&
-        h(
-          'button',
-          {
-            onclick: action(async () => {
-              if (
-                !(await ask_person(
-                  'Switch authentication on?',
-                  [h('p', {}, 'From then on all clients have to log in, this page too.')],
-                  'Switch on',
-                ))
-              )
-                return;
-              await call('auth/enable');
-              location.reload();
-            }),
-          },
-          'Switch authentication on',
-        ),
-      h('div', { class: 'title' }, h('h2', {}, 'Users'), h('button', { onclick: add_user }, 'New user')),
-      h('div', { class: 'cards' }, await Promise.all(users.map((name) => user_card(name, roles, again)))),
-      users.length === 0 && h('p', { class: 'quiet' }, 'No users yet.'),
-      h('div', { class: 'title' }, h('h2', {}, 'Roles'), h('button', { onclick: add_role }, 'New role')),
-      h('div', { class: 'cards' }, await Promise.all(roles.map((role) => role_card(role, again)))),
-      roles.length === 0 && h('p', { class: 'quiet' }, 'No roles yet.'),
-    ].filter(Boolean),
-  );
+async function draw() {
+  const [{ enabled }, { users = [] }, { roles = [] }] =
+    await Promise.all(['status', 'user/list', 'role/list'].map((path) => call('auth/' + path)));
+  const group = (title, add, cards) =>
+    [el('div', 'title', el('h2', '', title), add), cards.length ? el('div', 'cards', cards) : quiet('None yet.')];
+  fill(place,
+    enabled ? quiet('Authentication is on.') :
+      warning('Authentication is off: every client has full access. Enabling it needs a user root with the role root.'),
+    !enabled && users.includes('root') && change('Enable authentication', 'Enable authentication?',
+      () => el('p', '', 'All clients will have to log in, including this page.'), 'enable', () => ({})),
+    group('Users', change('Add user', 'New user', () => [name_field(), password_field()], 'user/add', (given) => given),
+      await Promise.all(users.map((name) => user_card(name, roles)))),
+    group('Roles', change('Add role', 'New role', name_field, 'role/add', (given) => given),
+      await Promise.all(roles.map(role_card))));
 }
 
 export function show_access() {
-  const place = h('div', {}, h('p', { class: 'quiet' }, 'Loading…'));
-  if (session.root) action(() => draw(place))();
-  else place.replaceChildren(own_rights());
-  return h('div', { class: 'page' }, h('h1', {}, 'Users and roles'), place);
+  const own = session.rights.map((one) => [permission(one.type, one.key, one.end),
+    el('span', 'about', `from role ${one.role}`)]);
+  fill(place, session.root ? quiet('Loading…') : card('Your permissions', items(own, 'None.')));
+  if (session.root) draw().catch((error) => fill(place, warning(error.message)));
+  return el('div', 'page', el('h1', '', 'Users and roles'), place);
 }

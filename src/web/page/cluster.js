@@ -1,107 +1,40 @@
-// How the members are: who leads, who lags, how full they are, which certificates end; and what this member is doing, drawn
-// from its own /metrics as it comes.
-import { call, h, id_text, number, session, size, tell } from './base.js';
+// The members with their state, and charts of the serving member's /metrics.
+import { call, count, el, fact, fill, h, id_text, number, quiet, repeat, size, warning } from './base.js';
 
-const kStatesMs = 5000;
-const kMetricsMs = 2000;
+const kStatesMs = 5000, kMetricsMs = 2000;
 const kPoints = 90; // three minutes
-const kPointsMin = 30; // a drawing that has just begun is not as wide
-const kCertificateWarningDays = 30;
-const kLagShown = 1000; // entries behind that are nothing special under load
+const kPointsMin = 30; // a new chart starts at this width
 
-// --- members ----------------------------------------------------------------------------------------------------------------
+// --- members ---
 
-function space(status) {
-  const live = Number(status.dbSizeInUse || 0),
-    disk = Number(status.dbSize || 0);
-  const quota = Number(status.dbSizeQuota || 0),
-    full = quota > 0 ? disk / quota : 0;
-  const text = `${size(live)} live, ${size(disk)} on disk` + (quota > 0 ? ` of ${size(quota)}` : '');
-  return [
-    text,
-    quota > 0 &&
-      h(
-        'meter',
-        { min: 0, max: quota, high: quota * 0.8, value: disk, optimum: 0, 'aria-label': 'Space used' },
-        `${Math.round(full * 100)} %`,
-      ),
-  ];
+function certificate_line({ name, use, not_after }) {
+  const days = Math.floor((not_after - Date.now() / 1000) / 86400),
+    date = new Date(not_after * 1000).toISOString().slice(0, 10);
+  return el('div', '', `${name || 'unnamed'} for ${use}: ${date}, ${days < 0 ? 'expired' : count(days, 'day') + ' left'}`);
 }
 
-function certificate_lines(certificates) {
-  const now = Date.now() / 1000;
-  return (certificates || []).map((one) => {
-    const days = Math.floor((Number(one.not_after) - now) / 86400);
-    const when = new Date(Number(one.not_after) * 1000).toISOString().slice(0, 10);
-    const soon = days < kCertificateWarningDays;
-    const left = days < 0 ? 'has ended' : days === 0 ? 'ends today' : `${number(days)} days left`;
-    return h('li', { class: soon ? 'warning' : '' }, `${one.name || 'unnamed'} for ${one.use}: ${when}, ${left}`);
-  });
+function member_card({ member, status, certificates, error }, { members, header, health }) {
+  const name = member.name || id_text(member.ID), tag = (text, kind = '') => el('span', 'tag ' + kind, text);
+  return el('article', 'card',
+    el('h2', '', name, members.some((state) => state.status?.leader === member.ID) && tag('leader', 'good'),
+      member.isLearner && tag('learner'), member.ID === header.member_id && tag('this member')),
+    status && error && quiet(error),
+    (health.findings || []).filter((one) => one.where === name).map((one) => el('p', 'warning', one.what)),
+    el('dl', 'facts', fact('ID', el('code', '', id_text(member.ID))),
+      status && fact('Version', status.version, status.storageVersion && `, storage ${status.storageVersion}`),
+      status?.raftAppliedIndex && fact('Applied index', number(status.raftAppliedIndex)),
+      status?.dbSize && fact('Space', `${size(status.dbSizeInUse)} in use, ${size(status.dbSize)} on disk`),
+      fact('Client URLs', (member.clientURLs || []).map((url) => el('div', 'code', url))),
+      certificates && fact('Certificates', certificates.map(certificate_line))));
 }
 
-function member_card(state, newest, us, leader) {
-  const member = state.member,
-    status = state.status;
-  const behind = status ? newest - Number(status.raftAppliedIndex || 0) : 0;
-  const tags = [
-    member.ID === leader && h('span', { class: 'tag good' }, 'leader'),
-    member.isLearner && h('span', { class: 'tag' }, 'learner'),
-    member.ID === us && h('span', { class: 'tag' }, 'you are here'),
-  ];
-  const row = (name, ...value) => h('div', {}, h('dt', {}, name), h('dd', {}, value));
-  const certificates = certificate_lines(state.certificates);
-  return h(
-    'article',
-    { class: 'card' },
-    h('h2', {}, member.name || 'Not started yet', tags),
-    state.error &&
-      h(
-        'p',
-        { class: status ? 'quiet' : 'warning' },
-        status ? 'Runs another etcd, which tells its version alone.' : `No answer: ${state.error}`,
-      ),
-    (status?.errors || []).map((text) => h('p', { class: 'warning' }, text)),
-    h(
-      'dl',
-      { class: 'facts' },
-      row('ID', h('code', {}, id_text(member.ID))),
-      status && row('Version', status.version, status.storageVersion ? `, storage ${status.storageVersion}` : ''),
-      status?.raftAppliedIndex && row('Progress', behind <= kLagShown ? 'up to date' : `${number(behind)} entries behind`),
-      status?.dbSize && row('Space', space(status)),
-      row(
-        'Clients',
-        (member.clientURLs || []).map((url) => h('div', {}, h('code', {}, url))),
-      ),
-      certificates.length ? row('Certificates', h('ul', { class: 'bare' }, certificates)) : null,
-    ),
-  );
+function show_members(answer) {
+  answer.members.sort((a, b) => (a.member.name || '').localeCompare(b.member.name || '', 'en', { numeric: true }));
+  return [el('p', answer.health.findings ? 'warning' : 'quiet', answer.health.summary + '.'),
+    el('div', 'cards', answer.members.map((state) => member_card(state, answer)))];
 }
 
-function draw_members(place, answer) {
-  const states = (answer.members || []).sort((a, b) =>
-    (a.member.name || '').localeCompare(b.member.name || '', 'en', { numeric: true }),
-  );
-  const newest = Math.max(...states.map((state) => Number(state.status?.raftIndex || 0)));
-  const alive = states.filter((state) => state.status).length;
-  // Whom those with the newest term take for it; the leader itself may not tell.
-  const newest_term = Math.max(...states.map((state) => Number(state.status?.raftTerm || 0)));
-  const named = states.find((state) => Number(state.status?.raftTerm) === newest_term && state.status.leader)?.status.leader;
-  const leader = states.find((state) => state.member.ID === named);
-  const summary =
-    states.length === 1 && leader
-      ? 'One member, which leads itself.'
-      : `${alive} of ${states.length} members answer. ` + (leader ? `${leader.member.name} leads.` : 'There is no leader.');
-  place.replaceChildren(
-    h('p', { class: alive === states.length && leader ? 'quiet' : 'warning' }, summary),
-    h(
-      'div',
-      { class: 'cards' },
-      states.map((state) => member_card(state, newest, answer.header.member_id, named)),
-    ),
-  );
-}
-
-// --- metrics ----------------------------------------------------------------------------------------------------------------
+// --- metrics ---
 
 const kNames = [
   'grpc_server_handled_total',
@@ -111,7 +44,7 @@ const kNames = [
 ];
 const kLine = new RegExp(`^(${kNames.join('|')})(?:\\{(.*)\\})? (.+)$`, 'gm');
 
-// name -> [[labels, value]...] of the lines that count here.
+// name -> [[labels, value]...] for the metrics in kNames.
 function read_metrics(text) {
   const out = {};
   for (const [, name, labels, value] of text.matchAll(kLine)) {
@@ -123,13 +56,13 @@ function read_metrics(text) {
 
 const sum = (rows, fits = () => true) => (rows || []).reduce((all, [labels, value]) => all + (fits(labels) ? value : 0), 0);
 
-// The time that 99 of 100 stayed below between two readings, in ms; null when there were none.
+// The 99th percentile between two samples, in ms; null without observations.
 function percentile(now, before) {
-  const count = {};
-  for (const [labels, value] of now || []) count[labels.le] = (count[labels.le] || 0) + value;
-  for (const [labels, value] of before || []) count[labels.le] -= value;
-  const bounds = Object.keys(count)
-    .map((le) => [le === '+Inf' ? Infinity : Number(le), count[le]])
+  const counts = {};
+  for (const [labels, value] of now || []) counts[labels.le] = (counts[labels.le] || 0) + value;
+  for (const [labels, value] of before || []) counts[labels.le] -= value;
+  const bounds = Object.keys(counts)
+    .map((le) => [le === '+Inf' ? Infinity : Number(le), counts[le]])
     .sort((a, b) => a[0] - b[0]);
   const all = bounds.length ? bounds[bounds.length - 1][1] : 0;
   const found = all > 0 ? bounds.find(([, below]) => below >= all * 0.99) : null;
@@ -145,9 +78,9 @@ const kCharts = [
     show: per_second,
     lines: ['reads', 'writes'],
     from: (now, before, seconds) => {
-      const count = (fits) =>
+      const counts = (fits) =>
         (sum(now.grpc_server_handled_total, fits) - sum(before.grpc_server_handled_total, fits)) / seconds;
-      return [count((labels) => labels.grpc_method === 'Range'), count((labels) => kWrites.includes(labels.grpc_method))];
+      return [counts((labels) => labels.grpc_method === 'Range'), counts((labels) => kWrites.includes(labels.grpc_method))];
     },
   },
   {
@@ -221,51 +154,20 @@ function make_chart({ title, show, lines }) {
   return { element, add };
 }
 
-// --- the page ---------------------------------------------------------------------------------------------------------------
-
-// Runs `step` now and again and again, but not while nobody looks.
-function repeat(step, interval, signal) {
-  const run = async () => {
-    if (signal.aborted) return;
-    if (!document.hidden)
-      await step().catch((error) => {
-        if (!signal.aborted) tell(error);
-      });
-    setTimeout(run, interval);
-  };
-  run();
-}
-
 export function show_cluster(signal) {
-  const members = h('section', { 'aria-label': 'Members' }, h('p', { class: 'quiet' }, 'Loading…'));
-  const charts = kCharts.map(make_chart);
-  repeat(async () => draw_members(members, await call('browse/members', {}, signal)), kStatesMs, signal);
-  let before = null,
-    read_at = 0;
-  repeat(
-    async () => {
-      const response = await fetch('../metrics', { signal, cache: 'no-store' });
-      if (!response.ok) throw new Error('This member does not serve /metrics here.');
-      const now = read_metrics(await response.text()),
-        at = performance.now();
-      if (before) kCharts.forEach((chart, i) => charts[i].add(chart.from(now, before, (at - read_at) / 1000)));
-      before = now;
-      read_at = at;
-    },
-    kMetricsMs,
-    signal,
-  );
-  return h(
-    'div',
-    { class: 'page' },
-    h('h1', {}, 'Cluster'),
-    members,
-    h('h2', {}, 'This member now'),
-    h(
-      'div',
-      { class: 'charts' },
-      charts.map((chart) => chart.element),
-    ),
-    session.root ? null : h('p', { class: 'quiet' }, 'Figures are of the member that serves this page.'),
-  );
+  const members = h('section', { 'aria-label': 'Members' }, quiet('Loading…')), problem = el('div');
+  const charts = kCharts.map(make_chart), fail = (place) => (error) => fill(place, warning(error.message));
+  repeat(async () => fill(members, show_members(await call('browse/members', {}, signal))), kStatesMs, signal, fail(members));
+  let before = null, read_at = 0;
+  async function sample() {
+    const response = await fetch('../metrics', { signal, cache: 'no-store' });
+    if (!response.ok) throw new Error('This member does not serve /metrics here.');
+    const now = read_metrics(await response.text()), at = performance.now();
+    if (before) kCharts.forEach((chart, i) => charts[i].add(chart.from(now, before, (at - read_at) / 1000)));
+    [before, read_at] = [now, at];
+    fill(problem);
+  }
+  repeat(sample, kMetricsMs, signal, fail(problem));
+  return el('div', 'page', el('h1', '', 'Cluster'), members, el('h2', '', 'This member'), problem,
+    el('div', 'charts', charts.map((chart) => chart.element)));
 }

@@ -1,5 +1,5 @@
-// Two texts compared line by line. What both begin and end with is left out of the work; of what is between, a longest common
-// part is found if that is not too much, or else all of it counts as replaced.
+// A line diff. After removing the common head and tail it finds the longest common subsequence; if that would take too long,
+// the whole middle counts as replaced.
 import { h } from './base.js';
 
 const kCellsMax = 4e6;
@@ -20,7 +20,7 @@ export function compare(before, after) {
     out.push(...x.map((line) => ['-', line]), ...y.map((line) => ['+', line]));
   } else {
     const width = y.length + 1;
-    const common = new Uint32Array((x.length + 1) * width); // of x from i on and y from j on
+    const common = new Uint32Array((x.length + 1) * width); // LCS length of x[i..] and y[j..]
     for (let i = x.length - 1; i >= 0; --i) {
       for (let j = y.length - 1; j >= 0; --j) {
         common[i * width + j] =
@@ -39,7 +39,7 @@ export function compare(before, after) {
   return out.concat(a.slice(a.length - tail).map((line) => [' ', line]));
 }
 
-// Changed lines with a few around them.
+// Changed lines with some context.
 export function show_diff(before, after) {
   const lines = compare(before, after);
   const near = lines.map(() => false);

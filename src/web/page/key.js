@@ -1,461 +1,231 @@
-// One key: its value in the forms that fit, its past, and changing it. A change is saved only if nobody else changed the key
-// since it was read; who comes second sees the difference and decides.
-import {
-  action,
-  ask_person,
-  base64,
-  bytes_of,
-  call,
-  duration,
-  field,
-  from_text,
-  h,
-  id_text,
-  learn_rights,
-  may,
-  notify,
-  number,
-  show,
-  size,
-  tell,
-  to_address,
-  to_text,
-  watch,
-} from './base.js';
+// One key: its value, its history and its editor. A save succeeds only if the key has not changed since it was read; otherwise
+// the user sees the difference and decides.
+import { action, ask, button, buttons, bytes_of, call, download, draft, duration, el, fact, field, fill, from_text, h, href,
+  id_text, is_secret, labeled, may, may_discard, notify, number, quiet, read, repeat, show, size, to_array, to_text, warning,
+  watch } from './base.js';
 import { show_diff } from './diff.js';
-import { key_changed } from './keys.js';
-import { editable, forms_of, indent_json } from './values.js';
+import { editable, forms_of, indent_json, json_error } from './values.js';
 
-const kShownMax = 200000; // characters of a value that are shown at once
+const kShownMax = 200000; // characters shown before "Show all"
+const kRetryMs = 2000;
+const kMissing = { value: '', mod: 0 };
 
-let preferred = ''; // form
+let preferred = ''; // the form that the user last chose
 
-// The pair as of `revision` (0: now) with value and lease as bytes and text; null: there is none.
-async function read_pair(key, revision = 0) {
-  const answer = await call('kv/range', { key: base64(key), revision: String(revision) });
-  const kv = answer.kvs?.[0];
-  return kv ? { ...kv, value: bytes_of(kv.value), mod: Number(kv.mod_revision) } : null;
-}
+const pair_of = (kv) => (kv ? { ...kv, value: bytes_of(kv.value), mod: Number(kv.mod_revision) } : kMissing);
+const read_pair = async (key, revision) => pair_of((await read('kv/range', { key: btoa(key), revision })).kvs?.[0]);
+const unchanged = (key, mod) => [{ key: btoa(key), target: 'MOD', result: 'EQUAL', mod_revision: String(mod) }];
 
-// Puts `value` if the key is at revision `mod` (0: does not exist). The pair that is there instead, or null when it was saved.
-async function save(key, value, mod, lease) {
-  const put = { key: base64(key), value: base64(value) };
-  if (lease === 'keep') put.ignore_lease = true;
-  else if (lease) put.lease = lease;
+// Puts `value` if the key is still at revision `mod` (0: missing). Returns null on success, or else the current pair.
+async function save(key, value, mod, options) {
   const answer = await call('kv/txn', {
-    compare: [{ key: base64(key), target: 'MOD', result: 'EQUAL', mod_revision: String(mod) }],
-    success: [{ request_put: put }],
-    failure: [{ request_range: { key: base64(key) } }],
+    compare: unchanged(key, mod),
+    success: [{ request_put: { key: btoa(key), value: btoa(value), ...options } }],
+    failure: [{ request_range: { key: btoa(key) } }],
   });
-  if (answer.succeeded) return null;
-  const kv = answer.responses?.[0]?.response_range?.kvs?.[0];
-  return kv ? { ...kv, value: bytes_of(kv.value), mod: Number(kv.mod_revision) } : { value: '', mod: 0 };
+  if (!answer.succeeded) return pair_of(answer.responses[0].response_range.kvs?.[0]);
+  draft.changed = () => false;
+  notify('Saved.');
+  return null;
 }
 
-// --- showing ----------------------------------------------------------------------------------------------------------------
-
-// `before`: null, or a way to the value before this one.
-function show_value(value, before) {
-  const forms = forms_of(value);
-  if (before) forms.push(['Changes', null]);
-  const body = h('div', {});
-  const choose = async (name) => {
-    const [, text] = forms.find(([form]) => form === name) || forms[0];
-    if (!text) return body.replaceChildren(difference(await before(), value));
-    const whole = text();
-    const pre = h('pre', { class: 'code', tabindex: '0', 'aria-label': 'Value' }, whole.slice(0, kShownMax) || '(empty)');
-    body.replaceChildren(pre);
-    if (whole.length > kShownMax) {
-      body.append(
-        h(
-          'button',
-          {
-            onclick: (event) => {
-              pre.textContent = whole;
-              event.target.remove();
-            },
-          },
-          'Show all of it',
-        ),
-      );
-    }
-  };
-  const shown = forms.some(([name]) => name === preferred) ? preferred : forms[0][0];
-  choose(shown);
-  const group = 'form' + Math.random();
-  return h(
-    'div',
-    { class: 'value' },
-    h(
-      'fieldset',
-      { class: 'forms' },
-      h('legend', { class: 'unseen' }, 'Show as'),
-      forms.map(([name]) =>
-        h(
-          'label',
-          {},
-          h('input', {
-            type: 'radio',
-            name: group,
-            checked: name === shown,
-            onchange: action(() => choose((preferred = name))),
-          }),
-          h('span', {}, name),
-        ),
-      ),
-    ),
-    body,
-  );
+// The clipboard holds only text, so other bytes are copied as base64.
+async function copy(value) {
+  const exact = value.includes('\0') ? null : to_text(value), text = exact ?? btoa(value);
+  if (navigator.clipboard) {
+    await navigator.clipboard.writeText(text);
+  } else {
+    // Without TLS, browsers offer only the legacy API.
+    const supply = (event) => (event.clipboardData.setData('text/plain', text), event.preventDefault());
+    document.addEventListener('copy', supply, { once: true });
+    if (!document.execCommand('copy')) throw new Error('The browser refused to copy.');
+  }
+  notify(exact === null ? 'The value is binary and was copied as base64. Download saves the raw bytes.' : 'Copied.');
 }
 
-const best_text = (value) => (value === null ? '' : forms_of(value)[0][1]());
+// --- viewing ---
 
-// In the form that is read best, unless the difference is only in what that form leaves out.
+// Compares the most readable forms, unless they hide the difference.
 function difference(before, after) {
-  const old = best_text(before),
-    now = best_text(after);
-  if (old !== now || before === after) return show_diff(old, now);
-  return show_diff(editable(before || '').text, editable(after).text);
+  const [old, now] = [before, after].map((value) => forms_of(value)[0][1]());
+  return old !== now || before === after ? show_diff(old, now) : show_diff(editable(before).text, editable(after).text);
 }
 
-async function show_lease(lease) {
-  const state = await call('lease/timetolive', { ID: lease }).catch(() => null);
-  const left = Number(state?.TTL || 0);
-  return left > 0 ? `${id_text(lease)}, ends in ${duration(left)}` : id_text(lease);
+function show_value(key, pair) {
+  const forms = forms_of(pair.value), body = el('div');
+  if (pair.version > 1) forms.push(['Changes']);
+  async function choose([, text]) {
+    if (!text) {
+      const before = await read_pair(key, pair.mod - 1).catch(() => null);
+      return fill(body, before ? difference(before.value, pair.value) : quiet('The previous version was compacted.'));
+    }
+    const whole = text(), pre = (shown) => h('pre', { class: 'code', tabindex: '0', 'aria-label': 'Value' },
+      shown || '(empty)');
+    fill(body, pre(whole.slice(0, kShownMax)), whole.length > kShownMax && button('Show all', () => fill(body, pre(whole))));
+  }
+  const first = forms.find(([name]) => name === preferred) || forms[0];
+  const option = (form) => el('label', '',
+    h('input', { type: 'radio', name: 'form', checked: form === first, onchange: () => ((preferred = form[0]), choose(form)) }),
+    el('span', '', form[0]));
+  choose(first);
+  return [el('fieldset', 'forms', el('legend', 'unseen', 'Show as'), forms.map(option)), body];
 }
 
 function facts(pair) {
-  const lease = pair.lease ? h('dd', {}, id_text(pair.lease)) : null;
-  if (lease)
-    show_lease(pair.lease).then((text) => {
-      lease.textContent = text;
-    });
-  const one = (name, value) => h('div', {}, h('dt', {}, name), value instanceof Node ? value : h('dd', {}, value));
-  return h(
-    'dl',
-    { class: 'facts' },
-    one('Revision', number(pair.mod_revision)),
-    one('Created at', number(pair.create_revision)),
-    one('Written', Number(pair.version) === 1 ? 'once' : number(pair.version) + ' times'),
-    one('Size', size(pair.value.length)),
-    lease ? one('Lease', lease) : null,
-  );
-}
-
-// What the key was before, newest first, while the member remembers.
-function history(key, now, open) {
-  const rows = h('ol', { class: 'history' });
-  const more = h('button', { class: 'plain' }, 'Older');
-  let before = 0;
-  const load = action(async () => {
-    const answer = await call('browse/history', { key: base64(key), before: String(before), limit: 20 });
-    for (const change of answer.changes || []) {
-      before = Number(change.revision);
-      const is_now = before === now;
-      const text = `Revision ${number(change.revision)}`;
-      rows.append(
-        h(
-          'li',
-          {},
-          change.deleted
-            ? h('span', {}, text)
-            : h(
-                'button',
-                { class: 'plain', onclick: open(before, Number(answer.compact_revision || 0)), 'aria-pressed': 'false' },
-                text,
-              ),
-          h('span', { class: 'about' }, change.deleted ? 'deleted' : is_now ? 'now' : size(change.size)),
-        ),
-      );
-    }
-    more.hidden = !answer.more;
-    if (!answer.more && rows.children.length < 2) more.replaceWith(h('p', { class: 'quiet' }, 'No earlier value is known.'));
-  });
-  more.addEventListener('click', load);
-  load();
-  return h('section', { class: 'past' }, h('h2', {}, 'History'), rows, more);
+  const lease = el('span', '', id_text(pair.lease));
+  if (pair.lease) {
+    call('lease/timetolive', { ID: pair.lease })
+      .then(({ TTL }) => TTL > 0 && lease.append(`, expires in ${duration(TTL)}`), () => {});
+  }
+  return el('dl', 'facts', fact('Revision', number(pair.mod)), fact('Created', number(pair.create_revision)),
+    fact('Version', number(pair.version)), fact('Size', size(pair.value.length)), pair.lease && fact('Lease', lease));
 }
 
 export function show_key(key, signal) {
-  const body = h('div', { class: 'key' }, h('p', { class: 'quiet' }, 'Loading…'));
-  let shown = null,
-    editing = false;
+  const problem = el('div'), body = el('div', '', quiet('Loading…')), value = el('div'), writes = may('WRITE', key);
+  let current = null, editing = false, revealed = false;
 
-  function title(...buttons) {
-    return h('div', { class: 'title' }, h('h1', { class: 'code' }, show(key)), h('div', { class: 'buttons' }, buttons));
+  const title = (...all) => el('div', 'title', el('h1', 'code', show(key)), buttons(all));
+
+  function draw_value(pair) {
+    const is_old = pair.mod !== current.mod, restore = () => edit(pair.value);
+    fill(value,
+      is_old && warning(`Value at revision ${number(pair.mod)}. `, writes && button('Restore', restore, 'plain')),
+      !revealed && is_secret(key, pair.value) ? button('•••••••• Reveal secret', () => ((revealed = true), draw_value(pair))) :
+        show_value(key, pair));
   }
 
-  async function value_before(mod) {
-    const older = await read_pair(key, mod - 1).catch(() => null);
-    return older ? older.value : null;
+  function history() {
+    const rows = el('ol', 'history'), more = el('div');
+    async function load(before) {
+      const answer = await read('browse/history', { key: btoa(key), before, limit: 20 });
+      const changes = answer.changes || [];
+      // A version written before the last compaction can be read only at the compaction's revision.
+      const open = async (change) => draw_value(await read_pair(key, Math.max(change.revision, answer.compact_revision || 0)));
+      for (const change of changes) {
+        const text = `Revision ${number(change.revision)}`, is_current = Number(change.revision) === current.mod;
+        rows.append(el('li', '', change.deleted ? el('span', '', text) : button(text, () => open(change), 'plain'),
+          el('span', 'about', change.deleted ? 'deleted' : is_current ? 'current' : size(change.size))));
+      }
+      fill(more, answer.more ? button('Older', () => load(changes.at(-1).revision), 'plain') : quiet('No older versions.'));
+      const last = !before && !current.mod && changes.find((change) => !change.deleted);
+      if (last) await open(last);
+    }
+    action(() => load())();
+    return el('section', 'past', el('h2', '', 'History'), rows, more);
   }
 
   function draw() {
-    editing = false;
-    if (!shown) {
-      body.replaceChildren(
-        title(may('WRITE', key) && h('button', { class: 'primary', onclick: () => edit({ value: '', mod: 0 }) }, 'Create it')),
-        h('p', {}, 'There is no such key now.'),
-        history(key, 0, open_old),
-      );
-      return;
+    if (!current.mod) {
+      fill(value);
+      return fill(body, title(writes && button('Create', () => edit(''))), el('p', '', 'This key does not exist.'), value,
+        history());
     }
-    const writes = may('WRITE', key);
-    body.replaceChildren(
-      title(
-        writes && h('button', { class: 'primary', onclick: () => edit(shown) }, 'Edit'),
-        writes && h('button', { class: 'danger', onclick: action(remove) }, 'Delete'),
-        h('button', { onclick: action(() => copy(shown.value)) }, 'Copy'),
-      ),
-      facts(shown),
-      h('div', { class: 'shown' }, show_value(shown.value, shown.version > 1 ? () => value_before(shown.mod) : null)),
-      history(key, shown.mod, open_old),
-    );
-  }
-
-  const open_old = (revision, compacted) =>
-    action(async (event) => {
-      const button = event.currentTarget || event.target;
-      for (const other of body.querySelectorAll('.history button'))
-        other.setAttribute('aria-pressed', String(other === button));
-      const old = await read_pair(key, Math.max(revision, compacted));
-      if (!old) return notify('That value is not known any more.', 'bad');
-      let place = body.querySelector('.shown');
-      if (!place) body.querySelector('.past').before((place = h('div', { class: 'shown' })));
-      const is_now = shown && old.mod === shown.mod;
-      place.replaceChildren(
-        ...[
-          !is_now &&
-            h(
-              'p',
-              { class: 'warning' },
-              `As it was at revision ${number(old.mod)}. `,
-              shown && h('button', { class: 'plain', onclick: draw }, 'Show it as it is now'),
-              shown &&
-                may('WRITE', key) &&
-                h('button', { class: 'plain', onclick: () => edit({ ...shown, draft: old.value }) }, 'Bring it back'),
-            ),
-          show_value(old.value, old.version > 1 ? () => value_before(old.mod) : null),
-        ].filter(Boolean),
-      );
-    });
-
-  async function copy(value) {
-    const text = best_text(value);
-    if (navigator.clipboard) {
-      await navigator.clipboard.writeText(text);
-    } else {
-      // Without TLS browsers offer the old way alone.
-      const box = h('textarea', { class: 'unseen' });
-      box.value = text;
-      document.body.append(box);
-      box.select();
-      document.execCommand('copy');
-      box.remove();
-    }
-    notify('Copied.');
+    draw_value(current);
+    fill(body, title(writes && [button('Edit', () => edit(current.value), 'primary'), button('Delete', remove, 'danger')],
+      button('Copy', () => copy(current.value)),
+      button('Download', () => download(show(key).split('/').pop() || 'value', [to_array(current.value)]))),
+    facts(current), value, history());
   }
 
   async function remove() {
-    const sure = await ask_person('Delete this key?', [h('p', { class: 'code' }, show(key))], 'Delete', true);
-    if (!sure) return;
-    const answer = await call('kv/txn', {
-      compare: [{ key: base64(key), target: 'MOD', result: 'EQUAL', mod_revision: shown.mod_revision }],
-      success: [{ request_delete_range: { key: base64(key) } }],
-    });
-    if (!answer.succeeded) throw new Error('Somebody changed the key meanwhile. Look at it again before you delete it.');
+    const { mod } = current;
+    if (!(await ask('Delete this key?', el('p', 'code', show(key)), 'Delete', true))) return;
+    const answer = await call('kv/txn', { compare: unchanged(key, mod),
+      success: [{ request_delete_range: { key: btoa(key) } }] });
+    if (!answer.succeeded) throw new Error('The key has changed in the meantime and was not deleted.');
     notify('Deleted.');
     await reload();
-    key_changed(key, true);
   }
 
-  function edit(base) {
+  function edit(initial) {
     editing = true;
-    const form = editor(key, base, {
-      done: async (saved) => {
-        if (saved && base.mod === 0) key_changed(key, false);
-        await reload();
-      },
-    });
-    body.replaceChildren(title(), form);
-    form.querySelector('textarea').focus();
+    fill(body, title(), editor(key, current, initial, async () => {
+      draft.changed = () => false;
+      editing = false;
+      fill(problem);
+      draw();
+      await reload();
+    }));
+    body.querySelector('textarea')?.focus();
   }
 
+  // Returns the store's revision.
   async function reload() {
-    shown = await read_pair(key);
-    draw();
+    const answer = await read('kv/range', { key: btoa(key) }, signal), pair = pair_of(answer.kvs?.[0]);
+    const is_new = pair.mod !== current?.mod;
+    current = pair;
+    if (!editing) fill(problem);
+    if (is_new && editing) fill(problem, warning('The key has changed. You will see the difference before saving.'));
+    else if (is_new) draw();
+    return Number(answer.header.revision);
   }
 
-  // Somebody else's changes appear by themselves; while one is at work here, as a word on top.
+  // The watch starts at the store's revision, because the key's own may be compacted. After an error it starts over.
   async function follow() {
-    await reload();
-    const start = shown ? shown.mod + 1 : 0;
-    for await (const changes of watch(key, '', signal, start)) {
-      const last = changes[changes.length - 1].kv;
-      if (shown && Number(last.mod_revision) <= shown.mod) continue;
-      if (!editing) {
-        await reload();
-      } else if (!body.querySelector('.meanwhile')) {
-        body
-          .querySelector('form')
-          .before(
-            h(
-              'p',
-              { class: 'warning meanwhile', role: 'alert' },
-              'Somebody else has changed this key since you began. You will see the difference before anything is overwritten.',
-            ),
-          );
-      }
-    }
+    for await (const _ of watch({ key: btoa(key) }, signal, (await reload()) + 1)) await reload();
   }
-  follow().catch((error) => {
-    if (signal.aborted || error.told) return;
-    const text = shown ? `What you see is not kept up to date any more: ${error.message}` : error.message;
-    const box = h('p', { class: 'warning', role: 'alert' }, text);
-    shown ? body.prepend(box) : body.replaceChildren(title(), box);
-    if (error.denied) learn_rights().catch(tell);
+  repeat(follow, kRetryMs, signal, (error) => {
+    if (!current) fill(body, title());
+    if (!/compacted/.test(error.message)) fill(problem, warning(current && 'Live updates are paused: ', error.message));
   });
-  return body;
+  return el('div', 'key', problem, body);
 }
 
-// --- changing ---------------------------------------------------------------------------------------------------------------
+// --- editing ---
 
-// First the text, then the difference, then it is saved. `done(saved)` when it is over.
-function editor(key, base, { done }) {
-  const first = editable(base.draft ?? base.value);
-  const text = h('textarea', {
-    class: 'code',
-    spellcheck: 'false',
-    autocapitalize: 'off',
-    'aria-label': first.hex ? 'Value as hexadecimal' : 'Value',
-    rows: '18',
-  });
-  text.value = first.text;
-  const form = h('form', { class: 'editor' });
-  let under = base;
+// Two steps: edit the text, then review the difference and save. `base` is the pair that the save replaces.
+function editor(key, base, initial, done) {
+  const source = editable(initial), form = el('form', 'editor');
+  const text = h('textarea', { class: 'code', spellcheck: 'false', autocapitalize: 'off', 'aria-label': 'Value', rows: 18 });
+  text.value = source.text;
+  draft.changed = () => text.value !== source.text;
+  const cancel = () => button('Cancel', async () => (await may_discard()) && done());
 
   function write() {
-    const format = /^\s*[[{]/.test(text.value) && !first.hex;
-    form.replaceChildren(
-      ...[
-        first.hex && h('p', { class: 'quiet' }, 'The value is no text: these are its bytes.'),
-        text,
-        h(
-          'div',
-          { class: 'buttons' },
-          h('button', { class: 'primary' }, 'Review changes'),
-          format &&
-            h(
-              'button',
-              {
-                type: 'button',
-                onclick: action(() => {
-                  JSON.parse(text.value);
-                  text.value = indent_json(text.value);
-                }),
-              },
-              'Indent JSON',
-            ),
-          h('button', { type: 'button', onclick: () => done(false) }, 'Cancel'),
-        ),
-      ].filter(Boolean),
-    );
-    form.onsubmit = action(() => review(null));
+    const indent = () => (JSON.parse(text.value), (text.value = indent_json(text.value)));
+    fill(form, source.hex && quiet('The value is binary, so it is edited as hexadecimal.'), text,
+      buttons(el('button', 'primary', 'Review changes'),
+        /^\s*[[{]/.test(text.value) && button('Indent JSON', indent), cancel()));
+    form.onsubmit = action(() => review(false));
   }
 
   function review(conflict) {
-    const value = first.bytes(text.value);
-    if (conflict) form.parentNode.querySelector('.meanwhile')?.remove();
-    const invalid = broken_json(under.value, text.value);
-    form.replaceChildren(
-      ...[
-        conflict &&
-          h(
-            'p',
-            { class: 'warning', role: 'alert' },
-            conflict.mod === 0
-              ? 'Somebody deleted the key meanwhile. '
-              : `Somebody else saved revision ${number(conflict.mod)} meanwhile. `,
-            'This is what saving yours would change:',
-          ),
-        invalid && h('p', { class: 'warning' }, 'This was JSON and is none any more: ' + invalid),
-        difference(under.value, value),
-        h(
-          'div',
-          { class: 'buttons' },
-          h('button', { class: conflict ? 'danger' : 'primary' }, conflict ? 'Save over it' : 'Save'),
-          h('button', { type: 'button', onclick: write }, 'Go on editing'),
-          h('button', { type: 'button', onclick: () => done(false) }, conflict ? 'Keep theirs' : 'Cancel'),
-        ),
-      ].filter(Boolean),
-    );
+    const value = source.bytes(text.value);
+    const invalid = json_error(base.value) === '' && (json_error(value) ?? 'no object or array');
+    fill(form,
+      conflict && warning(`Another client ${base.mod ? 'changed' : 'deleted'} the key. Saving would make these changes:`),
+      !!invalid && warning('The value is no longer valid JSON: ' + invalid), difference(base.value, value),
+      buttons(el('button', conflict ? 'danger' : 'primary', conflict ? 'Overwrite' : 'Save'), button('Keep editing', write),
+        cancel()));
     form.onsubmit = action(async () => {
-      const other = await save(key, value, under.mod, under.mod !== 0 && under.lease ? 'keep' : null);
-      if (other) {
-        under = other;
-        return review(other);
-      }
-      notify('Saved.');
-      await done(true);
+      const other = await save(key, value, base.mod, { ignore_lease: Boolean(base.lease) });
+      if (!other) return done();
+      base = other;
+      review(true);
     });
-    form.querySelector('button').focus();
   }
-  write();
+  initial === base.value ? write() : review(false); // a restored version needs no editing
   return form;
 }
 
-function broken_json(before, after) {
-  const is_json = (text) => {
-    JSON.parse(text);
-    return true;
-  };
-  try {
-    if (!/^\s*[[{]/.test(before)) return '';
-    is_json(before);
-  } catch {
-    return '';
-  }
-  try {
-    is_json(after);
-    return '';
-  } catch (error) {
-    return error.message;
-  }
-}
-
 export function show_new_key(folder) {
-  const form = h(
-    'form',
-    {
-      class: 'editor',
-      onsubmit: action(async () => {
-        const given = Object.fromEntries(new FormData(form));
-        const key = from_text(given.key),
-          ttl = Number(given.ttl || 0);
-        if (!key) throw new Error('The key needs a name.');
-        const lease = ttl > 0 ? (await call('lease/grant', { TTL: String(Math.ceil(ttl)) })).ID : null;
-        const other = await save(key, from_text(given.value.replaceAll('\r\n', '\n')), 0, lease).catch(async (error) => {
-          if (lease) await call('lease/revoke', { ID: lease }).catch(() => {});
-          throw error;
-        });
-        if (other) {
-          if (lease) await call('lease/revoke', { ID: lease });
-          throw new Error('There is such a key already. Open it to change it.');
-        }
-        notify('Saved.');
-        key_changed(key, false);
-        location.hash = '#/key/' + to_address(key);
-      }),
-    },
-    field('Key', 'key', { value: to_text(folder) ?? '', required: true, class: 'code', autocapitalize: 'off' }),
-    h(
-      'label',
-      { class: 'field' },
-      h('span', {}, 'Value'),
-      h('textarea', { name: 'value', class: 'code', rows: '12', spellcheck: 'false' }),
-    ),
-    field('Remove it after (seconds, empty: never)', 'ttl', { type: 'number', min: '1', step: '1', inputmode: 'numeric' }),
-    h('div', { class: 'buttons' }, h('button', { class: 'primary' }, 'Save')),
-  );
-  return [h('h1', {}, 'New key'), form];
+  const name = to_text(folder) ?? '', given = () => Object.fromEntries(new FormData(form));
+  async function create() {
+    const { key, value, ttl } = given(), lease = ttl ? (await call('lease/grant', { TTL: ttl })).ID : undefined;
+    try {
+      const existing = await save(from_text(key), from_text(value.replaceAll('\r\n', '\n')), 0, { lease });
+      if (existing) throw new Error('The key already exists.');
+    } catch (error) {
+      if (lease) await call('lease/revoke', { ID: lease }).catch(() => {});
+      throw error;
+    }
+    location.hash = href('key', from_text(key));
+  }
+  const form = h('form', { class: 'editor', onsubmit: action(create) },
+    field('Key', 'key', { value: name, required: true, class: 'code', autocapitalize: 'off' }),
+    labeled('Value', h('textarea', { name: 'value', class: 'code', rows: 12, spellcheck: 'false' })),
+    field('TTL in seconds (optional)', 'ttl', { type: 'number', min: 1 }), buttons(el('button', 'primary', 'Save')));
+  draft.changed = () => given().key !== name || given().value !== '';
+  return [el('h1', '', 'New key'), form];
 }

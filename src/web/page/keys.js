@@ -1,181 +1,143 @@
-// The keys as a tree: one folder at a time, a page of names when it is scrolled to, and beside it a key, a new one, or what
-// happens in the folder. The member jumps over folders, so a page costs the same whatever lies in them.
-import {
-  base64,
-  bytes_of,
-  call,
-  end_of,
-  folder_of,
-  from_address,
-  from_text,
-  h,
-  later,
-  may,
-  may_some,
-  number,
-  show,
-  size,
-  tell,
-  to_address,
-  watch,
-} from './base.js';
+// The keys as a tree: one folder or search at a time, loaded in pages while scrolling, with a detail pane beside it.
+import { button, buttons, bytes_of, count, el, end_of, fact, fill, folder_of, from_address, from_text, h, href, is_secret,
+  later, may, may_some, quiet, range_of, read, repeat, show, size, warning, watch } from './base.js';
 
 const kPage = 200;
+const kRefreshMs = 1500;
+const kScansMax = 50; // search calls in a row before the user must ask for more
 const kEventsShown = 300;
 
 let list = null; // the folder on the screen
 
-const href = (view, bytes) => `#/${view}/${to_address(bytes)}`;
 const name_in = (folder, name) => show(name.slice(folder.length)) || '(empty name)';
 
-// --- the list ---------------------------------------------------------------------------------------------------------------
-
-function row(folder, entry) {
-  const name = bytes_of(entry.name);
-  const about = entry.folder ? `${number(entry.keys)} ${entry.keys === '1' ? 'key' : 'keys'}` : size(entry.size);
-  return h(
-    'li',
-    {},
-    h(
-      'a',
-      { href: href(entry.folder ? 'keys' : 'key', name), class: entry.folder ? 'folder' : 'leaf' },
-      h('span', { class: 'name' }, name_in(folder, name)),
-      h('span', { class: 'about' }, about),
-    ),
-  );
-}
-
+// The list is a sequence of pages. A page covers the names in (after, end]; the last one has no end. Visible pages are polled:
+// unlike a watch, that transfers no values and works with partial permissions and without a quorum.
 function make_list(folder) {
-  const rows = h('div', { class: 'rows', onkeydown: walk }); // a list a page: the browser skips those out of sight
-  const end = h('p', { class: 'quiet end', role: 'status' });
-  const search = h('input', {
-    type: 'search',
-    id: 'search',
-    placeholder: 'Begins with…',
-    'aria-label': 'Names that begin with',
-    autocomplete: 'off',
-    autocapitalize: 'off',
-    spellcheck: 'false',
-    oninput: () => restart(),
-    onkeydown: (event) => {
-      const first = rows.querySelector('a');
-      if (!first || (event.key !== 'ArrowDown' && event.key !== 'Enter')) return;
-      event.preventDefault();
-      event.key === 'Enter' ? first.click() : first.focus();
-    },
-  });
-  const state = { folder, rows, last: '', more: true, loading: null };
-  const observer = new IntersectionObserver(
-    (seen) => {
-      if (seen.some((one) => one.isIntersecting)) load().catch(tell);
-    },
-    { rootMargin: '600px' },
-  );
+  const rows = h('div', { class: 'rows', onkeydown: on_row_key }), status = h('p', { class: 'quiet end', role: 'status' });
+  const deleted = h('input', { type: 'checkbox', onchange: restart });
+  const search = h('input', { type: 'search', id: 'search', placeholder: 'Name contains…', 'aria-label': 'Search names',
+    autocomplete: 'off', autocapitalize: 'off', spellcheck: 'false', oninput: restart, onkeydown: on_search_key });
+  const state = { folder, rows, current: '', stop };
+  let pages, running, scans, busy;
 
-  async function load() {
-    if (!state.more || state.loading) return;
-    const controller = (state.loading = new AbortController());
-    const prefix = folder + from_text(search.value);
-    try {
-      const request = { prefix: base64(prefix), delimiter: base64('/'), after: base64(state.last), limit: kPage };
-      const answer = await call('browse/list', request, controller.signal);
-      if (state.loading !== controller) return;
-      const entries = answer.entries || [];
-      if (entries.length)
-        rows.append(
-          h(
-            'ul',
-            {},
-            entries.map((entry) => row(folder, entry)),
-          ),
-        );
-      if (entries.length) state.last = bytes_of(entries[entries.length - 1].name);
-      state.more = Boolean(answer.more);
-      const all = `${number(answer.keys)} ${answer.keys === '1' ? 'key' : 'keys'}`;
-      end.textContent = state.more
-        ? 'More is loaded as you scroll.'
-        : rows.children.length
-          ? `${all} in all`
-          : search.value
-            ? 'No key begins so.'
-            : 'No keys here yet.';
-      mark(list_current);
-    } finally {
-      if (state.loading === controller) state.loading = null;
+  function row(entry) {
+    const name = bytes_of(entry.name);
+    const about = entry.folder ? count(entry.keys, 'key') : deleted.checked ? 'deleted' : size(entry.size);
+    return el('li', '', h('a', { href: href(entry.folder ? 'keys' : 'key', name), class: entry.folder ? 'folder' : 'leaf' },
+      el('span', 'name', name_in(folder, name)), el('span', 'about', about)));
+  }
+
+  async function load(page, signal) {
+    const answer = await read('browse/list', { prefix: btoa(folder), delimiter: btoa('/'), after: btoa(page.after),
+      contains: btoa(from_text(search.value)), deleted: deleted.checked, limit: page.end ? 2 * kPage : kPage }, signal);
+    signal.throwIfAborted();
+    let entries = answer.entries || [];
+    const end = answer.more ? bytes_of(answer.last_scanned || entries.at(-1).name) : '';
+    if (page.end && (!end || end >= page.end)) {
+      entries = entries.filter((entry) => bytes_of(entry.name) <= page.end);
+    } else {
+      page.end = end;
+      for (const stale of pages.splice(pages.indexOf(page) + 1)) stale.element.remove();
     }
-    // The end may still be on the screen: the observer speaks of changes alone.
-    observer.unobserve(end);
-    observer.observe(end);
-  }
-  function restart() {
-    state.loading?.abort();
-    Object.assign(state, { last: '', more: true, loading: null });
-    rows.replaceChildren();
-    load().catch(tell);
+    const content = JSON.stringify(entries);
+    if (content !== page.content) {
+      const focused = page.element.contains(document.activeElement) && document.activeElement.getAttribute('href');
+      page.content = content;
+      fill(page.element, entries.map(row));
+      if (focused) find_row(focused)?.focus({ preventScroll: true });
+      mark(state.current);
+    }
+    const found = rows.querySelectorAll('li').length, is_search = search.value || deleted.checked;
+    if (!pages.at(-1).end) fill(status, is_search ? `${count(found, 'key')} found` : `${count(answer.keys, 'key')} in total`);
+    else if (scans < kScansMax) fill(status, 'Loading more…');
+    else fill(status, 'Not all keys were searched. ', button('Continue', () => ((scans = 0), update(false))));
   }
 
-  const parts = [
-    '',
-    ...folder
-      .split('/')
-      .slice(0, -1)
-      .map((_, at, all) => all.slice(0, at + 1).join('/') + '/'),
-  ];
-  const crumbs = h(
-    'nav',
-    { class: 'crumbs', 'aria-label': 'Folder' },
-    h(
-      'ol',
-      {},
-      parts.map((part, at) =>
-        h(
-          'li',
-          {},
-          h(
-            'a',
-            { href: href('keys', part), 'aria-current': part === folder ? 'location' : null },
-            at === 0 ? 'All keys' : show(part.slice(parts[at - 1].length)),
-          ),
-        ),
-      ),
-    ),
-  );
-  state.restart = restart;
-  state.stop = () => {
+  function is_near(element) {
+    const box = element.getBoundingClientRect();
+    return element.offsetParent && box.bottom > -innerHeight && box.top < 2 * innerHeight;
+  }
+
+  // Reloads the visible pages if asked to, then adds pages until the end of the list is off the screen.
+  async function update(reload) {
+    const signal = running.signal;
+    if (busy === signal) return;
+    busy = signal;
+    try {
+      const is_due = (page) => !page.content || (!page.end || page.element.firstChild) && is_near(page.element);
+      for (const page of reload ? pages.filter(is_due) : []) if (pages.includes(page)) await load(page, signal);
+      while (pages.at(-1).end && scans < kScansMax && is_near(status)) {
+        scans = search.value || deleted.checked ? scans + 1 : 0;
+        await load(add_page(pages.at(-1).end), signal);
+      }
+    } catch (error) {
+      if (!signal.aborted) fill(status, el('span', 'warning', error.message));
+    }
+    if (busy === signal) busy = null;
+  }
+
+  function add_page(after) {
+    pages.push({ after, element: rows.appendChild(el('ul')) });
+    return pages.at(-1);
+  }
+
+  function restart() {
+    running?.abort();
+    running = new AbortController();
+    pages = [];
+    scans = 0;
+    fill(rows);
+    fill(status, 'Loading…');
+    add_page('');
+    repeat(() => update(true), kRefreshMs, running.signal);
+  }
+
+  function stop() {
     observer.disconnect();
-    state.loading?.abort();
-  };
-  state.element = h(
-    'section',
-    { class: 'list', 'aria-label': 'Keys' },
-    crumbs,
-    h(
-      'div',
-      { class: 'tools' },
-      search,
-      may('READ', folder || '\0', end_of(folder)) && h('a', { class: 'button', href: href('watch', folder) }, 'Watch'),
-      may_some('WRITE', folder, end_of(folder)) && h('a', { class: 'button', href: href('new', folder) }, 'New key'),
-    ),
-    rows,
-    end,
-  );
-  load().catch(tell);
+    running.abort();
+  }
+
+  const observer = new IntersectionObserver(() => update(false), { rootMargin: '600px' });
+  observer.observe(status);
+  const parents = ['', ...[...folder.matchAll(/\//g)].map((slash) => folder.slice(0, slash.index + 1))];
+  const crumbs = parents.map((parent, at) => el('li', '', h('a',
+    { href: href('keys', parent), 'aria-current': parent === folder && 'location' },
+    at ? name_in(parents[at - 1], parent) : 'All keys')));
+  const link = (view, label) => h('a', { class: 'button', href: href(view, folder) }, label);
+  const act = (label, name, kind) => button(label, async () => (await import('./folder.js'))[name](folder), kind);
+  const [reads, writes] = ['READ', 'WRITE'].map((right) => may(right, folder || '\0', end_of(folder)));
+  state.element = h('section', { class: 'list', 'aria-label': 'Keys' },
+    h('nav', { class: 'crumbs', 'aria-label': 'Folder' }, el('ol', '', crumbs)),
+    buttons(may_some('WRITE', folder, end_of(folder)) && link('new', 'New key'),
+      reads && [link('watch', 'Watch'), act('Export', 'export_folder')], writes && act('Import', 'import_folder'),
+      reads && writes && folder !== '' && act('Delete folder', 'delete_folder', 'danger')),
+    el('div', 'tools', search, el('label', 'check', deleted, 'Deleted')), rows, status);
+  restart();
   return state;
 }
 
-// Up and down through the rows; left to the folder above.
-function walk(event) {
-  const item = event.target.closest('li');
-  const page = item?.parentNode;
-  const to = {
-    ArrowDown: item?.nextElementSibling || page?.nextElementSibling?.firstChild,
-    ArrowUp: item?.previousElementSibling || page?.previousElementSibling?.lastChild,
-    Home: list.rows.firstChild?.firstChild,
-    End: list.rows.lastChild?.lastChild,
-  }[event.key];
+const find_row = (address) => list.rows.querySelector(`[href="${address}"]`);
+
+function mark(address) {
+  list.current = address;
+  list.rows.querySelector('[aria-current]')?.removeAttribute('aria-current');
+  find_row(address)?.setAttribute('aria-current', 'true');
+}
+
+function on_search_key(event) {
+  const first = list.rows.querySelector('a');
+  if (!first || (event.key !== 'ArrowDown' && event.key !== 'Enter')) return;
+  event.preventDefault();
+  event.key === 'Enter' ? first.click() : first.focus();
+}
+
+function on_row_key(event) {
+  const all = [...list.rows.querySelectorAll('a')], at = all.indexOf(event.target);
+  const to = { ArrowDown: all[at + 1], ArrowUp: all[at - 1], Home: all[0], End: all.at(-1) }[event.key];
   if (to) {
     event.preventDefault();
-    to.firstChild.focus();
+    to.focus();
   } else if (event.key === 'ArrowLeft' && list.folder) {
     location.hash = href('keys', folder_of(list.folder));
   } else if (event.key === 'ArrowRight') {
@@ -183,121 +145,57 @@ function walk(event) {
   }
 }
 
-let list_current = '';
-function mark(address) {
-  list_current = address;
-  list.rows.querySelector('[aria-current]')?.removeAttribute('aria-current');
-  if (address) list.rows.querySelector(`[href="${address}"]`)?.setAttribute('aria-current', 'true');
-}
+document.addEventListener('keydown', (event) => {
+  if (!list || event.target.closest('input, textarea, select, dialog') || event.ctrlKey || event.metaKey) return;
+  if (event.key === 'Escape') (find_row(list.current) || list.rows.querySelector('a'))?.focus();
+  if (event.key !== '/') return;
+  event.preventDefault();
+  document.getElementById('search').focus();
+});
 
-// A key was made, or is gone: its row alone goes, so that the place in a long list stays.
-export function key_changed(key, gone) {
-  if (!gone) list?.restart();
-  else list?.rows.querySelector(`[href="${href('key', key)}"]`)?.parentNode.remove();
-}
-
-// --- what happens -----------------------------------------------------------------------------------------------------------
+// --- the detail pane ---
 
 function show_watch(folder, signal) {
-  const events = h('ol', { class: 'events', reversed: true });
-  const state = h('p', { class: 'quiet', role: 'status' }, 'Waiting for changes…');
-  let seen = 0;
-  const follow = async () => {
-    for await (const changes of watch(folder, end_of(folder), signal)) {
-      seen += changes.length;
-      state.textContent = `${number(seen)} ${seen === 1 ? 'change' : 'changes'} since you opened this.`;
-      for (const change of changes.slice(-kEventsShown)) {
-        const key = bytes_of(change.kv.key),
-          gone = change.type === 'DELETE';
-        events.prepend(
-          h(
-            'li',
-            {},
-            h('time', {}, new Date().toLocaleTimeString('en-GB')),
-            h(
-              'span',
-              { class: gone ? 'tag bad' : 'tag good' },
-              gone ? 'deleted' : change.kv.version === '1' ? 'created' : 'changed',
-            ),
-            h('a', { href: href('key', key) }, name_in(folder, key)),
-            h('span', { class: 'about' }, gone ? '' : show(bytes_of(change.kv.value).slice(0, 80))),
-          ),
-        );
+  const events = el('ol', 'events'), status = h('div', { role: 'status' }, quiet('Waiting for changes…'));
+  async function follow() {
+    let seen = 0;
+    for await (const changes of watch(range_of(folder), signal)) {
+      fill(status, quiet(`${count((seen += changes.length), 'change')} so far.`));
+      for (const { kv, type } of changes.slice(-kEventsShown)) {
+        const key = bytes_of(kv.key), value = bytes_of(kv.value), gone = type === 'DELETE';
+        events.prepend(el('li', '', el('time', '', new Date().toLocaleTimeString('en-GB')),
+          el('span', gone ? 'tag bad' : 'tag good', gone ? 'deleted' : kv.version === '1' ? 'created' : 'changed'),
+          h('a', { href: href('key', key) }, name_in(folder, key)),
+          el('span', 'about', !gone && (is_secret(key, value) ? '(secret)' : show(value.slice(0, 80))))));
       }
       while (events.children.length > kEventsShown) events.lastChild.remove();
     }
-    if (!signal.aborted) state.textContent = 'The member ended the watch. Open it again to go on.';
-  };
-  follow().catch((error) => {
-    if (signal.aborted) return;
-    state.textContent = 'Not watching any more: ' + error.message;
-    state.className = 'warning';
-  });
-  return [h('h1', {}, 'Changes in ', h('code', {}, show(folder) || 'all keys')), state, events];
+  }
+  follow().catch((error) => fill(status, warning('The watch has stopped: ' + error.message)));
+  return [el('h1', '', 'Changes in ', el('code', '', show(folder) || 'all keys')), status, events];
 }
 
-function show_hint(folder) {
-  return [
-    h(
-      'div',
-      { class: 'hint' },
-      h('h1', {}, show(folder) || 'All keys'),
-      h('p', {}, 'Choose a key to see its value, its past and who holds it.'),
-      h(
-        'dl',
-        { class: 'shortcuts' },
-        [
-          ['/', 'search, then Enter'],
-          ['↑ ↓', 'through the names'],
-          ['→ ←', 'into a folder and out'],
-          ['Esc', 'back to the list'],
-        ].map(([key, does]) => h('div', {}, h('dt', {}, h('kbd', {}, key)), h('dd', {}, does))),
-      ),
-    ),
-  ];
-}
-
-// --- the page ---------------------------------------------------------------------------------------------------------------
+const kShortcuts = { '/': 'search', '↑ ↓': 'move through the list', '→ ←': 'enter or leave a folder', Esc: 'back to the list' };
+const show_hint = (folder) => el('div', 'hint', el('h1', '', show(folder) || 'All keys'),
+  el('p', '', 'Select a key to see its value and history.'),
+  el('dl', 'facts', Object.entries(kShortcuts).map(([key, does]) => fact(el('kbd', '', key), does))));
 
 export function show_keys(view, address, signal) {
-  const bytes = from_address(address || '');
-  const folder = view === 'key' ? folder_of(bytes) : bytes;
-  // A key that was found by a search deeper down stays where it was found.
-  const listed =
-    list?.element.isConnected && (list.folder === folder || list.rows.querySelector(`[href="${href(view, bytes)}"].leaf`));
-  if (!listed) {
-    list?.stop();
+  const bytes = from_address(address), folder = view === 'key' ? folder_of(bytes) : bytes;
+  // Opening a search result keeps the search on the screen.
+  if (!list || (list.folder !== folder && !(view === 'key' && find_row(href(view, bytes))))) {
+    leave_keys();
     list = make_list(folder);
   }
-  const pane =
-    view === 'keys'
-      ? show_hint(folder)
-      : view === 'watch'
-        ? show_watch(folder, signal)
-        : view === 'new'
-          ? later(import('./key.js'), (part) => part.show_new_key(folder))
-          : later(import('./key.js'), (part) => part.show_key(bytes, signal));
+  const pane = view === 'keys' ? show_hint(folder) : view === 'watch' ? show_watch(folder, signal) :
+    later(import('./key.js'), (module) => (view === 'new' ? module.show_new_key(folder) : module.show_key(bytes, signal)));
   const back = h('a', { class: 'back', href: href('keys', list.folder) }, '‹ ', show(list.folder) || 'All keys');
   mark(view === 'key' ? href('key', bytes) : '');
-  return h(
-    'div',
-    { class: 'split ' + (view === 'keys' ? 'on-list' : 'on-detail') },
-    list.element,
-    h('section', { class: 'detail', 'aria-label': 'Details', tabindex: '-1' }, back, pane),
-  );
+  return el('div', 'split ' + (view === 'keys' ? 'on-list' : 'on-detail'), list.element,
+    h('section', { class: 'detail', 'aria-label': 'Details', tabindex: '-1' }, back, pane));
 }
 
 export function leave_keys() {
   list?.stop();
   list = null;
 }
-
-document.addEventListener('keydown', (event) => {
-  const typing = /^(INPUT|TEXTAREA|SELECT)$/.test(event.target.tagName);
-  if (event.key === '/' && !typing && !event.ctrlKey && !event.metaKey && list?.element.isConnected) {
-    event.preventDefault();
-    document.getElementById('search').focus();
-  } else if (event.key === 'Escape' && !typing && !document.querySelector('dialog') && list?.element.isConnected) {
-    (list.rows.querySelector('[aria-current]') || list.rows.querySelector('a'))?.focus();
-  }
-});

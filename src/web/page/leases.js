@@ -1,92 +1,49 @@
-// Leases, those that end first on top, and the keys that go with each.
-import {
-  action,
-  ask_person,
-  bytes_of,
-  call,
-  duration,
-  h,
-  id_text,
-  may,
-  notify,
-  number,
-  session,
-  show,
-  to_address,
-} from './base.js';
+// The leases, soonest to expire first, each with its keys.
+import { ask, button, bytes_of, call, count, duration, el, fill, h, href, id_text, may, notify, quiet, repeat, show, warning }
+  from './base.js';
 
-const kPage = 50;
+const kPage = 50, kKeysShown = 1000;
+const kRefreshMs = 3000;
 
-async function lease_row(id) {
-  const state = await call('lease/timetolive', { ID: id, keys: true });
-  const left = Number(state.TTL || 0),
-    keys = (state.keys || []).map(bytes_of);
-  const row = h(
-    'details',
-    { class: 'lease' },
-    h(
-      'summary',
-      {},
-      h('code', {}, id_text(id)),
-      h('span', {}, left > 0 ? `ends in ${duration(left)} of ${duration(Number(state.grantedTTL))}` : 'has ended'),
-      h('span', { class: 'about' }, `${number(keys.length)} ${keys.length === 1 ? 'key' : 'keys'}`),
-    ),
-  );
-  row.addEventListener('toggle', () => {
-    if (row.children.length > 1) return;
-    const inside = [
-      h(
-        'ul',
-        { class: 'bare' },
-        keys.slice(0, 1000).map((key) => h('li', {}, h('a', { class: 'code', href: '#/key/' + to_address(key) }, show(key)))),
-        keys.length > 1000 && h('li', {}, `and ${number(keys.length - 1000)} more`),
-        keys.length === 0 && h('li', { class: 'quiet' }, 'No keys.'),
-      ),
-      keys.every((key) => may('WRITE', key)) &&
-        h(
-          'button',
-          {
-            class: 'danger',
-            onclick: action(async () => {
-              const text = keys.length
-                ? `Its ${number(keys.length)} ${keys.length === 1 ? 'key is' : 'keys are'} removed with it.`
-                : 'It holds no keys.';
-              if (!(await ask_person('End this lease now?', [h('p', {}, text)], 'End it', true))) return;
-              await call('lease/revoke', { ID: id });
-              notify('The lease has ended.');
-              row.remove();
-            }),
-          },
-          'End now',
-        ),
-    ];
-    row.append(h('div', {}, inside));
-  });
-  return row;
-}
+export function show_leases(signal) {
+  const rows = el('div'), status = h('div', { role: 'status' }, quiet('Loading…')), opened = new Set();
+  let shown = kPage;
 
-export function show_leases() {
-  const rows = h('div', {}),
-    more = h('button', {}, 'Show more');
-  const summary = h('p', { class: 'quiet', role: 'status' }, 'Loading…');
-  let ids = null;
-  const load = action(async () => {
-    if (!ids) ids = ((await call('lease/leases')).leases || []).map((lease) => lease.ID);
-    const next = ids.slice(rows.children.length, rows.children.length + kPage);
-    rows.append(...(await Promise.all(next.map(lease_row))));
-    summary.textContent =
-      ids.length === 0
-        ? 'No leases.'
-        : `${number(ids.length)} ${ids.length === 1 ? 'lease' : 'leases'}, the one that ends first on top.`;
-    more.hidden = rows.children.length >= ids.length;
-  });
-  more.hidden = true;
-  more.addEventListener('click', load);
-  load().then(() => {
-    if (!ids)
-      summary.textContent = session.root
-        ? 'Leases cannot be listed now.'
-        : 'You may list leases once you may read all their keys.';
-  });
-  return h('div', { class: 'page' }, h('h1', {}, 'Leases'), summary, rows, more);
+  async function revoke(id, keys) {
+    if (!(await ask('Revoke this lease?', el('p', '', `This deletes ${count(keys.length, 'key')}.`), 'Revoke', true))) return;
+    await call('lease/revoke', { ID: id });
+    notify('Lease revoked.');
+    await load();
+  }
+
+  async function row({ ID }) {
+    const state = await call('lease/timetolive', { ID, keys: true }, signal), keys = (state.keys || []).map(bytes_of).sort();
+    const body = el('div');
+    function toggle() {
+      if (!element.open) return opened.delete(ID);
+      opened.add(ID);
+      const link = (key) => el('li', '', h('a', { class: 'code', href: href('key', key) }, show(key)));
+      fill(body, el('ul', 'bare', keys.slice(0, kKeysShown).map(link), keys.length > kKeysShown && el('li', '', '…')),
+        keys.every((key) => may('WRITE', key)) && button('Revoke', () => revoke(ID, keys), 'danger'));
+    }
+    const left = state.TTL > 0 ? `expires in ${duration(state.TTL)} (TTL ${duration(state.grantedTTL)})` : 'expired';
+    const element = h('details', { class: 'lease', open: opened.has(ID), ontoggle: toggle },
+      el('summary', '', el('code', '', id_text(ID)), el('span', '', left), el('span', 'about', count(keys.length, 'key'))),
+      body);
+    toggle();
+    return element;
+  }
+
+  async function load() {
+    const { leases = [] } = await call('lease/leases', {}, signal);
+    const all = await Promise.all(leases.slice(0, shown).map(row));
+    // Redrawing would take the focus from a keyboard user.
+    if (!rows.querySelector(':focus-visible')) {
+      fill(rows, all, leases.length > shown && button('Show more', () => ((shown += kPage), fill(rows), load())));
+    }
+    fill(status, quiet(count(leases.length, 'lease')));
+  }
+  repeat(load, kRefreshMs, signal, (error) =>
+    fill(status, warning(error.status === 403 ? 'Listing leases needs read permission on all of their keys.' : error.message)));
+  return el('div', 'page', el('h1', '', 'Leases'), status, rows);
 }

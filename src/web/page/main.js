@@ -1,74 +1,65 @@
-// The frame of the console: which section is shown, who is logged in. Addresses are #/section/argument.
-// What the first page needs comes with it; each other section when it is opened.
-import { action, call, field, h, later, learn_rights, main, session, tell, when_unknown } from './base.js';
+// The frame of the console: navigation and login. Addresses have the form #/view/argument.
+// The overview and the key list load with the page; the other modules load on first use.
+import { action, ask, button, buttons, call, draft, el, field, fill, h, later, load_rights, may_discard, report, session,
+  warning } from './base.js';
 import { leave_keys, show_keys } from './keys.js';
+import { show_health, show_overview } from './overview.js';
 
-const kSections = [
-  ['keys', 'Keys'],
-  ['cluster', 'Cluster'],
-  ['leases', 'Leases'],
-  ['access', 'Access'],
-];
-const kIdleMs = 500;
-const kOfKeys = ['keys', 'key', 'watch', 'new'];
+const kSections = { overview: 'Overview', keys: 'Keys', cluster: 'Cluster', leases: 'Leases', access: 'Access' };
+const kKeyViews = ['keys', 'key', 'watch', 'new'];
+const [main, sections, account, stale] = ['main', 'sections', 'session', 'stale'].map((id) => document.getElementById(id));
 
-let leaving = new AbortController(); // ends what the section on the screen is doing
+let leaving = new AbortController(); // stops the work of the current view
+let shown_address = location.hash;
 
-function draw_frame(section) {
-  document
-    .getElementById('sections')
-    .replaceChildren(
-      ...kSections.map(([name, title]) =>
-        h('a', { href: `#/${name}/`, 'aria-current': name === section ? 'page' : null }, title),
-      ),
-    );
-  document
-    .getElementById('session')
-    .replaceChildren(
-      ...(!session.auth
-        ? []
-        : session.user
-          ? [h('span', { class: 'user' }, session.user), session.token && h('button', { onclick: log_out }, 'Log out')].filter(
-              Boolean,
-            )
-          : []),
-    );
+function leave(section) {
+  leaving.abort();
+  leaving = new AbortController();
+  draft.changed = () => false;
+  if (section === 'keys') return;
+  leave_keys();
+  stale.hidden = true;
+}
+
+function make_page(section, view, argument, signal) {
+  if (section === 'overview') return show_overview(signal);
+  if (section === 'keys') return show_keys(view, argument, signal);
+  if (section === 'cluster') return later(import('./cluster.js'), (module) => module.show_cluster(signal));
+  if (section === 'leases') return later(import('./leases.js'), (module) => module.show_leases(signal));
+  if (section === 'access') return later(import('./access.js'), (module) => module.show_access());
+  throw new Error('unknown view ' + view);
 }
 
 function show_page() {
-  leaving.abort();
-  leaving = new AbortController();
-  const [, view = 'keys', argument = ''] = location.hash.split('/');
-  const section = kOfKeys.includes(view) ? 'keys' : view;
-  draw_frame(section);
-  if (section !== 'keys') leave_keys();
-  const scrolled = window.scrollY;
-  let page;
+  shown_address = location.hash;
+  const [, view, argument = ''] = location.hash.split('/');
+  const section = kKeyViews.includes(view) ? 'keys' : view || 'overview', scrolled = window.scrollY;
+  leave(section);
+  fill(sections, Object.entries(kSections).map(([name, title]) =>
+    h('a', { href: `#/${name}/`, 'aria-current': name === section && 'page' }, title)));
+  fill(account, session.auth && [el('span', 'user', session.user), session.token && button('Log out', log_out)]);
   try {
-    page =
-      section === 'cluster'
-        ? later(import('./cluster.js'), (part) => part.show_cluster(leaving.signal))
-        : section === 'leases'
-          ? later(import('./leases.js'), (part) => part.show_leases())
-          : section === 'access'
-            ? later(import('./access.js'), (part) => part.show_access())
-            : show_keys(view === section ? 'keys' : view, argument, leaving.signal);
+    fill(main, make_page(section, view, argument, leaving.signal));
   } catch (error) {
-    page = h(
-      'div',
-      { class: 'page' },
-      h('h1', {}, 'There is nothing here'),
-      h('p', {}, h('a', { href: '#/keys/' }, 'To the keys')),
-    );
+    fill(main, el('div', 'page', el('h1', '', 'Page not found')));
     console.error(error);
   }
-  main().replaceChildren(page);
-  document.title = `${kSections.find(([name]) => name === section)?.[1] || ''} – etcd`;
-  if (section === 'keys' && view !== 'keys') page.querySelector('.detail')?.focus({ preventScroll: true });
+  document.title = `${kSections[section] || ''} – etcd`;
+  if (view !== 'keys') main.querySelector('.detail')?.focus({ preventScroll: true });
   window.scrollTo(0, view === 'keys' ? scrolled : 0);
 }
 
-// --- who ------------------------------------------------------------------------------------------
+async function navigate() {
+  if (draft.changed()) {
+    const wanted = location.hash;
+    history.replaceState(null, '', shown_address);
+    if (!(await may_discard())) return;
+    history.replaceState(null, '', wanted || '#/');
+  }
+  show_page();
+}
+
+// --- login ---
 
 function set_token(token) {
   session.token = token;
@@ -76,73 +67,63 @@ function set_token(token) {
   else sessionStorage.removeItem('token');
 }
 
-function show_login(text = '') {
-  leaving.abort();
-  leave_keys();
-  Object.assign(session, { user: '', auth: true });
-  document.getElementById('sections').replaceChildren();
-  document.getElementById('session').replaceChildren();
-  const wrong = h('p', { class: 'warning', role: 'alert' }, text);
-  wrong.hidden = !text;
-  const form = h(
-    'form',
-    {
-      class: 'login card',
-      onsubmit: action(async () => {
-        const { name, password } = Object.fromEntries(new FormData(form));
-        set_token(null);
-        try {
-          set_token((await call('auth/authenticate', { name, password })).token);
-        } catch (error) {
-          wrong.textContent = /authentication failed/.test(error.message) ? 'Name and password do not fit.' : error.message;
-          wrong.hidden = false;
-          form.elements.password.select();
-          return;
-        }
-        await start();
-      }),
-    },
-    h('h1', {}, 'Log in'),
-    wrong,
-    field('Name', 'name', { required: true, autocomplete: 'username', autocapitalize: 'off' }),
-    field('Password', 'password', { type: 'password', required: true, autocomplete: 'current-password' }),
-    h('div', { class: 'buttons' }, h('button', { class: 'primary' }, 'Log in')),
-  );
-  main().replaceChildren(form);
+const login_fields = () => [
+  field('User name', 'name', { required: true, autocomplete: 'username', autocapitalize: 'off' }),
+  field('Password', 'password', { type: 'password', required: true, autocomplete: 'current-password' }),
+];
+const log_in = async (credentials) => set_token((await call('auth/authenticate', credentials)).token);
+
+function show_login(text) {
+  leave();
+  fill(sections);
+  fill(account);
+  const problem = el('div', '', text && warning(text)), health = el('div', 'page');
+  // A login needs a quorum. Without one, the member serves a reduced health report to everyone.
+  async function explain() {
+    const response = await fetch('../health/report').catch(() => null);
+    fill(health, response?.ok && [warning('Logging in needs a quorum.'), show_health((await response.json()).health)]);
+  }
+  const submit = action(async () => {
+    try {
+      await log_in(Object.fromEntries(new FormData(form)));
+    } catch (error) {
+      fill(problem, warning(/authentication failed/.test(error.message) ? 'Wrong user name or password.' : error.message));
+      form.elements.password.select();
+      return explain();
+    }
+    await start();
+  });
+  const form = h('form', { class: 'login card', onsubmit: submit },
+    el('h1', '', 'Log in'), problem, login_fields(), buttons(el('button', 'primary', 'Log in')));
+  fill(main, form, health);
   form.elements.name.focus();
+  explain();
 }
 
-function log_out() {
+async function log_out() {
+  if (!(await may_discard())) return;
   set_token(null);
   show_login();
 }
 
 async function start() {
   try {
-    await learn_rights();
+    await load_rights();
+    show_page();
   } catch (error) {
-    if (!error.told) {
-      main().replaceChildren(
-        h(
-          'div',
-          { class: 'page' },
-          h('h1', {}, 'The member does not help'),
-          h('p', { class: 'warning' }, error.message),
-          h('button', { onclick: action(start) }, 'Try again'),
-        ),
-      );
-    }
-    return;
+    if (!error.reported) fill(main, el('div', 'page', warning(error.message), button('Try again', start)));
   }
-  show_page();
-  setTimeout(() => import('./key.js').catch(() => {}), kIdleMs); // what will be opened next
 }
 
-when_unknown(() => {
-  const was_in = Boolean(session.token);
+window.addEventListener('login-required', async () => {
+  const text = session.token && 'Your session has expired.';
   set_token(null);
-  show_login(was_in ? 'You have been logged out.' : '');
+  if (!draft.changed()) return main.querySelector('.login') || show_login(text);
+  // A dialog keeps the unsaved edit on the screen.
+  const credentials = !document.querySelector('dialog') && (await ask('Log in again', login_fields(), 'Log in'));
+  if (credentials) await log_in(credentials);
 });
-window.addEventListener('hashchange', show_page);
-window.addEventListener('unhandledrejection', (event) => tell(event.reason));
+window.addEventListener('hashchange', navigate);
+window.addEventListener('beforeunload', (event) => draft.changed() && event.preventDefault());
+window.addEventListener('unhandledrejection', (event) => report(event.reason));
 start();

@@ -1,9 +1,8 @@
-// A value in the forms a person may want to see it in: text, JSON, hexadecimal, and objects of Kubernetes, which it stores as
-// protobuf. Their fields have numbers on the disk; the common ones have their names here, the others keep the number.
-import { from_text, to_text } from './base.js';
+// Renders a value as text, JSON, hexadecimal or a Kubernetes object. Kubernetes stores protobuf, which has only field numbers;
+// the common fields are named here, and the others are shown by number.
+import { from_text, hex2, to_text } from './base.js';
 
-// Type -> its fields: number:name, with [] behind a list's, and the type behind a second colon ("map": of texts, "time",
-// "text").
+// Type -> its fields as number:name[:type]. "[]" marks a list. Built-in types are "map" (of strings), "time" and "text".
 const kFields = {
   Object: '1:metadata:Meta 2:spec 3:status',
   Meta:
@@ -73,7 +72,7 @@ function fields_of(type) {
   return out;
 }
 
-// [[field number, value]...], values are BigInt or bytes; null when it is no message.
+// [[field number, value]...], where a value is a BigInt or bytes; null if it is not a protobuf message.
 function read_message(bytes) {
   const out = [];
   let at = 0;
@@ -122,7 +121,7 @@ function read_value(value, kind, depth) {
   if (kind === 'text' || depth > 30) return plain_value(value);
   const message = read_message(value);
   if (kind) return message ? read_fields(message, kind, depth) : plain_value(value);
-  // Nobody told what it is: a text that can be read is one.
+  // The type is unknown: prefer text if it is printable.
   if (printable(to_text(value)) || !message || message.length === 0) return plain_value(value);
   return read_fields(message, '', depth);
 }
@@ -149,7 +148,7 @@ function read_fields(message, type, depth) {
 
 const kKubernetes = 'k8s\0';
 
-// As YAML would show it. Null when it is no object of Kubernetes.
+// YAML-like text; null if the bytes are not a Kubernetes object.
 function kubernetes(bytes) {
   if (!bytes.startsWith(kKubernetes)) return null;
   const unknown = Object.fromEntries(read_message(bytes.slice(kKubernetes.length)) || []);
@@ -193,18 +192,19 @@ function outline(value, indent) {
   return out;
 }
 
-function json(bytes) {
+// Null if the bytes do not look like a JSON object or array, "" if they are valid JSON, or else the parser's error.
+export function json_error(bytes) {
   const text = to_text(bytes);
   if (text === null || !/^\s*[[{]/.test(text)) return null;
   try {
     JSON.parse(text);
-  } catch {
-    return null;
+    return '';
+  } catch (error) {
+    return error.message;
   }
-  return indent_json(text);
 }
 
-// White space alone is changed: numbers keep their digits, names their order.
+// Changes only white space, so numbers keep their digits and fields their order.
 export function indent_json(text) {
   let out = '',
     depth = 0,
@@ -242,7 +242,7 @@ function hex(bytes) {
   const lines = [];
   for (let at = 0; at < bytes.length; at += 16) {
     const row = bytes.slice(at, at + 16);
-    const codes = [...row].map((c) => c.charCodeAt(0).toString(16).padStart(2, '0'));
+    const codes = [...row].map(hex2);
     const left = codes.slice(0, 8).join(' '),
       right = codes.slice(8).join(' ');
     lines.push(`${at.toString(16).padStart(6, '0')}  ${`${left}  ${right}`.padEnd(48)}  ${row.replace(/[^\x20-\x7e]/g, '·')}`);
@@ -254,25 +254,24 @@ function hex(bytes) {
 export function forms_of(bytes) {
   const out = [],
     text = to_text(bytes);
-  const object = kubernetes(bytes),
-    pretty = object === null ? json(bytes) : null;
+  const object = kubernetes(bytes);
   if (object !== null) out.push(['Kubernetes', () => object]);
-  if (pretty !== null) out.push(['JSON', () => pretty]);
+  if (json_error(bytes) === '') out.push(['JSON', () => indent_json(text)]);
   if (printable(text)) out.push(['Text', () => text]);
   out.push(['Hex', () => hex(bytes)]);
   return out;
 }
 
-// --- editing ----------------------------------------------------------------------------------------------------------------
+// --- editing ---
 
-// A text field gives back what it was given, but for line ends: those are put back. Bytes that are no text are edited as hex.
+// A textarea normalizes line endings, so CRLF is restored on saving. Binary values are edited as hexadecimal.
 export function editable(bytes) {
   const text = to_text(bytes);
   const windows = text !== null && text.includes('\r');
   if (!printable(text) || (windows && text.replaceAll('\r\n', '').match(/[\r\n]/))) {
     return {
       text: [...bytes]
-        .map((c) => c.charCodeAt(0).toString(16).padStart(2, '0'))
+        .map(hex2)
         .join(' ')
         .replace(/(.{47}) /g, '$1\n'),
       hex: true,

@@ -1,0 +1,151 @@
+// The start page: the server's health report with remedies, the backup, space, load, and maintenance actions.
+import { ask, button, buttons, bytes_of, call, count, download, duration, el, fact, field, fill, h, href, notify, number, quiet,
+  read, repeat, select, session, show, size, stream, to_array, warning } from './base.js';
+
+const kHealthMs = 3000, kUsageMs = 30000, kLoadMs = 2000;
+const kRowsMax = 8;
+
+const finding = (one) => el('li', 'finding ' + one.severity,
+  el('span', 'tag', one.severity), el('div', '', el('b', '', one.where), ': ', one.what, el('div', 'about', one.advice)));
+
+export function show_health({ findings = [], notes = [], summary }) {
+  const severity = findings[0]?.severity || 'healthy';
+  const title = findings.length ? count(findings.length, 'problem') : 'Healthy';
+  return el('section', 'card health ' + severity, el('h1', '', title), quiet(summary + '.'),
+    el('ul', 'bare', [...findings, ...notes].map(finding)));
+}
+
+const leader_of = (members) => members.find((state) => state.member.ID === state.status?.leader) ||
+  members.find((state) => members.some((other) => other.status?.leader === state.member.ID));
+
+function backup_text(members) {
+  const states = members.map((state) => state.backup).filter(Boolean), backup = leader_of(members)?.backup || states[0];
+  if (!backup) return 'None. Start the members with --backup-url.';
+  if (backup.error) return (backup.starting ? 'Starting: ' : 'Failing: ') + backup.error;
+  return backup.behind_ms >= 1000 ? `${duration(backup.behind_ms / 1000)} behind` : 'Up to date';
+}
+
+function show_facts({ members, header }) {
+  const own = members.find((state) => state.member.ID === header.member_id)?.status || {}, quota = Number(own.dbSizeQuota);
+  return el('dl', 'facts',
+    fact('Leader', leader_of(members)?.member.name || 'none'), fact('Revision', number(header.revision)),
+    fact('Backup', backup_text(members)),
+    fact('Space', `${size(own.dbSizeInUse)} in use`, quota > 0 && [` of ${size(quota)}`,
+      h('meter', { max: quota, high: quota * 0.8, optimum: 0, value: own.dbSizeInUse, 'aria-label': 'Quota used' })]));
+}
+
+const table = (titles, rows) => el('table', '', el('tr', '', titles.map((title) => el('th', '', title))),
+  rows.map((row) => el('tr', '', row.map((cell) => el('td', '', cell)))));
+const folder_link = (name) =>
+  h('a', { class: 'code', href: href('keys', bytes_of(name)) }, show(bytes_of(name)) || '(no folder)');
+const total = (rows, name) => rows.reduce((sum, row) => sum + Number(row[name] || 0), 0);
+const largest = (rows, a, b) => {
+  const weight = (row) => Number(row[a] || 0) + Number(row[b] || 0);
+  return rows.sort((x, y) => weight(y) - weight(x)).slice(0, kRowsMax);
+};
+
+function show_usage({ parts = [] }) {
+  const row = (name, rows) =>
+    [name, number(total(rows, 'keys')), size(total(rows, 'bytes')), size(total(rows, 'history_bytes'))];
+  return table(['Folder', 'Keys', 'Live', 'History'],
+    [...largest(parts, 'bytes', 'history_bytes').map((part) => row(folder_link(part.name), [part])), row('Total', parts)]);
+}
+
+function show_load({ folders = [], slowest = [], window_ms }) {
+  const rate = (rows, name) => (total(rows, name) * 1000) / (window_ms || 1);
+  const row = (name, rows) =>
+    [name, rate(rows, 'reads').toFixed(1), rate(rows, 'writes').toFixed(1), size(rate(rows, 'bytes_out'))];
+  const slow = slowest[0];
+  return [
+    table(['Folder', 'Reads/s', 'Writes/s', 'Out/s'],
+      [...largest(folders, 'reads', 'writes').map((one) => row(folder_link(one.folder), [one])), row('Total', folders)]),
+    slow && el('p', 'about', `Slowest call in the last minute: ${slow.method.split('/').pop()} ${show(bytes_of(slow.key))}, `,
+      `${number(Math.round(slow.took_us / 1000))} ms`),
+  ];
+}
+
+// --- actions ---
+
+async function compact({ header }) {
+  const given = await ask('Compact the history?', [
+    el('p', '', 'Versions before this revision are deleted for good. Watchers that are behind it must start over.'),
+    field('Revision', 'revision', { type: 'number', min: 1, value: header.revision, required: true })], 'Compact', true);
+  if (!given) return;
+  await call('kv/compaction', { revision: given.revision, physical: true });
+  notify(`Compacted up to revision ${number(given.revision)}.`);
+}
+
+async function disarm() {
+  const { alarms = [] } = await call('maintenance/alarm', { action: 'GET' });
+  if (!alarms.length) return notify('No alarm is active.');
+  const text = `Active: ${[...new Set(alarms.map((one) => one.alarm))].join(', ')}. Fix the cause first.`;
+  if (!(await ask('Disarm all alarms?', el('p', '', text), 'Disarm', true))) return;
+  for (const alarm of alarms) await call('maintenance/alarm', { ...alarm, action: 'DEACTIVATE' });
+  notify('Alarms disarmed.');
+}
+
+async function save_snapshot({ header }) {
+  const parts = [];
+  let bytes = 0;
+  for await (const { blob } of stream('maintenance/snapshot', {})) {
+    parts.push(new Blob([to_array(bytes_of(blob))]));
+    bytes += parts.at(-1).size;
+  }
+  // A complete snapshot is whole pages followed by a 32-byte SHA-256.
+  if (bytes % 512 !== 32) throw new Error('The snapshot is incomplete and was not saved.');
+  download(`etcd-snapshot-${header.revision}.db`, parts);
+  notify(`Snapshot downloaded, ${size(bytes)}.`);
+}
+
+async function move_leader({ members, header }) {
+  const leader = leader_of(members)?.member;
+  if (!leader) throw new Error('There is no leader.');
+  if (leader.ID !== header.member_id) {
+    const url = leader.clientURLs?.find((one) => /^https?:\/\//.test(one));
+    const text = el('p', '', `Only the leader, ${leader.name}, can hand over. Use its console or etcdctl move-leader.`);
+    if ((await ask('Move the leader', text, 'Open its console')) && url) location.assign(url + '/ui/');
+    return;
+  }
+  const voters = members.filter((state) => state.status && state.member !== leader && !state.member.isLearner);
+  if (!voters.length) throw new Error('No other voter is running.');
+  const options = voters.map(({ member }) => [member.ID, member.name]);
+  const given = await ask('Move the leader', select('New leader', 'targetID', options), 'Move');
+  if (!given) return;
+  await call('maintenance/transfer-leadership', given);
+  notify('Leader moved.');
+}
+
+// Hashing reads all data, so it runs only on request.
+async function compare_data() {
+  const { health } = await call('browse/members', { compare_data: true });
+  return [el('h2', '', `Data of ${count(health.members_compared, 'member')} compared at ${new Date().toLocaleTimeString()}`),
+    show_health(health)];
+}
+
+export function show_overview(signal) {
+  const [health, facts, usage, load] = Array.from({ length: 4 }, () => el('div', '', quiet('Loading…'))), compared = el('div');
+  const fail = (place) => (error) =>
+    fill(place, error.status === 403 ? quiet('You do not have permission to see this.') : warning(error.message));
+  async function refresh() {
+    const answer = await call('browse/members', {}, signal);
+    fill(health, show_health(answer.health));
+    fill(facts, show_facts(answer));
+    return answer;
+  }
+  const refresh_usage = async () => fill(usage, show_usage(await read('browse/usage', {}, signal)));
+  repeat(refresh, kHealthMs, signal, fail(health));
+  repeat(refresh_usage, kUsageMs, signal, fail(usage));
+  const refresh_load = async () => fill(load, show_load(await call('browse/traffic', {}, signal)));
+  if (session.root) repeat(refresh_load, kLoadMs, signal, fail(load));
+  else fail(load)({ status: 403 });
+  const act = (label, run) => button(label, async () => {
+    await run(await refresh());
+    await Promise.all([refresh(), refresh_usage()]);
+  });
+  const card = (title, ...body) => el('section', 'card', el('h2', '', title), body);
+  return el('div', 'page overview', health, compared, el('div', 'cards',
+    card('Store', facts, session.root && buttons(act('Compact', compact), act('Disarm alarms', disarm),
+      act('Download snapshot', save_snapshot), act('Move leader', move_leader),
+      act('Compare data', async () => fill(compared, await compare_data())))),
+    card('Space by folder', usage), card('Load on this member', load)));
+}
