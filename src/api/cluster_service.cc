@@ -11,7 +11,7 @@ using base::NodeId;
 using base::Status;
 using member::fill_member;
 
-// Header (without a revision, as etcd's) and members, as of now.
+// Fills in the header (without a revision, as etcd does) and the current members.
 template <class Response>
 void fill(const member::Node& node, Response& response) {
   fill_header(node, 0, response.mutable_header());
@@ -19,7 +19,7 @@ void fill(const member::Node& node, Response& response) {
   for (const auto& [id, member] : node.membership().members()) fill_member(member, response.add_members());
 }
 
-// Answers `call` with what `response` holds already and the members after the change.
+// Answers `call` with the contents of `response` plus the members after the change.
 using SharedCall = std::shared_ptr<rpc::UnaryCall>;
 
 SharedCall share(rpc::UnaryCall call) { return std::make_shared<rpc::UnaryCall>(std::move(call)); }
@@ -86,7 +86,7 @@ void remove_member(member::Node& node, member::Caller, rpc::UnaryCall call) {
 void update_member(member::Node& node, member::Caller, rpc::UnaryCall call) {
   etcdserverpb::MemberUpdateRequest request;
   if (!read_request(call, &request)) return;
-  // Real etcd takes any text here, and dies of it when it dials.
+  // Go etcd accepts any text here, and crashes when it dials it.
   const std::vector<std::string> urls(request.peerurls().begin(), request.peerurls().end());
   if (!net::parse_urls(urls).ok()) return call.finish(member::errors::bad_member_urls());
   const SharedCall shared = share(std::move(call));
@@ -102,7 +102,7 @@ void promote_member(member::Node& node, member::Caller caller, rpc::UnaryCall ca
     const auto done = answer_when_changed<etcdserverpb::MemberPromoteResponse>(node, shared);
     token.ok() ? node.reconfiguration().promote(id, *token, done) : done(token.status());
   };
-  // The leader asks again who it is.
+  // The leader authenticates the caller again.
   node.is_leader() ? promote(std::string()) : node.access().token_for_members(caller, promote);
 }
 

@@ -14,12 +14,12 @@ using base::Result;
 using base::Status;
 using wire::Op;
 
-// Texts by which clients know what happened; all travel with Unknown.
+// Clients match on these texts; all have the code Unknown.
 Status not_leader() { return Status(Code::kUnknown, "election: not leader"); }
 Status no_leader() { return Status(Code::kUnknown, "election: no leader"); }
 Status no_leader_key() { return Status(Code::kUnknown, "\"leader\" field must be provided"); }
 
-// What changes the key of a leader, if it is still the one that was elected.
+// A transaction on the leader's key that succeeds only if it is still the key that was elected.
 etcdserverpb::TxnRequest fenced(const std::string& key, int64_t created) {
   etcdserverpb::TxnRequest request;
   compare_created(key, etcdserverpb::Compare::EQUAL, created, request);
@@ -40,7 +40,7 @@ bool succeeded(const member::Outcome& outcome) {
   return response.ParseFromString(outcome.fields) && response.succeeded();
 }
 
-// --- Campaign ---------------------------------------------------------------------------------------------------------------
+// --- Campaign ---
 
 asio::awaitable<Status> run_for(member::Node& node, member::Caller& caller, KeyLine& line,
                                 const v3electionpb::CampaignRequest& request) {
@@ -78,7 +78,7 @@ asio::awaitable<Status> campaign(member::Node& node, member::Caller caller, std:
   co_return status;
 }
 
-// --- Proclaim, Resign -------------------------------------------------------------------------------------------------------
+// --- Proclaim, Resign ---
 
 class LeaderWaiter final : public member::Waiter {
  public:
@@ -96,7 +96,7 @@ class LeaderWaiter final : public member::Waiter {
   rpc::UnaryCall call_;
 };
 
-// A key that was never elected, or of another election, is nobody's to change here.
+// A key that was never elected, or belongs to another election, cannot be changed here.
 bool was_elected(const v3electionpb::LeaderKey& leader) {
   const std::string prefix = line_prefix(leader.name());
   return leader.rev() > 0 && leader.key().size() > prefix.size() && leader.key().starts_with(prefix);
@@ -123,13 +123,13 @@ void resign(member::Node& node, member::Caller caller, rpc::UnaryCall call) {
   propose_for(node, caller, Op::kTxn, txn.SerializeAsString(), std::make_unique<LeaderWaiter>(node, false, std::move(call)));
 }
 
-// --- Leader, Observe --------------------------------------------------------------------------------------------------------
+// --- Leader, Observe ---
 
 Status may_read_election(member::Node& node, member::Caller& caller, const std::string& name) {
   return node.access().check_keys(caller, auth::Right::kRead, {line_prefix(name), line_end(name)});
 }
 
-// The leader's pair as the store has it; false: there is none.
+// Reads the leader's pair from the store. Returns false if there is no leader.
 bool find_leader(const member::Node& node, const std::string& name, mvccpb::KeyValue* pair) {
   const mvcc::KeyRecord* first = mvcc::first_created(node.store().index(), line_prefix(name));
   return first != nullptr && pair->ParseFromString(*node.store().load(*first, first->newest));
@@ -162,7 +162,7 @@ void leader(member::Node& node, member::Caller caller, rpc::UnaryCall call) {
       std::make_unique<LeaderReader>(node, std::move(caller), std::move(*request.mutable_name()), std::move(call)));
 }
 
-// One client that hears who leads, and with which value, from now on.
+// Streams the current leader and its value, and every later change, to one client.
 class Observer {
  public:
   Observer(member::Node& node, member::Caller caller, std::shared_ptr<rpc::ServerStream> stream, std::string name,
@@ -212,14 +212,14 @@ class Observer {
     co_return written;
   }
 
-  // Not ok: the stream is over.
+  // An error means that the stream has ended.
   asio::awaitable<Status> sleep() {
     if (!stream_->closed()) co_await signal_->wait();
     if (!stream_->closed()) co_return Status();
     co_return co_await why_closed(*stream_);
   }
 
-  // What the leader proclaims, until its key is gone.
+  // Sends each value that the leader proclaims, until its key is deleted.
   asio::awaitable<Status> follow() {
     for (;;) {
       const std::optional<member::KeyWatch::Events> events = watch_.take();

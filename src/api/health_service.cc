@@ -62,7 +62,7 @@ asio::awaitable<Status> serve_health_watch(member::Node& node, member::Caller, s
   stream->on_closed([weak = std::weak_ptr<Subscription>(subscription)] {
     if (const auto alive = weak.lock()) alive->timer().cancel();
   });
-  // A service that nobody has may come: its stream stays open, and says nothing more.
+  // An unknown service might be registered later, so its stream stays open and silent.
   const bool known = request.service().empty();
   std::optional<HealthCheckResponse::ServingStatus> sent;
   while (!stream->closed()) {
@@ -74,7 +74,7 @@ asio::awaitable<Status> serve_health_watch(member::Node& node, member::Caller, s
       sent = now;
       const Status written = co_await stream->write(std::move(message));
       if (!written.ok()) break;
-      continue;  // The world may have changed meanwhile.
+      continue;  // The status may have changed during the write.
     }
     asio::error_code ignored;
     co_await subscription->timer().async_wait(asio::redirect_error(asio::use_awaitable, ignored));

@@ -16,7 +16,7 @@ using base::Status;
 using wire::Op;
 
 constexpr base::Duration kRenewInterval = std::chrono::seconds(KeyLine::kOwnLeaseSeconds) / 3;
-// Between attempts to take a key out of the line, and how many there are: without a leader each takes seconds.
+// The pause between attempts to remove a key from the queue, and their number. Without a leader each attempt takes seconds.
 constexpr base::Duration kLeavePause = std::chrono::milliseconds(500);
 constexpr int kLeaveAttemptsMax = 10;
 
@@ -25,19 +25,19 @@ std::string lease_hex(int64_t lease) {
   return lease < 0 ? "-" + base::hex(-static_cast<uint64_t>(lease)) : base::hex(static_cast<uint64_t>(lease));
 }
 
-// The entry may have been made all the same, or be made later.
+// The entry may still have been applied, or be applied later.
 bool is_in_doubt(const Status& status) {
   return status.code() == Code::kUnavailable || status.code() == Code::kDeadlineExceeded;
 }
 
-// A request that must succeed although nobody waits for it: tried again while there is no leader.
-class Insistent final : public member::Waiter {
+// A request that must succeed although no client waits for it. It is retried while there is no leader.
+class RetriedProposal final : public member::Waiter {
  public:
-  Insistent(member::Node& node, auth::Identity who, Op op, std::string body, int attempts)
+  RetriedProposal(member::Node& node, auth::Identity who, Op op, std::string body, int attempts)
       : node_(node), who_(std::move(who)), op_(op), body_(std::move(body)), attempts_(attempts) {}
 
   static void propose(member::Node& node, auth::Identity who, Op op, std::string body, int attempts) {
-    auto waiter = std::make_unique<Insistent>(node, who, op, body, attempts);
+    auto waiter = std::make_unique<RetriedProposal>(node, who, op, body, attempts);
     node.propose(who, op, body, std::move(waiter));
   }
 
@@ -103,7 +103,7 @@ bool KeyLine::holds_key() const {
 
 Status KeyLine::expired() const { return Status(Code::kUnknown, std::string(kind_) + ": session is expired"); }
 
-// --- entering ---------------------------------------------------------------------------------------------------------------
+// --- entering ---
 
 asio::awaitable<Status> KeyLine::enter(int64_t lease, std::string value) {
   const int64_t id = lease != 0 ? lease : node_.new_lease_id().value();
@@ -113,7 +113,7 @@ asio::awaitable<Status> KeyLine::enter(int64_t lease, std::string value) {
   if (!allowed.ok()) co_return allowed;
   lease_ = id;
 
-  // The lease and the key go into the log together: one write's time for both.
+  // The lease and the key are proposed together, so both take the time of one write.
   std::optional<Proposal> grant;
   if (lease == 0) {
     etcdserverpb::LeaseGrantRequest request;
@@ -138,7 +138,7 @@ asio::awaitable<Status> KeyLine::enter(int64_t lease, std::string value) {
   }
   member::Outcome entered = co_await entry.outcome();
   if (grant && entered.status.code() == Code::kNotFound) {
-    // The two came to another leader in the wrong order.
+    // The two proposals reached a new leader in the wrong order.
     Proposal again(node_, caller_, Op::kTxn, body, executor_);
     entered = co_await again.outcome();
   }
@@ -149,7 +149,7 @@ asio::awaitable<Status> KeyLine::enter(int64_t lease, std::string value) {
 
   etcdserverpb::TxnResponse response;
   if (!response.ParseFromString(entered.fields) || response.responses_size() != 1) {
-    co_return Status(Code::kInternal, "etcdserver: the entry of a line has no answer");
+    co_return Status(Code::kInternal, "etcdserver: the lock or election transaction returned no response");
   }
   revision_ = entered.revision;
   created_ = entered.revision;
@@ -164,7 +164,7 @@ asio::awaitable<Status> KeyLine::enter(int64_t lease, std::string value) {
   co_return Status();
 }
 
-// --- waiting ----------------------------------------------------------------------------------------------------------------
+// --- waiting ---
 
 asio::awaitable<Status> KeyLine::reach_front() {
   member::KeyWatch watch(node_.watchers(), [signal = signal_] { signal->raise(); });
@@ -181,7 +181,7 @@ asio::awaitable<Status> KeyLine::reach_front() {
       co_await asio::post(executor_, asio::use_awaitable);
       continue;
     }
-    if (!waited_) {  // Who loses its key need not wait for the front to hear of it.
+    if (!waited_) {  // A caller whose key is deleted learns it at once, not when it reaches the front.
       deletion.range = {key_, {}};
       if (const base::Result<int64_t> own = watch.add(deletion); !own.ok()) co_return own.status();
       waited_ = true;
@@ -197,7 +197,7 @@ asio::awaitable<Status> KeyLine::reach_front() {
     if (made_lease_) node_.leases().renew(LeaseId(lease_), [](const base::Result<int64_t>&) {});
   }
   if (made_key_ && !waited_) co_return Status();
-  // This member may lag: the key may be gone for the others.
+  // This member may lag: the key may already be deleted on the others.
   Status read = co_await read_barrier(node_);
   if (!read.ok()) co_return read;
   if (stream_->closed()) co_return co_await why_closed(*stream_);
@@ -206,14 +206,14 @@ asio::awaitable<Status> KeyLine::reach_front() {
   co_return Status();
 }
 
-// A key that was at the front when this call found it is held by an earlier one, and stays.
+// A key that was already at the front when this call found it is held by an earlier call, and stays.
 void KeyLine::leave() {
   if (made_lease_) {
     etcdserverpb::LeaseRevokeRequest request;
     request.set_id(lease_);
-    // It was never the caller's: it ends whatever the caller may do by now.
-    return Insistent::propose(node_, node_.access().ourselves(), Op::kLeaseRevoke, request.SerializeAsString(),
-                              kLeaveAttemptsMax);
+    // The caller never received it, so it is revoked regardless of the caller's current permissions.
+    return RetriedProposal::propose(node_, node_.access().ourselves(), Op::kLeaseRevoke, request.SerializeAsString(),
+                                    kLeaveAttemptsMax);
   }
   etcdserverpb::TxnRequest request;
   if (in_doubt_since_) {
@@ -224,7 +224,7 @@ void KeyLine::leave() {
     return;
   }
   request.add_success()->mutable_request_delete_range()->set_key(key_);
-  Insistent::propose(node_, caller_.who, Op::kTxn, request.SerializeAsString(), kLeaveAttemptsMax);
+  RetriedProposal::propose(node_, caller_.who, Op::kTxn, request.SerializeAsString(), kLeaveAttemptsMax);
 }
 
 }  // namespace api

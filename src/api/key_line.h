@@ -1,11 +1,11 @@
-// Callers in line for a lock or an election: each has a key NAME/LEASE, and who has the oldest is at the front. What Lock and
-// Campaign share. Everything is read, written and watched with the caller's own rights. Lives in the coroutine of its call.
-// Owner: core loop. Source: etcd client/v3/concurrency (mutex.go, election.go); feature map 3.13.
+// The wait queue shared by Lock and Campaign: each caller has a key NAME/LEASE, and the oldest key is at the front. All reads,
+// writes and watches use the caller's permissions. An object lives in the coroutine of its call. Owner: core loop. Source: etcd
+// client/v3/concurrency (mutex.go, election.go); feature map 3.13.
 //
 // Invariants
-// - A caller is at the front when no key below NAME/ has a lower create revision, and its own key still has the one it was
-//   given: a read that all members agree on says so, unless the own entry just did.
-// - Who gives up takes its key out of the line, or the next would wait until its lease ends.
+// - A caller is at the front when no key below NAME/ has a lower create revision and its own key still has its original one.
+//   A linearizable read confirms this, unless the caller's own entry just did.
+// - A caller that gives up deletes its key; otherwise the next one would wait until the lease expires.
 #pragma once
 
 #include <memory>
@@ -21,37 +21,37 @@
 
 namespace api {
 
-// "NAME/" holds the keys of a line, up to "NAME0".
+// The keys of a queue are in the range from "NAME/" to "NAME0".
 std::string line_prefix(std::string_view name);
 std::string line_end(std::string_view name);
 
-// Lets `txn` succeed only while `key` was created in that relation to `created`.
+// Makes `txn` conditional on how the create revision of `key` compares with `created`.
 void compare_created(const std::string& key, etcdserverpb::Compare::CompareResult result, int64_t created,
                      etcdserverpb::TxnRequest& txn);
-// Why a call is over. REQUIRES: its stream is closed.
+// Why a call has ended. REQUIRES: its stream is closed.
 asio::awaitable<base::Status> why_closed(rpc::ServerStream& stream);
 
 class KeyLine {
  public:
-  // Seconds of a lease that is made for a caller without one. While it waits the lease is renewed.
+  // The TTL in seconds of the lease granted for a caller without one. The lease is renewed while the caller waits.
   static constexpr int64_t kOwnLeaseSeconds = 60;
 
   // `kind`: "mutex" or "election", for the text of an error.
   KeyLine(member::Node& node, const member::Caller& caller, std::shared_ptr<rpc::ServerStream> stream, std::string_view name,
           const char* kind, asio::any_io_executor executor);
 
-  // Takes the place that the lease has in this line, or puts a new key at its end. `lease` 0: one is made.
+  // Resumes the lease's position in the queue, or appends a new key. With `lease` 0, a lease is granted.
   asio::awaitable<base::Status> enter(int64_t lease, std::string value);
-  // Returns when the front is reached. `... session is expired`: the key is gone. An end of the call ends the wait.
+  // Returns at the front of the queue, or when the call ends. Error `... session is expired`: the key was deleted.
   asio::awaitable<base::Status> reach_front();
-  // Takes the key out, if it is still the one of this caller. Needs no waiting: what is asked of this member next sees it.
+  // Deletes the key if it is still this caller's. No wait is needed: the next request to this member sees the deletion.
   void leave();
 
   const std::string& key() const { return key_; }
-  const std::string& value() const { return value_; }  // of the key when it was entered
+  const std::string& value() const { return value_; }  // when the key entered the queue
   int64_t create_revision() const { return created_; }
   int64_t lease() const { return lease_; }
-  // For the header of the answer.
+  // For the response header.
   int64_t revision() const { return revision_; }
 
  private:
@@ -72,7 +72,7 @@ class KeyLine {
   bool made_lease_ = false;
   bool made_key_ = false;
   bool waited_ = false;
-  std::optional<int64_t> in_doubt_since_;  // the revision after which the key may have been made without our knowing
+  std::optional<int64_t> in_doubt_since_;  // the revision after which the key may exist without our knowledge
 };
 
 }  // namespace api

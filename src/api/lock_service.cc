@@ -9,7 +9,7 @@ namespace {
 
 using base::Status;
 
-// One request, then a wait that may last for as long as others hold the lock, then one answer.
+// One request, a wait for as long as others hold the lock, then one response.
 asio::awaitable<Status> lock(member::Node& node, member::Caller caller, std::shared_ptr<rpc::ServerStream> stream) {
   v3lockpb::LockRequest request;
   Status status = co_await read_only_request(stream, &request);

@@ -22,21 +22,21 @@ using base::Code;
 using base::Result;
 using base::Status;
 
-constexpr size_t kPairsRoomBytes = 4096;  // a reader passes its bound by one pair: most pieces leave as they were read
+constexpr size_t kPairsRoomBytes = 4096;  // a reader overshoots by one pair; this room avoids copying most chunks
 
 constexpr base::Duration kFilesKeptMax = std::chrono::milliseconds(100);
 
-// One RangeResponse from a reader. Lives as long as the call waits for bytes.
+// Streams one RangeResponse from a reader. Lives as long as the call waits for bytes.
 class RangeSource final : public rpc::ChunkSource {
  public:
   RangeSource(member::Node& node, std::unique_ptr<mvcc::RangeReader> reader, int64_t revision)
       : node_(node), reader_(std::move(reader)), count_(reader_->count()) {
     wire::append_range_head(node.header(revision), buffer_);
     size_ = buffer_.size() + reader_->size();
-    still_ = member::StallDetector::watch(node_.environment().loop, [this] { give_up(); });
-    still_->begin_wait();
+    stall_detector_ = member::StallDetector::watch(node_.environment().loop, [this] { give_up(); });
+    stall_detector_->begin_wait();
   }
-  ~RangeSource() override { still_->stop(); }
+  ~RangeSource() override { stall_detector_->stop(); }
   RangeSource(const RangeSource&) = delete;
   RangeSource& operator=(const RangeSource&) = delete;
 
@@ -48,22 +48,22 @@ class RangeSource final : public rpc::ChunkSource {
     if (reader_ == nullptr) {
       return done(Status(Code::kDeadlineExceeded, "etcdserver: the client stopped reading the answer"));
     }
-    still_->end_wait();
+    stall_detector_->end_wait();
     node_.turns().add([this, max, done = std::move(done)] { produce(max, done); });
   }
 
  private:
-  // One step of the reader; several of them if they find nothing, in as many turns.
+  // One step of the reader. Steps that find nothing are repeated, one per loop turn.
   void produce(size_t max, const Done& done) {
     if (more_ && buffer_.size() - taken_ < max) {
       buffer_.erase(0, taken_);
       taken_ = 0;
-      // A client that stands still is given up; one that is slow must not keep files for as long as it takes.
+      // A stalled client is disconnected, and a slow one must not pin files indefinitely.
       const base::Instant now = node_.environment().loop.clock().now();
       if (now - std::exchange(read_at_, now) > kFilesKeptMax) reader_->rest();
       if (buffer_.capacity() <= kPairsRoomBytes) buffer_ = base::SpareBuffer::take().append(buffer_);
       buffer_.reserve(std::min<uint64_t>(max, size_));
-      const bool is_rest = size_ - given_ <= max;  // then nothing can pass the bound
+      const bool is_rest = size_ - given_ <= max;  // then nothing can exceed the bound
       Result<bool> more = reader_->read(&buffer_, is_rest ? max : max - std::min(max, buffer_.size() + kPairsRoomBytes));
       if (!more.ok()) return done(more.status());
       more_ = *more;
@@ -73,11 +73,11 @@ class RangeSource final : public rpc::ChunkSource {
     std::string chunk = is_all ? std::exchange(buffer_, {}) : buffer_.substr(taken_, max);
     if (!is_all) taken_ += chunk.size();
     given_ += chunk.size();
-    still_->begin_wait();  // for what is asked for next
+    stall_detector_->begin_wait();  // for the next request for data
     done(std::move(chunk));
   }
 
-  // The client takes nothing: its view and its place are for others.
+  // The client has stopped reading: release its view and its slot.
   void give_up() {
     reader_.reset();
     buffer_ = {};
@@ -85,10 +85,10 @@ class RangeSource final : public rpc::ChunkSource {
   }
 
   member::Node& node_;
-  std::unique_ptr<mvcc::RangeReader> reader_;  // null: given up
+  std::unique_ptr<mvcc::RangeReader> reader_;  // null: abandoned
   std::optional<BigRead> place_{node_};
-  std::shared_ptr<member::StallDetector> still_;
-  std::string buffer_;  // read and not handed over yet, from taken_ on
+  std::shared_ptr<member::StallDetector> stall_detector_;
+  std::string buffer_;  // the bytes from taken_ on are read but not yet delivered
   size_t taken_ = 0;
   uint64_t given_ = 0;
   base::Instant read_at_{};
@@ -97,10 +97,10 @@ class RangeSource final : public rpc::ChunkSource {
   bool more_ = true;
 };
 
-// Since when a Range has been under way, and its execution.
+// When a Range arrived, and when its execution began.
 struct Timing {
   base::Instant request, range;
-  // `answer`: its reader, if there is one, is measured.
+  // Records the metrics. The reader in `answer`, if any, has been measured.
   void record(member::Node& node, const rpc::UnaryCall& call, const Status& status, const mvcc::RangeAnswer* answer) const {
     const base::Instant now = node.environment().loop.clock().now();
     node.metrics().record_range(status.ok(), now - range);
@@ -120,7 +120,7 @@ struct Timing {
   }
 };
 
-// Finds out how big the answer is, and sorts it where that is asked for, in turns of the loop.
+// Measures the response, and sorts it if requested, over several loop turns.
 struct Measuring : std::enable_shared_from_this<Measuring> {
   Measuring(member::Node& n, rpc::UnaryCall c, mvcc::RangeAnswer a, Timing t)
       : node(n), call(std::move(c)), answer(std::move(a)), timing(t) {}
@@ -151,7 +151,7 @@ struct Measuring : std::enable_shared_from_this<Measuring> {
   Result<bool> known = false;
 };
 
-// The next chunk, made in turns of the loop. What it reads cannot go meanwhile.
+// Builds the next chunk over several loop turns. The data that it reads stays pinned meanwhile.
 struct StreamChunk {
   StreamChunk(member::Node& n, mvcc::RangeStream& r) : node(n), range(r) {}
   void make() {
@@ -159,7 +159,7 @@ struct StreamChunk {
     const mvcc::Store::Hold hold(node.store(), std::min(current, range.revision() > 0 ? range.revision() : current));
     more = range.next(node.header(), &bytes);
     if (base::Fiber::cancelled()) {
-      more = node.stopping() ? member::errors::stopped() : Status(Code::kUnavailable, "etcdserver: the read was ended");
+      more = node.stopping() ? member::errors::stopped() : Status(Code::kUnavailable, "etcdserver: the read was aborted");
     }
   }
   member::Node& node;
@@ -180,7 +180,7 @@ std::string with_header(const wire::ResponseHeader& header, std::string_view fie
 
 namespace {
 
-// One look at the request tells what may be read and what is.
+// The request is parsed once, for both the permission check and the read.
 Result<mvcc::RangeAnswer> open_range(member::Node& node, member::Caller& caller, std::string_view bytes) {
   wire::RangeRequest request;
   if (!node.access().enabled() || !wire::parse(bytes, request)) return mvcc::open_range(node.store(), bytes);
@@ -198,7 +198,7 @@ void answer_range(member::Node& node, member::Caller caller, rpc::UnaryCall call
   if (!answer.ok()) return call.finish(answer.status());
   if (answer->reader == nullptr) return call.finish(with_header(node.header(answer->reply.revision), answer->reply.fields));
   if (node.big_reads >= kBigReadsMax) return call.finish(member::errors::too_many_requests());
-  const Result<bool> known = answer->reader->measure();  // Mostly it is, by what the index counts.
+  const Result<bool> known = answer->reader->measure();  // The index's counts usually suffice.
   if (known.ok() && !*known) return std::make_shared<Measuring>(node, std::move(call), std::move(*answer), timing)->start();
   timing.record(node, call, known.status(), &*answer);
   if (!known.ok()) return call.finish(known.status());
@@ -238,7 +238,7 @@ asio::awaitable<Status> serve_range_stream(member::Node& node, member::Caller ca
     const std::function<void()> make = [&chunk] { chunk.make(); };
     co_await member::await_turns(node.turns(), make, wanted);
     node.metrics().record_range(chunk.more.ok(), node.environment().loop.clock().now() - before);
-    // The right may have ended while it was read.
+    // The permission may have been revoked during the read.
     if (Status allowed = check(); !allowed.ok()) co_return allowed;
     if (!chunk.more.ok()) co_return chunk.more.status();
     more = *chunk.more;

@@ -1,4 +1,4 @@
-// Answers to Range that do not fit into memory at once: the head, then pieces as the socket drains; and RangeStream.
+// Range responses too large to hold in memory (the head, then chunks as the socket drains), and RangeStream.
 #pragma once
 
 #include <string>
@@ -10,9 +10,9 @@
 
 namespace api {
 
-// Big answers and streams being produced at one moment; more are refused.
+// Large responses and streams in progress at once; more are refused.
 inline constexpr size_t kBigReadsMax = 4096;
-// Counts as one of them for as long as it lives.
+// Holds one of those slots for its lifetime.
 class BigRead {
  public:
   explicit BigRead(member::Node& node) : node_(&node) { ++node.big_reads; }
@@ -26,7 +26,7 @@ class BigRead {
 
 // A response message: the header in front of the fields.
 std::string with_header(const wire::ResponseHeader& header, std::string_view fields);
-// Executes the call's RangeRequest now and answers it, in one piece or many. `began`: when it came, for the metrics.
+// Executes the call's RangeRequest now and responds, at once or in chunks. `began`: its arrival, for the metrics.
 void answer_range(member::Node& node, member::Caller caller, rpc::UnaryCall call, base::Instant began);
 asio::awaitable<base::Status> serve_range_stream(member::Node& node, member::Caller caller,
                                                  std::shared_ptr<rpc::ServerStream> stream);

@@ -1,6 +1,6 @@
-// The gRPC services of a member: what stands between a call on the wire and the node. All methods come in by one door: Services
-// admits each call once, finds out who asks, and hands the handler both. A method nobody registered answers Unimplemented.
-// Owner: core loop. Source: etcd server/etcdserver/api/v3rpc.
+// The gRPC services of a member, between a call on the wire and the node. Services is the single entry point: it admits each
+// call once, authenticates the caller and passes both to the handler. An unregistered method answers Unimplemented. Owner: core
+// loop. Source: etcd server/etcdserver/api/v3rpc.
 #pragma once
 
 #include <asio.hpp>
@@ -26,7 +26,7 @@ enum class OnLearner : uint8_t { kRefused, kServed };
 // What a caller must have while authentication is on.
 enum class Needs : uint8_t {
   kNothing,
-  kRights,  // to keys, leases or users: the handler looks at them, or the member when it applies the entry
+  kRights,  // to keys, leases or users; checked by the handler, or when the entry is applied
   kLogin,
   kRoot,
 };
@@ -43,19 +43,19 @@ struct Method {
   StreamHandler stream = nullptr;
 };
 
-// What every call must pass, whoever asks: a readable client version, a member that may serve it, a leader if the caller wants
-// one. `kind`: "unary" or "stream", for the metric.
+// The checks for every call: a valid client version, a member that may serve it, and a leader if the caller requires one.
+// `kind`: "unary" or "stream", for the metric.
 base::Status admit(std::string_view kind, const member::Node& node, const rpc::CallContext& context, OnLearner on_learner);
 
 class Services {
  public:
-  // All outlive this and what it has registered. `audit`: null: nobody wants to know who did what. `tracer`: null: no traces.
+  // The arguments outlive this and its handlers. `audit` and `tracer` may be null.
   Services(rpc::Server& server, member::Node& node, AuditLog* audit = nullptr, rpc::Tracer* tracer = nullptr)
       : server_(server), node_(node), audit_(audit), tracer_(tracer) {}
 
   void unary(std::string path, Needs needs, UnaryHandler handler, OnLearner on_learner = OnLearner::kRefused,
              rpc::Pace pace = rpc::Pace::kPrompt);
-  // A stream whose caller may no longer have what it needs is ended; kRights: its handler sees to that.
+  // The stream ends when its caller loses what it needs; with kRights, the handler is responsible for that.
   void stream(std::string path, Needs needs, StreamHandler handler, OnLearner on_learner = OnLearner::kRefused);
 
   const std::vector<std::shared_ptr<const Method>>& methods() const { return methods_; }
@@ -69,12 +69,12 @@ class Services {
   std::vector<std::shared_ptr<const Method>> methods_;
 };
 
-// Goes on with `handler` if the caller has root's rights, as the cluster knows them now.
+// Runs `handler` if the caller has the root role according to the cluster's current state.
 void as_root(member::Node& node, member::Caller caller, rpc::UnaryCall call, UnaryHandler handler);
-// Ends the stream as soon as `check` refuses its caller, also while nothing is sent, for as long as what this returns lives.
+// Ends the stream as soon as `check` fails, even while it is idle, for as long as the returned object lives.
 member::Access::Attention end_when_refused(member::Access& access, const std::shared_ptr<rpc::ServerStream>& stream,
                                            std::function<base::Status()> check);
-// Waits until this member has applied all that was acknowledged before.
+// Waits until this member has applied every write that was acknowledged before the call.
 asio::awaitable<base::Status> read_barrier(member::Node& node);
 
 void add_all_services(Services& services);

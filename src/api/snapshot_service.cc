@@ -1,5 +1,5 @@
-// Maintenance.Snapshot: the database in chunks, then its digest (feature map 3.11, wire-and-disk 8.1). A piece is made when the
-// one before has gone to the socket, so a slow client costs a piece of memory and a pinned view, and no time of anybody else's.
+// Maintenance.Snapshot: the database in chunks, then its digest (feature map 3.11, wire-and-disk 8.1). Each piece is produced
+// after the previous one was sent (backpressure), so a slow client costs one piece of memory and a pinned view.
 #include <algorithm>
 
 #include "api/proto_call.h"
@@ -19,7 +19,7 @@ using base::Result;
 using base::Status;
 
 constexpr size_t kChunkBytes = 32u << 10;                  // etcd's
-constexpr auto kLookAgain = std::chrono::milliseconds(5);  // while an entry is applied
+constexpr auto kRetryInterval = std::chrono::milliseconds(5);  // while an entry is applied
 
 std::string encode(uint64_t remaining_bytes, std::string_view blob, const std::string& version) {
   etcdserverpb::SnapshotResponse response;
@@ -29,14 +29,13 @@ std::string encode(uint64_t remaining_bytes, std::string_view blob, const std::s
   return response.SerializeAsString();
 }
 
-// Lists of fields are not written inside the coroutine: UBSan saw a string of this one out of place, and g++ 12 is known to
-// misplace brace-made temporaries of coroutines.
+// Log fields are built outside the coroutine: g++ 12 mishandles braced temporaries in coroutines, and UBSan reported it here.
 void log_begin(uint64_t total, const std::string& version) {
   base::log::info("sending database snapshot to client",
                   {{"total-bytes", total}, {"size", cluster::size_text(total)}, {"storage-version", version}});
 }
 
-// Once more each time the transfer has taken so long again as a fast network would need at all.
+// Logs a warning each time the transfer has run for another multiple of the time that a fast network would need.
 class TransferWatch {
  public:
   TransferWatch(const base::Clock& clock, uint64_t total)
@@ -92,7 +91,7 @@ asio::awaitable<Status> send_snapshot(member::Node& node, std::shared_ptr<rpc::S
   if (!read.ok()) co_return read;
   asio::steady_timer pause(co_await asio::this_coro::executor);
   while (node.is_mid_entry() && !node.stopping()) {
-    pause.expires_after(kLookAgain);
+    pause.expires_after(kRetryInterval);
     co_await pause.async_wait(asio::use_awaitable);
   }
   Result<std::shared_ptr<member::DatabaseExport>> opened = node.maintainer().open_export();
@@ -101,7 +100,7 @@ asio::awaitable<Status> send_snapshot(member::Node& node, std::shared_ptr<rpc::S
   const std::string version = node.storage_version();
   const base::Clock& clock = node.environment().loop.clock();
   const base::Instant began = clock.now();
-  // What the helper thread does while this coroutine waits; it keeps the export alive, whatever becomes of the stream.
+  // Runs on the helper thread while the coroutine waits. It keeps the export alive even if the stream ends.
   const std::function<void()> step = [database] { database->step(); };
 
   while (!database->measured()) {

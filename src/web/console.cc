@@ -7,7 +7,7 @@
 namespace web {
 namespace {
 
-// Scripts, styles and answers from here alone; nothing in the page can be made of text.
+// Only this origin's scripts, styles and responses are allowed, and no string can become markup or code.
 constexpr std::string_view kPolicy =
     "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; base-uri 'none'; "
     "form-action 'none'; frame-ancestors 'none'; require-trusted-types-for 'script'; trusted-types 'none'";
@@ -29,7 +29,7 @@ void Console::serve(std::shared_ptr<rpc::HttpCall> call, Target target, rpc::Met
   const std::string path = target.path.substr(kConsoleRoot.size());
   if (path.starts_with("v3/")) {
     if (request.headers.find("x-etcd-console").empty() || request.upgrade) {
-      return finish_with(*call, headers, plain_error(403, "only the console's page may call here; others use /v3/"));
+      return finish_with(*call, headers, plain_error(403, "this path is reserved for the console; use /v3/"));
     }
     target.path = "/" + path;
     return gateway_->serve(std::move(call), target, std::move(headers), /*by_certificate=*/true);
@@ -39,7 +39,7 @@ void Console::serve(std::shared_ptr<rpc::HttpCall> call, Target target, rpc::Met
   if (request.method != "GET" && request.method != "HEAD") {
     return finish_with(*call, headers, method_not_allowed("GET, HEAD"));
   }
-  // Asked for again each time, and sent only if another version of the program has another text.
+  // Browsers revalidate on each load; the body is sent only if the file has changed.
   const std::string etag = '"' + base::hex(base::crc32c(file->text)) + '"';
   rpc::HttpResponse response;
   response.headers.add("ETag", etag);

@@ -1,6 +1,6 @@
-// The console: a page for people at /ui/, made of the files in src/web/page, and the JSON API below /ui/v3/ for that page
-// alone. No other origin can use it (Pages::admit_origin; calls need a header of their own, which browsers do not send for
-// forms and images), frame it, or bring a script into it. Rights are looked at where every call's are. Owner: core loop.
+// The web console at /ui/, built from the files in src/web/page, and its private copy of the JSON API at /ui/v3/. Other origins
+// cannot frame it, inject scripts or call it (Pages::admit_origin; calls also need a header that forms and images cannot send).
+// Permissions are checked as for every other call. Owner: core loop.
 #pragma once
 
 #include <memory>
@@ -17,7 +17,7 @@ inline constexpr std::string_view kConsoleRoot = "/ui/";
 class Console {
  public:
   explicit Console(std::shared_ptr<Gateway> gateway) : gateway_(std::move(gateway)) {}
-  // Answers a request for a path below /ui/; `headers` go on every answer.
+  // Answers a request for a path below /ui/; `headers` are added to every response.
   void serve(std::shared_ptr<rpc::HttpCall> call, Target target, rpc::Metadata headers) const;
 
  private:

@@ -133,7 +133,7 @@ const google::protobuf::MethodDescriptor* find_method(const RouteName& route) {
   return method;
 }
 
-// All routes for tools that make clients. Made when it is first asked for.
+// The Swagger description of all routes, built on first use.
 const std::string& swagger() {
   static const std::string document = [] {
     std::vector<SwaggerPath> paths;
@@ -180,13 +180,13 @@ Result<base::Duration> parse_timeout(std::string_view text) {
   return base::Duration(std::max<int64_t>(count, -1) * kUnitNs[unit]);
 }
 
-// What takes headers to metadata, in grpc-gateway's order of checks.
+// Converts headers to metadata, with grpc-gateway's order of checks.
 Status add_header(std::string_view name, std::string_view value, Metadata& out) {
   if (name == "authorization") out.add("authorization", std::string(value));
   std::string key;
   if (std::find(std::begin(kPermanentHeaders), std::end(kPermanentHeaders), name) != std::end(kPermanentHeaders)) {
-    if (name == "host") return {};  // Go keeps it apart from the headers.
-    // A gateway in another process says by it that the certificate is its own. Here it is the client's.
+    if (name == "host") return {};  // Go keeps it separate from the headers.
+    // An external gateway uses this to mark the certificate as its own. Here the certificate is the client's.
     if (name == "accept") return {};
     key = "grpcgateway-" + std::string(name);
   } else if (name.starts_with(kMetadataPrefix)) {
@@ -221,7 +221,7 @@ bool accepts_trailers(const rpc::HttpRequest& request) {
   return te.find("trailers") != std::string::npos;
 }
 
-// One request and what its answers begin with.
+// One request, and the headers of its responses.
 struct Exchange : std::enable_shared_from_this<Exchange> {
   Exchange(std::shared_ptr<HttpCall> c, const GatewayRoute& r, Metadata m) : call(std::move(c)), route(r), cors(std::move(m)) {}
 
@@ -250,7 +250,7 @@ struct Exchange : std::enable_shared_from_this<Exchange> {
     return headers;
   }
 
-  // What etcd's gateway has as headers from the gRPC server behind it, which over TLS is Go's HTTP server with its own ways.
+  // The headers that etcd's gateway forwards from its gRPC server. Over TLS that is Go's HTTP server, which adds others.
   void add_relayed(Metadata& headers) const {
     headers.add("Grpc-Metadata-Content-Type", "application/grpc");
     if (!call->request().secure) return;
@@ -273,7 +273,7 @@ struct Exchange : std::enable_shared_from_this<Exchange> {
   const Metadata cors;
 };
 
-// An answer that does not fit into memory at once: printed as it is read. When it breaks off, so does the connection.
+// Streams a response that is too large for memory. If reading fails, the connection is closed.
 asio::awaitable<void> send_source(std::shared_ptr<Exchange> exchange, std::shared_ptr<SourceReader> source) {
   exchange->call->begin(200, exchange->answer_headers());
   wire::JsonWriter writer(*exchange->route.response);
@@ -291,7 +291,7 @@ asio::awaitable<void> send_source(std::shared_ptr<Exchange> exchange, std::share
   if (written.ok()) exchange->call->end();
 }
 
-// The request's documents to the handler. What is no document ends the requests, not the stream.
+// Passes the request's JSON documents to the handler. Invalid JSON ends the requests, but not the stream.
 asio::awaitable<void> send_documents(std::shared_ptr<Exchange> exchange, std::shared_ptr<rpc::LocalStream> stream) {
   wire::JsonDocuments documents(exchange->call->request().body.size());
   documents.append(exchange->call->request().body);

@@ -1,7 +1,7 @@
-// The JSON gateway: /v3/... as grpc-gateway serves etcd's API over HTTP/1.1 and WebSocket (feature map 5.2). A request's JSON
-// becomes the message of a call inside this process, which reaches the handlers that gRPC calls reach; the answer goes back as
-// JSON: one document, or for a stream one document a chunk (or frame). A method nobody serves yet answers 501 by itself.
-// Owner: core loop. Source: grpc-gateway v2 runtime, grpc-websocket-proxy, as etcd server/embed/serve.go puts them together.
+// The JSON gateway: etcd's API at /v3/ over HTTP/1.1 and WebSocket, as grpc-gateway serves it (feature map 5.2). A JSON request
+// becomes an in-process call to the gRPC handlers. The response is one JSON document, or one per chunk or frame for a stream.
+// An unregistered method answers 501. Owner: core loop. Source: grpc-gateway v2 runtime, grpc-websocket-proxy, etcd
+// server/embed/serve.go.
 #pragma once
 
 #include <memory>
@@ -26,7 +26,7 @@ struct GatewayRoute {
   bool server_streams = false;
 };
 
-// The tables, for as long as calls may be under way.
+// The routing and type tables. They must outlive all calls.
 class GatewayRoutes {
  public:
   GatewayRoutes();
@@ -40,10 +40,10 @@ class GatewayRoutes {
 
 class Gateway {
  public:
-  // `calls`: where the services are. Bodies and frames are bounded by `body_bytes_max` (bodies by the HTTP connection).
+  // `calls`: the server with the services. `body_bytes_max` bounds frames; the HTTP connection applies it to bodies.
   Gateway(asio::any_io_executor executor, rpc::LocalCalls& calls, size_t body_bytes_max);
 
-  // Answers a request for a path below /v3/; `cors` goes on every answer. `by_certificate`: the name in it may be the user.
+  // Answers a request below /v3/, adding `cors`. `by_certificate`: the client certificate may identify the user.
   void serve(std::shared_ptr<rpc::HttpCall> call, const Target& target, rpc::Metadata cors, bool by_certificate);
 
  private:
@@ -57,11 +57,11 @@ class Gateway {
 int http_status(base::Code code);
 // `{"code":3,"message":"..."}`; false when the text is not UTF-8.
 bool append_status_json(const base::Status& status, wire::JsonStyle style, std::string* json);
-// What a call is told of a request: metadata from headers, deadline, who asks. kInvalidArgument with grpc-gateway's texts.
+// Derives a call's metadata, deadline and peer from a request. Errors: kInvalidArgument with grpc-gateway's texts.
 base::Result<rpc::LocalCaller> gateway_caller(const rpc::HttpRequest& request, bool by_certificate);
 
-// A WebSocket of a client: frames to documents of `route` (null: answered with Not Found) and answers to frames, until either
-// side is done. REQUIRES: request().upgrade.
+// Serves a WebSocket: frames become requests of `route` (null: Not Found) and responses become frames, until either side
+// closes. REQUIRES: request().upgrade.
 void serve_gateway_socket(asio::any_io_executor executor, rpc::LocalCalls& calls, std::shared_ptr<const GatewayRoutes> routes,
                           const GatewayRoute* route, std::shared_ptr<rpc::HttpCall> call, size_t message_bytes_max,
                           bool by_certificate);

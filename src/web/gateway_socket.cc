@@ -1,5 +1,5 @@
-// The gateway over WebSocket: what grpc-websocket-proxy does for browsers. Two coroutines a socket: one reads frames, one
-// writes answers; the socket lives as long as either.
+// The gateway over WebSocket, as grpc-websocket-proxy provides it. Each socket has two coroutines, one reading frames and one
+// writing responses, and lives until both have ended.
 #include <algorithm>
 
 #include "http1/websocket.h"
@@ -77,7 +77,7 @@ class GatewaySocket : public std::enable_shared_from_this<GatewaySocket> {
   }
 
  private:
-  // Parameters, not `this`: they keep the socket until the coroutine ends.
+  // `self` is a parameter so that it keeps the socket alive until the coroutine ends.
   static asio::awaitable<void> read_frames(std::shared_ptr<GatewaySocket> self) {
     for (;;) {
       const std::optional<std::string> bytes = co_await self->call_->read();
@@ -98,7 +98,7 @@ class GatewaySocket : public std::enable_shared_from_this<GatewaySocket> {
     self->call_->end();
   }
 
-  // False: the socket is done with.
+  // Returns false when the socket should close.
   bool take(http1::WebSocketParser::Event event) {
     using Event = http1::WebSocketParser::Event;
     std::string out;
@@ -109,7 +109,7 @@ class GatewaySocket : public std::enable_shared_from_this<GatewaySocket> {
         return true;
       case Event::kPing:
         http1::append_websocket_frame(WebSocketOpcode::kPong, frames_.payload(), &out);
-        (void)call_->try_write(std::move(out));  // A client that takes nothing needs no pongs.
+        (void)call_->try_write(std::move(out));  // A client that does not read needs no pongs.
         return true;
       case Event::kClose:
         close(frames_.code(), "");
@@ -122,7 +122,7 @@ class GatewaySocket : public std::enable_shared_from_this<GatewaySocket> {
     }
   }
 
-  // False: the socket is done with.
+  // Returns false when the socket should close.
   asio::awaitable<bool> pass_documents() {
     std::string_view document;
     for (;;) {
@@ -141,7 +141,7 @@ class GatewaySocket : public std::enable_shared_from_this<GatewaySocket> {
         fail(read);
         co_return false;
       }
-      if (!read.ok()) {  // As over HTTP: the requests end here, what was asked before goes on.
+      if (!read.ok()) {  // As over HTTP: no further requests are read, but earlier ones continue.
         half_closed_ = true;
         stream_->close_send();
         co_return true;
@@ -168,7 +168,7 @@ class GatewaySocket : public std::enable_shared_from_this<GatewaySocket> {
   static asio::awaitable<void> write_unary(std::shared_ptr<GatewaySocket> self, rpc::LocalAnswer answer) {
     std::string message = std::move(answer.message);
     if (answer.source && answer.source->size() > kSocketAnswerBytesMax) {
-      self->fail(Status(Code::kResourceExhausted, "the answer is too large for a WebSocket: ask in parts"));
+      self->fail(Status(Code::kResourceExhausted, "the response is too large for a WebSocket: request it in pages"));
       co_return;
     }
     while (answer.source && message.size() < answer.source->size()) {
@@ -245,7 +245,7 @@ class GatewaySocket : public std::enable_shared_from_this<GatewaySocket> {
     close(http1::kWebSocketNormal, "");
   }
 
-  // Ends read_frames(), too: nothing more is read.
+  // Also ends read_frames().
   void close(uint16_t code, std::string_view reason) {
     if (std::exchange(closed_, true)) return;
     std::string frame;
@@ -254,23 +254,23 @@ class GatewaySocket : public std::enable_shared_from_this<GatewaySocket> {
     call_->end();
   }
 
-  static constexpr uint64_t kSocketAnswerBytesMax = 64 * 1024 * 1024;  // of a unary method: it is one frame
+  static constexpr uint64_t kSocketAnswerBytesMax = 64 * 1024 * 1024;  // a unary response is one frame
 
   const asio::any_io_executor executor_;
   rpc::LocalCalls& calls_;
-  const std::shared_ptr<const GatewayRoutes> routes_;  // route_ is theirs
+  const std::shared_ptr<const GatewayRoutes> routes_;  // owns route_
   const GatewayRoute& route_;
   const std::shared_ptr<rpc::HttpCall> call_;
   rpc::LocalCaller caller_;
   http1::WebSocketParser frames_;
   wire::JsonDocuments documents_;
   std::shared_ptr<rpc::LocalStream> stream_;  // of a streaming method
-  std::shared_ptr<rpc::LocalUnary> unary_;    // of another, while it is under way
-  bool half_closed_ = false;                  // no more requests are wanted
+  std::shared_ptr<rpc::LocalUnary> unary_;    // of a unary method, while it is in progress
+  bool half_closed_ = false;                  // no more requests are accepted
   bool closed_ = false;
 };
 
-// gorilla/websocket's answer to a handshake that is none.
+// gorilla/websocket's response to an invalid handshake.
 void refuse_upgrade(rpc::HttpCall& call, int status) {
   rpc::HttpResponse response = plain_error(status, status == 405 ? "Method Not Allowed" : "Bad Request");
   response.headers.add("Sec-Websocket-Version", "13");

@@ -1,5 +1,5 @@
-// What members ask each other on the peer port besides Raft and leases: the members, a hash of the data, a promotion, whether a
-// downgrade is on. Owner: core loop. Source: wire-and-disk 3.8; etcd server/etcdserver/api/etcdhttp/peer.go, corrupt.go.
+// The peer port's endpoints other than Raft and leases: member list, data hash, promotion, downgrade status, health state and
+// backup. Owner: core loop. Source: wire-and-disk 3.8; etcd server/etcdserver/api/etcdhttp/peer.go, corrupt.go.
 #pragma once
 
 #include <memory>
@@ -13,7 +13,7 @@ class Node;
 
 namespace web {
 
-// False: not such a page; nothing was answered.
+// Returns false, without responding, if the path is not one of them.
 bool serve_member_page(member::Node& node, const std::shared_ptr<rpc::HttpCall>& call, const std::string& path);
 
 }  // namespace web

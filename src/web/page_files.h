@@ -1,4 +1,4 @@
-// Files of src/web/page, which the Makefile puts into the program as text.
+// The files of src/web/page, which the Makefile embeds in the program.
 #pragma once
 
 #include <string_view>

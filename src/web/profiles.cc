@@ -24,7 +24,7 @@ using rpc::HttpResponse;
 
 namespace {
 
-constexpr size_t kSymbolBytesMax = 1 << 20;  // of a request for names
+constexpr size_t kSymbolBytesMax = 1 << 20;  // of a symbol request
 constexpr size_t kSymbolsMax = 100'000;
 constexpr auto kStackPatience = std::chrono::milliseconds(100);  // for threads to tell theirs
 
@@ -33,15 +33,15 @@ struct Named {
   const char* what;
 };
 constexpr Named kProfiles[] = {
-    {"allocs", "Where memory was asked for, all of it; a sample, of what is in C++"},
-    {"block", "Where threads waited for locks; no such waits are recorded"},
+    {"allocs", "A sample of all C++ memory allocations"},
+    {"block", "Waits for locks (not recorded)"},
     {"cmdline", "The command line of this process"},
-    {"goroutine", "The stacks of all threads now"},
-    {"heap", "Where the memory was asked for that is in use now; for go tool pprof, as allocs"},
-    {"mutex", "Who held locks that others waited for; no such waits are recorded"},
-    {"profile", "Where the CPU is spent, over `seconds` (30); for go tool pprof"},
-    {"symbol", "The names of addresses, given in the query or the body of a POST, with '+' between them"},
-    {"threadcreate", "How many threads there are"},
+    {"goroutine", "The current stacks of all threads"},
+    {"heap", "A sample of the allocations that are still in use; for go tool pprof"},
+    {"mutex", "Holders of contended locks (not recorded)"},
+    {"profile", "A CPU profile over `seconds` (default 30); for go tool pprof"},
+    {"symbol", "Function names for addresses, separated by '+', in the query or a POST body"},
+    {"threadcreate", "The number of threads"},
 };
 
 std::string read_file(const char* path) {
@@ -82,7 +82,7 @@ std::string hex_address(const void* address) {
   return text;
 }
 
-// gperftools, loaded when a profile is asked for: its start-up code would cost every start of a member.
+// gperftools is loaded on the first profile request, because its initialization would slow down every start.
 struct CpuProfiler {
   int (*start)(const char* path) = nullptr;  // 0: it did not start
   void (*stop)() = nullptr;
@@ -91,7 +91,7 @@ struct CpuProfiler {
 const CpuProfiler& cpu_profiler() {
   static const CpuProfiler profiler = [] {
     CpuProfiler found;
-    std::signal(SIGPROF, SIG_IGN);  // It takes no samples where it finds a handler when it is loaded.
+    std::signal(SIGPROF, SIG_IGN);  // It takes no samples if a signal handler is already installed when it loads.
     if (void* const library = dlopen("libprofiler.so.0", RTLD_NOW); library != nullptr) {
       found.start = reinterpret_cast<int (*)(const char*)>(dlsym(library, "ProfilerStart"));
       found.stop = reinterpret_cast<void (*)()>(dlsym(library, "ProfilerStop"));
@@ -103,10 +103,10 @@ const CpuProfiler& cpu_profiler() {
 
 // `go tool pprof` takes an address off by one: what was called before the call returned. A stack needs one address at least.
 constexpr std::string_view kNowhere = " 0x1";
-// It reads on behind a count profile's last stack only when a line begins like this.
+// pprof reads past the last stack of a count profile only if the next line starts like this.
 constexpr std::string_view kMemoryMap = "\n--- Memory map: ---\n";
 
-// Go's text form of a goroutine profile, a thread for a goroutine.
+// Go's text format of a goroutine profile, with threads in place of goroutines.
 std::string stacks_page() {
   const FunctionNames names;
   std::string out = "goroutine profile: total " + std::to_string(base::thread_stacks().size()) + "\n";
@@ -233,7 +233,7 @@ std::string variables_json(const std::string& raft_status) {
   }
   const base::metrics::ProcessFigures figures = base::metrics::read_process_figures();
   const uint64_t in_use = figures.heap_used_bytes, mapped = figures.heap_mapped_bytes;
-  // What a heap without a collector has of Go's runtime.MemStats; the rest is 0, so that readers of those fields find them.
+  // The fields of Go's runtime.MemStats that apply without a garbage collector. The others are present as 0.
   nlohmann::ordered_json memory;
   memory["Alloc"] = in_use;
   for (const char* name : {"TotalAlloc"}) memory[name] = 0;

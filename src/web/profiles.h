@@ -1,6 +1,6 @@
-// /debug/pprof/... and /debug/vars: profiles in the formats that `go tool pprof` and gperftools' pprof read, and the numbers
-// that Go programs publish, as far as they mean something here. One CPU profile at a time. Owner: core loop.
-// Source of behaviour: Go net/http/pprof, expvar; etcd pkg/debugutil.
+// /debug/pprof/... and /debug/vars: profiles in the formats of `go tool pprof` and gperftools' pprof, and those of Go's expvar
+// figures that apply here. One CPU profile runs at a time. Owner: core loop. Source: Go net/http/pprof, expvar; etcd
+// pkg/debugutil.
 #pragma once
 
 #include <asio.hpp>

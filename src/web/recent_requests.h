@@ -16,21 +16,21 @@ namespace web {
 
 class RecentRequests {
  public:
-  static constexpr size_t kKept = 10;  // of a family, for each time in the table
+  static constexpr size_t kKept = 10;  // per service and latency column
   static constexpr size_t kTextBytesMax = 1024;
 
   // `content`: the request as text, without values.
   void add(const rpc::FinishedUnary& call, std::string content, int64_t now_unix_ns);
-  // Keys are in it: it is for this machine alone.
+  // The page shows keys, so it is served only to local clients.
   rpc::HttpResponse page(const rpc::HttpRequest& request, const Target& target) const;
 
  private:
   struct Call {
-    std::string path, peer, content, error;  // error: empty if it went well
+    std::string path, peer, content, error;  // `error` is empty on success
     int64_t began_unix_ns = 0;
     base::Duration took;
   };
-  // One row of the table: a service. The columns: calls that took so long at least; the last one those that failed.
+  // One row of the table, for a service. Each column holds the calls above a latency; the last holds the failed calls.
   using Columns = std::array<std::deque<std::shared_ptr<const Call>>, 9>;
 
   static std::string table_row(const std::string& family, const Columns& columns);

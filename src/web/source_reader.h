@@ -1,4 +1,4 @@
-// A message that comes in pieces (rpc::ChunkSource), as something a coroutine can read. Owner: core loop.
+// Lets a coroutine read a message that arrives in chunks (rpc::ChunkSource). Owner: core loop.
 #pragma once
 
 #include <algorithm>
@@ -22,7 +22,7 @@ class SourceReader {
         source_(std::move(source)),
         left_(source_->size()) {}
   uint64_t left() const { return left_; }
-  // The next 1..kSourcePieceBytes bytes. REQUIRES: `self` is this object, which a late answer must still find; left() > 0.
+  // The next 1..kSourcePieceBytes bytes. REQUIRES: left() > 0; `self` is this object, kept alive for a late callback.
   static asio::awaitable<base::Result<std::string>> read(std::shared_ptr<SourceReader> self) {
     self->piece_.reset();
     self->source_->next(std::min<uint64_t>(kSourcePieceBytes, self->left_), [self](base::Result<std::string> piece) {

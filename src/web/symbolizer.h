@@ -1,5 +1,5 @@
-// What stands at an address of this process, for people who read stacks. Libraries export their names; this program's own are
-// in the table of its file, which `strip` takes out.
+// Maps addresses of this process to function names, for stack traces. Libraries export their names; the program's own are in
+// its symbol table, which `strip` removes.
 #pragma once
 
 #include <elf.h>
@@ -12,17 +12,17 @@ namespace web {
 
 class FunctionNames {
  public:
-  // Maps the program's file and sorts its names: some milliseconds.
+  // Maps the executable and sorts its symbols, which takes a few milliseconds.
   FunctionNames();
   ~FunctionNames();
   FunctionNames(const FunctionNames&) = delete;
   FunctionNames& operator=(const FunctionNames&) = delete;
 
-  // As written in the source; "etcd+0x1f" where nothing has a name; empty for what is no address.
+  // The demangled name; "etcd+0x1f" if there is no symbol; empty for an invalid address.
   std::string find(const void* address) const;
 
  private:
-  // `count` of them at an offset of the file; null if they are not all in it.
+  // `count` objects at a file offset; null if they extend past the end of the file.
   template <class Piece>
   const Piece* pieces(uint64_t offset, uint64_t count) const;
   void read_table();
@@ -30,7 +30,7 @@ class FunctionNames {
   std::string_view own_name(uint64_t place) const;
 
   std::string_view file_;
-  bool moves_ = false;                       // addresses in the table count from where the program was loaded
+  bool moves_ = false;                       // symbol addresses are relative to the load address
   std::vector<const Elf64_Sym*> functions_;  // by address
   std::string_view texts_;
 };

@@ -1,4 +1,4 @@
-// history and diff: both read the events that the cluster still knows.
+// history and diff: both read the events that have not been compacted.
 #include <map>
 #include <ostream>
 
@@ -22,15 +22,14 @@ using client::set_prefix;
 using mvccpb::Event;
 using mvccpb::KeyValue;
 
-constexpr const char* kHistoryDetails =
-    R"(Shows what became of a key, oldest change first, as far back as the cluster remembers: compaction forgets.)";
+constexpr const char* kHistoryDetails = R"(Shows the changes of a key, oldest first, back to the last compaction.)";
 
 constexpr const char* kDiffDetails =
     R"(Shows how the keys of a revision differ from those of a later one (0 or none: now): + is new, ~ changed, - gone.
 With two arguments the second is a revision if it is a number.)";
 
-constexpr int kTimeouts = 6;                  // may pass until a server has found the first of many changes
-constexpr size_t kChangesBytesMax = 1 << 30;  // changes are gathered before they are shown
+constexpr int kTimeouts = 6;                  // command timeouts allowed for the server to find the first change
+constexpr size_t kChangesBytesMax = 1 << 30;  // changes are collected before they are shown
 
 Status too_much() {
   return Status(Code::kResourceExhausted, "too many changes to show at once: name a prefix or fewer revisions");
@@ -48,10 +47,10 @@ Status look_up(const AskRange& ask, const std::string& key, int64_t revision, et
   return ask(request, response);
 }
 
-// --- history ----------------------------------------------------------------------------------------------------------------
+// --- history ---
 
 struct History {
-  std::optional<KeyValue> oldest;  // what remained of older changes
+  std::optional<KeyValue> oldest;  // the version that survived the last compaction
   std::vector<Event> events;
 };
 
@@ -78,7 +77,7 @@ Status read_history(Connection& connection, base::Duration patience, const AskRa
         return Status();
       });
     }
-    // Compacted, perhaps once more since the last look.
+    // Compacted, possibly again since the previous attempt.
     if (status.code() != Code::kOutOfRange || events->compacted() <= from) return status;
     from = events->compacted();
   }
@@ -122,7 +121,7 @@ Exit run_history(const Invocation& invocation) {
   leave(invocation, Exit());
 }
 
-// --- diff -------------------------------------------------------------------------------------------------------------------
+// --- diff ---
 
 struct Change {
   std::optional<std::string> before, after;
@@ -135,7 +134,7 @@ struct DiffRange {
 
 Exit read_arguments(const std::vector<std::string>& arguments, DiffRange& range) {
   if (arguments.empty() || arguments.size() > 3)
-    return fail(kExitBadArguments, "diff takes a revision, perhaps another one, perhaps a prefix");
+    return fail(kExitBadArguments, "diff takes a revision, an optional second revision and an optional prefix");
   const base::Result<int64_t> from = parse_int(arguments[0], 10);
   if (!from.ok() || *from <= 0) return fail(kExitBadArguments, "bad revision: " + shown_name(arguments[0]));
   range.from = *from;
@@ -153,7 +152,7 @@ Exit read_arguments(const std::vector<std::string>& arguments, DiffRange& range)
 
 Status read_changes(Connection& connection, base::Duration patience, const AskRange& ask, DiffRange range,
                     std::map<std::string, Change>& changes) {
-  // Any key that the user may read will do to learn whether both revisions are known.
+  // Any readable key serves to check that both revisions exist.
   const std::string key = range.prefix.empty() ? "a" : range.prefix;
   etcdserverpb::RangeResponse response;
   Status status = look_up(ask, key, range.from, response);
@@ -201,7 +200,7 @@ Exit run_diff(const Invocation& invocation) {
 }  // namespace
 
 std::unique_ptr<Command> make_history_command() {
-  auto command = std::make_unique<Command>("history <key>", "Shows what became of a key, change by change");
+  auto command = std::make_unique<Command>("history <key>", "Shows the changes of a key");
   command->details = kHistoryDetails;
   command->run = run_history;
   return command;

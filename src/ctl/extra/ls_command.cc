@@ -1,4 +1,4 @@
-// ls and tree: the same walk, printed as it comes or gathered first.
+// ls and tree share one walk. ls prints entries as they arrive; tree collects them first.
 #include <algorithm>
 #include <ostream>
 
@@ -20,22 +20,21 @@ using cli::kExitBadArguments;
 using cli::kExitOk;
 
 constexpr const char* kLsDetails =
-    R"(Lists what lies below a prefix, one level deep: "/" ends the name of a folder. Each line has the number of keys
-and the name; a folder's ends with "/". Folders are skipped, not read, so that millions of keys below one cost little.)";
+    R"(Lists the keys and folders directly below a prefix; "/" ends a folder's name. Each line shows the number of keys and
+the name. Folders are counted, not read, so a folder with millions of keys costs little.)";
 
 constexpr const char* kTreeDetails =
-    R"(Draws the keys below a prefix as a tree: "/" ends the name of a folder. Behind a folder stands how
-many keys are in it.)";
+    R"(Draws the keys below a prefix as a tree; "/" ends a folder's name. Each folder is followed by its number of keys.)";
 
-constexpr uint64_t kDepthMax = 64;             // what lies deeper is counted, not shown
-constexpr size_t kTreeEntriesMax = 1'000'000;  // a tree is gathered before it is drawn
+constexpr uint64_t kDepthMax = 64;             // deeper keys are counted, not shown
+constexpr size_t kTreeEntriesMax = 1'000'000;  // a tree is collected before it is drawn
 
 struct LsOptions {
   bool sizes = false;
   uint64_t depth = 0;
 };
 
-// Connects and walks. The format is judged first.
+// Validates the output format, then connects and walks.
 Exit walk(const Invocation& invocation, LsOptions options, bool& is_json, const std::function<Status(FolderEntry)>& visit) {
   if (invocation.arguments.size() > 1) return fail(kExitBadArguments, invocation.command.name() + " takes one prefix");
   Setup setup;
@@ -50,7 +49,7 @@ Exit walk(const Invocation& invocation, LsOptions options, bool& is_json, const 
   return status.ok() ? Exit() : failed(status);
 }
 
-// Without the closing brace: a tree's folder has entries to add.
+// Omits the closing brace, so that tree can append a folder's entries.
 std::string json_entry(std::string_view name, const FolderEntry& entry, bool sizes) {
   std::string json = "{";
   append_json_bytes(json, "name", name);
@@ -85,12 +84,12 @@ Exit run_ls(const Invocation& invocation, LsOptions options) {
   return exit;
 }
 
-// Draws entries that are sorted by name, so that those of a folder stand together.
+// Draws entries that are sorted by name, so the entries of a folder are adjacent.
 class Tree {
  public:
   Tree(const std::vector<FolderEntry>& entries, bool sizes, std::ostream& out) : entries_(entries), sizes_(sizes), out_(out) {}
 
-  // Those from `begin` to `end`, which share their first `prefix_size` bytes. `name_from`: where the names shown begin.
+  // Draws [begin, end), which share their first `prefix_size` bytes. Names are shown from offset `name_from`.
   void draw(size_t begin, size_t end, size_t prefix_size, size_t name_from, const std::string& indent) const {
     while (begin < end) {
       const Group group = group_at(begin, end, prefix_size);
@@ -127,7 +126,7 @@ class Tree {
   struct Group {
     FolderEntry sum;
     size_t end;
-    bool has_entries;  // not so for a key, nor for a folder that was skipped
+    bool has_entries;  // false for a key and for a skipped folder
   };
 
   Group group_at(size_t begin, size_t end, size_t prefix_size) const {
@@ -178,7 +177,7 @@ Exit run_tree(const Invocation& invocation, LsOptions options) {
 std::unique_ptr<Command> make_ls_command() {
   auto command = std::make_unique<Command>("ls [options] [prefix]", "Lists keys and folders of keys, one level deep");
   LsOptions& options = command->run_with(run_ls);
-  command->flags().add("size", &options.sizes, "show the bytes of keys and values too; reads all of them", 's');
+  command->flags().add("size", &options.sizes, "also show the size of keys and values, which reads all of them", 's');
   command->details = kLsDetails;
   return command;
 }
@@ -186,8 +185,8 @@ std::unique_ptr<Command> make_ls_command() {
 std::unique_ptr<Command> make_tree_command() {
   auto command = std::make_unique<Command>("tree [options] [prefix]", "Draws the keys below a prefix as a tree");
   LsOptions& options = command->run_with(run_tree);
-  command->flags().add("size", &options.sizes, "show the bytes of keys and values too; reads all of them", 's');
-  command->flags().add("depth", &options.depth, "levels to show (0: all); what lies deeper is only counted", 'L');
+  command->flags().add("size", &options.sizes, "also show the size of keys and values, which reads all of them", 's');
+  command->flags().add("depth", &options.depth, "levels to show (0: all); deeper keys are only counted", 'L');
   command->details = kTreeDetails;
   return command;
 }

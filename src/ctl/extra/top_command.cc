@@ -122,7 +122,7 @@ void ask(const Setup& setup, Connection& connection, Member& member) {
                          member.error = answer.ok() ? "" : reason(answer.status());
                          if (answer.ok() && !member.traffic.emplace().ParseFromString(*answer)) {
                            member.traffic.reset();
-                           member.error = "bad answer to Traffic";
+                           member.error = "malformed Traffic response";
                          }
                        });
 }
