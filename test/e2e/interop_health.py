@@ -38,9 +38,8 @@ class GoMembers(HealthCase):
         with Cluster(programs=[None, GO, GO]) as cluster:
             cluster.put("a", "b")
             ours, go = cluster.members[:2]
-            expected = set() if ours.status()["version"] == go.status()["version"] else {("mixed_versions", "cluster")}
             for ask in (lambda: doctor(ours), lambda: doctor(go), lambda: console(ours, compare_data=True)):
-                self.assertEqual(self.expect(ask, expected, 1)["members_compared"], 3)
+                self.assertEqual(self.expect(ask, set(), 1)["members_compared"], 3)
 
 
 if __name__ == "__main__":

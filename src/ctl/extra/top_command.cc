@@ -35,8 +35,8 @@ using cli::kExitError;
 using cli::kExitOk;
 
 constexpr const char* kTopDetails =
-    R"(Shows the load on the members, busiest folders first: reads, writes, request and response bytes per second, and the number
-of connections, measured over the last few seconds; then the slowest calls of the last minute. Kubernetes keys are grouped by
+    R"(Shows the load on the members, busiest folders first: reads, writes, request and response bytes per second, and the
+number of connections, over the last few seconds; then the slowest calls of the last minute. Kubernetes keys are grouped by
 resource. Watch traffic is not counted. On a terminal it refreshes until you press q or Ctrl-C, even while members are down.
 
 Members count only while a client polls them, so the first figures take up to three seconds.)";

@@ -48,6 +48,7 @@ constexpr HealthCheck kHealthChecks[] = {
     {"wrong_address", Severity::kWarning, false},
     {"advertised_url", Severity::kNote},
     {"learner", Severity::kNote},
+    {"mixed_patch_versions", Severity::kNote},
     {"expired_authority", Severity::kNote},
     {"unchecked", Severity::kNote},
 };
@@ -248,7 +249,12 @@ class Assessment {
     if (versions.size() > 1) {
       std::string all;
       for (const std::string& version : versions) all += (all.empty() ? "" : ", ") + version;
-      add("mixed_versions", "cluster", "members run different versions: " + all, "finish the upgrade, one member at a time");
+      const auto minor_of = [](const std::string& version) {
+        return version.substr(0, version.find('.', version.find('.') + 1));
+      };
+      const bool same_minor = minor_of(*versions.begin()) == minor_of(*versions.rbegin());
+      add(same_minor ? "mixed_patch_versions" : "mixed_versions", "cluster", "members run different versions: " + all,
+          "finish the upgrade, one member at a time");
     }
     if (!downgrade.empty()) {
       add("downgrade_enabled", "cluster", "a downgrade to " + downgrade + " is enabled and not finished",
@@ -488,7 +494,7 @@ class Assessment {
 
   void check_certificates(const MemberState& state) {
     for (const browsepb::Certificate& certificate : state.certificates()) {
-      const int64_t left = certificate.not_after() - facts_.unix_s;
+      const int64_t left = certificate.not_after() - facts_.unix_s - 1;  // the current second has begun
       if (left >= kCertificateDaysMin * kSecondsPerDay) continue;
       const bool is_authority = certificate.use().ends_with("(authority)");
       const std::string its = "its " + certificate_text(certificate.use(), certificate.name());

@@ -126,6 +126,7 @@ TEST_CASE("health model: healthy clusters have no finding") {
          stop(m);
          m.mutable_status()->set_version("3.7.1");
        }},
+      {"another patch release", [](ClusterFacts&, MemberState& m) { m.mutable_status()->set_version("3.7.5"); }},
       {"a mapped port",
        [](ClusterFacts& f, MemberState&) { f.addresses.push_back({AddressProblem::Kind::kAdvertised, 3, "u", "refused"}); }},
   };
