@@ -53,6 +53,7 @@ int64_t resume_revision(const WatchResponse& response, int64_t next, bool first_
 struct WatchClient::Watch {
   etcdserverpb::WatchCreateRequest request;  // start_revision: from where to resume
   Handler handler;
+  OnCreate on_create = OnCreate::kSilent;
   bool was_created = false;
   bool has_new_token = false;  // got one after it was refused with the last
 };
@@ -67,10 +68,11 @@ void WatchClient::start() {
   net::spawn(loop_.get_executor(), "watch", run());
 }
 
-void WatchClient::watch(etcdserverpb::WatchCreateRequest request, Handler handler) {
+void WatchClient::watch(etcdserverpb::WatchCreateRequest request, Handler handler, OnCreate on_create) {
   auto watch = std::make_shared<Watch>();
   watch->request = std::move(request);
   watch->handler = std::move(handler);
+  watch->on_create = on_create;
   waiting_.push_back(std::move(watch));
   start();
 }
@@ -217,6 +219,11 @@ asio::awaitable<Status> WatchClient::created(WatchResponse response) {
   watch->was_created = true;
   watch->has_new_token = false;
   active_[response.watch_id()] = watch;
+  if (watch->on_create == OnCreate::kNotify) {
+    WatchUpdate update;
+    update.response = std::move(response);
+    co_await watch->handler(std::move(update));
+  }
   co_return Status();
 }
 

@@ -51,7 +51,9 @@ class WatchClient {
   WatchClient(const WatchClient&) = delete;
   WatchClient& operator=(const WatchClient&) = delete;
 
-  void watch(etcdserverpb::WatchCreateRequest request, Handler handler);
+  // With kNotify the handler also gets the `created` response, at first and after every reconnect.
+  enum class OnCreate { kSilent, kNotify };
+  void watch(etcdserverpb::WatchCreateRequest request, Handler handler, OnCreate on_create = OnCreate::kSilent);
   // Asks the server to tell all watches how far they are. Returns when the request is on its way; opens the stream if needed.
   asio::awaitable<void> request_progress();
 

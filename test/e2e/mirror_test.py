@@ -9,6 +9,8 @@ import subprocess
 import unittest
 
 import harness
+from auth_client import User, enable
+from restore_test import utl
 
 FAST = ["--heartbeat-interval=20", "--election-timeout=200"]
 
@@ -90,7 +92,7 @@ class Mirrors(unittest.TestCase):
         done = self.source.ctl("make-mirror", "--no-dest-prefix", "--dest-prefix=x", self.destination.client_url, check=False)
         self.assertEqual(done.returncode, 128, done.stderr)
 
-    def test_a_destination_that_was_made_anew(self):
+    def test_a_recreated_destination(self):
         """The file says that all is there; the cluster that had it is gone."""
         self.source.ctl("put", "old", "o")
         state = self.source.root / "resume"
@@ -103,7 +105,7 @@ class Mirrors(unittest.TestCase):
         self.source.ctl("put", "new", "n")
         mirror = self.mirror(f"--resume-file={state}")
         self.wait_for({"old": "o", "new": "n"})
-        self.assertIn("the mirror begins anew", mirror[1].text())
+        self.assertIn("copying all keys again", mirror[1].text())
         self.stop(mirror)
 
     def test_the_source_is_no_destination(self):
@@ -140,6 +142,88 @@ class Mirrors(unittest.TestCase):
         self.source.stop()
         self.assertIsNotNone(mirror[1].wait_for(f"source {self.source.client_url}: ", 20))
         self.assertEqual(mirror[1].text().count(f"source {url}: "), 1)
+        self.stop(mirror)
+
+    def restore(self, member, snapshot):
+        member.kill()
+        shutil.rmtree(member.data_dir)
+        done = utl("snapshot", "restore", snapshot, "--data-dir", member.data_dir, f"--name={member.name}",
+                   f"--initial-cluster={member.name}={member.peer_url}", f"--initial-advertise-peer-urls={member.peer_url}")
+        self.assertEqual(done.returncode, 0, done.stderr)
+        member.start()
+
+    def check_stops(self, mirror, reason):
+        self.assertEqual(mirror[0].wait(60), 1)
+        mirror[1].thread.join(20)
+        self.assertIn(reason, mirror[1].text())
+        self.assertNotIn("resumes from there", mirror[1].text())
+
+    def test_stops_when_the_source_is_restored(self):
+        snapshot, resume = self.source.root / "old.db", self.source.root / "resume"
+        self.source.ctl("put", "a", "old")
+        self.source.ctl("snapshot", "save", str(snapshot))
+        mirror = self.mirror(f"--resume-file={resume}")
+        self.wait_for({"a": "old"})
+        self.source.ctl("put", "a", "new")
+        self.wait_for({"a": "new"})
+        self.restore(self.source, snapshot)
+        self.check_stops(mirror, "restored from an older snapshot")
+        # The revisions no longer show it once the new history is longer than the old one.
+        self.source.ctl("put", "a", "other")
+        self.source.ctl("put", "b", "1")
+        self.check_stops(self.mirror(f"--resume-file={resume}"), f"remove {resume}")
+        self.assertEqual(self.pairs(), {"a": "new"})
+        resume.unlink()
+        mirror = self.mirror(f"--resume-file={resume}")
+        self.wait_for({"a": "other", "b": "1"})
+        self.stop(mirror)
+
+    def test_stops_when_the_destination_is_restored(self):
+        snapshot, resume = self.source.root / "empty.db", self.source.root / "resume"
+        self.destination.ctl("snapshot", "save", str(snapshot))
+        mirror, expected = self.mirror(f"--resume-file={resume}"), {}
+        for key in "abcd":
+            self.source.ctl("put", key, "1")
+            self.wait_for(expected := expected | {key: "1"})
+        self.restore(self.destination, snapshot)
+        self.source.ctl("put", "e", "1")
+        self.check_stops(mirror, "revision has gone backwards")
+        mirror = self.mirror(f"--resume-file={resume}")
+        self.wait_for(expected | {"e": "1"})
+        self.stop(mirror)
+
+    def test_a_user_that_may_only_write(self):
+        self.source.ctl("txn", stdin="\nput a/1 x\nput a/2 x\n\n\n")
+        admin = User(self.destination)
+        admin.ask("auth/role/add", name="writer")
+        admin.grant("writer", "WRITE", "a/", "a0")
+        admin.add_user("writer", "writer")
+        root = enable(self.destination)
+        mirror = self.mirror("--prefix=a/", "--dest-user=writer:writer")
+        harness.wait_until("the copy", lambda: root.get("a/2") == "x")
+        mirror[0].send_signal(signal.SIGSTOP)
+        self.source.restart()
+        self.source.ctl("del", "a/1")
+        self.source.ctl("put", "a/2", "y")
+        self.source.ctl("compaction", self.source.status()["header"]["revision"])
+        mirror[0].send_signal(signal.SIGCONT)
+        harness.wait_until("the changes", lambda: (root.get("a/1"), root.get("a/2")) == (None, "y"))
+        self.stop(mirror)
+
+    def test_batches_shrink_to_the_limits_of_the_destination(self):
+        self.destination.flags += ["--max-request-bytes=262144", "--max-txn-ops=10"]
+        self.destination.restart()
+        expected = {}
+
+        def write(prefix, count, value):
+            expected.update({f"{prefix}{i}": value for i in range(count)})
+            self.source.ctl("txn", stdin="\n" + "".join(f"put {prefix}{i} {value}\n" for i in range(count)) + "\n\n")
+        write("large", 9, "x" * 100_000)
+        mirror = self.mirror()
+        self.wait_for(expected)
+        write("small", 40, "y")
+        write("more", 4, "z" * 100_000)
+        self.wait_for(expected)
         self.stop(mirror)
 
 

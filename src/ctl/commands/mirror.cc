@@ -2,8 +2,10 @@
 
 #include <algorithm>
 #include <ostream>
+#include <span>
 
 #include "base/bytes.h"
+#include "base/crc32c.h"
 #include "base/text/split.h"
 #include "base/text/trimmed.h"
 #include "cli/progress_line.h"
@@ -26,35 +28,43 @@ using client::WatchUpdate;
 namespace {
 
 constexpr std::string_view kRangeMethod = "/etcdserverpb.KV/Range";
+constexpr std::string_view kTxnMethod = "/etcdserverpb.KV/Txn";
+constexpr std::string_view kFutureRevision = "etcdserver: mvcc: required revision is a future revision";
 constexpr std::string_view kCompacted = "etcdserver: mvcc: required revision has been compacted";
 constexpr std::string_view kNoLeader = "etcdserver: no leader";
 constexpr auto kReportInterval = std::chrono::seconds(30);
-constexpr auto kReportPatience = std::chrono::seconds(1);  // for changes that are on their way
-constexpr auto kPause = std::chrono::milliseconds(500);    // before a cluster is asked again that did not answer
-// Keys asked for at a time: few at first, whose values may be large.
+constexpr auto kReportPatience = std::chrono::seconds(1);  // for changes in flight
+constexpr auto kPause = std::chrono::milliseconds(500);    // before retrying an unavailable cluster
+// Keys per page. The first page is small because the size of the values is not known yet.
 constexpr int64_t kPageKeysMax = 1000, kPageKeysMin = 16;
-constexpr size_t kResumeFileBytesMax = 100;
+constexpr size_t kWitnessKeyBytesMax = 4096, kResumeFileBytesMax = 2 * kWitnessKeyBytesMax;
 constexpr int64_t kProbeSeconds = 10;
 
 uint64_t hash(std::string_view key) { return std::hash<std::string_view>()(key); }
 
-// Nobody was there to answer; what was asked may be asked again.
-bool is_absent(const Status& status) { return status.code() == Code::kUnavailable || status.code() == Code::kDeadlineExceeded; }
+bool mentions(const Status& status, std::string_view words) { return status.text().find(words) != std::string_view::npos; }
 
-// A line of the resume file, "CLUSTER-ID REVISION": the first is about the source, the second, which older files lack, about
-// the destination.
-struct Place {
+bool is_too_large(const Status& status) {
+  return mentions(status, "request is too large") || mentions(status, "message larger than max");
+}
+
+bool is_retryable(const Status& status) {
+  return status.code() == Code::kUnavailable || status.code() == Code::kDeadlineExceeded;
+}
+
+// A line of the resume file: "CLUSTER-ID REVISION".
+struct Position {
   uint64_t cluster = 0;
   int64_t revision = 0;
 };
-std::optional<Place> parse_place(std::string_view line) {
+std::optional<Position> parse_position(std::string_view line) {
   const size_t space = std::min(line.find(' '), line.size());
   const std::optional<uint64_t> cluster = base::parse_hex(line.substr(0, space));
   const base::Result<int64_t> revision = parse_int(base::trimmed(line.substr(space)), 10);
   if (!cluster || !revision.ok() || *revision <= 0) return std::nullopt;
-  return Place{*cluster, *revision};
+  return Position{*cluster, *revision};
 }
-std::string place_text(const Place& place) { return base::hex(place.cluster) + " " + std::to_string(place.revision) + "\n"; }
+std::string position_text(const Position& at) { return base::hex(at.cluster) + " " + std::to_string(at.revision) + "\n"; }
 
 }  // namespace
 
@@ -71,30 +81,78 @@ bool MirrorBatch::takes(std::string_view key, size_t value_bytes) const {
   return keys_.size() < ops_max_ && bytes_ + key.size() + value_bytes <= kBytesMax && !keys_.contains(key);
 }
 
-void MirrorBatch::put(std::string key, std::string value) {
-  bytes_ += key.size() + value.size();
-  keys_.insert(key);
-  etcdserverpb::PutRequest& put = *request_.add_success()->mutable_request_put();
-  put.set_key(std::move(key));
-  put.set_value(std::move(value));
+void MirrorBatch::put(std::string key, std::string value, int64_t revision) {
+  push({std::move(key), std::move(value), revision});
 }
 
-void MirrorBatch::erase(std::string key) {
-  bytes_ += key.size();
-  keys_.insert(key);
-  request_.add_success()->mutable_request_delete_range()->set_key(std::move(key));
+void MirrorBatch::erase(std::string key, int64_t revision) { push({std::move(key), std::nullopt, revision}); }
+
+void MirrorBatch::push(Write write) {
+  bytes_ += write.bytes();
+  keys_.insert(write.key);
+  writes_.push_back(std::move(write));
+}
+
+// As many whole revisions as the learned limits allow, and at least one.
+size_t MirrorBatch::next_count() const {
+  size_t count = 0, bytes = 0;
+  for (size_t i = 0; i < writes_.size(); ++i) {
+    bytes += writes_[i].bytes();
+    if (count > 0 && (i >= part_ops_max_ || bytes > part_bytes_max_)) break;
+    const int64_t revision = writes_[i].revision;
+    const bool continues = i + 1 < writes_.size() && writes_[i + 1].revision == revision;
+    if (!continues || revision == 0 || revision == split_revision_) count = i + 1;
+  }
+  VERIFY(count > 0);
+  return count;
+}
+
+etcdserverpb::TxnRequest MirrorBatch::request() const {
+  etcdserverpb::TxnRequest request;
+  for (const Write& write : std::span(writes_).first(next_count())) {
+    if (write.value) {
+      etcdserverpb::PutRequest& put = *request.add_success()->mutable_request_put();
+      put.set_key(write.key);
+      put.set_value(*write.value);
+    } else {
+      request.add_success()->mutable_request_delete_range()->set_key(write.key);
+    }
+  }
+  return request;
+}
+
+size_t MirrorBatch::pop() {
+  const size_t count = next_count();
+  for (const Write& write : std::span(writes_).first(count)) {
+    bytes_ -= write.bytes();
+    keys_.erase(write.key);
+  }
+  writes_.erase(writes_.begin(), writes_.begin() + static_cast<ptrdiff_t>(count));
+  return count;
+}
+
+bool MirrorBatch::shrink(bool too_many_operations) {
+  const std::span<const Write> refused = std::span(writes_).first(next_count());
+  if (refused.size() == 1) return false;
+  size_t bytes = 0;
+  for (const Write& write : refused) bytes += write.bytes();
+  if (too_many_operations) {
+    part_ops_max_ = std::min(part_ops_max_, refused.size() / 2);
+  } else {
+    part_bytes_max_ = std::min(part_bytes_max_, bytes / 2);
+  }
+  if (refused.front().revision == refused.back().revision) split_revision_ = refused.front().revision;
+  return true;
 }
 
 void MirrorBatch::clear() {
   keys_.clear();
-  request_.Clear();
+  writes_.clear();
   bytes_ = 0;
 }
 
 Status with_key(const Status& refusal, const std::string& key) {
-  const auto says = [text = refusal.text()](std::string_view words) { return text.find(words) != text.npos; };
-  const bool about_key = says("request is too large") || says("message larger than max") || says("permission denied");
-  if (key.empty() || !about_key) return refusal;
+  if (key.empty() || !(is_too_large(refusal) || mentions(refusal, "permission denied"))) return refusal;
   return Status(refusal.code(), "key " + shown_name(key) + ": " + std::string(refusal.text()));
 }
 
@@ -114,20 +172,27 @@ Mirror::Mirror(asio::io_context& loop, client::Client& source, client::Client& d
       taken_(loop) {}
 
 Status Mirror::run() {
-  Status status = look_at_source();
+  Status status = inspect_source();
   report_later();
-  if (status.ok()) status = look_at_destination();
+  if (status.ok()) status = inspect_destination();
   if (status.ok()) status = read_resume_file();
   if (status.ok() && destination_id_ == cluster_id_) status = refuse_loop();
-  if (status.ok() && copied_revision_ == 0 && options_.revision > 1) copied_revision_ = options_.revision - 1;
+  if (status.ok() && copied_revision_ == 0 && options_.revision > 1) {
+    copied_revision_ = options_.revision - 1;
+    awaits_first_event_ = copied_revision_ > source_revision_;
+    if (awaits_first_event_) {
+      terminal_.err << "the source is at revision " << source_revision_ << "; nothing is copied until it reaches --rev\n"
+                    << std::flush;
+    }
+  }
   while (status.ok() && !interrupts_.came()) {
     if (copied_revision_ == 0 || compacted_) status = copy_all();
     if (status.ok()) status = follow();
   }
   write_resume_file();
-  if (copied_revision_ > 0) {
+  if (copied_revision_ > 0 && !history_changed_) {
     terminal_.err << "mirrored up to revision " << copied_revision_ << "; --rev=" << copied_revision_ + 1
-                  << " goes on from there\n"
+                  << " resumes from there\n"
                   << std::flush;
   }
   return interrupts_.came() ? Status() : status;
@@ -140,12 +205,12 @@ void Mirror::pause() {
   run_loop(loop_, [&] { return over; });
 }
 
-// Again and again while the cluster is away.
-Status Mirror::ask_either(client::Client& cluster, std::string_view method, const google::protobuf::MessageLite& request,
-                          google::protobuf::MessageLite& response) {
+// Retries for as long as the cluster is unavailable.
+Status Mirror::call(client::Client& cluster, std::string_view method, const google::protobuf::MessageLite& request,
+                    google::protobuf::MessageLite& response) {
   for (;;) {
     Status status = ask(loop_, cluster, interrupts_, method, request, Retry::kRead, response);
-    if (status.ok() || !is_absent(status) || interrupts_.came()) return status;
+    if (status.ok() || !is_retryable(status) || interrupts_.came()) return status;
     pause();
   }
 }
@@ -154,10 +219,10 @@ Status Mirror::ask_revision(etcdserverpb::RangeResponse& response) {
   etcdserverpb::RangeRequest request;
   request.set_key(options_.prefix.empty() ? "foo" : options_.prefix);
   request.set_count_only(true);
-  return ask_either(source_, kRangeMethod, request, response);
+  return call(source_, kRangeMethod, request, response);
 }
 
-Status Mirror::look_at_source() {
+Status Mirror::inspect_source() {
   etcdserverpb::RangeResponse response;
   const Status status = ask_revision(response);
   cluster_id_ = response.header().cluster_id();
@@ -165,37 +230,74 @@ Status Mirror::look_at_source() {
   return status;
 }
 
-Status Mirror::look_at_destination() {
+Status Mirror::inspect_destination() {
   etcdserverpb::RangeRequest request;
-  const std::string prefix = mirrored_key(options_, options_.prefix);
-  request.set_key(prefix.empty() ? "foo" : prefix);
+  set_prefix(mirrored_key(options_, options_.prefix), request);
   request.set_count_only(true);
   etcdserverpb::RangeResponse response;
-  const Status status = ask_either(destination_, kRangeMethod, request, response);
-  destination_id_ = response.header().cluster_id();
-  destination_revision_ = response.header().revision();
-  return status.code() == Code::kPermissionDenied ? Status() : status;
+  Status status = call(destination_, kRangeMethod, request, response);
+  etcdserverpb::ResponseHeader header = response.header();
+  if (status.code() == Code::kPermissionDenied) {  // the user may only write; an empty transaction needs no permission
+    destination_readable_ = false;
+    etcdserverpb::TxnResponse empty;
+    status = call(destination_, kTxnMethod, etcdserverpb::TxnRequest(), empty);
+    header = empty.header();
+  }
+  destination_id_ = header.cluster_id();
+  destination_revision_ = header.revision();
+  return status;
 }
 
-// Within one cluster each copy would be copied again, for ever. Ids do not tell whether it is one: clusters that were begun
-// with the same flags share theirs. A lease does.
+// Within one cluster, each copy would be copied again without end. Clusters that were started with the same flags share their
+// ID, so a lease is used to tell whether source and destination are the same.
 Status Mirror::refuse_loop() {
   if (!mirrored_key(options_, options_.prefix).starts_with(options_.prefix)) return Status();
   etcdserverpb::LeaseGrantRequest grant;
   grant.set_ttl(kProbeSeconds);
   etcdserverpb::LeaseGrantResponse granted;
-  Status status = ask_either(destination_, "/etcdserverpb.Lease/LeaseGrant", grant, granted);
+  Status status = call(destination_, "/etcdserverpb.Lease/LeaseGrant", grant, granted);
   etcdserverpb::LeaseTimeToLiveRequest look;
   look.set_id(granted.id());
   etcdserverpb::LeaseTimeToLiveResponse found;
-  if (status.ok()) status = ask_either(source_, "/etcdserverpb.Lease/LeaseTimeToLive", look, found);
+  if (status.ok()) status = call(source_, "/etcdserverpb.Lease/LeaseTimeToLive", look, found);
   if (!status.ok() || found.ttl() <= 0) return Status();
-  return Status(Code::kInvalidArgument, "the destination is the source itself, and what is copied would be copied again");
+  return Status(Code::kInvalidArgument, "the destination is the source itself, so the copies would be copied again");
 }
 
-// --- where it stopped -------------------------------------------------------------------------------------------------------
+void Mirror::Witness::observe(const mvccpb::KeyValue& pair, bool is_delete) {
+  if (is_delete) {
+    if (pair.key() == key) *this = {key, 0, 0};
+  } else if (pair.mod_revision() >= mod_revision && pair.key().size() <= kWitnessKeyBytesMax) {
+    *this = {pair.key(), pair.mod_revision(), base::crc32c(pair.value())};
+  }
+}
 
-// A revision of another source says nothing about this one. A destination that is not what it was begins anew.
+// The read is linearizable, so a member that lags is not mistaken for a restored cluster.
+Status Mirror::check_source_history() {
+  if (awaits_first_event_) return Status();
+  etcdserverpb::RangeRequest request;
+  request.set_key(!witness_.key.empty() ? witness_.key : options_.prefix.empty() ? "foo" : options_.prefix);
+  request.set_revision(copied_revision_);
+  etcdserverpb::RangeResponse response;
+  const Status status = call(source_, kRangeMethod, request, response);
+  if (status.text() == kCompacted) return Status();  // the watch reports this, and all keys are compared
+  if (!status.ok() && status.text() != kFutureRevision) return status;
+  Witness found;
+  if (!response.kvs().empty()) found.observe(response.kvs(0), false);
+  const bool same = found.mod_revision == witness_.mod_revision && found.value_crc == witness_.value_crc;
+  if (status.ok() && (same || witness_.key.empty())) return Status();
+  history_changed_ = true;
+  return Status(Code::kFailedPrecondition,
+                "the source no longer has the history that was mirrored up to revision " + std::to_string(copied_revision_) +
+                    "; it was probably restored from an older snapshot. The destination is unchanged and may hold newer data. "
+                    "To overwrite it, " +
+                    (options_.resume_file.empty() ? "" : "remove " + options_.resume_file + " and ") +
+                    "run make-mirror again without --rev");
+}
+
+// --- the resume file ---
+
+// A revision of another source is meaningless here. A destination that has lost what we wrote gets all keys again.
 Status Mirror::read_resume_file() {
   if (options_.resume_file.empty()) return Status();
   io::RealDisk disk;
@@ -203,61 +305,73 @@ Status Mirror::read_resume_file() {
   if (text.status().code() == Code::kNotFound) return Status();
   if (!text.ok()) return text.status();
   const std::vector<std::string> lines = base::split(*text, '\n');
-  const std::optional<Place> source = parse_place(lines[0]);
+  const std::optional<Position> source = parse_position(lines[0]);
   if (!source) {
-    return Status(Code::kInvalidArgument, options_.resume_file + " is no file of make-mirror: remove it to begin anew");
+    return Status(Code::kInvalidArgument, options_.resume_file + " is not a make-mirror resume file; remove it to start over");
   }
   if (source->cluster != cluster_id_) {
-    return Status(Code::kInvalidArgument, options_.resume_file + " is of another source cluster: remove it to begin anew");
+    return Status(Code::kInvalidArgument, options_.resume_file + " belongs to another source cluster; remove it to start over");
   }
-  const std::optional<Place> then = lines.size() > 1 ? parse_place(lines[1]) : std::nullopt;
-  if (then && destination_id_ != 0 && (then->cluster != destination_id_ || then->revision > destination_revision_)) {
-    terminal_.err << "the destination is another one than " << options_.resume_file
-                  << " tells of, or was made anew or restored: the mirror begins anew\n"
+  const std::optional<Position> then = lines.size() > 1 ? parse_position(lines[1]) : std::nullopt;
+  if (then && (then->cluster != destination_id_ || then->revision > destination_revision_)) {
+    terminal_.err << "the destination was replaced or restored since " << options_.resume_file
+                  << " was written; copying all keys again\n"
                   << std::flush;
     return Status();
   }
   copied_revision_ = saved_revision_ = source->revision;
+  if (const std::vector<std::string> words = base::split(lines.size() > 2 ? lines[2] : "", ' '); words.size() == 3) {
+    const std::optional<uint64_t> revision = base::parse_hex(words[0]), crc = base::parse_hex(words[1]);
+    const std::optional<std::string> key = base::base64_decode(words[2]);
+    if (revision && crc && key) witness_ = {*key, static_cast<int64_t>(*revision), static_cast<uint32_t>(*crc)};
+  }
   return Status();
 }
 
+// Three lines: the Position of the source, that of the destination, and the witness. Older files lack the last one or two.
 void Mirror::write_resume_file() {
-  if (options_.resume_file.empty() || saved_revision_ == copied_revision_) return;
+  if (options_.resume_file.empty() || saved_revision_ == copied_revision_ || awaits_first_event_) return;
   io::RealDisk disk;
-  std::string text = place_text({cluster_id_, copied_revision_});
-  if (destination_id_ != 0) text += place_text({destination_id_, destination_revision_});
+  std::string text = position_text({cluster_id_, copied_revision_}) + position_text({destination_id_, destination_revision_});
+  if (!witness_.key.empty()) {
+    text += base::hex(static_cast<uint64_t>(witness_.mod_revision)) + " " + base::hex(witness_.value_crc) + " " +
+            base::base64_encode(witness_.key) + "\n";
+  }
   const Status written = io::write_file_durably(disk, options_.resume_file, text);
   if (written.ok()) saved_revision_ = copied_revision_;
-  if (!written.ok()) terminal_.err << "cannot note where to go on: " << written.text() << "\n" << std::flush;
+  if (!written.ok()) terminal_.err << "cannot write the resume file: " << written.text() << "\n" << std::flush;
 }
 
 // --- all keys ---------------------------------------------------------------------------------------------------------------
 
-// As of one revision, from which the changes are followed then. It may be compacted meanwhile: then of a later one.
+// Copies the keys as of one revision, from which follow() continues. Starts over if that revision is compacted meanwhile.
 Status Mirror::copy_all() {
   for (;;) {
     etcdserverpb::RangeResponse response;
     if (Status status = ask_revision(response); !status.ok()) return status;
     const int64_t at = response.header().revision();
     absl::flat_hash_set<uint64_t> seen;
-    Status status = copy_pages(at, seen);
+    Witness newest;
+    Status status = copy_pages(at, seen, newest);
     if (status.text() == kCompacted) continue;
     if (status.ok() && !copied_.empty()) status = delete_gone(seen);
     if (!status.ok()) return status;
     if (compacted_ && !knows_copies_) {
-      terminal_.err << "keys that the source deleted behind revision " << copied_revision_
-                    << " are still at the destination if an earlier run has put them: which they are, nobody knows any more\n"
+      terminal_.err << "keys that an earlier run copied and the source deleted after revision " << copied_revision_
+                    << " remain at the destination, because the deletions were compacted\n"
                     << std::flush;
     }
     knows_copies_ = true;
     copied_ = std::move(seen);
     copied_revision_ = at;
+    witness_ = std::move(newest);
+    awaits_first_event_ = false;
     compacted_ = false;
     return Status();
   }
 }
 
-Status Mirror::copy_pages(int64_t at, absl::flat_hash_set<uint64_t>& seen) {
+Status Mirror::copy_pages(int64_t at, absl::flat_hash_set<uint64_t>& seen, Witness& newest) {
   etcdserverpb::RangeRequest request;
   set_prefix(options_.prefix, request);
   request.set_revision(at);
@@ -266,12 +380,13 @@ Status Mirror::copy_pages(int64_t at, absl::flat_hash_set<uint64_t>& seen) {
   for (;;) {
     line.count(seen.size(), "keys");
     etcdserverpb::RangeResponse page;
-    if (Status status = ask_either(source_, kRangeMethod, request, page); !status.ok()) return status;
+    if (Status status = call(source_, kRangeMethod, request, page); !status.ok()) return status;
     if (page.kvs().empty()) return send();
     absl::flat_hash_map<std::string, std::string> there;
     if (Status status = read_destination(page, there); !status.ok()) return status;
     for (const mvccpb::KeyValue& pair : page.kvs()) {
       seen.insert(hash(pair.key()));
+      newest.observe(pair, false);
       const auto same = there.find(mirrored_key(options_, pair.key()));
       if (same != there.end() && same->second == pair.value()) {
         copied_.insert(hash(pair.key()));
@@ -286,22 +401,33 @@ Status Mirror::copy_pages(int64_t at, absl::flat_hash_set<uint64_t>& seen) {
   }
 }
 
-// What the destination has between the first and the last key of a page: what is there already need not be written. Keys that
-// are not ours may crowd that range; then some of ours are written without need.
+// Reads the destination's keys in the range of `page`, so that equal ones are not written again. If other keys fill the limit,
+// some writes are merely redundant.
 Status Mirror::read_destination(const etcdserverpb::RangeResponse& page, absl::flat_hash_map<std::string, std::string>& there) {
+  if (!destination_readable_) return Status();
   etcdserverpb::RangeRequest request;
   request.set_key(mirrored_key(options_, page.kvs(0).key()));
   if (request.key().empty()) request.set_key(std::string(1, '\0'));
   request.set_range_end(mirrored_key(options_, page.kvs().rbegin()->key()) + '\0');
   request.set_limit(page.kvs_size());
   etcdserverpb::RangeResponse response;
-  if (Status status = ask_either(destination_, kRangeMethod, request, response); !status.ok()) return status;
+  if (Status status = call(destination_, kRangeMethod, request, response); !status.ok()) return status;
   for (mvccpb::KeyValue& pair : *response.mutable_kvs()) there.emplace(pair.key(), std::move(*pair.mutable_value()));
   return Status();
 }
 
-// Of what this mirror has put before, the keys that the source no longer has.
+// Deletes the keys that this run has copied and the source no longer has.
 Status Mirror::delete_gone(const absl::flat_hash_set<uint64_t>& seen) {
+  if (!destination_readable_) {
+    std::vector<mvccpb::KeyValue> gone;  // add() changes copied_keys_
+    for (const std::string& key : copied_keys_) {
+      if (!seen.contains(hash(key))) gone.emplace_back().set_key(key);
+    }
+    for (const mvccpb::KeyValue& pair : gone) {
+      if (Status status = add(pair, true); !status.ok()) return status;
+    }
+    return send();
+  }
   const std::string prefix = mirrored_key(options_, options_.prefix);
   etcdserverpb::RangeRequest request;
   set_prefix(prefix, request);
@@ -309,7 +435,7 @@ Status Mirror::delete_gone(const absl::flat_hash_set<uint64_t>& seen) {
   request.set_limit(kPageKeysMax);
   for (;;) {
     etcdserverpb::RangeResponse page;
-    if (Status status = ask_either(destination_, kRangeMethod, request, page); !status.ok()) return status;
+    if (Status status = call(destination_, kRangeMethod, request, page); !status.ok()) return status;
     for (const mvccpb::KeyValue& pair : page.kvs()) {
       mvccpb::KeyValue source;
       source.set_key(options_.prefix + pair.key().substr(prefix.size()));
@@ -328,24 +454,29 @@ void Mirror::watch() {
   set_prefix(options_.prefix, request);
   request.set_start_revision(copied_revision_ + 1);
   request.set_progress_notify(true);
-  watcher_.watch(request, [this, number = ++watch_number_](std::optional<WatchUpdate> update) {
+  auto handler = [this, number = ++watch_number_](std::optional<WatchUpdate> update) {
     return offer(std::move(update), number);
-  });
+  };
+  watcher_.watch(request, std::move(handler), client::WatchClient::OnCreate::kNotify);
 }
 
-// The next is read when this one has been taken: the source waits, not our memory.
+// Backpressure: the next update is not read until follow() has taken this one.
 asio::awaitable<void> Mirror::offer(std::optional<WatchUpdate> update, uint64_t number) {
   if (number != watch_number_) co_return;
   update_ = std::move(update);
   while (update_ && number == watch_number_) co_await taken_.wait();
 }
 
-// Until the watch ends.
+// Copies changes until the watch ends.
 Status Mirror::follow() {
   watch();
   for (;;) {
-    run_loop(loop_, [this] { return update_.has_value() || interrupts_.came(); });
+    run_loop(loop_, [this] { return update_.has_value() || history_check_due_ || interrupts_.came(); });
     if (interrupts_.came()) return Status();
+    if (std::exchange(history_check_due_, false)) {
+      if (Status status = check_source_history(); !status.ok()) return status;
+      continue;
+    }
     const std::optional<WatchUpdate> update = std::move(*update_);
     Status status = update ? take(*update) : Status();
     update_.reset();
@@ -359,20 +490,22 @@ Status Mirror::follow() {
 
 Status Mirror::take(const WatchUpdate& update) {
   const auto& events = update.response.events();
+  // After every reconnect, before any event of the new stream is copied.
+  if (update.response.created()) return check_source_history();
   if (update.response.compact_revision() != 0) {
     compacted_ = true;
-    terminal_.err << "the source has compacted changes behind revision " << copied_revision_
-                  << " that were not copied yet: all keys are compared\n"
+    terminal_.err << "the source has compacted changes after revision " << copied_revision_
+                  << " that were not copied yet; comparing all keys\n"
                   << std::flush;
     return Status();
   }
-  if (update.error == kNoLeader) return Status();  // the watch ends, and is begun again
+  if (update.error == kNoLeader) return Status();  // the watch ends, and run() starts another
   if (!update.error.empty()) return Status(Code::kUnknown, update.error);
-  if (events.empty()) {  // how far the watch is
+  if (events.empty()) {  // a progress notification
     copied_revision_ = std::max(copied_revision_, update.response.header().revision());
     return Status();
   }
-  // Whole revisions at a time; one that is larger than a transaction is cut.
+  // Add whole revisions. Only one that exceeds a transaction by itself is split.
   for (int begin = 0, end = 0; begin < events.size(); begin = end) {
     bool fits = true;
     size_t bytes = 0, count = batch_.size();
@@ -385,20 +518,24 @@ Status Mirror::take(const WatchUpdate& update) {
       if (Status status = send(); !status.ok()) return status;
     }
     for (int i = begin; i < end; ++i) {
-      if (Status status = add(events[i].kv(), events[i].type() == mvccpb::Event::DELETE); !status.ok()) return status;
+      const mvccpb::KeyValue& pair = events[i].kv();
+      if (Status status = add(pair, events[i].type() == mvccpb::Event::DELETE, pair.mod_revision()); !status.ok())
+        return status;
     }
   }
   if (Status status = send(); !status.ok()) return status;
+  for (const mvccpb::Event& event : events) witness_.observe(event.kv(), event.type() == mvccpb::Event::DELETE);
   copied_revision_ = events.rbegin()->kv().mod_revision();
+  awaits_first_event_ = false;
   return Status();
 }
 
 // --- writes -----------------------------------------------------------------------------------------------------------------
 
-Status Mirror::add(const mvccpb::KeyValue& pair, bool is_delete) {
+Status Mirror::add(const mvccpb::KeyValue& pair, bool is_delete, int64_t revision) {
   std::string key = mirrored_key(options_, pair.key());
   if (key.empty()) {
-    terminal_.err << "a key that is the prefix itself has no name at the destination and is left out\n" << std::flush;
+    terminal_.err << "skipping the key that equals the prefix: its name at the destination would be empty\n" << std::flush;
     return Status();
   }
   if (!batch_.takes(key, pair.value().size())) {
@@ -406,22 +543,33 @@ Status Mirror::add(const mvccpb::KeyValue& pair, bool is_delete) {
   }
   if (is_delete) {
     copied_.erase(hash(pair.key()));
-    batch_.erase(std::move(key));
+    copied_keys_.erase(pair.key());
+    batch_.erase(std::move(key), revision);
   } else {
     copied_.insert(hash(pair.key()));
-    batch_.put(std::move(key), pair.value());
+    if (!destination_readable_) copied_keys_.insert(pair.key());
+    batch_.put(std::move(key), pair.value(), revision);
   }
   return Status();
 }
 
 Status Mirror::send() {
-  if (batch_.empty()) return Status();
-  etcdserverpb::TxnResponse response;
-  Status status = ask_either(destination_, "/etcdserverpb.KV/Txn", batch_.request(), response);
-  if (!status.ok()) return with_key(status, batch_.only_key());
-  destination_revision_ = response.header().revision();
-  total_ += batch_.size();
-  batch_.clear();
+  while (!batch_.empty()) {
+    etcdserverpb::TxnResponse response;
+    const Status status = call(destination_, kTxnMethod, batch_.request(), response);
+    const bool too_many = mentions(status, "too many operations");
+    if ((too_many || is_too_large(status)) && batch_.shrink(too_many)) continue;
+    if (!status.ok()) return with_key(status, batch_.only_key());
+    if (response.header().revision() < destination_revision_) {
+      // The resume file keeps the higher revision, so the next run sees the same and copies all keys.
+      history_changed_ = true;
+      return Status(Code::kFailedPrecondition,
+                    "the destination's revision has gone backwards; it was probably restored or replaced. To copy all keys "
+                    "again, run make-mirror again without --rev");
+    }
+    destination_revision_ = response.header().revision();
+    total_ += batch_.pop();
+  }
   return Status();
 }
 
@@ -434,9 +582,9 @@ void Mirror::report_later() {
   });
 }
 
-// Standard output gets the number that etcdctl prints. How far the destination is behind: what the source had a moment ago and
-// the destination has not now.
+// Standard output gets the count that etcdctl prints. The lag compares the source a moment ago with the destination now.
 asio::awaitable<void> Mirror::report() {
+  history_check_due_ = true;  // a proxy in front of the source hides reconnects
   etcdserverpb::RangeRequest request;
   request.set_key(options_.prefix.empty() ? "foo" : options_.prefix);
   request.set_count_only(true);

@@ -1,11 +1,13 @@
-// Copies the keys below a prefix of one cluster to another, and then every change of them. Source of behaviour: etcdctl
+// Copies the keys under a prefix from one cluster to another, and then every change to them. Source of behaviour: etcdctl
 // make-mirror, etcd client/v3/mirror.
 //
 // Invariants
-// - All writes of one revision go in one transaction, as long as that holds them; revisions keep their order.
-// - A write that may or may not have arrived is sent again: it says what the key is, so nothing is lost or doubled.
-// - When the source has compacted away what was not copied yet, all is compared anew, and those keys are deleted that this
-//   run has put and the source no longer has. Other keys of the destination are left alone.
+// - The writes of one revision share a transaction if the destination accepts one that large. Revisions keep their order.
+// - A write with an unknown outcome is sent again. That is safe because each write sets the key's final state.
+// - If the source has compacted changes that were not copied, all keys are compared, and keys that this run has copied and the
+//   source no longer has are deleted. Other keys at the destination are left alone.
+// - If the source's history no longer contains what was copied, the mirror stops. Copying again would overwrite the
+//   destination with older data, and it may be the only copy of the newer data.
 #pragma once
 
 #include <absl/container/flat_hash_map.h>
@@ -16,6 +18,7 @@
 #include <set>
 #include <string>
 #include <string_view>
+#include <vector>
 
 #include "client/watch_client.h"
 #include "ctl/interrupts.h"
@@ -27,65 +30,94 @@ struct MirrorOptions {
   bool no_dest_prefix = false;
   int64_t revision = 0;
   uint64_t txn_ops_max = 128;
-  std::string resume_file;  // empty: nothing is kept
+  std::string resume_file;  // empty: progress is not saved
 };
 
-// What `key` is called at the destination.
+// The name of `key` at the destination.
 std::string mirrored_key(const MirrorOptions& options, std::string_view key);
 
-// Writes for the destination, gathered into a transaction.
+// Writes for the destination. They are sent as one transaction, or in parts once the destination has refused one as too large.
 class MirrorBatch {
  public:
   static constexpr size_t kBytesMax = 1 << 20;
 
   explicit MirrorBatch(size_t ops_max) : ops_max_(ops_max) {}
-  // Whether the write fits: there is room, and the key is not in it yet, which no transaction may have twice.
+  // Whether there is room for the write and the key is not in the batch yet; a transaction may write a key only once.
   bool takes(std::string_view key, size_t value_bytes) const;
-  void put(std::string key, std::string value);
-  void erase(std::string key);
-  bool empty() const { return keys_.empty(); }
-  size_t size() const { return keys_.size(); }
-  const etcdserverpb::TxnRequest& request() const { return request_; }
-  // The key of the only write, for errors: what is too large for a cluster stands alone. Empty if there are several.
-  std::string only_key() const { return keys_.size() == 1 ? *keys_.begin() : std::string(); }
+  // Consecutive writes with the same non-zero `revision` should stay in one transaction.
+  void put(std::string key, std::string value, int64_t revision = 0);
+  void erase(std::string key, int64_t revision = 0);
+  bool empty() const { return writes_.empty(); }
+  size_t size() const { return writes_.size(); }
+
+  // The next transaction. REQUIRES: not empty(); the same for the three below.
+  etcdserverpb::TxnRequest request() const;
+  // The key of request() if that is a single write, else empty.
+  std::string only_key() const { return next_count() == 1 ? writes_.front().key : std::string(); }
+  // Removes the writes of request() and returns their number.
+  size_t pop();
+  // The destination has refused request() for its size in bytes, or for its number of operations: halves that limit for the
+  // rest of the run. False if the request is a single write.
+  bool shrink(bool too_many_operations);
   void clear();
 
  private:
+  struct Write {
+    std::string key;
+    std::optional<std::string> value;  // nullopt: a deletion
+    int64_t revision;
+    size_t bytes() const { return key.size() + (value ? value->size() : 0); }
+  };
+  void push(Write write);
+  size_t next_count() const;
+
   const size_t ops_max_;
+  size_t part_ops_max_ = SIZE_MAX, part_bytes_max_ = SIZE_MAX;  // learned from refusals
+  int64_t split_revision_ = 0;                                  // too large for one transaction
   size_t bytes_ = 0;
-  etcdserverpb::TxnRequest request_;
+  std::vector<Write> writes_;
   std::set<std::string, std::less<>> keys_;
 };
 
-// `refusal` with the key in front, if there is one and the write was too large or not allowed.
+// `refusal` with the key in front, if there is one and the write was too large or not permitted.
 base::Status with_key(const base::Status& refusal, const std::string& key);
 
 class Mirror {
  public:
-  // `loop` runs both clients. All outlive this, and this the loop's work.
+  // `loop` runs both clients. The arguments outlive the mirror, and the mirror outlives the loop's work.
   Mirror(asio::io_context& loop, client::Client& source, client::Client& destination, MirrorOptions options,
          Terminal& terminal);
 
-  // Until an interrupt (ok) or an error that waiting does not help.
+  // Runs until an interrupt (ok) or a permanent error.
   base::Status run();
 
  private:
+  // The newest put that was copied. A source that was restored, and has since passed copied_revision_ again, lacks it.
+  struct Witness {
+    std::string key;           // empty: there is none
+    int64_t mod_revision = 0;  // 0: the key was deleted later
+    uint32_t value_crc = 0;
+
+    void observe(const mvccpb::KeyValue& pair, bool is_delete);
+  };
+
   void pause();
-  base::Status ask_either(client::Client& cluster, std::string_view method, const google::protobuf::MessageLite& request,
-                          google::protobuf::MessageLite& response);
+  base::Status call(client::Client& cluster, std::string_view method, const google::protobuf::MessageLite& request,
+                    google::protobuf::MessageLite& response);
   base::Status ask_revision(etcdserverpb::RangeResponse& response);
-  base::Status look_at_source();
-  base::Status look_at_destination();
+  base::Status inspect_source();
+  base::Status inspect_destination();
   base::Status refuse_loop();
+  base::Status check_source_history();
   base::Status read_resume_file();
   void write_resume_file();
   base::Status copy_all();
-  base::Status copy_pages(int64_t at, absl::flat_hash_set<uint64_t>& seen);
+  base::Status copy_pages(int64_t at, absl::flat_hash_set<uint64_t>& seen, Witness& newest);
   base::Status read_destination(const etcdserverpb::RangeResponse& page, absl::flat_hash_map<std::string, std::string>& there);
   base::Status delete_gone(const absl::flat_hash_set<uint64_t>& seen);
   base::Status follow();
   base::Status take(const client::WatchUpdate& update);
-  base::Status add(const mvccpb::KeyValue& pair, bool is_delete);
+  base::Status add(const mvccpb::KeyValue& pair, bool is_delete, int64_t revision = 0);
   base::Status send();
   void watch();
   asio::awaitable<void> offer(std::optional<client::WatchUpdate> update, uint64_t number);
@@ -103,17 +135,23 @@ class Mirror {
   asio::steady_timer report_timer_;
   net::Wake taken_;
 
-  absl::flat_hash_set<uint64_t> copied_;                      // hashes of the source's keys that the destination has from us
-  uint64_t cluster_id_ = 0, destination_id_ = 0;              // destination: 0 if we may not read there
+  absl::flat_hash_set<uint64_t> copied_;          // hashes of the source keys that we have copied
+  absl::flat_hash_set<std::string> copied_keys_;  // the keys themselves, only if the destination cannot be listed
+  Witness witness_;                               // as of copied_revision_
+  uint64_t cluster_id_ = 0, destination_id_ = 0;
   int64_t destination_revision_ = 0;                          // after the last write
   int64_t copied_revision_ = 0;                               // the destination has all changes up to here
-  int64_t source_revision_ = 0;                               // when it was last asked
+  int64_t source_revision_ = 0;                               // the highest that the source has reported
   int64_t saved_revision_ = 0;                                // in the resume file
-  uint64_t total_ = 0;                                        // changes copied, and keys that were there already
-  std::optional<std::optional<client::WatchUpdate>> update_;  // that waits to be taken; nullopt inside: the watch has ended
-  uint64_t watch_number_ = 0;                                 // updates of watches before it are nobody's
+  uint64_t total_ = 0;                                        // changes copied, and keys that were already there
+  std::optional<std::optional<client::WatchUpdate>> update_;  // waits for follow(); nullopt inside: the watch has ended
+  uint64_t watch_number_ = 0;                                 // updates of earlier watches are dropped
+  bool destination_readable_ = true;
   bool compacted_ = false;
-  bool knows_copies_ = false;  // copied_ has all of them, also those of earlier runs
+  bool knows_copies_ = false;        // copied_ also covers earlier runs
+  bool awaits_first_event_ = false;  // --rev lies in the source's future
+  bool history_check_due_ = false;
+  bool history_changed_ = false;  // of either cluster; resuming with --rev would be wrong
 };
 
 }  // namespace ctl

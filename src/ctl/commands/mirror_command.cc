@@ -58,6 +58,7 @@ Exit run_mirror(const Invocation& invocation, const MirrorCommandOptions& option
     config.endpoints.emplace_back(base::trimmed(endpoint));
   config.tls = options.tls;
   config.token.clear();
+  config.quiet = true;  // the mirror expects some refusals, and reports the others itself
   config.on_dialed = tell_outages("destination", invocation.terminal.err, setup.config.on_dialed);
   setup.config.on_dialed = tell_outages("source", invocation.terminal.err, setup.config.on_dialed);
   set_user(options.user, options.password, "Destination ", invocation.terminal, config);
