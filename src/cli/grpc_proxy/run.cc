@@ -158,7 +158,8 @@ asio::awaitable<Result<std::string>> Process::member_metrics() {
 
 rpc::ServerOptions Process::server_options() const {
   rpc::ServerOptions out;
-  out.message_bytes_max = kRequestBytesMax;
+  // A client may send whatever the proxy may pass on to a member.
+  out.message_bytes_max = std::max(kRequestBytesMax, static_cast<size_t>(std::max<int64_t>(0, options_.send_bytes_max)));
   out.concurrent_streams_max = static_cast<uint32_t>(std::min<uint64_t>(options_.concurrent_streams_max, 0xffffffff));
   out.keepalive_min_time = options_.keepalive_min_time;
   if (options_.keepalive_interval.count() > 0) out.keepalive_interval = options_.keepalive_interval;

@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "base/log.h"
+#include "net/spawn.h"
 #include "net/sys.h"
 #include "rpc.pb.h"
 
@@ -14,15 +15,19 @@ using base::Status;
 
 namespace {
 constexpr base::Duration kMemberListTimeout = std::chrono::seconds(5);
-}
+constexpr base::Duration kRoleProbeInterval = std::chrono::seconds(1), kRoleProbeTimeout = std::chrono::seconds(1);
+constexpr std::string_view kMemberListMethod = "/etcdserverpb.Cluster/MemberList";
+constexpr std::string_view kLearnerRefusal = "etcdserver: rpc not supported for learner";
+}  // namespace
 
 bool is_final(const Status& status) {
   if (status.text() == "etcdserver: no leader") return true;
+  if (status.text() == kLearnerRefusal) return false;
   return !status.ok() && status.code() != Code::kUnavailable && status.code() != Code::kInternal;
 }
 
 Members::Members(asio::io_context& loop, const base::Clock& clock, const Config& config)
-    : loop_(loop), clock_(clock), config_(config), channel_(loop, clock, config.members) {}
+    : loop_(loop), clock_(clock), config_(config), channel_(loop, clock, config.members), in_use_(config.members.endpoints) {}
 
 rpc::CallOptions Members::options_for(const rpc::CallContext& client) {
   rpc::CallOptions options;
@@ -75,12 +80,58 @@ asio::awaitable<Result<int64_t>> Members::renew(int64_t lease, rpc::CallOptions 
   co_return renewed.ttl();
 }
 
+void Members::avoid_learners() {
+  const size_t count = config_.members.endpoints.size();
+  if (count < 2) return;
+  roles_.assign(count, Role::kUnknown);
+  for (size_t i = 0; i < count; ++i) net::spawn(loop_.get_executor(), "role probe", probe_role(i));
+  const base::Instant deadline = clock_.now() + kRoleProbeTimeout;
+  while (std::ranges::count(roles_, Role::kVoter) == 0 && clock_.now() < deadline) loop_.run_one_until(deadline);
+}
+
+// A learner refuses MemberList before it checks the caller's login, so any other answer comes from a voter. An endpoint that is
+// unreachable may come back as a learner; one that is merely slow keeps its role.
+asio::awaitable<void> Members::probe_role(size_t index) {
+  rpc::ChannelOptions alone = config_.members;
+  alone.endpoints.assign(1, config_.members.endpoints[index]);
+  rpc::Channel channel(loop_, clock_, std::move(alone));
+  for (bool running = true; running && !roles_.empty();) {
+    rpc::CallOptions options;
+    options.deadline = clock_.now() + kRoleProbeTimeout;
+    const Result<std::string> answer = co_await channel.unary(kMemberListMethod, std::string(), std::move(options));
+    if (roles_.empty()) break;
+    if (answer.status().text() == kLearnerRefusal) {
+      roles_[index] = Role::kLearner;
+    } else if (answer.status().code() == Code::kUnavailable) {
+      roles_[index] = Role::kUnknown;
+    } else if (answer.status().code() != Code::kDeadlineExceeded) {
+      roles_[index] = Role::kVoter;
+    }
+    use_voters();
+    running = co_await pause(kRoleProbeInterval);
+  }
+}
+
+// The known voters; without any, the endpoints of unknown role; as a last resort the learners, which serve serializable reads.
+void Members::use_voters() {
+  std::vector<std::string> best;
+  for (const Role role : {Role::kVoter, Role::kUnknown, Role::kLearner}) {
+    for (size_t i = 0; i < roles_.size(); ++i) {
+      if (roles_[i] == role) best.push_back(config_.members.endpoints[i]);
+    }
+    if (!best.empty()) break;
+  }
+  if (best == in_use_) return;
+  in_use_ = best;
+  channel_.set_endpoints(std::move(best));
+}
+
 asio::awaitable<void> Members::follow_addresses() {
   std::vector<std::string> known;
   while (co_await pause(config_.sync_interval)) {
     const etcdserverpb::MemberListRequest request;
     etcdserverpb::MemberListResponse members;
-    const Status asked = co_await ask("/etcdserverpb.Cluster/MemberList", request, members, kMemberListTimeout);
+    const Status asked = co_await ask(std::string(kMemberListMethod), request, members, kMemberListTimeout);
     if (!asked.ok()) {
       base::log::warn("failed to ask for the members' addresses", {{"error", asked}});
       continue;
@@ -94,6 +145,7 @@ asio::awaitable<void> Members::follow_addresses() {
     if (endpoints.empty() || endpoints == known) continue;
     base::log::info("the members' addresses changed", {{"endpoints", endpoints}});
     known = endpoints;
+    roles_.clear();
     channel_.set_endpoints(std::move(endpoints));
   }
 }

@@ -30,17 +30,26 @@ class Members {
   asio::awaitable<base::Result<int64_t>> renew(int64_t lease, rpc::CallOptions options);
   // Asks the members for their addresses at an interval, and uses those from then on. Ends with stop().
   asio::awaitable<void> follow_addresses();
+  // Keeps calls away from learners, which refuse nearly all of them, by probing each endpoint until stop(). Runs the loop until
+  // the first result, for at most a second. REQUIRES: the loop is not running.
+  void avoid_learners();
   void stop();
   bool stopped() const { return stopped_; }
   // False when stop() came first.
   asio::awaitable<bool> pause(base::Duration time);
 
  private:
+  enum class Role { kUnknown, kVoter, kLearner };
+  asio::awaitable<void> probe_role(size_t index);
+  void use_voters();
+
   asio::io_context& loop_;
   const base::Clock& clock_;
   const Config& config_;
   rpc::Channel channel_;
   std::vector<asio::steady_timer*> pauses_;
+  std::vector<Role> roles_;          // of the configured endpoints; empty once the member list has replaced them
+  std::vector<std::string> in_use_;  // the channel's endpoints
   bool stopped_ = false;
 };
 

@@ -62,6 +62,7 @@ Proxy::Proxy(asio::io_context& loop, const base::Clock& clock, Config config)
 }
 
 void Proxy::add_services(rpc::Server& server) {
+  members_.avoid_learners();
   const auto forward = [this](std::shared_ptr<rpc::ServerStream> client) { return forwarder_.stream(std::move(client)); };
   for (const google::protobuf::FileDescriptor* file :
        {pb::RangeRequest::descriptor()->file(), v3lockpb::LockRequest::descriptor()->file(),

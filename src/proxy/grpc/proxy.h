@@ -21,7 +21,8 @@ class Proxy {
   // `loop` and `clock` outlive it, and it the server and the loop's run.
   Proxy(asio::io_context& loop, const base::Clock& clock, Config config);
 
-  // All that members serve. REQUIRES: before the server listens.
+  // Registers every service that a member has, after finding out which endpoints can serve them (Members::avoid_learners).
+  // REQUIRES: the server does not listen yet.
   void add_services(rpc::Server& server);
   // /health /proxy/health /metrics /proxy/metrics. False: the path is none of these.
   bool serve_page(std::shared_ptr<rpc::HttpCall> call);

@@ -20,6 +20,7 @@ namespace {
 
 constexpr base::Duration kAskTimeout = std::chrono::seconds(5);
 constexpr base::Duration kRetryPause = std::chrono::seconds(1);
+constexpr base::Duration kRefreshTimeout = std::chrono::seconds(1);
 constexpr int64_t kProxiesMax = 1000;  // told to clients
 
 std::string host_name() {
@@ -94,31 +95,41 @@ asio::awaitable<Status> Registration::keep_alive(int64_t lease) {
     options.wait_for_ready = true;
     const Result<int64_t> ttl = co_await members_.renew(lease, std::move(options));
     if (!ttl.ok()) co_return ttl.status();
-    if (*ttl <= 0) co_return Status(Code::kNotFound, "the lease is over");
+    if (*ttl <= 0) co_return Status(Code::kNotFound, "the lease has expired");
+    rpc::CallOptions anonymous;
+    co_await refresh(std::move(anonymous));
   }
   pb::LeaseRevokeRequest revoke;
   revoke.set_id(lease);
   pb::LeaseRevokeResponse revoked;
-  constexpr base::Duration kLastWords = std::chrono::seconds(1);
-  co_return co_await members_.ask("/etcdserverpb.Lease/LeaseRevoke", revoke, revoked, kLastWords);
+  constexpr base::Duration kRevokeTimeout = std::chrono::seconds(1);
+  co_return co_await members_.ask("/etcdserverpb.Lease/LeaseRevoke", revoke, revoked, kRevokeTimeout);
+}
+
+// A failed read leaves the list as it is. With authentication on, only a client's token can read the registrations.
+asio::awaitable<void> Registration::refresh(rpc::CallOptions options) {
+  pb::RangeRequest range;
+  client::set_prefix(config_.key_prefix + config_.resolver_prefix + "/", range);
+  range.set_limit(kProxiesMax);
+  range.set_serializable(true);
+  std::string bytes = range.SerializeAsString();
+  options.deadline = base::RealClock().now() + kRefreshTimeout;
+  const Result<std::string> answer =
+      co_await members_.channel().unary("/etcdserverpb.KV/Range", std::move(bytes), std::move(options));
+  pb::RangeResponse found;
+  if (!answer.ok() || !found.ParseFromString(*answer)) co_return;
+  known_.Clear();
+  for (const mvccpb::KeyValue& pair : found.kvs()) {
+    if (!read_entry(pair.value(), *known_.add_members())) known_.mutable_members()->RemoveLast();
+  }
 }
 
 asio::awaitable<Status> Registration::list(std::shared_ptr<rpc::ServerStream> client) {
   const Result<std::optional<std::string>> request = co_await client->read();
   if (!request.ok()) co_return request.status();
-  pb::MemberListResponse response;
-  if (!config_.resolver_prefix.empty()) {
-    pb::RangeRequest range;
-    client::set_prefix(config_.key_prefix + config_.resolver_prefix + "/", range);
-    range.set_limit(kProxiesMax);
-    range.set_serializable(true);
-    pb::RangeResponse found;
-    const Status asked = co_await members_.ask("/etcdserverpb.KV/Range", range, found, kAskTimeout);
-    if (!asked.ok()) co_return asked;
-    for (const mvccpb::KeyValue& pair : found.kvs()) {
-      if (!read_entry(pair.value(), *response.add_members())) response.mutable_members()->RemoveLast();
-    }
-  }
+  rpc::CallOptions options = Members::options_for(client->context());
+  if (!config_.resolver_prefix.empty()) co_await refresh(std::move(options));
+  pb::MemberListResponse response = known_;
   if (response.members().empty()) {
     pb::Member& self = *response.add_members();
     self.set_name(host_name());

@@ -6,6 +6,7 @@
 #include <string>
 
 #include "proxy/grpc/members.h"
+#include "rpc.pb.h"
 #include "rpc/server.h"
 
 namespace proxy::grpc {
@@ -22,9 +23,11 @@ class Registration {
  private:
   asio::awaitable<base::Status> register_once(int64_t* lease);
   asio::awaitable<base::Status> keep_alive(int64_t lease);
+  asio::awaitable<void> refresh(rpc::CallOptions options);
 
   Members& members_;
   const Config& config_;
+  etcdserverpb::MemberListResponse known_;  // the proxies at the last successful read
 };
 
 }  // namespace proxy::grpc
