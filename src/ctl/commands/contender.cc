@@ -113,6 +113,29 @@ Status Contender::wait_for_deletion(const mvccpb::KeyValue& pair, int64_t revisi
   return deletion->refusal.empty() ? Status() : Status(Code::kUnknown, deletion->refusal);
 }
 
+void Contender::watch_own_key() {
+  etcdserverpb::WatchCreateRequest request;
+  request.set_key(key_);
+  request.set_start_revision(pair_.header().revision() + 1);
+  request.add_filters(etcdserverpb::WatchCreateRequest::NOPUT);
+  watcher_.watch(request, [this](std::optional<client::WatchUpdate> update) { return on_own_key(std::move(update)); });
+}
+
+// If the watch ends first, the lease's renewals and still_holds() remain.
+asio::awaitable<void> Contender::on_own_key(std::optional<client::WatchUpdate> update) {
+  if (update && !update->response.events().empty()) key_deleted_ = true;
+  co_return;
+}
+
+base::Result<bool> Contender::still_holds() {
+  RangeRequest request;
+  request.set_key(key_);
+  etcdserverpb::RangeResponse response;
+  const Status status = connection_.client->call(kRange, request, Retry::kRead, connection_.deadline(setup_), response);
+  if (!status.ok()) return status;
+  return response.kvs_size() == 1 && response.kvs(0).create_revision() == created_;
+}
+
 Status Contender::give_up() {
   if (keeper_ != nullptr) keeper_->stop();
   if (lease_ == 0) return Status();

@@ -36,13 +36,19 @@ class Contender {
   int64_t revision() const { return revision_; }
   // The key as it is now.
   const etcdserverpb::RangeResponse& pair() const { return pair_; }
-  bool lost() const { return keeper_ == nullptr || keeper_->over(); }
+  bool lost() const { return keeper_ == nullptr || keeper_->over() || key_deleted_; }
+  // From now on lost() also becomes true as soon as the key is deleted, not only at the next renewal. REQUIRES: win()
+  // succeeded.
+  void watch_own_key();
+  // Asks the cluster whether the key still exists. REQUIRES: win() succeeded.
+  base::Result<bool> still_holds();
   Interrupts& interrupts() { return interrupts_; }
 
  private:
   base::Status ask(std::string_view method, const google::protobuf::MessageLite& request, client::Retry retry,
                    google::protobuf::MessageLite& response);
   base::Status enter(const std::string& name, const std::string& value, int64_t ttl_seconds);
+  asio::awaitable<void> on_own_key(std::optional<client::WatchUpdate> update);
   base::Status wait_for_front();
   base::Status wait_for_deletion(const mvccpb::KeyValue& pair, int64_t revision);
 
@@ -54,7 +60,7 @@ class Contender {
   std::unique_ptr<client::LeaseKeeper> keeper_;
   std::string prefix_, key_;
   int64_t lease_ = 0, created_ = 0, revision_ = 0;
-  bool at_front_ = false;
+  bool at_front_ = false, key_deleted_ = false;
   etcdserverpb::RangeResponse pair_;
 };
 

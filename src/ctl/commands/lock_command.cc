@@ -4,6 +4,7 @@
 #include <ostream>
 
 #include "cli/child_process.h"
+#include "cli/process_tree.h"
 #include "ctl/commands/commands.h"
 #include "ctl/commands/contender.h"
 #include "net/spawn.h"
@@ -20,13 +21,17 @@ using cli::kExitOk;
 using cli::run_child;
 
 constexpr const char* kLockDetails =
-    R"(Waits for a lock and holds it until it is interrupted, or until a program that runs meanwhile ends.
+    R"(Acquires a lock and holds it until interrupted or, if a command is given, until the command exits.
 
-The program finds the lock's key in ETCD_LOCK_KEY and in ETCD_LOCK_REV a revision that is greater for each holder than for those
-before it. A service that is told this number can refuse whoever comes with a lower one than it has seen: nobody who lost the
-lock without noticing does harm then. The exit code is the program's.
+The command gets the lock's key in ETCD_LOCK_KEY and a fencing token in ETCD_LOCK_REV: a revision that increases with each
+holder. A service that rejects tokens lower than the highest it has seen is safe from a holder that has lost the lock.
+
+The exit code is the command's. If the lock is lost, the command and its subprocesses get SIGTERM, and SIGKILL if the command
+still runs 10 seconds later; the exit code is then never 0.
 
 $ etcdctl lock backup -- sh -c 'upload --fence $ETCD_LOCK_REV')";
+
+constexpr auto kLostLockGrace = std::chrono::seconds(10);
 
 struct LockOptions {
   int64_t ttl = 10;
@@ -51,13 +56,22 @@ Exit hold_for_program(Connection& connection, Contender& lock, std::vector<std::
   });
   net::spawn(connection.loop.get_executor(), "lock program",
              run_lock_program(connection.loop, std::move(words), std::move(variables), child, failure));
-  run_loop(connection.loop, [&] { return failure || lock.lost(); });
-  if (!failure) {
-    err << "the lock is lost: somebody else may hold it while the program still runs\n" << std::flush;
-    run_loop(connection.loop, [&] { return failure.has_value(); });
+  lock.watch_own_key();
+  const auto exited = [&] { return failure.has_value(); };
+  run_loop(connection.loop, [&] { return exited() || lock.lost(); });
+  const bool interrupted = !exited();
+  if (interrupted) {
+    err << "the lock was lost; terminating the command\n" << std::flush;
+    if (child.pid != 0) cli::signal_process_tree(child.pid, SIGTERM);
+    if (!run_loop_for(connection.loop, kLostLockGrace, exited) && child.pid != 0) cli::signal_process_tree(child.pid, SIGKILL);
+    run_loop(connection.loop, exited);
   }
+  // The command may have exited before we noticed the loss.
+  const base::Result<bool> held = interrupted ? base::Result<bool>(false) : lock.still_holds();
   const Status given_up = lock.give_up();
-  if (!failure->empty()) return fail(child.exit_code.value_or(kExitError) & 0xff, *failure);
+  if (!interrupted && !failure->empty()) return fail(child.exit_code.value_or(kExitError) & 0xff, *failure);
+  if (!held.ok()) return failed(held.status());
+  if (!*held) return fail(kExitError, "the lock was lost while the command ran");
   return given_up.ok() ? Exit() : failed(given_up);
 }
 
