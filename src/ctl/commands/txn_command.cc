@@ -4,6 +4,7 @@
 #include <ostream>
 #include <sstream>
 
+#include "base/text/trimmed.h"
 #include "base/text/utf8.h"
 #include "cli/line_reader.h"
 #include "ctl/commands/commands.h"
@@ -43,6 +44,8 @@ put key2 "new as well"
 
 Compares are create, mod, version, value or lease of a key, then one of = != < > and a number or text in quotes.)";
 
+constexpr std::string_view kComparesTitle = "compares:";
+
 struct TxnOptions {
   bool interactive = false;
 };
@@ -66,18 +69,23 @@ std::string_view without_blanks(std::string_view text) {
   return text.substr(begin, end - begin);
 }
 
-// Lines up to an empty one, each given to `parse`.
+// Passes each line to `parse`, up to an empty one. As in etcdctl, input that ends early runs nothing: it may be truncated.
 template <class Parse>
-Exit read_part(const Invocation& invocation, const TxnOptions& options, const char* title, Parse parse) {
+Exit read_part(const Invocation& invocation, const TxnOptions& options, std::string_view title, Parse parse) {
   Terminal& terminal = invocation.terminal;
   if (options.interactive) terminal.out << title << "\n" << std::flush;
   std::string line;
-  while (read_line(terminal, line)) {
+  bool started = title != kComparesTitle;
+  for (; read_line(terminal, line); started = true) {
     const std::string_view text = without_blanks(line);
     if (text.empty()) return Exit();
     if (Exit exit = parse(text); exit.code != kExitOk) return exit;
   }
-  return fail(kExitInvalidInput, "EOF");
+  const bool explained = terminal.in.bad() || cli::is_utf16(line);  // by read_line()
+  if (explained || (!started && line.empty())) return fail(kExitInvalidInput, "EOF");
+  return fail(kExitInvalidInput, "EOF in the " + std::string(base::trimmed(title.substr(0, title.find_first_of("(:")))) +
+                                     "; nothing was run. The compares, the success requests and the failure requests must each "
+                                     "end with an empty line, even if there are none");
 }
 
 Exit run_txn(const Invocation& invocation, const TxnOptions& options) {
@@ -91,8 +99,8 @@ Exit run_txn(const Invocation& invocation, const TxnOptions& options) {
   const bool typed = ::isatty(STDIN_FILENO) == 1;
   Terminal values{typed ? invocation.terminal.in : nothing, invocation.terminal.out, invocation.terminal.err};
   etcdserverpb::TxnRequest request;
-  exit = read_part(invocation, options,
-                   "compares:", [&](std::string_view line) { return parse_compare(line, *request.add_compare()); });
+  exit = read_part(invocation, options, kComparesTitle,
+                   [&](std::string_view line) { return parse_compare(line, *request.add_compare()); });
   if (exit.code != kExitOk) return exit;
   exit = read_part(invocation, options, "success requests (get, put, del):", [&](std::string_view line) {
     return parse_request(line, values, *request.add_success());

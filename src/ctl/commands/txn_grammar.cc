@@ -83,6 +83,11 @@ std::optional<Compare::CompareResult> result_of(std::string_view op) {
 
 Exit bad_input(std::string text) { return fail(kExitInvalidInput, std::move(text)); }
 
+// etcdctl drops the extra words, and so stores only the first word of a value.
+Exit too_many_words(const std::string& rule) {
+  return bad_input("too many arguments in a txn request: " + rule + "; put quotes around text that contains spaces");
+}
+
 // False if the number does not parse.
 bool set_target(std::string_view target, const std::string& value, Compare& compare, bool& known) {
   known = true;
@@ -119,11 +124,13 @@ std::unique_ptr<Command> make_request_commands(etcdserverpb::RequestOp& request,
   Command& put = root->add(make_put_command());
   put.run = [&request, &parsed, options = static_cast<PutOptions*>(put.state.get())](const Invocation& invocation) {
     parsed = true;
+    if (invocation.arguments.size() > 2) return too_many_words("put takes a key and a value");
     return make_put_request(*options, invocation.arguments, invocation.terminal, *request.mutable_request_put());
   };
   Command& get = root->add(make_get_command());
   get.run = [&request, &parsed, options = static_cast<GetOptions*>(get.state.get())](const Invocation& invocation) {
     parsed = true;
+    if (invocation.arguments.size() > 2) return too_many_words("get takes a key and a range end");
     return make_range_request(*options, invocation.arguments, *request.mutable_request_range());
   };
   Command& del = root->add(make_del_command());
