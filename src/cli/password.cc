@@ -69,11 +69,10 @@ Exit ask_new_password(Terminal& terminal, const std::string& user, std::string& 
   return same ? Exit() : fail(kExitBadArguments, "given passwords are different");
 }
 
-std::string read_password_word(std::istream& in) {
+std::optional<std::string> read_password_line(std::istream& in) {
   std::string line;
-  (void)get_line(in, line);
-  const std::string_view text = base::trimmed(line);
-  return std::string(text.substr(0, text.find_first_of(" \t\v\f\r")));
+  if (!get_line(in, line)) return std::nullopt;
+  return std::string(base::trimmed(line));
 }
 
 }  // namespace cli

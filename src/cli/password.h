@@ -2,6 +2,7 @@
 #pragma once
 
 #include <iosfwd>
+#include <optional>
 #include <string>
 
 #include "cli/command.h"
@@ -14,7 +15,7 @@ std::string ask_password(Terminal& terminal, const std::string& question = "Pass
 // Asks twice for what `user` is to log in with from now on. Exit code 128 if nothing or two different ones were typed.
 Exit ask_new_password(Terminal& terminal, const std::string& user, std::string& password);
 
-// The first word of one line: a password that a script writes to standard input.
-std::string read_password_word(std::istream& in);
+// A password that a script writes to standard input: one line, without surrounding white space. nullopt if there is no line.
+std::optional<std::string> read_password_line(std::istream& in);
 
 }  // namespace cli

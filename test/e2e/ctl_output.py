@@ -134,9 +134,7 @@ def txn_cases():
     yield Case("txn", "-i", stdin=TXN_ALL, fresh=True)
     yield Case("txn", "--interactive", stdin="")
     yield Case("txn", stdin="")
-    yield Case("txn", stdin="\n")
-    yield Case("txn", stdin="\n\n")
-    yield Case("txn", stdin='mod("k") > "0"')
+    # Input that ends early gets a longer message than etcdctl's: see ctl_input_test.py.
     yield Case("txn", stdin="\n\n\n")
     yield Case("txn", "x")
     yield Case("txn", stdin=f"\nput {KEY}a 1\nput {KEY}a 2\n\n\n")
@@ -316,13 +314,15 @@ def auth_cases():
         yield case("role", "revoke-permission", ROLE, "a", *w)
         yield case("role", "delete", ROLE, *w)
     for args in (["new", "--no-password"], ["new", "--new-user-password", "x"], ["new:a", "--new-user-password", "x"], [":x"],
-                 [], ["a", "b"], ["new:"], [USER + ":x"], ["new:x", "--no-password"], ["new", "--foo"]):
+                 [], ["a", "b"], [USER + ":x"], ["new:x", "--no-password"], ["new", "--foo"]):
         yield case("user", "add", *args)
     for text in ("secret\nsecret\n", "secret\nother\n", "\n\n", "", " a b \n a b \n", "x"):
         yield case("user", "add", "new", stdin=text)
+    for text in ("secret\nother\n", "x"):  # empty passwords are handled differently: see ctl_input_test.py
         yield case("user", "passwd", USER, *password, stdin=text)
+    yield case("user", "passwd", "gone", *password, stdin="secret\n")
     for args in (["delete"], ["delete", "gone"], ["get"], ["get", "gone"], ["list", "x"], ["passwd"],
-                 ["passwd", "gone", *password], ["grant-role", USER], ["grant-role", USER, ROLE], ["grant-role", USER, "gone"],
+                 ["grant-role", USER], ["grant-role", USER, ROLE], ["grant-role", USER, "gone"],
                  ["grant-role", "gone", ROLE],
                  ["revoke-role", USER], ["revoke-role", USER, "gone"], ["revoke-role", "gone", ROLE], ["nothing"], []):
         yield case("user", *args)

@@ -11,7 +11,6 @@ namespace {
 using cli::ask_new_password;
 using cli::fail;
 using cli::kExitBadArguments;
-using cli::read_password_word;
 using client::Retry;
 
 // --- passwords --------------------------------------------------------------------------------------------------------------
@@ -25,7 +24,9 @@ struct PasswordOptions {
 Exit read_password(const Invocation& invocation, const PasswordOptions& options, const std::string& user,
                    std::string& password) {
   if (options.interactive) return ask_new_password(invocation.terminal, user, password);
-  password = read_password_word(invocation.terminal.in);
+  std::optional<std::string> line = cli::read_password_line(invocation.terminal.in);
+  if (!line) return fail(kExitBadArguments, "no password on standard input");
+  password = std::move(*line);
   return Exit();
 }
 
@@ -35,7 +36,7 @@ Exit run_user_add(const Invocation& invocation, const PasswordOptions& options) 
   }
   std::string user = invocation.arguments[0], password;
   if (options.no_password) {
-    // The name as it is, whatever it holds.
+    // The whole argument is the name, even if it contains a colon.
   } else if (!options.password.empty()) {
     password = options.password;
   } else if (const size_t colon = user.find(':'); colon != std::string::npos) {
@@ -45,10 +46,15 @@ Exit run_user_add(const Invocation& invocation, const PasswordOptions& options) 
   } else if (Exit exit = read_password(invocation, options, user, password); exit.code != kExitOk) {
     return exit;
   }
+  // Scripts create users for certificate logins with an empty password. It must not become a valid login.
+  if (password.empty() && !options.no_password) {
+    invocation.terminal.err << "Warning: the password is empty, so the user is created as with --no-password and can never log "
+                               "in with a password\n";
+  }
   etcdserverpb::AuthUserAddRequest request;
   request.set_name(user);
   request.set_password(password);
-  request.mutable_options()->set_no_password(options.no_password);
+  request.mutable_options()->set_no_password(password.empty());
   return change<etcdserverpb::AuthUserAddResponse>(invocation, "/etcdserverpb.Auth/UserAdd", request,
                                                    "User " + user + " created");
 }
@@ -59,6 +65,7 @@ Exit run_change_password(const Invocation& invocation, const PasswordOptions& op
   }
   std::string password;
   if (Exit exit = read_password(invocation, options, invocation.arguments[0], password); exit.code != kExitOk) return exit;
+  if (password.empty()) return fail(kExitBadArguments, "empty password");
   etcdserverpb::AuthUserChangePasswordRequest request;
   request.set_name(invocation.arguments[0]);
   request.set_password(password);

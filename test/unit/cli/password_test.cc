@@ -27,11 +27,14 @@ TEST_CASE("password: a new one is typed twice") {
   }
 }
 
-TEST_CASE("password: a script's is the first word") {
-  for (const auto& [typed, word] : {std::pair("  secret \nmore", "secret"), {"a b", "a"}, {"\nb", ""}, {"", ""}}) {
+TEST_CASE("password: a script's is the whole first line") {
+  for (const auto& [typed, line] :
+       {std::pair("  secret \nmore", "secret"), {"a b", "a b"}, {"a  b\r\n", "a  b"}, {"\nb", ""}}) {
     std::istringstream in(typed);
-    CHECK(read_password_word(in) == word);
+    CHECK(read_password_line(in).value() == line);
   }
+  std::istringstream nothing;
+  CHECK(!read_password_line(nothing).has_value());
 }
 
 }  // namespace
