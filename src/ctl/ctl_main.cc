@@ -5,6 +5,7 @@
 
 #include "cli/completion.h"
 #include "ctl/commands/commands.h"
+#include "ctl/commands/old_flags.h"
 #include "ctl/extra/checked_output.h"
 #include "ctl/extra/own_commands.h"
 #include "ctl/session.h"
@@ -85,9 +86,16 @@ int ctl_main(int argc, char** argv) {
   const char* api = std::getenv("ETCDCTL_API");
   const bool old = api != nullptr && std::string_view(api) == "2";
   const std::unique_ptr<Command> root = make_ctl_commands(old ? Api::kV2 : Api::kV3);
+  // Without the variable, an old flag still marks an old script: ETCDCTL_API defaulted to 2 until etcd 3.4.
+  if (old || has_old_flag(std::span(argv, static_cast<size_t>(argc)))) {
+    rename_old_variables();
+    add_old_flags(*root);
+  }
   global_flags(*root).as_version_3 = [argc, argv] {
     cli::Terminal terminal{std::cin, std::cout, std::cerr};
-    return cli::execute(*make_ctl_commands(Api::kV3), std::vector<std::string>(argv + 1, argv + argc), terminal).exit;
+    const std::unique_ptr<Command> current = make_ctl_commands(Api::kV3);
+    add_old_flags(*current);
+    return cli::execute(*current, std::vector<std::string>(argv + 1, argv + argc), terminal).exit;
   };
   return run_program(*root, argc, argv);
 }

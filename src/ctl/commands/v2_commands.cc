@@ -63,16 +63,11 @@ class Keys {
     Setup setup;
     if (Exit exit = prepare(invocation, setup); exit.code != kExitOk) return exit;
     timeout_ = setup.command_timeout;
-    net::TlsOptions tls;
-    tls.cert_file = setup.config.tls.certificate;
-    tls.key_file = setup.config.tls.key;
-    tls.trusted_ca_file = setup.config.tls.trusted_ca;
-    tls.skip_verify = setup.config.tls.insecure_skip_verify;
-    Result<std::shared_ptr<net::TlsPolicy>> policy = net::TlsPolicy::open(tls);
+    if (setup.config.endpoints.empty()) return fail(kExitBadArguments, "no endpoints were given");
+    Result<std::shared_ptr<net::TlsPolicy>> policy = client::open_tls(setup.config.tls, setup.config.endpoints[0], false);
     if (!policy.ok()) return fail(kExitBadArguments, std::string(policy.status().text()));
     how_.tls = std::move(*policy);
-    const bool is_tls = !tls.cert_file.empty() || !tls.trusted_ca_file.empty();
-    for (const std::string& endpoint : client::with_scheme(setup.config.endpoints, is_tls)) {
+    for (const std::string& endpoint : client::with_scheme(setup.config.endpoints, how_.tls != nullptr)) {
       const std::string url = endpoint.find("://") == std::string::npos ? "http://" + endpoint : endpoint;
       const std::optional<peer::PeerUrl> address = peer::parse_peer_url(url);
       if (!address) return fail(kExitBadArguments, "bad endpoint " + url);
