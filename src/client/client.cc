@@ -172,7 +172,8 @@ class Client::Impl : public std::enable_shared_from_this<Client::Impl> {
         return done(std::string());
       }
       etcdserverpb::AuthenticateResponse response;
-      if (answer.ok() && !response.ParseFromString(*answer)) answer = Status(Code::kInternal, "bad answer to Authenticate");
+      if (answer.ok() && !response.ParseFromString(*answer))
+        answer = Status(Code::kInternal, "invalid response to Authenticate");
       if (answer.ok()) self->token_ = response.token();
       if (answer.ok()) ++self->logins_;
       done(std::move(answer));

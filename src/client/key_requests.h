@@ -1,4 +1,4 @@
-// Requests for keys that clients make alike: all below a prefix, a page of them, a place in a queue. Pure; any thread.
+// Builds the requests that several clients share: a prefix, a page of keys, an entry in a lock queue. Pure; any thread.
 #pragma once
 
 #include <cstdint>
@@ -8,21 +8,21 @@
 
 namespace client {
 
-// The end of the range of all keys that begin with `prefix`; "\0" (no end) if there is none.
+// The range end for all keys that start with `prefix`; "\0" (unbounded) if there is none.
 std::string prefix_range_end(const std::string& prefix);
-// Keys that begin with `prefix`; all keys without one.
+// Selects the keys that start with `prefix`, or all keys if it is empty.
 template <class Request>
 void set_prefix(const std::string& prefix, Request& request) {
   request.set_key(prefix.empty() ? std::string(1, '\0') : prefix);
   request.set_range_end(prefix_range_end(prefix));
 }
 
-// As many keys as make a page of about 4 MiB, by the size of those of the last one. REQUIRES: it has keys.
+// How many keys make a page of about 4 MiB, estimated from the last page. REQUIRES: `last` is not empty.
 int64_t keys_a_page(const etcdserverpb::RangeResponse& last, int64_t keys_max);
 
-// The first key below `prefix` by the time they were made, or with kDescend the last.
+// Selects the oldest key under `prefix` by create revision, or with DESCEND the newest.
 void set_first(const std::string& prefix, etcdserverpb::RangeRequest::SortOrder order, etcdserverpb::RangeRequest& request);
-// Puts `key` unless it is there; its last answer is who is first below `prefix`: how clients queue for a lock or an election.
+// Queues for a lock or an election: puts `key` unless it exists. The last response holds the oldest key under `prefix`.
 etcdserverpb::TxnRequest queue_request(const std::string& prefix, const std::string& key, const std::string& value,
                                        int64_t lease);
 

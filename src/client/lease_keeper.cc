@@ -16,9 +16,9 @@ using etcdserverpb::LeaseKeepAliveResponse;
 namespace {
 
 constexpr std::string_view kKeepAlive = "/etcdserverpb.Lease/LeaseKeepAlive";
-constexpr std::chrono::milliseconds kLookInterval(500);  // between two looks at what is due, and after a broken stream
+constexpr std::chrono::milliseconds kLookInterval(500);  // between checks for a due renewal, and before reopening a stream
 constexpr int kKeepAlivesPerTtl = 3;
-constexpr int64_t kTtlSecondsMax = 9'000'000'000;  // etcd's largest, which fits into nanoseconds
+constexpr int64_t kTtlSecondsMax = 9'000'000'000;  // etcd's maximum; fits into nanoseconds
 
 }  // namespace
 
@@ -30,7 +30,7 @@ void LeaseKeeper::start(base::Duration patience, Renewed renewed) {
   look();
 }
 
-// Sends what is due; gives up when no answer came within the lease's time.
+// Sends a renewal if one is due. Gives up if none was answered within the TTL.
 void LeaseKeeper::look() {
   const base::Instant now = clock_.now();
   if (now > deadline_) over_ = true;

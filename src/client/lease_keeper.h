@@ -1,5 +1,5 @@
-// Keeps one lease alive as etcd's Go client does: a request when a third of its time has passed, a new stream when the old one
-// breaks. Owner: the loop of the client. Source of behaviour: etcd client/v3 lease.go.
+// Keeps one lease alive as etcd's Go client does: renews it after a third of its TTL, and reopens a broken stream. Owner: the
+// client's loop. Source of behaviour: etcd client/v3 lease.go.
 #pragma once
 
 #include <asio.hpp>
@@ -21,17 +21,17 @@ class Client;
 
 class LeaseKeeper {
  public:
-  // False: no more renewals are wanted.
+  // Returns false to stop renewing.
   using Renewed = std::function<bool(const etcdserverpb::LeaseKeepAliveResponse&)>;
 
-  // All must outlive this object, and this object the loop's work: it is meant to live as long as the process.
+  // The arguments must outlive this object, and this object the loop's work: it is meant to live as long as the process.
   LeaseKeeper(Client& client, asio::io_context& loop, const base::Clock& clock, int64_t id)
       : client_(client), loop_(loop), clock_(clock), id_(id), timer_(loop) {}
 
-  // Begins at once. `renewed` is called with each answer. The lease is lost when the cluster does not know it, or when no
-  // answer came in its time; `patience`: the time of the first answer.
+  // Starts renewing and calls `renewed` with each response. The lease is lost when the cluster does not know it, or when no
+  // response arrives within its TTL. `patience` is the time limit for the first response.
   void start(base::Duration patience, Renewed renewed);
-  // No more renewals.
+  // Stops renewing.
   void stop() { over_ = true; }
   bool over() const { return over_; }
 

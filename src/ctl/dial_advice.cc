@@ -16,14 +16,15 @@ struct Cause {
 constexpr Cause kCauses[] = {
     {"connection refused", "nothing listens at"},
     {"connect: no such file", "nothing listens at"},  // a unix socket that no longer exists
-    {"looked like an HTTP/1.1 header", "no port for etcd's clients, perhaps the one for the other members:"},
-    {"does not look like a TLS handshake", "no TLS there, write http:// and leave the certificates out:"},
-    {"certificate signed by unknown authority", "--cacert has to name the authority of the certificate of"},
-    {"remote error: tls: certificate required", "--cert and --key are wanted by"},
-    {"remote error: tls: bad certificate", "another --cert and --key are wanted by"},
-    {"remote error: tls: unknown certificate authority", "another --cert and --key are wanted by"},
-    {"error reading server preface: context deadline exceeded", "takes connections but does not answer, perhaps it hangs:"},
-    {"error reading server preface: ", "ended without a word, perhaps for want of TLS (https://, --cacert):"},
+    {"looked like an HTTP/1.1 header", "not an etcd client port, possibly a peer port:"},
+    {"does not look like a TLS handshake", "the server does not use TLS; use http:// and omit the certificates for"},
+    {"certificate signed by unknown authority", "--cacert must name the CA that signed the certificate of"},
+    {"remote error: tls: certificate required", "a client certificate (--cert, --key) is required by"},
+    {"remote error: tls: bad certificate", "the client certificate (--cert, --key) was rejected by"},
+    {"remote error: tls: unknown certificate authority", "the client certificate (--cert, --key) was rejected by"},
+    {"error reading server preface: context deadline exceeded",
+     "the server accepts connections but does not respond, and may be hung:"},
+    {"error reading server preface: ", "the server closed the connection, and may require TLS (https://, --cacert):"},
 };
 
 }  // namespace

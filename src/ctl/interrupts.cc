@@ -45,7 +45,7 @@ Status ask(asio::io_context& loop, client::Client& client, const Interrupts& int
   run_loop(loop, [&] { return answer->has_value() || interrupts.came(); });
   if (!answer->has_value()) return Status(Code::kCancelled, "context canceled");
   if (!(*answer)->ok()) return (*answer)->status();
-  return response.ParseFromString(***answer) ? Status() : Status(Code::kInternal, "bad answer to " + std::string(method));
+  return response.ParseFromString(***answer) ? Status() : Status(Code::kInternal, "invalid response to " + std::string(method));
 }
 
 }  // namespace ctl

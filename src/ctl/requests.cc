@@ -116,19 +116,19 @@ Exit read_consistency(const std::string& value, const std::string& named, bool& 
 void add_get_flags(FlagSet& flags, GetOptions& options) {
   flags.add("consistency", &options.consistency, "l: linearizable, s: serializable (this member alone, may be stale)");
   flags.add("order", &options.order, "order of the results: ASCEND or DESCEND");
-  flags.add("sort-by", &options.sort_by, "what the order is by: CREATE, KEY, MODIFY, VALUE or VERSION");
-  flags.add("limit", &options.limit, "largest number of results");
+  flags.add("sort-by", &options.sort_by, "sort target: CREATE, KEY, MODIFY, VALUE or VERSION");
+  flags.add("limit", &options.limit, "maximum number of results");
   flags.add("prefix", &options.prefix, "all keys that begin with the given key");
-  flags.add("from-key", &options.from_key, "all keys that are not less than the given key, byte by byte");
-  flags.add("rev", &options.revision, "as of this revision");
-  flags.add("keys-only", &options.keys_only, "keys without values");
-  flags.add("count-only", &options.count_only, "only how many there are");
+  flags.add("from-key", &options.from_key, "all keys greater than or equal to the given key, in byte order");
+  flags.add("rev", &options.revision, "read at this revision");
+  flags.add("keys-only", &options.keys_only, "return only the keys");
+  flags.add("count-only", &options.count_only, "return only the number of keys");
   flags.add("print-value-only", &options.values_only, "print values without keys (with --write-out=simple)");
-  flags.add("min-create-rev", &options.create_revision_min, "least create revision");
-  flags.add("max-create-rev", &options.create_revision_max, "greatest create revision");
-  flags.add("min-mod-rev", &options.mod_revision_min, "least modification revision");
-  flags.add("max-mod-rev", &options.mod_revision_max, "greatest modification revision");
-  flags.add("stream", &options.stream, "ask for the answer in pieces (RangeStream)");
+  flags.add("min-create-rev", &options.create_revision_min, "minimum create revision");
+  flags.add("max-create-rev", &options.create_revision_max, "maximum create revision");
+  flags.add("min-mod-rev", &options.mod_revision_min, "minimum modification revision");
+  flags.add("max-mod-rev", &options.mod_revision_max, "maximum modification revision");
+  flags.add("stream", &options.stream, "stream the response in chunks (RangeStream)");
 }
 
 Exit make_range_request(const GetOptions& options, const std::vector<std::string>& arguments, RangeRequest& request) {
@@ -158,9 +158,9 @@ Exit make_range_request(const GetOptions& options, const std::vector<std::string
 
 void add_put_flags(FlagSet& flags, PutOptions& options) {
   flags.add("lease", &options.lease, "id of the lease to attach to the key, in hexadecimal");
-  flags.add("prev-kv", &options.prev_kv, "also print the pair that was there before");
-  flags.add("ignore-value", &options.ignore_value, "keep the key's present value");
-  flags.add("ignore-lease", &options.ignore_lease, "keep the key's present lease");
+  flags.add("prev-kv", &options.prev_kv, "also print the previous key-value pair");
+  flags.add("ignore-value", &options.ignore_value, "keep the key's current value");
+  flags.add("ignore-lease", &options.ignore_lease, "keep the key's current lease");
 }
 
 Exit make_put_request(const PutOptions& options, const std::vector<std::string>& arguments, Terminal& terminal,
@@ -193,8 +193,8 @@ Exit make_put_request(const PutOptions& options, const std::vector<std::string>&
 void add_del_flags(FlagSet& flags, DelOptions& options) {
   flags.add("prefix", &options.prefix, "delete all keys that begin with the given key");
   flags.add("prev-kv", &options.prev_kv, "also print the deleted pairs");
-  flags.add("from-key", &options.from_key, "delete all keys that are not less than the given key, byte by byte");
-  flags.add("range", &options.range, "two keys are meant as a range: do not wait before deleting it");
+  flags.add("from-key", &options.from_key, "delete all keys greater than or equal to the given key, in byte order");
+  flags.add("range", &options.range, "confirm that two keys are a range, and delete it without a delay");
 }
 
 Exit make_delete_request(const DelOptions& options, const std::vector<std::string>& arguments, Terminal& terminal,

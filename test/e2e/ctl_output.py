@@ -347,8 +347,8 @@ def auth_cases():
 
 LOG_LINE = re.compile(r'^\{"level":')
 # What ours says below etcd's own errors.
-ADVICE = re.compile(r"nothing listens at |no port for etcd's clients|no TLS there|ended without a word|Did you mean -|"
-                    r"--cacert has to name|(--cert and --key|another --cert and --key) are wanted|"
+ADVICE = re.compile(r"nothing listens at |not an etcd client port|the server (does not use TLS|closed the connection)|"
+                    r"Did you mean -|--cacert must name|(a|the) client certificate \(--cert|"
                     r".*invalid value of an environment variable is not used")
 TOOK = r"(?:\d+h)?(?:\d+m)?(?:[\d.]+(?:ns|µs|ms|s))"
 

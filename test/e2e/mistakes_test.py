@@ -40,8 +40,8 @@ class Mistakes(unittest.TestCase):
         with harness.Member() as member:
             peers = member.peer_url.split("//")[1]
             clients = member.client_url.replace("http", "https")
-            for where, advice in ((peers, "no port for etcd's clients, perhaps the one for the other members: "),
-                                  (clients, "no TLS there, write http:// and leave the certificates out: ")):
+            for where, advice in ((peers, "not an etcd client port, possibly a peer port: "),
+                                  (clients, "the server does not use TLS; use http:// and omit the certificates for ")):
                 with self.subTest(where):
                     ended = harness.ctl("--command-timeout=2s", "get", "a", endpoint=where, check=False)
                     self.assertEqual(ended.stderr.splitlines()[-2:], ["Error: context deadline exceeded", advice + where])
@@ -51,7 +51,7 @@ class Mistakes(unittest.TestCase):
             member.resume()
             self.assertEqual(ended.stderr.splitlines()[-2:], [
                 "Error: context deadline exceeded",
-                f"takes connections but does not answer, perhaps it hangs: {member.client_url}"])
+                f"the server accepts connections but does not respond, and may be hung: {member.client_url}"])
 
         terminal, other_end = pty.openpty()
         command = [harness.CTL, f"--endpoints={endpoint}", "--command-timeout=20s", "get", "a"]

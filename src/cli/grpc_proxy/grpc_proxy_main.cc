@@ -13,55 +13,56 @@ namespace {
 using grpc_proxy::Options;
 
 void add_upstream_flags(FlagSet& flags, Options& options) {
-  flags.add("endpoints", &options.endpoints, "members to ask, if no SRV record names any");
+  flags.add("endpoints", &options.endpoints, "endpoints of the members, unless SRV records are used");
   flags.add("discovery-srv", &options.discovery_srv, "DNS domain whose SRV records name the members");
-  flags.add("discovery-srv-name", &options.discovery_srv_name, "what the SRV service's name ends with");
-  flags.add("insecure-discovery", &options.insecure_discovery, "take members from SRV records that serve clear text, too");
-  flags.add("endpoints-auto-sync-interval", &options.auto_sync_interval, "ask members for their addresses so often; 0: never");
-  flags.add("dial-keepalive-time", &options.dial_keepalive_time, "silence after which a member is pinged; 0: never");
-  flags.add("dial-keepalive-timeout", &options.dial_keepalive_timeout, "time for its answer");
-  flags.add("permit-without-stream", &options.permit_without_stream, "ping members while no call is under way, too");
-  flags.add("max-send-bytes", &options.send_bytes_max, "largest request to a member");
-  flags.add("max-recv-bytes", &options.receive_bytes_max, "largest answer of a member");
-  flags.add("cert", &options.cert, "certificate shown to members; it must have no common name");
+  flags.add("discovery-srv-name", &options.discovery_srv_name, "suffix of the SRV service name");
+  flags.add("insecure-discovery", &options.insecure_discovery, "also accept SRV records for endpoints without TLS");
+  flags.add("endpoints-auto-sync-interval", &options.auto_sync_interval,
+            "interval for refreshing the endpoints from the member list; 0: never");
+  flags.add("dial-keepalive-time", &options.dial_keepalive_time, "idle time before a member is pinged; 0: never");
+  flags.add("dial-keepalive-timeout", &options.dial_keepalive_timeout, "timeout for a keepalive ping");
+  flags.add("permit-without-stream", &options.permit_without_stream, "also ping members while no call is active");
+  flags.add("max-send-bytes", &options.send_bytes_max, "maximum size of a request, in bytes");
+  flags.add("max-recv-bytes", &options.receive_bytes_max, "maximum size of a response, in bytes");
+  flags.add("cert", &options.cert, "client certificate for the members; it must have no common name");
   flags.add("key", &options.key, "its key");
-  flags.add("cacert", &options.cacert, "CA certificates that members' certificates are verified with");
-  flags.add("insecure-skip-tls-verify", &options.insecure_skip_tls_verify, "believe any certificate of a member (for tests)");
-  flags.add("namespace", &options.key_prefix, "prefix of all keys that clients see, which they do not see");
-  flags.add("experimental-serializable-ordering", &options.serializable_ordering,
-            "no serializable read shows an older state than one before");
-  flags.add("experimental-leasing-prefix", &options.leasing_prefix,
-            "prefix below which proxies say which keys they answer for");
+  flags.add("cacert", &options.cacert, "CA bundle for verifying the members' certificates");
+  flags.add("insecure-skip-tls-verify", &options.insecure_skip_tls_verify,
+            "do not verify the members' certificates (only for testing)");
+  flags.add("namespace", &options.key_prefix, "prefix that is transparently added to all keys");
+  flags.add("experimental-serializable-ordering", &options.serializable_ordering, "make serializable reads monotonic");
+  flags.add("experimental-leasing-prefix", &options.leasing_prefix, "prefix of the leasing keys, for local linearizable reads");
 }
 
 void add_listen_flags(FlagSet& flags, Options& options) {
   flags.add("listen-addr", &options.listen_addr, "address that clients connect to");
   flags.add("metrics-addr", &options.metrics_addr, "URL at which health and metrics are served as well");
-  flags.add("advertise-client-url", &options.advertise_client_url, "address that clients hear of when they ask for members");
-  flags.add("resolver-prefix", &options.resolver_prefix, "prefix below which proxies that know of each other register");
-  flags.add("resolver-ttl", &options.resolver_ttl, "seconds after which a dead proxy is forgotten");
+  flags.add("advertise-client-url", &options.advertise_client_url, "address that the proxy reports in the member list");
+  flags.add("resolver-prefix", &options.resolver_prefix, "prefix under which proxies register for discovery");
+  flags.add("resolver-ttl", &options.resolver_ttl, "TTL of the registration, in seconds");
   flags.add("enable-pprof", &options.enable_pprof, "serve profiles at /debug/pprof/");
   flags.add("data-dir", &options.data_dir, "folder for certificates made by --auto-tls");
-  flags.add("grpc-keepalive-min-time", &options.keepalive_min_time, "clients may ping so often");
-  flags.add("grpc-keepalive-interval", &options.keepalive_interval, "silence after which a client is pinged; 0: never");
-  flags.add("grpc-keepalive-timeout", &options.keepalive_timeout, "time for its answer");
-  flags.add("cert-file", &options.cert_file, "certificate shown to clients");
+  flags.add("grpc-keepalive-min-time", &options.keepalive_min_time, "minimum interval between a client's pings");
+  flags.add("grpc-keepalive-interval", &options.keepalive_interval, "idle time before a client is pinged; 0: never");
+  flags.add("grpc-keepalive-timeout", &options.keepalive_timeout, "timeout for a keepalive ping");
+  flags.add("cert-file", &options.cert_file, "server certificate for clients");
   flags.add("key-file", &options.key_file, "its key");
-  flags.add("trusted-ca-file", &options.trusted_ca_file, "CA certificates; clients must show one that they signed");
-  flags.add("client-crl-file", &options.client_crl_file, "clients' certificates that are revoked");
+  flags.add("trusted-ca-file", &options.trusted_ca_file, "CA bundle; clients must present a certificate signed by it");
+  flags.add("client-crl-file", &options.client_crl_file, "revocation list for client certificates");
   flags.add("listen-cipher-suites", &options.cipher_suites, "cipher suites of TLS 1.2 for clients");
-  flags.add("auto-tls", &options.auto_tls, "make a certificate for clients");
-  flags.add("self-signed-cert-validity", &options.self_signed_cert_validity, "years that it is valid");
+  flags.add("auto-tls", &options.auto_tls, "generate a self-signed server certificate");
+  flags.add("self-signed-cert-validity", &options.self_signed_cert_validity,
+            "validity of the self-signed certificate, in years");
   flags.add("tls-min-version", &options.tls_min_version, "lowest TLS version for clients: TLS1.2 or TLS1.3");
   flags.add("tls-max-version", &options.tls_max_version, "highest TLS version for clients; empty: the latest");
-  flags.add("max-concurrent-streams", &options.concurrent_streams_max, "calls of a client at one time");
+  flags.add("max-concurrent-streams", &options.concurrent_streams_max, "maximum concurrent streams per client");
   flags.add("experimental-enable-grpc-logging", &options.logs_calls, "log each call");
   flags.add("debug", &options.debug, "log more");
 }
 
 std::unique_ptr<Command> make_commands(Options& options, const std::vector<std::string>& command_line) {
   auto root = std::make_unique<Command>("etcd", "A member of a cluster");
-  auto group = std::make_unique<Command>("grpc-proxy <subcommand>", "A proxy for calls of many clients");
+  auto group = std::make_unique<Command>("grpc-proxy <subcommand>", "A gRPC proxy that caches reads and coalesces watches");
   auto start = std::make_unique<Command>("start", "Run the proxy");
   add_upstream_flags(start->flags(), options);
   add_listen_flags(start->flags(), options);

@@ -104,7 +104,7 @@ Status Process::find_members(proxy::grpc::Config& config) {
       if (endpoint.tls || options_.insecure_discovery) endpoints.push_back(endpoint.url());
     }
     if (endpoints.empty()) {
-      return Status(Code::kUnavailable, "SRV records of " + options_.discovery_srv + " name no member with TLS");
+      return Status(Code::kUnavailable, "SRV records of " + options_.discovery_srv + " contain no TLS endpoint");
     }
   }
   if (endpoints.empty()) return Status(Code::kInvalidArgument, "etcdclient: no available endpoints");
@@ -147,7 +147,7 @@ Status Process::find_members(proxy::grpc::Config& config) {
 
 asio::awaitable<Result<std::string>> Process::member_metrics() {
   const std::optional<peer::PeerUrl> address = peer::parse_peer_url(metrics_url_);
-  if (!address) co_return Status(Code::kInvalidArgument, "no URL of a member: " + metrics_url_);
+  if (!address) co_return Status(Code::kInvalidArgument, "invalid member URL: " + metrics_url_);
   peer::Question question;
   question.address = *address;
   question.target = "/metrics";

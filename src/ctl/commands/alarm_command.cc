@@ -52,11 +52,11 @@ Exit run_alarm(const Invocation& invocation, bool disarm) {
 
 std::unique_ptr<Command> make_alarm_command() {
   auto command =
-      std::make_unique<Command>("alarm <subcommand>", "Alarms of the members. `etcdctl alarm --help` lists the subcommands");
-  command->details = "Alarms of the members";
-  command->add(make_plain_command("disarm", "Takes back all alarms",
+      std::make_unique<Command>("alarm <subcommand>", "Manages alarms. `etcdctl alarm --help` lists the subcommands");
+  command->details = "Manages alarms";
+  command->add(make_plain_command("disarm", "Disarms all alarms",
                                   [](const Invocation& invocation) { return run_alarm(invocation, true); }));
-  command->add(make_plain_command("list", "Lists the alarms that are active",
+  command->add(make_plain_command("list", "Lists the active alarms",
                                   [](const Invocation& invocation) { return run_alarm(invocation, false); }));
   return command;
 }

@@ -1,4 +1,4 @@
-// What the changes of users and roles have in common.
+// Shared by the commands that change users and roles.
 #pragma once
 
 #include <string>
@@ -10,7 +10,7 @@ namespace ctl {
 
 using cli::kExitOk;
 
-// Sends the change and says what came of it; `what`: "User ann created".
+// Sends the change and prints the result. `what` is the success message: "User ann created".
 template <class Response>
 Exit change(const Invocation& invocation, const char* method, const google::protobuf::MessageLite& request, std::string what) {
   Setup setup;

@@ -12,7 +12,7 @@ using cli::kExitBadArguments;
 using cli::kExitOk;
 using client::Retry;
 
-// Makes root's role and grants it if only that is missing.
+// Creates and grants the root role if that is all that is missing.
 Exit run_enable(const Invocation& invocation) {
   if (!invocation.arguments.empty()) return fail(kExitBadArguments, "auth enable command does not accept any arguments");
   Setup setup;
@@ -65,11 +65,11 @@ Exit run_auth_status(const Invocation& invocation) {
 
 std::unique_ptr<Command> make_auth_command() {
   auto command = std::make_unique<Command>("auth <enable or disable>",
-                                           "Turns authentication on or off. `etcdctl auth --help` lists the subcommands");
-  command->details = "Turns authentication on or off";
-  command->add(make_plain_command("disable", "Lets everybody in again", run_disable));
-  command->add(make_plain_command("enable", "Lets in only users that log in, each with the rights of his roles", run_enable));
-  command->add(make_plain_command("status", "Tells whether authentication is on", run_auth_status));
+                                           "Enables or disables authentication. `etcdctl auth --help` lists the subcommands");
+  command->details = "Enables or disables authentication";
+  command->add(make_plain_command("disable", "Disables authentication", run_disable));
+  command->add(make_plain_command("enable", "Enables authentication", run_enable));
+  command->add(make_plain_command("status", "Shows whether authentication is enabled", run_auth_status));
   return command;
 }
 

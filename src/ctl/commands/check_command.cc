@@ -401,9 +401,9 @@ std::unique_ptr<Command> make_check(std::string use, std::string brief, const ch
   CheckOptions& options = command->run_with(run);
   options.prefix = prefix;
   FlagSet& flags = command->flags();
-  Flag& load = flags.add("load", &options.load, "how much: s(small), m(medium), l(large) or xl(xLarge)");
+  Flag& load = flags.add("load", &options.load, "workload size: s(small), m(medium), l(large) or xl(xLarge)");
   load.values = {"small", "medium", "large", "xLarge"};
-  flags.add("prefix", &options.prefix, "what the keys begin with that are written and deleted");
+  flags.add("prefix", &options.prefix, "prefix of the keys that are written and deleted");
   flags.add("auto-compact", &options.auto_compact, "compact the history at the end");
   flags.add("auto-defrag", &options.auto_defrag, "defragment the members at the end");
   return command;
@@ -413,14 +413,14 @@ std::unique_ptr<Command> make_check(std::string use, std::string brief, const ch
 
 std::unique_ptr<Command> make_check_command() {
   auto command = std::make_unique<Command>("check <subcommand>",
-                                           "Whether a cluster is up to a load. `etcdctl check --help` lists the subcommands");
-  command->details = "Whether a cluster is up to a load";
+                                           "Checks a cluster under load. `etcdctl check --help` lists the subcommands");
+  command->details = "Checks a cluster under load";
   command->add(
-      make_check("perf [options]", "Writes for a minute and judges speed and delays", "/etcdctl-check-perf/", run_perf));
-  auto scale = make_check("datascale [options]", "Writes keys and tells how much memory the first member needs for them",
+      make_check("perf [options]", "Writes for a minute and checks throughput and latency", "/etcdctl-check-perf/", run_perf));
+  auto scale = make_check("datascale [options]", "Measures the memory that the first endpoint needs for a workload",
                           "/etcdctl-check-datascale/", run_datascale);
   scale->details =
-      "Writes keys and tells how much memory the member behind the first endpoint needs for them, then deletes them.";
+      "Writes keys, reports how much memory the member at the first endpoint needs for them, and deletes them.";
   command->add(std::move(scale));
   return command;
 }

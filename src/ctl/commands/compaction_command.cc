@@ -37,9 +37,9 @@ Exit run_compaction(const Invocation& invocation, const CompactionOptions& optio
 }  // namespace
 
 std::unique_ptr<Command> make_compaction_command() {
-  auto command = std::make_unique<Command>("compaction [options] <revision>", "Drops the history before a revision");
+  auto command = std::make_unique<Command>("compaction [options] <revision>", "Compacts the history before a revision");
   CompactionOptions& options = command->run_with(run_compaction);
-  command->flags().add("physical", &options.physical, "wait until the old revisions are gone from the disk");
+  command->flags().add("physical", &options.physical, "wait until the old revisions are removed from disk");
   return command;
 }
 

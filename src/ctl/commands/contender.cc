@@ -19,7 +19,7 @@ constexpr std::string_view kTxn = "/etcdserverpb.KV/Txn", kRange = "/etcdserverp
 
 Status interrupted() { return Status(Code::kCancelled, "context canceled"); }
 
-// What a watch of one key has told.
+// The outcome of watching one key.
 struct Deletion {
   bool over = false;
   std::string refusal;
@@ -42,7 +42,7 @@ Status Contender::win(const std::string& name, const std::string& value, int64_t
   Status status = enter(name, value, ttl_seconds);
   if (status.ok() && !at_front_) status = wait_for_front();
   if (status.ok()) {
-    // The lease may have ended meanwhile, and the key with it.
+    // The lease may have expired meanwhile, which deletes the key.
     RangeRequest request;
     request.set_key(key_);
     status = ask(kRange, request, Retry::kRead, pair_);
@@ -71,13 +71,13 @@ Status Contender::enter(const std::string& name, const std::string& value, int64
   key_ = prefix_ + base::hex(static_cast<uint64_t>(lease_));
   const etcdserverpb::TxnRequest request = queue_request(prefix_, key_, value, lease_);
   etcdserverpb::TxnResponse response;
-  // A new lease has no key yet: if there is one, an attempt that seemed to fail has made it.
+  // Safe to retry: the lease is new, so an existing key can only come from an earlier attempt of ours.
   if (Status status = ask(kTxn, request, Retry::kRead, response); !status.ok()) return status;
-  if (response.responses_size() != 2) return Status(Code::kInternal, "bad answer to a transaction");
+  if (response.responses_size() != 2) return Status(Code::kInternal, "invalid response to a transaction");
   revision_ = created_ = response.header().revision();
   if (!response.succeeded()) {
     const etcdserverpb::RangeResponse& found = response.responses(0).response_range();
-    if (found.kvs_size() == 0) return Status(Code::kInternal, "bad answer to a transaction");
+    if (found.kvs_size() == 0) return Status(Code::kInternal, "invalid response to a transaction");
     created_ = found.kvs(0).create_revision();
   }
   const etcdserverpb::RangeResponse& owner = response.responses(1).response_range();
@@ -85,7 +85,7 @@ Status Contender::enter(const std::string& name, const std::string& value, int64
   return Status();
 }
 
-// One after the other, the youngest of those who came before is waited for, so that each end wakes one.
+// Each contender waits only for its direct predecessor, so a release wakes one waiter.
 Status Contender::wait_for_front() {
   for (;;) {
     RangeRequest request;
@@ -99,7 +99,7 @@ Status Contender::wait_for_front() {
   }
 }
 
-// Also returns when the watch ends, as it does when what it has to tell is compacted: who waits looks again.
+// Also returns when the watch ends, as it does after a compaction. The caller then reads the queue again.
 Status Contender::wait_for_deletion(const mvccpb::KeyValue& pair, int64_t revision) {
   etcdserverpb::WatchCreateRequest request;
   request.set_key(pair.key());

@@ -1,6 +1,6 @@
-// One who wants a lock or to be elected: a lease that is kept alive and a key NAME/LEASE on it; who has the oldest key below
-// NAME/ has it. What lock and elect share. Works with members of every version, for it needs only keys, leases and watches.
-// Source of behaviour: etcd client/v3/concurrency (session.go, mutex.go, election.go).
+// A contender for a lock or an election: a lease that is kept alive, and a key NAME/LEASE attached to it. The oldest key under
+// NAME/ wins. It uses only keys, leases and watches, so it works with every server version. Source of behaviour: etcd
+// client/v3/concurrency (session.go, mutex.go, election.go).
 #pragma once
 
 #include <cstdint>
@@ -13,12 +13,12 @@
 
 namespace ctl {
 
-// Lives as long as the process, as what it is made of does.
+// Must live until the process exits, because its watcher and lease keeper must.
 class Contender {
  public:
   static constexpr int64_t kTtlSecondsDefault = 60;
 
-  // `kind`: "mutex" or "election", for texts of errors.
+  // `kind` is "mutex" or "election", for error messages.
   Contender(Setup& setup, Connection& connection, std::string kind)
       : setup_(setup),
         connection_(connection),
@@ -26,15 +26,15 @@ class Contender {
         interrupts_(connection.loop),
         watcher_(*connection.client, connection.loop) {}
 
-  // Makes the lease and the key, waits until the key is the oldest. Given up, it leaves nothing behind.
+  // Creates the lease and the key, and waits until the key is the oldest. On failure it revokes the lease.
   base::Status win(const std::string& name, const std::string& value, int64_t ttl_seconds);
-  // Gives back what win() got: lease and key go together.
+  // Revokes the lease, which deletes the key.
   base::Status give_up();
 
   const std::string& key() const { return key_; }
-  // Of the cluster when win() had won; greater than any winner's before.
+  // The cluster's revision when win() succeeded; higher than that of any earlier winner.
   int64_t revision() const { return revision_; }
-  // The key as it is now.
+  // The key as win() last read it.
   const etcdserverpb::RangeResponse& pair() const { return pair_; }
   bool lost() const { return keeper_ == nullptr || keeper_->over() || key_deleted_; }
   // From now on lost() also becomes true as soon as the key is deleted, not only at the next renewal. REQUIRES: win()

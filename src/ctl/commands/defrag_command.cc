@@ -56,11 +56,11 @@ Exit run_defrag(const Invocation& invocation, const DefragOptions& options) {
 }  // namespace
 
 std::unique_ptr<Command> make_defrag_command() {
-  auto command = std::make_unique<Command>("defrag", "Gives unused space of the members' files back to the file system");
+  auto command = std::make_unique<Command>("defrag", "Defragments the members' storage to release unused disk space");
   DefragOptions& options = command->run_with(run_defrag);
-  command->handed_down().add("cluster", &options.cluster, "all members that the member list names");
+  command->handed_down().add("cluster", &options.cluster, "use all endpoints from the member list");
   // etcdctl had it before there was an etcdutl; scripts of then go on.
-  command->flags().add("data-dir", &options.data_dir, "the data directory of a member that does not run").hidden = true;
+  command->flags().add("data-dir", &options.data_dir, "data directory of a stopped member").hidden = true;
   return command;
 }
 

@@ -28,19 +28,20 @@ Exit run_downgrade(const Invocation& invocation, DowngradeRequest::DowngradeActi
 
 std::unique_ptr<Command> make_downgrade_command() {
   auto command = std::make_unique<Command>(
-      "downgrade <TARGET_VERSION>", "Moves the cluster down a minor version. `etcdctl downgrade --help` lists the subcommands");
-  command->details = "Moves the cluster down a minor version";
+      "downgrade <TARGET_VERSION>",
+      "Downgrades the cluster by one minor version. `etcdctl downgrade --help` lists the subcommands");
+  command->details = "Downgrades the cluster by one minor version";
   const auto add = [&command](const char* usage, const char* summary, DowngradeRequest::DowngradeAction action,
                               const char* name) {
     auto subcommand = std::make_unique<Command>(usage, summary);
     subcommand->run = [action, name](const Invocation& invocation) { return run_downgrade(invocation, action, name); };
     command->add(std::move(subcommand));
   };
-  add("validate <TARGET_VERSION>", "Asks whether the cluster could go down to this version now", DowngradeRequest::VALIDATE,
+  add("validate <TARGET_VERSION>", "Checks whether the cluster can be downgraded to this version", DowngradeRequest::VALIDATE,
       "validate");
-  add("enable <TARGET_VERSION>", "Lets members of this version in; they replace the others one after the other",
-      DowngradeRequest::ENABLE, "enable");
-  add("cancel", "Ends the downgrade that is under way", DowngradeRequest::CANCEL, "cancel");
+  add("enable <TARGET_VERSION>", "Starts a downgrade, so that members can be replaced one by one", DowngradeRequest::ENABLE,
+      "enable");
+  add("cancel", "Cancels the downgrade in progress", DowngradeRequest::CANCEL, "cancel");
   return command;
 }
 

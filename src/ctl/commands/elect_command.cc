@@ -19,8 +19,8 @@ using etcdserverpb::RangeRequest;
 using etcdserverpb::RangeResponse;
 
 constexpr const char* kElectDetails =
-    R"(With a proposal: waits until it is elected, prints the leader's key and stays the leader until it is interrupted.
-With -l: prints who leads, and each change of it or of what it proposes.)";
+    R"(With a proposal: campaigns until elected, prints the leader key, and remains the leader until interrupted.
+With -l: prints the current leader, and every change of the leader or its proposal.)";
 
 struct ElectOptions {
   bool listen = false;
@@ -44,7 +44,7 @@ Exit campaign(Setup& setup, Connection& connection, const std::string& name, con
 
 // --- elect -l NAME ----------------------------------------------------------------------------------------------------------
 
-// Follows the oldest key below NAME/. One watch sees all of them, so that nothing is missed between two leaders.
+// Follows the oldest key under NAME/. One watch covers all candidates, so no change is missed between two leaders.
 class Listener {
  public:
   Listener(Setup& setup, Connection& connection, const std::string& name, Terminal& terminal)
@@ -69,7 +69,7 @@ class Listener {
   }
 
  private:
-  // Prints who leads now. Without a leader the first key that comes is the one.
+  // Prints the current leader. If there is none, the next key that is created becomes the leader.
   Exit look_up() {
     look_again_ = false;
     RangeRequest request;
@@ -83,7 +83,7 @@ class Listener {
     leader_.clear();
     if (response.kvs_size() == 0) return Exit();
     leader_ = response.kvs(0).key();
-    response.clear_more();  // about candidates, not about the leader
+    response.clear_more();  // it refers to the other candidates
     response.clear_count();
     return print(response);
   }
@@ -104,7 +104,7 @@ class Listener {
   Exit take() {
     const std::optional<client::WatchUpdate> update = std::move(updates_.front());
     updates_.pop_front();
-    if (!update) {  // It has ended, and the reason was told before.
+    if (!update) {  // The watch has ended; an earlier update gave the reason.
       watching_ = false;
       look_again_ = true;
       return Exit();
@@ -141,8 +141,8 @@ class Listener {
   Interrupts interrupts_;
   client::WatchClient watcher_;
   std::deque<std::optional<client::WatchUpdate>> updates_;
-  std::string leader_;  // empty: nobody leads
-  int64_t seen_ = 0;    // events up to here are in what was looked up
+  std::string leader_;  // empty if there is no leader
+  int64_t seen_ = 0;    // the last read covers events up to this revision
   bool watching_ = false, look_again_ = false;
 };
 

@@ -16,8 +16,8 @@ using cli::kExitError;
 using cli::kExitOk;
 
 constexpr const char* kStatusDetails =
-    "Shows how the members behind --endpoints are. With --write-out=simple a line has, with commas between: endpoint, id,\n"
-    "version, storage version, size of the data, size in use, percentage not in use, quota, whether it leads, whether it is a\n"
+    "Shows the status of each endpoint. With --write-out=simple each line has these comma-separated fields: endpoint, ID,\n"
+    "version, storage version, database size, size in use, percentage not in use, quota, whether it leads, whether it is a\n"
     "learner, raft term, raft index, applied index, errors, downgrade target, whether a downgrade is enabled.\n";
 
 struct EndpointOptions {
@@ -177,24 +177,24 @@ Exit run_hash(const Invocation& invocation, const HashOptions& options) {
 
 std::unique_ptr<Command> make_endpoint_command() {
   auto command = std::make_unique<Command>("endpoint <subcommand>",
-                                           "State of single members. `etcdctl endpoint --help` lists the subcommands");
-  command->details = "State of single members";
+                                           "Queries individual endpoints. `etcdctl endpoint --help` lists the subcommands");
+  command->details = "Queries individual endpoints";
   auto options = std::make_shared<EndpointOptions>();
-  command->handed_down().add("cluster", &options->cluster, "ask all members that the member list names");
+  command->handed_down().add("cluster", &options->cluster, "use all endpoints from the member list");
   command->state = options;
 
-  auto health = std::make_unique<Command>("health", "Whether the members behind `--endpoints` can serve");
+  auto health = std::make_unique<Command>("health", "Checks the health of the endpoints in `--endpoints`");
   health->run = run_health;
   command->add(std::move(health));
 
-  auto status = std::make_unique<Command>("status", "State of the members behind `--endpoints`");
+  auto status = std::make_unique<Command>("status", "Shows the status of the endpoints in `--endpoints`");
   status->details = kStatusDetails;
   status->run = run_endpoint_status;
   command->add(std::move(status));
 
-  auto hash = std::make_unique<Command>("hashkv", "Hash over the key history of each member behind --endpoints");
+  auto hash = std::make_unique<Command>("hashkv", "Shows the hash of the key history of each endpoint in --endpoints");
   auto hash_options = std::make_shared<HashOptions>();
-  hash->handed_down().add("rev", &hash_options->revision, "last revision that goes into the hash (0: the newest)");
+  hash->handed_down().add("rev", &hash_options->revision, "highest revision to hash (0: the latest)");
   hash->state = hash_options;
   hash->run = [options = hash_options.get()](const Invocation& invocation) { return run_hash(invocation, *options); };
   command->add(std::move(hash));

@@ -16,7 +16,7 @@ base::Status read_pieces(client::Client& client, const RangeRequest& request, cl
                          RangeResponse& whole) {
   return client.read_stream("/etcdserverpb.KV/RangeStream", request, deadline, [&whole](std::string bytes) {
     etcdserverpb::RangeStreamResponse piece;
-    if (!piece.ParseFromString(bytes)) return base::Status(base::Code::kInternal, "bad piece of a RangeStream");
+    if (!piece.ParseFromString(bytes)) return base::Status(base::Code::kInternal, "invalid RangeStream response");
     whole.MergeFrom(piece.range_response());
     return base::Status();
   });

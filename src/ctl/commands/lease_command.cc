@@ -181,28 +181,29 @@ Exit run_keep_alive(const Invocation& invocation, const KeepAliveOptions& option
 }
 
 std::unique_ptr<Command> make_keep_alive_command() {
-  auto command = std::make_unique<Command>("keep-alive [options] <leaseID>", "Renews a lease until it is gone");
+  auto command = std::make_unique<Command>("keep-alive [options] <leaseID>", "Keeps a lease alive");
   KeepAliveOptions& options = command->run_with(run_keep_alive);
-  command->flags().add("once", &options.once, "renew it once and end");
+  command->flags().add("once", &options.once, "renew the lease once and exit");
   return command;
 }
 
 std::unique_ptr<Command> make_time_to_live_command() {
-  auto command = std::make_unique<Command>("timetolive <leaseID> [options]", "Shows how long a lease has left");
+  auto command = std::make_unique<Command>("timetolive <leaseID> [options]", "Shows the remaining TTL of a lease");
   TimeToLiveOptions& options = command->run_with(run_time_to_live);
-  command->flags().add("keys", &options.keys, "also the keys that are attached to it");
+  command->flags().add("keys", &options.keys, "also list the keys attached to the lease");
   return command;
 }
 
 }  // namespace
 
 std::unique_ptr<Command> make_lease_command() {
-  auto command = std::make_unique<Command>("lease <subcommand>", "Leases. `etcdctl lease --help` lists the subcommands");
-  command->details = "Leases";
-  command->add(make_plain_command("grant <ttl>", "Makes a lease of so many seconds", run_lease_grant));
-  command->add(make_plain_command("revoke <leaseID>", "Ends a lease and deletes its keys", run_lease_revoke));
+  auto command =
+      std::make_unique<Command>("lease <subcommand>", "Manages leases. `etcdctl lease --help` lists the subcommands");
+  command->details = "Manages leases";
+  command->add(make_plain_command("grant <ttl>", "Creates a lease with a TTL in seconds", run_lease_grant));
+  command->add(make_plain_command("revoke <leaseID>", "Revokes a lease and deletes its keys", run_lease_revoke));
   command->add(make_time_to_live_command());
-  command->add(make_plain_command("list", "Lists the leases that are alive", run_lease_list));
+  command->add(make_plain_command("list", "Lists the active leases", run_lease_list));
   command->add(make_keep_alive_command());
   return command;
 }

@@ -43,14 +43,14 @@ asio::awaitable<void> run_lock_program(asio::io_context& loop, std::vector<std::
   failure = co_await run_child(loop, std::move(words), std::move(variables), &child);
 }
 
-// The program has the lock for as long as it runs. What is sent to end us goes to it.
+// Holds the lock while the command runs, and forwards SIGTERM to it.
 Exit hold_for_program(Connection& connection, Contender& lock, std::vector<std::string> words, std::ostream& err) {
   std::vector<std::pair<std::string, std::string>> variables;
   variables.emplace_back("ETCD_LOCK_KEY", lock.key());
   variables.emplace_back("ETCD_LOCK_REV", std::to_string(lock.revision()));
   Child child;
   std::optional<std::string> failure;
-  // A terminal sends SIGINT to the program itself.
+  // A terminal sends SIGINT to the command directly.
   lock.interrupts().on_signal([&child](int number) {
     if (number == SIGTERM && child.pid != 0) ::kill(child.pid, number);
   });
@@ -115,7 +115,7 @@ Exit run_lock(const Invocation& invocation, const LockOptions& options) {
 std::unique_ptr<Command> make_lock_command() {
   auto command = std::make_unique<Command>("lock <lockname> [exec-command arg1 arg2 ...]", "Acquires a named lock");
   LockOptions& options = command->run_with(run_lock);
-  command->flags().add("ttl", &options.ttl, "seconds after which the lock ends when this program is gone");
+  command->flags().add("ttl", &options.ttl, "TTL of the lock in seconds: how long it outlives this process");
   command->details = kLockDetails;
   return command;
 }

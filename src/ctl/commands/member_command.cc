@@ -19,7 +19,8 @@ using cli::kExitOk;
 using cli::parse_hex_id;
 
 constexpr const char* kMemberListDetails =
-    "Lists the members. With --write-out=simple a line has, with commas between: id, status, name, peer addresses, client\n"
+    "Lists the members. With --write-out=simple each line has these comma-separated fields: ID, status, name, peer addresses, "
+    "client\n"
     "addresses, whether it is a learner.\n";
 
 struct ListOptions {
@@ -173,27 +174,27 @@ Exit run_promote(const Invocation& invocation) {
 std::unique_ptr<Command> make_member_add_command() {
   auto command = std::make_unique<Command>("add <memberName> [options]", "Adds a member to the cluster");
   ChangeOptions& options = command->run_with(run_member_add);
-  command->flags().add("peer-urls", &options.peer_urls, "peer URLs of the new member, with commas between");
-  command->flags().add("learner", &options.learner, "the member only listens until it is promoted");
+  command->flags().add("peer-urls", &options.peer_urls, "comma-separated peer URLs of the new member");
+  command->flags().add("learner", &options.learner, "add the member as a learner, which does not vote until it is promoted");
   return command;
 }
 
 std::unique_ptr<Command> make_update_command() {
   auto command = std::make_unique<Command>("update <memberID> [options]", "Changes the peer URLs of a member");
   ChangeOptions& options = command->run_with(run_update);
-  command->flags().add("peer-urls", &options.peer_urls, "its peer URLs from now on, with commas between");
+  command->flags().add("peer-urls", &options.peer_urls, "comma-separated new peer URLs of the member");
   return command;
 }
 
 }  // namespace
 
 std::unique_ptr<Command> make_member_command() {
-  auto command =
-      std::make_unique<Command>("member <subcommand>", "Members of the cluster. `etcdctl member --help` lists the subcommands");
-  command->details = "Members of the cluster";
+  auto command = std::make_unique<Command>("member <subcommand>",
+                                           "Manages cluster membership. `etcdctl member --help` lists the subcommands");
+  command->details = "Manages cluster membership";
   command->add(make_member_add_command());
   command->add(make_list_command());
-  command->add(make_plain_command("promote <memberID>", "Makes a voter of a learner", run_promote));
+  command->add(make_plain_command("promote <memberID>", "Promotes a learner to a voting member", run_promote));
   command->add(make_plain_command("remove <memberID>", "Removes a member from the cluster", run_remove));
   command->add(make_update_command());
   return command;

@@ -17,15 +17,15 @@ using cli::kExitBadConnection;
 using cli::kExitOk;
 
 constexpr const char* kMirrorDetails =
-    R"(Copies the keys of this cluster, or those below a prefix, to another cluster and then every change
-of them, until it is interrupted. Clusters that are away for a while are waited for.
+    R"(Copies the keys of this cluster, or those below a prefix, to another cluster, and then every change
+to them, until interrupted. It waits while a cluster is unavailable, and exits if one was restored to an older state.
 
-Every half minute it prints how many changes it has copied, and to standard error how many revisions the
+Every 30 seconds it prints the number of changes copied and, to standard error, how many revisions the
 destination is behind.)";
 
 using OnDialed = std::function<void(const std::string& endpoint, const Status& outcome)>;
 
-// Says once that a member is away, and again if it was there in between: nobody sees that a mirror only waits.
+// Reports each outage of an endpoint once, so that a waiting mirror is not silent.
 OnDialed tell_outages(const char* whose, std::ostream& err, OnDialed advise) {
   return [whose, &err, advise = std::move(advise), away = std::set<std::string>()](const std::string& endpoint,
                                                                                    const Status& outcome) mutable {
@@ -80,18 +80,18 @@ std::unique_ptr<Command> make_mirror_command() {
   options.tls.insecure_transport = true;
   FlagSet& flags = command->flags();
   flags.add("prefix", &options.mirror.prefix, "copy only the keys below this prefix");
-  flags.add("rev", &options.mirror.revision, "copy no keys, only changes from this revision on");
-  flags.add("max-txn-ops", &options.mirror.txn_ops_max, "writes in one transaction at the destination");
-  flags.add("dest-prefix", &options.mirror.dest_prefix, "what takes the prefix's place at the destination");
-  flags.add("no-dest-prefix", &options.mirror.no_dest_prefix, "the keys lose their prefix at the destination");
-  flags.add("resume-file", &options.mirror.resume_file, "file that keeps the revision from which the next run goes on");
-  flags.add("dest-cert", &options.tls.certificate, "file of the TLS certificate shown to the destination");
-  flags.add("dest-key", &options.tls.key, "file of that certificate's key");
-  flags.add("dest-cacert", &options.tls.trusted_ca, "file of the CA certificates that the destination is checked against");
+  flags.add("rev", &options.mirror.revision, "skip the initial copy, and mirror changes from this revision on");
+  flags.add("max-txn-ops", &options.mirror.txn_ops_max, "maximum number of writes per transaction at the destination");
+  flags.add("dest-prefix", &options.mirror.dest_prefix, "prefix that replaces --prefix at the destination");
+  flags.add("no-dest-prefix", &options.mirror.no_dest_prefix, "remove --prefix from the keys at the destination");
+  flags.add("resume-file", &options.mirror.resume_file, "file that records progress, so that the next run resumes from there");
+  flags.add("dest-cert", &options.tls.certificate, "TLS client certificate file for the destination");
+  flags.add("dest-key", &options.tls.key, "TLS client key file for the destination");
+  flags.add("dest-cacert", &options.tls.trusted_ca, "CA bundle for verifying the destination's certificate");
   flags.add("dest-insecure-transport", &options.tls.insecure_transport,
-            "no TLS to the destination unless its address or a certificate asks for it");
+            "use TLS for the destination only if its URL or a certificate flag requires it");
   flags.add("dest-user", &options.user, "name[:password] at the destination (asks for the password if it is missing)");
-  flags.add("dest-password", &options.password, "password of --dest-user, whose name then stands alone");
+  flags.add("dest-password", &options.password, "password of --dest-user, which then holds only the name");
   command->details = kMirrorDetails;
   return command;
 }

@@ -47,7 +47,7 @@ Exit run_move_leader(const Invocation& invocation) {
 }  // namespace
 
 std::unique_ptr<Command> make_move_leader_command() {
-  auto command = std::make_unique<Command>("move-leader <transferee-member-id>", "Hands leadership to another member");
+  auto command = std::make_unique<Command>("move-leader <transferee-member-id>", "Transfers leadership to another member");
   command->run = run_move_leader;
   return command;
 }

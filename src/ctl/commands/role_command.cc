@@ -68,7 +68,7 @@ void add_scope_flags(FlagSet& flags, ScopeOptions& options) {
   flags.add("from-key", &options.from_key, "all keys from the given key on");
 }
 
-// `arguments`: the key, perhaps the end of a range. With an empty key, the flags mean all keys.
+// `arguments` are the key and an optional range end. With an empty key, the flags select all keys.
 Exit read_scope(const ScopeOptions& options, const std::vector<std::string>& arguments, std::string& key, std::string& end) {
   const bool alone = arguments[0].empty() || arguments.size() == 1;
   if (alone && options.prefix && options.from_key) {
@@ -140,16 +140,16 @@ std::unique_ptr<Command> make_scope_command(const char* use, const char* brief,
 }  // namespace
 
 std::unique_ptr<Command> make_role_command() {
-  auto command = std::make_unique<Command>("role <subcommand>", "Roles. `etcdctl role --help` lists the subcommands");
-  command->details = "Roles: what users may do";
+  auto command = std::make_unique<Command>("role <subcommand>", "Manages roles. `etcdctl role --help` lists the subcommands");
+  command->details = "Manages roles";
   command->add(make_plain_command("add <role name>", "Adds a role", run_role_add));
   command->add(make_plain_command("delete <role name>", "Deletes a role", run_role_delete));
-  command->add(make_plain_command("get <role name>", "Shows what a role permits", run_role_get));
+  command->add(make_plain_command("get <role name>", "Shows the permissions of a role", run_role_get));
   command->add(make_scope_command("grant-permission [options] <role name> <permission type> <key> [endkey]",
-                                  "Permits a role to read, write or readwrite keys", run_role_grant));
+                                  "Grants a role read, write or readwrite permission on keys", run_role_grant));
   command->add(make_plain_command("list", "Lists the roles", run_role_list));
   command->add(make_scope_command("revoke-permission <role name> <key> [endkey]",
-                                  "Takes a permission back, named as it was granted", run_role_revoke));
+                                  "Revokes a permission; give the same key or range as when it was granted", run_role_revoke));
   return command;
 }
 

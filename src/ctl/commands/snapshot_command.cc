@@ -33,13 +33,13 @@ constexpr std::chrono::milliseconds kRetryPause(25);
 constexpr std::string_view kClientLogger = "client";
 
 constexpr const char* kExamples =
-    "  # Into a file\n"
+    "  # Save to a file\n"
     "  etcdctl snapshot save /backup/etcd.db\n"
     "  \n"
-    "  # Of a member that listens elsewhere, with TLS\n"
+    "  # Save from a remote member over TLS\n"
     "  etcdctl --endpoints=https://10.0.0.1:2379 --cacert=ca.crt --cert=client.crt --key=client.key snapshot save etcd.db\n"
     "  \n"
-    "  # As a user, with a limit of time\n"
+    "  # Save with authentication and a time limit\n"
     "  etcdctl --user=root:secret --command-timeout=10m snapshot save etcd.db";
 
 // The end of a snapshot is the SHA-256 of all before it; what comes in is hashed but for its last 32 bytes.
@@ -272,9 +272,9 @@ Exit run_save(const Invocation& invocation) {
 }  // namespace
 
 std::unique_ptr<Command> make_snapshot_command() {
-  auto command = std::make_unique<Command>("snapshot <subcommand>", "Snapshots of members");
+  auto command = std::make_unique<Command>("snapshot <subcommand>", "Manages snapshots");
   command->examples = kExamples;
-  auto save = std::make_unique<Command>("save <filename>", "Saves a member's data as of now to a file");
+  auto save = std::make_unique<Command>("save <filename>", "Saves a snapshot of a member's data to a file");
   save->examples = kExamples;
   save->run = run_save;
   command->add(std::move(save));

@@ -20,7 +20,7 @@ using cli::kExitInvalidInput;
 using cli::kExitOk;
 using cli::read_line;
 
-constexpr const char* kTxnDetails = R"(Reads a transaction from standard input and runs it: all of it or nothing.
+constexpr const char* kTxnDetails = R"(Reads a transaction from standard input and runs it atomically.
 
 It has three parts, each ended by an empty line:
 1) compares, all of which must hold,
@@ -122,7 +122,7 @@ Exit run_txn(const Invocation& invocation, const TxnOptions& options) {
 std::unique_ptr<Command> make_txn_command() {
   auto command = std::make_unique<Command>("txn [options]", "Runs several requests as one transaction");
   TxnOptions& options = command->run_with(run_txn);
-  command->flags().add("interactive", &options.interactive, "say what is asked for next", 'i');
+  command->flags().add("interactive", &options.interactive, "prompt for each part of the transaction", 'i');
   command->details = kTxnDetails;
   return command;
 }

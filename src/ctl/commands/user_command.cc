@@ -155,14 +155,15 @@ Exit run_user_list(const Invocation& invocation) {
 
 // --- the commands -----------------------------------------------------------------------------------------------------------
 
-constexpr const char* kInteractive = "ask for the password; false: read it from standard input";
+constexpr const char* kInteractive = "prompt for the password; if false, read one line from standard input";
 
 std::unique_ptr<Command> make_user_add_command() {
   auto command = std::make_unique<Command>("add <user name or user:password> [options]", "Adds a user");
   PasswordOptions& options = command->run_with(run_user_add);
   command->flags().add("interactive", &options.interactive, kInteractive);
   command->flags().add("new-user-password", &options.password, "the password");
-  command->flags().add("no-password", &options.no_password, "who the user is, only a certificate's name can say");
+  command->flags().add("no-password", &options.no_password,
+                       "create a user without a password, for certificate authentication only");
   return command;
 }
 
@@ -176,22 +177,22 @@ std::unique_ptr<Command> make_passwd_command() {
 std::unique_ptr<Command> make_get_user_command() {
   auto command = std::make_unique<Command>("get <user name> [options]", "Shows the roles of a user");
   GetOptions& options = command->run_with(run_user_get);
-  command->flags().add("detail", &options.detail, "also what each role permits");
+  command->flags().add("detail", &options.detail, "also show the permissions of each role");
   return command;
 }
 
 }  // namespace
 
 std::unique_ptr<Command> make_user_command() {
-  auto command = std::make_unique<Command>("user <subcommand>", "Users. `etcdctl user --help` lists the subcommands");
-  command->details = "Users";
+  auto command = std::make_unique<Command>("user <subcommand>", "Manages users. `etcdctl user --help` lists the subcommands");
+  command->details = "Manages users";
   command->add(make_user_add_command());
   command->add(make_plain_command("delete <user name>", "Deletes a user", run_user_delete));
   command->add(make_get_user_command());
-  command->add(make_plain_command("grant-role <user name> <role name>", "Gives a user what a role permits", run_grant_role));
+  command->add(make_plain_command("grant-role <user name> <role name>", "Grants a role to a user", run_grant_role));
   command->add(make_plain_command("list", "Lists the users", run_user_list));
   command->add(make_passwd_command());
-  command->add(make_plain_command("revoke-role <user name> <role name>", "Takes a role from a user", run_revoke_role));
+  command->add(make_plain_command("revoke-role <user name> <role name>", "Revokes a role from a user", run_revoke_role));
   return command;
 }
 

@@ -1,5 +1,5 @@
-// The commands on keys of the old API, ETCDCTL_API=2: get set mk mkdir update rm rmdir ls watch exec-watch, over the HTTP
-// requests of etcd 2; and cluster-health. Source of behaviour: etcd 3.2 etcdctl/ctlv2.
+// The key commands of the v2 API (ETCDCTL_API=2), over etcd 2's HTTP interface: get, set, mk, mkdir, update, rm, rmdir, ls,
+// watch and exec-watch; and cluster-health. Source of behaviour: etcd 3.2 etcdctl/ctlv2.
 #include <iostream>
 #include <iterator>
 #include <nlohmann/json.hpp>
@@ -34,8 +34,8 @@ using cli::run_child;
 using Json = nlohmann::ordered_json;
 
 constexpr int kNotFound = 404;
-constexpr int kExitServerError = 4, kExitClusterNotHealthy = 5;  // as the old tool has them
-constexpr auto kWaitTime = std::chrono::minutes(10);             // members end a wait after five
+constexpr int kExitServerError = 4, kExitClusterNotHealthy = 5;  // as in etcdctl 2
+constexpr auto kWaitTime = std::chrono::minutes(10);             // members end a long poll after five minutes
 
 struct V2Options {
   std::string output = "simple";
@@ -76,7 +76,7 @@ class Keys {
     return Exit();
   }
 
-  // `question`: what follows the key, "?recursive=true". The first member that answers decides.
+  // `question` is the query string: "?recursive=true". Tries the endpoints in order and uses the first response.
   Exit ask(const char* method, const std::string& key, const std::string& question, const std::string& form, Answer* answer,
            bool waits = false) {
     std::string errors;
@@ -96,8 +96,8 @@ class Keys {
       unserved_ = got->status == kNotFound && got->body.starts_with("404 page not found");
       if (unserved_) {
         return fail(kExitServerError,
-                    " client: the members do not serve the keys of version 2 (--enable-v2); for those of "
-                    "version 3 unset ETCDCTL_API");
+                    " client: the members do not serve the v2 API (--enable-v2); to use "
+                    "the v3 API, unset ETCDCTL_API");
       }
       answer->index = got->find("x-etcd-index");
       if (waits && got->body.empty()) return Exit();
@@ -113,7 +113,7 @@ class Keys {
     }
     return fail(kExitBadConnection, " client: etcd cluster is unavailable or misconfigured" + errors);
   }
-  // The members know no keys of version 2.
+  // Whether the members do not serve the v2 API.
   bool unserved() const { return unserved_; }
 
  private:
@@ -188,7 +188,7 @@ enum class Change { kSet, kCreate, kUpdate, kMakeDir, kSetDir, kUpdateDir, kRemo
 
 bool takes_value(Change change) { return change == Change::kSet || change == Change::kCreate || change == Change::kUpdate; }
 
-// The rest of the URL for a change, and its form.
+// The query string and the form body of a change.
 std::pair<std::string, std::string> request_of(Change change, const V2Options& options, const std::string& value) {
   std::string question;
   const auto add = [&question](const std::string& pair) { question += (question.empty() ? "?" : "&") + pair; };
@@ -221,14 +221,14 @@ Exit run_change(const Invocation& invocation, const V2Options& options, Keys& ke
   const auto [question, form] = request_of(change, options, value);
   Answer answer;
   if (Exit exit = keys.ask(method, invocation.arguments[0], question, form, &answer); exit.code != kExitOk) return exit;
-  // Of folders only those hear who want to see the whole answer.
+  // The simple output format prints nothing for a directory.
   if (!is_dir(answer.json["node"]) || options.output != "simple") print(answer, options.output, invocation.terminal.out);
   return Exit();
 }
 
 // --- waiting -----------------------------------------------------------------------------------------------------------------
 
-// Calls `tell` with each event behind `options.after_index` until it says that it has enough.
+// Calls `tell` with each event after `options.after_index`, until it returns true.
 Exit wait(const std::string& key, const V2Options& options, Keys& keys, const std::function<bool(const Answer&)>& tell) {
   uint64_t next = options.after_index == 0 ? 0 : options.after_index + 1;
   for (;;) {
@@ -236,7 +236,7 @@ Exit wait(const std::string& key, const V2Options& options, Keys& keys, const st
     if (next != 0) question += "&waitIndex=" + std::to_string(next);
     Answer answer;
     if (Exit exit = keys.ask("GET", key, question, "", &answer, true); exit.code != kExitOk) return exit;
-    if (answer.json.is_null()) {  // Nothing came; the next wait begins where this one did.
+    if (answer.json.is_null()) {  // The poll timed out; repeat it from the same index.
       if (next == 0) next = std::strtoull(answer.index.c_str(), nullptr, 10) + 1;
       continue;
     }
@@ -281,7 +281,7 @@ Exit run_exec_watch(const Invocation& invocation, const V2Options& options, Keys
 
 // --- health ------------------------------------------------------------------------------------------------------------------
 
-// What a member's own page says, by the first of its URLs that answers.
+// Reads /health from the first of the member's URLs that responds.
 bool check_member(const Setup& setup, const etcdserverpb::Member& member, std::ostream& out) {
   const std::string id = base::hex(member.id());
   if (member.clienturls().empty()) {
@@ -313,7 +313,7 @@ Exit run_cluster_health(const Invocation& invocation) {
   Connection connection;
   Exit exit = open_session(invocation, setup, connection);
   if (exit.code != kExitOk) return exit;
-  const etcdserverpb::MemberListRequest request;  // not linearizable: a cluster without a leader has a health, too
+  const etcdserverpb::MemberListRequest request;  // not linearizable, so that it works without a leader
   etcdserverpb::MemberListResponse response;
   const Status listed = connection.client->call("/etcdserverpb.Cluster/MemberList", request, client::Retry::kRead,
                                                 connection.deadline(setup), response);
@@ -336,22 +336,22 @@ std::vector<std::unique_ptr<Command>> make_v2_commands() {
     FlagSet& set = command->flags();
     set.add("output", &options->output, "simple, extended or json", 'o');
     for (const std::string_view flag : flags) {
-      if (flag == "ttl") set.add("ttl", &options->ttl, "seconds until the key goes; 0: never");
-      if (flag == "sort") set.add("sort", &options->sorted, "in the order of the keys");
-      if (flag == "quorum") set.add("quorum", &options->quorum, "as the members have agreed on", 'q');
-      if (flag == "recursive") set.add("recursive", &options->recursive, "with everything below the key", 'r');
-      if (flag == "p") set.add("slash", &options->slash, "a slash behind folders", 'p');
-      if (flag == "dir") set.add("dir", &options->dir, "an empty folder may go, too");
-      if (flag == "in-order") set.add("in-order", &options->in_order, "below the key, under the next number");
-      if (flag == "forever") set.add("forever", &options->forever, "until it is ended", 'f');
-      if (flag == "after-index") set.add("after-index", &options->after_index, "from this index on, which does not count");
+      if (flag == "ttl") set.add("ttl", &options->ttl, "TTL in seconds; 0: no expiry");
+      if (flag == "sort") set.add("sort", &options->sorted, "sort by key");
+      if (flag == "quorum") set.add("quorum", &options->quorum, "read through a quorum", 'q');
+      if (flag == "recursive") set.add("recursive", &options->recursive, "include everything under the key", 'r');
+      if (flag == "p") set.add("slash", &options->slash, "append a slash to directories", 'p');
+      if (flag == "dir") set.add("dir", &options->dir, "also remove an empty directory");
+      if (flag == "in-order") set.add("in-order", &options->in_order, "create an in-order key in this directory");
+      if (flag == "forever") set.add("forever", &options->forever, "keep watching until interrupted", 'f');
+      if (flag == "after-index") set.add("after-index", &options->after_index, "watch for changes after this index");
       if (flag == "swap-with") {
         set.add("swap-with-value", &options->with_value, "only if the key has this value");
-        set.add("swap-with-index", &options->with_index, "only if the key was changed last at this index");
+        set.add("swap-with-index", &options->with_index, "only if the key was last modified at this index");
       }
       if (flag == "with") {
         set.add("with-value", &options->with_value, "only if the key has this value");
-        set.add("with-index", &options->with_index, "only if the key was changed last at this index");
+        set.add("with-index", &options->with_index, "only if the key was last modified at this index");
       }
     }
     command->group = kKeyValueGroup;
@@ -362,7 +362,7 @@ std::vector<std::unique_ptr<Command>> make_v2_commands() {
       Exit exit = keys.open(invocation);
       if (exit.code != kExitOk) return exit;
       exit = run(invocation, *options, keys);
-      // etcdctl since 3.6 takes no notice of ETCDCTL_API, and who never had such keys may still have it set.
+      // etcdctl has ignored ETCDCTL_API since 3.6, so users without v2 keys may still have it set.
       const bool in_both = invocation.command.name() == "get" || invocation.command.name() == "watch";
       return keys.unserved() && in_both ? global_flags(invocation.command).as_version_3() : exit;
     };
@@ -375,18 +375,18 @@ std::vector<std::unique_ptr<Command>> make_v2_commands() {
   };
   add("get <key>", "Shows the value of a key", {"sort", "quorum"}, run_v2_get);
   add("set <key> <value>", "Sets a key", {"ttl", "swap-with"}, change(Change::kSet));
-  add("mk <key> <value>", "Makes a key that is not there yet", {"ttl", "in-order"}, change(Change::kCreate));
-  add("update <key> <value>", "Changes a key that is there", {"ttl"}, change(Change::kUpdate));
-  add("mkdir <key>", "Makes a folder that is not there yet", {"ttl"}, change(Change::kMakeDir));
-  add("setdir <key>", "Makes a folder, or lets it live longer", {"ttl"}, change(Change::kSetDir));
-  add("updatedir <key>", "Changes how long a folder lives", {"ttl"}, change(Change::kUpdateDir));
-  add("rm <key>", "Removes a key or a folder", {"dir", "recursive", "with"}, change(Change::kRemove));
-  add("rmdir <key>", "Removes an empty folder", {}, change(Change::kRemoveDir));
-  add("ls [key]", "Lists a folder", {"sort", "recursive", "p", "quorum"}, run_v2_ls);
+  add("mk <key> <value>", "Creates a key; fails if it exists", {"ttl", "in-order"}, change(Change::kCreate));
+  add("update <key> <value>", "Updates an existing key", {"ttl"}, change(Change::kUpdate));
+  add("mkdir <key>", "Creates a directory; fails if it exists", {"ttl"}, change(Change::kMakeDir));
+  add("setdir <key>", "Creates a directory or updates its TTL", {"ttl"}, change(Change::kSetDir));
+  add("updatedir <key>", "Updates the TTL of a directory", {"ttl"}, change(Change::kUpdateDir));
+  add("rm <key>", "Removes a key or a directory", {"dir", "recursive", "with"}, change(Change::kRemove));
+  add("rmdir <key>", "Removes an empty directory", {}, change(Change::kRemoveDir));
+  add("ls [key]", "Lists a directory", {"sort", "recursive", "p", "quorum"}, run_v2_ls);
   add("watch <key>", "Waits for a change", {"forever", "after-index", "recursive"}, run_v2_watch);
   add("exec-watch <key> -- <command> [arguments]", "Runs a command for each change", {"after-index", "recursive"},
       run_exec_watch);
-  auto health = std::make_unique<Command>("cluster-health", "Says whether each member serves clients");
+  auto health = std::make_unique<Command>("cluster-health", "Checks the health of each member");
   health->group = kMaintenanceGroup;
   health->run = run_cluster_health;
   commands.push_back(std::move(health));

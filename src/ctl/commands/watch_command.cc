@@ -27,11 +27,11 @@ using cli::run_child;
 
 constexpr const char* kWatchDetails = R"(Watches a key or a range of keys and prints each event.
 
-With a program after '--' that program runs for each event and finds it in its environment:
+With a program after '--' the program runs for each event, which it gets in its environment:
 
 $ watch foo -- sh -c 'env | grep ETCD_WATCH_'
 
-With -i each line of standard input begins another watch, or asks the server how far the watches are:
+With -i each line of standard input starts another watch or requests a progress notification:
 
 $ watch -i
 watch foo

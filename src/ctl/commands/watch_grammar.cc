@@ -63,11 +63,11 @@ Exit read_watch_words(const std::vector<std::string>& words, const WatchEnvironm
 }  // namespace
 
 void add_watch_flags(FlagSet& flags, WatchOptions& options) {
-  flags.add("interactive", &options.interactive, "read what to watch line by line", 'i');
+  flags.add("interactive", &options.interactive, "read watch requests from standard input", 'i');
   flags.add("prefix", &options.prefix, "all keys that begin with the given key");
-  flags.add("rev", &options.revision, "from this revision on");
-  flags.add("prev-kv", &options.prev_kv, "also print the pair that was there before");
-  flags.add("progress-notify", &options.progress_notify, "have the server tell from time to time how far the watch is");
+  flags.add("rev", &options.revision, "revision to start watching from");
+  flags.add("prev-kv", &options.prev_kv, "also print the previous key-value pair");
+  flags.add("progress-notify", &options.progress_notify, "request periodic progress notifications");
 }
 
 Exit read_watch_arguments(const std::vector<std::string>& arguments, const std::vector<std::string>& raw,

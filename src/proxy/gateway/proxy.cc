@@ -183,7 +183,7 @@ asio::awaitable<void> Proxy::drain() {
     relay_.close_quiet(clock_.now() - kDrainQuiet);
   }
   if (relay_.pairs() > 0) {
-    base::log::warn("connections that did not end in time are closed", {{"connections", relay_.pairs()}});
+    base::log::warn("closing connections that did not finish in time", {{"connections", relay_.pairs()}});
     relay_.close_quiet(base::Instant::max());
   }
 }

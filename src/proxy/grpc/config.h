@@ -1,4 +1,4 @@
-// What a gRPC proxy is told.
+// The configuration of a gRPC proxy.
 #pragma once
 
 #include <asio.hpp>
@@ -12,16 +12,16 @@
 namespace proxy::grpc {
 
 struct Config {
-  rpc::ChannelOptions members;      // where and how they are reached
-  base::Duration sync_interval{0};  // members' addresses are asked for so often; 0: never
-  std::string advertise_url;        // empty: clients that ask for members hear of the members themselves
-  std::string resolver_prefix;      // proxies with the same one know of each other; empty: none
+  rpc::ChannelOptions members;      // the endpoints, and how to connect to them
+  base::Duration sync_interval{0};  // how often to refresh the endpoints from the member list; 0: never
+  std::string advertise_url;        // empty: MemberList returns the real members
+  std::string resolver_prefix;      // proxies register under this prefix; empty: they do not
   int64_t resolver_ttl = 0;         // seconds
   std::string key_prefix;           // --namespace
-  std::string leasing_prefix;       // keys below which this proxy says what it owns; empty: it owns nothing
-  bool ordered_reads = false;       // no serializable read shows an older state than one before
+  std::string leasing_prefix;       // prefix of the leasing keys; empty: leasing is off
+  bool ordered_reads = false;       // serializable reads never go back in time
   bool logs_calls = false;
-  // A member's page /metrics. Null: there is none.
+  // Fetches a member's /metrics. Null if that is not possible.
   std::function<asio::awaitable<base::Result<std::string>>()> member_metrics;
 };
 

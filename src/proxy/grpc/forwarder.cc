@@ -19,8 +19,8 @@ constexpr std::string_view kAuthEnable = "/etcdserverpb.Auth/AuthEnable";
 
 Status unreadable() { return Status(Code::kInternal, "grpc: error unmarshalling request: not a message of this method"); }
 
-// Metadata and request as one text that no others have.
-std::string question_of(const rpc::CallContext& context, const std::string& request) {
+// A unique key for the combination of metadata and request.
+std::string coalescing_key(const rpc::CallContext& context, const std::string& request) {
   std::string out;
   const auto add = [&](std::string_view text) { out.append(std::to_string(text.size())).append(":").append(text); };
   for (const auto& [name, value] : context.metadata->fields()) {
@@ -57,7 +57,7 @@ void Forwarder::start(std::shared_ptr<rpc::UnaryCall> call, std::string request)
   });
 }
 
-// Before the client hears of its write, done or in doubt: what it reads then through this proxy is not older.
+// Invalidates the cache before the client gets the result of a write, even a failed one, so that it reads its own writes.
 void Forwarder::forget_written(std::string_view method, std::string_view request) {
   if (method == kAuthEnable) access_.close();
   if (cache_.size() == 0) return;
@@ -68,7 +68,7 @@ void Forwarder::forget_written(std::string_view method, std::string_view request
   if (wire::TxnRequest txn; method == kTxn && wire::parse(request, txn)) cache_.forget_writes(txn);
 }
 
-// False: the call is not for leasing, and untouched.
+// Returns false, and leaves the call untouched, if leasing does not apply to it.
 bool Forwarder::lease(rpc::UnaryCall& call) {
   const std::string_view method = call.context().path;
   const bool reads_or_writes = method == kRange || method == kPut || method == kDeleteRange || method == kTxn;
@@ -100,8 +100,8 @@ asio::awaitable<void> Forwarder::answer_by_leasing(std::shared_ptr<rpc::UnaryCal
 
 void Forwarder::range(rpc::UnaryCall call) {
   const std::string_view bytes = call.request();
-  const bool may_be_kept = access_.covers(call.context()) && !config_.ordered_reads;
-  if (may_be_kept) {  // Only answers to serializable reads are kept, so the request need not be read.
+  const bool cacheable = access_.covers(call.context()) && !config_.ordered_reads;
+  if (cacheable) {  // Only serializable reads are cached, so a hit needs no parsing.
     if (const std::string* kept = cache_.find(bytes); kept != nullptr) {
       metrics_.hits.add(1);
       return call.finish(std::string(*kept));
@@ -111,11 +111,12 @@ void Forwarder::range(rpc::UnaryCall call) {
   if (!request.ParseFromArray(bytes.data(), static_cast<int>(bytes.size())) || !request.serializable()) {
     return unary(std::move(call));
   }
-  std::string question = question_of(call.context(), std::string(bytes));
+  std::string question = coalescing_key(call.context(), std::string(bytes));
   const std::optional<base::Instant> deadline = call.context().deadline;
   auto shared_call = std::make_shared<rpc::UnaryCall>(std::move(call));
-  const auto same = readings_.find(question);
-  const bool lasts = same != readings_.end() && (!same->second->deadline || (deadline && *deadline <= *same->second->deadline));
+  const auto same = shared_reads_.find(question);
+  const bool lasts =
+      same != shared_reads_.end() && (!same->second->deadline || (deadline && *deadline <= *same->second->deadline));
   if (lasts) {
     same->second->calls.push_back(std::move(shared_call));
     return metrics_.hits.add(1);
@@ -123,22 +124,22 @@ void Forwarder::range(rpc::UnaryCall call) {
   metrics_.misses.add(1);
   std::string wide(shared_call->request());
   if (!keys_.to_members(kRange, wide)) return shared_call->finish(unreadable());
-  if (same != readings_.end()) return start(std::move(shared_call), std::move(wide));
+  if (same != shared_reads_.end()) return start(std::move(shared_call), std::move(wide));
   rpc::CallOptions options = Members::options_for(shared_call->context());
-  const auto reading = std::make_shared<Reading>();
+  const auto reading = std::make_shared<SharedRead>();
   reading->deadline = deadline;
-  reading->may_be_kept = may_be_kept;
+  reading->cacheable = cacheable;
   reading->calls.push_back(std::move(shared_call));
-  readings_[question] = reading;
+  shared_reads_[question] = reading;
   members_.channel().unary(
       kRange, std::move(wide), std::move(options),
       [this, question = std::move(question)](const Result<std::string>& answer) { answered(question, answer); });
 }
 
 void Forwarder::answered(const std::string& question, const Result<std::string>& answer) {
-  const auto found = readings_.find(question);
-  const std::shared_ptr<Reading> reading = std::move(found->second);
-  readings_.erase(found);
+  const auto found = shared_reads_.find(question);
+  const std::shared_ptr<SharedRead> reading = std::move(found->second);
+  shared_reads_.erase(found);
   std::string text = answer.ok() ? *answer : std::string();
   bool too_old = false;
   if (answer.ok() && config_.ordered_reads) {
@@ -148,7 +149,7 @@ void Forwarder::answered(const std::string& question, const Result<std::string>&
   }
   const bool readable = !answer.ok() || keys_.to_client(kRange, text);
   const rpc::UnaryCall& first = *reading->calls.front();
-  if (answer.ok() && readable && reading->may_be_kept && access_.covers(first.context())) {
+  if (answer.ok() && readable && reading->cacheable && access_.covers(first.context())) {
     cache_.add(std::string(first.request()), text);
   }
   for (const std::shared_ptr<rpc::UnaryCall>& call : reading->calls) {
@@ -162,7 +163,7 @@ void Forwarder::answered(const std::string& question, const Result<std::string>&
   }
 }
 
-// This member is behind what was shown before: the leader says what is true now.
+// The member is behind an earlier response, so repeat the read as a linearizable one.
 void Forwarder::ask_again(std::shared_ptr<rpc::UnaryCall> call, std::string request) {
   etcdserverpb::RangeRequest range;
   (void)range.ParseFromString(request);

@@ -1,5 +1,5 @@
-// Passes calls on to the members and answers back, as they are but for the keys of a name space. Errors keep code and text, so
-// that clients try again what they would try again at a member. Owner: one loop.
+// Forwards calls to the members and responses back, changing only the keys of a namespace. Errors keep their code and text, so
+// clients retry exactly what they would retry against a member. Owner: one loop.
 #pragma once
 
 #include <map>
@@ -19,7 +19,7 @@ namespace proxy::grpc {
 
 struct ReadMetrics {
   explicit ReadMetrics(base::metrics::Registry& registry);
-  base::metrics::Single<base::metrics::Gauge> hits, misses;  // serializable reads without and with a question to a member
+  base::metrics::Single<base::metrics::Gauge> hits, misses;  // serializable reads answered locally, and by a member
 };
 
 class Forwarder {
@@ -35,19 +35,19 @@ class Forwarder {
         leasing_(leasing),
         metrics_(metrics) {}
 
-  // For calls that members answer soon.
+  // For calls that finish quickly.
   void unary(rpc::UnaryCall call);
-  // Serializable reads come from the cache. Those that ask the same with the same rights while one of them is under way share
-  // its answer: nobody sees what a member would not have shown just now.
+  // Answers serializable reads from the cache. Identical concurrent reads with the same credentials share one call to a member,
+  // so no client sees anything that a member would not have returned to it.
   void range(rpc::UnaryCall call);
-  // For all others, streaming or not: when the client goes, so does the call to the member.
+  // For all other calls, streaming or not. The call to the member is cancelled when the client disconnects.
   asio::awaitable<base::Status> stream(std::shared_ptr<rpc::ServerStream> client);
 
  private:
-  struct Reading {
+  struct SharedRead {
     std::optional<base::Instant> deadline;
     std::vector<std::shared_ptr<rpc::UnaryCall>> calls;
-    bool may_be_kept = false;  // by the cache
+    bool cacheable = false;  // in the cache
   };
   void start(std::shared_ptr<rpc::UnaryCall> call, std::string request);
   bool lease(rpc::UnaryCall& call);
@@ -65,8 +65,8 @@ class Forwarder {
   RangeCache& cache_;
   Leasing& leasing_;
   ReadMetrics& metrics_;
-  std::map<std::string, std::shared_ptr<Reading>> readings_;  // by metadata and request
-  int64_t newest_revision_ = 0;                               // that a serializable read has shown
+  std::map<std::string, std::shared_ptr<SharedRead>> shared_reads_;  // by metadata and request
+  int64_t newest_revision_ = 0;                                      // the highest that a serializable read has returned
 };
 
 }  // namespace proxy::grpc

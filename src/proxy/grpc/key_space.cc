@@ -25,7 +25,7 @@ namespace {
 
 // --- towards the members ----------------------------------------------------------------------------------------------------
 
-// Messages with `key` and `range_end`. An empty key is an error, which the member words.
+// For messages with `key` and `range_end`. An empty key stays empty, so that the member rejects it.
 template <class Message>
 void widen_range(const KeySpace& space, Message& message) {
   if (message.key().empty()) return;
@@ -53,7 +53,7 @@ void widen(const KeySpace& space, pb::TxnRequest& request) {
 void widen(const KeySpace& space, pb::WatchRequest& request) {
   if (!request.has_create_request()) return;
   pb::WatchCreateRequest& create = *request.mutable_create_request();
-  if (create.key().empty()) create.set_key(std::string(1, '\0'));  // To a watch it is the first of all keys.
+  if (create.key().empty()) create.set_key(std::string(1, '\0'));  // For a watch, an empty key is the smallest key.
   widen_range(space, create);
 }
 void widen(const KeySpace& space, v3lockpb::LockRequest& request) { request.set_name(space.outer(request.name())); }
@@ -97,7 +97,7 @@ void narrow(const KeySpace& space, pb::WatchResponse& response) {
     if (event.has_prev_kv()) narrow(space, *event.mutable_prev_kv());
   }
 }
-// A lease may hold keys of others as well.
+// A lease may also hold keys outside the namespace.
 void narrow(const KeySpace& space, pb::LeaseTimeToLiveResponse& response) {
   std::vector<std::string> ours;
   for (const std::string& key : response.keys()) {

@@ -16,10 +16,10 @@ namespace {
 
 constexpr std::string_view kKeepAlive = "/etcdserverpb.Lease/LeaseKeepAlive";
 constexpr base::Duration kPauseMin = std::chrono::milliseconds(100), kPauseMax = std::chrono::seconds(1);
-constexpr size_t kUnreadAnswersBytesMax = 1 << 20;  // of a client that asks and does not read
-constexpr size_t kAskedMax = 1000;                  // of a client: then it has to wait for answers
+constexpr size_t kUnreadAnswersBytesMax = 1 << 20;  // per client that does not read its responses
+constexpr size_t kAskedMax = 1000;                  // per client; beyond it, backpressure
 
-std::string shown_by(const rpc::CallContext& context) {
+std::string metadata_key(const rpc::CallContext& context) {
   std::string out;
   for (const auto& [name, value] : context.metadata->fields()) {
     if (name != "user-agent") out.append(name).append(1, '\0').append(value).append(1, '\0');
@@ -30,15 +30,15 @@ std::string shown_by(const rpc::CallContext& context) {
 }  // namespace
 
 asio::awaitable<Status> LeaseRenewals::serve(std::shared_ptr<rpc::ServerStream> stream) {
-  const std::string shown = shown_by(stream->context());
-  std::shared_ptr<Line>& known = lines_[shown];
+  const std::string shown = metadata_key(stream->context());
+  std::shared_ptr<SharedStream>& known = streams_[shown];
   if (known == nullptr || known->over) {
     rpc::CallOptions options = Members::options_for(stream->context());
     options.deadline.reset();
-    known = std::make_shared<Line>(loop_, std::move(options));
+    known = std::make_shared<SharedStream>(loop_, std::move(options));
     net::spawn(loop_.get_executor(), "lease renewals", run(known));
   }
-  const std::shared_ptr<Line> line = known;
+  const std::shared_ptr<SharedStream> line = known;
   const auto client = std::make_shared<Client>(loop_, stream);
   stream->on_closed([client] { client->changed.notify(); });
   ++line->clients;
@@ -54,7 +54,7 @@ asio::awaitable<Status> LeaseRenewals::serve(std::shared_ptr<rpc::ServerStream> 
       break;
     }
     if (stream->queued_bytes() > kUnreadAnswersBytesMax) {
-      status = Status(Code::kResourceExhausted, "the client does not read the answers");
+      status = Status(Code::kResourceExhausted, "the client is not reading its responses");
       break;
     }
     std::vector<std::shared_ptr<Client>>& waiting = line->waiting[request.id()];
@@ -73,13 +73,13 @@ asio::awaitable<Status> LeaseRenewals::serve(std::shared_ptr<rpc::ServerStream> 
     line->over = true;
     line->has_unsent.notify();
     if (line->stream != nullptr) line->stream->cancel();
-    const auto own = lines_.find(shown);
-    if (own != lines_.end() && own->second == line) lines_.erase(own);
+    const auto own = streams_.find(shown);
+    if (own != streams_.end() && own->second == line) streams_.erase(own);
   }
   co_return status;
 }
 
-void LeaseRenewals::forget(Line& line, const std::shared_ptr<Client>& client) {
+void LeaseRenewals::forget(SharedStream& line, const std::shared_ptr<Client>& client) {
   for (const int64_t lease : client->asked) {
     const auto found = line.waiting.find(lease);
     if (found == line.waiting.end()) continue;
@@ -90,7 +90,7 @@ void LeaseRenewals::forget(Line& line, const std::shared_ptr<Client>& client) {
   }
 }
 
-void LeaseRenewals::answer(Line& line, int64_t lease, const std::string& response) {
+void LeaseRenewals::answer(SharedStream& line, int64_t lease, const std::string& response) {
   const auto found = line.waiting.find(lease);
   if (found == line.waiting.end()) return;
   const std::vector<std::shared_ptr<Client>> clients = std::move(found->second);
@@ -102,13 +102,13 @@ void LeaseRenewals::answer(Line& line, int64_t lease, const std::string& respons
   }
 }
 
-void LeaseRenewals::end_clients(Line& line, const Status& why) {
+void LeaseRenewals::end_clients(SharedStream& line, const Status& why) {
   for (const auto& [lease, clients] : std::exchange(line.waiting, {})) {
     for (const std::shared_ptr<Client>& client : clients) client->stream->end(why);
   }
 }
 
-asio::awaitable<void> LeaseRenewals::run(std::shared_ptr<Line> line) {
+asio::awaitable<void> LeaseRenewals::run(std::shared_ptr<SharedStream> line) {
   base::Duration pause = kPauseMin;
   while (!line->over) {
     rpc::CallOptions options = line->options;
@@ -117,7 +117,7 @@ asio::awaitable<void> LeaseRenewals::run(std::shared_ptr<Line> line) {
     if (opened.ok() && !line->over) {
       const std::shared_ptr<rpc::ClientStream> stream = std::move(*opened);
       line->stream = stream;
-      line->unsent.clear();  // What the stream before did not answer is asked again: a lease may be renewed twice.
+      line->unsent.clear();  // Resend what the previous stream did not answer. Renewing twice is harmless.
       for (const auto& [lease, clients] : line->waiting) line->unsent.push_back(lease);
       net::spawn(loop_.get_executor(), "lease renewal requests", send(line, stream));
       for (;;) {
@@ -140,8 +140,8 @@ asio::awaitable<void> LeaseRenewals::run(std::shared_ptr<Line> line) {
   line->over = true;
 }
 
-// As long as `stream` is the one in use.
-asio::awaitable<void> LeaseRenewals::send(std::shared_ptr<Line> line, std::shared_ptr<rpc::ClientStream> stream) {
+// Runs while `stream` is the current one.
+asio::awaitable<void> LeaseRenewals::send(std::shared_ptr<SharedStream> line, std::shared_ptr<rpc::ClientStream> stream) {
   while (line->stream == stream && !line->over) {
     if (line->unsent.empty()) {
       co_await line->has_unsent.wait();
@@ -152,9 +152,9 @@ asio::awaitable<void> LeaseRenewals::send(std::shared_ptr<Line> line, std::share
     line->unsent.pop_front();
     std::string bytes = request.SerializeAsString();
     const Status written = co_await stream->write(std::move(bytes));
-    if (!written.ok()) break;  // the reader hears of it too
+    if (!written.ok()) break;  // the reader gets the error too
   }
-  line->has_unsent.notify();  // for who comes after
+  line->has_unsent.notify();  // for the sender of the next stream
 }
 
 }  // namespace proxy::grpc

@@ -1,5 +1,5 @@
-// The leases that clients of a proxy keep alive: all renewals of clients with the same credentials go over one stream to a
-// member, and clients that renew one lease at the same time share a request. Owner: one loop.
+// Lease renewals of a proxy's clients. Clients with the same credentials share one stream to a member, and concurrent renewals
+// of one lease share a request. Owner: one loop.
 #pragma once
 
 #include <deque>
@@ -25,31 +25,31 @@ class LeaseRenewals {
   struct Client {
     Client(asio::io_context& loop, std::shared_ptr<rpc::ServerStream> s) : stream(std::move(s)), changed(loop) {}
     std::shared_ptr<rpc::ServerStream> stream;
-    std::multiset<int64_t> asked;  // leases whose answers are still to come
+    std::multiset<int64_t> asked;  // leases that await a response
     net::Wake changed;
   };
-  // To a member, in the name of clients that show the same.
-  struct Line {
-    Line(asio::io_context& loop, rpc::CallOptions o) : options(std::move(o)), has_unsent(loop) {}
+  // A stream to a member, shared by clients with the same metadata.
+  struct SharedStream {
+    SharedStream(asio::io_context& loop, rpc::CallOptions o) : options(std::move(o)), has_unsent(loop) {}
     const rpc::CallOptions options;
     size_t clients = 0;
     std::map<int64_t, std::vector<std::shared_ptr<Client>>> waiting;  // by lease
     std::deque<int64_t> unsent;
     net::Wake has_unsent;
-    std::shared_ptr<rpc::ClientStream> stream;  // the one in use
+    std::shared_ptr<rpc::ClientStream> stream;  // the current one
     bool over = false;
   };
 
-  asio::awaitable<void> run(std::shared_ptr<Line> line);
-  asio::awaitable<void> send(std::shared_ptr<Line> line, std::shared_ptr<rpc::ClientStream> stream);
-  static void answer(Line& line, int64_t lease, const std::string& response);
-  static void end_clients(Line& line, const base::Status& why);
-  // The client hears no more answers.
-  static void forget(Line& line, const std::shared_ptr<Client>& client);
+  asio::awaitable<void> run(std::shared_ptr<SharedStream> line);
+  asio::awaitable<void> send(std::shared_ptr<SharedStream> line, std::shared_ptr<rpc::ClientStream> stream);
+  static void answer(SharedStream& line, int64_t lease, const std::string& response);
+  static void end_clients(SharedStream& line, const base::Status& why);
+  // Stops sending responses to the client.
+  static void forget(SharedStream& line, const std::shared_ptr<Client>& client);
 
   asio::io_context& loop_;
   Members& members_;
-  std::map<std::string, std::shared_ptr<Line>> lines_;  // by what the clients show
+  std::map<std::string, std::shared_ptr<SharedStream>> streams_;  // by the clients' metadata
 };
 
 }  // namespace proxy::grpc

@@ -18,12 +18,12 @@ namespace {
 
 constexpr std::string_view kTxnMethod = "/etcdserverpb.KV/Txn";
 constexpr std::string_view kWatchMethod = "/etcdserverpb.Watch/Watch";
-const std::string kRevoke = "REVOKE";  // the value by which an owner is asked to give its key up
+const std::string kRevoke = "REVOKE";  // this value asks an owner to release its key
 constexpr base::Duration kLeasingTimeout = std::chrono::seconds(5);
 constexpr base::Duration kLeasingRetryPause = std::chrono::seconds(1);
-constexpr base::Duration kTakenFor = std::chrono::seconds(2);  // a key that others write is not taken again so soon
+constexpr base::Duration kTakenFor = std::chrono::seconds(2);  // how long a contended key is not acquired again
 constexpr base::Duration kTtl = std::chrono::seconds(Leasing::kTtlSeconds);
-constexpr base::Duration kOwnerPatience = kTtl + std::chrono::seconds(5);  // a dead owner's key ends with its lease
+constexpr base::Duration kOwnerTimeout = kTtl + std::chrono::seconds(5);  // a dead owner's key expires with its lease
 
 void compare(std::string key, std::string range_end, pb::Compare::CompareTarget target, pb::Compare::CompareResult result,
              int64_t number, pb::TxnRequest& txn) {
@@ -41,7 +41,7 @@ void compare(std::string key, std::string range_end, pb::Compare::CompareTarget 
 
 bool is_open_end(const std::string& range_end) { return range_end.size() == 1 && range_end[0] == '\0'; }
 
-// What a range of one key answers, of the pair as it is.
+// Builds the response to a single-key range request from the cached pair.
 std::string answer_of(const pb::RangeResponse& found, const pb::RangeRequest& request) {
   pb::RangeResponse out;
   *out.mutable_header() = found.header();
@@ -116,7 +116,7 @@ asio::awaitable<void> Leasing::renew(int64_t lease) {
   if (members_.stopped() && stream_ != nullptr) stream_->cancel();
 }
 
-// Until the session is over: by reset(), or because revokes may have been missed.
+// Runs until the session ends, by reset() or because revocations may have been missed.
 asio::awaitable<Status> Leasing::follow_revokes(int64_t lease, int64_t revision) {
   for (;;) {
     rpc::CallOptions options;
@@ -146,7 +146,7 @@ asio::awaitable<Status> Leasing::follow_revokes(int64_t lease, int64_t revision)
           revision = std::max(revision, event.kv().mod_revision());
           if (event.kv().value() != kRevoke || event.kv().lease() != lease) continue;
           std::string key = keys_.inner(event.kv().key()).substr(prefix_.size());
-          net::spawn(loop_.get_executor(), "leasing key", give_back(std::move(key), event.kv().mod_revision()));
+          net::spawn(loop_.get_executor(), "leasing key", release_key(std::move(key), event.kv().mod_revision()));
         }
       }
       stream->cancel();
@@ -162,8 +162,8 @@ void Leasing::forget(const std::string& key) {
   for (const auto& wake : std::exchange(waiting_, {})) wake->notify();
 }
 
-// Somebody wants to write it, and asked for it at `revision`.
-asio::awaitable<void> Leasing::give_back(std::string key, int64_t revision) {
+// Releases a key that another writer requested at `revision`.
+asio::awaitable<void> Leasing::release_key(std::string key, int64_t revision) {
   const int64_t lease = lease_;
   taken_[key] = {clock_.now(), revision};
   forget(key);
@@ -187,17 +187,17 @@ bool Leasing::may_acquire(const std::string& key) {
   return true;
 }
 
-// The one that was read longest ago goes.
+// Evicts the least recently read key.
 void Leasing::make_room() {
   if (owned_.size() < kKeysMax) return;
   const auto oldest =
       std::ranges::min_element(owned_, [](const auto& a, const auto& b) { return a.second->read_at < b.second->read_at; });
-  net::spawn(loop_.get_executor(), "leasing key", give_back(oldest->first, oldest->second->since + 1));
+  net::spawn(loop_.get_executor(), "leasing key", release_key(oldest->first, oldest->second->since + 1));
 }
 
 // --- requests ---------------------------------------------------------------------------------------------------------------
 
-// Returns when no write of this key is under way here.
+// Returns when this proxy has no write of the key in flight.
 asio::awaitable<void> Leasing::idle(std::string key) {
   for (;;) {
     const auto owned = owned_.find(key);
@@ -210,13 +210,13 @@ asio::awaitable<void> Leasing::idle(std::string key) {
 
 asio::awaitable<Result<pb::TxnResponse>> Leasing::commit(pb::TxnRequest request, const rpc::CallContext& client) {
   std::string bytes = request.SerializeAsString();
-  if (!keys_.to_members(kTxnMethod, bytes)) co_return Status(Code::kInternal, "a request cannot be read");
+  if (!keys_.to_members(kTxnMethod, bytes)) co_return Status(Code::kInternal, "cannot parse the request");
   rpc::CallOptions options = Members::options_for(client);
   Result<std::string> answer = co_await members_.channel().unary(kTxnMethod, std::move(bytes), std::move(options));
   if (!answer.ok()) co_return answer.status();
   pb::TxnResponse response;
   if (keys_.to_client(kTxnMethod, *answer) && response.ParseFromString(*answer)) co_return response;
-  co_return Status(Code::kInternal, "a member's answer cannot be read");
+  co_return Status(Code::kInternal, "cannot parse the member's response");
 }
 
 asio::awaitable<Leasing::Answer> Leasing::range(std::string request, const rpc::CallContext& client) {
@@ -233,7 +233,7 @@ asio::awaitable<Leasing::Answer> Leasing::range(std::string request, const rpc::
   }
   if (!may_acquire(range.key())) co_return passed();
 
-  // A key that ends with a lease cannot be owned: it may go without a write.
+  // A key with a lease cannot be owned, because it may expire without a write.
   const std::string leasing_key = prefix_ + range.key();
   const int64_t lease = lease_;
   pb::TxnRequest txn;
@@ -246,7 +246,7 @@ asio::awaitable<Leasing::Answer> Leasing::range(std::string request, const rpc::
   txn.add_failure()->mutable_request_range()->set_key(range.key());
   txn.add_failure()->mutable_request_range()->set_key(leasing_key);
   const Result<pb::TxnResponse> response = co_await commit(std::move(txn), client);
-  if (!response.ok() && response.status().code() == Code::kNotFound) co_return passed();  // our lease is over
+  if (!response.ok() && response.status().code() == Code::kNotFound) co_return passed();  // our lease has expired
   if (!response.ok()) co_return refused(response.status());
   pb::RangeResponse found = response->responses(0).response_range();
   *found.mutable_header() = response->header();
@@ -256,7 +256,7 @@ asio::awaitable<Leasing::Answer> Leasing::range(std::string request, const rpc::
     const bool ours = owner.kvs_size() > 0 && owner.kvs(0).lease() == lease && owner.kvs(0).value() != kRevoke;
     acquired = ours && (found.kvs_size() == 0 || found.kvs(0).lease() == 0);
   }
-  // It may have been asked back before we heard that we have it.
+  // The key may have been revoked before we learned that we own it.
   const auto taken = taken_.find(range.key());
   const bool kept = taken == taken_.end() || taken->second.revision < response->header().revision();
   std::string answer = answer_of(found, range);
@@ -299,7 +299,7 @@ asio::awaitable<Result<pb::TxnResponse>> Leasing::write(std::string key, pb::Req
   }
 }
 
-// What we own is as it was written. False: we cannot say how it is now.
+// Applies a committed write to an owned key. False if its new state cannot be derived.
 bool Leasing::update(Owned& owned, const pb::RequestOp& operation, const pb::TxnResponse& response) {
   pb::RangeResponse& known = owned.response;
   *known.mutable_header() = response.header();
@@ -365,19 +365,19 @@ void Leasing::gather_writes(const pb::TxnRequest& txn, std::vector<KeyRange>& ra
   }
 }
 
-// One that only reads is the members': they have all that was written.
+// A read-only transaction goes to the members, which have every write.
 asio::awaitable<Leasing::Answer> Leasing::txn(std::string request, const rpc::CallContext& client) {
   pb::TxnRequest txn;
   std::vector<KeyRange> ranges;
   if (txn.ParseFromString(request)) gather_writes(txn, ranges);
   const bool odd = std::ranges::any_of(ranges, [](const KeyRange& range) { return range.key.empty(); });
-  if (ranges.empty() || odd) co_return passed();  // odd: the member words the error
+  if (ranges.empty() || odd) co_return passed();  // odd: the member reports the error
   const Result<pb::TxnResponse> response = co_await write_all(std::move(ranges), std::move(txn), client);
   if (!response.ok()) co_return refused(response.status());
   co_return Answer{Status(), response->SerializeAsString(), false};
 }
 
-// Our own keys are given up, too: what a transaction does to them is the members' to work out.
+// Releases our own keys too, so that only the members evaluate the transaction.
 asio::awaitable<Result<pb::TxnResponse>> Leasing::write_all(std::vector<KeyRange> ranges, pb::TxnRequest transaction,
                                                             const rpc::CallContext& client) {
   pb::TxnRequest guarded;
@@ -408,7 +408,7 @@ asio::awaitable<Result<pb::TxnResponse>> Leasing::write_all(std::vector<KeyRange
     for (const pb::ResponseOp& owners : response->responses()) {
       for (const mvccpb::KeyValue& owner : owners.response_range().kvs()) {
         if (owner.lease() == lease_) {
-          co_await give_back(owner.key().substr(prefix_.size()), response->header().revision() + 1);
+          co_await release_key(owner.key().substr(prefix_.size()), response->header().revision() + 1);
           continue;
         }
         pb::TxnRequest revoke;
@@ -427,10 +427,10 @@ asio::awaitable<Result<pb::TxnResponse>> Leasing::write_all(std::vector<KeyRange
   }
 }
 
-// Returns when the leasing key is gone, or may be: who called looks again.
+// Returns when the leasing key is or may be gone. The caller checks again.
 asio::awaitable<Status> Leasing::wait_for_owner(std::string leasing_key, int64_t revision, const rpc::CallContext& client) {
   rpc::CallOptions options = Members::options_for(client);
-  const base::Instant patience = clock_.now() + kOwnerPatience;
+  const base::Instant patience = clock_.now() + kOwnerTimeout;
   options.deadline = std::min(client.deadline.value_or(patience), patience);
   Result<std::unique_ptr<rpc::ClientStream>> stream = co_await members_.channel().stream(kWatchMethod, std::move(options));
   if (!stream.ok()) co_return stream.status();

@@ -1,13 +1,12 @@
-// --experimental-leasing-prefix: a proxy that owns a key answers linearizable reads of it without asking a member. It owns KEY
-// while PREFIX+KEY is there on a lease of its own; who wants to write KEY has the owner give that up first. The protocol is
-// that of etcd's client library, so proxies of both kinds may share a prefix. It holds only as long as everybody who writes
-// takes part: a client that writes to a member itself is not noticed. Owner: one loop. Source of behaviour: etcd
-// client/v3/leasing.
+// --experimental-leasing-prefix: a proxy that owns a key answers linearizable reads of it without contacting a member. It owns
+// KEY while PREFIX+KEY exists under its own lease, and a writer first makes the owner release it. The protocol is that of
+// etcd's client library, so proxies of both kinds can share a prefix. It is correct only if every writer takes part: a direct
+// write to a member goes unnoticed. Owner: one loop. Source of behaviour: etcd client/v3/leasing.
 //
 // Invariants
-// - A pair is told from here only while our lease cannot have ended: its last renewal was asked for less than its time ago.
-// - While a write of an owned key is under way nobody reads it or writes it here.
-// - Only clients that OpenAccess covers take part: to the others their rights count, which members judge.
+// - A pair is served locally only while our lease cannot have expired: its last renewal was sent less than a TTL ago.
+// - While a write of an owned key is in flight, this proxy neither reads nor writes that key.
+// - Only clients that OpenAccess covers take part. The others need a permission check, which only members can make.
 #pragma once
 
 #include <map>
@@ -27,16 +26,16 @@ class Leasing {
   static constexpr size_t kKeysMax = 10'000;
   static constexpr int64_t kTtlSeconds = 60;
 
-  // `prefix`: in keys as clients see them.
+  // `prefix` is in the clients' key space.
   Leasing(asio::io_context& loop, const base::Clock& clock, Members& members, const KeySpace& keys, std::string prefix);
 
-  // Keeps the lease, and gives up keys that others want, until the members' stop().
+  // Keeps the lease alive and releases revoked keys, until Members::stop().
   asio::awaitable<void> run();
-  // What is owned is given back: authentication has come on.
+  // Releases all owned keys. Called when authentication is enabled.
   void reset();
   bool ready() const { return !prefix_.empty() && clock_.now() < lease_ends_; }
 
-  // Each answers with the method's response. `pass`: this request is a member's to answer as it is.
+  // The result of each method below. `pass` means that the request must be forwarded unchanged.
   struct Answer {
     base::Status status;
     std::string message;
@@ -49,7 +48,7 @@ class Leasing {
 
  private:
   struct Owned {
-    etcdserverpb::RangeResponse response;  // of the key alone
+    etcdserverpb::RangeResponse response;  // to a read of just this key
     int64_t since = 0;                     // create revision of the leasing key
     base::Instant read_at{};
     bool busy = false;
@@ -66,17 +65,17 @@ class Leasing {
 
   asio::awaitable<void> renew(int64_t lease);
   asio::awaitable<base::Status> follow_revokes(int64_t lease, int64_t revision);
-  asio::awaitable<void> give_back(std::string key, int64_t revision);
+  asio::awaitable<void> release_key(std::string key, int64_t revision);
   void forget(const std::string& key);
   bool may_acquire(const std::string& key);
   void make_room();
 
   asio::awaitable<void> idle(std::string key);
   asio::awaitable<Committed> commit(etcdserverpb::TxnRequest request, const rpc::CallContext& client);
-  // One write of one key: by its owner, or once there is none.
+  // Writes one key, either as its owner or once it has no owner.
   asio::awaitable<Committed> write(std::string key, etcdserverpb::RequestOp operation, const rpc::CallContext& client);
   static bool update(Owned& owned, const etcdserverpb::RequestOp& operation, const etcdserverpb::TxnResponse& response);
-  // A transaction that writes `ranges`, once nobody owns any of their keys.
+  // Commits a transaction that writes `ranges`, once none of their keys has an owner.
   asio::awaitable<Committed> write_all(std::vector<KeyRange> ranges, etcdserverpb::TxnRequest transaction,
                                        const rpc::CallContext& client);
   static void gather_writes(const etcdserverpb::TxnRequest& txn, std::vector<KeyRange>& ranges);
@@ -90,7 +89,7 @@ class Leasing {
   int64_t lease_ = 0;
   base::Instant lease_ends_{};
   std::map<std::string, std::shared_ptr<Owned>> owned_;
-  std::map<std::string, Taken> taken_;  // keys that others wanted lately
+  std::map<std::string, Taken> taken_;  // keys that other writers requested recently
   std::vector<std::shared_ptr<net::Wake>> waiting_;
   std::shared_ptr<rpc::ClientStream> stream_;  // of the watch
 };

@@ -46,7 +46,7 @@ asio::awaitable<Status> Members::ask(std::string method, const google::protobuf:
   std::string bytes = request.SerializeAsString();
   const Result<std::string> answer = co_await channel_.unary(method, std::move(bytes), std::move(options));
   if (!answer.ok()) co_return answer.status();
-  if (!response.ParseFromString(*answer)) co_return Status(Code::kInternal, "a member's answer cannot be read");
+  if (!response.ParseFromString(*answer)) co_return Status(Code::kInternal, "cannot parse the member's response");
   co_return Status();
 }
 
@@ -76,7 +76,7 @@ asio::awaitable<Result<int64_t>> Members::renew(int64_t lease, rpc::CallOptions 
   const Result<std::optional<std::string>> answer = co_await (*stream)->read();
   if (!answer.ok()) co_return answer.status();
   etcdserverpb::LeaseKeepAliveResponse renewed;
-  if (!answer->has_value() || !renewed.ParseFromString(**answer)) co_return Status(Code::kNotFound, "the lease is over");
+  if (!answer->has_value() || !renewed.ParseFromString(**answer)) co_return Status(Code::kNotFound, "the lease has expired");
   co_return renewed.ttl();
 }
 
@@ -133,17 +133,17 @@ asio::awaitable<void> Members::follow_addresses() {
     etcdserverpb::MemberListResponse members;
     const Status asked = co_await ask(std::string(kMemberListMethod), request, members, kMemberListTimeout);
     if (!asked.ok()) {
-      base::log::warn("failed to ask for the members' addresses", {{"error", asked}});
+      base::log::warn("failed to sync endpoints from the member list", {{"error", asked}});
       continue;
     }
     std::vector<std::string> endpoints;
     for (const etcdserverpb::Member& member : members.members()) {
-      if (member.name().empty() || member.islearner()) continue;  // not started; answers little
+      if (member.name().empty() || member.islearner()) continue;  // not started, or a learner
       endpoints.insert(endpoints.end(), member.clienturls().begin(), member.clienturls().end());
     }
     std::ranges::sort(endpoints);
     if (endpoints.empty() || endpoints == known) continue;
-    base::log::info("the members' addresses changed", {{"endpoints", endpoints}});
+    base::log::info("endpoints changed", {{"endpoints", endpoints}});
     known = endpoints;
     roles_.clear();
     channel_.set_endpoints(std::move(endpoints));

@@ -1,4 +1,4 @@
-// The members behind a proxy: calls to them, with what the client said of itself, and where they are. Owner: one loop.
+// The members behind a proxy: their endpoints, and calls to them with a client's metadata. Owner: one loop.
 #pragma once
 
 #include <memory>
@@ -11,31 +11,31 @@
 
 namespace proxy::grpc {
 
-// Whether a stream that ended so need not be opened again: the answer would be the same.
+// Whether reopening a stream that ended with `status` would fail in the same way.
 bool is_final(const base::Status& status);
 
 class Members {
  public:
-  // `config` outlives it, and it the calls under way.
+  // `config` outlives this object, and this object outlives its calls.
   Members(asio::io_context& loop, const base::Clock& clock, const Config& config);
 
   rpc::Channel& channel() { return channel_; }
-  // Deadline and metadata of a client's call, for the call made for it: a member judges the client's own token.
+  // Copies the deadline and metadata of a client's call, so that the member checks the client's own token.
   static rpc::CallOptions options_for(const rpc::CallContext& client);
 
-  // A call of the proxy's own.
+  // A call on the proxy's own behalf.
   asio::awaitable<base::Status> ask(std::string method, const google::protobuf::Message& request,
                                     google::protobuf::Message& response, base::Duration timeout);
-  // Renews a lease once; its TTL, 0 or less if it is over.
+  // Renews a lease once and returns its TTL, which is 0 or less if it has expired.
   asio::awaitable<base::Result<int64_t>> renew(int64_t lease, rpc::CallOptions options);
-  // Asks the members for their addresses at an interval, and uses those from then on. Ends with stop().
+  // Periodically replaces the endpoints with those in the member list, until stop().
   asio::awaitable<void> follow_addresses();
   // Keeps calls away from learners, which refuse nearly all of them, by probing each endpoint until stop(). Runs the loop until
-  // the first result, for at most a second. REQUIRES: the loop is not running.
+  // a voter is found, for at most a second. REQUIRES: the loop is not running.
   void avoid_learners();
   void stop();
   bool stopped() const { return stopped_; }
-  // False when stop() came first.
+  // Returns false if stop() ended the pause.
   asio::awaitable<bool> pause(base::Duration time);
 
  private:

@@ -1,6 +1,6 @@
-// Whether clients that show no credentials are served by the members like everybody: while authentication is off. Only then may
-// a proxy answer one of them with what another was told. Members are asked every second; a call that may switch it on closes it
-// at once. Owner: one loop.
+// Tracks whether authentication is off. Only then may the proxy answer an anonymous client with a response that was fetched for
+// another. The members are polled every second, and a call that may enable authentication closes access immediately. Owner: one
+// loop.
 #pragma once
 
 #include <functional>
@@ -15,10 +15,10 @@ class OpenAccess {
   explicit OpenAccess(Members& members) : members_(members) {}
 
   bool covers(const rpc::CallContext& client) const;
-  // Runs when authentication comes on, or may have.
+  // `forget` runs when authentication is or may have been enabled.
   void on_close(std::function<void()> forget) { forgets_.push_back(std::move(forget)); }
   void close();
-  // Until the members' stop().
+  // Polls until Members::stop().
   asio::awaitable<void> follow();
 
  private:

@@ -21,7 +21,7 @@ namespace {
 constexpr base::Duration kHealthTimeout = std::chrono::seconds(1);
 constexpr base::Duration kHealthWatchTimeout = std::chrono::seconds(3);
 
-// Which answer soon, whoever asks. The others are dropped at the member when their client goes.
+// Services whose calls finish quickly. Calls of the others are cancelled at the member when the client disconnects.
 constexpr std::string_view kQuickServices[] = {"etcdserverpb.KV", "etcdserverpb.Lease", "etcdserverpb.Auth"};
 constexpr std::string_view kWrites[] = {"/etcdserverpb.KV/Put", "/etcdserverpb.KV/DeleteRange", "/etcdserverpb.KV/Txn"};
 
@@ -166,7 +166,7 @@ bool Proxy::serve_page(std::shared_ptr<rpc::HttpCall> call) {
   return true;
 }
 
-// Whether a member answers; that a key may not be read is an answer.
+// Checks that a member responds. A permission error counts as a response.
 asio::awaitable<Status> Proxy::check_health(bool watches_too) {
   pb::RangeRequest range;
   range.set_key(keys_.outer("a"));
@@ -208,7 +208,7 @@ asio::awaitable<void> Proxy::answer_member_metrics(std::shared_ptr<rpc::HttpCall
     rpc::HttpResponse figures = page(200, "text/plain; version=0.0.4", std::move(*text));
     co_return call->finish(rpc::packed_for(call->request(), std::move(figures)));
   }
-  base::log::warn("no member gave its metrics", {{"error", text.status()}});
+  base::log::warn("failed to fetch metrics from a member", {{"error", text.status()}});
   call->finish(page(500, "text/plain; charset=utf-8", "Internal server error\n"));
 }
 

@@ -1,5 +1,5 @@
-// `etcd grpc-proxy`: serves clients as a member does and asks the members for them. Owner: one loop.
-// Source of behaviour: etcd server/proxy/grpcproxy, server/etcdmain/grpc_proxy.go.
+// `etcd grpc-proxy`: offers a member's client API and forwards calls to the members. Owner: one loop. Source of behaviour: etcd
+// server/proxy/grpcproxy, server/etcdmain/grpc_proxy.go.
 #pragma once
 
 #include <array>
@@ -18,15 +18,15 @@ namespace proxy::grpc {
 
 class Proxy {
  public:
-  // `loop` and `clock` outlive it, and it the server and the loop's run.
+  // `loop` and `clock` outlive the proxy, and the proxy outlives the server and the loop's run.
   Proxy(asio::io_context& loop, const base::Clock& clock, Config config);
 
   // Registers every service that a member has, after finding out which endpoints can serve them (Members::avoid_learners).
   // REQUIRES: the server does not listen yet.
   void add_services(rpc::Server& server);
-  // /health /proxy/health /metrics /proxy/metrics. False: the path is none of these.
+  // Serves /health, /proxy/health, /metrics and /proxy/metrics. False for any other path.
   bool serve_page(std::shared_ptr<rpc::HttpCall> call);
-  // Registers this proxy and follows the members' addresses, as far as the configuration asks for it.
+  // Starts the background tasks that the configuration enables, such as registration and endpoint sync.
   void start();
   void stop() { members_.stop(); }
 

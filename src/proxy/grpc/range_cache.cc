@@ -14,7 +14,7 @@ namespace {
 
 constexpr size_t kAskedOnceMax = 256;
 
-// Whether `key` lies behind all keys of a range.
+// Whether `key` sorts after all keys of a range.
 bool is_behind(std::string_view key, std::string_view begin, std::string_view range_end) {
   if (range_end.empty()) return key > begin;
   return range_end != std::string_view("\0", 1) && key >= range_end;
@@ -122,7 +122,7 @@ void RangeCache::forget_writes(const wire::TxnRequest& request) {
   }
 }
 
-// With the stream all its watches end.
+// Cancelling the stream ends all its watches.
 void RangeCache::forget_all() {
   by_request_.clear();
   by_watch_.clear();
@@ -146,7 +146,7 @@ void RangeCache::send(const pb::WatchRequest& request) {
 
 asio::awaitable<void> RangeCache::run() {
   rpc::CallOptions options;
-  options.metadata.add("hasleader", "true");  // what a member without one does not hear of must not be shown for ever
+  options.metadata.add("hasleader", "true");  // a member without a leader misses changes, so the cache would go stale
   Result<std::unique_ptr<rpc::ClientStream>> opened =
       co_await members_.channel().stream("/etcdserverpb.Watch/Watch", std::move(options));
   if (opened.ok()) {
@@ -180,7 +180,7 @@ asio::awaitable<void> RangeCache::write(std::shared_ptr<rpc::ClientStream> strea
 }
 
 void RangeCache::take(const pb::WatchResponse& response) {
-  if (response.canceled() && response.watch_id() < 0) return forget_all();  // refused: clients like us are not served
+  if (response.canceled() && response.watch_id() < 0) return forget_all();  // anonymous clients are refused
   const auto found = by_watch_.find(response.watch_id());
   if (found == by_watch_.end()) return;
   if (response.created() && !response.canceled()) {

@@ -1,9 +1,9 @@
-// Answers to serializable reads, kept as long as nothing has changed in their ranges. Owner: one loop.
+// Caches responses to serializable reads until something in their range changes. Owner: one loop.
 //
-//   asked twice -> kept, with a watch of its range from behind the answer on -> any event, or the watch's end: forgotten
+//   requested twice -> cached, and its range watched from the next revision -> any event, or the watch ends: evicted
 //
-// Who may read what is a member's to say, and it may change its mind. So only clients that OpenAccess covers are answered from
-// here, with what others of them were told; members that end watches when authentication comes on are heard at once.
+// Only members can check permissions, and those can change. So the cache holds and serves responses only for clients that
+// OpenAccess covers. If a member cancels the watches because authentication was enabled, the cache is cleared immediately.
 #pragma once
 
 #include <cstdint>
@@ -32,11 +32,11 @@ class RangeCache {
 
   RangeCache(asio::io_context& loop, Members& members, const KeySpace& keys, base::metrics::Registry& registry);
 
-  // The answer to a request as clients send it; null: unknown.
+  // The cached response to a serialized request, or null.
   const std::string* find(std::string_view request);
-  // Notes an answer that a member has just given. The first time it is only remembered that somebody asked.
+  // Offers a member's response to the cache. The first time, only the request is remembered.
   void add(const std::string& request, const std::string& answer);
-  // A client changed these keys through this proxy, or may have: it must not read what was before.
+  // Evicts a range that a client has or may have changed through this proxy, so that it reads its own write.
   void forget(std::string_view key, std::string_view range_end);
   void forget_writes(const wire::TxnRequest& request);
   void forget_all();
@@ -47,7 +47,7 @@ class RangeCache {
     std::string request, bytes;
     std::string key, range_end;
     int64_t watch_id = 0;
-    bool watched = false;  // until then nobody hears it
+    bool watched = false;  // the response is not served until the watch exists
   };
   using Place = std::list<Answer>::iterator;
   struct Hash {
@@ -66,13 +66,13 @@ class RangeCache {
   const KeySpace& keys_;
   base::metrics::Single<base::metrics::Gauge> kept_;
 
-  std::list<Answer> answers_;  // the one asked for last is in front
+  std::list<Answer> answers_;  // most recently used first
   std::unordered_map<std::string, Place, Hash, std::equal_to<>> by_request_;
   std::unordered_map<int64_t, Place> by_watch_;
-  std::unordered_multimap<std::string, Place> by_key_;  // those of one key
-  std::unordered_map<int64_t, Place> ranges_;           // the others, by watch
+  std::unordered_multimap<std::string, Place> by_key_;  // single-key responses
+  std::unordered_map<int64_t, Place> ranges_;           // range responses, by watch ID
   size_t bytes_ = 0;
-  std::deque<size_t> asked_once_;  // hashes of the last ones
+  std::deque<size_t> asked_once_;  // hashes of recent requests
   int64_t last_watch_ = 0;
 
   std::deque<std::string> unsent_;
@@ -81,7 +81,7 @@ class RangeCache {
   std::shared_ptr<rpc::ClientStream> stream_;
 };
 
-// Whether two ranges of keys, as requests write them, have a key in common.
+// Whether two key ranges, in the form that requests use, overlap.
 bool ranges_meet(std::string_view key, std::string_view range_end, std::string_view other, std::string_view other_end);
 
 }  // namespace proxy::grpc

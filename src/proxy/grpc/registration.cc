@@ -21,7 +21,7 @@ namespace {
 constexpr base::Duration kAskTimeout = std::chrono::seconds(5);
 constexpr base::Duration kRetryPause = std::chrono::seconds(1);
 constexpr base::Duration kRefreshTimeout = std::chrono::seconds(1);
-constexpr int64_t kProxiesMax = 1000;  // told to clients
+constexpr int64_t kProxiesMax = 1000;  // in a MemberList response
 
 std::string host_name() {
   char name[256] = "";
@@ -39,7 +39,7 @@ std::string entry_text(const std::string& address) {
   return entry.dump(-1, ' ', false, json::error_handler_t::replace);
 }
 
-// False: the value is no proxy's entry.
+// False if the value is not a proxy's registration.
 bool read_entry(const std::string& text, pb::Member& member) {
   const json entry = json::parse(text, nullptr, /*allow_exceptions=*/false);
   if (!entry.is_object() || !entry.contains("Addr") || !entry["Addr"].is_string()) return false;
@@ -87,7 +87,7 @@ asio::awaitable<Status> Registration::register_once(int64_t* lease) {
   co_return co_await members_.ask("/etcdserverpb.KV/Put", put, done, kAskTimeout);
 }
 
-// Until the lease is lost, or the proxy stops.
+// Renews the lease until it is lost or the proxy stops.
 asio::awaitable<Status> Registration::keep_alive(int64_t lease) {
   const base::Duration interval = std::chrono::seconds(config_.resolver_ttl) / 3;
   while (co_await members_.pause(interval)) {

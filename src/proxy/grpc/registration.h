@@ -1,5 +1,5 @@
-// Proxies that know of each other: each keeps a key below --resolver-prefix as long as it lives, and tells clients that ask for
-// members of all that do. Owner: one loop. The keys' form is that of etcd's client/v3/naming.
+// Proxy discovery: each proxy keeps a key under --resolver-prefix while it runs, and answers MemberList with all registered
+// proxies. Owner: one loop. The keys have the format of etcd's client/v3/naming.
 #pragma once
 
 #include <memory>
@@ -15,9 +15,9 @@ class Registration {
  public:
   Registration(Members& members, const Config& config) : members_(members), config_(config) {}
 
-  // Keeps our key, with a lease, until the members' stop(); then gives the lease back.
+  // Keeps our key and its lease until Members::stop(), then revokes the lease.
   asio::awaitable<void> run();
-  // Answers Cluster.MemberList with proxies: those registered, or this one.
+  // Answers Cluster.MemberList with the registered proxies, or with this one if none is known.
   asio::awaitable<base::Status> list(std::shared_ptr<rpc::ServerStream> client);
 
  private:

@@ -16,7 +16,7 @@ namespace {
 
 constexpr std::string_view kWatch = "/etcdserverpb.Watch/Watch";
 constexpr base::Duration kReconnectPauseMin = std::chrono::milliseconds(10), kReconnectPauseMax = std::chrono::seconds(1);
-constexpr size_t kUnreadBytesMax = 16 << 20;  // of a client that does not read; it can go on from where it was
+constexpr size_t kUnreadBytesMax = 16 << 20;  // per slow client, which can then resume its watch
 
 bool is_progress(const pb::WatchResponse& response) { return response.events().empty() && !response.canceled(); }
 
@@ -81,7 +81,7 @@ void WatchFeed::end() {
   if (stream_ != nullptr) stream_->cancel();
 }
 
-// Nothing here waits for a member: a feed whose clients have gone must end while there is none.
+// Calls here never wait for a connection, so a feed without clients ends even while no member is reachable.
 asio::awaitable<void> WatchFeed::run() {
   const std::shared_ptr<WatchFeed> self = shared_from_this();
   base::Duration pause = kReconnectPauseMin;
@@ -98,7 +98,7 @@ asio::awaitable<void> WatchFeed::run() {
     }
     if (over_) break;
     if (is_final(status) || in_fragments_) {
-      end_clients(in_fragments_ ? Status(Code::kUnavailable, "the connection to the member broke") : status);
+      end_clients(in_fragments_ ? Status(Code::kUnavailable, "the connection to the member was lost") : status);
       break;
     }
     (void)co_await members_.pause(pause);
@@ -142,17 +142,17 @@ Status WatchFeed::take(std::string bytes) {
     if (!response.created()) {
       decide(State::kOver);
       tell_cancelled(response);
-    } else {  // Refused on a new connection, perhaps for a token that is over: clients begin again with what they have now.
-      end_clients(Status(Code::kUnavailable, "the member would not go on with the watch: " + response.cancel_reason()));
+    } else {  // Refused after a reconnect, perhaps for an expired token. Clients must retry with their current credentials.
+      end_clients(Status(Code::kUnavailable, "the member refused to resume the watch: " + response.cancel_reason()));
     }
     return {};
   }
-  if (!std::exchange(created_, true)) {  // Said once on each connection; clients hear it once.
+  if (!std::exchange(created_, true)) {  // The member sends this on each connection; clients get it only once.
     if (!first) return {};
     const int64_t start = request_.start_revision();
     origin_ = start > 0 ? start : response.header().revision() + 1;
     last_event_ = origin_ - 1;
-    seen_ = std::min(last_event_, response.header().revision());  // it may begin at a revision still to come
+    seen_ = std::min(last_event_, response.header().revision());  // the watch may start at a future revision
     for (Listener& listener : listeners_) {
       if (!listener.founded) continue;
       listener.next_revision = origin_;
@@ -173,7 +173,7 @@ Status WatchFeed::take(std::string bytes) {
   return {};
 }
 
-// Those who wait for all of it share its bytes; a message may have its fields in any order, so that the id goes before them.
+// Listeners that need the whole response share its bytes. Protobuf fields may be in any order, so each watch ID is prepended.
 void WatchFeed::tell(const pb::WatchResponse& response) {
   pb::WatchResponse common = response;
   common.clear_watch_id();
@@ -198,7 +198,7 @@ void WatchFeed::tell(const pb::WatchResponse& response) {
     (void)listener.client->try_write(own.SerializeAsString(), std::move(body));
     if (listener.client->queued_bytes() > kUnreadBytesMax) too_slow.push_back(listener.client);
   }
-  for (const auto& client : too_slow) client->end(Status(Code::kUnavailable, "the client does not read what it watches"));
+  for (const auto& client : too_slow) client->end(Status(Code::kUnavailable, "the client is not reading its watch events"));
 }
 
 void WatchFeed::tell_cancelled(const pb::WatchResponse& response) {
@@ -213,7 +213,7 @@ void WatchFeed::tell_cancelled(const pb::WatchResponse& response) {
   }
 }
 
-// Their streams end with the member's words; what clients do then they would have done at a member.
+// Ends the clients' streams with the member's status, so that they react as they would to a member.
 void WatchFeed::end_clients(const Status& why) {
   std::vector<std::shared_ptr<rpc::ServerStream>> clients;
   for (const Listener& listener : listeners_) clients.push_back(listener.client);

@@ -1,7 +1,7 @@
-// One watch of a member that many clients of a proxy hear. It goes on behind what it has seen when the connection breaks.
-// Owner: one loop; it lives by shared_from_this of its coroutine, which ends when nobody listens.
+// One watch on a member, shared by many clients of a proxy. It resumes after the last revision seen when the connection breaks.
+// Owner: one loop. Its coroutine keeps it alive, and ends when the last listener leaves.
 //
-//   revisions   origin_ ........ last_event_ .... seen_ ->       a new watcher may listen from any revision behind last_event_
+//   revisions   origin_ ........ last_event_ .... seen_ ->       a new watcher may join at any revision after last_event_
 #pragma once
 
 #include <deque>
@@ -18,50 +18,50 @@
 
 namespace proxy::grpc {
 
-// Who hears a feed: one watch of one client.
+// One watch of one client, attached to a feed.
 struct Listener {
   std::shared_ptr<rpc::ServerStream> client;
   int64_t watch_id = 0;
-  int64_t next_revision = 0;  // events before are not for it
+  int64_t next_revision = 0;  // earlier events are skipped
   bool wants_progress = false;
-  bool founded = false;             // hears of the feed's beginning from the feed
-  std::function<void()> cancelled;  // its client has been told so; removes it
+  bool founded = false;             // gets the `created` response from the feed
+  std::function<void()> cancelled;  // removes the listener after its client got the cancellation
 };
 
-inline constexpr int64_t kNoWatch = -1;  // the id in answers that are about no watch, or about all of a stream
+inline constexpr int64_t kNoWatch = -1;  // the watch ID of responses about no watch, or about all watches of a stream
 
 class WatchFeed : public std::enable_shared_from_this<WatchFeed> {
  public:
   enum class State { kOpening, kOpen, kOver };
 
-  // `request`: in keys of the members. `context`: of the client that asks first. `shared_answers`: counts for each answer the
-  // listeners but one.
+  // `request` uses the members' keys. `context` is that of the first client. `shared_answers` grows by the number of additional
+  // listeners for each response.
   WatchFeed(asio::io_context& loop, Members& members, const KeySpace& keys, etcdserverpb::WatchCreateRequest request,
             const rpc::CallContext& context, base::metrics::Counter& shared_answers);
 
-  // Returns when it is open or over. Any number may wait.
+  // Returns once the feed is open or has ended. Any number of callers may wait.
   asio::awaitable<void> decided();
-  // Asks the member how far the watch is. answered() returns once it has said anything since, or the feed is over; a member
-  // says nothing while it waits for a revision still to come. REQUIRES: open.
+  // Requests a progress notification. answered() returns after the next response, or when the feed ends. A member does not
+  // respond while the watch waits for a future revision. REQUIRES: open.
   uint64_t ask_progress();
   asio::awaitable<void> answered(uint64_t question);
   State state() const { return state_; }
-  // What the member said first: `created`, with the reason if it refused.
+  // The member's first response: `created`, with the reason if it refused the watch.
   const etcdserverpb::WatchResponse& first_answer() const { return first_answer_; }
   bool has_opened() const { return first_answer_.created() && !first_answer_.canceled(); }
-  // Whether no event from `revision` on has been missed. REQUIRES: open.
+  // Whether a watcher that starts at `revision` can join without missing an event. REQUIRES: open.
   bool covers(int64_t revision) const { return revision >= origin_ && revision > last_event_; }
-  // No event up to here has been missed.
+  // All events up to this revision have been received.
   int64_t seen() const { return seen_; }
-  // Of the member, as of the last answer that had a revision.
+  // The header of the member's last response that had a revision.
   const etcdserverpb::ResponseHeader& header() const { return header_; }
 
   using Place = std::list<Listener>::iterator;
   Place add(Listener listener) { return listeners_.insert(listeners_.end(), std::move(listener)); }
-  // The last to leave ends the feed.
+  // Removing the last listener ends the feed.
   void remove(Place place);
   size_t listeners() const { return listeners_.size(); }
-  // Ends it, whoever listens.
+  // Ends the feed even if it has listeners.
   void end();
 
   asio::awaitable<void> run();
@@ -88,10 +88,10 @@ class WatchFeed : public std::enable_shared_from_this<WatchFeed> {
   std::list<Listener> listeners_;
   std::shared_ptr<rpc::ClientStream> stream_;
   etcdserverpb::ResponseHeader header_;
-  uint64_t answers_ = 0;  // so many came
+  uint64_t answers_ = 0;  // responses received
   int64_t origin_ = 0, last_event_ = 0, seen_ = 0;
   bool created_ = false;       // on this connection
-  bool in_fragments_ = false;  // the events of a revision have come in part
+  bool in_fragments_ = false;  // only some fragments of a revision have arrived
   bool over_ = false;
 };
 

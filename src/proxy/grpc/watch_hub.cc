@@ -15,13 +15,13 @@ using base::Status;
 
 namespace {
 
-constexpr size_t kProgressAskedMax = 16;  // of one client; more are dropped, as a member drops what it cannot answer
+constexpr size_t kProgressAskedMax = 16;  // per client; further requests are dropped, as a member does
 constexpr std::string_view kRangeMethod = "/etcdserverpb.KV/Range";
-constexpr base::Duration kAskAgain = std::chrono::milliseconds(100);  // while there is no member
+constexpr base::Duration kPermissionRetryPause = std::chrono::milliseconds(100);  // while no member is reachable
 
-// What a feed is known by: what is watched, and the token. For as long as a watch is open, the member checks the rights of the
-// client that began it, so only clients with the same token may share it.
-std::string subject_of(pb::WatchCreateRequest request, const rpc::CallContext& context) {
+// The key under which a feed is shared: the watch request and the token. The member checks the permissions of the client that
+// created a watch for as long as it is open, so only clients with the same token may share it.
+std::string feed_key(pb::WatchCreateRequest request, const rpc::CallContext& context) {
   request.clear_start_revision();
   request.clear_progress_notify();
   request.clear_watch_id();
@@ -69,9 +69,9 @@ asio::awaitable<Status> WatchHub::serve(std::shared_ptr<rpc::ServerStream> clien
     Result<std::optional<std::string>> message = co_await client->read();
     status = message.status();
     if (!status.ok()) break;
-    if (!message->has_value()) {  // The client says no more, and hears on.
+    if (!message->has_value()) {  // The client has half-closed, but still receives events.
       co_await session.end->came.wait();
-      message = co_await client->read();  // why it has ended
+      message = co_await client->read();  // gets the final status
       status = message.status();
       break;
     }
@@ -86,7 +86,7 @@ asio::awaitable<Status> WatchHub::serve(std::shared_ptr<rpc::ServerStream> clien
     } else if (request.has_progress_request()) {
       if (session.watches.empty() || session.progress_asked == kProgressAskedMax) continue;
       ++session.progress_asked;
-      net::spawn(loop_.get_executor(), "progress", tell_progress(session.end));
+      net::spawn(loop_.get_executor(), "progress", send_progress(session.end));
     }
   }
   session.end->session = nullptr;
@@ -94,8 +94,8 @@ asio::awaitable<Status> WatchHub::serve(std::shared_ptr<rpc::ServerStream> clien
   co_return status;
 }
 
-// The members are asked, since a watch that hears nothing does not know how far it is.
-asio::awaitable<void> WatchHub::tell_progress(std::shared_ptr<Session::End> end) {
+// Asks the members, because a feed without events does not know the current revision.
+asio::awaitable<void> WatchHub::send_progress(std::shared_ptr<Session::End> end) {
   std::vector<std::pair<std::shared_ptr<WatchFeed>, uint64_t>> questions;
   if (end->session == nullptr) co_return;
   for (const auto& [id, watch] : end->session->watches) questions.emplace_back(watch.feed, watch.feed->ask_progress());
@@ -103,7 +103,7 @@ asio::awaitable<void> WatchHub::tell_progress(std::shared_ptr<Session::End> end)
   if (end->session == nullptr) co_return;
   Session& session = *end->session;
   --session.progress_asked;
-  // All watches count that are there now: clients take the answer for each of them.
+  // Clients apply the response to each of their watches, so it must hold for all that exist now.
   const WatchFeed* last = nullptr;
   for (const auto& [id, watch] : session.watches) {
     if (last == nullptr || watch.feed->seen() < last->seen()) last = watch.feed.get();
@@ -147,7 +147,7 @@ asio::awaitable<Status> WatchHub::refuse(Session& session, const WatchFeed& feed
   co_return co_await session.client->write(std::move(bytes));
 }
 
-// A member judges whether this client may read the range, and says how far it is.
+// Has a member check that the client may read the range. The header gives the member's revision.
 asio::awaitable<Result<pb::ResponseHeader>> WatchHub::ask_permission(const Session& session,
                                                                      const pb::WatchCreateRequest& request) {
   pb::RangeRequest range;
@@ -163,14 +163,14 @@ asio::awaitable<Result<pb::ResponseHeader>> WatchHub::ask_permission(const Sessi
     rpc::CallOptions options = Members::options_for(session.client->context());
     answer = co_await members_.channel().unary(kRangeMethod, std::move(bytes), std::move(options));
     if (answer.ok() || answer.status().code() != Code::kUnavailable || session.client->closed()) break;
-  } while (co_await members_.pause(kAskAgain));
+  } while (co_await members_.pause(kPermissionRetryPause));
   if (!answer.ok()) co_return answer.status();
   pb::RangeResponse response;
-  if (!response.ParseFromString(*answer)) co_return Status(Code::kInternal, "a member's answer cannot be read");
+  if (!response.ParseFromString(*answer)) co_return Status(Code::kInternal, "cannot parse the member's response");
   co_return response.header();
 }
 
-// Ok also if the client's stream has ended meanwhile, which says why to who reads from it next.
+// Also returns ok if the client's stream has ended meanwhile; the next read reports why.
 asio::awaitable<Status> WatchHub::create(Session& session, pb::WatchCreateRequest request) {
   if (request.key().empty()) request.set_key(std::string(1, '\0'));
   int64_t id = request.watch_id();
@@ -178,10 +178,10 @@ asio::awaitable<Status> WatchHub::create(Session& session, pb::WatchCreateReques
     co_return co_await refuse(session, *taken->second.feed, "mvcc: duplicate watch ID provided on the WatchStream");
   }
   while (session.watches.contains(session.next_id)) ++session.next_id;
-  if (id == 0) id = session.next_id;  // taken once the watch is there: a refusal costs none
-  // What is refused for its revision is a member's to refuse.
+  if (id == 0) id = session.next_id;  // consumed only if the watch is created
+  // Let a member reject an invalid revision.
   if (request.start_revision() < 0) co_return co_await found(session, id, std::move(request), std::string());
-  const std::string subject = subject_of(request, session.client->context());
+  const std::string subject = feed_key(request, session.client->context());
   for (;;) {
     const auto known = feeds_.find(subject);
     if (known == feeds_.end()) co_return co_await found(session, id, std::move(request), subject);
@@ -214,7 +214,7 @@ asio::awaitable<Status> WatchHub::create(Session& session, pb::WatchCreateReques
   }
 }
 
-// A feed of its own. `subject`: what others may find it by; empty: it is behind, and nobody's but this watch's.
+// Creates a new feed. `subject` is the key under which it is shared; empty for a feed that is catching up and stays private.
 asio::awaitable<Status> WatchHub::found(Session& session, int64_t id, pb::WatchCreateRequest request, std::string subject) {
   const auto feed = std::make_shared<WatchFeed>(loop_, members_, keys_, request, session.client->context(), shared_answers_);
   if (!subject.empty()) feeds_[subject] = feed;
@@ -228,7 +228,7 @@ asio::awaitable<Status> WatchHub::found(Session& session, int64_t id, pb::WatchC
   session.end->opening.reset();
   if (feed->has_opened()) {
     session.keep(id, watch);
-    if (feed->state() == WatchFeed::State::kOver) cancelled();  // Its listeners have heard it.
+    if (feed->state() == WatchFeed::State::kOver) cancelled();  // Its listeners already have the cancellation.
     count();
     co_return Status();
   }

@@ -1,5 +1,5 @@
-// The watches of a proxy's clients, and the feeds that they hear. Clients with the same token share one if they watch the same,
-// from now on or from a revision behind which nothing has happened. Owner: one loop.
+// The watches of a proxy's clients, and their feeds. Clients with the same token and the same request share a feed if they
+// start now, or at a revision after the feed's last event. Owner: one loop.
 #pragma once
 
 #include <map>
@@ -24,14 +24,14 @@ class WatchHub {
     struct Watch {
       std::shared_ptr<WatchFeed> feed;
       WatchFeed::Place place;
-      std::string subject;  // in feeds_; empty: the feed is this watch's alone
+      std::string subject;  // key in feeds_; empty for a private feed
     };
-    // What the end of the client's stream touches, which may come before or after that of the coroutine.
+    // Shared with the stream's close callback, which may run before or after the coroutine ends.
     struct End {
       explicit End(asio::io_context& loop) : came(loop) {}
       net::Wake came;
       std::weak_ptr<WatchFeed> opening;
-      Session* session = nullptr;  // until the coroutine ends
+      Session* session = nullptr;  // null after the coroutine has ended
     };
     void keep(int64_t id, Watch watch) {
       watches[id] = std::move(watch);
@@ -41,7 +41,7 @@ class WatchHub {
     std::shared_ptr<End> end;
     std::map<int64_t, Watch> watches;
     int64_t next_id = 0;
-    size_t progress_asked = 0;  // questions that wait for an answer
+    size_t progress_asked = 0;  // unanswered progress requests
   };
 
   asio::awaitable<base::Status> create(Session& session, etcdserverpb::WatchCreateRequest request);
@@ -50,9 +50,9 @@ class WatchHub {
   asio::awaitable<base::Status> refuse(Session& session, const WatchFeed& feed, std::string reason);
   asio::awaitable<base::Result<etcdserverpb::ResponseHeader>> ask_permission(const Session& session,
                                                                              const etcdserverpb::WatchCreateRequest& request);
-  asio::awaitable<void> tell_progress(std::shared_ptr<Session::End> end);
+  asio::awaitable<void> send_progress(std::shared_ptr<Session::End> end);
   void cancel(Session& session, int64_t id);
-  // For a member that cancels the watch.
+  // The callback for a watch that the member cancels.
   std::function<void()> forget_when_cancelled(const Session& session, int64_t id);
   void leave(Session::Watch watch);
   void forget_if_over(const std::string& subject);

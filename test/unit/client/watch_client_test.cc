@@ -16,7 +16,7 @@ etcdserverpb::WatchResponse response(const std::string& text) {
   return out;
 }
 
-TEST_CASE("watch: from where it resumes") {
+TEST_CASE("watch: the revision to resume from") {
   const auto created = response("header { revision: 9 } created: true");
   CHECK(resume_revision(created, 0, true) == 10);
   CHECK(resume_revision(created, 4, true) == 4);
@@ -27,7 +27,7 @@ TEST_CASE("watch: from where it resumes") {
   CHECK(resume_revision(response("header { revision: 9 }"), 20, false) == 20);
 }
 
-TEST_CASE("watch: what only says how far it is") {
+TEST_CASE("watch: progress notifications are recognized") {
   CHECK(is_progress(response("header { revision: 9 }")));
   CHECK(!is_progress(response("header { revision: 0 }")));
   CHECK(!is_progress(response("header { revision: 9 } created: true")));
@@ -36,7 +36,7 @@ TEST_CASE("watch: what only says how far it is") {
   CHECK(!is_progress(response("header { revision: 9 } events { }")));
 }
 
-TEST_CASE("watch: why it was cancelled, in the Go client's words") {
+TEST_CASE("watch: cancel reasons have the Go client's texts") {
   CHECK(cancel_text(response("canceled: true compact_revision: 5 cancel_reason: \"x\"")) ==
         "etcdserver: mvcc: required revision has been compacted");
   CHECK(cancel_text(response("canceled: true cancel_reason: \"etcdserver: permission denied\"")) ==
@@ -45,7 +45,7 @@ TEST_CASE("watch: why it was cancelled, in the Go client's words") {
   CHECK(cancel_text(response("canceled: true")) == "etcdserver: mvcc: required revision is a future revision");
 }
 
-// A server that creates a watch only when told, and answers a progress request at once, as etcd does.
+// A server that creates a watch only on the test's signal, and answers a progress request immediately, as etcd does.
 class SlowServer {
  public:
   explicit SlowServer(asio::io_context& loop) : loop_(loop), server_(loop, {}, clock, {}) {
@@ -87,7 +87,7 @@ class SlowServer {
   rpc::Server server_;
 };
 
-TEST_CASE("watch: progress is asked for once all watches are there to hear it") {
+TEST_CASE("watch: progress is requested only after all watches are created") {
   asio::io_context loop{1};
   SlowServer server(loop);
   ClientConfig config;

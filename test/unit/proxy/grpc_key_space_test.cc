@@ -11,7 +11,7 @@ namespace {
 namespace pb = etcdserverpb;
 using namespace std::string_literals;
 
-TEST_CASE("proxy: ranges stay within the name space") {
+TEST_CASE("proxy: ranges stay within the namespace") {
   struct Row {
     std::string prefix, key, end, outer_key, outer_end;
   };
@@ -34,13 +34,13 @@ TEST_CASE("proxy: ranges stay within the name space") {
   }
 }
 
-TEST_CASE("proxy: keys are translated wherever a transaction has them") {
+TEST_CASE("proxy: keys are translated everywhere in a transaction") {
   const KeySpace space("p/");
   pb::TxnRequest request;
   request.add_compare()->set_key("a");
   pb::TxnRequest& inner = *request.add_failure()->mutable_request_txn();
   inner.add_success()->mutable_request_put()->set_key("b");
-  request.add_success()->mutable_request_delete_range()->set_key("");  // an error, which the member words
+  request.add_success()->mutable_request_delete_range()->set_key("");  // the member rejects this
   std::string bytes = request.SerializeAsString();
   REQUIRE(space.to_members("/etcdserverpb.KV/Txn", bytes));
   REQUIRE(request.ParseFromString(bytes));
@@ -57,7 +57,7 @@ TEST_CASE("proxy: keys are translated wherever a transaction has them") {
   CHECK(response.responses(0).response_txn().responses(0).response_range().kvs(0).key() == "a");
 }
 
-TEST_CASE("proxy: a lease shows only the keys of the name space, and a lock's key stays in it") {
+TEST_CASE("proxy: lease keys and lock keys are confined to the namespace") {
   const KeySpace space("p/");
   pb::LeaseTimeToLiveResponse lease;
   for (const char* key : {"p/a", "q/b", "p/c"}) lease.add_keys(key);
@@ -74,7 +74,7 @@ TEST_CASE("proxy: a lease shows only the keys of the name space, and a lock's ke
   CHECK(lock.name() == "p/l");
 }
 
-TEST_CASE("proxy: without a name space nothing is looked at") {
+TEST_CASE("proxy: without a namespace nothing is translated") {
   const KeySpace space("");
   std::string bytes = "no message";
   CHECK(space.to_members("/etcdserverpb.KV/Range", bytes));

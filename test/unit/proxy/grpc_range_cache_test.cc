@@ -2,7 +2,7 @@
 
 #include <doctest/doctest.h>
 
-TEST_CASE("proxy: whether two ranges have a key in common") {
+TEST_CASE("proxy: range overlap") {
   using namespace std::string_view_literals;
   struct Row {
     const char* rule;

@@ -1,4 +1,4 @@
-// Watches and renewals of leases through a gRPC proxy, in front of a member that does what a test tells it.
+// Watches and lease renewals through a gRPC proxy, in front of a scripted member.
 #include <doctest/doctest.h>
 #include <unistd.h>
 
@@ -30,7 +30,7 @@ pb::WatchResponse created(int64_t revision = 10) {
   return out;
 }
 
-// What a client hears, in a few words; or how its stream ended.
+// A short description of a response, or of how the stream ended.
 std::string told(const Result<std::optional<std::string>>& message) {
   if (!message.ok() || !message->has_value()) return message.status().to_string();
   pb::WatchResponse got;
@@ -52,7 +52,7 @@ class Client {
     request.mutable_create_request()->set_watch_id(watch_id);
     CHECK(wait_for(loop_, stream_->write(request.SerializeAsString())).ok());
   }
-  // How far the member says that all watches of this stream are.
+  // Requests a progress notification and returns its revision.
   int64_t progress() {
     pb::WatchRequest request;
     (void)request.mutable_progress_request();
@@ -118,7 +118,7 @@ class World {
   std::optional<rpc::Channel> channel_;
 };
 
-// A member's Watch: `answers` says what each request to watch is told, all of it at once. An empty message ends the stream.
+// A member's Watch service. `answers` gives all responses to each create request. An empty message ends the stream.
 using Answers = std::function<std::vector<pb::WatchResponse>(const pb::WatchCreateRequest&)>;
 asio::awaitable<Status> serve_watch(const Answers& answers, Stream stream) {
   for (;;) {
@@ -144,7 +144,7 @@ void watches(World& world, const Answers& answers) {
   world.member.add_stream(kWatch, [&answers](Stream stream) { return serve_watch(answers, std::move(stream)); });
 }
 
-TEST_CASE("proxy: a watch that is created and cancelled in one breath ends no other watch of its client") {
+TEST_CASE("proxy: a watch that is created and cancelled at once does not end the client's other watches") {
   const Answers answers = [](const pb::WatchCreateRequest& request) {
     std::vector<pb::WatchResponse> out(1, created());
     if (request.start_revision() != 1) return out;
@@ -165,7 +165,7 @@ TEST_CASE("proxy: a watch that is created and cancelled in one breath ends no ot
   CHECK(client->next() == "created 2");
 }
 
-TEST_CASE("proxy: a watch that a member cancels holds back no progress, and its id is free") {
+TEST_CASE("proxy: a watch that a member cancels does not delay progress, and its ID can be reused") {
   Stream behind;
   World world;
   world.member.add_stream(kWatch, [&behind](Stream stream) -> asio::awaitable<Status> {
@@ -192,7 +192,7 @@ TEST_CASE("proxy: a watch that a member cancels holds back no progress, and its 
   CHECK(client->next() == "created 1");
 }
 
-TEST_CASE("proxy: clients whose watch a member refuses after a new connection begin it again themselves") {
+TEST_CASE("proxy: clients must recreate a watch that a member refuses after a reconnect") {
   int asked = 0;
   const Answers answers = [&asked](const pb::WatchCreateRequest&) {
     std::vector<pb::WatchResponse> out(1, created());
@@ -211,10 +211,10 @@ TEST_CASE("proxy: clients whose watch a member refuses after a new connection be
   const auto client = world.client(kWatch);
   client->watch("a");
   CHECK(client->next() == "created 0");
-  CHECK(client->next() == "Unavailable: the member would not go on with the watch: etcdserver: invalid auth token");
+  CHECK(client->next() == "Unavailable: the member refused to resume the watch: etcdserver: invalid auth token");
 }
 
-TEST_CASE("proxy: clients hear why a member ends their watches, also those who say no more") {
+TEST_CASE("proxy: clients get the reason why a member ends their watches, even after a half-close") {
   for (const bool opens : {false, true}) {
     CAPTURE(opens);
     World world;
@@ -232,7 +232,7 @@ TEST_CASE("proxy: clients hear why a member ends their watches, also those who s
   }
 }
 
-TEST_CASE("proxy: a member that comes back is asked nothing for clients that have gone") {
+TEST_CASE("proxy: a returning member gets no requests for clients that have disconnected") {
   World world;
   size_t streams = 0;
   const auto serve = [&streams](Stream stream) -> asio::awaitable<Status> {
@@ -255,7 +255,7 @@ TEST_CASE("proxy: a member that comes back is asked nothing for clients that hav
   CHECK(streams == 1);
 }
 
-TEST_CASE("proxy: renewals that no member answers are forgotten with their clients, and end with the reason") {
+TEST_CASE("proxy: unanswered renewals are dropped with their clients, and fail with the reason") {
   World world;
   constexpr int64_t kLast = 99;
   std::vector<std::vector<int64_t>> asked;  // on each stream
