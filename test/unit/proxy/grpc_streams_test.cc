@@ -214,6 +214,27 @@ TEST_CASE("proxy: clients must recreate a watch that a member refuses after a re
   CHECK(client->next() == "Unavailable: the member refused to resume the watch: etcdserver: invalid auth token");
 }
 
+TEST_CASE("proxy: a new watch with an expired token ends a stream that has other watches") {
+  const Answers answers = [](const pb::WatchCreateRequest& request) {
+    std::vector<pb::WatchResponse> out(1, created());
+    if (request.key() == "a") return out;
+    out[0].set_watch_id(-1);
+    out[0].set_canceled(true);
+    out[0].set_cancel_reason("rpc error: code = Unauthenticated desc = etcdserver: invalid auth token");
+    return out;
+  };
+  World world;
+  watches(world, answers);
+  world.start_member();
+  const auto client = world.client(kWatch);
+  client->watch("b");
+  CHECK(!client->next().starts_with("Unavailable"));
+  client->watch("a");
+  CHECK(client->next() == "created 0");
+  client->watch("b");
+  CHECK(client->next() == "Unavailable: etcdserver: invalid auth token");
+}
+
 TEST_CASE("proxy: clients get the reason why a member ends their watches, even after a half-close") {
   for (const bool opens : {false, true}) {
     CAPTURE(opens);
