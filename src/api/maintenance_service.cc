@@ -18,8 +18,7 @@ using base::Status;
 void answer_status(member::Node& node, member::Caller, rpc::UnaryCall call) {
   etcdserverpb::StatusRequest request;
   if (!read_request(call, &request)) return;
-  etcdserverpb::StatusResponse response = member::status_of(node);
-  if (const std::string problem = node.divergence().state().text(); !problem.empty()) response.add_errors(problem);
+  const etcdserverpb::StatusResponse response = member::status_of(node);
   call.finish(response.SerializeAsString());
 }
 

@@ -7,7 +7,6 @@
 #include <utility>
 
 #include "base/bytes.h"
-#include "base/text/trimmed.h"
 #include "base/verify.h"
 
 namespace member {
@@ -322,7 +321,9 @@ class Assessment {
     for (const std::string& error : state.status().errors()) {
       const bool is_diverged = error.starts_with("data diverged:");
       if (!is_diverged && !error.starts_with("data disputed:")) continue;
-      blame(state, is_diverged, std::string(base::trimmed(std::string_view(error).substr(error.find(':') + 1))));
+      const size_t open = error.find('('), close = error.find(')', open);  // "(log index N)"
+      const std::string where = close == std::string::npos ? "" : " at " + error.substr(open + 1, close - open - 1);
+      blame(state, is_diverged, "the member detected it" + where);
     }
   }
 

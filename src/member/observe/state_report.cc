@@ -13,6 +13,7 @@
 #include "member/backup_duty.h"
 #include "member/errors.h"
 #include "member/maintenance/corruption_checker.h"
+#include "member/maintenance/divergence_monitor.h"
 #include "member/maintenance/maintainer.h"
 #include "member/metrics.h"
 #include "member/node.h"
@@ -313,6 +314,7 @@ etcdserverpb::StatusResponse status_of(Node& node) {
     const std::string member = alarm.member == base::kNoNode ? "" : "memberID:" + std::to_string(alarm.member.value()) + " ";
     response.add_errors(member + "alarm:" + std::string(alarm_name(alarm.type)));
   }
+  if (const std::string problem = node.divergence().state().text(); !problem.empty()) response.add_errors(problem);
   BackupDuty* backup = node.maintainer().backup();
   const std::optional<browsepb::BackupState> kept = backup != nullptr ? backup->state() : std::nullopt;
   if (kept) put_backup_state(*kept, response);
