@@ -13,7 +13,7 @@
 
 namespace api {
 
-// False: the bytes are no such message, and the call is answered.
+// Returns false, having answered the call, if the bytes do not parse.
 inline bool read_request(rpc::UnaryCall& call, google::protobuf::Message* request) {
   const std::string_view bytes = call.request();
   if (request->ParseFromArray(bytes.data(), static_cast<int>(bytes.size()))) return true;
@@ -21,8 +21,7 @@ inline bool read_request(rpc::UnaryCall& call, google::protobuf::Message* reques
   return false;
 }
 
-// The only request of a stream: one that answers in many messages, or a unary method whose handler must hear when the client
-// goes.
+// Reads the single request of a server-streaming method, or of a unary method whose handler must notice a disconnect.
 inline asio::awaitable<base::Status> read_only_request(std::shared_ptr<rpc::ServerStream> stream,
                                                        google::protobuf::Message* request) {
   const base::Result<std::optional<std::string>> first = co_await stream->read();

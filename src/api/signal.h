@@ -1,5 +1,5 @@
-// Lets the coroutine of a call sleep until a callback wakes it, or until its time is over. Owner: core loop. Shared with the
-// callbacks, which may come after the coroutine has ended.
+// Suspends a call's coroutine until a callback wakes it or a timeout passes. Shared with the callbacks, which may run after the
+// coroutine has ended. Owner: core loop.
 #pragma once
 
 #include <asio.hpp>
@@ -21,7 +21,7 @@ class Signal {
     raised_ = true;
     timer_.cancel();
   }
-  // Returns after the next raise(), at once when one came since the last wait, or when `patience` is over.
+  // Returns after the next raise(), at once if one came since the last wait, or after `patience`.
   asio::awaitable<void> wait(std::optional<base::Duration> patience = std::nullopt) {
     if (!raised_) {
       if (patience) {
@@ -40,7 +40,7 @@ class Signal {
   bool raised_ = false;
 };
 
-// An entry for the log on behalf of a caller: proposed when this is made, waited for when its outcome is needed.
+// A proposal on behalf of a caller. It is proposed on construction and awaited when its outcome is needed.
 class Proposal {
  public:
   Proposal(member::Node& node, const member::Caller& caller, wire::Op op, std::string_view body, asio::any_io_executor executor)

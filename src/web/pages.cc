@@ -91,7 +91,7 @@ bool Pages::admit_host(const Visit& visit) const {
   return false;
 }
 
-// The default of --cors lets every origin in, as etcd's does for its API. That was never meant for what came later.
+// By default --cors allows every origin, as in etcd. That default applies only to etcd's own routes.
 bool Pages::is_trusted(const rpc::Metadata& headers) const {
   if (!is_cross_origin(headers)) return true;
   const std::string_view origin = headers.find("origin");
@@ -120,10 +120,10 @@ Pages::Pages(asio::io_context& home, member::Node& node, const cluster::Config& 
 
 Pages::~Pages() = default;
 
-// What must hold before a client's request is looked at (etcd's access controller). The mux's clean paths are part of it.
+// The checks before a client request is routed: etcd's access controller, and ServeMux's path cleaning.
 bool Pages::admit_http(const ClientSite& site, Visit& visit) const {
   const rpc::HttpRequest& request = visit.call->request();
-  for (const std::string_view old : {"/v3beta/", "/v3alpha/"}) {  // 3.3's and 3.2's names of the gateway
+  for (const std::string_view old : {"/v3beta/", "/v3alpha/"}) {  // the gateway's prefixes in etcd 3.3 and 3.2
     if (visit.target.path.starts_with(old)) visit.target.path.replace(0, old.size(), "/v3/");
   }
   if (!admit_host(visit)) return false;
@@ -138,7 +138,7 @@ bool Pages::admit_http(const ClientSite& site, Visit& visit) const {
   return !send_to_clean_path(visit, is_folder);
 }
 
-// Go's ServeMux: a path with detours, or one that is the name of a folder without its slash. False: neither.
+// Like Go's ServeMux, redirects an unclean path, or a folder's name without its trailing slash.
 bool Pages::send_to_clean_path(const Visit& visit, bool is_folder) {
   const std::string& path = visit.target.path;
   const std::string& method = visit.call->request().method;
@@ -158,7 +158,7 @@ void Pages::serve(Port port, const ClientSite& site, std::shared_ptr<HttpCall> c
   if (request.version_minor > 0 && request.headers.find("host").data() == nullptr) {
     return visit.finish(bad_request("400 Bad Request: missing required Host header"));
   }
-  if (request.target == "*") {  // as Go's net/http: a question to the server as a whole, or nonsense
+  if (request.target == "*") {  // as in Go's net/http, valid only for OPTIONS
     HttpResponse response;
     response.status = request.method == "OPTIONS" ? 200 : 400;
     response.closes = response.status == 400;
@@ -177,7 +177,7 @@ void Pages::serve(Port port, const ClientSite& site, std::shared_ptr<HttpCall> c
 
 void Pages::serve_client(const ClientSite& site, Visit visit) {
   const std::string& path = visit.target.path;
-  if (site.rest != nullptr && path.starts_with(kRestRoot)) {  // Before paths are made clean: a key may hold anything.
+  if (site.rest != nullptr && path.starts_with(kRestRoot)) {  // Before path cleaning: a key may contain anything.
     if (!admit_host(visit) || !admit_origin(visit)) return;
     return site.rest->serve(std::move(visit.call), std::move(visit.target), std::move(visit.cors));
   }
@@ -199,7 +199,7 @@ void Pages::serve_client(const ClientSite& site, Visit visit) {
     return visit.finish(with_body(std::string(file->type), std::string(file->text)));
   }
   if (site.gateway != nullptr && path.starts_with("/v3/")) {
-    // A browser shows its user's certificate for the pages of others, too. They must not ask in the user's name.
+    // A browser also presents its client certificate for other origins' pages, which must not act as that user.
     const bool by_certificate = is_trusted(visit.call->request().headers);
     return site.gateway->serve(std::move(visit.call), visit.target, std::move(visit.cors), by_certificate);
   }
@@ -221,7 +221,7 @@ void Pages::serve_client(const ClientSite& site, Visit visit) {
   serve_checked_pages(visit);
 }
 
-// What followers ask the leader on behalf of their clients: to renew a lease, or how it stands (wire-and-disk 3.8).
+// Followers forward lease renewals and TTL queries to the leader here (wire-and-disk 3.8).
 void Pages::serve_leases(std::shared_ptr<HttpCall> call, bool renew) {
   if (renew) {
     FAILPOINT(beforeServeHTTPLeaseRenew);
@@ -294,7 +294,7 @@ void Pages::serve_debug(Visit visit) {
     return visit.finish(with_body("application/json; charset=utf-8", variables_json(node_.raft_status_json())));
   }
   if (path == "/debug/requests" && config_.log.level == "debug") {
-    if (!admit_origin(visit)) return;  // It shows keys, and a browser on this machine would ask for any page's sake.
+    if (!admit_origin(visit)) return;  // The page shows keys, and any site could make a local browser request it.
     return visit.finish(recent_requests_.page(visit.call->request(), visit.target));
   }
   constexpr std::string_view kProfiles = "/debug/pprof/";

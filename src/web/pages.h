@@ -1,6 +1,6 @@
-// What the client, metrics and peer ports answer over HTTP: who may ask, then the JSON gateway below /v3/, keys below /kv/, the
-// console at /ui/ or one of the pages /health /livez /readyz /version /metrics /debug/..., /members. Everything else is
-// answered as Go's mux does. Feature map 5.1, 5.3, 5.4. Owner: core loop.
+// Routes HTTP requests on the client, metrics and peer ports: access checks first, then the JSON gateway (/v3/), REST (/kv/),
+// the console (/ui/), or /health, /livez, /readyz, /version, /metrics, /debug/... and /members. Other paths are answered as by
+// Go's ServeMux. Feature map 5.1, 5.3, 5.4. Owner: core loop.
 #pragma once
 
 #include <memory>
@@ -25,7 +25,7 @@ namespace web {
 class HealthMonitor;
 class V2Keys;
 
-// What a client port serves besides the pages; null: it does not.
+// The optional parts of a client port; null if disabled.
 struct ClientSite {
   std::shared_ptr<Gateway> gateway;
   std::unique_ptr<Rest> rest;
@@ -38,13 +38,13 @@ class Pages {
  public:
   Pages(asio::io_context& home, member::Node& node, const cluster::Config& config);
   ~Pages();
-  // `site`: of the port the call came in on.
+  // `site` belongs to the port that received the call.
   void serve(Port port, const ClientSite& site, std::shared_ptr<rpc::HttpCall> call);
-  // For who sees the calls.
+  // For the observer of finished calls to fill.
   RecentRequests& recent_requests() { return recent_requests_; }
 
  private:
-  // A request that may be answered; `cors` goes on the answer.
+  // A request in progress; `cors` is added to its response.
   struct Visit {
     std::shared_ptr<rpc::HttpCall> call;
     Target target;
@@ -52,14 +52,14 @@ class Pages {
     void finish(rpc::HttpResponse response) const { finish_with(*call, cors, std::move(response)); }
     bool is_get() const { return call->request().method == "GET"; }
   };
-  // These answer what they do not let in, and say false.
+  // The admit functions respond to a request that they reject, and return false.
   bool admit_host(const Visit& visit) const;
   bool admit_http(const ClientSite& site, Visit& visit) const;
-  // No page of another origin asks, or --cors names it.
+  // The request is same-origin, or --cors names its origin.
   bool is_trusted(const rpc::Metadata& headers) const;
-  // For what etcd does not have.
+  // The stricter origin policy of routes that etcd does not have.
   bool admit_origin(Visit& visit) const;
-  // True: answered.
+  // Returns true if it responded with a redirect.
   static bool send_to_clean_path(const Visit& visit, bool is_folder);
   void serve_client(const ClientSite& site, Visit visit);
   void serve_checked_pages(const Visit& visit);
