@@ -25,7 +25,7 @@
 
 namespace backup {
 
-struct Found {
+struct ArchiveFile {
   std::string name;
   base::Index first;
   uint64_t size_bytes = 0;
@@ -34,33 +34,33 @@ struct Found {
 };
 
 struct Timeline {
-  LineId id;
-  std::vector<Found> bases, pieces;     // ascending
+  TimelineId id;
+  std::vector<ArchiveFile> copies, chunks;     // ascending
   std::vector<std::string> superseded;  // pieces whose entries a merged one has, too
 };
 
 struct Cluster {
   uint64_t id = 0;
-  std::vector<Timeline> lines;  // oldest first
+  std::vector<Timeline> timelines;  // oldest first
 };
 
 class Archive {
  public:
-  Archive(std::unique_ptr<ObjectStore> place, Keys keys) : place_(std::move(place)), keys_(std::move(keys)) {}
+  Archive(std::unique_ptr<ObjectStore> store, Keys keys) : store_(std::move(store)), keys_(std::move(keys)) {}
   // Errors name what is wrong with the URL or the key file.
   static base::Result<std::unique_ptr<Archive>> open(const std::string& url, const std::string& key_file,
                                                      const std::string& writer = "");
 
-  ObjectStore& place() { return *place_; }
+  ObjectStore& store() { return *store_; }
   // Files of other names do not count.
   base::Result<std::vector<Cluster>> clusters();
   // The one there is, or that of `id` in hexadecimal. Errors: kNotFound; kInvalidArgument, with the ids to choose from.
   base::Result<Cluster> cluster(const std::string& id);
 
-  base::Result<std::unique_ptr<Writer>> create(const Header& header, bool new_line);
+  base::Result<std::unique_ptr<Writer>> create(const Header& header, bool new_timeline);
   // Refuses, as damage, a file that is not what its name says.
-  base::Result<std::unique_ptr<Reader>> read(const Cluster& cluster, const Timeline& line, Kind kind, const Found& file);
-  base::Result<Header> header(const Cluster& cluster, const Timeline& line, Kind kind, const Found& file);
+  base::Result<std::unique_ptr<Reader>> read(const Cluster& cluster, const Timeline& timeline, Kind kind, const ArchiveFile& file);
+  base::Result<Header> header(const Cluster& cluster, const Timeline& timeline, Kind kind, const ArchiveFile& file);
 
   // Removes what is needed for no moment since `unix_ms`; of each line the newest base from before it stays, with all behind
   // it, but a line that had ended before then, and has a successor, goes as a whole. How many files went.
@@ -68,19 +68,19 @@ class Archive {
 
  private:
   base::Result<uint64_t> remove(const std::vector<std::string>& names);
-  base::Result<int64_t> end_of(const Cluster& cluster, const Timeline& line);
+  base::Result<int64_t> end_of(const Cluster& cluster, const Timeline& timeline);
 
-  std::unique_ptr<ObjectStore> place_;
+  std::unique_ptr<ObjectStore> store_;
   Keys keys_;
 };
 
 // What to say of the gap between entry `last` and `piece`.
-base::Status missing(base::Index last, const Reader& piece);
+base::Status missing(base::Index last, const Reader& chunk);
 // Whether a piece goes on where the one before it ended; why not.
-base::Status check_follows(const Header& before, const std::string& digest, const Reader& piece);
+base::Status check_follows(const Header& before, const std::string& digest, const Reader& chunk);
 // Whether `piece`, in whose entries or right before them the base stands, is of the same history. `term` of the entry at
 // base.last, as the piece has it.
-base::Status check_base(const Header& base, base::Term term, const std::string& piece);
+base::Status check_copy(const Header& copy, base::Term term, const std::string& chunk);
 
 std::string file_name(const Header& header);
 

@@ -37,7 +37,7 @@ Result<Keys> Keys::parse(std::string_view text) {
     Key key;
     if (line.size() == 2 * kKeyBytes) key.bytes = read_hex(line);
     if (key.bytes.size() != kKeyBytes) {
-      return Status(Code::kInvalidArgument, "line " + std::to_string(number) + " is no key of 64 hexadecimal digits");
+      return Status(Code::kInvalidArgument, "line " + std::to_string(number) + " is not a key of 64 hexadecimal digits");
     }
     datadir::Sha256 digest;
     digest.add("etcd backup key");
@@ -45,7 +45,7 @@ Result<Keys> Keys::parse(std::string_view text) {
     key.id = base::load_be32(digest.finish().data()) | 1;  // never 0
     keys.keys_.push_back(std::move(key));
   }
-  if (keys.keys_.empty()) return Status(Code::kInvalidArgument, "no key is in it");
+  if (keys.keys_.empty()) return Status(Code::kInvalidArgument, "it contains no key");
   return keys;
 }
 

@@ -1,5 +1,5 @@
-// The keys that backups are encrypted with. A key file has one key a line, 64 hexadecimal digits (`openssl rand -hex 32`): the
-// first encrypts, all decrypt, so a new key is put above the old ones. Nothing of a key ever stands in an error.
+// The encryption keys of a backup. A key file has one key per line, 64 hexadecimal digits (`openssl rand -hex 32`). The first key
+// encrypts and all keys decrypt, so a new key goes above the old ones. Error texts never contain key material.
 #pragma once
 
 #include <cstdint>
@@ -12,20 +12,20 @@
 namespace backup {
 
 struct Key {
-  uint32_t id = 0;    // stands in the files that it encrypts; 0: none, in clear text
+  uint32_t id = 0;    // stored in the files that it encrypts; 0: no encryption
   std::string bytes;  // 32
 };
 
 class Keys {
  public:
-  Keys() = default;  // none: everything is in clear text
-  // An empty path: none.
+  Keys() = default;  // no keys: files are not encrypted
+  // An empty path gives no keys.
   static base::Result<Keys> read(const std::string& path);
   static base::Result<Keys> parse(std::string_view text);
 
-  // What new files are encrypted with.
+  // The key for new files.
   const Key& current() const { return keys_.empty() ? kNoKey : keys_.front(); }
-  // Null: there is none of that id.
+  // Null if no key has this id.
   const Key* find(uint32_t id) const;
 
  private:

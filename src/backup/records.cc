@@ -14,7 +14,7 @@ namespace {
 
 constexpr char kMarkType = 'm';
 constexpr size_t kEntryHeadBytes = 13, kMarkBytes = 17;
-constexpr size_t kLongFileBytes = 128u << 10;  // in its first block: worth a thread that reads ahead
+constexpr size_t kLongFileBytes = 128u << 10;  // a block of this size justifies a read-ahead thread
 
 }  // namespace
 
@@ -50,12 +50,12 @@ Result<Records::Kind> Records::next() {
     return Kind::kMark;
   }
   if (rest[0] != static_cast<char>(raft::EntryType::kNormal) && rest[0] != static_cast<char>(raft::EntryType::kConfChange)) {
-    return Status(Code::kDataLoss, "entry " + std::to_string(next_.value()) + " is of no known kind");
+    return Status(Code::kDataLoss, "entry " + std::to_string(next_.value()) + " has an unknown type");
   }
   if (rest.size() < kEntryHeadBytes) return Kind::kNone;
   const uint32_t size = base::load_le32(rest.data() + 9);
   if (size > kEntryBytesMax) {
-    return Status(Code::kDataLoss, "entry " + std::to_string(next_.value()) + " has no possible size");
+    return Status(Code::kDataLoss, "entry " + std::to_string(next_.value()) + " has an invalid size");
   }
   if (rest.size() - kEntryHeadBytes < size) return Kind::kNone;
   entry_.type = static_cast<raft::EntryType>(rest[0]);
@@ -67,8 +67,8 @@ Result<Records::Kind> Records::next() {
   return Kind::kEntry;
 }
 
-Status read_through(Reader& file, const SeeRecord& see) {
-  const bool is_piece = file.header().kind == Kind::kPiece;
+Status read_through(Reader& file, const VisitRecord& visit) {
+  const bool is_chunk = file.header().kind == Kind::kChunk;
   Records records(file.header().first);
   base::Index last = file.header().first - 1;
   std::optional<ReadAhead> ahead;
@@ -77,18 +77,18 @@ Status read_through(Reader& file, const SeeRecord& see) {
     if (!bytes.ok()) return bytes.status();
     if (bytes->empty()) break;
     if (!ahead && bytes->size() >= kLongFileBytes) ahead.emplace(file);
-    if (!is_piece) continue;
+    if (!is_chunk) continue;
     records.add(*bytes);
     for (;;) {
       const Result<Records::Kind> kind = records.next();
       if (!kind.ok()) return Status(kind.status().code(), file.name() + ": " + std::string(kind.status().text()));
       if (*kind == Records::Kind::kNone) break;
       if (*kind == Records::Kind::kEntry) last = records.entry().index;
-      if (see == nullptr) continue;
-      if (Status seen = see(*kind, records); !seen.ok()) return seen;
+      if (visit == nullptr) continue;
+      if (Status seen = visit(*kind, records); !seen.ok()) return seen;
     }
   }
-  if (!is_piece || (last == file.header().last && records.at_end())) return {};
+  if (!is_chunk || (last == file.header().last && records.at_end())) return {};
   return Status(Code::kDataLoss, "the backup file " + file.name() + " does not hold what its header says");
 }
 

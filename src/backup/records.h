@@ -1,8 +1,8 @@
-// What is in a piece: committed entries of the log, and marks that tell when the member had applied them and at which revision
-// its store was then. Owner of a Records: one thread.
+// The contents of a log chunk: committed entries, and marks that record when the member had applied them and which revision its
+// store had then. Not thread-safe.
 //
-//   entry: type 1 (0 normal, 1 change of the members) | term 8 | size 4 | data        indexes follow each other
-//   mark:  'm' | unix time in ms 8 | revision 8                                         of the entries up to here
+//   entry: type 1 (0 normal, 1 conf change) | term 8 | size 4 | data        indexes are consecutive
+//   mark:  'm' | unix time in ms 8 | revision 8                             applies to the entries before it
 #pragma once
 
 #include <cstdint>
@@ -17,31 +17,31 @@
 
 namespace backup {
 
-// Longer ones are damage: the members would not have taken them.
+// Members accept no longer entry, so a larger size means corruption.
 inline constexpr size_t kEntryBytesMax = 512u << 20;
 
 struct Mark {
   base::Index index;
   int64_t unix_ms = 0;
   int64_t revision = 0;
-  base::Term term = {};  // of the entry; not in a piece. 0: not known
+  base::Term term = {};  // of the entry; not stored in chunks. 0: unknown
 };
 
 void append_entry(std::string& out, const raft::Entry& entry);
 void append_mark(std::string& out, const Mark& mark);
 
-// Reads them back from bytes that come in any portions.
+// Incremental parser of records.
 class Records {
  public:
   enum class Kind { kNone, kEntry, kMark };
 
   explicit Records(base::Index first) : next_(first) {}
   void add(std::string_view bytes);
-  // The next one; kNone: more bytes are needed, or that was all. Errors: kDataLoss.
+  // The next record; kNone if the bytes added so far hold no further complete record. Errors: kDataLoss.
   base::Result<Kind> next();
   const raft::Entry& entry() const { return entry_; }
   const Mark& mark() const { return mark_; }
-  // No part of a record is left.
+  // True if no partial record remains.
   bool at_end() const { return at_ == bytes_.size(); }
 
  private:
@@ -52,9 +52,9 @@ class Records {
   Mark mark_;
 };
 
-// Reads a file to its end, which proves its digest; a piece must hold the entries that its header names. `see`: each record of
-// a piece, which `Records` then holds; its error ends the reading.
-using SeeRecord = std::function<base::Status(Records::Kind, const Records&)>;
-base::Status read_through(Reader& file, const SeeRecord& see = nullptr);
+// Reads a file to its end, which verifies its digest, and checks that a chunk holds the entries that its header names. `visit`
+// is called for each record of a chunk; an error from it ends the read.
+using VisitRecord = std::function<base::Status(Records::Kind, const Records&)>;
+base::Status read_through(Reader& file, const VisitRecord& visit = nullptr);
 
 }  // namespace backup

@@ -22,8 +22,8 @@ using base::Term;
 constexpr std::string_view kMagic = "etcdbak2", kFirstMagic = "etcdbak1";
 constexpr size_t kSaltBytes = 16, kTagBytes = 16, kNonceBytes = 12, kBlockHeadBytes = 12;
 constexpr size_t kNumbers = 13;  // of the header
-constexpr size_t kStandsForAt = kNumbers * 8 + kDigestBytes + kSaltBytes;
-constexpr size_t kClockEpochAt = kStandsForAt + kDigestBytes;
+constexpr size_t kLastChunkDigestAt = kNumbers * 8 + kDigestBytes + kSaltBytes;
+constexpr size_t kClockEpochAt = kLastChunkDigestAt + kDigestBytes;
 constexpr size_t kHeaderBytes = kClockEpochAt + 8;
 static_assert(kHeaderBytes == 192);
 constexpr uint32_t kLast = 1u << 31;
@@ -31,16 +31,16 @@ constexpr uint32_t kLast = 1u << 31;
 std::string encode(const Header& header, uint32_t key_id, std::string_view salt) {
   std::string out;
   for (const uint64_t number :
-       {static_cast<uint64_t>(header.kind), header.cluster_id, header.line.term.value(), header.line.behind.value(),
+       {static_cast<uint64_t>(header.kind), header.cluster_id, header.timeline.term.value(), header.timeline.start.value(),
         header.writer_term.value(), header.first.value(), header.last.value(), header.before_term.value(),
         header.last_term.value(), static_cast<uint64_t>(header.revision), static_cast<uint64_t>(header.unix_ms),
         uint64_t{key_id}, header.level}) {
     base::append_le64(out, number);
   }
-  VERIFY(header.previous.size() == kDigestBytes && header.stands_for.size() == kDigestBytes && salt.size() == kSaltBytes);
+  VERIFY(header.previous.size() == kDigestBytes && header.last_chunk_digest.size() == kDigestBytes && salt.size() == kSaltBytes);
   out += header.previous;
   out += salt;
-  out += header.stands_for;
+  out += header.last_chunk_digest;
   base::append_le64(out, header.clock_epoch);
   return out;
 }
@@ -50,7 +50,7 @@ Header decode(std::string_view bytes) {
   Header out;
   out.kind = static_cast<Kind>(number(0));
   out.cluster_id = number(1);
-  out.line = {Term(number(2)), Index(number(3))};
+  out.timeline = {Term(number(2)), Index(number(3))};
   out.writer_term = Term(number(4));
   out.first = Index(number(5));
   out.last = Index(number(6));
@@ -60,7 +60,7 @@ Header decode(std::string_view bytes) {
   out.unix_ms = static_cast<int64_t>(number(10));
   out.previous = bytes.substr(kNumbers * 8, kDigestBytes);
   out.level = number(12);
-  out.stands_for = bytes.substr(kStandsForAt, kDigestBytes);
+  out.last_chunk_digest = bytes.substr(kLastChunkDigestAt, kDigestBytes);
   out.clock_epoch = base::load_le64(bytes.data() + kClockEpochAt);
   return out;
 }
@@ -68,12 +68,12 @@ Header decode(std::string_view bytes) {
 unsigned char* bytes_of(std::string& text) { return reinterpret_cast<unsigned char*>(text.data()); }
 const unsigned char* bytes_of(std::string_view text) { return reinterpret_cast<const unsigned char*>(text.data()); }
 
-// Before snappy's bytes; no deflated block begins with it.
+// Precedes snappy output. No deflated block starts with this byte.
 constexpr char kSnappy = '\0';
 
-// As it is where that makes it no shorter.
+// Returns the input unchanged if compression does not shorten it.
 std::string pack(std::string_view bytes) {
-  thread_local std::string out;  // not fetched anew for each block
+  thread_local std::string out;  // reused for all blocks
   const size_t most = 1 + snappy::MaxCompressedLength(bytes.size());
   if (out.size() < most) out.resize(most);
   size_t size = 0;
@@ -90,7 +90,7 @@ bool inflate(std::string_view packed, std::string* bytes) {
          LIBDEFLATE_SUCCESS;
 }
 
-// `bytes` has the size that it had. False: it is damaged.
+// `bytes` must already have the uncompressed size. Returns false if the block is damaged.
 bool unpack(std::string_view packed, std::string* bytes) {
   if (!packed.starts_with(kSnappy)) return inflate(packed, bytes);
   packed.remove_prefix(1);
@@ -101,7 +101,7 @@ bool unpack(std::string_view packed, std::string* bytes) {
 
 }  // namespace
 
-// Of one file, in one direction.
+// Encrypts or decrypts the blocks of one file, in order.
 class Writer::Cipher {
  public:
   Cipher(const Key& key, std::string_view salt, std::string header)
@@ -125,7 +125,7 @@ class Writer::Cipher {
     return out;
   }
 
-  // False: somebody without the key has changed it.
+  // Returns false if authentication fails.
   bool open(std::string* bytes, bool last) {
     if (bytes->size() < kTagBytes) return false;
     std::string tag = bytes->substr(bytes->size() - kTagBytes);
@@ -226,7 +226,7 @@ Status Reader::damaged(const std::string& what) const {
 Result<std::string> Reader::read(size_t n) {
   Result<std::string> bytes = source_->read(n);
   if (!bytes.ok() || bytes->size() == n) return bytes;
-  return damaged("it ends too early");
+  return damaged("it is truncated");
 }
 
 Result<std::unique_ptr<Reader>> Reader::open(std::unique_ptr<Source> source, const std::string& name, const Keys& keys) {
@@ -239,12 +239,12 @@ Result<std::unique_ptr<Reader>> Reader::open(std::unique_ptr<Source> source, con
 Status Reader::read_header(const Keys& keys) {
   const Result<std::string> bytes = read(kMagic.size() + kHeaderBytes);
   if (!bytes.ok()) return bytes.status();
-  if (!bytes->starts_with(kMagic) && !bytes->starts_with(kFirstMagic)) return damaged("it does not begin as one");
+  if (!bytes->starts_with(kMagic) && !bytes->starts_with(kFirstMagic)) return damaged("its magic number is wrong");
   digest_.add(*bytes);
   const std::string fields = bytes->substr(kMagic.size());
   header_ = decode(fields);
-  if (header_.kind != Kind::kBase && header_.kind != Kind::kPiece) return damaged("its header names no kind");
-  if (header_.first > header_.last) return damaged("its header names no entries");
+  if (header_.kind != Kind::kCopy && header_.kind != Kind::kChunk) return damaged("its header has an unknown file type");
+  if (header_.first > header_.last) return damaged("its header has an empty range of entries");
   const auto key_id = static_cast<uint32_t>(base::load_le64(fields.data() + 11 * 8));
   if (key_id == 0) return {};
   const Key* key = keys.find(key_id);
@@ -270,13 +270,13 @@ Result<Block> Reader::next_block() {
   const bool last = (word & kLast) != 0;
   const uint32_t stored_size = word & ~kLast;
   if (size > kBlockBytes || stored_size > kBlockBytes + kTagBytes || (size == 0 && !last))
-    return damaged("a block has no size");
+    return damaged("a block has an invalid size");
   Result<std::string> stored = read(stored_size);
   if (!stored.ok()) return stored.status();
   if (base::crc32c(*stored) != base::load_le32(head->data() + 8)) return damaged("a checksum does not match");
   digest_.add(*head);
   digest_.add(*stored);
-  if (cipher_ != nullptr && !cipher_->open(&*stored, last)) return damaged("it was changed by somebody without its key");
+  if (cipher_ != nullptr && !cipher_->open(&*stored, last)) return damaged("a block fails authentication");
   Block block{std::move(*stored), size};
   if (!last) return block;
   ended_ = true;
@@ -290,7 +290,7 @@ Result<Block> Reader::next_block() {
 Result<std::string> Reader::unpack(Block block) const {
   if (block.packed.size() == block.size) return std::move(block.packed);
   std::string bytes(block.size, '\0');
-  if (!backup::unpack(block.packed, &bytes)) return damaged("a block cannot be read");
+  if (!backup::unpack(block.packed, &bytes)) return damaged("a block cannot be decompressed");
   return bytes;
 }
 

@@ -1,12 +1,12 @@
-// The form of all backup files: a header, blocks of bytes, a digest over all of it. Flat memory: a block at a time. Blocking.
+// The format of all backup files: a header, blocks of bytes, and a digest of both. Holds one block in memory. Blocking.
 //
-//   magic 8 | header 192 | block ... | last block | SHA-256 of everything before, 32
-//   block:  stored size 4 (highest bit: the last one) | size 4 | CRC-32C of what is stored 4 | stored bytes
+//   magic 8 | header 192 | block ... | last block | SHA-256 of all preceding bytes, 32
+//   block:  stored size 4 (highest bit: last block) | size 4 | CRC-32C of the stored bytes 4 | stored bytes
 //
-// What is stored is a zero byte and what snappy made of the bytes, or they themselves where that is not shorter. Deflating them
-// cost up to 60 times as much, which every put felt; files of the first version have such blocks, and so has what is merged
-// from them. With a key it is AES-256-GCM of that, 16 bytes longer: the key is HMAC-SHA-256 of the key file's and a salt of the
-// file, the nonce counts blocks, and the header is authenticated with each. Little-endian.
+// The stored bytes are a zero byte followed by snappy output, or the plain bytes if that is not shorter. Files of the first
+// version, and files merged from them, have deflated blocks, which cost up to 60 times as much to write. With a key, the stored
+// bytes are encrypted with AES-256-GCM and are 16 bytes longer: the file key is HMAC-SHA-256 of the key and the file's salt, the
+// nonce counts blocks, and each block authenticates the header. Integers are little-endian.
 #pragma once
 
 #include <cstdint>
@@ -26,39 +26,39 @@ namespace backup {
 inline constexpr size_t kBlockBytes = 1u << 20;
 inline constexpr size_t kDigestBytes = 32;
 
-enum class Kind : uint64_t { kBase = 1, kPiece = 2 };
+enum class Kind : uint64_t { kCopy = 1, kChunk = 2 };
 
-// A stretch of the cluster's log without a gap: its first leader's term, and the entry it begins behind. No two have the same.
-struct LineId {
+// Identifies a gapless part of the cluster's log: the term in which it was started, and the entry that it starts after.
+struct TimelineId {
   base::Term term;
-  base::Index behind;
-  friend auto operator<=>(const LineId&, const LineId&) = default;
+  base::Index start;
+  friend auto operator<=>(const TimelineId&, const TimelineId&) = default;
 };
 
 struct Header {
-  Kind kind = Kind::kPiece;
+  Kind kind = Kind::kChunk;
   uint64_t cluster_id = 0;
-  LineId line;
+  TimelineId timeline;
   base::Term writer_term;
-  // Entries in a piece; a base holds the state behind `last`, and `first` is the same.
+  // The entries of a chunk. A full copy holds the state after `last`, and its `first` equals `last`.
   base::Index first, last;
   base::Term before_term, last_term;  // of the entry before `first`, and of `last`
-  int64_t revision = 0;               // of the store behind `last`
+  int64_t revision = 0;               // of the store after `last`
   int64_t unix_ms = 0;                // when `last` had been applied
-  std::string previous =
-      std::string(kDigestBytes, '\0');  // digest of the piece before; zeros: the first of its line, or a base
-  // How often pieces were merged into this one; 0: it is as it was first written.
+  // Chunk: the digest of the previous chunk, or zeros for the first of a timeline. Full copy: see live/trace.h.
+  std::string previous = std::string(kDigestBytes, '\0');
+  // How many rounds of merging produced this chunk; 0: none.
   uint64_t level = 0;
-  // Of a merged one: the digest that the last of them had, which the piece behind it names.
-  std::string stands_for = std::string(kDigestBytes, '\0');
-  // Among pieces of a line that have the same number here, `unix_ms` never falls from one to the next; it does where the number
-  // rises. 0: older versions wrote none.
+  // Merged chunk: the digest of its last original chunk, which the next chunk refers to.
+  std::string last_chunk_digest = std::string(kDigestBytes, '\0');
+  // Rises each time the clock goes back, so `unix_ms` never decreases among a timeline's chunks of one epoch. 0: written by an
+  // older version, without that guarantee.
   uint64_t clock_epoch = 0;
 
   friend bool operator==(const Header&, const Header&) = default;
 };
 
-// As it is in a file, but not encrypted.
+// A block as stored, after decryption.
 struct Block {
   std::string packed;  // compressed, unless it has `size` bytes
   size_t size = 0;
@@ -70,9 +70,9 @@ class Writer {
   ~Writer();
   // Errors: the sink's; after one the file cannot be finished.
   base::Status append(std::string_view bytes);
-  // The bytes of a block of another file, which are not compressed again.
+  // Appends a block of another file without compressing it again.
   base::Status append(const Block& block);
-  // The file is there when this returns ok: its digest.
+  // Makes the file durable and visible, and returns its digest.
   base::Result<std::string> finish();
 
  private:
@@ -91,18 +91,18 @@ class Writer {
 
 class Reader {
  public:
-  // Errors: the source's; kDataLoss with `name` for damage; kFailedPrecondition: no key for it.
+  // Errors: the source's; kDataLoss with `name` for damage; kFailedPrecondition if its key is missing.
   static base::Result<std::unique_ptr<Reader>> open(std::unique_ptr<Source> source, const std::string& name, const Keys& keys);
   ~Reader();
   const Header& header() const { return header_; }
   const std::string& name() const { return name_; }
-  // The next bytes, at most kBlockBytes, checked; empty: that was all, and the digest is right.
+  // The next bytes, at most kBlockBytes, verified. Empty at the end of the file, whose digest has then been verified.
   base::Result<std::string> next();
-  // The same, as it is in the file; of size 0: that was all.
+  // The same without decompression. The size is 0 at the end of the file.
   base::Result<Block> next_block();
   base::Result<std::string> unpack(Block block) const;
-  // What the piece behind this one names as the one before. REQUIRES: next() has returned nothing.
-  const std::string& digest() const { return header_.level == 0 ? digest_text_ : header_.stands_for; }
+  // The value of `previous` in the next chunk. REQUIRES: the file has been read to its end.
+  const std::string& digest() const { return header_.level == 0 ? digest_text_ : header_.last_chunk_digest; }
 
  private:
   Reader(std::unique_ptr<Source> source, std::string name);
@@ -119,7 +119,7 @@ class Reader {
   bool ended_ = false;
 };
 
-// Of a reader, the next bytes; they are made ready while the ones before are used.
+// Reads the next block on another thread while the caller processes the current one.
 class ReadAhead {
  public:
   explicit ReadAhead(Reader& reader) : reader_(reader) { begin(); }

@@ -5,8 +5,8 @@
 #include <optional>
 #include <set>
 
-#include "backup/player.h"
-#include "backup/quiet.h"
+#include "backup/restore/player.h"
+#include "backup/restore/log_suppressor.h"
 #include "base/log.h"
 #include "datadir/store_head.h"
 #include "io/tree.h"
@@ -30,14 +30,14 @@ using storage::Bucket;
 
 void remove(io::Disk& disk, const std::string& scratch) {
   const Status removed = io::remove_tree(disk, scratch);
-  if (!removed.ok()) base::log::warn("cannot remove what a salvage left", {{"error", removed}});
+  if (!removed.ok()) base::log::warn("cannot remove the temporary files of the salvage", {{"error", removed}});
 }
 
 std::string entries_text(Index first, Index last) {
   return "entries " + std::to_string(first.value()) + " to " + std::to_string(last.value()) + " of the Raft log";
 }
 
-constexpr std::string_view kLastWrites = ": the last writes before the member ended may be missing";
+constexpr std::string_view kLastWrites = ": the last writes before the member stopped may be missing";
 
 std::string unreadable_text(const Status& why) {
   return "the Raft log cannot be read (" + std::string(why.text()) + ")" + std::string(kLastWrites);
@@ -72,7 +72,7 @@ bool needs_value(const etcdserverpb::TxnRequest& txn, const std::set<std::string
   return false;
 }
 
-// Whether what it does depends on the value of one of the keys.
+// Whether the entry's effect depends on the value of one of the keys.
 bool needs_value(const storage::WalEntry& entry, const std::set<std::string>& keys) {
   etcdserverpb::InternalRaftRequest request;
   if (keys.empty() || entry.type != storage::kEntryNormal || entry.data == nullptr) return false;
@@ -80,7 +80,7 @@ bool needs_value(const storage::WalEntry& entry, const std::set<std::string>& ke
   return (request.has_put() && needs_value(request.put(), keys)) || (request.has_txn() && needs_value(request.txn(), keys));
 }
 
-// The last entry whose effects the store has; nullopt: that is lost, or a newer row may be.
+// The last entry applied to the store; nullopt if that row, or a newer version of it, may be lost.
 std::optional<datadir::StoreHead> find_position(const storage::SalvageEngine& remains) {
   const std::string row = storage::row_key(Bucket::kMeta, "consistent_index");
   const std::vector<storage::LostRows> lost = remains.lost();
@@ -88,23 +88,23 @@ std::optional<datadir::StoreHead> find_position(const storage::SalvageEngine& re
       std::any_of(lost.begin(), lost.end(), [&](const storage::LostRows& rows) { return rows.from <= row && rows.to >= row; });
   const Result<datadir::StoreHead> head = datadir::read_store_head(remains);
   if (may_differ || !head.ok() || head->is_installing) return std::nullopt;
-  // Only a member that has just begun has none.
+  // Only an empty store has no such row.
   const std::unique_ptr<storage::EngineIterator> any = remains.iterate_outlines();
   any->seek(std::string_view("\0", 1));
   return head->index > Index(0) || !any->valid() ? std::optional(*head) : std::nullopt;
 }
 
-// Applies them; the last one that was.
+// Returns the index of the last entry that was applied.
 Result<Index> apply(datadir::Salvage& salvage, const datadir::StoreHead& head, const std::vector<storage::WalEntry>& entries,
                     const std::string& scratch) {
   const std::set<std::string> keys = salvage.keys_without_value();
   const auto changes = std::make_shared<storage::MemoryEngine>();
-  Header base;
-  base.last = head.index;
-  base.last_term = head.term;
-  const Quiet quiet;
+  Header copy;
+  copy.last = head.index;
+  copy.last_term = head.term;
+  const LogSuppressor suppressor;
   Result<std::unique_ptr<Player>> player =
-      Player::open(scratch, std::make_unique<storage::OverlayEngine>(salvage.remains(), changes), base);
+      Player::open(scratch, std::make_unique<storage::OverlayEngine>(salvage.remains(), changes), copy);
   if (!player.ok()) return player.status();
   Index last = head.index;
   for (const storage::WalEntry& entry : entries) {
@@ -117,9 +117,9 @@ Result<Index> apply(datadir::Salvage& salvage, const datadir::StoreHead& head, c
   return last;
 }
 
-// --- the whole store out of the log ---
+// --- rebuilding the store from the log ---
 
-// The segments of a log are removed from the oldest on.
+// Segments are removed oldest first.
 bool has_first_entry(io::Disk& disk, const std::string& wal_dir) {
   const Result<std::vector<std::string>> names = disk.list(wal_dir);
   if (!names.ok()) return false;
@@ -132,27 +132,27 @@ class Rebuild {
  public:
   explicit Rebuild(Player& player) : player_(player) {}
 
-  // False: an entry is missing, or the store did not begin with nothing.
+  // Returns false if an entry is missing or the store did not start empty.
   bool run(io::Disk& disk, const std::string& wal_dir) {
     const Status read = storage::wal::visit_remains(disk, wal_dir,
                                                     {[this](const storage::WalEntry& entry) { take(entry); },
                                                      [this](const storage::HardState& state) { apply_to(state.commit); },
-                                                     [this](const storage::WalSnapshot& snapshot) { look_at(snapshot); }});
-    if (is_whole_) apply_to(Index(UINT64_MAX));
-    return read.ok() && is_whole_;
+                                                     [this](const storage::WalSnapshot& snapshot) { on_snapshot(snapshot); }});
+    if (is_complete_) apply_to(Index(UINT64_MAX));
+    return read.ok() && is_complete_;
   }
   Index applied() const { return applied_; }
 
  private:
   void take(const storage::WalEntry& entry) {
-    is_whole_ = is_whole_ && entry.index > applied_ && entry.index <= applied_ + waiting_.size() + 1;
-    if (!is_whole_) return;
+    is_complete_ = is_complete_ && entry.index > applied_ && entry.index <= applied_ + waiting_.size() + 1;
+    if (!is_complete_) return;
     waiting_.resize(entry.index - applied_ - 1);  // a new leader overwrote them
     waiting_.push_back(entry);
   }
   void apply_to(Index commit) {
     size_t count = 0;
-    for (; is_whole_ && count < waiting_.size() && waiting_[count].index <= commit; ++count) {
+    for (; is_complete_ && count < waiting_.size() && waiting_[count].index <= commit; ++count) {
       const storage::WalEntry& entry = waiting_[count];
       player_.apply({static_cast<raft::EntryType>(entry.type), entry.term, entry.index, entry.data});
       has_requests_ |= entry.type == storage::kEntryNormal;
@@ -160,15 +160,15 @@ class Rebuild {
     applied_ = applied_ + count;
     waiting_.erase(waiting_.begin(), waiting_.begin() + static_cast<ptrdiff_t>(count));
   }
-  // A restore writes one right behind the founders: what it restored is in no entry.
-  void look_at(const storage::WalSnapshot& snapshot) {
-    if (snapshot.index > Index(0) && !has_requests_) is_whole_ = false;
+  // A restore writes a snapshot record right after the founding members. The restored data is in no entry.
+  void on_snapshot(const storage::WalSnapshot& snapshot) {
+    if (snapshot.index > Index(0) && !has_requests_) is_complete_ = false;
   }
 
   Player& player_;
   std::vector<storage::WalEntry> waiting_;
   Index applied_;
-  bool is_whole_ = true, has_requests_ = false;
+  bool is_complete_ = true, has_requests_ = false;
 };
 
 // Whether each row that was salvaged is in `whole`, or was compacted since.
@@ -191,25 +191,25 @@ bool has_all(const storage::Engine& whole, const datadir::Salvage& salvage) {
   return same->status().ok();
 }
 
-// A member whose log still has its first entry can be made again from it.
+// A member whose log still has its first entry can be rebuilt from it.
 bool rebuild(datadir::Salvage& salvage, io::Disk& disk, const std::string& wal_dir, const std::string& scratch) {
   if (!has_first_entry(disk, wal_dir)) return false;
   Index applied;
   {
-    const Quiet quiet;
+    const LogSuppressor suppressor;
     storage::bolt::NoRows none;
     const Result<std::unique_ptr<Player>> player = Player::open(scratch, none, Header());
     if (!player.ok()) return false;
     Rebuild replay(**player);
-    const bool is_whole = replay.run(disk, wal_dir);
+    const bool is_complete = replay.run(disk, wal_dir);
     applied = replay.applied();
     (*player)->close();
-    if (!is_whole) return false;
+    if (!is_complete) return false;
   }
   Result<std::unique_ptr<storage::LevelDbEngine>> whole = storage::LevelDbEngine::open(disk, scratch + "/member/store");
   if (!whole.ok() || !has_all(**whole, salvage)) return false;
   salvage.take_instead(std::move(*whole));
-  salvage.add_harmless("the Raft log still has its first entry: the store was made again from it");
+  salvage.add_harmless("the Raft log still has its first entry: the store was rebuilt from it");
   const Result<storage::wal::LogRemains> end = storage::wal::read_remains(disk, wal_dir, Index(UINT64_MAX));
   if (!end.ok()) salvage.add_loss(unreadable_text(end.status()));
   if (end.ok() && end->damaged_end) salvage.add_loss(damaged_end_text(*end->damaged_end));
@@ -218,7 +218,7 @@ bool rebuild(datadir::Salvage& salvage, io::Disk& disk, const std::string& wal_d
   return true;
 }
 
-void see_writes(const etcdserverpb::DeleteRangeRequest& request, datadir::Salvage::Outdated& outdated) {
+void collect_writes(const etcdserverpb::DeleteRangeRequest& request, datadir::Salvage::Outdated& outdated) {
   if (request.range_end().empty()) {
     outdated.keys.insert(request.key());
   } else {
@@ -226,18 +226,18 @@ void see_writes(const etcdserverpb::DeleteRangeRequest& request, datadir::Salvag
   }
 }
 
-void see_writes(const etcdserverpb::TxnRequest& txn, datadir::Salvage::Outdated& outdated) {
+void collect_writes(const etcdserverpb::TxnRequest& txn, datadir::Salvage::Outdated& outdated) {
   for (const auto* operations : {&txn.success(), &txn.failure()}) {
     for (const etcdserverpb::RequestOp& operation : *operations) {
       if (operation.has_request_put()) outdated.keys.insert(operation.request_put().key());
-      if (operation.has_request_delete_range()) see_writes(operation.request_delete_range(), outdated);
-      if (operation.has_request_txn()) see_writes(operation.request_txn(), outdated);
+      if (operation.has_request_delete_range()) collect_writes(operation.request_delete_range(), outdated);
+      if (operation.has_request_txn()) collect_writes(operation.request_txn(), outdated);
     }
   }
 }
 
-// What the store has of keys that entries behind `applied` may write is not their newest value.
-void tell_outdated(datadir::Salvage& salvage, io::Disk& disk, const std::string& wal_dir, Index applied) {
+// Reports the keys that entries after `applied` may write: the store may not have their newest values.
+void report_outdated(datadir::Salvage& salvage, io::Disk& disk, const std::string& wal_dir, Index applied) {
   datadir::Salvage::Outdated outdated;
   outdated.why = {wal_dir, 0, "an entry is left out"};
   (void)storage::wal::visit_remains(
@@ -246,27 +246,27 @@ void tell_outdated(datadir::Salvage& salvage, io::Disk& disk, const std::string&
         if (entry.index <= applied || entry.type != storage::kEntryNormal || entry.data == nullptr) return;
         if (!request.ParseFromString(*entry.data)) return;
         if (request.has_put()) outdated.keys.insert(request.put().key());
-        if (request.has_delete_range()) see_writes(request.delete_range(), outdated);
-        if (request.has_txn()) see_writes(request.txn(), outdated);
+        if (request.has_delete_range()) collect_writes(request.delete_range(), outdated);
+        if (request.has_txn()) collect_writes(request.txn(), outdated);
         if (request.has_lease_revoke()) outdated.leases.insert(request.lease_revoke().id());
       }});
   salvage.set_outdated(std::move(outdated));
 }
 
-// Brings the store forward; what of the log is not in the result.
-std::vector<std::string> go_on(datadir::Salvage& salvage, io::Disk& disk, const std::string& wal_dir,
+// Applies the log to the store. Returns descriptions of the parts of the log that could not be applied.
+std::vector<std::string> roll_forward(datadir::Salvage& salvage, io::Disk& disk, const std::string& wal_dir,
                                const std::string& scratch) {
   const std::optional<datadir::StoreHead> head = find_position(salvage.remains());
   const Result<storage::wal::LogRemains> log = storage::wal::read_remains(disk, wal_dir, head ? head->index + 1 : Index(1));
   if (!log.ok()) return {unreadable_text(log.status())};
-  if (!head) return {"nobody can tell which entries of the Raft log the store has" + std::string(kLastWrites)};
+  if (!head) return {"it is unknown which entries of the Raft log the store has" + std::string(kLastWrites)};
   if (log->last < head->index) return {early_end_text()};
   Index applied = head->index;
   std::string why = "one of them is damaged, or missing";
   if (scratch.empty()) {
-    why = "as was asked for";
+    why = "as requested";
   } else if (!log->entries.empty() && salvage.lacks_names()) {
-    why = "what they do may depend on rows that are lost";
+    why = "their effects may depend on rows that are lost";
   } else if (!log->entries.empty()) {
     const Result<Index> done = apply(salvage, *head, log->entries, scratch);
     remove(disk, scratch);
@@ -277,7 +277,7 @@ std::vector<std::string> go_on(datadir::Salvage& salvage, io::Disk& disk, const 
   std::vector<std::string> losses;
   if (log->last > applied) {
     losses.push_back(entries_text(applied + 1, log->last) + " are left out: " + why);
-    tell_outdated(salvage, disk, wal_dir, applied);
+    report_outdated(salvage, disk, wal_dir, applied);
   }
   if (log->damaged_end) losses.push_back(damaged_end_text(*log->damaged_end));
   return losses;
@@ -290,12 +290,12 @@ void apply_log(datadir::Salvage& salvage, io::Disk& disk, const std::string& wal
     if (rebuild(salvage, disk, wal_dir, scratch)) return;
     remove(disk, scratch);
   }
-  const std::vector<std::string> losses = go_on(salvage, disk, wal_dir, scratch);
+  const std::vector<std::string> losses = roll_forward(salvage, disk, wal_dir, scratch);
   for (const std::string& loss : losses) salvage.add_loss(loss);
   if (!salvage.remains().ends_early()) return;
   const std::string where = salvage.remains().ends_early()->text();
-  if (losses.empty()) return salvage.add_harmless(where + ": the Raft log had what was behind it");
-  salvage.add_loss(where + ": the store is as it was before that, and what was written later is missing");
+  if (losses.empty()) return salvage.add_harmless(where + ": the Raft log had the later writes");
+  salvage.add_loss(where + ": the store has the state before that point, and later writes are missing");
 }
 
 }  // namespace backup

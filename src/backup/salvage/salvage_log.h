@@ -1,6 +1,6 @@
-// Brings what was salvaged of a damaged member (datadir/salvage.h) forward by its Raft log: the entries that the store had not
-// taken over when the member ended, or that went with the end of its own log. They are applied as a member does; what changes
-// stays in memory. Where something is lost, and the log still has its first entry, all is made again from it. Blocking.
+// Rolls the salvaged store of a damaged member (datadir/salvage.h) forward with its Raft log: it applies the entries that the
+// store had not committed when the member stopped, or that were lost with the end of the engine's log. Changes stay in memory.
+// If rows are lost and the Raft log still has its first entry, the whole store is rebuilt from the log. Blocking.
 #pragma once
 
 #include <string>
@@ -10,9 +10,9 @@
 
 namespace backup {
 
-// After Salvage::survey(). `scratch`: a folder that is made; it may be removed once the result is saved. Empty: nothing is
-// applied. Which entries are left out, and why, is told to `salvage`: those behind a damaged one, and those that depend on what
-// is lost. An entry that no member could apply ends the process, and is named.
+// Call after Salvage::survey(). `scratch` is a folder to create, which may be removed once the result is saved; if it is empty,
+// nothing is applied. Skipped entries are reported to `salvage` with the reason: those after a damaged entry, and those that
+// depend on lost data. An entry that no member could apply ends the process with a message that names it.
 void apply_log(datadir::Salvage& salvage, io::Disk& disk, const std::string& wal_dir, const std::string& scratch);
 
 }  // namespace backup

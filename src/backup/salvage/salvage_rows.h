@@ -1,5 +1,5 @@
-// Which rows a damaged store has lost, by the index of its keys, which lies beside it (member/maintenance/index_files.h): a
-// block of a table that cannot be read costs the keys that were in it, and not all that might have been.
+// Identifies the lost rows of a damaged store with the saved key index (member/maintenance/index_files.h). An unreadable table
+// block then costs only the keys that it held, not all keys that it might have held.
 #pragma once
 
 #include <optional>

@@ -13,7 +13,7 @@
 #include <random>
 
 #include "api/services.h"
-#include "backup/scheduler.h"
+#include "backup/live/scheduler.h"
 #include "base/bytes.h"
 #include "base/debug/heap_profile.h"
 #include "base/huge_pages.h"

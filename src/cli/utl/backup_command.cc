@@ -3,7 +3,7 @@
 #include <ostream>
 
 #include "backup/check.h"
-#include "backup/replay.h"
+#include "backup/restore/replay.h"
 #include "base/bytes.h"
 #include "cli/progress_line.h"
 #include "cli/utl/commands.h"
@@ -25,23 +25,23 @@ struct BackupFlags {
 // From here on everything can be restored that the line holds.
 struct Stretch {
   backup::Header from, to;
-  size_t bases = 0, pieces = 0;
+  size_t copies = 0, chunks = 0;
   uint64_t bytes = 0;
 };
 
 Result<Stretch> measure(backup::Archive& archive, const backup::Cluster& cluster, const backup::Timeline& line) {
   Stretch out;
-  out.bases = line.bases.size();
-  out.pieces = line.pieces.size();
-  for (const backup::Found& file : line.bases) out.bytes += file.size_bytes;
-  for (const backup::Found& file : line.pieces) out.bytes += file.size_bytes;
-  Result<backup::Header> from = archive.header(cluster, line, Kind::kBase, line.bases.front());
-  Result<backup::Header> to = archive.header(cluster, line, Kind::kBase, line.bases.back());
+  out.copies = line.copies.size();
+  out.chunks = line.chunks.size();
+  for (const backup::ArchiveFile& file : line.copies) out.bytes += file.size_bytes;
+  for (const backup::ArchiveFile& file : line.chunks) out.bytes += file.size_bytes;
+  Result<backup::Header> from = archive.header(cluster, line, Kind::kCopy, line.copies.front());
+  Result<backup::Header> to = archive.header(cluster, line, Kind::kCopy, line.copies.back());
   if (!from.ok() || !to.ok()) return from.ok() ? to.status() : from.status();
   out.from = std::move(*from);
   out.to = std::move(*to);
-  if (line.pieces.empty() || line.pieces.back().first <= out.to.last) return out;
-  to = archive.header(cluster, line, Kind::kPiece, line.pieces.back());
+  if (line.chunks.empty() || line.chunks.back().first <= out.to.last) return out;
+  to = archive.header(cluster, line, Kind::kChunk, line.chunks.back());
   if (!to.ok()) return to.status();
   out.to = std::move(*to);
   return out;
@@ -60,13 +60,13 @@ Exit list(const Invocation& invocation, backup::Archive& archive, const BackupFl
   row("CLUSTER", "REVISION FROM", "WRITTEN AT", "TO", "WRITTEN AT", "FILES", "BYTES");
   for (const backup::Cluster& cluster : *clusters) {
     std::optional<backup::Header> before;
-    for (const backup::Timeline& line : cluster.lines) {
-      if (line.bases.empty()) continue;
+    for (const backup::Timeline& line : cluster.timelines) {
+      if (line.copies.empty()) continue;
       Result<Stretch> found = measure(archive, cluster, line);
       if (!found.ok()) return fail(kExitError, std::string(found.status().text()));
       row(base::hex(cluster.id), std::to_string(found->from.revision), backup::time_text(found->from.unix_ms),
           std::to_string(found->to.revision), backup::time_text(found->to.unix_ms),
-          std::to_string(found->bases + found->pieces), std::to_string(found->bytes));
+          std::to_string(found->copies + found->chunks), std::to_string(found->bytes));
       // Behind a restored cluster's begin they count from an older one.
       if (before && found->from.revision > before->revision) {
         invocation.terminal.err << "a gap: nothing can be restored between revisions " << before->revision << " and "

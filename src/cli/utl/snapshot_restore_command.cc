@@ -1,6 +1,6 @@
 #include <ostream>
 
-#include "backup/replay.h"
+#include "backup/restore/replay.h"
 #include "base/log.h"
 #include "base/text/split.h"
 #include "cli/progress_line.h"
@@ -44,7 +44,7 @@ base::Result<backup::Replayed> replay(const Invocation& invocation, const Restor
   if (!cluster.ok()) return cluster.status();
   const net::Interruption interruption([&] {
     disk.stop();
-    (*archive)->place().abort();
+    (*archive)->store().abort();
   });
   ProgressLine line(invocation.terminal.err, "replaying");
   const std::string& file = flags.output;
@@ -56,7 +56,7 @@ base::Result<backup::Replayed> replay(const Invocation& invocation, const Restor
   base::log::info(
       "replayed the backup",
       {{"revision", done->revision}, {"written-at", backup::time_text(done->unix_ms)}, {"entries-applied", done->entries}});
-  if (done->goes_on) base::log::warn("the backup has newer writes, but no base for them yet: they cannot be restored so far");
+  if (done->continues) base::log::warn("the backup has newer writes, but no base for them yet: they cannot be restored so far");
   return done;
 }
 

@@ -1,7 +1,7 @@
 #include <csignal>
 #include <ostream>
 
-#include "backup/replay.h"
+#include "backup/restore/replay.h"
 #include "base/bytes.h"
 #include "cli/progress_line.h"
 #include "client/key_requests.h"
@@ -57,12 +57,12 @@ class Restore {
         pages_(connection, setup.command_timeout, options.prefix, 0),
         batch_(std::max<uint64_t>(1, options.txn_ops_max)) {}
 
-  Status run(const backup::Past& past) {
+  Status run(const backup::RestoredStore& restored) {
     etcdserverpb::RangeRequest range;
     set_prefix(options_.prefix, range);
     Status done = next_page();
     if (done.ok()) {
-      done = past.store().read(range.key(), range.range_end(), [this](std::string_view bytes) {
+      done = restored.store().read(range.key(), range.range_end(), [this](std::string_view bytes) {
         mvccpb::KeyValue then;
         if (!then.ParseFromArray(bytes.data(), static_cast<int>(bytes.size())))
           return Status(Code::kDataLoss, "a pair is damaged");
@@ -186,7 +186,7 @@ Result<backup::Cluster> find_cluster(backup::Archive& archive, const RestoreOpti
 }
 
 // `scratch` must outlive what is opened.
-Result<std::unique_ptr<backup::Past>> open_past(const Invocation& invocation, const RestoreOptions& options,
+Result<std::unique_ptr<backup::RestoredStore>> open_restored(const Invocation& invocation, const RestoreOptions& options,
                                                 const backup::Moment& moment, backup::Archive& archive, Connection& connection,
                                                 const Setup& setup, ScratchFolder& scratch) {
   const Result<backup::Cluster> cluster = find_cluster(archive, options, connection, setup);
@@ -194,7 +194,7 @@ Result<std::unique_ptr<backup::Past>> open_past(const Invocation& invocation, co
   if (Status made = scratch.make("restore"); !made.ok()) return made;
   ProgressLine line(invocation.terminal.err, "replaying");
   // Below it: what is there is removed and made again, and nobody else may take its place meanwhile.
-  return backup::Past::open(archive, *cluster, moment, scratch.path() + "/store", line.progress());
+  return backup::RestoredStore::open(archive, *cluster, moment, scratch.path() + "/store", line.progress());
 }
 
 Exit run_restore(const Invocation& invocation, const RestoreOptions& options) {
@@ -214,18 +214,18 @@ Exit run_restore(const Invocation& invocation, const RestoreOptions& options) {
   if (!archive.ok()) return failed(archive.status());
   std::signal(SIGPIPE, SIG_IGN);  // a reader of the output that is gone is an error of writing, and the folder below is removed
   ScratchFolder scratch;
-  const net::Interruption interruption([&archive] { (*archive)->place().abort(); });
-  const Result<std::unique_ptr<backup::Past>> past =
-      open_past(invocation, options, *moment, **archive, connection, setup, scratch);
+  const net::Interruption interruption([&archive] { (*archive)->store().abort(); });
+  const Result<std::unique_ptr<backup::RestoredStore>> restored =
+      open_restored(invocation, options, *moment, **archive, connection, setup, scratch);
   if (interruption.came()) return fail(kExitInterrupted, "interrupted");
-  if (!past.ok()) return failed(past.status());
+  if (!restored.ok()) return failed(restored.status());
   Restore restore(connection, setup, options, invocation.terminal, interruption);
-  const Status done = restore.run(**past);
+  const Status done = restore.run(**restored);
   if (!done.ok()) {
     const std::string so_far = restore.changed() > 0 ? "; " + std::to_string(restore.changed()) + " keys are back already" : "";
     return fail(interruption.came() ? kExitInterrupted : kExitError, std::string(done.text()) + so_far);
   }
-  restore.report((*past)->reached());
+  restore.report((*restored)->reached());
   return exit;
 }
 

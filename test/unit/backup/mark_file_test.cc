@@ -1,5 +1,5 @@
 // What a start finds of the times that the member had noted.
-#include "backup/mark_file.h"
+#include "backup/live/mark_file.h"
 
 #include <doctest/doctest.h>
 

@@ -1,5 +1,5 @@
 // Which state belongs to a time, also where clocks were set.
-#include "backup/replay.h"
+#include "backup/restore/replay.h"
 
 #include <doctest/doctest.h>
 #include <stdlib.h>
@@ -8,7 +8,7 @@
 
 #include "auth.pb.h"
 #include "io/real_disk.h"
-#include "line_of_pieces.h"
+#include "test_backup.h"
 #include "unit/datadir/stopped_data.h"
 
 using base::Index;
@@ -16,7 +16,7 @@ using base::Index;
 namespace backup {
 namespace {
 
-constexpr uint64_t kBaseAt = 100;  // as the database says
+constexpr uint64_t kCopyAt = 100;  // as the database says
 
 struct Folder {
   std::string path = std::filesystem::temp_directory_path().string() + "/backup-test-XXXXXX";
@@ -27,19 +27,19 @@ struct Folder {
 };
 
 // A base at second 100, and a piece of two entries, which change nothing, for each of `seconds`.
-void fill(LineOfPieces& backup, const std::vector<int64_t>& seconds,
+void fill(TestBackup& backup, const std::vector<int64_t>& seconds,
           const datadir::stopped_data::Content& rows = datadir::stopped_data::content()) {
   const auto revision = static_cast<int64_t>(datadir::stopped_data::kKeys + 1);
-  Header base = backup.header(Kind::kBase, kBaseAt, kBaseAt);
-  base.revision = revision;
-  std::unique_ptr<Writer> writer = *backup.archive.create(base, true);
+  Header copy = backup.header(Kind::kCopy, kCopyAt, kCopyAt);
+  copy.revision = revision;
+  std::unique_ptr<Writer> writer = *backup.archive.create(copy, true);
   REQUIRE(writer->append(datadir::stopped_data::database_of(rows)).ok());
   REQUIRE(writer->finish().ok());
-  backup.written = kBaseAt;
+  backup.written = kCopyAt;
   int64_t last = 0;
   for (const int64_t second : seconds) {
     if (backup.clock_epoch > 0 && second < last) ++backup.clock_epoch;
-    backup.add_piece(1000 * second, revision);
+    backup.add_chunk(1000 * second, revision);
     last = second;
   }
 }
@@ -62,7 +62,7 @@ TEST_CASE("replay: the state of a time is the last one that was there by then") 
     for (const uint64_t clock_epoch : {0, 1}) {  // as older versions wrote, and as it is now
       CAPTURE(row.what);
       CAPTURE(clock_epoch);
-      LineOfPieces backup({}, 0);
+      TestBackup backup({}, 0);
       backup.clock_epoch = clock_epoch;
       fill(backup, row.seconds);
       const Folder folder;
@@ -78,19 +78,19 @@ TEST_CASE("replay: the state of a time is the last one that was there by then") 
 }
 
 TEST_CASE("replay: a time is found among thousands of pieces without opening each") {
-  LineOfPieces backup({}, 0);
+  TestBackup backup({}, 0);
   backup.clock_epoch = 1;
   std::vector<int64_t> seconds;
   for (int64_t i = 0; i < 3000; ++i) seconds.push_back(101 + (i < 2000 ? i : i - 500));  // set back once, by 500 s
   fill(backup, seconds);
   const Folder folder;
   for (const auto& [at, entries] : {std::pair(110, 20), std::pair(1700, 2 * 2100), std::pair(2200, 2 * 2600)}) {
-    backup.place->opened = 0;
-    const base::Result<std::unique_ptr<Past>> past =
-        Past::open(backup.archive, *backup.archive.cluster(""), {{}, 1000 * at}, folder.path + "/scratch");
-    REQUIRE_MESSAGE(past.ok(), past.status().to_string());
-    CHECK((*past)->reached().entries == entries);
-    CHECK(backup.place->opened < 40 + entries / 2);
+    backup.store->opened = 0;
+    const base::Result<std::unique_ptr<RestoredStore>> restored =
+        RestoredStore::open(backup.archive, *backup.archive.cluster(""), {{}, 1000 * at}, folder.path + "/scratch");
+    REQUIRE_MESSAGE(restored.ok(), restored.status().to_string());
+    CHECK((*restored)->reached().entries == entries);
+    CHECK(backup.store->opened < 40 + entries / 2);
   }
 }
 
@@ -101,26 +101,26 @@ TEST_CASE("replay: a base whose rows cannot be told apart as it comes by is read
     user.set_name(datadir::stopped_data::revision_key(i));
     rows[{"authUsers", user.name()}] = user.SerializeAsString();
   }
-  LineOfPieces backup({}, 0);
+  TestBackup backup({}, 0);
   fill(backup, {101}, rows);
   const Folder folder;
-  const base::Result<std::unique_ptr<Past>> past =
-      Past::open(backup.archive, *backup.archive.cluster(""), {}, folder.path + "/scratch");
-  REQUIRE_MESSAGE(past.ok(), past.status().to_string());
-  CHECK((*past)->reached().entries == 2);
+  const base::Result<std::unique_ptr<RestoredStore>> restored =
+      RestoredStore::open(backup.archive, *backup.archive.cluster(""), {}, folder.path + "/scratch");
+  REQUIRE_MESSAGE(restored.ok(), restored.status().to_string());
+  CHECK((*restored)->reached().entries == 2);
   CHECK_FALSE(std::filesystem::exists(folder.path + "/scratch/base.db"));
 }
 
 TEST_CASE("replay: a gap is named by both of its ends") {
-  LineOfPieces backup({}, 0);
+  TestBackup backup({}, 0);
   fill(backup, {101});
   const auto first = static_cast<int64_t>(datadir::stopped_data::kKeys + 1);
-  backup.line = {base::Term(2), Index(500)};
-  REQUIRE((*backup.archive.create(backup.header(Kind::kBase, 500, 500), true))->finish().ok());
+  backup.timeline = {base::Term(2), Index(500)};
+  REQUIRE((*backup.archive.create(backup.header(Kind::kCopy, 500, 500), true))->finish().ok());
   const Folder folder;
   for (const Moment& moment : {Moment{first + 100, {}}, Moment{{}, 200'000}}) {
     const base::Status status =
-        Past::open(backup.archive, *backup.archive.cluster(""), moment, folder.path + "/scratch").status();
+        RestoredStore::open(backup.archive, *backup.archive.cluster(""), moment, folder.path + "/scratch").status();
     CHECK(status.code() == base::Code::kOutOfRange);
     CHECK(status.text().find("a gap between revision " + std::to_string(first) + " (") != std::string::npos);
     CHECK(status.text().find("and revision 500 (") != std::string::npos);
@@ -128,14 +128,14 @@ TEST_CASE("replay: a gap is named by both of its ends") {
 }
 
 TEST_CASE("replay: the keys of a moment, to be read") {
-  LineOfPieces backup({}, 0);
+  TestBackup backup({}, 0);
   fill(backup, {101});
   const Folder folder;
-  const base::Result<std::unique_ptr<Past>> past =
-      Past::open(backup.archive, *backup.archive.cluster(""), {}, folder.path + "/scratch");
-  REQUIRE_MESSAGE(past.ok(), past.status().to_string());
+  const base::Result<std::unique_ptr<RestoredStore>> restored =
+      RestoredStore::open(backup.archive, *backup.archive.cluster(""), {}, folder.path + "/scratch");
+  REQUIRE_MESSAGE(restored.ok(), restored.status().to_string());
   std::vector<std::string> keys;
-  REQUIRE((*past)
+  REQUIRE((*restored)
               ->store()
               .read("key1", "key2",
                     [&keys](std::string_view bytes) {

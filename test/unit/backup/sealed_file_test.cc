@@ -5,7 +5,7 @@
 
 #include "base/bytes.h"
 #include "base/rng.h"
-#include "memory_place.h"
+#include "memory_store.h"
 
 using base::Code;
 using base::Index;
@@ -17,7 +17,7 @@ namespace {
 Header some_header() {
   Header header;
   header.cluster_id = 0xfeed;
-  header.line = {Term(3), Index(7)};
+  header.timeline = {Term(3), Index(7)};
   header.writer_term = Term(4);
   header.first = Index(8);
   header.last = Index(9);
@@ -32,17 +32,17 @@ Header some_header() {
 Keys some_keys(char digit) { return *Keys::parse(std::string(64, digit)); }
 
 std::string written(const std::string& content, const Keys& keys) {
-  MemoryPlace place;
-  Writer writer(*place.create("f", false), some_header(), keys.current());
+  MemoryStore store;
+  Writer writer(*store.create("f", false), some_header(), keys.current());
   REQUIRE(writer.append(content).ok());
   REQUIRE(writer.finish().ok());
-  return place.files["f"];
+  return store.files["f"];
 }
 
 base::Result<std::string> read_back(const std::string& file, const Keys& keys) {
-  MemoryPlace place;
-  place.files["f"] = file;
-  base::Result<std::unique_ptr<Reader>> reader = Reader::open(*place.open("f"), "f", keys);
+  MemoryStore store;
+  store.files["f"] = file;
+  base::Result<std::unique_ptr<Reader>> reader = Reader::open(*store.open("f"), "f", keys);
   if (!reader.ok()) return reader.status();
   CHECK((*reader)->header() == some_header());
   std::string all;
@@ -96,10 +96,10 @@ TEST_CASE("sealed file: blocks go from one file to another as they are") {
   const std::string content = "begin" + std::string(2 * kBlockBytes, 'y') + random_bytes(kBlockBytes + 7);
   for (const Keys& from : {Keys(), some_keys('a')}) {
     for (const Keys& to : {Keys(), some_keys('b')}) {
-      MemoryPlace place;
-      place.files["f"] = written(content, from);
-      const std::unique_ptr<Reader> reader = *Reader::open(*place.open("f"), "f", from);
-      Writer writer(*place.create("g", false), some_header(), to.current());
+      MemoryStore store;
+      store.files["f"] = written(content, from);
+      const std::unique_ptr<Reader> reader = *Reader::open(*store.open("f"), "f", from);
+      Writer writer(*store.create("g", false), some_header(), to.current());
       REQUIRE(writer.append("before ").ok());
       for (;;) {
         const base::Result<Block> block = reader->next_block();
@@ -109,7 +109,7 @@ TEST_CASE("sealed file: blocks go from one file to another as they are") {
       }
       REQUIRE(writer.append(" behind").ok());
       REQUIRE(writer.finish().ok());
-      const base::Result<std::string> read = read_back(place.files["g"], to);
+      const base::Result<std::string> read = read_back(store.files["g"], to);
       REQUIRE(read.ok());
       CHECK(*read == "before " + content + " behind");
     }
@@ -123,9 +123,9 @@ TEST_CASE("sealed file: every damaged byte and every cut is noticed") {
       CAPTURE(i);
       std::string damaged = file;
       damaged[i] = static_cast<char>(damaged[i] ^ 0x20);
-      MemoryPlace place;
-      place.files["f"] = damaged;
-      base::Result<std::unique_ptr<Reader>> reader = Reader::open(*place.open("f"), "f", keys);
+      MemoryStore store;
+      store.files["f"] = damaged;
+      base::Result<std::unique_ptr<Reader>> reader = Reader::open(*store.open("f"), "f", keys);
       base::Status status = reader.status();
       while (status.ok()) {
         const base::Result<std::string> bytes = (*reader)->next();

@@ -8,7 +8,7 @@
 #include <string>
 #include <string_view>
 
-#include "backup/base_writer.h"
+#include "backup/live/copy_writer.h"
 #include "base/clock.h"
 #include "base/ids.h"
 #include "peer/fetch.h"
@@ -36,7 +36,7 @@ class BaseOrders {
 
   // --- as leader ---
   // A base of `line`; `new_line`: nothing of it may be there yet. `after`: the entry of the last base. REQUIRES: !running().
-  void begin(const LineId& line, bool new_line, base::Index after, BaseWriter::Done done);
+  void begin(const TimelineId& timeline, bool new_timeline, base::Index after, BaseWriter::Done done);
   bool running() const { return order_ != nullptr; }
   // Forgets it; a follower goes on for whoever asks next.
   void cancel();
@@ -60,7 +60,7 @@ class BaseOrders {
   std::shared_ptr<Order> order_;  // null: none
 
   // For another leader.
-  LineId asked_line_{};
+  TimelineId asked_line_{};
   base::Result<WrittenBase> given_ = base::Status(base::Code::kNotFound, "nothing was asked for");
 };
 

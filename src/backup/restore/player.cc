@@ -1,4 +1,4 @@
-#include "backup/player.h"
+#include "backup/restore/player.h"
 
 #include <asio.hpp>
 #include <limits>
@@ -24,7 +24,7 @@ using base::NodeId;
 using base::Result;
 using base::Status;
 
-constexpr NodeId kNobody{1};  // of no member: it takes part in nothing
+constexpr NodeId kReplayNodeId{1};  // not a member of the cluster
 constexpr int kEntriesBetweenTurns = 256;
 constexpr size_t kPairsBatchBytes = 1u << 20;
 
@@ -39,8 +39,8 @@ cluster::Config config_of(const std::string& folder) {
 
 }  // namespace
 
-struct Player::World {
-  explicit World(const std::string& folder) : config(config_of(folder)), metrics(config) {}
+struct Player::Runtime {
+  explicit Runtime(const std::string& folder) : config(config_of(folder)), metrics(config) {}
 
   const cluster::Config config;
   asio::io_context home{1};
@@ -52,73 +52,73 @@ struct Player::World {
   member::Metrics metrics;
   std::unique_ptr<member::Node> node;
   raft::ConfState conf_state;
-  int applied = 0;  // since the loop had its last turn
+  int applied = 0;  // entries since the loop last ran
   net::WorkerThread disk_worker{home, "replay-disk"}, helper_worker{home, "replay-helper"};
 };
 
-Player::Player(std::unique_ptr<World> world) : world_(std::move(world)) {}
+Player::Player(std::unique_ptr<Runtime> runtime) : runtime_(std::move(runtime)) {}
 Player::~Player() = default;
 
-Result<std::unique_ptr<Player>> Player::open(const std::string& folder, storage::bolt::Rows& rows, const Header& base) {
-  auto world = std::make_unique<World>(folder);
-  if (Status made = io::make_dirs(world->disk, folder + "/member/store"); !made.ok()) return made;
-  Result<std::unique_ptr<storage::LevelDbEngine>> engine = storage::LevelDbEngine::open(world->disk, folder + "/member/store");
+Result<std::unique_ptr<Player>> Player::open(const std::string& folder, storage::bolt::Rows& rows, const Header& copy) {
+  auto runtime = std::make_unique<Runtime>(folder);
+  if (Status made = io::make_dirs(runtime->disk, folder + "/member/store"); !made.ok()) return made;
+  Result<std::unique_ptr<storage::LevelDbEngine>> engine = storage::LevelDbEngine::open(runtime->disk, folder + "/member/store");
   if (!engine.ok()) return engine.status();
   const Result<storage::bolt::Imported> imported = storage::bolt::import_rows(rows, **engine);
   if (!imported.ok()) return imported.status();
-  return open(std::move(world), std::move(*engine), base);
+  return open(std::move(runtime), std::move(*engine), copy);
 }
 
 Result<std::unique_ptr<Player>> Player::open(const std::string& folder, std::unique_ptr<storage::Engine> engine,
-                                             const Header& base) {
-  return open(std::make_unique<World>(folder), std::move(engine), base);
+                                             const Header& copy) {
+  return open(std::make_unique<Runtime>(folder), std::move(engine), copy);
 }
 
-Result<std::unique_ptr<Player>> Player::open(std::unique_ptr<World> world, std::unique_ptr<storage::Engine> engine,
-                                             const Header& base) {
-  const std::string& folder = world->config.data_dir;
-  io::Disk& disk = world->disk;
+Result<std::unique_ptr<Player>> Player::open(std::unique_ptr<Runtime> runtime, std::unique_ptr<storage::Engine> engine,
+                                             const Header& copy) {
+  const std::string& folder = runtime->config.data_dir;
+  io::Disk& disk = runtime->disk;
   if (Status made = io::make_dirs(disk, folder + "/member/snap"); !made.ok()) return made;
   datadir::DataDir data;
-  data.self = kNobody;
-  data.cluster_id = base.cluster_id;
+  data.self = kReplayNodeId;
+  data.cluster_id = copy.cluster_id;
   data.engine = std::move(engine);
   Result<std::unique_ptr<storage::Wal>> wal = storage::Wal::create(disk, folder + "/member/wal", "");
   if (!wal.ok()) return wal.status();
   data.wal = std::move(*wal);
-  data.snapshot.index = base.last;
-  data.snapshot.term = data.log.state.term = base.last_term;
-  data.log.state.commit = base.last;
-  const member::Environment environment{world->loop, world->disk_worker, world->helper_worker, disk, 1, world->metrics};
-  Result<std::unique_ptr<member::Node>> node = member::Node::open(world->config, environment, std::move(data));
+  data.snapshot.index = copy.last;
+  data.snapshot.term = data.log.state.term = copy.last_term;
+  data.log.state.commit = copy.last;
+  const member::Environment environment{runtime->loop, runtime->disk_worker, runtime->helper_worker, disk, 1, runtime->metrics};
+  Result<std::unique_ptr<member::Node>> node = member::Node::open(runtime->config, environment, std::move(data));
   if (!node.ok()) return node.status();
-  world->node = std::move(*node);
-  world->node->commits().wait_for_no_log();
-  world->conf_state = world->node->driver().conf_state();
-  return std::unique_ptr<Player>(new Player(std::move(world)));
+  runtime->node = std::move(*node);
+  runtime->node->commits().wait_for_no_log();
+  runtime->conf_state = runtime->node->driver().conf_state();
+  return std::unique_ptr<Player>(new Player(std::move(runtime)));
 }
 
 void Player::apply(const raft::Entry& entry) {
-  World& world = *world_;
-  member::Node& node = *world.node;
+  Runtime& runtime = *runtime_;
+  member::Node& node = *runtime.node;
   if (entry.type == raft::EntryType::kConfChange) {
     const raft::ConfChange change = node.applier().apply_conf_change(entry.index, entry.term, entry.data);
-    Result<raft::ConfState> changed = raft::changed(world.conf_state, raft::as_v2(change));
-    if (!changed.ok()) base::fatal("cannot apply a change of the members: " + changed.status().to_string());
-    world.conf_state = std::move(*changed);
-    node.applier().save_conf_state(world.conf_state);
+    Result<raft::ConfState> changed = raft::changed(runtime.conf_state, raft::as_v2(change));
+    if (!changed.ok()) base::fatal("cannot apply a membership change: " + changed.status().to_string());
+    runtime.conf_state = std::move(*changed);
+    node.applier().save_conf_state(runtime.conf_state);
   } else {
     node.applier().apply(entry.index, entry.term, entry.data);
   }
-  if (++world.applied < kEntriesBetweenTurns) return;
-  world.applied = 0;
+  if (++runtime.applied < kEntriesBetweenTurns) return;
+  runtime.applied = 0;
   node.commits().schedule();
-  world.home.poll();
-  while (node.backend().must_wait()) world.home.run_one();
+  runtime.home.poll();
+  while (node.backend().must_wait()) runtime.home.run_one();
 }
 
-base::Status Player::read(const std::string& key, const std::string& range_end, const SeePair& see) const {
-  const mvcc::Store& store = world_->node->store();
+base::Status Player::read(const std::string& key, const std::string& range_end, const VisitPair& visit) const {
+  const mvcc::Store& store = runtime_->node->store();
   wire::RangeRequest request;
   request.key = key;
   request.range_end = range_end;
@@ -129,19 +129,19 @@ base::Status Player::read(const std::string& key, const std::string& range_end, 
     const Result<bool> more = reader.read_pairs(&pairs, kPairsBatchBytes);
     if (!more.ok()) return more.status();
     for (const mvcc::PairBytes& pair : pairs) {
-      if (Status seen = see(*pair); !seen.ok()) return seen;
+      if (Status seen = visit(*pair); !seen.ok()) return seen;
     }
     if (!*more) return {};
   }
 }
 
-int64_t Player::revision() const { return world_->node->store().current_revision(); }
+int64_t Player::revision() const { return runtime_->node->store().current_revision(); }
 
 void Player::close() {
   bool stopped = false;
-  world_->node->stop([&stopped] { stopped = true; });
-  while (!stopped) world_->home.run_one();
-  world_.reset();
+  runtime_->node->stop([&stopped] { stopped = true; });
+  while (!stopped) runtime_->home.run_one();
+  runtime_.reset();
 }
 
 }  // namespace backup

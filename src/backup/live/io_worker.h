@@ -29,7 +29,7 @@ class IoWorker {
   // Nothing is under way.
   bool idle() const { return under_way_ == 0; }
   // See ObjectStore::abort().
-  void abort() { archive_->place().abort(); }
+  void abort() { archive_->store().abort(); }
 
  private:
   base::Worker& worker_;

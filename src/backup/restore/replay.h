@@ -9,7 +9,7 @@
 #include <string_view>
 
 #include "backup/archive.h"
-#include "backup/player.h"
+#include "backup/restore/player.h"
 #include "base/status.h"
 #include "datadir/progress.h"
 #include "io/disk.h"
@@ -29,7 +29,7 @@ struct Replayed {
   int64_t revision = 0;
   int64_t unix_ms = 0;
   uint64_t entries = 0;  // applied on top of the base
-  bool goes_on = false;  // the backup has newer writes, but no base for them yet
+  bool continues = false;  // the backup has newer writes, but no base for them yet
 };
 
 // `scratch` is a folder that is made, and removed at the end; it takes as much room as the store. The file is written through
@@ -42,19 +42,19 @@ base::Result<Replayed> replay_store(Archive& archive, const Cluster& cluster, co
                                     const datadir::Progress& progress = nullptr);
 
 // The same store, to be read as long as this lives; `scratch` goes with it.
-class Past {
+class RestoredStore {
  public:
-  static base::Result<std::unique_ptr<Past>> open(Archive& archive, const Cluster& cluster, const Moment& moment,
+  static base::Result<std::unique_ptr<RestoredStore>> open(Archive& archive, const Cluster& cluster, const Moment& moment,
                                                   const std::string& scratch, const datadir::Progress& progress = nullptr);
-  ~Past();
-  Past(const Past&) = delete;
-  Past& operator=(const Past&) = delete;
+  ~RestoredStore();
+  RestoredStore(const RestoredStore&) = delete;
+  RestoredStore& operator=(const RestoredStore&) = delete;
 
   const Replayed& reached() const { return reached_; }
   const Player& store() const { return *player_; }
 
  private:
-  explicit Past(std::string scratch) : scratch_(std::move(scratch)) {}
+  explicit RestoredStore(std::string scratch) : scratch_(std::move(scratch)) {}
   const std::string scratch_;
   std::unique_ptr<Player> player_;
   Replayed reached_;

@@ -1,13 +1,13 @@
-#include "backup/replay.h"
+#include "backup/restore/replay.h"
 
 #include <ctime>
 
 #include <algorithm>
 #include <cstdio>
 
-#include "backup/base_rows.h"
-#include "backup/player.h"
-#include "backup/quiet.h"
+#include "backup/restore/copy_rows.h"
+#include "backup/restore/player.h"
+#include "backup/restore/log_suppressor.h"
 #include "backup/records.h"
 #include "base/log.h"
 #include "datadir/sha256.h"
@@ -25,12 +25,12 @@ using base::Result;
 using base::Status;
 
 // A store that cannot write ends the process, as a member's does, and leaves all that was made: it must not come to that.
-constexpr uint64_t kRoomMin = 64u << 20;
-constexpr uint64_t kEntriesBetweenLooks = 256;
+constexpr uint64_t kFreeBytesMin = 64u << 20;
+constexpr uint64_t kEntriesPerSpaceCheck = 256;
 
-Status check_room(const std::string& folder) {
+Status check_free_space(const std::string& folder) {
   const Result<uint64_t> left = io::RealDisk().free_bytes(folder);
-  if (!left.ok() || *left >= kRoomMin) return left.status();
+  if (!left.ok() || *left >= kFreeBytesMin) return left.status();
   return Status(Code::kResourceExhausted, "no space left on device: the store of that moment does not fit into " + folder);
 }
 
@@ -40,25 +40,25 @@ std::string revision_text(int64_t revision, int64_t unix_ms) {
 
 // Where a replay begins.
 struct Start {
-  size_t line = 0;
-  Header base;
-  Found file;
+  size_t timeline = 0;
+  Header copy;
+  ArchiveFile file;
 };
 
 Result<Start> choose(Archive& archive, const Cluster& cluster, const Moment& moment) {
   std::optional<Header> oldest;
   Status unread;  // an older base serves as well, only slower
-  for (size_t i = cluster.lines.size(); i-- > 0;) {
-    const Timeline& line = cluster.lines[i];
-    for (size_t j = line.bases.size(); j-- > 0;) {
-      const Result<Header> header = archive.header(cluster, line, Kind::kBase, line.bases[j]);
+  for (size_t i = cluster.timelines.size(); i-- > 0;) {
+    const Timeline& timeline = cluster.timelines[i];
+    for (size_t j = timeline.copies.size(); j-- > 0;) {
+      const Result<Header> header = archive.header(cluster, timeline, Kind::kCopy, timeline.copies[j]);
       if (!header.ok()) {
         if (unread.ok()) unread = header.status();
         continue;
       }
       const bool fits =
           moment.revision ? header->revision <= *moment.revision : !moment.unix_ms || header->unix_ms <= *moment.unix_ms;
-      if (fits) return Start{i, *header, line.bases[j]};
+      if (fits) return Start{i, *header, timeline.copies[j]};
       oldest = *header;
     }
   }
@@ -68,13 +68,13 @@ Result<Start> choose(Archive& archive, const Cluster& cluster, const Moment& mom
 }
 
 // The base as a snapshot file: the database, and its digest behind it.
-Status write_database(Reader& base, const std::string& path, const datadir::Progress& progress, uint64_t total) {
+Status write_database(Reader& copy, const std::string& path, const datadir::Progress& progress, uint64_t total) {
   io::RealDisk disk;
   Result<std::unique_ptr<io::File>> file = disk.open(path, io::OpenMode::kTruncate);
   if (!file.ok()) return file.status();
   datadir::Sha256 digest;
   uint64_t size = 0;
-  ReadAhead ahead(base);
+  ReadAhead ahead(copy);
   for (;;) {
     const Result<std::string> bytes = ahead.next();
     if (!bytes.ok()) return bytes.status();
@@ -95,33 +95,33 @@ class Replay {
          const datadir::Progress& progress)
       : archive_(archive),
         cluster_(cluster),
-        line_(cluster.lines[start.line]),
+        line_(cluster.timelines[start.timeline]),
         file_(start.file),
-        base_(start.base),
+        copy_(start.copy),
         moment_(moment),
         scratch_(scratch),
         progress_(progress),
-        reached_{start.base.revision, start.base.unix_ms, 0} {}
+        reached_{start.copy.revision, start.copy.unix_ms, 0} {}
 
   Replayed& reached() { return reached_; }
   bool ended() const { return ended_; }  // the moment was found, not only the end of the line
 
   Status run() {
-    ended_ = moment_.revision == base_.revision;
+    ended_ = moment_.revision == copy_.revision;
     if (Status found = find_certain(); !found.ok()) return found;
     // The piece in which the base stands, or the one right behind it.
     size_t next = 0;
-    while (next + 1 < line_.pieces.size() && line_.pieces[next + 1].first <= base_.last + 1) ++next;
+    while (next + 1 < line_.chunks.size() && line_.chunks[next + 1].first <= copy_.last + 1) ++next;
     std::optional<Header> before;
     std::string digest;
-    for (; next < line_.pieces.size() && !ended_; ++next) {
-      Result<std::unique_ptr<Reader>> piece = archive_.read(cluster_, line_, Kind::kPiece, line_.pieces[next]);
-      if (!piece.ok()) return piece.status();
-      Status status = before ? check_follows(*before, digest, **piece) : check_first(**piece);
-      if (status.ok()) status = play(**piece);
+    for (; next < line_.chunks.size() && !ended_; ++next) {
+      Result<std::unique_ptr<Reader>> chunk = archive_.read(cluster_, line_, Kind::kChunk, line_.chunks[next]);
+      if (!chunk.ok()) return chunk.status();
+      Status status = before ? check_follows(*before, digest, **chunk) : check_first(**chunk);
+      if (status.ok()) status = play(**chunk);
       if (!status.ok()) return status;
-      before = (*piece)->header();
-      digest = (*piece)->digest();
+      before = (*chunk)->header();
+      digest = (*chunk)->digest();
     }
     return {};
   }
@@ -148,8 +148,8 @@ class Replay {
 
  private:
   Status write_base(const std::string& path) {
-    const Result<std::unique_ptr<Reader>> base = archive_.read(cluster_, line_, Kind::kBase, file_);
-    return base.ok() ? write_database(**base, path, progress_, 4 * file_.size_bytes) : base.status();
+    const Result<std::unique_ptr<Reader>> copy = archive_.read(cluster_, line_, Kind::kCopy, file_);
+    return copy.ok() ? write_database(**copy, path, progress_, 4 * file_.size_bytes) : copy.status();
   }
 
   Status open_player() {
@@ -162,10 +162,10 @@ class Replay {
   }
 
   Result<std::unique_ptr<Player>> open_by_stream() {
-    const Result<std::unique_ptr<Reader>> base = archive_.read(cluster_, line_, Kind::kBase, file_);
-    if (!base.ok()) return base.status();
-    BaseRows rows(**base, progress_);
-    return Player::open(scratch_, rows, base_);
+    const Result<std::unique_ptr<Reader>> copy = archive_.read(cluster_, line_, Kind::kCopy, file_);
+    if (!copy.ok()) return copy.status();
+    CopyRows rows(**copy, progress_);
+    return Player::open(scratch_, rows, copy_);
   }
 
   Result<std::unique_ptr<Player>> open_by_file() {
@@ -178,26 +178,26 @@ class Replay {
     if (!file.ok()) return file.status();
     const Result<std::unique_ptr<storage::bolt::Reader>> rows = storage::bolt::Reader::open(std::move(*file));
     if (!rows.ok()) return rows.status();
-    Result<std::unique_ptr<Player>> player = Player::open(scratch_, **rows, base_);
+    Result<std::unique_ptr<Player>> player = Player::open(scratch_, **rows, copy_);
     done = disk.unlink(database);
     return done.ok() ? std::move(player) : done;
   }
 
-  Status check_first(const Reader& piece) {
-    const Header& header = piece.header();
-    if (header.first > base_.last + 1) return missing(base_.last, piece);
-    return header.first == base_.last + 1 ? check_base(base_, header.before_term, piece.name()) : Status();
+  Status check_first(const Reader& chunk) {
+    const Header& header = chunk.header();
+    if (header.first > copy_.last + 1) return missing(copy_.last, chunk);
+    return header.first == copy_.last + 1 ? check_copy(copy_, header.before_term, chunk.name()) : Status();
   }
 
-  Status play(Reader& piece) {
+  Status play(Reader& chunk) {
     std::vector<raft::Entry> entries;  // since the last mark
-    return read_through(piece, [&](Records::Kind kind, const Records& records) {
+    return read_through(chunk, [&](Records::Kind kind, const Records& records) {
       if (ended_) return Status();
       if (kind == Records::Kind::kEntry) {
         entries.push_back(records.entry());
         return Status();
       }
-      Status applied = apply(entries, records.mark(), piece.name());
+      Status applied = apply(entries, records.mark(), chunk.name());
       entries.clear();
       return applied;
     });
@@ -208,13 +208,13 @@ class Replay {
   Status find_certain() {
     if (!moment_.unix_ms) return {};
     Index limit(UINT64_MAX);
-    for (const Found& base : line_.bases) {
-      if (base.first > base_.last) limit = std::min(limit, base.first);
+    for (const ArchiveFile& copy : line_.copies) {
+      if (copy.first > copy_.last) limit = std::min(limit, copy.first);
     }
-    const auto first_at = [this](Index index) { return std::ranges::lower_bound(line_.pieces, index, {}, &Found::first); };
-    const auto begin = first_at(base_.last + 1);
+    const auto first_at = [this](Index index) { return std::ranges::lower_bound(line_.chunks, index, {}, &ArchiveFile::first); };
+    const auto begin = first_at(copy_.last + 1);
     for (auto end = first_at(limit); end > begin;) {
-      const Result<Header> last = archive_.header(cluster_, line_, Kind::kPiece, *(end - 1));
+      const Result<Header> last = archive_.header(cluster_, line_, Kind::kChunk, *(end - 1));
       if (!last.ok()) return last.status();
       if (last->unix_ms <= *moment_.unix_ms) {
         certain_ = last->last;
@@ -225,9 +225,9 @@ class Replay {
       // Back to the first that ends too late since the clock was last set: there may be very many, each of them a request.
       for (auto low = begin; low < end;) {
         const auto middle = low + (end - low) / 2;
-        const Result<Header> piece = archive_.header(cluster_, line_, Kind::kPiece, *middle);
-        if (!piece.ok()) return piece.status();
-        const bool is_late = piece->clock_epoch == last->clock_epoch && piece->unix_ms > *moment_.unix_ms;
+        const Result<Header> chunk = archive_.header(cluster_, line_, Kind::kChunk, *middle);
+        if (!chunk.ok()) return chunk.status();
+        const bool is_late = chunk->clock_epoch == last->clock_epoch && chunk->unix_ms > *moment_.unix_ms;
         is_late ? end = middle : low = middle + 1;
       }
     }
@@ -235,19 +235,19 @@ class Replay {
   }
 
   // Of a moment between two marks nobody knows which entries had been applied.
-  Status apply(const std::vector<raft::Entry>& entries, const Mark& mark, const std::string& piece) {
+  Status apply(const std::vector<raft::Entry>& entries, const Mark& mark, const std::string& chunk) {
     if (moment_.unix_ms && mark.unix_ms > *moment_.unix_ms && mark.index > certain_) {
       ended_ = true;
       return {};
     }
     for (const raft::Entry& entry : entries) {
-      if (entry.index == base_.last) {
-        if (Status same = check_base(base_, entry.term, piece); !same.ok()) return same;
+      if (entry.index == copy_.last) {
+        if (Status same = check_copy(copy_, entry.term, chunk); !same.ok()) return same;
       }
-      if (entry.index <= base_.last) continue;
+      if (entry.index <= copy_.last) continue;
       if (Status opened = open_player(); !opened.ok()) return opened;
-      if (reached_.entries % kEntriesBetweenLooks == 0) {
-        if (Status room = check_room(scratch_); !room.ok()) return room;
+      if (reached_.entries % kEntriesPerSpaceCheck == 0) {
+        if (Status room = check_free_space(scratch_); !room.ok()) return room;
       }
       player_->apply(entry);
       ++reached_.entries;
@@ -258,8 +258,8 @@ class Replay {
         return {};
       }
     }
-    if (mark.index <= base_.last || mark.revision == reached_.revision) return {};
-    return Status(Code::kDataLoss, "behind entry " + std::to_string(mark.index.value()) + " of " + piece +
+    if (mark.index <= copy_.last || mark.revision == reached_.revision) return {};
+    return Status(Code::kDataLoss, "behind entry " + std::to_string(mark.index.value()) + " of " + chunk +
                                        " the cluster was at revision " + std::to_string(mark.revision) +
                                        ", and the replay is at " + std::to_string(reached_.revision));
   }
@@ -267,8 +267,8 @@ class Replay {
   Archive& archive_;
   const Cluster& cluster_;
   const Timeline& line_;
-  const Found file_;  // the base's
-  const Header base_;
+  const ArchiveFile file_;  // the base's
+  const Header copy_;
   const Moment moment_;
   const std::string scratch_;
   const datadir::Progress& progress_;
@@ -279,19 +279,19 @@ class Replay {
 };
 
 // The line ended before the moment came. Whether what it ended with is what was there then.
-Status check_end(Archive& archive, const Cluster& cluster, size_t line, const Moment& moment, Replayed& reached) {
+Status check_end(Archive& archive, const Cluster& cluster, size_t timeline, const Moment& moment, Replayed& reached) {
   const std::string what = moment.revision ? "revision " + std::to_string(*moment.revision) : "that moment",
                     end = revision_text(reached.revision, reached.unix_ms);
-  for (size_t i = line + 1; i < cluster.lines.size(); ++i) {
-    if (cluster.lines[i].bases.empty()) continue;
-    const Result<Header> next = archive.header(cluster, cluster.lines[i], Kind::kBase, cluster.lines[i].bases.front());
+  for (size_t i = timeline + 1; i < cluster.timelines.size(); ++i) {
+    if (cluster.timelines[i].copies.empty()) continue;
+    const Result<Header> next = archive.header(cluster, cluster.timelines[i], Kind::kCopy, cluster.timelines[i].copies.front());
     if (!next.ok()) return next.status();
     if (!moment.revision && next->revision == reached.revision) return {};
     return Status(Code::kOutOfRange, what + " is not in the backup: it has a gap between " + end + " and " +
                                          revision_text(next->revision, next->unix_ms));
   }
   if (moment.revision) return Status(Code::kOutOfRange, what + " is not in the backup: it ends at " + end);
-  reached.goes_on = line + 1 < cluster.lines.size();
+  reached.continues = timeline + 1 < cluster.timelines.size();
   return {};
 }
 
@@ -304,7 +304,7 @@ Result<Replayed> replay_into(Archive& archive, const Cluster& cluster, const Mom
   if (!start.ok()) return start.status();
   Replay replay(archive, cluster, *start, moment, scratch, progress);
   Status done = replay.run();
-  if (done.ok() && !replay.ended()) done = check_end(archive, cluster, start->line, moment, replay.reached());
+  if (done.ok() && !replay.ended()) done = check_end(archive, cluster, start->timeline, moment, replay.reached());
   if (done.ok()) done = use(replay);
   if (!done.ok()) return done;
   return replay.reached();
@@ -385,7 +385,7 @@ Result<Replayed> replay(Archive& archive, const Cluster& cluster, const Moment& 
   if (Status made = make_empty(scratch); !made.ok()) return made;
   Result<Replayed> replayed = Replayed();
   {
-    const Quiet quiet;
+    const LogSuppressor suppressor;
     replayed = replay_into(archive, cluster, moment, scratch, progress,
                            [&](Replay& replay) { return replay.save(disk, snapshot_path); });
   }
@@ -398,7 +398,7 @@ Result<Replayed> replay_store(Archive& archive, const Cluster& cluster, const Mo
   if (Status made = make_empty(folder); !made.ok()) return made;
   Result<Replayed> replayed = Replayed();
   {
-    const Quiet quiet;
+    const LogSuppressor suppressor;
     replayed = replay_into(archive, cluster, moment, folder, progress, [&folder](Replay& replay) {
       const Result<std::unique_ptr<Player>> player = replay.take_player();
       if (!player.ok()) return player.status();
@@ -411,24 +411,24 @@ Result<Replayed> replay_store(Archive& archive, const Cluster& cluster, const Mo
   return replayed;
 }
 
-Result<std::unique_ptr<Past>> Past::open(Archive& archive, const Cluster& cluster, const Moment& moment,
+Result<std::unique_ptr<RestoredStore>> RestoredStore::open(Archive& archive, const Cluster& cluster, const Moment& moment,
                                          const std::string& scratch, const datadir::Progress& progress) {
   if (Status made = make_empty(scratch); !made.ok()) return made;
-  std::unique_ptr<Past> past(new Past(scratch));
-  const Quiet quiet;
-  Result<Replayed> replayed = replay_into(archive, cluster, moment, scratch, progress, [&past](Replay& replay) {
+  std::unique_ptr<RestoredStore> restored(new RestoredStore(scratch));
+  const LogSuppressor suppressor;
+  Result<Replayed> replayed = replay_into(archive, cluster, moment, scratch, progress, [&restored](Replay& replay) {
     Result<std::unique_ptr<Player>> player = replay.take_player();
-    if (player.ok()) past->player_ = std::move(*player);
+    if (player.ok()) restored->player_ = std::move(*player);
     return player.status();
   });
   if (!replayed.ok()) return replayed.status();
-  past->reached_ = *replayed;
-  return past;
+  restored->reached_ = *replayed;
+  return restored;
 }
 
-Past::~Past() {
+RestoredStore::~RestoredStore() {
   if (player_ != nullptr) {
-    const Quiet quiet;
+    const LogSuppressor suppressor;
     player_->close();
     player_.reset();
   }

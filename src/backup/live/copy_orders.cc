@@ -1,4 +1,4 @@
-#include "backup/base_orders.h"
+#include "backup/live/copy_orders.h"
 
 #include <deque>
 #include <nlohmann/json.hpp>
@@ -65,8 +65,8 @@ std::optional<Reach> read_reach(std::string_view question) {
 }
 
 struct BaseOrders::Order {
-  LineId line;
-  bool new_line = false;
+  TimelineId timeline;
+  bool new_timeline = false;
   Index after;
   BaseWriter::Done done;
   std::deque<cluster::Member> others;  // the first is asked
@@ -76,17 +76,17 @@ struct BaseOrders::Order {
   base::Instant moved{};
 };
 
-void BaseOrders::begin(const LineId& line, bool new_line, Index after, BaseWriter::Done done) {
+void BaseOrders::begin(const TimelineId& timeline, bool new_timeline, Index after, BaseWriter::Done done) {
   VERIFY(order_ == nullptr);
   order_ = std::make_shared<Order>();
-  order_->line = line;
-  order_->new_line = new_line;
+  order_->timeline = timeline;
+  order_->new_timeline = new_timeline;
   order_->after = after;
   order_->done = std::move(done);
-  const member::Environment& world = node_.environment();
-  if (world.members != nullptr && world.peers != nullptr) {
+  const member::Environment& runtime = node_.environment();
+  if (runtime.members != nullptr && runtime.peers != nullptr) {
     for (const auto& [id, member] : node_.membership().members()) {
-      if (id != node_.id() && world.peers->reaches(id)) order_->others.push_back(member);
+      if (id != node_.id() && runtime.peers->reaches(id)) order_->others.push_back(member);
     }
   }
   ask(order_);
@@ -104,13 +104,13 @@ void BaseOrders::ask(const std::shared_ptr<Order>& order) {
   if (order != order_) return;
   if (order->others.empty()) {
     if (writer_.running()) writer_.drop();  // what a former leader had asked for
-    return writer_.begin(order->line, order->new_line, order->after == Index(0),
+    return writer_.begin(order->timeline, order->new_timeline, order->after == Index(0),
                          [this, order](const Result<WrittenBase>& written) { finish(order, written); });
   }
   const Json body{{"cluster", base::hex(node_.membership().cluster_id())},
-                  {"line_term", order->line.term.value()},
-                  {"line_behind", order->line.behind.value()},
-                  {"new_line", order->new_line},
+                  {"line_term", order->timeline.term.value()},
+                  {"line_behind", order->timeline.start.value()},
+                  {"new_line", order->new_timeline},
                   {"after", order->after.value()}};
   node_.environment().members->ask(
       order->others.front(), question_with(body), kAskBaseTimeout, [this, order](const Result<peer::Answer>& answer) {
@@ -145,9 +145,9 @@ void BaseOrders::take_answer(const std::shared_ptr<Order>& order, std::string_vi
   WrittenBase written;
   written.bytes = static_cast<uint64_t>(bytes);
   Header& header = written.header;
-  header.kind = Kind::kBase;
+  header.kind = Kind::kCopy;
   header.cluster_id = node_.membership().cluster_id();
-  header.line = order->line;
+  header.timeline = order->timeline;
   header.first = header.last = Index(number<uint64_t>(json, "index"));
   header.revision = number<int64_t>(json, "revision");
   header.unix_ms = number<int64_t>(json, "unix_ms");
@@ -166,9 +166,9 @@ Result<std::string> BaseOrders::answer(std::string_view question) {
   if (!asked.is_object() || !asked.contains("line_term") || !asked.contains("line_behind")) return no_question;
   const auto refused = [](std::string_view why) { return Json{{"refused", true}, {"error", why}}.dump(); };
   if (text(asked, "cluster") != base::hex(node_.membership().cluster_id())) return refused("of another cluster");
-  const LineId line{Term(number<uint64_t>(asked, "line_term")), Index(number<uint64_t>(asked, "line_behind"))};
+  const TimelineId timeline{Term(number<uint64_t>(asked, "line_term")), Index(number<uint64_t>(asked, "line_behind"))};
   if (order_ != nullptr || node_.stopping()) return refused("it has another base to write");
-  const bool same = asked_line_ == line;
+  const bool same = asked_line_ == timeline;
   if (writer_.running()) {
     return same ? Json{{"bytes", writer_.bytes()}}.dump() : refused("it has another base to write");
   }
@@ -185,11 +185,11 @@ Result<std::string> BaseOrders::answer(std::string_view question) {
     given_ = Status(Code::kNotFound, "told already");
     return refused(why);
   }
-  if (node_.applied_index() < line.behind) return Json{{"bytes", 0}}.dump();  // soon
-  asked_line_ = line;
+  if (node_.applied_index() < timeline.start) return Json{{"bytes", 0}}.dump();  // soon
+  asked_line_ = timeline;
   given_ = Status(Code::kNotFound, "under way");
   writer_.begin(
-      line, is_true(asked, "new_line"), number<uint64_t>(asked, "after") == 0, [this](const Result<WrittenBase>& written) {
+      timeline, is_true(asked, "new_line"), number<uint64_t>(asked, "after") == 0, [this](const Result<WrittenBase>& written) {
         given_ = written;
         if (written.ok()) {
           base::log::info(

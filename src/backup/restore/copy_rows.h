@@ -1,7 +1,7 @@
-// The rows of a base while its database comes by, so that a restore writes each byte once and needs no room for the database.
-// The trees of its buckets follow each other in the file, each one's root behind its pages, and the root of all comes last: so
-// what nearly all of it is, revisions, is known by its keys, and the few other rows wait in memory until their bucket is known.
-// Only for databases that storage/bolt/writer.h made. Blocking; one thread, and one more that reads ahead.
+// Streams the rows of a full copy, so that a restore writes each byte once and needs no space for the database file. In the file,
+// the trees of the buckets are consecutive, each root follows its pages, and the root bucket comes last. Revisions, which are
+// nearly all of the data, are recognized by their keys; the few other rows are buffered until their bucket is known.
+// Only for databases written by storage/bolt/writer.h. Blocking; uses one more thread to read ahead.
 #pragma once
 
 #include <cstdint>
@@ -15,11 +15,11 @@
 
 namespace backup {
 
-class BaseRows final : public storage::bolt::Rows {
+class CopyRows final : public storage::bolt::Rows {
  public:
   static constexpr size_t kOthersBytesMax = 256u << 20;
 
-  explicit BaseRows(Reader& base, datadir::Progress progress = nullptr) : base_(base), progress_(std::move(progress)) {}
+  explicit CopyRows(Reader& copy, datadir::Progress progress = nullptr) : copy_(copy), progress_(std::move(progress)) {}
 
   // All rows of `key` come first, then those of the other buckets. Errors: the reader's; kUnimplemented: these rows can only be
   // read from the whole file.
@@ -48,18 +48,18 @@ class BaseRows final : public storage::bolt::Rows {
   bool name_others();
   bool fail(base::Code code, const std::string& what);
 
-  ReadAhead base_;
+  ReadAhead copy_;
   const datadir::Progress progress_;
   std::string buffer_;
   size_t buffer_at_ = 0;
   uint64_t id_ = 0, end_ = 0;                  // of the next page; of the file
-  uint64_t first_early_ = 0, last_early_ = 0;  // pages whose rows were given out before their bucket was known
+  uint64_t first_early_ = 0, last_early_ = 0;  // pages whose rows were returned before their bucket was known
   std::vector<Page> others_;
   size_t others_at_ = 0, others_bytes_ = 0;
   std::vector<Tree> trees_;
   bool all_read_ = false;
 
-  std::string_view page_;  // whose rows are given out
+  std::string_view page_;  // the page whose rows are being returned
   size_t count_ = 0, at_ = 0;
   std::string_view bucket_, key_, value_;
   base::Status status_;

@@ -1,4 +1,4 @@
-#include "backup/mark_file.h"
+#include "backup/live/mark_file.h"
 
 #include "base/bytes.h"
 #include "base/crc32c.h"
@@ -31,7 +31,7 @@ std::vector<Mark> MarkFile::read() {
   return marks;
 }
 
-Status MarkFile::write(std::span<const Mark> marks, bool anew) {
+Status MarkFile::write(std::span<const Mark> marks, bool replace) {
   std::string bytes;
   for (const Mark& mark : marks) {
     const size_t begin = bytes.size();
@@ -43,8 +43,8 @@ Status MarkFile::write(std::span<const Mark> marks, bool anew) {
     bytes.resize(bytes.size() + 4);
     base::store_le32(bytes.data() + bytes.size() - 4, crc);
   }
-  if (anew) size_ = 0;
-  const Result<std::unique_ptr<io::File>> file = disk_.open(path_, anew ? io::OpenMode::kTruncate : io::OpenMode::kCreate);
+  if (replace) size_ = 0;
+  const Result<std::unique_ptr<io::File>> file = disk_.open(path_, replace ? io::OpenMode::kTruncate : io::OpenMode::kCreate);
   if (!file.ok()) return file.status();
   Status written = (*file)->write_at(size_, bytes);
   if (written.ok()) size_ += bytes.size();

@@ -1,9 +1,9 @@
 // The rows of a base, read as it comes by.
-#include "backup/base_rows.h"
+#include "backup/restore/copy_rows.h"
 
 #include <doctest/doctest.h>
 
-#include "line_of_pieces.h"
+#include "test_backup.h"
 #include "unit/datadir/stopped_data.h"
 
 using datadir::stopped_data::Content;
@@ -16,15 +16,15 @@ struct Result {
   base::Status status;
 };
 
-Result rows_of_base(const std::string& database) {
-  LineOfPieces backup({}, 0);
-  std::unique_ptr<Writer> writer = *backup.archive.create(backup.header(Kind::kBase, 1, 1), true);
+Result rows_of_copy(const std::string& database) {
+  TestBackup backup({}, 0);
+  std::unique_ptr<Writer> writer = *backup.archive.create(backup.header(Kind::kCopy, 1, 1), true);
   REQUIRE(writer->append(database).ok());
   REQUIRE(writer->finish().ok());
   const Cluster cluster = *backup.archive.cluster("");
-  const std::unique_ptr<Reader> base = *backup.archive.read(cluster, cluster.lines[0], Kind::kBase, cluster.lines[0].bases[0]);
+  const std::unique_ptr<Reader> copy = *backup.archive.read(cluster, cluster.timelines[0], Kind::kCopy, cluster.timelines[0].copies[0]);
   Result out;
-  BaseRows rows(*base);
+  CopyRows rows(*copy);
   while (rows.next()) out.rows[{std::string(rows.bucket()), std::string(rows.key())}] = rows.value();
   out.status = rows.status();
   return out;
@@ -48,7 +48,7 @@ Content some_rows() {
 TEST_CASE("base rows: those of all buckets, as the database has them") {
   for (const Content& rows : {some_rows(), datadir::stopped_data::content(), Content{{{"meta", "term"}, "1"}}, Content()}) {
     CAPTURE(rows.size());
-    const Result read = rows_of_base(datadir::stopped_data::database_of(rows));
+    const Result read = rows_of_copy(datadir::stopped_data::database_of(rows));
     REQUIRE_MESSAGE(read.status.ok(), read.status.to_string());
     CHECK(read.rows == rows);
   }
@@ -57,11 +57,11 @@ TEST_CASE("base rows: those of all buckets, as the database has them") {
 TEST_CASE("base rows: what cannot be told apart, or is cut off, is no success") {
   Content rows = some_rows();
   for (uint64_t i = 0; i < 100; ++i) rows[{"authUsers", datadir::stopped_data::revision_key(i)}] = std::string(60, 'u');
-  CHECK(rows_of_base(datadir::stopped_data::database_of(rows)).status.code() == base::Code::kUnimplemented);
+  CHECK(rows_of_copy(datadir::stopped_data::database_of(rows)).status.code() == base::Code::kUnimplemented);
   const std::string database = datadir::stopped_data::database_of(some_rows());
   for (const size_t size : {size_t{0}, size_t{100}, size_t{4096}, database.size() / 2, database.size() - 4096}) {
     CAPTURE(size);
-    CHECK(rows_of_base(database.substr(0, size)).status.code() == base::Code::kDataLoss);
+    CHECK(rows_of_copy(database.substr(0, size)).status.code() == base::Code::kDataLoss);
   }
 }
 

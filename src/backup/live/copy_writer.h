@@ -5,7 +5,7 @@
 #include <functional>
 #include <memory>
 
-#include "backup/io_worker.h"
+#include "backup/live/io_worker.h"
 #include "backup/sealed_file.h"
 
 namespace member {
@@ -31,21 +31,21 @@ class BaseWriter {
   // `new_line`: nothing of the line may be there yet. `urgent`: nothing can be restored without it, so it is written as fast as
   // possible, else at most kBaseBytesPerSecond. `done` runs once, later, unless drop() comes before.
   // REQUIRES: !running().
-  void begin(const LineId& line, bool new_line, bool urgent, Done done);
-  bool running() const { return base_ != nullptr; }
+  void begin(const TimelineId& timeline, bool new_timeline, bool urgent, Done done);
+  bool running() const { return copy_ != nullptr; }
   uint64_t bytes() const;  // read so far; REQUIRES: running()
   // Gives up what is under way, and leaves nothing of it.
   void drop();
 
  private:
   struct Base;
-  void next(const std::shared_ptr<Base>& base);
-  void pause(const std::shared_ptr<Base>& base);
-  void finish(const std::shared_ptr<Base>& base, const base::Status& done);
+  void next(const std::shared_ptr<Base>& copy);
+  void pause(const std::shared_ptr<Base>& copy);
+  void finish(const std::shared_ptr<Base>& copy, const base::Status& done);
 
   member::Node& node_;
   IoWorker& desk_;
-  std::shared_ptr<Base> base_;  // null: none under way
+  std::shared_ptr<Base> copy_;  // null: none under way
 };
 
 }  // namespace backup

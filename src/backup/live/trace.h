@@ -1,5 +1,5 @@
-// Tells clusters apart whose ids are the same: terms and indexes of young ones match by chance, but each request has a number
-// of its own. Pure.
+// A trace is a digest of the last few log entries. It distinguishes clusters with the same id: the terms and indexes of young
+// clusters often match by chance, but request ids do not. Pure.
 #pragma once
 
 #include <algorithm>
@@ -13,7 +13,7 @@
 
 namespace backup {
 
-inline constexpr uint64_t kTraceEntries = 8;  // one may be a leader's first, which is empty
+inline constexpr uint64_t kTraceEntries = 8;  // more than one, because a leader's first entry is empty
 
 inline std::string trace_of(std::span<const raft::Entry> entries) {
   std::string records;
@@ -23,7 +23,7 @@ inline std::string trace_of(std::span<const raft::Entry> entries) {
   return digest.finish();
 }
 
-// Of the last `count` entries up to `last`; zeros if the log does not reach back so far.
+// The trace of the `count` entries that end at `last`; zeros if the log does not have them all.
 inline std::string trace_of(const raft::MemoryLog& log, base::Index last, uint64_t count = kTraceEntries) {
   count = std::min(count, last.value());
   const base::Index first(last.value() - count + 1);

@@ -1,4 +1,4 @@
-#include "backup/base_rows.h"
+#include "backup/restore/copy_rows.h"
 
 #include <algorithm>
 
@@ -35,7 +35,7 @@ struct Element {
   std::string_view key, value;
 };
 
-// False: it is not inside of the page.
+// Returns false if the element lies outside of the page.
 bool read_element(std::string_view page, size_t at, Element* out) {
   const size_t begin = kPageHeaderBytes + at * kElementBytes;
   if (begin + kElementBytes > page.size()) return false;
@@ -48,19 +48,19 @@ bool read_element(std::string_view page, size_t at, Element* out) {
   return true;
 }
 
-// As no other bucket's are: those of people's names do not begin with a zero byte.
+// Keys of other buckets normally do not match: user and role names do not start with a zero byte.
 bool is_revision(std::string_view key) {
   return (key.size() == kRevisionBytes || key.size() == kRevisionBytes + 1) && key[0] == '\0' && key[8] == '_';
 }
 
 }  // namespace
 
-bool BaseRows::fail(Code code, const std::string& what) {
-  status_ = Status(code, "the database in the base of the backup " + what + ", at page " + std::to_string(id_));
+bool CopyRows::fail(Code code, const std::string& what) {
+  status_ = Status(code, "the database in the full copy " + what + ", at page " + std::to_string(id_));
   return false;
 }
 
-bool BaseRows::next() {
+bool CopyRows::next() {
   while (status_.ok()) {
     if (at_ < count_) return take_row();
     if (!next_page()) return false;
@@ -68,7 +68,7 @@ bool BaseRows::next() {
   return false;
 }
 
-bool BaseRows::take_row() {
+bool CopyRows::take_row() {
   Element element;
   if (!read_element(page_, at_++, &element) || element.flags != 0)
     return fail(Code::kDataLoss, "has a row outside of its page");
@@ -77,7 +77,7 @@ bool BaseRows::take_row() {
   return true;
 }
 
-bool BaseRows::next_page() {
+bool CopyRows::next_page() {
   if (!all_read_ && read_page()) return true;
   if (!all_read_ || others_at_ == others_.size()) return false;
   const Page& page = others_[others_at_++];
@@ -88,11 +88,11 @@ bool BaseRows::next_page() {
   return true;
 }
 
-// So many bytes are in the buffer; false: fewer are left, or status_ is set.
-bool BaseRows::fill(size_t bytes) {
+// Buffers at least `bytes`. Returns false at the end of the file or after an error.
+bool CopyRows::fill(size_t bytes) {
   while (buffer_.size() - buffer_at_ < bytes) {
     buffer_.erase(0, std::exchange(buffer_at_, 0));
-    Result<std::string> more = base_.next();
+    Result<std::string> more = copy_.next();
     if (!more.ok()) status_ = more.status();
     if (!more.ok() || more->empty()) return false;
     buffer_ += *more;
@@ -101,23 +101,23 @@ bool BaseRows::fill(size_t bytes) {
   return true;
 }
 
-// The next one with rows of the database. False: that was all, or status_ is set.
-bool BaseRows::read_page() {
+// Reads up to the next page with revisions. Returns false at the end of the file or after an error.
+bool CopyRows::read_page() {
   for (;;) {
     if (!fill(kWritePageBytes)) {
       if (!status_.ok()) return false;
-      if (end_ == 0 || id_ != end_ || buffer_at_ != buffer_.size()) return fail(Code::kDataLoss, "is cut off");
+      if (end_ == 0 || id_ != end_ || buffer_at_ != buffer_.size()) return fail(Code::kDataLoss, "is truncated");
       all_read_ = true;
       return name_others() && false;
     }
     const PageHead head = read_head(std::string_view(buffer_).substr(buffer_at_));
     const size_t bytes = (size_t{head.overflow} + 1) * kWritePageBytes;
     if (head.id != id_ || bytes > storage::bolt::kPageRunBytesMax) return fail(Code::kUnimplemented, "has an unexpected page");
-    if (!fill(bytes)) return status_.ok() && fail(Code::kDataLoss, "is cut off");
+    if (!fill(bytes)) return status_.ok() && fail(Code::kDataLoss, "is truncated");
     const std::string_view page = std::string_view(buffer_).substr(buffer_at_, bytes);
     buffer_at_ += bytes;
     const uint64_t id = std::exchange(id_, id_ + head.overflow + 1);
-    if (id == 0) {  // a meta
+    if (id == 0) {  // the meta page
       if (base::load_le32(page.data() + kPageHeaderBytes + 8) != kWritePageBytes) {
         return fail(Code::kUnimplemented, "has pages of another size");
       }
@@ -136,13 +136,13 @@ bool BaseRows::read_page() {
       return true;
     }
     others_bytes_ += bytes;
-    if (others_bytes_ > kOthersBytesMax) return fail(Code::kUnimplemented, "has very many rows besides keys");
+    if (others_bytes_ > kOthersBytesMax) return fail(Code::kUnimplemented, "has too many rows besides keys");
     others_.push_back({id, std::string(page)});
   }
 }
 
-// Of the pages at hand, those whose elements are buckets are the root of all.
-bool BaseRows::read_buckets() {
+// Finds the root bucket among the buffered pages: its elements are buckets.
+bool CopyRows::read_buckets() {
   std::vector<Page> rows;
   for (Page& page : others_) {
     const size_t count = read_head(page.bytes).count;
@@ -169,7 +169,7 @@ bool BaseRows::read_buckets() {
 }
 
 // A page belongs to the tree with the next root.
-bool BaseRows::name_others() {
+bool CopyRows::name_others() {
   if (!read_buckets()) return false;
   std::ranges::sort(trees_, {}, &Tree::root);
   const auto bucket_of = [this](uint64_t page) {

@@ -14,10 +14,10 @@
 #include <string>
 #include <vector>
 
-#include "backup/base_orders.h"
-#include "backup/io_worker.h"
-#include "backup/mark_file.h"
-#include "backup/merger.h"
+#include "backup/live/copy_orders.h"
+#include "backup/live/io_worker.h"
+#include "backup/live/mark_file.h"
+#include "backup/live/merger.h"
 #include "backup/records.h"
 #include "base/loop.h"
 #include "member/backup_duty.h"
@@ -55,7 +55,7 @@ inline constexpr auto kNoPruningAfterStep = std::chrono::hours(1);
 class BackupScheduler final : public member::BackupDuty {
  public:
   // `keep` 0: everything stays.
-  BackupScheduler(member::Node& node, std::unique_ptr<IoWorker> pieces, std::unique_ptr<IoWorker> rest, base::Duration keep);
+  BackupScheduler(member::Node& node, std::unique_ptr<IoWorker> chunks, std::unique_ptr<IoWorker> rest, base::Duration keep);
   ~BackupScheduler() override;
   BackupScheduler(const BackupScheduler&) = delete;
   BackupScheduler& operator=(const BackupScheduler&) = delete;
@@ -85,7 +85,7 @@ class BackupScheduler final : public member::BackupDuty {
   void look_at_clock(int64_t unix_ms);
   void tell_delay();
   void refresh_metrics();
-  void go_on();
+  void roll_forward();
   void find_end();
   void forget_end();
   void begin_unsafe();
@@ -95,10 +95,10 @@ class BackupScheduler final : public member::BackupDuty {
   void begin_line();
   void begin_anew();
   void begin_piece();
-  void gather(const std::shared_ptr<LogChunk>& piece);
-  void read_back(const std::shared_ptr<LogChunk>& piece);
-  void submit(const std::shared_ptr<LogChunk>& piece);
-  void finish_piece(const LogChunk& piece);
+  void gather(const std::shared_ptr<LogChunk>& chunk);
+  void read_back(const std::shared_ptr<LogChunk>& chunk);
+  void submit(const std::shared_ptr<LogChunk>& chunk);
+  void finish_piece(const LogChunk& chunk);
   bool is_base_due() const;
   void begin_base();
   void finish_base(const base::Result<WrittenBase>& written);
@@ -123,7 +123,7 @@ class BackupScheduler final : public member::BackupDuty {
   base::Instant reach_until_{}, next_telling_{};
   std::unique_ptr<End> end_;                   // null: to be found
   std::optional<base::Instant> unsafe_since_;  // nothing can be restored from here on: the end is unknown, or a base is missing
-  std::optional<LineId> newest_line_;          // at the place
+  std::optional<TimelineId> newest_line_;          // at the place
   std::unique_ptr<ForeignTimeline> stranger_;  // null: none was met
   bool busy_ = false;                          // the desk has a piece, or looks for the end
   BaseOrders orders_;

@@ -12,7 +12,7 @@
 
 namespace backup {
 
-class MemoryPlace final : public ObjectStore {
+class MemoryStore final : public ObjectStore {
  public:
   std::map<std::string, std::string> files;
 
@@ -33,13 +33,9 @@ class MemoryPlace final : public ObjectStore {
   base::Result<std::unique_ptr<Sink>> create(const std::string& name, bool) override {
     return std::unique_ptr<Sink>(std::make_unique<File>(*this, name));
   }
-  base::Status replace(const std::string& name, std::string_view bytes) override {
-    files[name] = bytes;
-    return {};
-  }
-  bool keeps_all = false;
+  bool append_only = false;
   base::Status remove(const std::string& name) override {
-    if (keeps_all) return base::Status(base::Code::kPermissionDenied, "it stays");
+    if (append_only) return base::Status(base::Code::kPermissionDenied, "it stays");
     files.erase(name);
     return {};
   }
@@ -61,18 +57,18 @@ class MemoryPlace final : public ObjectStore {
   };
   class File final : public Sink {
    public:
-    File(MemoryPlace& place, std::string name) : place_(place), name_(std::move(name)) {}
+    File(MemoryStore& store, std::string name) : store_(store), name_(std::move(name)) {}
     base::Status append(std::string_view bytes) override {
       bytes_ += bytes;
       return {};
     }
     base::Status finish() override {
-      const bool is_new = place_.files.try_emplace(name_, bytes_).second;
+      const bool is_new = store_.files.try_emplace(name_, bytes_).second;
       return is_new ? base::Status() : base::Status(base::Code::kAlreadyExists, "file exists");
     }
 
    private:
-    MemoryPlace& place_;
+    MemoryStore& store_;
     const std::string name_;
     std::string bytes_;
   };

@@ -1,8 +1,8 @@
-#include "backup/scheduler.h"
+#include "backup/live/scheduler.h"
 
 #include <algorithm>
 
-#include "backup/trace.h"
+#include "backup/live/trace.h"
 #include "base/bytes.h"
 #include "base/log.h"
 #include "cluster/member_client.h"
@@ -59,7 +59,7 @@ std::vector<raft::Entry> read_last(io::Disk& disk, const std::string& log_dir, I
 struct BackupScheduler::End {
   Header last;            // of the newest piece, or of the line's begin
   std::string digest;     // of that piece
-  bool new_line = false;  // nothing of the line is written yet
+  bool new_timeline = false;  // nothing of the line is written yet
   bool has_base = false;
   Index base_index;
   int64_t base_unix_ms = 0;
@@ -71,7 +71,7 @@ struct BackupScheduler::LogChunk {
   Header header;
   std::vector<Mark> marks;
   std::vector<raft::Entry> entries;
-  bool new_line = false;
+  bool new_timeline = false;
   base::Instant begun;
   io::Disk* disk = nullptr;  // the entries are in the log there; null: they are here
   std::string log_dir;
@@ -113,7 +113,7 @@ struct BackupScheduler::LogChunk {
   }
 
   Status write(Archive& archive) {
-    Result<std::unique_ptr<Writer>> writer = archive.create(header, new_line);
+    Result<std::unique_ptr<Writer>> writer = archive.create(header, new_timeline);
     if (!writer.ok()) return writer.status();
     std::string records;
     auto mark = marks.begin();
@@ -136,22 +136,22 @@ struct BackupScheduler::Position {
   Status status;           // why nothing could be read
   std::optional<End> end;  // none: there is no backup yet
   Status damage;           // of the newest piece
-  std::optional<LineId> newest_line;
+  std::optional<TimelineId> newest_line;
   std::string trace;              // of the last entries that are there
   uint64_t traced_entries = 0;    // so many
   std::vector<raft::Entry> ours;  // the same, as far as the log on the disk reaches back; none: not even the last one
 };
 
 struct BackupScheduler::ForeignTimeline {
-  LineId line;
+  TimelineId timeline;
   Index last;
   base::Instant since;
 };
 
-BackupScheduler::BackupScheduler(member::Node& node, std::unique_ptr<IoWorker> pieces, std::unique_ptr<IoWorker> rest,
+BackupScheduler::BackupScheduler(member::Node& node, std::unique_ptr<IoWorker> chunks, std::unique_ptr<IoWorker> rest,
                                  base::Duration keep)
     : node_(node),
-      pieces_(std::move(pieces)),
+      pieces_(std::move(chunks)),
       rest_(std::move(rest)),
       keep_(keep),
       mark_file_(std::make_shared<MarkFile>(node.environment().files, node.config().member_dir() + "/backup-marks")),
@@ -171,7 +171,7 @@ void BackupScheduler::start() {
   earlier_marks_ = mark_file_->read();
   marks_in_file_ = earlier_marks_.size();
   // What a kill left of a base may be as large as the store.
-  rest_->submit([](Archive& archive) { (void)archive.place().remove_unfinished(); }, [] {});
+  rest_->submit([](Archive& archive) { (void)archive.store().remove_unfinished(); }, [] {});
   tick();
 }
 
@@ -186,7 +186,7 @@ void BackupScheduler::tick() {
   note_marks();
   tell_delay();
   tell_reach();
-  go_on();
+  roll_forward();
 }
 
 // When what was applied since the last mark had been applied.
@@ -219,14 +219,14 @@ void BackupScheduler::note_marks() {
   next_note_ = now + kNoteInterval;
   noted_ = marks_.back().index;
   std::vector<Mark> marks{marks_.back()};
-  const bool anew = ++marks_in_file_ > kMarksNotedMin + 2 * (marks_.size() + earlier_marks_.size());
-  if (anew) {
+  const bool replace = ++marks_in_file_ > kMarksNotedMin + 2 * (marks_.size() + earlier_marks_.size());
+  if (replace) {
     marks = earlier_marks_;
     std::ranges::copy_if(marks_, std::back_inserter(marks),
                          [&](const Mark& mark) { return earlier_marks_.empty() || mark.index > earlier_marks_.back().index; });
     marks_in_file_ = marks.size();
   }
-  node_.environment().helper.submit([file = mark_file_, marks = std::move(marks), anew] { (void)file->write(marks, anew); },
+  node_.environment().helper.submit([file = mark_file_, marks = std::move(marks), replace] { (void)file->write(marks, replace); },
                                     [] {});
 }
 
@@ -259,15 +259,15 @@ void BackupScheduler::update_reach(int64_t now_unix_ms) {
 }
 
 void BackupScheduler::tell_reach() {
-  const member::Environment& world = node_.environment();
-  const base::Instant now = world.loop.clock().now();
+  const member::Environment& runtime = node_.environment();
+  const base::Instant now = runtime.loop.clock().now();
   if (!leads()) next_telling_ = now;
-  if (!leads() || !reach_ || now < next_telling_ || world.members == nullptr || world.peers == nullptr) return;
+  if (!leads() || !reach_ || now < next_telling_ || runtime.members == nullptr || runtime.peers == nullptr) return;
   next_telling_ = now + kTellReachInterval;
   for (const auto& [id, member] : node_.membership().members()) {
-    if (id == node_.id() || !world.peers->reaches(id)) continue;
+    if (id == node_.id() || !runtime.peers->reaches(id)) continue;
     // Who keeps no backup, or is an etcd that knows none, answers that there is no such page.
-    world.members->ask(member, reach_question({node_.membership().cluster_id(), node_.term(), *reach_}), kTellReachInterval,
+    runtime.members->ask(member, reach_question({node_.membership().cluster_id(), node_.term(), *reach_}), kTellReachInterval,
                        [](const Result<peer::Answer>&) {});
   }
 }
@@ -305,10 +305,10 @@ std::optional<browsepb::BackupState> BackupScheduler::state() {
   if (end_ == nullptr) begin_unsafe();  // nobody knows what is in it
   const base::Clock& clock = node_.environment().loop.clock();
   const int64_t now = unix_ms(clock);
-  int64_t behind = unwritten_ms();
-  if (unsafe_since_) behind = std::max<int64_t>(behind, std::max<int64_t>(to_ms(clock.now() - *unsafe_since_), 1));
+  int64_t start = unwritten_ms();
+  if (unsafe_since_) start = std::max<int64_t>(start, std::max<int64_t>(to_ms(clock.now() - *unsafe_since_), 1));
   browsepb::BackupState state;
-  state.set_behind_ms(behind);
+  state.set_behind_ms(start);
   if (newest_unix_ms_ != 0) state.set_newest_age_ms(std::max<int64_t>(now - newest_unix_ms_, 0));
   return state;
 }
@@ -321,22 +321,22 @@ void BackupScheduler::refresh_metrics() {
 
 void BackupScheduler::tell_delay() {
   const std::optional<browsepb::BackupState> now = state();
-  const int64_t behind = now ? now->behind_ms() : 0, first = to_ms(kBehindAlarm);
-  if (behind >= alarm_ms_) {
-    while (alarm_ms_ <= behind) alarm_ms_ *= 2;
+  const int64_t start = now ? now->behind_ms() : 0, first = to_ms(kBehindAlarm);
+  if (start >= alarm_ms_) {
+    while (alarm_ms_ <= start) alarm_ms_ *= 2;
     const bool no_base = end_ != nullptr && !end_->has_base;
     base::log::error("the backup is behind: writes of so long would be lost with this cluster",
-                     {{"behind", base::log::duration_text(behind * kNsPerMs)},
+                     {{"behind", base::log::duration_text(start * kNsPerMs)},
                       {"error", !failure_.ok() ? std::string(failure_.text())
                                 : no_base      ? "its base is not written yet"
                                                : "its place does not answer, or is slow"}});
-  } else if (behind < first && alarm_ms_ > first) {
+  } else if (start < first && alarm_ms_ > first) {
     alarm_ms_ = first;
     if (now) base::log::info("the backup is up to date again");
   }
 }
 
-void BackupScheduler::go_on() {
+void BackupScheduler::roll_forward() {
   if (busy_ || stopping_) return;
   if (!leads()) {
     unsafe_since_.reset();
@@ -367,7 +367,7 @@ void BackupScheduler::find_end() {
   pieces_->submit(
       [found, id = node_.membership().cluster_id(), disk = &node_.environment().files,
        log_dir = node_.config().effective_wal_dir()](Archive& archive) {
-        if (Status cleared = archive.place().remove_unfinished(); !cleared.ok()) {
+        if (Status cleared = archive.store().remove_unfinished(); !cleared.ok()) {
           found->status = std::move(cleared);
           return;
         }
@@ -376,40 +376,40 @@ void BackupScheduler::find_end() {
         if (!clusters.ok()) return;
         const auto cluster = std::ranges::find(*clusters, id, &Cluster::id);
         if (cluster == clusters->end()) return;
-        const Timeline& line = cluster->lines.back();
-        found->newest_line = line.id;
+        const Timeline& timeline = cluster->timelines.back();
+        found->newest_line = timeline.id;
         End end;
-        end.has_base = !line.bases.empty();
+        end.has_base = !timeline.copies.empty();
         if (end.has_base) {
-          const Result<Header> base = archive.header(*cluster, line, Kind::kBase, line.bases.back());
-          end.has_base = base.ok();
-          end.base_bytes = line.bases.back().size_bytes;
-          end.base_index = line.bases.back().first;
-          if (base.ok()) end.base_unix_ms = base->unix_ms;
+          const Result<Header> copy = archive.header(*cluster, timeline, Kind::kCopy, timeline.copies.back());
+          end.has_base = copy.ok();
+          end.base_bytes = timeline.copies.back().size_bytes;
+          end.base_index = timeline.copies.back().first;
+          if (copy.ok()) end.base_unix_ms = copy->unix_ms;
         }
-        for (const Found& piece : line.pieces) {
-          if (end.has_base && piece.first > line.bases.back().first) end.bytes_since_base += piece.size_bytes;
+        for (const ArchiveFile& chunk : timeline.chunks) {
+          if (end.has_base && chunk.first > timeline.copies.back().first) end.bytes_since_base += chunk.size_bytes;
         }
-        const Kind kind = line.pieces.empty() ? Kind::kBase : Kind::kPiece;
+        const Kind kind = timeline.chunks.empty() ? Kind::kCopy : Kind::kChunk;
         Result<std::unique_ptr<Reader>> reader =
-            archive.read(*cluster, line, kind, line.pieces.empty() ? line.bases.back() : line.pieces.back());
+            archive.read(*cluster, timeline, kind, timeline.chunks.empty() ? timeline.copies.back() : timeline.chunks.back());
         std::deque<raft::Entry> newest;
-        const auto see = [&newest](Records::Kind record, const Records& records) {
+        const auto visit = [&newest](Records::Kind record, const Records& records) {
           if (record != Records::Kind::kEntry) return Status();
           newest.push_back(records.entry());
           if (newest.size() > kTraceEntries) newest.pop_front();
           return Status();
         };
-        Status read = reader.ok() ? read_through(**reader, see) : reader.status();
+        Status read = reader.ok() ? read_through(**reader, visit) : reader.status();
         if (read.code() == Code::kDataLoss) {
           found->damage = std::move(read);
         } else if (!read.ok()) {
           found->status = std::move(read);
         } else {
           end.last = (*reader)->header();
-          end.digest = kind == Kind::kPiece ? (*reader)->digest() : std::string(kDigestBytes, '\0');
-          found->traced_entries = kind == Kind::kPiece ? newest.size() : kTraceEntries;
-          found->trace = kind == Kind::kPiece ? trace_of(std::vector(newest.begin(), newest.end())) : end.last.previous;
+          end.digest = kind == Kind::kChunk ? (*reader)->digest() : std::string(kDigestBytes, '\0');
+          found->traced_entries = kind == Kind::kChunk ? newest.size() : kTraceEntries;
+          found->trace = kind == Kind::kChunk ? trace_of(std::vector(newest.begin(), newest.end())) : end.last.previous;
           found->ours =
               read_last(*disk, log_dir, end.last.last, end.last.last_term, std::max<uint64_t>(found->traced_entries, 1));
           found->end = std::move(end);
@@ -465,9 +465,9 @@ void BackupScheduler::resolve(const Position& found) {
 // What is there is not of our log: this cluster was restored, or another one with the same id writes there.
 void BackupScheduler::meet_stranger(const End& end) {
   const base::Instant now = node_.environment().loop.clock().now();
-  const bool same = stranger_ != nullptr && stranger_->line == end.last.line && stranger_->last == end.last.last;
+  const bool same = stranger_ != nullptr && stranger_->timeline == end.last.timeline && stranger_->last == end.last.last;
   const bool grows = stranger_ != nullptr && !same;
-  if (!same) stranger_ = std::make_unique<ForeignTimeline>(ForeignTimeline{end.last.line, end.last.last, now});
+  if (!same) stranger_ = std::make_unique<ForeignTimeline>(ForeignTimeline{end.last.timeline, end.last.last, now});
   if (grows) {
     return fail(Status(Code::kFailedPrecondition, kNeighbour));
   }
@@ -487,15 +487,15 @@ void BackupScheduler::begin_line() {
   mark();
   begin_unsafe();
   end_ = std::make_unique<End>();
-  end_->new_line = true;
+  end_->new_timeline = true;
   end_->digest.assign(kDigestBytes, '\0');
   Header& last = end_->last;
   last.last = node_.applied_index();
   last.last_term = node_.driver().applied_term();
   last.cluster_id = node_.membership().cluster_id();
-  last.line = {node_.term(), last.last};
-  if (newest_line_ && last.line <= *newest_line_) last.line.term = newest_line_->term + 1;
-  newest_line_ = last.line;
+  last.timeline = {node_.term(), last.last};
+  if (newest_line_ && last.timeline <= *newest_line_) last.timeline.term = newest_line_->term + 1;
+  newest_line_ = last.timeline;
   last.revision = node_.store().current_revision();
   last.unix_ms = unix_ms(node_.environment().loop.clock());
   orders_.cancel();
@@ -514,83 +514,83 @@ void BackupScheduler::begin_anew() {
 
 void BackupScheduler::begin_piece() {
   if (marks_.empty() || marks_.back().index <= end_->last.last) return;
-  auto piece = std::make_shared<LogChunk>();
-  Header& header = piece->header;
+  auto chunk = std::make_shared<LogChunk>();
+  Header& header = chunk->header;
   header = end_->last;
-  header.kind = Kind::kPiece;
+  header.kind = Kind::kChunk;
   header.writer_term = node_.term();
   header.before_term = end_->last.last_term;
   header.first = end_->last.last + 1;
   header.previous = end_->digest;
   header.level = 0;
-  header.stands_for.assign(kDigestBytes, '\0');
-  piece->new_line = end_->new_line;
-  piece->begun = node_.environment().loop.clock().now();
-  std::ranges::copy_if(marks_, std::back_inserter(piece->marks), [&](const Mark& mark) { return mark.index >= header.first; });
-  piece->end_at(piece->marks.back(), end_->last);
+  header.last_chunk_digest.assign(kDigestBytes, '\0');
+  chunk->new_timeline = end_->new_timeline;
+  chunk->begun = node_.environment().loop.clock().now();
+  std::ranges::copy_if(marks_, std::back_inserter(chunk->marks), [&](const Mark& mark) { return mark.index >= header.first; });
+  chunk->end_at(chunk->marks.back(), end_->last);
   busy_ = true;
-  gather(piece);
+  gather(chunk);
 }
 
-void BackupScheduler::gather(const std::shared_ptr<LogChunk>& piece) {
-  const Header& header = piece->header;
-  const Index next = header.first + piece->entries.size();
+void BackupScheduler::gather(const std::shared_ptr<LogChunk>& chunk) {
+  const Header& header = chunk->header;
+  const Index next = header.first + chunk->entries.size();
   const raft::MemoryLog& log = node_.driver().log();
   if (next <= header.last) {
-    if (next < log.first_index()) return read_back(piece);
-    VERIFY(log.entries(next, std::min(header.last, next + (kEntriesPerTurn - 1)) + 1, raft::kNoLimit, piece->entries));
-    return node_.environment().loop.post([this, piece] { gather(piece); });
+    if (next < log.first_index()) return read_back(chunk);
+    VERIFY(log.entries(next, std::min(header.last, next + (kEntriesPerTurn - 1)) + 1, raft::kNoLimit, chunk->entries));
+    return node_.environment().loop.post([this, chunk] { gather(chunk); });
   }
-  piece->header.last_term = piece->entries.back().term;
-  submit(piece);
+  chunk->header.last_term = chunk->entries.back().term;
+  submit(chunk);
 }
 
 // The log in memory went on without it.
-void BackupScheduler::read_back(const std::shared_ptr<LogChunk>& piece) {
-  piece->entries.clear();
+void BackupScheduler::read_back(const std::shared_ptr<LogChunk>& chunk) {
+  chunk->entries.clear();
   // Only what is there for certain, and known by its term.
-  while (!piece->marks.empty() && (piece->marks.back().index > node_.driver().saved() || piece->marks.back().term == Term(0))) {
-    piece->marks.pop_back();
+  while (!chunk->marks.empty() && (chunk->marks.back().index > node_.driver().saved() || chunk->marks.back().term == Term(0))) {
+    chunk->marks.pop_back();
   }
-  if (piece->marks.empty()) {
+  if (chunk->marks.empty()) {
     busy_ = false;
     return stopping_ ? finish_stop() : void();
   }
-  piece->disk = &node_.environment().files;
-  piece->log_dir = node_.config().effective_wal_dir();
-  submit(piece);
+  chunk->disk = &node_.environment().files;
+  chunk->log_dir = node_.config().effective_wal_dir();
+  submit(chunk);
 }
 
-void BackupScheduler::submit(const std::shared_ptr<LogChunk>& piece) {
+void BackupScheduler::submit(const std::shared_ptr<LogChunk>& chunk) {
   pieces_->submit(
-      [piece, before = end_ != nullptr ? end_->last : Header()](Archive& archive) {
-        if (piece->disk != nullptr) piece->read(before);
-        if (!piece->log.ok()) return;
-        if (Status written = piece->write(archive); !written.ok()) piece->digest = std::move(written);
+      [chunk, before = end_ != nullptr ? end_->last : Header()](Archive& archive) {
+        if (chunk->disk != nullptr) chunk->read(before);
+        if (!chunk->log.ok()) return;
+        if (Status written = chunk->write(archive); !written.ok()) chunk->digest = std::move(written);
       },
-      [this, piece] { finish_piece(*piece); });
+      [this, chunk] { finish_piece(*chunk); });
 }
 
-void BackupScheduler::finish_piece(const LogChunk& piece) {
+void BackupScheduler::finish_piece(const LogChunk& chunk) {
   busy_ = false;
-  if (!piece.log.ok()) {
-    if (end_ != nullptr) end_->lost = piece.log;
+  if (!chunk.log.ok()) {
+    if (end_ != nullptr) end_->lost = chunk.log;
     return stopping_ ? finish_stop() : void();
   }
-  const Status& done = piece.digest.status();
+  const Status& done = chunk.digest.status();
   if (done.ok() && end_ != nullptr) {
-    end_->last = piece.header;
-    end_->digest = *piece.digest;
-    end_->new_line = false;
-    end_->bytes_since_base += piece.bytes;
-    newest_unix_ms_ = piece.header.unix_ms;
+    end_->last = chunk.header;
+    end_->digest = *chunk.digest;
+    end_->new_timeline = false;
+    end_->bytes_since_base += chunk.bytes;
+    newest_unix_ms_ = chunk.header.unix_ms;
     ++pieces_to_merge_;
     retry_ = kRetryMin;
     // The next one shall be there when this one's end is kPieceInterval old; of what is read back, as soon as possible.
-    const base::Duration took = node_.environment().loop.clock().now() - piece.begun;
+    const base::Duration took = node_.environment().loop.clock().now() - chunk.begun;
     const base::Duration wait = std::max<base::Duration>(kPieceInterval - kMarkInterval - took, kPieceIntervalMin);
-    next_piece_ = piece.begun + (piece.disk == nullptr ? wait : base::Duration(0));
-    if (!failure_.ok()) base::log::info("the backup is written again", {{"index", piece.header.last.value()}});
+    next_piece_ = chunk.begun + (chunk.disk == nullptr ? wait : base::Duration(0));
+    if (!failure_.ok()) base::log::info("the backup is written again", {{"index", chunk.header.last.value()}});
     failure_ = Status();
   }
   if (!done.ok()) {
@@ -601,7 +601,7 @@ void BackupScheduler::finish_piece(const LogChunk& piece) {
     if (done.code() == Code::kAlreadyExists) next_piece_ = node_.environment().loop.clock().now() + kRetryMin;
   }
   if (stopping_) return finish_stop();
-  if (done.ok() && piece.disk != nullptr) go_on();
+  if (done.ok() && chunk.disk != nullptr) roll_forward();
 }
 
 void BackupScheduler::forget_end() {
@@ -632,7 +632,7 @@ void BackupScheduler::fail(const Status& why) {
 void BackupScheduler::begin_base() {
   next_base_ = node_.environment().loop.clock().now() + (end_->has_base ? kBaseRetry : kFirstBaseRetry);
   const Index after = end_->has_base ? end_->base_index : Index(0);
-  orders_.begin(end_->last.line, end_->new_line, after, [this](const Result<WrittenBase>& written) { finish_base(written); });
+  orders_.begin(end_->last.timeline, end_->new_timeline, after, [this](const Result<WrittenBase>& written) { finish_base(written); });
 }
 
 void BackupScheduler::finish_base(const Result<WrittenBase>& written) {
@@ -642,14 +642,14 @@ void BackupScheduler::finish_base(const Result<WrittenBase>& written) {
     return;
   }
   const Header& header = written->header;
-  if (end_ == nullptr || end_->last.line != header.line) return;
+  if (end_ == nullptr || end_->last.timeline != header.timeline) return;
   unsafe_since_.reset();
   end_->has_base = true;
   end_->base_index = header.last;
   end_->base_unix_ms = header.unix_ms;
   end_->base_bytes = written->bytes;
   end_->bytes_since_base = 0;
-  end_->new_line = false;
+  end_->new_timeline = false;
   if (newest_unix_ms_ < header.unix_ms && end_->last.last <= header.last) newest_unix_ms_ = header.unix_ms;
   base::log::info("the backup has a new base",
                   {{"file", file_name(header)}, {"revision", header.revision}, {"bytes", written->bytes}});
@@ -668,28 +668,28 @@ void BackupScheduler::merge() {
     Merger::Round round;
     bool has_base = true;
     bool has_neighbour = false;  // who writes a line of its own
-    bool keeps_all = false;
+    bool append_only = false;
   };
   const auto outcome = std::make_shared<Outcome>();
   rest_->submit(
       [outcome, merger = merger_, wanted = merging_, id = node_.membership().cluster_id(),
-       line = end_->last.line](Archive& archive) {
+       timeline = end_->last.timeline](Archive& archive) {
         const Result<Cluster> cluster = archive.cluster(base::hex(id));
-        outcome->keeps_all = merger->keeps_all();
-        Result<Merger::Round> round = cluster.ok() ? merger->run(archive, *cluster, line, *wanted) : cluster.status();
+        outcome->append_only = merger->append_only();
+        Result<Merger::Round> round = cluster.ok() ? merger->run(archive, *cluster, timeline, *wanted) : cluster.status();
         outcome->status = round.status();
         if (!round.ok()) return;
         outcome->round = *round;
-        outcome->keeps_all = merger->keeps_all();
-        const auto found = std::ranges::find(cluster->lines, line, &Timeline::id);
-        outcome->has_base = found != cluster->lines.end() && !found->bases.empty();
-        outcome->has_neighbour = cluster->lines.back().id != line;
+        outcome->append_only = merger->append_only();
+        const auto found = std::ranges::find(cluster->timelines, timeline, &Timeline::id);
+        outcome->has_base = found != cluster->timelines.end() && !found->copies.empty();
+        outcome->has_neighbour = cluster->timelines.back().id != timeline;
       },
       [this, outcome, wanted = merging_] {
         *wanted = false;
-        merge_at_ = outcome->keeps_all ? kMergedAtWhereAllStays : kMergedFiles;
+        merge_at_ = outcome->append_only ? kMergedAtWhereAllStays : kMergedFiles;
         if (!outcome->status.ok()) base::log::warn("cannot merge files of the backup", {{"error", outcome->status}});
-        if (outcome->round.keeps_all) {
+        if (outcome->round.append_only) {
           base::log::info("the place of backups lets nothing go: merged files are written beside those that they are made of");
         }
         if (outcome->has_neighbour) base::log::error(kNeighbour);

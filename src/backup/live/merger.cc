@@ -1,0 +1,149 @@
+#include "backup/live/merger.h"
+
+#include <algorithm>
+
+#include "backup/records.h"
+
+namespace backup {
+
+using base::Code;
+using base::Result;
+using base::Status;
+
+std::optional<std::pair<size_t, size_t>> next_to_merge(const std::vector<ArchiveFile>& chunks) {
+  size_t begin = 0, count = 0;
+  uint64_t bytes = 0;
+  // The newest chunk is left out, because the next writer reads it to find the end of the log.
+  for (size_t i = 0; i + 1 < chunks.size(); ++i) {
+    const ArchiveFile& chunk = chunks[i];
+    const bool continues = count > 0 && chunk.level == chunks[begin].level && bytes + chunk.size_bytes <= kMergedBytesMax;
+    if (!continues) {
+      // Large chunks are merged in smaller groups, if that still saves enough files.
+      if (count >= kMergedFiles / 8 && chunk.level == chunks[begin].level) return std::pair(begin, count);
+      begin = i;
+      count = 0;
+      bytes = 0;
+    }
+    if (chunk.level >= kMergedLevelMax || chunk.size_bytes > kMergedBytesMax) {
+      count = 0;
+      continue;
+    }
+    if (count == 0) begin = i;
+    bytes += chunk.size_bytes;
+    if (++count == kMergedFiles) return std::pair(begin, count);
+  }
+  return std::nullopt;
+}
+
+namespace {
+
+Result<ArchiveFile> merge(Archive& archive, const Cluster& cluster, const Timeline& timeline, size_t first, size_t count,
+                    const std::atomic<bool>& wanted) {
+  Header header;
+  std::unique_ptr<Writer> writer;
+  std::optional<Header> before;
+  std::string digest;
+  const ArchiveFile& last_file = timeline.chunks[first + count - 1];
+  for (size_t i = first; i < first + count; ++i) {
+    if (!wanted) return Status(Code::kCancelled, "this member no longer writes the backup");
+    const Result<std::unique_ptr<Reader>> chunk = archive.read(cluster, timeline, Kind::kChunk, timeline.chunks[i]);
+    if (!chunk.ok()) return chunk.status();
+    const Header& here = (*chunk)->header();
+    if (before) {
+      if (Status follows = check_follows(*before, digest, **chunk); !follows.ok()) return follows;
+    } else {
+      // The header needs the digest of the last input, so that input is read first.
+      const Result<std::unique_ptr<Reader>> end = archive.read(cluster, timeline, Kind::kChunk, last_file);
+      Status read = end.ok() ? read_through(**end) : end.status();
+      if (!read.ok()) return read;
+      const Header& last = (*end)->header();
+      header = here;
+      header.level = here.level + 1;
+      header.last_chunk_digest = (*end)->digest();
+      header.writer_term = last.writer_term;
+      header.last = last.last;
+      header.last_term = last.last_term;
+      header.revision = last.revision;
+      header.unix_ms = last.unix_ms;
+      header.clock_epoch = last.clock_epoch;
+      Result<std::unique_ptr<Writer>> created = archive.create(header, false);
+      if (!created.ok()) return created.status();
+      writer = std::move(*created);
+    }
+    for (;;) {
+      Result<Block> block = (*chunk)->next_block();
+      if (!block.ok()) return block.status();
+      if (block->size == 0) break;
+      Status written;
+      if (block->size >= kCopiedBlockBytesMin) {
+        written = writer->append(*block);
+      } else {
+        const Result<std::string> bytes = (*chunk)->unpack(std::move(*block));
+        written = bytes.ok() ? writer->append(*bytes) : bytes.status();
+      }
+      if (!written.ok()) return written;
+    }
+    before = here;
+    digest = (*chunk)->digest();
+  }
+  if (digest != header.last_chunk_digest) return Status(Code::kDataLoss, last_file.name + " has changed while it was read");
+  if (!wanted) return Status(Code::kCancelled, "this member no longer writes the backup");
+  const Result<std::string> done = writer->finish();
+  if (!done.ok()) return done.status();
+  ArchiveFile out{file_name(header), header.first};
+  out.last = header.last;
+  out.level = header.level;
+  for (size_t i = first; i < first + count; ++i) out.size_bytes += timeline.chunks[i].size_bytes;  // an estimate
+  return out;
+}
+
+}  // namespace
+
+Result<Merger::Round> Merger::run(Archive& archive, const Cluster& cluster, const TimelineId& id, const std::atomic<bool>& wanted) {
+  Round round;
+  const auto found = std::ranges::find(cluster.timelines, id, &Timeline::id);
+  if (found == cluster.timelines.end()) return round;
+  Timeline timeline = *found;
+  std::set<std::string> superseded(timeline.superseded.begin(), timeline.superseded.end());
+  bool is_refused = false;
+  for (const std::string& name : timeline.superseded) {
+    if (!wanted || round.removed == kRemovedPerRound) break;
+    if (!superseded_.contains(name)) continue;
+    Status removed = archive.store().remove(name);
+    is_refused = removed.code() == Code::kPermissionDenied;
+    if (is_refused) break;  // each round retries one removal
+    if (!removed.ok() && removed.code() != Code::kNotFound) return removed;
+    superseded.erase(name);
+    ++round.removed;
+  }
+  round.append_only = is_refused && !append_only_;
+  append_only_ = is_refused;
+  // Bound the set in an append-only store. It keeps the oldest names, which become removable first.
+  while (is_refused && superseded.size() > kRemovedPerRound) superseded.erase(std::prev(superseded.end()));
+  superseded_ = std::move(superseded);
+  for (ArchiveFile& chunk : timeline.chunks) {
+    if (unmergeable_.contains(chunk.name)) chunk.level = kMergedLevelMax;
+  }
+  while (const std::optional<std::pair<size_t, size_t>> next = next_to_merge(timeline.chunks)) {
+    const auto [first, count] = *next;
+    Result<ArchiveFile> merged = merge(archive, cluster, timeline, first, count, wanted);
+    const Code code = merged.status().code();
+    if (code == Code::kCancelled) break;
+    if (!merged.ok() && code != Code::kDataLoss) return merged.status();
+    for (size_t i = first; i < first + count; ++i) {
+      (merged.ok() ? superseded_ : unmergeable_).insert(timeline.chunks[i].name);
+      if (!merged.ok()) timeline.chunks[i].level = kMergedLevelMax;
+    }
+    if (!merged.ok()) {
+      round.damage = merged.status();
+      continue;
+    }
+    const auto begin = timeline.chunks.begin() + static_cast<ptrdiff_t>(first);
+    *begin = std::move(*merged);
+    timeline.chunks.erase(begin + 1, begin + static_cast<ptrdiff_t>(count));
+    round.merged += count;
+  }
+  return round;
+}
+
+}  // namespace backup

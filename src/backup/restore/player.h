@@ -1,0 +1,46 @@
+// A member that only applies entries: it has no peers, elections or clients. Given a cluster's committed entries in order, it
+// ends with the store that every member had after the last one. Blocking; the calling thread runs its loop.
+#pragma once
+
+#include <functional>
+#include <memory>
+#include <string>
+#include <string_view>
+
+#include "backup/sealed_file.h"
+#include "base/status.h"
+#include "raft/types.h"
+#include "storage/bolt/rows.h"
+#include "storage/engine.h"
+
+namespace backup {
+
+class Player {
+ public:
+  // Imports the rows of the full copy with this header into `folder`.
+  static base::Result<std::unique_ptr<Player>> open(const std::string& folder, storage::bolt::Rows& rows, const Header& copy);
+  // The same for an engine that already has the rows. `folder` receives the member's other files.
+  static base::Result<std::unique_ptr<Player>> open(const std::string& folder, std::unique_ptr<storage::Engine> engine,
+                                                    const Header& copy);
+  ~Player();
+  Player(const Player&) = delete;
+  Player& operator=(const Player&) = delete;
+
+  // REQUIRES: the next entry of the log. An entry that no member could apply ends the process with a message that names it.
+  void apply(const raft::Entry& entry);
+  int64_t revision() const;
+  // Visits the wire-encoded pairs of a range (as in a RangeRequest) in key order, until `visit` returns an error.
+  using VisitPair = std::function<base::Status(std::string_view pair)>;
+  base::Status read(const std::string& key, const std::string& range_end, const VisitPair& visit) const;
+  // Leaves `folder` like the data directory of a stopped member, but not synced. Must be the last call.
+  void close();
+
+ private:
+  struct Runtime;
+  explicit Player(std::unique_ptr<Runtime> runtime);
+  static base::Result<std::unique_ptr<Player>> open(std::unique_ptr<Runtime> runtime, std::unique_ptr<storage::Engine> engine,
+                                                    const Header& copy);
+  std::unique_ptr<Runtime> runtime_;
+};
+
+}  // namespace backup
