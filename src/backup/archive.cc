@@ -1,7 +1,10 @@
 #include "backup/archive.h"
 
 #include <algorithm>
+#include <filesystem>
+#include <map>
 
+#include "backup/records.h"
 #include "base/bytes.h"
 #include "base/text/split.h"
 
@@ -16,6 +19,7 @@ using base::Term;
 
 constexpr size_t kDigits = 16;
 constexpr std::string_view kCopySuffix = ".base", kChunkSuffix = ".piece", kMergedSuffix = ".merged";
+constexpr std::string_view kHeartbeatName = "heartbeat";
 
 std::string digits(uint64_t number) {
   const std::string text = base::hex(number);
@@ -26,7 +30,7 @@ std::optional<uint64_t> hex_number(std::string_view text) {
   return text.size() == kDigits ? base::parse_hex(text) : std::nullopt;
 }
 
-// The numbers in a file's name; nullopt: somebody else's.
+// Parses the name of a full copy or chunk; nullopt for any other name.
 std::optional<ArchiveFile> read_name(std::string_view name, bool* is_copy) {
   const std::optional<uint64_t> first = hex_number(name.substr(0, kDigits));
   if (!first) return std::nullopt;
@@ -47,10 +51,11 @@ std::optional<ArchiveFile> read_name(std::string_view name, bool* is_copy) {
   return out;
 }
 
-// Of pieces that have the same entries the one that has most of them stays.
+// Among overlapping chunks, keeps the one of the highest level.
 void drop_superseded(Timeline& timeline) {
-  std::ranges::sort(timeline.chunks,
-                    [](const ArchiveFile& a, const ArchiveFile& b) { return a.first != b.first ? a.first < b.first : a.level > b.level; });
+  std::ranges::sort(timeline.chunks, [](const ArchiveFile& a, const ArchiveFile& b) {
+    return a.first != b.first ? a.first < b.first : a.level > b.level;
+  });
   std::vector<ArchiveFile> kept;
   Index covered;
   for (ArchiveFile& chunk : timeline.chunks) {
@@ -68,51 +73,96 @@ Status damaged(const std::string& name, const std::string& what) {
   return Status(Code::kDataLoss, "the backup file " + name + " " + what);
 }
 
+Status check_name(const std::string& name, const Header& header) {
+  if (!name.starts_with(digits(header.cluster_id))) {
+    return damaged(name, "belongs to another cluster, " + base::hex(header.cluster_id));
+  }
+  return name == file_name(header) ? Status() : damaged(name, "has been renamed from " + file_name(header));
+}
+
 }  // namespace
 
+std::string timeline_text(const TimelineId& id) { return digits(id.term.value()) + "-" + digits(id.start.value()); }
+
+std::optional<TimelineId> parse_timeline(std::string_view text) {
+  if (text.size() != 2 * kDigits + 1 || text[kDigits] != '-') return std::nullopt;
+  const std::optional<uint64_t> term = hex_number(text.substr(0, kDigits)), start = hex_number(text.substr(kDigits + 1));
+  if (!term || !start) return std::nullopt;
+  return TimelineId{Term(*term), Index(*start)};
+}
+
 std::string file_name(const Header& header) {
-  std::string name = digits(header.cluster_id) + "/" + digits(header.timeline.term.value()) + "-" +
-                     digits(header.timeline.start.value()) + "/" + digits(header.first.value());
+  std::string name = digits(header.cluster_id) + "/" + timeline_text(header.timeline) + "/";
+  if (header.kind == Kind::kHeartbeat) return name += kHeartbeatName;
+  name += digits(header.first.value());
   if (header.kind == Kind::kCopy) return name += kCopySuffix;
   if (header.level == 0) return name += kChunkSuffix;
   return name + "-" + digits(header.last.value()) + std::string(kMergedSuffix) + std::to_string(header.level);
 }
 
+size_t Timeline::chunk_after(Index index) const {
+  const auto later = std::ranges::upper_bound(chunks, index + 1, {}, &ArchiveFile::first);
+  return later == chunks.begin() ? 0 : static_cast<size_t>(later - chunks.begin()) - 1;
+}
+
+const Timeline* Cluster::find(const TimelineId& timeline) const {
+  const auto found = std::ranges::find(timelines, timeline, &Timeline::id);
+  return found == timelines.end() ? nullptr : &*found;
+}
+
 Result<std::unique_ptr<Archive>> Archive::open(const std::string& url, const std::string& key_file, const std::string& writer) {
-  Result<std::unique_ptr<ObjectStore>> store = open_place(url, writer);
+  Result<std::unique_ptr<ObjectStore>> store = open_object_store(url, writer);
   if (!store.ok()) return store.status();
   Result<Keys> keys = Keys::read(key_file);
   if (!keys.ok()) return keys.status();
-  return std::make_unique<Archive>(std::move(*store), std::move(*keys));
+  return std::make_unique<Archive>(std::move(*store), std::move(*keys), key_file);
 }
 
-Result<std::vector<Cluster>> Archive::clusters() {
+void Archive::reload_keys() {
+  std::error_code ignored;
+  if (key_file_.empty() || std::filesystem::is_fifo(key_file_, ignored)) return;  // a pipe can be read only once
+  Result<Keys> keys = Keys::read(key_file_);
+  key_file_status_ = keys.status();
+  if (keys.ok()) keys_ = std::move(*keys);
+}
+
+// --- listing ---
+
+Result<std::vector<Cluster>> Archive::clusters(const Names& excluded) {
   Result<std::vector<StoredFile>> files = store_->list();
   if (!files.ok()) return files.status();
   std::map<uint64_t, std::map<TimelineId, Timeline>> found;
   for (StoredFile& file : *files) {
     const std::vector<std::string> parts = base::split(file.name, '/');
-    if (parts.size() != 3 || parts[1].size() != 2 * kDigits + 1 || parts[1][kDigits] != '-') continue;
-    const std::string_view timeline = parts[1];
-    const std::optional<uint64_t> cluster = hex_number(parts[0]), term = hex_number(timeline.substr(0, kDigits)),
-                                  start = hex_number(timeline.substr(kDigits + 1));
+    if (parts.size() != 3 || excluded.contains(file.name)) continue;
+    const std::optional<uint64_t> cluster = hex_number(parts[0]);
+    const std::optional<TimelineId> id = parse_timeline(parts[1]);
+    const bool is_heartbeat = parts[2] == kHeartbeatName;
     bool is_copy = false;
-    std::optional<ArchiveFile> named = read_name(parts[2], &is_copy);
-    if (!cluster || !term || !start || !named) continue;
+    std::optional<ArchiveFile> named = is_heartbeat ? ArchiveFile() : read_name(parts[2], &is_copy);
+    if (!cluster || !id || !named) continue;
     named->name = std::move(file.name);
     named->size_bytes = file.size_bytes;
-    Timeline& into = found[*cluster][{Term(*term), Index(*start)}];
-    into.id = {Term(*term), Index(*start)};
-    (is_copy ? into.copies : into.chunks).push_back(std::move(*named));
+    named->version = std::move(file.version);
+    Timeline& into = found[*cluster][*id];
+    into.cluster_id = *cluster;
+    into.id = *id;
+    if (is_heartbeat) {
+      into.heartbeat = std::move(named);
+    } else {
+      (is_copy ? into.copies : into.chunks).push_back(std::move(*named));
+    }
   }
   std::vector<Cluster> clusters;
   for (auto& [id, timelines] : found) {
-    clusters.push_back({id, {}});
+    Cluster cluster{id, {}};
     for (auto& [timeline_id, timeline] : timelines) {
+      if (timeline.copies.empty() && timeline.chunks.empty()) continue;
       std::ranges::sort(timeline.copies, {}, &ArchiveFile::first);
       drop_superseded(timeline);
-      clusters.back().timelines.push_back(std::move(timeline));
+      cluster.timelines.push_back(std::move(timeline));
     }
+    if (!cluster.timelines.empty()) clusters.push_back(std::move(cluster));
   }
   return clusters;
 }
@@ -123,113 +173,90 @@ Result<Cluster> Archive::cluster(const std::string& id) {
   if (all->empty()) return Status(Code::kNotFound, "there is no backup at this URL");
   std::string ids;
   for (Cluster& cluster : *all) {
-    const std::string name = base::hex(cluster.id);
-    if (name == id || (id.empty() && all->size() == 1)) return std::move(cluster);
-    ids += (ids.empty() ? "" : ", ") + name;
+    if (id.empty() ? all->size() == 1 : base::parse_hex(id) == cluster.id) return std::move(cluster);
+    ids += (ids.empty() ? "" : ", ") + base::hex(cluster.id);
   }
-  if (!id.empty()) return Status(Code::kNotFound, "there is no backup of cluster " + id + " at this URL, but of " + ids);
+  if (!id.empty()) return Status(Code::kNotFound, "there is no backup of cluster " + id + " at this URL, only of " + ids);
   return Status(Code::kInvalidArgument,
                 "there are backups of several clusters at this URL; choose one with --cluster-id: " + ids);
 }
 
-Result<std::unique_ptr<Writer>> Archive::create(const Header& header, bool new_timeline) {
-  Result<std::unique_ptr<Sink>> sink = store_->create(file_name(header), new_timeline);
+Result<Cluster> Archive::list_cluster(uint64_t id, const Names& excluded) {
+  Result<std::vector<Cluster>> all = clusters(excluded);
+  if (!all.ok()) return all.status();
+  const auto found = std::ranges::find(*all, id, &Cluster::id);
+  return found == all->end() ? Cluster{id, {}} : std::move(*found);
+}
+
+// --- files ---
+
+Result<std::unique_ptr<Writer>> Archive::create(const Header& header, bool new_folder) {
+  VERIFY(key_file_.empty() || keys_.current().id != 0);  // a member with a key file never writes clear text
+  Result<std::unique_ptr<Sink>> sink = store_->create(file_name(header), new_folder);
   if (!sink.ok()) return sink.status();
   return std::make_unique<Writer>(std::move(*sink), header, keys_.current());
 }
 
-Result<std::unique_ptr<Reader>> Archive::read(const Cluster& cluster, const Timeline& timeline, Kind kind, const ArchiveFile& file) {
-  Result<std::unique_ptr<Source>> source = store_->open(file.name);
+Result<std::string> Archive::finish_and_read_back(Writer& writer, const Header& header) {
+  Result<std::string> digest = writer.finish();
+  if (!digest.ok()) return digest;
+  const std::string name = file_name(header);
+  const Result<std::unique_ptr<Source>> stored = store_->open(name);
+  if (Status same = stored.ok() ? writer.compare(**stored, name) : stored.status(); !same.ok()) return same;
+  return digest;
+}
+
+Result<std::unique_ptr<Reader>> Archive::read(const std::string& name) {
+  Result<std::unique_ptr<Source>> source = store_->open(name);
   if (!source.ok()) return source.status();
-  Result<std::unique_ptr<Reader>> reader = Reader::open(std::move(*source), file.name, keys_);
+  Result<std::unique_ptr<Reader>> reader = Reader::open(std::move(*source), name, keys_);
   if (!reader.ok()) return reader;
-  const Header& header = (*reader)->header();
-  if (header.cluster_id != cluster.id) return damaged(file.name, "is one of another cluster, " + base::hex(header.cluster_id));
-  const bool is_as_named = header.level == file.level && (file.level == 0 || header.last == file.last);
-  if (header.kind != kind || header.timeline != timeline.id || header.first != file.first || !is_as_named) {
-    return damaged(file.name, "has been renamed from " + file_name(header));
-  }
+  if (Status named = check_name(name, (*reader)->header()); !named.ok()) return named;
   return reader;
 }
 
-Result<Header> Archive::header(const Cluster& cluster, const Timeline& timeline, Kind kind, const ArchiveFile& file) {
-  Result<std::unique_ptr<Reader>> reader = read(cluster, timeline, kind, file);
+Result<Header> Archive::verify(const std::string& name) {
+  const Result<std::unique_ptr<Reader>> reader = read(name);
+  if (Status whole = reader.ok() ? read_through(**reader) : reader.status(); !whole.ok()) return whole;
+  return (*reader)->header();
+}
+
+Result<Header> Archive::header(const std::string& name) {
+  const Result<std::unique_ptr<Reader>> reader = read(name);
   if (!reader.ok()) return reader.status();
   return (*reader)->header();
 }
 
-// When the last entry of a line had been applied; the smallest number if nobody can tell, as its last files are damaged or
-// their key is gone. Other errors, such as those of a place that is busy, may pass.
-Result<int64_t> Archive::end_of(const Cluster& cluster, const Timeline& timeline) {
-  int64_t end = INT64_MIN;
-  for (const auto& [kind, files] : {std::pair(Kind::kCopy, &timeline.copies), std::pair(Kind::kChunk, &timeline.chunks)}) {
-    if (files->empty()) continue;
-    const Result<Header> last = header(cluster, timeline, kind, files->back());
-    if (last.ok()) {
-      end = std::max(end, last->unix_ms);
-    } else if (last.status().code() != Code::kDataLoss && last.status().code() != Code::kFailedPrecondition) {
-      return last.status();
-    }
-  }
-  return end;
+Result<Header> Archive::peek(const std::string& name, uint32_t* key_id) {
+  Result<std::unique_ptr<Source>> source = store_->open(name);
+  if (!source.ok()) return source.status();
+  Result<Header> header = Reader::peek(std::move(*source), name, key_id);
+  if (Status named = header.ok() ? check_name(name, *header) : header.status(); !named.ok()) return named;
+  return header;
 }
 
-Result<uint64_t> Archive::remove(const std::vector<std::string>& names) {
-  uint64_t removed = 0;
-  for (const std::string& name : names) {
-    Status done = store_->remove(name);
-    if (!done.ok() && done.code() != Code::kNotFound) return done;
-    ++removed;
-  }
-  return removed;
+bool is_unreadable(const Status& status) {
+  return status.code() == Code::kDataLoss || status.code() == Code::kFailedPrecondition;
 }
 
-Result<uint64_t> Archive::prune(const Cluster& cluster, int64_t unix_ms) {
-  std::map<TimelineId, Index> keep;  // of a line, the newest base that is old enough: what is before it may go
-  Status unread;                 // of such a base nobody knows how old it is
-  for (const Timeline& timeline : cluster.timelines) {
-    for (const ArchiveFile& copy : timeline.copies) {
-      const Result<Header> read = header(cluster, timeline, Kind::kCopy, copy);
-      if (read.ok() && read->unix_ms <= unix_ms) keep[timeline.id] = copy.first;
-      if (!read.ok() && unread.ok()) unread = read.status();
-    }
-  }
-  if (keep.empty() && !unread.ok()) return unread;
-  std::vector<std::string> names;
-  const auto add = [&names](const ArchiveFile& file) { names.push_back(file.name); };
-  for (const Timeline& timeline : cluster.timelines) {
-    const bool has_successor = !keep.empty() && timeline.id < keep.rbegin()->first;
-    const Result<int64_t> end = has_successor ? end_of(cluster, timeline) : 0;
-    if (!end.ok()) return end.status();
-    if (has_successor && *end <= unix_ms) {
-      std::ranges::for_each(timeline.copies, add);
-      std::ranges::for_each(timeline.chunks, add);
-      names.insert(names.end(), timeline.superseded.begin(), timeline.superseded.end());
-      continue;
-    }
-    const auto kept = keep.find(timeline.id);
-    if (kept == keep.end()) continue;
-    for (size_t i = 0; i + 1 < timeline.chunks.size(); ++i) {
-      // It ends before the next one begins; of the last nobody knows.
-      if (timeline.chunks[i + 1].first <= kept->second + 1) add(timeline.chunks[i]);
-    }
-    for (const ArchiveFile& copy : timeline.copies) {
-      if (copy.first < kept->second) add(copy);
-    }
-  }
-  return remove(names);
+// --- how files follow each other ---
+
+Status missing_before(Index last, const Header& header) {
+  return Status(Code::kDataLoss, "a log chunk of the backup is missing: entries " + std::to_string(last.value() + 1) + " to " +
+                                     std::to_string(header.first.value() - 1) + ", before " + file_name(header));
 }
 
-Status missing(Index last, const Reader& chunk) {
-  return Status(Code::kDataLoss, "a piece of the backup is missing: entries " + std::to_string(last.value() + 1) + " to " +
-                                     std::to_string(chunk.header().first.value() - 1) + ", before " + chunk.name());
+Status check_follows(const Header& before, const std::string& digest, const Header& chunk) {
+  if (chunk.first > before.last + 1) return missing_before(before.last, chunk);
+  const bool is_linked = digest.empty() || chunk.previous == digest;
+  if (chunk.first == before.last + 1 && is_linked && chunk.before_term == before.last_term) return {};
+  return damaged(file_name(chunk), "does not follow the previous chunk: one of them was replaced");
 }
 
-Status check_follows(const Header& before, const std::string& digest, const Reader& chunk) {
-  const Header& header = chunk.header();
-  if (header.first != before.last + 1) return missing(before.last, chunk);
-  if (header.previous == digest && header.before_term == before.last_term) return {};
-  return damaged(chunk.name(), "does not follow the one before it: one of them was exchanged");
+Status check_starts(const Header& copy, const Header& chunk) {
+  if (chunk.first > copy.last + 1) return missing_before(copy.last, chunk);
+  if (chunk.first == copy.last + 1) return check_copy(copy, chunk.before_term, file_name(chunk));
+  return chunk.last == copy.last ? check_copy(copy, chunk.last_term, file_name(chunk)) : Status();
 }
 
 Status check_copy(const Header& copy, Term term, const std::string& chunk) {

@@ -1,5 +1,5 @@
-// Reads every byte of a backup: whether each file is whole, is what its name says, and follows the one before it. Blocking;
-// flat memory.
+// Reads a backup and determines which ranges can be restored: each file must be whole, match its name, and follow the previous
+// one. Nothing is replayed (see restore/replay.h). Blocking; memory holds one block and the headers of one timeline.
 #pragma once
 
 #include <cstdint>
@@ -11,12 +11,26 @@
 
 namespace backup {
 
+// Every state from the first copy up to `to` can be restored.
+struct Range {
+  std::vector<Header> copies;  // the sound ones, ascending; never empty
+  Header to;
+  uint64_t files = 0, bytes = 0;
+};
+
 struct Report {
   uint64_t files = 0;
+  std::vector<Range> ranges;          // oldest first
   std::vector<std::string> problems;  // at most kProblemsMax
+  bool restores_newest = false;       // a restore without a moment gives the newest state that was written
+  int64_t covered_until_ms = 0;       // by the newest timeline
 };
 inline constexpr size_t kProblemsMax = 100;
 
-Report check(Archive& archive, const Cluster& cluster, const datadir::Progress& progress = nullptr);
+enum class Depth { kHeaders, kContents };
+
+// Errors: the store's. Damage is reported in the result.
+base::Result<Report> check(Archive& archive, const Cluster& cluster, Depth depth = Depth::kContents,
+                           const datadir::Progress& progress = nullptr);
 
 }  // namespace backup

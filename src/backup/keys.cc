@@ -13,6 +13,7 @@ using base::Result;
 using base::Status;
 
 constexpr size_t kKeyBytes = 32;
+constexpr std::string_view kBlanks = " \t\r", kByteOrderMark = "\xef\xbb\xbf";
 constexpr size_t kKeyFileBytesMax = 64u << 10;
 
 std::string read_hex(std::string_view digits) {
@@ -30,9 +31,11 @@ std::string read_hex(std::string_view digits) {
 Result<Keys> Keys::parse(std::string_view text) {
   Keys keys;
   size_t number = 0;
+  if (text.starts_with(kByteOrderMark)) text.remove_prefix(kByteOrderMark.size());
   for (std::string line : base::split(std::string(text), '\n')) {
     ++number;
-    while (!line.empty() && (line.back() == '\r' || line.back() == ' ')) line.pop_back();
+    line.erase(line.find_last_not_of(kBlanks) + 1);
+    line.erase(0, line.find_first_not_of(kBlanks));
     if (line.empty() || line[0] == '#') continue;
     Key key;
     if (line.size() == 2 * kKeyBytes) key.bytes = read_hex(line);

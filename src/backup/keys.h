@@ -1,5 +1,5 @@
-// The encryption keys of a backup. A key file has one key per line, 64 hexadecimal digits (`openssl rand -hex 32`). The first key
-// encrypts and all keys decrypt, so a new key goes above the old ones. Error texts never contain key material.
+// The encryption keys of a backup. A key file has one key per line, 64 hexadecimal digits (`openssl rand -hex 32`). The first
+// key encrypts and all keys decrypt, so a new key goes above the old ones. Error texts never contain key material.
 #pragma once
 
 #include <cstdint>

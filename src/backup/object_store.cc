@@ -174,7 +174,7 @@ class DirectoryStore final : public ObjectStore {
 
 }  // namespace
 
-Result<std::unique_ptr<ObjectStore>> open_place(const std::string& url, const std::string& writer) {
+Result<std::unique_ptr<ObjectStore>> open_object_store(const std::string& url, const std::string& writer) {
   if (url.starts_with(kBucketScheme)) {
     const Result<S3Settings> settings = read_s3_settings(url, variable_of_process);
     return settings.ok() ? open_bucket(*settings, variable_of_process) : settings.status();

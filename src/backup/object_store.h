@@ -54,6 +54,6 @@ class ObjectStore {
 
 // `url`: file:///path or s3://bucket/prefix (s3_settings.h). `writer` distinguishes concurrent writers and is empty for a
 // reader. kInvalidArgument says what is wrong with the URL.
-base::Result<std::unique_ptr<ObjectStore>> open_place(const std::string& url, const std::string& writer = "");
+base::Result<std::unique_ptr<ObjectStore>> open_object_store(const std::string& url, const std::string& writer = "");
 
 }  // namespace backup

@@ -6,6 +6,8 @@
 #include <openssl/rand.h>
 #include <snappy.h>
 
+#include <algorithm>
+
 #include "base/bytes.h"
 #include "base/crc32c.h"
 #include "base/verify.h"
@@ -37,7 +39,8 @@ std::string encode(const Header& header, uint32_t key_id, std::string_view salt)
         uint64_t{key_id}, header.level}) {
     base::append_le64(out, number);
   }
-  VERIFY(header.previous.size() == kDigestBytes && header.last_chunk_digest.size() == kDigestBytes && salt.size() == kSaltBytes);
+  VERIFY(header.previous.size() == kDigestBytes && header.last_chunk_digest.size() == kDigestBytes &&
+         salt.size() == kSaltBytes);
   out += header.previous;
   out += salt;
   out += header.last_chunk_digest;
@@ -170,6 +173,8 @@ Writer::~Writer() = default;
 
 Status Writer::write(std::string_view bytes) {
   digest_.add(bytes);
+  crc_ = base::crc32c_extend(crc_, bytes);
+  size_bytes_ += bytes.size();
   return sink_->append(bytes);
 }
 
@@ -210,10 +215,27 @@ Result<std::string> Writer::finish() {
   if (status_.ok()) status_ = write_block(true);
   if (!status_.ok()) return status_;
   std::string digest = digest_.finish();
+  crc_ = base::crc32c_extend(crc_, digest);
+  size_bytes_ += digest.size();
   status_ = sink_->append(digest);
   if (status_.ok()) status_ = sink_->finish();
   if (!status_.ok()) return status_;
   return digest;
+}
+
+Status Writer::compare(Source& stored, const std::string& name) const {
+  uint32_t crc = 0;
+  uint64_t size_bytes = 0;
+  for (bool more = true; more && size_bytes <= size_bytes_;) {
+    const size_t wanted = std::min<uint64_t>(kBlockBytes, size_bytes_ - size_bytes + 1);
+    const Result<std::string> bytes = stored.read(wanted);
+    if (!bytes.ok()) return bytes.status();
+    crc = base::crc32c_extend(crc, *bytes);
+    size_bytes += bytes->size();
+    more = bytes->size() == wanted;
+  }
+  if (crc == crc_ && size_bytes == size_bytes_) return {};
+  return Status(Code::kDataLoss, "the backup file " + name + " differs from what was written");
 }
 
 Reader::Reader(std::unique_ptr<Source> source, std::string name) : source_(std::move(source)), name_(std::move(name)) {}
@@ -231,30 +253,36 @@ Result<std::string> Reader::read(size_t n) {
 
 Result<std::unique_ptr<Reader>> Reader::open(std::unique_ptr<Source> source, const std::string& name, const Keys& keys) {
   std::unique_ptr<Reader> reader(new Reader(std::move(source), name));
-  Status status = reader->read_header(keys);
-  if (!status.ok()) return status;
+  const Result<std::string> fields = reader->read_header();
+  if (!fields.ok()) return fields.status();
+  if (reader->key_id_ == 0) return reader;
+  const Key* key = keys.find(reader->key_id_);
+  if (key == nullptr) {
+    return Status(Code::kFailedPrecondition,
+                  "the backup file " + name + " is encrypted, and its key is not in the key file (--backup-key-file)");
+  }
+  reader->cipher_ = std::make_unique<Writer::Cipher>(*key, fields->substr(kNumbers * 8 + kDigestBytes, kSaltBytes), *fields);
   return reader;
 }
 
-Status Reader::read_header(const Keys& keys) {
+Result<Header> Reader::peek(std::unique_ptr<Source> source, const std::string& name, uint32_t* key_id) {
+  Reader reader(std::move(source), name);
+  if (const Result<std::string> fields = reader.read_header(); !fields.ok()) return fields.status();
+  if (key_id != nullptr) *key_id = reader.key_id_;
+  return reader.header_;
+}
+
+Result<std::string> Reader::read_header() {
   const Result<std::string> bytes = read(kMagic.size() + kHeaderBytes);
   if (!bytes.ok()) return bytes.status();
   if (!bytes->starts_with(kMagic) && !bytes->starts_with(kFirstMagic)) return damaged("its magic number is wrong");
   digest_.add(*bytes);
-  const std::string fields = bytes->substr(kMagic.size());
+  std::string fields = bytes->substr(kMagic.size());
   header_ = decode(fields);
-  if (header_.kind != Kind::kCopy && header_.kind != Kind::kChunk) return damaged("its header has an unknown file type");
+  if (header_.kind < Kind::kCopy || header_.kind > Kind::kHeartbeat) return damaged("its header has an unknown file type");
   if (header_.first > header_.last) return damaged("its header has an empty range of entries");
-  const auto key_id = static_cast<uint32_t>(base::load_le64(fields.data() + 11 * 8));
-  if (key_id == 0) return {};
-  const Key* key = keys.find(key_id);
-  if (key == nullptr) {
-    return Status(Code::kFailedPrecondition,
-                  "the backup file " + name_ + " is encrypted, and its key is not in the key file (--backup-key-file)");
-  }
-  cipher_ =
-      std::make_unique<Writer::Cipher>(*key, std::string_view(fields).substr(kNumbers * 8 + kDigestBytes, kSaltBytes), fields);
-  return {};
+  key_id_ = static_cast<uint32_t>(base::load_le64(fields.data() + 11 * 8));
+  return fields;
 }
 
 Result<std::string> Reader::next() {

@@ -5,8 +5,8 @@
 //
 // The stored bytes are a zero byte followed by snappy output, or the plain bytes if that is not shorter. Files of the first
 // version, and files merged from them, have deflated blocks, which cost up to 60 times as much to write. With a key, the stored
-// bytes are encrypted with AES-256-GCM and are 16 bytes longer: the file key is HMAC-SHA-256 of the key and the file's salt, the
-// nonce counts blocks, and each block authenticates the header. Integers are little-endian.
+// bytes are encrypted with AES-256-GCM and are 16 bytes longer: the file key is HMAC-SHA-256 of the key and the file's salt,
+// the nonce counts blocks, and each block authenticates the header. Integers are little-endian.
 #pragma once
 
 #include <cstdint>
@@ -26,7 +26,7 @@ namespace backup {
 inline constexpr size_t kBlockBytes = 1u << 20;
 inline constexpr size_t kDigestBytes = 32;
 
-enum class Kind : uint64_t { kCopy = 1, kChunk = 2 };
+enum class Kind : uint64_t { kCopy = 1, kChunk = 2, kHeartbeat = 3 };
 
 // Identifies a gapless part of the cluster's log: the term in which it was started, and the entry that it starts after.
 struct TimelineId {
@@ -74,6 +74,8 @@ class Writer {
   base::Status append(const Block& block);
   // Makes the file durable and visible, and returns its digest.
   base::Result<std::string> finish();
+  // Reads `stored` to its end; kDataLoss unless it has exactly the bytes that were written. REQUIRES: finish() returned ok.
+  base::Status compare(Source& stored, const std::string& name) const;
 
  private:
   class Cipher;
@@ -84,6 +86,8 @@ class Writer {
   const std::unique_ptr<Sink> sink_;
   std::unique_ptr<Cipher> cipher_;  // null: clear text
   datadir::Sha256 digest_;
+  uint32_t crc_ = 0;  // of all bytes given to the sink
+  uint64_t size_bytes_ = 0;
   base::Status status_;
   std::string block_;
   friend class Reader;
@@ -93,7 +97,10 @@ class Reader {
  public:
   // Errors: the source's; kDataLoss with `name` for damage; kFailedPrecondition if its key is missing.
   static base::Result<std::unique_ptr<Reader>> open(std::unique_ptr<Source> source, const std::string& name, const Keys& keys);
+  // The header alone, which needs no key and is not authenticated. Sets `key_id`, if given.
+  static base::Result<Header> peek(std::unique_ptr<Source> source, const std::string& name, uint32_t* key_id);
   ~Reader();
+  uint32_t key_id() const { return key_id_; }
   const Header& header() const { return header_; }
   const std::string& name() const { return name_; }
   // The next bytes, at most kBlockBytes, verified. Empty at the end of the file, whose digest has then been verified.
@@ -106,13 +113,14 @@ class Reader {
 
  private:
   Reader(std::unique_ptr<Source> source, std::string name);
-  base::Status read_header(const Keys& keys);
+  base::Result<std::string> read_header();  // returns the encoded fields
   base::Result<std::string> read(size_t n);
   base::Status damaged(const std::string& what) const;
 
   const std::unique_ptr<Source> source_;
   const std::string name_;
   Header header_;
+  uint32_t key_id_ = 0;
   std::unique_ptr<Writer::Cipher> cipher_;
   datadir::Sha256 digest_;
   std::string digest_text_;

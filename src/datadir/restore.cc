@@ -216,12 +216,18 @@ Result<NewCluster> plan_cluster(const RestoreOptions& options) {
   Result<std::vector<cluster::Member>> members = cluster::founding_members(*by_name, options.initial_cluster_token);
   if (!members.ok()) return members.status();
   NewCluster cluster;
+  std::vector<NodeId> usual_ids;
+  for (const cluster::Member& member : *members) usual_ids.push_back(member.id);
+  cluster.id = cluster::cluster_id(usual_ids);
+  if (!options.state_id.empty() && members->size() > 1) {
+    members = cluster::founding_members(*by_name, options.initial_cluster_token + options.state_id);
+    if (!members.ok()) return members.status();
+  }
   cluster.members = std::move(*members);
   for (const cluster::Member& member : cluster.members) {
     cluster.conf_state.voters.push_back(member.id);
     if (member.name == options.name) cluster.self = member.id;
   }
-  cluster.id = cluster::cluster_id(cluster.conf_state.voters);
   return cluster;
 }
 
@@ -413,6 +419,11 @@ Status restore_snapshot(io::Disk& disk, const RestoreOptions& options, const Pro
   if (status.ok()) status = unfinished.finish();
   if (status.ok()) tell("restored snapshot");
   return status;
+}
+
+bool has_several_members(const RestoreOptions& options) {
+  const Result<net::UrlsMap> members = net::parse_urls_map(options.initial_cluster);
+  return members.ok() && members->size() > 1;
 }
 
 Result<SnapshotFileStatus> snapshot_file_status(io::Disk& disk, const std::string& path, const WaitForLock& wait) {

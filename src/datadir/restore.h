@@ -23,6 +23,9 @@ struct RestoreOptions {
   // Instead of a file: the store of a stopped member, which is moved and becomes that of the new one, and its revision.
   std::string store_dir;
   int64_t store_revision = 0;
+  // Identifies the restored state. If set, it goes into the member ids of a cluster with several members, so that members which
+  // were restored to different states reject each other. The cluster id does not depend on it.
+  std::string state_id;
   std::string name = "default";
   std::string data_dir;
   std::string wal_dir;
@@ -39,6 +42,8 @@ struct RestoreOptions {
 // Errors are etcdutl's texts; damage of the file is kDataLoss and says where. It is read twice: for its digest, then for its
 // rows.
 base::Status restore_snapshot(io::Disk& disk, const RestoreOptions& options, const Progress& progress = nullptr);
+
+bool has_several_members(const RestoreOptions& options);
 
 // A file has a digest behind its database if its size says so: databases are whole sectors.
 inline constexpr size_t kSnapshotDigestBytes = 32;

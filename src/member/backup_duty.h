@@ -1,4 +1,4 @@
-// What the rest of a member knows of the backup that it keeps (backup/scheduler.h). Owner: core loop.
+// The interface through which the rest of a member reaches its backup (backup/live/scheduler.h). Owner: core loop.
 #pragma once
 
 #include <optional>
@@ -10,19 +10,19 @@
 
 namespace member {
 
-// Where a leader asks another member for a base of the backup, on the peer port.
+// The page on the peer port for messages about the backup (backup/live/messages.h).
 inline constexpr std::string_view kBackupPage = "/members/backup";
 
 class BackupDuty {
  public:
   virtual ~BackupDuty() = default;
-  // nullopt: another member keeps it now, or it has not begun.
+  // The backup's health as this member sees it. Always has a value.
   virtual std::optional<browsepb::BackupState> state() = 0;
-  // The answer to a leader's question, both JSON. kInvalidArgument: it is none.
-  virtual base::Result<std::string> answer(std::string_view question) = 0;
+  // The reply to another member's message, both JSON. kInvalidArgument if the message is not understood.
+  virtual base::Result<std::string> answer(std::string_view message) = 0;
 };
 
-// The state travels in a StatusResponse as a field that etcd's own message does not have: who does not know it passes over it.
+// The state is sent in a StatusResponse as a field that etcd's own message does not have. Other clients skip it.
 inline constexpr int kBackupStateField = 1001;
 
 inline void put_backup_state(const browsepb::BackupState& state, etcdserverpb::StatusResponse& status) {

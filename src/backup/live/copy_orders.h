@@ -1,67 +1,61 @@
-// Who writes the next base: a follower that keeps the same backup, so that clients of the leader do not feel it; where there is
-// none, or none can, the leader itself. Members speak about it in JSON on the peer port (member::kBackupPage): the leader asks
-// again and again, and the answer says how far the other one is. Owner: core loop.
+// Gets a full copy written. The writer of the backup orders it from a follower, so that the leader's clients are not affected,
+// and polls until it is done. If no follower succeeds, the writer makes the copy itself. Either way, a copy counts only after
+// the writer has read all of it back from its own URL with its own keys. Owner: core loop.
 #pragma once
 
 #include <memory>
 #include <optional>
-#include <string>
-#include <string_view>
 
 #include "backup/live/copy_writer.h"
-#include "base/clock.h"
-#include "base/ids.h"
-#include "peer/fetch.h"
+#include "backup/live/messages.h"
+#include "backup/live/tail.h"
 
 namespace backup {
 
-inline constexpr auto kAskBaseAgain = std::chrono::milliseconds(500);
-inline constexpr auto kAskBaseTimeout = std::chrono::seconds(3);
-inline constexpr int kAskBaseFailuresMax = 3;                      // in a row, of one that had begun
-inline constexpr auto kBaseStandsStill = std::chrono::minutes(5);  // then somebody else writes it
+inline constexpr auto kOrderPoll = std::chrono::milliseconds(500);
+inline constexpr auto kOrderTimeout = std::chrono::seconds(3);
+inline constexpr int kOrderFailuresMax = 3;                         // consecutive polls of a member that had begun
+inline constexpr auto kCopyStalledAfter = std::chrono::minutes(5);  // then the next member is asked
 
-// How far the backup reaches: what a leader tells the others on the same page.
-struct Reach {
-  uint64_t cluster_id = 0;
-  base::Term term;  // the leader's
-  base::Index index;
-};
-peer::Question reach_question(const Reach& reach);
-// nullopt: it says something else.
-std::optional<Reach> read_reach(std::string_view question);
-
-class BaseOrders {
+class CopyOrders {
  public:
-  BaseOrders(member::Node& node, IoWorker& desk) : node_(node), writer_(node, desk) {}
+  // An error for which is_unreadable() holds means that the timeline has a bad file under the name of the new copy.
+  using Done = std::function<void(const base::Result<CopyInfo>&)>;
 
-  // --- as leader ---
-  // A base of `line`; `new_line`: nothing of it may be there yet. `after`: the entry of the last base. REQUIRES: !running().
-  void begin(const TimelineId& timeline, bool new_timeline, base::Index after, BaseWriter::Done done);
-  bool running() const { return order_ != nullptr; }
-  // Forgets it; a follower goes on for whoever asks next.
+  CopyOrders(Host& host, IoWorker& io) : host_(host), io_(io), writer_(host, io) {}
+
+  // --- as the writer of the backup ---
+  // With `locally`, no other member is asked. `done` runs once, later, unless cancel() is called first. REQUIRES: no order().
+  void begin(const CopyOrder& order, bool locally, Done done);
+  // The order in progress; null if there is none.
+  const CopyOrder* order() const;
+  // True while another member is being asked.
+  bool is_remote() const;
+  // A follower that has begun continues, for the next writer.
   void cancel();
 
-  // --- as one who is asked ---
-  base::Result<std::string> answer(std::string_view question);
+  // --- as the member that is asked ---
+  CopyReply answer(const CopyOrder& order);
 
-  // Ends both.
-  void drop();
+  // Ends both kinds of work.
+  void cancel_all();
 
  private:
-  struct Order;
-  void ask_next(const std::shared_ptr<Order>& order);
-  void ask(const std::shared_ptr<Order>& order);
-  void ask_again(const std::shared_ptr<Order>& order);
-  void take_answer(const std::shared_ptr<Order>& order, std::string_view answer);
-  void finish(const std::shared_ptr<Order>& order, const base::Result<WrittenBase>& written);
+  struct Job;
+  void ask(const std::shared_ptr<Job>& job);
+  void ask_next(const std::shared_ptr<Job>& job);
+  void poll_later(const std::shared_ptr<Job>& job);
+  void take_reply(const std::shared_ptr<Job>& job, const base::Result<std::string>& text);
+  void read_back(const std::shared_ptr<Job>& job, base::Index index);
+  void finish(const std::shared_ptr<Job>& job, const base::Result<CopyInfo>& copy);
 
-  member::Node& node_;
-  BaseWriter writer_;
-  std::shared_ptr<Order> order_;  // null: none
+  Host& host_;
+  IoWorker& io_;
+  CopyWriter writer_;
+  std::shared_ptr<Job> job_;
 
-  // For another leader.
-  TimelineId asked_line_{};
-  base::Result<WrittenBase> given_ = base::Status(base::Code::kNotFound, "nothing was asked for");
+  TimelineId accepted_timeline_;                      // of the last order from another member
+  std::optional<base::Result<base::Index>> outcome_;  // of that order
 };
 
 }  // namespace backup

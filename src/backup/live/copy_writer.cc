@@ -1,113 +1,133 @@
 #include "backup/live/copy_writer.h"
 
+#include "backup/coverage.h"
 #include "backup/live/trace.h"
-#include "member/node.h"
-#include "member/replication/raft_driver.h"
-#include "member/replication/snapshot_sender.h"
-#include "peer/transport.h"
+#include "backup/time_text.h"
 
 namespace backup {
+namespace {
 
 using base::Code;
 using base::Result;
 using base::Status;
 
-struct BaseWriter::Base {
-  std::unique_ptr<peer::SnapshotBody> body;  // core loop
-  WrittenBase written;
-  bool new_timeline = false, urgent = false;
-  base::Instant begun;
-  Done done;
-  struct File {
-    std::unique_ptr<Writer> writer;
-    Status status;
-  };
-  std::shared_ptr<File> file = std::make_shared<File>();  // the desk's
+constexpr auto kStableStorePoll = std::chrono::milliseconds(10);
+
+Status check_order(Archive& archive, const Header& header, uint32_t key_id) {
+  if (archive.keys().current().id != key_id) {
+    return Status(Code::kFailedPrecondition, "its --backup-key-file does not start with the key of the backup");
+  }
+  const Result<Cluster> cluster = archive.list_cluster(header.cluster_id);
+  if (!cluster.ok() || cluster->find(header.timeline) != nullptr) return cluster.status();
+  const Result<Heartbeat> heartbeat = read_heartbeat(archive, header.cluster_id, header.timeline);
+  if (heartbeat.status().code() != Code::kNotFound) return heartbeat.status();
+  return Status(Code::kNotFound, "its --backup-url is another location than the writer's; all members need the same one");
+}
+
+// The part of a job that belongs to the worker's thread.
+struct CopyFile {
+  std::unique_ptr<Writer> writer;
+  Status status;
+
+  // Empty `bytes` finish the file.
+  Status write(Archive& archive, const Header& header, std::optional<uint32_t> ordered_key_id, std::string_view bytes) {
+    if (writer == nullptr) {
+      Status allowed = ordered_key_id ? check_order(archive, header, *ordered_key_id) : Status();
+      if (allowed.ok()) allowed = archive.store().remove_unfinished();
+      if (!allowed.ok()) return allowed;
+      Result<std::unique_ptr<Writer>> created = archive.create(header, !ordered_key_id);
+      if (!created.ok()) return created.status();
+      writer = std::move(*created);
+    }
+    return bytes.empty() ? writer->finish().status() : writer->append(bytes);
+  }
 };
 
-uint64_t BaseWriter::bytes() const { return copy_->written.bytes; }
+}  // namespace
 
-void BaseWriter::begin(const TimelineId& timeline, bool new_timeline, bool urgent, Done done) {
-  VERIFY(copy_ == nullptr);
-  copy_ = std::make_shared<Base>();
-  copy_->done = std::move(done);
-  copy_->new_timeline = new_timeline;
-  copy_->urgent = urgent;
-  Result<std::unique_ptr<peer::SnapshotBody>> body =
-      Status(Code::kUnavailable, "a snapshot is installed, or an entry half applied");
-  if (!node_.installing() && !node_.is_mid_entry()) {
-    body = member::open_snapshot_body(node_, desk_.worker());
+struct CopyWriter::Job {
+  Request request;
+  Done done;
+  std::unique_ptr<peer::SnapshotBody> body;
+  Header header;
+  uint64_t bytes = 0;
+  base::Instant begun;
+  std::shared_ptr<CopyFile> file = std::make_shared<CopyFile>();
+};
+
+uint64_t CopyWriter::bytes() const { return job_->bytes; }
+
+void CopyWriter::begin(const Request& request, Done done) {
+  VERIFY(job_ == nullptr);
+  job_ = std::make_shared<Job>();
+  job_->request = request;
+  job_->done = std::move(done);
+  host_.loop().post([this, job = job_] { open_snapshot(job); });
+}
+
+void CopyWriter::open_snapshot(const std::shared_ptr<Job>& job) {
+  if (job != job_) return;
+  const HostState state = host_.state();
+  if (state.installing) return finish(job, Status(Code::kUnavailable, "the member is installing a snapshot"));
+  if (state.mid_entry) {
+    host_.loop().after(kStableStorePoll, [this, job] { open_snapshot(job); });
+    return;
   }
-  if (!body.ok()) {
-    return node_.environment().loop.post([this, copy = copy_, why = body.status()] { finish(copy, why); });
-  }
-  copy_->body = std::move(*body);
-  Header& header = copy_->written.header;
+  Result<std::unique_ptr<peer::SnapshotBody>> body = host_.open_snapshot(io_.worker());
+  if (!body.ok()) return finish(job, body.status());
+  job->body = std::move(*body);
+  Header& header = job->header;
   header.kind = Kind::kCopy;
-  header.cluster_id = node_.membership().cluster_id();
-  header.timeline = timeline;
-  header.writer_term = node_.term();
-  header.first = header.last = node_.applied_index();
-  header.before_term = header.last_term = node_.driver().applied_term();
-  header.previous = trace_of(node_.driver().log(), header.last);
-  header.revision = node_.store().current_revision();
-  header.unix_ms = node_.environment().loop.clock().unix_ns() / 1'000'000;
-  copy_->body->open([this, copy = copy_](const Result<uint64_t>& size) {
-    if (copy != copy_) return;
-    copy->begun = node_.environment().loop.clock().now();
-    size.ok() ? next(copy) : finish(copy, size.status());
+  header.cluster_id = host_.cluster_id();
+  header.timeline = job->request.timeline;
+  header.writer_term = state.term;
+  header.first = header.last = state.applied;
+  header.before_term = header.last_term = state.applied_term;
+  header.previous = trace_of(host_.log(), header.last);
+  header.revision = state.revision;
+  header.unix_ms = unix_ms(host_.loop().clock());
+  job->body->open([this, job](const Result<uint64_t>& size) {
+    if (job != job_) return;
+    job->begun = host_.now();
+    size.ok() ? next(job) : finish(job, size.status());
   });
 }
 
-void BaseWriter::next(const std::shared_ptr<Base>& copy) {
-  copy->body->next([this, copy](Result<std::string> read) {
-    if (copy != copy_) return;
-    if (!read.ok()) return finish(copy, read.status());
+void CopyWriter::next(const std::shared_ptr<Job>& job) {
+  job->body->next([this, job](Result<std::string> read) {
+    if (job != job_) return;
+    if (!read.ok()) return finish(job, read.status());
     const bool last = read->empty();
-    copy->written.bytes += read->size();
-    desk_.submit(
-        [file = copy->file, header = copy->written.header, new_timeline = copy->new_timeline, last,
-         bytes = std::move(*read)](Archive& archive) {
-          if (file->writer == nullptr) {
-            file->status = archive.store().remove_unfinished();
-            if (!file->status.ok()) return;
-            Result<std::unique_ptr<Writer>> writer = archive.create(header, new_timeline);
-            file->status = writer.status();
-            if (!writer.ok()) return;
-            file->writer = std::move(*writer);
-          }
-          file->status = last ? file->writer->finish().status() : file->writer->append(bytes);
-        },
-        [this, copy, last] {
-          if (copy != copy_) return;
-          last || !copy->file->status.ok() ? finish(copy, copy->file->status) : pause(copy);
-        });
+    job->bytes += read->size();
+    io_.submit([file = job->file, header = job->header, key_id = job->request.ordered_key_id,
+                bytes = std::move(*read)](Archive& archive) { file->status = file->write(archive, header, key_id, bytes); },
+               [this, job, last] {
+                 if (job != job_) return;
+                 last || !job->file->status.ok() ? finish(job, job->file->status) : throttle(job);
+               });
   });
 }
 
-void BaseWriter::pause(const std::shared_ptr<Base>& copy) {
-  base::Loop& loop = node_.environment().loop;
-  const base::Duration due = std::chrono::milliseconds(1000 * copy->written.bytes / kBaseBytesPerSecond);
-  const base::Duration wait = copy->begun + due - loop.clock().now();
-  if (copy->urgent || wait <= base::Duration(0)) return next(copy);
-  loop.after(wait, [this, copy] {
-    if (copy == copy_) next(copy);
+void CopyWriter::throttle(const std::shared_ptr<Job>& job) {
+  const base::Instant due = job->begun + std::chrono::milliseconds(1000 * job->bytes / kCopyBytesPerSecond);
+  if (job->request.urgent || due <= host_.now()) return next(job);
+  host_.loop().at(due, [this, job] {
+    if (job == job_) next(job);
   });
 }
 
-void BaseWriter::finish(const std::shared_ptr<Base>& copy, const Status& done) {
-  if (copy != copy_) return;
-  drop();
-  // Somebody wrote the same store under the same name.
-  const bool there = done.ok() || done.code() == Code::kAlreadyExists;
-  copy->done(there ? Result<WrittenBase>(copy->written) : Result<WrittenBase>(done));
+void CopyWriter::finish(const std::shared_ptr<Job>& job, const Status& done) {
+  cancel();
+  // An existing file of this name should hold the same store. Reading it back settles that.
+  const bool exists = done.ok() || done.code() == Code::kAlreadyExists;
+  job->done(exists ? Result<base::Index>(job->header.last) : Result<base::Index>(done));
 }
 
-// An unfinished file goes on the thread that may wait for it.
-void BaseWriter::drop() {
-  if (copy_ == nullptr) return;
-  desk_.submit([file = copy_->file](Archive&) { file->writer.reset(); }, [] {});
-  copy_.reset();
+void CopyWriter::cancel() {
+  if (job_ == nullptr) return;
+  // Removing an unfinished file blocks.
+  io_.submit([file = job_->file](Archive&) { file->writer.reset(); }, [] {});
+  job_.reset();
 }
 
 }  // namespace backup

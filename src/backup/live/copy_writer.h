@@ -1,51 +1,50 @@
-// Writes the store of this member, as it is now, as a base: parts are read and written at a desk, one after the other and not
-// too fast, so neither the member nor memory feels it. Owner: core loop.
+// Writes this member's current store as a full copy. One part at a time is read and written on an IoWorker, with a throttle, so
+// that neither clients nor memory are affected. Owner: core loop.
 #pragma once
 
 #include <functional>
 #include <memory>
+#include <optional>
 
+#include "backup/live/host.h"
 #include "backup/live/io_worker.h"
-#include "backup/sealed_file.h"
-
-namespace member {
-class Node;
-}
 
 namespace backup {
 
-inline constexpr uint64_t kBaseBytesPerSecond = 64u << 20;
+inline constexpr uint64_t kCopyBytesPerSecond = 64u << 20;
 
-// A base that is there.
-struct WrittenBase {
-  Header header;
-  uint64_t bytes = 0;
-};
-
-class BaseWriter {
+class CopyWriter {
  public:
-  using Done = std::function<void(const base::Result<WrittenBase>&)>;
+  struct Request {
+    TimelineId timeline;
+    bool urgent = false;  // nothing can be restored without it, so it is not throttled
+    // Set if another member ordered the copy. It is then refused unless this member encrypts with that key and finds the
+    // timeline at its own URL.
+    std::optional<uint32_t> ordered_key_id;
+  };
+  // The entry of the copy. A file of that name exists, but it has not been read back.
+  using Done = std::function<void(const base::Result<base::Index>&)>;
 
-  BaseWriter(member::Node& node, IoWorker& desk) : node_(node), desk_(desk) {}
+  CopyWriter(Host& host, IoWorker& io) : host_(host), io_(io) {}
 
-  // `new_line`: nothing of the line may be there yet. `urgent`: nothing can be restored without it, so it is written as fast as
-  // possible, else at most kBaseBytesPerSecond. `done` runs once, later, unless drop() comes before.
-  // REQUIRES: !running().
-  void begin(const TimelineId& timeline, bool new_timeline, bool urgent, Done done);
-  bool running() const { return copy_ != nullptr; }
-  uint64_t bytes() const;  // read so far; REQUIRES: running()
-  // Gives up what is under way, and leaves nothing of it.
-  void drop();
+  // `done` runs once, later, unless cancel() is called first. REQUIRES: !running().
+  void begin(const Request& request, Done done);
+  bool running() const { return job_ != nullptr; }
+  // The bytes read so far. REQUIRES: running().
+  uint64_t bytes() const;
+  // Leaves no file behind.
+  void cancel();
 
  private:
-  struct Base;
-  void next(const std::shared_ptr<Base>& copy);
-  void pause(const std::shared_ptr<Base>& copy);
-  void finish(const std::shared_ptr<Base>& copy, const base::Status& done);
+  struct Job;
+  void open_snapshot(const std::shared_ptr<Job>& job);
+  void next(const std::shared_ptr<Job>& job);
+  void throttle(const std::shared_ptr<Job>& job);
+  void finish(const std::shared_ptr<Job>& job, const base::Status& done);
 
-  member::Node& node_;
-  IoWorker& desk_;
-  std::shared_ptr<Base> copy_;  // null: none under way
+  Host& host_;
+  IoWorker& io_;
+  std::shared_ptr<Job> job_;
 };
 
 }  // namespace backup

@@ -1,5 +1,5 @@
-// Keeps this member's marks (when entries were applied) across a restart, in an append-only file. The file is not synced: a power
-// cut only makes the times for --at less precise. Blocking; one thread at a time.
+// Keeps this member's marks (when entries were applied) across a restart, in an append-only file. The file is not synced: a
+// power cut only makes the times for --at less precise. Blocking; one thread at a time.
 #pragma once
 
 #include <span>

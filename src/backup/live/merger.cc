@@ -37,8 +37,8 @@ std::optional<std::pair<size_t, size_t>> next_to_merge(const std::vector<Archive
 
 namespace {
 
-Result<ArchiveFile> merge(Archive& archive, const Cluster& cluster, const Timeline& timeline, size_t first, size_t count,
-                    const std::atomic<bool>& wanted) {
+Result<ArchiveFile> merge_group(Archive& archive, const Timeline& timeline, size_t first, size_t count,
+                                const std::atomic<bool>& wanted) {
   Header header;
   std::unique_ptr<Writer> writer;
   std::optional<Header> before;
@@ -46,14 +46,14 @@ Result<ArchiveFile> merge(Archive& archive, const Cluster& cluster, const Timeli
   const ArchiveFile& last_file = timeline.chunks[first + count - 1];
   for (size_t i = first; i < first + count; ++i) {
     if (!wanted) return Status(Code::kCancelled, "this member no longer writes the backup");
-    const Result<std::unique_ptr<Reader>> chunk = archive.read(cluster, timeline, Kind::kChunk, timeline.chunks[i]);
+    const Result<std::unique_ptr<Reader>> chunk = archive.read(timeline.chunks[i].name);
     if (!chunk.ok()) return chunk.status();
     const Header& here = (*chunk)->header();
     if (before) {
-      if (Status follows = check_follows(*before, digest, **chunk); !follows.ok()) return follows;
+      if (Status follows = check_follows(*before, digest, here); !follows.ok()) return follows;
     } else {
       // The header needs the digest of the last input, so that input is read first.
-      const Result<std::unique_ptr<Reader>> end = archive.read(cluster, timeline, Kind::kChunk, last_file);
+      const Result<std::unique_ptr<Reader>> end = archive.read(last_file.name);
       Status read = end.ok() ? read_through(**end) : end.status();
       if (!read.ok()) return read;
       const Header& last = (*end)->header();
@@ -88,7 +88,9 @@ Result<ArchiveFile> merge(Archive& archive, const Cluster& cluster, const Timeli
   }
   if (digest != header.last_chunk_digest) return Status(Code::kDataLoss, last_file.name + " has changed while it was read");
   if (!wanted) return Status(Code::kCancelled, "this member no longer writes the backup");
-  const Result<std::string> done = writer->finish();
+  const Result<std::string> done = archive.finish_and_read_back(*writer, header);
+  // A damaged output would supersede its sound inputs.
+  if (done.status().code() == Code::kDataLoss) (void)archive.store().remove(file_name(header));
   if (!done.ok()) return done.status();
   ArchiveFile out{file_name(header), header.first};
   out.last = header.last;
@@ -99,7 +101,8 @@ Result<ArchiveFile> merge(Archive& archive, const Cluster& cluster, const Timeli
 
 }  // namespace
 
-Result<Merger::Round> Merger::run(Archive& archive, const Cluster& cluster, const TimelineId& id, const std::atomic<bool>& wanted) {
+Result<Merger::Round> Merger::run(Archive& archive, const Cluster& cluster, const TimelineId& id,
+                                  const std::atomic<bool>& wanted) {
   Round round;
   const auto found = std::ranges::find(cluster.timelines, id, &Timeline::id);
   if (found == cluster.timelines.end()) return round;
@@ -126,16 +129,16 @@ Result<Merger::Round> Merger::run(Archive& archive, const Cluster& cluster, cons
   }
   while (const std::optional<std::pair<size_t, size_t>> next = next_to_merge(timeline.chunks)) {
     const auto [first, count] = *next;
-    Result<ArchiveFile> merged = merge(archive, cluster, timeline, first, count, wanted);
+    Result<ArchiveFile> merged = merge_group(archive, timeline, first, count, wanted);
     const Code code = merged.status().code();
     if (code == Code::kCancelled) break;
-    if (!merged.ok() && code != Code::kDataLoss) return merged.status();
+    if (!merged.ok() && !is_unreadable(merged.status())) return merged.status();
     for (size_t i = first; i < first + count; ++i) {
       (merged.ok() ? superseded_ : unmergeable_).insert(timeline.chunks[i].name);
       if (!merged.ok()) timeline.chunks[i].level = kMergedLevelMax;
     }
     if (!merged.ok()) {
-      round.damage = merged.status();
+      if (code == Code::kDataLoss) round.damage = merged.status();
       continue;
     }
     const auto begin = timeline.chunks.begin() + static_cast<ptrdiff_t>(first);

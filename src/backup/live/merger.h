@@ -26,16 +26,17 @@ class Merger {
   struct Round {
     uint64_t merged = 0, removed = 0;  // files
     base::Status damage;               // reported once; the damaged files are not touched
-    bool append_only = false;            // reported once: the store refuses removals
+    bool append_only = false;          // reported once: the store refuses removals
   };
   // Merges chunks of one timeline, and removes those that the previous round found superseded. Returns early once `wanted` is
   // false. Errors: the store's.
-  base::Result<Round> run(Archive& archive, const Cluster& cluster, const TimelineId& timeline, const std::atomic<bool>& wanted);
+  base::Result<Round> run(Archive& archive, const Cluster& cluster, const TimelineId& timeline,
+                          const std::atomic<bool>& wanted);
   // True if the store refused the last removal, so that its listing only grows.
   bool append_only() const { return append_only_; }
 
  private:
-  std::set<std::string> superseded_;  // as of the last round
+  std::set<std::string> superseded_;   // as of the last round
   std::set<std::string> unmergeable_;  // groups with a file that cannot be read
   bool append_only_ = false;
 };

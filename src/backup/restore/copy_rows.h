@@ -1,7 +1,7 @@
-// Streams the rows of a full copy, so that a restore writes each byte once and needs no space for the database file. In the file,
-// the trees of the buckets are consecutive, each root follows its pages, and the root bucket comes last. Revisions, which are
-// nearly all of the data, are recognized by their keys; the few other rows are buffered until their bucket is known.
-// Only for databases written by storage/bolt/writer.h. Blocking; uses one more thread to read ahead.
+// Streams the rows of a full copy, so that a restore writes each byte once and needs no space for the database file. In the
+// file, the trees of the buckets are consecutive, each root follows its pages, and the root bucket comes last. Revisions, which
+// are nearly all of the data, are recognized by their keys; the few other rows are buffered until their bucket is known. Only
+// for databases written by storage/bolt/writer.h. Blocking; uses one more thread to read ahead.
 #pragma once
 
 #include <cstdint>

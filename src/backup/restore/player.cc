@@ -15,6 +15,7 @@
 #include "net/asio_loop.h"
 #include "raft/group.h"
 #include "storage/bolt/buckets.h"
+#include "storage/keyspace.h"
 #include "storage/leveldb/leveldb_engine.h"
 
 namespace backup {
@@ -62,7 +63,8 @@ Player::~Player() = default;
 Result<std::unique_ptr<Player>> Player::open(const std::string& folder, storage::bolt::Rows& rows, const Header& copy) {
   auto runtime = std::make_unique<Runtime>(folder);
   if (Status made = io::make_dirs(runtime->disk, folder + "/member/store"); !made.ok()) return made;
-  Result<std::unique_ptr<storage::LevelDbEngine>> engine = storage::LevelDbEngine::open(runtime->disk, folder + "/member/store");
+  Result<std::unique_ptr<storage::LevelDbEngine>> engine =
+      storage::LevelDbEngine::open(runtime->disk, folder + "/member/store");
   if (!engine.ok()) return engine.status();
   const Result<storage::bolt::Imported> imported = storage::bolt::import_rows(rows, **engine);
   if (!imported.ok()) return imported.status();
@@ -136,6 +138,22 @@ base::Status Player::read(const std::string& key, const std::string& range_end, 
 }
 
 int64_t Player::revision() const { return runtime_->node->store().current_revision(); }
+
+Result<std::string> Player::digest_unversioned_rows() const {
+  using storage::Bucket;
+  datadir::Sha256 digest;
+  for (const Bucket bucket :
+       {Bucket::kAlarm, Bucket::kAuth, Bucket::kAuthRoles, Bucket::kAuthUsers, Bucket::kLease, Bucket::kMeta}) {
+    const auto add = [&digest, bucket](std::string_view key, std::string_view value) {
+      if (bucket == Bucket::kMeta && key != "scheduledCompactRev") return;
+      digest.add(std::to_string(key.size()) + " " + std::to_string(value.size()) + static_cast<char>(bucket));
+      digest.add(key);
+      digest.add(value);
+    };
+    if (Status read = storage::for_each_row(runtime_->node->backend(), bucket, add); !read.ok()) return read;
+  }
+  return digest.finish();
+}
 
 void Player::close() {
   bool stopped = false;

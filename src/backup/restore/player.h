@@ -29,6 +29,8 @@ class Player {
   // REQUIRES: the next entry of the log. An entry that no member could apply ends the process with a message that names it.
   void apply(const raft::Entry& entry);
   int64_t revision() const;
+  // A digest of what can differ between two states with the same revision: leases, users, roles, alarms and compaction.
+  base::Result<std::string> digest_unversioned_rows() const;
   // Visits the wire-encoded pairs of a range (as in a RangeRequest) in key order, until `visit` returns an error.
   using VisitPair = std::function<base::Status(std::string_view pair)>;
   base::Status read(const std::string& key, const std::string& range_end, const VisitPair& visit) const;

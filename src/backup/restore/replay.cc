@@ -1,14 +1,14 @@
 #include "backup/restore/replay.h"
 
-#include <ctime>
-
 #include <algorithm>
-#include <cstdio>
 
-#include "backup/restore/copy_rows.h"
-#include "backup/restore/player.h"
-#include "backup/restore/log_suppressor.h"
+#include "backup/coverage.h"
 #include "backup/records.h"
+#include "backup/restore/copy_rows.h"
+#include "backup/restore/log_suppressor.h"
+#include "backup/restore/player.h"
+#include "backup/time_text.h"
+#include "base/bytes.h"
 #include "base/log.h"
 #include "datadir/sha256.h"
 #include "datadir/stopped_member.h"
@@ -24,9 +24,10 @@ using base::Index;
 using base::Result;
 using base::Status;
 
-// A store that cannot write ends the process, as a member's does, and leaves all that was made: it must not come to that.
+// An engine that cannot write ends the process and would leave the scratch folder behind, so the replay stops before that.
 constexpr uint64_t kFreeBytesMin = 64u << 20;
 constexpr uint64_t kEntriesPerSpaceCheck = 256;
+constexpr size_t kSkippedFilesMax = 32;
 
 Status check_free_space(const std::string& folder) {
   const Result<uint64_t> left = io::RealDisk().free_bytes(folder);
@@ -34,40 +35,31 @@ Status check_free_space(const std::string& folder) {
   return Status(Code::kResourceExhausted, "no space left on device: the store of that moment does not fit into " + folder);
 }
 
-std::string revision_text(int64_t revision, int64_t unix_ms) {
-  return "revision " + std::to_string(revision) + " (" + time_text(unix_ms) + ")";
-}
-
-// Where a replay begins.
-struct Start {
-  size_t timeline = 0;
-  Header copy;
-  ArchiveFile file;
-};
-
-Result<Start> choose(Archive& archive, const Cluster& cluster, const Moment& moment) {
+// The newest full copy at or before the moment. Copies that cannot be read are added to `skipped`.
+Result<Header> choose_copy(Archive& archive, const Timeline& timeline, const Moment& moment,
+                           std::vector<std::string>* skipped) {
   std::optional<Header> oldest;
-  Status unread;  // an older base serves as well, only slower
-  for (size_t i = cluster.timelines.size(); i-- > 0;) {
-    const Timeline& timeline = cluster.timelines[i];
-    for (size_t j = timeline.copies.size(); j-- > 0;) {
-      const Result<Header> header = archive.header(cluster, timeline, Kind::kCopy, timeline.copies[j]);
-      if (!header.ok()) {
-        if (unread.ok()) unread = header.status();
-        continue;
-      }
-      const bool fits =
-          moment.revision ? header->revision <= *moment.revision : !moment.unix_ms || header->unix_ms <= *moment.unix_ms;
-      if (fits) return Start{i, *header, timeline.copies[j]};
-      oldest = *header;
+  Status unread;
+  for (size_t i = timeline.copies.size(); i-- > 0;) {
+    Result<Header> header = archive.header(timeline.copies[i].name);
+    if (!header.ok()) {
+      if (unread.ok()) unread = header.status();
+      if (std::ranges::count(*skipped, header.status().text()) == 0) skipped->emplace_back(header.status().text());
+      continue;
     }
+    const bool is_later = (moment.revision && header->revision > *moment.revision) ||
+                          (moment.unix_ms && header->unix_ms > *moment.unix_ms) ||
+                          (moment.index && header->last > *moment.index);
+    if (!is_later) return header;
+    oldest = *header;
   }
   if (!unread.ok()) return unread;
-  if (!oldest) return Status(Code::kNotFound, "the backup has no base yet: nothing can be restored from it");
-  return Status(Code::kOutOfRange, "the backup begins at " + revision_text(oldest->revision, oldest->unix_ms));
+  if (oldest) return Status(Code::kOutOfRange, "the backup begins at " + revision_text(oldest->revision, oldest->unix_ms));
+  return Status(Code::kNotFound,
+                "timeline " + timeline_text(timeline.id) + " has no full copy: nothing can be restored from it");
 }
 
-// The base as a snapshot file: the database, and its digest behind it.
+// Writes a full copy as a snapshot file: the database followed by its digest.
 Status write_database(Reader& copy, const std::string& path, const datadir::Progress& progress, uint64_t total) {
   io::RealDisk disk;
   Result<std::unique_ptr<io::File>> file = disk.open(path, io::OpenMode::kTruncate);
@@ -88,55 +80,60 @@ Status write_database(Reader& copy, const std::string& path, const datadir::Prog
   return done.ok() ? (*file)->sync() : done;
 }
 
-// One run through the pieces of a line.
+// One pass from a full copy through the chunks of its timeline.
 class Replay {
  public:
-  Replay(Archive& archive, const Cluster& cluster, const Start& start, const Moment& moment, const std::string& scratch,
+  // `excluded`: the files that `timeline` was listed without.
+  Replay(Archive& archive, Timeline timeline, Archive::Names excluded, Header copy, const Moment& moment, std::string scratch,
          const datadir::Progress& progress)
       : archive_(archive),
-        cluster_(cluster),
-        line_(cluster.timelines[start.timeline]),
-        file_(start.file),
-        copy_(start.copy),
+        timeline_(std::move(timeline)),
+        excluded_(std::move(excluded)),
+        copy_(std::move(copy)),
         moment_(moment),
-        scratch_(scratch),
+        scratch_(std::move(scratch)),
         progress_(progress),
-        reached_{start.copy.revision, start.copy.unix_ms, 0} {}
-
-  Replayed& reached() { return reached_; }
-  bool ended() const { return ended_; }  // the moment was found, not only the end of the line
-
-  Status run() {
-    ended_ = moment_.revision == copy_.revision;
-    if (Status found = find_certain(); !found.ok()) return found;
-    // The piece in which the base stands, or the one right behind it.
-    size_t next = 0;
-    while (next + 1 < line_.chunks.size() && line_.chunks[next + 1].first <= copy_.last + 1) ++next;
-    std::optional<Header> before;
-    std::string digest;
-    for (; next < line_.chunks.size() && !ended_; ++next) {
-      Result<std::unique_ptr<Reader>> chunk = archive_.read(cluster_, line_, Kind::kChunk, line_.chunks[next]);
-      if (!chunk.ok()) return chunk.status();
-      Status status = before ? check_follows(*before, digest, **chunk) : check_first(**chunk);
-      if (status.ok()) status = play(**chunk);
-      if (!status.ok()) return status;
-      before = (*chunk)->header();
-      digest = (*chunk)->digest();
-    }
-    return {};
+        covered_ms_(copy_.unix_ms) {
+    reached_.timeline = timeline_.id;
+    reached_.index = copy_.last;
+    reached_.revision = copy_.revision;
+    reached_.unix_ms = copy_.unix_ms;
   }
 
-  // The store behind the last entry, as it is. REQUIRES: run()
+  const Replayed& reached() const { return reached_; }
+  // True if the replay found the moment, and not only the end of the timeline.
+  bool found_moment() const { return ended_ || (moment_.unix_ms && *moment_.unix_ms <= covered_ms_); }
+  int64_t covered_ms() const { return covered_ms_; }
+  // After an error: the file to leave out in another attempt. Empty if that cannot help.
+  const std::string& replaceable_file() const { return replaceable_file_; }
+
+  // A running cluster adds and merges chunks meanwhile. So a missing chunk counts only if a new listing brings no progress.
+  Status run() {
+    ended_ = is_at_moment();
+    if (Status found = find_certain(); !found.ok()) return found;
+    std::optional<Heartbeat> heartbeat;
+    for (std::optional<Index> listed_at;;) {
+      Status played = play_chunks();
+      if (played.ok() && !ended_) played = check_heartbeat(&heartbeat);
+      if (played.code() != Code::kNotFound || listed_at == reached_.index) return played;
+      listed_at = reached_.index;
+      const Result<Cluster> cluster = archive_.list_cluster(timeline_.cluster_id, excluded_);
+      if (!cluster.ok()) return cluster.status();
+      if (const Timeline* listed = cluster->find(timeline_.id)) timeline_ = *listed;
+    }
+  }
+
+  // The resulting store. REQUIRES: run() returned ok.
   Result<std::unique_ptr<Player>> take_player() {
     if (Status opened = open_player(); !opened.ok()) return opened;
     return std::move(player_);
   }
 
-  // The store behind the last entry, as a snapshot file.
+  // Writes the resulting store as a snapshot file. REQUIRES: run() returned ok.
   Status save(io::Disk& disk, const std::string& path) {
     if (player_ == nullptr) {
       const std::string database = scratch_ + "/base.db";
-      Status done = write_base(database);
+      Status done = write_copy(database);
       if (done.ok()) done = disk.rename(database, path);
       return done.ok() ? disk.sync_dir(io::parent(path)) : done;
     }
@@ -147,22 +144,31 @@ class Replay {
   }
 
  private:
-  Status write_base(const std::string& path) {
-    const Result<std::unique_ptr<Reader>> copy = archive_.read(cluster_, line_, Kind::kCopy, file_);
-    return copy.ok() ? write_database(**copy, path, progress_, 4 * file_.size_bytes) : copy.status();
+  bool is_at_moment() const { return moment_.index ? moment_.index == reached_.index : moment_.revision == reached_.revision; }
+
+  Status blame_copy(Status status) {
+    if (is_unreadable(status)) replaceable_file_ = file_name(copy_);
+    return status;
+  }
+
+  Status write_copy(const std::string& path) {
+    const Result<std::unique_ptr<Reader>> copy = archive_.read(file_name(copy_));
+    const auto file = std::ranges::find(timeline_.copies, copy_.last, &ArchiveFile::first);
+    const uint64_t estimated_bytes = file == timeline_.copies.end() ? 0 : 4 * file->size_bytes;
+    return blame_copy(copy.ok() ? write_database(**copy, path, progress_, estimated_bytes) : copy.status());
   }
 
   Status open_player() {
     if (player_ != nullptr) return {};
     Result<std::unique_ptr<Player>> player = open_by_stream();
     if (player.status().code() == Code::kUnimplemented) player = open_by_file();
-    if (!player.ok()) return player.status();
+    if (!player.ok()) return blame_copy(player.status());
     player_ = std::move(*player);
     return {};
   }
 
   Result<std::unique_ptr<Player>> open_by_stream() {
-    const Result<std::unique_ptr<Reader>> copy = archive_.read(cluster_, line_, Kind::kCopy, file_);
+    const Result<std::unique_ptr<Reader>> copy = archive_.read(file_name(copy_));
     if (!copy.ok()) return copy.status();
     CopyRows rows(**copy, progress_);
     return Player::open(scratch_, rows, copy_);
@@ -172,7 +178,7 @@ class Replay {
     io::RealDisk disk;
     const std::string database = scratch_ + "/base.db";
     Status done = io::remove_tree(disk, scratch_ + "/member");
-    if (done.ok()) done = write_base(database);
+    if (done.ok()) done = write_copy(database);
     if (!done.ok()) return done;
     Result<std::unique_ptr<io::File>> file = disk.open(database, io::OpenMode::kRead);
     if (!file.ok()) return file.status();
@@ -183,10 +189,44 @@ class Replay {
     return done.ok() ? std::move(player) : done;
   }
 
-  Status check_first(const Reader& chunk) {
-    const Header& header = chunk.header();
-    if (header.first > copy_.last + 1) return missing(copy_.last, chunk);
-    return header.first == copy_.last + 1 ? check_copy(copy_, header.before_term, chunk.name()) : Status();
+  Status play_chunks() {
+    std::optional<Header> before;
+    std::string digest;
+    for (size_t i = timeline_.chunk_after(reached_.index); i < timeline_.chunks.size() && !ended_; ++i) {
+      const ArchiveFile& file = timeline_.chunks[i];
+      const Result<std::unique_ptr<Reader>> chunk = archive_.read(file.name);
+      Status status = chunk.status();
+      if (status.ok()) status = before ? check_follows(*before, digest, (*chunk)->header()) : check_first((*chunk)->header());
+      if (status.ok()) status = play(**chunk);
+      // The inputs of a merged chunk remain for a while, and forever in an append-only store.
+      const bool has_inputs = file.level > 0 && !timeline_.superseded.empty() && i + 1 < timeline_.chunks.size();
+      if (is_unreadable(status) && has_inputs && replaceable_file_.empty()) replaceable_file_ = file.name;
+      if (!status.ok()) return status;
+      before = (*chunk)->header();
+      digest = (*chunk)->digest();
+    }
+    return {};
+  }
+
+  Status check_first(const Header& chunk) {
+    if (chunk.first > reached_.index + 1) return missing_before(reached_.index, chunk);
+    return reached_.index == copy_.last ? blame_copy(check_starts(copy_, chunk)) : Status();
+  }
+
+  // At the end of the chunks, the heartbeat extends the covered time, or shows that chunks are missing (kNotFound). It is read
+  // only once, so that the replay of a growing backup ends.
+  Status check_heartbeat(std::optional<Heartbeat>* heartbeat) {
+    if (!*heartbeat) {
+      const Result<Heartbeat> read = read_heartbeat(archive_, timeline_.cluster_id, timeline_.id);
+      if (!read.ok() && !is_unreadable(read.status()) && timeline_.heartbeat) return read.status();
+      *heartbeat = read.ok() ? *read : Heartbeat();
+    }
+    const Heartbeat& last = heartbeat->value();
+    if (last.index > reached_.index) {
+      return Status(Code::kNotFound, "the end of the backup is missing: it reached revision " + std::to_string(last.revision));
+    }
+    covered_ms_ = std::max(covered_ms_, last.unix_ms);
+    return {};
   }
 
   Status play(Reader& chunk) {
@@ -203,38 +243,41 @@ class Replay {
     });
   }
 
-  // Clocks are set, and leaders' differ: a later mark does not always have a later time. What was applied by the end of the
-  // last piece that ends in time belongs to the moment. Behind the next base, which was not chosen, nothing does.
+  // Clocks are adjusted and differ between writers, so a later mark may have an earlier time. All entries up to the last chunk
+  // that ends by the moment belong to it. No entry after the next full copy does, or that copy would have been chosen. A chunk
+  // whose header cannot be read counts as late; the replay reports the damage if it gets there.
   Status find_certain() {
     if (!moment_.unix_ms) return {};
     Index limit(UINT64_MAX);
-    for (const ArchiveFile& copy : line_.copies) {
+    for (const ArchiveFile& copy : timeline_.copies) {
       if (copy.first > copy_.last) limit = std::min(limit, copy.first);
     }
-    const auto first_at = [this](Index index) { return std::ranges::lower_bound(line_.chunks, index, {}, &ArchiveFile::first); };
+    const auto first_at = [this](Index index) {
+      return std::ranges::lower_bound(timeline_.chunks, index, {}, &ArchiveFile::first);
+    };
     const auto begin = first_at(copy_.last + 1);
     for (auto end = first_at(limit); end > begin;) {
-      const Result<Header> last = archive_.header(cluster_, line_, Kind::kChunk, *(end - 1));
-      if (!last.ok()) return last.status();
-      if (last->unix_ms <= *moment_.unix_ms) {
+      const Result<Header> last = archive_.header((end - 1)->name);
+      if (!last.ok() && !is_unreadable(last.status())) return last.status();
+      if (last.ok() && last->unix_ms <= *moment_.unix_ms) {
         certain_ = last->last;
         return {};
       }
       --end;
-      if (last->clock_epoch == 0) continue;
-      // Back to the first that ends too late since the clock was last set: there may be very many, each of them a request.
+      if (!last.ok() || last->clock_epoch == 0) continue;
+      // Binary search for the first late chunk of this clock epoch: each header costs a request.
       for (auto low = begin; low < end;) {
         const auto middle = low + (end - low) / 2;
-        const Result<Header> chunk = archive_.header(cluster_, line_, Kind::kChunk, *middle);
-        if (!chunk.ok()) return chunk.status();
-        const bool is_late = chunk->clock_epoch == last->clock_epoch && chunk->unix_ms > *moment_.unix_ms;
+        const Result<Header> chunk = archive_.header(middle->name);
+        if (!chunk.ok() && !is_unreadable(chunk.status())) return chunk.status();
+        const bool is_late = !chunk.ok() || (chunk->clock_epoch == last->clock_epoch && chunk->unix_ms > *moment_.unix_ms);
         is_late ? end = middle : low = middle + 1;
       }
     }
     return {};
   }
 
-  // Of a moment between two marks nobody knows which entries had been applied.
+  // For a time between two marks, it is unknown which of their entries had been applied, so none of them is.
   Status apply(const std::vector<raft::Entry>& entries, const Mark& mark, const std::string& chunk) {
     if (moment_.unix_ms && mark.unix_ms > *moment_.unix_ms && mark.index > certain_) {
       ended_ = true;
@@ -242,72 +285,74 @@ class Replay {
     }
     for (const raft::Entry& entry : entries) {
       if (entry.index == copy_.last) {
-        if (Status same = check_copy(copy_, entry.term, chunk); !same.ok()) return same;
+        if (Status same = check_copy(copy_, entry.term, chunk); !same.ok()) return blame_copy(same);
       }
-      if (entry.index <= copy_.last) continue;
+      if (entry.index <= reached_.index) continue;
       if (Status opened = open_player(); !opened.ok()) return opened;
       if (reached_.entries % kEntriesPerSpaceCheck == 0) {
         if (Status room = check_free_space(scratch_); !room.ok()) return room;
       }
       player_->apply(entry);
       ++reached_.entries;
+      reached_.index = entry.index;
       reached_.revision = player_->revision();
       reached_.unix_ms = mark.unix_ms;
-      if (moment_.revision == reached_.revision) {
+      if (is_at_moment()) {
         ended_ = true;
         return {};
       }
     }
-    if (mark.index <= copy_.last || mark.revision == reached_.revision) return {};
-    return Status(Code::kDataLoss, "behind entry " + std::to_string(mark.index.value()) + " of " + chunk +
+    covered_ms_ = std::max(covered_ms_, mark.unix_ms);
+    if (mark.index <= copy_.last || mark.index < reached_.index || mark.revision == reached_.revision) return {};
+    return Status(Code::kDataLoss, "after entry " + std::to_string(mark.index.value()) + " of " + chunk +
                                        " the cluster was at revision " + std::to_string(mark.revision) +
                                        ", and the replay is at " + std::to_string(reached_.revision));
   }
 
   Archive& archive_;
-  const Cluster& cluster_;
-  const Timeline& line_;
-  const ArchiveFile file_;  // the base's
+  Timeline timeline_;
+  const Archive::Names excluded_;
   const Header copy_;
   const Moment moment_;
   const std::string scratch_;
   const datadir::Progress& progress_;
   std::unique_ptr<Player> player_;
   Replayed reached_;
-  Index certain_;  // up to here all belongs to the moment, whatever the marks say
+  int64_t covered_ms_;  // until this time, the cluster had no state later than reached_
+  Index certain_;       // entries up to here belong to the moment, whatever their marks say
   bool ended_ = false;
+  std::string replaceable_file_;
 };
 
-// The line ended before the moment came. Whether what it ended with is what was there then.
-Status check_end(Archive& archive, const Cluster& cluster, size_t timeline, const Moment& moment, Replayed& reached) {
-  const std::string what = moment.revision ? "revision " + std::to_string(*moment.revision) : "that moment",
-                    end = revision_text(reached.revision, reached.unix_ms);
-  for (size_t i = timeline + 1; i < cluster.timelines.size(); ++i) {
-    if (cluster.timelines[i].copies.empty()) continue;
-    const Result<Header> next = archive.header(cluster, cluster.timelines[i], Kind::kCopy, cluster.timelines[i].copies.front());
+// The timeline ended before the moment. Its last state is acceptable only if the next timeline starts with the same one.
+Status check_end(Archive& archive, const Cluster& cluster, const Moment& moment, const Replay& replay) {
+  const Replayed& reached = replay.reached();
+  const std::string what = moment.revision ? "revision " + std::to_string(*moment.revision) : "that moment";
+  const std::string end = revision_text(reached.revision, reached.unix_ms);
+  for (const Timeline& timeline : cluster.timelines) {
+    if (moment.timeline || timeline.id <= reached.timeline || timeline.copies.empty()) continue;
+    const Result<Header> next = archive.header(timeline.copies.front().name);
     if (!next.ok()) return next.status();
-    if (!moment.revision && next->revision == reached.revision) return {};
-    return Status(Code::kOutOfRange, what + " is not in the backup: it has a gap between " + end + " and " +
+    if (moment.unix_ms && next->revision == reached.revision && next->last >= reached.index) return {};
+    return Status(Code::kOutOfRange, what + " is not in the backup: it has a gap between " +
+                                         revision_text(reached.revision, replay.covered_ms()) + " and " +
                                          revision_text(next->revision, next->unix_ms));
   }
-  if (moment.revision) return Status(Code::kOutOfRange, what + " is not in the backup: it ends at " + end);
-  reached.continues = timeline + 1 < cluster.timelines.size();
-  return {};
+  return Status(Code::kOutOfRange, what + " is not in the backup: it ends at " + end + ", and the last covered moment is " +
+                                       time_text(replay.covered_ms()));
 }
 
-using Use = std::function<Status(Replay&)>;
+Status with_hint(const Status& error, int64_t revision) {
+  return Status(error.code(), std::string(error.text()) + "; try --revision " + std::to_string(revision));
+}
 
-// `use`: what is done with the store in the end.
-Result<Replayed> replay_into(Archive& archive, const Cluster& cluster, const Moment& moment, const std::string& scratch,
-                             const datadir::Progress& progress, const Use& use) {
-  const Result<Start> start = choose(archive, cluster, moment);
-  if (!start.ok()) return start.status();
-  Replay replay(archive, cluster, *start, moment, scratch, progress);
-  Status done = replay.run();
-  if (done.ok() && !replay.ended()) done = check_end(archive, cluster, start->timeline, moment, replay.reached());
-  if (done.ok()) done = use(replay);
-  if (!done.ok()) return done;
-  return replay.reached();
+// The newest timeline has no usable full copy. An older state must not pass for the newest one, but it can be asked for.
+Status suggest_older_timeline(Archive& archive, const Cluster& cluster, const Status& error) {
+  for (size_t i = cluster.timelines.size() - 1; i-- > 0;) {
+    const Result<Span> span = read_span(archive, cluster.timelines[i]);
+    if (span.ok() && span->has_copy) return with_hint(error, span->last_revision);
+  }
+  return error;
 }
 
 Status make_empty(const std::string& folder) {
@@ -319,110 +364,134 @@ Status make_empty(const std::string& folder) {
 void remove_scratch(const std::string& folder) {
   io::RealDisk disk;
   const Status removed = io::remove_tree(disk, folder);
-  if (!removed.ok()) base::log::warn("cannot remove what a restore left", {{"error", removed}});
+  if (!removed.ok()) base::log::warn("cannot remove the temporary files of the restore", {{"error", removed}});
+}
+
+Status run_to_moment(Archive& archive, const Cluster& cluster, const Moment& moment, Replay& replay) {
+  Status done = replay.run();
+  const Replayed& reached = replay.reached();
+  const bool is_damage = is_unreadable(done) || done.code() == Code::kNotFound;
+  if (is_damage && replay.replaceable_file().empty()) return with_hint(done, reached.revision);
+  if (!done.ok() || moment.is_newest()) return done;
+  if (!replay.found_moment()) return check_end(archive, cluster, moment, replay);
+  if (!moment.revision || moment.revision == reached.revision) return {};
+  return Status(Code::kInvalidArgument, "--index " + std::to_string(reached.index.value()) + " is at revision " +
+                                            std::to_string(reached.revision) + ", not at the one given with --revision");
+}
+
+using UseStore = std::function<Status(Replay&)>;
+
+// Replays into `scratch` and calls `use` with the result. Starts again without a damaged file while others may replace it.
+Result<Replayed> replay_into(Archive& archive, const Cluster& cluster, const Moment& moment, const std::string& scratch,
+                             const datadir::Progress& progress, const UseStore& use) {
+  const LogSuppressor suppressor;
+  const Result<const Timeline*> chosen = choose_timeline(archive, cluster, moment);
+  if (!chosen.ok()) return chosen.status();
+  Timeline timeline = **chosen;
+  Archive::Names excluded;
+  std::vector<std::string> skipped;
+  Status first_error;
+  while (excluded.size() < kSkippedFilesMax) {
+    const Result<Header> copy = choose_copy(archive, timeline, moment, &skipped);
+    if (!copy.ok()) {
+      if (first_error.ok()) first_error = copy.status();
+      return moment.is_newest() && !moment.timeline ? suggest_older_timeline(archive, cluster, first_error) : first_error;
+    }
+    if (Status made = make_empty(scratch); !made.ok()) return made;
+    Replay replay(archive, timeline, excluded, *copy, moment, scratch, progress);
+    Status done = run_to_moment(archive, cluster, moment, replay);
+    if (done.ok()) done = use(replay);
+    if (done.ok()) {
+      Replayed replayed = replay.reached();
+      replayed.skipped = std::move(skipped);
+      return replayed;
+    }
+    if (replay.replaceable_file().empty()) {
+      if (first_error.ok()) return done;
+      return Status(done.code(), std::string(first_error.text()) + "; without that file: " + std::string(done.text()));
+    }
+    if (first_error.ok()) first_error = done;
+    skipped.emplace_back(done.text());
+    excluded.insert(replay.replaceable_file());
+    const Result<Cluster> listed = archive.list_cluster(cluster.id, excluded);
+    if (!listed.ok()) return listed.status();
+    const Timeline* rest = listed->find(timeline.id);
+    if (rest == nullptr) break;
+    timeline = *rest;
+  }
+  return first_error;
+}
+
+Status replay_between(Archive& archive, const Header& copy, Index until, const std::string& scratch,
+                      const datadir::Progress& progress) {
+  const Result<Cluster> cluster = archive.list_cluster(copy.cluster_id);
+  if (!cluster.ok()) return cluster.status();
+  const Timeline* timeline = cluster->find(copy.timeline);
+  if (timeline == nullptr) return Status(Code::kNotFound, "timeline " + timeline_text(copy.timeline) + " has been removed");
+  if (Status made = make_empty(scratch); !made.ok()) return made;
+  const LogSuppressor suppressor;
+  Moment moment;
+  moment.index = until;
+  moment.timeline = copy.timeline;
+  Replay replay(archive, *timeline, {}, copy, moment, scratch, progress);
+  if (Status done = run_to_moment(archive, *cluster, moment, replay); !done.ok()) return done;
+  const Result<std::unique_ptr<Player>> player = replay.take_player();
+  if (player.ok()) (*player)->close();
+  return player.status();
 }
 
 }  // namespace
 
-Result<Moment> Moment::parse(int64_t revision, const std::string& at) {
-  const auto invalid = [](std::string text) { return Status(Code::kInvalidArgument, std::move(text)); };
-  Moment moment;
-  if (revision != 0 && !at.empty()) return invalid("--revision and --at exclude each other");
-  if (revision < 0) return invalid("--revision must be positive");
-  if (revision > 0) moment.revision = revision;
-  if (at.empty()) return moment;
-  moment.unix_ms = parse_time(at);
-  if (!moment.unix_ms) return invalid("--at is a time like 2026-12-18T03:00:00Z, not \"" + at + "\"");
-  return moment;
-}
-
-std::string time_text(int64_t unix_ms) {
-  const std::time_t seconds = unix_ms / 1000;
-  std::tm parts{};
-  gmtime_r(&seconds, &parts);
-  char text[64];
-  const size_t size = std::strftime(text, sizeof text, "%Y-%m-%dT%H:%M:%S", &parts);
-  std::snprintf(text + size, sizeof text - size, ".%03dZ", static_cast<int>(unix_ms % 1000));
-  return text;
-}
-
-std::optional<int64_t> parse_time(std::string_view text) {
-  std::tm parts{};
-  int read = 0;
-  const std::string all(text);
-  if (std::sscanf(all.c_str(), "%4d-%2d-%2d%*1[Tt ]%2d:%2d:%2d%n", &parts.tm_year, &parts.tm_mon, &parts.tm_mday,
-                  &parts.tm_hour, &parts.tm_min, &parts.tm_sec, &read) != 6 ||
-      read != 19) {
-    return std::nullopt;
-  }
-  if (parts.tm_mon < 1 || parts.tm_mon > 12 || parts.tm_mday < 1 || parts.tm_mday > 31 || parts.tm_hour > 23 ||
-      parts.tm_min > 59 || parts.tm_sec > 60) {
-    return std::nullopt;
-  }
-  parts.tm_year -= 1900;
-  parts.tm_mon -= 1;
-  int64_t ms = static_cast<int64_t>(timegm(&parts)) * 1000;
-  text.remove_prefix(static_cast<size_t>(read));
-  if (text.starts_with('.')) {
-    text.remove_prefix(1);
-    if (text.empty() || text[0] < '0' || text[0] > '9') return std::nullopt;
-    for (int64_t unit = 100; !text.empty() && text[0] >= '0' && text[0] <= '9'; text.remove_prefix(1), unit /= 10) {
-      ms += (text[0] - '0') * unit;
-    }
-  }
-  if (text == "Z" || text == "z") return ms;
-  int hours = 0, minutes = 0;
-  if (text.size() != 6 || (text[0] != '+' && text[0] != '-') ||
-      std::sscanf(std::string(text.substr(1)).c_str(), "%2d:%2d%n", &hours, &minutes, &read) != 2 || read != 5) {
-    return std::nullopt;
-  }
-  const int64_t offset_ms = (hours * 60 + minutes) * int64_t{60'000};
-  return text[0] == '+' ? ms - offset_ms : ms + offset_ms;
-}
-
 Result<Replayed> replay(Archive& archive, const Cluster& cluster, const Moment& moment, const std::string& scratch,
                         io::Disk& disk, const std::string& snapshot_path, const datadir::Progress& progress) {
-  if (Status made = make_empty(scratch); !made.ok()) return made;
-  Result<Replayed> replayed = Replayed();
-  {
-    const LogSuppressor suppressor;
-    replayed = replay_into(archive, cluster, moment, scratch, progress,
-                           [&](Replay& replay) { return replay.save(disk, snapshot_path); });
-  }
+  Result<Replayed> replayed =
+      replay_into(archive, cluster, moment, scratch, progress, [&](Replay& run) { return run.save(disk, snapshot_path); });
   remove_scratch(scratch);
   return replayed;
 }
 
 Result<Replayed> replay_store(Archive& archive, const Cluster& cluster, const Moment& moment, const std::string& folder,
                               const datadir::Progress& progress) {
-  if (Status made = make_empty(folder); !made.ok()) return made;
-  Result<Replayed> replayed = Replayed();
-  {
-    const LogSuppressor suppressor;
-    replayed = replay_into(archive, cluster, moment, folder, progress, [&folder](Replay& replay) {
-      const Result<std::unique_ptr<Player>> player = replay.take_player();
-      if (!player.ok()) return player.status();
-      (*player)->close();
-      io::RealDisk disk;
-      return io::sync_tree(disk, folder);
-    });
+  std::string digest;
+  Result<Replayed> replayed = replay_into(archive, cluster, moment, folder, progress, [&](Replay& run) {
+    const Result<std::unique_ptr<Player>> player = run.take_player();
+    if (!player.ok()) return player.status();
+    const Result<std::string> rows = (*player)->digest_unversioned_rows();
+    (*player)->close();
+    if (!rows.ok()) return rows.status();
+    digest = *rows;
+    io::RealDisk disk;
+    return io::sync_tree(disk, folder);
+  });
+  if (!replayed.ok()) {
+    remove_scratch(folder);
+    return replayed;
   }
-  if (!replayed.ok()) remove_scratch(folder);
+  replayed->fingerprint = base::hex(cluster.id) + "/" + timeline_text(replayed->timeline) + "/" +
+                          std::to_string(replayed->revision) + "/" + base::hex_bytes(digest);
   return replayed;
 }
 
+Status replay_range(Archive& archive, const Range& range, const std::string& scratch, const datadir::Progress& progress) {
+  Status done;
+  for (size_t i = 0; i < range.copies.size() && done.ok(); ++i) {
+    const Index until = i + 1 < range.copies.size() ? range.copies[i + 1].last : range.to.last;
+    done = replay_between(archive, range.copies[i], until, scratch, progress);
+  }
+  remove_scratch(scratch);
+  return done;
+}
+
 Result<std::unique_ptr<RestoredStore>> RestoredStore::open(Archive& archive, const Cluster& cluster, const Moment& moment,
-                                         const std::string& scratch, const datadir::Progress& progress) {
-  if (Status made = make_empty(scratch); !made.ok()) return made;
+                                                           const std::string& scratch, const datadir::Progress& progress) {
   std::unique_ptr<RestoredStore> restored(new RestoredStore(scratch));
-  const LogSuppressor suppressor;
-  Result<Replayed> replayed = replay_into(archive, cluster, moment, scratch, progress, [&restored](Replay& replay) {
-    Result<std::unique_ptr<Player>> player = replay.take_player();
+  Result<Replayed> replayed = replay_into(archive, cluster, moment, scratch, progress, [&restored](Replay& run) {
+    Result<std::unique_ptr<Player>> player = run.take_player();
     if (player.ok()) restored->player_ = std::move(*player);
     return player.status();
   });
   if (!replayed.ok()) return replayed.status();
-  restored->reached_ = *replayed;
+  restored->reached_ = std::move(*replayed);
   return restored;
 }
 

@@ -5,8 +5,8 @@
 #include <optional>
 #include <set>
 
-#include "backup/restore/player.h"
 #include "backup/restore/log_suppressor.h"
+#include "backup/restore/player.h"
 #include "base/log.h"
 #include "datadir/store_head.h"
 #include "io/tree.h"
@@ -255,7 +255,7 @@ void report_outdated(datadir::Salvage& salvage, io::Disk& disk, const std::strin
 
 // Applies the log to the store. Returns descriptions of the parts of the log that could not be applied.
 std::vector<std::string> roll_forward(datadir::Salvage& salvage, io::Disk& disk, const std::string& wal_dir,
-                               const std::string& scratch) {
+                                      const std::string& scratch) {
   const std::optional<datadir::StoreHead> head = find_position(salvage.remains());
   const Result<storage::wal::LogRemains> log = storage::wal::read_remains(disk, wal_dir, head ? head->index + 1 : Index(1));
   if (!log.ok()) return {unreadable_text(log.status())};

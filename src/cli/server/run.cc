@@ -13,7 +13,7 @@
 #include <random>
 
 #include "api/services.h"
-#include "backup/live/scheduler.h"
+#include "backup/live/node_host.h"
 #include "base/bytes.h"
 #include "base/debug/heap_profile.h"
 #include "base/huge_pages.h"
@@ -395,21 +395,22 @@ Status Process::open() {
 
 Status Process::open_backup() {
   if (config_.backup_url.empty()) return {};
-  std::array<std::unique_ptr<backup::IoWorker>, 2> desks;
-  for (std::unique_ptr<backup::IoWorker>& desk : desks) {
-    // Each has a name of its own for what is unfinished.
-    const std::string writer = base::hex(node_->id().value()) + (backup_threads_.empty() ? "" : "-rest");
+  backup::BackupScheduler::Workers workers;
+  // The suffix keeps the unfinished files of each thread apart.
+  for (const auto& [io_worker, suffix] :
+       {std::pair(&workers.chunks, ""), std::pair(&workers.bulk, "-rest"), std::pair(&workers.audit, "-audit")}) {
+    const std::string writer = base::hex(node_->id().value()) + suffix;
     auto archive = backup::Archive::open(config_.backup_url, config_.backup_key_file, writer);
     if (!archive.ok()) {
-      failed_text_ = "cannot keep a backup";
+      failed_text_ = "cannot open the backup storage";
       return archive.status();
     }
     backup_threads_.push_back(std::make_unique<net::WorkerThread>(home_, "etcd-backup"));
     base::Worker& worker = *backup_threads_.back();
     worker.submit([] { (void)setpriority(PRIO_PROCESS, static_cast<id_t>(gettid()), kSideNiceness); }, [] {});
-    desk = std::make_unique<backup::IoWorker>(worker, std::move(*archive));
+    *io_worker = std::make_unique<backup::IoWorker>(worker, std::move(*archive));
   }
-  backup_ = std::make_unique<backup::BackupScheduler>(*node_, std::move(desks[0]), std::move(desks[1]), config_.backup_keep);
+  backup_ = backup::make_scheduler(*node_, std::move(workers));
   return {};
 }
 

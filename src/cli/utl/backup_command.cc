@@ -1,96 +1,127 @@
+#include <stdlib.h>
+
+#include <array>
+#include <filesystem>
 #include <iomanip>
-#include <optional>
 #include <ostream>
 
 #include "backup/check.h"
+#include "backup/coverage.h"
+#include "backup/prune.h"
 #include "backup/restore/replay.h"
+#include "backup/time_text.h"
 #include "base/bytes.h"
 #include "cli/progress_line.h"
 #include "cli/utl/commands.h"
+#include "io/real_disk.h"
+#include "io/tree.h"
+#include "net/interruption.h"
 
 namespace cli::utl {
 namespace {
 
-using backup::Kind;
 using base::Result;
 using base::Status;
 
 constexpr int64_t kMsPerDay = 24 * 3600 * int64_t{1000};
+constexpr int64_t kKeepDaysMax = 1'000'000;
 
 struct BackupFlags {
   std::string key_file, cluster_id;
   int64_t keep_days = 7;
+  bool headers_only = false;
 };
 
-// From here on everything can be restored that the line holds.
-struct Stretch {
-  backup::Header from, to;
-  size_t copies = 0, chunks = 0;
-  uint64_t bytes = 0;
-};
-
-Result<Stretch> measure(backup::Archive& archive, const backup::Cluster& cluster, const backup::Timeline& line) {
-  Stretch out;
-  out.copies = line.copies.size();
-  out.chunks = line.chunks.size();
-  for (const backup::ArchiveFile& file : line.copies) out.bytes += file.size_bytes;
-  for (const backup::ArchiveFile& file : line.chunks) out.bytes += file.size_bytes;
-  Result<backup::Header> from = archive.header(cluster, line, Kind::kCopy, line.copies.front());
-  Result<backup::Header> to = archive.header(cluster, line, Kind::kCopy, line.copies.back());
-  if (!from.ok() || !to.ok()) return from.ok() ? to.status() : from.status();
-  out.from = std::move(*from);
-  out.to = std::move(*to);
-  if (line.chunks.empty() || line.chunks.back().first <= out.to.last) return out;
-  to = archive.header(cluster, line, Kind::kChunk, line.chunks.back());
-  if (!to.ok()) return to.status();
-  out.to = std::move(*to);
-  return out;
+Result<backup::Report> check_files(const Invocation& invocation, backup::Archive& archive, const backup::Cluster& cluster,
+                                   backup::Depth depth) {
+  ProgressLine line(invocation.terminal.err, "checking");
+  return backup::check(archive, cluster, depth, line.progress());
 }
 
-Exit list(const Invocation& invocation, backup::Archive& archive, const BackupFlags&) {
+// The files cannot show whether the cluster has been stopped or its backup has stalled.
+void warn_if_stale(const Invocation& invocation, const backup::Report& report) {
+  const int64_t age_ms = backup::unix_ms(base::RealClock()) - report.covered_until_ms;
+  if (!report.restores_newest || age_ms <= 2 * backup::to_ms(backup::kAbandonedAfter)) return;
+  invocation.terminal.err << "warning: the last covered moment is " << backup::time_text(report.covered_until_ms)
+                          << "; if the cluster has run since then, its later writes are not in the backup\n";
+}
+
+void print_row(std::ostream& out, const std::array<std::string, 7>& cells) {
+  out << std::left << std::setw(18) << cells[0] << std::setw(14) << cells[1] << std::setw(26) << cells[2] << std::setw(14)
+      << cells[3] << std::setw(26) << cells[4] << std::right << std::setw(7) << cells[5] << std::setw(14) << cells[6] << "\n";
+}
+
+void print_ranges(const Invocation& invocation, const backup::Report& report) {
+  const backup::Header* before = nullptr;
+  for (const backup::Range& range : report.ranges) {
+    const backup::Header& from = range.copies.front();
+    print_row(invocation.terminal.out,
+              {base::hex(from.cluster_id), std::to_string(from.revision), backup::time_text(from.unix_ms),
+               std::to_string(range.to.revision), backup::time_text(range.to.unix_ms), std::to_string(range.files),
+               std::to_string(range.bytes)});
+    // After a restore, a range may also start at a lower revision than the one before.
+    if (before != nullptr && from.revision > before->revision) {
+      invocation.terminal.err << "a gap: nothing can be restored between revisions " << before->revision << " and "
+                              << from.revision << "\n";
+    }
+    before = &range.to;
+  }
+}
+
+Exit list(const Invocation& invocation, backup::Archive& archive, const BackupFlags& flags) {
   const Result<std::vector<backup::Cluster>> clusters = archive.clusters();
   if (!clusters.ok()) return fail(kExitError, std::string(clusters.status().text()));
-  std::ostream& out = invocation.terminal.out;
-  const auto row = [&out](const std::string& cluster, const std::string& from, const std::string& from_time,
-                          const std::string& to, const std::string& to_time, const std::string& files,
-                          const std::string& bytes) {
-    out << std::left << std::setw(18) << cluster << std::setw(14) << from << std::setw(26) << from_time << std::setw(14) << to
-        << std::setw(26) << to_time << std::right << std::setw(7) << files << std::setw(14) << bytes << "\n";
-  };
-  row("CLUSTER", "REVISION FROM", "WRITTEN AT", "TO", "WRITTEN AT", "FILES", "BYTES");
+  if (clusters->empty()) return fail(kExitError, "there is no backup at this URL");
+  print_row(invocation.terminal.out, {"CLUSTER", "REVISION FROM", "WRITTEN AT", "TO", "WRITTEN AT", "FILES", "BYTES"});
+  std::string broken;
   for (const backup::Cluster& cluster : *clusters) {
-    std::optional<backup::Header> before;
-    for (const backup::Timeline& line : cluster.timelines) {
-      if (line.copies.empty()) continue;
-      Result<Stretch> found = measure(archive, cluster, line);
-      if (!found.ok()) return fail(kExitError, std::string(found.status().text()));
-      row(base::hex(cluster.id), std::to_string(found->from.revision), backup::time_text(found->from.unix_ms),
-          std::to_string(found->to.revision), backup::time_text(found->to.unix_ms),
-          std::to_string(found->copies + found->chunks), std::to_string(found->bytes));
-      // Behind a restored cluster's begin they count from an older one.
-      if (before && found->from.revision > before->revision) {
-        invocation.terminal.err << "a gap: nothing can be restored between revisions " << before->revision << " and "
-                                << found->from.revision << "\n";
-      }
-      before = std::move(found->to);
-    }
+    const Result<backup::Report> report =
+        check_files(invocation, archive, cluster, flags.headers_only ? backup::Depth::kHeaders : backup::Depth::kContents);
+    if (!report.ok()) return fail(kExitError, std::string(report.status().text()));
+    print_ranges(invocation, *report);
+    for (const std::string& problem : report->problems) invocation.terminal.err << "problem: " << problem << "\n";
+    warn_if_stale(invocation, *report);
+    if (!report->restores_newest) broken += (broken.empty() ? "" : ", ") + base::hex(cluster.id);
   }
-  return Exit();
+  return broken.empty() ? Exit() : fail(kExitError, "the newest state cannot be restored for cluster " + broken);
+}
+
+// Adds the ranges that fail to the report's problems. Errors: those that say nothing about the backup, such as a full disk.
+Status replay_ranges(const Invocation& invocation, backup::Archive& archive, backup::Report& report) {
+  std::error_code error;
+  std::string folder = (std::filesystem::temp_directory_path(error) / "etcd-verify-XXXXXX").string();
+  if (error || ::mkdtemp(folder.data()) == nullptr) {
+    return Status(base::Code::kUnavailable, "cannot create a temporary folder for the replay; set TMPDIR");
+  }
+  const net::Interruption interruption([&archive] { archive.store().abort(); });
+  ProgressLine line(invocation.terminal.err, "replaying");
+  Status done;
+  for (size_t i = 0; i < report.ranges.size() && done.ok(); ++i) {
+    done = backup::replay_range(archive, report.ranges[i], folder + "/store", line.progress());
+    if (backup::is_unreadable(done)) report.problems.emplace_back(std::exchange(done, Status()).text());
+  }
+  io::RealDisk disk;
+  (void)io::remove_tree(disk, folder);
+  return interruption.came() ? Status(base::Code::kCancelled, "interrupted") : done;
 }
 
 Exit verify(const Invocation& invocation, backup::Archive& archive, const BackupFlags& flags) {
   const Result<backup::Cluster> cluster = archive.cluster(flags.cluster_id);
   if (!cluster.ok()) return fail(kExitError, std::string(cluster.status().text()));
-  const auto check = [&] {
-    ProgressLine line(invocation.terminal.err, "checking");
-    return backup::check(archive, *cluster, line.progress());
-  };
-  const backup::Report report = check();
-  for (const std::string& problem : report.problems) invocation.terminal.out << "problem: " << problem << "\n";
-  if (!report.problems.empty()) {
-    return fail(kExitError, "the backup has " + std::to_string(report.problems.size()) + " problems");
+  Result<backup::Report> report = check_files(invocation, archive, *cluster, backup::Depth::kContents);
+  if (!report.ok()) return fail(kExitError, std::string(report.status().text()));
+  const Status replayed = replay_ranges(invocation, archive, *report);
+  if (report->problems.empty() && !report->restores_newest)
+    report->problems.emplace_back("the newest state cannot be restored");
+  for (const std::string& problem : report->problems) invocation.terminal.out << "problem: " << problem << "\n";
+  if (!replayed.ok()) {
+    return fail(replayed.code() == base::Code::kCancelled ? kExitInterrupted : kExitError, std::string(replayed.text()));
   }
-  invocation.terminal.out << "ok: " << report.files << " files\n";
+  if (!report->problems.empty()) {
+    return fail(kExitError, "the backup has " + std::to_string(report->problems.size()) + " problems");
+  }
+  warn_if_stale(invocation, *report);
+  invocation.terminal.out << "ok: " << report->files << " files\n";
   return Exit();
 }
 
@@ -98,8 +129,8 @@ Exit prune(const Invocation& invocation, backup::Archive& archive, const BackupF
   if (flags.keep_days < 0) return fail(kExitBadArguments, "--keep-days must not be negative");
   const Result<backup::Cluster> cluster = archive.cluster(flags.cluster_id);
   if (!cluster.ok()) return fail(kExitError, std::string(cluster.status().text()));
-  const int64_t now = base::RealClock().unix_ns() / 1'000'000;
-  const Result<uint64_t> removed = archive.prune(*cluster, now - flags.keep_days * kMsPerDay);
+  const int64_t since_ms = backup::unix_ms(base::RealClock()) - std::min(flags.keep_days, kKeepDaysMax) * kMsPerDay;
+  const Result<uint64_t> removed = backup::prune(archive, *cluster, since_ms);
   if (!removed.ok()) return fail(kExitError, std::string(removed.status().text()));
   invocation.terminal.out << "removed " << *removed << " files\n";
   return Exit();
@@ -110,10 +141,13 @@ using Work = Exit (*)(const Invocation&, backup::Archive&, const BackupFlags&);
 std::unique_ptr<Command> make(const char* usage, const char* summary, Work work) {
   auto command = std::make_unique<Command>(usage, summary);
   auto values = std::make_shared<BackupFlags>();
-  command->flags().add("backup-key-file", &values->key_file, "the keys it was encrypted with");
-  if (work != list) command->flags().add("cluster-id", &values->cluster_id, "whose backup, where there are several");
+  command->flags().add("backup-key-file", &values->key_file, "file with the keys that the backup is encrypted with");
+  if (work != list) command->flags().add("cluster-id", &values->cluster_id, "which cluster's backup, if the URL has several");
+  if (work == list) {
+    command->flags().add("headers-only", &values->headers_only, "read only file headers: faster, but misses damaged contents");
+  }
   if (work == prune) {
-    command->flags().add("keep-days", &values->keep_days, "how far back it still has to reach; the newest base always stays");
+    command->flags().add("keep-days", &values->keep_days, "days to keep; the newest full copy is always kept");
   }
   command->state = values;
   command->run = [values = values.get(), work](const Invocation& invocation) {
@@ -130,8 +164,8 @@ std::unique_ptr<Command> make(const char* usage, const char* summary, Work work)
 std::unique_ptr<Command> make_backup_command() {
   auto command = std::make_unique<Command>("backup <subcommand>", "Backups that members keep with --backup-url");
   command->add(make("list <url>", "Shows which revisions and times can be restored", list));
-  command->add(make("verify <url>", "Reads all of a backup and names what is damaged, missing or foreign", verify));
-  command->add(make("prune <url>", "Removes what is too old to be needed", prune));
+  command->add(make("verify <url>", "Replays a whole backup and reports damaged, missing or foreign files", verify));
+  command->add(make("prune <url>", "Removes the files that are older than the retention period", prune));
   return command;
 }
 

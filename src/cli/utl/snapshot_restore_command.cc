@@ -1,6 +1,9 @@
+#include <algorithm>
 #include <ostream>
 
+#include "backup/coverage.h"
 #include "backup/restore/replay.h"
+#include "backup/time_text.h"
 #include "base/log.h"
 #include "base/text/split.h"
 #include "cli/progress_line.h"
@@ -27,37 +30,72 @@ struct RestoreFlags {
   bool skip_hash_check = false, mark_compacted = false;
   uint64_t initial_memory_map_bytes = kInitialMemoryMapBytes;
   uint64_t bump_revision = 0;
-  // Out of a backup.
-  std::string from, at, output, key_file, cluster_id;
-  int64_t revision = 0;
+  // --- with --from ---
+  std::string from, output, key_file, cluster_id;
+  backup::MomentFlags moment;
 };
 
-// More than a cluster writes between a backup and its restore: clients that saw newer revisions never see one again.
-constexpr uint64_t kBumpAfterBackup = 1'000'000'000;
+// A restore from a backup raises the revision by a multiple of this step, so that clients never see a revision twice.
+constexpr int64_t kBumpStep = 1'000'000'000;
 
-// Makes the snapshot file --output of the moment that is asked for; without it, the store `folder`.
-base::Result<backup::Replayed> replay(const Invocation& invocation, const RestoreFlags& flags, const backup::Moment& moment,
-                                      io::StoppableDisk& disk, const std::string& folder) {
-  base::Result<std::unique_ptr<backup::Archive>> archive = backup::Archive::open(flags.from, flags.key_file);
-  if (!archive.ok()) return archive.status();
-  const base::Result<backup::Cluster> cluster = (*archive)->cluster(flags.cluster_id);
+// Leaves at least half a step above `highest` for writes that the backup lacks. Whole steps give all members the same result,
+// even if the backup grows between their restores.
+uint64_t bump_above(int64_t highest, int64_t restored) {
+  const int64_t needed = std::clamp<int64_t>(highest - restored, 0, INT64_MAX / 2) + kBumpStep / 2;
+  return static_cast<uint64_t>((needed + kBumpStep - 1) / kBumpStep * kBumpStep);
+}
+
+struct FromBackup {
+  backup::Replayed replayed;
+  int64_t highest_revision = 0;
+  bool has_other_timelines = false;
+};
+
+// Writes the snapshot file --output, or without that flag the store `folder`.
+base::Result<FromBackup> replay(const Invocation& invocation, const RestoreFlags& flags, const backup::Moment& moment,
+                                io::StoppableDisk& disk, const std::string& folder) {
+  const base::Result<std::unique_ptr<backup::Archive>> opened = backup::Archive::open(flags.from, flags.key_file);
+  if (!opened.ok()) return opened.status();
+  backup::Archive& archive = **opened;
+  base::Result<backup::Cluster> cluster = archive.cluster(flags.cluster_id);
   if (!cluster.ok()) return cluster.status();
   const net::Interruption interruption([&] {
     disk.stop();
-    (*archive)->store().abort();
+    archive.store().abort();
   });
+  if (base::Status waited = backup::await_coverage(archive, moment, base::RealClock(), &*cluster); !waited.ok()) return waited;
   ProgressLine line(invocation.terminal.err, "replaying");
   const std::string& file = flags.output;
-  base::Result<backup::Replayed> done =
-      file.empty() ? backup::replay_store(**archive, *cluster, moment, folder, line.progress())
-                   : backup::replay(**archive, *cluster, moment, file + ".replaying", disk, file, line.progress());
-  if (interruption.came() && done.ok() && file.empty()) done = base::Status(base::Code::kCancelled, "interrupted");
-  if (!done.ok()) return done;
+  const base::Result<backup::Replayed> done =
+      file.empty() ? backup::replay_store(archive, *cluster, moment, folder, line.progress())
+                   : backup::replay(archive, *cluster, moment, file + ".replaying", disk, file, line.progress());
+  if (!done.ok()) return done.status();
+  const base::Result<int64_t> highest = file.empty() ? backup::highest_revision(archive) : 0;
+  if (interruption.came() && file.empty()) return base::Status(base::Code::kCancelled, "interrupted");
+  if (!highest.ok()) return highest.status();
+  for (const std::string& why : done->skipped) {
+    base::log::warn("skipped a backup file that cannot be read, and used older files instead", {{"error", why}});
+  }
   base::log::info(
       "replayed the backup",
       {{"revision", done->revision}, {"written-at", backup::time_text(done->unix_ms)}, {"entries-applied", done->entries}});
-  if (done->continues) base::log::warn("the backup has newer writes, but no base for them yet: they cannot be restored so far");
-  return done;
+  return FromBackup{*done, *highest, cluster->timelines.size() > 1};
+}
+
+// Sets the options that depend on the replay. Returns the flags that give another member the same state.
+std::string adopt_replay(const FromBackup& from, bool bump_is_given, datadir::RestoreOptions& options) {
+  const backup::Replayed& replayed = from.replayed;
+  options.store_revision = replayed.revision;
+  if (!bump_is_given) {
+    options.bump_revision = bump_above(from.highest_revision, replayed.revision);
+    options.mark_compacted = true;
+  } else if (options.bump_revision < static_cast<uint64_t>(std::max<int64_t>(from.highest_revision - replayed.revision, 0))) {
+    base::log::warn("--bump-revision stays below revisions that clients may have seen", {{"highest", from.highest_revision}});
+  }
+  options.state_id = replayed.fingerprint + "/" + std::to_string(options.bump_revision);
+  return "--revision " + std::to_string(replayed.revision) + " --index " + std::to_string(replayed.index.value()) +
+         (from.has_other_timelines ? " --timeline " + backup::timeline_text(replayed.timeline) : "") + " --bump-revision " +
+         std::to_string(options.bump_revision) + (options.mark_compacted ? " --mark-compacted" : "");
 }
 
 Exit run_restore(const Invocation& invocation, const RestoreFlags& flags) {
@@ -65,8 +103,11 @@ Exit run_restore(const Invocation& invocation, const RestoreFlags& flags) {
   if (from_backup && !invocation.arguments.empty()) {
     return fail(kExitBadArguments, "snapshot restore takes a file or --from, not both");
   }
-  if (!from_backup && (flags.revision != 0 || !flags.at.empty() || !flags.output.empty())) {
+  if (!from_backup && (flags.moment.revision != 0 || !flags.moment.at.empty() || !flags.output.empty())) {
     return fail(kExitBadArguments, "--revision, --at and --output need --from");
+  }
+  if (!from_backup && (flags.moment.index != 0 || !flags.moment.timeline.empty())) {
+    return fail(kExitBadArguments, "--index and --timeline need --from");
   }
   if (!from_backup && invocation.arguments.size() != 1)
     return fail(kExitBadArguments, "snapshot restore requires exactly one argument");
@@ -93,15 +134,16 @@ Exit run_restore(const Invocation& invocation, const RestoreFlags& flags) {
     return fail(why.code() == base::Code::kCancelled ? kExitInterrupted : kExitError,
                 std::string(why.text()) + where_the_data_is(options.snapshot_path));
   };
+  std::string same_state_flags;
   if (from_backup) {
-    const base::Result<backup::Moment> moment = backup::Moment::parse(flags.revision, flags.at);
+    const base::Result<backup::Moment> moment = backup::Moment::parse(flags.moment, backup::unix_ms(base::RealClock()));
     if (!moment.ok()) return fail(kExitBadArguments, std::string(moment.status().text()));
     const std::string made = flags.output.empty() ? options.data_dir + "/member" : flags.output;
     const base::Result<bool> there = io::exists(disk, made);
-    if (!there.ok() || *there) return fail(kExitError, made + " exists, or cannot be looked at");
+    if (!there.ok() || *there) return fail(kExitError, made + " exists or cannot be accessed");
     const base::Result<bool> had_folder = io::exists(disk, options.data_dir);
     const std::string replayed_dir = options.data_dir + "/" + datadir::kReplayedFolder;
-    const base::Result<backup::Replayed> replayed = replay(invocation, flags, *moment, disk, replayed_dir);
+    const base::Result<FromBackup> replayed = replay(invocation, flags, *moment, disk, replayed_dir);
     if (!replayed.ok()) {
       if (flags.output.empty()) (void)io::remove_tree(real_disk, replayed_dir);
       if (flags.output.empty() && had_folder.ok() && !*had_folder) (void)disk.remove_dir(options.data_dir);
@@ -109,50 +151,53 @@ Exit run_restore(const Invocation& invocation, const RestoreFlags& flags) {
     }
     if (!flags.output.empty()) return Exit();
     options.store_dir = replayed_dir + "/member/store";
-    options.store_revision = replayed->revision;
     FlagSet& given = invocation.command.flags();
-    if (!given.changed("bump-revision") && !given.changed("mark-compacted")) {
-      options.bump_revision = kBumpAfterBackup;
-      options.mark_compacted = true;
-    }
+    same_state_flags = adopt_replay(*replayed, given.changed("bump-revision") || given.changed("mark-compacted"), options);
   }
-  // What is left to do with a replayed store is short, and comes to its end.
+  // The remaining work on a replayed store is short, so a signal does not interrupt it.
   const net::Interruption interruption([&] { from_backup ? void() : disk.stop(); });
   ProgressLine line(invocation.terminal.err, "restoring");
   const base::Status restored = datadir::restore_snapshot(disk, options, line.progress());
   if (from_backup) {
     const base::Status removed = io::remove_tree(disk, options.data_dir + "/" + datadir::kReplayedFolder);
-    if (!removed.ok()) base::log::warn("cannot remove what the restore left", {{"error", removed}});
+    if (!removed.ok()) base::log::warn("cannot remove the temporary files of the restore", {{"error", removed}});
   }
-  return restored.ok() ? Exit() : failed(restored);
+  if (!restored.ok()) return failed(restored);
+  if (from_backup && datadir::has_several_members(options)) {
+    invocation.terminal.out << "restore the other members with: " << same_state_flags << "\n";
+  }
+  return Exit();
 }
 
 }  // namespace
 
 std::unique_ptr<Command> make_snapshot_restore_command() {
   auto command = std::make_unique<Command>("restore <filename> --data-dir {output dir} [options]",
-                                           "Makes a member's data directory out of a snapshot file");
+                                           "Creates a member's data directory from a snapshot file or a backup");
   RestoreFlags& values = command->run_with(run_restore);
   FlagSet& flags = command->flags();
   flags.add("data-dir", &values.data_dir, "the data directory to make (default: the name and .etcd)");
   flags.add("wal-dir", &values.wal_dir, "where the log goes (default: inside of --data-dir)");
-  flags.add("initial-cluster", &values.initial_cluster, "members of the new cluster: name=peer URL, with commas between");
-  flags.add("initial-cluster-token", &values.initial_cluster_token, "what tells the new cluster from others of the same URLs");
+  flags.add("initial-cluster", &values.initial_cluster, "members of the new cluster: comma-separated name=peer URL");
+  flags.add("initial-cluster-token", &values.initial_cluster_token,
+            "distinguishes the new cluster from others with the same URLs");
   flags.add("initial-advertise-peer-urls", &values.peer_urls, "this member's peer URLs, as --initial-cluster has them");
   flags.add("name", &values.name, "this member's name");
   flags.add("skip-hash-check", &values.skip_hash_check,
             "do not check the digest at the end of the file (a database copied from a data directory has none)");
   flags.add("initial-memory-map-size", &values.initial_memory_map_bytes,
             "accepted for compatibility: nothing is mapped into memory");
-  flags.add("bump-revision", &values.bump_revision, "raise the newest revision by so many, with --mark-compacted");
+  flags.add("bump-revision", &values.bump_revision, "raise the newest revision by this amount, with --mark-compacted");
   flags.add("mark-compacted", &values.mark_compacted,
             "compact up to the raised revision, so that old watches notice (with --bump-revision only)");
   flags.add("from", &values.from, "restore a backup that members keep with --backup-url, instead of a file");
-  flags.add("revision", &values.revision, "with --from: as of this revision (default: the newest there is)");
-  flags.add("at", &values.at, "with --from: as of this time, like 2026-12-18T03:00:00Z");
-  flags.add("output", &values.output, "with --from: only make this snapshot file, which real etcd restores, too");
-  flags.add("backup-key-file", &values.key_file, "with --from: the keys it was encrypted with");
-  flags.add("cluster-id", &values.cluster_id, "with --from: whose backup, where there are several");
+  flags.add("revision", &values.moment.revision, "with --from: as of this revision (default: the newest)");
+  flags.add("at", &values.moment.at, "with --from: as of this time, like 2026-12-18T03:00:00Z or -10m");
+  flags.add("index", &values.moment.index, "with --revision: as of this log entry, as the first member's restore prints it");
+  flags.add("timeline", &values.moment.timeline, "with --from: which timeline, if two clusters wrote to the URL at once");
+  flags.add("output", &values.output, "with --from: only write this snapshot file, which Go etcd can restore too");
+  flags.add("backup-key-file", &values.key_file, "with --from: file with the keys that the backup is encrypted with");
+  flags.add("cluster-id", &values.cluster_id, "with --from: which cluster's backup, if the URL has several");
   return command;
 }
 

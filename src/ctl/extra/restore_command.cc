@@ -2,6 +2,7 @@
 #include <ostream>
 
 #include "backup/restore/replay.h"
+#include "backup/time_text.h"
 #include "base/bytes.h"
 #include "cli/progress_line.h"
 #include "client/key_requests.h"
@@ -29,20 +30,20 @@ using cli::ProgressLine;
 using client::set_prefix;
 
 constexpr const char* kRestoreDetails =
-    R"(Puts the keys that begin with --prefix back to what they were at a moment, out of the backup that members keep
-with --backup-url: changed and deleted ones come back, those made since are deleted. Each change is shown and then made, many in
-one transaction, which is refused if somebody has changed one of its keys meanwhile: run it again then. --dry-run only shows.
-Keys with a lease, then or now, are left alone: whoever held the lease is gone, or at work. --leased takes them, too, and puts
-them without a lease.)";
+    R"(Reverts the keys that begin with --prefix to a moment in the backup that members keep with --backup-url.
+Changed and deleted keys come back, and keys created since are deleted. A moment that the backup does not cover is refused.
+Changes are printed and then applied in transactions. One fails if a client has changed one of its keys meanwhile; run the
+command again in that case. --dry-run only prints. Keys that had or have a lease are skipped, because the lease's holder is gone
+or still manages them. --leased includes them, and writes them without a lease.)";
 
 struct RestoreOptions {
-  std::string from, at, prefix, key_file, cluster_id;
-  int64_t revision = 0;
+  std::string from, prefix, key_file, cluster_id;
+  backup::MomentFlags moment;
   bool dry_run = false, leased = false;
   uint64_t txn_ops_max = 128;
 };
 
-// Goes through the keys of then and of now at once, both in order.
+// Merges the restored keys (`then`) with the live keys (`now`), both in key order.
 class Restore {
  public:
   Restore(Connection& connection, const Setup& setup, const RestoreOptions& options, Terminal& terminal,
@@ -76,7 +77,7 @@ class Restore {
   void report(const backup::Replayed& reached) const {
     std::ostream& out = terminal_.out;
     if (is_json_) {
-      if (options_.dry_run) return;  // the changes were the answer
+      if (options_.dry_run) return;  // the printed changes are the whole output
       out << "{\"restored\":" << changed_ << ",\"unchanged\":" << unchanged_ << ",\"left_out\":" << left_out_
           << ",\"revision\":" << reached.revision << "}\n";
       return;
@@ -96,7 +97,7 @@ class Restore {
     return pages_.next(page_);
   }
 
-  // Of the keys of now those before `then`, and the one that has its name. Null: all that are left.
+  // Handles the live keys up to and including the key of `then`; if that is null, all remaining ones.
   Status take(const mvccpb::KeyValue* then) {
     while (at_ < page_.kvs_size() && (then == nullptr || page_.kvs(at_).key() <= then->key())) {
       const mvccpb::KeyValue now = page_.kvs(at_);
@@ -109,7 +110,7 @@ class Restore {
     return then == nullptr ? Status() : change(nullptr, then);
   }
 
-  // One of them is null at most.
+  // At most one of the two is null.
   Status change(const mvccpb::KeyValue* now, const mvccpb::KeyValue* then) {
     if (now != nullptr && then != nullptr && now->value() == then->value()) {
       ++unchanged_;
@@ -145,7 +146,7 @@ class Restore {
     batch_.clear();
     guards_.Clear();
     if (interruption_.came()) return Status(Code::kCancelled, "interrupted");
-    // Nothing is changed that nobody was shown.
+    // A change is applied only after it has been printed.
     if (!terminal_.out.flush()) return Status(Code::kUnknown, "cannot write to standard output");
     if (!options_.dry_run) {
       etcdserverpb::TxnResponse response;
@@ -153,7 +154,7 @@ class Restore {
                                                    connection_.deadline(setup_), response);
       if (!done.ok()) return done;
       if (!response.succeeded()) {
-        return Status(Code::kAborted, "somebody has changed one of the last " + std::to_string(count) +
+        return Status(Code::kAborted, "a client has changed one of the last " + std::to_string(count) +
                                           " keys meanwhile: they were left as they are; run it again");
       }
     }
@@ -168,14 +169,14 @@ class Restore {
   const net::Interruption& interruption_;
   const bool colours_, is_json_;
   KeyPages pages_;
-  etcdserverpb::RangeResponse page_;  // of the keys of now
-  int at_ = 0;                        // in it
+  etcdserverpb::RangeResponse page_;  // of the live keys
+  int at_ = 0;                        // position in page_
   MirrorBatch batch_;
   etcdserverpb::TxnRequest guards_;  // the compares of the batch
   uint64_t changed_ = 0, unchanged_ = 0, left_out_ = 0;
 };
 
-// The backup of the cluster that --cluster-id names, or else of the one we talk to: never of another by chance.
+// The backup of the cluster that --cluster-id names, or else of the connected cluster, so that no other is used by accident.
 Result<backup::Cluster> find_cluster(backup::Archive& archive, const RestoreOptions& options, Connection& connection,
                                      const Setup& setup) {
   if (!options.cluster_id.empty()) return archive.cluster(options.cluster_id);
@@ -185,15 +186,17 @@ Result<backup::Cluster> find_cluster(backup::Archive& archive, const RestoreOpti
   return asked.ok() ? archive.cluster(base::hex(status.header().cluster_id())) : asked;
 }
 
-// `scratch` must outlive what is opened.
+// `scratch` must outlive the result.
 Result<std::unique_ptr<backup::RestoredStore>> open_restored(const Invocation& invocation, const RestoreOptions& options,
-                                                const backup::Moment& moment, backup::Archive& archive, Connection& connection,
-                                                const Setup& setup, ScratchFolder& scratch) {
-  const Result<backup::Cluster> cluster = find_cluster(archive, options, connection, setup);
+                                                             const backup::Moment& moment, backup::Archive& archive,
+                                                             Connection& connection, const Setup& setup,
+                                                             ScratchFolder& scratch) {
+  Result<backup::Cluster> cluster = find_cluster(archive, options, connection, setup);
   if (!cluster.ok()) return cluster.status();
+  if (Status waited = backup::await_coverage(archive, moment, base::RealClock(), &*cluster); !waited.ok()) return waited;
   if (Status made = scratch.make("restore"); !made.ok()) return made;
   ProgressLine line(invocation.terminal.err, "replaying");
-  // Below it: what is there is removed and made again, and nobody else may take its place meanwhile.
+  // The replay removes and recreates its folder. Inside the private folder, no other user can take that name meanwhile.
   return backup::RestoredStore::open(archive, *cluster, moment, scratch.path() + "/store", line.progress());
 }
 
@@ -203,7 +206,7 @@ Exit run_restore(const Invocation& invocation, const RestoreOptions& options) {
   if (!invocation.command.flags().changed("prefix")) {
     return fail(kExitBadArguments, "restore needs --prefix, which keys to put back; --prefix '' takes all");
   }
-  const Result<backup::Moment> moment = backup::Moment::parse(options.revision, options.at);
+  const Result<backup::Moment> moment = backup::Moment::parse(options.moment, backup::unix_ms(base::RealClock()));
   if (!moment.ok()) return fail(kExitBadArguments, std::string(moment.status().text()));
   if (!moment->revision && !moment->unix_ms) return fail(kExitBadArguments, "restore needs --at or --revision");
   Setup setup;
@@ -212,13 +215,16 @@ Exit run_restore(const Invocation& invocation, const RestoreOptions& options) {
   if (exit.code != kExitOk) return exit;
   const Result<std::unique_ptr<backup::Archive>> archive = backup::Archive::open(options.from, options.key_file);
   if (!archive.ok()) return failed(archive.status());
-  std::signal(SIGPIPE, SIG_IGN);  // a reader of the output that is gone is an error of writing, and the folder below is removed
+  std::signal(SIGPIPE, SIG_IGN);  // a closed pipe becomes a write error, so that the scratch folder is still removed
   ScratchFolder scratch;
   const net::Interruption interruption([&archive] { (*archive)->store().abort(); });
   const Result<std::unique_ptr<backup::RestoredStore>> restored =
       open_restored(invocation, options, *moment, **archive, connection, setup, scratch);
   if (interruption.came()) return fail(kExitInterrupted, "interrupted");
   if (!restored.ok()) return failed(restored.status());
+  for (const std::string& why : (*restored)->reached().skipped) {
+    invocation.terminal.err << "warning: used older backup files, because " << why << "\n";
+  }
   Restore restore(connection, setup, options, invocation.terminal, interruption);
   const Status done = restore.run(**restored);
   if (!done.ok()) {
@@ -233,18 +239,19 @@ Exit run_restore(const Invocation& invocation, const RestoreOptions& options) {
 
 std::unique_ptr<Command> make_restore_command() {
   auto command = std::make_unique<Command>("restore --from {url} --at {time} --prefix {prefix} [options]",
-                                           "Puts keys back to what they were at a moment, out of a backup");
+                                           "Reverts keys to their values at a moment in the backup");
   RestoreOptions& options = command->run_with(run_restore);
   FlagSet& flags = command->flags();
-  flags.add("from", &options.from, "the backup: what members were given as --backup-url");
-  flags.add("at", &options.at, "as of this time, like 2026-12-18T03:00:00Z");
-  flags.add("revision", &options.revision, "as of this revision");
+  flags.add("from", &options.from, "the backup: the members' --backup-url");
+  flags.add("at", &options.moment.at, "as of this time, like 2026-12-18T03:00:00Z or -10m");
+  flags.add("revision", &options.moment.revision, "as of this revision");
+  flags.add("timeline", &options.moment.timeline, "which timeline, if two clusters wrote to the URL at once");
   flags.add("prefix", &options.prefix, "keys that begin with this");
   flags.add("dry-run", &options.dry_run, "change nothing; show what would change");
-  flags.add("leased", &options.leased, "take keys with a lease, too; they come back without it");
+  flags.add("leased", &options.leased, "include keys with a lease; they are written without it");
   flags.add("max-txn-ops", &options.txn_ops_max, "changes in one transaction");
-  flags.add("backup-key-file", &options.key_file, "the keys that the backup was encrypted with");
-  flags.add("cluster-id", &options.cluster_id, "whose backup; the default is that of the cluster that is asked");
+  flags.add("backup-key-file", &options.key_file, "file with the keys that the backup is encrypted with");
+  flags.add("cluster-id", &options.cluster_id, "which cluster's backup (default: that of the connected cluster)");
   command->details = kRestoreDetails;
   return command;
 }

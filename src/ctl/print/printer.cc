@@ -105,7 +105,9 @@ Cells status_cells(const std::vector<EndpointStatus>& list) {
   cells.titles.emplace_back("backup behind");
   for (size_t i = 0; i < list.size(); ++i) {
     const std::optional<browsepb::BackupState> state = backup(list[i]);
-    cells.rows[i].push_back(state ? base::log::duration_text(state->behind_ms() * 1'000'000) : "");
+    const bool is_broken = state && !state->error().empty() && !state->starting();
+    cells.rows[i].push_back((state ? base::log::duration_text(state->behind_ms() * 1'000'000) : "") +
+                            (is_broken ? " (unhealthy)" : ""));
   }
   return cells;
 }

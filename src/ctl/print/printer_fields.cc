@@ -174,6 +174,7 @@ class FieldsPrinter final : public Printer {
       if (const std::optional<browsepb::BackupState> backup = member::find_backup_state(status)) {
         field("BackupBehindMs", backup->behind_ms());
         field("BackupNewestAgeMs", backup->newest_age_ms());
+        if (!backup->error().empty()) text("BackupError", backup->error());
       }
       out() << "\n";
     }

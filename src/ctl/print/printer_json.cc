@@ -165,7 +165,8 @@ class JsonPrinter final : public Printer {
       if (const std::optional<browsepb::BackupState> backup = member::find_backup_state(status)) {
         object.pop_back();
         object += ",\"backup\":{\"behindMs\":" + std::to_string(backup->behind_ms()) +
-                  ",\"newestAgeMs\":" + std::to_string(backup->newest_age_ms()) + "}}";
+                  ",\"newestAgeMs\":" + std::to_string(backup->newest_age_ms()) +
+                  (backup->error().empty() ? "" : ",\"error\":" + json_string(backup->error())) + "}}";
       }
       out += ",{\"Endpoint\":" + json_string(endpoint) + ",\"Status\":" + object + "}";
     }

@@ -1,0 +1,147 @@
+#include "backup/coverage.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "backup/time_text.h"
+
+namespace backup {
+namespace {
+
+using base::Code;
+using base::Result;
+using base::Status;
+
+// A former writer may finish a file just after the next timeline has started.
+constexpr int64_t kHandOverMs = 2000;
+constexpr size_t kDamagedHeadersMax = 16;  // skipped at each end of a timeline
+
+// A heartbeat is all header, so that it can be read without a key. It reuses two fields that only chunks need.
+Header heartbeat_header(const Heartbeat& heartbeat) {
+  Header header;
+  header.kind = Kind::kHeartbeat;
+  header.cluster_id = heartbeat.cluster_id;
+  header.timeline = heartbeat.timeline;
+  header.first = header.last = heartbeat.index;
+  header.revision = heartbeat.revision;
+  header.unix_ms = heartbeat.unix_ms;
+  header.level = heartbeat.stopped ? 1 : 0;
+  header.clock_epoch = static_cast<uint64_t>(heartbeat.previous_end_ms);
+  return header;
+}
+
+Heartbeat heartbeat_of(const Header& header) {
+  return {header.cluster_id,
+          header.timeline,
+          header.last,
+          header.revision,
+          header.unix_ms,
+          header.level != 0,
+          static_cast<int64_t>(header.clock_epoch)};
+}
+
+class StringSink final : public Sink {
+ public:
+  explicit StringSink(std::string& bytes) : bytes_(bytes) {}
+  Status append(std::string_view bytes) override {
+    bytes_ += bytes;
+    return {};
+  }
+  Status finish() override { return {}; }
+
+ private:
+  std::string& bytes_;
+};
+
+// The first (or last) header among `files` that can be read; nullopt if there is none.
+Result<std::optional<Header>> end_header(Archive& archive, const std::vector<ArchiveFile>& files, bool last, bool* encrypted) {
+  for (size_t i = 0; i < std::min(files.size(), kDamagedHeadersMax); ++i) {
+    uint32_t key_id = 0;
+    const Result<Header> header = archive.peek(files[last ? files.size() - 1 - i : i].name, &key_id);
+    *encrypted = *encrypted || key_id != 0;
+    if (header.ok()) return std::optional(*header);
+    if (header.status().code() != Code::kDataLoss && header.status().code() != Code::kNotFound) return header.status();
+  }
+  return std::optional<Header>();
+}
+
+std::string span_text(const Span& span) {
+  return timeline_text(span.id) + " from " + revision_text(span.first_revision, span.start_ms) + " to " +
+         revision_text(span.last_revision, span.end_ms);
+}
+
+}  // namespace
+
+Status write_heartbeat(Archive& archive, const Heartbeat& heartbeat) {
+  const Header header = heartbeat_header(heartbeat);
+  std::string bytes;
+  VERIFY(Writer(std::make_unique<StringSink>(bytes), header, archive.keys().current()).finish().ok());
+  return archive.store().replace(file_name(header), bytes);
+}
+
+Result<Heartbeat> read_heartbeat(Archive& archive, uint64_t cluster_id, const TimelineId& timeline) {
+  Heartbeat wanted;
+  wanted.cluster_id = cluster_id;
+  wanted.timeline = timeline;
+  const Result<Header> header = archive.verify(file_name(heartbeat_header(wanted)));
+  if (!header.ok()) return header.status();
+  return heartbeat_of(*header);
+}
+
+Result<Span> read_span(Archive& archive, const Timeline& timeline) {
+  Span span;
+  span.id = timeline.id;
+  Result<std::optional<Header>> first = end_header(archive, timeline.copies, false, &span.encrypted);
+  span.has_copy = first.ok() && first->has_value();
+  if (first.ok() && !span.has_copy) first = end_header(archive, timeline.chunks, false, &span.encrypted);
+  if (!first.ok()) return first.status();
+  if (const std::optional<Header>& header = *first) {
+    span.start_ms = header->unix_ms;
+    span.first_revision = header->revision;
+  }
+  std::vector<ArchiveFile> heartbeats;
+  if (timeline.heartbeat) heartbeats.push_back(*timeline.heartbeat);
+  base::Index last;
+  for (const std::vector<ArchiveFile>* files : {&timeline.copies, &timeline.chunks, &std::as_const(heartbeats)}) {
+    const Result<std::optional<Header>> read = end_header(archive, *files, true, &span.encrypted);
+    if (!read.ok()) return read.status();
+    const std::optional<Header>& header = *read;
+    if (!header) continue;
+    span.end_ms = std::max(span.end_ms, header->unix_ms);
+    span.last_revision = std::max(span.last_revision, header->revision);
+    if (header->kind == Kind::kHeartbeat) {
+      const Heartbeat heartbeat = heartbeat_of(*header);
+      span.stopped = heartbeat.stopped && heartbeat.index >= last;
+      span.previous_end_ms = heartbeat.previous_end_ms;
+    }
+    last = std::max(last, header->last);
+  }
+  return span;
+}
+
+// previous_end_ms keeps a restored cluster whose clock is behind from looking like a second writer.
+bool were_concurrent(const Span& older, const Span& newer) {
+  return newer.start_ms != 0 && older.end_ms > std::max(newer.start_ms, newer.previous_end_ms) + kHandOverMs;
+}
+
+Status two_writers(const Span& older, const Span& newer) {
+  return Status(Code::kInvalidArgument,
+                "two clusters with the same id wrote to this URL at the same time; choose one with --timeline: " +
+                    span_text(older) + ", or " + span_text(newer));
+}
+
+Result<int64_t> highest_revision(Archive& archive) {
+  const Result<std::vector<Cluster>> clusters = archive.clusters();
+  if (!clusters.ok()) return clusters.status();
+  int64_t highest = 0;
+  for (const Cluster& cluster : *clusters) {
+    for (const Timeline& timeline : cluster.timelines) {
+      const Result<Span> span = read_span(archive, timeline);
+      if (!span.ok()) return span.status();
+      highest = std::max(highest, span->last_revision);
+    }
+  }
+  return highest;
+}
+
+}  // namespace backup

@@ -1,0 +1,66 @@
+#include "backup/live/audit_runner.h"
+
+#include <algorithm>
+
+#include "backup/live/foreign_timeline.h"
+#include "backup/time_text.h"
+#include "base/log.h"
+
+namespace backup {
+
+using base::Status;
+
+base::Duration AuditRunner::interval(bool is_busy, bool is_writer) const {
+  base::Duration interval = is_busy ? kBusyAuditInterval : is_writer ? kWriterAuditInterval : kOtherAuditInterval;
+  if (!verdict_.ok()) interval = std::min(interval, retry_);
+  if (has_unread_copy_) interval = kAuditRetry;
+  return std::max(interval, listing_time_);
+}
+
+void AuditRunner::step(AuditRequest request) {
+  const bool is_busy = request.reach != audited_reach_;
+  if (running_ || (!is_due_ && host_.now() < finished_ + interval(is_busy, request.reads_contents))) return;
+  running_ = true;
+  is_due_ = false;
+  audited_reach_ = request.reach;
+  request.now = began_ = host_.now();
+  request.scrubbed_files_max = is_busy ? kBusyScrubbedFilesMax : kIdleScrubbedFilesMax;
+  const auto result = std::make_shared<AuditResult>();
+  io_.submit([auditor = auditor_, request, result](Archive& archive) { *result = auditor->run(archive, request); },
+             [this, request, result, began_ms = unix_ms(host_.loop().clock())] {
+               running_ = false;
+               finished_ = host_.now();
+               if (!is_due_) finish(request, *result, began_ms);
+             });
+}
+
+void AuditRunner::invalidate() {
+  is_due_ = true;
+  retry_ = kAuditRetry;
+}
+
+void AuditRunner::finish(const AuditRequest& request, const AuditResult& result, int64_t began_ms) {
+  Status verdict = result.damage.ok() && result.rival ? second_writer_error() : result.damage;
+  if (!result.failure.ok()) {
+    verdict = Status(result.failure.code(), "cannot read the backup back: " + std::string(result.failure.text()));
+  }
+  // Before anything was written, a missing backup is no news.
+  if (!verdict.ok() && verdict != verdict_ && request.reach != base::Index(0)) {
+    base::log::error("the backup cannot be restored to the cluster's current state", {{"error", verdict}});
+  }
+  if (verdict.ok() && !verdict_.ok())
+    base::log::info("read the backup back; it is restorable", {{"revision", result.end.revision}});
+  retry_ = verdict.ok() || verdict_.ok() ? kAuditRetry : std::min<base::Duration>(2 * retry_, kAuditRetryMax);
+  verdict_ = std::move(verdict);
+  if (verdict_.ok()) passed_at_ms_ = began_ms;
+  has_unread_copy_ = result.has_unread_copy;
+  listing_time_ = static_cast<int64_t>(result.listed_files) * kAuditTimePerFile;
+  on_result_(request, result);
+}
+
+Status AuditRunner::verdict() const {
+  if (!running_ || host_.now() < began_ + kAuditOverdueAfter + listing_time_) return verdict_;
+  return Status(base::Code::kDeadlineExceeded, "cannot read the backup back: the storage does not answer");
+}
+
+}  // namespace backup

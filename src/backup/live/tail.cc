@@ -1,0 +1,110 @@
+#include "backup/live/tail.h"
+
+#include <algorithm>
+#include <deque>
+
+#include "backup/live/trace.h"
+#include "member/replication/log_entries.h"
+#include "storage/wal/wal.h"
+
+namespace backup {
+namespace {
+
+using base::Result;
+using base::Status;
+
+// Of a full copy only the header is read; the auditor verifies the rest.
+Status read_last_file(Archive& archive, const Timeline& timeline, Tail& tail) {
+  const bool has_chunks = !timeline.chunks.empty();
+  const Result<std::unique_ptr<Reader>> reader = archive.read((has_chunks ? timeline.chunks : timeline.copies).back().name);
+  if (!reader.ok()) return reader.status();
+  tail.position.last = (*reader)->header();
+  if (!has_chunks) {
+    tail.position.digest.assign(kDigestBytes, '\0');
+    tail.trace = tail.position.last.previous;
+    tail.traced_entries = kTraceEntries;
+    return {};
+  }
+  std::deque<raft::Entry> newest;
+  Status read = read_through(**reader, [&newest](Records::Kind kind, const Records& records) {
+    if (kind == Records::Kind::kEntry) newest.push_back(records.entry());
+    if (newest.size() > kTraceEntries) newest.pop_front();
+    return Status();
+  });
+  if (!read.ok()) return read;
+  tail.position.digest = (*reader)->digest();
+  tail.trace = trace_of(std::vector(newest.begin(), newest.end()));
+  tail.traced_entries = newest.size();
+  return {};
+}
+
+Status read_newest_copy(Archive& archive, const Timeline& timeline, Position& position) {
+  if (timeline.copies.empty()) return {};
+  const ArchiveFile& file = timeline.copies.back();
+  const Result<Header> header = archive.header(file.name);
+  if (!header.ok()) return is_unreadable(header.status()) ? Status() : header.status();
+  position.copy = CopyInfo{file.first, header->unix_ms, file.size_bytes};
+  for (const ArchiveFile& chunk : timeline.chunks) {
+    if (chunk.first > file.first) position.bytes_since_copy += chunk.size_bytes;
+  }
+  return {};
+}
+
+}  // namespace
+
+Result<std::optional<Tail>> read_tail(Archive& archive, uint64_t cluster_id, size_t age) {
+  const Result<Cluster> cluster = archive.list_cluster(cluster_id);
+  if (!cluster.ok()) return cluster.status();
+  const size_t count = cluster->timelines.size();
+  if (age >= count) return std::optional<Tail>();
+  const Timeline& timeline = cluster->timelines[count - 1 - age];
+  const Result<Span> span = read_span(archive, timeline);
+  if (!span.ok()) return span.status();
+  Tail tail;
+  tail.span = *span;
+  tail.has_older = age + 1 < count;
+  tail.position.previous_end_ms = span->previous_end_ms;
+  Status read = read_last_file(archive, timeline, tail);
+  if (read.ok()) read = read_newest_copy(archive, timeline, tail.position);
+  if (!read.ok() && !is_unreadable(read)) return read;
+  tail.unreadable = std::move(read);
+  return std::optional(std::move(tail));
+}
+
+void read_own_entries(const WalLocation& wal, Tail& tail) {
+  const Header& last = tail.position.last;
+  const uint64_t count = std::max<uint64_t>(std::min(tail.traced_entries, last.last.value()), 1);
+  // If the WAL does not have all of them, the last one alone still shows the term.
+  for (const uint64_t before : {count - 1, uint64_t{0}}) {
+    uint64_t bytes = 0;
+    bool found = false;
+    auto read =
+        storage::Wal::entries_from(*wal.disk, wal.dir, last.last - before, [&](std::span<const storage::WalEntry> so_far) {
+          const storage::WalEntry& newest = so_far.back();
+          bytes += newest.data == nullptr ? 0 : newest.data->size();
+          found = newest.index == last.last && newest.term == last.last_term;
+          return found || bytes > kWalReadBytesMax;
+        });
+    if (!read.ok() || !found) continue;
+    tail.own_entries = member::to_raft(std::move(*read));
+    return;
+  }
+}
+
+Kinship compare_with_log(const Tail& tail, const raft::MemoryLog& log, base::Index applied) {
+  VERIFY(tail.unreadable.ok());
+  const Header& last = tail.position.last;
+  if (last.last > applied) return Kinship::kForeign;
+  const std::string unknown(kDigestBytes, '\0');
+  std::string own_trace = trace_of(log, last.last, tail.traced_entries);
+  if (own_trace == unknown && tail.own_entries.size() == std::min(tail.traced_entries, last.last.value())) {
+    own_trace = trace_of(tail.own_entries);
+  }
+  if (own_trace != unknown && tail.trace != unknown && own_trace != tail.trace) return Kinship::kForeign;
+  if (const std::optional<base::Term> term = log.term(last.last)) {
+    return *term == last.last_term ? Kinship::kOurs : Kinship::kForeign;
+  }
+  return tail.own_entries.empty() ? Kinship::kUnknown : Kinship::kOurs;
+}
+
+}  // namespace backup

@@ -1,0 +1,53 @@
+// Reads where a timeline ends, and compares that end with this member's log.
+#pragma once
+
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "backup/coverage.h"
+#include "backup/live/log_chunk.h"
+#include "raft/memory_log.h"
+
+namespace backup {
+
+struct CopyInfo {
+  base::Index index;
+  int64_t unix_ms = 0;
+  uint64_t bytes = 0;
+};
+
+// The end of a timeline, from which a writer continues.
+struct Position {
+  Header last;                   // of the newest chunk; without one, of the point where the chunks begin
+  std::string digest;            // of that chunk; zeros without one
+  std::optional<CopyInfo> copy;  // the newest full copy
+  uint64_t bytes_since_copy = 0;
+  int64_t previous_end_ms = 0;  // see Heartbeat
+};
+
+struct Tail {
+  Span span;
+  bool has_older = false;   // the cluster has an older timeline
+  base::Status unreadable;  // why the last file cannot be read; the fields below are then empty
+  Position position;
+  std::string trace;  // of the last `traced_entries` entries; zeros if unknown
+  uint64_t traced_entries = 0;
+  std::vector<raft::Entry> own_entries;  // the same entries from this member's WAL, as far as it has them
+};
+
+// Blocking. `age` 0 is the newest timeline, 1 the one before it. nullopt if there is none. Errors: the store's.
+base::Result<std::optional<Tail>> read_tail(Archive& archive, uint64_t cluster_id, size_t age);
+// Blocking. Fills tail.own_entries.
+void read_own_entries(const WalLocation& wal, Tail& tail);
+
+enum class Kinship {
+  kOurs,     // the tail is part of this member's log, which can continue it
+  kForeign,  // another history: this cluster was restored, or another cluster has the same id
+  kUnknown,  // the log does not reach back to the tail
+};
+// REQUIRES: the tail is readable. A tail beyond `applied` counts as foreign, so the member must have caught up after reading
+// it.
+Kinship compare_with_log(const Tail& tail, const raft::MemoryLog& log, base::Index applied);
+
+}  // namespace backup

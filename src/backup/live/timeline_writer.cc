@@ -1,0 +1,328 @@
+#include "backup/live/timeline_writer.h"
+
+#include <algorithm>
+
+#include "base/log.h"
+
+namespace backup {
+namespace {
+
+using base::Code;
+using base::Index;
+using base::Result;
+using base::Status;
+
+constexpr uint64_t kEntriesPerTurn = 4096;
+constexpr auto kLogFailureAgain = std::chrono::minutes(1);
+constexpr size_t kOwnTimelineAgeMax = 3;  // how many foreign timelines may lie on top of the one that is continued
+constexpr int kCollisionsMax = 5, kFlushFailuresMax = 3;
+
+// Gives `position` a timeline id above all others, and creates that timeline's heartbeat.
+Status create_timeline(Archive& archive, Position& position) {
+  Header& last = position.last;
+  const Result<Cluster> cluster = archive.list_cluster(last.cluster_id);
+  if (!cluster.ok()) return cluster.status();
+  for (const Timeline& timeline : cluster->timelines) {
+    const Result<Span> span = read_span(archive, timeline);
+    if (!span.ok()) return span.status();
+    position.previous_end_ms = std::max(position.previous_end_ms, span->end_ms);
+    if (last.timeline <= timeline.id) last.timeline.term = timeline.id.term + 1;
+  }
+  VERIFY(cluster->timelines.empty() || cluster->timelines.back().id < last.timeline);  // invariant 4
+  return write_heartbeat(archive,
+                         {last.cluster_id, last.timeline, last.last, last.revision, 0, false, position.previous_end_ms});
+}
+
+}  // namespace
+
+void TimelineWriter::step() {
+  if (busy_ || given_up_ || (!flushing_ && host_.now() < next_step_)) return;
+  if (needs_new_timeline_) return start_timeline();
+  if (!position_) return locate(0);
+  if (marks_.age_ms_after(position_->last.last) > 0) return begin_chunk();
+  if (!flushing_ && position_->copy && host_.now() >= next_heartbeat_) begin_heartbeat();
+}
+
+void TimelineWriter::drop_position() {
+  ++generation_;
+  position_.reset();
+  needs_new_timeline_ = false;
+  if (std::exchange(catching_up_, false)) busy_ = false;
+}
+
+void TimelineWriter::release() {
+  drop_position();
+  foreign_ = {};
+  failure_ = {};
+  next_step_ = {};
+}
+
+void TimelineWriter::restart_timeline(const Status& why) {
+  base::log::warn("cannot continue the backup's timeline; starting a new one with a full copy", {{"error", why}});
+  drop_position();
+  needs_new_timeline_ = true;
+}
+
+void TimelineWriter::set_copy(const std::optional<CopyInfo>& copy) {
+  VERIFY(position_.has_value());
+  position_->copy = copy;
+  position_->bytes_since_copy = 0;
+}
+
+void TimelineWriter::begin_flush(bool may_start_timeline) {
+  flushing_ = true;
+  may_start_timeline_ = may_start_timeline;
+  if (!std::exchange(catching_up_, false)) return;
+  ++generation_;
+  busy_ = false;
+}
+
+void TimelineWriter::run(std::function<void(Archive&)> work, std::function<void()> done) {
+  VERIFY(!busy_);
+  busy_ = true;
+  io_.submit(std::move(work), [this, generation = generation_, done = std::move(done)] {
+    busy_ = false;
+    if (generation == generation_) done();
+  });
+}
+
+// Without a quorum `then` does not run, and a later step() starts over.
+void TimelineWriter::after_catching_up(std::function<void()> then) {
+  if (flushing_) return then();
+  busy_ = catching_up_ = true;
+  host_.catch_up([this, generation = generation_, then = std::move(then)](const Status& caught_up) {
+    if (generation != generation_) return;
+    busy_ = catching_up_ = false;
+    if (caught_up.ok()) return then();
+    next_step_ = host_.now() + kRetryMin;
+  });
+}
+
+void TimelineWriter::succeed() {
+  if (!failure_.ok()) base::log::info("the backup is written again");
+  failure_ = {};
+  retry_ = kRetryMin;
+}
+
+void TimelineWriter::fail(const Status& why) {
+  failures_.add();
+  if (failure_.code() != why.code() || host_.now() >= failure_logged_ + kLogFailureAgain) {
+    failure_logged_ = host_.now();
+    base::log::warn("cannot write the backup; retrying", {{"error", why}});
+  }
+  failure_ = why;
+  next_step_ = host_.now() + retry_;
+  retry_ = std::min<base::Duration>(2 * retry_, kRetryMax);
+  if (flushing_ && ++flush_failures_ >= kFlushFailuresMax) given_up_ = true;
+}
+
+// --- finding the position ---
+
+void TimelineWriter::locate(size_t age) {
+  const auto found = std::make_shared<Result<std::optional<Tail>>>(std::optional<Tail>());
+  run(
+      [found, age, cluster_id = host_.cluster_id()](Archive& archive) {
+        const Status cleaned = archive.store().remove_unfinished();
+        *found = cleaned.ok() ? read_tail(archive, cluster_id, age) : cleaned;
+      },
+      [this, found, age] {
+        if (!found->ok()) return fail(found->status());
+        std::optional<Tail>& tail = found->value();
+        if (!tail) {
+          needs_new_timeline_ = age == 0;
+          return step();
+        }
+        // After catching up, this member has applied every entry that another member of this cluster can have written.
+        after_catching_up([this, read = std::make_shared<Tail>(std::move(*tail)), age] { compare(read, age); });
+      });
+}
+
+void TimelineWriter::compare(const std::shared_ptr<Tail>& tail, size_t age) {
+  const Index last = tail->position.last.last;
+  if (last > host_.log().last_index() && last <= host_.state().applied) return;  // not stored yet; the next step() retries
+  const bool is_in_memory = last + 1 >= host_.log().first_index() + std::min(tail->traced_entries, last.value());
+  if (!tail->unreadable.ok() || is_in_memory) return resolve(*tail, age);
+  run([tail, wal = wal_](Archive&) { read_own_entries(wal, *tail); }, [this, tail, age] { resolve(*tail, age); });
+}
+
+void TimelineWriter::resolve(const Tail& tail, size_t age) {
+  if (tail.span.encrypted && io_.key_id() == 0) {
+    return fail(Status(Code::kFailedPrecondition, "the backup is encrypted, and this member has no --backup-key-file"));
+  }
+  if (age == 0 && tail.unreadable.code() == Code::kDataLoss) return restart_timeline(tail.unreadable);
+  const Index applied = host_.state().applied;
+  // A timeline under an unknown key may be another cluster's.
+  const Kinship kinship = tail.unreadable.ok() ? compare_with_log(tail, host_.log(), applied) : Kinship::kForeign;
+  const Header& last = tail.position.last;
+  if (kinship == Kinship::kOurs) {
+    VERIFY(last.last <= applied && last.cluster_id == host_.cluster_id());  // invariant 2
+    position_ = tail.position;
+    marks_.adopt_loaded();
+    foreign_ = {};
+    next_heartbeat_ = {};
+    base::log::info("continuing the backup", {{"index", last.last.value()}, {"revision", last.revision}});
+    return step();
+  }
+  if (age == 0 && kinship == Kinship::kUnknown) {
+    return restart_timeline(Status(Code::kOutOfRange, "the backup ends at entry " + std::to_string(last.last.value()) +
+                                                          ", which this member's log no longer has"));
+  }
+  if (flushing_) {
+    overtaken_ = last.last > applied;
+    given_up_ = true;
+    return;
+  }
+  const bool is_first_sight = age > 0 || !foreign_.is_watching(tail.span.id);
+  if (age == 0) wait_for_foreign(tail);
+  // If another cluster has put its timeline on top of ours, ours is still continued, so that no write is lost.
+  if (is_first_sight && tail.has_older && age < kOwnTimelineAgeMax) locate(age + 1);
+}
+
+void TimelineWriter::wait_for_foreign(const Tail& tail) {
+  if (foreign_.observe(tail.span, host_.loop().clock())) {
+    foreign_ = {};
+    const Status restored(Code::kFailedPrecondition,
+                          "the backup there is of another history of this cluster, as after a restore");
+    return restart_timeline(tail.unreadable.ok() ? restored : tail.unreadable);
+  }
+  if (foreign_.has_grown()) return fail(tail.unreadable.ok() ? second_writer_error() : tail.unreadable);
+  failure_ = Status(Code::kUnavailable, "waiting to see whether another cluster still writes the backup at this URL");
+  next_step_ = host_.now() + kRetryMin;
+}
+
+// Everything before the new timeline's start is only in its first full copy.
+void TimelineWriter::start_timeline() {
+  const HostState state = host_.state();
+  given_up_ = !may_start_timeline_;
+  if (given_up_ || state.installing || state.mid_entry) return;
+  marks_.discard_loaded();
+  marks_.record();
+  const auto position = std::make_shared<Position>();
+  position->digest.assign(kDigestBytes, '\0');
+  position->last.cluster_id = host_.cluster_id();
+  position->last.timeline = {state.term, state.applied};
+  move_to_applied(*position);
+  const auto created = std::make_shared<Status>();
+  run([position, created](Archive& archive) { *created = create_timeline(archive, *position); },
+      [this, position, created] {
+        if (!created->ok()) return fail(*created);
+        needs_new_timeline_ = false;
+        position_ = std::move(*position);
+        move_to_applied(*position_);  // earlier entries would only fill a chunk that no restore reads
+        next_heartbeat_ = host_.now() + kFirstHeartbeatAfter;
+        succeed();
+        on_new_timeline_();
+      });
+}
+
+void TimelineWriter::move_to_applied(Position& position) {
+  const HostState state = host_.state();
+  if (state.installing || state.mid_entry) return;
+  position.last.last = state.applied;
+  position.last.last_term = state.applied_term;
+  position.last.revision = state.revision;
+  position.last.unix_ms = unix_ms(host_.loop().clock());
+}
+
+// --- chunks ---
+
+void TimelineWriter::begin_chunk() {
+  const HostState state = host_.state();
+  if (state.installing) return;
+  std::vector<Mark> marks = marks_.after(position_->last.last);
+  // An entry that a quorum has may be applied before this member's own log has stored it.
+  while (!marks.empty() && marks.back().index > host_.log().last_index()) marks.pop_back();
+  if (marks.empty()) return;
+  chunk_begun_ = host_.now();
+  const auto chunk = std::make_shared<LogChunk>(position_->last, position_->digest, state.term, std::move(marks));
+  VERIFY(chunk->header.last <= state.applied);  // invariant 1
+  gather(chunk);
+}
+
+// Takes the entries from memory in bounded turns of the loop.
+void TimelineWriter::gather(const std::shared_ptr<LogChunk>& chunk) {
+  const raft::MemoryLog& log = host_.log();
+  const Index next = chunk->header.first + chunk->entries.size();
+  if (next < log.first_index()) return begin_chunk_from_wal();
+  const Index last = std::min(chunk->header.last, next + (kEntriesPerTurn - 1));
+  VERIFY(log.entries(next, last + 1, raft::kNoLimit, chunk->entries));
+  if (last == chunk->header.last) return submit(chunk, false);
+  busy_ = true;
+  host_.loop().post([this, chunk, generation = generation_] {
+    busy_ = false;
+    if (generation == generation_) gather(chunk);
+  });
+}
+
+void TimelineWriter::begin_chunk_from_wal() {
+  const HostState state = host_.state();
+  std::vector<Mark> marks = marks_.after(position_->last.last);
+  while (!marks.empty() && (marks.back().index > state.saved || marks.back().term == base::Term(0))) marks.pop_back();
+  if (!marks.empty())
+    submit(std::make_shared<LogChunk>(position_->last, position_->digest, state.term, std::move(marks)), true);
+}
+
+void TimelineWriter::submit(const std::shared_ptr<LogChunk>& chunk, bool from_wal) {
+  const auto wal_read = std::make_shared<Status>();
+  const auto digest = std::make_shared<Result<std::string>>(std::string());
+  run(
+      [chunk, wal_read, digest, from_wal, wal = wal_](Archive& archive) {
+        if (from_wal) *wal_read = chunk->read_wal(wal);
+        if (wal_read->ok()) *digest = chunk->write(archive);
+      },
+      [this, chunk, wal_read, digest, from_wal] {
+        if (wal_read->ok()) return finish_chunk(*chunk, *digest, from_wal);
+        // The first full copy must finish first, or a store that is slower than the cluster would never get one.
+        if (!position_->copy) return fail(*wal_read);
+        restart_timeline(Status(wal_read->code(), "the storage was unreachable or too slow for longer than the log is kept: " +
+                                                      std::string(wal_read->text())));
+      });
+}
+
+void TimelineWriter::finish_chunk(const LogChunk& chunk, const Result<std::string>& digest, bool from_wal) {
+  if (!digest.ok()) {
+    const Code code = digest.status().code();
+    if (code == Code::kAlreadyExists || code == Code::kNotFound || code == Code::kDataLoss) drop_position();  // invariant 3
+    if (code != Code::kAlreadyExists || ++collisions_ > kCollisionsMax) fail(digest.status());
+    return;
+  }
+  VERIFY(chunk.header.first == position_->last.last + 1 && chunk.header.previous == position_->digest);  // invariant 2
+  position_->last = chunk.header;
+  position_->digest = *digest;
+  position_->bytes_since_copy += chunk.bytes;
+  collisions_ = 0;
+  succeed();
+  next_heartbeat_ = host_.now() + kFirstHeartbeatAfter;
+  // The next chunk should be stored when the end of this one is kChunkInterval old. A backlog is written without a pause.
+  const base::Duration took = host_.now() - chunk_begun_;
+  const base::Duration pause = std::max<base::Duration>(kChunkInterval - kMarkInterval - took, kChunkIntervalMin);
+  next_step_ = from_wal ? host_.now() : chunk_begun_ + pause;
+  if (from_wal) step();
+}
+
+// --- heartbeats ---
+
+void TimelineWriter::begin_heartbeat() {
+  after_catching_up([this, began_ms = unix_ms(host_.loop().clock())] {
+    if (host_.state().applied == position_->last.last) submit_heartbeat(began_ms, false);
+  });
+}
+
+void TimelineWriter::write_last_heartbeat(int64_t unix_ms) { submit_heartbeat(std::max(unix_ms, heartbeat_ms_), true); }
+
+void TimelineWriter::submit_heartbeat(int64_t unix_ms, bool stopped) {
+  VERIFY(position_.has_value());
+  const Header& last = position_->last;
+  const Heartbeat heartbeat{last.cluster_id,           last.timeline, last.last, last.revision, unix_ms, stopped,
+                            position_->previous_end_ms};
+  const auto written = std::make_shared<Status>();
+  run([heartbeat, written](Archive& archive) { *written = write_heartbeat(archive, heartbeat); },
+      [this, written, unix_ms, began = host_.now()] {
+        if (!written->ok()) return fail(*written);
+        heartbeat_ms_ = unix_ms;
+        next_heartbeat_ = began + kHeartbeatInterval;
+        succeed();
+      });
+}
+
+}  // namespace backup

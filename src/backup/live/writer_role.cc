@@ -1,0 +1,79 @@
+#include "backup/live/writer_role.h"
+
+#include <algorithm>
+
+namespace backup {
+
+bool WriterRole::should_claim(const HostState& state) const {
+  if (lacks_key() || state.installing || state.leader == base::kNoNode) return false;
+  if (!has_key_ && !claims_ && host_.now() < started_ + kPeersConnectTime && host_.peers().size() + 1 < state.members)
+    return false;
+  if (state.leads) return true;
+  if (claims_) return !claims_as_leader_;
+  const base::Instant earliest = std::max(heard_at_ + kTakeOverAfter, leader_since_ + kNewLeaderGrace);
+  if (host_.now() < earliest) return false;
+  const auto rank = std::ranges::count_if(host_.peers(), [this](base::NodeId peer) { return peer < host_.id(); });
+  return host_.now() >= earliest + rank * kTakeOverStep;
+}
+
+void WriterRole::update(Announcement own) {
+  const HostState state = host_.state();
+  if (std::exchange(leader_, state.leader) != state.leader) leader_since_ = host_.now();
+  claims_ = should_claim(state);
+  claims_as_leader_ = claims_ && state.leads;
+  if (!claims_) {
+    sent_.reset();
+    peers_asked_ = false;
+    return;
+  }
+  heard_.reset();
+  heard_at_ = host_.now();
+  own.cluster_id = host_.cluster_id();
+  own.term = state.term;
+  own.writer = host_.id();
+  own.leads = state.leads;
+  announce(own);
+}
+
+void WriterRole::announce(const Announcement& own) {
+  const base::Duration since = host_.now() - sent_at_;
+  if (sent_ && since < kAnnounceIntervalMin) return;
+  const std::vector<base::NodeId> peers = host_.peers();
+  if (sent_ && since < kAnnounceInterval && own.reach == sent_->reach && own.error == sent_->error && peers == sent_to_) return;
+  const bool is_first = !sent_;
+  sent_ = own;
+  sent_to_ = peers;
+  sent_at_ = host_.now();
+  if (is_first) {
+    replies_pending_ += peers.size();
+    peers_asked_ = replies_pending_ == 0;
+  }
+  for (const base::NodeId peer : peers) {
+    host_.ask(peer, to_json(own), kAnnounceTimeout, [this, is_first](const base::Result<std::string>& reply) {
+      if (reply.ok() && reply_has_key(*reply)) peer_has_key_until_ = host_.now() + kPeerKeyMemory;
+      if (is_first && --replies_pending_ == 0) peers_asked_ = claims_;
+    });
+  }
+}
+
+bool WriterRole::receive(const Announcement& announcement) {
+  const HostState state = host_.state();
+  if (announcement.cluster_id != host_.cluster_id()) return false;
+  if (announcement.key_id.value_or(0) != 0) peer_has_key_until_ = host_.now() + kPeerKeyMemory;
+  // The reply makes a sender without a key give up the role.
+  if (announcement.term < state.term || (has_key_ && announcement.key_id == 0u)) return false;
+  if (claims_ && !lacks_key()) {
+    const bool sender_wins = announcement.leads || (!claims_as_leader_ && announcement.writer < host_.id());
+    if (!sender_wins) return false;
+  }
+  claims_ = false;
+  heard_ = announcement;
+  heard_at_ = host_.now();
+  return true;
+}
+
+const Announcement* WriterRole::other_writer() const {
+  return heard_ && host_.now() < heard_at_ + 2 * kTakeOverAfter ? &*heard_ : nullptr;
+}
+
+}  // namespace backup

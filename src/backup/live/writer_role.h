@@ -1,0 +1,61 @@
+// Decides whether this member writes the backup. A leader that has --backup-url does. Otherwise the followers that have it stop
+// hearing announcements, and the one with the lowest id takes over. A member without a key does not write while another member
+// has one. Owner: core loop.
+//
+// The role only saves work: two members may hold it for a moment. timeline_writer.h explains why that is safe.
+#pragma once
+
+#include <optional>
+
+#include "backup/live/host.h"
+#include "backup/live/messages.h"
+
+namespace backup {
+
+inline constexpr auto kAnnounceInterval = std::chrono::seconds(5);
+inline constexpr auto kAnnounceIntervalMin = std::chrono::milliseconds(500);  // when there is news
+inline constexpr auto kAnnounceTimeout = std::chrono::seconds(2);
+// A follower takes over after this much silence, plus one step for each connected member with a lower id.
+inline constexpr auto kTakeOverAfter = std::chrono::seconds(7), kTakeOverStep = std::chrono::seconds(1);
+inline constexpr auto kNewLeaderGrace = std::chrono::seconds(2);
+// After its start, a member without a key waits this long for all others to connect, since one of them may have a key.
+inline constexpr auto kPeersConnectTime = std::chrono::seconds(5);
+// A member without a key stays out of the role for this long after it has heard from one with a key.
+inline constexpr auto kPeerKeyMemory = std::chrono::minutes(1);
+
+class WriterRole {
+ public:
+  // `has_key` never changes, because a member keeps its last keys if the key file becomes unreadable.
+  WriterRole(Host& host, bool has_key) : host_(host), has_key_(has_key), started_(host.now()), heard_at_(started_) {}
+
+  // Call regularly. `own` describes the backup; it is sent if this member claims the role and an announcement is due.
+  void update(Announcement own);
+  // Returns true if the sender is accepted as the writer.
+  bool receive(const Announcement& announcement);
+
+  bool is_writer() const { return claims_ && (has_key_ || peers_asked_) && !lacks_key(); }
+  // True if this member has no key although another member has one.
+  bool lacks_key() const { return !has_key_ && host_.now() < peer_has_key_until_; }
+  // The last announcement of another writer; null if there is no recent one.
+  const Announcement* other_writer() const;
+
+ private:
+  bool should_claim(const HostState& state) const;
+  void announce(const Announcement& own);
+
+  Host& host_;
+  const bool has_key_;
+  const base::Instant started_;
+  bool claims_ = false, claims_as_leader_ = false;
+  bool peers_asked_ = false;  // all peers have had the chance to say that they have a key
+  size_t replies_pending_ = 0;
+  base::NodeId leader_;
+  base::Instant leader_since_{}, peer_has_key_until_{};
+  std::optional<Announcement> heard_;
+  base::Instant heard_at_;
+  std::optional<Announcement> sent_;
+  std::vector<base::NodeId> sent_to_;
+  base::Instant sent_at_{};
+};
+
+}  // namespace backup

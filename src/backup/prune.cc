@@ -1,0 +1,70 @@
+#include "backup/prune.h"
+
+#include <map>
+
+#include "backup/coverage.h"
+
+namespace backup {
+namespace {
+
+using base::Index;
+using base::Result;
+using base::Status;
+
+// The index of the newest sound copy from before `unix_ms`. Sets `unread` if a copy could not be read.
+std::optional<Index> copy_to_keep(Archive& archive, const Timeline& timeline, int64_t unix_ms, Status* unread) {
+  for (size_t i = timeline.copies.size(); i-- > 0;) {
+    const ArchiveFile& copy = timeline.copies[i];
+    Result<Header> header = archive.header(copy.name);
+    if (header.ok() && header->unix_ms > unix_ms) continue;
+    if (header.ok()) header = archive.verify(copy.name);
+    if (header.ok()) return copy.first;
+    if (unread->ok()) *unread = header.status();
+  }
+  return std::nullopt;
+}
+
+// Copies come first, so that an interrupted run leaves no copy without its chunks.
+void add_files_before(const Timeline& timeline, Index kept, std::vector<std::string>* names) {
+  for (const ArchiveFile& copy : timeline.copies) {
+    if (copy.first < kept) names->push_back(copy.name);
+  }
+  for (size_t i = 0; i < timeline.chunk_after(kept); ++i) names->push_back(timeline.chunks[i].name);
+}
+
+void add_all_files(const Timeline& timeline, std::vector<std::string>* names) {
+  if (timeline.heartbeat) names->push_back(timeline.heartbeat->name);
+  for (const ArchiveFile& copy : timeline.copies) names->push_back(copy.name);
+  names->insert(names->end(), timeline.superseded.begin(), timeline.superseded.end());
+  for (const ArchiveFile& chunk : timeline.chunks) names->push_back(chunk.name);
+}
+
+}  // namespace
+
+Result<uint64_t> prune(Archive& archive, const Cluster& cluster, int64_t unix_ms) {
+  std::map<TimelineId, Index> keep;
+  Status unread;
+  for (const Timeline& timeline : cluster.timelines) {
+    if (const std::optional<Index> copy = copy_to_keep(archive, timeline, unix_ms, &unread)) keep[timeline.id] = *copy;
+  }
+  if (keep.empty() && !unread.ok()) return unread;
+  std::vector<std::string> names;
+  for (const Timeline& timeline : cluster.timelines) {
+    if (!keep.empty() && timeline.id < keep.rbegin()->first) {
+      const Result<Span> span = read_span(archive, timeline);
+      if (!span.ok()) return span.status();
+      if (span->end_ms <= unix_ms) {
+        add_all_files(timeline, &names);
+        continue;
+      }
+    }
+    if (const auto kept = keep.find(timeline.id); kept != keep.end()) add_files_before(timeline, kept->second, &names);
+  }
+  for (const std::string& name : names) {
+    Status removed = archive.store().remove(name);
+    if (!removed.ok() && removed.code() != base::Code::kNotFound) return removed;
+  }
+  return uint64_t{names.size()};
+}
+
+}  // namespace backup

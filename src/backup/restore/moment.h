@@ -1,0 +1,39 @@
+// The state that a restore asks for, and the timeline that holds it. Blocking.
+#pragma once
+
+#include <cstdint>
+#include <optional>
+#include <string>
+
+#include "backup/archive.h"
+#include "base/clock.h"
+
+namespace backup {
+
+// The flags of the restore commands; zero and empty mean not given.
+struct MomentFlags {
+  int64_t revision = 0;
+  uint64_t index = 0;
+  std::string at, timeline;
+};
+
+// A revision or a time; with neither, the newest state.
+struct Moment {
+  std::optional<int64_t> revision = {};   // the first state with this revision
+  std::optional<int64_t> unix_ms = {};    // the last state that certainly existed by then
+  std::optional<base::Index> index = {};  // the state after this entry; leases and users change without a new revision
+  std::optional<TimelineId> timeline = {};
+
+  // Errors: kInvalidArgument, naming the flag.
+  static base::Result<Moment> parse(const MomentFlags& flags, int64_t now_ms);
+  bool is_newest() const { return !revision && !unix_ms && !index; }
+};
+
+// The timeline to restore from. It may not reach the moment. kInvalidArgument if two clusters wrote the backup at that moment.
+base::Result<const Timeline*> choose_timeline(Archive& archive, const Cluster& cluster, const Moment& moment);
+
+// A backup that is being written covers a very recent time only with its next chunk or heartbeat. Waits for that, at most
+// kAbandonedAfter, and updates `cluster`. Returns at once for any other moment. Errors: the store's.
+base::Status await_coverage(Archive& archive, const Moment& moment, const base::Clock& clock, Cluster* cluster);
+
+}  // namespace backup
