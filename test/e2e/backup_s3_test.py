@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Backups in a bucket of an S3-compatible service, in all its moods."""
+"""Backups in a bucket of an S3-compatible service, under all its kinds of failure."""
 
 import json
 import os
@@ -68,7 +68,7 @@ class S3(unittest.TestCase):
     def test_a_busy_service(self):
         self.check_mood("busy", "503, SlowDown")
 
-    def test_a_page_of_somebody_in_between(self):
+    def test_a_page_of_a_proxy(self):
         self.check_mood("page", "no S3 service")
 
     def test_an_error_page(self):
@@ -85,7 +85,7 @@ class S3(unittest.TestCase):
         harness.wait_until("it is in the backup", lambda: behind(member) == 0)
         self.assertEqual(self.restored_hash(), member.hash()[0])
 
-    def test_a_service_that_hangs_is_told_of_and_holds_up_no_stop(self):
+    def test_a_service_that_hangs_is_logged_and_does_not_block_a_stop(self):
         member = self.member()
         self.bucket.mood = "hangs"
         member.ctl("put", "a", "1")
@@ -121,7 +121,7 @@ class S3(unittest.TestCase):
             revisions = sorted(writers.history)
             self.bucket.mood = None
             harness.wait_until("it is in the backup", lambda: behind(cluster.leader()) == 0)
-            # Nobody had to begin anew: there is no gap.
+            # There is one timeline, without a gap.
             self.assertEqual(len({name.rsplit("/", 1)[0] for name in self.bucket.objects}), 1)
             for revision in (revisions[100], revisions[400], revisions[-1]):
                 file = self.dir / f"{revision}.db"
@@ -219,16 +219,16 @@ class S3(unittest.TestCase):
 
     def test_a_bucket_is_as_good_as_a_folder(self):
         member = self.member()
-        for i in range(18):  # in the base below; too large for one upload
+        for i in range(18):  # in the full copy below; too large for one upload
             member.ctl("put", f"large{i}", stdin=os.urandom(500_000).hex())
         harness.wait_until("it is in the backup", lambda: behind(member) == 0)
         wanted = member.hash()[0]
         self.assertEqual(self.restored_hash(), wanted)
-        # It begins anew where everything is gone: the base has several parts now.
+        # With everything deleted it starts a new backup, whose full copy has several parts.
         with self.bucket.lock:
             self.bucket.objects.clear()
         member.restart()
-        harness.wait_until("a base", lambda: any(name.endswith(".base") for name in self.bucket.objects))
+        harness.wait_until("a full copy", lambda: any(name.endswith(".base") for name in self.bucket.objects))
         self.assertGreater(self.bucket.parts, 1)
         self.assertEqual(self.restored_hash(), wanted)
         listed = self.utl("backup", "list", self.bucket.url)

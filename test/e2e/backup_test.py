@@ -1,11 +1,12 @@
 #!/usr/bin/env python3
-"""A backup that runs by itself: kill -9 of the leader under load, then the cluster as it was at random revisions and times."""
+"""Continuous backup: kill -9 of the leader under load, then the cluster as it was at random revisions and times."""
 
 import base64
 import http.client
 import json
 import os
 import random
+import re
 import resource
 import shutil
 import tempfile
@@ -25,7 +26,7 @@ TIME_SECONDS = 1.5 * harness.PATIENCE  # how exact a time is, on a busy machine
 
 
 def behind(member):
-    """Seconds of writes that the backup lacks, as the leader says; None if it has not begun."""
+    """Seconds of writes that the backup lacks, as this member reports them; None if it has not begun."""
     page = member.get("/metrics")[2].decode()
     value = {line.split()[0]: float(line.split()[1]) for line in page.splitlines() if line.startswith("etcd_server_backup")}
     return value["etcd_server_backup_behind_seconds"] if value["etcd_server_backup_newest_write_timestamp_seconds"] else None
@@ -68,7 +69,7 @@ class Writers:
 
 
 class AnyPlace(unittest.TestCase):
-    """What every place for backups must stand."""
+    """Checks that apply to every kind of backup storage."""
     url, environment = None, None
     exact_times = True
 
@@ -114,7 +115,7 @@ class AnyPlace(unittest.TestCase):
         for member in cluster.members:
             member.environment = self.environment or {}
         with cluster:
-            # What is older than the first base cannot be restored.
+            # What is older than the first full copy cannot be restored.
             harness.wait_until("the backup has begun", lambda: behind(cluster.leader()) == 0)
             writers = Writers(cluster)
             self.addCleanup(writers.stop)
@@ -162,7 +163,7 @@ class Backup(AnyPlace):
             member.ctl("del", "a")
             member.get("/v3/auth/user/delete", "POST", '{"name": "ann"}')
             member.ctl("lease", "revoke", lease)
-            member.stop()  # what is newest is written then
+            member.stop()  # flushes the backup
             done = utl("snapshot", "restore", "--from", self.url, "--at", at, "--data-dir", self.dir / "data",
                        f"--initial-cluster={member.name}={member.peer_url}", f"--name={member.name}",
                        f"--initial-advertise-peer-urls={member.peer_url}")
@@ -177,7 +178,7 @@ class Backup(AnyPlace):
             self.assertIn(lease, member.ctl("lease", "list").stdout)
             # Clients that saw newer revisions must not see them again.
             self.assertGreater(json.loads(member.ctl("get", "a", "-w", "json").stdout)["header"]["revision"], 1_000_000_000)
-            # It has the id of the old one, and its backup goes on at the same place.
+            # It has the id of the old one, and its backup continues at the same URL.
             self.assertTrue(member.log.wait_for("of another history", 20))
             member.ctl("put", "b", "2")
             harness.wait_until("it is in the backup", lambda: behind(member) == 0)
@@ -185,16 +186,16 @@ class Backup(AnyPlace):
                 restored = json.loads(utl("hashkv", self.restore(*moment), "-w", "json").stdout)
                 self.assertEqual(restored["hash"], member.hash()[0] if not moment else hashed_then)
 
-    def test_a_follower_writes_the_bases_and_status_tells(self):
+    def test_a_follower_writes_the_full_copies_and_every_member_reports(self):
         with harness.Cluster(f"--backup-url={self.url}") as cluster:
             leader = cluster.leader()
             harness.wait_until("it is in the backup", lambda: behind(leader) == 0)
-            wrote = [member for member in cluster.members if "wrote a base of the backup for the leader" in member.log.text()]
+            wrote = [member for member in cluster.members if "wrote a full copy of the backup" in member.log.text()]
             self.assertEqual(len(wrote), 1)
             self.assertIsNot(wrote[0], leader)
             told = {status["Endpoint"]: status["Status"].get("backup")
                     for status in json.loads(cluster.ctl("endpoint", "status", "-w", "json").stdout)}
-            self.assertEqual([url for url, backup in told.items() if backup], [leader.client_url])
+            self.assertEqual([url for url, backup in told.items() if backup], [member.client_url for member in cluster.members])
             self.assertEqual(told[leader.client_url]["behindMs"], 0)
             self.assertIn("BACKUP BEHIND", cluster.ctl("endpoint", "status", "-w", "table").stdout)
             self.assertIn('"BackupBehindMs" : 0', leader.ctl("endpoint", "status", "-w", "fields").stdout)
@@ -231,10 +232,10 @@ class Backup(AnyPlace):
             self.assertIn("is not in the backup", member.ctl("restore", "--from", self.url, "--revision", "9999", "--prefix",
                                                              "", check=False).stderr)
             cluster = f"{int(member.status()['header']['cluster_id']):x}"
-            with harness.Member() as stranger:
+            with harness.Member() as other:
                 command = ["restore", "--from", self.url, "--revision", str(revision), "--prefix", "/app/"]
-                self.assertIn("there is no backup of cluster", stranger.ctl(*command, check=False).stderr)
-                self.assertIn("changed 3 keys", stranger.ctl(*command, "--cluster-id", cluster).stdout)
+                self.assertIn("there is no backup of cluster", other.ctl(*command, check=False).stderr)
+                self.assertIn("changed 3 keys", other.ctl(*command, "--cluster-id", cluster).stdout)
 
     def test_two_clusters_at_one_url(self):
         with harness.Member(f"--backup-url={self.url}") as first:
@@ -254,7 +255,7 @@ class Backup(AnyPlace):
     def test_a_folder_that_hangs_holds_up_no_stop(self):
         with harness.Member(f"--backup-url={self.url}") as member:
             harness.wait_until("it is in the backup", lambda: behind(member) == 0)
-            # Whoever opens a pipe to write waits for one who reads.
+            # Opening a pipe for writing blocks until it has a reader.
             folder = next((self.dir / "kept").rglob("*.base")).parent
             member_id = f"{int(member.status()['header']['member_id']):x}"
             applied = int(member.status()["raftAppliedIndex"])
@@ -263,7 +264,7 @@ class Backup(AnyPlace):
 
             def hangs():
                 age = behind(member) or 0
-                if age == 0:  # the first one may go into a piece with what the cluster wrote just before
+                if age == 0:  # the first one may go into a chunk with what the cluster wrote just before
                     member.ctl("put", "a", "1")
                 return age > 1.5
             harness.wait_until("it hangs", hangs)
@@ -286,7 +287,7 @@ class Backup(AnyPlace):
                 self.assertIn("file too large", done.stderr.lower())
                 self.assertFalse(file.exists())
 
-    def test_damage_and_a_place_that_is_gone(self):
+    def test_damage_and_a_deleted_folder(self):
         key = self.dir / "key"
         key.write_text("5e" * 32 + "\n")
         with harness.Member(f"--backup-url={self.url}", f"--backup-key-file={key}") as member:
@@ -296,6 +297,7 @@ class Backup(AnyPlace):
             files = sorted((self.dir / "kept").rglob("*.piece"))
             self.assertGreaterEqual(len(files), 2)
             self.assertNotIn(b"secret", b"".join(path.read_bytes() for path in files))
+            member.pause()  # it would repair the damage
             self.assertIn("--backup-key-file", self.restore(code=1))
             whole = files[1].read_bytes()
             files[1].write_bytes(whole[:-50] + b"?" + whole[-49:])
@@ -303,11 +305,13 @@ class Backup(AnyPlace):
             files[1].write_bytes(whole)
             files[0].unlink()
             self.assertIn("is missing", self.restore("--backup-key-file", key, code=1))
-            # Somebody takes the folder away: the member serves on, says so, and begins anew.
+            # The folder is deleted: the member keeps serving, logs the failure, and starts a new backup.
             shutil.rmtree(self.dir / "kept")
+            member.resume()
             member.ctl("put", "later", "1")
-            self.assertTrue(member.log.wait_for("cannot write the backup", 10))
-            harness.wait_until("it has begun anew", lambda: behind(member) == 0 and list((self.dir / "kept").rglob("*.base")))
+            harness.wait_until("it logs the failure", lambda: re.search("cannot write the backup|backup cannot be restored",
+                                                                        member.log.text()))
+            harness.wait_until("a new full copy", lambda: behind(member) == 0 and list((self.dir / "kept").rglob("*.base")))
             member.ctl("put", "last", "1")
             harness.wait_until("it is in the backup", lambda: behind(member) == 0)
             self.restore("--backup-key-file", key)

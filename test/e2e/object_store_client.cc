@@ -62,7 +62,7 @@ std::string run(backup::ObjectStore& store, const std::string& line) {
 
 int main(int argc, char** argv) {
   if (argc != 2) return 2;
-  const Result<std::unique_ptr<backup::ObjectStore>> store = backup::open_place(argv[1], "test");
+  const Result<std::unique_ptr<backup::ObjectStore>> store = backup::open_object_store(argv[1], "test");
   for (std::string line; std::getline(std::cin, line);) {
     std::cout << (store.ok() ? run(**store, line) : store.status().to_string()) << '\n' << std::flush;
   }

@@ -1,11 +1,13 @@
-// Names, what follows what, and what may be removed.
+// File names, the order of files, restorable ranges, and pruning.
 #include "backup/archive.h"
 
 #include <doctest/doctest.h>
 
 #include "backup/check.h"
+#include "backup/coverage.h"
+#include "backup/prune.h"
 #include "backup/records.h"
-#include "backup/restore/replay.h"
+#include "backup/time_text.h"
 #include "test_backup.h"
 
 using base::Code;
@@ -19,7 +21,7 @@ using Backup = TestBackup;
 
 }  // namespace
 
-TEST_CASE("archive: a sound backup has no problems, and strangers' files do not count") {
+TEST_CASE("archive: a sound backup has no problems, and unrelated files are ignored") {
   Backup backup({1, 4}, 5);
   backup.store->files["notes.txt"] = "x";
   backup.store->files[backup.name(Kind::kChunk, 1) + ".1.part"] = "x";
@@ -28,7 +30,7 @@ TEST_CASE("archive: a sound backup has no problems, and strangers' files do not 
   CHECK(report.files == 7);
 }
 
-TEST_CASE("archive: a missing, an exchanged, a renamed and a foreign piece are named") {
+TEST_CASE("archive: a missing, a replaced, a renamed and a foreign chunk are reported") {
   struct Row {
     const char* what;
     std::function<void(Backup&)> damage;
@@ -69,17 +71,17 @@ TEST_CASE("archive: a missing, an exchanged, a renamed and a foreign piece are n
   }
 }
 
-TEST_CASE("archive: what is removed is needed for no moment that is kept") {
+TEST_CASE("archive: pruning keeps the files of every retained moment") {
   struct Row {
     int64_t since_ms;
     uint64_t removed;
     uint64_t first_copy;
   };
-  // Bases at 1, 5 and 8; pieces 1-2, 3-4, 5-6, 7-8, 9-10.
+  // Full copies at 1, 5 and 8; chunks 1-2, 3-4, 5-6, 7-8, 9-10.
   for (const Row& row : {Row{500, 0, 1}, Row{1000, 0, 1}, Row{4999, 0, 1}, Row{5000, 3, 5}, Row{1'000'000, 6, 8}}) {
     CAPTURE(row.since_ms);
     Backup backup({1, 5, 8}, 5);
-    const base::Result<uint64_t> removed = backup.archive.prune(*backup.archive.cluster("5"), row.since_ms);
+    const base::Result<uint64_t> removed = prune(backup.archive, *backup.archive.cluster("5"), row.since_ms);
     REQUIRE(removed.ok());
     CHECK(*removed == row.removed);
     const Cluster left = *backup.archive.cluster("");
@@ -88,23 +90,23 @@ TEST_CASE("archive: what is removed is needed for no moment that is kept") {
   }
 }
 
-TEST_CASE("archive: a base that cannot be read keeps nothing else from being removed") {
+TEST_CASE("archive: an unreadable full copy does not block pruning") {
   Backup backup({1, 5, 8}, 5);
   backup.store->files[backup.name(Kind::kCopy, 5)] = "damage";
-  const base::Result<uint64_t> removed = backup.archive.prune(*backup.archive.cluster(""), 1'000'000);
+  const base::Result<uint64_t> removed = prune(backup.archive, *backup.archive.cluster(""), 1'000'000);
   REQUIRE(removed.ok());
   CHECK(*removed == 6);
   backup.store->files[backup.name(Kind::kCopy, 8)] = "damage";
-  CHECK(backup.archive.prune(*backup.archive.cluster(""), 1'000'000).status().code() == Code::kDataLoss);
+  CHECK(prune(backup.archive, *backup.archive.cluster(""), 1'000'000).status().code() == Code::kDataLoss);
 }
 
-// Two clusters with the same id, or one before and after a restore: each line has its own end.
-TEST_CASE("archive: a line goes as a whole only when it had ended, too") {
+// Two clusters with the same id, or one before and after a restore: each timeline has its own end.
+TEST_CASE("archive: a whole timeline is pruned only if it has ended") {
   struct Row {
     int64_t since_ms;
     size_t timelines, files;
   };
-  // The first line ends at 10 s; the second has a base at 3 s and ends at 8 s.
+  // The first timeline ends at 10 s; the second has a full copy at 3 s and ends at 8 s.
   for (const Row& row : {Row{2000, 2, 10}, Row{3000, 2, 10}, Row{9999, 2, 10}, Row{10'000, 1, 4}}) {
     CAPTURE(row.since_ms);
     Backup backup({1}, 5);
@@ -113,14 +115,14 @@ TEST_CASE("archive: a line goes as a whole only when it had ended, too") {
     backup.digest.assign(kDigestBytes, '\0');
     REQUIRE((*backup.archive.create(backup.header(Kind::kCopy, 3, 3), true))->finish().ok());
     for (int i = 0; i < 3; ++i) backup.add_chunk();
-    REQUIRE(backup.archive.prune(*backup.archive.cluster(""), row.since_ms).ok());
+    REQUIRE(prune(backup.archive, *backup.archive.cluster(""), row.since_ms).ok());
     CHECK(backup.archive.cluster("")->timelines.size() == row.timelines);
     CHECK(backup.store->files.size() == row.files);
   }
 }
 
-// The same two lines, and the last piece of the first, which says that it goes on until 10 s, cannot be read for now.
-TEST_CASE("archive: nothing goes while nobody can tell when a line ended") {
+// The same two timelines. The last chunk of the first, which shows that it ends at 10 s, is temporarily unavailable.
+TEST_CASE("archive: nothing is pruned while a timeline's end is unknown") {
   Backup backup({1}, 5);
   const std::string last = backup.store->files.rbegin()->first;
   backup.timeline = {Term(2), Index(0)};
@@ -129,23 +131,69 @@ TEST_CASE("archive: nothing goes while nobody can tell when a line ended") {
   REQUIRE((*backup.archive.create(backup.header(Kind::kCopy, 3, 3), true))->finish().ok());
   const size_t files = backup.store->files.size();
   backup.store->busy = last;
-  CHECK(backup.archive.prune(*backup.archive.cluster(""), 9999).status().code() == Code::kUnavailable);
+  CHECK(prune(backup.archive, *backup.archive.cluster(""), 9999).status().code() == Code::kUnavailable);
   CHECK(backup.store->files.size() == files);
 }
 
-TEST_CASE("archive: of two who write a piece one is told that it is there") {
+TEST_CASE("archive: the second writer of a chunk gets kAlreadyExists") {
   Backup backup({1}, 1);
   CHECK((*backup.archive.create(backup.header(Kind::kChunk, 1, 9), false))->finish().status().code() == Code::kAlreadyExists);
 }
 
-TEST_CASE("backup times are read as people and programs write them") {
+TEST_CASE("backup times are parsed in their usual forms, and must exist") {
   CHECK(time_text(1'766'026'800'250) == "2025-12-18T03:00:00.250Z");
-  for (const char* same : {"2025-12-18T03:00:00.250Z", "2025-12-18T04:00:00.25+01:00", "2025-12-17T23:30:00.2509-03:30"}) {
+  for (const char* same : {"2025-12-18T03:00:00.250Z", "2025-12-18T04:00:00.25+01:00", "2025-12-17T23:30:00.2509-03:30",
+                           "2025-12-18T08:30:00.250+0530", "2025-12-18 03:00:00.25Z", " 2025-12-18 08:30:00.25 +0530\n"}) {
     CHECK(parse_time(same) == 1'766'026'800'250);
   }
   for (const char* wrong : {"", "yesterday", "2025-12-18", "2025-12-18T03:00:00", "2025-13-18T03:00:00Z",
-                            "2025-12-18T03:00:00.Z", "2025-12-18T03:00:00Zx", "2025-12-18T03:00:00+1"}) {
+                            "2025-12-18T03:00:00.Z", "2025-12-18T03:00:00Zx", "2025-12-18T03:00:00+1", "2026-02-31T03:00:00Z",
+                            "2025-02-29T03:00:00Z", "2025-12-18T03:00:00+25:00", "infinite-future"}) {
     CHECK_FALSE(parse_time(wrong).has_value());
+  }
+  constexpr int64_t kNow = 1'000'000'000;
+  CHECK(parse_relative_time("now", kNow) == kNow);
+  CHECK(parse_relative_time("-10m", kNow) == kNow - 600'000);
+  CHECK(parse_relative_time("-1h30m", kNow) == kNow - 5'400'000);
+  CHECK(parse_relative_time("-2d", kNow) == kNow - 172'800'000);
+  for (const char* wrong : {"10m", "-", "-10", "-d", "-1h2d"}) CHECK_FALSE(parse_relative_time(wrong, kNow).has_value());
+}
+
+TEST_CASE("archive: pruning keeps the older full copy if the newer one is damaged behind its header") {
+  Backup backup({1, 8}, 5);
+  backup.store->files[backup.name(Kind::kCopy, 8)].back() ^= 1;
+  CHECK(*prune(backup.archive, *backup.archive.cluster(""), 1'000'000) == 0);
+  CHECK(backup.verify().restores_newest);
+}
+
+TEST_CASE("archive: only ranges that can be restored are reported") {
+  using Ranges = std::vector<std::pair<int64_t, int64_t>>;
+  struct Row {
+    std::vector<std::pair<Kind, uint64_t>> deleted;
+    Ranges ranges;
+    bool restores_newest, has_problems;
+  };
+  // Full copies at 2 and 7; chunks 1-2, 3-4, 5-6, 7-8, 9-10.
+  const std::vector<Row> rows{
+      {{}, {{2, 10}}, true, false},
+      {{{Kind::kCopy, 2}}, {{7, 10}}, true, false},
+      {{{Kind::kCopy, 2}, {Kind::kCopy, 7}}, {}, false, true},
+      {{{Kind::kChunk, 5}}, {{2, 4}, {7, 10}}, true, true},
+      {{{Kind::kChunk, 1}, {Kind::kChunk, 3}}, {{2, 2}, {7, 10}}, true, true},
+      {{{Kind::kChunk, 7}}, {{2, 6}, {7, 7}}, false, true},
+      {{{Kind::kChunk, 9}}, {{2, 8}}, false, true},  // only the heartbeat shows this
+  };
+  for (size_t i = 0; i < rows.size(); ++i) {
+    CAPTURE(i);
+    Backup backup({2, 7}, 5);
+    REQUIRE(write_heartbeat(backup.archive, {5, backup.timeline, Index(10), 10, 20'000, false, 0}).ok());
+    for (const auto& [kind, first] : rows[i].deleted) backup.store->files.erase(backup.name(kind, first));
+    const Report report = backup.verify();
+    Ranges ranges;
+    for (const Range& range : report.ranges) ranges.emplace_back(range.copies.front().revision, range.to.revision);
+    CHECK(ranges == rows[i].ranges);
+    CHECK(report.restores_newest == rows[i].restores_newest);
+    CHECK(report.problems.empty() != rows[i].has_problems);
   }
 }
 

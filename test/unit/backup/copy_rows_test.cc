@@ -1,4 +1,4 @@
-// The rows of a base, read as it comes by.
+// Streaming the rows of a full copy.
 #include "backup/restore/copy_rows.h"
 
 #include <doctest/doctest.h>
@@ -22,7 +22,7 @@ Result rows_of_copy(const std::string& database) {
   REQUIRE(writer->append(database).ok());
   REQUIRE(writer->finish().ok());
   const Cluster cluster = *backup.archive.cluster("");
-  const std::unique_ptr<Reader> copy = *backup.archive.read(cluster, cluster.timelines[0], Kind::kCopy, cluster.timelines[0].copies[0]);
+  const std::unique_ptr<Reader> copy = *backup.archive.read(cluster.timelines[0].copies[0].name);
   Result out;
   CopyRows rows(*copy);
   while (rows.next()) out.rows[{std::string(rows.bucket()), std::string(rows.key())}] = rows.value();
@@ -45,7 +45,7 @@ Content some_rows() {
 
 }  // namespace
 
-TEST_CASE("base rows: those of all buckets, as the database has them") {
+TEST_CASE("copy rows: all buckets are returned as the database has them") {
   for (const Content& rows : {some_rows(), datadir::stopped_data::content(), Content{{{"meta", "term"}, "1"}}, Content()}) {
     CAPTURE(rows.size());
     const Result read = rows_of_copy(datadir::stopped_data::database_of(rows));
@@ -54,7 +54,7 @@ TEST_CASE("base rows: those of all buckets, as the database has them") {
   }
 }
 
-TEST_CASE("base rows: what cannot be told apart, or is cut off, is no success") {
+TEST_CASE("copy rows: ambiguous rows and a truncated database are errors") {
   Content rows = some_rows();
   for (uint64_t i = 0; i < 100; ++i) rows[{"authUsers", datadir::stopped_data::revision_key(i)}] = std::string(60, 'u');
   CHECK(rows_of_copy(datadir::stopped_data::database_of(rows)).status.code() == base::Code::kUnimplemented);

@@ -1,4 +1,4 @@
-// What a start finds of the times that the member had noted.
+// Marks survive a restart.
 #include "backup/live/mark_file.h"
 
 #include <doctest/doctest.h>
@@ -10,7 +10,7 @@ using base::Term;
 
 namespace backup {
 
-TEST_CASE("mark file: what was written comes back, up to the first that is damaged") {
+TEST_CASE("mark file: marks are read back up to the first damaged one") {
   io::MemDisk disk;
   REQUIRE(io::make_dirs(disk, "/data").ok());
   CHECK(MarkFile(disk, "/data/marks").read().empty());
@@ -29,7 +29,7 @@ TEST_CASE("mark file: what was written comes back, up to the first that is damag
 
   REQUIRE((*disk.open("/data/marks", io::OpenMode::kReadWrite))->write_at(40, "x").ok());
   CHECK(indexes() == std::vector<uint64_t>{3});
-  MarkFile next(disk, "/data/marks");  // goes on where the damage is
+  MarkFile next(disk, "/data/marks");  // continues at the damaged mark
   CHECK(next.read().size() == 1);
   REQUIRE(next.write(std::span(marks).last(1), false).ok());
   CHECK(indexes() == std::vector<uint64_t>{3, 12});

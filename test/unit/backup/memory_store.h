@@ -1,4 +1,4 @@
-// A place in memory, whose files the tests may damage.
+// An object store in memory, whose files the tests may damage.
 #pragma once
 
 #include <algorithm>
@@ -21,7 +21,7 @@ class MemoryStore final : public ObjectStore {
     for (const auto& [name, bytes] : files) out.push_back({name, bytes.size()});
     return out;
   }
-  std::string busy;  // the file that cannot be read just now
+  std::string busy;  // a file that is temporarily unavailable
   size_t opened = 0;
   base::Result<std::unique_ptr<Source>> open(const std::string& name) override {
     ++opened;
@@ -33,9 +33,13 @@ class MemoryStore final : public ObjectStore {
   base::Result<std::unique_ptr<Sink>> create(const std::string& name, bool) override {
     return std::unique_ptr<Sink>(std::make_unique<File>(*this, name));
   }
+  base::Status replace(const std::string& name, std::string_view bytes) override {
+    files[name] = bytes;
+    return {};
+  }
   bool append_only = false;
   base::Status remove(const std::string& name) override {
-    if (append_only) return base::Status(base::Code::kPermissionDenied, "it stays");
+    if (append_only) return base::Status(base::Code::kPermissionDenied, "removal is not allowed");
     files.erase(name);
     return {};
   }

@@ -1,4 +1,4 @@
-// Many small pieces become few large ones, and nobody notices.
+// Merging small chunks into large ones leaves the backup sound.
 #include "backup/live/merger.h"
 
 #include <doctest/doctest.h>
@@ -26,7 +26,7 @@ std::vector<ArchiveFile> chunks(size_t count, uint64_t level, uint64_t size_byte
 
 }  // namespace
 
-TEST_CASE("merger: neighbours of one level come next, and large ones in smaller numbers") {
+TEST_CASE("merger: adjacent chunks of one level are merged, large ones in smaller groups") {
   using Next = std::optional<std::pair<size_t, size_t>>;
   CHECK(next_to_merge({}) == Next());
   CHECK(next_to_merge(chunks(kMergedFiles, 0, 1)) == Next());  // the newest stays
@@ -39,7 +39,7 @@ TEST_CASE("merger: neighbours of one level come next, and large ones in smaller 
   CHECK(next_to_merge(mixed) == Next({3, kMergedFiles}));
 }
 
-TEST_CASE("merger: what was merged is still a sound backup, and goes on") {
+TEST_CASE("merger: a merged timeline is sound and can be continued") {
   TestBackup backup({1}, 3 * kMergedFiles + 1);
   Merger merger;
   const TimelineId timeline = only(backup).timelines[0].id;
@@ -50,7 +50,7 @@ TEST_CASE("merger: what was merged is still a sound backup, and goes on") {
   CHECK(only(backup).timelines[0].chunks.size() == 4);
   CHECK(only(backup).timelines[0].superseded.size() == 3 * kMergedFiles);
   CHECK(backup.verify().problems.empty());
-  // A round later they go; somebody might have been at them.
+  // The inputs are removed a round later, because a restore may be reading them.
   round = merger.run(backup.archive, only(backup), timeline, kWanted);
   REQUIRE(round.ok());
   CHECK(round->removed == 3 * kMergedFiles);
@@ -61,7 +61,7 @@ TEST_CASE("merger: what was merged is still a sound backup, and goes on") {
   CHECK(report.files == 1 + 5);
 }
 
-TEST_CASE("merger: a year of a piece each second is a few hundred files") {
+TEST_CASE("merger: a year of one chunk a second is a few hundred files") {
   std::vector<ArchiveFile> timeline;
   size_t most = 0;
   constexpr size_t kDays = 40;  // then only files of the highest level are added, one in three days
@@ -80,7 +80,7 @@ TEST_CASE("merger: a year of a piece each second is a few hundred files") {
   CHECK(most < 3 * kMergedFiles + kDays);
 }
 
-TEST_CASE("merger: damage is told once, and left as it is") {
+TEST_CASE("merger: damage is reported once and not touched") {
   TestBackup backup({1}, 2 * kMergedFiles + 1);
   std::string& file = backup.store->files[backup.name(Kind::kChunk, 11)];
   file[file.size() / 2] ^= 1;
@@ -96,7 +96,7 @@ TEST_CASE("merger: damage is told once, and left as it is") {
   CHECK(backup.verify().problems.size() == 1);
 }
 
-TEST_CASE("merger: where nothing may be removed, few files are read all the same") {
+TEST_CASE("merger: in an append-only store, a restore still reads few files") {
   TestBackup backup({1}, kMergedFiles + 1);
   backup.store->append_only = true;
   Merger merger;
@@ -105,17 +105,17 @@ TEST_CASE("merger: where nothing may be removed, few files are read all the same
   for (size_t i = 0; i < 3 * kMergedFiles; ++i) backup.add_chunk();
   CHECK(merger.run(backup.archive, only(backup), timeline, kWanted)->append_only);
   CHECK(merger.append_only());
-  CHECK_FALSE(merger.run(backup.archive, only(backup), timeline, kWanted)->append_only);  // told once
+  CHECK_FALSE(merger.run(backup.archive, only(backup), timeline, kWanted)->append_only);  // reported once
   CHECK(backup.store->files.size() == 1 + (4 * kMergedFiles + 1) + 4);
   CHECK(only(backup).timelines[0].chunks.size() == 5);
   CHECK(backup.verify().problems.empty());
-  backup.store->append_only = false;  // a time is over
+  backup.store->append_only = false;  // the retention lock has expired
   REQUIRE(merger.run(backup.archive, only(backup), timeline, kWanted).ok());
   CHECK_FALSE(merger.append_only());
   CHECK(backup.store->files.size() == 1 + 5);
 }
 
-TEST_CASE("merger: who leads no more stops, and leaves nothing half done") {
+TEST_CASE("merger: a cancelled merge leaves no file behind") {
   TestBackup backup({1}, kMergedFiles + 1);
   const std::atomic<bool> unwanted{false};
   Merger merger;

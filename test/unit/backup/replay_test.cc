@@ -1,13 +1,15 @@
-// Which state belongs to a time, also where clocks were set.
+// Which state belongs to a moment, also after clock steps and damage, and which moments are refused.
 #include "backup/restore/replay.h"
 
 #include <doctest/doctest.h>
-#include <stdlib.h>
 
 #include <filesystem>
 
 #include "auth.pb.h"
+#include "backup/coverage.h"
+#include "backup/live/merger.h"
 #include "io/real_disk.h"
+#include "temporary_folder.h"
 #include "test_backup.h"
 #include "unit/datadir/stopped_data.h"
 
@@ -18,15 +20,7 @@ namespace {
 
 constexpr uint64_t kCopyAt = 100;  // as the database says
 
-struct Folder {
-  std::string path = std::filesystem::temp_directory_path().string() + "/backup-test-XXXXXX";
-  Folder() { REQUIRE(::mkdtemp(path.data()) != nullptr); }
-  ~Folder() { std::filesystem::remove_all(path); }
-  Folder(const Folder&) = delete;
-  Folder& operator=(const Folder&) = delete;
-};
-
-// A base at second 100, and a piece of two entries, which change nothing, for each of `seconds`.
+// A full copy at second 100, and a chunk of two entries, which change nothing, for each of `seconds`.
 void fill(TestBackup& backup, const std::vector<int64_t>& seconds,
           const datadir::stopped_data::Content& rows = datadir::stopped_data::content()) {
   const auto revision = static_cast<int64_t>(datadir::stopped_data::kKeys + 1);
@@ -44,9 +38,38 @@ void fill(TestBackup& backup, const std::vector<int64_t>& seconds,
   }
 }
 
+base::Result<Replayed> replay_to(TestBackup& backup, const Moment& moment) {
+  const TemporaryFolder folder;
+  const auto restored = RestoredStore::open(backup.archive, *backup.archive.cluster(""), moment, folder.path + "/scratch");
+  if (!restored.ok()) return restored.status();
+  return (*restored)->reached();
+}
+
+void check_refused(TestBackup& backup, const Moment& moment, const std::string& text) {
+  const std::string error(replay_to(backup, moment).status().text());
+  CHECK_MESSAGE(error.find(text) != std::string::npos, error);
+}
+
+void beat(TestBackup& backup, uint64_t index, int64_t second, int64_t previous_end_second = 0) {
+  REQUIRE(
+      write_heartbeat(backup.archive, {5, backup.timeline, Index(index), 41, 1000 * second, false, 1000 * previous_end_second})
+          .ok());
+}
+
+void add_copy(TestBackup& backup, uint64_t index, int64_t second) {
+  Header copy = backup.header(Kind::kCopy, index, index);
+  copy.revision = static_cast<int64_t>(datadir::stopped_data::kKeys + 1);
+  copy.unix_ms = 1000 * second;
+  const std::unique_ptr<Writer> writer = *backup.archive.create(copy, true);
+  datadir::stopped_data::Content rows = datadir::stopped_data::content();
+  rows[{"meta", "consistent_index"}] = datadir::stopped_data::number(index);
+  REQUIRE(writer->append(datadir::stopped_data::database_of(rows)).ok());
+  REQUIRE(writer->finish().ok());
+}
+
 }  // namespace
 
-TEST_CASE("replay: the state of a time is the last one that was there by then") {
+TEST_CASE("replay: the state of a time is the last one that existed by then") {
   struct Row {
     const char* what;
     std::vector<int64_t> seconds;
@@ -55,17 +78,17 @@ TEST_CASE("replay: the state of a time is the last one that was there by then") 
   };
   for (const Row& row : {
            Row{"in order", {101, 102, 103, 104}, 102, 4},
-           Row{"before the first piece", {101, 102}, 100, 0},
+           Row{"before the first chunk", {101, 102}, 100, 0},
            Row{"the clock ran ahead for a while", {101, 3600, 102, 103, 104}, 103, 8},
            Row{"the clock was set back", {3600, 3601, 101, 102, 103}, 102, 8},
        }) {
-    for (const uint64_t clock_epoch : {0, 1}) {  // as older versions wrote, and as it is now
+    for (const uint64_t clock_epoch : {0, 1}) {  // 0: as older versions wrote
       CAPTURE(row.what);
       CAPTURE(clock_epoch);
       TestBackup backup({}, 0);
       backup.clock_epoch = clock_epoch;
       fill(backup, row.seconds);
-      const Folder folder;
+      const TemporaryFolder folder;
       io::RealDisk disk;
       const base::Result<Replayed> replayed = replay(backup.archive, *backup.archive.cluster(""), {{}, 1000 * row.at},
                                                      folder.path + "/scratch", disk, folder.path + "/out.db");
@@ -77,13 +100,13 @@ TEST_CASE("replay: the state of a time is the last one that was there by then") 
   }
 }
 
-TEST_CASE("replay: a time is found among thousands of pieces without opening each") {
+TEST_CASE("replay: a time is found among thousands of chunks without opening each") {
   TestBackup backup({}, 0);
   backup.clock_epoch = 1;
   std::vector<int64_t> seconds;
   for (int64_t i = 0; i < 3000; ++i) seconds.push_back(101 + (i < 2000 ? i : i - 500));  // set back once, by 500 s
   fill(backup, seconds);
-  const Folder folder;
+  const TemporaryFolder folder;
   for (const auto& [at, entries] : {std::pair(110, 20), std::pair(1700, 2 * 2100), std::pair(2200, 2 * 2600)}) {
     backup.store->opened = 0;
     const base::Result<std::unique_ptr<RestoredStore>> restored =
@@ -94,7 +117,7 @@ TEST_CASE("replay: a time is found among thousands of pieces without opening eac
   }
 }
 
-TEST_CASE("replay: a base whose rows cannot be told apart as it comes by is read from a file") {
+TEST_CASE("replay: a full copy whose rows cannot be streamed is read from a file") {
   datadir::stopped_data::Content rows = datadir::stopped_data::content();
   for (uint64_t i = 0; i < 100; ++i) {
     authpb::User user;
@@ -103,7 +126,7 @@ TEST_CASE("replay: a base whose rows cannot be told apart as it comes by is read
   }
   TestBackup backup({}, 0);
   fill(backup, {101}, rows);
-  const Folder folder;
+  const TemporaryFolder folder;
   const base::Result<std::unique_ptr<RestoredStore>> restored =
       RestoredStore::open(backup.archive, *backup.archive.cluster(""), {}, folder.path + "/scratch");
   REQUIRE_MESSAGE(restored.ok(), restored.status().to_string());
@@ -111,13 +134,13 @@ TEST_CASE("replay: a base whose rows cannot be told apart as it comes by is read
   CHECK_FALSE(std::filesystem::exists(folder.path + "/scratch/base.db"));
 }
 
-TEST_CASE("replay: a gap is named by both of its ends") {
+TEST_CASE("replay: the error for a gap names both of its ends") {
   TestBackup backup({}, 0);
   fill(backup, {101});
   const auto first = static_cast<int64_t>(datadir::stopped_data::kKeys + 1);
   backup.timeline = {base::Term(2), Index(500)};
   REQUIRE((*backup.archive.create(backup.header(Kind::kCopy, 500, 500), true))->finish().ok());
-  const Folder folder;
+  const TemporaryFolder folder;
   for (const Moment& moment : {Moment{first + 100, {}}, Moment{{}, 200'000}}) {
     const base::Status status =
         RestoredStore::open(backup.archive, *backup.archive.cluster(""), moment, folder.path + "/scratch").status();
@@ -127,10 +150,10 @@ TEST_CASE("replay: a gap is named by both of its ends") {
   }
 }
 
-TEST_CASE("replay: the keys of a moment, to be read") {
+TEST_CASE("replay: the keys of a moment can be read") {
   TestBackup backup({}, 0);
   fill(backup, {101});
-  const Folder folder;
+  const TemporaryFolder folder;
   const base::Result<std::unique_ptr<RestoredStore>> restored =
       RestoredStore::open(backup.archive, *backup.archive.cluster(""), {}, folder.path + "/scratch");
   REQUIRE_MESSAGE(restored.ok(), restored.status().to_string());
@@ -148,6 +171,82 @@ TEST_CASE("replay: the keys of a moment, to be read") {
   CHECK(keys.size() == 11);
   CHECK(keys.front() == "key1=value1");
   CHECK(keys.back() == "key19=value19");
+}
+
+TEST_CASE("replay: a time after the end needs a heartbeat that covers it") {
+  TestBackup backup({}, 0);
+  fill(backup, {101});
+  CHECK(replay_to(backup, {{}, 101'000}).ok());
+  check_refused(backup, {{}, 101'001}, "the last covered moment is 1970-01-01T00:01:41.000Z");
+  beat(backup, 102, 200);
+  CHECK(replay_to(backup, {{}, 200'000})->entries == 2);
+  check_refused(backup, {{}, 200'001}, "the last covered moment is 1970-01-01T00:03:20.000Z");
+  beat(backup, 104, 200);
+  for (const Moment& moment : {Moment(), Moment{{}, 150'000}})
+    check_refused(backup, moment, "the end of the backup is missing");
+}
+
+TEST_CASE("replay: an older full copy replaces a damaged one") {
+  for (const size_t offset : {size_t{0}, size_t{300}}) {
+    CAPTURE(offset);
+    TestBackup backup({}, 0);
+    fill(backup, {101, 102, 103});
+    add_copy(backup, 104, 102);
+    CHECK(replay_to(backup, {})->entries == 2);
+    backup.store->files[backup.name(Kind::kCopy, 104)][offset] ^= 1;
+    const base::Result<Replayed> replayed = replay_to(backup, {});
+    REQUIRE_MESSAGE(replayed.ok(), replayed.status().to_string());
+    CHECK(replayed->entries == 6);
+    REQUIRE(replayed->skipped.size() == 1);
+    CHECK(replayed->skipped[0].find(backup.name(Kind::kCopy, 104)) != std::string::npos);
+    backup.store->files.erase(backup.name(Kind::kChunk, 101));
+    check_refused(backup, {}, "is missing");
+  }
+}
+
+TEST_CASE("replay: the inputs of a merged chunk replace it if it is damaged") {
+  TestBackup backup({}, 0);
+  fill(backup, std::vector<int64_t>(kMergedFiles + 1, 101));
+  const std::atomic<bool> wanted{true};
+  REQUIRE(Merger().run(backup.archive, *backup.archive.cluster(""), backup.timeline, wanted)->merged == kMergedFiles);
+  backup.store->files[backup.archive.cluster("")->timelines[0].chunks[0].name].back() ^= 1;
+  const base::Result<Replayed> replayed = replay_to(backup, {});
+  REQUIRE_MESSAGE(replayed.ok(), replayed.status().to_string());
+  CHECK(replayed->entries == 2 * (kMergedFiles + 1));
+  CHECK(replayed->skipped.size() == 1);
+}
+
+TEST_CASE("replay: damage after the moment does not matter, and damage before it names what can be restored") {
+  TestBackup backup({}, 0);
+  fill(backup, {101, 103, 105});
+  backup.store->files[backup.name(Kind::kChunk, 105)] = "damage";
+  CHECK(replay_to(backup, {{}, 102'000})->entries == 2);
+  check_refused(backup, {}, "try --revision 41");
+}
+
+TEST_CASE("replay: an older timeline does not pass for the newest state") {
+  TestBackup backup({}, 0);
+  fill(backup, {101});
+  backup.timeline = {base::Term(2), Index(500)};
+  backup.written = 500;
+  backup.add_chunk();
+  check_refused(backup, {}, "has no full copy: nothing can be restored from it; try --revision 41");
+}
+
+TEST_CASE("replay: timelines that were written at the same time must be chosen between") {
+  TestBackup backup({}, 0);
+  fill(backup, {101, 130});
+  const TimelineId production = backup.timeline;
+  backup.timeline = {base::Term(2), Index(kCopyAt)};
+  add_copy(backup, kCopyAt, 110);
+  for (const Moment& moment : {Moment(), Moment{{}, 110'000}}) check_refused(backup, moment, "choose one with --timeline");
+  CHECK_FALSE(backup.verify().restores_newest);
+  CHECK(replay_to(backup, {{}, 105'000})->timeline == production);
+  CHECK(replay_to(backup, {{}, {}, {}, production})->entries == 4);
+  CHECK(replay_to(backup, {{}, {}, {}, backup.timeline})->index == Index(kCopyAt));
+  // A restored cluster whose clock is behind had seen the end of the older timeline when it started.
+  beat(backup, kCopyAt, 111, 130);
+  CHECK(replay_to(backup, {})->timeline == backup.timeline);
 }
 
 }  // namespace backup

@@ -1,4 +1,4 @@
-// The form of backup files: what goes in comes out, and no damage passes.
+// The format of backup files: contents survive a round trip, and all damage is detected.
 #include "backup/sealed_file.h"
 
 #include <doctest/doctest.h>
@@ -62,7 +62,7 @@ std::string random_bytes(size_t size) {
 
 }  // namespace
 
-TEST_CASE("sealed file: what was written is read, with and without a key") {
+TEST_CASE("sealed file: contents are read back, with and without a key") {
   for (const Keys& keys : {Keys(), some_keys('a')}) {
     for (const std::string& content : {std::string(), std::string("x"), std::string(kBlockBytes, 'y'), random_bytes(1000),
                                        random_bytes(kBlockBytes), random_bytes(2 * kBlockBytes + 5)}) {
@@ -75,7 +75,7 @@ TEST_CASE("sealed file: what was written is read, with and without a key") {
   }
 }
 
-TEST_CASE("sealed file: what is regular gets shorter, and the first version of the form is read") {
+TEST_CASE("sealed file: contents are compressed, and the first format version is read") {
   std::string words;
   for (int i = 0; i < 20; ++i) words += "some words, ";
   CHECK(written(words, Keys()).size() < 200 + words.size() / 2);
@@ -92,7 +92,7 @@ TEST_CASE("sealed file: what is regular gets shorter, and the first version of t
   CHECK(*read == words);
 }
 
-TEST_CASE("sealed file: blocks go from one file to another as they are") {
+TEST_CASE("sealed file: blocks are copied between files without recompression") {
   const std::string content = "begin" + std::string(2 * kBlockBytes, 'y') + random_bytes(kBlockBytes + 7);
   for (const Keys& from : {Keys(), some_keys('a')}) {
     for (const Keys& to : {Keys(), some_keys('b')}) {
@@ -116,7 +116,7 @@ TEST_CASE("sealed file: blocks go from one file to another as they are") {
   }
 }
 
-TEST_CASE("sealed file: every damaged byte and every cut is noticed") {
+TEST_CASE("sealed file: every damaged byte and every truncation is detected") {
   for (const Keys& keys : {Keys(), some_keys('a')}) {
     const std::string file = written("some words, some words, some words", keys);
     for (size_t i = 0; i < file.size(); ++i) {
@@ -139,7 +139,7 @@ TEST_CASE("sealed file: every damaged byte and every cut is noticed") {
   }
 }
 
-TEST_CASE("sealed file: only with its key; a new key reads what the old one wrote") {
+TEST_CASE("sealed file: reading needs the key, at any position in the key file") {
   const std::string file = written("secret words", some_keys('a'));
   CHECK(file.find("secret") == std::string::npos);
   CHECK(read_back(file, Keys()).status().code() == Code::kFailedPrecondition);
@@ -149,7 +149,24 @@ TEST_CASE("sealed file: only with its key; a new key reads what the old one wrot
   CHECK(both.current().id == some_keys('b').current().id);
 }
 
-TEST_CASE("keys: what is no key is refused without being shown") {
+TEST_CASE("sealed file: reading back detects any difference") {
+  MemoryStore store;
+  Writer writer(*store.create("f", false), some_header(), Key());
+  REQUIRE(writer.append(random_bytes(kBlockBytes + 5)).ok());
+  REQUIRE(writer.finish().ok());
+  const std::string sound = store.files["f"];
+  CHECK(writer.compare(**store.open("f"), "f").ok());
+  for (const std::string& other : {sound + "x", sound.substr(1), "x" + sound.substr(1), std::string()}) {
+    store.files["f"] = other;
+    CHECK(writer.compare(**store.open("f"), "f").code() == Code::kDataLoss);
+  }
+}
+
+TEST_CASE("keys: a byte order mark, blanks and upper case are accepted") {
+  CHECK(Keys::parse("\xef\xbb\xbf\t" + std::string(64, 'A') + " \r\n")->current().id == some_keys('a').current().id);
+}
+
+TEST_CASE("keys: an invalid key is refused without being printed") {
   for (const std::string& text : {std::string(), std::string("# none\n"), std::string(63, 'a'), std::string(64, 'x')}) {
     const base::Result<Keys> keys = Keys::parse(text);
     CHECK(keys.status().code() == Code::kInvalidArgument);

@@ -1,5 +1,5 @@
-// A backup in memory: one line of one cluster, a base at each of `bases`, pieces of two entries each from entry 1 on. Entry n
-// was applied at second n, at revision n.
+// A backup in memory: one timeline with a full copy at each of `copies`, and chunks of two entries each from entry 1 on. Entry
+// n was applied at second n and has revision n.
 #pragma once
 
 #include <doctest/doctest.h>
@@ -62,7 +62,7 @@ struct TestBackup {
   }
 
   std::string name(Kind kind, uint64_t first) { return file_name(header(kind, first, first)); }
-  Report verify() { return check(archive, *archive.cluster("")); }
+  Report verify() { return *check(archive, *archive.cluster("")); }
 };
 
 }  // namespace backup
