@@ -108,13 +108,6 @@ Result<WalSnapshot> decode_wal_snapshot(std::string_view bytes) {
   return out;
 }
 
-void encode_entry(const WalEntry& entry, std::string& out) {
-  if (entry.type != kEntryNormal) proto::append_number(out, 1, entry.type);
-  proto::append_number(out, 2, entry.term.value());
-  proto::append_number(out, 3, entry.index.value());
-  if (entry.data != nullptr && !entry.data->empty()) proto::append_bytes(out, 4, *entry.data);
-}
-
 Result<WalEntry> decode_entry(std::string_view bytes) {
   WalEntry out;
   std::optional<std::string_view> data;
