@@ -51,10 +51,7 @@ LDFLAGS := $(SANITIZE) -pthread -pie -Wl,-z,relro,-z,now,-z,noexecstack $(if $(D
 LLHTTP_SRC := $(wildcard /usr/share/llhttp)
 ABSL := $(foreach name,raw_hash_set hash city low_level_hash throw_delegate strings raw_logging_internal time time_zone, \
   $(if $(wildcard /usr/lib/$(MACHINE)/libabsl_$(name).*),-labsl_$(name)))
-MERGES := -Wl,--wrap=_ZN7leveldb10VersionSet14PickCompactionEv \
-  -Wl,--wrap=_ZN7leveldb10VersionSet12CompactRangeEiPKNS_11InternalKeyES3_ \
-  -Wl,--wrap=_ZN7leveldb10Compaction16ShouldStopBeforeERKNS_5SliceE
-LDLIBS := $(if $(SAN),-lleveldb,-lmimalloc $(MERGES) -l:libleveldb.a) -lsnappy -lnghttp2 $(if $(LLHTTP_SRC),,-lllhttp) \
+LDLIBS := $(if $(SAN),,-lmimalloc) -lleveldb -lsnappy -lnghttp2 $(if $(LLHTTP_SRC),,-lllhttp) \
   -lprotobuf -lspdlog -lfmt -lyaml -lcares -ledit -lssl -lcrypto -lcrypt -lz -ldeflate -lpugixml $(ABSL)
 
 Q := $(if $(V),,@)

@@ -77,4 +77,4 @@ dist: deps  ## static programs that run on any Linux: build/etcd-vVERSION-linux-
 .PHONY: dist-tarball
 dist-tarball: $(OUT)/obj/src/main.o $(OUT)/obj/packaging/static_libs.o $(LIBS)
 	$(call begin,DIST,$(OUT)/etcd-v$(VERSION)-linux.tar.gz)
-	$(Q)packaging/dist $(OUT) $(VERSION) $^ $(MERGES) $(if $(LLHTTP_SRC),,-lllhttp)
+	$(Q)packaging/dist $(OUT) $(VERSION) $^ $(if $(LLHTTP_SRC),,-lllhttp)

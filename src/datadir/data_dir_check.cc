@@ -164,6 +164,7 @@ class Check {
     }
     Result<std::unique_ptr<storage::LevelDbEngine>> engine = storage::LevelDbEngine::open(overlay_, store_dir());
     if (!engine.ok()) return engine.status();
+    for (const std::string& damage : (*engine)->check_value_files()) problem(damage);
     engine_ = std::move(*engine);
     return {};
   }

@@ -1,16 +1,19 @@
-// The Engine on LevelDB, over our Disk. What LevelDB does not promise by itself is added here:
-// - After a power cut it opens to an exact prefix of the writes. LevelDB would either skip a damaged record of its log and
-//   keep later ones, or refuse a torn tail. So before it opens, its log and manifest are read (leveldb_log.h): the torn record
-//   of the last unsynced write is cut off and logged, anything else is kDataLoss; then it opens with paranoid checks.
-// - New files' names are durable when their bytes are.
-// - Reads go by pread through a bounded cache, so that memory stays flat; each block's checksum is checked, and damage is
-//   kDataLoss that names file and offset.
-// - Long values are written once, to files beside it (value_files.h), and the rows refer to them.
-// Threads: LevelDB's own compaction thread; a mutex inside.
+// The Engine on LevelDB, over our Disk. It adds what LevelDB does not promise:
+// - After a power cut it opens to an exact prefix of the writes. LevelDB alone would either skip a corrupt log record and keep
+//   later ones, or refuse a torn tail. So its log and manifest are checked first (leveldb_log.h): a torn last record is
+//   truncated and logged, and anything else is kDataLoss. Then LevelDB opens with paranoid checks.
+// - A new file's name is durable when its bytes are.
+// - Reads use pread and a bounded cache, so memory stays flat. Every block's checksum is verified, and kDataLoss names the file
+//   and offset.
+// - Deleted rows stay deleted, and the manifest stays small (leveldb_handle.h).
+// - Long values are written once, to value files (value_files.h), and their rows refer to them.
+// Threads: as Engine says, plus LevelDB's compaction thread.
 #pragma once
 
+#include <functional>
 #include <memory>
 #include <string>
+#include <vector>
 
 #include "io/disk.h"
 #include "storage/engine.h"
@@ -25,14 +28,25 @@ struct LevelDbOptions {
   size_t write_buffer_bytes = 4u << 20;
   size_t block_cache_bytes = 8u << 20;
   int open_files_max = 500;
-  bool snappy = false;             // reads cost twice as much CPU, the disk 0.6 of the space
-  size_t long_value_bytes = 1024;  // from here on a value has a place of its own
+  bool snappy = false;             // doubles the CPU cost of reads; tables shrink to 0.6
+  size_t long_value_bytes = 1024;  // values of this size or more go to value files
+  // A value file is full at this size. The garbage that is tolerated and the bytes of one GC step are fractions of it.
   uint64_t value_file_bytes = 64u << 20;
+  size_t value_buffer_bytes = 1u << 20;          // appended records are written when this much is buffered
+  size_t value_direct_write_bytes = 256u << 10;  // longer values bypass that buffer
+  uint64_t value_sync_bytes = 1u << 20;          // a value file is synced at least this often
+  size_t value_window_bytes = 256u << 10;        // GC reads this far ahead
+  size_t value_gc_step_records = 4000;           // records or rows that one GC step looks at
+  size_t rollback_batch_bytes = 1u << 20;        // of one write that erases rows left by write_ahead()
+  uint64_t manifest_growth_bytes = 1u << 20;     // a manifest is replaced once it has doubled and grown by this much
 };
+
+// `adjust` is applied to the options of every engine that is opened from now on; null turns it off.
+void set_leveldb_options_for_test(std::function<void(LevelDbOptions&)> adjust);
 
 class LevelDbEngine final : public Engine {
  public:
-  // Opens or makes the database in `dir`. `disk` outlives the engine. kDataLoss names the file and says what to do;
+  // Opens or creates the database in `dir`. `disk` outlives the engine. kDataLoss names the file and says what to do.
   // kFailedPrecondition: another process has it open.
   static base::Result<std::unique_ptr<LevelDbEngine>> open(io::Disk& disk, const std::string& dir,
                                                            const LevelDbOptions& options = {});
@@ -52,18 +66,26 @@ class LevelDbEngine final : public Engine {
   uint64_t apart_bytes() const override;
   base::Result<bool> tidy(Tidiness how) override;
 
+  // Reads every record of every value file, live or dead, and describes the first damage in each file. tidy() then collects
+  // these files first. From the thread that writes.
+  std::vector<std::string> check_value_files();
+
  private:
   struct Parts;
   base::Result<std::string> unused_key(std::string key) const;
   base::Status begin_log(bool is_left_out);
   base::Status write_nothing();
+  base::Status rewrite_split_keys(const std::vector<std::string>& keys);
   base::Status load_ledger();
   base::Status erase_unfinished(const std::string& first);
+  base::Status write_changes(const Changes& changes);
+  base::Status maintain();
   base::Status synced_write(leveldb::WriteBatch& batch);
-  void begin_ahead();
+  void merge_newest_revisions();
   base::Status end_ahead();
   base::Status commit(leveldb::WriteBatch& batch);
   base::Result<bool> move_some();
+  base::Result<bool> copy_some(leveldb::WriteBatch& batch);
   explicit LevelDbEngine(std::unique_ptr<Parts> parts);
   std::unique_ptr<Parts> parts_;
 };

@@ -7,11 +7,8 @@
 #include <memory>
 #include <mutex>
 
-#include "base/crc32c.h"
 #include "base/failpoint/failpoint.h"
 #include "base/log.h"
-#include "storage/leveldb/leveldb_inputs.h"
-#include "storage/leveldb/leveldb_log.h"
 
 namespace storage {
 
@@ -191,6 +188,7 @@ class WritableFile final : public leveldb::WritableFile {
       if (base::Status done = disk_.sync_dir(io::parent(path_)); !done.ok()) return to_leveldb(done);
       name_is_durable_ = true;
     }
+    if (is_manifest(path_)) env_.note_manifest_synced(offset_);
     return leveldb::Status::OK();
   }
   leveldb::Status Close() override { return write_buffer(); }
@@ -311,7 +309,10 @@ leveldb::Status LevelDbEnv::NewWritableFile(const std::string& path, leveldb::Wr
     std::erase(left_over_, path);
   }
   if (const Result<io::FileInfo> old = disk_.stat(path); old.ok()) add_size(-static_cast<int64_t>(old->size_bytes));
-  if (is_manifest(path)) has_manifest_.store(true, std::memory_order_relaxed);
+  if (is_manifest(path)) {
+    has_manifest_.store(true, std::memory_order_relaxed);
+    manifest_initial_bytes_ = 0;
+  }
   return new_writable(path, io::OpenMode::kTruncate, result);
 }
 
@@ -367,22 +368,31 @@ leveldb::Status LevelDbEnv::RenameFile(const std::string& from, const std::strin
 }
 
 leveldb::Status LevelDbEnv::LockFile(const std::string& path, leveldb::FileLock** lock) {
+  if (kept_lock_ != nullptr) {
+    *lock = kept_lock_.release();
+    return leveldb::Status::OK();
+  }
   Result<std::unique_ptr<io::File>> file = disk_.open(path, io::OpenMode::kCreate);
   if (!file.ok()) return to_leveldb(file.status());
   if (base::Status done = (*file)->lock(); !done.ok()) return to_leveldb(done);
   *lock = new Lock(std::move(*file));
-  dir_ = io::parent(path);
   return leveldb::Status::OK();
 }
 
 leveldb::Status LevelDbEnv::UnlockFile(leveldb::FileLock* lock) {
-  delete lock;
+  kept_lock_.reset(lock);
+  if (!std::exchange(keeps_lock_, false)) kept_lock_.reset();
   return leveldb::Status::OK();
 }
 
 LevelDbEnv::LevelDbEnv(io::Disk& disk) : disk_(disk), background_reads_(std::make_shared<BackgroundReads>()) {}
 
 std::vector<std::string> LevelDbEnv::background_reads() const { return background_reads_->get(); }
+
+void LevelDbEnv::note_manifest_synced(uint64_t bytes) {
+  if (manifest_initial_bytes_ == 0) manifest_initial_bytes_ = bytes;
+  manifest_bytes_ = bytes;
+}
 
 void LevelDbEnv::hold_back() {
   const std::lock_guard lock(mutex_);
@@ -414,19 +424,17 @@ void LevelDbEnv::Schedule(void (*work)(void*), void* arg) {
   }
   struct Job {
     std::shared_ptr<BackgroundReads> reads;  // the environment may be gone when the work ends
-    bool little;
     void (*work)(void*);
     void* arg;
     static void run(void* self) {
       const std::unique_ptr<Job> job(static_cast<Job*>(self));
       job->reads->begin();
       t_background = job->reads.get();
-      leveldb_inputs::merge_little(job->little);
       job->work(job->arg);
       t_background = nullptr;
     }
   };
-  leveldb::Env::Default()->Schedule(&Job::run, new Job{background_reads_, is_crowded(disk_, dir_), work, arg});
+  leveldb::Env::Default()->Schedule(&Job::run, new Job{background_reads_, work, arg});
 }
 void LevelDbEnv::StartThread(void (*work)(void*), void* arg) { leveldb::Env::Default()->StartThread(work, arg); }
 
@@ -443,12 +451,3 @@ uint64_t LevelDbEnv::NowMicros() { return leveldb::Env::Default()->NowMicros(); 
 void LevelDbEnv::SleepForMicroseconds(int micros) { leveldb::Env::Default()->SleepForMicroseconds(micros); }
 
 }  // namespace storage
-
-// Takes the place of LevelDB's own, which uses no instructions of the processor for it and was a tenth of what a long read
-// costs.
-namespace leveldb::crc32c {
-
-uint32_t Extend(uint32_t crc, const char* bytes, size_t size);
-uint32_t Extend(uint32_t crc, const char* bytes, size_t size) { return base::crc32c_extend(crc, {bytes, size}); }
-
-}  // namespace leveldb::crc32c

@@ -32,6 +32,14 @@ class LevelDbEnv final : public leveldb::Env {
   void add_size(int64_t bytes) { size_bytes_.fetch_add(static_cast<uint64_t>(bytes), std::memory_order_relaxed); }
   // Whether a manifest was begun: LevelDB does so each time it opens.
   bool has_manifest() const { return has_manifest_.load(std::memory_order_relaxed); }
+  // The synced size of the current manifest, now and right after LevelDB opened.
+  struct ManifestSize {
+    uint64_t initial, now;
+  };
+  ManifestSize manifest_size() const { return {manifest_initial_bytes_, manifest_bytes_}; }
+  void note_manifest_synced(uint64_t bytes);
+  // The next UnlockFile keeps the lock, and the LockFile after it takes that lock over.
+  void keep_lock() { keeps_lock_ = true; }
   // Logs made from now on stay empty, whatever is written to them.
   void leave_logs_out(bool yes) { logs_left_out_.store(yes, std::memory_order_relaxed); }
   // Whether the log made last is such a one: LevelDB keeps it where it cannot make another, and tells nobody.
@@ -83,7 +91,9 @@ class LevelDbEnv final : public leveldb::Env {
   leveldb::Status new_writable(const std::string& path, io::OpenMode how, leveldb::WritableFile** result);
 
   io::Disk& disk_;
-  std::string dir_;  // of the database, once it is locked
+  bool keeps_lock_ = false;
+  std::unique_ptr<leveldb::FileLock> kept_lock_;
+  std::atomic<uint64_t> manifest_initial_bytes_{0}, manifest_bytes_{0};
   std::mutex mutex_;  // guards the next three
   std::atomic<bool> holds_back_{false};
   std::vector<std::pair<void (*)(void*), void*>> held_;

@@ -4,6 +4,7 @@
 #include <functional>
 #include <optional>
 #include <set>
+#include <tuple>
 #include <vector>
 
 #include "base/bytes.h"
@@ -21,10 +22,24 @@ using base::Status;
 namespace {
 
 constexpr uint64_t kSequenceStepMax = 1ULL << 40;
-constexpr uint64_t kRoomMin = 256u << 20;  // some merges take half of it
 
 Status corrupt_log(const std::string& what) {
   return Status(Code::kDataLoss, "leveldb: " + what + "; this member's database is damaged: " + std::string(kWayOut));
+}
+
+std::vector<std::string> find_split_keys(const Manifest& manifest) {
+  std::vector<const Manifest::Table*> tables;
+  for (const auto& [number, table] : manifest.tables) {
+    if (table.level > 0) tables.push_back(&table);  // tables of level 0 may overlap, and LevelDB merges them together
+  }
+  std::sort(tables.begin(), tables.end(), [](const Manifest::Table* a, const Manifest::Table* b) {
+    return std::tie(a->level, a->first, a->last) < std::tie(b->level, b->first, b->last);
+  });
+  std::vector<std::string> keys;
+  for (size_t i = 1; i < tables.size(); ++i) {
+    if (tables[i - 1]->level == tables[i]->level && tables[i - 1]->last == tables[i]->first) keys.push_back(tables[i]->first);
+  }
+  return keys;
 }
 
 class Checker {
@@ -42,13 +57,13 @@ class Checker {
     if (Status done = make_room(); !done.ok()) return done;
     const Result<uint64_t> bytes = sum_sizes();
     if (!bytes.ok()) return bytes.status();
-    return LevelDbFiles{*bytes, manifest_.order};
+    return LevelDbFiles{*bytes, manifest_.order, find_split_keys(manifest_)};
   }
 
  private:
   std::string path(const std::string& name) const { return io::join(dir_, name); }
 
-  // A database whose making was interrupted has a manifest and nothing else.
+  // A database whose creation was interrupted has only a manifest.
   Result<LevelDbFiles> check_new() const {
     for (const std::string& name : names_) {
       if (name.ends_with(".ldb") || name.ends_with(".sst") || name.ends_with(".log")) {
@@ -58,7 +73,7 @@ class Checker {
     return LevelDbFiles();
   }
 
-  // Cuts the torn record off, unless there is more behind it.
+  // Truncates a torn record. If valid records follow it, the file is corrupt instead.
   Status cut_or_report(const RecordReader& reader, const std::string& name, uint64_t file_bytes,
                        const std::function<bool(std::string_view)>& plausible) {
     const std::string where = path(name) + " at offset " + std::to_string(reader.start());
@@ -109,10 +124,11 @@ class Checker {
     return {};
   }
 
-  // Tables that nobody needs LevelDB removes behind its first writes. On a full disk it would not come to these: a merge that
-  // found no room has left such tables, and they take it all.
+  // LevelDB deletes unused tables only after its first writes. On a full disk those writes would fail, because the output of a
+  // compaction that ran out of space has taken all of it.
   Status make_room() {
-    if (!is_crowded(disk_, dir_)) return {};
+    const Result<uint64_t> room = disk_.free_bytes(dir_);
+    if (!room.ok() || *room >= kCrowdedDiskBytes) return {};
     for (auto name = names_.begin(); name != names_.end();) {
       const bool is_unused = name->ends_with(".ldb") && !manifest_.tables.contains(std::strtoull(name->c_str(), nullptr, 10));
       if (is_unused) {
@@ -146,7 +162,7 @@ class Checker {
   Status read_log(const std::string& name) {
     const Result<std::string> bytes = io::read_file(disk_, path(name), kLogFileBytesMax);
     if (!bytes.ok()) return bytes.status();
-    // A log is begun only after the last write to the one before was synced.
+    // A new log starts only after the last write to the previous one was synced.
     if (!torn_log_.empty() && !bytes->empty()) {
       return corrupt_log("damaged record in " + path(torn_log_) + ", though " + path(name) + " has data");
     }
@@ -173,7 +189,7 @@ class Checker {
   Result<uint64_t> sum_sizes() const {
     uint64_t sum = 0;
     for (const std::string& name : names_) {
-      if (name.ends_with(kValueFileSuffix)) continue;  // counted by who knows them
+      if (name.ends_with(kValueFileSuffix)) continue;  // ValueFiles counts these
       const Result<io::FileInfo> info = disk_.stat(path(name));
       if (!info.ok()) return info.status();
       sum += info->size_bytes;
@@ -190,11 +206,6 @@ class Checker {
 };
 
 }  // namespace
-
-bool is_crowded(io::Disk& disk, const std::string& dir) {
-  const Result<uint64_t> room = disk.free_bytes(dir);
-  return room.ok() && *room < kRoomMin;
-}
 
 Result<LevelDbFiles> check_leveldb(io::Disk& disk, const std::string& dir) { return Checker(disk, dir).run(); }
 

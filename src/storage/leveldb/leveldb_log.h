@@ -9,6 +9,7 @@
 #pragma once
 
 #include <string>
+#include <vector>
 
 #include "io/disk.h"
 
@@ -17,12 +18,14 @@ namespace storage {
 struct LevelDbFiles {
   uint64_t bytes = 0;  // in all of them
   std::string order;   // the name of the comparator that the manifest was written with; empty: a new database
+  // Keys with versions in two tables of one level. Only earlier releases wrote such tables; see leveldb_handle.h.
+  std::vector<std::string> split_keys;
 };
 
 // The folder exists and nobody has the database open.
 base::Result<LevelDbFiles> check_leveldb(io::Disk& disk, const std::string& dir);
 
-// So little is free there that merges could soon use it up.
-bool is_crowded(io::Disk& disk, const std::string& dir);
+// With less free space a disk counts as nearly full: one compaction can need half of this.
+inline constexpr uint64_t kCrowdedDiskBytes = 256u << 20;
 
 }  // namespace storage

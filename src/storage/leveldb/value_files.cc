@@ -20,12 +20,8 @@ using base::Status;
 namespace {
 
 constexpr size_t kValueHeadBytes = 16;
-constexpr size_t kValueBufferBytes = 1u << 20;
-constexpr uint64_t kSyncBytes = 1u << 20;
-constexpr size_t kOwnWriteBytes = 256u << 10;  // longer parts are written without a copy
-constexpr size_t kValueWindowBytes = 256u << 10;
 constexpr uint64_t kSparesMin = 2;
-constexpr uint64_t kSmallParts = 64;  // a file that takes records is not dropped before it has this part of its size
+constexpr uint64_t kSmallParts = 64;  // an empty file keeps taking records until it has this fraction of its size
 constexpr size_t kStateBytes = 24;
 constexpr size_t kNextBytes = 5;
 constexpr std::string_view kFileRow =
@@ -64,7 +60,7 @@ std::string value_file_name(uint32_t number) {
   return std::string(digits.size() < 8 ? 8 - digits.size() : 0, '0') + digits + std::string(kValueFileSuffix);
 }
 
-// Files open for reading, those read last.
+// An LRU cache of files that are open for reading.
 struct ValueFiles::Handles {
   struct Handle {
     uint32_t number;
@@ -99,7 +95,7 @@ struct ValueFiles::Handles {
   uint64_t now = 0;
 };
 
-ValueFiles::ValueFiles(io::Disk& disk, std::string dir, const ValueFilesOptions& options)
+ValueFiles::ValueFiles(io::Disk& disk, std::string dir, const LevelDbOptions& options)
     : disk_(disk),
       dir_(std::move(dir)),
       options_(options),
@@ -134,18 +130,19 @@ Status ValueFiles::load(std::string_view key, std::string_view row) {
     last_keys_[row[4]] = row.substr(4, bytes);
     row.remove_prefix(4 + bytes);
   }
-  return sound ? Status() : corrupt_value_file("a row that names the files of values in " + dir_ + " makes no sense");
+  return sound ? Status() : corrupt_value_file("a ledger row of the value files in " + dir_ + " is malformed");
 }
 
-// The last record says whether it is the file that was written here: its head covers key, place and checksum.
+// The checksum of the last record identifies the file, since it covers that record's key, size and value checksum.
 Status ValueFiles::check(uint32_t number, const State& state) const {
   const std::string path = path_of(number);
   const Result<io::FileInfo> info = disk_.stat(path);
-  if (!info.ok())
-    return info.status().code() == Code::kNotFound ? corrupt_value_file("file " + path + " is missing") : info.status();
+  if (!info.ok()) {
+    return info.status().code() == Code::kNotFound ? Status(Code::kDataLoss, "file " + path + " is missing") : info.status();
+  }
   if (info->size_bytes < state.size) {
-    return corrupt_value_file("file " + path + " has " + std::to_string(info->size_bytes) + " bytes instead of " +
-                              std::to_string(state.size));
+    return Status(Code::kDataLoss, "file " + path + " has " + std::to_string(info->size_bytes) + " bytes instead of " +
+                                       std::to_string(state.size));
   }
   const Result<std::unique_ptr<io::File>> file = disk_.open(path, io::OpenMode::kRead);
   if (!file.ok()) return file.status();
@@ -153,16 +150,26 @@ Status ValueFiles::check(uint32_t number, const State& state) const {
   const Result<size_t> got = (*file)->read_at(state.last_record, crc, sizeof crc);
   if (!got.ok()) return got.status();
   if (*got == sizeof crc && base::load_le32(crc) == state.last_crc) return {};
-  return corrupt_value_file("damaged record in " + path + " at offset " + std::to_string(state.last_record) +
-                            ", or it is the file of another member");
+  return Status(Code::kDataLoss, "damaged record in " + path + " at offset " + std::to_string(state.last_record) +
+                                     ", or the file belongs to another member");
 }
 
-Status ValueFiles::open() {
+Status ValueFiles::open(const std::function<Status(uint32_t file)>& verify_live) {
   const Result<std::vector<std::string>> names = disk_.list(dir_);
   if (!names.ok()) return names.status();
+  publish([this](Set& set) {
+    for (const auto& [number, state] : files_) set.emplace(number, std::make_shared<const uint32_t>(number));
+  });
   for (const auto& [number, state] : files_) {
-    if (Status done = check(number, state); !done.ok()) return done;
     size_bytes_ += state.size;
+    const Status mismatch = check(number, state);
+    if (mismatch.ok()) continue;
+    if (mismatch.code() != Code::kDataLoss) return mismatch;
+    if (!verify_live(number).ok()) return corrupt_value_file(std::string(mismatch.text()));
+    // If the file is missing, an empty one lets GC treat it like any other.
+    if (Status created = disk_.open(path_of(number), io::OpenMode::kCreate).status(); !created.ok()) return created;
+    base::log::warn("a value file is damaged, but all its live values are intact", {{"error", mismatch}});
+    damaged_.insert(number);
   }
   uint64_t removed = 0;
   for (const std::string& name : *names) {
@@ -173,21 +180,46 @@ Status ValueFiles::open() {
     if (Status done = disk_.unlink(path); !done.ok()) return done;
     ++removed;
   }
-  if (removed > 0) base::log::info("removed files of values that nothing refers to", {{"path", dir_}, {"files", removed}});
+  if (removed > 0) base::log::info("removed unreferenced value files", {{"path", dir_}, {"files", removed}});
   if (!files_.empty()) next_number_ = files_.rbegin()->first + 1;
   if (const auto next = last_keys_.find(kLedgerByte); next != last_keys_.end() && next->second.size() == kNextBytes) {
     next_number_ = std::max(next_number_, base::load_be32(next->second.data() + 1));
   }
-  publish([this](Set& set) {
-    for (const auto& [number, state] : files_) set.emplace(number, std::make_shared<const uint32_t>(number));
-  });
-  // The newest files with room go on taking records.
+  // The newest intact files with room continue to take records.
   size_t free = 0;
   for (auto file = files_.rbegin(); file != files_.rend() && free < std::size(targets_); ++file) {
-    if (file->second.size < options_.file_bytes / 2) targets_[free++].number = file->first;
+    if (file->second.size < options_.value_file_bytes / 2 && !damaged_.contains(file->first))
+      targets_[free++].number = file->first;
   }
   for (Target& target : targets_) target.has_name = target.number != 0;
   return {};
+}
+
+Status ValueFiles::check_records_of(uint32_t file) const {
+  if (Status matches = check(file, files_.at(file)); !matches.ok()) return matches;
+  const Result<std::unique_ptr<ValueWalk>> opened = ValueWalk::open(*this, file);
+  if (!opened.ok()) return opened.status();
+  ValueWalk& walk = **opened;
+  std::string part;
+  for (;;) {
+    const Result<bool> more = walk.next();
+    if (!more.ok() || !*more) return more.status();
+    part.resize(walk.place().bytes);
+    if (!read(*set_, walk.place(), part.data()).ok()) {
+      return Status(Code::kDataLoss, "damaged value in " + path_of(file) + " at offset " + std::to_string(walk.place().offset));
+    }
+  }
+}
+
+std::vector<std::string> ValueFiles::check_records() {
+  std::vector<std::string> damage;
+  for (const auto& [number, state] : files_) {
+    const Status checked = check_records_of(number);
+    if (checked.ok()) continue;
+    damage.emplace_back(checked.text());
+    damaged_.insert(number);
+  }
+  return damage;
 }
 
 // --- reading ---
@@ -196,7 +228,8 @@ Status ValueFiles::read(const Set& set, const ValuePlace& place, char* into) con
   const std::string path = path_of(place.file);
   const std::string where = path + " at offset " + std::to_string(place.offset);
   if (!set.contains(place.file)) return corrupt_value_file("file " + path + " is missing");
-  const Result<std::shared_ptr<const io::File>> file = handles_->get(disk_, path, place.file, options_.open_files_max);
+  const auto open_max = static_cast<size_t>(std::max(options_.open_files_max / 4, 1));  // LevelDB has the other three quarters
+  const Result<std::shared_ptr<const io::File>> file = handles_->get(disk_, path, place.file, open_max);
   if (!file.ok()) return file.status();
   const Result<size_t> got = (*file)->read_at(place.offset, into, place.bytes);
   if (!got.ok()) return got.status();
@@ -212,14 +245,14 @@ ValueFiles::State& ValueFiles::change(uint32_t file) {
   return files_[file];
 }
 
-bool ValueFiles::is_target(uint32_t file) const {
+bool ValueFiles::takes_records(uint32_t file) const {
   return std::any_of(std::begin(targets_), std::end(targets_), [file](const Target& target) { return target.number == file; });
 }
 
 Status ValueFiles::open_target(Target& target) {
-  if (target.number != 0 && files_[target.number].size >= options_.file_bytes) {
+  if (target.number != 0 && files_[target.number].size >= options_.value_file_bytes) {
     if (Status done = flush(target); !done.ok()) return done;
-    // What was written to it in this round is synced with the round, in sync().
+    // sync() will not see this file any more, so this round's records are synced here.
     if (target.wrote) {
       if (Status done = target.file->sync(); !done.ok()) return done;
       if (!target.has_name) {
@@ -239,6 +272,7 @@ Status ValueFiles::open_target(Target& target) {
   }
   if (reuses) {
     const Spare spare = spares_.back();
+    VERIFY(!has(spare.number) && !set_->contains(spare.number) && number > spare.number);  // invariant 4
     if (Status done = disk_.rename(path_of(spare.number), path_of(number)); !done.ok()) return done;
     size_bytes_ -= spare.size;
     spares_.pop_back();
@@ -272,17 +306,17 @@ Result<ValuePlace> ValueFiles::add(Source source, std::string_view key, std::str
                          crc};
   target.buffer.append(head);
   target.wrote = true;
-  const bool own_write = part.size() >= kOwnWriteBytes;
+  const bool own_write = part.size() >= options_.value_direct_write_bytes;
   if (!own_write) target.buffer.append(part);
-  if (own_write || target.buffer.size() >= kValueBufferBytes) {
+  if (own_write || target.buffer.size() >= options_.value_buffer_bytes) {
     if (Status done = flush(target); !done.ok()) return done;
   }
   if (own_write) {
     if (Status done = target.file->write_at(target.written, part); !done.ok()) return done;
     target.written += part.size();
   }
-  // The log shares the disk: who waits for its sync waits for a slice of these, not for all.
-  if (target.written - target.synced >= kSyncBytes) {
+  // The WAL shares the disk. Syncing in slices keeps its syncs from waiting behind one large one.
+  if (target.written - target.synced >= options_.value_sync_bytes) {
     if (Status done = target.file->sync(); !done.ok()) return done;
     target.synced = target.written;
   }
@@ -306,7 +340,7 @@ void ValueFiles::forget(std::string_view key, const ValuePlace& place) {
   if (place.bytes == 0 || !files_.contains(place.file)) return;
   State& state = change(place.file);
   const uint64_t bytes = record_bytes(key, place.bytes);
-  VERIFY(state.live >= bytes);
+  VERIFY(state.live >= bytes);  // invariant 2
   state.live -= bytes;
 }
 
@@ -315,7 +349,7 @@ Status ValueFiles::sync() {
   for (Target& target : targets_) {
     if (!target.wrote) continue;
     if (Status done = flush(target); !done.ok()) return done;
-    if (target.buffer.capacity() > 2 * kValueBufferBytes) std::string().swap(target.buffer);
+    if (target.buffer.capacity() > 2 * options_.value_buffer_bytes) std::string().swap(target.buffer);
     if (Status done = target.file->sync(); !done.ok()) return done;
     target.synced = target.written;
     target.wrote = false;
@@ -324,7 +358,7 @@ Status ValueFiles::sync() {
   if (has_new) {
     if (Status done = disk_.sync_dir(dir_); !done.ok()) return done;
   }
-  // Readers may meet references to new files as soon as these are written.
+  // New files must be readable before any row refers to them.
   const auto is_new = [this](const auto& entry) { return !entry.second.has_value() && !set_->contains(entry.first); };
   if (std::any_of(changed_.begin(), changed_.end(), is_new)) {
     publish([&](Set& set) {
@@ -337,9 +371,10 @@ Status ValueFiles::sync() {
 }
 
 void ValueFiles::for_each_change(const VisitRow& visit) {
+  for (const Target& target : targets_) VERIFY(!target.wrote);  // invariant 1
   for (const auto& [number, before] : changed_) {
     const State& state = files_[number];
-    if (state.live == 0 && (!is_target(number) || state.size >= options_.file_bytes / kSmallParts)) {
+    if (state.live == 0 && (!takes_records(number) || state.size >= options_.value_file_bytes / kSmallParts)) {
       dropped_.push_back(number);
       if (before.has_value()) visit(file_row(number), {}, true);
       continue;
@@ -371,7 +406,9 @@ void ValueFiles::committed() {
     }
   });
   for (const uint32_t number : dropped_) {
+    VERIFY(files_.at(number).live == 0);  // invariant 2
     files_.erase(number);
+    damaged_.erase(number);
     for (Target& target : targets_) {
       if (target.number == number) target = Target();
     }
@@ -400,7 +437,7 @@ void ValueFiles::undo() {
   dropped_.clear();
 }
 
-// Then it belongs to a copy of the store that was made of links (cp -al), too, and may not be written to.
+// A hard-linked file also belongs to a copy of the store (cp -al), so it must not be overwritten.
 bool ValueFiles::has_other_name(uint32_t file) const {
   const Result<std::unique_ptr<io::File>> opened = disk_.open(path_of(file), io::OpenMode::kRead);
   return !opened.ok() || io::count_names(**opened) > 1;
@@ -421,7 +458,7 @@ Status ValueFiles::reuse_or_remove() {
     spares_.push_back(file);
     spare += file.size;
     unused = unused_.erase(unused);
-    if (spare <= std::max(live, kSparesMin * options_.file_bytes) && !has_other_name(file.number)) continue;
+    if (spare <= std::max(live, kSparesMin * options_.value_file_bytes) && !has_other_name(file.number)) continue;
     if (Status done = remove_spare().status(); !done.ok()) return done;
     spare -= file.size;
   }
@@ -431,13 +468,14 @@ Status ValueFiles::reuse_or_remove() {
 Result<bool> ValueFiles::remove_spare() {
   if (spares_.empty()) return false;
   const Spare spare = spares_.back();
+  VERIFY(!has(spare.number) && !set_->contains(spare.number));  // invariant 4
   if (Status done = io::remove_in_slices(disk_, path_of(spare.number)); !done.ok()) return done;
   size_bytes_ -= spare.size;
   spares_.pop_back();
   return true;
 }
 
-// --- moving ---
+// --- garbage collection ---
 
 std::optional<uint32_t> ValueFiles::choose(uint64_t dead_max, uint64_t live_divisor) {
   uint64_t size = 0, live = 0;
@@ -446,17 +484,18 @@ std::optional<uint32_t> ValueFiles::choose(uint64_t dead_max, uint64_t live_divi
     size += file.second.size;
     live += file.second.live;
     if (file.second.live == file.second.size) continue;
-    // Of equal parts: live / size, compared without dividing.
+    // Compares live / size without dividing.
     if (least == nullptr || static_cast<double>(file.second.live) * static_cast<double>(least->second.size) <
                                 static_cast<double>(least->second.live) * static_cast<double>(file.second.size)) {
       least = &file;
     }
   }
-  if (least == nullptr || size - live <= std::max(dead_max, live / live_divisor)) return std::nullopt;
+  if (damaged_.empty() && (least == nullptr || size - live <= std::max(dead_max, live / live_divisor))) return std::nullopt;
+  const uint32_t chosen = damaged_.empty() ? least->first : *damaged_.begin();
   for (Target& target : targets_) {
-    if (target.number == least->first) target = Target();
+    if (target.number == chosen) target = Target();
   }
-  return least->first;
+  return chosen;
 }
 
 uint64_t ValueFiles::bytes_of(uint32_t file) const { return files_.at(file).size; }
@@ -468,13 +507,14 @@ Result<std::unique_ptr<ValueWalk>> ValueWalk::open(const ValueFiles& files, uint
   const std::string path = files.path_of(file);
   Result<std::unique_ptr<io::File>> opened = files.disk().open(path, io::OpenMode::kRead);
   if (!opened.ok()) return opened.status();
-  return std::unique_ptr<ValueWalk>(new ValueWalk(file, path, files.bytes_of(file), std::move(*opened)));
+  return std::unique_ptr<ValueWalk>(
+      new ValueWalk(file, path, files.bytes_of(file), files.options().value_window_bytes, std::move(*opened)));
 }
 
-// Heads only: a long part is passed over.
+// Reads ahead only while values are short; long ones are skipped.
 Result<std::string_view> ValueWalk::read(uint64_t offset, size_t bytes) {
   if (offset < window_at_ || offset + bytes > window_at_ + window_.size()) {
-    const size_t ahead = place_.bytes < kValueWindowBytes / 4 ? kValueWindowBytes : kValueHeadBytes;
+    const size_t ahead = place_.bytes < window_bytes_ / 4 ? window_bytes_ : kValueHeadBytes;
     window_.resize(std::max(bytes, static_cast<size_t>(std::min<uint64_t>(ahead, end_ - offset))));
     window_at_ = offset;
     const Result<size_t> got = opened_->read_at(offset, window_.data(), window_.size());
@@ -487,7 +527,7 @@ Result<std::string_view> ValueWalk::read(uint64_t offset, size_t bytes) {
 Result<bool> ValueWalk::next() {
   if (next_ == end_) return false;
   const auto damaged = [this] {
-    return corrupt_value_file("damaged record in " + path_ + " at offset " + std::to_string(next_));
+    return Status(Code::kDataLoss, "damaged record in " + path_ + " at offset " + std::to_string(next_));
   };
   Result<std::string_view> head = read(next_, kValueHeadBytes);
   if (!head.ok()) return head.status();

@@ -4,8 +4,10 @@
 #include <doctest/doctest.h>
 #include <leveldb/db.h>
 #include <leveldb/env.h>
+#include <leveldb/write_batch.h>
 
 #include <algorithm>
+#include <atomic>
 #include <cstdlib>
 #include <filesystem>
 #include <functional>
@@ -23,7 +25,7 @@
 #include "io/real_disk.h"
 #include "storage/backend.h"
 #include "storage/leveldb/leveldb_env.h"
-#include "storage/leveldb/leveldb_inputs.h"
+#include "storage/leveldb/leveldb_log.h"
 #include "storage/leveldb/leveldb_rows.h"
 #include "storage/memory_engine.h"
 #include "storage/salvage/overlay_engine.h"
@@ -44,16 +46,12 @@ namespace {
 using Model = std::map<std::string, std::string>;
 const std::string kDir = "/data/member/db";
 
-#if defined(__SANITIZE_ADDRESS__) || defined(__SANITIZE_THREAD__)
-constexpr bool kSharedLevelDb = true;
-#else
-constexpr bool kSharedLevelDb = false;
-#endif
-
-// While it lives, manifests end after so many merges.
+// While it lives, a manifest is replaced after about so many merges.
 struct ShortManifests {
-  explicit ShortManifests(int merges) { storage::leveldb_inputs::set_merges_of_manifest_for_test(merges); }
-  ~ShortManifests() { storage::leveldb_inputs::set_merges_of_manifest_for_test(1000); }
+  explicit ShortManifests(uint64_t merges) {
+    storage::set_leveldb_options_for_test([merges](LevelDbOptions& options) { options.manifest_growth_bytes = merges * 50; });
+  }
+  ~ShortManifests() { storage::set_leveldb_options_for_test(nullptr); }
 };
 
 LevelDbOptions small() {
@@ -314,7 +312,7 @@ void wait_for_merges() {
 }
 
 // LevelDB alone would merge most of what it has at once, and write all of that before it removes any.
-TEST_CASE("leveldb: a disk that is nearly full has room for merges" * doctest::skip(kSharedLevelDb)) {
+TEST_CASE("leveldb: a disk that is nearly full has room for merges") {
   const QuietLog quiet;
   constexpr uint64_t kRows = 24'000, kStep = 100, kValueBytes = 1000;
   io::MemDisk disk;
@@ -567,7 +565,7 @@ TEST_CASE("leveldb: a start or a merge that fails of a sync leaves what the next
   }
 }
 
-TEST_CASE("leveldb: its manifest does not grow with all that was ever written" * doctest::skip(kSharedLevelDb)) {
+TEST_CASE("leveldb: its manifest does not grow with all that was ever written") {
   const ShortManifests manifests(4);
   io::MemDisk disk;
   auto engine = open(disk);
@@ -651,8 +649,8 @@ size_t value_files(io::Disk& disk) {
 
 }  // namespace
 
-// With a snapshot of before, an erased row and its erasure may stand in two tables of a level: see leveldb_inputs.cc.
-TEST_CASE("leveldb: what was erased beside a reader does not come back" * doctest::skip(kSharedLevelDb)) {
+// A LevelDB snapshot would put an erased row and its deletion into two tables of a level: see leveldb_handle.h.
+TEST_CASE("leveldb: what was erased beside a reader does not come back") {
   const QuietLog quiet;
   constexpr uint64_t kRows = 30'000, kStep = 500;
   io::MemDisk disk;
@@ -668,38 +666,190 @@ TEST_CASE("leveldb: what was erased beside a reader does not come back" * doctes
   auto reader = engine->snapshot();
   for (uint64_t from = 0; from < kRows; from += kStep) write(from, true);
   REQUIRE(engine->compact("f", "g").ok());
+  CHECK(rows_of(*engine, reader.get()).size() == kRows);
   reader.reset();
   for (uint64_t from = 0; from < kRows; from += kStep) REQUIRE(engine->compact(key(from), key(from + 1)).ok());
   CHECK(rows_of(*engine).empty());
 }
 
-TEST_CASE("leveldb: merges make no table with revisions and rows behind them" * doctest::skip(kSharedLevelDb)) {
+TEST_CASE("leveldb: a key that an earlier release split over two tables stays erased") {
   const QuietLog quiet;
-  constexpr uint64_t kCommits = 300;
+  constexpr uint64_t kRows = 30'000;
+  const auto key = [](uint64_t i) { return "f" + number(i) + std::string(200, 'k'); };
   io::MemDisk disk;
+  REQUIRE(io::make_dirs(disk, kDir).ok());
+  {
+    storage::LevelDbEnv env(disk);
+    leveldb::Options options;
+    options.env = &env;
+    options.compression = leveldb::kNoCompression;
+    options.create_if_missing = true;
+    leveldb::DB* db = nullptr;
+    REQUIRE(leveldb::DB::Open(options, kDir, &db).ok());
+    const std::unique_ptr<leveldb::DB> owner(db);
+    leveldb::WriteBatch puts, erases;
+    for (uint64_t i = 0; i < kRows; ++i) puts.Put(key(i), "value"), erases.Delete(key(i));
+    REQUIRE(db->Write({}, &puts).ok());
+    db->CompactRange(nullptr, nullptr);
+    const leveldb::Snapshot* const reader = db->GetSnapshot();
+    REQUIRE(db->Write({}, &erases).ok());
+    db->CompactRange(nullptr, nullptr);
+    db->ReleaseSnapshot(reader);
+  }
+  REQUIRE_FALSE(storage::check_leveldb(disk, kDir)->split_keys.empty());
   auto engine = open(disk);
+  for (uint64_t from = 0; from < kRows; from += 500) REQUIRE(engine->compact(key(from), key(from + 1)).ok());
+  CHECK(rows_of(*engine).empty());
+  engine.reset();
+  CHECK(storage::check_leveldb(disk, kDir)->split_keys.empty());
+}
+
+TEST_CASE("leveldb: readers of one view move independently, whatever is written or merged after it") {
+  io::MemDisk disk;
+  const auto engine = open(disk);
+  Model model;
+  Rng rng(3);
+  const auto random_key = [&] { return (rng.one_in(2) ? "f" : "j") + number(1 + rng.below(200)); };
+  const auto write = [&] {
+    WriteBatch batch;
+    for (int i = 0; i < 100; ++i) {
+      const std::string key = random_key(), value = long_value(rng.next(), rng.below(200));
+      rng.one_in(3) ? (batch.erase(key), void(model.erase(key))) : (batch.put(key, value), void(model[key] = value));
+    }
+    REQUIRE(engine->write(batch, true).ok());
+  };
+  write();
+  write();
+  const Model rows = model;
+  const auto view = engine->snapshot();
+  for (int round = 0; round < 4; ++round) {
+    const std::unique_ptr<storage::EngineIterator> cursors[] = {engine->iterate(view.get()), engine->iterate(view.get())};
+    Model::const_iterator expected[] = {rows.end(), rows.end()};
+    for (int step = 0; step < 500; ++step) {
+      const size_t i = rng.below(2);
+      const std::string key = random_key();
+      if (expected[i] != rows.end() && !rng.one_in(5)) {
+        cursors[i]->next();
+        ++expected[i];
+      } else if (key > rows.begin()->first && rng.one_in(2)) {
+        cursors[i]->seek_to_last_before(key);
+        expected[i] = std::prev(rows.lower_bound(key));
+      } else {
+        cursors[i]->seek(key);
+        expected[i] = rows.lower_bound(key);
+      }
+      std::string value;
+      REQUIRE(*engine->get(key, &value, view.get()) == rows.contains(key));
+      if (rows.contains(key)) REQUIRE(value == rows.at(key));
+      REQUIRE(cursors[i]->valid() == (expected[i] != rows.end()));
+      if (cursors[i]->valid()) REQUIRE((cursors[i]->key() == expected[i]->first && cursors[i]->value() == expected[i]->second));
+    }
+    write();
+    tidy(*engine);
+    REQUIRE(engine->compact("", "\xff").ok());
+  }
+}
+
+TEST_CASE("leveldb: a view finds the revisions of its moment after later ones are added, erased and moved") {
+  io::MemDisk disk;
+  const auto engine = open(disk);
+  REQUIRE(put(*engine, 1, 40).ok());
+  REQUIRE(erase(*engine, 1, 40, 3).ok());
+  const Model rows = rows_of(*engine);
+  const auto view = engine->snapshot();
+  REQUIRE(put(*engine, 40, 50).ok());
+  REQUIRE(erase(*engine, 2, 40, 3).ok());
+  tidy(*engine);
+  for (uint64_t i = 1; i < 50; ++i) {
+    const std::string key = "f" + number(i);
+    std::string value;
+    REQUIRE(*engine->get(key, &value, view.get()) == rows.contains(key));
+    if (rows.contains(key)) CHECK(value == rows.at(key));
+  }
+}
+
+TEST_CASE("leveldb: a new manifest waits for readers, and the directory stays locked") {
+  class LockCounter final : public io::DiskAbove {
+   public:
+    using DiskAbove::DiskAbove;
+    base::Result<std::unique_ptr<io::File>> open(const std::string& path, io::OpenMode how, uint32_t mode) override {
+      if (path.ends_with("/LOCK")) ++opens;
+      return DiskAbove::open(path, how, mode);
+    }
+    int opens = 0;
+
+   private:
+    std::unique_ptr<io::File> wrap(std::unique_ptr<io::File> file) override { return file; }
+  };
+  const ShortManifests manifests(1);
+  io::MemDisk memory;
+  LockCounter disk(memory);
+  const auto engine = open(disk);
+  const int opens = disk.opens;
+  const auto current = [&] { return *io::read_file(disk, io::join(kDir, "CURRENT"), 100); };
+  const std::string first = current();
+  auto view = engine->snapshot();
+  for (uint64_t i = 0; i < 10; ++i) REQUIRE((put(*engine, i, i + 1).ok() && engine->compact("", "").ok()));
+  CHECK(current() == first);
+  CHECK(rows_of(*engine, view.get()).empty());
+  view.reset();
+  REQUIRE(put(*engine, 10, 11).ok());
+  CHECK(current() != first);
+  CHECK(rows_of(*engine).size() == 11);
+  CHECK(disk.opens == opens);
+  CHECK(LevelDbEngine::open(memory, kDir, small()).status().code() == Code::kFailedPrecondition);
+}
+
+// LevelDB's public API cannot end a table at a chosen key, so one table per level has both kinds of rows. It overlaps all new
+// revisions, which must not make merges rewrite them again and again.
+TEST_CASE("leveldb: the rows behind the revisions do not multiply the writes of revisions") {
+  class CountedFile final : public io::FileAbove {
+   public:
+    CountedFile(std::unique_ptr<io::File> file, std::atomic<uint64_t>& bytes) : FileAbove(std::move(file)), bytes_(bytes) {}
+    Status write_at(uint64_t offset, std::string_view bytes) override {
+      bytes_ += bytes.size();
+      return FileAbove::write_at(offset, bytes);
+    }
+
+   private:
+    std::atomic<uint64_t>& bytes_;
+  };
+  class CountedDisk final : public io::DiskAbove {
+   public:
+    using DiskAbove::DiskAbove;
+    std::atomic<uint64_t> bytes = 0;
+
+   private:
+    std::unique_ptr<io::File> wrap(std::unique_ptr<io::File> file) override {
+      return std::make_unique<CountedFile>(std::move(file), bytes);
+    }
+  };
+  const QuietLog quiet;
+  constexpr uint64_t kCommits = 300, kRows = 100, kValueBytes = 900;
+  io::MemDisk memory;
+  CountedDisk disk(memory);
+  LevelDbOptions options;
+  options.write_buffer_bytes = 2 << 20;
+  auto engine = open(disk, options);
   const auto key = [](uint64_t revision) { return "f" + number(revision); };
   for (uint64_t commit = 0; commit < kCommits; ++commit) {
     WriteBatch batch;
-    for (uint64_t i = 0; i < 10; ++i) batch.put(key(10 * commit + i), std::string(90, 'v'));
+    for (uint64_t i = 0; i < kRows; ++i) batch.put(key(kRows * commit + i), std::string(kValueBytes, 'v'));
     batch.put("jcommit", number(commit));
     REQUIRE(engine->write(batch, true).ok());
+    wait_for_merges();
   }
+  // At most once each for the log and levels 0 to 2.
+  CHECK(disk.bytes < 4 * kCommits * kRows * kValueBytes);
   REQUIRE(engine->compact("", "\xff").ok());
   engine.reset();
-  size_t with_revisions = 0, with_others = 0;
+  size_t with_revisions_only = 0, with_others = 0;
   const std::vector<std::string> names = *disk.list(kDir);
   for (const std::string& name : names) {
     const auto rows = name.ends_with(".ldb") ? storage::LevelDbRows::open(disk, io::join(kDir, name)) : nullptr;
-    if (rows == nullptr) continue;
-    bool has_revisions = false;
-    for (uint64_t revision = 0; revision < 10 * kCommits; ++revision) has_revisions |= rows->find(key(revision));
-    const bool has_others = rows->find("jcommit");
-    CHECK_FALSE((has_revisions && has_others));
-    with_revisions += has_revisions ? 1 : 0;
-    with_others += has_others ? 1 : 0;
+    if (rows != nullptr) ++(rows->find("jcommit") ? with_others : with_revisions_only);
   }
-  CHECK(with_revisions > 0);
+  CHECK(with_revisions_only > 0);
   CHECK(with_others == 1);
 }
 
@@ -947,6 +1097,84 @@ TEST_CASE("long values: files that are cut, missing, altered or of another membe
     CHECK_FALSE(walk->valid());
     CHECK(walk->status().code() == Code::kDataLoss);
   }
+}
+
+TEST_CASE("long values: damage outside live values is reported, loses nothing and is collected") {
+  const QuietLog quiet;
+  constexpr uint64_t kRecords = 5, kHeadBytes = 16 + 9, kRecordBytes = kHeadBytes + 8 + 5000;
+  const std::string path = io::join(kDir, "00000001.values");
+  LevelDbOptions options = small();
+  options.value_gc_step_records = 2;
+  options.value_window_bytes = 64;
+  // Records 1 and 3 are live. Each damage is an offset to flip, or a size to truncate to.
+  std::vector<std::pair<bool, uint64_t>> damages = {{true, 4 * kRecordBytes}, {true, 5 * kRecordBytes - 1}};
+  for (uint64_t record = 0; record < kRecords; ++record) {
+    for (uint64_t at = 0; at < kHeadBytes; at += 3) damages.emplace_back(false, record * kRecordBytes + at);
+    if (record % 2 == 0) damages.emplace_back(false, record * kRecordBytes + 100);
+  }
+  for (const auto& damage_done : damages) {
+    const bool truncates = damage_done.first;
+    const uint64_t at = damage_done.second;
+    for (const bool checks : {false, true}) {
+      INFO("offset " << std::to_string(at) << (checks ? ", checked" : ""));
+      io::MemDisk disk;
+      auto engine = open(disk, options);
+      REQUIRE(put(*engine, 0, kRecords).ok());
+      REQUIRE(erase(*engine, 0, kRecords, 2).ok());
+      const Model rows = rows_of(*engine);
+      CHECK(engine->check_value_files().empty());
+      engine.reset();
+      if (truncates) {
+        REQUIRE((*disk.open(path, io::OpenMode::kReadWrite))->truncate(at).ok());
+      } else {
+        disk.damage_for_test(path, at, 0x10);
+      }
+      engine = open(disk, options);
+      if (checks) {
+        const std::vector<std::string> damage = engine->check_value_files();
+        REQUIRE(damage.size() == 1);
+        CHECK(damage[0].find(path) != std::string::npos);
+      }
+      tidy(*engine);
+      CHECK_FALSE(*io::exists(disk, path));
+      engine.reset();
+      engine = open(disk, options);
+      CHECK(rows_of(*engine) == rows);
+      CHECK(engine->check_value_files().empty());
+    }
+  }
+}
+
+TEST_CASE("long values: a missing file without live values does not prevent a start") {
+  const QuietLog quiet;
+  io::MemDisk disk;
+  auto engine = open(disk, LevelDbOptions());
+  REQUIRE((put(*engine, 0, 1).ok() && erase(*engine, 0, 1).ok()));
+  engine.reset();
+  REQUIRE(disk.unlink(io::join(kDir, "00000001.values")).ok());
+  engine = open(disk, LevelDbOptions());
+  CHECK(engine->check_value_files().size() == 1);
+  REQUIRE(put(*engine, 1, 2).ok());
+  tidy(*engine);
+  CHECK(engine->check_value_files().empty());
+  CHECK(rows_of(*engine) == Model{{"f" + number(1), long_value(1)}});
+}
+
+TEST_CASE("long values: a collection that fails at a damaged live value leaves the other values in place") {
+  const QuietLog quiet;
+  io::MemDisk disk;
+  LevelDbOptions options = small();
+  options.value_file_bytes = 1 << 20;  // one step takes the whole file
+  auto engine = open(disk, options);
+  REQUIRE((put(*engine, 0, 10).ok() && erase(*engine, 2, 10).ok()));
+  const std::string path = io::join(kDir, "00000001.values");
+  disk.damage_for_test(path, 6000, 1);
+  CHECK(engine->tidy(Engine::Tidiness::kAll).status().code() == Code::kDataLoss);
+  // A commit that was already queued runs before the member stops.
+  REQUIRE(erase(*engine, 1, 2).ok());
+  tidy(*engine);
+  engine.reset();
+  CHECK(rows_of(*open(disk, options)) == Model{{"f" + number(0), long_value(0)}});
 }
 
 TEST_CASE("formats: a store of format 1 opens and goes on; what wrote it refuses format 2 and says so") {
