@@ -13,11 +13,11 @@ using base::Status;
 Status remove_in_slices(Disk& disk, const std::string& path) {
   const Result<std::unique_ptr<File>> file = disk.open(path, OpenMode::kReadWrite);
   if (Status done = disk.unlink(path); !done.ok()) return done;
-  // What cannot be opened or shrunk goes as a whole.
+  // A file that cannot be opened or shrunk is freed in one step.
   if (!file.ok() || count_names(**file) > 0) return {};
   const Result<uint64_t> size = (*file)->size();
   if (!size.ok() || *size <= kSliceBytes) return {};
-  // After a power cut the name must not be back with a part of the file.
+  // The unlink must be durable first, or a power cut could bring back a truncated file.
   if (Status done = disk.sync_dir(parent(path)); !done.ok()) return done;
   for (uint64_t left = *size; left > kSliceBytes;) {
     left -= kSliceBytes;
@@ -27,7 +27,7 @@ Status remove_in_slices(Disk& disk, const std::string& path) {
 }
 
 Status clear_in_slices(File& file) {
-  if (count_names(file) > 1) return Status(Code::kFailedPrecondition, "the file has another name");
+  if (count_names(file) > 1) return Status(Code::kFailedPrecondition, "the file is hard-linked");
   const Result<uint64_t> size = file.size();
   if (!size.ok()) return size.status();
   for (uint64_t at = 0; at < *size; at += kSliceBytes) {

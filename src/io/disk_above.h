@@ -1,5 +1,5 @@
-// Disks over another one, for commands: one that can be told to stop, and one that makes nothing durable. What they do not
-// change goes to the disk below, which outlives them, as they do their files. Thread-safe.
+// Disk wrappers for commands: one that can be cancelled, and one that skips syncs. All other calls go to the wrapped disk,
+// which outlives the wrapper; the wrapper outlives its files. Thread-safe.
 #pragma once
 
 #include <atomic>
@@ -51,12 +51,11 @@ class DiskAbove : public Disk {
   Disk& below_;
 };
 
-// Reads and writes fail (kCancelled) once somebody says so: what works on it ends as on a broken disk, and removes what it has
-// begun.
+// After stop(), reads and writes fail with kCancelled. The running operation then ends as on a disk error and cleans up.
 class StoppableDisk final : public DiskAbove {
  public:
   using DiskAbove::DiskAbove;
-  // Any thread. For good.
+  // Any thread. Cannot be undone.
   void stop() { stopped_ = true; }
 
  private:
@@ -83,7 +82,7 @@ class StoppableDisk final : public DiskAbove {
   std::atomic<bool> stopped_{false};
 };
 
-// For what is thrown away when the process dies. io::sync_tree() makes it durable in the end.
+// For output that is discarded if the process dies. Call io::sync_tree() at the end to make it durable.
 class UnsyncedDisk final : public DiskAbove {
  public:
   using DiskAbove::DiskAbove;

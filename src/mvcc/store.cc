@@ -87,8 +87,8 @@ PairBytes Store::load(const KeyRecord& record, const Version& version) const {
   ++statistics_.hot_misses;
   PairBytes pair = load_pair(version.revision());
   if (pair == nullptr || pair->size() != version.size) {
-    base::fatal("the store lacks the row of revision " + std::to_string(version.main) + "/" + std::to_string(version.sub) +
-                " that its index knows");
+    base::fatal("the store has no row for revision " + std::to_string(version.main) + "/" + std::to_string(version.sub) +
+                ", which its index lists");
   }
   keep_hot(record, version, pair);
   return pair;

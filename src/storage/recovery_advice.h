@@ -1,5 +1,5 @@
-// What a person can do about a member whose files are damaged, for the end of error texts. Nobody but them knows whether the
-// cluster has another copy, so no text may tell them to remove this one.
+// Recovery advice for the end of error messages about damaged files. Only the operator knows whether another copy of the data
+// exists, so no message may advise deleting this one.
 #pragma once
 
 #include <string_view>
@@ -7,8 +7,10 @@
 namespace storage {
 
 inline constexpr std::string_view kWayOut =
-    "restore its data directory from a backup, or, if the other members are well, remove this one from the cluster and add it "
-    "again with a new data directory; if it stands alone and there is no backup, 'etcdutl salvage' saves what can still be "
+    "restore its data directory from a backup, or, if the other members are healthy, remove this one from the cluster and add "
+    "it "
+    "again with a new data directory; if it is the only member and there is no backup, 'etcdutl salvage' saves what can still "
+    "be "
     "read; keep the old directory until then, it may be the only copy";
 
 }  // namespace storage

@@ -1,6 +1,5 @@
-// Keys below a prefix by when they were created: a line in which the oldest key is served first. Locks and elections are made
-// of it. A key that is deleted and put again is at the end of the line, so nobody ever gets in front of a key that is there.
-// Pure; results die with the next write.
+// The keys under a prefix as a queue ordered by create revision, which is the basis of locks and elections. A key that is
+// deleted and put again goes to the back, so no key ever overtakes another. Pure; results are valid until the next write.
 #pragma once
 
 #include <cstddef>
@@ -12,26 +11,26 @@
 
 namespace mvcc {
 
-// The key below `prefix` that was created first; null: there is none. O(keys below it).
+// The oldest key under `prefix`, or null. O(keys under the prefix).
 const KeyRecord* first_created(const KeyIndex& index, std::string_view prefix);
 
-// One who is in line, and looks for a key in front of its own. Each key is looked at once in its whole life: what was not in
-// front then never will be.
+// A waiter in the queue, which looks for a key ahead of its own. It examines each key once, because a key that is not ahead now
+// never will be.
 class PlaceInLine {
  public:
   static constexpr size_t kStepKeys = 4096;
 
-  // `created`: the create revision of the own key.
+  // `created` is the create revision of the waiter's key.
   PlaceInLine(std::string prefix, int64_t created) : prefix_(std::move(prefix)), next_(prefix_), created_(created) {}
 
-  // Goes on until it finds a key in front, which is given until it is deleted; null: see at_front(), else too many keys were
-  // looked at, call again.
+  // Returns a key that is ahead, and the same one until it is deleted. Null means at_front(), or that the step's limit was
+  // reached and the caller should call again.
   const KeyRecord* step(const KeyIndex& index, size_t keys_max = kStepKeys);
   bool at_front() const { return at_front_; }
 
  private:
   std::string prefix_;
-  std::string next_;  // keys below it are not in front
+  std::string next_;  // no smaller key is ahead
   int64_t created_;
   bool at_front_ = false;
 };

@@ -22,18 +22,18 @@ using base::Status;
 
 namespace {
 
-constexpr size_t kCallsPerView = 64;    // what was pending when a view was taken stays in memory with it
-constexpr size_t kWindowGrowth = 1024;  // the first has one page
-constexpr size_t kWindowsAtLeast = 16;  // into which the room for pages is divided, however many want one
+constexpr size_t kCallsPerView = 64;    // views are renewed, since each pins the pending batch of its moment
+constexpr size_t kWindowGrowth = 1024;  // the first window has one page
+constexpr size_t kWindowsAtLeast = 16;  // a window may always use this fraction of the budget
 constexpr size_t kIdleWindows = 2;      // see Window::since
 constexpr size_t kWaitsMax = 64;
 constexpr size_t kRowsPerCall = 2048, kPrevsPerCall = 512, kPrevsAtOnce = 32;
-constexpr size_t kNotesForRow = 2;    // read, and their places made, in the time of a row
-constexpr size_t kRoomBehind = 1024;  // of a page, so that others fit in its place
+constexpr size_t kNotesForRow = 2;    // notes that are processed in the time of one row
+constexpr size_t kRoomBehind = 1024;  // spare capacity of a page, so that its buffer can be reused
 
 Status damaged(int64_t main) { return Status(Code::kDataLoss, "a row of revision " + std::to_string(main) + " is damaged"); }
 
-// As watchers get it: the row has the key alone.
+// The pair of a delete event. The row itself has only the key.
 wire::KeyValue tombstone_pair(std::string_view key, int64_t main) { return {key, 0, main, 0, {}, 0}; }
 
 uint64_t take_varint(const std::string& bytes, size_t* at) {
@@ -45,7 +45,7 @@ uint64_t take_varint(const std::string& bytes, size_t* at) {
   }
 }
 
-// Small numbers of either sign are small without one.
+// Zigzag encoding: small numbers of either sign stay small.
 uint64_t fold(int64_t distance) { return static_cast<uint64_t>(distance) << 1 ^ static_cast<uint64_t>(distance >> 63); }
 int64_t unfold(uint64_t folded) { return static_cast<int64_t>(folded >> 1) ^ -static_cast<int64_t>(folded & 1); }
 
@@ -57,7 +57,7 @@ const Version* find_version(const KeyRecord& record, Revision revision) {
   return nullptr;
 }
 
-// Looks up keys that mostly follow each other. Dies with the next change of the index.
+// Looks up keys that mostly ascend. Valid until the index changes.
 class NearIndex {
  public:
   explicit NearIndex(const KeyIndex& index) : index_(index) {}
@@ -66,7 +66,7 @@ class NearIndex {
     if (!at_.has_value() || !at_->valid() || at_->record().key() != key) at_ = index_.lower_bound(key);
     return at_->valid() && at_->record().key() == key ? &at_->record() : nullptr;
   }
-  // The record close behind the one found last that has this version; null: none has.
+  // The record with this version among those just after the last one found, or null.
   const KeyRecord* find_next(Revision revision) {
     if (!at_.has_value()) return nullptr;
     KeyIndex::Cursor next = *at_;
@@ -80,7 +80,7 @@ class NearIndex {
   }
 
  private:
-  static constexpr int kStepsMax = 4;  // over keys that were deleted before
+  static constexpr int kStepsMax = 4;  // skips keys that were deleted earlier
   const KeyIndex& index_;
   std::optional<KeyIndex::Cursor> at_;
 };
@@ -95,7 +95,7 @@ LongRevision::LongRevision(const Store& store, std::shared_ptr<const storage::Vi
 
 LongRevision::~LongRevision() { room_->spare = {}; }
 
-// The rows can be had from any view as long as no compaction has reached the revision; then the last view is kept.
+// Any view has the rows until a compaction reaches the revision. From then on, the last view is kept.
 Status LongRevision::open() {
   const bool renewable = store_.compact_revision() < main_;
   if (view_ != nullptr && (++opened_ % kCallsPerView != 0 || !renewable)) return {};
@@ -150,7 +150,7 @@ LongRevision::Prev LongRevision::take_note(Place* place) const {
   return {{place->prev_main, sub}, bytes, take_varint(notes_, &place->note)};
 }
 
-// Mostly the rows are those of keys that follow each other, and the index knows them: then it is asked, not the engine.
+// The rows usually belong to consecutive keys. Then they are taken from the index instead of the engine.
 Result<bool> LongRevision::walk(size_t rows_max, const std::function<void(const Row&)>& visit) {
   NearIndex index(store_.index());
   if (!last_key_.empty()) (void)index.find(last_key_);
@@ -179,7 +179,7 @@ Result<bool> LongRevision::walk(size_t rows_max, const std::function<void(const 
   return true;
 }
 
-// `record`: of its key; null: the index has none any more.
+// `record` belongs to the row's key; null if the index no longer has it.
 void LongRevision::visit_row(Row row, const KeyRecord* record, const std::function<void(const Row&)>& visit) {
   if (row.is_delete) row.pair_bytes = wire::encoded_size(tombstone_pair(row.key, main_));
   if (with_prevs_) {
@@ -234,7 +234,7 @@ void WatchPages::add(const LongRevision::Row& row) {
 
 // --- windows ---
 
-// Null: `page` is in none, or was given up.
+// Null: no window has `page`, or the page was released.
 WatchPages::Window* WatchPages::window_of(size_t page) const {
   for (const std::unique_ptr<Window>& window : windows_) {
     const bool has = window->begin <= page && page < window->end;
@@ -255,8 +255,8 @@ void WatchPages::give_up(const Window* window) const {
   windows_.erase(found);
 }
 
-// Pages that all readers have behind them, and windows of which nobody took anything for a while. What is known of the window
-// that ends at `page` stays for the next.
+// Releases pages that all readers have passed, and idle windows. The window that ends at `page` is kept, because the next
+// window's size derives from it.
 void WatchPages::give_up_unwanted(size_t page) const {
   size_t lowest = pages_.size();
   for (const PageReader* reader : readers_) lowest = std::min(lowest, reader->at_);
@@ -275,8 +275,8 @@ std::shared_ptr<std::string> WatchPages::take_body(const Page& page) const {
   while (!spare.empty()) {
     std::shared_ptr<std::string> body = std::move(spare.back());
     spare.pop_back();
-    if (body.use_count() > 1 || body->capacity() < page.bytes) continue;  // on its way to a client yet; too small
-    if (!page.needs_no_rows) body->clear();                               // else all of it is written over
+    if (body.use_count() > 1 || body->capacity() < page.bytes) continue;  // still being sent, or too small
+    if (!page.needs_no_rows) body->clear();                               // otherwise it is fully overwritten
     return body;
   }
   auto body = std::make_shared<std::string>();
@@ -284,8 +284,8 @@ std::shared_ptr<std::string> WatchPages::take_body(const Page& page) const {
   return body;
 }
 
-// With as many pages as there is room for, from `page` on; but large ones are for those who have taken all of the one before.
-// Null: others are about to make room.
+// Starts a window at `page`, as large as the budget allows. Only a reader that consumed the whole previous window gets a large
+// one. Null: other readers are about to free memory.
 WatchPages::Window* WatchPages::begin_window(size_t page, bool may_wait) const {
   const auto before = std::ranges::find(windows_, page, [](const std::unique_ptr<Window>& window) { return window->end; });
   const size_t pages_max = before == windows_.end() ? 1 : ((*before)->end - (*before)->begin) * kWindowGrowth;
@@ -312,7 +312,7 @@ WatchPages::Window* WatchPages::begin_window(size_t page, bool may_wait) const {
   return windows_.emplace_back(std::move(window)).get();
 }
 
-// Does a part of the work; true: that was the last.
+// Does one step of encoding; true when the window is complete.
 Result<bool> WatchPages::make(Window& window) const {
   Status done = revision_->open();
   if (done.ok()) done = window.page < window.bodies.size() ? find_events(window) : fill_gaps(window);
@@ -322,7 +322,7 @@ Result<bool> WatchPages::make(Window& window) const {
   return window.made;
 }
 
-// The events but for the pairs before.
+// Encodes the events, leaving gaps for the previous pairs.
 Status WatchPages::find_events(Window& window) const {
   LongRevision& revision = *revision_;
   const size_t first_gap = window.gaps.size();
@@ -382,7 +382,7 @@ Status WatchPages::find_events(Window& window) const {
   return {};
 }
 
-// A page that needs no rows: where its events will be.
+// Computes the event positions of a page that needs no rows.
 void WatchPages::lay_out(Window& window) const {
   const Page& page = pages_[window.begin + window.page];
   LongRevision::Place place = page.begin;
@@ -399,7 +399,7 @@ void WatchPages::lay_out(Window& window) const {
   if (window.begin + window.page < pages_.size()) window.place = pages_[window.begin + window.page].begin;
 }
 
-// The earliest pair of those that are left. REQUIRES: there is one.
+// The remaining gap with the lowest revision. REQUIRES: there is one.
 const WatchPages::Gap& WatchPages::take_gap(Window& window) {
   const auto later = [&window](const Window::Run& a, const Window::Run& b) { return window.gaps[b.at] < window.gaps[a.at]; };
   std::vector<Window::Run>& runs = window.runs;
@@ -424,7 +424,7 @@ Status WatchPages::fill_gaps(Window& window) const {
       const Gap& gap = take_gap(window);
       gaps[count] = &gap;
       places[count] = {{gap.main, gap.sub}, gap.bytes, window.bodies[gap.page]->data() + gap.at};
-      __builtin_prefetch(places[count].to, 1);  // they lie anywhere in the window
+      __builtin_prefetch(places[count].to, 1);  // the gaps are scattered over the window
     }
     const Result<size_t> copied = revision.prevs_->copy({places.data(), count});
     if (!copied.ok()) return copied.status();
@@ -432,7 +432,7 @@ Status WatchPages::fill_gaps(Window& window) const {
     for (size_t i = 0; i < count; ++i) {
       const Gap& gap = *gaps[i];
       if (gap.deleted_key_bytes == 0) continue;
-      // The key is the first field of a pair: a byte, its size, and itself.
+      // The key is the first field of a pair: tag, length, bytes.
       const size_t before_key = 1 + base::varint_size(gap.deleted_key_bytes);
       if (gap.bytes < before_key + gap.deleted_key_bytes) return damaged(gap.main);
       char* const prev = places[i].to;
@@ -458,7 +458,7 @@ PageReader::~PageReader() {
   if (known_) std::erase(pages_->readers_, this);
 }
 
-// Whoever asks for a page that is not made yet does a part of the work on its window, so that nobody waits idly.
+// A reader that asks for an unfinished page does a step of the work on its window instead of waiting.
 Result<WatchBody> PageReader::next() {
   VERIFY(!at_end());
   if (!std::exchange(known_, true)) pages_->readers_.push_back(this);

@@ -1,7 +1,7 @@
-// The events of a revision that has too many to be held, as that of a transaction which deletes a million keys. Its rows are
-// walked once, for the sizes; then the events are made as streams take them, in windows of many pages, which all who watch the
-// same share. That costs some bytes a row and a bounded number of pages, however many watch and however slow they are: while
-// nobody takes anything, no view of the store is held. Owner: core loop.
+// Streams the events of a revision that is too large to hold in memory, such as a transaction that deletes a million keys. One
+// scan of its rows computes the sizes. The events are then encoded on demand, in windows of many pages, which all watchers of
+// the same range share. This costs a few bytes per row and a bounded number of pages, however many or slow the watchers are. No
+// view of the store is held while no stream reads. Owner: core loop.
 #pragma once
 
 #include <algorithm>
@@ -30,36 +30,36 @@ class PairReader;
 class Store;
 class WatchPages;
 
-// Encoded events (wire/watch.h), one after the other.
+// Concatenated encoded events (wire/watch.h).
 using WatchBody = std::shared_ptr<const std::string>;
 
-// For the pages of all long revisions of a hub.
+// The memory budget for the pages of all long revisions of a hub.
 struct PageRoom {
   size_t bytes_max;
   size_t used = 0;
-  // Of pages that everybody has, since the last window was begun: their memory serves the next.
+  // Buffers of fully delivered pages, which the next window reuses.
   std::vector<std::shared_ptr<std::string>> spare;
   size_t left() const { return bytes_max - std::min(used, bytes_max); }
 };
 
-// The revision, for all who watch it.
+// One large revision, shared by all its watchers.
 class LongRevision {
  public:
-  // Where a row is, and what is noted of it and of those behind it.
+  // The position of a row, and of its entry in notes_.
   struct Place {
     int64_t sub = 0;
     size_t note = 0;
-    int64_t prev_main = 0;  // of the note before
+    int64_t prev_main = 0;  // of the previous note
   };
   struct Row {
     Place place;
     std::string_view key;
     bool is_delete = false;
-    size_t pair_bytes = 0;  // as a watcher gets it
-    size_t prev_bytes = 0;  // 0: there was none, or it is compacted
+    size_t pair_bytes = 0;  // as sent to a watcher
+    size_t prev_bytes = 0;  // 0: there is no previous pair, or it is compacted
   };
 
-  // `view` has the rows of `main`. `with_prevs`: somebody wants the pairs before. `store` outlives this.
+  // `view` has the rows of `main`. `with_prevs`: a watcher asked for prev_kv. `store` outlives this object.
   LongRevision(const Store& store, std::shared_ptr<const storage::View> view, int64_t main, bool with_prevs,
                std::shared_ptr<PageRoom> room);
   ~LongRevision();
@@ -67,15 +67,15 @@ class LongRevision {
   LongRevision& operator=(const LongRevision&) = delete;
 
   int64_t main() const { return main_; }
-  // Visits the next rows, at most so many. False: that was the last. kDataLoss: a row is damaged.
+  // Visits up to `rows_max` more rows; false at the end. kDataLoss: a row is corrupt.
   base::Result<bool> walk(size_t rows_max, const std::function<void(const Row&)>& visit);
-  // A while has passed: gives back what can be had again, if nobody took a page in it.
+  // Call periodically. If no page was read since the last call, releases what can be recreated.
   void rest();
 
  private:
   friend class PageReader;
   friend class WatchPages;
-  // What a row replaced; main 0: nothing.
+  // The version that a row replaced; main is 0 if there was none.
   struct Prev {
     Revision revision;
     size_t bytes = 0;
@@ -93,22 +93,22 @@ class LongRevision {
   const int64_t main_;
   const bool with_prevs_;
   const std::shared_ptr<PageRoom> room_;
-  // What each row replaced, as numbers of variable length: 0, or the distance from the one before (folded, + 1), its sub, its
-  // size, and the size of the key if the row deletes it.
+  // For each row, the version that it replaced, as varints: 0 for none, or the distance from the previous note's main (zigzag,
+  // plus 1), the sub, the size, and the key's size if the row is a delete.
   std::string notes_;
-  Place end_;             // of the walk: no row behind it was visited
-  std::string last_key_;  // of the row visited last
+  Place end_;             // where walk() continues
+  std::string last_key_;  // of the last visited row
 
-  std::shared_ptr<const storage::View> view_;  // null: given back
+  std::shared_ptr<const storage::View> view_;  // null: released
   std::unique_ptr<storage::EngineIterator> rows_;
-  int64_t rows_sub_ = -1;  // rows_ stands on the first row from here on
+  int64_t rows_sub_ = -1;  // rows_ is at the first row with at least this sub
   std::unique_ptr<PairReader> prevs_;
   size_t opened_ = 0;
-  bool used_ = true;  // since rest()
+  bool used_ = true;  // since the last rest()
   std::vector<const WatchPages*> pages_;
 };
 
-// Its events for watchers that get the same bytes.
+// The events of a long revision for all watchers that receive identical bytes.
 class WatchPages {
  public:
   // `variant`: see Watcher::kVariant. A page ends with the event that reaches `page_bytes`.
@@ -117,7 +117,7 @@ class WatchPages {
   WatchPages(const WatchPages&) = delete;
   WatchPages& operator=(const WatchPages&) = delete;
 
-  // REQUIRES: the next row that is for these watchers; before anybody reads.
+  // Adds the next matching row. REQUIRES: no reader has started.
   void add(const LongRevision::Row& row);
 
   uint64_t bytes() const { return bytes_; }
@@ -132,33 +132,33 @@ class WatchPages {
     LongRevision::Place begin;
     size_t bytes = 0;
     size_t count = 0;
-    // Its events are those of successive rows, which delete: the notes and the pairs before have all that is in them.
+    // All events are deletes of consecutive rows, so the notes and previous pairs suffice to encode them.
     bool needs_no_rows = true;
   };
-  // Where a pair before belongs.
+  // A place in a page that a previous pair must fill.
   struct Gap {
     int64_t main;
     uint32_t sub;
-    uint32_t page;  // of the window
+    uint32_t page;  // within the window
     uint32_t at, bytes;
-    uint32_t deleted_key_bytes;  // 0: the rest of the event is there
+    uint32_t deleted_key_bytes;  // 0: the rest of the event is already encoded
     bool operator<(const Gap& other) const { return main != other.main ? main < other.main : sub < other.sub; }
   };
-  // Pages [begin, end), made together: pairs before are read in the order in which they were written, whatever that of the
-  // keys, and the more of them at once, the nearer to each other they lie.
+  // Pages [begin, end), which are encoded together. Their previous pairs are read in revision order, not key order, so a larger
+  // window makes the reads more sequential.
   struct Window {
     size_t begin, end;
-    std::vector<std::shared_ptr<std::string>> bodies;  // null: not begun, or given up
+    std::vector<std::shared_ptr<std::string>> bodies;  // null: not started, or released
     bool made = false;
-    size_t since = 0;  // windows begun since somebody wanted a page of it
-    // While it is made:
-    size_t page = 0, events = 0;  // under way; of that page
+    size_t since = 0;  // windows started since a page of this one was requested
+    // State while the window is being encoded:
+    size_t page = 0, events = 0;  // the current page, and its events so far
     LongRevision::Place place;
     std::vector<Gap> gaps;
     struct Run {
       uint32_t at, end;
     };
-    std::vector<Run> runs;  // ascending parts of gaps; then a heap, the one that goes on first in front
+    std::vector<Run> runs;  // sorted runs of gaps; later a min-heap that merges them
   };
   using Windows = std::vector<std::unique_ptr<Window>>;
 
@@ -182,23 +182,23 @@ class WatchPages {
   std::vector<Page> pages_;
   uint64_t bytes_ = 0;
   size_t count_ = 0;
-  // What streams make of it on their way.
+  // State that readers change.
   mutable std::vector<const PageReader*> readers_;
   mutable Windows windows_;
 };
 
-// The way of one stream through pages [begin, end).
+// One stream's position in pages [begin, end).
 class PageReader {
  public:
   PageReader(std::shared_ptr<const WatchPages> pages, size_t begin, size_t end);
-  PageReader(PageReader&& other) noexcept;  // REQUIRES: before next()
+  PageReader(PageReader&& other) noexcept;  // REQUIRES: next() was not called yet
   ~PageReader();
   PageReader& operator=(PageReader&&) = delete;
 
   uint64_t bytes() const { return bytes_; }  // of all its pages
   bool at_end() const { return at_ == end_; }
-  // The next page. Null: a bounded part of the work was done, another call goes on. kUnavailable: a compaction took what was
-  // not read yet. REQUIRES: not at_end().
+  // The next page. Null: a bounded step of work was done; call again. kUnavailable: a compaction erased rows that were not read
+  // yet. REQUIRES: not at_end().
   base::Result<WatchBody> next();
 
  private:
@@ -207,8 +207,8 @@ class PageReader {
   size_t at_;
   const size_t end_;
   uint64_t bytes_ = 0;
-  bool known_ = false;  // to the others
-  size_t waits_ = 0;    // for others, since it took a page
+  bool known_ = false;  // registered in WatchPages::readers_
+  size_t waits_ = 0;    // times it waited for other readers since its last page
 };
 
 }  // namespace mvcc

@@ -1,5 +1,5 @@
-// The order of rows is that of the bytes of their keys. Each row that is written or looked up is compared a dozen times, and
-// its key is short: so eight bytes at a time, without a call.
+// Bytewise key order. Each write or lookup compares a short key about a dozen times, so this compares eight bytes at a time,
+// inline.
 #pragma once
 
 #include <algorithm>
@@ -11,7 +11,7 @@
 
 namespace storage {
 
-// Below 0, 0, above 0, as std::string_view::compare.
+// Returns a negative number, 0 or a positive number, like std::string_view::compare.
 inline int compare_keys(std::string_view a, std::string_view b) {
   const size_t common = std::min(a.size(), b.size());
   if (common < 8) return a.compare(b);

@@ -78,7 +78,7 @@ class Checker {
                        const std::function<bool(std::string_view)>& plausible) {
     const std::string where = path(name) + " at offset " + std::to_string(reader.start());
     if (reader.more_behind(plausible)) {
-      return corrupt_log("damaged record in " + where + ", though records behind it were synced");
+      return corrupt_log("damaged record in " + where + ", although later records were synced");
     }
     base::log::warn("cut off a torn record at the end of a database log",
                     {{"path", path(name)}, {"offset", reader.start()}, {"bytes", file_bytes - reader.start()}});

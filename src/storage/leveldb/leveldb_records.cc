@@ -11,7 +11,7 @@ namespace {
 
 constexpr size_t kBlockBytes = 32768;
 constexpr size_t kHeadBytes = 7;     // u32 masked crc of type and data, u16 length, u8 type
-constexpr size_t kKeyTailBytes = 8;  // behind the key of a row: its sequence and kind
+constexpr size_t kKeyTailBytes = 8;  // after a row's key: its sequence number and type
 constexpr uint64_t kSearchChecksumBytesMax = 1ULL << 30;
 
 enum FragmentType : uint8_t { kFull = 1, kFirst = 2, kMiddle = 3, kLast = 4 };
@@ -22,7 +22,7 @@ struct Fragment {
   size_t end;
 };
 
-// The sound fragment at `at`, if there is one.
+// The valid fragment at `at`, if there is one.
 std::optional<Fragment> fragment_at(std::string_view file, size_t at) {
   const size_t block_left = kBlockBytes - at % kBlockBytes;
   if (at + kHeadBytes > file.size() || block_left < kHeadBytes) return std::nullopt;
@@ -34,7 +34,7 @@ std::optional<Fragment> fragment_at(std::string_view file, size_t at) {
   return Fragment{static_cast<FragmentType>(type), file.substr(at + kHeadBytes, length), at + kHeadBytes + length};
 }
 
-// Steps over the up to 6 bytes at the end of a block in which no head fits.
+// Skips the padding of up to 6 bytes at the end of a block.
 size_t skip_trailer(size_t at) {
   const size_t block_left = kBlockBytes - at % kBlockBytes;
   return block_left < kHeadBytes ? at + block_left : at;
@@ -125,7 +125,7 @@ bool RecordReader::next() {
   for (size_t at = start_;;) {
     at = skip_trailer(at);
     if (at >= file_.size()) {
-      // The writer fills block ends by itself: only an unfinished record or rest of a head is a break.
+      // Padding at the end is normal. Only an unfinished record or a partial header is a break.
       broken_ = at != start_;
       return false;
     }
@@ -150,14 +150,14 @@ bool RecordReader::more_behind(const std::function<bool(std::string_view)>& plau
   for (size_t at = start_ + 1; at + kHeadBytes <= file_.size();) {
     const std::optional<Fragment> fragment = fragment_at(file_, at);
     if (fragment.has_value()) {
-      // At the end of a block a first fragment may be too short to say anything but that it is one.
+      // A first fragment at the end of a block may be too short for `plausible` to judge.
       const bool is_start = fragment->type == kFull || fragment->type == kFirst;
       const bool is_stub = fragment->data.size() < kBatchHeadBytes && fragment->end % kBlockBytes == 0;
       if (is_start && (is_stub || plausible(fragment->data))) return true;
       at = skip_trailer(fragment->end);
       continue;
     }
-    // Hostile bytes could look like heads of long fragments everywhere.
+    // Bound the checksum work: crafted bytes could look like headers of long fragments everywhere.
     const auto type = static_cast<uint8_t>(file_[at + 6]);
     if (type >= kFull && type <= kLast) {
       const uint64_t cost = static_cast<unsigned char>(file_[at + 5]) << 8;

@@ -1,5 +1,5 @@
-// The records of LevelDB's logs and manifests, and what a manifest says. Formats: LevelDB's doc/log_format.md and impl.md;
-// db/version_edit.cc for the manifest's fields. Pure.
+// The records of LevelDB's logs and manifests, and the state that a manifest describes. Formats: LevelDB's doc/log_format.md
+// and impl.md; db/version_edit.cc for the manifest's fields. Pure.
 #pragma once
 
 #include <cstdint>
@@ -10,14 +10,14 @@
 
 namespace storage {
 
-// How LevelDB writes down a checksum, there and in tables: one over bytes that have one inside would be weak.
+// LevelDB masks stored checksums, because a CRC over data with embedded CRCs is weak.
 inline constexpr uint32_t kCrcOffset = 0xa282ead8u;
 constexpr uint32_t masked_crc(uint32_t crc) { return (crc >> 15 | crc << 17) + kCrcOffset; }
 constexpr uint32_t unmasked_crc(uint32_t masked) { return (masked - kCrcOffset) >> 17 | (masked - kCrcOffset) << 15; }
 
 inline constexpr uint64_t kLogFileBytesMax = 4ULL << 30;
 inline constexpr size_t kCurrentBytesMax = 256;
-inline constexpr size_t kBatchHeadBytes = 12;  // of a record of a log: u64 sequence, u32 count
+inline constexpr size_t kBatchHeadBytes = 12;  // header of a log record: u64 sequence, u32 count
 
 // The records of a log or manifest, joined from fragments.
 class RecordReader {
@@ -29,7 +29,7 @@ class RecordReader {
   std::string_view record() const { return joined_; }
   size_t start() const { return start_; }  // of the record, or of the broken one
   bool broken() const { return broken_; }
-  // Whether a record starts behind the broken one: a sound first fragment that `plausible` accepts.
+  // Whether a record starts after the broken one: a valid first fragment that `plausible` accepts.
   bool more_behind(const std::function<bool(std::string_view)>& plausible) const;
 
  private:
@@ -52,11 +52,11 @@ struct Manifest {
   uint64_t last_sequence = 0;
   std::map<uint64_t, Table> tables;  // by number
 
-  // Applies one of its records; false if it is none.
+  // Applies one manifest record; false if it is malformed.
   bool apply(std::string_view edit);
 };
 
-// "000007.ldb" of 7 and ".ldb".
+// "000007.ldb" for 7 and ".ldb".
 std::string leveldb_file_name(uint64_t number, std::string_view suffix);
 
 }  // namespace storage

@@ -23,9 +23,9 @@ constexpr uint64_t kMagic = 0xdb4775248b80fb57;
 constexpr size_t kIndexBytesMax = 4u << 20, kBlockBytesMax = 1u << 30;
 constexpr size_t kWindowBytes = 64 << 10;
 constexpr size_t kPageBytes = 4096;
-constexpr uint64_t kGapBytesMax = 16 << 10;  // read over rather than begin anew
+constexpr uint64_t kGapBytesMax = 16 << 10;  // smaller gaps are read through, not skipped
 
-// As base::take_varint, for numbers up to UINT32_MAX.
+// Like base::take_varint, for numbers up to UINT32_MAX.
 inline bool take_number(const char** at, const char* end, uint32_t* number) {
   uint64_t value;
   if (!base::take_varint(at, end, &value) || value > UINT32_MAX) return false;
@@ -33,7 +33,7 @@ inline bool take_number(const char** at, const char* end, uint32_t* number) {
   return true;
 }
 
-// Without the restarts and what follows them. Empty: damaged or compressed.
+// The entries of a block, without restarts and trailer. Empty if it is corrupt or compressed.
 std::string_view entries_of(std::string_view block) {
   constexpr size_t kCountBytes = sizeof(uint32_t);
   if (block.size() < kBlockTailBytes + kCountBytes || !is_whole_block(block)) return {};
@@ -58,7 +58,7 @@ std::optional<BlockPlace> find_index(const io::File& table) {
   const Result<size_t> got = table.read_at(*size - kFooterBytes, footer, kFooterBytes);
   if (!got.ok() || *got != kFooterBytes || base::load_le64(footer + kFooterBytes - sizeof kMagic) != kMagic)
     return std::nullopt;
-  // Offset and size of two blocks: one about filters, and the index.
+  // The footer has the offset and size of the metaindex block and of the index block.
   const char* at = footer;
   uint32_t handles[4];
   for (uint32_t& number : handles) {
@@ -81,7 +81,7 @@ std::unique_ptr<LevelDbRows> LevelDbRows::open(io::Disk& disk, const std::string
   return rows->read_index() ? std::move(rows) : nullptr;
 }
 
-// Its keys are written whole: each has a restart.
+// Every entry of the index block is a restart point, so its keys are not prefix-compressed.
 bool LevelDbRows::read_index() {
   const std::string_view entries = entries_of(index_);
   const char* at = entries.data();
@@ -98,19 +98,19 @@ bool LevelDbRows::read_index() {
   return !blocks_.empty();
 }
 
-// The block as it is in the file; empty: it cannot be read.
+// The raw block; empty if it cannot be read.
 std::string_view LevelDbRows::read(const Block& block) {
   const bool is_there = block.offset >= window_at_ && block.offset + block.bytes <= window_at_ + window_bytes_;
   if (!is_there) {
-    // Who goes through the table will want what follows.
+    // Read ahead for sequential access.
     const bool goes_on = block.offset >= read_to_ && block.offset - read_to_ <= kGapBytesMax;
     const size_t bytes = std::max<size_t>(goes_on ? kWindowBytes : 0, block.bytes);
     if (window_room_ < bytes) {
       window_room_ = std::max(bytes, kWindowBytes);
       window_.reset(static_cast<char*>(std::aligned_alloc(kPageBytes, (window_room_ / kPageBytes + 2) * kPageBytes)));
     }
-    // At the place in its page that it has in the file: AMD's Zen copies to one that is up to 31 bytes behind that at a tenth
-    // of the speed.
+    // Keep the file's page alignment in the buffer: AMD Zen copies ten times slower to a target that is up to 31 bytes past the
+    // source's page offset.
     window_data_ = window_.get() + block.offset % kPageBytes;
     const Result<size_t> got = file_->read_at(block.offset, window_data_, bytes);
     window_at_ = block.offset;
@@ -121,7 +121,7 @@ std::string_view LevelDbRows::read(const Block& block) {
   return {window_data_ + (block.offset - window_at_), block.bytes};
 }
 
-// In front of its first entry.
+// Positions before the block's first entry.
 bool LevelDbRows::go_to_block(size_t block) {
   block_ = block;
   const std::string_view entries = entries_of(read(blocks_[block]));
@@ -131,7 +131,7 @@ bool LevelDbRows::go_to_block(size_t block) {
   return !entries.empty();
 }
 
-// Where it fails it stands where it stood.
+// On failure the position is unchanged.
 bool LevelDbRows::next() {
   const char* at = next_;
   uint32_t shared, own, value;
@@ -139,7 +139,7 @@ bool LevelDbRows::next() {
   const size_t left = static_cast<size_t>(end_ - at);
   if (shared > key_bytes_ || own > kKeyBytesMax || shared + own < kKeyTailBytes || shared + own > kKeyBytesMax) return false;
   if (own > left || value > left - own) return false;
-  if (own <= kCopiedBytes && left >= kCopiedBytes) {  // what is copied too much is overwritten before anybody looks at it
+  if (own <= kCopiedBytes && left >= kCopiedBytes) {  // surplus bytes are overwritten before they are read
     std::memcpy(key_ + shared, at, kCopiedBytes);
   } else {
     std::memcpy(key_ + shared, at, own);
@@ -151,7 +151,7 @@ bool LevelDbRows::next() {
 }
 
 bool LevelDbRows::find(std::string_view key) {
-  // Mostly it is the next one.
+  // Usually the wanted row is the next one.
   if (key_bytes_ > 0 && next_ < end_ && next()) {
     const int found = compare_keys(current(), key);
     if (found == 0) return is_value();

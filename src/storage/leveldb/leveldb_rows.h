@@ -1,10 +1,10 @@
-// Rows of one of LevelDB's tables, read without LevelDB, which asks a handful of iterators for each row. Only for rows that
-// never change once they are written, and that somebody knows to exist: here they are found even if a newer table erases them.
+// Reads rows directly from one LevelDB table, bypassing LevelDB's stack of iterators. Use it only for immutable rows that are
+// known to exist: a row is found here even if a newer table deletes it.
 // One thread at a time. Format: LevelDB's doc/table_format.md.
 //
 //   table   block, block, ..., block of the index, footer
 //   block   entry, entry, ..., restarts | u8 compression | u32 masked crc of everything before it
-//   entry   varint bytes of the key that are those of the key before, varint others, varint bytes of the value | others | value
+//   entry   varint shared key bytes, varint unshared key bytes, varint value bytes | unshared key bytes | value
 //   key     key of the row | u64le sequence << 8 | kind
 #pragma once
 
@@ -23,36 +23,36 @@
 
 namespace storage {
 
-// Behind the entries and restarts of a block: how it is compressed, and the checksum.
+// A block's trailer: the compression type and the checksum.
 inline constexpr size_t kBlockTailBytes = 5;
 
-// Whether the checksum of a block is right.
+// Whether the checksum of a block matches.
 bool is_whole_block(std::string_view block);
 
 struct BlockPlace {
   uint64_t offset = 0;
-  size_t bytes = 0;  // with its tail
+  size_t bytes = 0;  // including the trailer
 };
-// Where a table has its index; nullopt: the end of the file is damaged.
+// The location of a table's index block; nullopt if the footer is corrupt.
 std::optional<BlockPlace> find_index(const io::File& table);
 
 class LevelDbRows {
  public:
-  // Null: the file is gone, damaged or has another form than our tables.
+  // Null: the file is missing, corrupt or of an unexpected format.
   static std::unique_ptr<LevelDbRows> open(io::Disk& disk, const std::string& path);
 
-  // Goes to the row of `key`. False: it is not here, or cannot be read: LevelDB tells. Cheap for a key right behind the last
-  // one, and cheaper than a search by LevelDB for any other.
+  // Moves to the row of `key`. False: it is absent or unreadable, so ask LevelDB. Very cheap for a key just after the last
+  // one, and cheaper than LevelDB for any other.
   bool find(std::string_view key);
-  // Until the next call of find() or copy().
+  // Valid until the next call of find() or copy().
   std::string_view value() const { return value_; }
-  // Copies the values of `rows`, which ascend, as long as they lie close behind the last one, have the size that is told, and
-  // are no references (long_value.h). Returns how many.
+  // Copies the values of ascending `rows` while they closely follow the last one, have the expected size and are not
+  // references (long_value.h). Returns the number copied.
   size_t copy(std::span<const KnownRow> rows);
 
  private:
   struct Block {
-    std::string_view last;  // no key in it is above this
+    std::string_view last;  // an upper bound of its keys
     uint64_t offset;
     uint32_t bytes;
   };
@@ -61,7 +61,7 @@ class LevelDbRows {
   bool go_to_block(size_t block);
   std::string_view read(const Block& block);
   bool next();
-  std::string_view current() const { return {key_, key_bytes_ - kKeyTailBytes}; }  // the key it stands on
+  std::string_view current() const { return {key_, key_bytes_ - kKeyTailBytes}; }  // the current key
   bool is_value() const { return key_[key_bytes_ - kKeyTailBytes] == 1; }
 
   const std::unique_ptr<io::File> file_;
@@ -70,23 +70,23 @@ class LevelDbRows {
 
   static constexpr size_t kKeyTailBytes = 8;
   static constexpr size_t kKeyBytesMax = 64;
-  static constexpr size_t kCopiedBytes = 32;  // of a key at once: to copy what there is costs more
+  static constexpr size_t kCopiedBytes = 32;  // keys are copied with this fixed size, which is faster
   size_t block_ = 0;
-  const char* next_ = nullptr;             // in the block: behind the entry it stands on,
-  const char* end_ = nullptr;              // and behind the last
-  char key_[kKeyBytesMax + kCopiedBytes];  // of that entry, and room
-  size_t key_bytes_ = 0;                   // 0: it stands on none
+  const char* next_ = nullptr;             // after the current entry
+  const char* end_ = nullptr;              // after the block's last entry
+  char key_[kKeyBytesMax + kCopiedBytes];  // the current key, with slack
+  size_t key_bytes_ = 0;                   // 0: no current entry
   std::string_view value_;
 
   struct Free {
     void operator()(char* memory) const { std::free(memory); }
   };
-  std::unique_ptr<char, Free> window_;  // bytes of the file, read at once,
+  std::unique_ptr<char, Free> window_;  // read-ahead buffer
   size_t window_room_ = 0;
-  char* window_data_ = nullptr;  // which begin there
+  char* window_data_ = nullptr;  // where the file's bytes begin in it
   uint64_t window_at_ = 0;
   size_t window_bytes_ = 0;
-  uint64_t read_to_ = 0;  // behind the block read last
+  uint64_t read_to_ = 0;  // the end of the last block read
 };
 
 }  // namespace storage

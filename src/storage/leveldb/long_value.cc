@@ -9,7 +9,7 @@
 namespace storage {
 namespace {
 
-constexpr std::string_view kMark = "\xffval";  // begins no row of etcd's buckets: those are messages, JSON, numbers and names
+constexpr std::string_view kMark = "\xffval";  // etcd's rows (messages, JSON, numbers, names) never begin with this
 constexpr size_t kReferenceBytes = kMark.size() + 5 * sizeof(uint32_t);
 constexpr uint32_t kValueField = 5;  // of mvccpb.KeyValue
 
@@ -54,7 +54,7 @@ LongPart find_long_part(std::string_view value) {
   wire::KeyValue pair;
   if (!wire::parse(value, pair) || pair.value.empty()) return {0, value.size()};
   const size_t begin = static_cast<size_t>(pair.value.data() - value.data()), head = 1 + base::varint_size(pair.value.size());
-  // Only as we write it, in the shortest form.
+  // Accept only the canonical encoding that we write.
   if (begin < head || value[begin - head] != static_cast<char>(wire::bytes_tag(kValueField))) return {0, value.size()};
   return {begin - head, head + pair.value.size()};
 }

@@ -1,10 +1,9 @@
-// A row whose value is long keeps most of it elsewhere: the row itself has a reference, which says where the long part is, and
-// the rest around it. Of a wire::KeyValue the long part is its field `value`, so that the rest is a KeyValue without it; of any
-// other value it is everything. Pure.
+// The row of a long value holds a reference: the location of the long part, and the rest of the value. For a wire::KeyValue the
+// long part is the field `value`, so the rest is a KeyValue without it. For any other value it is the whole value. Pure.
 //
 //   "\xffval" | u32 file | u32 offset | u32 bytes | u32 crc32c | u32 cut at | the rest          numbers little-endian
 //
-// A value that begins with the same four bytes is put behind a reference to nothing: so references are never mistaken.
+// A value that begins with the same four bytes is escaped as a reference with an empty part.
 #pragma once
 
 #include <cstdint>
@@ -14,15 +13,15 @@
 
 namespace storage {
 
-// Where a part is (value_files.h).
+// The location of a part (value_files.h).
 struct ValuePlace {
   uint32_t file = 0;
   uint32_t offset = 0;
-  uint32_t bytes = 0;  // 0: there is none
-  uint32_t crc = 0;    // crc32c of them
+  uint32_t bytes = 0;  // 0: no part
+  uint32_t crc = 0;    // crc32c of the part
 };
 
-// What a row has in place of its value. Views into the row.
+// A parsed reference. `rest` points into the row.
 struct Reference {
   ValuePlace place;
   size_t cut_at = 0;  // where in the rest the part belongs
@@ -31,17 +30,17 @@ struct Reference {
   size_t value_bytes() const { return rest.size() + place.bytes; }
   // Extends the checksum `crc` by the whole value, without reading it.
   uint32_t extend_crc(uint32_t crc) const;
-  // Writes value_bytes() bytes but for `place.bytes` of them, and returns where those belong.
+  // Writes the value except for its long part, and returns where that part belongs.
   char* lay_out(char* value) const;
 };
 
-// Whether a value must not be stored as it is.
+// Whether a value must be escaped.
 bool looks_like_reference(std::string_view value);
 // nullopt: the row is the value itself.
 std::optional<Reference> parse_reference(std::string_view row);
 std::string encode_reference(const Reference& reference);
 
-// The part of a value that may be kept elsewhere.
+// The part of a value that may go to a value file.
 struct LongPart {
   size_t begin = 0;
   size_t bytes = 0;

@@ -1,5 +1,5 @@
-// A row that only an engine on disk keeps in a special way: any later write, by whoever opens the store, erases it, unless it
-// puts it again. So what was said of the store when it was put holds for as long as it is there.
+// The seal is a row that LevelDbEngine erases with every write that does not put it again, whichever program writes. So a
+// statement about the store that is kept in the seal holds for as long as the seal exists.
 #pragma once
 
 #include <string_view>

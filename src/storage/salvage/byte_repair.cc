@@ -8,7 +8,7 @@
 namespace storage {
 namespace {
 
-// What a byte does to the checksum when it leaves it.
+// The table of the bytewise crc32c algorithm.
 std::array<uint32_t, 256> make_crc_table() {
   std::array<uint32_t, 256> table{};
   for (size_t i = 0; i < table.size(); ++i) {
@@ -20,8 +20,8 @@ std::array<uint32_t, 256> make_crc_table() {
 
 }  // namespace
 
-// A changed byte changes the checksum, and each byte behind it turns that difference over once more: turned back as often as
-// there are bytes behind, it is what was done to the byte, and small.
+// A changed byte changes the checksum, and each later byte applies one more CRC step to that difference. Undoing as many steps
+// as there are later bytes yields the change itself, which fits in one byte.
 bool mend_byte(char* bytes, size_t size, uint32_t difference) {
   static const std::array<uint32_t, 256> kTable = make_crc_table();
   static const std::array<uint8_t, 256> kByTop = [] {

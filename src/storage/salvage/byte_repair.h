@@ -1,4 +1,4 @@
-// Finds the one byte that was changed among bytes that have a crc32c, and puts it right. For tools that read damaged files.
+// Locates and corrects a single changed byte in data that has a crc32c. For tools that read damaged files.
 #pragma once
 
 #include <cstddef>
@@ -6,13 +6,13 @@
 
 namespace storage {
 
-// Among more bytes, other damage could too easily look like one that was changed.
+// In longer data, other damage could too easily look like one changed byte.
 inline constexpr size_t kMendedBytesMax = 8u << 10;
 
-// `difference`: of the checksum that the bytes have and the right one. False: it was no single byte, or there are too many.
+// `difference` is the actual checksum XOR the expected one. False: no single byte explains it, or `size` is too large.
 bool mend_byte(char* bytes, size_t size, uint32_t difference);
 
-// Whether two checksums that differ so differ in one byte: then it is one of them that was changed.
+// Whether two checksums differ in only one byte. Then the stored checksum was changed, not the data.
 inline bool is_one_byte(uint32_t difference) {
   return (difference & ~0xffu) == 0 || (difference & ~0xff00u) == 0 || (difference & ~0xff0000u) == 0 ||
          (difference & ~0xff000000u) == 0;

@@ -57,7 +57,7 @@ class Iterator final : public EngineIterator {
 
  private:
   bool is_erased() const { return changes_->value().front() == kErased; }
-  // Over the row that it hides, too.
+  // Also skips the lower row that the current one hides.
   void next_change() {
     if (below_->valid() && below_->key() == changes_->key()) below_->next();
     changes_->next();

@@ -1,5 +1,5 @@
-// An engine over another one that is only read: what is changed stays in memory. Rows that an engine has for itself (their keys
-// begin with 0xff) are not taken over. Any thread reads, one writes.
+// A writable engine over a read-only one; changes stay in memory. An engine's internal rows (keys that begin with 0xff) are not
+// carried over. Any thread reads; one writes.
 #pragma once
 
 #include <memory>
@@ -11,7 +11,7 @@ namespace storage {
 
 class OverlayEngine final : public Engine {
  public:
-  // `below` outlives this. `changes`: of another one over the same engine, to go on from; at first a new one.
+  // `below` outlives this object. `changes` is empty, or comes from another overlay of the same engine.
   OverlayEngine(const Engine& below, std::shared_ptr<MemoryEngine> changes) : below_(below), changes_(std::move(changes)) {}
 
   base::Result<bool> get(std::string_view key, std::string* value, const EngineSnapshot* snapshot = nullptr) const override;
@@ -25,7 +25,7 @@ class OverlayEngine final : public Engine {
 
  private:
   const Engine& below_;
-  const std::shared_ptr<MemoryEngine> changes_;  // each value behind a byte: kPut, or kErased for a row that is gone
+  const std::shared_ptr<MemoryEngine> changes_;  // each value is prefixed with kPut or kErased
 };
 
 }  // namespace storage

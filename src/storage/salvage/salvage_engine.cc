@@ -24,25 +24,25 @@ using base::Status;
 
 namespace {
 
-constexpr size_t kKeyTailBytes = 8;  // behind the key of a row: u64le sequence << 8 | kind
+constexpr size_t kKeyTailBytes = 8;  // after a row's key: u64le sequence << 8 | type
 constexpr size_t kCrcBytes = 4;
 constexpr size_t kTableBytesMax = 1u << 30;
 constexpr size_t kOpenValueFilesMax = 32;
 constexpr std::string_view kUnfinishedKey = "\xffunfinished";  // as in leveldb_engine.cc
 
-Status read_only() { return Status(Code::kFailedPrecondition, "the store is only read"); }
+Status read_only() { return Status(Code::kFailedPrecondition, "the store is read-only"); }
 
 class Nothing final : public EngineSnapshot {};
 
 // --- blocks of tables ---
 
-// Goes over the entries of a block; its form: leveldb_rows.h.
+// Iterates over the entries of a block; leveldb_rows.h has the format.
 class Entries {
  public:
   explicit Entries(std::string_view entries) : at_(entries.data()), end_(at_ + entries.size()) {}
   Entries() = default;
 
-  // False: the end, or what follows makes no sense.
+  // False at the end, or at a malformed entry.
   bool next() {
     uint64_t shared, own, value;
     if (at_ == end_) return false;
@@ -76,7 +76,7 @@ class Entries {
   std::string_view value_;
 };
 
-// Puts a changed byte right, if it is one alone.
+// Corrects the block if exactly one byte was changed.
 bool mend(std::string& block) {
   if (block.size() < kBlockTailBytes) return false;
   const size_t covered = block.size() - kCrcBytes;
@@ -85,10 +85,10 @@ bool mend(std::string& block) {
   return is_one_byte(stored ^ masked_crc(crc)) || mend_byte(block.data(), covered, crc ^ unmasked_crc(stored));
 }
 
-// The entries of a block as it is in the file; nullopt: damaged.
-std::optional<std::string> unpack(std::string block, bool* is_mended) {
-  *is_mended = !is_whole_block(block);
-  if (*is_mended && !mend(block)) return std::nullopt;
+// The entries of a raw block; nullopt if it is corrupt.
+std::optional<std::string> unpack(std::string block, bool* is_repaired) {
+  *is_repaired = !is_whole_block(block);
+  if (*is_repaired && !mend(block)) return std::nullopt;
   const char compression = block[block.size() - kBlockTailBytes];
   block.resize(block.size() - kBlockTailBytes);
   if (compression == 1) {
@@ -98,7 +98,7 @@ std::optional<std::string> unpack(std::string block, bool* is_mended) {
   } else if (compression != 0) {
     return std::nullopt;
   }
-  constexpr size_t kCountBytes = sizeof(uint32_t);  // of the restarts behind the entries
+  constexpr size_t kCountBytes = sizeof(uint32_t);  // the count of restarts, after the entries
   if (block.size() < kCountBytes) return std::nullopt;
   const uint64_t tail = (uint64_t{base::load_le32(block.data() + block.size() - kCountBytes)} + 1) * kCountBytes;
   if (tail > block.size()) return std::nullopt;
@@ -109,7 +109,7 @@ std::optional<std::string> unpack(std::string block, bool* is_mended) {
   return entries.is_sound() ? std::optional(std::move(block)) : std::nullopt;
 }
 
-// Behind the block that begins at `at`; 0: its end is not to be found.
+// The end of the block that begins at `at`; 0 if it cannot be found.
 size_t end_of_block(std::string_view file, size_t at) {
   uint32_t crc = 0;
   for (size_t end = at + 1; end + kCrcBytes <= file.size(); ++end) {
@@ -119,11 +119,11 @@ size_t end_of_block(std::string_view file, size_t at) {
   return 0;
 }
 
-// A table that is open.
+// An open table.
 class OpenTable {
  public:
   struct Block {
-    std::string last;  // no key in it is above this
+    std::string last;  // an upper bound of its keys
     BlockPlace place;
   };
 
@@ -142,14 +142,14 @@ class OpenTable {
 
   const std::vector<Block>& blocks() const { return blocks_; }
   bool has_index() const { return has_index_; }
-  // Behind the last block that could be found without an index, if there was more.
+  // Without an index: the offset after the last block that was found, if more bytes follow.
   const std::optional<uint64_t>& rest() const { return rest_; }
-  // As unpack().
-  std::optional<std::string> read(const BlockPlace& place, bool* is_mended) const {
+  // Like unpack().
+  std::optional<std::string> read(const BlockPlace& place, bool* is_repaired) const {
     std::string block(place.bytes, '\0');
     const Result<size_t> got = file_->read_at(place.offset, block.data(), block.size());
     if (!got.ok() || *got != block.size()) return std::nullopt;
-    return unpack(std::move(block), is_mended);
+    return unpack(std::move(block), is_repaired);
   }
 
  private:
@@ -158,8 +158,8 @@ class OpenTable {
   bool read_index() {
     const std::optional<BlockPlace> place = find_index(*file_);
     if (!place) return false;
-    bool is_mended = false;
-    const std::optional<std::string> index = read(*place, &is_mended);
+    bool is_repaired = false;
+    const std::optional<std::string> index = read(*place, &is_repaired);
     if (!index) return false;
     Entries entries(*index);
     while (entries.next()) {
@@ -180,9 +180,9 @@ class OpenTable {
         rest_ = at;
         return;
       }
-      bool is_mended = false;
-      const std::optional<std::string> block = unpack(std::string(file.substr(at, end - at)), &is_mended);
-      if (!block) return;  // it is the one about filters, behind all rows
+      bool is_repaired = false;
+      const std::optional<std::string> block = unpack(std::string(file.substr(at, end - at)), &is_repaired);
+      if (!block) return;  // the filter block, which follows all rows
       Entries entries(*block);
       while (entries.next()) {
       }
@@ -207,7 +207,7 @@ class SalvageEngine::Rows {
   virtual void seek(std::string_view key) = 0;
   virtual void next() = 0;
   bool valid() const { return valid_; }
-  // REQUIRES: valid(). Until it moves.
+  // REQUIRES: valid(). Valid until the next move.
   virtual std::string_view key() const = 0;
   virtual std::string_view value() const = 0;
   virtual uint64_t sequence() const = 0;
@@ -237,7 +237,7 @@ class SalvageEngine::LogRows final : public SalvageEngine::Rows {
 
 class SalvageEngine::TableRows final : public SalvageEngine::Rows {
  public:
-  TableRows(const SalvageEngine& remains, const std::vector<Table>& tables) : remains_(remains), tables_(tables) {}
+  TableRows(const SalvageEngine& remains, const std::vector<Table>& tables) : engine_(remains), tables_(tables) {}
 
   void seek(std::string_view key) override {
     const auto table = std::partition_point(tables_.begin(), tables_.end(), [&](const Table& one) { return one.last < key; });
@@ -275,24 +275,24 @@ class SalvageEngine::TableRows final : public SalvageEngine::Rows {
     entries_ = Entries();
     if (table_ >= tables_.size()) return;
     if (tables_[table_].is_foreign) return lose(0, "the content of another file");
-    Result<std::unique_ptr<OpenTable>> opened = OpenTable::open(remains_.disk_, tables_[table_].path);
+    Result<std::unique_ptr<OpenTable>> opened = OpenTable::open(engine_.disk_, tables_[table_].path);
     if (!opened.ok()) return lose(0, std::string(opened.status().text()));
     open_ = std::move(*opened);
-    if (!open_->has_index()) remains_.note_mended(tables_[table_].path, 0, "the table's index is damaged");
+    if (!open_->has_index()) engine_.note_repaired(tables_[table_].path, 0, "the table's index is damaged");
   }
 
   void read_block() {
     const OpenTable::Block& block = open_->blocks()[block_];
-    bool is_mended = false;
-    std::optional<std::string> entries = open_->read(block.place, &is_mended);
+    bool is_repaired = false;
+    std::optional<std::string> entries = open_->read(block.place, &is_repaired);
     if (!entries) lose(block.place.offset, "damaged block");
-    if (entries && is_mended) remains_.note_mended(tables_[table_].path, block.place.offset, "one byte was changed");
+    if (entries && is_repaired) engine_.note_repaired(tables_[table_].path, block.place.offset, "one byte was changed");
     bytes_ = std::move(entries).value_or("");
     entries_ = Entries(bytes_);
     ++block_;
   }
 
-  // What is between the block before block_ and it; behind the last one, to the end.
+  // Records the loss of the keys between the previous block and block_, or to the end after the last block.
   void lose(uint64_t offset, std::string what) {
     const Table& table = tables_[table_];
     std::string from = table.first, to = table.last;
@@ -300,16 +300,16 @@ class SalvageEngine::TableRows final : public SalvageEngine::Rows {
       if (block_ > 0) from = open_->blocks()[block_ - 1].last;
       if (block_ < open_->blocks().size()) to = std::min(to, open_->blocks()[block_].last);
     }
-    remains_.note_lost(table, offset, std::move(what), std::move(from), std::move(to));
+    engine_.note_lost(table, offset, std::move(what), std::move(from), std::move(to));
   }
 
-  const SalvageEngine& remains_;
+  const SalvageEngine& engine_;
   const std::vector<Table>& tables_;
-  size_t table_ = 0;                 // the one that is open
+  size_t table_ = 0;                 // the open table
   std::unique_ptr<OpenTable> open_;  // null: it cannot be read
-  size_t block_ = 0;                 // the next one
+  size_t block_ = 0;                 // the next block
   std::string bytes_;
-  Entries entries_;  // of bytes_
+  Entries entries_;  // points into bytes_
 };
 
 // --- the newest copies ---
@@ -318,9 +318,9 @@ class SalvageEngine::Iterator final : public SalvageEngine::Walk {
  public:
   enum class What : uint8_t { kValues, kOutlines };
 
-  // `limit`: no row from there on.
+  // Rows from `limit` on are left out.
   Iterator(const SalvageEngine& remains, What what, std::string_view limit = {&kLedgerByte, 1})
-      : remains_(remains), what_(what), limit_(limit) {
+      : engine_(remains), what_(what), limit_(limit) {
     sources_.push_back(std::make_unique<LogRows>(remains.log_rows_));
     for (const std::vector<Table>& run : remains.runs_) sources_.push_back(std::make_unique<TableRows>(remains, run));
   }
@@ -359,14 +359,14 @@ class SalvageEngine::Iterator final : public SalvageEngine::Walk {
   const ValuePlace& place() const override { return reference_->place; }
 
  private:
-  // Steps over all copies of the row.
+  // Skips all copies of the current row.
   void skip_row() {
     for (const auto& source : sources_) {
       while (source->valid() && source->key() == key_) source->next();
     }
   }
 
-  // To the next row that is not erased.
+  // Moves to the next row that is not erased.
   void settle() {
     for (;; skip_row()) {
       newest_ = nullptr;
@@ -378,7 +378,7 @@ class SalvageEngine::Iterator final : public SalvageEngine::Walk {
       valid_ = newest_ != nullptr && (limit_.empty() || newest_->key() < limit_);
       if (!valid_) return;
       key_ = newest_->key();
-      const std::string& unfinished = remains_.unfinished_;
+      const std::string& unfinished = engine_.unfinished_;
       const bool came_ahead = !unfinished.empty() && key_[0] == unfinished[0] && key_ >= unfinished;
       if (!newest_->is_erase() && !came_ahead) break;
     }
@@ -392,14 +392,14 @@ class SalvageEngine::Iterator final : public SalvageEngine::Walk {
     const ValuePlace& place = reference_->place;
     char* const part = reference_->lay_out(to);
     if (place.bytes == 0) return {};
-    if (const auto found = remains_.parts_.find({place.file, place.offset}); found != remains_.parts_.end()) {
+    if (const auto found = engine_.parts_.find({place.file, place.offset}); found != engine_.parts_.end()) {
       found->second.copy(part, place.bytes);
       return {};
     }
-    damage_ = {remains_.path(value_file_name(place.file)), place.offset, "damaged value"};
+    damage_ = {engine_.path(value_file_name(place.file)), place.offset, "damaged value"};
     std::unique_ptr<io::File>& file = files_[place.file];
     if (file == nullptr) {
-      Result<std::unique_ptr<io::File>> opened = remains_.disk_.open(damage_.path, io::OpenMode::kRead);
+      Result<std::unique_ptr<io::File>> opened = engine_.disk_.open(damage_.path, io::OpenMode::kRead);
       if (opened.ok()) file = std::move(*opened);
       if (!opened.ok()) damage_.what = opened.status().code() == Code::kNotFound ? "missing file" : opened.status().text();
     }
@@ -410,16 +410,16 @@ class SalvageEngine::Iterator final : public SalvageEngine::Walk {
     return Status(Code::kDataLoss, damage_.what + " " + damage_.path + " at offset " + std::to_string(damage_.offset));
   }
 
-  const SalvageEngine& remains_;
+  const SalvageEngine& engine_;
   const What what_;
   const std::string limit_;
   std::vector<std::unique_ptr<Rows>> sources_;
   bool valid_ = false;
   std::string key_;
-  Rows* newest_ = nullptr;                                       // of the copies of the row
-  std::optional<Reference> reference_;                           // in it
-  std::string whole_;                                            // value of such a row, if what_ is kValues
-  mutable std::map<uint32_t, std::unique_ptr<io::File>> files_;  // of values
+  Rows* newest_ = nullptr;                                       // the source with the newest copy of the row
+  std::optional<Reference> reference_;                           // of that copy
+  std::string whole_;                                            // the full value, if what_ is kValues
+  mutable std::map<uint32_t, std::unique_ptr<io::File>> files_;  // open value files
   mutable Damage damage_;
 };
 
@@ -461,8 +461,8 @@ Status SalvageEngine::list() {
       Table table{path(name), number, 0, "", std::string(1, '\xff') + "\xff"};
       const Result<std::unique_ptr<OpenTable>> opened = OpenTable::open(disk_, table.path);
       if (opened.ok() && !(*opened)->blocks().empty()) {
-        bool is_mended = false;
-        const std::optional<std::string> block = (*opened)->read((*opened)->blocks().front().place, &is_mended);
+        bool is_repaired = false;
+        const std::optional<std::string> block = (*opened)->read((*opened)->blocks().front().place, &is_repaired);
         Entries entries(block ? std::string_view(*block) : std::string_view());
         if (entries.next()) table.first = entries.key();
         if (!(*opened)->rest()) table.last = (*opened)->blocks().back().last;
@@ -478,12 +478,12 @@ Status SalvageEngine::list() {
   return {};
 }
 
-// False: it says too little, and all tables count.
+// False: the manifest is unusable, so all tables are read.
 bool SalvageEngine::read_manifest(const Names& names) {
   const Result<std::string> current = io::read_file(disk_, path("CURRENT"), kCurrentBytesMax);
   std::string name = current.ok() ? current->substr(0, current->find('\n')) : "";
   if (!name.starts_with("MANIFEST-") || !io::exists(disk_, path(name)).ok() || !*io::exists(disk_, path(name))) {
-    note_mended(path("CURRENT"), 0, "it names no manifest");
+    note_repaired(path("CURRENT"), 0, "CURRENT does not name a manifest");
     if (names.manifests.empty()) return false;
     name = leveldb_file_name(*names.manifests.rbegin(), "");
     name.insert(0, "MANIFEST-");
@@ -494,13 +494,13 @@ bool SalvageEngine::read_manifest(const Names& names) {
   bool any = false, is_sound = true;
   for (; is_sound && reader.next(); any = true) is_sound = manifest.apply(reader.record());
   if (is_sound && reader.broken()) {
-    // A last record that was never synced says nothing that counts. One that did count has left files that do not fit.
+    // An unsynced last record can be ignored. If it was in effect, the files will not match the manifest.
     is_sound = names.logs.contains(manifest.log_number) &&
                std::all_of(manifest.tables.begin(), manifest.tables.end(),
                            [&](const auto& table) { return names.tables.contains(table.first); });
   }
   if (!any || !is_sound) {
-    note_mended(path(name), reader.start(), "damaged manifest: all tables are read");
+    note_repaired(path(name), reader.start(), "damaged manifest: all tables are read");
     return false;
   }
   log_number_ = manifest.log_number;
@@ -510,7 +510,7 @@ bool SalvageEngine::read_manifest(const Names& names) {
   for (auto& [number, table] : manifest.tables) {
     const auto own = names.sizes.find(number);
     const bool is_own = own == names.sizes.end() || own->second == table.bytes;
-    // A table of another size is another one, unless it is damaged. The right one may have a wrong name.
+    // A table of the wrong size is damaged or is a different table. The right one may exist under another name.
     const auto right = std::find_if(names.sizes.begin(), names.sizes.end(), [&, bytes = table.bytes](const auto& file) {
       const auto owner = manifest.tables.find(file.first);
       return file.second == bytes && (owner == manifest.tables.end() || owner->second.bytes != bytes);
@@ -527,7 +527,7 @@ bool SalvageEngine::read_manifest(const Names& names) {
   return true;
 }
 
-// Into as few runs as there can be.
+// Groups the tables into as few non-overlapping runs as possible.
 void SalvageEngine::sort_tables() {
   std::vector<Table> tables = std::move(runs_.front());
   std::sort(tables.begin(), tables.end(), [](const Table& a, const Table& b) { return a.first < b.first; });
@@ -559,7 +559,7 @@ void SalvageEngine::read_logs(const Names& names) {
   }
 }
 
-// False: what follows does not count.
+// False: later logs must be ignored.
 bool SalvageEngine::read_log(uint64_t number, std::optional<uint64_t>& next_sequence) {
   const std::string file = path(leveldb_file_name(number, ".log"));
   const Result<std::string> bytes = io::read_file(disk_, file, kLogFileBytesMax);
@@ -593,7 +593,7 @@ bool SalvageEngine::read_log(uint64_t number, std::optional<uint64_t>& next_sequ
     next_sequence = sequence;
   }
   if (!reader.broken()) return true;
-  // What a power cut tore was never promised to anybody.
+  // A record torn by a power cut was never acknowledged.
   const bool is_torn = !reader.more_behind([&](std::string_view data) {
     return data.size() >= kBatchHeadBytes && base::load_le64(data.data()) >= next_sequence.value_or(0);
   });
@@ -609,7 +609,7 @@ void SalvageEngine::add_row(std::string_view key, std::optional<std::string> val
   log_rows_[std::string(key)] = {UINT64_MAX, std::move(value)};
 }
 
-// --- what is told ---
+// --- reports ---
 
 void SalvageEngine::note_lost(const Table& table, uint64_t offset, std::string what, std::string from, std::string to) const {
   bool hides_older = false;
@@ -624,9 +624,9 @@ void SalvageEngine::note_lost(const Table& table, uint64_t offset, std::string w
                     LostRows{{table.path, offset, std::move(what)}, std::move(from), std::move(to), hides_older});
 }
 
-void SalvageEngine::note_mended(const std::string& path, uint64_t offset, std::string what) const {
+void SalvageEngine::note_repaired(const std::string& path, uint64_t offset, std::string what) const {
   const std::lock_guard hold(mutex_);
-  mended_.try_emplace(Place(path, offset), std::move(what));
+  repaired_.try_emplace(Place(path, offset), std::move(what));
 }
 
 std::vector<LostRows> SalvageEngine::lost() const {
@@ -639,7 +639,7 @@ std::vector<LostRows> SalvageEngine::lost() const {
 std::vector<Damage> SalvageEngine::mended() const {
   const std::lock_guard hold(mutex_);
   std::vector<Damage> all;
-  for (const auto& [place, what] : mended_) all.push_back({place.first, place.second, what});
+  for (const auto& [place, what] : repaired_) all.push_back({place.first, place.second, what});
   return all;
 }
 

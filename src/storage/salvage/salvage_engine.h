@@ -1,11 +1,11 @@
-// What can still be read of a store (leveldb_engine.h) whose files are damaged, as an Engine that is only read. Nothing on the
-// disk is changed, and LevelDB has no part in it.
-// - Each table is read by itself: a damaged block costs its own rows. If one byte of it was changed, the checksum tells which.
-//   Without its index a table is read from block to block, as their checksums say where they end.
-// - Where several tables have a row, its sequence tells which copy is the newest. So the manifest is of use, but not needed.
-// - Logs count up to the first damage: then this is the store of an earlier moment, from which the Raft log goes on.
-// Long values that cannot be read are empty in iterate() and get(); who asks an outline for its value is told.
-// Any thread. Memory: the blocks being read, and what the logs hold.
+// A read-only Engine over the readable parts of a damaged store (leveldb_engine.h). It changes nothing and does not use
+// LevelDB.
+// - Each table is read separately, so a corrupt block loses only its own rows. A single changed byte is corrected from the
+//   checksum. A table without an index is read block by block, using the checksums to find the block ends.
+// - If several tables have a row, the sequence number identifies the newest copy. So the manifest helps but is not required.
+// - Logs are read up to the first damage. The result is an earlier state of the store, from which the Raft log continues.
+// Unreadable long values are empty in iterate() and get(); copy_value() on an outline returns the error.
+// Any thread. Memory: the blocks being read, and the contents of the logs.
 #pragma once
 
 #include <cstdint>
@@ -26,66 +26,66 @@ namespace storage {
 struct Damage {
   std::string path;
   uint64_t offset = 0;
-  std::string what;  // "damaged block"
+  std::string what;  // such as "damaged block"
 
   // "damaged block: /data/member/store/000005.ldb at offset 4096".
   std::string text() const { return what + ": " + path + " at offset " + std::to_string(offset); }
 };
 
-// Rows that nobody can read: their keys were in [from, to].
+// Unreadable rows, whose keys were in [from, to].
 struct LostRows {
   Damage damage;
   std::string from, to;
-  bool hides_older = false;  // among them may be newer copies, or erasures, of rows that other tables still have
+  bool hides_older = false;  // they may include newer copies or deletions of rows that other tables still have
 };
 
 class SalvageEngine final : public Engine {
  public:
-  // `dir` holds a store that nobody has open; `disk` outlives this. Errors: those of listing and reading at all.
+  // `dir` holds a closed store. `disk` outlives the engine. Fails only if listing or reading is impossible.
   static base::Result<std::unique_ptr<SalvageEngine>> open(io::Disk& disk, const std::string& dir);
   ~SalvageEngine() override;
 
-  // Over outlines (Engine::iterate_outlines).
+  // Iterates over outlines (Engine::iterate_outlines).
   class Walk : public EngineIterator {
    public:
-    // What the last copy_value() that failed met.
+    // The damage that the last failed copy_value() found.
     virtual const Damage& damage() const = 0;
-    // Where it looked for the long part of the value.
+    // Where the long part of that value should be.
     virtual const ValuePlace& place() const = 0;
   };
   std::unique_ptr<Walk> walk() const;
-  // What belongs there was found elsewhere. Before others use this.
+  // Supplies a lost long part from another source. Call it before the engine is shared.
   void add_part(const ValuePlace& place, std::string part);
-  // A row as it is known from elsewhere; nullopt: it was erased. Likewise.
+  // Supplies a row from another source, likewise; nullopt means erased.
   void add_row(std::string_view key, std::optional<std::string> value);
 
-  // What walks have met so far.
+  // The losses that iterators have found so far.
   std::vector<LostRows> lost() const;
-  // Damage that has cost nothing.
+  // Damage that lost no data.
   std::vector<Damage> mended() const;
-  // Where the logs end too early.
+  // Set if the logs end too early.
   const std::optional<Damage>& ends_early() const { return ends_early_; }
 
   base::Result<bool> get(std::string_view key, std::string* value, const EngineSnapshot* snapshot = nullptr) const override;
   std::unique_ptr<EngineIterator> iterate(const EngineSnapshot* snapshot = nullptr) const override;
   std::unique_ptr<EngineIterator> iterate_outlines(const EngineSnapshot* snapshot = nullptr) const override;
   std::shared_ptr<const EngineSnapshot> snapshot() const override;
-  // kFailedPrecondition, always.
+  // Always fails with kFailedPrecondition.
   base::Status write(const Changes& changes, bool sync) override;
   uint64_t size_bytes() const override { return size_bytes_; }
   uint64_t range_bytes(std::string_view, std::string_view) const override { return 0; }
   base::Status compact(std::string_view begin, std::string_view limit) override;
 
  private:
-  class Rows;       // in the order of their keys, each with all its copies
-  class LogRows;    // of the logs
-  class TableRows;  // of tables whose keys do not overlap
+  class Rows;       // rows in key order, with all their copies
+  class LogRows;    // rows from the logs
+  class TableRows;  // rows from non-overlapping tables
   class Iterator;
   struct Table {
     std::string path;
     uint64_t number = 0, level = 0;
     std::string first, last;  // keys
-    bool is_foreign = false;  // the file has the content of another one
+    bool is_foreign = false;  // the file has another table's content
   };
   struct LogRow {
     uint64_t sequence = 0;
@@ -101,23 +101,23 @@ class SalvageEngine final : public Engine {
   void sort_tables();
   std::string path(const std::string& name) const { return io::join(dir_, name); }
   void note_lost(const Table& table, uint64_t offset, std::string what, std::string from, std::string to) const;
-  void note_mended(const std::string& path, uint64_t offset, std::string what) const;
+  void note_repaired(const std::string& path, uint64_t offset, std::string what) const;
 
   io::Disk& disk_;
   const std::string dir_;
   uint64_t size_bytes_ = 0;
-  bool knows_levels_ = false;  // there is a sound manifest
+  bool knows_levels_ = false;  // a valid manifest was read
   uint64_t log_number_ = 0, last_sequence_ = 0, previous_log_number_ = 0;
-  std::vector<std::vector<Table>> runs_;  // of tables whose keys do not overlap, in order
+  std::vector<std::vector<Table>> runs_;  // each a sorted run of non-overlapping tables
   std::map<std::string, LogRow, std::less<>> log_rows_;
-  std::string unfinished_;  // rows from this one on, of its first byte, went ahead of a write that did not come
+  std::string unfinished_;  // the first key of a write_ahead() that was never committed
   std::optional<Damage> ends_early_;
-  std::map<std::pair<uint32_t, uint32_t>, std::string> parts_;  // of values, found elsewhere; by file and offset
+  std::map<std::pair<uint32_t, uint32_t>, std::string> parts_;  // supplied long parts, by file and offset
 
   using Place = std::pair<std::string, uint64_t>;
-  mutable std::mutex mutex_;  // guards what follows
+  mutable std::mutex mutex_;  // guards the fields below
   mutable std::map<Place, LostRows> lost_;
-  mutable std::map<Place, std::string> mended_;
+  mutable std::map<Place, std::string> repaired_;
 };
 
 }  // namespace storage

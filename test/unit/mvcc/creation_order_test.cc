@@ -4,7 +4,7 @@
 
 using mvcc::PlaceInLine;
 
-TEST_CASE("creation order: the first key below a prefix is the oldest, whatever it is called and whenever it was changed") {
+TEST_CASE("creation order: the first key under a prefix is the oldest, regardless of name and updates") {
   mvcc_test::Fixture fixture;
   CHECK(mvcc::first_created(fixture.store->index(), "l/") == nullptr);
   fixture.put("l", "beside");
@@ -16,11 +16,11 @@ TEST_CASE("creation order: the first key below a prefix is the oldest, whatever 
   CHECK(first() == "l/b");
   fixture.erase("l/b");
   CHECK(first() == "l/a");
-  fixture.put("l/b", "4");  // at the end of the line now
+  fixture.put("l/b", "4");  // now at the back of the queue
   CHECK(first() == "l/a");
 }
 
-TEST_CASE("creation order: who is in line waits for those before it and for nobody else") {
+TEST_CASE("creation order: a waiter waits only for keys that are ahead of it") {
   mvcc_test::Fixture fixture;
   const mvcc::KeyIndex& index = fixture.store->index();
   fixture.put("l/c", "");
@@ -31,18 +31,18 @@ TEST_CASE("creation order: who is in line waits for those before it and for nobo
   const mvcc::KeyRecord* blocker = place.step(index);
   REQUIRE(blocker != nullptr);
   CHECK(blocker->key() == "l/a");
-  CHECK(place.step(index) == blocker);  // as long as it is there
+  CHECK(place.step(index) == blocker);  // until it is deleted
   fixture.erase("l/a");
   blocker = place.step(index);
   REQUIRE(blocker != nullptr);
   CHECK(blocker->key() == "l/c");
-  fixture.put("l/a", "");  // again, but behind us
+  fixture.put("l/a", "");  // recreated, so it is behind the waiter
   fixture.erase("l/c");
   CHECK(place.step(index) == nullptr);
   CHECK(place.at_front());
 }
 
-TEST_CASE("creation order: a long line is looked at in steps") {
+TEST_CASE("creation order: a long queue is scanned in steps") {
   mvcc_test::Fixture fixture;
   const int64_t mine = fixture.put("l/0", "");
   for (int i = 100; i < 200; ++i) fixture.put("l/" + std::to_string(i), "");

@@ -1,4 +1,4 @@
-// Long transactions and reads on a fiber: what others see between two turns, and what the work itself sees of others.
+// Long transactions and reads on a fiber: their isolation from other requests while they pause.
 #include <doctest/doctest.h>
 
 #include "base/fiber.h"
@@ -51,7 +51,7 @@ TxnResponse read_txn(Fixture& f, const TxnRequest& request) {
 
 }  // namespace
 
-TEST_CASE("long work: a delete of many keys pauses, and who reads meanwhile sees what was before") {
+TEST_CASE("long work: a delete of many keys pauses, and concurrent reads see the previous revision") {
   Fixture f;
   fill(f);
   DeleteRangeRequest request;
@@ -97,7 +97,7 @@ TEST_CASE("long work: a delete of many keys pauses, and who reads meanwhile sees
   CHECK(range(f, get).kvs_size() == 0);
 }
 
-TEST_CASE("long work: a transaction that reads in turns is of one revision, whatever is written and compacted meanwhile") {
+TEST_CASE("long work: a pausing read transaction sees one revision despite writes and compactions") {
   Fixture f;
   fill(f);
   TxnRequest request;
@@ -134,7 +134,7 @@ TEST_CASE("long work: a transaction that reads in turns is of one revision, what
   CHECK(parse_reply<TxnResponse>(*reply).SerializeAsString() == expected);
 }
 
-TEST_CASE("long work: cancelled it ends soon, and says that it is not whole") {
+TEST_CASE("long work: cancelled work ends soon and reports that it is incomplete") {
   Fixture f;
   fill(f);
   TxnRequest request;
@@ -150,7 +150,7 @@ TEST_CASE("long work: cancelled it ends soon, and says that it is not whole") {
   CHECK(reply.status().code() == Code::kCancelled);
 }
 
-TEST_CASE("long work: more events than are told one by one come as none, and the revision can be read") {
+TEST_CASE("long work: above the event limit the observer gets no events, and the rows can be read") {
   struct Count final : mvcc::Observer {
     void on_commit(int64_t main, std::span<const mvcc::Event> events) override { seen.emplace_back(main, events.size()); }
     void on_compact(int64_t) override {}

@@ -6,7 +6,7 @@
 
 #include "base/rng.h"
 
-TEST_CASE("key order: that of the bytes, whatever the lengths") {
+TEST_CASE("key order: bytewise for keys of any length") {
   base::Rng rng(1);
   const auto sign = [](int order) { return (order > 0) - (order < 0); };
   int equal = 0;

@@ -1,4 +1,4 @@
-// What is read of damaged stores and logs: everything that is not damaged itself, and nothing that was never written.
+// Salvage reads everything that is not itself damaged, and nothing that was never written.
 #include "storage/salvage/salvage_engine.h"
 
 #include <doctest/doctest.h>
@@ -35,7 +35,7 @@ std::string name(uint64_t n) {
   return out;
 }
 
-// A store with tables on several levels and a log, with rows written again, erased, and kept apart; `models`: after each write.
+// Builds a store with a log and tables on several levels, with overwritten, erased and long rows. `models` gets each state.
 void fill(io::Disk& disk, Rng& rng, std::vector<Model>& models, int writes = 60) {
   storage::LevelDbOptions options;
   options.write_buffer_bytes = 64 << 10;
@@ -100,10 +100,10 @@ std::vector<std::string> files(io::Disk& disk, const std::string& suffix) {
   return paths;
 }
 
-// Those that belong to the store: a merge that the end of the process interrupted may have left one more.
+// The tables in the manifest. An interrupted compaction may have left another one.
 std::vector<std::string> tables_of_store(io::Disk& disk) {
   std::string manifest_name = *io::read_file(disk, kStoreDir + "/CURRENT", 100);
-  manifest_name.pop_back();  // the end of the line
+  manifest_name.pop_back();  // the newline
   const std::string edits = *io::read_file(disk, io::join(kStoreDir, manifest_name), 1 << 20);
   storage::Manifest manifest;
   storage::RecordReader reader(edits);
@@ -115,7 +115,7 @@ std::vector<std::string> tables_of_store(io::Disk& disk) {
   return paths;
 }
 
-// Writes random bytes over `bytes` of them, each another than before.
+// Replaces `bytes` bytes with different random ones.
 void damage(io::Disk& disk, const std::string& path, uint64_t at, size_t bytes, Rng& rng) {
   std::string part(bytes, '\0');
   const auto file = disk.open(path, io::OpenMode::kReadWrite);
@@ -126,7 +126,7 @@ void damage(io::Disk& disk, const std::string& path, uint64_t at, size_t bytes, 
 
 bool covers(const LostRows& rows, const std::string& key) { return key >= rows.from && key <= rows.to; }
 
-// Each row is right, or may be among those that were lost; an older copy may only show where one could be hidden.
+// Each row is correct or in a lost range. An older copy may appear only where the loss can hide a newer one.
 void check_rows(const Found& found, const Model& model) {
   for (const auto& [key, value] : model) {
     const auto row = found.rows.find(key);
@@ -145,7 +145,7 @@ void check_rows(const Found& found, const Model& model) {
 
 }  // namespace
 
-TEST_CASE("remains: a sound store is read as it is, with its manifest and without") {
+TEST_CASE("salvage engine: an intact store is read correctly, with or without its manifest") {
   const QuietLog quiet;
   for (uint64_t seed = 1; seed <= 10; ++seed) {
     CAPTURE(seed);
@@ -168,7 +168,7 @@ TEST_CASE("remains: a sound store is read as it is, with its manifest and withou
   }
 }
 
-TEST_CASE("remains: one changed byte in a table costs nothing, wherever it is") {
+TEST_CASE("salvage engine: one changed byte anywhere in a table loses nothing") {
   const QuietLog quiet;
   Rng rng(7);
   io::MemDisk disk;
@@ -189,7 +189,7 @@ TEST_CASE("remains: one changed byte in a table costs nothing, wherever it is") 
   }
 }
 
-TEST_CASE("remains: of a table that is damaged, cut off or missing only its rows are lost") {
+TEST_CASE("salvage engine: a corrupt, truncated or missing table loses only its own rows") {
   const QuietLog quiet;
   for (uint64_t seed = 1; seed <= 60; ++seed) {
     CAPTURE(seed);
@@ -214,7 +214,7 @@ TEST_CASE("remains: of a table that is damaged, cut off or missing only its rows
   }
 }
 
-TEST_CASE("remains: tables with each other's names are told apart, and one with the content of another counts as lost") {
+TEST_CASE("salvage engine: swapped tables are recognized, and a table overwritten by another counts as lost") {
   const QuietLog quiet;
   for (uint64_t seed = 1; seed <= 20; ++seed) {
     CAPTURE(seed);
@@ -236,7 +236,7 @@ TEST_CASE("remains: tables with each other's names are told apart, and one with 
   }
 }
 
-TEST_CASE("remains: of a log that is damaged, what came before is there, and nothing else") {
+TEST_CASE("salvage engine: a damaged log yields exactly the writes before the damage") {
   const QuietLog quiet;
   for (uint64_t seed = 1; seed <= 30; ++seed) {
     CAPTURE(seed);
@@ -256,7 +256,7 @@ TEST_CASE("remains: of a log that is damaged, what came before is there, and not
   }
 }
 
-TEST_CASE("remains: a long value that cannot be read is named, and comes back when it is found elsewhere") {
+TEST_CASE("salvage engine: an unreadable long value is reported, and can be supplied from another source") {
   const QuietLog quiet;
   Rng rng(3);
   io::MemDisk disk;
@@ -285,7 +285,7 @@ TEST_CASE("remains: a long value that cannot be read is named, and comes back wh
   CHECK(rows == models.back());
 }
 
-TEST_CASE("remains: a damaged record of the Raft log costs itself, and at most the next") {
+TEST_CASE("salvage engine: a corrupt WAL record loses itself and at most the next one") {
   const QuietLog quiet;
   io::MemDisk disk;
   storage::WalOptions options;
