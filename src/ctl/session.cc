@@ -101,8 +101,7 @@ Exit discover_endpoints(const Command& command, GlobalFlags& flags, Terminal& te
   std::vector<std::string> endpoints;
   for (client::SrvEndpoint& endpoint : *found) {
     if (endpoint.tls || flags.insecure_discovery) {
-      // The dot of a record would keep the name from being found in the hosts file.
-      if (endpoint.record.target.ends_with('.')) endpoint.record.target.pop_back();
+      endpoint.record.target = net::dialable_name(endpoint.record.target);
       endpoints.push_back(endpoint.url());
     } else {
       terminal.err << "ignoring discovered insecure endpoint " << base::flags::quote(endpoint.url()) << "\n";

@@ -1,10 +1,12 @@
 #include "datadir/discovery.h"
 
 #include <algorithm>
+#include <array>
 #include <asio.hpp>
 #include <map>
 #include <nlohmann/json.hpp>
 #include <optional>
+#include <set>
 
 #include "base/bytes.h"
 #include "base/clock.h"
@@ -32,6 +34,8 @@ using base::Result;
 using base::Status;
 
 constexpr std::string_view kFailed = "failed to join discovery cluster (";
+constexpr auto kSrvWaitMax = std::chrono::seconds(30);  // for all SRV targets to resolve
+constexpr auto kSrvRetryPause = std::chrono::seconds(1);
 constexpr auto kHttpTimeout = std::chrono::seconds(5);
 
 Status invalid_discovery(std::string text) { return Status(Code::kInvalidArgument, std::move(text)); }
@@ -72,70 +76,140 @@ struct Service {
   std::string scheme, name;  // "https", "etcd-server-ssl"
 };
 
-// The members that the records of a service name, "name=url" each. The one at our own address is us; the others get numbers.
-asio::awaitable<Result<std::vector<std::string>>> look_up_members(net::Dns& dns, const cluster::Config* config,
-                                                                  Service service) {
-  std::map<std::string, const net::Url*> ours;
+// What the SRV records of one service say.
+struct SrvAnswer {
+  struct Peer {
+    std::string host, url;
+    bool is_self = false;
+  };
+  std::vector<Peer> peers;
+  Status error;  // why there are no peers, or the last reason why one is missing
+  bool has_records = false;
+  bool is_complete = true;  // false: a lookup failed, so there may be more members than `peers`
+};
+
+asio::awaitable<Result<SrvAnswer>> look_up_members(net::Dns& dns, const cluster::Config* config, Service service) {
+  SrvAnswer out;
+  const auto fail = [&](std::string_view why) {
+    out.error = Status(Code::kUnavailable, "error querying DNS SRV records for _" + service.name + " " + std::string(why));
+  };
+  const auto records = co_await dns.srv("_" + service.name + "._tcp." + config->discovery_srv);
+  if (!records.ok()) {
+    fail(records.status().text());
+    out.is_complete = net::is_no_such_host(records.status());
+    co_return out;
+  }
+  out.has_records = true;
+  std::map<std::string, const net::Url*> own_addresses;
   for (const net::Url& url : config->advertise_peer_urls) {
     const Result<std::string> address = co_await resolve_by(dns, url.host);
-    if (!address.ok()) co_return address.status();
-    ours.emplace(*address, &url);
+    if (address.ok()) {
+      own_addresses.emplace(*address, &url);
+      continue;
+    }
+    fail(address.status().text());
+    out.is_complete = false;
+    co_return out;
   }
-  const std::string prefix = "error querying DNS SRV records for _" + service.name + " ";
-  const auto records = co_await dns.srv("_" + service.name + "._tcp." + config->discovery_srv);
-  if (!records.ok()) co_return Status(records.status().code(), prefix + std::string(records.status().text()));
-  std::vector<std::string> found;
-  std::string why;
-  int number = 0;
   for (const net::SrvRecord& record : *records) {
-    std::string host = record.target;
+    if (record.target == ".") continue;  // RFC 2782: the service is not offered
     const std::string port = ":" + std::to_string(record.port);
-    const Result<std::string> address = co_await resolve_by(dns, host + port);
+    const Result<std::string> address = co_await resolve_by(dns, record.target + port);
     if (!address.ok()) {
-      why = address.status().text();
+      fail(address.status().text());
+      out.is_complete = false;
       continue;
     }
-    if (host.ends_with('.')) host.pop_back();  // URLs have no final dot
+    const std::string host = record.target.substr(0, record.target.size() - 1);  // member ids hash the URL without the dot
     const std::string url = service.scheme + "://" + host + port;
-    const auto own = ours.find(*address);
-    const bool is_us = own != ours.end();
-    const std::string name = is_us ? config->name : std::to_string(number++);
-    if (is_us && own->second->scheme != service.scheme) {
-      why = "bootstrap at " + url + " from DNS for " + service.name + " has scheme mismatch with expected peer " +
-            own->second->text;
+    const auto own = own_addresses.find(*address);
+    const bool is_self = own != own_addresses.end();
+    if (!is_self || own->second->scheme == service.scheme) {
+      out.peers.push_back({host, url, is_self});
+    } else if (out.is_complete) {
+      fail("bootstrap at " + url + " from DNS for " + service.name + " has scheme mismatch with expected peer " +
+           own->second->text);
+    }
+  }
+  if (out.peers.empty() && out.error.ok()) fail("no record has a target");
+  co_return out;
+}
+
+// "name=url" for each peer of `answers[which]`. Other members get numbers as names. A host with as many records in both
+// services runs members that listen with and without TLS, and its URLs share their names; any other record is a member of its
+// own.
+std::vector<std::string> name_peers(const std::array<SrvAnswer, 2>& answers, size_t which, const std::string& own_name,
+                                    std::map<std::string, size_t>& numbers) {
+  std::vector<std::string> named;
+  std::map<std::string, size_t> seen;
+  for (const SrvAnswer::Peer& peer : answers[which].peers) {
+    if (peer.is_self) {
+      named.push_back(own_name + "=" + peer.url);
       continue;
     }
-    found.push_back(name + "=" + url);
+    const auto count = [&peer](const SrvAnswer& in) { return std::ranges::count(in.peers, peer.host, &SrvAnswer::Peer::host); };
+    const bool in_both = count(answers[0]) == count(answers[1]);
+    const std::string identity = in_both ? peer.host + " " + std::to_string(seen[peer.host]++) : peer.url;
+    const size_t number = numbers.emplace(identity, numbers.size()).first->second;
+    // Our own name may be a number too.
+    named.push_back(std::to_string(number) + (std::to_string(number) == own_name ? "-peer=" : "=") + peer.url);
   }
-  if (found.empty()) co_return Status(Code::kUnavailable, prefix + why);
-  co_return found;
+  return named;
+}
+
+// Asks for both services until no lookup fails. A member that skipped a record would found a smaller cluster than the others,
+// with a quorum of its own. Without any record there is nothing to wait for.
+Result<std::array<SrvAnswer, 2>> look_up_completely(const cluster::Config& config, const std::array<Service, 2>& services,
+                                                    Founding founding) {
+  const base::RealClock clock;
+  const base::Instant deadline = clock.now() + kSrvWaitMax;
+  for (;;) {
+    std::array<SrvAnswer, 2> answers;
+    for (size_t i = 0; i < services.size(); ++i) {
+      Result<SrvAnswer> answer = ask_dns<SrvAnswer>([&](net::Dns& dns) { return look_up_members(dns, &config, services[i]); });
+      if (!answer.ok()) return answer.status();
+      answers[i] = std::move(*answer);
+    }
+    const auto incomplete = std::ranges::find(answers, false, &SrvAnswer::is_complete);
+    const bool has_records = answers[0].has_records || answers[1].has_records;
+    if (incomplete == answers.end() || !has_records || founding == Founding::kObserves) return answers;
+    if (clock.now() >= deadline) {
+      return Status(Code::kUnavailable,
+                    "the DNS answer is still incomplete, and the members that did resolve must not form a smaller cluster: " +
+                        std::string(incomplete->error.text()));
+    }
+    base::log::warn("SRV discovery is incomplete; retrying", {{"error", incomplete->error}});
+    pause(kSrvRetryPause);
+  }
 }
 
 Result<Discovered> discover_by_srv(const cluster::Config& config, Founding founding) {
+  constexpr std::string_view kDoing = "error setting up initial cluster: ";
   const std::string suffix = config.discovery_srv_name.empty() ? "" : "-" + config.discovery_srv_name;
+  const std::array services{Service{"https", "etcd-server-ssl" + suffix}, Service{"http", "etcd-server" + suffix}};
+  const Result<std::array<SrvAnswer, 2>> answers = look_up_completely(config, services, founding);
+  if (!answers.ok()) return invalid_discovery(std::string(kDoing) + std::string(answers.status().text()));
   std::string cluster, errors;
-  for (const Service& service : {Service{"https", "etcd-server-ssl" + suffix}, Service{"http", "etcd-server" + suffix}}) {
-    const auto ask = [&](net::Dns& dns) { return look_up_members(dns, &config, service); };
-    const Result<std::vector<std::string>> found = ask_dns<std::vector<std::string>>(ask);
+  std::map<std::string, size_t> numbers;
+  for (size_t i = 0; i < services.size(); ++i) {
+    const Service& service = services[i];
+    const std::vector<std::string> found = name_peers(*answers, i, config.name, numbers);
+    const Status error = found.empty() ? (*answers)[i].error : Status();
     base::log::info("get cluster for " + service.name.substr(0, service.name.size() - suffix.size()) + " SRV",
                     {{"service-scheme", service.scheme},
                      {"service-name", service.name},
                      {"server-name", config.name},
                      {"discovery-srv", config.discovery_srv},
                      {"advertise-peer-urls", net::texts(config.advertise_peer_urls)},
-                     {"found-cluster", found.ok() ? *found : std::vector<std::string>()},
-                     {"error", found.status()}});
-    if (!found.ok()) {
-      errors += (errors.empty() ? "" : "\n") + std::string(found.status().text());
-      continue;
-    }
-    for (const std::string& member : *found) {
+                     {"found-cluster", found},
+                     {"error", error}});
+    if (!error.ok()) errors += (errors.empty() ? "" : "\n") + std::string(error.text());
+    for (const std::string& member : found) {
       base::log::info("got bootstrap from DNS for etcd-server", {{"node", member}});
       cluster += (cluster.empty() ? "" : ",") + member;
     }
   }
   if (!errors.empty()) base::log::warn("failed to resolve during SRV discovery", {{"error", errors}});
-  constexpr std::string_view kDoing = "error setting up initial cluster: ";
   if (cluster.empty()) return invalid_discovery(std::string(kDoing) + errors);
   const Result<net::UrlsMap> members = net::parse_urls_map(cluster);
   if (!members.ok()) return invalid_discovery(std::string(kDoing) + std::string(members.status().text()));
@@ -143,7 +217,14 @@ Result<Discovered> discover_by_srv(const cluster::Config& config, Founding found
     return invalid_discovery(std::string(kDoing) + "cannot find local etcd member " + base::flags::quote(config.name) +
                              " in SRV records");
   }
-  const auto resolve = [](const std::string& host_port) {
+  // The URLs have lost the final dots of the SRV targets. With a search domain appended, those names may lead elsewhere.
+  std::set<std::string> targets;
+  for (const SrvAnswer& answer : *answers) {
+    for (const SrvAnswer::Peer& peer : answer.peers) targets.insert(peer.host);
+  }
+  const auto resolve = [targets](std::string host_port) {
+    const size_t colon = host_port.rfind(':');
+    if (colon != std::string::npos && targets.contains(host_port.substr(0, colon))) host_port.insert(colon, ".");
     return ask_dns<std::string>([&](net::Dns& dns) { return resolve_by(dns, host_port); });
   };
   return Discovered{std::move(cluster), config.initial_cluster_token, resolve};
@@ -409,7 +490,7 @@ class HttpRegistry final : public Registry {
 Result<std::string> join(const cluster::Config& config, const std::string& id, Founding founding) {
   const std::string own = net::urls_map_text({{config.name, config.advertise_peer_urls}});
   const auto meet = [&](Registry& registry) {
-    return founding == Founding::kLooksOn ? read_registry(registry, pause) : join_registry(registry, id, own, pause);
+    return founding == Founding::kObserves ? read_registry(registry, pause) : join_registry(registry, id, own, pause);
   };
   if (!config.discovery.endpoints.empty()) {
     base::log::info("Bootstrapping cluster using v3 discovery.");

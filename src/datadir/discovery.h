@@ -21,7 +21,7 @@ struct Discovered {
 };
 // REQUIRES: cluster::wants_discovery(config). Errors: `failed to join discovery cluster (X)`,
 // `error setting up initial cluster: X`.
-enum class Founding { kJoins, kLooksOn };  // a proxy asks who the founders are and is none
+enum class Founding { kJoins, kObserves };  // a proxy asks who the founders are and is none
 base::Result<Discovered> discover(const cluster::Config& config, Founding founding = Founding::kJoins);
 // Whether a start ended with the first of these; whether because others had founded the cluster.
 bool is_discovery_failure(const base::Status& status);

@@ -21,6 +21,37 @@ using base::Code;
 using base::Result;
 using base::Status;
 
+namespace {
+
+constexpr const char* kNoSuchHost = "no such host";
+
+bool is_in_hosts_file(const std::string& name) {
+  ares_channel channel = nullptr;
+  ares_options none{};
+  if (ares_init_options(&channel, &none, 0) != ARES_SUCCESS) return false;
+  bool found = false;
+  for (const int family : {AF_INET, AF_INET6}) {
+    hostent* entry = nullptr;
+    if (ares_gethostbyname_file(channel, name.c_str(), family, &entry) != ARES_SUCCESS) continue;
+    ares_free_hostent(entry);
+    found = true;
+  }
+  ares_destroy(channel);
+  return found;
+}
+
+}  // namespace
+
+bool is_no_such_host(const Status& status) { return status.text().ends_with(kNoSuchHost); }
+
+std::string dialable_name(const std::string& target) {
+  if (!target.ends_with('.')) return target;
+  const std::string bare = target.substr(0, target.size() - 1);
+  asio::error_code not_an_address;
+  (void)asio::ip::make_address(bare, not_an_address);
+  return !not_an_address || bare == "localhost" || is_in_hosts_file(bare) ? bare : target;
+}
+
 void order_by_priority(std::vector<SrvRecord>& records, base::Rng& rng) {
   std::ranges::sort(records, {}, [](const SrvRecord& record) { return std::pair(record.priority, record.weight); });
   for (size_t first = 0; first < records.size();) {
@@ -125,7 +156,7 @@ struct Dns::Channel : std::enable_shared_from_this<Dns::Channel> {
 
   Status failed(const std::string& name, int why) const {
     const char* text = "server misbehaving";
-    if (why == ARES_ENOTFOUND || why == ARES_ENODATA || why == ARES_EBADNAME) text = "no such host";
+    if (why == ARES_ENOTFOUND || why == ARES_ENODATA || why == ARES_EBADNAME) text = kNoSuchHost;
     if (why == ARES_ETIMEOUT) text = "i/o timeout";
     if (why == ARES_ECONNREFUSED) text = "connection refused or server misbehaving";  // c-ares tells no difference
     return Status(Code::kUnavailable, "lookup " + name + " on " + first_server() + ": " + text);
@@ -224,8 +255,7 @@ asio::awaitable<Result<std::vector<std::string>>> Dns::host(std::string name) {
   if (!not_an_address) co_return std::vector<std::string>(1, address.to_string());
   const std::shared_ptr<Channel> channel = channel_;
   const auto query = std::make_shared<Query>(loop_);
-  std::string asked = name;  // the hosts file has no final dots
-  if (asked.ends_with('.')) asked.pop_back();
+  const std::string asked = dialable_name(name);
   ares_addrinfo_hints hints{};
   hints.ai_family = AF_UNSPEC;
   hints.ai_socktype = SOCK_STREAM;

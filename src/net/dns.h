@@ -26,6 +26,13 @@ struct SrvRecord {
 // By priority; within one at random, heavy ones likely first (RFC 2782).
 void order_by_priority(std::vector<SrvRecord>& records, base::Rng& rng);
 
+// Whether a lookup failed because the name has no such records, and not because DNS was unreachable or failed.
+bool is_no_such_host(const base::Status& status);
+
+// An SRV target as the system's resolver needs it. The final dot stays, so that no search domain is appended, unless the hosts
+// file lists the name: entries there have no dot.
+std::string dialable_name(const std::string& target);
+
 class Dns {
  public:
   // Error: the servers cannot be made out.
@@ -35,7 +42,7 @@ class Dns {
   // Of "_service._tcp.domain", in the answer's order. Errors as Go words them, kUnavailable:
   // "lookup _x._tcp.y on 10.0.0.1:53: no such host", "...: i/o timeout", "...: server misbehaving".
   asio::awaitable<base::Result<std::vector<SrvRecord>>> srv(std::string name);
-  // Numeric addresses of a host, IPv4 first: of the hosts file or DNS; of an address itself. Errors likewise.
+  // Numeric addresses of a host, IPv4 first, from the hosts file or DNS. A final dot disables search domains. Errors likewise.
   asio::awaitable<base::Result<std::vector<std::string>>> host(std::string name);
 
  private:

@@ -50,7 +50,7 @@ class Members {
     if (!peers_.empty()) return {};
     std::string cluster = config.initial_cluster;
     if (cluster::wants_discovery(config)) {
-      const Result<datadir::Discovered> found = datadir::discover(config, datadir::Founding::kLooksOn);
+      const Result<datadir::Discovered> found = datadir::discover(config, datadir::Founding::kObserves);
       if (!found.ok()) return found.status();
       cluster = found->initial_cluster;
     }
