@@ -1,9 +1,12 @@
 #include "web/rest.h"
 
 #include <algorithm>
+#include <set>
 
 #include "base/bytes.h"
 #include "base/flags.h"
+#include "base/text/percent.h"
+#include "base/text/split.h"
 #include "browse.pb.h"
 #include "member/access/access.h"
 #include "member/errors.h"
@@ -28,27 +31,56 @@ using SitePtr = std::shared_ptr<RestSite>;
 namespace {
 
 constexpr std::string_view kMethods = "GET, HEAD, PUT, DELETE";
+constexpr int64_t kFolderPageEntries = 1000;  // the most that Browse/List returns
 
-// Names of the query, for each method: one that is not known is refused, or `?tll=30s` would store for ever.
+// The query parameters and the methods that take them. Anything else is refused, or `?tll=30s` would store a key forever.
 struct Parameter {
   std::string_view name, methods;
+  bool is_boolean = false;
 };
-constexpr Parameter kParameters[] = {
-    {"rev", "GET HEAD"},   {"serializable", "GET HEAD"}, {"prefix", "GET HEAD DELETE"}, {"keys", "GET HEAD"},
-    {"limit", "GET HEAD"}, {"after", "GET HEAD"},        {"text", "GET HEAD"},          {"watch", "GET"},
-    {"ttl", "PUT"},        {"key", "GET HEAD"}};
+constexpr Parameter kParameters[] = {{"rev", "GET HEAD"},
+                                     {"limit", "GET HEAD"},
+                                     {"after", "GET HEAD"},
+                                     {"ttl", "PUT"},
+                                     {"watch", "GET", true},
+                                     {"keys", "GET HEAD", true},
+                                     {"text", "GET HEAD", true},
+                                     {"key", "GET HEAD", true},
+                                     {"serializable", "GET HEAD", true},
+                                     {"prefix", "GET HEAD DELETE", true}};
 
+Status bad_query(std::string text) { return Status(Code::kInvalidArgument, std::move(text)); }
+
+// parse_target() skips pairs that do not decode and does not distinguish `prefix` from `prefix=`, so this reads the raw query.
 Status check_parameters(const RestRequest& request) {
-  for (const auto& [name, value] : request.target.query) {
+  const std::string& method = request.http().method;
+  if (Status decodes = check_query_decodes(request.target.raw_query); !decodes.ok()) return decodes;
+  std::set<std::string> seen;
+  for (const std::string& pair : base::split(request.target.raw_query, '&')) {
+    if (pair.empty()) continue;
+    const auto [name, value] = parse_target("?" + pair).query.at(0);
     const auto known = std::ranges::find(kParameters, name, &Parameter::name);
-    if (known != std::end(kParameters) && known->methods.find(request.http().method) != std::string_view::npos) continue;
-    return Status(Code::kInvalidArgument, request.http().method + " has no parameter " + base::flags::quote(name));
+    if (known == std::end(kParameters) || known->methods.find(method) == std::string_view::npos) {
+      return bad_query(method + " has no parameter " + base::flags::quote(name));
+    }
+    if (!seen.insert(name).second) return bad_query(name + " is given more than once");
+    if (known->is_boolean && pair.find('=') != std::string::npos && !base::flags::parse_bool(value).ok()) {
+      return bad_query(name + " takes true or false, not " + base::flags::quote(value));
+    }
+  }
+  if (request.flag("key") && request.flag("prefix")) return bad_query("key and prefix exclude each other");
+  const Result<int64_t> revision = read_number(request.target, "rev", 0), limit = read_number(request.target, "limit", 0);
+  if (!revision.ok() || !limit.ok()) return revision.ok() ? limit.status() : revision.status();
+  const bool has_list_options = *limit != 0 || !request.target.value("after").empty() || request.flag("keys");
+  if (has_list_options && (request.flag("watch") || !request.is_range())) {
+    return bad_query("limit, after and keys apply only to a list: a path that ends with a slash, or ?prefix");
   }
   return {};
 }
 
 bool wants_text(const RestRequest& request) {
-  return request.target.has("text") || request.http().headers.find("accept").starts_with("text/plain");
+  if (request.target.has("text")) return request.flag("text");
+  return request.http().headers.find("accept").starts_with("text/plain");
 }
 
 void call(const SitePtr& site, const RestRequestPtr& request, std::string_view method, std::string message,
@@ -111,13 +143,8 @@ void answer_value(const RestRequest& request, const Precondition& precondition, 
 }
 
 asio::awaitable<void> collect_value(RestRequestPtr request, Precondition precondition, std::shared_ptr<SourceReader> source) {
-  std::string message;
-  while (source->left() > 0) {
-    const Result<std::string> piece = co_await SourceReader::read(source);
-    if (!piece.ok()) co_return request->fail(piece.status());
-    message += *piece;
-  }
-  answer_value(*request, precondition, message);
+  const Result<std::string> message = co_await read_whole(std::move(source));
+  message.ok() ? answer_value(*request, precondition, *message) : request->fail(message.status());
 }
 
 void get_value(const SitePtr& site, const RestRequestPtr& request, int64_t revision) {
@@ -126,7 +153,7 @@ void get_value(const SitePtr& site, const RestRequestPtr& request, int64_t revis
   wire::RangeRequest range;
   range.key = request->key;
   range.revision = revision;
-  range.serializable = request->target.has("serializable");
+  range.serializable = request->flag("serializable");
   call(site, request, "/etcdserverpb.KV/Range", wire::encode(range),
        [site, request, precondition = *precondition](LocalAnswer answer) {
          if (!answer.status.ok()) return request->fail(answer.status);
@@ -230,8 +257,8 @@ void list_pairs(const SitePtr& site, const RestRequestPtr& request, int64_t revi
   range.range_end = span.end;
   range.revision = revision;
   range.limit = limit;
-  range.serializable = request->target.has("serializable");
-  range.keys_only = request->target.has("keys") || wants_text(*request);
+  range.serializable = request->flag("serializable");
+  range.keys_only = request->flag("keys") || wants_text(*request);
   if (span.end != std::string_view("\0", 1) && range.key >= range.range_end) {
     return request->fail(400, Status(Code::kInvalidArgument, "after names a key behind the prefix"));
   }
@@ -281,32 +308,65 @@ std::string print_folder(const browsepb::ListResponse& list, bool as_text) {
   return out;
 }
 
-void list_folder(const SitePtr& site, const RestRequestPtr& request, int64_t limit) {
+browsepb::ListRequest folder_request(const RestRequest& request, int64_t limit) {
   browsepb::ListRequest list;
-  list.set_prefix(request->key);
+  list.set_prefix(request.key);
   list.set_delimiter("/");
-  list.set_after(std::string(request->target.value("after")));
+  list.set_after(std::string(request.target.value("after")));
   list.set_limit(limit);
-  list.set_serializable(request->target.has("serializable"));
-  call(site, request, "/browsepb.Browse/List", list.SerializeAsString(), [request](const LocalAnswer& answer) {
-    if (!answer.status.ok()) return request->fail(answer.status);
-    browsepb::ListResponse response;
-    if (!response.ParseFromString(answer.message)) return request->fail(mvcc::errors::malformed());
-    request->finish(with_body(std::string(list_type(*request)), print_folder(response, wants_text(*request))));
-  });
+  list.set_serializable(request.flag("serializable"));
+  return list;
+}
+
+// The query that continues after `page`. REQUIRES: the page has entries.
+std::string next_page_query(const RestRequest& request, const browsepb::ListResponse& page) {
+  std::string query = "?after=" + base::percent_encoded(page.entries().rbegin()->name());
+  for (const auto& [name, value] : request.target.query) {
+    if (name != "after") query += "&" + name + (value.empty() ? "" : "=" + base::percent_encoded(value));
+  }
+  return query;
+}
+
+// Plain text has no place for "more", so without a limit it lists the whole folder, page by page. Each page is read at the
+// revision of its moment. A failure after the first page aborts the connection, so that the list does not look complete.
+asio::awaitable<void> list_folder(SitePtr site, RestRequestPtr request, int64_t limit) {
+  const bool as_text = wants_text(*request), lists_all = as_text && limit == 0 && request->http().method == "GET";
+  browsepb::ListRequest list = folder_request(*request, lists_all ? kFolderPageEntries : limit);
+  for (bool begun = false;; begun = true) {
+    const LocalAnswer answer = co_await call_service(site, request, "/browsepb.Browse/List", list.SerializeAsString());
+    browsepb::ListResponse page;
+    const Status read = answer.status.ok() && !page.ParseFromString(answer.message) ? mvcc::errors::malformed() : answer.status;
+    if (!read.ok() && !begun) request->fail(read);
+    if (!read.ok()) co_return;
+    const bool more = page.more() && !page.entries().empty();
+    std::string body = print_folder(page, as_text);
+    if (!begun && !(more && lists_all)) {
+      HttpResponse response = with_body(std::string(list_type(*request)), std::move(body));
+      if (more) {
+        response.headers.add("Link", "<" + std::string(kRestRoot) + base::percent_encoded(request->key, "/") +
+                                         next_page_query(*request, page) + ">; rel=\"next\"");
+      }
+      co_return request->finish(std::move(response));
+    }
+    if (!begun) request->call->begin(200, request->first_headers(list_type(*request)));
+    const Status written = co_await request->call->write(std::move(body));
+    if (!written.ok()) co_return;
+    if (!more) co_return request->call->end();
+    list.set_after(page.entries().rbegin()->name());
+  }
 }
 
 void get(const SitePtr& site, const RestRequestPtr& request) {
   const Target& target = request->target;
-  if (target.has("watch")) return serve_events(site, request);
+  if (request->flag("watch")) return serve_events(site, request);
   const Result<int64_t> revision = read_number(target, "rev", 0), limit = read_number(target, "limit", 0);
-  if (!revision.ok() || !limit.ok()) return request->fail(revision.ok() ? limit.status() : revision.status());
+  VERIFY(revision.ok() && limit.ok());  // by check_parameters()
   if (!request->is_range()) return get_value(site, request, *revision);
-  if (target.has("prefix") || target.has("keys")) return list_pairs(site, request, *revision, *limit);
+  if (request->flag("prefix") || request->flag("keys")) return list_pairs(site, request, *revision, *limit);
   if (*revision != 0) {
     return request->fail(Status(Code::kInvalidArgument, "rev is for a key, or for all keys with ?prefix"));
   }
-  list_folder(site, request, *limit);
+  net::spawn(site->home.get_executor(), "rest folder", list_folder(site, request, *limit));
 }
 
 // --- writes -----------------------------------------------------------------------------------------------------------------
@@ -327,7 +387,7 @@ void put(const SitePtr& site, const RestRequestPtr& request) {
   if (request->target.has("ttl")) {
     const Result<int64_t> ttl_s = read_ttl(request->target.value("ttl"));
     if (!ttl_s.ok()) return request->fail(ttl_s.status());
-    return net::spawn(site->home.get_executor(), "rest put", put_for_a_time(site, request, *precondition, *ttl_s));
+    return net::spawn(site->home.get_executor(), "rest put", put_with_ttl(site, request, *precondition, *ttl_s));
   }
   if (precondition->kind != Precondition::Kind::kNone) {
     return call(site, request, "/etcdserverpb.KV/Txn", conditional_write(*request, *precondition, 0),
@@ -347,7 +407,7 @@ void put(const SitePtr& site, const RestRequestPtr& request) {
 }
 
 void answer_deleted(const RestRequest& request, int64_t deleted, int64_t revision) {
-  if (deleted == 0 && !request.target.has("prefix")) {
+  if (deleted == 0 && !request.flag("prefix")) {
     return request.fail(404, Status(Code::kNotFound, "etcdserver: key not found"));
   }
   const std::string json = "{\"deleted\":" + std::to_string(deleted) + ",\"revision\":" + std::to_string(revision) + "}\n";
@@ -357,7 +417,7 @@ void answer_deleted(const RestRequest& request, int64_t deleted, int64_t revisio
 void remove(const SitePtr& site, const RestRequestPtr& request) {
   const Result<Precondition> precondition = read_precondition(request->http().headers);
   if (!precondition.ok()) return request->fail(precondition.status());
-  const bool prefix = request->target.has("prefix");
+  const bool prefix = request->flag("prefix");
   if (precondition->kind != Precondition::Kind::kNone) {
     if (prefix) return request->fail(Status(Code::kInvalidArgument, "If-Match and If-None-Match are for one key"));
     return call(site, request, "/etcdserverpb.KV/Txn", conditional_write(*request, *precondition, 0),

@@ -1,12 +1,15 @@
-// PUT with ?ttl=: the key is bound to a lease of its own, whose id follows from key and time, so that the next such PUT finds
-// it and renews it, through whichever member it comes. First the key is written and then the lease renewed: a write that its
-// condition refuses must not keep somebody else's key alive.
+// PUT with ?ttl=: the key is attached to a lease of its own. The next PUT with the same TTL finds that lease on the key and
+// renews it, through any member. The key is written before the lease is renewed, so that a write which fails its precondition
+// does not keep another client's key alive.
+//
+// Any user may grant a lease with an id of their choice, so ids must not be predictable. An id is 39 random bits followed by
+// a 24-bit digest of those bits, the key and the TTL. The digest only distinguishes our leases from those that clients manage.
 #include <algorithm>
 
 #include "auth/mac.h"
 #include "base/bytes.h"
+#include "member/node.h"
 #include "mvcc/request.h"
-#include "net/wake.h"
 #include "rpc.pb.h"
 #include "web/rest_request.h"
 
@@ -20,34 +23,34 @@ using SitePtr = std::shared_ptr<RestSite>;
 
 namespace {
 
-// A lease may end between two of the steps; that it does so again and again means that it is shorter than a round.
-constexpr int kRoundsMax = 4;
+// A lease may expire between two steps. If it does so repeatedly, its TTL is shorter than a round.
+constexpr int kRoundsMax = 5;
 constexpr std::string_view kLeaseExists = "etcdserver: lease already exists";
+constexpr int kDigestBits = 24;
 
-int64_t lease_of(std::string_view key, int64_t ttl_s) {
-  const std::string digest = auth::mac("lease of a key", {key, std::to_string(ttl_s)});
-  return std::max<int64_t>(1, static_cast<int64_t>(base::load_be64(digest.data()) >> 1));
+int64_t lease_id(uint64_t random, std::string_view key, int64_t ttl_s) {
+  const std::string digest = auth::mac("lease of a key", {std::to_string(random), key, std::to_string(ttl_s)});
+  return static_cast<int64_t>(random << kDigestBits | base::load_be64(digest.data()) >> (64 - kDigestBits));
 }
 
-// A call whose answer a coroutine waits for.
-struct Asked {
-  explicit Asked(asio::io_context& home) : answered(home) {}
-  net::Wake answered;
-  std::optional<LocalAnswer> answer;
-};
-
-asio::awaitable<LocalAnswer> ask(SitePtr site, RestRequestPtr request, std::string method, std::string message) {
-  const auto asked = std::make_shared<Asked>(site->home);
-  rpc::LocalCalls::Done done = [asked](LocalAnswer answer) {
-    asked->answer = std::move(answer);
-    asked->answered.notify();
-  };
-  (void)site->calls.call(method, rest_caller(*request), std::move(message), std::move(done));
-  while (!asked->answer) co_await asked->answered.wait();
-  co_return std::move(*asked->answer);
+int64_t fresh_lease_id(member::Node& node, std::string_view key, int64_t ttl_s) {
+  const std::string random = auth::mac(node.environment().secret, {"rest lease", std::to_string(node.new_lease_id().value())});
+  return lease_id(std::max<uint64_t>(1, base::load_be64(random.data()) >> (kDigestBits + 1)), key, ttl_s);
 }
 
-// Seconds that the lease has after it was renewed; 0: it is gone.
+// The lease that an earlier PUT with this TTL gave the key. 0: there is none, or the client may not read the key.
+asio::awaitable<int64_t> reusable_lease(SitePtr site, RestRequestPtr request, int64_t ttl_s) {
+  wire::RangeRequest range;
+  range.key = request->key;
+  range.serializable = true;
+  const LocalAnswer answer = co_await call_service(site, request, "/etcdserverpb.KV/Range", wire::encode(range));
+  etcdserverpb::RangeResponse response;
+  if (!answer.status.ok() || !response.ParseFromString(answer.message) || response.kvs().empty()) co_return 0;
+  const int64_t lease = response.kvs(0).lease();
+  co_return lease == lease_id(static_cast<uint64_t>(lease) >> kDigestBits, request->key, ttl_s) ? lease : 0;
+}
+
+// Returns the TTL in seconds after the renewal; 0: the lease has expired.
 asio::awaitable<Result<int64_t>> renew(SitePtr site, RestRequestPtr request, int64_t lease) {
   etcdserverpb::LeaseKeepAliveRequest message;
   message.set_id(lease);
@@ -66,15 +69,21 @@ asio::awaitable<Status> grant(SitePtr site, RestRequestPtr request, int64_t leas
   etcdserverpb::LeaseGrantRequest message;
   message.set_id(lease);
   message.set_ttl(ttl_s);
-  const LocalAnswer granted = co_await ask(site, request, "/etcdserverpb.Lease/LeaseGrant", message.SerializeAsString());
-  co_return granted.status.text() == kLeaseExists ? Status() : granted.status;
+  const LocalAnswer granted =
+      co_await call_service(site, request, "/etcdserverpb.Lease/LeaseGrant", message.SerializeAsString());
+  co_return granted.status;
 }
 
 }  // namespace
 
-asio::awaitable<void> put_for_a_time(SitePtr site, RestRequestPtr request, Precondition precondition, int64_t ttl_s) {
-  const int64_t lease = lease_of(request->key, ttl_s);
-  int64_t written = 0;  // at this revision, and the lease ended before it was renewed
+asio::awaitable<void> put_with_ttl(SitePtr site, RestRequestPtr request, Precondition precondition, int64_t ttl_s) {
+  int64_t lease = co_await reusable_lease(site, request, ttl_s);
+  bool is_reused = lease != 0;
+  // The write is tried before the grant, so that a refused write leaves no lease behind.
+  if (!is_reused) lease = fresh_lease_id(site->node, request->key, ttl_s);
+  // Leases are granted for at least 1.5 election timeouts.
+  const int64_t granted_s_max = std::max(ttl_s, static_cast<int64_t>(site->node.config().election_ms) * 3 / 2000 + 1);
+  int64_t written = 0;  // the revision of an earlier round's write, whose lease turned out to be unusable
   for (int round = 0; round < kRoundsMax; ++round) {
     std::string message;
     const bool conditional = precondition.kind != Precondition::Kind::kNone;
@@ -88,17 +97,20 @@ asio::awaitable<void> put_for_a_time(SitePtr site, RestRequestPtr request, Preco
       message = wire::encode(put);
     }
     const char* method = conditional ? "/etcdserverpb.KV/Txn" : "/etcdserverpb.KV/Put";
-    const LocalAnswer answer = co_await ask(site, request, method, std::move(message));
+    const LocalAnswer answer = co_await call_service(site, request, method, std::move(message));
     if (answer.status == mvcc::errors::lease_not_found()) {
+      lease = fresh_lease_id(site->node, request->key, ttl_s);
+      is_reused = false;
       const Status granted = co_await grant(site, request, lease, ttl_s);
-      if (!granted.ok()) co_return request->fail(granted);
+      if (granted.text() == kLeaseExists) lease = fresh_lease_id(site->node, request->key, ttl_s);
+      if (!granted.ok() && granted.text() != kLeaseExists) co_return request->fail(granted);
       continue;
     }
     if (!answer.status.ok()) co_return request->fail(answer.status);
     int64_t revision = 0;
     if (conditional) {
       etcdserverpb::TxnResponse response;
-      // Somebody else has written since: ours was there before.
+      // Another client has written since our earlier round, which did succeed.
       if (written != 0 && response.ParseFromString(answer.message) && !response.succeeded()) {
         co_return answer_put(*request, written);
       }
@@ -110,11 +122,16 @@ asio::awaitable<void> put_for_a_time(SitePtr site, RestRequestPtr request, Preco
     }
     const Result<int64_t> left = co_await renew(site, request, lease);
     if (!left.ok()) co_return request->fail(left.status());
-    if (*left > 0) co_return answer_put(*request, revision);
+    // A reused lease may have expired after we read its id, and another user may have granted that id for longer.
+    const bool is_foreign = is_reused && *left > granted_s_max;
+    if (*left > 0 && !is_foreign) co_return answer_put(*request, revision);
     written = revision;
-    precondition.kind = Precondition::Kind::kAbsent;
+    precondition.kind = is_foreign ? Precondition::Kind::kIs : Precondition::Kind::kAbsent;
+    precondition.revision = revision;
+    lease = fresh_lease_id(site->node, request->key, ttl_s);
+    is_reused = false;
   }
-  request->fail(Status(Code::kUnavailable, "the lease of the key ended each time before it could be renewed"));
+  request->fail(Status(Code::kUnavailable, "the key's lease repeatedly expired before it could be renewed"));
 }
 
 }  // namespace web

@@ -6,8 +6,10 @@
 #include "base/bytes.h"
 #include "base/flags.h"
 #include "base/text/prefix.h"
+#include "base/text/split.h"
 #include "member/errors.h"
 #include "mvcc/request.h"
+#include "net/wake.h"
 #include "rpc.pb.h"
 #include "web/gateway.h"
 #include "wire/json.h"
@@ -38,6 +40,12 @@ std::optional<int64_t> parse_etag(std::string_view tag) {
   if (tag.size() > 2 && tag.front() == '"' && tag.back() == '"') tag = tag.substr(1, tag.size() - 2);
   return parse_number(tag);
 }
+
+struct PendingCall {
+  explicit PendingCall(asio::io_context& home) : answered(home) {}
+  net::Wake answered;
+  std::optional<rpc::LocalAnswer> answer;
+};
 
 }  // namespace
 
@@ -95,6 +103,21 @@ Result<int64_t> read_number(const Target& target, std::string_view name, int64_t
   return *number;
 }
 
+Status check_query_decodes(std::string_view raw_query) {
+  constexpr size_t kShownBytesMax = 100;
+  for (const std::string& pair : base::split(raw_query, '&')) {
+    if (pair.empty() || !parse_target("?" + pair).query.empty()) continue;
+    return invalid(base::flags::quote(pair.substr(0, kShownBytesMax)) + " is malformed: write % as %25 and ; as %3B");
+  }
+  return {};
+}
+
+bool RestRequest::flag(std::string_view name) const {
+  if (!target.has(name)) return false;
+  const Result<bool> value = base::flags::parse_bool(target.value(name));
+  return target.value(name).empty() || (value.ok() && *value);
+}
+
 KeySpan span_of_prefix(const std::string& prefix) {
   KeySpan span{prefix.empty() ? std::string(kOpenEnd) : prefix, base::end_of_prefix(prefix)};
   if (span.end.empty()) span.end = kOpenEnd;
@@ -111,6 +134,34 @@ rpc::LocalCaller rest_caller(const RestRequest& request) {
   caller.peer = http.peer;
   caller.tls_common_name = http.tls_common_name;
   return caller;
+}
+
+asio::awaitable<Result<std::string>> read_whole(std::shared_ptr<SourceReader> source) {
+  std::string message;
+  while (source->left() > 0) {
+    const Result<std::string> piece = co_await SourceReader::read(source);
+    if (!piece.ok()) co_return piece.status();
+    message += *piece;
+  }
+  co_return message;
+}
+
+asio::awaitable<rpc::LocalAnswer> call_service(std::shared_ptr<RestSite> site, RestRequestPtr request, std::string method,
+                                               std::string message) {
+  const auto pending = std::make_shared<PendingCall>(site->home);
+  rpc::LocalCalls::Done done = [pending](rpc::LocalAnswer answer) {
+    pending->answer = std::move(answer);
+    pending->answered.notify();
+  };
+  (void)site->calls.call(method, rest_caller(*request), std::move(message), std::move(done));
+  while (!pending->answer) co_await pending->answered.wait();
+  rpc::LocalAnswer answer = std::move(*pending->answer);
+  if (!answer.status.ok() || !answer.source) co_return answer;
+  auto source = std::make_shared<SourceReader>(site->home.get_executor(), std::move(answer.source));
+  Result<std::string> whole = co_await read_whole(std::move(source));
+  answer.status = whole.status();
+  if (whole.ok()) answer.message = std::move(*whole);
+  co_return answer;
 }
 
 // --- what is answered -------------------------------------------------------------------------------------------------------

@@ -11,6 +11,7 @@
 #include "web/http_access.h"
 #include "web/rest.h"
 #include "web/rest_login.h"
+#include "web/source_reader.h"
 #include "wire/codec.h"
 
 namespace web {
@@ -34,8 +35,10 @@ struct RestRequest {
   std::shared_ptr<RestSite> site;
 
   const rpc::HttpRequest& http() const { return call->request(); }
+  // A boolean query parameter: true if it is given without a value, or as true.
+  bool flag(std::string_view name) const;
   // Whether `key` names a folder or a prefix, not one key.
-  bool is_range() const { return target.has("prefix") || (!target.has("key") && (key.empty() || key.ends_with('/'))); }
+  bool is_range() const { return flag("prefix") || (!flag("key") && (key.empty() || key.ends_with('/'))); }
   void finish(rpc::HttpResponse response) const;
   // What an answer that comes in pieces begins with.
   rpc::Metadata first_headers(std::string_view type) const;
@@ -44,8 +47,14 @@ struct RestRequest {
 };
 using RestRequestPtr = std::shared_ptr<const RestRequest>;
 
-// Who asks.
+// The identity of the client.
 rpc::LocalCaller rest_caller(const RestRequest& request);
+// Makes a unary call as that client. A large response is collected into `message`.
+asio::awaitable<rpc::LocalAnswer> call_service(std::shared_ptr<RestSite> site, RestRequestPtr request, std::string method,
+                                               std::string message);
+asio::awaitable<base::Result<std::string>> read_whole(std::shared_ptr<SourceReader> source);
+// kInvalidArgument names a pair of a query or form that parse_target() would skip.
+base::Status check_query_decodes(std::string_view raw_query);
 // A number of the query; `otherwise` without it. kInvalidArgument: no number, or below 0.
 base::Result<int64_t> read_number(const Target& target, std::string_view name, int64_t otherwise);
 // [key, end) of all that begins with the key, as requests write it.
@@ -63,8 +72,8 @@ void append_pair_fields(const wire::KeyValue& pair, bool with_value, std::string
 // A watch as server-sent events.
 void serve_events(std::shared_ptr<RestSite> site, RestRequestPtr request);
 // PUT with a time to live: the key on a lease of its own.
-asio::awaitable<void> put_for_a_time(std::shared_ptr<RestSite> site, RestRequestPtr request, Precondition precondition,
-                                     int64_t ttl_s);
+asio::awaitable<void> put_with_ttl(std::shared_ptr<RestSite> site, RestRequestPtr request, Precondition precondition,
+                                   int64_t ttl_s);
 // The transaction that puts the request's body (or deletes the key) if `precondition` holds, and else looks at the key.
 std::string conditional_write(const RestRequest& request, const Precondition& precondition, int64_t lease);
 // Answers with what that transaction gave. True: it was done, and nothing is answered; `revision`: of the store then.
