@@ -128,7 +128,7 @@ class OwnCommands(unittest.TestCase):
         self.assertEqual(self.run_ctl("import", "--prefix=snap/", file), "imported 2 keys, 1 with a lease left out\n")
         self.assertEqual(self.run_ctl("get", "snap", "--prefix"), "snap/a\n1\nsnap/b\nnew\n")
         self.assertEqual(self.run_ctl("import", "--prefix=snap/", "--leased", file),
-                         "imported 3 keys\n")
+                         "imported 1 keys, 2 were there already\n")
         with open(file, "r+b") as damaged:
             damaged.seek(-100, os.SEEK_END)
             damaged.write(b"x")
@@ -179,7 +179,7 @@ class OwnCommands(unittest.TestCase):
         self.assertIn("imported 0 keys, 1 were", self.run_ctl("import", stdin=mark + '{"key":"config","value":"4444"}\r\n'))
         line = '{"key":"x","value":"\u00e9"}\n'
         for words, encoding, complaint in ((["import"], "utf-16", "line 1: it is UTF-16 and must be UTF-8"),
-                                           (["import"], "latin-1", "line 1: it is no UTF-8"),
+                                           (["import"], "latin-1", "line 1: it is not UTF-8"),
                                            (["txn"], "utf-16", "the input is UTF-16 and must be UTF-8")):
             done = subprocess.run([harness.CTL, f"--endpoints={self.member.client_url}", *words], input=line.encode(encoding),
                                   capture_output=True, env=harness.clean_environment())

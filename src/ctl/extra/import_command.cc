@@ -1,5 +1,8 @@
+#include <algorithm>
 #include <fstream>
 #include <ostream>
+#include <set>
+#include <span>
 
 #include "base/flags.h"
 #include "cli/progress_line.h"
@@ -23,25 +26,40 @@ using cli::kExitOk;
 using cli::ProgressLine;
 
 constexpr const char* kImportDetails = R"(Puts the keys that `etcdctl export` wrote, from a file or from standard input, or
-those of a snapshot file as `etcdctl snapshot save` makes it. --prefix takes only some of them.
+the keys of a snapshot file from `etcdctl snapshot save`. --prefix selects some of them.
 
-When it was broken off, run it again: it passes over what is there already. Keys that had a lease are left out, because
-nothing would end them any more; --leased puts them without their lease.)";
+Keys that already have the same value are skipped if the user may read them, so an interrupted import can be run again.
+Keys that had a lease are left out, because they would never expire; --leased puts them without their lease.
+
+etcd's own JSON has keys and values in base64:
+  etcdctl get --prefix app/ -w json | jq -c '.kvs[]' | etcdctl import --encoding=base64)";
 
 constexpr size_t kInFlightMax = 8;  // transactions
-constexpr uint64_t kLinesAStep = 1000;
+constexpr size_t kImportBatchBytesMax = 1 << 20;
+constexpr uint64_t kLinesAStep = 1000;  // between updates of the progress line
 
 struct ImportOptions {
   bool dry_run = false, leased = false;
   uint64_t txn_ops_max = 128;
-  std::string prefix;
+  std::string prefix, encoding;
 };
 
-// Writes that were sent. It outlives the import where an answer comes late.
-struct Flights {
-  size_t count = 0;
-  Status failure;  // the first
+// The writes of one transaction. No key occurs twice.
+using ImportBatch = std::vector<mvccpb::KeyValue>;
+
+// Shared with the response callbacks, which may outlive the import.
+struct ImportWrites {
+  size_t in_flight = 0;
+  std::vector<ImportBatch> too_large;  // refused for their size; to be split and sent again
+  Status failure;                      // the first other error
 };
+
+size_t pair_bytes(const mvccpb::KeyValue& pair) { return pair.key().size() + pair.value().size(); }
+
+bool exceeds_request_limits(const Status& status) {
+  const auto says = [text = status.text()](std::string_view words) { return text.find(words) != std::string_view::npos; };
+  return says("request is too large") || says("message larger than max") || says("too many operations");
+}
 
 class Import {
  public:
@@ -52,9 +70,12 @@ class Import {
         terminal_(terminal),
         colours_(wants_colours(terminal)),
         is_json_(setup.printer->format() == Format::kJson),
-        batch_(std::max<uint64_t>(1, options.txn_ops_max)) {}
+        ops_max_(std::max<uint64_t>(1, options.txn_ops_max)) {}
 
   Status run(std::istream& in) {
+    const RecordEncoding encoding = options_.encoding == "base64" ? RecordEncoding::kBase64
+                                    : options_.encoding == "text" ? RecordEncoding::kText
+                                                                  : RecordEncoding::kUnknown;
     LineSource lines(in);
     ProgressLine progress(terminal_.err, options_.dry_run ? "comparing" : "importing");
     for (uint64_t number = 1;; ++number) {
@@ -67,9 +88,9 @@ class Import {
       if (!got.ok()) return at_line(got.status());
       if (!*got) break;
       if (line.find_first_not_of(" \t\r") == std::string_view::npos) continue;
-      Result<mvccpb::KeyValue> pair = parse_record(line);
+      Result<mvccpb::KeyValue> pair = parse_record(line, encoding);
       if (!pair.ok()) {
-        const Status put = finish();  // what came before it
+        const Status put = finish();  // the lines before it are imported
         return put.ok() ? at_line(pair.status()) : put;
       }
       if (!pair->key().starts_with(options_.prefix)) continue;
@@ -79,21 +100,21 @@ class Import {
   }
 
   Status run_snapshot(const std::string& path) {
-    is_distinct_ = true;
+    keys_are_distinct_ = true;
     ProgressLine progress(terminal_.err, options_.dry_run ? "comparing" : "importing");
     uint64_t number = 0;
     const Status read = read_snapshot(path, options_.prefix, [&](mvccpb::KeyValue pair) {
       if (++number % kLinesAStep == 0) progress.count(number, "keys");
       return add(std::move(pair));
     });
-    const Status put = finish();  // what came before an error
+    const Status put = finish();  // the keys before an error are imported
     return put.ok() ? read : put;
   }
 
   void report() const {
     std::ostream& out = terminal_.out;
     if (is_json_) {
-      if (options_.dry_run) return;  // the changes were the answer
+      if (options_.dry_run) return;  // the changes are the whole output
       out << "{\"imported\":" << imported_ << ",\"unchanged\":" << unchanged_ << ",\"left_out\":" << left_out_ << "}\n";
       return;
     }
@@ -106,7 +127,7 @@ class Import {
  private:
   Status finish() {
     if (Status status = flush(); !status.ok()) return status;
-    return land(0);
+    return wait_for_writes(0);
   }
 
   Status add(mvccpb::KeyValue pair) {
@@ -114,93 +135,116 @@ class Import {
       ++left_out_;
       return Status();
     }
-    if (!batch_.takes(pair.key(), pair.value().size())) {
+    if (batch_.size() >= ops_max_ || batch_bytes_ + pair_bytes(pair) > bytes_max_ || batch_keys_.contains(pair.key())) {
       if (Status status = flush(); !status.ok()) return status;
     }
-    if (!is_distinct_) {
-      batch_in_order_ = batch_in_order_ && pair.key() > highest_;
-      highest_in_batch_ = std::max(highest_in_batch_, pair.key());
-      highest_ = std::max(highest_, pair.key());
-    }
-    batch_.put(std::move(*pair.mutable_key()), std::move(*pair.mutable_value()));
+    batch_bytes_ += pair_bytes(pair);
+    batch_keys_.insert(pair.key());
+    batch_.push_back(std::move(pair));
     return Status();
   }
 
+  // Invariant: no key is in two transactions that are in flight, since they may overtake each other.
   Status flush() {
     if (batch_.empty()) return Status();
-    if (looks_first_ || options_.dry_run) {
-      bool same = true;
-      if (Status status = compare(same); !status.ok()) return status;
-      if (same || options_.dry_run) {
-        batch_.clear();
-        return Status();
-      }
-      looks_first_ = false;  // here the last run was broken off, or there was none
-    }
-    // Transactions in flight may overtake each other. That is harmless while no key comes twice, as in sorted lines.
-    if (Status status = land(batch_in_order_ ? kInFlightMax - 1 : 0); !status.ok()) return status;
-    if (!batch_in_order_) highest_ = highest_in_batch_;  // nothing else is in flight
-    batch_in_order_ = true;
-    highest_in_batch_.clear();
-    send();
+    const bool may_overlap = !keys_are_distinct_ && *batch_keys_.begin() <= highest_in_flight_;
+    highest_in_flight_ = *batch_keys_.rbegin();  // after the wait below, if the batches overlap
+    ImportBatch batch = std::exchange(batch_, {});
+    batch_keys_.clear();
+    batch_bytes_ = 0;
+    if (Status status = wait_for_writes(may_overlap ? 0 : kInFlightMax - 1); !status.ok()) return status;
+    ImportBatch changed;
+    if (Status status = select_changed(batch, changed); !status.ok()) return status;
+    unchanged_ += batch.size() - changed.size();
+    imported_ += changed.size();
+    if (!options_.dry_run && !changed.empty()) send(std::move(changed));
     return Status();
   }
 
-  void send() {
-    ++flights_->count;
-    imported_ += batch_.size();
-    // Sent again when the member was away: it says what the keys are, so nothing is doubled.
-    connection_.client->unary("/etcdserverpb.KV/Txn", batch_.request().SerializeAsString(), client::Retry::kRead, std::nullopt,
-                              [flights = flights_, key = batch_.only_key()](const Result<std::string>& answer) {
-                                --flights->count;
-                                if (flights->failure.ok()) flights->failure = with_key(answer.status(), key);
-                              });
-    batch_.clear();
+  void send(ImportBatch batch) {
+    etcdserverpb::TxnRequest request;
+    for (const mvccpb::KeyValue& pair : batch) {
+      etcdserverpb::PutRequest& put = *request.add_success()->mutable_request_put();
+      put.set_key(pair.key());
+      put.set_value(pair.value());
+    }
+    auto done = [writes = writes_, batch = std::move(batch)](const Result<std::string>& answer) {
+      --writes->in_flight;
+      if (batch.size() > 1 && exceeds_request_limits(answer.status())) {
+        writes->too_large.push_back(batch);
+      } else if (writes->failure.ok()) {
+        writes->failure = with_key(answer.status(), batch.size() == 1 ? batch[0].key() : std::string());
+      }
+    };
+    ++writes_->in_flight;
+    // Puts are idempotent, so they are retried like reads.
+    connection_.client->unary("/etcdserverpb.KV/Txn", request.SerializeAsString(), client::Retry::kRead, std::nullopt,
+                              std::move(done));
     if (connection_.loop.stopped()) connection_.loop.restart();
     connection_.loop.poll();
   }
 
-  // Waits until at most `count` transactions are in flight, or one has failed, or none comes back for --command-timeout.
-  Status land(size_t count) {
-    while (flights_->count > count && flights_->failure.ok()) {
-      const auto one_less = [this, before = flights_->count] { return flights_->count < before; };
+  // Sends the halves of a batch that exceeded the cluster's limits, and keeps later batches smaller.
+  void split_and_send(ImportBatch batch) {
+    size_t bytes = 0;
+    for (const mvccpb::KeyValue& pair : batch) bytes += pair_bytes(pair);
+    bytes_max_ = std::min(bytes_max_, bytes / 2);
+    ImportBatch second(batch.begin() + std::ssize(batch) / 2, batch.end());
+    batch.resize(batch.size() - second.size());
+    send(std::move(batch));
+    send(std::move(second));
+  }
+
+  // Waits until at most `count` transactions are in flight, one has failed, or none completes within --command-timeout.
+  Status wait_for_writes(size_t count) {
+    while (writes_->failure.ok() && (writes_->in_flight > count || !writes_->too_large.empty())) {
+      for (ImportBatch& batch : std::exchange(writes_->too_large, {})) split_and_send(std::move(batch));
+      if (writes_->in_flight <= count) continue;
+      const auto one_less = [this, before = writes_->in_flight] { return writes_->in_flight < before; };
       if (!run_loop_for(connection_.loop, setup_.command_timeout, one_less)) {
         return Status(base::Code::kDeadlineExceeded, "context deadline exceeded");
       }
     }
-    return flights_->failure;
+    return writes_->failure;
   }
 
-  // Reads the batch's keys as they are now.
-  Status compare(bool& same) {
-    etcdserverpb::TxnRequest request;
-    for (const etcdserverpb::RequestOp& op : batch_.request().success()) {
-      request.add_success()->mutable_request_range()->set_key(op.request_put().key());
-    }
+  // Moves the pairs that differ from what the cluster holds to `changed`; all of them if the user may not read.
+  Status select_changed(std::span<mvccpb::KeyValue> pairs, ImportBatch& changed) {
     etcdserverpb::TxnResponse response;
+    const Status status = may_read_ ? read_current(pairs, response) : Status();
+    if (pairs.size() > 1 && exceeds_request_limits(status)) {
+      ops_max_ = std::min(ops_max_, pairs.size() / 2);
+      const Status first = select_changed(pairs.first(pairs.size() / 2), changed);
+      return first.ok() ? select_changed(pairs.subspan(pairs.size() / 2), changed) : first;
+    }
+    if (status.code() == base::Code::kPermissionDenied && !options_.dry_run) may_read_ = false;
+    if (!may_read_) {
+      std::ranges::move(pairs, std::back_inserter(changed));
+      return Status();
+    }
+    if (!status.ok()) return status;
+    for (size_t i = 0; i < pairs.size(); ++i) {
+      const auto& found = response.responses(static_cast<int>(i)).response_range().kvs();
+      // The put also detaches a lease, which would otherwise delete the key.
+      if (!found.empty() && found[0].value() == pairs[i].value() && found[0].lease() == 0) continue;
+      if (options_.dry_run) show(pairs[i], found.empty() ? nullptr : &found[0].value());
+      changed.push_back(std::move(pairs[i]));
+    }
+    return Status();
+  }
+
+  Status read_current(std::span<const mvccpb::KeyValue> pairs, etcdserverpb::TxnResponse& response) {
+    etcdserverpb::TxnRequest request;
+    for (const mvccpb::KeyValue& pair : pairs) request.add_success()->mutable_request_range()->set_key(pair.key());
     const Status status =
         connection_.client->call("/etcdserverpb.KV/Txn", request, client::Retry::kRead, connection_.deadline(setup_), response);
-    if (!status.ok()) return status;
-    if (response.responses_size() != request.success_size()) return Status(base::Code::kInternal, "bad answer to a Txn");
-    uint64_t unchanged = 0;
-    for (int i = 0; i < response.responses_size(); ++i) {
-      const auto& found = response.responses(i).response_range().kvs();
-      const etcdserverpb::PutRequest& put = batch_.request().success(i).request_put();
-      const std::string* before = found.empty() ? nullptr : &found[0].value();
-      if (before != nullptr && *before == put.value())
-        ++unchanged;
-      else if (options_.dry_run)
-        show(put, before);
-    }
-    same = unchanged == batch_.size();
-    if (same || options_.dry_run) unchanged_ += unchanged;
-    if (options_.dry_run) imported_ += batch_.size() - unchanged;
-    return status;
+    if (!status.ok() || response.responses_size() == request.success_size()) return status;
+    return Status(base::Code::kInternal, "the response to a transaction has the wrong number of results");
   }
 
-  void show(const etcdserverpb::PutRequest& put, const std::string* before) const {
-    terminal_.out << (is_json_ ? change_json(put.key(), before, &put.value())
-                               : change_text(shown_name(put.key()), before, &put.value(), colours_));
+  void show(const mvccpb::KeyValue& pair, const std::string* before) const {
+    terminal_.out << (is_json_ ? change_json(pair.key(), before, &pair.value())
+                               : change_text(shown_name(pair.key()), before, &pair.value(), colours_));
   }
 
   Connection& connection_;
@@ -208,17 +252,22 @@ class Import {
   const ImportOptions& options_;
   Terminal& terminal_;
   const bool colours_, is_json_;
-  MirrorBatch batch_;
-  std::shared_ptr<Flights> flights_ = std::make_shared<Flights>();
-  bool is_distinct_ = false;                // no key comes twice
-  std::string highest_, highest_in_batch_;  // keys: of what may be in flight with the batch's, and of the batch's
-  bool batch_in_order_ = true;              // none of the batch's keys can be in flight
-  bool looks_first_ = true;                 // until something differs
+  size_t ops_max_, bytes_max_ = kImportBatchBytesMax;  // of a batch; lowered when the cluster refuses one
+  ImportBatch batch_;
+  std::set<std::string> batch_keys_;
+  size_t batch_bytes_ = 0;
+  std::shared_ptr<ImportWrites> writes_ = std::make_shared<ImportWrites>();
+  bool keys_are_distinct_ = false;  // the source has no key twice
+  std::string highest_in_flight_;   // no key in flight is greater
+  bool may_read_ = true;
   uint64_t imported_ = 0, unchanged_ = 0, left_out_ = 0;
 };
 
 Exit run_import(const Invocation& invocation, const ImportOptions& options) {
   if (invocation.arguments.size() > 1) return fail(kExitBadArguments, "import takes one file");
+  if (!options.encoding.empty() && options.encoding != "text" && options.encoding != "base64") {
+    return fail(kExitBadArguments, "--encoding must be text or base64");
+  }
   const std::string path = invocation.arguments.empty() ? "-" : invocation.arguments[0];
   std::ifstream file;
   if (path != "-") {
@@ -241,13 +290,14 @@ Exit run_import(const Invocation& invocation, const ImportOptions& options) {
 }  // namespace
 
 std::unique_ptr<Command> make_import_command() {
-  auto command = std::make_unique<Command>("import [options] [file]", "Puts keys and values from lines of JSON, or a snapshot");
+  auto command = std::make_unique<Command>("import [options] [file]", "Imports keys and values from JSON lines or a snapshot");
   ImportOptions& options = command->run_with(run_import);
   FlagSet& flags = command->flags();
   flags.add("dry-run", &options.dry_run, "change nothing; show what would change");
-  flags.add("leased", &options.leased, "put keys that had a lease too, without it");
-  flags.add("prefix", &options.prefix, "only keys that begin with this");
-  flags.add("max-txn-ops", &options.txn_ops_max, "keys in one transaction");
+  flags.add("encoding", &options.encoding, "encoding of the key and value fields: text, or base64 for etcd's own JSON");
+  flags.add("leased", &options.leased, "also put keys that had a lease, without the lease");
+  flags.add("prefix", &options.prefix, "import only keys with this prefix");
+  flags.add("max-txn-ops", &options.txn_ops_max, "maximum number of keys in one transaction");
   command->details = kImportDetails;
   return command;
 }

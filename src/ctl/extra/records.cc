@@ -1,8 +1,10 @@
 #include "ctl/extra/records.h"
 
+#include <algorithm>
 #include <nlohmann/json.hpp>
 
 #include "base/bytes.h"
+#include "base/text/trimmed.h"
 #include "cli/line_reader.h"
 #include "ctl/extra/readable.h"
 
@@ -14,24 +16,62 @@ using base::Status;
 
 namespace {
 
+using Record = nlohmann::json;
+
 constexpr size_t kChunkBytes = 1 << 20;
 
 Status wrong(std::string text) { return Status(Code::kInvalidArgument, std::move(text)); }
 
 // The text of `name` or the bytes of `name`_base64, of which there must be one.
-Status take_bytes(const nlohmann::json& record, const std::string& name, std::string& out) {
+Status take_bytes(const Record& record, const std::string& name, std::string& out) {
   const auto text = record.find(name), coded = record.find(name + "_base64");
   if ((text == record.end()) == (coded == record.end())) {
     return wrong("it needs \"" + name + "\" or \"" + name + "_base64\"" + (text == record.end() ? "" : ", not both"));
   }
   const auto& value = text == record.end() ? *coded : *text;
-  if (!value.is_string()) return wrong("\"" + name + "\" must be a text");
+  if (!value.is_string()) return wrong("\"" + name + "\" must be a string");
   out = value.get<std::string>();
   if (text != record.end()) return Status();
   std::optional<std::string> bytes = base::base64_decode(out);
   if (!bytes) return wrong("\"" + name + "_base64\" is not base64");
   out = std::move(*bytes);
   return Status();
+}
+
+// The bytes of a field that holds canonical base64; a missing or null field holds none.
+std::optional<std::string> decode_field(const Record& record, const char* name) {
+  const auto field = record.find(name);
+  if (field == record.end() || field->is_null()) return std::string();
+  if (!field->is_string()) return std::nullopt;
+  const std::string text = field->get<std::string>();
+  std::optional<std::string> bytes = base::base64_decode(text);
+  return bytes && base::base64_encode(*bytes) == text ? bytes : std::nullopt;
+}
+
+// Whether key and value can be base64 and stand beside a field of etcd's JSON, in either spelling.
+bool looks_encoded(const Record& record, std::string_view line) {
+  constexpr const char* kFields[] = {"create_revision", "mod_revision", "version", "createRevision", "modRevision"};
+  if (std::ranges::none_of(kFields, [&record](const char* name) { return record.contains(name); })) return false;
+  // Lists of our REST API have the same fields with plain text, but the value comes before the revisions.
+  const size_t revisions = line.find("\"create_revision\":");
+  const bool is_rest_entry = record.contains("create_revision") && record.contains("mod_revision") &&
+                             record.contains("version") && record["version"].is_number() && line.find("\"value\":") < revisions;
+  if (is_rest_entry || record.contains("value_base64")) return false;
+  return record.contains("key") && decode_field(record, "key") && decode_field(record, "value");
+}
+
+Result<mvccpb::KeyValue> parse_encoded(const Record& record) {
+  std::optional<std::string> key = decode_field(record, "key"), value = decode_field(record, "value");
+  if (!key || !value) return wrong(std::string(key ? "\"value\"" : "\"key\"") + " is not base64");
+  if (record.contains("value_base64")) return wrong("it has \"value_base64\", so its other fields are not base64");
+  if (key->empty()) return wrong("its key is empty");
+  mvccpb::KeyValue pair;
+  pair.set_key(std::move(*key));
+  pair.set_value(std::move(*value));
+  // jq rounds 64-bit ids, so only the presence of a lease is kept.
+  const auto lease = record.find("lease");
+  if (lease != record.end() && !lease->is_null() && *lease != 0 && *lease != "0") pair.set_lease(1);
+  return pair;
 }
 
 }  // namespace
@@ -45,11 +85,27 @@ void append_record(std::string& out, const mvccpb::KeyValue& pair) {
   out += "}\n";
 }
 
-Result<mvccpb::KeyValue> parse_record(std::string_view line) {
-  const nlohmann::json record = nlohmann::json::parse(line, nullptr, false);
+Result<mvccpb::KeyValue> parse_record(std::string_view line, RecordEncoding encoding) {
+  const Record record = Record::parse(line, nullptr, false);
   if (!record.is_object()) {
     if (cli::is_utf16(line)) return wrong("it is UTF-16 and must be UTF-8");
-    return wrong(is_text(line) ? "it is no JSON object" : "it is no UTF-8");
+    const std::string_view text = base::trimmed(line);
+    if (text == "{" || text == "[") return wrong("each record must be one line of JSON, as `jq -c` prints it");
+    return wrong(is_text(line) ? "it is not a JSON object" : "it is not UTF-8");
+  }
+  if (record.contains("kvs")) {
+    return wrong("it is a whole response of `etcdctl get -w json`: pipe it through `jq -c '.kvs[]'` and use --encoding=base64");
+  }
+  if (encoding == RecordEncoding::kUnknown && record.contains("flags") && decode_field(record, "value")) {
+    return wrong(
+        "the value looks like base64, as `consul kv export` prints it: rename it to \"value_base64\", or use "
+        "--encoding=text to store it as it is");
+  }
+  if (encoding == RecordEncoding::kBase64) return parse_encoded(record);
+  if (encoding == RecordEncoding::kUnknown && looks_encoded(record, line)) {
+    return wrong(
+        "key and value look like base64, as `etcdctl get -w json` prints them: use --encoding=base64 to decode them, "
+        "or --encoding=text to store them as they are");
   }
   mvccpb::KeyValue pair;
   if (Status status = take_bytes(record, "key", *pair.mutable_key()); !status.ok()) return status;

@@ -14,8 +14,14 @@ namespace ctl {
 // Appends the line with its end.
 void append_record(std::string& out, const mvccpb::KeyValue& pair);
 
-// Other members are passed over. Errors say what is wrong with the line.
-base::Result<mvccpb::KeyValue> parse_record(std::string_view line);
+// How "key" and "value" are encoded. etcd's own JSON (etcdctl get -w json, the gateway) has base64 in those two fields.
+enum class RecordEncoding {
+  kUnknown,  // text, but a record that looks like etcd's JSON is refused
+  kText,
+  kBase64,  // a missing "value" is an empty one, and "lease" is a decimal number, as in etcd's JSON
+};
+// Ignores other fields. Errors say what is wrong with the line.
+base::Result<mvccpb::KeyValue> parse_record(std::string_view line, RecordEncoding encoding = RecordEncoding::kUnknown);
 
 // The lines of a stream, none longer than kLineBytesMax.
 class LineSource {

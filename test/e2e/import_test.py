@@ -1,0 +1,62 @@
+#!/usr/bin/env python3
+"""etcdctl import: etcd's own JSON, repeated imports, small request limits and write-only users."""
+
+import json
+import unittest
+
+import harness
+
+
+def records(pairs):
+    return "".join(json.dumps({"key": key, "value": value}) + "\n" for key, value in pairs)
+
+
+def contents(member, *flags):
+    return {record["key"]: record["value"] for record in map(json.loads, member.ctl("export", *flags).stdout.splitlines())}
+
+
+class Import(unittest.TestCase):
+    def test_the_json_of_get_is_refused_or_decoded(self):
+        with harness.Member() as member:
+            pairs = {"app/empty": "", "app/name": "true"}
+            member.ctl("import", stdin=records(pairs.items()))
+            response = member.ctl("get", "--prefix", "app/", "-w", "json").stdout
+            lines = "".join(json.dumps(pair) + "\n" for pair in json.loads(response)["kvs"])
+            member.ctl("del", "--prefix", "app/")
+            for text in (lines, response):
+                self.assertIn("--encoding=base64", member.ctl("import", stdin=text, check=False).stderr)
+            self.assertEqual(contents(member), {})
+            member.ctl("import", "--encoding=base64", stdin=lines)
+            self.assertEqual(contents(member), pairs)
+
+    def test_only_changed_keys_are_written(self):
+        with harness.Member() as member:
+            pairs = {f"k{number:03}": "v" for number in range(400)}
+            member.ctl("import", stdin=records(pairs.items()))
+            member.ctl("put", "k000", "changed")
+            member.ctl("put", "k200", "v", "--lease=" + member.ctl("lease", "grant", "600").stdout.split()[1])
+            self.assertEqual(member.ctl("import", stdin=records(pairs.items())).stdout,
+                             "imported 2 keys, 398 were there already\n")
+            stored = json.loads(member.ctl("get", "--prefix", "k", "-w", "json").stdout)["kvs"]
+            self.assertEqual((sum(pair["version"] > 1 for pair in stored), any("lease" in pair for pair in stored)), (2, False))
+            member.ctl("import", stdin=records([("k001", "other"), ("k001", "v")]))  # the last record wins
+            self.assertEqual(contents(member), pairs)
+
+    def test_small_limits_and_a_user_who_may_only_write(self):
+        with harness.Member("--max-request-bytes=262144", "--max-txn-ops=50", "--bcrypt-cost=4") as member:
+            pairs = {f"large/{number:02}": "x" * 100_000 for number in range(15)}
+            pairs |= {f"small/{number:03}": "x" for number in range(200)}
+            member.ctl("import", stdin=records(pairs.items()))
+            self.assertEqual(contents(member), pairs)
+            for command in ("user add root:p", "user grant-role root root", "user add writer:p", "role add writer",
+                            "role grant-permission writer write --from-key a", "user grant-role writer writer", "auth enable"):
+                member.ctl(*command.split())
+            pairs = {key: value.replace("x", "y") for key, value in pairs.items()}
+            member.ctl("--user=writer:p", "import", stdin=records(pairs.items()))
+            self.assertEqual(contents(member, "--user=root:p"), pairs)
+            self.assertIn("permission denied", member.ctl("--user=writer:p", "import", "--dry-run", check=False,
+                                                          stdin=records([("k", "v")])).stderr)
+
+
+if __name__ == "__main__":
+    harness.main(at_a_time=3)
