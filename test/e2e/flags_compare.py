@@ -130,7 +130,7 @@ def cases(base):
     yield check('cipher', *up, '--cipher-suites=foo')
     yield check('retention', *up, '--auto-compaction-retention=foo')
     yield check('retention negative', *up, '--auto-compaction-retention=-5')
-    yield check('retention revision', *up, '--auto-compaction-mode=revision', '--auto-compaction-retention=5m')
+    yield check('retention revision', *up, '--auto-compaction-mode=revision', '--auto-compaction-retention=500')
     yield check('retention revision x', *up, '--auto-compaction-mode=revision', '--auto-compaction-retention=x')
     yield check('request size', *up, '--max-request-bytes=20000000')
     yield check('quota high', *up, '--quota-backend-bytes=9000000000')
