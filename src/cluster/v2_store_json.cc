@@ -1,5 +1,8 @@
 #include "cluster/v2_store_json.h"
 
+#include <absl/time/time.h>
+
+#include <algorithm>
 #include <nlohmann/json.hpp>
 
 #include "base/bytes.h"
@@ -9,7 +12,7 @@ namespace {
 
 using Json = nlohmann::ordered_json;
 
-constexpr int kEventHistoryCapacity = 1000;  // etcd's; readers allocate what the file says
+constexpr int kEventHistoryCapacity = 1000;  // as in etcd; readers allocate this many events
 
 Json node(const std::string& path, const Json& value, const Json& children) {
   return Json{{"Path", path},   {"CreatedIndex", 1},   {"ModifiedIndex", 1}, {"ExpireTime", "0001-01-01T00:00:00Z"},
@@ -32,11 +35,62 @@ Json member_node(const Member& member) {
   return directory(path, children);
 }
 
-// The text of a leaf below a member's node, itself JSON.
-base::Result<Member> read_leaf(const Json& member, const char* name) {
-  const Json::json_pointer value(std::string("/Children/") + name + "/Value");
+// Reading uses sorted objects: ordered_json looks up each key in linear time, and a directory may hold many.
+using Parsed = nlohmann::json;
+
+// A leaf below a member's node, whose value is itself JSON.
+base::Result<Member> read_leaf(const Parsed& member, const char* name) {
+  const Parsed::json_pointer value(std::string("/Children/") + name + "/Value");
   const bool is_there = member.contains(value) && member.at(value).is_string();
   return parse_attributes(is_there ? member.at(value).get<std::string>() : "{}");
+}
+
+// Null if there is no such field.
+const Parsed& field_at(const Parsed& json, const std::string& pointer) {
+  static const Parsed kNull;
+  const Parsed::json_pointer at(pointer);
+  return json.contains(at) ? json.at(at) : kNull;
+}
+
+std::string text_at(const Parsed& json, const std::string& pointer) {
+  const Parsed& text = field_at(json, pointer);
+  return text.is_string() ? text.get<std::string>() : std::string();
+}
+
+uint64_t number_at(const Parsed& json, const std::string& pointer) {
+  const Parsed& number = field_at(json, pointer);
+  return number.is_number_unsigned() ? number.get<uint64_t>() : 0;
+}
+
+// Appends the nodes below `root`, which has the path `root_path`. False: an expiration time does not parse.
+bool read_tree(const Parsed& root, const std::string& root_path, std::vector<v2storepb::Node>* out) {
+  std::vector<std::pair<const Parsed*, std::string>> directories{{&root, root_path}};
+  while (!directories.empty()) {
+    const auto [parent, parent_path] = directories.back();
+    directories.pop_back();
+    for (const auto& [name, json] : field_at(*parent, "/Children").items()) {
+      v2storepb::Node& read = out->emplace_back();
+      read.set_path(parent_path + "/" + name);
+      read.set_dir(field_at(json, "/Children").is_object());
+      read.set_value(text_at(json, "/Value"));
+      read.set_created_index(number_at(json, "/CreatedIndex"));
+      read.set_modified_index(number_at(json, "/ModifiedIndex"));
+      const std::string expiration = text_at(json, "/ExpireTime");
+      absl::Time time = absl::UnixEpoch();
+      if (!expiration.empty() && !absl::ParseTime(absl::RFC3339_full, expiration, &time, nullptr)) return false;
+      if (time > absl::UnixEpoch()) read.set_expiration(absl::ToUnixNanos(time));  // year 1 means no TTL
+      if (read.dir()) directories.emplace_back(&json, read.path());
+    }
+  }
+  return true;
+}
+
+bool has_write_event(const Parsed& store) {
+  const Parsed& events = field_at(store, "/WatcherHub/EventHistory/Queue/Events");
+  return std::any_of(events.begin(), events.end(), [](const Parsed& event) {
+    const std::string key = text_at(event, "/node/key");
+    return key.starts_with("/1") || key.starts_with("/2");
+  });
 }
 
 }  // namespace
@@ -70,18 +124,16 @@ std::string v2_store_json(const Membership& membership) {
   return store.dump(-1, ' ', false, Json::error_handler_t::replace);
 }
 
-base::Result<V2Store> parse_v2_store_json(std::string_view json) {
-  const Json store = Json::parse(json, nullptr, false);
-  const auto children = [&store](const char* folder) {
-    const Json::json_pointer at(std::string("/Root/Children") + folder + "/Children");
-    return store.contains(at) && store.at(at).is_object() ? store.at(at) : Json::object();
-  };
+base::Result<V2Snapshot> parse_v2_store_json(std::string_view json) {
+  const Parsed store = Parsed::parse(json, nullptr, false);
   const auto damaged = [](const std::string& what) {
     return base::Status(base::Code::kDataLoss, "the JSON of the v2 store has no readable " + what.substr(0, 200));
   };
-  if (!store.contains(Json::json_pointer("/Root/Children"))) return damaged("root");
-  V2Store out;
-  const Json members = children("/0/Children/members"), removed = children("/0/Children/removed_members");
+  const Parsed& top = field_at(store, "/Root/Children");
+  if (!top.is_object()) return damaged("root");
+  V2Snapshot out;
+  const Parsed& members = field_at(top, "/0/Children/members/Children");
+  const Parsed& removed = field_at(top, "/0/Children/removed_members/Children");
   for (const auto& [name, node] : members.items()) {
     const std::optional<uint64_t> id = base::parse_hex(name);
     base::Result<Member> member = read_leaf(node, "raftAttributes"), published = read_leaf(node, "attributes");
@@ -96,7 +148,17 @@ base::Result<V2Store> parse_v2_store_json(std::string_view json) {
     if (!id) return damaged("removed member " + name);
     out.removed.emplace_back(*id);
   }
-  out.has_keys = !children("/1").empty();
+  out.cluster_version = text_at(top, "/0/Children/version/Value");
+  if (top.contains("2")) {
+    v2storepb::Node& users = out.nodes.emplace_back();
+    users.set_path("/2");
+    users.set_dir(true);
+  }
+  for (const std::string root : {"/1", "/2"}) {
+    if (!read_tree(field_at(top, root), root, &out.nodes)) return damaged("expiration time of " + out.nodes.back().path());
+  }
+  out.index = number_at(store, "/CurrentIndex");
+  out.had_writes = !out.nodes.empty() || has_write_event(store);
   return out;
 }
 

@@ -1,5 +1,5 @@
-// The JSON of the old v2 store that still rides in snapshot messages and .snap files: membership and cluster version only.
-// 3.7 writes and ignores it; 3.6 and older parse it and stop on anything malformed (wire-and-disk 8.5).
+// The JSON of the v2 store in snapshot messages and .snap files. We write only the membership and the cluster version: 3.7
+// ignores them, while 3.6 and older parse them and stop on malformed input. Files of 3.5 and older also hold the v2 keys.
 #pragma once
 
 #include <string>
@@ -7,18 +7,21 @@
 #include <vector>
 
 #include "cluster/membership.h"
+#include "v2_store.pb.h"
 
 namespace cluster {
 
 std::string v2_store_json(const Membership& membership);
 
-// What members up to 3.5 kept there.
-struct V2Store {
+struct V2Snapshot {
   std::vector<Member> members;
   std::vector<base::NodeId> removed;
-  bool has_keys = false;  // of users, written with version 2 of the API
+  std::string cluster_version;
+  std::vector<v2storepb::Node> nodes;  // the keys below /1 and the users at and below /2, with their full paths
+  uint64_t index = 0;                  // of the last change
+  bool had_writes = false;             // of keys or users, even if all were deleted since
 };
-// kDataLoss: not such a store.
-base::Result<V2Store> parse_v2_store_json(std::string_view json);
+// kDataLoss: not the JSON of a v2 store.
+base::Result<V2Snapshot> parse_v2_store_json(std::string_view json);
 
 }  // namespace cluster

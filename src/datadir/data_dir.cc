@@ -7,10 +7,11 @@
 #include "cluster/descriptors.h"
 #include "datadir/force_new_cluster.h"
 #include "datadir/found_store.h"
-#include "datadir/old_store.h"
 #include "datadir/received_database.h"
 #include "datadir/small_files.h"
 #include "datadir/snapshot_installer.h"
+#include "datadir/takeover/legacy_store.h"
+#include "datadir/takeover/stale_members.h"
 #include "etcdserver.pb.h"
 #include "io/tree.h"
 #include "net/sys.h"
@@ -104,11 +105,11 @@ Result<DataDir> create(const cluster::Config& config, io::Disk& disk, Bootstrap 
 }
 
 Result<DataDir> reopen(const cluster::Config& config, io::Disk& disk, const AskPeer& ask, const FoundStore& store,
-                       OldStore* old) {
+                       LegacyStore* legacy) {
   DataDir out;
   const auto fits = [&](const storage::WalContents& log) {
     const Status fit = check_log_of_store(disk, config, store, log.start, log);
-    return fit.ok() ? old->judge(disk, config, ask, store.head, log.start, log) : fit;
+    return fit.ok() ? legacy->inspect(disk, config, ask, store, log) : fit;
   };
   auto opened = storage::Wal::open_newest(disk, config.effective_wal_dir(), wal_options(config), fits);
   if (!opened.ok()) return opened.status();
@@ -138,11 +139,12 @@ Result<DataDir> reopen(const cluster::Config& config, io::Disk& disk, const AskP
   return out;
 }
 
-Result<uint64_t> import_database(storage::bolt::Rows& rows, io::Disk& disk, const std::string& store) {
+Result<uint64_t> import_database(storage::bolt::Rows& rows, io::Disk& disk, const std::string& store, LegacyStore* legacy) {
   Result<std::unique_ptr<storage::LevelDbEngine>> engine = storage::LevelDbEngine::open(disk, store);
   if (!engine.ok()) return engine.status();
   const Result<storage::bolt::Imported> imported = storage::bolt::import_rows(rows, **engine);
   if (!imported.ok()) return imported.status();
+  if (Status completed = legacy->complete(**engine); !completed.ok()) return completed;
   return imported->rows;
 }
 
@@ -152,7 +154,7 @@ constexpr const char* kOutdated = ".outdated";    // and of the one whose place 
 // Copies the rows of a database of Go etcd into a new store, which gets its name when it is whole; one of before, which the
 // database has left behind, goes then. The database stays as it is: with the log of now, etcd can go on from it for as long as
 // the log reaches back to it.
-Status take_over(const FoundStore& database, io::Disk& disk, const std::string& store) {
+Status take_over(const FoundStore& database, io::Disk& disk, const std::string& store, LegacyStore* legacy) {
   base::log::info("taking over the database of an etcd written in Go", {{"path", database.path}});
   Result<std::unique_ptr<io::File>> file = disk.open(database.path, io::OpenMode::kRead);
   if (!file.ok()) return file.status();
@@ -162,7 +164,7 @@ Status take_over(const FoundStore& database, io::Disk& disk, const std::string& 
   Status done = io::remove_tree(disk, unfinished);
   if (done.ok()) done = io::remove_tree(disk, outdated);
   if (!done.ok()) return done;
-  const Result<uint64_t> count = import_database(**rows, disk, unfinished);
+  const Result<uint64_t> count = import_database(**rows, disk, unfinished, legacy);
   if (!count.ok()) {
     (void)io::remove_tree(disk, unfinished);  // the disk may be full
     return explain(count.status(), "cannot take over " + database.path);
@@ -258,10 +260,10 @@ Result<DataDir> open_data_dir(const cluster::Config& config, io::Disk& disk, con
   Status made = make_member_dirs(config, disk);
   if (!made.ok()) return made;
   warn_of_strangers(config, disk);
-  OldStore old;
+  LegacyStore legacy;
   Result<DataDir> out = Status(Code::kInternal, "not opened");
   if (*initialized) {
-    out = reopen(config, disk, ask, *store, &old);
+    out = reopen(config, disk, ask, *store, &legacy);
   } else {
     Result<Bootstrap> who = bootstrap(config, ask);
     if (!who.ok()) return who.status();
@@ -276,7 +278,7 @@ Result<DataDir> open_data_dir(const cluster::Config& config, io::Disk& disk, con
       cluster::share_descriptors(std::max(net::descriptor_limit(), cluster::kDescriptorsReserved + 1)).store_files;
   const std::string store_dir = config.member_dir() + "/store";
   if (*initialized && store->kind == FoundStore::Kind::kDatabase) {
-    if (Status taken = take_over(*store, disk, store_dir); !taken.ok()) return taken;
+    if (Status taken = take_over(*store, disk, store_dir, &legacy); !taken.ok()) return taken;
   }
   Result<std::unique_ptr<storage::LevelDbEngine>> engine = storage::LevelDbEngine::open(disk, store_dir, options);
   if (!engine.ok()) return engine.status();
@@ -285,7 +287,11 @@ Result<DataDir> open_data_dir(const cluster::Config& config, io::Disk& disk, con
   for (const char* left : {kImporting, kOutdated}) (void)io::remove_tree(disk, store_dir + left);
   Status installed = finish_installation(*out->engine, disk, config.snap_dir(), out->snapshot.index);
   if (!installed.ok()) return installed;
-  if (Status completed = old.complete(&*out); !completed.ok()) return completed;
+  Status completed = legacy.complete(*out->engine);  // earlier releases did this after the import, and may have been killed
+  if (completed.ok()) completed = fill_snapshot_members(&*out);
+  // --force-new-cluster removes stale members through the log.
+  if (completed.ok() && !config.force_new_cluster) completed = drop_stale_members(*out);
+  if (!completed.ok()) return completed;
   remove_received_databases(disk, config.snap_dir());
   if (Status filled = fill_snap_dir(config, disk); !filled.ok()) return filled;
   const bool founds = !out->bootstrap_members.empty() || !out->existing_members.empty() || !*initialized;

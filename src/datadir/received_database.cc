@@ -6,6 +6,7 @@
 #include "base/log.h"
 #include "cluster/v2_store_json.h"
 #include "datadir/store_head.h"
+#include "datadir/takeover/downgrade_guard.h"
 #include "storage/backend.h"
 #include "storage/bolt/database_engine.h"
 
@@ -49,6 +50,7 @@ void remove_received_databases(io::Disk& disk, const std::string& snap_dir) {
   const Result<std::vector<std::string>> names = disk.list(snap_dir);
   if (!names.ok()) return;
   for (const std::string& name : *names) {
+    if (name == kDowngradeGuardName) continue;
     if (!name.ends_with(kDatabaseSuffix) && !name.starts_with(kUnfinishedDatabase)) continue;
     const Status removed = disk.unlink(io::join(snap_dir, name));
     base::log::info("removed a received database that is not needed", {{"path", io::join(snap_dir, name)}, {"error", removed}});

@@ -8,6 +8,8 @@
 #include "datadir/found_store.h"
 #include "datadir/locked_file.h"
 #include "datadir/received_database.h"
+#include "datadir/takeover/downgrade_guard.h"
+#include "datadir/takeover/downgrade_snapshot.h"
 #include "io/overlay_disk.h"
 #include "io/real_disk.h"
 #include "mvcc/hash_task.h"
@@ -190,11 +192,16 @@ Status StoppedMember::save_snapshot(const std::string& path, const Progress& pro
   return engine_ != nullptr ? save(file, progress) : copy_database(unchanged, file, progress);
 }
 
-Status StoppedMember::leave_database(const Progress& progress) {
-  if (engine_ == nullptr) return {};
-  const Status saved = save({database_path(), unfinished_database(), false}, progress);
-  if (saved.ok()) base::log::info("left the store as a database for members written in Go", {{"path", database_path()}});
-  return saved;
+Status StoppedMember::leave_database(const Progress& progress, const std::string& wal_dir) {
+  const std::string snap_dir = io::parent(database_path());
+  if (engine_ != nullptr) {
+    if (Status saved = save({database_path(), unfinished_database(), false}, progress); !saved.ok()) return saved;
+    const std::string log_dir = wal_dir.empty() ? data_dir_ + "/member/wal" : wal_dir;
+    if (Status taken = snapshot_after_downgrade(disk_, *engine_, log_dir, snap_dir); !taken.ok()) return taken;
+    base::log::info("left the store as a database for Go etcd", {{"path", database_path()}});
+  }
+  remove_downgrade_guard(disk_, snap_dir);
+  return {};
 }
 
 Status StoppedMember::save(const DatabaseFile& file, const Progress& progress) {

@@ -39,7 +39,7 @@ class StoppedMember {
   base::Status save_snapshot(const std::string& path, const Progress& progress = nullptr);
   // The way back: an etcd written in Go finds our store as its database (member/snap/db) and goes on from there, in the same
   // directory, and we after it (found_store.h). Nothing to do where the store is such a database. Errors as above.
-  base::Status leave_database(const Progress& progress = nullptr);
+  base::Status leave_database(const Progress& progress = nullptr, const std::string& wal_dir = "");
   // How many entries the log (member/wal) has behind those: none after a member was stopped in order.
   base::Result<uint64_t> entries_not_applied();
 

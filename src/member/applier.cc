@@ -5,6 +5,7 @@
 #include "base/log.h"
 #include "cluster/conf_state_json.h"
 #include "cluster/membership.h"
+#include "cluster/v2_store.h"
 #include "datadir/bootstrap.h"
 #include "etcdserver.pb.h"
 #include "member/alarms.h"
@@ -12,7 +13,6 @@
 #include "member/entry_check.h"
 #include "member/errors.h"
 #include "member/metrics.h"
-#include "member/v2_store.h"
 #include "membership.pb.h"
 #include "raft.pb.h"
 #include "rpc.pb.h"
@@ -235,7 +235,7 @@ Outcome Applier::execute_kv(const wire::InternalRequest& request, mvcc::Answer a
 Outcome Applier::execute_v2(std::string_view body) {
   etcdserverpb::Request request;
   if (!read(body, &request)) return malformed();
-  const V2Answer answer = parts_.v2_store.apply(request, parts_.clock.unix_ns());
+  const cluster::V2Answer answer = parts_.v2_store.apply(request, parts_.clock.unix_ns());
   return {Status(), static_cast<int64_t>(answer.index), answer.packed()};
 }
 
@@ -296,9 +296,10 @@ Outcome Applier::set_downgrade(std::string_view body) {
   return {};
 }
 
-// Applies the two v2 requests that members up to 3.5 write about themselves, as etcd 3.6 does: a 3.5 member in the same cluster
-// has no other way to publish them. Anything else is corruption, or belongs to a store that no longer exists.
+// Applies an entry in the format of etcd 3.5 and older: a v2 key request, a member's attributes or the cluster version. A log
+// that was taken over may hold them, and a lagging member receives them from the leader. Anything else is corruption.
 void Applier::apply_old_request(base::Index index, base::Term term, std::string_view data) {
+  if (parts_.v2_store.apply_legacy(data, parts_.membership)) return;
   const std::optional<OldRequest> request = read_old_request(data);
   if (!request) stop_at(index, term, "failed to unmarshal raft entry");
   if (!request->is_metadata()) stop_at(index, term, "unexpected non-metadata legacy v2 request " + request->text());
@@ -328,6 +329,7 @@ raft::ConfChange Applier::apply_conf_change(base::Index index, base::Term term,
   if (valid.code() == Code::kDataLoss) stop_at(index, term, std::string(valid.text()));
   if (valid.ok()) {
     parts_.membership.apply(change);
+    parts_.v2_store.count_conf_change(change.type);
   } else {
     base::log::error("Validation on configuration change failed", {{"shouldApplyV3", true}, {"error", valid}});
     change.node_id = base::kNoNode;

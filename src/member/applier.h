@@ -19,13 +19,13 @@
 
 namespace cluster {
 class Membership;
-}
+class V2Store;
+}  // namespace cluster
 
 namespace member {
 
 class Alarms;
 class AppliedChecksums;
-class V2Store;
 struct Metrics;
 
 // etcd's names of requests in metrics and logs.
@@ -50,7 +50,7 @@ class Applier {
     mvcc::Store& store;
     Alarms& alarms;
     cluster::Membership& membership;
-    V2Store& v2_store;
+    cluster::V2Store& v2_store;
     AppliedChecksums& checksums;
     Waiters& waiters;
     Metrics& metrics;

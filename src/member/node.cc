@@ -11,6 +11,7 @@
 #include "base/metrics.h"
 #include "base/verify.h"
 #include "cluster/conf_state_json.h"
+#include "cluster/v2_store.h"
 #include "member/access/access.h"
 #include "member/errors.h"
 #include "member/leases.h"
@@ -23,7 +24,6 @@
 #include "member/metrics.h"
 #include "member/replication/raft_driver.h"
 #include "member/replication/reconfiguration.h"
-#include "member/v2_store.h"
 #include "member/watch/leader_guard.h"
 #include "member/watch/watchers.h"
 #include "membership.pb.h"
@@ -111,7 +111,7 @@ Node::Node(const cluster::Config& config, Environment environment, datadir::Data
       backend_(*engine_, backend_options(config)),
       membership_(backend_, data.self, data.cluster_id, static_cast<size_t>(std::max<int64_t>(config.max_learners, 0))),
       alarms_(backend_),
-      v2_store_(std::make_unique<V2Store>(backend_)),
+      v2_store_(std::make_unique<cluster::V2Store>(backend_)),
       access_(std::make_unique<Access>(*this)),
       request_ids_(environment.seed ^ data.self.value()),
       lease_ids_(~environment.seed ^ data.self.value()),

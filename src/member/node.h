@@ -40,6 +40,10 @@ namespace auth {
 struct Identity;
 }
 
+namespace cluster {
+class V2Store;
+}
+
 namespace member {
 
 class Access;
@@ -52,7 +56,6 @@ class IndexKeeper;
 class Quota;
 class RaftDriver;
 class Reconfiguration;
-class V2Store;
 class VersionMonitor;
 class Watchers;
 
@@ -148,7 +151,7 @@ class Node final : public Consensus,
   Access& access() { return *access_; }
   const Access& access() const { return *access_; }
   VersionMonitor& versions() { return *versions_; }
-  V2Store& v2_store() { return *v2_store_; }
+  cluster::V2Store& v2_store() { return *v2_store_; }
   size_t big_reads = 0;  // range_source counts itself here
   Turns& turns() { return turns_; }
 
@@ -236,7 +239,7 @@ class Node final : public Consensus,
   storage::Backend backend_;
   cluster::Membership membership_;
   Alarms alarms_;
-  std::unique_ptr<V2Store> v2_store_;
+  std::unique_ptr<cluster::V2Store> v2_store_;
   std::unique_ptr<Access> access_;
   std::unique_ptr<Leases> leases_;
   AppliedChecksums checksums_;

@@ -12,17 +12,18 @@
 #include "member/node.h"
 #include "member/replication/reconfiguration.h"
 #include "net/url.h"
+#include "web/rest_request.h"
 
 namespace web {
 namespace {
 
+using cluster::v2_error;
+using cluster::V2Answer;
 using etcdserverpb::Request;
-using member::v2_error;
-using member::V2Answer;
 using rpc::HttpCall;
 using rpc::HttpResponse;
 
-constexpr std::string_view kKeys = "/v2/keys", kMembers = "/v2/members", kMachines = "/v2/machines";
+constexpr std::string_view kKeys = "/v2/keys", kMembers = "/v2/members", kMachines = "/v2/machines", kStats = "/v2/stats/";
 constexpr auto kTick = std::chrono::milliseconds(500);
 constexpr base::Duration kFollowersPatience = std::chrono::seconds(2);  // for the leader to let keys expire
 constexpr int64_t kSecond = 1'000'000'000;
@@ -33,7 +34,12 @@ class Form {
  public:
   Form(const rpc::HttpRequest& request, const Target& target) {
     const bool is_form = request.headers.find("content-type").starts_with("application/x-www-form-urlencoded");
-    if (is_form && (request.method == "PUT" || request.method == "POST")) pairs_ = parse_target("/?" + request.body).query;
+    const bool has_form = is_form && (request.method == "PUT" || request.method == "POST");
+    if (has_form) pairs_ = parse_target("/?" + request.body).query;
+    // A skipped pair could be the value, or the condition of a compare-and-swap.
+    base::Status decodes = check_query_decodes(target.raw_query);
+    if (decodes.ok() && has_form) decodes = check_query_decodes(request.body);
+    if (!decodes.ok()) fail(cluster::v2::kInvalidForm, std::string(decodes.text()));
     pairs_.insert(pairs_.end(), target.query.begin(), target.query.end());
   }
 
@@ -49,7 +55,7 @@ class Form {
     const std::string* value = find(name);
     if (value == nullptr) return false;
     const base::Result<bool> read = base::flags::parse_bool(*value);
-    if (!read.ok()) fail(member::v2::kInvalidField, "invalid value for \"" + std::string(name) + "\"");
+    if (!read.ok()) fail(cluster::v2::kInvalidField, "invalid value for \"" + std::string(name) + "\"");
     return read.ok() && *read;
   }
   uint64_t number(const char* name, int error) {
@@ -77,8 +83,8 @@ class Form {
 };
 
 void read_form(Form& form, int64_t now_ns, Request* request) {
-  request->set_previndex(form.number("prevIndex", member::v2::kIndexNaN));
-  request->set_since(form.number("waitIndex", member::v2::kIndexNaN));
+  request->set_previndex(form.number("prevIndex", cluster::v2::kIndexNaN));
+  request->set_since(form.number("waitIndex", cluster::v2::kIndexNaN));
   request->set_recursive(form.flag("recursive"));
   request->set_sorted(form.flag("sorted"));
   request->set_wait(form.flag("wait"));
@@ -86,22 +92,22 @@ void read_form(Form& form, int64_t now_ns, Request* request) {
   request->set_quorum(form.flag("quorum"));
   request->set_stream(form.flag("stream"));
   if (request->wait() && request->method() != "GET")
-    form.fail(member::v2::kInvalidField, "\"wait\" can only be used with GET requests");
+    form.fail(cluster::v2::kInvalidField, "\"wait\" can only be used with GET requests");
   request->set_prevvalue(form.text("prevValue"));
   if (form.find("prevValue") != nullptr && request->prevvalue().empty()) {
-    form.fail(member::v2::kPrevValueRequired, "\"prevValue\" cannot be empty");
+    form.fail(cluster::v2::kPrevValueRequired, "\"prevValue\" cannot be empty");
   }
   const bool has_ttl = !form.text("ttl").empty();
   if (has_ttl) {
-    const uint64_t ttl = std::min(form.number("ttl", member::v2::kTtlNaN), kTtlMax);
+    const uint64_t ttl = std::min(form.number("ttl", cluster::v2::kTtlNaN), kTtlMax);
     request->set_expiration(now_ns + static_cast<int64_t>(ttl) * kSecond);
   }
   if (form.find("prevExist") != nullptr) request->set_prevexist(form.flag("prevExist"));
   request->set_val(form.text("value"));
   if (form.flag("refresh")) {
     request->set_refresh(true);
-    if (!request->val().empty()) form.fail(member::v2::kRefreshValue, "A value was provided on a refresh");
-    if (!has_ttl) form.fail(member::v2::kRefreshTtl, "No TTL value set");
+    if (!request->val().empty()) form.fail(cluster::v2::kRefreshValue, "A value was provided on a refresh");
+    if (!has_ttl) form.fail(cluster::v2::kRefreshTtl, "No TTL value set");
   }
 }
 
@@ -126,7 +132,7 @@ std::vector<std::string> read_peer_urls(const std::string& body) {
 
 std::string message_json(std::string_view why) { return nlohmann::json{{"message", why}}.dump() + "\n"; }
 
-V2Answer unauthorized() { return v2_error(member::v2::kUnauthorized, "Insufficient credentials", 0); }
+V2Answer unauthorized() { return v2_error(cluster::v2::kUnauthorized, "Insufficient credentials", 0); }
 
 int http_status_of(const base::Status& status) {
   if (status.code() == base::Code::kNotFound) return 404;
@@ -138,13 +144,14 @@ int http_status_of(const base::Status& status) {
 // Answers a change once it is applied, or says why it was not.
 class V2Keys::Waiter final : public member::Waiter {
  public:
-  Waiter(const V2Keys& keys, Question question) : keys_(keys), question_(std::move(question)) {}
+  Waiter(V2Keys& keys, Question question) : keys_(keys), question_(std::move(question)) {}
 
   void done(member::Outcome outcome) override {
     if (!outcome.status.ok()) {
-      return keys_.answer(question_, v2_error(member::v2::kRaftInternal, std::string(outcome.status.text()), 0));
+      return keys_.answer(question_, v2_error(cluster::v2::kRaftInternal, std::string(outcome.status.text()), 0));
     }
     V2Answer answer = V2Answer::unpacked(outcome.fields, static_cast<uint64_t>(outcome.revision));
+    keys_.stats_.count_write(question_.request, answer.status < 300);
     if (question_.no_value && answer.status < 300) {
       answer.body.resize(answer.body.find(",\"node\""));
       answer.body += "}\n";
@@ -153,11 +160,12 @@ class V2Keys::Waiter final : public member::Waiter {
   }
 
  private:
-  const V2Keys& keys_;
+  V2Keys& keys_;
   const Question question_;
 };
 
-V2Keys::V2Keys(asio::io_context& home, member::Node& node) : node_(node), store_(node.v2_store()), timer_(home) {
+V2Keys::V2Keys(asio::io_context& home, member::Node& node)
+    : node_(node), store_(node.v2_store()), timer_(home), stats_(node.environment().loop.clock().unix_ns()) {
   store_.set_on_change([this] { tell_all(); });
   tick();
 }
@@ -187,6 +195,7 @@ void V2Keys::serve(const std::shared_ptr<HttpCall>& call, const Target& target, 
   const std::string& method = call->request().method;
   if (node_.access().enabled()) return answer(question, unauthorized());
   if (path == kKeys || path.starts_with(std::string(kKeys) + "/")) return serve_keys(std::move(question), target);
+  if (path.starts_with(kStats)) return serve_stats(question, std::string_view(path).substr(kStats.size()));
   if (path == "/new") return serve_new(question, target);
   const bool of_members = path == kMembers || path.starts_with(std::string(kMembers) + "/");
   if (of_members) return serve_members(question, std::string_view(path).substr(kMembers.size()));
@@ -202,6 +211,8 @@ void V2Keys::serve(const std::shared_ptr<HttpCall>& call, const Target& target, 
 void V2Keys::serve_new(const Question& question, const Target& target) {
   const rpc::HttpRequest& asked = question.call->request();
   if (asked.method != "GET") return finish_with(*question.call, question.cors, method_not_allowed("GET"));
+  const bool only_size = target.query.size() == (target.has("size") ? 1U : 0U) && check_query_decodes(target.raw_query).ok();
+  if (!only_size) return finish_with(*question.call, question.cors, plain_error(400, "size is the only parameter"));
   const std::string_view size = target.has("size") ? target.value("size") : "3";
   const bool good = !size.empty() && size.size() <= 2 && size != "0" && size.find_first_not_of("0123456789") == size.npos;
   if (!good) return finish_with(*question.call, question.cors, plain_error(400, "size must be a number from 1 to 99"));
@@ -270,6 +281,18 @@ void V2Keys::list_members(const Question& question, std::string_view below) cons
   tell(200, v2_member(*leader));
 }
 
+void V2Keys::serve_stats(const Question& question, std::string_view which) {
+  const auto respond = [&](HttpResponse response) { finish_with(*question.call, question.cors, std::move(response)); };
+  if (which != "self" && which != "leader" && which != "store") return respond(not_found());
+  if (question.call->request().method != "GET") return respond(method_not_allowed("GET"));
+  const int64_t now_ns = node_.environment().loop.clock().unix_ns();
+  stats_.observe_leader(node_.leader(), now_ns);
+  if (which == "leader" && !node_.is_leader()) return tell_members(question, 403, message_json("not current leader"));
+  respond(with_body("application/json", which == "self"     ? stats_.self_json(node_.membership(), node_.config().name, now_ns)
+                                        : which == "leader" ? V2Stats::leader_json(node_.membership())
+                                                            : stats_.store_json(store_.expired_count(), waiting_.size())));
+}
+
 void V2Keys::serve_keys(Question question, const Target& target) {
   const rpc::HttpRequest& asked = question.call->request();
   constexpr std::string_view kV2Methods[] = {"HEAD", "GET", "PUT", "POST", "DELETE"};
@@ -288,14 +311,16 @@ void V2Keys::serve_keys(Question question, const Target& target) {
   if (!request.quorum()) return read(question);
   node_.linearizable_barrier([this, question = std::move(question)](const base::Status& current) {
     if (current.ok()) return read(question);
-    answer(question, v2_error(member::v2::kRaftInternal, std::string(current.text()), 0));
+    answer(question, v2_error(cluster::v2::kRaftInternal, std::string(current.text()), 0));
   });
 }
 
 void V2Keys::read(const Question& question) {
   if (node_.access().enabled()) return answer(question, unauthorized());  // since it was asked
   const int64_t now_ns = node_.environment().loop.clock().unix_ns();
-  answer(question, store_.get(question.request.path(), question.request.recursive(), now_ns));
+  V2Answer found = store_.get(question.request.path(), question.request.recursive(), now_ns);
+  stats_.count_read(found.status < 300);
+  answer(question, std::move(found));
 }
 
 void V2Keys::propose(Question question) {
@@ -317,10 +342,10 @@ void V2Keys::wait(const Question& question) {
   waiting.until = node_.environment().loop.clock().now() + kV2WaitTime;
   const auto found = store_.find_event(waiting.wait);
   if (!found.ok()) {
-    return answer(question, v2_error(member::v2::kEventIndexCleared, std::string(found.status().text()), store_.index()));
+    return answer(question, v2_error(cluster::v2::kEventIndexCleared, std::string(found.status().text()), store_.index()));
   }
   if (waiting_.size() >= kV2WaitsMax) {
-    return answer(question, v2_error(member::v2::kRaftInternal, "etcdserver: too many requests", store_.index()));
+    return answer(question, v2_error(cluster::v2::kRaftInternal, "etcdserver: too many requests", store_.index()));
   }
   rpc::Metadata headers;
   add_headers(question, store_.index(), &headers);
@@ -341,7 +366,7 @@ bool V2Keys::tell(Waiting& waiting) const {
     const auto found = store_.find_event(waiting.wait);
     if (found.ok() && *found == nullptr) return false;
     const int64_t now_ns = node_.environment().loop.clock().unix_ns();
-    const bool told = found.ok() && waiting.call->try_write(member::V2Store::event_json(**found, now_ns));
+    const bool told = found.ok() && waiting.call->try_write(cluster::V2Store::event_json(**found, now_ns));
     if (!told || !waiting.stream) {
       waiting.call->end();
       return true;
@@ -366,6 +391,7 @@ void V2Keys::tick() {
       return true;
     });
     const int64_t next_ns = store_.next_expiration(), now_ns = clock.unix_ns();
+    stats_.observe_leader(node_.leader(), now_ns);
     const int64_t patience_ns = node_.is_leader() ? 0 : kFollowersPatience.count();
     if (next_ns != 0 && next_ns + patience_ns <= now_ns) {
       Request sync;

@@ -1,5 +1,5 @@
 // /v2: the API of etcd 2 as far as discovery services and the tools of that time need it. /v2/keys is served in full (values,
-// folders, TTL, comparisons, waiting) out of member::V2Store; /v2/members lists and changes members, /v2/machines tells where
+// folders, TTL, comparisons, waiting) out of cluster::V2Store; /v2/members lists and changes members, /v2/machines tells where
 // they serve; /new makes a place where the founders of a cluster find each other. Clients with users would need those of
 // version 2, which do not exist, so nothing is served while users are on. Owner: core loop. Source: etcd 3.5
 // server/etcdserver/api/v2http.
@@ -10,10 +10,11 @@
 #include <memory>
 #include <string>
 
+#include "cluster/v2_store.h"
 #include "etcdserver.pb.h"
-#include "member/v2_store.h"
 #include "rpc/server.h"
 #include "web/http_access.h"
+#include "web/v2_stats.h"
 
 namespace member {
 class Node;
@@ -44,7 +45,7 @@ class V2Keys {
   };
   struct Waiting {
     std::shared_ptr<rpc::HttpCall> call;
-    member::V2Store::Wait wait;
+    cluster::V2Store::Wait wait;
     bool stream = false;
     base::Instant until;
   };
@@ -53,13 +54,14 @@ class V2Keys {
   void serve_keys(Question question, const Target& target);
   // As discovery.etcd.io: a new token for `size` founders, as the URL for --discovery.
   void serve_new(const Question& question, const Target& target);
+  void serve_stats(const Question& question, std::string_view which);
   void serve_members(const Question& question, std::string_view below);
   void list_members(const Question& question, std::string_view below) const;
   void tell_members(const Question& question, int status, std::string body) const;
   void read(const Question& question);
   void wait(const Question& question);
   void propose(Question question);
-  void answer(const Question& question, member::V2Answer answer) const;
+  void answer(const Question& question, cluster::V2Answer answer) const;
   void add_headers(const Question& question, uint64_t index, rpc::Metadata* headers) const;
   // False: it waits for more.
   bool tell(Waiting& waiting) const;
@@ -67,9 +69,10 @@ class V2Keys {
   void tick();
 
   member::Node& node_;
-  member::V2Store& store_;
+  cluster::V2Store& store_;
   std::list<Waiting> waiting_;
   asio::steady_timer timer_;
+  V2Stats stats_;
 };
 
 }  // namespace web

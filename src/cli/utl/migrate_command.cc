@@ -9,6 +9,8 @@
 #include "cluster/config.h"
 #include "datadir/bootstrap.h"
 #include "datadir/stopped_member.h"
+#include "datadir/store_head.h"
+#include "datadir/takeover/downgrade_guard.h"
 #include "io/overlay_disk.h"
 #include "io/real_disk.h"
 #include "raft_internal.pb.h"
@@ -151,6 +153,17 @@ Status migrate(datadir::StoppedMember& member, io::Disk& disk, const MigrateFlag
   return done;
 }
 
+// A downgrade was enabled, but the member stopped before its store had the lower cluster version. The older etcd would panic.
+Status check_downgrade_applied(datadir::StoppedMember& member, io::Disk& disk, const MigrateFlags& flags, MinorVersion target) {
+  if (flags.force || member.is_database() || !datadir::has_downgrade_guard(disk, flags.data_dir + "/member/snap")) return {};
+  const Result<datadir::StoreHead> head = datadir::read_store_head(member.engine());
+  if (!head.ok()) return head.status();
+  if (datadir::parse_minor_version(head->cluster_version) <= target) return {};
+  return Status(Code::kFailedPrecondition, "the cluster version in this data directory is still " + head->cluster_version +
+                                               ": start the member again and stop it once the cluster version is " +
+                                               text_of(target));
+}
+
 Exit run_migrate(const Invocation& invocation, const MigrateFlags& flags) {
   Result<MinorVersion> target = parse_target(flags.target_version);
   if (!target.ok()) return fail(kExitBadArguments, std::string(target.status().text()));
@@ -158,7 +171,8 @@ Exit run_migrate(const Invocation& invocation, const MigrateFlags& flags) {
   auto member =
       datadir::StoppedMember::open(disk, flags.data_dir, wait_for_lock(global_flags(invocation.command).lock_timeout));
   ProgressLine line(invocation.terminal.err, "migrating");
-  Status done = member.ok() ? migrate(**member, disk, flags, *target, line.progress()) : member.status();
+  Status done = member.ok() ? check_downgrade_applied(**member, disk, flags, *target) : member.status();
+  if (done.ok()) done = migrate(**member, disk, flags, *target, line.progress());
   if (done.ok()) done = (*member)->leave_database(line.progress());
   return done.ok() ? Exit() : fail(kExitError, std::string(done.text()));
 }

@@ -5,6 +5,7 @@
 
 #include "base/log.h"
 #include "cluster/v2_store_json.h"
+#include "datadir/takeover/downgrade_guard.h"
 #include "member/node.h"
 #include "member/replication/raft_driver.h"
 #include "peer/transport.h"
@@ -73,6 +74,7 @@ std::shared_ptr<storage::SnapFile> LogSnapshots::make() const {
 }
 
 void LogSnapshots::save(std::shared_ptr<storage::SnapFile> snap) {
+  datadir::guard_before_snapshot(environment_.files, node_.config(), node_.membership());
   is_saving_ = true;
   auto saved = std::make_shared<Status>();
   environment_.helper.submit(

@@ -24,11 +24,11 @@ TEST_CASE("received database: the members in it make the data that older version
   const base::Result<std::string> json = datadir::v2_store_json_of(disk, "/snap/received");
   REQUIRE_MESSAGE(json.ok(), json.status().to_string());
   CHECK(json->find("\"version\":{\"Path\":\"/0/version\"") != std::string::npos);
-  const base::Result<cluster::V2Store> store = cluster::parse_v2_store_json(*json);
+  const base::Result<cluster::V2Snapshot> store = cluster::parse_v2_store_json(*json);
   REQUIRE_MESSAGE(store.ok(), store.status().to_string());
   REQUIRE(store->members.size() == 1);
   CHECK(store->members[0] == member);
   CHECK(store->removed == std::vector<base::NodeId>{base::NodeId(0x2b)});
-  CHECK_FALSE(store->has_keys);
+  CHECK_FALSE(store->had_writes);
   CHECK(datadir::v2_store_json_of(disk, "/snap/none").status().code() == base::Code::kNotFound);
 }

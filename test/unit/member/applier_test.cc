@@ -4,11 +4,11 @@
 
 #include "cluster/config.h"
 #include "cluster/membership.h"
+#include "cluster/v2_store.h"
 #include "member/alarms.h"
 #include "member/applied_checksums.h"
 #include "member/errors.h"
 #include "member/metrics.h"
-#include "member/v2_store.h"
 #include "rpc.pb.h"
 #include "sim/sim_loop.h"
 #include "storage/backend.h"
@@ -66,7 +66,7 @@ class ApplierRig final : public Applier::Owner {
   mvcc::Store store{backend};
   Alarms alarms{backend};
   cluster::Membership membership{backend, base::NodeId(1), 7, 1};
-  V2Store v2_store{backend};
+  cluster::V2Store v2_store{backend};
   Waiters waiters;
   const cluster::Config config = cluster::Config::defaults();
   Metrics metrics{config};

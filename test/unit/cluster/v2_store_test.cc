@@ -1,4 +1,4 @@
-#include "member/v2_store.h"
+#include "cluster/v2_store.h"
 
 #include <doctest/doctest.h>
 
@@ -10,9 +10,9 @@
 
 namespace {
 
+using cluster::V2Answer;
+using cluster::V2Store;
 using etcdserverpb::Request;
-using member::V2Answer;
-using member::V2Store;
 
 constexpr int64_t kNow = 1'700'000'000'000'000'000, kSecond = 1'000'000'000;
 
@@ -187,7 +187,7 @@ TEST_CASE("v2 store: a wait ends with the first event that concerns it") {
   CHECK(first({"/d/b", false, 5}) == 5);
   CHECK(first({"/", true, 2}) == 3);
   CHECK(first({"/", true, 6}) == 0);
-  for (size_t i = 0; i < member::kV2EventsMax; ++i) f.set("/n", "v");
+  for (size_t i = 0; i < cluster::kV2EventsMax; ++i) f.set("/n", "v");
   CHECK(f.store.find_event({"/n", false, 1}).status().text() == "the requested history has been cleared [6/1]");
   CHECK(first({"/n", false, 6}) == 6);
 }

@@ -1,17 +1,18 @@
-#include "member/v2_store.h"
+#include "cluster/v2_store.h"
 
 #include <algorithm>
 #include <array>
 #include <cstdio>
 #include <ctime>
 
+#include "base/bytes.h"
 #include "base/text/clean_path.h"
 #include "base/text/utf8.h"
 #include "etcdserver.pb.h"
 #include "storage/keyspace.h"
 #include "wire/json.h"
 
-namespace member {
+namespace cluster {
 namespace {
 
 using base::Code;
@@ -23,7 +24,8 @@ using v2storepb::Event;
 using V2Node = v2storepb::Node;
 
 constexpr std::string_view kNodeRows = "v2/node", kEventRows = "v2/event/";
-constexpr std::string_view kKeysRoot = "/1";  // where members up to 3.5 keep the keys of clients
+constexpr std::string_view kLegacyIndexRow = "v2/legacy-index";  // u64 big-endian, then 1 if inherited or 0
+constexpr std::string_view kKeysRoot = "/1", kUsersRoot = "/2";  // in the tree of etcd 3.5 and older
 constexpr size_t kDepthMax = 64;
 constexpr int64_t kSecond = 1'000'000'000;
 constexpr int64_t kYear2000 = 946684800 * kSecond;  // an earlier expiration means none
@@ -60,33 +62,51 @@ std::string event_row(uint64_t index) {
 
 size_t bytes_of(const V2Node& node) { return node.path().size() + node.value().size(); }
 
-// Behind everything below the directory.
+// The first path after the contents of the directory.
 std::string end_below(const std::string& path) { return path + "0"; }
 
 bool is_hidden(std::string_view path) { return path.substr(path.rfind('/') + 1).starts_with('_'); }
 
-// The path of a request without the place where old members keep it.
-std::string path_of(const Request& request) {
-  std::string path = base::clean_path(request.path());
+bool is_within(std::string_view path, std::string_view root) {
+  return path.starts_with(root) && (path.size() == root.size() || path[root.size()] == '/');
+}
+
+// "/1/a" -> "/a".
+std::string without_keys_root(std::string path) {
   if (path == kKeysRoot) return "/";
-  if (path.starts_with(std::string(kKeysRoot) + "/")) path.erase(0, kKeysRoot.size());
+  if (is_within(path, kKeysRoot)) path.erase(0, kKeysRoot.size());
   return path;
 }
 
-// --- JSON --------------------------------------------------------------------------------------------------------------------
+// "/1/a" -> "/a", "/2/users" -> "2/users".
+std::string from_legacy_path(const std::string& path) {
+  return is_within(path, kUsersRoot) ? path.substr(1) : without_keys_root(path);
+}
 
-// Bytes that are no text come as U+FFFD.
+// Whether etcd 3.5 and older consume an index for a PUT of this path below /0.
+bool is_counted_metadata(std::string_view path, const Membership& membership) {
+  constexpr std::string_view kMembers = "/0/members/", kAttributes = "/attributes";
+  if (path == "/0/version") return true;
+  if (!path.starts_with(kMembers) || !path.ends_with(kAttributes)) return false;
+  path.remove_prefix(kMembers.size());
+  const std::optional<uint64_t> id = base::parse_hex(path.substr(0, path.find('/')));
+  return id && membership.find(base::NodeId(*id)) != nullptr;
+}
+
+// --- JSON ---
+
+// Invalid UTF-8 becomes U+FFFD.
 std::string json_text(std::string_view text) {
   std::string out;
   if (wire::append_json_string(text, {.escape_html = true}, &out)) return out;
-  std::string mended;
+  std::string valid;
   while (!text.empty()) {
     const base::Rune rune = base::decode_rune(text);
-    mended += rune.valid ? text.substr(0, rune.bytes) : "\uFFFD";
+    valid += rune.valid ? text.substr(0, rune.bytes) : "\uFFFD";
     text.remove_prefix(rune.bytes);
   }
   out.clear();
-  VERIFY(wire::append_json_string(mended, {.escape_html = true}, &out));
+  VERIFY(wire::append_json_string(valid, {.escape_html = true}, &out));
   return out;
 }
 
@@ -132,12 +152,12 @@ bool deletes(const Event& event) {
   return event.action() == "delete" || event.action() == "expire" || event.action() == "compareAndDelete";
 }
 
-bool concerns(const Event& event, const V2Store::Wait& wait) {
+bool matches(const Event& event, const V2Store::Wait& wait) {
   if (event.refresh()) return false;
   const std::string& key = event.node().path();
   if (key == wait.path) return true;
   const std::string folder = wait.path == "/" ? "/" : wait.path + "/";
-  // What is hidden is seen by those who know its name.
+  // A hidden node is reported only to a wait that names it.
   if (key.starts_with(folder)) return wait.recursive && key.find("/_", folder.size() - 1) == std::string::npos;
   return deletes(event) && event.prev_node().dir() && wait.path.starts_with(key + "/");
 }
@@ -167,12 +187,14 @@ V2Answer v2_error(int code, std::string cause, uint64_t index) {
   return out;
 }
 
-// --- rows --------------------------------------------------------------------------------------------------------------------
+// --- rows ---
 
 Status V2Store::recover() {
   const uint64_t index_before = std::exchange(index_, 0);
   const Nodes nodes_before = std::exchange(nodes_, {});
   const std::deque<Event> events_before = std::exchange(events_, {});
+  const std::optional<uint64_t> legacy_index_before = std::exchange(legacy_index_, std::nullopt);
+  const bool inherited_before = std::exchange(inherited_, false);
   bytes_ = event_bytes_ = 0;
   expirations_.clear();
   bool damaged = false;
@@ -193,9 +215,16 @@ Status V2Store::recover() {
       event_bytes_ += event.ByteSizeLong();
       events_.push_back(std::move(event));
     }
+    if (key == kLegacyIndexRow && value.size() != sizeof(uint64_t) + 1) {
+      damaged = true;
+    } else if (key == kLegacyIndexRow) {
+      legacy_index_ = base::load_be64(value.data());
+      inherited_ = value.back() != 0;
+    }
   });
+  if (inherited_) index_ = std::max(index_, *legacy_index_);
   if (damaged) return Status(Code::kDataLoss, "v2 keys: a backend row does not parse");
-  // The store came from a member written in Go, which keeps these rows and applies no changes: ours are newer.
+  // The snapshot came from a Go member, which carries these rows along but never updates them: our state is newer.
   if (read.ok() && index_ < index_before) {
     while (!nodes_.empty()) erase(std::string(nodes_.begin()->first));
     for (const Event& event : events_) {
@@ -205,6 +234,10 @@ Status V2Store::recover() {
     event_bytes_ = 0;
     for (const auto& [path, node] : nodes_before) write(node);
     for (const Event& event : events_before) record(event);
+    index_ = index_before;
+    legacy_index_ = legacy_index_before;
+    inherited_ = inherited_before;
+    if (legacy_index_) save_legacy_index();
   }
   if (read.ok() && on_change_) on_change_();
   return read;
@@ -248,7 +281,7 @@ void V2Store::record(Event event) {
   }
 }
 
-// --- changes -----------------------------------------------------------------------------------------------------------------
+// --- changes ---
 
 V2Answer V2Store::apply(const Request& request, int64_t now_ns) {
   if (request.method() == "SYNC") {
@@ -256,25 +289,22 @@ V2Answer V2Store::apply(const Request& request, int64_t now_ns) {
     return {200, index_, ""};
   }
   Event event;
-  std::string path = path_of(request);
-  Outcome refused;
-  if (request.method() == "POST") {
-    const std::string number = std::to_string(index_ + 1);
-    path = (path == "/" ? "" : path) + "/" + std::string(20 - number.size(), '0') + number;
-    refused = create(path, request, false, &event);
-  } else if (request.method() == "PUT") {
-    refused = put(path, request, &event);
-  } else if (request.method() == "DELETE") {
-    refused = remove(path, request, &event);
-  } else {
-    refused = Refusal{v2::kRaftInternal, "etcdserver: unknown method"};
-  }
+  const Outcome refused = change(without_keys_root(base::clean_path(request.path())), request, &event);
   if (refused) return v2_error(refused->code, refused->cause, index_);
   const bool created = event.action() == "create" || (event.action() == "set" && !event.has_prev_node());
   V2Answer answer{created ? 201 : 200, event.node().modified_index(), event_json(event, now_ns)};
   record(std::move(event));
   if (on_change_) on_change_();
   return answer;
+}
+
+V2Store::Outcome V2Store::change(std::string path, const Request& request, Event* event) {
+  if (request.method() == "PUT") return put(path, request, event);
+  if (request.method() == "DELETE") return remove(path, request, event);
+  if (request.method() != "POST") return Refusal{v2::kRaftInternal, "etcdserver: unknown method"};
+  const std::string number = std::to_string(index_ + 1);
+  path = (path == "/" ? "" : path) + "/" + std::string(20 - number.size(), '0') + number;
+  return create(path, request, false, event);
 }
 
 V2Store::Outcome V2Store::put(const std::string& path, const Request& request, Event* event) {
@@ -295,7 +325,7 @@ V2Store::Outcome V2Store::find(const std::string& path, const V2Node** found) co
   }
 }
 
-// Makes the folders on the way to `path`, unless something there is none or there is no room.
+// Creates the missing parent directories of `path`. Fails if one of them is a file or a size limit is exceeded.
 V2Store::Outcome V2Store::make_parents(const std::string& path, size_t value_bytes) {
   std::vector<std::string> missing;
   size_t bytes = path.size() + value_bytes;
@@ -307,10 +337,11 @@ V2Store::Outcome V2Store::make_parents(const std::string& path, size_t value_byt
     bytes += part.size();
     missing.push_back(std::move(part));
   }
-  if (path.size() > kV2PathBytesMax || std::ranges::count(path, '/') > static_cast<ptrdiff_t>(kDepthMax)) {
+  const bool too_long = path.size() > kV2PathBytesMax || std::ranges::count(path, '/') > static_cast<ptrdiff_t>(kDepthMax);
+  if (too_long && !in_legacy_write_) {
     return Refusal{v2::kInvalidField, "the key is too long"};
   }
-  if (bytes_ + bytes > kV2BytesMax)
+  if (bytes_ + bytes > kV2BytesMax && !in_legacy_write_)
     return Refusal{v2::kRaftInternal, "etcdserver: the keys of version 2 may have 16 MiB in all"};
   for (std::string& part : missing) {
     V2Node folder;
@@ -367,7 +398,7 @@ V2Store::Outcome V2Store::update(const std::string& path, const Request& request
   }
   V2Node node = *before;
   if (!request.refresh() && !node.dir()) {
-    if (bytes_ - node.value().size() + request.val().size() > kV2BytesMax) {
+    if (bytes_ - node.value().size() + request.val().size() > kV2BytesMax && !in_legacy_write_) {
       return Refusal{v2::kRaftInternal, "etcdserver: the keys of version 2 may have 16 MiB in all"};
     }
     node.set_value(request.val());
@@ -378,6 +409,7 @@ V2Store::Outcome V2Store::update(const std::string& path, const Request& request
   event->set_refresh(request.refresh());
   *event->mutable_prev_node() = *before;
   *event->mutable_node() = node;
+  if (in_legacy_write_ && node.dir()) node.set_modified_index(before->modified_index());  // as etcd 3.4 stores it
   write(std::move(node));
   return std::nullopt;
 }
@@ -418,6 +450,7 @@ void V2Store::expire(int64_t now_ns) {
     fill_removal("expire", nodes_.at(path), &event);
     erase_tree(path);
     record(std::move(event));
+    ++expired_count_;
     any = true;
   }
   if (any && on_change_) on_change_();
@@ -425,7 +458,83 @@ void V2Store::expire(int64_t now_ns) {
 
 int64_t V2Store::next_expiration() const { return expirations_.empty() ? 0 : expirations_.begin()->first; }
 
-// --- answers -----------------------------------------------------------------------------------------------------------------
+// --- entries and snapshots of etcd 3.5 and older ---
+
+bool V2Store::apply_legacy(std::string_view entry, const Membership& membership) {
+  Request request;
+  if (!request.ParseFromArray(entry.data(), static_cast<int>(entry.size()))) return false;
+  const std::string& method = request.method();
+  if (method == "QGET") return true;  // a quorum read, which /health made too
+  if (method == "SYNC") {
+    expire(request.time());
+    return true;
+  }
+  if (method != "PUT" && method != "POST" && method != "DELETE") return false;
+  // The first legacy write of a log publishes a member. Before it, each founder has consumed one index.
+  if (!legacy_index_) legacy_index_ = membership.members().size();
+  const std::string path = base::clean_path(request.path());
+  if (is_within(path, kKeysRoot) || is_within(path, kUsersRoot)) {
+    write_legacy(from_legacy_path(path), request, membership.cluster_version().starts_with("3.5."));
+    return true;
+  }
+  skip_legacy_indexes(method == "PUT" && is_counted_metadata(path, membership) ? 1 : 0);
+  return false;
+}
+
+void V2Store::write_legacy(std::string path, const Request& request, bool is_3_5) {
+  // etcd 3.5 rejects every update of a directory; earlier versions accept a new TTL.
+  const auto existing = nodes_.find(path);
+  const bool updates_dir =
+      request.method() == "PUT" && request.prevexist() && existing != nodes_.end() && existing->second.dir();
+  if (updates_dir && is_3_5) return save_legacy_index();
+  const uint64_t index_before = std::exchange(index_, std::max(index_, *legacy_index_));
+  Event event;
+  in_legacy_write_ = true;
+  const bool changed = !change(std::move(path), request, &event).has_value();
+  in_legacy_write_ = false;
+  index_ = index_before;
+  if (changed) record(std::move(event));
+  inherited_ = inherited_ || changed;
+  save_legacy_index();
+  if (changed && on_change_) on_change_();
+}
+
+void V2Store::count_conf_change(raft::ConfChangeType type) {
+  // A removal deletes the member's node and creates one below /0/removed_members.
+  if (legacy_index_) skip_legacy_indexes(type == raft::ConfChangeType::kRemoveNode ? 2 : 1);
+}
+
+void V2Store::skip_legacy_indexes(uint64_t count) {
+  (inherited_ ? index_ : *legacy_index_) += count;
+  save_legacy_index();
+}
+
+void V2Store::save_legacy_index() {
+  if (inherited_) legacy_index_ = index_;
+  std::string row;
+  base::append_be64(row, *legacy_index_);
+  row.push_back(inherited_ ? '\1' : '\0');
+  storage::put_row(backend_, Bucket::kMeta, kLegacyIndexRow, row);
+}
+
+void V2Store::load_legacy(std::vector<V2Node> nodes, uint64_t index, bool inherited) {
+  VERIFY(nodes_.empty() && index_ == 0);
+  for (V2Node& node : nodes) {
+    node.set_path(from_legacy_path(node.path()));
+    write(std::move(node));
+  }
+  inherited_ = inherited;
+  legacy_index_ = index;
+  if (inherited) index_ = index;
+  save_legacy_index();
+}
+
+bool V2Store::has_legacy_auth() const {
+  const auto enabled = nodes_.find("2/enabled");
+  return enabled != nodes_.end() && enabled->second.value() == "true";
+}
+
+// --- responses ---
 
 std::string V2Store::event_json(const Event& event, int64_t now_ns) {
   std::string out = "{\"action\":\"" + event.action() + "\",\"node\":" + node_json(event.node(), now_ns, {}, !deletes(event));
@@ -470,10 +579,11 @@ Result<const Event*> V2Store::find_event(const Wait& wait) const {
     return Status(Code::kOutOfRange,
                   "the requested history has been cleared [" + std::to_string(first) + "/" + std::to_string(wait.since) + "]");
   }
-  for (size_t i = wait.since > first ? wait.since - first : 0; i < events_.size(); ++i) {
-    if (concerns(events_[i], wait)) return &events_[i];
+  const auto index_of = [](const Event& event) { return event.node().modified_index(); };
+  for (auto event = std::ranges::lower_bound(events_, wait.since, {}, index_of); event != events_.end(); ++event) {
+    if (matches(*event, wait)) return &*event;
   }
   return nullptr;
 }
 
-}  // namespace member
+}  // namespace cluster

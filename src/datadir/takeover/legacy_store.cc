@@ -1,0 +1,264 @@
+#include "datadir/takeover/legacy_store.h"
+
+#include <algorithm>
+#include <optional>
+
+#include "base/bytes.h"
+#include "base/log.h"
+#include "cluster/conf_state_json.h"
+#include "cluster/membership.h"
+#include "cluster/v2_store.h"
+#include "cluster/v2_store_json.h"
+#include "etcdserver.pb.h"
+#include "raft.pb.h"
+#include "storage/keyspace.h"
+#include "storage/recovery_advice.h"
+#include "storage/snap/snap.h"
+
+namespace datadir {
+namespace {
+
+using base::Code;
+using base::Index;
+using base::NodeId;
+using base::Result;
+using base::Status;
+using storage::Bucket;
+
+constexpr MinorVersion kFirstSharingLog{3, 5};  // older members stop at the entries that we write
+constexpr MinorVersion kFirstWithoutV2{3, 6};   // older members serve v2 keys and ignore our changes to them
+
+// The state machine of an old member's v2 store. Rows stay pending until they are committed to `engine`.
+struct Replay {
+  Replay(storage::Engine& engine, size_t learners_max)
+      : rows(engine), membership(rows, base::kNoNode, 0, learners_max), keys(rows) {}
+
+  Status load(cluster::V2Snapshot snapshot) {
+    for (const cluster::Member& member : snapshot.members) {
+      storage::put_row(rows, Bucket::kMembers, base::hex(member.id.value()), cluster::member_json(member));
+    }
+    for (const NodeId id : snapshot.removed) storage::put_row(rows, Bucket::kMembersRemoved, base::hex(id.value()), "removed");
+    membership.set_cluster_version(snapshot.cluster_version);
+    keys.load_legacy(std::move(snapshot.nodes), snapshot.index, snapshot.had_writes);
+    return membership.recover();
+  }
+
+  // Applies the entries with an index in (after, last].
+  Status apply(const storage::WalContents& log, Index after, Index last) {
+    for (const storage::WalEntry& entry : log.entries) {
+      if (entry.index <= after || entry.index > last) continue;
+      if (entry.type == storage::kEntryNormal && entry.data != nullptr) apply_normal(*entry.data);
+      if (entry.type != storage::kEntryConfChange) continue;
+      raftpb::ConfChange message;
+      if (entry.data == nullptr || !message.ParseFromString(*entry.data)) {
+        return Status(Code::kDataLoss,
+                      "the conf change entry " + std::to_string(entry.index.value()) + " of the log does not parse");
+      }
+      const raft::ConfChange change{message.id(), static_cast<raft::ConfChangeType>(message.type()), NodeId(message.node_id()),
+                                    message.context()};
+      if (!membership.validate(change).ok()) continue;
+      membership.apply(change);
+      keys.count_conf_change(change.type);
+    }
+    return {};
+  }
+
+  void apply_normal(const std::string& data) {
+    if (keys.apply_legacy(data, membership)) return;
+    etcdserverpb::Request request;
+    if (request.ParseFromString(data) && request.method() == "PUT" && request.path() == "/0/version") {
+      membership.set_cluster_version(request.val());
+    }
+  }
+
+  storage::Backend rows;
+  cluster::Membership membership;
+  cluster::V2Store keys;
+};
+
+Result<cluster::V2Snapshot> read_v2_snapshot(io::Disk& disk, const std::string& snap_dir, const storage::WalSnapshot& at) {
+  const std::string path = io::join(snap_dir, storage::snap_file_name(at.term, at.index));
+  const auto unreadable = [&](const Status& status) {
+    return Status(status.code(), "cannot read " + path + ", which holds the members and v2 keys of the old etcd: " +
+                                     std::string(status.text()) + "; " + std::string(storage::kWayOut));
+  };
+  const Result<std::string> bytes = io::read_file(disk, path, storage::kSnapFileBytesMax);
+  if (!bytes.ok()) return unreadable(bytes.status());
+  const Result<storage::SnapFile> file = storage::decode_snap(*bytes);
+  if (!file.ok()) return unreadable(file.status());
+  Result<cluster::V2Snapshot> snapshot = cluster::parse_v2_store_json(file->data);
+  if (!snapshot.ok()) return unreadable(snapshot.status());
+  return snapshot;
+}
+
+Status check_v2_keys(const cluster::Config& config, const cluster::V2Store& keys) {
+  if (keys.has_legacy_auth() && (keys.has_keys() || config.enable_v2)) {
+    return Status(Code::kFailedPrecondition,
+                  "v2 authentication is enabled in this data directory, and this version would serve the v2 keys without it: "
+                  "start the old etcd, run 'ETCDCTL_API=2 etcdctl auth disable', and start this version again");
+  }
+  if (keys.has_keys() && !config.enable_v2) {
+    return Status(Code::kFailedPrecondition,
+                  "this member holds keys of version 2 of the API, which are served only with --enable-v2: start with "
+                  "--enable-v2 to take them over, or delete them with the old etcd (ETCDCTL_API=2 etcdctl rm)");
+  }
+  if (keys.bytes() > cluster::kV2BytesMax) {
+    base::log::warn("the v2 keys exceed the size limit; v2 writes fail until enough keys are deleted",
+                    {{"size-bytes", keys.bytes()}, {"limit-bytes", cluster::kV2BytesMax}});
+  }
+  return {};
+}
+
+// Refuses if another member answers with a version below `oldest`.
+Status check_peer_versions(const AskPeer& ask, const cluster::Membership& membership, const storage::WalContents& log,
+                           MinorVersion oldest) {
+  etcdserverpb::Metadata metadata;
+  if (!metadata.ParseFromString(log.metadata)) return {};  // reported when the log is opened
+  for (const auto& [id, member] : membership.members()) {
+    if (id == NodeId(metadata.nodeid())) continue;
+    const Result<PeerVersions> answer = ask_versions(ask, member, kBootstrapAskTimeout);
+    const std::optional<MinorVersion> version = answer.ok() ? parse_minor_version(answer->server) : std::nullopt;
+    if (!version || *version >= oldest) continue;
+    const char* problem = *version < kFirstSharingLog ? "cannot read what this version writes to the log"
+                                                      : "would not see this version's changes to the v2 keys";
+    return Status(Code::kFailedPrecondition,
+                  "member " + base::hex(id.value()) + " runs etcd " + answer->server + ", which " + problem +
+                      ": stop all members of the cluster before you start the first one with this version");
+  }
+  return {};
+}
+
+// Replaces the rows of `bucket` whose keys start with `prefix` by those of `source`.
+Status replace_rows(storage::Backend& store, const storage::Backend& source, Bucket bucket, std::string_view prefix = "") {
+  std::vector<std::string> old;
+  const Status listed = storage::for_each_row(store, bucket, [&](std::string_view key, std::string_view) {
+    if (key.starts_with(prefix)) old.emplace_back(key);
+  });
+  if (!listed.ok()) return listed;
+  for (const std::string& key : old) storage::erase_row(store, bucket, key);
+  return storage::for_each_row(source, bucket, [&](std::string_view key, std::string_view value) {
+    if (key.starts_with(prefix)) storage::put_row(store, bucket, key, value);
+  });
+}
+
+// The replay skips names and client URLs; the store has the newest ones.
+Status keep_attributes(const storage::Backend& store, cluster::Membership& into) {
+  return storage::for_each_row(store, Bucket::kMembers, [&](std::string_view key, std::string_view value) {
+    const std::optional<uint64_t> id = base::parse_hex(key);
+    Result<cluster::Member> row = cluster::parse_attributes(value);
+    if (id && row.ok() && !row->name.empty()) {
+      into.set_attributes(NodeId(*id), std::move(row->name), std::move(row->client_urls));
+    }
+  });
+}
+
+Status complete_3_4(storage::Backend& store, Replay& rebuilt, base::Term term) {
+  Status done = keep_attributes(store, rebuilt.membership);
+  if (done.ok()) done = replace_rows(store, rebuilt.rows, Bucket::kMembers);
+  if (done.ok()) done = replace_rows(store, rebuilt.rows, Bucket::kMembersRemoved);
+  if (!done.ok()) return done;
+  raft::ConfState state;
+  for (const auto& [id, member] : rebuilt.membership.members()) {
+    (member.is_learner ? state.learners : state.voters).push_back(id);
+  }
+  base::log::info("completed the store of etcd 3.4 or older", {{"term", term.value()}, {"voters", state.voters.size()}});
+  if (term == base::Term(0)) return {};
+  std::string number;
+  base::append_be64(number, term.value());
+  storage::put_row(store, Bucket::kMeta, "term", number);
+  storage::put_row(store, Bucket::kMeta, "confState", cluster::conf_state_json(state));
+  return {};
+}
+
+// etcd 3.5 reads the members from its v2 store, so it runs well with a database that lacks some of them.
+Status add_missing_members(storage::Backend& store, const cluster::Membership& rebuilt) {
+  cluster::Membership stored(store, base::kNoNode, 0, 0);
+  if (Status read = stored.recover(); !read.ok()) return read;
+  for (const auto& [id, member] : rebuilt.members()) {
+    if (stored.find(id) != nullptr || stored.is_removed(id)) continue;
+    storage::put_row(store, Bucket::kMembers, base::hex(id.value()), cluster::member_json(member));
+    base::log::warn("restored a member that was missing in the database",
+                    {{"member-id", base::hex(id.value())}, {"peer-urls", member.peer_urls}});
+  }
+  return {};
+}
+
+Status write_v2_rows(storage::Backend& store, const storage::Backend& rebuilt, bool has_v2_data) {
+  // A database that we left for etcd 3.5 still holds our rows. They stay unless that etcd wrote v2 data of its own.
+  cluster::V2Store stored(store);
+  if (Status read = stored.recover(); !read.ok()) return read;
+  if (!has_v2_data && stored.index() > 0) return {};
+  if (has_v2_data) base::log::info("taking over the v2 keys");
+  return replace_rows(store, rebuilt, Bucket::kMeta, cluster::V2Store::kRowPrefix);
+}
+
+}  // namespace
+
+Status LegacyStore::inspect(io::Disk& disk, const cluster::Config& config, const AskPeer& ask, const FoundStore& store,
+                            const storage::WalContents& log) {
+  const StoreHead& head = store.head;
+  const storage::WalSnapshot& start = log.start;
+  const bool is_empty = head.index == Index(0) && head.members.empty();
+  is_3_4_ = !head.has_conf_state && !is_empty && (start.index == Index(0) || start.conf_state.voters.empty());
+  if (!is_3_4_ && store.kind != FoundStore::Kind::kDatabase) return {};
+
+  // 1. The .snap file. Since 3.6 it holds no keys that are still served, so only unapplied entries are looked at.
+  auto engine = std::make_unique<storage::MemoryEngine>();
+  Replay replay(*engine, static_cast<size_t>(std::max<int64_t>(config.max_learners, 1)));
+  bool rebuilds = is_3_4_ || head.storage_version.empty();
+  if (rebuilds && start.index > Index(0)) {
+    Result<cluster::V2Snapshot> snapshot = read_v2_snapshot(disk, config.snap_dir(), start);
+    if (head.index < start.index && (is_3_4_ || (snapshot.ok() && snapshot->had_writes))) {
+      return Status(Code::kFailedPrecondition,
+                    "the old etcd was stopped while it received a snapshot: start it once more, then this version");
+    }
+    if (!snapshot.ok() && (is_3_4_ || config.enable_v2)) return snapshot.status();
+    if (!snapshot.ok()) base::log::warn("cannot check for v2 keys; none are taken over", {{"error", snapshot.status()}});
+    rebuilds = snapshot.ok() && head.index >= start.index;
+    if (Status loaded = rebuilds ? replay.load(std::move(*snapshot)) : Status(); !loaded.ok()) return loaded;
+  }
+
+  // 2. The entries that the database has applied. This is the state to write.
+  if (rebuilds) {
+    Status done = replay.apply(log, start.index, head.index);
+    if (done.ok()) done = replay.rows.commit_now();
+    if (!done.ok()) return done;
+    has_v2_data_ = replay.keys.is_inherited();
+    term_ = head.index == start.index ? start.term : log.entries[head.index - start.index - 1].term;
+  }
+
+  // 3. The rest of the log, only for the checks. These changes are never committed.
+  Status done = replay.apply(log, head.index, log.entries.empty() ? start.index : log.entries.back().index);
+  if (done.ok()) done = check_v2_keys(config, replay.keys);
+  if (done.ok() && (is_3_4_ || replay.keys.has_keys())) {
+    done = check_peer_versions(ask, replay.membership, log, replay.keys.has_keys() ? kFirstWithoutV2 : kFirstSharingLog);
+  }
+  if (done.ok() && rebuilds) rebuilt_ = std::move(engine);
+  return done;
+}
+
+Status LegacyStore::complete(storage::Engine& engine) {
+  const std::unique_ptr<storage::MemoryEngine> rows = std::move(rebuilt_);
+  if (rows == nullptr) return {};
+  Replay rebuilt(*rows, 0);
+  storage::Backend store(engine);
+  Status done = rebuilt.membership.recover();
+  if (done.ok()) done = is_3_4_ ? complete_3_4(store, rebuilt, term_) : add_missing_members(store, rebuilt.membership);
+  if (done.ok()) done = write_v2_rows(store, rebuilt.rows, has_v2_data_);
+  return done.ok() ? store.commit_now() : done;
+}
+
+Status fill_snapshot_members(DataDir* data) {
+  storage::ConfState& first = data->snapshot.conf_state;
+  if (data->snapshot.index == Index(0) || !first.voters.empty()) return {};
+  std::string row;
+  const Result<bool> found = data->engine->get(storage::row_key(Bucket::kMeta, "confState"), &row);
+  if (!found.ok() || !*found) return found.status();
+  Result<raft::ConfState> state = cluster::parse_conf_state(row);
+  if (!state.ok()) return state.status();
+  first.voters = std::move(state->voters);
+  first.learners = std::move(state->learners);
+  return {};
+}
+
+}  // namespace datadir
