@@ -70,6 +70,12 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} uses {{ $value | humanizePercentage }} of its file descriptors"
           action: "Raise LimitNOFILE of the service, or find the client that leaks connections."
+      - alert: EtcdAuditLogIncomplete
+        expr: increase(etcd_debugging_audit_log_lines_dropped_total{job="etcd"}[10m]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} could not write some lines of its audit log"
+          action: "Check the free space and the permissions of the audit log's directory."
       - alert: EtcdMemberDiverged
         expr: etcd_server_data_diverged{job="etcd"} == 1
         labels: {severity: critical}
