@@ -2,6 +2,8 @@
 
 #include <algorithm>
 #include <nlohmann/json.hpp>
+#include <optional>
+#include <set>
 
 #include "base/bytes.h"
 #include "base/log.h"
@@ -48,28 +50,27 @@ Result<peer::Answer> ask_text_url(const AskPeer& ask, const std::string& url, co
   return ask(*parsed, path, timeout);
 }
 
-// The first that answers decides.
-Result<ClusterAnswer> ask_members(const AskPeer& ask, const std::vector<std::string>& urls, base::Duration timeout,
-                                  bool log_errors) {
-  for (const std::string& url : urls) {
-    const std::string address = url + "/members";
-    Result<peer::Answer> answer = ask_text_url(ask, url, "/members", timeout);
-    if (!answer.ok()) {
-      const std::string why = "Get \"" + address + "\": " + std::string(answer.status().text());
-      if (log_errors) base::log::warn("failed to get cluster response", {{"address", address}, {"error", why}});
-      continue;
-    }
-    Result<ClusterAnswer> cluster = parse_members_answer(*answer);
-    if (!cluster.ok()) {
-      if (log_errors) {
-        base::log::warn("failed to unmarshal cluster response", {{"address", address}, {"error", cluster.status()}});
-      }
-      continue;
-    }
-    if (cluster->members.empty()) return invalid("failed to get raft cluster member(s) from the given URLs");
-    return cluster;
+struct MembersAnswer {
+  ClusterAnswer cluster;
+  bool confirmed = false;  // false: the member has no contact with a leader, so its list may be outdated
+};
+
+// nullopt: the member cannot be reached or sends no list.
+std::optional<MembersAnswer> ask_members(const AskPeer& ask, const std::string& url, base::Duration timeout, bool log_errors) {
+  const std::string address = url + "/members";
+  Result<peer::Answer> answer = ask_text_url(ask, url, "/members", timeout);
+  if (!answer.ok()) {
+    const std::string why = "Get \"" + address + "\": " + std::string(answer.status().text());
+    if (log_errors) base::log::warn("failed to get cluster response", {{"address", address}, {"error", why}});
+    return std::nullopt;
   }
-  return invalid("could not retrieve cluster information from the given URLs");
+  Result<ClusterAnswer> cluster = parse_members_answer(*answer);
+  if (!cluster.ok()) {
+    if (log_errors)
+      base::log::warn("failed to unmarshal cluster response", {{"address", address}, {"error", cluster.status()}});
+    return std::nullopt;
+  }
+  return MembersAnswer{std::move(*cluster), answer->status == 200};
 }
 
 std::string cluster_text(const ClusterAnswer& cluster) {
@@ -218,29 +219,90 @@ Result<Bootstrap> found_cluster(const cluster::Config& config, std::vector<clust
   }
   VERIFY(out.self != base::kNoNode);  // initial_members() looked for it
   out.cluster_id = cluster::cluster_id(ids);
-  Result<ClusterAnswer> known = ask_members(ask, others_urls(members, config.name), kBootstrapAskTimeout, false);
-  if (known.ok() && begun == Begun::kNo && find_started(*known, out.self) != nullptr) return lost_voter(out.self);
+  for (const std::string& url : others_urls(members, config.name)) {
+    const std::optional<MembersAnswer> known = ask_members(ask, url, kBootstrapAskTimeout, false);
+    if (!known) continue;
+    if (begun == Begun::kNo && find_started(known->cluster, out.self) != nullptr) return lost_voter(out.self);
+    if (known->confirmed) break;
+  }
   out.founders = std::move(members);
   return out;
 }
 
+// Checks the member lists of a running cluster against --initial-cluster.
+class JoinCheck {
+ public:
+  JoinCheck(const std::string& name, const cluster::ResolveHost& resolve, Begun begun)
+      : name_(name), resolve_(resolve), begun_(begun) {}
+
+  // On success, `members` has the ids of `existing`.
+  Status check(const ClusterAnswer& existing, std::vector<cluster::Member>* members) {
+    if (existing.members.empty()) {
+      return invalid("cannot fetch cluster info from peer urls: failed to get raft cluster member(s) from the given URLs");
+    }
+    std::vector<cluster::Member> with_ids = *members;
+    if (Status assigned = assign_ids(existing, &with_ids, resolve_); !assigned.ok()) {
+      return invalid("error validating peerURLs " + cluster_text(existing) + ": " + std::string(assigned.text()));
+    }
+    const cluster::Member* self = find_by_name(with_ids, name_);
+    VERIFY(self != nullptr);
+    if (begun_ == Begun::kNo && started_voters_.contains(self->id)) return lost_voter(self->id);
+    *members = std::move(with_ids);
+    return {};
+  }
+
+  // Every list is noted before it is checked. Once a voter is known to have run, an older list cannot undo that. What a learner
+  // has acknowledged does not count.
+  void note(const ClusterAnswer& existing) {
+    for (const cluster::Member& member : existing.members) {
+      if (!member.client_urls.empty() && !member.is_learner) started_voters_.insert(member.id);
+    }
+  }
+
+ private:
+  const std::string& name_;
+  const cluster::ResolveHost& resolve_;
+  const Begun begun_;
+  std::set<NodeId> started_voters_;
+};
+
+// The first member list that this member can join with; `members` gets its ids. A list that does not fit may be outdated,
+// because etcd answers from local state even when it is partitioned, so the next member is asked. Unconfirmed lists are tried
+// last.
+Result<ClusterAnswer> find_cluster(const cluster::Config& config, std::vector<cluster::Member>* members, const AskPeer& ask,
+                                   const cluster::ResolveHost& resolve, Begun begun) {
+  JoinCheck join(config.name, resolve, begun);
+  std::vector<ClusterAnswer> unconfirmed;
+  Status first_error;
+  for (const std::string& url : others_urls(*members, config.name)) {
+    std::optional<MembersAnswer> answer = ask_members(ask, url, kJoinAskTimeout, true);
+    if (!answer) continue;
+    join.note(answer->cluster);
+    const Status fits = answer->confirmed ? join.check(answer->cluster, members)
+                                          : Status(Code::kUnavailable, "the member has no contact with a leader");
+    if (fits.ok()) return std::move(answer->cluster);
+    base::log::warn("cannot join with this member's list; trying the next member", {{"address", url}, {"error", fits}});
+    if (!answer->confirmed) {
+      unconfirmed.push_back(std::move(answer->cluster));
+    } else if (first_error.ok()) {
+      first_error = fits;
+    }
+  }
+  if (!first_error.ok()) return first_error;
+  for (ClusterAnswer& existing : unconfirmed) {
+    const Status fits = join.check(existing, members);
+    if (fits.ok()) return std::move(existing);
+    if (first_error.ok()) first_error = fits;
+  }
+  if (!first_error.ok()) return first_error;
+  return invalid("cannot fetch cluster info from peer urls: could not retrieve cluster information from the given URLs");
+}
+
 Result<Bootstrap> join_cluster(const cluster::Config& config, std::vector<cluster::Member> members, const AskPeer& ask,
                                const cluster::ResolveHost& resolve, Begun begun) {
-  Result<ClusterAnswer> existing = ask_members(ask, others_urls(members, config.name), kJoinAskTimeout, true);
-  if (!existing.ok()) {
-    return invalid("cannot fetch cluster info from peer urls: " + std::string(existing.status().text()));
-  }
-  Status assigned = assign_ids(*existing, &members, resolve);
-  if (!assigned.ok()) {
-    return invalid("error validating peerURLs " + cluster_text(*existing) + ": " + std::string(assigned.text()));
-  }
+  Result<ClusterAnswer> existing = find_cluster(config, &members, ask, resolve, begun);
+  if (!existing.ok()) return existing.status();
   const cluster::Member* self = find_by_name(members, config.name);
-  VERIFY(self != nullptr);
-  if (begun == Begun::kNo) {
-    // What a learner has acknowledged does not count.
-    const cluster::Member* started = find_started(*existing, self->id);
-    if (started != nullptr && !started->is_learner) return lost_voter(self->id);
-  }
   const base::Duration timeout = std::chrono::seconds(5) + 2 * std::chrono::milliseconds(config.election_ms);
   if (!is_compatible(ask, members, self->id, timeout)) return invalid("incompatible with current running cluster");
   const auto learners = std::count_if(existing->members.begin(), existing->members.end(),
@@ -285,7 +347,9 @@ Result<Bootstrap> bootstrap(const cluster::Config& config, const AskPeer& ask, c
 }
 
 Result<ClusterAnswer> parse_members_answer(const peer::Answer& answer) {
-  const nlohmann::json list = nlohmann::json::parse(answer.body, nullptr, false);
+  nlohmann::json list = nlohmann::json::parse(answer.body, nullptr, false);
+  // The error of a member without a leader includes the list that it last knew.
+  if (answer.status == 503 && list.contains("lastKnownMembers")) list = nlohmann::json(list["lastKnownMembers"]);
   if (!list.is_array()) return invalid("the answer is not a list of members: " + answer.body.substr(0, 200));
   ClusterAnswer out;
   for (const nlohmann::json& item : list) {

@@ -16,6 +16,7 @@
 #include "member/node.h"
 #include "member/observe/state_report.h"
 #include "member/replication/reconfiguration.h"
+#include "peer/transport.h"
 #include "web/http_access.h"
 
 namespace web {
@@ -26,7 +27,7 @@ using base::Status;
 using Call = std::shared_ptr<rpc::HttpCall>;
 
 constexpr std::string_view kPromotePrefix = "/members/promote/";
-// For what the leader knows. A member that starts asks for no longer than a second.
+// How long /members waits for the leader's confirmation. A founding member waits one second for the answer.
 constexpr base::Duration kMembersWaitMax = std::chrono::milliseconds(700);
 
 // Every answer but a refused method and a refused hash names the cluster.
@@ -58,27 +59,46 @@ bool allow_only(const rpc::HttpCall& call, std::string_view method, rpc::HttpCal
 std::string members_json(const member::Node& node) {
   std::string out = "[";
   for (const auto& [id, member] : node.membership().members()) out += (out.size() > 1 ? "," : "") + member_json(member);
-  return out + "]\n";
+  return out + "]";
 }
 
-// As new as the leader's: a member that was just added asks here who is in the cluster, and gives up if it is not named.
-// Without a leader, or cut off from it, what we know is better than no answer: it may tell a member with an empty disk that it
-// has promised something.
+// Whether a member may give out its list although no leader confirms it. A voter that was added but has never started may be
+// what the cluster needs for a quorum, as when a single member grows to two, and it cannot start without the list.
+bool needs_no_confirmation(const member::Node& node) {
+  const cluster::Membership& membership = node.membership();
+  const peer::Transport* peers = node.environment().peers;
+  size_t available = 0;
+  bool any_unstarted = false;
+  for (const auto& [id, member] : membership.members()) {
+    if (member.is_learner) continue;
+    const bool unstarted = member.name.empty();
+    any_unstarted = any_unstarted || unstarted;
+    if (id == node.id() || unstarted || (peers != nullptr && peers->reaches(id))) ++available;
+  }
+  return available > membership.voter_count() / 2 && (any_unstarted || membership.voter_count() == 1);
+}
+
+// A joining member exits if the list does not name it, so the list is read linearizably. If that fails, the answer is an error
+// and the joiner asks the next member. The error carries the last known list in a form that etcd does not accept as one: our
+// own members use it to find out that they have run before and lost their data.
 void serve_members(member::Node& node, const Call& call) {
   if (!allow_only(*call, "GET", *call)) return;
-  const auto answered = std::make_shared<bool>(false);
-  const auto tell = [&node, call, answered] {
-    if (!std::exchange(*answered, true)) answer(node, *call, 200, "application/json", members_json(node));
+  const auto respond = [&node, call, answered = std::make_shared<bool>(false)](bool confirmed) {
+    if (std::exchange(*answered, true)) return;
+    const std::string list = members_json(node);
+    if (confirmed || needs_no_confirmation(node)) return answer(node, *call, 200, "application/json", list + "\n");
+    answer(node, *call, 503, "application/json",
+           R"({"error":"etcdserver: no leader has confirmed the member list","lastKnownMembers":)" + list + "}\n");
   };
-  if (node.leader() == base::kNoNode) return tell();
-  node.environment().loop.after(kMembersWaitMax, tell);
-  node.linearizable_barrier([tell](const Status&) { tell(); });
+  if (node.leader() == base::kNoNode && needs_no_confirmation(node)) return respond(false);
+  node.environment().loop.after(kMembersWaitMax, [respond] { respond(false); });
+  node.linearizable_barrier([respond](const Status& read) { respond(read.ok()); });
 }
 
 // Who is no leader any more asks the one who is, as for its own clients.
 void promote(member::Node& node, const Call& call, uint64_t id, const std::string& token) {
   node.reconfiguration().promote(base::NodeId(id), token, [&node, call, id](const Status& done) {
-    if (done.ok()) return answer(node, *call, 200, "application/json", members_json(node));
+    if (done.ok()) return answer(node, *call, 200, "application/json", members_json(node) + "\n");
     base::log::warn("failed to promote a member", {{"member-id", base::hex(id)}, {"error", done}});
     if (done == member::errors::member_not_found()) return refuse(node, *call, 404, "membership: ID not found");
     if (done == member::errors::member_not_learner())

@@ -134,6 +134,41 @@ TEST_CASE("bootstrap: a voter that was at work does not come back without its da
   }
 }
 
+TEST_CASE("bootstrap: a joiner asks the next member when a list is outdated or unconfirmed") {
+  const auto list = [](const std::string& self) {
+    return R"([{"id":8,"peerURLs":["http://127.0.0.1:2"]},{"id":9,"peerURLs":["http://127.0.0.1:3"]})" + self + "]";
+  };
+  const auto unconfirmed = [](const std::string& members) { return R"({"error":"","lastKnownMembers":)" + members + "}"; };
+  const std::string without_us = list(""), added = list(R"(,{"id":7,"peerURLs":["http://127.0.0.1:1"]})");
+  const std::string has_run = list(R"(,{"id":7,"peerURLs":["http://127.0.0.1:1"],"clientURLs":["http://x:1"]})");
+  const std::string predecessor = list(R"(,{"id":6,"peerURLs":["http://127.0.0.1:1"],"clientURLs":["http://x:1"]})");
+  const std::string unstarted_predecessor = list(R"(,{"id":6,"peerURLs":["http://127.0.0.1:1"]})");
+  struct Row {
+    const char* rule;
+    std::string first, second;
+    bool joins;
+  };
+  for (const Row& row : {Row{"a partitioned Go member does not know us", without_us, added, true},
+                         Row{"it knows the member that we replace", predecessor, added, true},
+                         Row{"a confirmed list comes first", unconfirmed(unstarted_predecessor), added, true},
+                         Row{"an unconfirmed list is the last resort", unconfirmed(without_us), unconfirmed(added), true},
+                         Row{"an unconfirmed list does not overrule a confirmed one", unconfirmed(added), without_us, false},
+                         Row{"an older list does not hide that we have run", has_run, added, false},
+                         Row{"an unconfirmed list proves that we have run", unconfirmed(has_run), added, false}}) {
+    CAPTURE(row.rule);
+    const datadir::AskPeer ask = [&](const net::Url& url, const std::string& path, base::Duration timeout) {
+      const std::string& members = url.text.ends_with('2') ? row.first : row.second;
+      Result<peer::Answer> got = told(members)(url, path, timeout);
+      if (path == "/members" && members.starts_with('{')) got->status = 503;
+      return got;
+    };
+    const Result<Bootstrap> done =
+        datadir::bootstrap(config_of("a=http://127.0.0.1:1,b=http://127.0.0.1:2,c=http://127.0.0.1:3", true), ask);
+    REQUIRE(done.ok() == row.joins);
+    if (row.joins) CHECK(done->self == NodeId(7));
+  }
+}
+
 TEST_CASE("versions: major and minor of what members tell") {
   CHECK(datadir::parse_minor_version("3.7.1") == MinorVersion{3, 7});
   CHECK(datadir::parse_minor_version("3.10.0-rc.1+git") == MinorVersion{3, 10});
