@@ -10,42 +10,40 @@ using base::Code;
 using base::Index;
 using base::Result;
 using base::Status;
-using wire::RaftMessage;
-using wire::RaftMessageType;
 
 enum FrameType : char { kLinkHeartbeat = 0, kContinued = 1, kWhole = 2 };
 constexpr size_t kNumberBytes = 8;
 
 Status over_limit() { return Status(Code::kResourceExhausted, "rafthttp: error limit exceeded"); }
 
-bool is_link_heartbeat(const RaftMessage& message) {
-  return message.type == RaftMessageType::kHeartbeat && message.from == base::kNoNode && message.to == base::kNoNode;
+bool is_link_heartbeat(const raft::Message& message) {
+  return message.type == raft::MessageType::kHeartbeat && message.from == base::kNoNode && message.to == base::kNoNode;
 }
 
 }  // namespace
 
 std::string_view path_of(Channel channel) { return channel == Channel::kMessage ? "message" : "msgapp"; }
 
-void FrameWriter::append(const RaftMessage& message, std::string& out) {
+void FrameWriter::append(const raft::Message& message, std::string& out) {
   if (channel_ == Channel::kMessage) {
-    base::append_be64(out, wire::encoded_size(message));
-    return wire::append_message(message, out);
+    base::append_be64(out, serialized_size(message));
+    return append_message(message, out);
   }
-  VERIFY(message.type == RaftMessageType::kApp);
+  VERIFY(message.type == raft::MessageType::kApp);
   if (message.index == index_ && message.log_term == term_ && message.term == term_) {
     out += static_cast<char>(kContinued);
     base::append_be64(out, message.entries.size());
-    for (const wire::RaftEntry& entry : message.entries) {
-      base::append_be64(out, wire::encoded_size(entry));
-      wire::append_entry(entry, out);
+    for (const raft::Entry& entry : message.entries) {
+      base::append_be64(out, serialized_size(entry));
+      append_entry(entry, out);
     }
     base::append_be64(out, message.commit.value());
     index_ = index_ + message.entries.size();
     return;
   }
   out += static_cast<char>(kWhole);
-  base::append_be64(out, wire::encoded_size(message));
-  wire::append_message(message, out);
+  base::append_be64(out, serialized_size(message));
+  append_message(message, out);
   term_ = message.term;
   index_ = message.entries.empty() ? message.index : message.entries.back().index;
 }
@@ -55,13 +53,13 @@ void FrameWriter::append_heartbeat(std::string& out) const {
     out += static_cast<char>(kLinkHeartbeat);
     return;
   }
-  RaftMessage beat;
-  beat.type = RaftMessageType::kHeartbeat;
-  base::append_be64(out, wire::encoded_size(beat));
-  wire::append_message(beat, out);
+  raft::Message beat;
+  beat.type = raft::MessageType::kHeartbeat;
+  base::append_be64(out, serialized_size(beat));
+  append_message(beat, out);
 }
 
-Status FrameReader::feed(std::string_view bytes, std::vector<RaftMessage>& out) {
+Status FrameReader::feed(std::string_view bytes, std::vector<raft::Message>& out) {
   const bool joined = !held_.empty();
   if (joined) {
     held_ += bytes;
@@ -83,7 +81,7 @@ Status FrameReader::feed(std::string_view bytes, std::vector<RaftMessage>& out) 
   return {};
 }
 
-Result<size_t> FrameReader::take_frame(std::string_view in, std::vector<RaftMessage>& out) {
+Result<size_t> FrameReader::take_frame(std::string_view in, std::vector<raft::Message>& out) {
   if (channel_ == Channel::kMessage) return take_message(in, 0, out);
   switch (in[0]) {
     case kLinkHeartbeat:
@@ -98,14 +96,14 @@ Result<size_t> FrameReader::take_frame(std::string_view in, std::vector<RaftMess
 }
 
 // `at`: where the length stands.
-Result<size_t> FrameReader::take_message(std::string_view in, size_t at, std::vector<RaftMessage>& out) {
+Result<size_t> FrameReader::take_message(std::string_view in, size_t at, std::vector<raft::Message>& out) {
   if (in.size() < at + kNumberBytes) return size_t{0};
   const uint64_t size = base::load_be64(in.data() + at);
   if (size > kFrameBytesMax) return over_limit();
   at += kNumberBytes;
   needed_ = at + size;
   if (in.size() < needed_) return size_t{0};
-  std::optional<RaftMessage> message = wire::decode_raft_message(in.substr(at, size));
+  std::optional<raft::Message> message = decode_raft_message(in.substr(at, size));
   if (!message) return Status(Code::kInvalidArgument, "rafthttp: a frame is no raft message");
   at += size;
   if (channel_ == Channel::kMessage) {
@@ -118,7 +116,7 @@ Result<size_t> FrameReader::take_message(std::string_view in, size_t at, std::ve
   return at;
 }
 
-Result<size_t> FrameReader::take_entries(std::string_view in, std::vector<RaftMessage>& out) {
+Result<size_t> FrameReader::take_entries(std::string_view in, std::vector<raft::Message>& out) {
   size_t at = 1;
   if (in.size() < at + kNumberBytes) return size_t{0};
   const uint64_t count = base::load_be64(in.data() + at);
@@ -135,8 +133,8 @@ Result<size_t> FrameReader::take_entries(std::string_view in, std::vector<RaftMe
     if (size > kFrameBytesMax || end + size > kFrameBytesMax) return over_limit();
     end += kNumberBytes + size;
   }
-  RaftMessage message;
-  message.type = RaftMessageType::kApp;
+  raft::Message message;
+  message.type = raft::MessageType::kApp;
   message.from = remote_;
   message.to = local_;
   message.term = message.log_term = term_;
@@ -144,7 +142,7 @@ Result<size_t> FrameReader::take_entries(std::string_view in, std::vector<RaftMe
   message.entries.reserve(count);
   for (uint64_t i = 0; i < count; ++i) {
     const uint64_t size = base::load_be64(in.data() + at);
-    std::optional<wire::RaftEntry> entry = wire::decode_raft_entry(in.substr(at + kNumberBytes, size));
+    std::optional<raft::Entry> entry = decode_raft_entry(in.substr(at + kNumberBytes, size));
     if (!entry) return Status(Code::kInvalidArgument, "rafthttp: a frame is no raft entry");
     message.entries.push_back(std::move(*entry));
     at += kNumberBytes + size;

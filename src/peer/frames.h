@@ -15,7 +15,7 @@
 
 #include "base/ids.h"
 #include "base/status.h"
-#include "wire/raft_message.h"
+#include "peer/raft_codec.h"
 
 namespace peer {
 
@@ -30,7 +30,7 @@ class FrameWriter {
  public:
   explicit FrameWriter(Channel channel) : channel_(channel) {}
   // REQUIRES: on kAppend only MsgApp.
-  void append(const wire::RaftMessage& message, std::string& out);
+  void append(const raft::Message& message, std::string& out);
   void append_heartbeat(std::string& out) const;
 
  private:
@@ -47,15 +47,15 @@ class FrameReader {
   // Takes bytes as they come; complete messages are added to `out`, link heartbeats swallowed. Holds at most one unfinished
   // frame, in pieces of what has really arrived. Errors (the stream is to be closed): kResourceExhausted "rafthttp: error limit
   // exceeded", kInvalidArgument for what is no frame.
-  base::Status feed(std::string_view bytes, std::vector<wire::RaftMessage>& out);
+  base::Status feed(std::string_view bytes, std::vector<raft::Message>& out);
   // Bytes of an unfinished frame.
   size_t held_bytes() const { return held_.size(); }
 
  private:
   // How many bytes of `in` were taken; 0: more are needed.
-  base::Result<size_t> take_frame(std::string_view in, std::vector<wire::RaftMessage>& out);
-  base::Result<size_t> take_message(std::string_view in, size_t at, std::vector<wire::RaftMessage>& out);
-  base::Result<size_t> take_entries(std::string_view in, std::vector<wire::RaftMessage>& out);
+  base::Result<size_t> take_frame(std::string_view in, std::vector<raft::Message>& out);
+  base::Result<size_t> take_message(std::string_view in, size_t at, std::vector<raft::Message>& out);
+  base::Result<size_t> take_entries(std::string_view in, std::vector<raft::Message>& out);
 
   const Channel channel_;
   const base::NodeId local_, remote_;

@@ -10,8 +10,6 @@ namespace peer {
 namespace {
 
 using base::NodeId;
-using wire::RaftMessage;
-using wire::RaftMessageType;
 
 asio::awaitable<void> wait_until_empty(std::shared_ptr<Shared> shared, std::function<void()> done) {
   co_await shared->gate.wait();
@@ -21,8 +19,8 @@ asio::awaitable<void> wait_until_empty(std::shared_ptr<Shared> shared, std::func
 
 // Whether `answer` may be left out because `later`, of the same batch, follows it: an acceptance covers all that was answered
 // before it, and of several refusals the last is enough. Each refusal makes a leader send its appends again.
-bool says_all_of(const RaftMessage& later, const RaftMessage& answer) {
-  if (later.type != RaftMessageType::kAppResp || later.to != answer.to || later.term != answer.term) return false;
+bool says_all_of(const raft::Message& later, const raft::Message& answer) {
+  if (later.type != raft::MessageType::kAppResp || later.to != answer.to || later.term != answer.term) return false;
   return later.reject ? answer.reject : later.index >= answer.index;
 }
 
@@ -88,10 +86,10 @@ void HttpTransport::remove_all() {
   }
 }
 
-void HttpTransport::send(std::vector<RaftMessage> messages) {
+void HttpTransport::send(std::vector<raft::Message> messages) {
   std::vector<bool> sent(messages.size(), true);
   for (size_t i = messages.size(); i-- > 0;) {
-    if (messages[i].type != RaftMessageType::kAppResp) continue;
+    if (messages[i].type != raft::MessageType::kAppResp) continue;
     for (size_t later = i + 1; later < messages.size() && sent[i]; ++later) {
       sent[i] = !sent[later] || !says_all_of(messages[later], messages[i]);
     }
@@ -105,7 +103,7 @@ void HttpTransport::send(std::vector<RaftMessage> messages) {
   }
 }
 
-void HttpTransport::send_snapshot(RaftMessage message, std::unique_ptr<SnapshotBody> body) {
+void HttpTransport::send_snapshot(raft::Message message, std::unique_ptr<SnapshotBody> body) {
   const std::shared_ptr<Peer> member = find(message.to);
   if (member != nullptr) return member->send_snapshot(std::move(message), std::move(body));
   asio::post(shared_->loop, [shared = shared_, id = message.to] {
@@ -143,15 +141,19 @@ void HttpTransport::stop(std::function<void()> done) {
 
 namespace {
 
+constexpr size_t kLoggedHeaderBytesMax = 64;
+
 void log_refusal(const Identity& us, const Request& request, const Refusal& refusal) {
   if (refusal.status != 412) return;
   const Sender sender = sender_of(request);
-  base::log::warn(refusal.text == "cluster ID mismatch" ? "request cluster ID mismatch" : "failed version compatibility check",
-                  {{"local-member-id", base::hex(us.self.value())},
-                   {"local-member-cluster-id", base::hex(us.cluster_id)},
-                   {"local-member-server-version", us.version},
-                   {"remote-peer-server-name", base::hex(sender.id.value())},
-                   {"error", refusal.reason}});
+  base::log::warn(
+      refusal.text == "cluster ID mismatch" ? "request cluster ID mismatch" : "failed version compatibility check",
+      {{"local-member-id", base::hex(us.self.value())},
+       {"local-member-cluster-id", base::hex(us.cluster_id)},
+       {"local-member-server-version", us.version},
+       {"remote-peer-server-name", base::hex(sender.id.value())},
+       {"remote-peer-cluster-id", std::string(request.header("x-etcd-cluster-id").substr(0, kLoggedHeaderBytesMax))},
+       {"error", refusal.reason}});
 }
 
 }  // namespace
@@ -189,6 +191,12 @@ std::optional<Refusal> HttpTransport::admit_stream(const Request& request, Chann
     return Refusal{404, "error sender not found", {}, "sender"};
   }
   if (request.header("x-raft-to") != base::hex(shared_->us.self.value())) {
+    base::log::warn("ignored streaming request; ID mismatch",
+                    {{"local-member-id", base::hex(shared_->us.self.value())},
+                     {"remote-peer-id-stream-handler", base::hex(shared_->us.self.value())},
+                     {"remote-peer-id-header", std::string(request.header("x-raft-to").substr(0, kLoggedHeaderBytesMax))},
+                     {"remote-peer-id-from", base::hex(from->value())},
+                     {"cluster-id", base::hex(shared_->us.cluster_id)}});
     return Refusal{412, "to field mismatch", {}, "to"};
   }
   return std::nullopt;
@@ -209,7 +217,7 @@ std::optional<Refusal> HttpTransport::admit_post(const Request& request) {
   return refusal;
 }
 
-bool HttpTransport::accepts(const RaftMessage& message) const {
+bool HttpTransport::accepts(const raft::Message& message) const {
   if (removed_.contains(message.from)) {
     base::log::warn("rejected Raft message from removed member", {{"local-member-id", base::hex(shared_->us.self.value())},
                                                                   {"removed-member-id", base::hex(message.from.value())}});
@@ -224,16 +232,16 @@ bool HttpTransport::accepts(const RaftMessage& message) const {
 }
 
 std::optional<Refusal> HttpTransport::take_message(std::string_view body) {
-  std::optional<RaftMessage> message = wire::decode_raft_message(body);
+  std::optional<raft::Message> message = decode_raft_message(body);
   if (!message) return Refusal{400, "error unmarshalling raft message", {}, "message"};
   const std::shared_ptr<Peer> member = find(message->from);
   if (member != nullptr) member->count_received(body.size());
-  if (!accepts(*message) || message->type == RaftMessageType::kSnap) {
+  if (!accepts(*message) || message->type == raft::MessageType::kSnap) {
     if (member != nullptr) member->count_received_failure();
     if (removed_.contains(message->from)) return Refusal{403, "cannot process message from removed member", {}, "removed"};
     return Refusal{500, "error processing raft message", {}, "process"};
   }
-  std::vector<RaftMessage> messages;
+  std::vector<raft::Message> messages;
   messages.push_back(std::move(*message));
   shared_->events->on_messages(std::move(messages));
   return std::nullopt;

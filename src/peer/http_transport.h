@@ -31,8 +31,8 @@ class HttpTransport final : public Transport {
   void update_peer(base::NodeId id, const std::vector<std::string>& urls) override;
   void remove_peer(base::NodeId id, bool for_ever) override;
   void remove_all() override;
-  void send(std::vector<wire::RaftMessage> messages) override;
-  void send_snapshot(wire::RaftMessage message, std::unique_ptr<SnapshotBody> body) override;
+  void send(std::vector<raft::Message> messages) override;
+  void send_snapshot(raft::Message message, std::unique_ptr<SnapshotBody> body) override;
   std::optional<base::Instant> active_since(base::NodeId id) const override;
   size_t active_peers() const override;
   bool reaches(base::NodeId id) const override;
@@ -50,7 +50,7 @@ class HttpTransport final : public Transport {
   // The body of POST /raft. Null: 204.
   std::optional<Refusal> take_message(std::string_view body);
   // Whether a message that came in may be given to raft; logs why not.
-  bool accepts(const wire::RaftMessage& message) const;
+  bool accepts(const raft::Message& message) const;
   bool has_removed(base::NodeId id) const { return removed_.contains(id); }
   Metrics& metrics() { return shared_->metrics; }
 

@@ -14,8 +14,6 @@ using base::Code;
 using base::NodeId;
 using base::Result;
 using base::Status;
-using wire::RaftMessage;
-using wire::RaftMessageType;
 
 // etcd's names of the streams in its lines.
 const char* stream_name(Channel channel) { return channel == Channel::kAppend ? "stream MsgApp v2" : "stream Message"; }
@@ -58,6 +56,24 @@ std::optional<int64_t> parse_time(const std::string& text) {
   return ns;
 }
 
+// A stream request was answered with 412; `body` says why. Start scripts wait for these lines of etcd's.
+Status log_stream_refusal(const Identity& us, NodeId remote, const std::string& their_cluster, std::string_view body) {
+  const std::string reason(body.substr(0, body.find('\n')).substr(0, 256));
+  if (reason == "cluster ID mismatch") {
+    base::log::warn("request sent was ignored by remote peer due to cluster ID mismatch",
+                    {{"remote-peer-id", base::hex(remote.value())},
+                     {"remote-peer-cluster-id", their_cluster},
+                     {"local-member-id", base::hex(us.self.value())},
+                     {"local-member-cluster-id", base::hex(us.cluster_id)},
+                     {"error", reason}});
+  } else if (reason == "incompatible version") {
+    base::log::warn(
+        "request sent was ignored by remote peer due to server version incompatibility",
+        {{"local-member-id", base::hex(us.self.value())}, {"remote-peer-id", base::hex(remote.value())}, {"error", reason}});
+  }
+  return Status(Code::kUnavailable, reason.empty() ? "unhandled stream status Precondition Failed" : reason);
+}
+
 bool is_refused(const Status& status) { return status.text().find("connection refused") != std::string_view::npos; }
 
 }  // namespace
@@ -72,10 +88,10 @@ struct Peer::Writer {
   const std::shared_ptr<Outlet> outlet;
   FrameWriter frames;
   net::Wake wake;
-  std::deque<RaftMessage> queue;
+  std::deque<raft::Message> queue;
   size_t queue_bytes = 0;
   std::string out;                    // frames of messages that are no longer in the queue
-  std::optional<RaftMessage> commit;  // an append without entries, which may be left out for the next one
+  std::optional<raft::Message> commit;  // an append without entries, which may be left out for the next one
   base::Instant committed{};          // when there was such a one
   bool goes_on = false;               // the next entries came soon after it
   net::Timer commit_due{[](void* at) { static_cast<Writer*>(at)->tell_commit(); }, this};
@@ -87,7 +103,7 @@ struct Peer::Writer {
 
   void make_frames() {
     while (!queue.empty() && out.size() < kWriteBytes) {
-      queue_bytes -= wire::held_bytes(queue.front());
+      queue_bytes -= held_bytes(queue.front());
       frames.append(queue.front(), out);
       queue.pop_front();
     }
@@ -96,7 +112,7 @@ struct Peer::Writer {
   void tell_commit() {
     shared.timers.disarm(commit_due);
     if (!commit) return;
-    queue_bytes += wire::held_bytes(*commit);
+    queue_bytes += held_bytes(*commit);
     queue.push_back(std::move(*commit));
     commit.reset();
     wake.notify();
@@ -225,19 +241,19 @@ bool Peer::has_writer() const {
 // --- what we send -----------------------------------------------------------------------------------------------------------
 
 // Appends have a stream of their own; while it is down they take the other one.
-Peer::Writer* Peer::writer_for(const RaftMessage& message) {
+Peer::Writer* Peer::writer_for(const raft::Message& message) {
   Writer* appends = writers_[static_cast<size_t>(Channel::kAppend)].get();
-  if (message.type == RaftMessageType::kApp && appends != nullptr) return appends;
+  if (message.type == raft::MessageType::kApp && appends != nullptr) return appends;
   return writers_[static_cast<size_t>(Channel::kMessage)].get();
 }
 
-void Peer::send(RaftMessage message) {
+void Peer::send(raft::Message message) {
   if (closed_) return;
   if (Writer* writer = writer_for(message)) return enqueue(*writer, std::move(message));
   post(std::move(message));
 }
 
-void Peer::drop(const RaftMessage& message) {
+void Peer::drop(const raft::Message& message) {
   base::log::warn("dropped internal Raft message since sending buffer is full (overloaded network)",
                   {{"message-type", static_cast<uint32_t>(message.type)},
                    {"local-member-id", base::hex(shared_->us.self.value())},
@@ -248,15 +264,15 @@ void Peer::drop(const RaftMessage& message) {
 }
 
 // Whether an append tells nothing that the next one would not.
-bool Peer::may_wait(const Writer& writer, const RaftMessage& message) const {
+bool Peer::may_wait(const Writer& writer, const raft::Message& message) const {
   return message.entries.empty() && writer.goes_on && !writer.ended && shared_->now() - asked_ > kAsksRecently;
 }
 
-void Peer::enqueue(Writer& writer, RaftMessage message) {
-  const size_t bytes = wire::held_bytes(message);
+void Peer::enqueue(Writer& writer, raft::Message message) {
+  const size_t bytes = held_bytes(message);
   const bool full = writer.queue.size() >= kStreamQueueMessagesMax || writer.queue_bytes + bytes > kStreamQueueBytesMax;
   if (full && !writer.queue.empty()) return drop(message);
-  if (message.type == RaftMessageType::kApp) {
+  if (message.type == raft::MessageType::kApp) {
     const base::Instant now = shared_->now();
     if (may_wait(writer, message)) {
       if (!writer.commit) shared_->timers.arm(writer.commit_due, now + kCommitWait);
@@ -368,7 +384,7 @@ asio::awaitable<void> Peer::write_stream(std::shared_ptr<Peer>, std::shared_ptr<
 
 // --- POST /raft -------------------------------------------------------------------------------------------------------------
 
-void Peer::post(RaftMessage message) {
+void Peer::post(raft::Message message) {
   if (pipeline_.size() >= kPipelineQueueMax) {
     shared_->metrics.sent_failures.with({name()}).add();
     return report_unreachable();
@@ -384,7 +400,7 @@ asio::awaitable<void> Peer::work_pipeline(std::shared_ptr<Peer>) {
   HttpClient client(shared_->dialer, shared_->timers);
   const Listed listed(clients_, &client);
   while (!closed_ && !pipeline_.empty()) {
-    const RaftMessage message = std::move(pipeline_.front());
+    const raft::Message message = std::move(pipeline_.front());
     pipeline_.pop_front();
     const std::string used = url();
     Status sent;
@@ -405,9 +421,9 @@ asio::awaitable<void> Peer::work_pipeline(std::shared_ptr<Peer>) {
   --pipeline_workers_;
 }
 
-asio::awaitable<Status> Peer::post_message(HttpClient& client, const RaftMessage& message) {
+asio::awaitable<Status> Peer::post_message(HttpClient& client, const raft::Message& message) {
   std::string body;
-  wire::append_message(message, body);
+  append_message(message, body);
   const size_t bytes = body.size();
   http1::Fields fields = request_fields(shared_->us, std::nullopt, "application/protobuf");
   Status sent = co_await client.request("POST", "/raft", std::move(fields), bytes, shared_->timeouts.write);
@@ -430,7 +446,7 @@ asio::awaitable<Status> Peer::post_message(HttpClient& client, const RaftMessage
 
 // --- POST /raft/snapshot ----------------------------------------------------------------------------------------------------
 
-void Peer::send_snapshot(RaftMessage message, std::unique_ptr<SnapshotBody> body) {
+void Peer::send_snapshot(raft::Message message, std::unique_ptr<SnapshotBody> body) {
   const bool started = !closed_ && snapshots_ < kSnapshotsToMemberMax &&
                        shared_->gate.spawn(shared_->loop.get_executor(), "peer snapshot",
                                            post_snapshot(shared_from_this(), std::move(message), std::move(body)));
@@ -443,7 +459,7 @@ void Peer::send_snapshot(RaftMessage message, std::unique_ptr<SnapshotBody> body
   });
 }
 
-asio::awaitable<void> Peer::post_snapshot(std::shared_ptr<Peer>, RaftMessage message, std::unique_ptr<SnapshotBody> body) {
+asio::awaitable<void> Peer::post_snapshot(std::shared_ptr<Peer>, raft::Message message, std::unique_ptr<SnapshotBody> body) {
   Metrics& metrics = shared_->metrics;
   HttpClient client(shared_->dialer, shared_->timers);
   const Listed listed(clients_, &client);
@@ -472,7 +488,7 @@ asio::awaitable<void> Peer::post_snapshot(std::shared_ptr<Peer>, RaftMessage mes
   if (shared_->events != nullptr) shared_->events->on_snapshot_sent(id_, sent.ok());
 }
 
-asio::awaitable<Status> Peer::send_database(HttpClient& client, const RaftMessage& message, SnapshotBody& body) {
+asio::awaitable<Status> Peer::send_database(HttpClient& client, const raft::Message& message, SnapshotBody& body) {
   struct Arrival {
     explicit Arrival(asio::io_context& loop) : wake(loop) {}
     net::Wake wake;
@@ -488,8 +504,8 @@ asio::awaitable<Status> Peer::send_database(HttpClient& client, const RaftMessag
   while (!arrival->size) co_await arrival->wake.wait();
   if (!arrival->size->ok()) co_return arrival->size->status();
   std::string head;
-  base::append_be64(head, wire::encoded_size(message));
-  wire::append_message(message, head);
+  base::append_be64(head, serialized_size(message));
+  append_message(message, head);
   const uint64_t length = head.size() + **arrival->size;
   http1::Fields fields = request_fields(shared_->us, std::nullopt, "application/octet-stream");
   Status sent = co_await client.request("POST", "/raft/snapshot", std::move(fields), length, kSnapshotStall);
@@ -570,8 +586,10 @@ asio::awaitable<Status> Peer::read_stream(Channel channel, HttpClient& client, s
   }
   if (meaning == StreamAnswer::kNo) {
     if (answered == 412) {
-      base::log::warn("request sent was ignored by remote peer due to cluster ID mismatch or server version incompatibility",
-                      {{"remote-peer-id", name()}, {"local-member-cluster-id", base::hex(shared_->us.cluster_id)}});
+      const std::string their_cluster(client.head().find("x-etcd-cluster-id"));
+      event = co_await client.next(shared_->timeouts.read);
+      const bool has_body = event.ok() && *event == http1::Event::kBody;
+      co_return log_stream_refusal(shared_->us, id_, their_cluster, has_body ? client.body() : std::string_view());
     }
     co_return Status(Code::kUnavailable, "unhandled stream status " + http1::reason_phrase(answered));
   }
@@ -594,7 +612,7 @@ asio::awaitable<Status> Peer::read_stream(Channel channel, HttpClient& client, s
 
 asio::awaitable<Status> Peer::listen(Channel channel, HttpClient& client) {
   FrameReader frames(channel, shared_->us.self, id_);
-  std::vector<RaftMessage> messages;
+  std::vector<raft::Message> messages;
   uint64_t counted = client.bytes_received();
   for (;;) {
     // As with etcd's members, whose dialer has no such deadline, a connection that carries nothing is kept while it lives: what
@@ -610,13 +628,13 @@ asio::awaitable<Status> Peer::listen(Channel channel, HttpClient& client) {
   }
 }
 
-void Peer::deliver(std::vector<RaftMessage>& messages) {
-  std::erase_if(messages, [this](const RaftMessage& message) {
-    return message.to != shared_->us.self || message.type == RaftMessageType::kSnap;
+void Peer::deliver(std::vector<raft::Message>& messages) {
+  std::erase_if(messages, [this](const raft::Message& message) {
+    return message.to != shared_->us.self || message.type == raft::MessageType::kSnap;
   });
   if (closed_ || shared_->events == nullptr || messages.empty()) return messages.clear();
-  const auto asks = [](const RaftMessage& message) {
-    return message.type == RaftMessageType::kProp || message.type == RaftMessageType::kReadIndex;
+  const auto asks = [](const raft::Message& message) {
+    return message.type == raft::MessageType::kProp || message.type == raft::MessageType::kReadIndex;
   };
   if (std::any_of(messages.begin(), messages.end(), asks)) asked_ = shared_->now();
   shared_->events->on_messages(std::exchange(messages, {}));

@@ -99,9 +99,9 @@ class Peer : public std::enable_shared_from_this<Peer> {
   void set_urls(std::vector<std::string> urls);
 
   // Queues it; flush() sends what is queued.
-  void send(wire::RaftMessage message);
+  void send(raft::Message message);
   void flush();
-  void send_snapshot(wire::RaftMessage message, std::unique_ptr<SnapshotBody> body);
+  void send_snapshot(raft::Message message, std::unique_ptr<SnapshotBody> body);
   // It has opened a stream; one there was of the same kind ends.
   void attach(Channel channel, std::shared_ptr<Outlet> outlet);
   std::optional<base::Instant> active_since() const { return active_since_; }
@@ -117,23 +117,23 @@ class Peer : public std::enable_shared_from_this<Peer> {
 
   bool refuses() const;
   void tell_if_gone();
-  Writer* writer_for(const wire::RaftMessage& message);
-  void enqueue(Writer& writer, wire::RaftMessage message);
-  bool may_wait(const Writer& writer, const wire::RaftMessage& message) const;
-  void post(wire::RaftMessage message);
-  void drop(const wire::RaftMessage& message);
+  Writer* writer_for(const raft::Message& message);
+  void enqueue(Writer& writer, raft::Message message);
+  bool may_wait(const Writer& writer, const raft::Message& message) const;
+  void post(raft::Message message);
+  void drop(const raft::Message& message);
 
   // `self` keeps us alive from before the coroutine begins to run.
   asio::awaitable<void> write_stream(std::shared_ptr<Peer> self, std::shared_ptr<Writer> writer);
   asio::awaitable<void> read_streams(std::shared_ptr<Peer> self, Channel channel);
   asio::awaitable<base::Status> read_stream(Channel channel, HttpClient& client, std::string url, bool* was_open);
   asio::awaitable<base::Status> listen(Channel channel, HttpClient& client);
-  void deliver(std::vector<wire::RaftMessage>& messages);
+  void deliver(std::vector<raft::Message>& messages);
   asio::awaitable<void> work_pipeline(std::shared_ptr<Peer> self);
-  asio::awaitable<base::Status> post_message(HttpClient& client, const wire::RaftMessage& message);
-  asio::awaitable<void> post_snapshot(std::shared_ptr<Peer> self, wire::RaftMessage message,
+  asio::awaitable<base::Status> post_message(HttpClient& client, const raft::Message& message);
+  asio::awaitable<void> post_snapshot(std::shared_ptr<Peer> self, raft::Message message,
                                       std::unique_ptr<SnapshotBody> body);
-  asio::awaitable<base::Status> send_database(HttpClient& client, const wire::RaftMessage& message, SnapshotBody& body);
+  asio::awaitable<base::Status> send_database(HttpClient& client, const raft::Message& message, SnapshotBody& body);
   asio::awaitable<void> probe(std::shared_ptr<Peer> self);
   asio::awaitable<base::Status> probe_once(HttpClient& client, base::Duration* round_trip, base::Duration* drift);
   asio::awaitable<void> pause_for(base::Duration delay);
@@ -152,7 +152,7 @@ class Peer : public std::enable_shared_from_this<Peer> {
   const bool full_;
   bool closed_ = false;
   std::array<std::shared_ptr<Writer>, 2> writers_;  // by Channel; null: it has no such stream open
-  std::deque<wire::RaftMessage> pipeline_;
+  std::deque<raft::Message> pipeline_;
   int pipeline_workers_ = 0;
   int snapshots_ = 0;
   std::vector<HttpClient*> clients_;  // of the coroutines, to close them

@@ -1,7 +1,7 @@
 // How members reach each other. The server hands messages down and gets events up; who carries them is behind this face: HTTP
 // (http_transport.h, etcd's own peer protocol) in a process, memory in the simulator. Owner: core loop, all of it; nothing here
 // waits, and no event comes from inside of a call.
-// Messages are wire::RaftMessage: peer does not see raft, and entries stay shared with the log until a stream writes them.
+// The entries of a message stay shared with the log until a stream writes them.
 #pragma once
 
 #include <functional>
@@ -13,7 +13,7 @@
 #include "base/clock.h"
 #include "base/ids.h"
 #include "base/status.h"
-#include "wire/raft_message.h"
+#include "raft/types.h"
 
 namespace peer {
 
@@ -34,7 +34,7 @@ class Events {
   virtual ~Events() = default;
   // What came in one read of one connection, in order. `to` of each is this member; MsgSnap comes by its own way
   // (server/peer_snapshot.h), after its database is on disk.
-  virtual void on_messages(std::vector<wire::RaftMessage> messages) = 0;
+  virtual void on_messages(std::vector<raft::Message> messages) = 0;
   // A message to `id` was lost: its queue was full, or sending failed.
   virtual void on_unreachable(base::NodeId id) = 0;
   // Once for each send_snapshot().
@@ -61,9 +61,9 @@ class Transport {
   virtual void remove_all() = 0;
 
   // --- messages. To an unknown or removed member: dropped. Of several MsgAppResp to one member the last is enough.
-  virtual void send(std::vector<wire::RaftMessage> messages) = 0;
+  virtual void send(std::vector<raft::Message> messages) = 0;
   // `message` is a MsgSnap; on_snapshot_sent() tells how it went.
-  virtual void send_snapshot(wire::RaftMessage message, std::unique_ptr<SnapshotBody> body) = 0;
+  virtual void send_snapshot(raft::Message message, std::unique_ptr<SnapshotBody> body) = 0;
 
   // --- what is known
   // Since when connections to it work; nullopt: they do not.

@@ -135,14 +135,22 @@ bool Raft::maybe_send_append(NodeId to, bool even_empty) {
   Progress* progress = group_.find(to);
   if (to == id_ || progress == nullptr || progress->paused()) return false;
   const Index prev = progress->next - 1;
-  const std::optional<Term> prev_term = log_.term(prev);
-  if (!prev_term.has_value()) return maybe_send_snapshot(to, *progress);  // Compacted.
+  std::optional<Term> prev_term = log_.term(prev);
+  const LogStorage* archived = nullptr;
+  if (!prev_term.has_value()) {  // Compacted.
+    if (archive_ == nullptr || !archive_->covers(to, term_, prev)) return maybe_send_snapshot(to, *progress);
+    archived = archive_->load(to, prev);
+    if (archived == nullptr) return false;
+    prev_term = archived->term(prev);
+    VERIFY(prev_term.has_value());
+  }
 
   Message m;
   // With a full window only an empty append goes out: it finds out whether what filled the window was lost.
   bool found = true;
   if (progress->state != ProgressState::kReplicate || !progress->inflights.full()) {
-    found = log_.entries_from(progress->next, message_bytes_max_, m.entries);
+    found = archived != nullptr ? archived->entries(progress->next, archived->last_index() + 1, message_bytes_max_, m.entries)
+                                : log_.entries_from(progress->next, message_bytes_max_, m.entries);
   }
   if (m.entries.empty() && !even_empty) return false;
   if (!found) return maybe_send_snapshot(to, *progress);
@@ -313,6 +321,18 @@ void Raft::report_snapshot(NodeId id, bool failed) {
            ", resumed sending replication messages to ", id, " [", progress->to_string(), "]");
   // The answer to the snapshot, or a heartbeat, tells when to go on.
   progress->append_paused = true;
+}
+
+void Raft::set_pending_snapshot(NodeId id, Index index) {
+  Progress* progress = role_ == Role::kLeader ? group_.find(id) : nullptr;
+  if (progress == nullptr || progress->state != ProgressState::kSnapshot) return;
+  VERIFY(index <= log_.committed());
+  progress->become_snapshot(index);
+}
+
+void Raft::resume_appends(NodeId id) {
+  while (role_ == Role::kLeader && maybe_send_append(id, false)) {
+  }
 }
 
 // --- leader transfer --------------------------------------------------------------------------------------------------------

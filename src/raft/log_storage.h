@@ -30,4 +30,16 @@ class LogStorage {
   virtual SnapshotPtr snapshot() const = 0;
 };
 
+// Optional: entries before LogStorage::first_index() that a leader can still send to a follower, instead of a snapshot.
+class LogArchive {
+ public:
+  virtual ~LogArchive() = default;
+
+  // Whether the entries after `prev` can be loaded for this follower by the leader of `leader_term`.
+  virtual bool covers(NodeId follower, Term leader_term, Index prev) const = 0;
+  // A part of the log that has the term of `prev` and at least the next entry; valid until control leaves Raft. Null: it is
+  // being loaded, and the owner calls resume_appends() when that has ended. REQUIRES: covers().
+  virtual const LogStorage* load(NodeId follower, Index prev) = 0;
+};
+
 }  // namespace raft

@@ -61,6 +61,7 @@ Raft::Raft(const Config& config)
       logger_(*config.logger),
       log_(*config.storage, *config.logger,
            config.committed_bytes_max != 0 ? config.committed_bytes_max : config.message_bytes_max),
+      archive_(config.archive),
       group_(config.inflight_messages_max, or_no_limit(config.inflight_bytes_max)),
       read_only_(config.read_only),
       rng_(config.seed),

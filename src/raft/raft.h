@@ -27,6 +27,7 @@ struct Config {
   int election_ticks = 10;
   int heartbeat_ticks = 1;
   LogStorage* storage = nullptr;  // outlives the node
+  LogArchive* archive = nullptr;  // outlives the node; null: there is none
   Logger* logger = nullptr;       // outlives the node
   uint64_t seed = 0;              // of the random waits
   // Entries up to here are applied already (restart).
@@ -83,6 +84,8 @@ class Raft {
   void transfer_leader(NodeId to);
   void report_unreachable(NodeId id);
   void report_snapshot(NodeId id, bool failed);
+  void set_pending_snapshot(NodeId id, Index index);
+  void resume_appends(NodeId id);
   ConfState apply_conf_change(const ConfChangeV2& change);
   // The entries up to `index` with `bytes` encoded and `payload` bytes of data are applied.
   void applied_to(Index index, uint64_t bytes, uint64_t payload);
@@ -179,6 +182,7 @@ class Raft {
   const NodeId id_;
   Logger& logger_;
   Log log_;
+  LogArchive* const archive_;
   Group group_;
   ReadOnly read_only_;
   base::Rng rng_;

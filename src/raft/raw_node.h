@@ -85,6 +85,10 @@ class RawNode {
   void report_unreachable(NodeId id) { raft_.report_unreachable(id); }
   // A snapshot sent to `id` has arrived, or has not. Must be told, the leader waits for it.
   void report_snapshot(NodeId id, bool failed) { raft_.report_snapshot(id, failed); }
+  // The owner sends `id` a snapshot at `index`, which is newer than the one in the kSnap message.
+  void set_pending_snapshot(NodeId id, Index index) { raft_.set_pending_snapshot(id, index); }
+  // The LogArchive has finished loading for `id`.
+  void resume_appends(NodeId id) { raft_.resume_appends(id); }
 
   bool has_ready() const;
   Ready take_ready();

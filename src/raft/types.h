@@ -1,6 +1,6 @@
 // What Raft says and remembers, as plain structs. Numbers of the enums and meaning of the fields are etcd's raftpb
-// (spec wire-and-disk 4.1, 4.3); 0 and "absent" are the same. Converting to protobuf is the job of those who write to disk and
-// network; here live only the sizes that limits are measured in, and the two small messages that travel inside entries.
+// (spec wire-and-disk 4.1, 4.3); 0 and "absent" are the same. peer/raft_codec.h and storage/ convert them to
+// protobuf; here live only the sizes that limits are measured in, and the two small messages that travel inside entries.
 #pragma once
 
 #include <cstddef>

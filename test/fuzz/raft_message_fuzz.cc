@@ -9,31 +9,31 @@
 #include "base/verify.h"
 #include "peer/frames.h"
 #include "raft.pb.h"
-#include "wire/raft_message.h"
+#include "peer/raft_codec.h"
 
 namespace {
 
 void fuzz_message(std::string_view bytes) {
-  const std::optional<wire::RaftMessage> message = wire::decode_raft_message(bytes);
+  const std::optional<raft::Message> message = peer::decode_raft_message(bytes);
   if (!message) return;
   std::string written, again;
-  wire::append_message(*message, written);
-  VERIFY(written.size() == wire::encoded_size(*message));
+  peer::append_message(*message, written);
+  VERIFY(written.size() == peer::serialized_size(*message));
   raftpb::Message proto;
   VERIFY(proto.ParseFromString(written));
-  const std::optional<wire::RaftMessage> back = wire::decode_raft_message(written);
+  const std::optional<raft::Message> back = peer::decode_raft_message(written);
   VERIFY(back.has_value());
-  wire::append_message(*back, again);
+  peer::append_message(*back, again);
   VERIFY(again == written);
 }
 
 std::string story(peer::Channel channel, std::string_view bytes, size_t step) {
   peer::FrameReader reader(channel, base::NodeId(1), base::NodeId(2));
-  std::vector<wire::RaftMessage> messages;
+  std::vector<raft::Message> messages;
   base::Status status;
   for (size_t at = 0; at < bytes.size() && status.ok(); at += step) status = reader.feed(bytes.substr(at, step), messages);
   std::string out;
-  for (const wire::RaftMessage& message : messages) wire::append_message(message, out);
+  for (const raft::Message& message : messages) peer::append_message(message, out);
   return out + (status.ok() ? "ok" : std::string(status.text()));
 }
 

@@ -15,7 +15,7 @@
 #include "member/replication/peer_messages.h"
 #include "raft/memory_log.h"
 #include "raft/raw_node.h"
-#include "wire/raft_message.h"
+#include "peer/raft_codec.h"
 
 namespace {
 
@@ -173,8 +173,8 @@ class Member {
 
   void receive() {
     const raft::Raft& raft = node_->raft();
-    wire::RaftMessage message;
-    message.type = static_cast<wire::RaftMessageType>(in_.byte() % 26);
+    raft::Message message;
+    message.type = static_cast<raft::MessageType>(in_.byte() % 26);
     const uint8_t flags = in_.byte();
     message.to = kSelf;
     message.from = raft::NodeId(flags % 8 == 7 ? in_.number(0) : 2 + flags % 4);
@@ -188,9 +188,9 @@ class Member {
     if (flags & 128) {
       uint64_t next = message.index.value() + 1;
       for (size_t count = in_.byte() % (kEntriesMax + 1); count > 0; --count) {
-        wire::RaftEntry entry;
+        raft::Entry entry;
         const uint8_t kind = in_.byte();
-        entry.type = kind % 4;
+        entry.type = static_cast<raft::EntryType>(kind % 4);
         entry.term = raft::Term(kind & 16 ? in_.number(message.term.value()) : message.term.value());
         entry.index = raft::Index(kind & 32 ? in_.number(next) : next);
         next = entry.index.value() + 1;
@@ -198,8 +198,8 @@ class Member {
         message.entries.push_back(std::move(entry));
       }
     }
-    if (message.type == wire::RaftMessageType::kSnap) {
-      auto snapshot = std::make_shared<wire::RaftSnapshot>();
+    if (message.type == raft::MessageType::kSnap) {
+      auto snapshot = std::make_shared<raft::Snapshot>();
       snapshot->index = raft::Index(in_.number(raft.log().committed().value() + 2));
       snapshot->term = raft::Term(in_.number(raft.term().value()));
       const uint8_t members = in_.byte();
@@ -210,16 +210,15 @@ class Member {
       snapshot->conf_state.auto_leave = members & 32;
       message.snapshot = std::move(snapshot);
     }
-    if (message.type == wire::RaftMessageType::kHeartbeatResp || message.type == wire::RaftMessageType::kReadIndex ||
-        message.type == wire::RaftMessageType::kReadIndexResp || message.type == wire::RaftMessageType::kHeartbeat) {
+    if (message.type == raft::MessageType::kHeartbeatResp || message.type == raft::MessageType::kReadIndex ||
+        message.type == raft::MessageType::kReadIndexResp || message.type == raft::MessageType::kHeartbeat) {
       message.context = in_.text(12);
     }
     std::string bytes;
-    wire::append_message(message, bytes);
-    std::optional<wire::RaftMessage> read = wire::decode_raft_message(bytes);
+    peer::append_message(message, bytes);
+    std::optional<raft::Message> read = peer::decode_raft_message(bytes);
     require(read.has_value());
-    std::optional<raft::Message> taken = member::from_wire(std::move(*read));
-    if (taken) (void)node_->step(std::move(*taken));
+    if (member::is_valid_from_peer(*read)) (void)node_->step(std::move(*read));
   }
 
   // What is ready goes where it belongs; messages to others are gone.

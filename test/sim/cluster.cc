@@ -266,7 +266,7 @@ bool Machine::start(std::string* why) {
   if (!data.ok()) return fails(data.status());
   id_ = data->self;
   transport_ = std::make_unique<SimTransport>(
-      cluster_.network(), *loop_, id_, [this](wire::RaftMessage message, std::string database, std::function<void(bool)> done) {
+      cluster_.network(), *loop_, id_, [this](raft::Message message, std::string database, std::function<void(bool)> done) {
         take_snapshot(std::move(message), std::move(database), std::move(done));
       });
   members_ = std::make_unique<Members>(*this);
@@ -451,11 +451,11 @@ void Machine::ask(const rpc::HttpRequest& request, std::function<void(rpc::HttpR
 }
 
 // As member/replication/snapshot_receiver.h, whose way over HTTP is not simulated: the file first, and durably, then raft.
-void Machine::take_snapshot(wire::RaftMessage message, std::string database, std::function<void(bool)> done) {
+void Machine::take_snapshot(raft::Message message, std::string database, std::function<void(bool)> done) {
   const std::string path = datadir::received_database_path(config_.snap_dir(), message.snapshot->index);
   const std::string temporary = io::join(config_.snap_dir(), "db.tmp" + std::to_string(++received_));
   auto saved = std::make_shared<Status>();
-  auto arrived = std::make_shared<wire::RaftMessage>(std::move(message));
+  auto arrived = std::make_shared<raft::Message>(std::move(message));
   helper_worker_->submit(
       [this, path, temporary, database = std::move(database), saved] {
         base::Result<std::unique_ptr<io::File>> file = disk_->open(temporary, io::OpenMode::kTruncate);
@@ -466,10 +466,9 @@ void Machine::take_snapshot(wire::RaftMessage message, std::string database, std
         if (saved->ok()) *saved = disk_->sync_dir(config_.snap_dir());
       },
       [this, arrived, saved, done = std::move(done)] {
-        std::optional<raft::Message> raft_message = member::from_wire(std::move(*arrived));
-        if (!saved->ok() || !raft_message) return done(false);
+        if (!saved->ok() || !member::is_valid_from_peer(*arrived)) return done(false);
         probe("a database was installed");
-        done(node_->driver().step(std::move(*raft_message)).ok());
+        done(node_->driver().step(std::move(*arrived)).ok());
       });
 }
 
@@ -484,7 +483,7 @@ Cluster::Cluster(uint64_t seed, size_t members, bool varied, bool keeps_log)
   if (varied && seed % 3 == 0) datadir::set_long_values_for_test(kClusterLongValueBytes, kClusterValueFileBytes);
   // All that are varied write their index every few rows.
   if (varied) member::set_index_options_for_test(kClusterIndex);
-  network_.set_on_sent([this](NodeId from, const wire::RaftMessage& message) { sent(from, message); });
+  network_.set_on_sent([this](NodeId from, const raft::Message& message) { sent(from, message); });
   world_.set_on_stopped([this](World::Owner owner, const MemberStopped& stopped) { on_stopped(owner, stopped); });
   std::string initial;
   for (size_t i = 0; i < members; ++i) initial += (i > 0 ? ",m" : "m") + std::to_string(i) + "=" + url_of(i);
@@ -556,12 +555,12 @@ void Cluster::on_stopped(World::Owner owner, const MemberStopped& stopped) {
   fail(std::string("stopped outside of a member: ") + stopped.what());
 }
 
-void Cluster::sent(NodeId from, const wire::RaftMessage& message) {
+void Cluster::sent(NodeId from, const raft::Message& message) {
   Machine* machine = by_id(from);
   if (machine == nullptr || !machine->up()) return;
   member::Node& node = machine->node();
   // What Raft itself holds for committed when it asks for votes; the driver may still have to take note of it.
-  const bool asks = message.type == wire::RaftMessageType::kVote;
+  const bool asks = message.type == raft::MessageType::kVote;
   const base::Index committed = asks ? node.driver().status().hard_state.commit : node.committed_index();
   const RaftWatch::Sender sender{from, committed, node.applied_index()};
   if (std::string wrong = raft_watch_.sent(sender, message); !wrong.empty()) fail(wrong);

@@ -105,7 +105,7 @@ class Machine {
   class Tap;
   class Members;
   void stop_process();
-  void take_snapshot(wire::RaftMessage message, std::string database, std::function<void(bool)> done);
+  void take_snapshot(raft::Message message, std::string database, std::function<void(bool)> done);
 
   Cluster& cluster_;
   const size_t number_;
@@ -185,7 +185,7 @@ class Cluster {
 
  private:
   void on_stopped(World::Owner owner, const MemberStopped& stopped);
-  void sent(base::NodeId from, const wire::RaftMessage& message);
+  void sent(base::NodeId from, const raft::Message& message);
 
   const bool varied_, keeps_log_;
   World world_;

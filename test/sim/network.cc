@@ -7,8 +7,6 @@ namespace sim {
 using base::Duration;
 using base::NodeId;
 using peer::Channel;
-using wire::RaftMessage;
-using wire::RaftMessageType;
 using namespace std::chrono_literals;
 
 // --- the network ------------------------------------------------------------------------------------------------------------
@@ -133,8 +131,8 @@ void SimTransport::unreachable(NodeId id) {
   });
 }
 
-void SimTransport::send(std::vector<RaftMessage> messages) {
-  for (RaftMessage& message : messages) {
+void SimTransport::send(std::vector<raft::Message> messages) {
+  for (raft::Message& message : messages) {
     network_.sent(self_, message);
     const auto found = peers_.find(message.to);
     if (found == peers_.end()) {
@@ -145,9 +143,9 @@ void SimTransport::send(std::vector<RaftMessage> messages) {
   }
 }
 
-void SimTransport::send_one(Peer& peer, RaftMessage message) {
+void SimTransport::send_one(Peer& peer, raft::Message message) {
   const NodeId to = message.to;
-  const Channel channel = message.type == RaftMessageType::kApp ? Channel::kAppend : Channel::kMessage;
+  const Channel channel = message.type == raft::MessageType::kApp ? Channel::kAppend : Channel::kMessage;
   const std::shared_ptr<Stream> stream = peer.streams[static_cast<size_t>(channel)];
   if (stream == nullptr || network_.goes_by_post()) return post(message);
   if (stream->broken || !network_.open(self_, to) || network_.find(to) == nullptr) {
@@ -161,7 +159,7 @@ void SimTransport::send_one(Peer& peer, RaftMessage message) {
   SimTransport* other = network_.find(to);
   (void)world_.at(stream->last_arrival, &other->loop_, [other, stream, bytes, from = self_, alive = other->alive_] {
     if (!*alive || stream->broken) return;
-    std::vector<RaftMessage> arrived;
+    std::vector<raft::Message> arrived;
     // In two pieces, as a socket may give them.
     const size_t half = bytes->size() / 2;
     base::Status fed = stream->reader.feed(std::string_view(*bytes).substr(0, half), arrived);
@@ -173,7 +171,7 @@ void SimTransport::send_one(Peer& peer, RaftMessage message) {
 
 // A request of its own: it may overtake and be overtaken. Raft must not mind to get a message twice; a proposal would count
 // twice, and production never sends one again.
-void SimTransport::post(const RaftMessage& message) {
+void SimTransport::post(const raft::Message& message) {
   const NodeId to = message.to;
   SimTransport* other = network_.find(to);
   if (other == nullptr || !network_.open(self_, to)) {
@@ -182,27 +180,27 @@ void SimTransport::post(const RaftMessage& message) {
   }
   const std::string bytes = [&] {
     std::string out;
-    wire::append_message(message, out);
+    peer::append_message(message, out);
     return out;
   }();
-  const bool doubled = message.type != RaftMessageType::kProp && world_.rng().one_in(8);
+  const bool doubled = message.type != raft::MessageType::kProp && world_.rng().one_in(8);
   const int copies = doubled ? 2 : 1;
   for (int i = 0; i < copies; ++i) {
     const Duration late = world_.rng().one_in(10) ? world_.random(300ms) : world_.random(5ms);
     (void)world_.after(network_.delay() + late, &other->loop_, [other, bytes, from = self_, alive = other->alive_] {
       if (!*alive) return;
-      std::optional<RaftMessage> arrived = wire::decode_raft_message(bytes);
+      std::optional<raft::Message> arrived = peer::decode_raft_message(bytes);
       VERIFY(arrived.has_value());
-      std::vector<RaftMessage> one;
+      std::vector<raft::Message> one;
       one.push_back(std::move(*arrived));
       other->arrive(from, std::move(one));
     });
   }
 }
 
-void SimTransport::arrive(NodeId from, std::vector<RaftMessage> messages) {
+void SimTransport::arrive(NodeId from, std::vector<raft::Message> messages) {
   if (events_ == nullptr || removed_.contains(from)) return;
-  std::erase_if(messages, [this](const RaftMessage& m) { return m.to != self_; });
+  std::erase_if(messages, [this](const raft::Message& m) { return m.to != self_; });
   if (!messages.empty()) events_->on_messages(std::move(messages));
 }
 
@@ -214,7 +212,7 @@ void SimTransport::end_snapshot(NodeId to, bool sent) {
   });
 }
 
-void SimTransport::send_snapshot(RaftMessage message, std::unique_ptr<peer::SnapshotBody> body) {
+void SimTransport::send_snapshot(raft::Message message, std::unique_ptr<peer::SnapshotBody> body) {
   if (!peers_.contains(message.to)) return end_snapshot(message.to, false);
   std::shared_ptr<peer::SnapshotBody> shared = std::move(body);
   shared->open([this, shared, message = std::move(message)](const base::Result<uint64_t>& size) mutable {
@@ -224,7 +222,8 @@ void SimTransport::send_snapshot(RaftMessage message, std::unique_ptr<peer::Snap
   });
 }
 
-void SimTransport::pull(std::shared_ptr<peer::SnapshotBody> body, std::shared_ptr<std::string> database, RaftMessage message) {
+void SimTransport::pull(std::shared_ptr<peer::SnapshotBody> body, std::shared_ptr<std::string> database,
+                        raft::Message message) {
   body->next([this, body, database, message = std::move(message)](base::Result<std::string> piece) mutable {
     const NodeId to = message.to;
     SimTransport* other = network_.find(to);
@@ -239,7 +238,7 @@ void SimTransport::pull(std::shared_ptr<peer::SnapshotBody> body, std::shared_pt
       return;
     }
     std::string bytes;
-    wire::append_message(message, bytes);
+    peer::append_message(message, bytes);
     const auto answered = std::make_shared<bool>(false);
     const auto answer = [this, to, answered, alive = alive_](bool taken) {
       if (!*alive || std::exchange(*answered, true)) return;
@@ -250,7 +249,7 @@ void SimTransport::pull(std::shared_ptr<peer::SnapshotBody> body, std::shared_pt
         network_.delay(), &other->loop_,
         [other, bytes, database, answer, alive = other->alive_, self = self_, this_loop = &loop_, &world = world_] {
           if (!*alive || other->events_ == nullptr || other->removed_.contains(self)) return;
-          std::optional<RaftMessage> arrived = wire::decode_raft_message(bytes);
+          std::optional<raft::Message> arrived = peer::decode_raft_message(bytes);
           VERIFY(arrived.has_value());
           other->take_(std::move(*arrived), *database, [answer, this_loop, &world](bool taken) {
             (void)world.after(1ms, this_loop, [answer, taken] { answer(taken); });

@@ -43,9 +43,9 @@ class Network {
   const std::set<std::pair<base::NodeId, base::NodeId>>& cuts() const { return cuts_; }
 
   // Told of every message as it leaves a member, whatever becomes of it.
-  using OnSent = std::function<void(base::NodeId from, const wire::RaftMessage&)>;
+  using OnSent = std::function<void(base::NodeId from, const raft::Message&)>;
   void set_on_sent(OnSent callback) { on_sent_ = std::move(callback); }
-  void sent(base::NodeId from, const wire::RaftMessage& message) const {
+  void sent(base::NodeId from, const raft::Message& message) const {
     if (on_sent_) on_sent_(from, message);
   }
 
@@ -69,7 +69,7 @@ class Network {
 class SimTransport final : public peer::Transport {
  public:
   // Hands a MsgSnap with its database to the member: to a file, then to raft. `done` says whether it was taken.
-  using TakeSnapshot = std::function<void(wire::RaftMessage, std::string database, std::function<void(bool)> done)>;
+  using TakeSnapshot = std::function<void(raft::Message, std::string database, std::function<void(bool)> done)>;
 
   SimTransport(Network& network, MachineLoop& loop, base::NodeId self, TakeSnapshot take);
   ~SimTransport() override;
@@ -79,8 +79,8 @@ class SimTransport final : public peer::Transport {
   void update_peer(base::NodeId, const std::vector<std::string>&) override {}
   void remove_peer(base::NodeId id, bool for_ever) override;
   void remove_all() override { peers_.clear(); }
-  void send(std::vector<wire::RaftMessage> messages) override;
-  void send_snapshot(wire::RaftMessage message, std::unique_ptr<peer::SnapshotBody> body) override;
+  void send(std::vector<raft::Message> messages) override;
+  void send_snapshot(raft::Message message, std::unique_ptr<peer::SnapshotBody> body) override;
   std::optional<base::Instant> active_since(base::NodeId id) const override;
   size_t active_peers() const override;
   void stop(std::function<void()> done) override;
@@ -106,11 +106,11 @@ class SimTransport final : public peer::Transport {
   void look();
   void look_at(base::NodeId id, Peer& peer);
   void break_streams(Peer& peer);
-  void send_one(Peer& peer, wire::RaftMessage message);
-  void post(const wire::RaftMessage& message);
+  void send_one(Peer& peer, raft::Message message);
+  void post(const raft::Message& message);
   void unreachable(base::NodeId id);
-  void arrive(base::NodeId from, std::vector<wire::RaftMessage> messages);
-  void pull(std::shared_ptr<peer::SnapshotBody> body, std::shared_ptr<std::string> database, wire::RaftMessage message);
+  void arrive(base::NodeId from, std::vector<raft::Message> messages);
+  void pull(std::shared_ptr<peer::SnapshotBody> body, std::shared_ptr<std::string> database, raft::Message message);
   void end_snapshot(base::NodeId to, bool sent);
 
   Network& network_;

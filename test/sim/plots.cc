@@ -11,8 +11,6 @@ namespace sim {
 
 using base::Duration;
 using base::NodeId;
-using wire::RaftMessage;
-using wire::RaftMessageType;
 using namespace std::chrono_literals;
 
 namespace {
@@ -26,7 +24,7 @@ std::string machine_name(const Machine& machine) { return "member " + std::to_st
 }  // namespace
 
 Plots::Plots(Cluster& cluster, uint32_t faults) : cluster_(cluster), faults_(faults) {
-  cluster_.set_on_sent([this](NodeId from, const RaftMessage& message) {
+  cluster_.set_on_sent([this](NodeId from, const raft::Message& message) {
     if (!fits_ || !fits_(from, message)) return;
     fits_ = nullptr;
     // Behind the sender's own turn, before anything that takes time.
@@ -178,8 +176,8 @@ void Plots::two_votes() {
   apart(far, near, true);
   apart({&middle}, near, true);
   trap(
-      [id = middle.id()](NodeId from, const RaftMessage& message) {
-        return from == id && message.type == RaftMessageType::kVoteResp && !message.reject;
+      [id = middle.id()](NodeId from, const raft::Message& message) {
+        return from == id && message.type == raft::MessageType::kVoteResp && !message.reject;
       },
       8s,
       [this, &middle, far, near] {
@@ -219,7 +217,7 @@ void Plots::figure_eight() {
   std::erase(others, &first);
   apart({&first}, others, true);
   put_big_value(first, "big");
-  trap([](NodeId, const RaftMessage& message) { return message.type == RaftMessageType::kVoteResp && !message.reject; }, 8s,
+  trap([](NodeId, const raft::Message& message) { return message.type == raft::MessageType::kVoteResp && !message.reject; }, 8s,
        [this, &first, others] {
          // Who was voted for wins alone: what it sends does not arrive any more.
          Machine& a = *others[0];
@@ -233,8 +231,8 @@ void Plots::figure_eight() {
                 after(50ms, [this, &first, &second, &third] {
                   apart({&first}, {&third}, false);
                   trap(
-                      [&first, &third](NodeId from, const RaftMessage& message) {
-                        return from == third.id() && message.to == first.id() && message.type == RaftMessageType::kAppResp &&
+                      [&first, &third](NodeId from, const raft::Message& message) {
+                        return from == third.id() && message.to == first.id() && message.type == raft::MessageType::kAppResp &&
                                !message.reject && first.up() && message.index > first.node().committed_index();
                       },
                       10s,
@@ -256,14 +254,14 @@ void Plots::figure_eight() {
 // Whoever sends the next message of some kind, or gets it, has no power any more when it is out.
 void Plots::power_at_a_message() {
   if (!has(Fault::kPower)) return;
-  constexpr RaftMessageType kTypes[] = {RaftMessageType::kAppResp, RaftMessageType::kApp, RaftMessageType::kVote,
-                                        RaftMessageType::kVoteResp, RaftMessageType::kSnap};
-  const RaftMessageType type = kTypes[rng().below(std::size(kTypes))];
+  constexpr raft::MessageType kTypes[] = {raft::MessageType::kAppResp, raft::MessageType::kApp, raft::MessageType::kVote,
+                                        raft::MessageType::kVoteResp, raft::MessageType::kSnap};
+  const raft::MessageType type = kTypes[rng().below(std::size(kTypes))];
   const bool sender = !rng().one_in(3);
   begin("power at a message of type " + std::to_string(static_cast<uint32_t>(type)));
   const auto victim = std::make_shared<NodeId>();
   trap(
-      [type, sender, victim](NodeId from, const RaftMessage& message) {
+      [type, sender, victim](NodeId from, const raft::Message& message) {
         if (message.type != type || message.reject) return false;
         *victim = sender ? from : message.to;
         return true;
@@ -370,8 +368,8 @@ void Plots::stale_commit() {
   std::vector<Machine*> others = cluster_.members();
   std::erase(others, leader);
   trap(
-      [id = leader->id()](NodeId, const RaftMessage& message) {
-        return message.type == RaftMessageType::kAppResp && message.to == id && !message.reject;
+      [id = leader->id()](NodeId, const raft::Message& message) {
+        return message.type == raft::MessageType::kAppResp && message.to == id && !message.reject;
       },
       5s,
       [this, leader, others] {

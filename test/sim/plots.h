@@ -24,7 +24,7 @@ class Plots {
  private:
   using Step = std::function<void()>;
   // A message that is waited for; the first that `fits` springs the trap, right behind its sending.
-  using Fits = std::function<bool(base::NodeId from, const wire::RaftMessage&)>;
+  using Fits = std::function<bool(base::NodeId from, const raft::Message&)>;
 
   void two_votes();
   void two_halves();

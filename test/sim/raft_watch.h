@@ -7,7 +7,7 @@
 #include <string>
 #include <utility>
 
-#include "wire/raft_message.h"
+#include "raft/types.h"
 
 namespace sim {
 
@@ -19,7 +19,7 @@ class RaftWatch {
     base::Index committed, applied;
   };
   // Empty, or which promise is broken. Messages are told in the order in which they are sent.
-  std::string sent(const Sender& sender, const wire::RaftMessage& message);
+  std::string sent(const Sender& sender, const raft::Message& message);
   // Its disk was tampered with: what it promised before does not count any more.
   void forget(base::NodeId id);
 
@@ -28,8 +28,8 @@ class RaftWatch {
     base::Index committed, last;  // when it asked for votes
   };
   std::string voted(base::NodeId voter, base::Term term, base::NodeId candidate);
-  std::string leads(base::NodeId id, const wire::RaftMessage& message);
-  std::string appends(const Sender& sender, const wire::RaftMessage& message);
+  std::string leads(base::NodeId id, const raft::Message& message);
+  std::string appends(const Sender& sender, const raft::Message& message);
 
   using InTerm = std::pair<base::NodeId, base::Term>;
   std::map<InTerm, base::NodeId> votes_;

@@ -11,17 +11,15 @@ using base::Index;
 using base::NodeId;
 using base::Term;
 using sim::RaftWatch;
-using wire::RaftMessage;
-using wire::RaftMessageType;
 
 struct Said {
   uint64_t from, committed, applied;
-  RaftMessage message;
+  raft::Message message;
 };
 
 Said vote(uint64_t from, uint64_t to, uint64_t term, bool reject = false) {
-  RaftMessage message;
-  message.type = RaftMessageType::kVoteResp;
+  raft::Message message;
+  message.type = raft::MessageType::kVoteResp;
   message.from = NodeId(from);
   message.to = NodeId(to);
   message.term = Term(term);
@@ -30,29 +28,29 @@ Said vote(uint64_t from, uint64_t to, uint64_t term, bool reject = false) {
 }
 
 Said ask(uint64_t from, uint64_t term, uint64_t last, uint64_t committed) {
-  RaftMessage message;
-  message.type = RaftMessageType::kVote;
+  raft::Message message;
+  message.type = raft::MessageType::kVote;
   message.term = Term(term);
   message.index = Index(last);
   return {from, committed, committed, message};
 }
 
-Said append(uint64_t from, uint64_t term, uint64_t committed, uint64_t applied, std::vector<wire::RaftEntry> entries = {}) {
-  RaftMessage message;
-  message.type = RaftMessageType::kApp;
+Said append(uint64_t from, uint64_t term, uint64_t committed, uint64_t applied, std::vector<raft::Entry> entries = {}) {
+  raft::Message message;
+  message.type = raft::MessageType::kApp;
   message.term = Term(term);
   message.commit = Index(committed);
   message.entries = std::move(entries);
   return {from, committed, applied, message};
 }
 
-wire::RaftEntry entry(uint64_t index, uint64_t term, const std::string& data, uint32_t type = 0) {
-  return {type, Term(term), Index(index), std::make_shared<const std::string>(data)};
+raft::Entry entry(uint64_t index, uint64_t term, const std::string& data, uint32_t type = 0) {
+  return {static_cast<raft::EntryType>(type), Term(term), Index(index), std::make_shared<const std::string>(data)};
 }
 
 Said heartbeat(uint64_t from, uint64_t term, uint64_t told, uint64_t committed) {
   Said said = append(from, term, told, committed);
-  said.message.type = RaftMessageType::kHeartbeat;
+  said.message.type = raft::MessageType::kHeartbeat;
   return said;
 }
 

@@ -208,9 +208,9 @@ TEST_CASE("rules: what other members propose to one that knows no leader is kept
   const auto member = group.others(asked).front()->id();
   uint64_t id = 1;
   const auto hand = [&](int count, size_t value_bytes) {
-    std::vector<wire::RaftMessage> messages(static_cast<size_t>(count));
-    for (wire::RaftMessage& message : messages) {
-      message.type = wire::RaftMessageType::kProp;
+    std::vector<raft::Message> messages(static_cast<size_t>(count));
+    for (raft::Message& message : messages) {
+      message.type = raft::MessageType::kProp;
       message.from = member;
       message.to = asked.id();
       message.entries.emplace_back().data = entry_of(id++, value_bytes);
@@ -245,8 +245,8 @@ TEST_CASE("rules: what other members propose to one that knows no leader is kept
 TEST_CASE("rules: a snapshot of the log says the term of its last entry, also when the store is slow and leaders change") {
   std::map<uint64_t, uint64_t> terms;  // of entries, by index
   Three group;
-  group.cluster.set_on_sent([&](base::NodeId, const wire::RaftMessage& message) {
-    for (const wire::RaftEntry& entry : message.entries) terms[entry.index.value()] = entry.term.value();
+  group.cluster.set_on_sent([&](base::NodeId, const raft::Message& message) {
+    for (const raft::Entry& entry : message.entries) terms[entry.index.value()] = entry.term.value();
   });
   Machine& slow = group.follower();
   slow.kill();
@@ -391,8 +391,8 @@ TEST_CASE("rules: a vote in a term that is known already is on disk before it le
     (void)voter.node().driver().step(std::move(m));
   };
   bool given = false, answered = false;
-  group.cluster.set_on_sent([&](base::NodeId from, const wire::RaftMessage& message) {
-    if (from != voter.id() || message.type != wire::RaftMessageType::kVoteResp || message.term != term) return;
+  group.cluster.set_on_sent([&](base::NodeId from, const raft::Message& message) {
+    if (from != voter.id() || message.type != raft::MessageType::kVoteResp || message.term != term) return;
     answered = true;
     if (message.reject || given) return;
     given = true;

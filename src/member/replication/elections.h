@@ -1,5 +1,5 @@
-// When a member asks for votes, or gets ready to, before its election timeout is over: at its start, in a new cluster, and when
-// the process of its leader is gone. Raft itself knows the timeout alone. Owner: core loop.
+// Starts elections earlier than Raft's election timeout would: at the start of a member, in a new cluster, and when the
+// leader's process has died. Owner: core loop.
 #pragma once
 
 #include <chrono>
@@ -7,7 +7,9 @@
 
 #include "base/clock.h"
 #include "base/ids.h"
+#include "base/raft_state.h"
 #include "base/rng.h"
+#include "cluster/config.h"
 #include "member/environment.h"
 
 namespace raft {
@@ -16,23 +18,32 @@ class RawNode;
 
 namespace member {
 
-class Node;
-class RaftDriver;
-
-// A follower that sees its leader's process die asks for a pre-vote after a wait drawn from this, so that not all ask at once.
+// A follower that sees its leader's process die starts a pre-vote after a random wait in this range, to avoid split votes.
 inline constexpr auto kGoneLeaderWaitMin = std::chrono::milliseconds(5), kGoneLeaderWaitMax = std::chrono::milliseconds(60);
-// The fast start of a member that finds others: waited for so long, and the election timeout then has this many ticks left.
+// A starting member waits this long for a peer connection. It then advances its election timer until this many ticks are left.
 inline constexpr auto kFastStartWait = std::chrono::seconds(5);
 inline constexpr uint32_t kFastStartTicksLeft = 2;
-// The first election of a new cluster: looked for so often, begun by one member after the other, tried again after a while.
-inline constexpr auto kFirstElectionLook = std::chrono::milliseconds(5), kFirstElectionStep = std::chrono::milliseconds(100);
+// The first election of a new cluster: how often a member polls for a quorum, the stagger between members, the retry interval.
+inline constexpr auto kFirstElectionPoll = std::chrono::milliseconds(5), kFirstElectionStep = std::chrono::milliseconds(100);
 inline constexpr auto kFirstElectionRetry = std::chrono::milliseconds(400);
 
 class Elections {
  public:
-  Elections(const Node& node, RaftDriver& driver, raft::RawNode& raft, const Environment& environment);
+  class Owner {
+   public:
+    virtual base::NodeId leader() const = 0;
+    virtual const base::ConfState& conf_state() const = 0;
+    virtual bool stopping() const = 0;
+    // Raft may have output.
+    virtual void wake() = 0;
 
-  // The other members are being connected. `founding`: the cluster never had a leader.
+   protected:
+    ~Owner() = default;
+  };
+
+  Elections(const cluster::Config& config, const Environment& environment, raft::RawNode& raft, Owner& owner);
+
+  // The transport has started. `founding`: the cluster has never had a leader.
   void start(bool founding);
   // The process of another member has ended.
   void on_gone(base::NodeId id);
@@ -42,10 +53,11 @@ class Elections {
   void elect_first(base::Instant deadline, std::optional<base::Instant> quorum_since);
   void campaign_for_gone_leader(base::NodeId gone, base::Term term);
 
-  const Node& node_;
-  RaftDriver& driver_;
-  raft::RawNode& raft_;
+  const cluster::Config& config_;
   const Environment& environment_;
+  raft::RawNode& raft_;
+  Owner& owner_;
+  const base::NodeId self_;
   base::Rng rng_;
 };
 

@@ -3,11 +3,11 @@
 #include <algorithm>
 #include <string>
 
+#include "base/bytes.h"
 #include "base/log.h"
+#include "base/verify.h"
 #include "cluster/v2_store_json.h"
 #include "datadir/takeover/downgrade_guard.h"
-#include "member/node.h"
-#include "member/replication/raft_driver.h"
 #include "peer/transport.h"
 #include "raft/raft.h"
 
@@ -18,13 +18,11 @@ using base::Index;
 using base::Status;
 using base::Term;
 
-// The log that a follower keeps whatever --snapshot-catchup-entries says: it may lead next, and find others behind.
-constexpr size_t kLogBytesKeptByFollower = 4u << 20;
-// Old snapshot files stay for a while, as in etcd, which looks for them at this interval.
+// etcd purges old snapshot files at this interval.
 constexpr auto kSnapshotPurgeDelay = std::chrono::seconds(30);
 
-// A member that lags a little would be sent a whole database, and its clients would wait in vain for answers that are in it. So
-// a leader keeps what those that it reaches have yet to get. The last entry that nobody needs.
+// Lowers `last` to the last entry that no connected follower needs. A follower that lags a little would otherwise get a whole
+// snapshot, and its clients would never learn the results of the requests in it.
 Index last_unneeded(const raft::Raft& raft, const peer::Transport& peers, const raft::MemoryLog& log, Index last) {
   for (const auto& [id, progress] : raft.group().progress()) {
     const bool gets_entries = progress.state != raft::ProgressState::kSnapshot && progress.match + 1 >= log.first_index();
@@ -35,110 +33,108 @@ Index last_unneeded(const raft::Raft& raft, const peer::Transport& peers, const 
 
 }  // namespace
 
-LogSnapshots::LogSnapshots(Node& node, RaftDriver& driver, const raft::Raft& raft, raft::MemoryLog& log, storage::SnapDir& dir,
-                           const Environment& environment, Index index)
-    : node_(node), driver_(driver), raft_(raft), log_(log), dir_(dir), environment_(environment), index_(index) {}
+LogSnapshots::LogSnapshots(const cluster::Config& config, const Environment& environment, const cluster::Membership& membership,
+                           const raft::Raft& raft, raft::MemoryLog& log, Index index, Owner& owner)
+    : config_(config),
+      environment_(environment),
+      membership_(membership),
+      raft_(raft),
+      log_(log),
+      owner_(owner),
+      dir_(environment.files, config.snap_dir()),
+      index_(index) {}
 
 bool LogSnapshots::is_due(Index index) const {
   if (index <= index_) return false;
-  return index - index_ > node_.config().snapshot_count || (forced_ > index_ && index >= forced_);
+  return index - index_ > config_.snapshot_count || (forced_ > index_ && index >= forced_);
 }
 
-void LogSnapshots::look() {
-  if (is_saving_ || node_.installing()) return;
-  const bool big = durable_ > index_ && bytes_applied_ > kSnapshotAfterBytes;
+void LogSnapshots::take_if_due() {
+  if (is_saving_ || owner_.installing()) return;
+  const bool big = durable_ > index_ && bytes_applied_ > limits_.snapshot_after_bytes;
   const bool forced = forced_ > index_ && durable_ >= forced_;
-  const bool must = forced || log_.size_bytes() > kLogBytesHeldMax;
-  if (held_ != nullptr && (must || held_->index <= index_)) held_.reset();
-  if (held_ == nullptr) {
+  const bool must = forced || log_.size_bytes() > limits_.held_bytes_max;
+  if (postponed_ != nullptr && (must || postponed_->index <= index_)) postponed_.reset();
+  if (postponed_ == nullptr) {
     if (!is_due(durable_) && !big) return;
     bytes_applied_ = 0;
-    held_ = make();
+    postponed_ = make();
   }
-  // A start anew finds only entries behind the last snapshot.
-  if (held_->index <= read_to_ || must) save(std::exchange(held_, nullptr));
+  // A restart loads only the entries after the last snapshot, so the snapshot waits for the backup.
+  if (postponed_->index <= read_to_ || must) save(std::exchange(postponed_, nullptr));
 }
 
 std::shared_ptr<storage::SnapFile> LogSnapshots::make() const {
-  base::log::info("triggering snapshot", {{"local-member-id", base::hex(node_.id().value())},
+  base::log::info("triggering snapshot", {{"local-member-id", base::hex(raft_.id().value())},
                                           {"local-member-applied-index", durable_.value()},
                                           {"local-member-snapshot-index", index_.value()},
-                                          {"local-member-snapshot-count", node_.config().snapshot_count},
+                                          {"local-member-snapshot-count", config_.snapshot_count},
                                           {"snapshot-forced", forced_ > index_}});
   auto snap = std::make_shared<storage::SnapFile>();
   snap->index = durable_;
   snap->term = durable_term_;
-  snap->conf_state = driver_.conf_state();
-  snap->data = cluster::v2_store_json(node_.membership());
+  snap->conf_state = owner_.conf_state();
+  snap->data = cluster::v2_store_json(membership_);
   return snap;
 }
 
 void LogSnapshots::save(std::shared_ptr<storage::SnapFile> snap) {
-  datadir::guard_before_snapshot(environment_.files, node_.config(), node_.membership());
+  datadir::guard_before_snapshot(environment_.files, config_, membership_);
   is_saving_ = true;
   auto saved = std::make_shared<Status>();
-  environment_.helper.submit(
-      [this, snap, saved] { *saved = dir_.save(*snap); },
-      [this, snap, saved] {
-        is_saving_ = false;
-        if (!saved->ok()) base::fatal("cannot save a snapshot of the raft log: " + saved->to_string());
-        purge_later();
-        // A newer one came from another member, if only on its way into the log; what follows it does not begin at ours.
-        const bool overtaken = raft_.log().pending_snapshot() != nullptr;
-        if (snap->index < index_ || node_.installing() || overtaken) return;
-        index_ = snap->index;
-        record_ = std::make_unique<storage::WalSnapshot>(storage::WalSnapshot{snap->index, snap->term, snap->conf_state});
-        if (log_.first_index() <= snap->index + 1 && snap->index <= log_.last_index()) {
-          (void)log_.create_snapshot(snap->index, &snap->conf_state, "");
-        }
-        base::log::info("saved snapshot to disk", {{"snapshot-index", snap->index.value()}});
-        compact_log(snap->index);
-        driver_.wake();
-      });
+  environment_.helper.submit([this, snap, saved] { *saved = dir_.save(*snap); },
+                             [this, snap, saved] {
+                               is_saving_ = false;
+                               if (!saved->ok()) base::fatal("cannot save a snapshot of the raft log: " + saved->to_string());
+                               purge_later();
+                               // A newer snapshot has been received, and perhaps not saved yet. The entries after it do not
+                               // continue from this one.
+                               const bool overtaken = raft_.log().pending_snapshot() != nullptr;
+                               if (snap->index < index_ || owner_.installing() || overtaken) return;
+                               index_ = snap->index;
+                               if (log_.first_index() <= snap->index + 1 && snap->index <= log_.last_index()) {
+                                 (void)log_.create_snapshot(snap->index, &snap->conf_state, "");
+                               }
+                               base::log::info("saved snapshot to disk", {{"snapshot-index", snap->index.value()}});
+                               compact_log(snap->index);
+                               owner_.on_snapshot_taken({snap->index, snap->term, snap->conf_state});
+                             });
 }
 
 void LogSnapshots::purge_later() {
   environment_.loop.after(kSnapshotPurgeDelay, [this] {
-    if (node_.config().max_snapshots == 0) return;
+    if (config_.max_snapshots == 0) return;
     const auto purge = [this] {
-      const Status purged = dir_.purge(node_.config().max_snapshots).status();
+      const Status purged = dir_.purge(config_.max_snapshots).status();
       if (!purged.ok()) base::log::warn("failed to remove old snapshot files", {{"error", purged}});
     };
     environment_.helper.submit(purge, [] {});
   });
 }
 
-void LogSnapshots::end_sending(bool sent) {
-  if (in_flight_ > 0) --in_flight_;
-  if (sent) hold_log_until_ = environment_.loop.clock().now() + kLogHeldAfterSnapshot;
-}
-
-bool LogSnapshots::holds_log() const { return in_flight_ > 0 || environment_.loop.clock().now() < hold_log_until_; }
-
-// Before Raft campaigns it searches the entries behind its own applied index for changes of the membership. That index moves
-// one batch at a time, so it may be behind what the engine holds durably:
+// Before Raft campaigns it searches the entries after its own applied index for membership changes. That index moves
+// one batch at a time, so it may lag behind what the engine holds durably:
 //
 //   first_index ..... Raft's applied ..... durable_ ..... the driver's applied ..... committed
 //   |  may be dropped  |                   must stay                                 |
 void LogSnapshots::compact_log(Index snapshot_index) {
-  if (holds_log() && log_.size_bytes() <= kLogBytesHeldMax) return;
   snapshot_index = std::min(snapshot_index, raft_.log().applied());
-  if (log_.size_bytes() <= kLogBytesHeldMax) snapshot_index = std::min(snapshot_index, read_to_);
-  const bool alone = node_.membership().members().size() <= 1;
+  if (log_.size_bytes() <= limits_.held_bytes_max) snapshot_index = std::min(snapshot_index, read_to_);
+  const bool alone = membership_.members().size() <= 1;
   const uint64_t keep =
-      alone ? std::min(kLogEntriesKeptAlone, node_.config().snapshot_catchup_entries) : node_.config().snapshot_catchup_entries;
+      alone ? std::min(kLogEntriesKeptAlone, config_.snapshot_catchup_entries) : config_.snapshot_catchup_entries;
   Index to = snapshot_index.value() > keep ? Index(snapshot_index.value() - keep) : Index(0);
   if (environment_.peers != nullptr && !alone) {
     const bool leads = raft_.role() == raft::Role::kLeader;
     if (leads) to = last_unneeded(raft_, *environment_.peers, log_, to);
-    if (!leads && log_.size_bytes() <= kLogBytesKeptByFollower) to = Index(0);
+    if (!leads && log_.size_bytes() <= limits_.follower_kept_bytes) to = Index(0);
   }
   drop_entries(to, snapshot_index);
 }
 
-// Some in each turn of the loop: to free ten thousand takes many milliseconds.
+// Drops a limited number per turn, because freeing ten thousand entries takes many milliseconds.
 void LogSnapshots::drop_entries(Index to, Index snapshot_index) {
-  if (to < log_.first_index() && log_.size_bytes() > kLogBytesKeptMax && log_.first_index() < snapshot_index) {
+  if (to < log_.first_index() && log_.size_bytes() > limits_.kept_bytes_max && log_.first_index() < snapshot_index) {
     to = log_.first_index() + (snapshot_index - log_.first_index() + 1) / 2;
   }
   if (to < log_.first_index()) return base::log::info("compacted Raft logs", {{"compact-index", to.value()}});

@@ -1,17 +1,18 @@
-// From where on the log is needed. Raft's snapshot of a member is its engine; what is made here is the note in the log that
-// entries up to an index are not needed to start again, and the .snap file older versions look for. With it go the entries in
-// memory that no other member has yet to get. Owner: core loop.
+// Takes local snapshots and compacts the Raft log in memory. The state of a snapshot is the storage engine itself, so a
+// snapshot consists only of a WAL record, which says that a restart needs no earlier entries, and the .snap file that older
+// etcd versions look for. Owner: core loop.
+//
+// Invariant: a snapshot is never ahead of what the engine holds durably.
 #pragma once
 
-#include <chrono>
-#include <cstddef>
 #include <cstdint>
 #include <memory>
-#include <utility>
 
-#include "base/clock.h"
 #include "base/ids.h"
+#include "cluster/config.h"
+#include "cluster/membership.h"
 #include "member/environment.h"
+#include "member/replication/log_limits.h"
 #include "raft/memory_log.h"
 #include "storage/snap/snap.h"
 
@@ -21,57 +22,45 @@ class Raft;
 
 namespace member {
 
-class Node;
-class RaftDriver;
-
-// While a member gets a database, the entries behind it are kept, up to so many bytes, and this much longer.
-inline constexpr size_t kLogBytesHeldMax = 256u << 20;
-inline constexpr auto kLogHeldAfterSnapshot = std::chrono::seconds(30);
-// Databases on their way to other members; a member that asks for one more has to ask again.
-inline constexpr int kSnapshotsInFlightMax = 4;
-// Applied entries that stay in memory for followers that lag, beyond what --snapshot-catchup-entries says at most these bytes.
-inline constexpr size_t kLogBytesKeptMax = 64u << 20;
-// A member alone in its cluster has nobody to catch up.
+// A single member has no follower to keep entries for.
 inline constexpr uint64_t kLogEntriesKeptAlone = 128;
 inline constexpr uint64_t kEntriesDroppedPerTurn = 1000;
-// Bytes applied since the last snapshot that bring the next one, whatever --snapshot-count says: the log in memory is bounded.
-inline constexpr uint64_t kSnapshotAfterBytes = kLogBytesKeptMax / 2;
 
 class LogSnapshots {
  public:
-  // `index`: of the snapshot that the log begins with. `dir`: shared with the disk thread.
-  LogSnapshots(Node& node, RaftDriver& driver, const raft::Raft& raft, raft::MemoryLog& log, storage::SnapDir& dir,
-               const Environment& environment, base::Index index);
+  class Owner {
+   public:
+    virtual const raft::ConfState& conf_state() const = 0;
+    // A received snapshot is being installed.
+    virtual bool installing() const = 0;
+    // The .snap file is durable; `record` must go into the WAL.
+    virtual void on_snapshot_taken(storage::WalSnapshot record) = 0;
+
+   protected:
+    ~Owner() = default;
+  };
+
+  // `index`: that of the snapshot which the WAL starts from.
+  LogSnapshots(const cluster::Config& config, const Environment& environment, const cluster::Membership& membership,
+               const raft::Raft& raft, raft::MemoryLog& log, base::Index index, Owner& owner);
 
   // The engine durably holds everything up to `index`.
   void set_durable(base::Index index, base::Term term) {
     durable_ = index;
     durable_term_ = term;
   }
-  // One of another member is in the log.
+  // The record of a received snapshot is in the WAL.
   void on_received(base::Index index) { index_ = index; }
   void on_applied(size_t bytes) { bytes_applied_ += bytes; }
-  // Takes a snapshot if one is due.
-  void look();
-  // The next one is due as soon as `index` is durable.
+  void take_if_due();
+  // Makes the next snapshot due as soon as `index` is durable.
   void force(base::Index index) { forced_ = index; }
-  // One is due for what is applied; it waits for the engine's next commit.
-  bool awaits_commit(base::Index applied) const { return !is_saving_ && held_ == nullptr && is_due(applied); }
+  // A snapshot is due for what is applied, and waits for the engine's next commit.
+  bool awaits_commit(base::Index applied) const { return !is_saving_ && postponed_ == nullptr && is_due(applied); }
 
-  // The record that the next write of the log has to hold; null: none.
-  std::unique_ptr<storage::WalSnapshot> take_record() { return std::move(record_); }
-  bool has_record() const { return record_ != nullptr; }
-
-  // Entries behind `index` stay, up to kLogBytesHeldMax: somebody has yet to read them.
+  // The backup has read the log up to `index`. Later entries are kept, up to LogLimits::held_bytes_max.
   void keep_behind(base::Index index) { read_to_ = index; }
   base::Index read_to() const { return read_to_; }
-
-  // --- databases on their way to other members
-  bool may_send() const { return in_flight_ < kSnapshotsInFlightMax; }
-  void begin_sending() { ++in_flight_; }
-  void end_sending(bool sent);
-  // Entries are needed by a member that is getting, or has just got, a database.
-  bool holds_log() const;
 
  private:
   bool is_due(base::Index index) const;
@@ -81,23 +70,22 @@ class LogSnapshots {
   void compact_log(base::Index snapshot_index);
   void drop_entries(base::Index to, base::Index snapshot_index);
 
-  Node& node_;
-  RaftDriver& driver_;
+  const cluster::Config& config_;
+  const Environment& environment_;
+  const cluster::Membership& membership_;
   const raft::Raft& raft_;
   raft::MemoryLog& log_;
-  storage::SnapDir& dir_;
-  const Environment& environment_;
-  base::Index index_;  // of the newest
+  Owner& owner_;
+  const LogLimits limits_ = log_limits();
+  storage::SnapDir dir_;
+  base::Index index_;  // of the newest snapshot
   base::Index durable_;
   base::Term durable_term_;
-  base::Index forced_;  // above index_: one is
+  base::Index forced_;  // pending while it is above index_
   base::Index read_to_{UINT64_MAX};
-  uint64_t bytes_applied_ = 0;               // since the last
-  std::shared_ptr<storage::SnapFile> held_;  // due, but somebody has yet to read the log up to it; null: none
+  uint64_t bytes_applied_ = 0;                    // since the last snapshot
+  std::shared_ptr<storage::SnapFile> postponed_;  // due, but the backup has not read the log up to it; or null
   bool is_saving_ = false;
-  std::unique_ptr<storage::WalSnapshot> record_;
-  int in_flight_ = 0;
-  base::Instant hold_log_until_{};
 };
 
 }  // namespace member

@@ -6,7 +6,7 @@
 #include "cluster/config.h"
 #include "datadir/received_database.h"
 #include "member/metrics.h"
-#include "member/replication/peer_messages.h"
+#include "peer/raft_codec.h"
 #include "storage/bolt/buckets.h"
 #include "storage/bolt/reader.h"
 #include "storage/keyspace.h"
@@ -20,7 +20,7 @@ using base::Status;
 
 Status cut_short() { return Status(Code::kDataLoss, "unexpected EOF"); }
 
-// Raft hears of a database only when its name is on disk: the log's record of the snapshot must never be there without it.
+// Raft gets the snapshot only once the file's final name is durable: the WAL record must never exist without the file.
 Status name_durably(io::Disk& disk, const std::string& path, const std::string& final_path, Status saved) {
   if (saved.ok()) saved = disk.rename(path, final_path);
   if (!saved.ok()) {
@@ -40,8 +40,8 @@ Status name_durably(io::Disk& disk, const std::string& path, const std::string& 
 
 struct SnapshotReceiver::Reception {
   std::shared_ptr<rpc::HttpCall> call;
-  std::string held;  // read and not used yet
-  wire::RaftMessage message;
+  std::string held;  // received but not consumed yet
+  raft::Message message;
   std::string path, final_path;
   std::unique_ptr<io::File> file;
   uint64_t bytes = 0;
@@ -58,7 +58,7 @@ SnapshotReceiver::SnapshotReceiver(asio::io_context& loop, const Environment& en
       gate_(loop) {}
 
 asio::awaitable<void> SnapshotReceiver::on_helper(std::function<void()> work) {
-  // Shared: the frame may be gone when a loop that has stopped drops the answer.
+  // Shared, because the coroutine may be destroyed before the completion is.
   const auto wake = std::make_shared<net::Wake>(loop_);
   environment_.helper.submit(std::move(work), [wake] { wake->notify(); });
   co_await wake->wait();
@@ -72,7 +72,7 @@ void SnapshotReceiver::receive(std::shared_ptr<rpc::HttpCall> call, rpc::Metadat
   rpc::HttpResponse response;
   response.status = 500;
   response.headers = std::move(headers);
-  response.body = "failed to save KV snapshot (too many databases come in at once)\n";
+  response.body = "failed to save KV snapshot (too many concurrent snapshots)\n";
   call->finish(std::move(response));
 }
 
@@ -105,11 +105,9 @@ asio::awaitable<void> SnapshotReceiver::run(std::shared_ptr<rpc::HttpCall> call,
                        {"remote-snapshot-sender-id", from},
                        {"incoming-snapshot-index", reception.message.snapshot->index.value()},
                        {"incoming-snapshot-size-bytes", reception.bytes}});
-      std::optional<raft::Message> message = from_wire(std::move(reception.message));
-      Result<bool> wanted = Status(Code::kInvalidArgument, "no raft message");
-      if (message) wanted = step_(std::move(*message));
+      const Result<bool> wanted = step_(std::move(reception.message));
       status = wanted.status();
-      if (!wanted.ok() || !*wanted) {  // Raft has what it says, or more.
+      if (!wanted.ok() || !*wanted) {  // Raft already has this state or a newer one.
         io::Disk& disk = environment_.files;
         environment_.helper.submit([&disk, path = reception.final_path] { (void)disk.unlink(path); }, [] {});
       }
@@ -137,7 +135,7 @@ asio::awaitable<void> SnapshotReceiver::run(std::shared_ptr<rpc::HttpCall> call,
   reception.call->finish(std::move(response));
 }
 
-// The length and the message that stand before the database.
+// Reads the length and the Raft message that precede the database.
 asio::awaitable<Status> SnapshotReceiver::read_head(Reception& reception) {
   constexpr size_t kLengthBytes = 8;
   size_t wanted = kLengthBytes;
@@ -159,14 +157,14 @@ asio::awaitable<Status> SnapshotReceiver::read_head(Reception& reception) {
     wanted += length;
   }
   const std::string_view bytes = std::string_view(reception.held).substr(kLengthBytes, wanted - kLengthBytes);
-  std::optional<wire::RaftMessage> message = wire::decode_raft_message(bytes);
+  std::optional<raft::Message> message = peer::decode_raft_message(bytes);
   if (!message) co_return Status(Code::kInvalidArgument, failed + "proto: cannot parse invalid wire-format data)");
-  if (message->type != wire::RaftMessageType::kSnap || message->snapshot == nullptr) {
+  if (message->type != raft::MessageType::kSnap || message->snapshot == nullptr) {
     co_return Status(Code::kInvalidArgument, "wrong raft message type");
   }
   if (!transport_.accepts(*message)) {
     const bool removed = transport_.has_removed(message->from);
-    reception.refused_with = removed ? 403 : 500;  // At 403 the sender knows that it is to stop.
+    reception.refused_with = removed ? 403 : 500;  // 403 makes the removed sender stop.
     co_return Status(Code::kInvalidArgument, std::string("failed to process raft message (cannot process message ") +
                                                  (removed ? "from removed member)" : "to mismatch member)"));
   }
@@ -220,7 +218,7 @@ asio::awaitable<Status> SnapshotReceiver::save(Reception& reception) {
   co_return done;
 }
 
-// Reads the database through, in steps: what is damaged is found while there is still somebody to ask for another.
+// Reads the whole database in steps. Corruption is found before the install, while the leader can still send another one.
 asio::awaitable<Status> SnapshotReceiver::check(Reception& reception) {
   Status done;
   std::unique_ptr<storage::bolt::Reader> rows;
@@ -257,13 +255,13 @@ asio::awaitable<Status> SnapshotReceiver::check(Reception& reception) {
     if (done.ok()) done = datadir::check_received_database(environment_.files, reception.path);
   };
   co_await on_helper(std::move(work));
-  // To go on with what we have would be to serve what the cluster has closed or left behind.
+  // This member cannot use the cluster's database at all. Continuing would serve outdated data and permissions.
   if (done.code() == Code::kFailedPrecondition) {
     base::fatal("cannot take over the cluster's database: " + std::string(done.text()));
   }
   if (done.ok() && consistent_index < reception.message.snapshot->index.value()) {
-    done = Status(Code::kDataLoss, "the database is of entry " + std::to_string(consistent_index) + ", before the snapshot's " +
-                                       std::to_string(reception.message.snapshot->index.value()));
+    done = Status(Code::kDataLoss, "the database ends at entry " + std::to_string(consistent_index) +
+                                       ", before the snapshot at " + std::to_string(reception.message.snapshot->index.value()));
   }
   co_return done;
 }

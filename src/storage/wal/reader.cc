@@ -177,7 +177,8 @@ Status LogReader::read_segment(const Visit& visit, bool is_first, bool is_last) 
   synced_offset_ = 0;
   saw_entry_ = false;
   state_offset_.reset();
-  for (offset_ = 0;;) {
+  if (!is_first) offset_ = 0;
+  for (;;) {
     uint64_t head = 0;
     if (offset_ + kFrameHeadBytes <= window.size()) {
       const Result<std::string_view> bytes = window.at(offset_, kFrameHeadBytes);
@@ -211,6 +212,7 @@ Status LogReader::read_segment(const Visit& visit, bool is_first, bool is_last) 
       if (crc != record->crc) return broken(window, is_last, "crc mismatch");
       crc_ = crc;
       note_synced(record->type);
+      record_end_ = offset_ + frame.total();
       if (Status done = visit(record->type, record->data); !done.ok()) return done;
     }
     offset_ += frame.total();

@@ -35,8 +35,17 @@ class LogReader {
 
   explicit LogReader(std::vector<Source> segments) : segments_(std::move(segments)) {}
 
+  // Skips the first segment up to `offset`. The arguments are record_end() and crc() of an earlier reader.
+  void start_at(uint64_t offset, uint32_t crc) {
+    offset_ = offset;
+    crc_ = crc;
+  }
   // kDataLoss as above, with file, offset and advice.
   base::Status read_all(const Visit& visit);
+
+  // The segment of the record that was visited last, counted from 0, and the offset after that record.
+  size_t segment() const { return current_; }
+  uint64_t record_end() const { return record_end_; }
 
   // After success: where the last segment's records end, the CRC there, and what lies behind it of a torn write.
   uint64_t end_offset() const { return offset_; }
@@ -60,6 +69,7 @@ class LogReader {
   const std::vector<Source> segments_;
   size_t current_ = 0;
   uint64_t offset_ = 0;
+  uint64_t record_end_ = 0;
   uint32_t crc_ = 0;
   uint64_t torn_bytes_ = 0;
   bool ends_inside_record_ = false;

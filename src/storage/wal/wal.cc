@@ -248,7 +248,8 @@ Wal::~Wal() {
 
 // --- reading while it is written ---
 
-Result<std::vector<WalEntry>> Wal::entries_from(io::Disk& disk, const std::string& dir, Index first, const Enough& enough) {
+Result<std::vector<WalEntry>> Wal::entries_from(io::Disk& disk, const std::string& dir, Index first, const Enough& enough,
+                                                WalCursor* cursor) {
   const Result<std::vector<SegmentName>> names = list_from(disk, dir, first);
   if (!names.ok()) return Status(Code::kNotFound, std::string(names.status().text()));
   std::vector<std::unique_ptr<io::File>> files;
@@ -263,6 +264,9 @@ Result<std::vector<WalEntry>> Wal::entries_from(io::Disk& disk, const std::strin
   std::vector<WalEntry> entries;
   bool done = false;
   LogReader reader(std::move(sources));
+  if (cursor != nullptr && cursor->next == first && cursor->sequence == names->front().sequence) {
+    reader.start_at(cursor->offset, cursor->crc);
+  }
   const Status read = reader.read_all([&](uint32_t type, std::string_view data) {
     if (type == wal::kSnapshot) {
       const Result<WalSnapshot> snapshot = decode_wal_snapshot(data);
@@ -281,6 +285,9 @@ Result<std::vector<WalEntry>> Wal::entries_from(io::Disk& disk, const std::strin
     done = enough(entries);
     return done ? Status(Code::kCancelled, "that is enough") : Status();
   });
+  if (done && cursor != nullptr) {
+    *cursor = {entries.back().index + 1, (*names)[reader.segment()].sequence, reader.record_end(), reader.crc()};
+  }
   if (done) return entries;
   return read.ok() ? Status(Code::kNotFound, "wal: the log ends at " + reader.position()) : read;
 }
@@ -419,7 +426,7 @@ Status Wal::take_over(uint64_t synced_offset, uint64_t end_offset) {
   // A sync that failed (its process stopped itself) left bytes that can be read and are not on disk, and no later sync would
   // bring them there: they are written once more. sim seed 1008: they were built upon, and a power cut took them away.
   if (Status done = rewrite(tail, synced_offset, end_offset); !done.ok()) return done;
-  // SalvageEngine of a torn write, wherever they lie, must not come to light between new records.
+  // The remains of a torn write must not reappear between new records.
   if (Status done = tail.truncate(end_offset); !done.ok()) return done;
   if (Status done = tail.allocate(std::max(end_offset, options_.segment_bytes)); !done.ok()) return done;
   if (Status done = tail.sync(); !done.ok()) return done;

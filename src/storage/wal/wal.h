@@ -36,7 +36,7 @@ inline constexpr uint64_t kWalBigBatchBytes = 64u << 10;
 inline constexpr uint64_t kWalProofBytes = 4u << 20;
 // Most bytes of one record; a frame that claims more is damage. (etcd has no other bound than the file.)
 inline constexpr uint64_t kWalRecordBytesMax = 1u << 30;
-// Old segments that stay for somebody who has yet to read them: so many, and no more than the disk has room left for.
+// Most segments that are kept for the backup or a lagging follower. They also never take more than the disk has free.
 inline constexpr size_t kWalSegmentsHeldMax = 64;
 
 struct WalOptions {
@@ -75,6 +75,14 @@ struct WalContents {
   bool is_shortened = false;
 };
 
+// Where a read by Wal::entries_from() ended, so that the next one need not scan the segment from its start.
+struct WalCursor {
+  base::Index next;       // the entry after the last one read; 0: no position
+  uint64_t sequence = 0;  // of the segment
+  uint64_t offset = 0;
+  uint32_t crc = 0;
+};
+
 class Wal {
  public:
   // Starts a log in `dir` (made when missing, 0700): metadata, and the record of the empty snapshot at index 0.
@@ -104,9 +112,10 @@ class Wal {
   static base::Result<WalSnapshot> newest_snapshot(io::Disk& disk, const std::string& dir);
   // Entries from `first` on, each as it was last written, until `enough` says so of those read; another thread may write to the
   // log meanwhile. Takes no lock, changes nothing. Errors: kNotFound: it begins or ends before that; as open().
+  // `cursor` is used if it stands at `first`, and is moved past the returned entries.
   using Enough = std::function<bool(std::span<const WalEntry> read)>;
   static base::Result<std::vector<WalEntry>> entries_from(io::Disk& disk, const std::string& dir, base::Index first,
-                                                          const Enough& enough);
+                                                          const Enough& enough, WalCursor* cursor = nullptr);
   // Whether the folder holds at least one segment.
   static base::Result<bool> exists(io::Disk& disk, const std::string& dir);
 

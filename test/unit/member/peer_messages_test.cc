@@ -4,10 +4,8 @@
 
 namespace {
 
-using wire::RaftMessageType;
-
 struct Place {
-  RaftMessageType type;
+  raft::MessageType type;
   uint64_t from, term, index;
   bool operator==(const Place&) const = default;
 };
@@ -15,11 +13,11 @@ struct Place {
 }  // namespace
 
 TEST_CASE("messages: the appends of a batch go in the order of the log, all else stays where it was") {
-  constexpr auto kApp = RaftMessageType::kApp, kBeat = RaftMessageType::kHeartbeat;
-  std::vector<wire::RaftMessage> messages;
+  constexpr auto kApp = raft::MessageType::kApp, kBeat = raft::MessageType::kHeartbeat;
+  std::vector<raft::Message> messages;
   for (const Place& place : {Place{kApp, 2, 5, 12}, Place{kBeat, 2, 5, 0}, Place{kApp, 2, 5, 11}, Place{kApp, 2, 5, 10},
                              Place{kBeat, 3, 4, 0}, Place{kApp, 2, 4, 30}}) {
-    wire::RaftMessage& m = messages.emplace_back();
+    raft::Message& m = messages.emplace_back();
     m.type = place.type;
     m.from = base::NodeId(place.from);
     m.term = base::Term(place.term);
@@ -27,7 +25,7 @@ TEST_CASE("messages: the appends of a batch go in the order of the log, all else
   }
   member::put_appends_in_order(messages);
   std::vector<Place> order;
-  for (const wire::RaftMessage& m : messages) order.push_back({m.type, m.from.value(), m.term.value(), m.index.value()});
+  for (const raft::Message& m : messages) order.push_back({m.type, m.from.value(), m.term.value(), m.index.value()});
   CHECK(order ==
         std::vector<Place>{
             {kApp, 2, 4, 30}, {kBeat, 2, 5, 0}, {kApp, 2, 5, 10}, {kApp, 2, 5, 11}, {kBeat, 3, 4, 0}, {kApp, 2, 5, 12}});

@@ -10,15 +10,12 @@ namespace {
 using base::Index;
 using base::NodeId;
 using base::Term;
-using wire::RaftEntry;
-using wire::RaftMessage;
-using wire::RaftMessageType;
 
 const NodeId kLocal{0x1}, kRemote{0x2};
 
-RaftMessage append(uint64_t term, uint64_t log_term, uint64_t index, std::vector<std::string> payloads, uint64_t commit) {
-  RaftMessage m;
-  m.type = RaftMessageType::kApp;
+raft::Message append(uint64_t term, uint64_t log_term, uint64_t index, std::vector<std::string> payloads, uint64_t commit) {
+  raft::Message m;
+  m.type = raft::MessageType::kApp;
   m.from = kRemote;
   m.to = kLocal;
   m.term = Term(term);
@@ -26,14 +23,15 @@ RaftMessage append(uint64_t term, uint64_t log_term, uint64_t index, std::vector
   m.index = Index(index);
   m.commit = Index(commit);
   for (std::string& payload : payloads) {
-    m.entries.push_back({0, Term(term), Index(++index), std::make_shared<const std::string>(std::move(payload))});
+    m.entries.push_back(
+        {raft::EntryType::kNormal, Term(term), Index(++index), std::make_shared<const std::string>(std::move(payload))});
   }
   return m;
 }
 
-std::string bytes_of(const RaftMessage& m) {
+std::string bytes_of(const raft::Message& m) {
   std::string out;
-  wire::append_message(m, out);
+  peer::append_message(m, out);
   return out;
 }
 
@@ -55,7 +53,7 @@ TEST_CASE("frames: a link heartbeat of each stream, as etcd 3.7 and 3.6 write it
   base::append_be64(frame, sizeof(old) - 1);
   frame.append(old, sizeof(old) - 1);
   FrameReader reader(Channel::kMessage, kLocal, kRemote);
-  std::vector<RaftMessage> out;
+  std::vector<raft::Message> out;
   REQUIRE(reader.feed(frame, out).ok());
   CHECK(out.empty());
 }
@@ -78,7 +76,7 @@ TEST_CASE("frames: an append that continues the one before leaves out what is kn
   for (const size_t step : {size_t{1}, size_t{7}, all.size()}) {  // However the bytes are cut.
     CAPTURE(step);
     FrameReader reader(Channel::kAppend, kLocal, kRemote);
-    std::vector<RaftMessage> out;
+    std::vector<raft::Message> out;
     for (size_t at = 0; at < all.size(); at += step) REQUIRE(reader.feed(std::string_view(all).substr(at, step), out).ok());
     REQUIRE(out.size() == 4);
     CHECK(reader.held_bytes() == 0);
@@ -113,7 +111,7 @@ TEST_CASE("frames: bytes that are none end the stream") {
         Row{"no entry", Channel::kAppend, bad_entry}}) {
     CAPTURE(row.rule);
     FrameReader reader(row.channel, kLocal, kRemote);
-    std::vector<RaftMessage> out;
+    std::vector<raft::Message> out;
     CHECK_FALSE(reader.feed(row.bytes, out).ok());
     CHECK(out.empty());
   }
@@ -123,7 +121,7 @@ TEST_CASE("frames: an unfinished frame holds only what has arrived") {
   std::string claim;
   base::append_be64(claim, kFrameBytesMax);
   FrameReader reader(Channel::kMessage, kLocal, kRemote);
-  std::vector<RaftMessage> out;
+  std::vector<raft::Message> out;
   REQUIRE(reader.feed(claim + "abc", out).ok());
   CHECK(reader.held_bytes() == 11);
 }

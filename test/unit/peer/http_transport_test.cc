@@ -12,8 +12,6 @@ namespace {
 
 using base::NodeId;
 using base::Status;
-using wire::RaftMessage;
-using wire::RaftMessageType;
 
 const NodeId kSelf{0xa}, kOther{0xb}, kThird{0xc};
 
@@ -78,14 +76,14 @@ class FakeOutlet final : public Outlet {
 };
 
 struct Heard final : Events {
-  void on_messages(std::vector<RaftMessage> messages) override {
-    for (RaftMessage& message : messages) got.push_back(std::move(message));
+  void on_messages(std::vector<raft::Message> messages) override {
+    for (raft::Message& message : messages) got.push_back(std::move(message));
   }
   void on_unreachable(NodeId) override { ++unreachable; }
   void on_snapshot_sent(NodeId, bool sent) override { (sent ? snapshots_sent : snapshots_failed)++; }
   void on_gone(NodeId) override { ++gone; }
   void on_self_removed() override {}
-  std::vector<RaftMessage> got;
+  std::vector<raft::Message> got;
   int unreachable = 0, snapshots_sent = 0, snapshots_failed = 0, gone = 0;
 };
 
@@ -132,19 +130,20 @@ struct World {
     for (int i = 0; i < 20'000 && loop.poll_one() > 0; ++i) {
     }
   }
-  RaftMessage message(RaftMessageType type, size_t bytes = 0) const {
-    RaftMessage m;
+  raft::Message message(raft::MessageType type, size_t bytes = 0) const {
+    raft::Message m;
     m.type = type;
     m.from = kSelf;
     m.to = kOther;
     m.term = base::Term(3);
     if (bytes > 0) {
-      m.entries.push_back({0, base::Term(3), base::Index(1), std::make_shared<const std::string>(std::string(bytes, 'x'))});
+      m.entries.push_back({raft::EntryType::kNormal, base::Term(3), base::Index(1),
+                           std::make_shared<const std::string>(std::string(bytes, 'x'))});
     }
     return m;
   }
-  void send(RaftMessage m) {
-    std::vector<RaftMessage> messages;
+  void send(raft::Message m) {
+    std::vector<raft::Message> messages;
     messages.push_back(std::move(m));
     transport.send(std::move(messages));
   }
@@ -165,8 +164,8 @@ struct World {
   HttpTransport transport{loop, clock, dialer, metrics, us(), timeouts_};
 };
 
-std::vector<RaftMessage> read_all(Channel channel, const std::string& bytes) {
-  std::vector<RaftMessage> out;
+std::vector<raft::Message> read_all(Channel channel, const std::string& bytes) {
+  std::vector<raft::Message> out;
   FrameReader reader(channel, kOther, kSelf);
   CHECK(reader.feed(bytes, out).ok());
   return out;
@@ -177,17 +176,17 @@ std::vector<RaftMessage> read_all(Channel channel, const std::string& bytes) {
 TEST_CASE("transport: appends take their own stream, all else the other; without one appends take the other too") {
   World world;
   const auto messages = world.open(Channel::kMessage);
-  world.send(world.message(RaftMessageType::kApp, 5));
+  world.send(world.message(raft::MessageType::kApp, 5));
   world.settle();
   CHECK(read_all(Channel::kMessage, messages->written).size() == 1);
   messages->written.clear();
   const auto appends = world.open(Channel::kAppend);
-  world.send(world.message(RaftMessageType::kApp, 5));
-  world.send(world.message(RaftMessageType::kVote));
+  world.send(world.message(raft::MessageType::kApp, 5));
+  world.send(world.message(raft::MessageType::kVote));
   world.settle();
   CHECK(read_all(Channel::kAppend, appends->written).size() == 1);
   REQUIRE(read_all(Channel::kMessage, messages->written).size() == 1);
-  CHECK(read_all(Channel::kMessage, messages->written)[0].type == RaftMessageType::kVote);
+  CHECK(read_all(Channel::kMessage, messages->written)[0].type == raft::MessageType::kVote);
   CHECK(world.transport.active_peers() == 1);
 }
 
@@ -196,7 +195,7 @@ TEST_CASE("transport: an append that says only how far is committed waits a mome
   world.clock.held = world.clock.now();
   const auto appends = world.open(Channel::kAppend);
   const auto commit = [&](uint64_t index) {
-    RaftMessage m = world.message(RaftMessageType::kApp);
+    raft::Message m = world.message(raft::MessageType::kApp);
     m.log_term = m.term;
     m.index = m.commit = base::Index(index);
     return m;
@@ -211,13 +210,13 @@ TEST_CASE("transport: an append that says only how far is committed waits a mome
   // Not before the next is known to come soon.
   world.send(commit(1));
   CHECK(sent().size() == 1);
-  world.send(world.message(RaftMessageType::kApp, 5));
+  world.send(world.message(raft::MessageType::kApp, 5));
   CHECK(sent().size() == 1);
   // Followed by another, it is left out.
   world.send(commit(1));
-  world.send(world.message(RaftMessageType::kApp, 5));
+  world.send(world.message(raft::MessageType::kApp, 5));
   world.settle();
-  std::vector<RaftMessage> got = sent();
+  std::vector<raft::Message> got = sent();
   REQUIRE(got.size() == 1);
   CHECK(got[0].entries.size() == 1);
   // Alone, it comes, and of several the last.
@@ -246,11 +245,11 @@ TEST_CASE("transport: a member that takes nothing costs a bounded queue, and raf
   world.settle();
   const int before = world.heard.unreachable;
   appends->stalled = true;
-  for (size_t i = 0; i < kStreamQueueMessagesMax + 100; ++i) world.send(world.message(RaftMessageType::kApp, 1));
+  for (size_t i = 0; i < kStreamQueueMessagesMax + 100; ++i) world.send(world.message(raft::MessageType::kApp, 1));
   world.settle();
   CHECK(world.heard.unreachable > before);
   // Heartbeats are not held up.
-  world.send(world.message(RaftMessageType::kHeartbeat));
+  world.send(world.message(raft::MessageType::kHeartbeat));
   world.settle();
   CHECK(read_all(Channel::kMessage, messages->written).size() == 1);
   appends->stalled = false;
@@ -259,7 +258,7 @@ TEST_CASE("transport: a member that takes nothing costs a bounded queue, and raf
 
   const auto again = world.open(Channel::kAppend);
   again->stalled = true;
-  for (int i = 0; i < 100; ++i) world.send(world.message(RaftMessageType::kApp, 1u << 20));
+  for (int i = 0; i < 100; ++i) world.send(world.message(raft::MessageType::kApp, 1u << 20));
   again->stalled = false;
   world.settle();
   CHECK(again->written.size() <= kStreamQueueBytesMax + (2u << 20));
@@ -271,7 +270,7 @@ TEST_CASE("transport: a stream that another replaces ends as HTTP does, one whos
   const auto idle = world.open(Channel::kMessage);
   const auto stuck = world.open(Channel::kAppend);
   stuck->stalled = true;
-  world.send(world.message(RaftMessageType::kApp, 1));
+  world.send(world.message(raft::MessageType::kApp, 1));
   world.settle();
   world.open(Channel::kMessage);
   world.open(Channel::kAppend);
@@ -284,7 +283,7 @@ TEST_CASE("transport: a stream that another replaces ends as HTTP does, one whos
 TEST_CASE("transport: who is removed still gets what was sent before, and then the end of the stream") {
   World world;
   const auto messages = world.open(Channel::kMessage);
-  world.send(world.message(RaftMessageType::kHeartbeat));
+  world.send(world.message(raft::MessageType::kHeartbeat));
   world.transport.remove_peer(kOther, true);
   world.settle();
   CHECK(read_all(Channel::kMessage, messages->written).size() == 1);
@@ -294,16 +293,16 @@ TEST_CASE("transport: who is removed still gets what was sent before, and then t
 TEST_CASE("transport: of several answers to appends the last is sent") {
   World world;
   const auto messages = world.open(Channel::kMessage);
-  std::vector<RaftMessage> batch;
+  std::vector<raft::Message> batch;
   for (const uint64_t index : {1, 2, 3}) {
-    batch.push_back(world.message(RaftMessageType::kAppResp));
+    batch.push_back(world.message(raft::MessageType::kAppResp));
     batch.back().index = base::Index(index);
   }
-  batch.push_back(world.message(RaftMessageType::kAppResp));
+  batch.push_back(world.message(raft::MessageType::kAppResp));
   batch.back().reject = true;
   world.transport.send(std::move(batch));
   world.settle();
-  const std::vector<RaftMessage> sent = read_all(Channel::kMessage, messages->written);
+  const std::vector<raft::Message> sent = read_all(Channel::kMessage, messages->written);
   REQUIRE(sent.size() == 2);
   CHECK(sent[0].index == base::Index(3));
   CHECK(sent[1].reject);
@@ -326,16 +325,16 @@ TEST_CASE("transport: which answers to appends are left out for one that follows
     CAPTURE(row.rule);
     World world;
     const auto messages = world.open(Channel::kMessage);
-    std::vector<RaftMessage> batch;
+    std::vector<raft::Message> batch;
     for (const Answer& answer : row.answers) {
-      batch.push_back(world.message(RaftMessageType::kAppResp));
+      batch.push_back(world.message(raft::MessageType::kAppResp));
       batch.back().index = base::Index(answer.index);
       batch.back().reject = answer.reject;
     }
     world.transport.send(std::move(batch));
     world.settle();
     std::vector<Answer> sent;
-    for (const RaftMessage& m : read_all(Channel::kMessage, messages->written)) sent.push_back({m.index.value(), m.reject});
+    for (const raft::Message& m : read_all(Channel::kMessage, messages->written)) sent.push_back({m.index.value(), m.reject});
     CHECK(sent == row.sent);
   }
 }
@@ -347,7 +346,7 @@ TEST_CASE("transport: a new stream takes the place of the old; a closed one make
   CHECK(old->was_ended);
   CHECK_FALSE(fresh->was_ended);
   CHECK(world.heard.gone == 0);
-  world.send(world.message(RaftMessageType::kVote));
+  world.send(world.message(raft::MessageType::kVote));
   world.settle();
   CHECK(read_all(Channel::kMessage, fresh->written).size() == 1);
 }
@@ -412,7 +411,7 @@ TEST_CASE("transport: a write that is stuck for longer than the timeout cuts its
     World world(timeouts);
     const auto stuck = world.open(Channel::kAppend), well = world.open(Channel::kMessage);
     stuck->stalled = true;
-    world.send(world.message(RaftMessageType::kApp, 1));
+    world.send(world.message(raft::MessageType::kApp, 1));
     const base::Instant begin = world.clock.now(), end = begin + (is_short ? 30s : 100ms);
     while (world.clock.now() < end && !stuck->was_cut) {
       world.loop.restart();
@@ -431,8 +430,8 @@ TEST_CASE("transport: a member that takes nothing holds up nobody else") {
   const auto slow = world.open(Channel::kAppend), fast = world.open(Channel::kAppend, kThird);
   slow->stalled = true;
   for (int i = 0; i < 200; ++i) {
-    world.send(world.message(RaftMessageType::kApp, 1u << 20));
-    RaftMessage m = world.message(RaftMessageType::kApp, 1u << 20);
+    world.send(world.message(raft::MessageType::kApp, 1u << 20));
+    raft::Message m = world.message(raft::MessageType::kApp, 1u << 20);
     m.to = kThird;
     world.send(std::move(m));
     world.settle();
@@ -445,15 +444,15 @@ TEST_CASE("transport: appends and heartbeats pass a database that is stuck") {
   World world;
   const auto appends = world.open(Channel::kAppend), messages = world.open(Channel::kMessage);
   world.dialer.takes_nothing = true;
-  RaftMessage snapshot = world.message(RaftMessageType::kSnap);
-  auto described = std::make_shared<wire::RaftSnapshot>();
+  raft::Message snapshot = world.message(raft::MessageType::kSnap);
+  auto described = std::make_shared<raft::Snapshot>();
   described->index = base::Index(7);
   snapshot.snapshot = std::move(described);
   world.transport.send_snapshot(std::move(snapshot), std::make_unique<EndlessBody>());
   world.settle();
   for (int i = 0; i < 100; ++i) {
-    world.send(world.message(RaftMessageType::kApp, 1000));
-    world.send(world.message(RaftMessageType::kHeartbeat));
+    world.send(world.message(raft::MessageType::kApp, 1000));
+    world.send(world.message(raft::MessageType::kHeartbeat));
     world.settle();
   }
   CHECK(read_all(Channel::kAppend, appends->written).size() == 100);
@@ -465,7 +464,7 @@ TEST_CASE("transport: without a stream messages go by POST, and a refused one is
   World world;
   world.settle();
   const int before = world.heard.unreachable, dials = world.dialer.dials;
-  world.send(world.message(RaftMessageType::kVote));
+  world.send(world.message(raft::MessageType::kVote));
   world.settle();
   CHECK(world.dialer.dials > dials);
   CHECK(world.heard.unreachable > before);
@@ -498,10 +497,10 @@ TEST_CASE("transport: requests of strangers, of removed members, and for others"
   world.transport.remove_peer(kOther, true);
   CHECK(answer("/raft/stream/msgapp/b") == "410 removed member");
 
-  RaftMessage m = world.message(RaftMessageType::kHeartbeat);
+  raft::Message m = world.message(raft::MessageType::kHeartbeat);
   const auto post = [&] {
     std::string body;
-    wire::append_message(m, body);
+    peer::append_message(m, body);
     const std::optional<Refusal> refusal = world.transport.take_message(body);
     return refusal ? refusal->status : 204;
   };

@@ -1,9 +1,9 @@
-#include "wire/raft_message.h"
+#include "peer/raft_codec.h"
 
 #include "base/varint.h"
 #include "wire/reader.h"
 
-namespace wire {
+namespace peer {
 namespace {
 
 using base::append_varint;
@@ -11,6 +11,10 @@ using base::Index;
 using base::NodeId;
 using base::Term;
 using base::varint_size;
+using wire::bytes_tag;
+using wire::Reader;
+using wire::varint_tag;
+using wire::WireType;
 
 constexpr int kMessageDepth = 8;  // Message > Snapshot > SnapshotMetadata > ConfState
 
@@ -46,20 +50,22 @@ void put_ids(std::string& out, uint32_t field, const std::vector<NodeId>& ids) {
   }
 }
 
-size_t encoded_size(const base::ConfState& state) {
+size_t serialized_size(const base::ConfState& state) {
   return ids_size(state.voters) + ids_size(state.learners) + ids_size(state.voters_outgoing) + ids_size(state.learners_next) +
          2;
 }
-size_t metadata_size(const RaftSnapshot& snapshot) {
-  return framed_size(encoded_size(snapshot.conf_state)) + varint_field_size(snapshot.index.value()) +
+size_t metadata_size(const raft::Snapshot& snapshot) {
+  return framed_size(serialized_size(snapshot.conf_state)) + varint_field_size(snapshot.index.value()) +
          varint_field_size(snapshot.term.value());
 }
-size_t encoded_size(const RaftSnapshot& snapshot) { return bytes_size(snapshot.data) + framed_size(metadata_size(snapshot)); }
+size_t serialized_size(const raft::Snapshot& snapshot) {
+  return bytes_size(snapshot.data) + framed_size(metadata_size(snapshot));
+}
 
-void append(const RaftSnapshot& snapshot, std::string& out) {
+void append(const raft::Snapshot& snapshot, std::string& out) {
   put_bytes(out, 1, snapshot.data);
   put_head(out, 2, metadata_size(snapshot));
-  put_head(out, 1, encoded_size(snapshot.conf_state));
+  put_head(out, 1, serialized_size(snapshot.conf_state));
   put_ids(out, 1, snapshot.conf_state.voters);
   put_ids(out, 2, snapshot.conf_state.learners);
   put_ids(out, 3, snapshot.conf_state.voters_outgoing);
@@ -70,12 +76,12 @@ void append(const RaftSnapshot& snapshot, std::string& out) {
   put_number(out, 3, snapshot.term.value());
 }
 
-bool read_entry(Reader& in, RaftEntry& entry) {
+bool read_entry(Reader& in, raft::Entry& entry) {
   uint32_t tag = 0;
   while (in.next(&tag)) {
     switch (tag) {
       case varint_tag(1):
-        entry.type = static_cast<uint32_t>(in.take_varint());
+        entry.type = static_cast<raft::EntryType>(static_cast<uint32_t>(in.take_varint()));
         break;
       case varint_tag(2):
         entry.term = Term(in.take_varint());
@@ -134,7 +140,7 @@ bool read_conf_state(Reader& in, base::ConfState& state) {
   return in.ok();
 }
 
-bool read_metadata(Reader& in, RaftSnapshot& snapshot) {
+bool read_metadata(Reader& in, raft::Snapshot& snapshot) {
   uint32_t tag = 0;
   while (in.next(&tag)) {
     switch (tag) {
@@ -154,7 +160,7 @@ bool read_metadata(Reader& in, RaftSnapshot& snapshot) {
   return in.ok();
 }
 
-bool read_snapshot(Reader& in, RaftSnapshot& snapshot) {
+bool read_snapshot(Reader& in, raft::Snapshot& snapshot) {
   uint32_t tag = 0;
   while (in.next(&tag)) {
     switch (tag) {
@@ -171,13 +177,13 @@ bool read_snapshot(Reader& in, RaftSnapshot& snapshot) {
   return in.ok();
 }
 
-bool read_message(Reader& in, RaftMessage& m) {
-  RaftSnapshot snapshot;
+bool read_message(Reader& in, raft::Message& m) {
+  raft::Snapshot snapshot;
   uint32_t tag = 0;
   while (in.next(&tag)) {
     switch (tag) {
       case varint_tag(1):
-        m.type = static_cast<RaftMessageType>(static_cast<uint32_t>(in.take_varint()));
+        m.type = static_cast<raft::MessageType>(static_cast<uint32_t>(in.take_varint()));
         break;
       case varint_tag(2):
         m.to = NodeId(in.take_varint());
@@ -195,7 +201,7 @@ bool read_message(Reader& in, RaftMessage& m) {
         m.index = Index(in.take_varint());
         break;
       case bytes_tag(7): {
-        RaftEntry entry;
+        raft::Entry entry;
         in.take_message([&](Reader& inner) { return read_entry(inner, entry); });
         m.entries.push_back(std::move(entry));
         break;
@@ -222,49 +228,49 @@ bool read_message(Reader& in, RaftMessage& m) {
         in.skip(tag);
     }
   }
-  if (in.ok() && snapshot.index != Index(0)) m.snapshot = std::make_shared<const RaftSnapshot>(std::move(snapshot));
+  if (in.ok() && snapshot.index != Index(0)) m.snapshot = std::make_shared<const raft::Snapshot>(std::move(snapshot));
   return in.ok();
 }
 
 }  // namespace
 
-size_t encoded_size(const RaftEntry& entry) {
-  return varint_field_size(entry.type) + varint_field_size(entry.term.value()) + varint_field_size(entry.index.value()) +
-         bytes_size(entry.payload());
+size_t serialized_size(const raft::Entry& entry) {
+  return varint_field_size(static_cast<uint32_t>(entry.type)) + varint_field_size(entry.term.value()) +
+         varint_field_size(entry.index.value()) + bytes_size(entry.payload());
 }
 
-void append_entry(const RaftEntry& entry, std::string& out) {
-  put_number(out, 1, entry.type);
+void append_entry(const raft::Entry& entry, std::string& out) {
+  put_number(out, 1, static_cast<uint32_t>(entry.type));
   put_number(out, 2, entry.term.value());
   put_number(out, 3, entry.index.value());
   put_bytes(out, 4, entry.payload());
 }
 
-size_t encoded_size(const RaftMessage& m) {
+size_t serialized_size(const raft::Message& m) {
   size_t size = varint_field_size(static_cast<uint32_t>(m.type)) + varint_field_size(m.to.value()) +
                 varint_field_size(m.from.value()) + varint_field_size(m.term.value()) + varint_field_size(m.log_term.value()) +
                 varint_field_size(m.index.value()) + varint_field_size(m.commit.value()) + (m.reject ? 2 : 0) +
                 varint_field_size(m.reject_hint.value()) + bytes_size(m.context) + varint_field_size(m.vote.value());
-  for (const RaftEntry& entry : m.entries) size += framed_size(encoded_size(entry));
-  if (m.snapshot != nullptr) size += framed_size(encoded_size(*m.snapshot));
+  for (const raft::Entry& entry : m.entries) size += framed_size(serialized_size(entry));
+  if (m.snapshot != nullptr) size += framed_size(serialized_size(*m.snapshot));
   return size;
 }
 
-void append_message(const RaftMessage& m, std::string& out) {
-  out.reserve(out.size() + encoded_size(m));
+void append_message(const raft::Message& m, std::string& out) {
+  out.reserve(out.size() + serialized_size(m));
   put_number(out, 1, static_cast<uint32_t>(m.type));
   put_number(out, 2, m.to.value());
   put_number(out, 3, m.from.value());
   put_number(out, 4, m.term.value());
   put_number(out, 5, m.log_term.value());
   put_number(out, 6, m.index.value());
-  for (const RaftEntry& entry : m.entries) {
-    put_head(out, 7, encoded_size(entry));
+  for (const raft::Entry& entry : m.entries) {
+    put_head(out, 7, serialized_size(entry));
     append_entry(entry, out);
   }
   put_number(out, 8, m.commit.value());
   if (m.snapshot != nullptr) {
-    put_head(out, 9, encoded_size(*m.snapshot));
+    put_head(out, 9, serialized_size(*m.snapshot));
     append(*m.snapshot, out);
   }
   put_number(out, 10, m.reject ? 1 : 0);
@@ -273,25 +279,25 @@ void append_message(const RaftMessage& m, std::string& out) {
   put_number(out, 13, m.vote.value());
 }
 
-std::optional<RaftEntry> decode_raft_entry(std::string_view bytes) {
+std::optional<raft::Entry> decode_raft_entry(std::string_view bytes) {
   Reader in(bytes, kMessageDepth);
-  RaftEntry entry;
+  raft::Entry entry;
   if (!read_entry(in, entry)) return std::nullopt;
   return entry;
 }
 
-std::optional<RaftMessage> decode_raft_message(std::string_view bytes) {
+std::optional<raft::Message> decode_raft_message(std::string_view bytes) {
   Reader in(bytes, kMessageDepth);
-  RaftMessage message;
+  raft::Message message;
   if (!read_message(in, message)) return std::nullopt;
   return message;
 }
 
-size_t held_bytes(const RaftMessage& m) {
-  size_t bytes = sizeof(RaftMessage) + m.context.size();
-  for (const RaftEntry& entry : m.entries) bytes += held_bytes(entry);
-  if (m.snapshot != nullptr) bytes += sizeof(RaftSnapshot) + m.snapshot->data.size();
+size_t held_bytes(const raft::Message& m) {
+  size_t bytes = sizeof(raft::Message) + m.context.size();
+  for (const raft::Entry& entry : m.entries) bytes += held_bytes(entry);
+  if (m.snapshot != nullptr) bytes += sizeof(raft::Snapshot) + m.snapshot->data.size();
   return bytes;
 }
 
-}  // namespace wire
+}  // namespace peer

@@ -1,0 +1,90 @@
+#include "member/replication/apply_loop.h"
+
+#include <chrono>
+#include <utility>
+
+#include "base/verify.h"
+
+namespace member {
+namespace {
+
+constexpr auto kApplyTurn = std::chrono::microseconds(100);
+constexpr size_t kEntriesPerClockRead = 16;
+
+}  // namespace
+
+void ApplyLoop::reset(base::Index index, base::Term term) {
+  VERIFY(empty());
+  index_ = index;
+  term_ = term;
+}
+
+void ApplyLoop::enqueue(std::vector<raft::Entry> entries, std::vector<raft::Message> responses) {
+  queue_.push_back({std::move(entries), 0, std::move(responses)});
+}
+
+bool ApplyLoop::run_turn() {
+  if (empty()) return true;
+  (void)fiber_.resume();
+  mid_entry_ = in_entry_;
+  return !mid_entry_ && batch_done_;
+}
+
+void ApplyLoop::drain() {
+  if (std::exchange(mid_entry_, false)) (void)fiber_.hurry();
+  VERIFY(!in_entry_);
+  while (!empty()) {
+    Request& request = queue_.front();
+    for (; request.next < request.entries.size(); ++request.next) apply(request.entries[request.next]);
+    finish_request();
+  }
+}
+
+void ApplyLoop::run_fiber() {
+  for (;;) {
+    batch_done_ = apply_batch();
+    base::Fiber::pause();
+  }
+}
+
+// False: a failpoint holds up the next entry.
+bool ApplyLoop::apply_batch() {
+  const base::Clock& clock = loop_.clock();
+  const base::Instant end = clock.now() + kApplyTurn;
+  size_t budget = kApplyEntriesPerTurn;
+  while (!empty() && budget > 0 && !owner_.store_is_full()) {
+    Request& request = queue_.front();
+    for (; request.next < request.entries.size() && budget > 0; ++request.next, --budget) {
+      if (!pass_failpoint(request.entries[request.next])) return false;
+      apply(request.entries[request.next]);
+      if (budget % kEntriesPerClockRead == 0 && clock.now() >= end) budget = 1;
+    }
+    if (request.next < request.entries.size()) break;
+    finish_request();
+  }
+  return true;
+}
+
+bool ApplyLoop::pass_failpoint(const raft::Entry& entry) {
+  if (entry.type == raft::EntryType::kConfChange) {
+    return FAILPOINT_PASS(beforeApplyOneConfChange, before_conf_change_, loop_, [this] { owner_.wake(); });
+  }
+  return FAILPOINT_PASS(beforeApplyOneEntryNormal, before_entry_, loop_, [this] { owner_.wake(); });
+}
+
+void ApplyLoop::apply(const raft::Entry& entry) {
+  VERIFY(entry.index == index_ + 1);
+  index_ = entry.index;
+  term_ = entry.term;
+  in_entry_ = entry.type == raft::EntryType::kNormal;
+  owner_.apply(entry);
+  in_entry_ = false;
+}
+
+void ApplyLoop::finish_request() {
+  std::vector<raft::Message> responses = std::move(queue_.front().responses);
+  queue_.pop_front();
+  for (raft::Message& response : responses) owner_.deliver(std::move(response));
+}
+
+}  // namespace member

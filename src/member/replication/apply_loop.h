@@ -1,0 +1,82 @@
+// Applies the entries of Raft's MsgStorageApply requests in short turns, so that other work on the loop is not starved. It runs
+// on a fiber, which lets a single long entry pause too. Owner: core loop.
+//
+// Invariant: every entry is applied exactly once and in index order, and the responses of a request follow its last entry.
+#pragma once
+
+#include <cstddef>
+#include <deque>
+#include <vector>
+
+#include "base/failpoint/failpoint.h"
+#include "base/fiber.h"
+#include "base/loop.h"
+#include "raft/types.h"
+
+namespace member {
+
+inline constexpr size_t kApplyEntriesPerTurn = 2048;
+
+class ApplyLoop {
+ public:
+  class Owner {
+   public:
+    // May pause through base::Fiber::worked() if the entry is a normal one.
+    virtual void apply(const raft::Entry& entry) = 0;
+    virtual void deliver(raft::Message response) = 0;
+    // Backpressure: the store must commit before it takes more entries.
+    virtual bool store_is_full() const = 0;
+    // A failpoint has stopped sleeping; run_turn() should be called again.
+    virtual void wake() = 0;
+
+   protected:
+    ~Owner() = default;
+  };
+
+  ApplyLoop(base::Loop& loop, Owner& owner) : loop_(loop), owner_(owner) {}
+
+  // The store is at this entry, after a start or a snapshot install. REQUIRES: empty().
+  void reset(base::Index index, base::Term term);
+  void enqueue(std::vector<raft::Entry> entries, std::vector<raft::Message> responses);
+  // Applies entries for one turn. False: it stopped inside an entry or at a failpoint.
+  bool run_turn();
+  // Applies everything that is queued, without pauses and regardless of backpressure.
+  void drain();
+
+  bool empty() const { return queue_.empty(); }
+  // An entry that takes several turns is partly applied.
+  bool mid_entry() const { return mid_entry_; }
+  // The entry that is being applied counts from inside Owner::apply(), but not while it is paused.
+  base::Index applied() const { return mid_entry_ ? base::Index(index_.value() - 1) : index_; }
+  // The newest entry that was begun, and its term.
+  base::Index index() const { return index_; }
+  base::Term term() const { return term_; }
+  // A failpoint is delaying the next entry.
+  bool held_up() const { return before_entry_.closed() || before_conf_change_.closed(); }
+
+ private:
+  struct Request {
+    std::vector<raft::Entry> entries;
+    size_t next = 0;
+    std::vector<raft::Message> responses;
+  };
+
+  void run_fiber();
+  bool apply_batch();
+  bool pass_failpoint(const raft::Entry& entry);
+  void apply(const raft::Entry& entry);
+  void finish_request();
+
+  base::Loop& loop_;
+  Owner& owner_;
+  std::deque<Request> queue_;
+  base::Fiber fiber_{[this] { run_fiber(); }};
+  base::Index index_;
+  base::Term term_;
+  bool in_entry_ = false;   // written by the fiber
+  bool mid_entry_ = false;  // in_entry_ as of the fiber's last pause
+  bool batch_done_ = false;
+  [[no_unique_address]] base::failpoint::Gate before_entry_, before_conf_change_;
+};
+
+}  // namespace member

@@ -1,0 +1,63 @@
+// Lets a follower catch up from the leader's WAL files after a snapshot. While the snapshot is sent and installed, the leader
+// may write more than it keeps in memory; without the WAL the follower would need another snapshot, and so on forever. Owner:
+// core loop. The files are read on the helper thread, which also purges them, so a read never sees a recycled segment.
+//
+//   snapshot ........ follower's match ........ first entry in memory ........ last entry
+//                     | segments are kept and read from here |
+//
+// A follower is tracked from the start of its snapshot until it has caught up, has been silent for kCatchUpSilenceMax, a read
+// fails, or the leader's term ends. It costs one chunk of memory (LogLimits::catch_up_read_bytes) and keeps at most
+// storage::kWalSegmentsHeldMax segments on disk. Beyond that the read fails and Raft sends a new snapshot.
+#pragma once
+
+#include <chrono>
+#include <functional>
+#include <map>
+#include <memory>
+#include <string>
+
+#include "member/environment.h"
+#include "raft/log_storage.h"
+
+namespace raft {
+class Raft;
+}
+
+namespace member {
+
+inline constexpr auto kCatchUpSilenceMax = std::chrono::seconds(30);
+
+class WalCatchUp final : public raft::LogArchive {
+ public:
+  // `memory`: the entries that Raft has. All earlier ones must be in the WAL. `on_read` runs when a read for a follower has
+  // ended, successfully or not; Raft should then try to send to it again.
+  WalCatchUp(const Environment& environment, std::string wal_dir, uint64_t read_bytes, const raft::LogStorage& memory,
+             std::function<void(base::NodeId)> on_read);
+  ~WalCatchUp() override;
+
+  // The leader of `leader_term` begins to send `snapshot` to the follower.
+  void track(base::NodeId follower, const raft::Snapshot& snapshot, base::Term leader_term);
+  // Stops tracking the followers that no longer need it. True if there were any, so that segments may be purged.
+  bool tick(const raft::Raft& raft);
+  // The oldest entry that may still be read; UINT64_MAX if there is none.
+  base::Index needed_from() const;
+
+  bool covers(base::NodeId follower, base::Term leader_term, base::Index prev) const override;
+  const raft::LogStorage* load(base::NodeId follower, base::Index prev) override;
+
+ private:
+  struct Follower;
+  struct Read;
+  void start_read(base::NodeId id, const std::shared_ptr<Follower>& follower, base::Index prev);
+  void finish_read(base::NodeId id, Follower& follower, Read& read);
+  bool is_over(base::NodeId id, Follower& follower, const raft::Raft& raft) const;
+
+  const Environment& environment_;
+  const std::string wal_dir_;
+  const uint64_t read_bytes_;
+  const raft::LogStorage& memory_;
+  const std::function<void(base::NodeId)> on_read_;
+  std::map<base::NodeId, std::shared_ptr<Follower>> followers_;
+};
+
+}  // namespace member

@@ -1,0 +1,94 @@
+// Writes Raft's MsgStorageAppend requests to the WAL on the disk worker. One batch is written and synced at a time while the
+// next one collects, so commits are grouped without a timer. Owner: core loop.
+//
+// Invariant: the responses of a request (votes, acknowledgements) reach the owner in request order, and only after the sync
+// that they depend on. A failed write is fatal, because the state of the disk is then unknown.
+#pragma once
+
+#include <deque>
+#include <memory>
+#include <optional>
+#include <vector>
+
+#include "base/failpoint/failpoint.h"
+#include "cluster/config.h"
+#include "member/environment.h"
+#include "raft/types.h"
+#include "storage/snap/snap.h"
+#include "storage/wal/wal.h"
+
+namespace member {
+
+class WalWriter {
+ public:
+  class Owner {
+   public:
+    // A batch is durable and saved() is up to date. The writer is ready for the next batch.
+    virtual void on_batch_saved(std::vector<raft::Message> responses) = 0;
+    // The record of a received snapshot is durable. Nothing more is written until resume().
+    virtual void on_snapshot_saved(raft::SnapshotPtr snapshot, std::vector<raft::Message> responses) = 0;
+    // Segments with entries from this index on are not purged, up to storage::kWalSegmentsHeldMax.
+    virtual base::Index wal_needed_from() const = 0;
+
+   protected:
+    ~Owner() = default;
+  };
+
+  // `state`, `last`: the hard state and the last entry in `wal`.
+  WalWriter(const cluster::Config& config, const Environment& environment, std::unique_ptr<storage::Wal> wal,
+            const storage::HardState& state, base::Index last, Owner& owner);
+  ~WalWriter();
+  WalWriter(const WalWriter&) = delete;
+  WalWriter& operator=(const WalWriter&) = delete;
+
+  // Queues a MsgStorageAppend.
+  void enqueue(raft::Message request);
+  // Queues the record of a local snapshot. Once it is durable, older segments are released and purged.
+  void add_snapshot_record(storage::WalSnapshot record) { record_ = std::move(record); }
+  // If no batch is being written and the first queued request changes only the commit index, takes it and returns its
+  // responses. A commit index may be lost in a crash, so it is written with the next batch or after save_commit_soon().
+  std::optional<std::vector<raft::Message>> take_commit_only();
+  void save_commit_soon() { save_commit_ = state_unsaved_; }
+  // Starts to write what is queued, unless a batch is being written.
+  void start_batch();
+  // The received snapshot is installed.
+  void resume();
+  // Removes released segments beyond --max-wals that the owner does not need.
+  void purge();
+
+  // The WAL on disk matches Raft's log up to this index.
+  base::Index saved() const { return saved_; }
+  bool idle() const { return !busy_ && queue_.empty() && !state_unsaved_; }
+  // A failpoint is delaying the completion of a batch.
+  bool held_up() const { return after_save_.closed(); }
+
+ private:
+  struct Job;
+  void fill(Job& job);
+  void write(Job& job);
+  void finish_batch();
+  void update_saved(const Job& job);
+  void record_metrics(const Job& job);
+  void release_segments(const Job& job);
+  void preallocate();
+
+  const cluster::Config& config_;
+  const Environment& environment_;
+  Owner& owner_;
+  const std::unique_ptr<storage::Wal> wal_;
+  storage::SnapDir snap_dir_;
+
+  std::deque<raft::Message> queue_;
+  std::optional<storage::WalSnapshot> record_;
+  const std::unique_ptr<Job> job_;  // the disk worker owns it while a batch is being written
+  bool busy_ = false;               // with a batch, or paused for a snapshot
+  bool preallocating_ = false;
+  storage::HardState state_;  // the newest that left the queue
+  bool state_unsaved_ = false;
+  bool save_commit_ = false;
+  base::Index saved_;
+  uint64_t first_locked_ = 0;  // segments with a lower sequence number are released
+  [[no_unique_address]] base::failpoint::Gate after_save_;
+};
+
+}  // namespace member

@@ -1,0 +1,290 @@
+// Three drivers in virtual time. Their state machine is a checksum of the applied entries, which is also their snapshot.
+#include "member/replication/raft_driver.h"
+
+#include <map>
+
+#include "storage/backend.h"
+#include "storage/memory_engine.h"
+#include "unit/member/replication_world.h"
+#include "unit/quiet_log.h"
+
+namespace replication_test {
+namespace {
+
+using base::NodeId;
+using base::Result;
+using base::Status;
+using namespace std::chrono_literals;
+
+struct Replica;
+struct Group;
+
+class FakeBody final : public peer::SnapshotBody {
+ public:
+  explicit FakeBody(Result<std::string> bytes) : bytes_(std::move(bytes)) {}
+  void open(std::function<void(Result<uint64_t>)> done) override { done(uint64_t{1}); }
+  void next(Done done) override { done(bytes_); }
+
+ private:
+  const Result<std::string> bytes_;
+};
+
+struct FakeTransport final : peer::Transport {
+  FakeTransport(Group& all, NodeId id) : group(all), self(id) {}
+  void start(peer::Events&) override {}
+  void add_peer(NodeId, const std::vector<std::string>&) override {}
+  void update_peer(NodeId, const std::vector<std::string>&) override {}
+  void remove_peer(NodeId, bool) override {}
+  void remove_all() override {}
+  void send(std::vector<raft::Message> messages) override;
+  void send_snapshot(raft::Message message, std::unique_ptr<peer::SnapshotBody> body) override;
+  std::optional<base::Instant> active_since(NodeId id) const override;
+  size_t active_peers() const override { return 2; }
+  void stop(std::function<void()>) override {}
+
+  Group& group;
+  const NodeId self;
+};
+
+struct FakeHost final : member::RaftDriver::Host {
+  explicit FakeHost(Replica& owner) : replica(owner) {}
+  void apply(const raft::Entry& entry) override;
+  raft::ConfChange apply_conf_change(const raft::Entry& entry) override;
+  void save_conf_state(const raft::ConfState&) override {}
+  bool store_is_full() const override { return false; }
+  bool must_pause_entry() const override { return false; }
+  Result<std::unique_ptr<peer::SnapshotBody>> open_snapshot() override;
+  void install_snapshot(const raft::Snapshot& snapshot, std::string path, std::function<void()> done) override;
+  void on_leader_change(NodeId, NodeId) override {}
+  void on_read_state(std::string_view, base::Index) override {}
+  void on_saved() override {}
+  void on_store_corrupt(const Status&) override;
+  void on_removed() override {}
+  void after_turn() override {}
+  bool stopping() const override { return false; }
+  base::Duration request_timeout() const override { return 5s; }
+
+  Replica& replica;
+};
+
+struct Replica {
+  Replica(Group& group, Time& shared_time, NodeId id)
+      : time(shared_time), transport(group, id), machine(time, id.value(), &transport), membership(backend, id, 1, 1) {
+    machine.config.snapshot_count = 20;
+    machine.config.snapshot_catchup_entries = 5;
+    machine.config.max_wals = 1;
+    datadir::DataDir data;
+    data.wal = machine.create_wal();
+    for (uint64_t number = 1; number <= 3; ++number) {
+      cluster::Member& member = data.bootstrap_members.emplace_back();
+      member.id = NodeId(number);
+      member.peer_urls = {"http://member:" + std::to_string(number)};
+    }
+    REQUIRE(driver.start(data, base::Index(0), base::Term(0), {}).ok());
+    driver.start_peers();
+    tick();
+  }
+  void tick() {
+    driver.tick();
+    if (!installing && driver.applied() <= driver.saved()) driver.on_durable(driver.applied(), driver.applied_term());
+    time.loop.after(100ms, [this] { tick(); });
+  }
+
+  Time& time;
+  FakeTransport transport;
+  Machine machine;
+  storage::MemoryEngine engine;
+  storage::Backend backend{engine};
+  cluster::Membership membership;
+  member::RaftDriver driver{machine.config, machine.environment, membership, std::make_unique<FakeHost>(*this)};
+  uint64_t checksum = 0, received_checksum = 0;
+  bool cut_off = false, installing = false, reported_corrupt = false, rejects_snapshots = false;
+  Status read_error;
+  int snapshots_sent = 0, snapshots_installed = 0;
+};
+
+struct Group {
+  Group() {
+    member::set_log_limits_for_test({.kept_bytes_max = 20'000,
+                                     .follower_kept_bytes = 0,
+                                     .held_bytes_max = 40'000,
+                                     .snapshot_after_bytes = 10'000,
+                                     .catch_up_read_bytes = 4000});
+    for (uint64_t number = 1; number <= 3; ++number) replicas.try_emplace(NodeId(number), *this, time, NodeId(number));
+    member::set_log_limits_for_test({});
+    REQUIRE(time.run_until([this] { return leader() != nullptr; }));
+    time.run_for(1s);
+  }
+  Replica* leader() {
+    for (auto& [id, replica] : replicas) {
+      if (replica.driver.leads()) return &replica;
+    }
+    return nullptr;
+  }
+  void write(int count) {
+    for (int i = 0; i < count; ++i) {
+      REQUIRE(leader() != nullptr);
+      REQUIRE(leader()->driver.propose(entry_at(0, 0, 500 + time.rng.below(100)).data).ok());
+      time.run_for(10ms);
+    }
+  }
+  // Cuts a follower off until the leader has dropped the entries that it needs next.
+  Replica& leave_behind() {
+    Replica& follower = replicas.at(leader() == &replicas.begin()->second ? NodeId(2) : NodeId(1));
+    follower.cut_off = true;
+    write(100);
+    REQUIRE(leader()->driver.log().first_index() > follower.driver.saved() + 1);
+    follower.cut_off = false;
+    return follower;
+  }
+  bool converges() {
+    return time.run_until([this] {
+      return leader() != nullptr && std::ranges::all_of(replicas, [this](const auto& pair) {
+               return pair.second.checksum == leader()->checksum &&
+                      pair.second.driver.applied() == leader()->driver.committed();
+             });
+    });
+  }
+
+  SilentLog silent;
+  Time time;
+  std::map<NodeId, Replica> replicas;
+  base::Duration transfer_time = 10ms;
+};
+
+std::optional<base::Instant> FakeTransport::active_since(NodeId id) const {
+  if (group.replicas.at(self).cut_off || group.replicas.at(id).cut_off) return std::nullopt;
+  return base::Instant();
+}
+
+void FakeTransport::send(std::vector<raft::Message> messages) {
+  for (raft::Message& message : messages) {
+    if (!reaches(message.to)) continue;
+    group.time.loop.after(1ms, [this, message] { group.replicas.at(message.to).driver.on_messages({message}); });
+  }
+}
+
+void FakeTransport::send_snapshot(raft::Message message, std::unique_ptr<peer::SnapshotBody> body) {
+  ++group.replicas.at(self).snapshots_sent;
+  body->next([this, message](const Result<std::string>& bytes) {
+    group.time.loop.after(group.transfer_time, [this, message, bytes] {
+      Replica& follower = group.replicas.at(message.to);
+      bool sent = bytes.ok() && !follower.rejects_snapshots;
+      if (sent) {
+        follower.received_checksum = std::stoull(*bytes);
+        sent = follower.driver.step_snapshot(message).ok();
+      }
+      group.replicas.at(self).driver.on_snapshot_sent(message.to, sent);
+    });
+  });
+}
+
+void FakeHost::apply(const raft::Entry& entry) {
+  replica.checksum = replica.checksum * 1'000'003 + entry.index.value() * 1000 + entry.payload().size();
+}
+
+raft::ConfChange FakeHost::apply_conf_change(const raft::Entry& entry) {
+  const raft::ConfChange change = raft::decode_conf_change(entry.payload()).value();
+  replica.membership.apply(change);
+  return change;
+}
+
+Result<std::unique_ptr<peer::SnapshotBody>> FakeHost::open_snapshot() {
+  Result<std::string> bytes = std::to_string(replica.checksum);
+  if (!replica.read_error.ok()) bytes = replica.read_error;
+  return std::unique_ptr<peer::SnapshotBody>(std::make_unique<FakeBody>(std::move(bytes)));
+}
+
+// Takes several heartbeats, during which the follower acknowledges nothing.
+void FakeHost::install_snapshot(const raft::Snapshot&, std::string, std::function<void()> done) {
+  replica.installing = true;
+  replica.time.loop.after(500ms, [this, checksum = replica.received_checksum, done = std::move(done)] {
+    replica.checksum = checksum;
+    replica.installing = false;
+    ++replica.snapshots_installed;
+    done();
+  });
+}
+
+void FakeHost::on_store_corrupt(const Status&) { replica.reported_corrupt = true; }
+
+TEST_CASE("raft driver: proposals are applied by every member") {
+  Group group;
+  const base::Index before = group.leader()->driver.applied();
+  group.write(50);
+  CHECK(group.converges());
+  CHECK(group.leader()->driver.applied() == before + 50);
+}
+
+TEST_CASE("raft driver: one snapshot is enough although the log in memory moves on during the transfer") {
+  Group group;
+  group.transfer_time = 3s;
+  Replica& follower = group.leave_behind();
+  group.write(250);
+  Replica& leader = *group.leader();
+  CHECK(leader.driver.log().size_bytes() < 40'000);
+  CHECK(leader.machine.wal_segments() > 6);
+  group.write(500);
+  CHECK(follower.driver.applied() + 5 > leader.driver.committed());
+  CHECK(group.converges());
+  CHECK(leader.snapshots_sent == 1);
+  CHECK(follower.snapshots_installed == 1);
+  CHECK(leader.machine.wal_segments() <= 4);
+}
+
+TEST_CASE("raft driver: a follower gets a second snapshot if the WAL cannot serve it") {
+  Group group;
+  group.transfer_time = 3s;
+  Replica& follower = group.leave_behind();
+  group.write(250);
+  Machine& machine = group.leader()->machine;
+  const std::string dir = machine.config.effective_wal_dir();
+  const std::vector<std::string> names = machine.disk.list(dir).value();
+  const auto oldest = std::ranges::find_if(names, [](const std::string& name) { return name.ends_with(".wal"); });
+  machine.disk.damage_for_test(io::join(dir, *(oldest + 2)), 8000, 1);
+  CHECK(group.converges());
+  CHECK(follower.snapshots_installed == 2);
+}
+
+TEST_CASE("raft driver: the WAL is not kept for a follower that stays silent after its snapshot") {
+  Group group;
+  Replica& follower = group.leave_behind();
+  REQUIRE(group.time.run_until([&] { return follower.installing; }));
+  follower.cut_off = true;
+  group.write(250);
+  CHECK(group.leader()->machine.wal_segments() > 6);
+  group.time.run_for(member::kCatchUpSilenceMax + 3s);
+  CHECK(group.leader()->machine.wal_segments() <= 4);
+  follower.cut_off = false;
+  CHECK(group.converges());
+}
+
+TEST_CASE("raft driver: a leader that cannot read its store transfers the leadership") {
+  Group group;
+  Replica& first = *group.leader();
+  bool corrupt = true;
+  SUBCASE("corrupt data") { first.read_error = Status(base::Code::kDataLoss, "checksum mismatch"); }
+  SUBCASE("an I/O error, which may be temporary") {
+    first.read_error = Status(base::Code::kInternal, "input/output error");
+    corrupt = false;
+  }
+  const Replica& follower = group.leave_behind();
+  CHECK(group.converges());
+  CHECK(group.leader() != &first);
+  CHECK(first.snapshots_sent == 1);
+  CHECK(first.reported_corrupt == corrupt);
+  CHECK(follower.snapshots_installed == 1);
+}
+
+TEST_CASE("raft driver: failed snapshots are retried with backoff") {
+  Group group;
+  Replica& follower = group.leave_behind();
+  follower.rejects_snapshots = true;
+  group.time.run_for(20s);
+  CHECK(group.leader()->snapshots_sent < 30);  // without backoff: one per heartbeat, 200
+  follower.rejects_snapshots = false;
+  CHECK(group.converges());
+}
+
+}  // namespace
+}  // namespace replication_test

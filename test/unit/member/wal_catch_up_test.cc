@@ -1,0 +1,82 @@
+#include "member/replication/wal_catch_up.h"
+
+#include "raft/memory_log.h"
+#include "unit/member/replication_world.h"
+#include "unit/quiet_log.h"
+
+namespace replication_test {
+namespace {
+
+// The leader of term 4 has entries 1 to 60 in its WAL and none in memory. An earlier leader had written 11 to 40 differently.
+//
+//   first written   1..10 (term 1)   11..40 (term 2)
+//   now             1..10 (term 1)   11..20 (term 3)   21..60 (term 4)
+struct Archive {
+  static constexpr base::NodeId kFollower{2};
+  static uint64_t term_of(uint64_t index) { return index <= 10 ? 1 : index <= 20 ? 3 : 4; }
+
+  Archive() {
+    for (uint64_t index = 1; index <= 40; ++index) write(index <= 10 ? 1 : 2, index);
+    for (uint64_t index = 11; index <= 60; ++index) write(term_of(index), index);
+    const auto start = std::make_shared<raft::Snapshot>(raft::Snapshot{"", {}, base::Index(60), base::Term(4)});
+    REQUIRE(memory.apply_snapshot(start).ok());
+    catch_up.track(kFollower, {"", {}, base::Index(5), base::Term(1)}, base::Term(4));
+  }
+  void write(uint64_t term, uint64_t index) {
+    const storage::WalEntry entry{base::Term(term), base::Index(index), 0, entry_at(term, index, 1000).data};
+    storage::WalBatch batch;
+    wal->encode(std::span(&entry, 1), {}, &batch);
+    REQUIRE(wal->write(batch).ok());
+  }
+  bool covers(uint64_t prev) const { return catch_up.covers(kFollower, base::Term(4), base::Index(prev)); }
+  // Null if the read fails.
+  const raft::LogStorage* load(uint64_t prev) {
+    if (const raft::LogStorage* chunk = catch_up.load(kFollower, base::Index(prev))) return chunk;
+    REQUIRE(time.run_until([this, before = reads] { return reads > before; }));
+    return covers(prev) ? catch_up.load(kFollower, base::Index(prev)) : nullptr;
+  }
+  void check(uint64_t prev) {
+    CAPTURE(prev);
+    const raft::LogStorage* chunk = load(prev);
+    REQUIRE(chunk != nullptr);
+    CHECK(chunk->term(base::Index(prev)) == base::Term(term_of(prev)));
+    CHECK(chunk->term(base::Index(prev + 1)) == base::Term(term_of(prev + 1)));
+  }
+
+  SilentLog silent;
+  Time time;
+  Machine machine{time};
+  std::unique_ptr<storage::Wal> wal = machine.create_wal();
+  raft::MemoryLog memory;
+  int reads = 0;
+  member::WalCatchUp catch_up{machine.environment, machine.config.effective_wal_dir(), 3000, memory,
+                              [this](base::NodeId) { ++reads; }};
+};
+
+TEST_CASE("wal catch-up: entries come in bounded chunks, and never ones that were replaced") {
+  Archive archive;
+  for (uint64_t prev = 5; prev < 60; ++prev) archive.check(prev);
+  CHECK(archive.reads == 14);  // 6 to 21, then three at a time
+  for (const uint64_t prev : {30, 12, 59, 5, 25}) archive.check(prev);
+}
+
+TEST_CASE("wal catch-up: only a tracked follower is served, from its snapshot on, in the same term") {
+  Archive archive;
+  CHECK(archive.covers(5));
+  CHECK_FALSE(archive.covers(4));
+  CHECK_FALSE(archive.catch_up.covers(base::NodeId(3), base::Term(4), base::Index(5)));
+  CHECK_FALSE(archive.catch_up.covers(Archive::kFollower, base::Term(5), base::Index(5)));
+  CHECK(archive.catch_up.needed_from() == base::Index(5));
+}
+
+TEST_CASE("wal catch-up: a missing or corrupt segment ends it") {
+  Archive archive;
+  const std::string first = io::join(archive.machine.config.effective_wal_dir(), storage::wal::segment_name({0, 0}));
+  SUBCASE("missing") { REQUIRE(archive.machine.disk.unlink(first).ok()); }
+  SUBCASE("corrupt") { archive.machine.disk.damage_for_test(first, 8000, 1); }
+  CHECK(archive.load(5) == nullptr);
+  CHECK_FALSE(archive.covers(5));
+}
+
+}  // namespace
+}  // namespace replication_test
