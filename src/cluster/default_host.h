@@ -1,4 +1,4 @@
-// The address by which others most likely reach this machine. Reads /proc and the interfaces; start-up only.
+// The address at which other hosts can most likely reach this one. Reads /proc and the interfaces; start-up only.
 #pragma once
 
 #include <string>

@@ -60,7 +60,7 @@ Status FeatureGates::set(std::string_view text) {
     wanted[static_cast<size_t>(row - kSpecs.begin())] = on;
   }
   for (const auto& [index, on] : wanted) said_[index] = on;
-  // All of a stage: those that nobody named, now or before.
+  // AllAlpha and AllBeta apply to the gates that were never set explicitly.
   for (size_t stage = kFeatures; stage < kAll; ++stage) {
     if (!wanted.contains(stage)) continue;
     for (size_t i = 0; i < kAll; ++i) {

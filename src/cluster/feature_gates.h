@@ -1,4 +1,4 @@
-// Switches for features that are not on for everybody (feature map 4.4). Pure; owner: whoever holds the Config.
+// The value of --feature-gates (feature map 4.4). Pure; part of the Config.
 #pragma once
 
 #include <array>
@@ -35,13 +35,13 @@ class FeatureGates {
   // Each feature's name, stage and default, in the order of the enum.
   static const FeatureSpec& spec(Feature feature);
 
-  // "A=true,B=false"; AllAlpha and AllBeta set what nobody named. Adds to what earlier calls said. On an error nothing changes.
-  // Errors: `unrecognized feature gate: X`, `missing bool value for X`, `invalid value of X=y, err: ...`.
+  // "A=true,B=false"; AllAlpha and AllBeta set the gates that were not named. Adds to earlier calls. On an error nothing
+  // changes. Errors: `unrecognized feature gate: X`, `missing bool value for X`, `invalid value of X=y, err: ...`.
   base::Status set(std::string_view text);
   bool enabled(Feature feature) const;
   // AllAlpha or AllBeta itself.
   bool all(bool beta) const { return said_[static_cast<size_t>(Feature::kCount) + (beta ? 1 : 0)].value_or(false); }
-  // What was said, as "A=true,B=false" sorted; empty if nothing.
+  // The explicit settings, as "A=true,B=false" sorted; empty if nothing.
   std::string text() const;
   // "Name=true|false (ALPHA - default=false)" sorted, with AllAlpha and AllBeta, for the help text.
   static std::vector<std::string> known();

@@ -23,7 +23,7 @@ HttpMemberClient::~HttpMemberClient() { shared_->gone = true; }
 
 namespace {
 
-// A URL where nobody answers must not use up the time of the others.
+// An unreachable URL must not use up the time of the remaining ones.
 asio::awaitable<Result<peer::Answer>> ask_in_turn(asio::io_context* loop, peer::DialOptions how, std::vector<std::string> urls,
                                                   peer::Question question, base::Instant deadline) {
   Status last(Code::kUnavailable, "the member has no peer URL");
@@ -32,7 +32,7 @@ asio::awaitable<Result<peer::Answer>> ask_in_turn(asio::io_context* loop, peer::
     const base::Instant now = base::RealClock().now(), connected_by = now + (deadline - now) / left--;
     std::optional<peer::PeerUrl> where = peer::parse_peer_url(url);
     if (!where) {
-      last = Status(Code::kInvalidArgument, "no URL of a member: " + url);
+      last = Status(Code::kInvalidArgument, "invalid peer URL: " + url);
       continue;
     }
     peer::Question one = question;
@@ -40,7 +40,7 @@ asio::awaitable<Result<peer::Answer>> ask_in_turn(asio::io_context* loop, peer::
     Result<peer::Answer> answer = co_await peer::fetch(*loop, how, std::move(one), deadline, connected_by);
     if (answer.ok()) co_return answer;
     last = Status(answer.status().code(), "Get \"" + url + question.target + "\": " + std::string(answer.status().text()));
-    if (last.code() == Code::kDeadlineExceeded) break;  // Who took the question used up all of the time.
+    if (last.code() == Code::kDeadlineExceeded) break;  // The member accepted the request and used up the time.
   }
   co_return last;
 }
@@ -50,7 +50,7 @@ asio::awaitable<Result<peer::Answer>> ask_in_turn(asio::io_context* loop, peer::
 void HttpMemberClient::ask(const Member& member, peer::Question question, base::Duration timeout, Done done) {
   if (shared_->under_way >= kMemberQuestionsMax) {
     return asio::post(loop_, [shared = shared_, done = std::move(done)] {
-      if (!shared->gone) done(Status(Code::kResourceExhausted, "too many questions to other members are under way"));
+      if (!shared->gone) done(Status(Code::kResourceExhausted, "too many concurrent requests to other members"));
     });
   }
   ++shared_->under_way;
@@ -59,7 +59,7 @@ void HttpMemberClient::ask(const Member& member, peer::Question question, base::
       ask_and_tell(&loop_, how_, member.peer_urls, std::move(question), clock_.now() + timeout, shared_, std::move(done)));
 }
 
-// Static and with all it needs in its frame: it may end after the client is gone.
+// Static, with all its state in the frame, because it may outlive the client.
 asio::awaitable<void> HttpMemberClient::ask_and_tell(asio::io_context* loop, peer::DialOptions how,
                                                      std::vector<std::string> urls, peer::Question question,
                                                      base::Instant deadline, std::shared_ptr<Shared> shared, Done done) {

@@ -1,5 +1,5 @@
-// Questions to other members on their peer ports: version, hash, promotion. The seam that lets the simulator and tests answer
-// them. Owner: core loop.
+// HTTP requests to the peer ports of other members: version, hash, promotion. The simulator and tests replace this interface.
+// Owner: core loop.
 #pragma once
 
 #include <asio.hpp>
@@ -12,7 +12,7 @@
 
 namespace cluster {
 
-// Questions under way at once; more are refused with kResourceExhausted.
+// Concurrent requests; more are refused with kResourceExhausted.
 inline constexpr size_t kMemberQuestionsMax = 256;
 
 class MemberClient {
@@ -24,11 +24,11 @@ class MemberClient {
   virtual void ask(const Member& member, peer::Question question, base::Duration timeout, Done done) = 0;
 };
 
-// Over HTTP/1.1, a connection a question.
+// HTTP/1.1, one connection per request.
 class HttpMemberClient final : public MemberClient {
  public:
   HttpMemberClient(asio::io_context& loop, const base::Clock& clock);
-  // Before the first question.
+  // Call before the first request.
   void set_dialling(peer::DialOptions how) { how_ = std::move(how); }
   ~HttpMemberClient() override;
   void ask(const Member& member, peer::Question question, base::Duration timeout, Done done) override;

@@ -190,7 +190,7 @@ Status Membership::recover() {
       removed_.insert(NodeId(*id));
   });
   if (!read.ok()) return read;
-  // A removal that was cut short, as members up to 3.4 may leave it.
+  // etcd up to 3.4 may leave an interrupted removal behind.
   std::erase_if(members_, [this](const auto& member) { return removed_.contains(member.first); });
   if (!problem.empty()) return Status(Code::kDataLoss, "membership: backend row " + problem + " is damaged");
   base::Result<std::optional<std::string>> version = storage::read_row(backend_, Bucket::kCluster, "clusterVersion");

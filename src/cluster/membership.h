@@ -1,4 +1,4 @@
-// Who is in the cluster: members, removed ids, the cluster version; identity as etcd computes it. Owner: core loop.
+// The members, the removed ids and the cluster version. Ids are computed as etcd computes them. Owner: core loop.
 // Validation happens at apply, on every member against the same state, so it must give the same answer everywhere
 // (wire-and-disk 2.3). Rows go to the buckets `members`, `members_removed`, `cluster` in the batch of the entry that caused
 // them. Source: etcd server/etcdserver/api/membership.
@@ -77,7 +77,7 @@ class Membership {
   // "3.7.0"; empty until decided. set: writes the row.
   const std::string& cluster_version() const { return cluster_version_; }
   void set_cluster_version(std::string version);
-  // The version the cluster is going down to, "3.6.0"; empty: it is not. set: writes the row.
+  // The target of a downgrade, "3.6.0"; empty: none is enabled. set: writes the row.
   const std::string& downgrade_target() const { return downgrade_target_; }
   void set_downgrade_target(std::string target);
 

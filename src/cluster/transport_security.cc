@@ -28,12 +28,12 @@ std::vector<std::string> hosts_of(const Config& config, TlsSide side) {
   return hosts;
 }
 
-// Who connects in clear text shows no certificate, whatever the flags demand.
+// A plaintext connection presents no certificate, whatever the flags require.
 void warn_of_clear_text(const Config& config, TlsSide side) {
   const bool members = side == TlsSide::kMembers;
   const TlsConfig& tls = members ? config.peer_tls : config.client_tls;
   const bool given = !tls.cert_file.empty() || !tls.key_file.empty();
-  const bool asks = tls.client_cert_auth && (given || !tls.auto_tls);  // One made at the start asks nobody.
+  const bool asks = tls.client_cert_auth && (given || !tls.auto_tls);  // Auto TLS requires no client certificate.
   net::Urls urls = members ? config.listen_peer_urls : config.listen_client_urls;
   if (!members) urls.insert(urls.end(), config.listen_client_http_urls.begin(), config.listen_client_http_urls.end());
   const std::string scheme = members ? "scheme is HTTP" : "scheme is http or unix";
@@ -72,7 +72,7 @@ base::Result<std::shared_ptr<net::TlsPolicy>> open_tls(const Config& config, Tls
   const bool members = side == TlsSide::kMembers;
   const TlsConfig& from = members ? config.peer_tls : config.client_tls;
   warn_of_clear_text(config, side);
-  if (!members && !any_client_tls(config)) return std::shared_ptr<net::TlsPolicy>();  // Files nobody uses may be wrong.
+  if (!members && !any_client_tls(config)) return std::shared_ptr<net::TlsPolicy>();  // Unused files are not validated.
   net::TlsOptions options;
   options.cert_file = from.cert_file;
   options.key_file = from.key_file;
@@ -82,7 +82,7 @@ base::Result<std::shared_ptr<net::TlsPolicy>> open_tls(const Config& config, Tls
   options.crl_file = from.crl_file;
   options.require_client_cert = from.client_cert_auth;
   options.prefer_http2 = !members;  // members talk HTTP/1.1
-  options.check_client_names = members && !from.skip_client_san_verification;  // etcd asks members only
+  options.check_client_names = members && !from.skip_client_san_verification;  // etcd checks only peers
   options.allowed_cns = from.allowed_cns;
   options.allowed_hostnames = from.allowed_hostnames;
   options.cipher_suites = config.cipher_suites;
@@ -101,7 +101,7 @@ base::Result<std::shared_ptr<net::TlsPolicy>> open_tls(const Config& config, Tls
                        {{"error", made}});
       return made;
     }
-    // Everything else about certificates is forgotten with it, as in etcd: it signs itself and nobody checks it.
+    // As in etcd, auto TLS discards the other certificate settings: the certificate is self-signed and not verified.
     net::TlsOptions self_signed;
     self_signed.cert_file = self_signed.client_cert_file = dir + std::string(kSelfSignedFile);
     self_signed.key_file = self_signed.client_key_file = dir + "/key.pem";
@@ -123,7 +123,7 @@ base::Result<std::shared_ptr<net::TlsPolicy>> open_tls(const Config& config, Tls
 
 namespace {
 
-// Of the addresses other members know us by, the first that is one and not of this machine alone.
+// The first advertised peer host that is an IP address and neither loopback nor unspecified.
 std::string local_address(const Config& config) {
   if (!config.feature_gates.enabled(Feature::kSetMemberLocalAddr)) return {};
   base::log::info("searching for a suitable member local address in AdvertisePeerURLs",
@@ -146,7 +146,7 @@ base::Result<peer::DialOptions> dial_options(const Config& config, std::shared_p
   peer::DialOptions out;
   out.local_address = local_address(config);
   out.tls = std::move(listening);
-  // OpenSSL's first context takes a tenth of a member's start, and most dial nobody by TLS: the dialer makes it.
+  // The first OpenSSL context costs a tenth of the start time and is rarely needed, so the dialer creates it lazily.
   if (out.tls != nullptr || config.peer_tls.trusted_ca_file.empty()) return out;
   net::TlsOptions options;
   options.only_dials = true;

@@ -1,4 +1,4 @@
-// What the TLS flags of clients and members become. Source: etcd embed (configureClientListeners, configurePeerListeners).
+// Turns the client and peer TLS flags into TLS policies. Source: etcd embed (configureClientListeners, configurePeerListeners).
 #pragma once
 
 #include <memory>
@@ -12,14 +12,14 @@ namespace cluster {
 
 enum class TlsSide { kClients, kMembers };
 
-// Null: no certificate is given, nor to be made. Makes one when --auto-tls asks for it. Errors: files that do not fit.
+// Null if no certificate is configured. Generates one for --auto-tls. Fails if the files are invalid or do not match.
 base::Result<std::shared_ptr<net::TlsPolicy>> open_tls(const Config& config, TlsSide side);
 
-// The file of the certificate that a side shows, given or made; "": it has none.
+// The file of the certificate that a side presents, configured or generated; "": it has none.
 std::string certificate_file(const Config& config, TlsSide side);
 
-// How we dial other members. `listening`: their open_tls(); without a certificate of ours, members behind https are verified
-// all the same. Errors: the trusted CA file cannot be read.
+// Options for connecting to peers. `listening`: the peer side's open_tls(). Peers with https URLs are verified even if this
+// member has no certificate. Errors: the trusted CA file cannot be read.
 base::Result<peer::DialOptions> dial_options(const Config& config, std::shared_ptr<net::TlsPolicy> listening);
 
 }  // namespace cluster

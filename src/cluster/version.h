@@ -1,4 +1,4 @@
-// What this program says it is. Constants of the build; any thread.
+// Version information. Build-time constants; any thread.
 #pragma once
 
 #include <string>

@@ -171,7 +171,7 @@ void Raft::handle_append(Message&& m) {
   if (m.index == log_.last_index() && !m.entries.empty() && is_from_before_restore(m.entries.front().term)) {
     panic(logger_,
           text_of("the leader ", m.from, " has entries from before the snapshot that this member was restored from: the ",
-                  "cluster goes on without the restore. Remove this member from the cluster and add it anew, with an ",
+                  "cluster goes on without the restore. Remove this member from the cluster and add it again, with an ",
                   "empty data directory"));
   }
   // 2. Late or repeated: everything up to our commit index is the leader's, too.
@@ -218,9 +218,9 @@ void Raft::check_against_committed(const Message& m) const {
   if (ours.has_value() ? *ours == theirs.term : theirs.term <= log_.term_or_zero(committed)) return;
   panic(logger_, text_of("entry ", theirs.index, " conflict with committed entry [committed(", committed, ")]: the leader ",
                          m.from, " has it from term ", theirs.term,
-                         ". Either the cluster was restored from a snapshot and this member still has the data of before, or a "
+                         ". Either the cluster was restored from a snapshot and this member still has its old data, or a "
                          "disk lost what it had saved. Keep a copy of this member's data, remove the member from the cluster "
-                         "and add it anew"));
+                         "and add it again"));
 }
 
 // A leader tells of no more than we have acknowledged to it. One whose disk went back in time since (nobody can prevent that,

@@ -17,7 +17,7 @@ constexpr std::string_view kMessagePath = "/raft", kSnapshotPath = "/raft/snapsh
 
 std::string_view path_of(std::string_view target) { return target.substr(0, target.find('?')); }
 
-// The answer to a stream: open until the transport or the other side ends it. Letting go of the call cuts it.
+// The response of a stream request. It stays open until either side ends it; releasing the call aborts it.
 class HttpOutlet final : public peer::Outlet {
  public:
   explicit HttpOutlet(std::shared_ptr<HttpCall> call) : call_(std::move(call)) {}
@@ -63,7 +63,7 @@ bool PeerPort::serve(const std::shared_ptr<HttpCall>& call) {
   request.method = http.method;
   request.path = path_of(http.target);
   request.header = [&http](std::string_view name) { return http.headers.find(name); };
-  if (clean_path(request.path) != request.path) return false;  // whoever asks is sent to the clean path
+  if (clean_path(request.path) != request.path) return false;  // the caller redirects to the clean path
   if (request.path == kMessagePath) {
     serve_message(*call, request);
   } else if (request.path.starts_with(peer::kStreamPrefix)) {
@@ -84,8 +84,7 @@ rpc::Metadata PeerPort::headers() const {
   return headers;
 }
 
-// Without a version in the answer etcd's members take us for one that knows no such streams, and never see why they are
-// refused.
+// Without a version header, etcd assumes that streams are unsupported and ignores the reason of the refusal.
 rpc::Metadata PeerPort::stream_headers() const {
   rpc::Metadata fields = headers();
   fields.append("X-Server-Version", transport_.us().version);
@@ -95,7 +94,7 @@ rpc::Metadata PeerPort::stream_headers() const {
 void PeerPort::refuse(HttpCall& call, const peer::Refusal& refusal, bool stream) {
   rpc::HttpResponse response;
   response.status = refusal.status;
-  // A wrong method is refused before anything is said of the cluster.
+  // The refusal of a wrong method carries no cluster headers.
   if (refusal.allow.empty()) {
     response.headers = stream ? stream_headers() : headers();
   } else {

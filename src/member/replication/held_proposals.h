@@ -1,5 +1,5 @@
-// Proposals that nobody can take just now, because there is no leader, no connection to it, or it hands over: this member's
-// own, and those of other members who took it for the leader. In order and bounded. Owner: core loop.
+// A bounded FIFO of proposals that no leader can take now, because there is none, it is unreachable, or it is transferring the
+// leadership. It holds this member's own proposals and forwarded ones. Owner: core loop.
 #pragma once
 
 #include <cstddef>
@@ -11,7 +11,7 @@
 
 namespace member {
 
-// What comes on top is lost, and times out at its client.
+// Proposals beyond these bounds are dropped, and their clients time out.
 inline constexpr size_t kHeldProposalsMax = 10'000;
 inline constexpr size_t kHeldBytesMax = 64u << 20;
 
@@ -19,9 +19,9 @@ class HeldProposals {
  public:
   struct Held {
     size_t bytes;
-    std::function<bool()> awaited;  // false: its time is over, or its client gone
-    std::function<bool()> propose;  // false: still nobody takes it
-    uint64_t id = 0;                // of this member's request; 0: another member's
+    std::function<bool()> awaited;  // false: it has timed out or its client has disconnected
+    std::function<bool()> propose;  // false: no leader can take it yet
+    uint64_t id = 0;                // of this member's request; 0: a forwarded proposal
   };
 
   bool empty() const { return held_.empty(); }
@@ -30,7 +30,7 @@ class HeldProposals {
     bytes_ += held.bytes;
     held_.push_back(std::move(held));
   }
-  // Makes room: those in front that nobody waits for any more.
+  // Drops the proposals at the front that are no longer awaited.
   void drop_late() {
     while (!held_.empty() && !held_.front().awaited()) drop_first();
   }
@@ -39,7 +39,7 @@ class HeldProposals {
     for (const Held& held : held_) out.insert(held.id);
     return out;
   }
-  // Proposes in order, up to the first that nobody takes.
+  // Proposes in order, up to the first that is refused.
   void release() {
     for (drop_late(); !held_.empty() && held_.front().propose(); drop_late()) drop_first();
   }

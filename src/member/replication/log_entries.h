@@ -1,4 +1,4 @@
-// Entries as the log on the disk has them, for Raft.
+// Converts WAL entries to Raft entries. The data is shared, not copied.
 #pragma once
 
 #include <utility>

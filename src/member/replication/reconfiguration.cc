@@ -44,7 +44,7 @@ bool enough(const cluster::Membership& membership, const Counted& counted, const
   return false;
 }
 
-// What clients know instead of the membership's own texts.
+// Maps the membership's errors to the ones that clients know.
 Status on_the_wire(const Status& status) {
   const std::string_view text = status.text();
   if (text == "membership: ID removed" || text == "membership: ID not found") return errors::member_not_found();
@@ -57,7 +57,7 @@ Status on_the_wire(const Status& status) {
 
 std::string_view type_text(raft::ConfChangeType type) { return raft::name_of(type); }
 
-// Hears how a conf change was applied.
+// Waits for the result of a conf change.
 class ChangeWaiter final : public Waiter {
  public:
   ChangeWaiter(Node& node, raft::ConfChange change, Reconfiguration::Done done, Reconfiguration::Gone gone)
@@ -67,7 +67,7 @@ class ChangeWaiter final : public Waiter {
     // After this turn: by then Raft has the change, too.
     node_.environment().loop.post(
         [&node = node_, change = std::move(change_), status = std::move(outcome.status), done = std::move(done_)] {
-          if (status.code() != Code::kUnavailable) {  // It is known how it went.
+          if (status.code() != Code::kUnavailable) {  // The outcome is known.
             base::log::info("applied a configuration change through raft",
                             {{"local-member-id", base::hex(node.id().value())},
                              {"raft-conf-change", type_text(change.type)},
@@ -113,7 +113,7 @@ bool may_make(const cluster::Membership& membership, const raft::ConfChange& cha
   return context.ok() && context->is_promote ? may_promote(membership) : may_add_voter(membership);
 }
 
-// Voters, ourselves among them, whose connections have worked for a while.
+// Voters that have been connected for kHealthInterval, including this member.
 size_t Reconfiguration::connected_voters() const {
   const base::Instant since = node_.environment().loop.clock().now() - kHealthInterval;
   size_t connected = 0;
@@ -175,7 +175,7 @@ Status Reconfiguration::check_remove(NodeId id) const {
   }
   peer::Transport* peers = node_.environment().peers;
   const bool is_down = id != node_.id() && (peers == nullptr || !peers->active_since(id));
-  if (is_down) return {};  // it is no part of the quorum at work
+  if (is_down) return {};  // it is not part of the active quorum
   const size_t active = connected_voters();
   if (active < 2 + (node_.membership().voter_count() - 1) / 2) {
     base::log::warn(
@@ -199,7 +199,7 @@ void Reconfiguration::update(NodeId id, const std::vector<std::string>& peer_url
   cluster::Member member;
   member.id = id;
   member.peer_urls = peer_urls;
-  // Versions up to 3.5 take a learner for a voter from then on if this does not say what it is.
+  // Without this field, etcd up to 3.5 would turn a learner into a voter.
   member.is_learner = node_.membership().is_learner(id);
   propose({0, raft::ConfChangeType::kUpdateNode, id, cluster::member_json(member)}, std::move(done), std::move(gone));
 }
@@ -236,7 +236,7 @@ void Reconfiguration::promote_as_leader(NodeId id, base::Instant deadline, Done 
           [&clock, deadline] { return clock.now() >= deadline; });
 }
 
-// One promotion on its way to a leader that is not us.
+// A promotion that is forwarded to the leader.
 struct Reconfiguration::Promotion {
   NodeId id;
   std::string token;
@@ -279,7 +279,7 @@ void Reconfiguration::ask_leader(std::shared_ptr<Promotion> promotion) {
       });
 }
 
-// --- who leads --------------------------------------------------------------------------------------------------------------
+// --- leadership -------------------------------------------------------------------------------------------------------------
 
 void Reconfiguration::move_leader(NodeId to, base::Duration timeout, Done done) {
   if (!node_.is_leader()) return done(errors::not_leader());
@@ -288,7 +288,7 @@ void Reconfiguration::move_leader(NodeId to, base::Duration timeout, Done done) 
   transfer(to, timeout, false, std::move(done));
 }
 
-// A leadership on its way to another member.
+// A leadership transfer in progress.
 struct Reconfiguration::Transfer {
   NodeId to;
   base::Instant began, deadline;
@@ -318,13 +318,13 @@ void Reconfiguration::wait_for_leader(std::shared_ptr<Transfer> transfer) {
     return transfer->done(Status());
   }
   if (loop.clock().now() >= transfer->deadline) return transfer->done(errors::timeout_leader_transfer());
-  // Raft has given up on a successor that hangs, or that could not lead just then.
+  // Raft has aborted the transfer, because the successor hangs or could not campaign.
   if (transfer->leaving && node_.driver().leads()) {
     const NodeId next = node_.driver().successor();
     if (next != base::kNoNode) node_.driver().transfer_leader(transfer->to = next);
   }
   if (transfer->leaving && !node_.environment().peers->reaches(transfer->to)) return transfer->done(errors::unhealthy());
-  // A leader is known a round trip after the transfer began; a look each millisecond is for seconds at most.
+  // A transfer takes about one round trip. Polling every millisecond lasts a few seconds at most.
   loop.after(std::chrono::milliseconds(1),
              [this, transfer = std::move(transfer)]() mutable { wait_for_leader(std::move(transfer)); });
 }

@@ -1,7 +1,6 @@
-// Changes of who is in the cluster and who leads it, as clients and operators ask for them: looked at by the rules of
-// --strict-reconfig-check, then proposed as one conf change, whose outcome the proposer hears. What is allowed is decided again
-// when the entry is applied (membership.h). Owner: core loop.
-// Source: wire-and-disk 2.3, 3.8; feature map 3.10; etcd server/etcdserver/server.go.
+// Membership changes and leadership transfers that clients and operators request. A change is checked against the rules of
+// --strict-reconfig-check and then proposed as one conf change. It is validated again when it is applied (membership.h).
+// Owner: core loop. Source: wire-and-disk 2.3, 3.8; feature map 3.10; etcd server/etcdserver/server.go.
 #pragma once
 
 #include <functional>
@@ -18,22 +17,22 @@ namespace member {
 
 class Node;
 
-inline constexpr base::Duration kHealthInterval = std::chrono::seconds(5);    // connected for so long counts as healthy
+inline constexpr base::Duration kHealthInterval = std::chrono::seconds(5);    // a peer connected this long is healthy
 inline constexpr double kLearnerReadyPart = 0.9;                              // of the leader's log
-inline constexpr base::Duration kRemovedStopDelay = std::chrono::seconds(1);  // the others learn of it first
+inline constexpr base::Duration kRemovedStopDelay = std::chrono::seconds(1);  // lets the other members learn of it first
 
 // Whether enough voters have ever started for the cluster to survive the change; etcd's counting.
 bool may_add_voter(const cluster::Membership& membership);
 bool may_remove_voter(const cluster::Membership& membership, base::NodeId id);
 bool may_promote(const cluster::Membership& membership);
-// The same by what a conf change is, for one that waited while others were made.
+// The same check for a conf change that was queued while others were applied.
 bool may_make(const cluster::Membership& membership, const raft::ConfChange& change);
 
 class Reconfiguration {
  public:
-  // Ok, or an error as it goes on the wire.
+  // Ok, or the error that the client gets.
   using Done = std::function<void(const base::Status&)>;
-  // Whether nobody waits for the answer any more.
+  // Whether the client has stopped waiting.
   using Gone = std::function<bool()>;
 
   explicit Reconfiguration(Node& node) : node_(node) {}
@@ -44,12 +43,12 @@ class Reconfiguration {
   void update(base::NodeId id, const std::vector<std::string>& peer_urls, Done done, Gone gone = nullptr);
   // On a follower: asks the leader over HTTP until it decides or the request times out. `token`: of the caller, may be "".
   void promote(base::NodeId id, const std::string& token, Done done);
-  // The same for a member that asks us. kFailedPrecondition `etcdserver: not leader` when we do not lead.
+  // The same for a forwarded request. kFailedPrecondition `etcdserver: not leader` when we do not lead.
   void promote_as_leader(base::NodeId id, base::Instant deadline, Done done);
   // Hands leadership to a voter; done when it leads. Errors: not leader, bad leader transferee, and a timeout.
   void move_leader(base::NodeId to, base::Duration timeout, Done done);
-  // Before a graceful stop: to RaftDriver::successor(). Ok where there is nothing to hand over, and when another
-  // took it. Unhealthy as soon as that voter is gone too: a cluster that stops as a whole does not wait for itself.
+  // Before a graceful stop: transfers the leadership to RaftDriver::successor(). Ok if this member is not the leader, or once
+  // any other member is. Fails as soon as the successor disconnects, so that a cluster which stops as a whole does not wait.
   void hand_over(Done done);
 
  private:

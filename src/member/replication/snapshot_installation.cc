@@ -19,7 +19,7 @@ struct SnapshotInstallation::Job {
   base::Term term;
   std::string path;
   std::function<void()> done;
-  bool held = false;  // nothing else works on the store in the background
+  bool held = false;  // no background task uses the store
   std::unique_ptr<datadir::SnapshotInstaller> installer;
   Result<bool> stepped = false;
   Status read;
@@ -47,8 +47,6 @@ void SnapshotInstallation::Job::read_images(const storage::Engine& engine, int64
 
 SnapshotInstallation::~SnapshotInstallation() = default;
 
-bool SnapshotInstallation::installs(Index index) const { return job_ != nullptr && job_->index == index; }
-
 void SnapshotInstallation::start(Index index, base::Term term, std::string path, std::function<void()> done) {
   VERIFY(!running());
   environment_.metrics.snapshot_apply_in_progress.set(1);
@@ -70,14 +68,15 @@ void SnapshotInstallation::go_on() {
   write_rows();
 }
 
-// A slice at a time.
+// One slice per job, so that other work on the helper thread is not starved.
 void SnapshotInstallation::write_rows() {
+  VERIFY(job_->held && !backend_.commit_running());
   environment_.helper.submit(
       [job = job_] { job->stepped = job->installer->step(); },
       [this] {
         const Result<bool>& stepped = job_->stepped;
         if (!stepped.ok()) {
-          base::fatal("store: cannot take over the snapshot " + job_->path + ": " + stepped.status().to_string());
+          base::fatal("store: cannot install the snapshot " + job_->path + ": " + stepped.status().to_string());
         }
         *stepped ? read_images() : write_rows();
       });
@@ -93,6 +92,7 @@ void SnapshotInstallation::read_images() {
 }
 
 void SnapshotInstallation::finish() {
+  VERIFY(!backend_.commit_running());
   const base::Instant before = environment_.loop.clock().now();
   const Result<Exchanged> now = owner_.exchange(job_->images);
   if (!now.ok()) base::fatal("store: a received snapshot cannot be read: " + now.status().to_string());
@@ -108,7 +108,7 @@ void SnapshotInstallation::finish() {
   environment_.helper.submit(
       [&files = environment_.files, job] {
         (void)files.unlink(job->path);
-        job->images = {};  // The index of before takes its time to destroy.
+        job->images = {};  // The old key index is slow to destroy.
       },
       [] {});
   environment_.metrics.snapshot_apply_in_progress.set(0);

@@ -1,13 +1,15 @@
-// A database from another member takes the place of everything in the store, while the member goes on to answer reads as of
-// before. Steps, each begun when the one before is done:
+// Replaces the whole store by a received database. Meanwhile the member keeps serving reads from the old state. The steps run
+// one after the other:
 //
-//   1. wait until nothing else works on the store: no task, no commit
-//   2. freeze what readers see
-//   3. write the rows of the received database over the old ones        helper thread, datadir/snapshot_installer.h
-//   4. read what a member keeps in memory: index, leases, users         helper thread
-//   5. exchange that for what was in memory, thaw                       the only pause of the core loop
+//   1. wait until no background task and no commit uses the store
+//   2. freeze the view that readers see
+//   3. write the received rows over the old ones                 helper thread, datadir/snapshot_installer.h
+//   4. build the in-memory state: key index, leases, auth        helper thread
+//   5. swap that state in and thaw                               the only pause of the core loop
 //
-// Damage is fatal: the log already begins with this snapshot. Owner: core loop.
+// Invariant: from step 2 to step 5 the engine mixes old and new rows, so nothing else writes to it and readers see only the
+// frozen view. Afterwards the store is at the snapshot's index or later. The database file is removed last, so that a restart
+// can repeat the install. Any error is fatal, because the WAL already starts from this snapshot. Owner: core loop.
 #pragma once
 
 #include <functional>
@@ -28,14 +30,14 @@ class Engine;
 
 namespace member {
 
-// What a member keeps in memory of its store.
+// The in-memory state that is derived from the store's rows.
 struct Images {
   std::unique_ptr<mvcc::StoreImage> store;
   std::unique_ptr<lease::LessorImage> leases;
   std::unique_ptr<auth::Image> access;
 };
 
-// Where the store stands after that.
+// The position of the store after the swap.
 struct Exchanged {
   base::Index applied;
   int64_t revision = 0;
@@ -45,12 +47,12 @@ class SnapshotInstallation {
  public:
   class Owner {
    public:
-    // Runs `held` once no task works on the store in the background; none begins until the exchange is over.
+    // Runs `held` once no background task uses the store. No new task starts until on_installed().
     virtual void hold_tasks(std::function<void()> held) = 0;
     virtual int64_t lease_ttl_min_s() const = 0;
-    // Step 5: takes the new images and gives back the old ones. Fails if rows cannot be read.
+    // Step 5: swaps the new images in and leaves the old ones in `images`. Fails if rows cannot be read.
     virtual base::Result<Exchanged> exchange(Images& images) = 0;
-    // Tasks may work again.
+    // Background tasks may run again.
     virtual void on_installed() = 0;
 
    protected:
@@ -64,9 +66,7 @@ class SnapshotInstallation {
   // `path`: the database, as of entry `index`. Runs `done` when the store is that of the snapshot. REQUIRES: !running().
   void start(base::Index index, base::Term term, std::string path, std::function<void()> done);
   bool running() const { return job_ != nullptr; }
-  // The database of this index is being installed, or about to be.
-  bool installs(base::Index index) const;
-  // A commit is over: step 2 may have waited for it.
+  // A commit has finished; step 2 may have been waiting for it.
   void go_on();
 
  private:
@@ -79,7 +79,7 @@ class SnapshotInstallation {
   storage::Engine& engine_;
   const Environment& environment_;
   Owner& owner_;
-  std::shared_ptr<Job> job_;  // null: none under way. Shared: when the member stops meanwhile, a step ends without us
+  std::shared_ptr<Job> job_;  // null: none is running. Shared, because a step may outlive a stopping member
 };
 
 }  // namespace member

@@ -1,5 +1,5 @@
-// Databases that other members send (POST /raft/snapshot): to a file of member/snap, read through once, and only then is raft
-// told. What is cut, damaged or not asked for leaves nothing behind. Owner: core loop; files are the helper thread's.
+// Receives a snapshot (POST /raft/snapshot): writes the database to member/snap, validates it, and only then passes the message
+// to Raft. A truncated, corrupt or unneeded database leaves no file. Owner: core loop; file I/O runs on the helper thread.
 // Wire-and-disk 3.6, 8.5; source: etcd rafthttp snapshotHandler.
 #pragma once
 
@@ -17,22 +17,22 @@
 
 namespace member {
 
-inline constexpr uint64_t kSnapshotMessageBytesMax = 64u << 20;  // what stands before the database; etcd's bound
+inline constexpr uint64_t kSnapshotMessageBytesMax = 64u << 20;  // the message before the database; etcd's bound
 inline constexpr size_t kReceiveWriteBytes = 1u << 20;           // of one write to the file
-inline constexpr size_t kReceiveCheckBytes = 2u << 20;           // of one step of reading it through
-inline constexpr int kReceivesMax = 2;                           // at one moment
+inline constexpr size_t kReceiveCheckBytes = 2u << 20;           // of one validation step
+inline constexpr int kReceivesMax = 2;                           // concurrent transfers
 
 class SnapshotReceiver {
  public:
-  // Hands the message to raft; whether the database is wanted: it is unlinked otherwise.
+  // Passes the message to Raft and returns whether the database is needed. If not, it is removed.
   using Step = std::function<base::Result<bool>(raft::Message)>;
-  // All outlive it; it outlives its receptions (stop()).
+  // The arguments outlive the receiver, which must outlive its transfers (see stop()).
   SnapshotReceiver(asio::io_context& loop, const Environment& environment, std::string snap_dir, peer::HttpTransport& transport,
                    Step step);
 
-  // `headers`: of every answer.
+  // `headers` are added to the response.
   void receive(std::shared_ptr<rpc::HttpCall> call, rpc::Metadata headers);
-  // No more begins; `done` when none is under way.
+  // Refuses new transfers and waits for the running ones.
   asio::awaitable<void> stop();
 
  private:

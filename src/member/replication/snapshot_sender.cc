@@ -13,7 +13,7 @@ namespace {
 using base::Result;
 using base::Status;
 
-// Steps of the export are the helper thread's, one at a time; each closure shares it, so that it may end without the body.
+// The export runs on the worker, one step at a time. Each closure shares it, so a step may outlive the body.
 class ExportBody final : public peer::SnapshotBody {
  public:
   ExportBody(base::Worker& helper, std::shared_ptr<DatabaseExport> database)

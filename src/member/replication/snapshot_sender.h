@@ -1,5 +1,5 @@
-// The store as it is now, as the database that another member gets: read from a pinned view on the helper thread, a piece at a
-// time while the socket drains. Owner: core loop.
+// The current store as the bbolt database that is sent in a snapshot. It is read from a pinned view on the helper thread, piece
+// by piece as the socket drains. Owner: core loop.
 #pragma once
 
 #include <memory>
@@ -12,7 +12,7 @@ namespace member {
 
 class Node;
 
-// Errors: too many are under way, server stopped. The body may outlive the node.
+// Errors: too many exports are open; the server has stopped. The body may outlive the node.
 base::Result<std::unique_ptr<peer::SnapshotBody>> open_snapshot_body(Node& node);
 // The same, read on `worker` instead of the helper thread.
 base::Result<std::unique_ptr<peer::SnapshotBody>> open_snapshot_body(Node& node, base::Worker& worker);

@@ -1,5 +1,5 @@
-// A watch that this member keeps for itself, without a stream to a client: what its lock and election services wait by. It
-// begins where the store is, so who reads and watches in one step of the core loop misses nothing. Owner: core loop.
+// An internal watch without a client stream, which the lock and election services wait on. It starts at the store's current
+// revision, so a caller that reads and then watches in one turn of the core loop misses no event. Owner: core loop.
 #pragma once
 
 #include <cstddef>
@@ -15,27 +15,27 @@ class Watchers;
 
 class KeyWatch final : public mvcc::WatchSink {
  public:
-  // Events that wait for take(); the hub keeps a place for what comes on top.
+  // Bound on events that wait for take(). Beyond it the hub remembers the position and resumes later.
   static constexpr size_t kEventsKeptMax = 64;
 
   struct Events {
     int64_t watch_id;
     int64_t revision;      // of the store when they happened
-    mvcc::WatchBody body;  // null: the watch has ended, what it had to tell is compacted
+    mvcc::WatchBody body;  // null: the watch has ended because its next events were compacted
   };
 
-  // `changed` runs from inside the store's commit: it may only make a note, as waking a coroutine.
+  // `changed` runs from inside the store's commit: it may only set a flag or wake a coroutine.
   KeyWatch(Watchers& watchers, std::function<void()> changed);
   ~KeyWatch() override;
   KeyWatch(const KeyWatch&) = delete;
   KeyWatch& operator=(const KeyWatch&) = delete;
 
-  // The id. Errors: too many watches; the member stops.
+  // Returns the watch id. Fails if there are too many watches or the member is stopping.
   base::Result<int64_t> add(const mvcc::WatchRequest& request);
   void remove(int64_t watch_id);
-  // What came first and was not taken yet; nullopt: nothing.
+  // The oldest pending events, or nullopt.
   std::optional<Events> take();
-  // By Watchers when the member stops: no more events.
+  // Ends all events. Watchers calls it when the member stops.
   void close();
 
   bool full() const override { return events_.size() >= kEventsKeptMax; }

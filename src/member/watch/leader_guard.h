@@ -1,6 +1,5 @@
-// Streams whose clients asked for a member that knows a leader (metadata `hasleader: true`): they are ended when there has been
-// none for three election timeouts, so that the client looks for another member. Owner: core loop.
-// Source: etcd v3rpc/interceptor.go, monitorLeader.
+// Ends the streams that require a leader (metadata `hasleader: true`) after three election timeouts without one, so that their
+// clients move to another member. Owner: core loop. Source: etcd v3rpc/interceptor.go, monitorLeader.
 #pragma once
 
 #include <memory>
@@ -28,7 +27,7 @@ class LeaderGuard {
   const base::Duration patience_;
   std::optional<base::Instant> leaderless_since_;
   std::vector<std::weak_ptr<rpc::ServerStream>> streams_;
-  size_t sweep_at_ = 64;  // dead ones are dropped when there are so many
+  size_t sweep_at_ = 64;  // the size at which closed streams are dropped
 };
 
 }  // namespace member

@@ -17,9 +17,9 @@ using base::Result;
 using base::Status;
 
 namespace {
-constexpr int64_t kNoWatcher = -1;  // the id in responses that are about none
+constexpr int64_t kNoWatcher = -1;  // the id in responses that belong to no watcher
 
-// As etcd's clients know it: they log in again and go on where that helps.
+// The text that etcd's clients recognize; they authenticate again and retry if that can help.
 std::string cancel_reason(const Status& refused) {
   const bool known = refused.code() == Code::kUnauthenticated || refused == auth::errors::old_revision() ||
                      refused == auth::errors::user_empty();
@@ -27,7 +27,7 @@ std::string cancel_reason(const Status& refused) {
   return client::rpc_error_text(shown);
 }
 
-// The events of a long response, made while its stream takes them, in turns with everybody's long reads.
+// Produces the events of a long response as its stream drains, taking turns with other long reads.
 class PagedEvents final : public rpc::PartSource {
  public:
   PagedEvents(Node& node, mvcc::PageReader reader) : node_(node), reader_(std::move(reader)) {}
@@ -54,10 +54,10 @@ WatchSession::WatchSession(Node& node, std::shared_ptr<rpc::ServerStream> stream
       watchers_(node.watchers()),
       stream_(std::move(stream)),
       caller_(std::move(caller)),
-      rights_looked_at_(node.access().changes()),
+      permissions_checked_at_(node.access().changes()),
       watch_stream_(watchers_.hub().open(*this)) {
   number_ = watchers_.add(this);
-  on_change_ = node_.access().on_change([this] { return look_at_rights(); });
+  on_change_ = node_.access().on_change([this] { return check_permissions(); });
 }
 
 WatchSession::~WatchSession() { close(); }
@@ -152,9 +152,9 @@ void WatchSession::count_queued(size_t bytes, size_t count) {
   queue_bytes_ += bytes;
 }
 
-size_t WatchSession::look_at_rights() {
+size_t WatchSession::check_permissions() {
   if (watch_stream_ == nullptr) return 0;
-  rights_looked_at_ = node_.access().changes();
+  permissions_checked_at_ = node_.access().changes();
   struct Ended {
     int64_t id;
     std::string reason;
@@ -167,7 +167,7 @@ size_t WatchSession::look_at_rights() {
     if (allowed.ok() && has_missed(id)) allowed = auth::errors::denied();
     if (!allowed.ok()) ended.push_back({id, cancel_reason(allowed)});
   });
-  without_right_.clear();
+  denied_.clear();
   for (const Ended& one : ended) {
     if (!watchers_.hub().cancel(watch_stream_, one.id)) continue;
     send(head({.header = node_.header(), .watch_id = one.id, .canceled = true, .cancel_reason = one.reason}), nullptr, 0);
@@ -175,21 +175,21 @@ size_t WatchSession::look_at_rights() {
   return count;
 }
 
-// Between a change of rights and look_at_rights(): nothing that may not be read leaves, and nothing behind what was held back.
-bool WatchSession::may_hear(int64_t watch_id) {
+// Between a permission change and check_permissions(), forbidden events are withheld, and so is everything after them.
+bool WatchSession::may_deliver(int64_t watch_id) {
   if (has_missed(watch_id)) return false;
   const std::optional<mvcc::RangeKey> range = watchers_.hub().range_of(watch_stream_, watch_id);
   if (!range || node_.access().check_keys(caller_, auth::Right::kRead, {range->begin, range->range_end}).ok()) return true;
-  without_right_.push_back(watch_id);
+  denied_.push_back(watch_id);
   return false;
 }
 
 bool WatchSession::has_missed(int64_t watch_id) const {
-  return std::ranges::find(without_right_, watch_id) != without_right_.end();
+  return std::ranges::find(denied_, watch_id) != denied_.end();
 }
 
 void WatchSession::events(const mvcc::WatchEvents& events) {
-  if (rights_looked_at_ != node_.access().changes() && !may_hear(events.watch_id)) return;
+  if (permissions_checked_at_ != node_.access().changes() && !may_deliver(events.watch_id)) return;
   const wire::WatchHead head{.header = node_.header(events.revision), .watch_id = events.watch_id};
   std::string prefix;
   wire::append(head, prefix);
@@ -225,8 +225,8 @@ void WatchSession::send_in_fragments(const mvcc::WatchEvents& events, wire::Watc
 }
 
 void WatchSession::long_events(const mvcc::LongWatchEvents& events) {
-  if (rights_looked_at_ != node_.access().changes() && !may_hear(events.watch_id)) return;
-  watchers_.look_after_long_revisions();
+  if (permissions_checked_at_ != node_.access().changes() && !may_deliver(events.watch_id)) return;
+  watchers_.arm_long_revision_timer();
   wire::WatchHead head{.header = node_.header(events.revision), .watch_id = events.watch_id};
   const mvcc::WatchPages& pages = *events.pages;
   const size_t bytes_max = node_.config().max_request_bytes + cluster::kRequestOverheadBytes;
@@ -256,7 +256,7 @@ void WatchSession::send_pages(const wire::WatchHead& head, const std::shared_ptr
 
 void WatchSession::progress(int64_t watch_id, int64_t revision) {
   const bool is_for_all = watch_id == mvcc::WatchHub::kAllWatchers;
-  if (is_for_all ? !without_right_.empty() : has_missed(watch_id)) return;
+  if (is_for_all ? !denied_.empty() : has_missed(watch_id)) return;
   send(head({.header = node_.header(revision), .watch_id = watch_id}), nullptr, 0);
 }
 
@@ -277,7 +277,7 @@ void WatchSession::drained() {
 
 // --- progress by time ---
 
-// The first watcher that asks for it starts the stream's clock, which runs while there is one.
+// The stream's progress timer runs while at least one watcher has asked for progress notifications.
 void WatchSession::arm_progress() {
   if (std::exchange(ticking_, true)) return;
   node_.environment().loop.after(watchers_.next_progress_interval(), [weak = weak_from_this()] {

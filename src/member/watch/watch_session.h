@@ -1,4 +1,4 @@
-// One Watch stream: its requests go to the hub, what the hub has for its watchers goes out as responses. Owner: core loop; the
+// One gRPC Watch stream: passes its requests to the hub and turns the hub's events into responses. Owner: core loop; the
 // stream's coroutine holds it. Source: etcd v3rpc/watch.go.
 #pragma once
 
@@ -22,13 +22,13 @@ namespace member {
 
 class WatchSession final : public mvcc::WatchSink, public std::enable_shared_from_this<WatchSession> {
  public:
-  // What `caller` may read is looked at for each watcher, as long as it lives.
+  // The permissions of `caller` are checked for each watcher throughout its lifetime.
   WatchSession(Node& node, std::shared_ptr<rpc::ServerStream> stream, Caller caller);
   ~WatchSession() override;
 
-  // A WatchRequest. The response that answers it, empty if none does; kInternal: the bytes are no message.
+  // Handles a WatchRequest and returns the response, or "" if there is none. kInternal: the message does not parse.
   base::Result<std::string> handle(std::string_view message);
-  // No more of it: the hub forgets the watchers.
+  // Removes the session's watchers from the hub.
   void close();
 
   bool full() const override { return queued_bytes() > watchers_.queue_limit(); }
@@ -38,7 +38,7 @@ class WatchSession final : public mvcc::WatchSink, public std::enable_shared_fro
   void compacted(int64_t watch_id, int64_t compact_revision) override;
 
   size_t queued_bytes() const { return stream_->queued_bytes(); }
-  // Of these, what takes memory.
+  // The part of queued_bytes() that is in memory.
   size_t held_bytes() const { return stream_->queued_bytes() - stream_->unmade_bytes(); }
   // About how many events wait in the queue.
   double pending_events() const;
@@ -47,10 +47,10 @@ class WatchSession final : public mvcc::WatchSink, public std::enable_shared_fro
  private:
   std::string create(const etcdserverpb::WatchCreateRequest& request);
   std::string refuse(std::string_view reason) const;
-  // Cancels the watchers whose keys may not be read any more; how many were looked at.
-  size_t look_at_rights();
-  bool may_hear(int64_t watch_id);
-  // Something was held back from the watcher: it may hear nothing that is behind that.
+  // Cancels the watchers that have lost their read permission. Returns how many were checked.
+  size_t check_permissions();
+  bool may_deliver(int64_t watch_id);
+  // An event was withheld from the watcher, so it must not get any later one.
   bool has_missed(int64_t watch_id) const;
   std::string head(const wire::WatchHead& head) const;
   void send(std::string prefix, mvcc::WatchBody body, size_t count);
@@ -64,9 +64,9 @@ class WatchSession final : public mvcc::WatchSink, public std::enable_shared_fro
   Watchers& watchers_;
   const std::shared_ptr<rpc::ServerStream> stream_;
   Caller caller_;
-  uint64_t rights_looked_at_ = 0;  // Access::changes() of then
+  uint64_t permissions_checked_at_ = 0;  // Access::changes() at the last check
   Access::Attention on_change_;
-  std::vector<int64_t> without_right_;  // watchers that missed an event, and must go whatever is granted again
+  std::vector<int64_t> denied_;  // watchers that missed an event; cancelled even if permission returns
   mvcc::WatchStream* watch_stream_;     // null: closed
   uint64_t number_ = 0;                 // among the sessions
   bool ticking_ = false;

@@ -54,7 +54,7 @@ void Watchers::stop() {
   stopped_ = true;
   environment_.loop.cancel(relief_timer_);
   environment_.loop.cancel(rest_timer_);
-  while (!sessions_.empty()) sessions_.begin()->second->close();  // Which takes it from the list.
+  while (!sessions_.empty()) sessions_.begin()->second->close();  // close() removes it from the map.
   while (!own_.empty()) (*own_.begin())->close();
 }
 
@@ -72,12 +72,12 @@ void Watchers::work() {
   std::unique_ptr<mvcc::WatchCatchUp> catch_up = hub_.work();
   if (catch_up != nullptr) {
     catch_up_ = std::move(catch_up);
-    go_on();
+    resume();
   }
   if (hub_.has_work()) schedule();
 }
 
-void Watchers::go_on() {
+void Watchers::resume() {
   if (stopped_) return;
   mvcc::Task* task = catch_up_.get();
   if (!task->wants_read()) return environment_.loop.post([this] { step(); });
@@ -86,7 +86,7 @@ void Watchers::go_on() {
 
 void Watchers::step() {
   if (stopped_) return;
-  if (!catch_up_->step()) return go_on();
+  if (!catch_up_->step()) return resume();
   if (!catch_up_->status().ok()) base::fatal("store: a watch met damage: " + catch_up_->status().to_string());
   catch_up_.reset();
   if (hub_.has_work()) schedule();
@@ -102,28 +102,28 @@ size_t Watchers::count_queued() const {
 
 void Watchers::queued(size_t bytes) {
   queued_bytes_ += bytes;
-  if (queued_bytes_ <= kWatchQueuedBytesTotalMax || short_of_room_) return;
+  if (queued_bytes_ <= kWatchQueuedBytesTotalMax || throttled_) return;
   queued_bytes_ = count_queued();
   if (queued_bytes_ <= kWatchQueuedBytesTotalMax / 2) return;
-  short_of_room_ = true;
+  throttled_ = true;
   relief_timer_ = environment_.loop.after(kWatchReliefInterval, [this] { relieve(); });
 }
 
-// Little room for all: a stream below the limit of its queue will not say that it has drained.
+// Polls while throttled, because a stream below its own queue limit never reports that it has drained.
 void Watchers::relieve() {
   queued_bytes_ = count_queued();
-  short_of_room_ = queued_bytes_ > kWatchQueuedBytesTotalMax / 4;
+  throttled_ = queued_bytes_ > kWatchQueuedBytesTotalMax / 4;
   for (const auto& [number, session] : sessions_) {
     if (!session->full()) session->drained();
   }
-  if (short_of_room_) relief_timer_ = environment_.loop.after(kWatchReliefInterval, [this] { relieve(); });
+  if (throttled_) relief_timer_ = environment_.loop.after(kWatchReliefInterval, [this] { relieve(); });
 }
 
-void Watchers::look_after_long_revisions() {
+void Watchers::arm_long_revision_timer() {
   if (rest_timer_ != base::kNoTimer || stopped_) return;
   rest_timer_ = environment_.loop.after(kLongRevisionRest, [this] {
     rest_timer_ = base::kNoTimer;
-    if (hub_.rest_long_revisions()) look_after_long_revisions();
+    if (hub_.rest_long_revisions()) arm_long_revision_timer();
   });
 }
 

@@ -1,4 +1,4 @@
-// The watches of a member: the hub, what runs its work in the background, and the streams that are open. Owner: core loop.
+// The watches of a member: the hub, the scheduling of its background work, and the open streams. Owner: core loop.
 #pragma once
 
 #include <map>
@@ -25,12 +25,12 @@ class WatchSession;
 // Bytes queued for one stream before its watchers have to wait; a response is queued whole. REQUIRES: above
 // rpc::kStreamQueuedBytesMax, so that the stream says when it has drained.
 inline constexpr size_t kWatchQueuedBytesMax = 1u << 20;
-// Bytes queued for all watch streams; over it a stream gets only this much...
+// Bytes queued for all watch streams. Above it, each stream is throttled to the second value...
 inline constexpr size_t kWatchQueuedBytesTotalMax = 256u << 20;
 inline constexpr size_t kWatchQueuedBytesShort = 16u << 10;
-// ... and is looked at again so often.
+// ... and is polled at this interval.
 inline constexpr auto kWatchReliefInterval = std::chrono::milliseconds(100);
-// Long revisions (mvcc/watch/watch_pages.h) of which nobody took a page for so long hold no view of the store.
+// A long revision (mvcc/watch/watch_pages.h) releases its view of the store when no page was read for this long.
 inline constexpr auto kLongRevisionRest = std::chrono::seconds(10);
 
 class Watchers final : public mvcc::Observer {
@@ -43,7 +43,7 @@ class Watchers final : public mvcc::Observer {
   void on_commit(int64_t main, std::span<const mvcc::Event> events) override;
   void on_compact(int64_t revision) override { hub_.on_compact(revision); }
   void on_restart(int64_t revision_before) { hub_.on_restart(revision_before); }
-  // No more events; sessions that are still there are cut from the hub.
+  // Ends all events and detaches the remaining sessions from the hub.
   void stop();
 
   mvcc::WatchHub& hub() { return hub_; }
@@ -60,19 +60,19 @@ class Watchers final : public mvcc::Observer {
   void remove(KeyWatch* watch) { own_.erase(watch); }
 
   bool stopped() const { return stopped_; }
-  // Some are behind, or in the middle of more events than can be held.
+  // Some watchers are catching up, or are receiving a revision that is too large to hold in memory.
   bool is_busy() const { return catch_up_ != nullptr || hub_.sends_long_revisions(); }
   // --watch-progress-notify-interval and up to a tenth more.
   base::Duration next_progress_interval();
-  size_t queue_limit() const { return short_of_room_ ? kWatchQueuedBytesShort : kWatchQueuedBytesMax; }
+  size_t queue_limit() const { return throttled_ ? kWatchQueuedBytesShort : kWatchQueuedBytesMax; }
   void queued(size_t bytes);
-  // Some were handed out.
-  void look_after_long_revisions();
+  // Call after long revisions were handed to a stream.
+  void arm_long_revision_timer();
 
  private:
   void schedule();
   void work();
-  void go_on();
+  void resume();
   void step();
   void relieve();
   size_t count_queued() const;
@@ -81,14 +81,14 @@ class Watchers final : public mvcc::Observer {
   mvcc::WatchHub hub_;
   base::Rng rng_;
   const base::Duration progress_interval_;
-  std::map<uint64_t, WatchSession*> sessions_;  // by the order in which they came
+  std::map<uint64_t, WatchSession*> sessions_;  // in order of creation
   uint64_t last_session_ = 0;
   std::set<KeyWatch*> own_;
   std::unique_ptr<mvcc::Task> catch_up_;
   bool scheduled_ = false;
   bool stopped_ = false;
-  size_t queued_bytes_ = 0;  // at most so much; counted anew when it looks like too much
-  bool short_of_room_ = false;
+  size_t queued_bytes_ = 0;  // an upper bound; recounted when it exceeds the limit
+  bool throttled_ = false;
   base::TimerId relief_timer_ = base::kNoTimer;
   base::TimerId rest_timer_ = base::kNoTimer;  // for long revisions
 };

@@ -1,6 +1,6 @@
-// Another member's snapshot may take the place of a log that had gone another way, and was longer: nothing of that counts then.
+// A received snapshot may replace a longer log that had diverged. None of that log's entries count then:
 //
-//   terms of entries 1 to 9   1 1 1 2 2 2 2 2 2        snapshot   5 of term 3        left   nothing behind 5
+//   terms of entries 1 to 9   1 1 1 2 2 2 2 2 2        snapshot at 5, term 3        result: no entries after 5
 #pragma once
 
 #include <vector>
@@ -9,7 +9,7 @@
 
 namespace storage::wal {
 
-// Whether `snapshot` does so to `entries`, the first of which has index `first`: they have another term at its index.
+// Whether `entries`, which start at index `first`, have a different term at the snapshot's index.
 inline bool contradicts(const WalSnapshot& snapshot, const std::vector<WalEntry>& entries, base::Index first) {
   if (snapshot.index < first || snapshot.index - first >= entries.size()) return false;
   return entries[snapshot.index - first].term != snapshot.term;

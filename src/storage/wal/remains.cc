@@ -22,10 +22,10 @@ constexpr size_t kAlignment = 8;  // of frames
 
 using VisitRecord = std::function<void(const Record& record)>;
 
-// `damaged_at`: told of each place that is not a sound record, but for zeros.
+// `damaged_at`: called for each position that holds neither a valid record nor zeros.
 void read_segment(std::string_view bytes, const VisitRecord& visit, const std::function<void(size_t)>& damaged_at) {
   uint32_t crc = 0;
-  bool knows_crc = false;  // that of the record before, which is sound
+  bool knows_crc = false;  // the previous record was valid
   std::string mended;
   for (size_t at = 0; at + kFrameHeadBytes <= bytes.size();) {
     const uint64_t head = base::load_le64(bytes.data() + at);
@@ -46,7 +46,7 @@ void read_segment(std::string_view bytes, const VisitRecord& visit, const std::f
     const uint32_t got = base::crc32c_extend(crc, record->data);
     const uint32_t difference = record->type == kCrc ? 0 : got ^ record->crc;
     bool is_sound = difference == 0;
-    if (!is_sound && knows_crc) {  // one changed byte can be put right
+    if (!is_sound && knows_crc) {  // a single changed byte can be corrected
       const bool is_in_crc = is_one_byte(difference);
       mended = record->data;
       is_sound = is_in_crc || mend_byte(mended.data(), mended.size(), difference);
@@ -62,7 +62,7 @@ void read_segment(std::string_view bytes, const VisitRecord& visit, const std::f
   }
 }
 
-// From the segment on that has the entry `first`.
+// Starts at the segment that holds the entry `first`.
 Status visit_records(io::Disk& disk, const std::string& dir, Index first, const VisitRecord& visit,
                      std::optional<std::string>* damage) {
   const Result<std::vector<std::string>> names = disk.list(dir);

@@ -1,6 +1,7 @@
-// What can still be read of a log whose segments are damaged: each record whose checksum goes on from that of the one before
-// it, whether that one is sound or not. So a damaged record costs itself, and sometimes the next; one changed byte of a short
-// one is put right. For tools: a member never goes on from such a log. Takes no lock, changes nothing. Memory: a segment.
+// Salvages the records of a corrupt WAL. A record is accepted if its checksum continues that of the previous record, even a
+// corrupt one, so a corrupt record loses only itself and sometimes the next. A single changed byte in a short record is
+// corrected. For offline tools only: a member never starts from such a log. Takes no lock, changes nothing, holds one segment
+// in memory.
 #pragma once
 
 #include <functional>
@@ -16,15 +17,15 @@ namespace storage::wal {
 struct LogRemains {
   std::vector<WalEntry> entries;  // without a gap
   HardState state;                // the last one
-  base::Index last;               // of all entries, also behind a gap; 0: there are none
-  // The last thing that cannot be read, if no entry was read behind it: "/data/member/wal/….wal at offset 4711".
+  base::Index last;               // of all entries, even after a gap; 0: there are none
+  // The last corrupt position, if no entry follows it: "/data/member/wal/….wal at offset 4711".
   std::optional<std::string> damaged_end;
 };
 
 // The entries from `first` on. Errors: those of listing and reading files.
 base::Result<LogRemains> read_remains(io::Disk& disk, const std::string& dir, base::Index first);
 
-// All of them, in the order in which they were written.
+// Visits all salvaged records in the order in which they were written.
 struct RecordVisitor {
   std::function<void(const WalEntry&)> entry;
   std::function<void(const HardState&)> state = nullptr;

@@ -647,7 +647,7 @@ Result<bool> Wal::prepare() {
     if (done.ok()) return true;
     if (done.code() != Code::kResourceExhausted) return done;
     // There is half a segment left to write to, and what is free is for the store, which may be about to give some back.
-    base::log::warn("no room for the next WAL segment yet", {{"error", done}});
+    base::log::warn("not enough disk space to preallocate the next WAL segment", {{"error", done}});
     lacks_room_ = true;
     next_file_.reset();
     (void)disk_.unlink(next_path_);

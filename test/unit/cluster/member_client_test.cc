@@ -5,7 +5,7 @@
 #include <optional>
 #include <string>
 
-TEST_CASE("member client: a URL where nobody answers leaves time for the next") {
+TEST_CASE("member client: an unreachable URL leaves time for the next") {
   using asio::ip::tcp;
   asio::io_context loop;
   const tcp::endpoint any(asio::ip::address_v4::loopback(), 0);
@@ -41,7 +41,7 @@ TEST_CASE("member client: a URL where nobody answers leaves time for the next") 
   CHECK((*answer)->body == "ok");
 }
 
-TEST_CASE("member client: who takes the question has all of the time to answer, however many URLs there are") {
+TEST_CASE("member client: a connected member gets the whole timeout, however many URLs there are") {
   using asio::ip::tcp;
   asio::io_context loop;
   tcp::acceptor there(loop, tcp::endpoint(asio::ip::address_v4::loopback(), 0));

@@ -44,7 +44,7 @@ TEST_CASE("membership: ids are those of running etcd members") {
   CHECK(cluster::member_id({"http://b:2", "http://a:1"}, "t") == cluster::member_id({"http://a:1", "http://b:2"}, "t"));
 }
 
-TEST_CASE("membership: a member's JSON is etcd's, and comes back") {
+TEST_CASE("membership: a member's JSON matches etcd's and round-trips") {
   const Member plain{NodeId(10749374845332093364u), "m1", {"http://127.0.0.1:43380"}, {}, false};
   CHECK(cluster::member_json(plain) == R"({"id":10749374845332093364,"peerURLs":["http://127.0.0.1:43380"],"name":"m1"})");
   const Member full{NodeId(3), "a<b>&\"c\"", {"http://x:1", "http://y:2"}, {"http://z:3"}, true};
@@ -63,7 +63,7 @@ TEST_CASE("membership: a member's JSON is etcd's, and comes back") {
   }
 }
 
-TEST_CASE("membership: what the log may change and what it may not") {
+TEST_CASE("membership: valid and invalid conf changes") {
   Fixture f;
   f.membership.apply(change_of(ConfChangeType::kAddNode, voter(1, "http://a:1")));
   f.membership.apply(change_of(ConfChangeType::kAddNode, voter(2, "http://b:1")));
@@ -108,7 +108,7 @@ TEST_CASE("membership: what the log may change and what it may not") {
   CHECK(f.membership.find(NodeId(3))->peer_urls == std::vector<std::string>{"http://c:1"});
 }
 
-TEST_CASE("membership: everything comes back from the rows; damage is named") {
+TEST_CASE("membership: state is recovered from the rows; a corrupt row is named") {
   Fixture f;
   f.membership.apply(change_of(ConfChangeType::kAddNode, voter(1, "http://a:1")));
   f.membership.apply(change_of(ConfChangeType::kAddNode, voter(0xab, "http://b:1")));

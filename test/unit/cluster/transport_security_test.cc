@@ -4,7 +4,7 @@
 
 #include "base/log.h"
 
-TEST_CASE("dialling members: from the first address of ours that others can know us by, if SetMemberLocalAddr asks for it") {
+TEST_CASE("peer dialing: SetMemberLocalAddr binds to the first routable advertised address") {
   base::log::set_level(base::log::Level::kFatal);
   struct Row {
     const char* rule;

@@ -7,7 +7,7 @@
 namespace member {
 namespace {
 
-TEST_CASE("held proposals: in order, up to the first that nobody takes; late ones are dropped") {
+TEST_CASE("held proposals: released in order up to the first refusal; expired ones are dropped") {
   HeldProposals held;
   std::string proposed;
   bool led = false, late = false;
@@ -29,7 +29,7 @@ TEST_CASE("held proposals: in order, up to the first that nobody takes; late one
   CHECK(held.empty());
 }
 
-TEST_CASE("held proposals: what is over a bound is lost, and room comes back with those that are gone") {
+TEST_CASE("held proposals: proposals beyond a bound are dropped; expired ones free their space") {
   HeldProposals held;
   size_t proposed = 0;
   bool late = false;
@@ -45,7 +45,7 @@ TEST_CASE("held proposals: what is over a bound is lost, and room comes back wit
   CHECK(proposed == kHeldProposalsMax);
 }
 
-TEST_CASE("held proposals: whose they are is known until somebody takes them") {
+TEST_CASE("held proposals: request ids are listed until they are proposed") {
   HeldProposals held;
   bool led = false;
   const auto add = [&](uint64_t id) { held.add({1, [] { return true; }, [&led] { return led; }, id}); };

@@ -46,7 +46,7 @@ TEST_CASE("leader guard: streams that want a leader end after three election tim
   CHECK(stream->why == member::errors::no_leader());
 }
 
-TEST_CASE("leader guard: streams that are gone are forgotten") {
+TEST_CASE("leader guard: closed streams are dropped") {
   member::LeaderGuard guard(1s);
   for (int i = 0; i < 10'000; ++i) guard.add(std::make_shared<Stream>());
   CHECK(guard.size() < 200);

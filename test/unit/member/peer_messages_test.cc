@@ -12,7 +12,7 @@ struct Place {
 
 }  // namespace
 
-TEST_CASE("messages: the appends of a batch go in the order of the log, all else stays where it was") {
+TEST_CASE("messages: the appends of a batch are sorted; other messages keep their positions") {
   constexpr auto kApp = raft::MessageType::kApp, kBeat = raft::MessageType::kHeartbeat;
   std::vector<raft::Message> messages;
   for (const Place& place : {Place{kApp, 2, 5, 12}, Place{kBeat, 2, 5, 0}, Place{kApp, 2, 5, 11}, Place{kApp, 2, 5, 10},
@@ -31,7 +31,7 @@ TEST_CASE("messages: the appends of a batch go in the order of the log, all else
             {kApp, 2, 4, 30}, {kBeat, 2, 5, 0}, {kApp, 2, 5, 10}, {kApp, 2, 5, 11}, {kBeat, 3, 4, 0}, {kApp, 2, 5, 12}});
 }
 
-TEST_CASE("messages: an append waits for those it builds on") {
+TEST_CASE("messages: an append waits for its predecessors") {
   member::EarlyAppends early;
   for (const uint64_t index : {12, 10, 11}) {
     raft::Message append;

@@ -24,7 +24,7 @@ Member learner(uint64_t id, const std::string& url) { return {NodeId(id), "", {u
 
 }  // namespace
 
-TEST_CASE("reconfiguration: who counts when voters come, go or are promoted: those that have a name, no learners") {
+TEST_CASE("reconfiguration: only started voters count for adding, removing and promoting") {
   struct Row {
     const char* rule;
     int started, not_started, learners_started;
