@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "member/applier.h"
+#include "member/entry_check.h"
 #include "member/node.h"
 #include "member/replication/snapshot_sender.h"
 
@@ -14,6 +15,7 @@ class NodeDriverHost final : public RaftDriver::Host {
  public:
   explicit NodeDriverHost(Node& node) : node_(node) {}
 
+  bool canonicalize(raft::Entry& entry) const override { return member::canonicalize(entry, node_.loggable_unknown_fields()); }
   void apply(const raft::Entry& entry) override { node_.applier().apply(entry.index, entry.term, entry.data); }
   raft::ConfChange apply_conf_change(const raft::Entry& entry) override {
     return node_.applier().apply_conf_change(entry.index, entry.term, entry.data);

@@ -13,6 +13,7 @@
 #include "cluster/conf_state_json.h"
 #include "cluster/v2_store.h"
 #include "member/access/access.h"
+#include "member/driver_host.h"
 #include "member/errors.h"
 #include "member/leases.h"
 #include "member/maintenance/auto_compactor.h"
@@ -253,7 +254,7 @@ Status Node::recover(datadir::DataDir& data) {
   create_parts();
 
   // 4. The log: entries after the applied index are applied again.
-  driver_ = std::make_unique<RaftDriver>(*this, config_, environment_, data);
+  driver_ = std::make_unique<RaftDriver>(config_, environment_, membership_, make_driver_host(*this));
   return driver_->start(data, applied, commits_.term(), *members);
 }
 
@@ -301,8 +302,8 @@ void Node::tick() {
   leader_guard_->tick(now, leader() != base::kNoNode);
   quota_->tick(now);
   if (alarms_.any(AlarmType::kNoSpace)) auto_compactor_->compact_urgently();
-  // A diverged leader would send its data to the followers in snapshots.
-  if (divergence_->has_diverged() && driver_->leads() && now >= next_transfer_at_) {
+  // A diverged leader would send its data to the followers in snapshots, and one with a corrupt store can send none.
+  if (!health_.failure().ok() && driver_->leads() && now >= next_transfer_at_) {
     next_transfer_at_ = now + request_timeout();
     if (const NodeId next = driver_->successor(); next != base::kNoNode) driver_->transfer_leader(next);
   }

@@ -173,9 +173,8 @@ class Node final : public Consensus,
   // Replaces the whole store by the received database at `path`, then runs `done`.
   void install_snapshot(base::Index index, base::Term term, std::string path, std::function<void()> done);
   bool installing() const { return installation_.running(); }
-  bool installs(base::Index index) const { return installation_.installs(index); }
 
-  // --- for RaftDriver ---
+  // --- for the Raft driver, through driver_host.cc ---
   base::Duration request_timeout() const override;
   void on_leader_change(base::NodeId from, base::NodeId to);
   void on_read_state(std::string_view context, base::Index index) { reads_.confirm(context, index); }

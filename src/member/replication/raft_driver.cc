@@ -637,7 +637,8 @@ void RaftDriver::on_messages(std::vector<raft::Message> messages) {
   for (raft::Message& message : messages) {
     if (message.to != membership_.self() || FAILPOINT_RETURNS(raftDropHeartbeat) || !is_valid_from_peer(message)) continue;
     const bool is_proposal = message.type == raft::MessageType::kProp;
-    if (is_proposal && !std::ranges::all_of(message.entries, can_apply)) {
+    const auto accept = [this](raft::Entry& entry) { return can_apply(entry) && host_->canonicalize(entry); };
+    if (is_proposal && !std::ranges::all_of(message.entries, accept)) {
       base::log::warn("dropped a forwarded proposal that cannot be applied", {{"from", base::hex(message.from.value())}});
       continue;
     }

@@ -58,6 +58,8 @@ class RaftDriver final : public peer::Events,
     virtual ~Host() = default;
 
     // --- entries
+    // Rewrites a forwarded proposal in the canonical encoding. False: it has none and must be dropped.
+    virtual bool canonicalize(raft::Entry& entry) const = 0;
     // May pause through base::Fiber::worked().
     virtual void apply(const raft::Entry& entry) = 0;
     // Applies the change to the membership. Returns the change for Raft; node 0 if it was rejected.

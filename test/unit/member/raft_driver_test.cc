@@ -48,6 +48,7 @@ struct FakeTransport final : peer::Transport {
 
 struct FakeHost final : member::RaftDriver::Host {
   explicit FakeHost(Replica& owner) : replica(owner) {}
+  bool canonicalize(raft::Entry&) const override { return true; }
   void apply(const raft::Entry& entry) override;
   raft::ConfChange apply_conf_change(const raft::Entry& entry) override;
   void save_conf_state(const raft::ConfState&) override {}

@@ -76,7 +76,7 @@ TEST_CASE("raft: a leader whose log contradicts what is committed is not followe
   }
 }
 
-TEST_CASE("raft: who gets the vote of a member that was restored from a snapshot and has heard of nobody yet") {
+TEST_CASE("raft: votes of a member that was just restored from a snapshot") {
   struct Row {
     const char* rule;
     uint64_t last_term, last_index;
