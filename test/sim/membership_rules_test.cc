@@ -125,7 +125,8 @@ TEST_CASE("membership rules: a leader that is new gets changes from others when 
   const auto another_leads = [&] { return before.node().leader() != base::kNoNode && !before.node().is_leader(); };
   std::optional<base::Instant> passed_on;
   group.cluster.set_on_sent([&](base::NodeId, const raft::Message& message) {
-    if (message.type == raft::MessageType::kProp && message.entries[0].type != 0) passed_on = group.cluster.world().now();
+    if (message.type == raft::MessageType::kProp && message.entries[0].type != raft::EntryType::kNormal)
+      passed_on = group.cluster.world().now();
   });
   group.cluster.at_once(before, [](member::Node& node) { node.reconfiguration().hand_over([](const Status&) {}); });
   const auto said = group.update(before, before);

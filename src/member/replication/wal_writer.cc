@@ -22,8 +22,7 @@ Status save_snap_file(io::Disk& disk, storage::SnapDir& dir, const std::string& 
   storage::SnapFile file{snapshot.index, snapshot.term, snapshot.conf_state, snapshot.data};
   if (file.data.empty()) {
     base::Result<std::string> json = datadir::v2_store_json_of(disk, datadir::received_database_path(dir_path, file.index));
-    if (!json.ok()) return json.status();
-    file.data = std::move(*json);
+    if (json.ok()) file.data = std::move(*json);  // An unreadable database is reported by the install that follows.
   }
   return dir.save(file);
 }
