@@ -129,7 +129,7 @@ class CatchUp(unittest.TestCase):
     def test_stale_member_and_cluster_ids_are_logged_as_etcd_does(self):
         with Cluster(size=2) as cluster:
             first, second = cluster.members
-            headers = wait_until("a list", lambda: (got := harness.http_request(first.peer_url, "/members"))[0] == 200 and got[1])
+            headers = harness.http_request(first.peer_url, "/members")[1]
             sender = cluster.id_of(second)
             given = {"X-Server-From": sender, "X-Server-Version": "3.7.0", "X-Min-Cluster-Version": "3.0.0",
                      "X-Etcd-Cluster-ID": headers["X-Etcd-Cluster-ID"], "X-Raft-To": "1234"}
