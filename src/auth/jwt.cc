@@ -15,6 +15,7 @@
 
 #include "base/bytes.h"
 #include "base/flags.h"
+#include "base/key_file.h"
 #include "base/log.h"
 #include "base/verify.h"
 
@@ -62,13 +63,21 @@ std::string hmac(const EVP_MD* digest, const std::string& secret, std::string_vi
   return std::string(reinterpret_cast<const char*>(out), size);
 }
 
+// The text from the first PEM block on whose type ends with `type`; all of it if there is none. OpenSSL's decoder reads only
+// the first block, which is `EC PARAMETERS` in the output of `openssl ecparam -genkey` and a certificate in a bundle.
+std::string_view from_pem_block(std::string_view pem, std::string_view type) {
+  const size_t label = pem.find(std::string(type) + "-----");
+  const size_t begin = label == std::string_view::npos ? label : pem.rfind("-----BEGIN ", label);
+  return begin == std::string_view::npos ? pem : pem.substr(begin);
+}
+
 }  // namespace
 
 struct Jwt::Method {
   const char* name;
   enum Kind { kRsa, kRsaPss, kEc, kEd, kHmac } kind;
-  const EVP_MD* (*digest)();  // null: the key's own
-  size_t number_bytes;        // kEc: of each half of a signature
+  const EVP_MD* (*digest)();  // null: the key type defines the digest
+  size_t number_bytes;        // kEc: size of each half of a signature
 
   const char* key_type() const { return kind == kEc ? "EC" : kind == kEd ? "ED25519" : "RSA"; }
   bool prepare(EVP_PKEY_CTX* context, bool signs) const {
@@ -100,7 +109,7 @@ Result<JwtOptions> parse_jwt_options(std::string_view flag) {
     const std::string_view pair = flag.substr(at + 1, end == std::string_view::npos ? end : end - at - 1);
     const size_t equals = pair.find('=');
     if (equals == std::string_view::npos || pair.find('=', equals + 1) != std::string_view::npos) {
-      return bad_options("an option is name=value");
+      return bad_options("each option must have the form name=value");
     }
     if (!given.emplace(pair.substr(0, equals), pair.substr(equals + 1)).second) return bad_options("an option is given twice");
     at = end;
@@ -124,8 +133,9 @@ Result<JwtOptions> parse_jwt_options(std::string_view flag) {
   return options;
 }
 
-// PEM of any of the forms that Go's parsers take: PKCS 1, PKCS 8, SEC 1, SubjectPublicKeyInfo, a certificate.
-Result<EVP_PKEY*> Jwt::load(const Method& method, const std::string& pem, bool is_private) {
+// Accepts the PEM forms that Go's parsers accept: PKCS 1, PKCS 8, SEC 1, SubjectPublicKeyInfo, a certificate.
+Result<EVP_PKEY*> Jwt::load(const Method& method, const std::string& bytes, bool is_private) {
+  const std::string pem = base::decode_key_text(bytes);
   EVP_PKEY* key = nullptr;
   if (!is_private) {
     const Bio in(BIO_new_mem_buf(pem.data(), static_cast<int>(pem.size())));
@@ -137,14 +147,15 @@ Result<EVP_PKEY*> Jwt::load(const Method& method, const std::string& pem, bool i
     const int selection = is_private ? EVP_PKEY_KEYPAIR : EVP_PKEY_PUBLIC_KEY;
     OSSL_DECODER_CTX* decoder =
         OSSL_DECODER_CTX_new_for_pkey(&key, "PEM", nullptr, method.key_type(), selection, nullptr, nullptr);
-    const Bio in(BIO_new_mem_buf(pem.data(), static_cast<int>(pem.size())));
+    const std::string_view block = from_pem_block(pem, is_private ? "PRIVATE KEY" : "PUBLIC KEY");
+    const Bio in(BIO_new_mem_buf(block.data(), static_cast<int>(block.size())));
     (void)OSSL_DECODER_from_bio(decoder, in.get());
     OSSL_DECODER_CTX_free(decoder);
   }
   if (key != nullptr && EVP_PKEY_is_a(key, method.key_type()) == 1) return key;
   EVP_PKEY_free(key);
-  return Status(Code::kInvalidArgument, std::string("auth: the ") + (is_private ? "private" : "public") + " key is no " +
-                                            method.key_type() + " key in PEM");
+  return Status(Code::kInvalidArgument, std::string("auth: the ") + (is_private ? "private" : "public") + " key is not an " +
+                                            method.key_type() + " key in PEM format");
 }
 
 Result<std::shared_ptr<const Jwt>> Jwt::make(const JwtOptions& options, const std::string& public_key,
@@ -159,21 +170,21 @@ Result<std::shared_ptr<const Jwt>> Jwt::make(const JwtOptions& options, const st
     return std::shared_ptr<const Jwt>(jwt);
   }
   if (private_key.empty() && public_key.empty()) return missing;
-  EVP_PKEY* open_key = nullptr;
+  EVP_PKEY* verifying_key = nullptr;
   if (!public_key.empty()) {
     Result<EVP_PKEY*> loaded = load(*jwt->method_, public_key, false);
     if (!loaded.ok()) return loaded.status();
-    open_key = *loaded;
+    verifying_key = *loaded;
   }
   if (private_key.empty()) {
-    jwt->key_ = open_key;
+    jwt->key_ = verifying_key;
     jwt->verify_only_ = true;
     return std::shared_ptr<const Jwt>(jwt);
   }
   Result<EVP_PKEY*> loaded = load(*jwt->method_, private_key, true);
   if (loaded.ok()) jwt->key_ = *loaded;
-  const bool agree = open_key == nullptr || !loaded.ok() || EVP_PKEY_eq(open_key, jwt->key_) == 1;
-  EVP_PKEY_free(open_key);
+  const bool agree = verifying_key == nullptr || !loaded.ok() || EVP_PKEY_eq(verifying_key, jwt->key_) == 1;
+  EVP_PKEY_free(verifying_key);
   if (!loaded.ok()) return loaded.status();
   if (!agree) return Status(Code::kInvalidArgument, "auth: public and private keys don't match");
   return std::shared_ptr<const Jwt>(jwt);
@@ -249,7 +260,7 @@ Result<JwtClaims> Jwt::read(std::string_view token, int64_t unix_s) const {
   const nlohmann::json header = nlohmann::json::parse(part(token.substr(0, first)), nullptr, false);
   const nlohmann::json body = nlohmann::json::parse(part(token.substr(first + 1, last - first - 1)), nullptr, false);
   if (!header.is_object() || !body.is_object()) return refused("token is malformed");
-  // The token does not choose: `none`, or HS256 with the public key as secret, are the classic forgeries.
+  // The token must not choose the algorithm: `none`, or HS256 with the public key as the secret, would allow forgery.
   const auto method = header.find("alg");
   if (method == header.end() || !method->is_string() || *method != method_->name) return refused("invalid signing method");
   if (!verify(token.substr(0, last), part(token.substr(last + 1)))) return refused("signature is invalid");

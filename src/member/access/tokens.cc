@@ -4,6 +4,7 @@
 
 #include "auth/errors.h"
 #include "base/bytes.h"
+#include "base/key_file.h"
 #include "base/log.h"
 #include "member/access/side_work.h"
 #include "member/errors.h"
@@ -19,10 +20,10 @@ using base::Status;
 
 namespace {
 
-// The entry that enabled authentication, in bucket meta: members written in Go have no such row and leave it alone.
+// The row in bucket meta that holds the index of the entry that enabled auth. Go members do not write it and leave it alone.
 constexpr std::string_view kEnabledAtRow = "authEnabledIndex";
 
-// 0: not known.
+// 0: unknown.
 Result<Index> read_enabled_at(const storage::Backend& backend) {
   const Result<std::optional<std::string>> row = storage::read_row(backend, storage::Bucket::kMeta, kEnabledAtRow);
   if (!row.ok()) return row.status();
@@ -58,12 +59,12 @@ Tokens::Tokens(Node& node, const auth::Store& store, SideWork& side_work)
 
 base::Duration Tokens::life() const { return kind_ == Kind::kJwt ? jwt_options_.ttl : simple_life(node_.config()); }
 
-Result<Tokens::Keys> Tokens::read_keys(io::Disk& disk, const auth::JwtOptions& options) {
+Result<Tokens::Keys> Tokens::read_keys(const auth::JwtOptions& options) {
   Keys keys;
   for (const auto& [path, into] :
-       {std::pair(&options.public_key_path, &keys.open), {&options.private_key_path, &keys.secret}}) {
+       {std::pair(&options.public_key_path, &keys.public_key), {&options.private_key_path, &keys.private_key}}) {
     if (path->empty()) continue;
-    Result<std::string> read = io::read_file(disk, *path, kKeyFileBytesMax);
+    Result<std::string> read = base::read_key_bytes(*path);  // unchanged, because an HMAC secret is binary
     if (!read.ok()) return read.status();
     *into = std::move(*read);
   }
@@ -78,13 +79,13 @@ Status Tokens::open() {
   Result<auth::JwtOptions> options = auth::parse_jwt_options(flag);
   if (!options.ok()) return options.status();
   jwt_options_ = std::move(*options);
-  Result<Keys> keys = read_keys(node_.environment().files, jwt_options_);
+  Result<Keys> keys = read_keys(jwt_options_);
   if (!keys.ok()) {
     base::log::error("problem loading JWT options", {{"error", keys.status()}});
     return Status(base::Code::kInvalidArgument, "auth: invalid auth options");
   }
   keys_ = std::move(*keys);
-  Result<std::shared_ptr<const auth::Jwt>> jwt = auth::Jwt::make(jwt_options_, keys_.open, keys_.secret);
+  Result<std::shared_ptr<const auth::Jwt>> jwt = auth::Jwt::make(jwt_options_, keys_.public_key, keys_.private_key);
   if (!jwt.ok()) return jwt.status();
   jwt_ = std::move(*jwt);
   return {};
@@ -97,7 +98,7 @@ Status Tokens::on_recover(Index applied) {
   if (!stored.ok()) return stored.status();
   if (*stored <= applied) {
     simple_.set_enabled_at(*stored);
-  } else {  // A restore began the log anew.
+  } else {  // A restore started a new log.
     storage::erase_row(node_.backend(), storage::Bucket::kMeta, kEnabledAtRow);
   }
   return {};
@@ -115,7 +116,7 @@ void Tokens::on_enable(Index index) {
   enabled_at(index);
 }
 
-// It may have gone off and on again in what this member missed.
+// Auth may have been disabled and enabled again in the entries that this member missed.
 Status Tokens::on_snapshot(bool was_enabled, Index index) {
   const Result<Index> stored = read_enabled_at(node_.backend());
   if (!stored.ok()) return stored.status();
@@ -123,7 +124,7 @@ Status Tokens::on_snapshot(bool was_enabled, Index index) {
     simple_.clear();
   } else if (*stored > Index(0) && *stored != simple_.enabled_at()) {
     enabled_at(*stored);
-  } else if (*stored == Index(0) && !was_enabled) {  // A member written in Go sent it.
+  } else if (*stored == Index(0) && !was_enabled) {  // A Go member sent the snapshot.
     enabled_at(index);
   }
   return {};
@@ -131,41 +132,41 @@ Status Tokens::on_snapshot(bool was_enabled, Index index) {
 
 void Tokens::tick(base::Instant now) {
   time_ = time();
-  if (kind_ != Kind::kJwt || looking_at_keys_ || now < look_at_keys_at_) return;
-  look_at_keys_at_ = now + kKeyFilesLookEvery;
-  look_at_key_files();
+  if (kind_ != Kind::kJwt || reloading_keys_ || now < reload_keys_at_) return;
+  reload_keys_at_ = now + kKeyReloadInterval;
+  reload_keys();
 }
 
-void Tokens::look_at_key_files() {
-  struct Look {
+void Tokens::reload_keys() {
+  struct Reload {
     Keys keys;
     Status status;
     std::shared_ptr<const auth::Jwt> jwt;  // null: nothing has changed
   };
-  auto look = std::make_shared<Look>();
-  looking_at_keys_ = true;
+  auto reload = std::make_shared<Reload>();
+  reloading_keys_ = true;
   side_work_.run(
       SideWork::Kind::kShort, {}, deadline(),
-      [look, &disk = node_.environment().files, options = jwt_options_, known = keys_] {
-        Result<Keys> keys = read_keys(disk, options);
-        look->status = keys.status();
+      [reload, options = jwt_options_, known = keys_] {
+        Result<Keys> keys = read_keys(options);
+        reload->status = keys.status();
         if (!keys.ok() || *keys == known) return;
-        Result<std::shared_ptr<const auth::Jwt>> jwt = auth::Jwt::make(options, keys->open, keys->secret);
-        look->status = jwt.status();
+        Result<std::shared_ptr<const auth::Jwt>> jwt = auth::Jwt::make(options, keys->public_key, keys->private_key);
+        reload->status = jwt.status();
         if (!jwt.ok()) return;
-        look->keys = std::move(*keys);
-        look->jwt = std::move(*jwt);
+        reload->keys = std::move(*keys);
+        reload->jwt = std::move(*jwt);
       },
-      [this, look](const Status& ran) {
-        looking_at_keys_ = false;
+      [this, reload](const Status& ran) {
+        reloading_keys_ = false;
         if (!ran.ok()) return;
-        if (!look->status.ok()) {
-          return base::log::warn("cannot read the keys of tokens again; the old ones count", {{"error", look->status}});
+        if (!reload->status.ok()) {
+          return base::log::warn("failed to reload the JWT keys; the previous keys stay in use", {{"error", reload->status}});
         }
-        if (look->jwt == nullptr) return;
-        base::log::info("read the keys of tokens again");
-        jwt_ = look->jwt;
-        keys_ = std::move(look->keys);
+        if (reload->jwt == nullptr) return;
+        base::log::info("reloaded the JWT keys");
+        jwt_ = reload->jwt;
+        keys_ = std::move(reload->keys);
         remembered_.clear();
       });
 }
@@ -177,7 +178,7 @@ auth::SimpleTokens::Time Tokens::time() const {
 
 base::Instant Tokens::deadline() const { return node_.environment().loop.clock().now() + node_.request_timeout(); }
 
-// --- whose token ------------------------------------------------------------------------------------------------------------
+// --- verification ---
 
 std::optional<Status> Tokens::find(std::string_view token, auth::Identity* who) {
   if (kind_ == Kind::kNone) return auth::errors::bad_token();
@@ -205,7 +206,7 @@ std::optional<Status> Tokens::find(std::string_view token, auth::Identity* who) 
   return Status();
 }
 
-// etcd refuses a web token once any user or role has changed. Here it is good until its own user did.
+// etcd refuses a JWT once any user or role has changed. Here it is valid until its own user changes.
 Tokens::Who Tokens::find_claims(const auth::JwtClaims& claims) const {
   const std::optional<auth::Store::Credentials> credentials = store_.credentials(claims.user);
   if (!credentials) return auth::errors::bad_token();
@@ -216,7 +217,7 @@ Tokens::Who Tokens::find_claims(const auth::JwtClaims& claims) const {
 
 void Tokens::find_later(std::string token, std::string_view peer, std::function<void(Who)> done) {
   if (kind_ == Kind::kSimple) {
-    // Its entry is committed if there is one: a read waits for it.
+    // If the token is real, its entry is committed, and the barrier waits until it is applied.
     return node_.linearizable_barrier([this, token = std::move(token), done = std::move(done)](const Status& read) {
       auth::Identity who;
       const Status known = read.ok() ? find(token, &who).value_or(auth::errors::bad_token()) : read;
@@ -231,7 +232,7 @@ void Tokens::find_later(std::string token, std::string_view peer, std::function<
       [this, claims, text, jwt = jwt_, done = std::move(done)](const Status& ran) {
         if (!ran.ok()) return done(ran);
         if (!claims->ok()) {
-          base::log::debug("refused a web token", {{"error", claims->status()}});
+          base::log::debug("rejected a JWT", {{"error", claims->status()}});
           return done(auth::errors::bad_token());
         }
         if (jwt == jwt_) {
@@ -242,7 +243,7 @@ void Tokens::find_later(std::string token, std::string_view peer, std::function<
       });
 }
 
-// --- new tokens -------------------------------------------------------------------------------------------------------------
+// --- issuing ---
 
 void Tokens::issue(const std::string& user, std::function<void(Outcome)> done) {
   if (kind_ == Kind::kNone) return done({auth::errors::login_failed(), 0, {}});

@@ -1,5 +1,5 @@
-// The tokens that logins give out and calls bring, as --auth-token says: simple ones, JSON web tokens, or none.
-// Signatures are checked and made on other threads; what was checked once is remembered. Owner: core loop.
+// Issues and verifies tokens of the kind that --auth-token selects: simple, JWT or none. Signing and verification run on other
+// threads, and verified tokens are cached. Owner: core loop.
 #pragma once
 
 #include <functional>
@@ -13,7 +13,6 @@
 #include "auth/store.h"
 #include "auth/text_map.h"
 #include "base/status.h"
-#include "io/disk.h"
 #include "member/waiters.h"
 
 namespace member {
@@ -23,50 +22,49 @@ class SideWork;
 
 class Tokens {
  public:
-  static constexpr size_t kRememberedMax = 20'000;  // web tokens, up to 8 KiB each
-  static constexpr size_t kKeyFileBytesMax = 1u << 20;
-  static constexpr base::Duration kKeyFilesLookEvery = std::chrono::seconds(5);
+  static constexpr size_t kRememberedMax = 20'000;  // cached JWTs, up to 8 KiB each
+  static constexpr base::Duration kKeyReloadInterval = std::chrono::seconds(5);
 
   using Who = base::Result<auth::Identity>;
 
   Tokens(Node& node, const auth::Store& store, SideWork& side_work);
 
-  // How long one that is given out now is good.
+  // The lifetime of a new token.
   base::Duration life() const;
 
-  // Reads the keys. Errors end the start, with etcd's texts.
+  // Reads the keys. Errors have etcd's texts and fail the start.
   base::Status open();
-  // The store was read at a start, as of entry `applied`.
+  // Called after the store was loaded at startup, as of entry `applied`.
   base::Status on_recover(base::Index applied);
-  // It was replaced by that of a received snapshot, up to entry `index`.
+  // Called after a received snapshot, up to entry `index`, replaced the store.
   base::Status on_snapshot(bool was_enabled, base::Index index);
-  // Keys whose files have changed are read again; while they cannot be, the old ones count.
+  // Reloads keys whose files have changed. The previous keys stay in use while the files are invalid.
   void tick(base::Instant now);
 
-  // Whose token this is, as of the last tick: `who`. nullopt: that takes longer, ask find_later(). kUnauthenticated: nobody's.
+  // Sets `who` to the token's user, with the time of the last tick. nullopt: call find_later(). kUnauthenticated: invalid.
   std::optional<base::Status> find(std::string_view token, auth::Identity* who);
-  // `peer`: who brings it.
+  // `peer` is the client's address.
   void find_later(std::string token, std::string_view peer, std::function<void(Who)> done);
 
-  // A token for `user`, whose password was right: the fields of an AuthenticateResponse.
+  // Issues a token for an authenticated user, as the fields of an AuthenticateResponse.
   void issue(const std::string& user, std::function<void(Outcome)> done);
 
-  // --- entries of the log
+  // --- log entries ---
   void on_enable(base::Index index);
   void on_disable() { simple_.clear(); }
-  // The token that an `authenticate` entry gives out; empty unless tokens are simple.
+  // The token that an `authenticate` entry issues; empty unless tokens are simple.
   std::string on_login(std::string_view user, std::string_view letters, base::Index index);
 
  private:
   enum class Kind : uint8_t { kNone, kSimple, kJwt };
   struct Keys {
-    std::string open, secret;
+    std::string public_key, private_key;
     bool operator==(const Keys&) const = default;
   };
-  static base::Result<Keys> read_keys(io::Disk& disk, const auth::JwtOptions& options);
+  static base::Result<Keys> read_keys(const auth::JwtOptions& options);
   Who find_claims(const auth::JwtClaims& claims) const;
   void enabled_at(base::Index index);
-  void look_at_key_files();
+  void reload_keys();
   auth::SimpleTokens::Time time() const;
   base::Instant deadline() const;
 
@@ -75,13 +73,13 @@ class Tokens {
   SideWork& side_work_;
   Kind kind_ = Kind::kSimple;
   auth::SimpleTokens simple_;
-  auth::SimpleTokens::Time time_;  // of the last tick: a clock costs more than all else that a request's token does
+  auth::SimpleTokens::Time time_;  // of the last tick, because reading the clock costs more than checking a token
   auth::JwtOptions jwt_options_;
   std::shared_ptr<const auth::Jwt> jwt_;
   Keys keys_;
-  uint64_t oldest_revision_ = 0;  // at the start, or when authentication came on: what was before is not known, or over
-  bool looking_at_keys_ = false;
-  base::Instant look_at_keys_at_{};
+  uint64_t oldest_revision_ = 0;  // at startup or when auth was enabled; older JWTs are refused
+  bool reloading_keys_ = false;
+  base::Instant reload_keys_at_{};
   auth::TextMap<auth::JwtClaims> remembered_;
 };
 

@@ -10,6 +10,8 @@
 #include <memory>
 #include <optional>
 
+#include "base/key_file.h"
+
 namespace net {
 namespace {
 
@@ -129,7 +131,9 @@ std::string common_name_of(const X509* certificate) {
 
 std::vector<CertificateEnd> ends_in_file(const std::string& path) {
   std::vector<CertificateEnd> out;
-  const std::unique_ptr<BIO, decltype(&BIO_free)> file(BIO_new_file(path.c_str(), "r"), &BIO_free);
+  const base::Result<std::string> pem = base::read_key_file(path);
+  if (!pem.ok()) return out;
+  const std::unique_ptr<BIO, decltype(&BIO_free)> file(BIO_new_mem_buf(pem->data(), static_cast<int>(pem->size())), &BIO_free);
   while (file != nullptr && out.size() < kCertificatesOfFileMax) {
     const std::unique_ptr<X509, decltype(&X509_free)> one(PEM_read_bio_X509(file.get(), nullptr, nullptr, nullptr), &X509_free);
     std::tm end{};

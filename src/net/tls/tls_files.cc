@@ -5,14 +5,11 @@
 #include <openssl/ssl.h>
 
 #include <algorithm>
-#include <cerrno>
-#include <filesystem>
-#include <fstream>
 #include <optional>
 #include <vector>
 
+#include "base/key_file.h"
 #include "base/verify.h"
-#include "net/sys.h"
 #include "net/tls/openssl_types.h"
 
 namespace net {
@@ -23,26 +20,9 @@ using base::Status;
 
 namespace {
 
-constexpr size_t kFileBytesMax = 4 << 20;
 constexpr int kRsaBitsMin = 1024;  // Go refuses to sign with a smaller key
 
 Status invalid(std::string text) { return Status(Code::kInvalidArgument, std::move(text)); }
-
-Result<std::string> read_file(const std::string& path) {
-  errno = 0;
-  std::ifstream file(path, std::ios::binary);
-  if (!file) return invalid("open " + path + ": " + errno_text(errno));
-  std::error_code ignored;
-  if (std::filesystem::is_directory(path, ignored)) return invalid("read " + path + ": is a directory");
-  std::string text;  // Read until the end, because pipes and devices report no size.
-  char piece[1 << 16];
-  while (file.read(piece, sizeof piece) || file.gcount() > 0) {
-    text.append(piece, static_cast<size_t>(file.gcount()));
-    if (text.size() > kFileBytesMax) return invalid("read " + path + ": file too large");
-  }
-  if (file.bad()) return invalid("read " + path + ": " + errno_text(errno));
-  return text;
-}
 
 // --- PEM --------------------------------------------------------------------------------------------------------------------
 
@@ -203,9 +183,9 @@ Status load_key_pair(asio::ssl::context& context, const std::string& cert_file, 
   if (cert_file.empty() || key_file.empty()) {
     return invalid("KeyFile and CertFile must both be present[key: " + key_file + ", cert: " + cert_file + "]");
   }
-  const Result<std::string> certificate_text = read_file(cert_file);
+  const Result<std::string> certificate_text = base::read_key_file(cert_file);
   if (!certificate_text.ok()) return certificate_text.status();
-  const Result<std::string> key_text = read_file(key_file);
+  const Result<std::string> key_text = base::read_key_file(key_file);
   if (!key_text.ok()) return key_text.status();
   const Result<std::vector<PemBlock>> blocks = certificate_blocks(*certificate_text);
   if (!blocks.ok()) return blocks.status();
@@ -236,7 +216,7 @@ Status load_key_pair(asio::ssl::context& context, const std::string& cert_file, 
 }
 
 Status load_trusted(asio::ssl::context& context, const std::string& ca_file) {
-  const Result<std::string> bundle = read_file(ca_file);
+  const Result<std::string> bundle = base::read_key_file(ca_file);
   if (!bundle.ok()) return bundle.status();
   SSL_CTX* native = context.native_handle();
   std::string_view left = *bundle;
@@ -277,12 +257,13 @@ std::string bytes_of(const ASN1_INTEGER* serial) {
 std::string serial_of(const X509* certificate) { return bytes_of(X509_get0_serialNumber(certificate)); }
 
 Result<std::set<std::string>> read_revoked(const std::string& crl_file) {
-  const Result<std::string> bytes = read_file(crl_file);
+  const Result<std::string> bytes = base::read_key_bytes(crl_file);
   if (!bytes.ok()) return bytes.status();
   const auto* at = reinterpret_cast<const unsigned char*>(bytes->data());
   RevocationList list(d2i_X509_CRL(nullptr, &at, static_cast<long>(bytes->size())));
   if (list == nullptr) {
-    const Bio text(BIO_new_mem_buf(bytes->data(), static_cast<int>(bytes->size())));
+    const std::string pem = base::decode_key_text(*bytes);
+    const Bio text(BIO_new_mem_buf(pem.data(), static_cast<int>(pem.size())));
     VERIFY(text != nullptr);
     list.reset(PEM_read_bio_X509_CRL(text.get(), nullptr, nullptr, nullptr));
   }

@@ -44,7 +44,7 @@ std::shared_ptr<const Jwt> make(const char* method, const std::string& open, con
 
 }  // namespace
 
-TEST_CASE("auth: tokens that Go signed are read") {
+TEST_CASE("auth: tokens signed by Go are accepted") {
   struct Row {
     const char* method;
     const char* open_key;
@@ -81,7 +81,7 @@ TEST_CASE("auth: tokens that Go signed are read") {
   }
 }
 
-TEST_CASE("auth: each sign method reads what it signed, and what another signed not") {
+TEST_CASE("auth: each signing method accepts its own tokens and no others") {
   const Keys rsa(EVP_RSA_gen(2048)), p256(EVP_EC_gen("P-256")), p384(EVP_EC_gen("P-384")), p521(EVP_EC_gen("P-521"));
   const Keys ed(EVP_PKEY_Q_keygen(nullptr, nullptr, "ED25519"));
   const std::string none;
@@ -115,7 +115,7 @@ TEST_CASE("auth: each sign method reads what it signed, and what another signed 
   CHECK(rs->read(*hs->sign({"root", 7, kNow + 10}), kNow).status().text() == "invalid signing method");
 }
 
-TEST_CASE("auth: texts that are no good token") {
+TEST_CASE("auth: invalid JWTs are refused") {
   const auto jwt = make("HS256", "", "secret");
   const auto token = [](std::string_view header, std::string_view body) {
     std::string text = base::base64_encode(header) + "." + base::base64_encode(body) + ".";
@@ -142,8 +142,8 @@ TEST_CASE("auth: options and keys that etcd refuses too") {
   for (const Row& row : {Row{"none", "", "x", "auth: invalid auth options"}, Row{"", "", "x", "auth: invalid auth options"},
                          Row{"ES256", "", "", "auth: missing key data"}, Row{"HS256", "x", "", "auth: missing key data"},
                          Row{"ES256", one.open, other.secret, "auth: public and private keys don't match"},
-                         Row{"RS256", one.open, "", "auth: the public key is no RSA key in PEM"},
-                         Row{"EdDSA", "", "no key", "auth: the private key is no ED25519 key in PEM"}}) {
+                         Row{"RS256", one.open, "", "auth: the public key is not an RSA key in PEM format"},
+                         Row{"EdDSA", "", "no key", "auth: the private key is not an ED25519 key in PEM format"}}) {
     CAPTURE(row.text);
     JwtOptions options;
     options.sign_method = row.method;

@@ -1,0 +1,28 @@
+// The reader for all files that hold keys, certificates or secrets: TLS, JWT and backup keys. Blocks; any thread.
+//
+// A path may name a pipe, as `<(vault read ...)` and `/dev/stdin` do. A pipe can be read only once, so its content is kept and
+// returned by every later call for that path. Regular files are read each time, so that callers see rotated keys.
+#pragma once
+
+#include <cstddef>
+#include <string>
+#include <string_view>
+
+#include "base/status.h"
+
+namespace base {
+
+inline constexpr size_t kKeyFileBytesMax = 4 << 20;
+
+// The file's bytes, unchanged: for HMAC secrets and DER. Errors: kInvalidArgument with Go's texts, such as
+// `open PATH: no such file or directory`. An error never contains any of the content.
+Result<std::string> read_key_bytes(const std::string& path);
+
+// Undoes what editors and Windows shells do to ASCII text: converts UTF-16 that has a byte order mark, and removes the UTF-8
+// mark at the start of each line (concatenated files have one each).
+std::string decode_key_text(std::string_view bytes);
+
+// read_key_bytes(), then decode_key_text(): for PEM and hexadecimal keys.
+Result<std::string> read_key_file(const std::string& path);
+
+}  // namespace base
