@@ -19,7 +19,7 @@ bool is_bcrypt(std::string_view text) {
   return text.size() == kHashBytes && text[0] == '$' && text[1] == '2' && text[3] == '$' && text[6] == '$';
 }
 
-// "$2b$" is what Go calls "$2a$"; the library's own "$2a$" differs for some bytes.
+// libxcrypt's "$2b$" is Go's "$2a$"; its own "$2a$" differs for some bytes.
 std::string run(std::string_view password, std::string_view setting) {
   std::string text(setting), key(password);
   text[2] = 'b';
@@ -55,6 +55,7 @@ base::Result<std::string> hash_password(std::string_view password, int cost, std
 }
 
 bool matches(std::string_view password, std::string_view hashed, int cost) {
+  password = password.substr(0, kPasswordBytesMax);
   const bool usable = check_password(password).ok() && is_bcrypt(hashed);
   if (!usable) {
     (void)run("", setting(cost, std::string(kSaltBytes, '.')));

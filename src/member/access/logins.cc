@@ -43,7 +43,10 @@ std::string Logins::new_salt() {
   return auth::mac(secret_, {"salt", number}).substr(0, auth::kSaltBytes);
 }
 
-Result<std::string> Logins::hash_now(std::string_view password) { return auth::hash_password(password, cost_, new_salt()); }
+// The members that wrote such entries accepted a password of any length and hashed its first 72 bytes.
+Result<std::string> Logins::hash_now(std::string_view password) {
+  return auth::hash_password(password.substr(0, auth::kPasswordBytesMax), cost_, new_salt());
+}
 
 void Logins::hash(std::string password, std::function<void(Result<std::string>)> done) {
   if (Status good = auth::check_password(password); !good.ok()) return done(good);
@@ -64,12 +67,12 @@ void Logins::hash(std::string password, std::function<void(Result<std::string>)>
 
 void Logins::log_in(std::string user, std::string password, std::string_view peer, Done done) {
   auto login = std::make_shared<Login>(Login{std::move(user), std::move(password), std::string(peer), std::move(done)});
-  // A member that lags may not know the user yet, or still the old password.
+  // A lagging member may not know the user yet, or may still have the old password.
   node_.linearizable_barrier(
       [this, login = std::move(login)](const Status& read) { read.ok() ? check(login) : login->done({read, 0, {}}); });
 }
 
-// With whatever is known now; comes here again when that has changed meanwhile.
+// Checks against the current state. Runs again if the credentials change during the login.
 void Logins::check(const LoginPtr& login) {
   if (!store_.enabled()) return login->done({auth::errors::not_enabled(), 0, {}});
   const std::optional<auth::Store::Credentials> credentials = store_.credentials(login->user);
@@ -79,7 +82,7 @@ void Logins::check(const LoginPtr& login) {
   compare(login, std::move(hashed));
 }
 
-// An unknown user has no hash: that takes as long, and gives the same answer.
+// An unknown user has no hash, but takes as long and gets the same error as a wrong password.
 void Logins::compare(const LoginPtr& login, std::string hashed) {
   if (waiting_ >= kWaitingMax) return login->done({errors::too_many_requests(), 0, {}});
   const std::string key = auth::mac(secret_, {login->user, login->password, hashed});
@@ -117,7 +120,7 @@ void Logins::compared(const std::string& key, const std::string& hashed, const R
 void Logins::issue(const LoginPtr& login, std::string hashed) {
   tokens_.issue(login->user, [this, login, hashed = std::move(hashed)](Outcome outcome) {
     const std::optional<auth::Store::Credentials> now = store_.credentials(login->user);
-    // The password was changed on the way: the token would be the new one's.
+    // The password changed meanwhile, and the token would be valid for the new one.
     if (outcome.status.ok() && (!now || now->password != hashed)) return check(login);
     login->done(std::move(outcome));
   });

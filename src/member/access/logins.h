@@ -1,5 +1,5 @@
-// Logins: a name and a password become a token. What bcrypt takes 60 ms for runs on other threads, and is remembered; those who
-// ask the same at once wait for one answer. Owner: core loop. Source: etcd EtcdServer.Authenticate, UserAdd.
+// Turns a user name and password into a token. bcrypt runs on other threads and successes are cached; identical concurrent
+// logins share one comparison. Owner: core loop. Source: etcd EtcdServer.Authenticate, UserAdd.
 #pragma once
 
 #include <functional>
@@ -25,16 +25,16 @@ class Logins {
  public:
   static constexpr size_t kWaitingMax = 50'000;
 
-  // `secret`: random bytes of this process.
+  // `secret` is random and private to this process.
   Logins(Node& node, const auth::Store& store, SideWork& side_work, Tokens& tokens, std::string secret);
 
-  // The fields of an AuthenticateResponse, or why there are none: etcd's texts. `peer`: who asks, see rpc::CallContext.
+  // `done` receives the fields of an AuthenticateResponse, or etcd's error. `peer` is the client's address.
   using Done = std::function<void(Outcome)>;
   void log_in(std::string user, std::string password, std::string_view peer, Done done);
 
-  // What entries have as `hashedPassword`. Errors: the password cannot be hashed; too many wait.
+  // Computes an entry's `hashedPassword`. Errors: the password cannot be hashed, or the queue is full.
   void hash(std::string password, std::function<void(base::Result<std::string>)> done);
-  // The same at once, for entries of old members that hold passwords in clear: blocks.
+  // Blocks. For entries from members before 3.5, which hold clear-text passwords.
   base::Result<std::string> hash_now(std::string_view password);
 
  private:
@@ -57,7 +57,7 @@ class Logins {
   const std::string secret_;
   const int cost_;
   auth::RememberedPasswords remembered_;
-  auth::TextMap<std::vector<LoginPtr>> comparing_;  // by what is compared
+  auth::TextMap<std::vector<LoginPtr>> comparing_;  // by a digest of user, password and hash
   size_t waiting_ = 0;                              // in comparing_
   uint64_t salts_ = 0;
 };

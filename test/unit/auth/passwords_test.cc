@@ -16,7 +16,7 @@ const std::string kSalt = "0123456789abcdef";
 
 }  // namespace
 
-TEST_CASE("auth: a hash reads as Go's, matches its password and no other") {
+TEST_CASE("auth: a hash has Go's format and matches only its password") {
   const base::Result<std::string> hashed = auth::hash_password("geheim", 4, kSalt);
   REQUIRE(hashed.ok());
   CHECK(hashed->size() == 60);
@@ -28,7 +28,7 @@ TEST_CASE("auth: a hash reads as Go's, matches its password and no other") {
   CHECK_FALSE(auth::matches("", "", 4));
 }
 
-TEST_CASE("auth: hashes that Go made are understood") {
+TEST_CASE("auth: hashes made by Go are accepted") {
   for (const Made& made : {Made{"123", "$2a$04$Y99nJnLFO/14lsO2r2P1s.nWUdVabezJO6HzVWJr0uHSHziRjvGPS"},
                            Made{"", "$2a$04$SGkduCZc1E9cFkF7BGTSTOYyqWYkubZldvGicndyI2SIHkNzE7Ecm"},
                            Made{"pässwörd €", "$2a$04$jjGDSVVVtegQqB7ovvRB7.rFFzgw33qm96H6jA.WrFxMwDhht6rYC"},
@@ -40,19 +40,20 @@ TEST_CASE("auth: hashes that Go made are understood") {
   }
 }
 
-TEST_CASE("auth: what bcrypt would not read to its end is refused, at login too") {
+TEST_CASE("auth: a password over 72 bytes cannot be set, and its first 72 bytes count at login") {
   const std::string longest(72, 'a');
   const base::Result<std::string> hashed = auth::hash_password(longest, 4, kSalt);
   REQUIRE(hashed.ok());
   CHECK(auth::matches(longest, *hashed, 4));
-  CHECK_FALSE(auth::matches(longest + "b", *hashed, 4));
+  CHECK(auth::matches(longest + std::string(16, 'b'), *hashed, 4));
+  CHECK_FALSE(auth::matches(longest.substr(1) + "ba", *hashed, 4));
   CHECK(auth::hash_password(longest + "b", 4, kSalt).status().text() == "bcrypt: password length exceeds 72 bytes");
   CHECK(auth::hash_password(std::string("a\0b", 3), 4, kSalt).status().code() == base::Code::kInvalidArgument);
   const base::Result<std::string> a = auth::hash_password("a", 4, kSalt);
   CHECK_FALSE(auth::matches(std::string("a\0b", 3), *a, 4));
 }
 
-TEST_CASE("auth: a remembered password counts for one user and one hash") {
+TEST_CASE("auth: a cached password is bound to one user and one hash") {
   auth::RememberedPasswords memory("secret");
   memory.remember("alice", "a", "$hash1");
   CHECK(memory.knows("alice", "a", "$hash1"));
