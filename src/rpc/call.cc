@@ -9,6 +9,7 @@
 #include "rpc/grpc_connection.h"
 #include "rpc/grpc_text.h"
 #include "rpc/http2_request.h"
+#include "rpc/unnamed_certificate.h"
 
 namespace rpc {
 
@@ -225,6 +226,7 @@ void Call::dispatch() {
   context_.metadata = &metadata_;
   context_.peer = peer_->address;
   context_.tls_common_name = peer_->tls_common_name;
+  if (peer_->has_certificate && peer_->tls_common_name.empty()) context_.tls_common_name = kUnnamedCertificate;
   if (timeout_) {
     const base::Instant now = loop_->clock().now();
     const bool far = *timeout_ > base::Instant::max() - now;

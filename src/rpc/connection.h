@@ -53,6 +53,7 @@ struct ServerCore {
 struct PeerInfo {
   std::string address;
   std::string tls_common_name;
+  bool has_certificate = false;  // a verified one, with or without a name
   size_t users = 1;
 
   static void release(PeerInfo* info) {

@@ -37,7 +37,7 @@ GrpcConnection::GrpcConnection(std::shared_ptr<NetLoop> loop, std::shared_ptr<Se
       core_(std::move(core)),
       options_(std::move(options)),
       stream_(std::move(stream)),
-      peer_(new PeerInfo{stream_->peer(), stream_->tls_common_name()}),
+      peer_(new PeerInfo{stream_->peer(), stream_->tls_common_name(), stream_->tls_peer().has_certificate}),
       session_(http2::Role::kServer, *this, session_options(*options_)),
       unblocked_(loop_->io()),
       my_turn_(loop_->io()),

@@ -8,6 +8,7 @@
 #include "member/leases.h"
 #include "member/node.h"
 #include "raft_internal.pb.h"
+#include "rpc/unnamed_certificate.h"
 #include "wire/utf8.h"
 
 namespace member {
@@ -20,7 +21,7 @@ using wire::Op;
 namespace {
 
 constexpr std::string_view kBearer = "Bearer ";
-// With it a real gateway says that the certificate is its own and not its client's.
+// A Go gateway sends this header to mark that the certificate is its own and not its client's.
 constexpr std::string_view kGatewayField = "grpcgateway-accept";
 
 std::vector<base::Worker*> side_workers(const Environment& environment) {
@@ -35,7 +36,7 @@ std::string secret(const Environment& environment) {
   return seed;
 }
 
-// Enough to find a token again in two logs, and of no use to anybody else.
+// Identifies a token across logs without revealing it.
 std::string fingerprint(std::string_view token) { return base::hex(base::load_be64(auth::mac("token", {token}).data())); }
 
 }  // namespace
@@ -80,11 +81,11 @@ void Access::tick(base::Instant now) {
 }
 
 void Access::stop() {
-  looks_.clear();
+  rechecks_.clear();
   side_work_.stop();
 }
 
-// --- who asks ---------------------------------------------------------------------------------------------------------------
+// --- authentication ---
 
 std::optional<Status> Access::identify(const rpc::CallContext& context, Identity* who) {
   if (!enabled()) return Status();
@@ -96,8 +97,12 @@ std::optional<Status> Access::identify(const rpc::CallContext& context, Identity
   }
   const bool by_name = node_.config().client_tls.client_cert_auth && !context.tls_common_name.empty() &&
                        (context.metadata == nullptr || context.metadata->find(kGatewayField).data() == nullptr);
-  // A name that is no text is no user's, and in an entry it would stop members written in Go.
-  if (by_name && wire::valid_utf8(context.tls_common_name)) {
+  if (!by_name) return Status();
+  // As in etcd, a certificate without a name is a login without permissions. It gets `permission denied`, which
+  // `etcdctl endpoint health` accepts. An invalid name must not get into an entry, where it would stop Go members.
+  if (context.tls_common_name == rpc::kUnnamedCertificate) {
+    *who = Identity{std::string(), store_.revision()};
+  } else if (wire::valid_utf8(context.tls_common_name)) {
     *who = Identity{std::string(context.tls_common_name), store_.revision()};
   }
   return Status();
@@ -109,12 +114,12 @@ void Access::identify_later(const rpc::CallContext& context, std::function<void(
 
 Identity Access::ourselves() const { return enabled() ? Identity{std::string(auth::kRoot), store_.revision()} : Identity(); }
 
-// --- what they may do -------------------------------------------------------------------------------------------------------
+// --- authorization ---
 
 Status Access::refresh(Caller& caller) {
   Identity& who = caller.who;
   if (!enabled() || who.revision == store_.revision()) return {};
-  if (who.revision != 0) {
+  if (who.revision != 0 && !who.user.empty()) {
     const std::optional<auth::Store::Credentials> credentials = store_.credentials(who.user);
     if (!credentials) return auth::errors::denied();
     if (credentials->since <= who.revision) {
@@ -122,7 +127,7 @@ Status Access::refresh(Caller& caller) {
       return {};
     }
   }
-  // Authentication has come on since the call began, or its user logged in with what is no longer good.
+  // Auth was enabled after the call began, or the user's credentials have changed.
   Identity again;
   const std::optional<Status> known = identify(*caller.context, &again);
   if (!known) return who.revision == 0 ? auth::errors::bad_token() : auth::errors::old_revision();
@@ -188,7 +193,7 @@ Status Access::check_lease(Caller& caller, Right right, base::LeaseId lease) {
 
 void Access::when_admin(std::shared_ptr<Caller> caller, std::function<void(const Status&)> done) {
   if (!enabled()) return done(Status());
-  // Who is refused here already waits for nobody.
+  // A caller that is refused locally does not wait for a barrier.
   if (Status here = check_admin(*caller); !here.ok() || node_.leader() == base::kNoNode) return done(here);
   node_.linearizable_barrier([this, caller = std::move(caller), done = std::move(done)](const Status& read) {
     const bool alone = !read.ok() && !node_.stopping() && node_.leader() == base::kNoNode;
@@ -219,36 +224,36 @@ void Access::token_for_members(const Caller& caller, std::function<void(const ba
   });
 }
 
-// --- what stays open --------------------------------------------------------------------------------------------------------
+// --- open streams ---
 
 Access::Attention Access::on_change(Look look) {
-  looks_.emplace(++last_look_, std::move(look));
-  return Attention(*this, last_look_);
+  rechecks_.emplace(++last_recheck_id_, std::move(look));
+  return Attention(*this, last_recheck_id_);
 }
 
 void Access::changed() {
   ++changes_;
-  const bool idle = looks_left_ == 0;
-  looks_left_ = looks_.size();
-  if (idle && looks_left_ > 0) node_.environment().loop.post([this] { look_around(); });
+  const bool idle = rechecks_left_ == 0;
+  rechecks_left_ = rechecks_.size();
+  if (idle && rechecks_left_ > 0) node_.environment().loop.post([this] { run_rechecks(); });
 }
 
-// In turns, around and around, until all have run since the last change.
-void Access::look_around() {
-  for (size_t checks = 0; looks_left_ > 0 && checks < kChecksPerTurn;) {
-    if (looks_.empty()) looks_left_ = 0;
-    if (looks_left_ == 0) return;
-    auto next = looks_.upper_bound(looked_at_);
-    if (next == looks_.end()) next = looks_.begin();
-    --looks_left_;
-    looked_at_ = next->first;
-    const Look look = next->second;  // it may end itself
+// Runs the callbacks round-robin, a batch per loop turn, until all have run since the last change.
+void Access::run_rechecks() {
+  for (size_t checks = 0; rechecks_left_ > 0 && checks < kChecksPerTurn;) {
+    if (rechecks_.empty()) rechecks_left_ = 0;
+    if (rechecks_left_ == 0) return;
+    auto next = rechecks_.upper_bound(rechecked_id_);
+    if (next == rechecks_.end()) next = rechecks_.begin();
+    --rechecks_left_;
+    rechecked_id_ = next->first;
+    const Look look = next->second;  // a copy, because it may unregister itself
     checks += 1 + look();
   }
-  if (looks_left_ > 0) node_.environment().loop.post([this] { look_around(); });
+  if (rechecks_left_ > 0) node_.environment().loop.post([this] { run_rechecks(); });
 }
 
-// --- entries of the log -----------------------------------------------------------------------------------------------------
+// --- log entries ---
 
 Status Access::check_entry(const wire::InternalRequest& request) const {
   if (!enabled()) return {};

@@ -1,9 +1,9 @@
-// Who asks and what they may do: users, roles and tokens at work. What is looked at while authentication is on: each call by
-// the door (api/services.h), each read in the step in which it is executed, each entry when it is applied, and what stays open
-// whenever a right may have ended. Owner: core loop. Source: etcd EtcdServer.AuthInfoFromCtx, apply/auth.go; wire-and-disk 5.7.
+// Authentication and authorization in a running member. While auth is on, it checks each call at admission (api/services.h),
+// each read in the step that executes it, each entry at apply, and open streams whenever a permission may have been revoked.
+// Owner: core loop. Source: etcd EtcdServer.AuthInfoFromCtx, apply/auth.go.
 //
-// An identity is decided once a call. It is good until its user is gone or has another password; a change of other users or of
-// roles only means that rights are looked up anew.
+// An identity is determined once per call. It stays valid until its user is deleted or gets another password; changes to other
+// users or to roles only cause permissions to be looked up again.
 #pragma once
 
 #include <cstdint>
@@ -29,18 +29,18 @@ namespace member {
 
 class Node;
 
-// Who makes a call, for as long as it lasts. Nobody while authentication is off, or without a token or certificate.
+// The caller, for the duration of a call. Anonymous while auth is off, or without a token or certificate.
 struct Caller {
   const rpc::CallContext* context = nullptr;
   auth::Identity who;
 };
 
-// The token that a call brings; without data: none.
+// The call's token; data() is null if it has none.
 std::string_view token_of(const rpc::CallContext& context);
 
 class Access {
  public:
-  // Checks of open streams and watchers in one go, after a change: about a millisecond.
+  // How many open streams and watchers are rechecked per loop turn after a change: about a millisecond.
   static constexpr size_t kChecksPerTurn = 2000;
 
   explicit Access(Node& node);
@@ -48,9 +48,9 @@ class Access {
   Access(const Access&) = delete;
   Access& operator=(const Access&) = delete;
 
-  // Tokens' keys, then users and roles as of entry `applied`. Errors end the start.
+  // Loads the token keys, then users and roles as of entry `applied`. Errors fail the start.
   base::Status recover(base::Index applied);
-  // Replaces all users and roles by those of a received snapshot, up to entry `index`; returns the old, slow to destroy.
+  // Replaces all users and roles with those of a snapshot up to entry `index`. Returns the old state, which is slow to destroy.
   base::Result<std::unique_ptr<auth::Image>> restart(std::unique_ptr<auth::Image> image, base::Index index);
   void tick(base::Instant now);
   void stop();
@@ -60,44 +60,45 @@ class Access {
   Logins& logins() { return logins_; }
   base::Duration token_life() const { return tokens_.life(); }
 
-  // --- who asks -------------------------------------------------------------------------------------------------------------
+  // --- authentication ---
   using Who = base::Result<auth::Identity>;
-  // By token, else by the name in the client's certificate, into `who`; nobody without either. nullopt: it takes longer, ask
-  // identify_later(). kUnauthenticated: a bad token.
+  // Sets `who` from the token, else from the client certificate's name; anonymous without either. nullopt: call
+  // identify_later(). kUnauthenticated: an invalid token.
   std::optional<base::Status> identify(const rpc::CallContext& context, auth::Identity* who);
   // REQUIRES: `context` lives until `done`, which runs once.
   void identify_later(const rpc::CallContext& context, std::function<void(Who)> done);
-  // What another member knows the caller by: the token they came with, or a new one for whom a certificate names. Empty while
-  // authentication is off. REQUIRES: check_login() was ok in this step.
+  // A token that identifies the caller to another member: the caller's own, or a new one for a certificate's user. Empty while
+  // auth is off. REQUIRES: check_login() passed in this step.
   void token_for_members(const Caller& caller, std::function<void(const base::Result<std::string>&)> done);
-  // For what this member asks of itself.
+  // The identity of this member's own requests.
   auth::Identity ourselves() const;
 
-  // --- what they may do, as of now: ask, then act in the same step ----------------------------------------------------------
-  // All are ok while authentication is off. They bring `caller.who` up to date.
+  // --- authorization: check and act in the same step ---
+  // All checks pass while auth is off. They update `caller.who`.
   base::Status check_login(Caller& caller);
-  // For streams, which outlive web tokens: whether their caller may begin something new. What is under way goes on, as in etcd.
+  // Fails once the caller's JWT has expired. A stream may then start nothing new, but what it has started goes on, as in etcd.
   base::Status check_token(const Caller& caller) const;
   base::Status check_admin(Caller& caller);
   base::Status check_keys(Caller& caller, auth::Right right, const auth::KeyRange& range);
-  // For lists that show everybody what he may see: auth::Store::readable_from.
+  // For listings that show each user the readable keys; see auth::Store::readable_from.
   base::Result<std::optional<auth::KeyRanges::Part>> readable_from(Caller& caller, std::string_view key);
-  // All that a request of `op` reads and writes.
+  // Checks everything that a request of type `op` reads and writes.
   base::Status check_request(Caller& caller, wire::Op op, std::string_view body);
-  // What is asked of users and roles: kAuthStatus, the gets and the lists. As an entry of the log would be answered.
+  // Answers kAuthStatus and the user and role queries, as a log entry would be answered.
   Outcome answer(Caller& caller, wire::Op question, std::string_view body);
-  // A right to every key on the lease; O(keys) unless the caller has it to all keys.
+  // Requires `right` on every key of the lease. O(keys) unless the caller has it on all keys.
   base::Status check_lease(Caller& caller, auth::Right right, base::LeaseId lease);
-  // Root's rights as the cluster knows them now: a member that lags may not have heard that they ended. Without a leader, what
-  // is known here counts, so that a snapshot can be saved from what is left of a cluster. `caller` lives until `done`.
+  // Checks for the root role after a read barrier, because a lagging member may have missed its revocation. Without a leader
+  // the local state counts, so that a snapshot can be saved from a broken cluster. `caller` lives until `done`.
   void when_admin(std::shared_ptr<Caller> caller, std::function<void(const base::Status&)> done);
 
-  // The same for who is known by `context` alone.
+  // The same for a caller that has not been identified yet.
   void when_admin(const rpc::CallContext& context, std::function<void(const base::Status&)> done);
 
-  // Changes whenever a right may have ended.
+  // Changes whenever a permission may have been revoked.
   uint64_t changes() const { return changes_; }
-  // Runs `look` soon after each such change, for as long as what this returns lives. `look` tells how many checks it made.
+  // on_change() runs its callback soon after each such change, while the returned handle lives. The callback returns how many
+  // checks it made.
   using Look = std::function<size_t()>;
   class Attention {
    public:
@@ -110,7 +111,7 @@ class Access {
       return *this;
     }
     ~Attention() {
-      if (access_ != nullptr) access_->looks_.erase(id_);
+      if (access_ != nullptr) access_->rechecks_.erase(id_);
     }
 
    private:
@@ -119,19 +120,18 @@ class Access {
   };
   [[nodiscard]] Attention on_change(Look look);
 
-  // --- entries of the log ---------------------------------------------------------------------------------------------------
-  // Whether the one named in the entry's header may do what it asks of keys and leases.
+  // --- log entries ---
+  // Checks the key and lease permissions of the user in the entry's header.
   base::Status check_entry(const wire::InternalRequest& request) const;
   // REQUIRES: auth::Store::owns(request.op).
   Outcome apply(base::Index index, const wire::InternalRequest& request);
-  // A change of users or roles came between proposal and entry, and does not concern its user: the identity to propose it with
-  // again.
+  // If the auth store changed between proposal and apply without affecting the entry's user, returns the identity for a retry.
   std::optional<auth::Identity> renewed(const wire::RequestHeader& header) const;
 
  private:
   base::Status refresh(Caller& caller);
   void changed();
-  void look_around();
+  void run_rechecks();
   bool reaches_all(const auth::Identity& who, auth::Right right) const;
 
   Node& node_;
@@ -141,10 +141,10 @@ class Access {
   Tokens tokens_;
   const auth::LeaseKeys lease_keys_;
   uint64_t changes_ = 0;
-  std::map<uint64_t, Look> looks_;
-  uint64_t last_look_ = 0;  // id
-  uint64_t looked_at_ = 0;  // id of the last one that ran
-  size_t looks_left_ = 0;   // until all have run since the last change
+  std::map<uint64_t, Look> rechecks_;
+  uint64_t last_recheck_id_ = 0;  // id
+  uint64_t rechecked_id_ = 0;     // id of the last one that ran
+  size_t rechecks_left_ = 0;      // until all have run since the last change
 };
 
 }  // namespace member
