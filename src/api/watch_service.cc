@@ -2,10 +2,12 @@
 // Source: etcd v3rpc/watch.go.
 #include "api/request_spans.h"
 #include "api/services.h"
+#include "auth/errors.h"
 #include "base/log.h"
 #include "member/errors.h"
 #include "member/metrics.h"
 #include "member/watch/watch_session.h"
+#include "rpc.pb.h"
 
 namespace api {
 namespace {
@@ -22,8 +24,17 @@ asio::awaitable<void> wait_for_end(std::shared_ptr<rpc::ServerStream> stream) {
   if (!stream->closed()) co_await end->async_wait(asio::redirect_error(asio::use_awaitable, ignored));
 }
 
-// Requests, one after the other, until the stream ends; why it did.
-asio::awaitable<Status> serve(member::Node& node, std::shared_ptr<member::WatchSession> session,
+// Whether `message` asks for a new watch on a stream that has outlived its JWT. A refusal would make the Go client give that
+// watch up for good, so the stream is ended instead: the client logs in again and resumes all of its watches. A stream that
+// starts with an expired token has no identity and gets etcd's refusal, so a client that does not log in cannot loop.
+bool needs_new_token(member::Node& node, const member::Caller& caller, const std::string& message) {
+  if (node.access().check_token(caller).ok()) return false;
+  etcdserverpb::WatchRequest request;
+  return request.ParseFromString(message) && request.has_create_request();
+}
+
+// Handles requests in order until the stream ends, and returns why it ended.
+asio::awaitable<Status> serve(member::Node& node, member::Caller caller, std::shared_ptr<member::WatchSession> session,
                               std::shared_ptr<rpc::ServerStream> stream) {
   WatchSpans spans(stream->context());
   for (;;) {
@@ -34,6 +45,7 @@ asio::awaitable<Status> serve(member::Node& node, std::shared_ptr<member::WatchS
       Result<std::optional<std::string>> end = co_await stream->read();
       co_return end.status();
     }
+    if (needs_new_token(node, caller, **message)) co_return auth::errors::stream_token_expired();
     Result<std::string> answer = session->handle(**message);
     if (!answer.ok()) {
       base::log::warn("failed to receive watch request from gRPC stream", {{"error", answer.status()}});
@@ -49,14 +61,14 @@ asio::awaitable<Status> serve(member::Node& node, std::shared_ptr<member::WatchS
 }
 
 asio::awaitable<Status> serve_watch(member::Node& node, member::Caller caller, std::shared_ptr<rpc::ServerStream> stream) {
-  auto session = std::make_shared<member::WatchSession>(node, stream, std::move(caller));
+  auto session = std::make_shared<member::WatchSession>(node, stream, caller);
   // By a post: the hub may be in the middle of writing to the stream.
   stream->on_drained([&loop = node.environment().loop, weak = std::weak_ptr<member::WatchSession>(session)] {
     loop.post([weak] {
       if (const auto alive = weak.lock()) alive->drained();
     });
   });
-  Status ended = co_await serve(node, session, stream);
+  Status ended = co_await serve(node, std::move(caller), session, stream);
   session->close();
   if (ended.code() == Code::kCancelled) co_return Status(Code::kCancelled, "etcdserver: watch canceled");
   co_return ended;

@@ -1,4 +1,4 @@
-// What callers are told, with etcd's codes and texts.
+// Auth errors, with etcd's codes and texts.
 #pragma once
 
 #include "base/status.h"
@@ -33,14 +33,19 @@ inline Status bad_token() { return Status(Code::kUnauthenticated, "etcdserver: i
 inline Status bad_management() { return Status(Code::kInvalidArgument, "etcdserver: invalid auth management"); }
 inline Status old_revision() { return Status(Code::kInvalidArgument, "etcdserver: revision of auth store is old"); }
 
-// Where etcd has no text: there, these stop the process or are let through.
+// Ends a watch stream whose JWT has expired. Clients reopen a stream only after kUnavailable, and log in again when they do.
+inline Status stream_token_expired() { return Status(Code::kUnavailable, "etcdserver: invalid auth token"); }
+
+// etcd has no error for most of these: it crashes or accepts the request.
 inline Status name_too_long() {
   return Status(Code::kInvalidArgument, "etcdserver: the name of a user or role is longer than 32768 bytes");
 }
 inline Status row_too_long() {
-  return Status(Code::kInvalidArgument, "etcdserver: a user or role cannot hold so many roles or permissions");
+  return Status(Code::kInvalidArgument, "etcdserver: the user or role has too many roles or permissions");
 }
 inline Status password_too_long() { return Status(Code::kUnknown, "bcrypt: password length exceeds 72 bytes"); }
-inline Status password_with_zero() { return Status(Code::kInvalidArgument, "etcdserver: a password cannot hold a zero byte"); }
+inline Status password_with_zero() {
+  return Status(Code::kInvalidArgument, "etcdserver: a password must not contain a zero byte");
+}
 
 }  // namespace auth::errors

@@ -164,18 +164,22 @@ class OneMember(unittest.TestCase):
             next_data(lease)
             self.assertFalse(watch.next().canceled)
             harness.wait_until("the token ends", lambda: root.refusal("kv/range", key="YQ==") == OLD)
-            watch.send(create(b"b"))
-            refused = watch.next()
-            self.assertEqual((refused.id, refused.created, refused.canceled), (-1, True, True))
-            self.assertIn(OLD, refused.reason)
             with watch_client.Watch(member.client_url, create(b"b"), extra=extra) as another:
-                self.assertIn(OLD, another.next().reason)
+                refused = another.next()  # a client that reconnects without logging in must not loop
+                self.assertEqual((refused.id, refused.created, refused.canceled), (-1, True, True))
+                self.assertIn(OLD, refused.reason)
             lease.send(renewal)
             while lease.read_frame()[:2] != (HEADERS, END_HEADERS | END_STREAM):
                 pass
             root.log_in()
             root.put("a")
-            self.assertEqual(watch.next().events[0][1][0], b"a")  # what was there goes on
+            self.assertEqual(watch.next().events[0][1][0], b"a")  # existing watches go on
+            watch.send(create(b"b"))
+            self.assertIsNone(watch.next())
+            self.assertIsNotNone(watch.trailers)
+            # Unavailable is the code after which clients log in again and resume their watches.
+            self.assertRegex(member.get("/metrics")[2].decode(),
+                             r'handled_total{grpc_code="Unavailable",grpc_method="Watch".*} 1\n')
 
     def test_keys_of_version_2_are_shown_to_nobody_who_waits_when_users_come(self):
         with Member(CHEAP, "--enable-v2") as member:
@@ -196,7 +200,7 @@ class OneMember(unittest.TestCase):
         root = enable(member.start())
         root.put("b", "1")
         key.write_text("the second secret")
-        self.assertIsNotNone(member.log.wait_for("read the keys of tokens again", 15))
+        self.assertIsNotNone(member.log.wait_for("reloaded the JWT keys", 15))
         with self.assertRaisesRegex(Refused, OLD):
             root.get("b")
         root.log_in()
