@@ -3,6 +3,7 @@
   with Collector() as collector: ... collector.address, collector.wait_for("put"), collector.mood = "refuses"
 """
 
+import gzip
 import socket
 import struct
 import threading
@@ -62,7 +63,9 @@ def spans_of(request):
 
 
 class Collector:
-    def __init__(self, port=None):
+    def __init__(self, port=None, tls=None):
+        """`tls`: a server's ssl.SSLContext."""
+        self.tls, self.compressed = tls, 0
         self.mood = "takes all"
         self.spans, self.requests = [], 0
         self.changed = threading.Condition()
@@ -82,6 +85,9 @@ class Collector:
 
     def serve(self, connection):
         try:
+            if self.tls:
+                connection = self.tls.wrap_socket(connection, server_side=True)
+                self.connections.append(connection)
             with connection, connection.makefile("rb") as stream:
                 self.talk(connection, stream)
         except OSError:
@@ -104,7 +110,9 @@ class Collector:
             if payload:
                 connection.sendall(frame(WINDOW_UPDATE, 0, 0, struct.pack(">I", len(payload))))
             if flags & END_STREAM:
-                self.answer(connection, number, bodies.pop(number)[5:])
+                body = bodies.pop(number)
+                self.compressed += body[0]
+                self.answer(connection, number, gzip.decompress(body[5:]) if body[0] else body[5:])
 
     def answer(self, connection, number, request):
         with self.changed:

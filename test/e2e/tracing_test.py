@@ -2,8 +2,11 @@
 """Distributed tracing: what a collector gets of the clients' calls, and that a bad one harms nobody."""
 
 import json
+import ssl
+import tempfile
 import unittest
 
+import certificates
 import harness
 from otlp_collector import Collector
 from raw_grpc import Connection, field
@@ -17,10 +20,10 @@ def traced(flags):
 
 
 class Tracing(unittest.TestCase):
-    def start(self, address, rate=1000000):
+    def start(self, address, rate=1000000, **variables):
         member = harness.Member("--enable-distributed-tracing", f"--distributed-tracing-address={address}",
                                 f"--distributed-tracing-sampling-rate={rate}", "--distributed-tracing-instance-id=one",
-                                environment={"OTEL_RESOURCE_ATTRIBUTES": "zone=a%20b,service.name=other"})
+                                environment={"OTEL_RESOURCE_ATTRIBUTES": "zone=a%20b,service.name=other", **variables})
         self.addCleanup(member.remove)
         return member.start()
 
@@ -47,6 +50,35 @@ class Tracing(unittest.TestCase):
                 "server.address": address, "server.port": int(port)})
         self.assertEqual(spans[0].resource, {"service.name": "etcd", "service.instance.id": "one", "zone": "a b"})
         self.assertNotIn("the value", str([vars(span) for span in spans]))
+
+    def test_standard_variables_set_tls_compression_and_limits(self):
+        authority = certificates.Authority(self.enterContext(tempfile.TemporaryDirectory(prefix="etcd-otel-")))
+        certificate, key = map(str, authority.sign("both", "both", "IP:127.0.0.1"))
+        tls = ssl.create_default_context(ssl.Purpose.CLIENT_AUTH, cafile=str(authority.file))
+        tls.verify_mode = ssl.CERT_REQUIRED
+        tls.load_cert_chain(certificate, key)
+        tls.set_alpn_protocols(["h2"])
+        with Collector(tls=tls) as collector:
+            member = self.start(collector.address, OTEL_EXPORTER_OTLP_CERTIFICATE=str(authority.file),
+                                OTEL_EXPORTER_OTLP_CLIENT_CERTIFICATE=certificate, OTEL_EXPORTER_OTLP_CLIENT_KEY=key,
+                                OTEL_EXPORTER_OTLP_COMPRESSION="gzip", OTEL_BSP_SCHEDULE_DELAY="3600000",
+                                OTEL_BSP_MAX_EXPORT_BATCH_SIZE="1", OTEL_ATTRIBUTE_VALUE_LENGTH_LIMIT="2",
+                                OTEL_SPAN_ATTRIBUTE_COUNT_LIMIT="1", OTEL_EXPORTER_OTLP_HEADERS="a secret")
+            member.ctl("put", "\u00e4bc", "v")
+            spans = {span.name: span for span in collector.wait_for("put", PUT[1:])}
+            self.assertEqual(spans["put"].attributes, {"key": "\u00e4b"})
+            self.assertEqual(spans[PUT[1:]].attributes, {"rpc.method": "et"})
+            self.assertGreaterEqual(collector.compressed, 2)
+            self.assertIn('"variable":"OTEL_EXPORTER_OTLP_HEADERS"', member.log.text())
+            self.assertNotIn("a secret", member.log.text())
+
+    def test_unreadable_tls_files_disable_tracing_instead_of_tls(self):
+        with Collector() as collector:
+            member = self.start(collector.address, OTEL_EXPORTER_OTLP_CERTIFICATE="/nonexistent/ca.crt")
+            member.ctl("put", "a", "b")
+            member.stop()
+            self.assertRegex(member.log.text(), "distributed tracing is disabled.*open /nonexistent/ca.crt")
+            self.assertEqual(collector.connections, [])
 
     def test_a_collector_that_is_away_or_silent_delays_neither_calls_nor_the_end(self):
         with Collector() as collector:

@@ -1,13 +1,14 @@
 #include "cli/server/tracing.h"
 
 #include <algorithm>
-#include <cstdlib>
 #include <map>
 
 #include "base/log.h"
 #include "base/text/percent.h"
 #include "base/text/split.h"
 #include "base/text/trimmed.h"
+#include "cli/server/otel_environment.h"
+#include "net/tls/tls_policy.h"
 #include "wire/utf8.h"
 
 namespace cli {
@@ -34,7 +35,7 @@ otlp::Resource trace_resource(const cluster::TracingConfig& config, std::string_
 
 namespace {
 
-// Where clients come to: what is listened on, unless that is every address of the machine.
+// The address that spans report: the first listen URL that is not a wildcard address, else an advertised one.
 const net::Url* client_url(const cluster::Config& config) {
   const auto is_one = [](const net::Url& url) {
     return url.is_unix() || (url.hostname() != "0.0.0.0" && url.hostname() != "::" && !url.hostname().empty());
@@ -52,10 +53,24 @@ std::shared_ptr<rpc::Tracer> start_tracing(const cluster::Config& config, asio::
                                            base::Worker& encoder, base::metrics::Registry& registry, uint64_t seed) {
   const cluster::TracingConfig& tracing = config.tracing;
   if (!tracing.enabled) return nullptr;
-  const char* environment = std::getenv("OTEL_RESOURCE_ATTRIBUTES");
-  auto exporter =
-      std::make_unique<rpc::SpanExporter>(loop, registry, trace_resource(tracing, environment == nullptr ? "" : environment),
-                                          rpc::SpanExporter::to_collector(home, loop.clock(), encoder, tracing.address));
+  OtelEnvironment environment = read_otel_environment();
+  if (!environment.ca_file.empty() || !environment.cert_file.empty()) {
+    net::TlsOptions files;
+    files.trusted_ca_file = environment.ca_file;
+    files.cert_file = environment.cert_file;
+    files.key_file = environment.key_file;
+    files.only_dials = files.dials_http2 = true;
+    base::Result<std::shared_ptr<net::TlsPolicy>> tls = net::TlsPolicy::open(files);
+    if (!tls.ok()) {  // etcd falls back to plaintext, which would expose keys and credentials.
+      base::log::error("distributed tracing is disabled: failed to load the TLS files of OTEL_EXPORTER_OTLP_*",
+                       {{"error", tls.status()}});
+      return nullptr;
+    }
+    environment.collector.tls = std::move(*tls);
+  }
+  auto exporter = std::make_unique<rpc::SpanExporter>(
+      loop, registry, trace_resource(tracing, environment.resource_attributes),
+      rpc::SpanExporter::to_collector(home, loop.clock(), encoder, tracing.address, environment.collector), environment.limits);
   rpc::Tracer::Options options;
   options.samples_per_million = tracing.samples_per_million;
   if (const net::Url* url = client_url(config)) {

@@ -1,4 +1,4 @@
-// Traces of the clients' calls, as the flags of distributed tracing want them.
+// Sets up tracing of client calls from the distributed tracing flags and the OpenTelemetry variables (otel_environment.h).
 #pragma once
 
 #include <asio.hpp>
@@ -13,10 +13,10 @@
 
 namespace cli {
 
-// What spans say of the member that made them: the flags, and before them "key=value,..." of OTEL_RESOURCE_ATTRIBUTES.
+// The member's attributes in spans. `environment` is OTEL_RESOURCE_ATTRIBUTES ("key=value,..."); the flags override it.
 otlp::Resource trace_resource(const cluster::TracingConfig& config, std::string_view environment);
 
-// Null: none are wanted. `encoder`: for work that is short.
+// Null: tracing is off. `encoder` is a worker for short jobs.
 std::shared_ptr<rpc::Tracer> start_tracing(const cluster::Config& config, asio::io_context& home, base::Loop& loop,
                                            base::Worker& encoder, base::metrics::Registry& registry, uint64_t seed);
 

@@ -50,7 +50,7 @@ struct CallOptions {
   // Sent as grpc-timeout and kept here too: kDeadlineExceeded "context deadline exceeded". While no connection could be had
   // the text is "latest balancer error: ..." with what went wrong.
   std::optional<base::Instant> deadline;
-  Metadata metadata;
+  Metadata metadata;  // with `grpc-encoding: gzip`, the caller has compressed the request of a unary call
   std::shared_ptr<CallPeer> peer;  // filled in before the call is done, unless null
   bool wait_for_ready = false;     // false: kUnavailable at once when no connection can be had (after one dial round)
 };

@@ -76,7 +76,8 @@ UnaryClientCall::UnaryClientCall(std::shared_ptr<net::TimerQueue> timers, std::s
     : ClientCall(std::move(timers), path, std::move(options), message_bytes_max),
       request_(std::move(request)),
       done_(std::move(done)) {
-  store_message_prefix(prefix_, false, static_cast<uint32_t>(request_.size()));
+  const bool compressed = this->options().metadata.find("grpc-encoding") == "gzip";
+  store_message_prefix(prefix_, compressed, static_cast<uint32_t>(request_.size()));
 }
 
 void UnaryClientCall::take(size_t size, std::string& out) {

@@ -4,7 +4,9 @@
 #include <map>
 
 #include "base/log.h"
+#include "base/text/utf8.h"
 #include "rpc/client/channel.h"
+#include "rpc/message_reader.h"
 
 namespace rpc {
 
@@ -32,44 +34,74 @@ bool may_pass(const Status& status) {
   }
 }
 
+int excess(int size, size_t size_max) { return static_cast<size_t>(size) > size_max ? size - static_cast<int>(size_max) : 0; }
+
+// Keeps the first attributes and the last events, as the SDK does.
+void apply_limits(const ExportLimits& limits, otlp::Span& span) {
+  const auto keep_first = [](auto& list, size_t count_max) {
+    const int extra = excess(list.size(), count_max);
+    list.DeleteSubrange(list.size() - extra, extra);
+  };
+  keep_first(*span.mutable_attributes(), limits.attributes_max);
+  span.mutable_events()->DeleteSubrange(0, excess(span.events_size(), limits.events_max));
+  for (otlp::Span::Event& event : *span.mutable_events()) keep_first(*event.mutable_attributes(), limits.event_attributes_max);
+  for (otlp::KeyValue& attribute : *span.mutable_attributes()) {
+    const std::string_view text = attribute.value().string_value();
+    if (text.size() <= limits.value_length_max) continue;
+    size_t bytes = 0;
+    for (size_t n = 0; n < limits.value_length_max && bytes < text.size(); ++n)
+      bytes += base::decode_rune(text.substr(bytes)).bytes;
+    attribute.mutable_value()->mutable_string_value()->resize(bytes);
+  }
+}
+
 }  // namespace
 
 SpanExporter::Send SpanExporter::to_collector(asio::io_context& home, const base::Clock& clock, base::Worker& encoder,
-                                              const std::string& address) {
+                                              const std::string& address, CollectorOptions collector) {
   ChannelOptions options;
   options.endpoints = {address};
   options.send_bytes_max = kSentBytesMax;
+  options.tls = collector.tls;
+  if (collector.gzip) collector.headers.add("grpc-encoding", "gzip");
   const auto channel = std::make_shared<Channel>(home, clock, std::move(options));
-  return [channel, &clock, &encoder](const Batch& batch, const Done& done) {
+  return [channel, &clock, &encoder, collector](const Batch& batch, const Done& done) {
     const auto bytes = std::make_shared<std::string>();
-    encoder.submit([batch, bytes] { batch->SerializeToString(bytes.get()); },
-                   [channel, &clock, bytes, done] {
-                     CallOptions call;
-                     call.deadline = clock.now() + kSendTimeout;
-                     channel->unary(kExportPath, std::move(*bytes), std::move(call), done);
-                   });
+    const auto encode = [batch, bytes, compresses = collector.gzip] {
+      batch->SerializeToString(bytes.get());
+      if (compresses) *bytes = gzip(*bytes);
+    };
+    encoder.submit(encode, [channel, &clock, bytes, done, collector] {
+      CallOptions call;
+      call.deadline = clock.now() + collector.timeout;
+      call.metadata = collector.headers;
+      channel->unary(kExportPath, std::move(*bytes), std::move(call), done);
+    });
   };
 }
 
-SpanExporter::SpanExporter(base::Loop& loop, base::metrics::Registry& registry, otlp::Resource resource, Send send)
+SpanExporter::SpanExporter(base::Loop& loop, base::metrics::Registry& registry, otlp::Resource resource, Send send,
+                           ExportLimits limits)
     : loop_(loop),
       resource_(std::move(resource)),
       send_(std::move(send)),
+      limits_(limits),
       sent_(registry, "etcd_debugging_tracing_spans_sent_total", "Spans that the trace collector accepted."),
       lost_(registry, "etcd_debugging_tracing_spans_dropped_total",
             "Spans dropped because the queue was full or the collector did not accept them.") {}
 
 void SpanExporter::add(const char* scope, otlp::Span span) {
   if (state_ != State::kRunning) return;
-  if (queue_.size() >= kQueuedMax) return lose(1, Status(Code::kResourceExhausted, "the queue is full"));
+  if (queue_.size() >= limits_.queued_max) return lose(1, Status(Code::kResourceExhausted, "the queue is full"));
+  apply_limits(limits_, span);
   queue_.push_back({scope, std::move(span)});
   if (batch_ != nullptr) return;
-  queue_.size() >= kBatchMax ? send_next() : wait_for_more();
+  queue_.size() >= limits_.batch_max ? send_next() : wait_for_more();
 }
 
 void SpanExporter::wait_for_more() {
   if (timer_ != base::kNoTimer) return;
-  timer_ = loop_.after(kBatchEvery, [this] {
+  timer_ = loop_.after(limits_.batch_interval, [this] {
     timer_ = base::kNoTimer;
     send_next();
   });
@@ -83,7 +115,7 @@ void SpanExporter::send_next() {
   otlp::ResourceSpans& spans = *batch->add_resource_spans();
   *spans.mutable_resource() = resource_;
   std::map<const char*, otlp::ScopeSpans*> scopes;
-  for (batch_spans_ = 0; batch_spans_ < kBatchMax && !queue_.empty(); ++batch_spans_) {
+  for (batch_spans_ = 0; batch_spans_ < limits_.batch_max && !queue_.empty(); ++batch_spans_) {
     otlp::ScopeSpans*& scope = scopes[queue_.front().scope];
     if (scope == nullptr) {
       scope = spans.add_scope_spans();
@@ -132,7 +164,7 @@ void SpanExporter::answered(const Result<std::string>& answer) {
     lose(batch_spans_, answer.status());
   }
   batch_.reset();
-  if (state_ == State::kStopping || queue_.size() >= kBatchMax) {
+  if (state_ == State::kStopping || queue_.size() >= limits_.batch_max) {
     send_next();
   } else if (!queue_.empty()) {
     wait_for_more();

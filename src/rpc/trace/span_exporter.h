@@ -1,4 +1,4 @@
-// Exports spans to a collector from a bounded queue, in batches with the OpenTelemetry SDK's default limits. A batch is retried
+// Exports spans to a collector from a bounded queue, in batches, as the OpenTelemetry SDK does. A batch is retried
 // for a minute and then dropped, as are spans that arrive at a full queue. Dropped spans are counted and logged once a minute.
 // Owner: core loop.
 #pragma once
@@ -14,15 +14,32 @@
 #include "base/metrics.h"
 #include "base/status.h"
 #include "otlp.pb.h"
+#include "rpc/metadata.h"
+
+namespace net {
+class TlsPolicy;
+}
 
 namespace rpc {
 
+// The defaults of both structs are the OpenTelemetry SDK's.
+struct CollectorOptions {
+  Metadata headers;
+  bool gzip = false;
+  base::Duration timeout = std::chrono::seconds(10);  // of one attempt
+  std::shared_ptr<net::TlsPolicy> tls;                // null: plaintext
+};
+
+struct ExportLimits {
+  size_t queued_max = 2048, batch_max = 512;  // spans
+  base::Duration batch_interval = std::chrono::seconds(5);
+  // Per span. By default there is no limit here, because our spans stay far below the SDK's 128 attributes and events.
+  size_t attributes_max = SIZE_MAX, events_max = SIZE_MAX, event_attributes_max = SIZE_MAX;
+  size_t value_length_max = SIZE_MAX;  // characters of a span's attribute
+};
+
 class SpanExporter {
  public:
-  static constexpr size_t kQueuedMax = 2048;
-  static constexpr size_t kBatchMax = 512;
-  static constexpr base::Duration kBatchEvery = std::chrono::seconds(5);
-  static constexpr base::Duration kSendTimeout = std::chrono::seconds(10);
   static constexpr base::Duration kRetryFirst = std::chrono::seconds(5), kRetryMax = std::chrono::seconds(30);
   static constexpr base::Duration kRetryFor = std::chrono::minutes(1);
   static constexpr base::Duration kToldEvery = std::chrono::minutes(1);
@@ -31,10 +48,12 @@ class SpanExporter {
   using Done = std::function<void(base::Result<std::string> answer)>;
   // Calls `done` once, asynchronously, with the collector's response.
   using Send = std::function<void(Batch batch, Done done)>;
-  // Sends over gRPC without TLS. `encoder` is the worker that encodes the batches.
-  static Send to_collector(asio::io_context& home, const base::Clock& clock, base::Worker& encoder, const std::string& address);
+  // Sends over gRPC. `encoder` is the worker that encodes the batches.
+  static Send to_collector(asio::io_context& home, const base::Clock& clock, base::Worker& encoder, const std::string& address,
+                           CollectorOptions collector = {});
 
-  SpanExporter(base::Loop& loop, base::metrics::Registry& registry, otlp::Resource resource, Send send);
+  SpanExporter(base::Loop& loop, base::metrics::Registry& registry, otlp::Resource resource, Send send,
+               ExportLimits limits = {});
   SpanExporter(const SpanExporter&) = delete;
   SpanExporter& operator=(const SpanExporter&) = delete;
 
@@ -60,6 +79,7 @@ class SpanExporter {
   base::Loop& loop_;
   const otlp::Resource resource_;
   const Send send_;
+  const ExportLimits limits_;
   base::metrics::Single<base::metrics::Counter> sent_, lost_;
   std::deque<Queued> queue_;
   base::TimerId timer_ = base::kNoTimer;  // for the next batch, or the next attempt

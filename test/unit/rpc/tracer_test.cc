@@ -50,6 +50,8 @@ class HandLoop final : public base::Loop, public base::Clock {
   std::map<base::TimerId, std::pair<Instant, std::function<void()>>> timers_;
 };
 
+constexpr ExportLimits kDefaultLimits;
+
 struct TracerFixture {
   HandLoop loop;
   base::metrics::Registry registry;
@@ -83,23 +85,23 @@ void add(SpanExporter& exporter, size_t count) {
 TEST_CASE("span exporter: a batch goes when it is full or after five seconds; a full queue takes no more") {
   TracerFixture fixture;
   const auto exporter = fixture.exporter();
-  add(*exporter, SpanExporter::kBatchMax - 1);
-  fixture.loop.pass(SpanExporter::kBatchEvery - 1ms);
+  add(*exporter, kDefaultLimits.batch_max - 1);
+  fixture.loop.pass(kDefaultLimits.batch_interval - 1ms);
   CHECK(fixture.batches.empty());
   add(*exporter, 1);
   REQUIRE(fixture.batches.size() == 1);
-  CHECK(fixture.spans(0) == SpanExporter::kBatchMax);
-  add(*exporter, SpanExporter::kQueuedMax + 7);
+  CHECK(fixture.spans(0) == kDefaultLimits.batch_max);
+  add(*exporter, kDefaultLimits.queued_max + 7);
   CHECK(fixture.batches.size() == 1);  // One at a time.
   CHECK(fixture.counted("dropped", 7));
-  for (size_t sent = 1; sent <= SpanExporter::kQueuedMax / SpanExporter::kBatchMax; ++sent) {
+  for (size_t sent = 1; sent <= kDefaultLimits.queued_max / kDefaultLimits.batch_max; ++sent) {
     fixture.answer(std::string());
     CHECK(fixture.batches.size() == sent + 1);
   }
   fixture.answer(std::string());
-  CHECK(fixture.counted("sent", SpanExporter::kBatchMax + SpanExporter::kQueuedMax));
+  CHECK(fixture.counted("sent", kDefaultLimits.batch_max + kDefaultLimits.queued_max));
   add(*exporter, 3);
-  fixture.loop.pass(SpanExporter::kBatchEvery);
+  fixture.loop.pass(kDefaultLimits.batch_interval);
   CHECK(fixture.batches.size() == 6);
   CHECK(fixture.spans(5) == 3);
 }
@@ -108,7 +110,7 @@ TEST_CASE("span exporter: a collector that is away gets the batch again for a mi
   TracerFixture fixture;
   const auto exporter = fixture.exporter();
   add(*exporter, 2);
-  fixture.loop.pass(SpanExporter::kBatchEvery);
+  fixture.loop.pass(kDefaultLimits.batch_interval);
   fixture.answer(Status(Code::kUnavailable, "away"));
   fixture.loop.pass(SpanExporter::kRetryFirst);
   REQUIRE(fixture.batches.size() == 2);
@@ -120,11 +122,11 @@ TEST_CASE("span exporter: a collector that is away gets the batch again for a mi
   CHECK(fixture.counted("dropped", 2));
   CHECK(fixture.batches.size() <= 6);
   add(*exporter, 4);
-  fixture.loop.pass(SpanExporter::kBatchEvery);
+  fixture.loop.pass(kDefaultLimits.batch_interval);
   fixture.answer(Status(Code::kInvalidArgument, "no"));
   CHECK(fixture.counted("dropped", 6));
   add(*exporter, 4);
-  fixture.loop.pass(SpanExporter::kBatchEvery);
+  fixture.loop.pass(kDefaultLimits.batch_interval);
   otlp::ExportResponse partial;
   partial.mutable_partial_success()->set_rejected_spans(1);
   fixture.answer(partial.SerializeAsString());
@@ -135,7 +137,7 @@ TEST_CASE("span exporter: a collector that is away gets the batch again for a mi
 TEST_CASE("span exporter: at the end all is sent once, and nobody waits for a silent collector") {
   TracerFixture fixture;
   const auto exporter = fixture.exporter();
-  add(*exporter, SpanExporter::kBatchMax + 5);
+  add(*exporter, kDefaultLimits.batch_max + 5);
   bool stopped = false;
   exporter->stop(2s);
   exporter->when_stopped([&stopped] { stopped = true; });
@@ -147,7 +149,7 @@ TEST_CASE("span exporter: at the end all is sent once, and nobody waits for a si
   CHECK_FALSE(stopped);
   fixture.loop.pass(1ms);
   CHECK(stopped);
-  CHECK(fixture.counted("dropped", SpanExporter::kBatchMax + 5));
+  CHECK(fixture.counted("dropped", kDefaultLimits.batch_max + 5));
   fixture.answer(std::string());  // No effect any more.
 }
 
@@ -181,7 +183,7 @@ TEST_CASE("tracer: a call's span continues its caller's trace, what is inside of
   span->hold(std::move(inner));
   fixture.loop.pass(2ms);
   span->end_call(Status(Code::kUnavailable, "etcdserver: no leader"));
-  fixture.loop.pass(SpanExporter::kBatchEvery);
+  fixture.loop.pass(kDefaultLimits.batch_interval);
   REQUIRE(fixture.batches.size() == 1);
   const otlp::ResourceSpans& sent = fixture.batches[0]->resource_spans(0);
   REQUIRE(sent.scope_spans_size() == 2);
@@ -231,10 +233,16 @@ TEST_CASE("span exporter: a batch comes to a collector over gRPC") {
   std::string got;
   collector.add_unary("/opentelemetry.proto.collector.trace.v1.TraceService/Export", [&got](UnaryCall call) {
     got = call.request();
+    CHECK(call.context().metadata->find("authorization") == "Bearer x");
     call.finish(std::string());
   });
   REQUIRE(collector.listen_tcp("127.0.0.1", 0, ServerOptions()).ok());
-  const auto send = SpanExporter::to_collector(home, clock, worker, "127.0.0.1:" + std::to_string(collector.local_port()));
+  CollectorOptions options;
+  options.headers.add("authorization", "Bearer x");
+  SUBCASE("plain") {}
+  SUBCASE("gzip") { options.gzip = true; }
+  const auto send =
+      SpanExporter::to_collector(home, clock, worker, "127.0.0.1:" + std::to_string(collector.local_port()), options);
   const auto batch = std::make_shared<otlp::ExportRequest>();
   batch->add_resource_spans()->add_scope_spans()->add_spans()->set_name("a");
   std::optional<Status> answered;
