@@ -18,6 +18,7 @@
 #include <cstdio>
 #include <cstdlib>
 #include <ctime>
+#include <filesystem>
 #include <memory>
 #include <mutex>
 #include <nlohmann/json.hpp>
@@ -170,7 +171,7 @@ class Outputs final : public spdlog::sinks::base_sink<spdlog::details::null_mute
   void sink_it_(const spdlog::details::log_msg& message) override {
     line_.assign(message.payload.data(), message.payload.size());
     line_ += '\n';
-    for (const auto& output : sinks_) output->write(from_spdlog(message.level), line_);
+    for (const auto& output : sinks_) (void)output->write(from_spdlog(message.level), line_);
   }
   void flush_() override {
     const std::lock_guard lock(mutex_);
@@ -272,8 +273,18 @@ void write_line(Level level, std::string_view logger, std::string_view msg, cons
   emit(pipeline, level, logger, msg, fields, count, where, at_ns);
 }
 
+enum class FileAccess { kPublic, kPrivate };
+
+// A rotating sink opens its file at the first line. For a private log, a bad path must fail the start instead.
+Status prepare_private_rotation(const std::string& path) {
+  std::error_code ignored;
+  std::filesystem::create_directories(std::filesystem::path(path).parent_path(), ignored);
+  return private_file_sink(path).status();
+}
+
 // zap.Open: the sinks sorted and without doubles; /dev/null silences the rest.
-Result<std::vector<std::unique_ptr<Sink>>> open_outputs(const Options& options) {
+Result<std::vector<std::unique_ptr<Sink>>> open_outputs(const Options& options, FileAccess access) {
+  const auto open_file = access == FileAccess::kPrivate ? private_file_sink : file_sink;
   std::vector<std::string> paths;
   bool journal = false;
   for (const std::string& output : options.outputs) {
@@ -296,6 +307,9 @@ Result<std::vector<std::unique_ptr<Sink>>> open_outputs(const Options& options) 
     } else if (path == "stdout") {
       sinks.push_back(descriptor_sink(STDOUT_FILENO, false));
     } else if (options.rotation.has_value()) {
+      if (access == FileAccess::kPrivate) {
+        if (Status prepared = prepare_private_rotation(path); !prepared.ok()) return prepared;
+      }
       sinks.push_back(rotating_sink(path, *options.rotation));
     } else {
       const size_t scheme = path.find("://");
@@ -303,7 +317,7 @@ Result<std::vector<std::unique_ptr<Sink>>> open_outputs(const Options& options) 
       std::string why;
       if (scheme != std::string::npos && !is_file_url && path[0] != '/') {
         why = "no sink found for scheme " + flags::quote(path.substr(0, scheme));
-      } else if (Result<std::unique_ptr<Sink>> sink = file_sink(is_file_url ? path.substr(7) : path); sink.ok()) {
+      } else if (Result<std::unique_ptr<Sink>> sink = open_file(is_file_url ? path.substr(7) : path); sink.ok()) {
         sinks.push_back(std::move(sink).value());
       } else {
         why = sink.status().text();
@@ -530,7 +544,7 @@ Result<Rotation> parse_rotation(std::string_view json) {
 }
 
 Status configure(const Options& options) {
-  Result<std::vector<std::unique_ptr<Sink>>> sinks = open_outputs(options);
+  Result<std::vector<std::unique_ptr<Sink>>> sinks = open_outputs(options, FileAccess::kPublic);
   if (!sinks.ok()) return sinks.status();
   try {
     auto next = std::make_unique<Pipeline>(std::move(sinks).value(), kQueueLinesMax);
@@ -570,32 +584,90 @@ uint64_t lines_dropped() {
 
 // --- other logs --------------------------------------------------------------------------------------------------------------
 
+namespace {
+
+// All outputs of a side log as one sink, which accounts for each line from when it is queued until it is written or lost.
+class CountingSink final : public Sink {
+ public:
+  CountingSink(std::string name, std::vector<std::unique_ptr<Sink>> sinks) : name_(std::move(name)), sinks_(std::move(sinks)) {}
+
+  // Reserves room in the queue. False: the line is lost. Any thread.
+  bool admit(size_t bytes) {
+    const size_t lines_queued = ++queued_lines_, bytes_queued = queued_bytes_ += bytes;
+    if (lines_queued <= SideLog::kQueueLinesMax && bytes_queued <= SideLog::kQueueBytesMax) return true;
+    release(bytes);
+    lose(Status(Code::kResourceExhausted, "the queue is full: the outputs are too slow"));
+    return false;
+  }
+
+  Status write(Level level, std::string_view line) override {
+    Status result;
+    for (const auto& sink : sinks_) {
+      if (Status written = sink->write(level, line); !written.ok()) result = std::move(written);
+    }
+    release(line.size());
+    if (!result.ok()) lose(result);
+    return result;
+  }
+
+  uint64_t lost() const { return lost_; }
+
+ private:
+  void release(size_t bytes) {
+    --queued_lines_;
+    queued_bytes_ -= bytes;
+  }
+
+  void lose(const Status& why) {
+    const uint64_t total = ++lost_;
+    const auto now = std::chrono::steady_clock::now();
+    auto due = next_warning_.load();
+    if (now < due || !next_warning_.compare_exchange_strong(due, now + SideLog::kWarningInterval)) return;
+    warn(name_ + " lines were dropped", {{"lines-dropped-total", total}, {"error", why}});
+  }
+
+  const std::string name_;
+  const std::vector<std::unique_ptr<Sink>> sinks_;
+  std::atomic<size_t> queued_lines_{0}, queued_bytes_{0};
+  std::atomic<uint64_t> lost_{0};
+  std::atomic<std::chrono::steady_clock::time_point> next_warning_{};
+};
+
+}  // namespace
+
+// The writer's queue has room for all admitted lines and one flush, so it never drops a line that is not counted.
 struct SideLog::Pipeline : Writer {
-  using Writer::Writer;
+  Pipeline(std::vector<std::unique_ptr<Sink>> sinks, CountingSink& sink)
+      : Writer(std::move(sinks), SideLog::kQueueLinesMax + 1), counting(sink) {}
+  CountingSink& counting;  // owned by the writer
 };
 
 SideLog::SideLog(std::unique_ptr<Pipeline> pipeline) : pipeline_(std::move(pipeline)) {}
 
-// An output that takes nothing would hold up the end of the writing thread, and so ours.
+// A blocked output would keep the writing thread from ending, so the pipeline is abandoned in that case.
 SideLog::~SideLog() {
   if (!pipeline_->flush()) (void)pipeline_.release();
 }
 
-Result<std::unique_ptr<SideLog>> SideLog::open(const Options& options) {
-  Result<std::vector<std::unique_ptr<Sink>>> sinks = open_outputs(options);
-  if (!sinks.ok()) return sinks.status();
+Result<std::unique_ptr<SideLog>> SideLog::open(std::string name, const Options& options) {
+  Result<std::vector<std::unique_ptr<Sink>>> outputs = open_outputs(options, FileAccess::kPrivate);
+  if (!outputs.ok()) return outputs.status();
+  auto owned = std::make_unique<CountingSink>(std::move(name), std::move(outputs).value());
+  CountingSink& counting = *owned;
+  std::vector<std::unique_ptr<Sink>> sinks;
+  sinks.push_back(std::move(owned));
   try {
-    auto pipeline = std::make_unique<Pipeline>(std::move(sinks).value(), kQueueLinesMax);
-    return std::unique_ptr<SideLog>(new SideLog(std::move(pipeline)));
+    return std::unique_ptr<SideLog>(new SideLog(std::make_unique<Pipeline>(std::move(sinks), counting)));
   } catch (const std::exception& error) {
     return no_thread(error);
   }
 }
 
 void SideLog::write(std::string_view line) {
+  if (!pipeline_->counting.admit(line.size() + 1)) return;  // with its newline
   pipeline_->logger->log(spdlog::level::info, spdlog::string_view_t(line.data(), line.size()));
 }
 
-uint64_t SideLog::lines_dropped() const { return pipeline_->pool->overrun_counter(); }
+uint64_t SideLog::lines_dropped() const { return pipeline_->counting.lost(); }
 
 }  // namespace base::log

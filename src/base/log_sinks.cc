@@ -15,6 +15,7 @@
 #include <cstring>
 #include <ctime>
 #include <filesystem>
+#include <utility>
 #include <vector>
 
 namespace base::log {
@@ -34,33 +35,94 @@ std::string system_error(std::string_view call, std::string_view path) {
   return std::string(call) + " " + std::string(path) + ": " + why;
 }
 
-// False when not all of it went out.
-bool write_all(int fd, std::string_view data) {
-  while (!data.empty()) {
-    const ssize_t n = ::write(fd, data.data(), data.size());
+Status sink_failure(std::string_view call, std::string_view path) {
+  return Status(Code::kUnavailable, system_error(call, path));
+}
+
+// Returns how many bytes were written. If that is not all of them, errno says why.
+size_t write_all(int fd, std::string_view data) {
+  size_t written = 0;
+  while (written < data.size()) {
+    const ssize_t n = ::write(fd, data.data() + written, data.size() - written);
     if (n > 0) {
-      data.remove_prefix(static_cast<size_t>(n));
+      written += static_cast<size_t>(n);
     } else if (n < 0 && errno == EAGAIN) {
       pollfd wait{fd, POLLOUT, 0};
-      if (::poll(&wait, 1, kWriteWaitMs) <= 0) return false;
+      if (::poll(&wait, 1, kWriteWaitMs) <= 0) break;
     } else if (n == 0 || errno != EINTR) {
-      return false;
+      break;
     }
   }
-  return true;
+  return written;
+}
+
+// Ends a line that was written in part (a full disk) before it starts the next, so that the next one can be parsed.
+class LineWriter {
+ public:
+  Status write(int fd, std::string_view name, std::string_view line) {
+    if (torn_ && write_all(fd, "\n") == 0) return sink_failure("write", name);
+    const size_t written = write_all(fd, line);
+    torn_ = written > 0 && written < line.size();
+    return written == line.size() ? Status() : sink_failure("write", name);
+  }
+
+ private:
+  bool torn_ = false;
+};
+
+// Whether `path` still names the file that `fd` has open.
+bool is_still_at(int fd, const std::string& path) {
+  struct stat opened {};
+  struct stat named {};
+  return ::fstat(fd, &opened) == 0 && ::stat(path.c_str(), &named) == 0 && opened.st_dev == named.st_dev &&
+         opened.st_ino == named.st_ino;
 }
 
 class DescriptorSink final : public Sink {
  public:
-  DescriptorSink(int fd, bool owned) : fd_(fd), owned_(owned) {}
+  DescriptorSink(int fd, bool owned) : fd_(fd), owned_(owned), name_("descriptor " + std::to_string(fd)) {}
   ~DescriptorSink() override {
     if (owned_) ::close(fd_);
   }
-  void write(Level, std::string_view line) override { (void)write_all(fd_, line); }
+  Status write(Level, std::string_view line) override { return writer_.write(fd_, name_, line); }
 
  private:
   const int fd_;
   const bool owned_;
+  const std::string name_;
+  LineWriter writer_;
+};
+
+class PrivateFileSink final : public Sink {
+ public:
+  explicit PrivateFileSink(std::string path) : path_(std::move(path)) {}
+  ~PrivateFileSink() override {
+    if (fd_ >= 0) ::close(fd_);
+  }
+
+  Status open() {
+    if (fd_ >= 0) ::close(fd_);
+    fd_ = ::open(path_.c_str(), O_WRONLY | O_APPEND | O_CREAT | O_CLOEXEC, 0600);
+    if (fd_ < 0) return Status(Code::kInvalidArgument, system_error("open", path_));
+    // The group keeps its permissions, which a log collector may need. /dev/stdout can lead to a file that is not ours.
+    struct stat info {};
+    if (::fstat(fd_, &info) == 0 && S_ISREG(info.st_mode) && (info.st_mode & S_IRWXO) != 0 && !path_.starts_with("/dev/std")) {
+      (void)::fchmod(fd_, info.st_mode & (S_IRWXU | S_IRWXG));
+    }
+    return {};
+  }
+
+  Status write(Level, std::string_view line) override {
+    if (!is_still_at(fd_, path_)) {
+      if (Status opened = open(); !opened.ok()) return opened;
+    }
+    return writer_.write(fd_, path_, line);
+  }
+
+ private:
+  const std::string path_;
+  int fd_ = -1;
+  LineWriter writer_;
 };
 
 // Compresses beside the file and removes it; on any failure the file stays as it is.
@@ -98,12 +160,15 @@ class RotatingSink final : public Sink {
     if (fd_ >= 0) ::close(fd_);
   }
 
-  void write(Level, std::string_view line) override {
+  Status write(Level, std::string_view line) override {
     const auto bytes = static_cast<int64_t>(line.size());
-    if (bytes > bytes_max_) return;
-    if (fd_ < 0 && !open_existing(bytes)) return;
-    if (bytes_ + bytes > bytes_max_ && !rotate()) return;
-    if (write_all(fd_, line)) bytes_ += bytes;
+    if (bytes > bytes_max_) return Status(Code::kOutOfRange, "write " + path_ + ": the line is longer than maxsize");
+    if (fd_ >= 0 && !is_still_at(fd_, path_)) ::close(std::exchange(fd_, -1));
+    if (fd_ < 0 && !open_existing(bytes)) return sink_failure("open", path_);
+    if (bytes_ + bytes > bytes_max_ && !rotate()) return sink_failure("rotate", path_);
+    Status written = writer_.write(fd_, path_, line);
+    if (written.ok()) bytes_ += bytes;
+    return written;
   }
 
  private:
@@ -202,6 +267,7 @@ class RotatingSink final : public Sink {
   std::string folder_, prefix_, extension_;
   int fd_ = -1;
   int64_t bytes_ = 0;
+  LineWriter writer_;
 };
 
 // systemd's native protocol: KEY=value lines in one datagram; falls back to stderr.
@@ -210,7 +276,7 @@ class JournalSink final : public Sink {
   JournalSink(int fd, std::string identifier) : fd_(fd), identifier_(std::move(identifier)) {}
   ~JournalSink() override { ::close(fd_); }
 
-  void write(Level level, std::string_view line) override {
+  Status write(Level level, std::string_view line) override {
     std::string_view text = line;
     if (text.ends_with('\n')) text.remove_suffix(1);
     std::string datagram = "PRIORITY=" + std::to_string(priority(level)) + "\nSYSLOG_IDENTIFIER=" + identifier_ + "\n";
@@ -221,7 +287,8 @@ class JournalSink final : public Sink {
     for (int i = 0; i < 8; ++i, size >>= 8) datagram += static_cast<char>(size & 0xff);
     datagram += text;
     datagram += '\n';
-    if (::send(fd_, datagram.data(), datagram.size(), MSG_NOSIGNAL | MSG_DONTWAIT) < 0) (void)write_all(STDERR_FILENO, line);
+    if (::send(fd_, datagram.data(), datagram.size(), MSG_NOSIGNAL | MSG_DONTWAIT) >= 0) return {};
+    return fallback_.write(STDERR_FILENO, "stderr", line);
   }
 
  private:
@@ -251,6 +318,7 @@ class JournalSink final : public Sink {
 
   const int fd_;
   const std::string identifier_;
+  LineWriter fallback_;
 };
 
 }  // namespace
@@ -261,6 +329,12 @@ Result<std::unique_ptr<Sink>> file_sink(const std::string& path) {
   const int fd = ::open(path.c_str(), O_WRONLY | O_APPEND | O_CREAT | O_CLOEXEC, 0666);
   if (fd < 0) return Status(Code::kInvalidArgument, system_error("open", path));
   return descriptor_sink(fd, true);
+}
+
+Result<std::unique_ptr<Sink>> private_file_sink(const std::string& path) {
+  auto sink = std::make_unique<PrivateFileSink>(path);
+  if (Status opened = sink->open(); !opened.ok()) return opened;
+  return std::unique_ptr<Sink>(std::move(sink));
 }
 
 std::unique_ptr<Sink> rotating_sink(std::string path, Rotation rotation) {

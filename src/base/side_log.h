@@ -1,27 +1,33 @@
-// Additional logs, such as the audit log, whose owner formats the lines.
+// A log beside the main one, for complete lines that its owner formats. It has its own outputs, rotation and writing thread.
+// Its files are not readable by other users, and are created again if they are moved or deleted. Any thread.
+//
+// A line is lost if the queue is full or an output fails. Every lost line is counted, and the main log has a warning with the
+// cause, at most once per kWarningInterval.
 #pragma once
 
+#include <chrono>
 #include <memory>
+#include <string>
 #include <string_view>
 
 #include "base/log.h"
 
 namespace base::log {
 
-// Has its own outputs, rotation and writer thread. When more than kQueueLinesMax lines are queued, the oldest are dropped and
-// counted. Thread-safe.
 class SideLog {
  public:
   static constexpr size_t kQueueLinesMax = 8192;
+  static constexpr size_t kQueueBytesMax = 32 << 20;
+  static constexpr std::chrono::seconds kWarningInterval{60};
 
-  // Ignores the level and console options. Errors are those of configure().
-  static Result<std::unique_ptr<SideLog>> open(const Options& options);
-  // Waits up to two seconds for queued lines to be written.
+  // `name` starts the warning: "audit log". Ignores the level and console options. Errors: as configure().
+  static Result<std::unique_ptr<SideLog>> open(std::string name, const Options& options);
+  // Waits at most two seconds for the queue to drain.
   ~SideLog();
   SideLog(const SideLog&) = delete;
   SideLog& operator=(const SideLog&) = delete;
 
-  // `line` has no trailing newline.
+  // `line` has no newline. Never blocks.
   void write(std::string_view line);
   uint64_t lines_dropped() const;
 

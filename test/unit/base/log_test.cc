@@ -13,6 +13,7 @@
 #include <sstream>
 
 #include "base/log_sinks.h"
+#include "base/side_log.h"
 
 using base::log::Field;
 using base::log::Level;
@@ -211,6 +212,28 @@ TEST_CASE("log: an output that takes nothing holds nobody up and loses the oldes
   CHECK(base::log::configure(quiet).ok());
 }
 
+TEST_CASE("side log: a blocked output costs bounded memory, and every line is written or counted") {
+  int ends[2];
+  REQUIRE(::pipe(ends) == 0);
+  base::log::Options options;
+  options.outputs = {"/dev/fd/" + std::to_string(ends[1])};
+  auto log = base::log::SideLog::open("test log", options);
+  REQUIRE(log.ok());
+  const std::string line((4 << 20) - 1, 'x');  // more than a pipe holds
+  const size_t fitting = base::log::SideLog::kQueueBytesMax / (line.size() + 1);
+  for (size_t i = 0; i < fitting + 3; ++i) (*log)->write(line);
+  CHECK((*log)->lines_dropped() == 3);
+  std::string piece(1 << 16, '\0');
+  for (size_t bytes = 0; bytes < base::log::SideLog::kQueueBytesMax;) {
+    const ssize_t got = ::read(ends[0], piece.data(), piece.size());
+    REQUIRE(got > 0);
+    bytes += static_cast<size_t>(got);
+  }
+  (*log).reset();
+  ::close(ends[0]);
+  ::close(ends[1]);
+}
+
 TEST_CASE("log rotation: settings") {
   const base::Result<base::log::Rotation> parsed =
       base::log::parse_rotation(R"({"MaxSize": 7, "maxage": 1, "maxbackups": 2, "localtime": true, "compress": true, "x": 1})");
@@ -253,7 +276,7 @@ TEST_CASE("log rotation: full files move aside, are compressed and removed") {
   {
     const std::unique_ptr<base::log::Sink> sink = base::log::rotating_sink(path, rotation);
     for (int i = 0; i < 14; ++i) {
-      sink->write(Level::kInfo, line);
+      CHECK(sink->write(Level::kInfo, line).ok());
       // Backups are named by milliseconds.
       if (i % 3 == 2) {
         const auto until = std::chrono::system_clock::now() + std::chrono::milliseconds(3);
@@ -274,7 +297,7 @@ TEST_CASE("log rotation: full files move aside, are compressed and removed") {
   CHECK(std::filesystem::file_size(path) == 2 * line.size());
   // A restart goes on in the same file, also when it is someone else's mode.
   std::filesystem::permissions(path, std::filesystem::perms(0640));
-  base::log::rotating_sink(path, rotation)->write(Level::kInfo, "end\n");
+  CHECK(base::log::rotating_sink(path, rotation)->write(Level::kInfo, "end\n").ok());
   CHECK(std::filesystem::file_size(path) == 2 * line.size() + 4);
 }
 
@@ -289,7 +312,7 @@ TEST_CASE("log: the systemd journal gets priority, identifier and the line") {
   base::Result<std::unique_ptr<base::log::Sink>> sink = base::log::journal_sink(path.c_str());
   REQUIRE(sink.ok());
   const std::string line = R"({"level":"warn","caller":"member/node.cc:7","msg":"x"})";
-  (*sink)->write(Level::kWarn, line + "\n");
+  CHECK((*sink)->write(Level::kWarn, line + "\n").ok());
   char buffer[4096];
   const ssize_t n = ::recv(journal, buffer, sizeof buffer, MSG_DONTWAIT);
   ::close(journal);
