@@ -1,5 +1,5 @@
-// etcdserverpb.Auth: users, roles, logins. Changes go through the log, where every member judges who may make them; questions
-// are answered from here after a read barrier. Source: feature map 3.9; etcd v3rpc/auth.go, v3_server.go.
+// etcdserverpb.Auth: users, roles and logins. Changes go through the log, and every member checks the permission at apply.
+// Queries are answered locally after a read barrier. Source: etcd v3rpc/auth.go, v3_server.go.
 #include <optional>
 
 #include "api/proto_call.h"
@@ -37,7 +37,7 @@ void propose(member::Node& node, const Caller& caller, Op op, const google::prot
   propose_for(node, caller, op, request.SerializeAsString(), std::make_unique<ChangeWaiter>(node, std::move(call)));
 }
 
-// --- what is too long for the rows of members written in Go, which die of it ----------------------------------------
+// --- size limits: oversized rows crash Go members ---
 
 Status check_name(std::string_view name) {
   return name.size() > auth::kNameBytesMax ? auth::errors::name_too_long() : Status();
@@ -56,7 +56,7 @@ Status check_size(const member::Node& node, const etcdserverpb::AuthUserGrantRol
   return check_row(node.access().store().user_bytes(request.user()), request.role().size());
 }
 
-// A change as it came.
+// Proposes the request unchanged.
 template <class Request, Op op>
 void change(member::Node& node, Caller caller, rpc::UnaryCall call) {
   Request request;
@@ -67,10 +67,10 @@ void change(member::Node& node, Caller caller, rpc::UnaryCall call) {
 
 // --- passwords --------------------------------------------------------------------------------------------------------------
 
-// Every member gets the hash, none the password.
+// The log entry holds the hash, never the password.
 template <class Request, Op op>
 void hash_and_propose(member::Node& node, Caller caller, Request request, rpc::UnaryCall call) {
-  // Hashing is costly: not for everybody.
+  // Hashing is expensive, so check the permission first.
   if (Status allowed = node.access().check_admin(caller); !allowed.ok()) return call.finish(std::move(allowed));
   const std::string password = request.password();
   request.clear_password();
@@ -113,8 +113,8 @@ void log_in(member::Node& node, Caller, rpc::UnaryCall call) {
 
 // --- permissions ------------------------------------------------------------------------------------------------------------
 
-// Members written in Go look only at the first permission that begins with the key: one that stands behind it would stay beside
-// the new one. Taken away before, it is gone on all members.
+// Go members compare a grant only with the first permission that has the same key, so a later one would stay beside the new
+// one. Revoking it first removes it on all members.
 class RevokedFirst final : public member::Waiter {
  public:
   RevokedFirst(member::Node& node, Caller caller, etcdserverpb::AuthRoleGrantPermissionRequest request, rpc::UnaryCall call)
@@ -154,7 +154,7 @@ void grant_permission(member::Node& node, Caller caller, rpc::UnaryCall call) {
                std::make_unique<RevokedFirst>(node, std::move(caller), std::move(request), std::move(call)));
 }
 
-// --- questions --------------------------------------------------------------------------------------------------------------
+// --- queries ---
 
 template <class Request, Op op>
 void ask(member::Node& node, Caller caller, rpc::UnaryCall call) {
@@ -176,7 +176,7 @@ void add_auth_service(Services& services) {
   using namespace etcdserverpb;
   add("AuthStatus", Needs::kRights, ask<AuthStatusRequest, Op::kAuthStatus>);
   add("Authenticate", Needs::kNothing, log_in);
-  // Root's rights are looked at when an entry is applied.
+  // The root role is checked when the entry is applied.
   add("AuthEnable", Needs::kRights, change<AuthEnableRequest, Op::kAuthEnable>);
   add("AuthDisable", Needs::kRights, change<AuthDisableRequest, Op::kAuthDisable>);
   add("UserAdd", Needs::kRights, add_user);
@@ -188,7 +188,7 @@ void add_auth_service(Services& services) {
   add("RoleDelete", Needs::kRights, change<AuthRoleDeleteRequest, Op::kAuthRoleDelete>);
   add("RoleGrantPermission", Needs::kRights, grant_permission);
   add("RoleRevokePermission", Needs::kRights, change<AuthRoleRevokePermissionRequest, Op::kAuthRoleRevokePermission>);
-  // Everybody may ask for himself and for his roles.
+  // Users may query themselves and their own roles.
   add("UserGet", Needs::kRights, ask<AuthUserGetRequest, Op::kAuthUserGet>);
   add("RoleGet", Needs::kRights, ask<AuthRoleGetRequest, Op::kAuthRoleGet>);
   add("UserList", Needs::kRights, ask<AuthUserListRequest, Op::kAuthUserList>);

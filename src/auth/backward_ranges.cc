@@ -30,8 +30,8 @@ class Tree {
     repair(added);
   }
 
-  // Whether a search for what overlaps `asked` comes to a permission that holds its key. It leaves out all below one that ends
-  // at or before the key and begins at or behind the end.
+  // Whether an overlap search for `asked` reaches a permission that contains its key. The search skips the subtree of a node
+  // that ends at or before the key and begins at or after the end.
   bool reaches(const KeyRange& asked) { return reaches(root_, asked); }
 
  private:

@@ -1,7 +1,6 @@
-// Ranges that end before they begin hold no key, and yet somebody's right to one decides whether a transaction with it is
-// applied. What etcd says of them depends on the shape of the tree in which it keeps a user's permissions, so the same tree is
-// built here: else members written in Go and ours would make different stores of one log. Pure. Source: etcd
-// pkg/adt/interval_tree.go, server/auth/range_perm_cache.go.
+// Permission checks for ranges that end before they begin. Such a range holds no key, but the check still decides whether its
+// transaction is applied. etcd's answer depends on the shape of its interval tree, so the same tree is built here; otherwise Go
+// members and ours would diverge. Pure. Source: etcd pkg/adt/interval_tree.go, server/auth/range_perm_cache.go.
 #pragma once
 
 #include <vector>
@@ -14,7 +13,7 @@ inline bool is_backward(const KeyRange& range) {
   return !range.range_end.empty() && range.range_end < range.key && range.range_end != std::string_view("\0", 1);
 }
 
-// `granted`: a user's permissions in the order of his roles and their rows. O(n log n). REQUIRES: is_backward(asked).
+// `granted` is a user's permissions, ordered by role and then as in the role's row. O(n log n). REQUIRES: is_backward(asked).
 bool contain_backward(const std::vector<KeyRange>& granted, const KeyRange& asked);
 
 }  // namespace auth

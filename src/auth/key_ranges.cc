@@ -16,7 +16,7 @@ struct Interval {
   bool ends_before(std::string_view key) const { return !end.empty() && end < key; }
 };
 
-// As a < b, which compares in three ways and is slower.
+// Equivalent to a < b, which does a slower three-way comparison.
 bool is_less(std::string_view a, std::string_view b) {
   const int order = std::memcmp(a.data(), b.data(), std::min(a.size(), b.size()));
   return order != 0 ? order < 0 : a.size() < b.size();

@@ -1,5 +1,5 @@
-// Keys that somebody may read or write: the union of many permissions as an ordered index of disjoint intervals, so that a
-// check costs a binary search whatever was granted how often. Immutable once built. Pure.
+// The keys that a user may read or write: the union of the permissions as sorted, disjoint intervals, so that a check is one
+// binary search however many were granted. Immutable. Pure.
 //
 //   granted   [a, c)  [b, f)  "f"  [x, end)        kept   [a, "f\0")  [x, end)
 #pragma once
@@ -21,16 +21,16 @@ struct KeyRange {
 class KeyRanges {
  public:
   KeyRanges() = default;
-  // What holds no key (an empty key, an end at or below the key) is left out. O(n log n).
+  // Ignores empty ranges (an empty key, or an end at or before the key). O(n log n).
   explicit KeyRanges(const std::vector<KeyRange>& granted);
 
   // Whether every key of `asked` is in the union. A range that ends at or below its key stands for the key alone.
   bool contain(const KeyRange& asked) const;
-  // Keys that lie side by side: half-open, an empty end is the end of all keys.
+  // A contiguous, half-open range. An empty end is the end of all keys.
   struct Part {
     std::string_view begin, end;
   };
-  // What the union has from `key` on, up to its next gap; nullopt: nothing. The views are of `key` and of this object.
+  // The union from `key` up to its next gap; nullopt: nothing is left. The views refer to `key` and this object.
   std::optional<Part> next(std::string_view key) const;
   size_t size() const { return spans_.size(); }
 

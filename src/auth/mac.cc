@@ -12,7 +12,7 @@ namespace {
 
 constexpr size_t kBlockBytes = 64;
 
-// The library's newer functions look up the algorithm each time, which costs more than the hash.
+// OpenSSL's newer functions look up the algorithm on each call, which costs more than the hash.
 #pragma GCC diagnostic push
 #pragma GCC diagnostic ignored "-Wdeprecated-declarations"
 class Sha256 {

@@ -1,4 +1,4 @@
-// HMAC-SHA256 over several texts, each with its length, so that no two lists of them look alike. Pure.
+// HMAC-SHA256 over a list of strings. Each is prefixed with its length, so that different lists give different inputs. Pure.
 #pragma once
 
 #include <initializer_list>

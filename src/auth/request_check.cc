@@ -17,7 +17,7 @@ class Check {
   Status operator()(const wire::RangeRequest& request) const { return reads(request.key, request.range_end); }
   Status operator()(const wire::PutRequest& request) const {
     if (Status put = writes(request.key); !put.ok()) return put;
-    // Else somebody could bind a key to a lease and not be able to revoke it.
+    // Otherwise a user could attach a key to a lease and be unable to revoke it.
     if (Status joins = check_lease(store_, who_, Right::kWrite, LeaseId(request.lease), lease_keys_); !joins.ok()) return joins;
     return request.prev_kv ? reads(request.key) : Status();
   }

@@ -1,5 +1,5 @@
-// Whether somebody may do what a request on keys or leases asks, as every member decides it at the request's place in the log:
-// nested transactions with both branches, comparisons, prev_kv, and the keys on a lease that a put joins or a revoke deletes.
+// Permission checks for requests on keys and leases, as every member makes them at apply. They cover both branches of nested
+// transactions, comparisons, prev_kv, and the keys of a lease that a put attaches to or a revoke deletes.
 // Source: etcd server/etcdserver/apply/auth.go.
 #pragma once
 
@@ -13,13 +13,13 @@
 
 namespace auth {
 
-// Calls visit(key) for each key on the lease until it gives false; nothing for a lease that is not there.
+// Calls visit(key) for each key of the lease until it returns false. An unknown lease has no keys.
 using LeaseKeys = std::function<void(base::LeaseId lease, const std::function<bool(std::string_view key)>& visit)>;
 
-// Ok for requests that need no right to keys, and for bytes that are no message of `op`: whoever reads them says so.
+// Passes requests that need no key permission, and malformed ones, which the code that executes them rejects.
 base::Status check_request(const Store& store, const Identity& who, wire::Op op, std::string_view body,
                            const LeaseKeys& lease_keys);
-// A right to every key on the lease; always with root's rights.
+// Requires `right` on every key of the lease. Root always passes.
 base::Status check_lease(const Store& store, const Identity& who, Right right, base::LeaseId lease,
                          const LeaseKeys& lease_keys);
 

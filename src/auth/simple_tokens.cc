@@ -27,7 +27,7 @@ std::string to_letters(Bits value) {
   return out;
 }
 
-// REQUIRES: nothing; what is no letter gives a value that nobody signed.
+// A character that is not a letter yields a value that fails the signature check.
 Bits from_letters(std::string_view letters) {
   Bits value = 0;
   for (size_t i = letters.size(); i-- > 0;) {

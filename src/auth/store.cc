@@ -59,7 +59,7 @@ bool exactly(const Permission& permission, std::string_view key, std::string_vie
   return permission.key() == key && permission.range_end() == range_end;
 }
 
-// The first permission that begins at or behind `key`.
+// The first permission whose key is at or after `key`.
 int first_from(const authpb::Role& role, std::string_view key) {
   const auto& all = role.keypermission();
   return static_cast<int>(
@@ -67,7 +67,7 @@ int first_from(const authpb::Role& role, std::string_view key) {
       all.begin());
 }
 
-// By key alone, equals in the order in which Go leaves them: the next grant looks at the first of them.
+// Sorts by key only. Equal keys must end up in Go's order, because the next grant compares with the first of them.
 void sort_permissions(authpb::Role& role) {
   auto* all = role.mutable_keypermission();
   std::vector<Permission*> items(all->pointer_begin(), all->pointer_end());
@@ -85,12 +85,12 @@ Status check_row(const Row& row) {
 }  // namespace
 
 struct Store::User {
-  // What the roles give, in the order of their rows. Views die with the next change.
+  // The ranges that the user's roles grant, in row order. Views are valid until the next change.
   std::vector<KeyRange> granted(const Store& store, Right right) const;
 
   authpb::User row;
   uint64_t since = 0;
-  // What the roles add up to, as of `built`; `looked` is the last change after which that was found to hold still.
+  // The union of the roles' permissions as of change `built`. `looked` is the latest change after which it was still current.
   bool root = false;
   KeyRanges reads, writes;
   uint64_t built = 0, looked = 0;
@@ -101,7 +101,7 @@ struct Store::Role {
   uint64_t changed = 0;
 };
 
-// --- what is known -----------------------------------------------------------------------------------------------------------
+// --- state ---
 
 Image::Image() = default;
 Image::~Image() = default;
@@ -114,7 +114,7 @@ Result<std::unique_ptr<Image>> Image::read(const storage::View& view) {
   image->enabled_ = *found && value == kOn;
   found = view.get(storage::row_key(Bucket::kAuth, kRevisionKey), &value);
   if (!found.ok()) return found.status();
-  if (*found && value.size() != 8) return Status(Code::kDataLoss, "auth: the row authRevision is damaged");
+  if (*found && value.size() != 8) return Status(Code::kDataLoss, "auth: the row authRevision is corrupt");
   if (*found) image->revision_ = base::load_be64(value.data());
   const std::unique_ptr<storage::EngineIterator> rows = view.iterate();
   const auto each = [&rows](Bucket bucket, const auto& take) -> Status {
@@ -123,7 +123,7 @@ Result<std::unique_ptr<Image>> Image::read(const storage::View& view) {
       const std::string_view name = rows->key().substr(1);
       if (!take(name, rows->value())) {
         return Status(Code::kDataLoss, "auth: the row " + std::string(name) + " of bucket " +
-                                           std::string(storage::bucket_name(bucket)) + " is damaged");
+                                           std::string(storage::bucket_name(bucket)) + " is corrupt");
       }
     }
     return rows->status();
@@ -159,7 +159,7 @@ Status Store::recover() {
 }
 
 std::unique_ptr<Image> Store::restart(std::unique_ptr<Image> image) {
-  // Who was not there before, or had another password, got it in the meantime.
+  // A user who is new or has a different password was changed by an entry that this member missed.
   const bool knew = now_->revision_ > 1;
   for (auto& [name, user] : image->users_) {
     const auto old = now_->users_.find(name);
@@ -223,7 +223,7 @@ void Store::put_role(authpb::Role row) {
   role->changed = ++now_->changes_;
 }
 
-// --- questions ---------------------------------------------------------------------------------------------------------------
+// --- checks and queries ---
 
 Status Store::check_admin(const Identity& who) const {
   if (!enabled()) return {};
@@ -237,10 +237,10 @@ Status Store::check_login(const Identity& who) const {
   return enabled() && who.revision == 0 ? errors::user_empty() : Status();
 }
 
-// Whether nothing changed since the last look.
+// Whether no role has changed since the index was last validated.
 bool Store::is_fresh(const User& user) const { return user.looked == now_->changes_ && user.built != 0; }
 
-// Else the roles are asked whether it was them.
+// Rebuilds the user's index if one of the user's own roles has changed.
 void Store::refresh(User& user) const {
   if (is_fresh(user)) return;
   user.looked = now_->changes_;
@@ -328,7 +328,7 @@ size_t Store::user_bytes(std::string_view name) const {
   return user == nullptr ? 0 : user->row.ByteSizeLong();
 }
 
-// --- entries of the log ---
+// --- log entries ---
 
 bool Store::owns(Op op) {
   return (op >= Op::kAuthEnable && op <= Op::kAuthStatus) || (op >= Op::kAuthUserAdd && op <= Op::kAuthRoleRevokePermission);
@@ -339,7 +339,7 @@ Result<std::string> Store::apply(const Identity& who, Op op, std::string_view bo
     case Op::kAuthStatus:
       return status();
     case Op::kAuthenticate: {
-      etcdserverpb::AuthenticateRequest request;  // name has the number it has in the internal request
+      etcdserverpb::AuthenticateRequest request;  // `name` has the same field number in the internal request
       if (!read(body, &request)) return malformed();
       if (Status login = check_login(request.name()); !login.ok()) return login;
       return std::string();
@@ -424,7 +424,7 @@ Status Store::check_login(std::string_view name) const {
   return user == nullptr || user->row.options().no_password() ? errors::login_failed() : Status();
 }
 
-// Go's base64.StdEncoding, which skips line ends; bcrypt's text inside of it is not looked at.
+// Decodes as Go's base64.StdEncoding, which skips newlines. The bcrypt hash inside is not validated.
 Result<std::string> Store::password_of_entry(const std::string& clear, const std::string& hashed) const {
   if (!clear.empty() && hashed.empty()) return hash_password_(clear);
   std::string text = hashed;

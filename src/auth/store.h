@@ -1,8 +1,8 @@
-// Users, roles and what they may do. Changes come from the log alone and give the same rows, revision and errors on every
-// member, Go's included; where etcd's own rule is a fault, the proposer works around it (member/), never the apply.
-// Owner: core loop. Pure: no clock, no threads; random numbers only for passwords in clear that members before 3.5 wrote.
+// Users, roles and permissions. Changes come only from the log and produce the same rows, revision and errors on every member,
+// including Go members. Where etcd's rule is faulty, the proposer works around it (member/); apply never differs.
+// Owner: core loop. No clock or threads. Random numbers are used only to hash clear-text passwords in entries from before 3.5.
 // Rows: bucket `auth` (authEnabled, authRevision), `authUsers` and `authRoles` (name -> authpb.User, authpb.Role).
-// Source: etcd server/auth/store.go, range_perm_cache.go, etcdserver/apply/auth.go; wire-and-disk 5.7.
+// Source: etcd server/auth/store.go, range_perm_cache.go, etcdserver/apply/auth.go.
 #pragma once
 
 #include <cstdint>
@@ -26,35 +26,35 @@ class View;
 
 namespace auth {
 
-inline constexpr std::string_view kRoot = "root";  // the user and the role
-inline constexpr size_t kNameBytesMax = 32768;     // the longest key of etcd's database: a longer one kills Go members
-inline constexpr size_t kRowBytesMax = (size_t{1} << 31) - 2;     // and its longest value
-inline constexpr size_t kRowBytesProposedMax = size_t{16} << 20;  // each change of a row writes all of it
+inline constexpr std::string_view kRoot = "root";                 // the user and the role
+inline constexpr size_t kNameBytesMax = 32768;                    // bbolt's key limit; a longer name crashes Go members
+inline constexpr size_t kRowBytesMax = (size_t{1} << 31) - 2;     // bbolt's value limit
+inline constexpr size_t kRowBytesProposedMax = size_t{16} << 20;  // each change rewrites the whole row
 
-// Who asks. Decided once for each request; a write carries it in the header of its entry.
+// The caller's identity, determined once per request. A write carries it in the header of its log entry.
 struct Identity {
   std::string user;
-  uint64_t revision = 0;       // of the auth store the credentials are good for; 0: nobody logged in
-  int64_t ends_s = INT64_MAX;  // Unix time: when a web token is over
+  uint64_t revision = 0;       // auth revision for which the credentials are valid; 0: not logged in
+  int64_t ends_s = INT64_MAX;  // Unix time at which the JWT expires
 };
 
 enum class Right : uint8_t { kRead, kWrite };
 
-// All of a store as its rows say at one moment. Read on any thread.
+// A store's complete state, loaded from its rows. Can be loaded on any thread.
 class Image;
 
-// bcrypt's text of a password, with a new salt. Errors: the password cannot be hashed.
+// Returns the bcrypt hash of a password with a new salt. Error: the password cannot be hashed.
 using HashPassword = std::function<base::Result<std::string>(std::string_view password)>;
 
 class Store {
  public:
-  // `hash_password` is only for entries of members before 3.5, which hold passwords in clear: it blocks.
+  // `hash_password` blocks. It is used only for entries from members before 3.5, which hold clear-text passwords.
   Store(storage::Backend& backend, HashPassword hash_password);
   ~Store();
   Store(const Store&) = delete;
   Store& operator=(const Store&) = delete;
 
-  // kDataLoss: a row that is no user or role. A store without a revision gets 1, as every member writes it.
+  // kDataLoss: a user or role row is corrupt. A store without a revision gets revision 1, as on Go members.
   base::Status recover();
   // Replaces all state; returns the old, which is slow to destroy.
   std::unique_ptr<Image> restart(std::unique_ptr<Image> image);
@@ -62,43 +62,43 @@ class Store {
   bool enabled() const;
   uint64_t revision() const;
 
-  // --- entries of the log -----------------------------------------------------------------------------------------------
-  // Whether `op` is one of the Auth service that apply() takes.
+  // --- log entries ---
+  // Whether apply() handles `op`.
   static bool owns(wire::Op op);
-  // Does what the entry asks if `who` may. The answer without its header, as the response message of `op` has its fields;
-  // kAuthenticate is only checked: tokens are somebody else's. O(users) for a deleted role, else O(size of the row).
+  // Applies the entry if `who` is permitted to, and returns the encoded response without its header. kAuthenticate is only
+  // validated; member::Tokens issues the token. O(users) to delete a role, else O(size of the row).
   base::Result<std::string> apply(const Identity& who, wire::Op op, std::string_view body);
 
-  // The same without asking who.
+  // The same without a permission check.
   base::Status apply_for_test(wire::Op op, std::string_view body) { return change(op, body).status(); }
 
-  // --- questions --------------------------------------------------------------------------------------------------------
-  // Root rights; always while auth is off.
+  // --- checks and queries ---
+  // Requires the root role. Always passes while auth is off.
   base::Status check_admin(const Identity& who) const;
-  // That somebody is logged in; always while auth is off.
+  // Requires a login. Always passes while auth is off.
   base::Status check_login(const Identity& who) const;
-  // A right to keys, as every member judges it at apply. About 0.3 us; after a change of the user's roles once O(permissions).
+  // Checks a key permission exactly as apply does. About 0.3 us; O(permissions) once after the user's roles change.
   base::Status check_keys(const Identity& who, Right right, const KeyRange& range) const;
-  // The keys from `key` on that `who` may read, up to the first that he may not; nullopt: none. Views die with the next change.
+  // The first contiguous range at or after `key` that `who` may read; nullopt: none. Views are valid until the next change.
   base::Result<std::optional<KeyRanges::Part>> readable_from(const Identity& who, std::string_view key) const;
 
-  // What a user logs in with.
+  // A user's login data.
   struct Credentials {
-    std::string_view password;  // bcrypt's text; empty: none is good
+    std::string_view password;  // bcrypt hash; empty: no password is accepted
     bool no_password = false;
-    uint64_t since = 0;  // auth revision at which the password was set or the user made; 0: before this member started
+    uint64_t since = 0;  // auth revision that set the password or created the user; 0: before this process started
   };
-  // nullopt: no such user. Views die with the next change.
+  // nullopt: no such user. Views are valid until the next change.
   std::optional<Credentials> credentials(std::string_view user) const;
-  // Changes when a user comes or goes; the other one also when he is changed, as his password may be.
+  // users_version() changes when a user is added or deleted, credentials_version() also when one is modified.
   uint64_t users_version() const { return users_version_; }
   uint64_t credentials_version() const { return credentials_version_; }
   void for_each_user(const std::function<void(std::string_view name, const Credentials&)>& visit) const;
 
-  // Whether a grant as Go members apply it would leave another permission on exactly these keys behind: etcd looks at the first
-  // one that begins there only. The proposer then revokes before it grants.
+  // Whether this grant would leave an older permission on exactly these keys in place, because etcd compares only the first
+  // permission with the same start key. The proposer then revokes before it grants.
   bool grant_needs_revoke(std::string_view role, const KeyRange& range) const;
-  // Bytes of the row; 0: there is none.
+  // The size of the row; 0: there is none.
   size_t role_bytes(std::string_view role) const;
   size_t user_bytes(std::string_view user) const;
 
@@ -131,7 +131,7 @@ class Store {
   User* find_user(std::string_view name) const;
   Role* find_role(std::string_view name) const;
   void users_changed();
-  // Makes a changed row the current one and steps the revision.
+  // Stores a changed row and increments the revision.
   void put_user(authpb::User row);
   void put_role(authpb::Role row);
   void step_revision();
@@ -142,7 +142,7 @@ class Store {
   const HashPassword hash_password_;
   std::unique_ptr<Image> now_;
   uint64_t users_version_ = 1, credentials_version_ = 1;
-  // Who was looked for last: most questions in a row are about the same.
+  // Caches the latest lookup, because consecutive checks are usually for the same user.
   mutable std::string last_name_;
   mutable User* last_ = nullptr;
 };
@@ -157,7 +157,7 @@ class Image {
   friend class Store;
   bool enabled_ = false;
   uint64_t revision_ = 0;
-  // Counts changes of roles and of what users hold, so that an index built before one is known to be old.
+  // Counts changes to roles and role assignments, to detect stale permission indexes.
   uint64_t changes_ = 0;
   TextMap<std::unique_ptr<Store::User>> users_;
   TextMap<std::unique_ptr<Store::Role>> roles_;

@@ -1,4 +1,4 @@
-// A hash map by text that is asked with views.
+// A hash map with string keys that supports lookup by string_view.
 #pragma once
 
 #include <absl/container/flat_hash_map.h>

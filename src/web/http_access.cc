@@ -107,7 +107,7 @@ std::string host_name(std::string_view host) {
   if (colon == std::string_view::npos) return std::string(host);
   const std::string_view name = host.substr(0, colon);
   if (name.starts_with('[') && name.ends_with(']')) return std::string(name.substr(1, name.size() - 2));
-  // More colons are no host and port: then all of it is the host, as Go has it.
+  // With more colons it is not host:port, and Go takes all of it as the host.
   if (name.find_first_of(":[]") != std::string_view::npos) return std::string(host);
   return std::string(name);
 }

@@ -1,6 +1,5 @@
-// What an HTTP request of the client port must pass before it is looked at: the whitelist of hosts, and what browsers are told
-// about other origins (feature map 5.3). Also what Go's net/http and its ServeMux do on the way: paths made clean, errors as
-// text. Pure. Source: etcd server/embed/serve.go, Go net/http.
+// Access rules for HTTP requests on the client port: the host whitelist and CORS. Also the behaviour of Go's net/http and
+// ServeMux that clients see: path cleaning and plain-text errors. Pure. Source: etcd server/embed/serve.go, Go net/http.
 #pragma once
 
 #include <set>
@@ -13,15 +12,15 @@
 
 namespace web {
 
-// One target: path and the decoded query pairs in order.
+// A request target: its path and the decoded query pairs in order.
 struct Target {
   std::string path;      // decoded
   std::string raw_path;  // as sent
   std::string raw_query;
-  bool bad_escape = false;  // the path has a % that is no escape
+  bool bad_escape = false;  // the path has an invalid percent escape
   std::vector<std::pair<std::string, std::string>> query;
   bool has(std::string_view name) const;
-  // The first value; empty without.
+  // The first value; empty if there is none.
   std::string_view value(std::string_view name) const;
 };
 // Go's net/url for a request line: percent-decoding, '+' as space in the query; pairs that do not decode are left out.
@@ -33,7 +32,7 @@ std::string clean_path(std::string_view path);
 // For text between tags and in attributes.
 std::string html_escape(std::string_view text);
 
-// What a URL may not hold as it is, as %XX.
+// Percent-encodes the characters that a URL path must not contain.
 std::string escape_path(std::string_view path);
 
 // The host without its port: "[::1]:2379" -> "::1".
@@ -41,17 +40,17 @@ std::string host_name(std::string_view host_header);
 bool host_allowed(const std::set<std::string>& whitelist, const std::string& host);
 std::string refused_host_text(const std::string& host);
 
-// The headers for answers to a request from `origin`; none when it is not allowed.
+// The CORS headers for a request from `origin`; none if it is not allowed.
 rpc::Metadata cors_headers(const std::set<std::string>& allowed, std::string_view origin);
 
-// Whether a browser asks on behalf of a page of another origin than ours. Links that are followed are nobody's behalf.
+// Whether a browser sends the request for a page of another origin. Following a link does not count.
 bool is_cross_origin(const rpc::Metadata& headers);
-// The headers for answers to a page of `origin` that may use what is ours and not etcd's: conditions, events, the console.
+// The CORS headers for a trusted `origin` on the routes that etcd does not have: REST, its events and the console.
 rpc::Metadata named_origin_headers(std::string_view origin);
 
-// As Go's http.Error: text with a line end, never guessed at by a browser.
+// As Go's http.Error: text with a newline, which browsers must not sniff.
 rpc::HttpResponse plain_error(int status, std::string text);
-// 400 for a request that Go's net/http refuses before anybody sees it.
+// 400 for a request that Go's net/http refuses before any handler runs.
 rpc::HttpResponse bad_request(std::string text);
 rpc::HttpResponse not_found();
 rpc::HttpResponse method_not_allowed(std::string allowed);
@@ -59,7 +58,7 @@ rpc::HttpResponse method_not_allowed(std::string allowed);
 rpc::HttpResponse redirect(std::string_view method, const std::string& location);
 rpc::HttpResponse with_body(std::string type, std::string body);
 
-// `first` before the headers of `response`, and its answer.
+// Sends `response` with the headers `first` before its own.
 void finish_with(rpc::HttpCall& call, const rpc::Metadata& first, rpc::HttpResponse response);
 
 }  // namespace web

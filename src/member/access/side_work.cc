@@ -64,7 +64,7 @@ void SideWork::start(Kind kind) {
   });
 }
 
-// Those who hear of it may ask again at once.
+// A callback may queue a new job at once.
 void SideWork::fail(Queue& queue, base::Instant until, const base::Status& why) {
   std::vector<Done> over;
   for (auto source = queue.of_source.begin(); source != queue.of_source.end();) {

@@ -1,6 +1,6 @@
-// Work that takes CPU time and must not hold up the core loop: passwords (60 ms each) and signatures of tokens (up to 1 ms). A
-// few threads take it from two queues, the short work first. Sources take turns, so that a crowd from one address keeps nobody
-// else waiting. Bounded: what finds its queue full, or waits until its deadline, never runs and is told so. Owner: core loop.
+// Runs CPU-heavy work off the core loop: password hashes (60 ms each) and token signatures (up to 1 ms). A few threads serve
+// two queues, short work first. Client addresses are served round-robin, so that a flood from one cannot starve the others. A
+// job that finds its queue full or passes its deadline never runs and gets an error. Owner: core loop.
 #pragma once
 
 #include <cstdint>
@@ -25,16 +25,16 @@ class SideWork {
   static constexpr size_t kOfOneSourceMax = 1000;  // of each kind
 
   enum class Kind : uint8_t { kShort, kLong };
-  // Hears ok when the work has run; else why it never will.
+  // Receives ok after the work has run, or the reason why it never will.
   using Done = std::function<void(const base::Status&)>;
 
-  // REQUIRES: `workers` is not empty; they outlive this. The first one that is free gets the next work.
+  // REQUIRES: `workers` is not empty and outlives this. The first idle worker gets the next job.
   explicit SideWork(std::vector<base::Worker*> workers);
 
-  // `work` runs on another thread, then `done` on this one. Long work leaves one of several threads free for short work.
-  // `peer`: where it comes from, as rpc::CallContext has it; empty: from this member.
+  // Runs `work` on another thread, then `done` on this one. With several threads, long work leaves one free for short work.
+  // `peer` is the client's address, as in rpc::CallContext; empty: this member.
   void run(Kind kind, std::string_view peer, base::Instant deadline, std::function<void()> work, Done done);
-  // Ends the waits that are over.
+  // Fails the jobs whose deadline has passed.
   void expire(base::Instant now);
   void stop();
   size_t waiting() const { return short_.size + long_.size; }
@@ -47,7 +47,7 @@ class SideWork {
   };
   struct Queue {
     std::map<std::string, std::deque<Job>, std::less<>> of_source;  // none is empty
-    std::string last;                                               // whose turn it was
+    std::string last;                                               // the source that was served last
     size_t size = 0;
     bool has_room(std::string_view source) const;
     void add(std::string_view source, Job job);
@@ -59,7 +59,7 @@ class SideWork {
 
   const std::vector<base::Worker*> workers_;
   std::set<size_t> free_;  // of workers_
-  const size_t long_max_;  // at work at once
+  const size_t long_max_;  // long jobs that may run at once
   size_t long_running_ = 0;
   Queue short_, long_;
   bool stopped_ = false;

@@ -22,7 +22,7 @@ class Draw {
 
 }  // namespace
 
-TEST_CASE("auth: a range that ends before it begins is judged as etcd's interval tree judges it") {
+TEST_CASE("auth: a backward range gets the same verdict as in etcd's interval tree") {
   Draw draw;
   uint64_t hash = 14695981039346656037u;
   int yes = 0;

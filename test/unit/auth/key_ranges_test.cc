@@ -8,7 +8,7 @@ using auth::KeyRange;
 using auth::KeyRanges;
 using namespace std::string_view_literals;
 
-TEST_CASE("auth: what a union of permissions covers") {
+TEST_CASE("auth: coverage of a union of permissions") {
   const KeyRanges granted({{"k", ""}, {"a", "c"}, {"b", "f"}, {"f", ""}, {"x", "\0"sv}, {"", "z"}, {"q", "p"}});
   struct Row {
     const char* rule;
@@ -31,7 +31,7 @@ TEST_CASE("auth: what a union of permissions covers") {
   CHECK_FALSE(KeyRanges().contain({"a", ""}));
 }
 
-TEST_CASE("auth: what may be read from a key on") {
+TEST_CASE("auth: the next readable range from a key") {
   const KeyRanges granted({{"b", "d"}, {"k", ""}, {"x", "\0"sv}});
   struct Row {
     const char* from;
@@ -50,7 +50,7 @@ TEST_CASE("auth: what may be read from a key on") {
   CHECK_FALSE(KeyRanges().next("").has_value());
 }
 
-TEST_CASE("auth: the index answers as a walk over all keys does") {
+TEST_CASE("auth: the index agrees with a scan of all keys") {
   base::Rng rng(7);
   // Keys are "a" to "p"; nothing lies between two of them but what no permission names.
   const auto key = [](uint64_t i) { return std::string(1, static_cast<char>('a' + i)); };

@@ -9,7 +9,7 @@
 namespace auth {
 namespace {
 
-TEST_CASE("mac: HMAC-SHA256 of the texts behind their lengths, whatever the key's length") {
+TEST_CASE("mac: HMAC-SHA256 of length-prefixed strings, for any key length") {
   for (const size_t length : {0u, 1u, 60u, 64u, 65u, 200u}) {
     CAPTURE(length);
     const std::string key(length, 'k');

@@ -21,7 +21,7 @@ Txn txn(const std::function<void(Txn&)>& fill) {
 
 }  // namespace
 
-TEST_CASE("auth: what a request may touch decides, in both branches and all the way down") {
+TEST_CASE("auth: permissions cover both branches of nested transactions") {
   auth_test::Fixture f;
   f.set_up();
   CHECK(f.grant("r", Permission::READ, "read", "ree").ok());

@@ -36,7 +36,7 @@ struct Members : auth_test::Fixture {
 
 }  // namespace
 
-TEST_CASE("auth: a simple token looks like etcd's and is good on every member, also on one that saw no login") {
+TEST_CASE("auth: a simple token has etcd's format and is valid on members that missed the login") {
   Members m;
   const std::string token = m.login("alice", 0, 31);
   CHECK(token.substr(16) == ".30");
@@ -50,7 +50,7 @@ TEST_CASE("auth: a simple token looks like etcd's and is good on every member, a
   CHECK(m.ask(m.here, foreign, 3) == State::kBad);
 }
 
-TEST_CASE("auth: a simple token ends when it was not used for the TTL") {
+TEST_CASE("auth: a simple token expires when it is unused for the TTL") {
   Members m;
   const std::string token = m.login("alice", 0, 31);
   CHECK(m.ask(m.here, token, 299) == State::kGood);
@@ -62,7 +62,7 @@ TEST_CASE("auth: a simple token ends when it was not used for the TTL") {
   CHECK(m.ask(m.there, token, int64_t{1} << 22) == State::kBad);
 }
 
-TEST_CASE("auth: what ends the simple tokens of one user, and what those of all") {
+TEST_CASE("auth: changes that invalidate one user's simple tokens, or all") {
   Members m;
   const std::string alice = m.login("alice", 0, 31), bob = m.login("bob", 0, 32);
   m.apply(wire::Op::kAuthUserChangePassword, m.password_change("alice", "new"));
@@ -84,7 +84,7 @@ TEST_CASE("auth: what ends the simple tokens of one user, and what those of all"
   CHECK(m.ask(other_cluster, m.login("root", 3, 60), 3) == State::kBad);
 }
 
-TEST_CASE("auth: texts that are no token, and tokens from an entry that is still to come") {
+TEST_CASE("auth: malformed simple tokens, and tokens of entries not yet applied") {
   Members m;
   const std::string good = m.login("alice", 0, 31);
   std::string forged = good;

@@ -149,7 +149,7 @@ TEST_CASE("auth: errors, permissions, revision and rows are those of Go members"
   }
 }
 
-TEST_CASE("auth: a member that starts again knows what it knew") {
+TEST_CASE("auth: users and roles survive a restart") {
   Fixture f;
   f.set_up();
   CHECK(f.grant("r", Permission::READ, "a", "c").ok());
@@ -164,7 +164,7 @@ TEST_CASE("auth: a member that starts again knows what it knew") {
   CHECK(auth::Store(f.backend, nullptr).recover().code() == base::Code::kDataLoss);
 }
 
-TEST_CASE("auth: who may do what to users and roles, and what is told to whom") {
+TEST_CASE("auth: permissions and errors of user and role management") {
   Fixture f;
   f.set_up();
   const auto get_user = [&](const Identity& who, std::string_view name) {
@@ -206,7 +206,7 @@ TEST_CASE("auth: who may do what to users and roles, and what is told to whom") 
   CHECK(status.authrevision() == f.store.revision());
 }
 
-TEST_CASE("auth: a request with the rights of an older revision is refused, whatever it asks") {
+TEST_CASE("auth: any request with an older auth revision is refused") {
   Fixture f;
   f.set_up();
   CHECK(f.grant("r", Permission::READWRITE, "a").ok());
@@ -222,7 +222,7 @@ TEST_CASE("auth: a request with the rights of an older revision is refused, what
   CHECK_FALSE(f.may("alice", Right::kRead, "b"));
 }
 
-TEST_CASE("auth: names that would kill Go members are errors") {
+TEST_CASE("auth: names that would crash Go members are refused") {
   Fixture f;
   const std::string longest(auth::kNameBytesMax, 'n');
   f.add_user(longest, "x");
@@ -237,7 +237,7 @@ TEST_CASE("auth: names that would kill Go members are errors") {
   CHECK(f.store.revision() == revision);
 }
 
-TEST_CASE("auth: a grant that etcd's rule would put beside an older one is known") {
+TEST_CASE("auth: a grant that etcd would add beside an older one is detected") {
   Fixture f;
   f.add_role("r");
   CHECK_FALSE(f.store.grant_needs_revoke("r", {"a", ""}));

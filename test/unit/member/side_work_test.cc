@@ -70,7 +70,7 @@ TEST_CASE("side work: long work leaves a thread for short work, which goes first
   CHECK(f.failed.empty());
 }
 
-TEST_CASE("side work: a crowd from one address keeps nobody else waiting") {
+TEST_CASE("side work: a flood from one address does not starve others") {
   SideWorkFixture f;
   for (int i = 0; i < 100; ++i) f.add(Kind::kLong, 'a', Instant(10s), "10.0.0.1:" + std::to_string(1000 + i));
   f.add(Kind::kLong, 'b', Instant(10s), "[::1]:7");
@@ -81,7 +81,7 @@ TEST_CASE("side work: a crowd from one address keeps nobody else waiting") {
   CHECK(f.ran.size() == 102);
 }
 
-TEST_CASE("side work: what waits too long never runs") {
+TEST_CASE("side work: a job past its deadline never runs") {
   SideWorkFixture f;
   for (const char name : {'A', 'B', 'C'}) f.add(Kind::kLong, name, Instant(name == 'C' ? 3s : 1s));
   f.add(Kind::kLong, 'D', Instant(5s));
