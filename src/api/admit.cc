@@ -127,6 +127,7 @@ asio::awaitable<Status> serve_stream(member::Node& node, std::shared_ptr<const M
       known = (*who)->status();
       if (known->ok()) caller.who = std::move(***who);
     }
+    if (user != nullptr) *user = caller.who.user;
     // With kRights the handler says it in its own way: Watch by a response.
     if (!known->ok() && method->needs != Needs::kRights) co_return *known;
     if (method->needs == Needs::kRoot && node.leader() != base::kNoNode) {
@@ -136,7 +137,6 @@ asio::awaitable<Status> serve_stream(member::Node& node, std::shared_ptr<const M
     Status allowed = check_needs(access, method->needs, caller);
     if (!allowed.ok()) co_return allowed;
   }
-  if (user != nullptr) *user = caller.who.user;
   Access::Attention guard;
   if (method->needs == Needs::kLogin || method->needs == Needs::kRoot) {
     const std::function<Status()> check = [&access, needs = method->needs, held = Caller(caller)]() mutable {

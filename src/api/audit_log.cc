@@ -1,17 +1,18 @@
 #include "api/audit_log.h"
 
 #include <google/protobuf/descriptor.h>
-#include <google/protobuf/io/coded_stream.h>
 #include <google/protobuf/message.h>
-#include <google/protobuf/wire_format_lite.h>
 
 #include <algorithm>
 #include <array>
 
+#include "api/audit_text.h"
+#include "auth/errors.h"
 #include "base/flags.h"
 #include "base/log.h"
 #include "base/log_time.h"
 #include "rpc.pb.h"
+#include "rpc/unnamed_certificate.h"
 
 namespace api {
 namespace {
@@ -24,19 +25,27 @@ using google::protobuf::FieldDescriptor;
 using google::protobuf::Message;
 using google::protobuf::MethodDescriptor;
 
-constexpr base::Duration kDropsToldEvery = std::chrono::seconds(1);
+constexpr base::Duration kDropReportInterval = std::chrono::seconds(1);
+constexpr std::string_view kRangeMethod = "KV/Range", kWatchMethod = "Watch/Watch", kKeepAliveMethod = "Lease/LeaseKeepAlive";
+constexpr std::string_view kExpiryMethod = "Lease/LeaseExpire";
 
-// Of these only refusals are told. A method that is not here changes something.
-constexpr auto kQuestions = std::to_array<std::string_view>(
+// By default only refusals of these are logged. A method that is not listed counts as a write.
+constexpr auto kReadMethods = std::to_array<std::string_view>(
     {"KV/Range",           "KV/RangeStream",   "Watch/Watch",        "Lease/LeaseKeepAlive", "Lease/LeaseTimeToLive",
      "Lease/LeaseLeases",  "Auth/AuthStatus",  "Auth/UserGet",       "Auth/UserList",        "Auth/RoleGet",
      "Auth/RoleList",      "Health/Check",     "Health/List",        "Health/Watch",         "Cluster/MemberList",
      "Maintenance/Status", "Maintenance/Hash", "Maintenance/HashKV", "Election/Leader",      "Election/Observe",
      "Browse/List",        "Browse/History",   "Browse/Members",     "Browse/Usage",         "Browse/Traffic"});
+constexpr auto kReadOnlyServices = std::to_array<std::string_view>({"Watch", "Browse", "Health"});
+// Names of lines that have no method in a .proto file of etcd's.
+constexpr auto kOtherMethods =
+    std::to_array<std::string_view>({kExpiryMethod, "V2/Get", "V2/Put", "V2/Post", "V2/Delete", "V2/MemberAdd",
+                                     "V2/MemberUpdate", "V2/MemberRemove", "V2/NewDiscovery"});
+// Their responses name what the server chose: a lease ID, a member ID or a key.
+constexpr auto kMethodsWithResponse =
+    std::to_array<std::string_view>({"Lease/LeaseGrant", "Cluster/MemberAdd", "Lock/Lock", "Election/Campaign"});
 
-// Texts of requests that name something; all others may be secrets.
-constexpr auto kNames =
-    std::to_array<std::string_view>({"key", "range_end", "name", "role", "user", "roles", "peerURLs", "version"});
+bool is_among(const auto& names, std::string_view name) { return std::ranges::find(names, name) != names.end(); }
 
 // "/etcdserverpb.KV/Put" -> "KV/Put"
 std::string_view short_method(std::string_view path) {
@@ -46,268 +55,214 @@ std::string_view short_method(std::string_view path) {
 }
 
 const MethodDescriptor* find_method(std::string_view path) {
-  (void)etcdserverpb::PutRequest::descriptor();  // makes the file known
+  (void)etcdserverpb::PutRequest::descriptor();  // registers the file in the pool
   std::string name(path.substr(path.starts_with('/') ? 1 : 0));
   std::replace(name.begin(), name.end(), '/', '.');
   return google::protobuf::DescriptorPool::generated_pool()->FindMethodByName(name);
 }
 
+// Null: the bytes are not a message of that type.
+std::unique_ptr<Message> parse_as(const Descriptor* type, std::string_view bytes) {
+  std::unique_ptr<Message> message(google::protobuf::MessageFactory::generated_factory()->GetPrototype(type)->New());
+  if (!message->ParseFromArray(bytes.data(), static_cast<int>(bytes.size()))) message.reset();
+  return message;
+}
+
 bool is_refusal(const Status& status) {
   return status.code() == Code::kPermissionDenied || status.code() == Code::kUnauthenticated ||
-         status.text() == "etcdserver: user name is empty";
+         status == auth::errors::user_empty() || status == auth::errors::old_revision();
 }
 
-std::string readable(std::string_view bytes) {
-  const std::string quoted = base::flags::quote(bytes.substr(0, AuditLog::kTextBytesMax));
-  std::string out;
-  for (size_t i = 1; i + 1 < quoted.size(); ++i) {
-    if (quoted[i] == '\\' && quoted[i + 1] == '"') continue;
-    out += quoted[i];
-    if (quoted[i] == '\\') out += quoted[++i];
+// Calls visit(key, range_end) for each key or range in a request, at any depth.
+void for_each_range(const Message& message, const std::function<void(const std::string&, const std::string&)>& visit) {
+  const auto& read = *message.GetReflection();
+  const Descriptor* type = message.GetDescriptor();
+  const FieldDescriptor* key = type->FindFieldByName("key");
+  if (key != nullptr && key->cpp_type() == FieldDescriptor::CPPTYPE_STRING) {
+    const FieldDescriptor* end = type->FindFieldByName("range_end");
+    visit(read.GetString(message, key), end == nullptr ? std::string() : read.GetString(message, end));
   }
-  if (bytes.size() > AuditLog::kTextBytesMax) out += "... (" + std::to_string(bytes.size()) + " bytes)";
-  return out;
+  std::vector<const FieldDescriptor*> fields;
+  read.ListFields(message, &fields);
+  for (const FieldDescriptor* field : fields) {
+    if (field->cpp_type() != FieldDescriptor::CPPTYPE_MESSAGE) continue;
+    if (!field->is_repeated()) for_each_range(read.GetMessage(message, field), visit);
+    const int size = field->is_repeated() ? read.FieldSize(message, field) : 0;
+    for (int i = 0; i < size; ++i) for_each_range(read.GetRepeatedMessage(message, field, i), visit);
+  }
 }
 
-void add(std::string& line, std::string_view key, const Field& value) {
-  if (line.back() != '{') line += ',';
-  line += '"';
-  line += key;
-  line += "\":";
-  line += value.value_json();
+bool has_writes(const etcdserverpb::TxnRequest& txn) {
+  const auto writes = [](const etcdserverpb::RequestOp& op) {
+    return op.has_request_put() || op.has_request_delete_range() || (op.has_request_txn() && has_writes(op.request_txn()));
+  };
+  return std::ranges::any_of(txn.success(), writes) || std::ranges::any_of(txn.failure(), writes);
 }
 
-bool is_text(const FieldDescriptor* field) { return field->cpp_type() == FieldDescriptor::CPPTYPE_STRING; }
-
-// Whether a request has to do with keys, and with any that begin so.
-struct KeysTouched {
-  const std::vector<std::string>& prefixes;
-  bool has_keys = false, touched = false;
-
-  void look(const Message& message) {
-    const auto& read = *message.GetReflection();
-    const Descriptor* type = message.GetDescriptor();
-    if (const FieldDescriptor* key = type->FindFieldByName("key"); key != nullptr && is_text(key)) {
-      const FieldDescriptor* end = type->FindFieldByName("range_end");
-      look(read.GetString(message, key), end == nullptr ? std::string() : read.GetString(message, end));
-    }
-    std::vector<const FieldDescriptor*> fields;
-    read.ListFields(message, &fields);
-    for (const FieldDescriptor* field : fields) {
-      if (field->cpp_type() != FieldDescriptor::CPPTYPE_MESSAGE) continue;
-      if (!field->is_repeated()) look(read.GetMessage(message, field));
-      const int size = field->is_repeated() ? read.FieldSize(message, field) : 0;
-      for (int i = 0; i < size; ++i) look(read.GetRepeatedMessage(message, field, i));
-    }
-  }
-
-  void look(const std::string& key, const std::string& range_end) {
-    has_keys = true;
-    const bool open = range_end.size() == 1 && range_end[0] == '\0';
-    for (const std::string& prefix : prefixes) {
-      touched = touched || key.starts_with(prefix) || (key < prefix && (open || range_end > prefix));
-    }
-  }
-};
-
-bool passes(const Message& request, const std::vector<std::string>& prefixes) {
-  if (prefixes.empty()) return true;
-  KeysTouched keys{prefixes};
-  keys.look(request);
-  return keys.touched || !keys.has_keys;
+bool is_read_only_txn(const Message* request) {
+  const auto* txn = dynamic_cast<const etcdserverpb::TxnRequest*>(request);
+  return txn != nullptr && !has_writes(*txn);
 }
 
-// A request as JSON without what may be secret.
-class RequestText {
- public:
-  void append(const Message& message) {
-    text_ += '{';
-    std::vector<const FieldDescriptor*> fields;
-    message.GetReflection()->ListFields(message, &fields);
-    for (const FieldDescriptor* field : fields) {
-      if (is_text(field) && std::ranges::find(kNames, field->name()) == kNames.end()) continue;
-      if (is_full()) break;
-      if (text_.back() != '{') text_ += ',';
-      text_ += '"' + field->name() + "\":";
-      if (field->is_repeated()) {
-        append_all(message, field);
-      } else {
-        append(message, field, kNotRepeated);
-      }
-    }
-    text_ += '}';
-  }
-  const std::string& text() const { return text_; }
-  bool cut() const { return cut_; }
-
- private:
-  static constexpr int kNotRepeated = -1;
-
-  bool is_full() {
-    cut_ = cut_ || text_.size() > AuditLog::kRequestBytesMax;
-    return cut_;
-  }
-
-  void append_all(const Message& message, const FieldDescriptor* field) {
-    text_ += '[';
-    const int size = message.GetReflection()->FieldSize(message, field);
-    for (int i = 0; i < size && !is_full(); ++i) {
-      if (i > 0) text_ += ',';
-      append(message, field, i);
-    }
-    text_ += ']';
-  }
-
-  void append(const Message& message, const FieldDescriptor* field, int at) {
-    using google::protobuf::Reflection;
-    const Reflection& read = *message.GetReflection();
-    const auto get = [&](auto one, auto repeated) {
-      return at == kNotRepeated ? (read.*one)(message, field) : (read.*repeated)(message, field, at);
-    };
-    switch (field->cpp_type()) {
-      case FieldDescriptor::CPPTYPE_MESSAGE:
-        return append(at == kNotRepeated ? read.GetMessage(message, field) : read.GetRepeatedMessage(message, field, at));
-      case FieldDescriptor::CPPTYPE_STRING:
-        return value(readable(get(&Reflection::GetString, &Reflection::GetRepeatedString)));
-      case FieldDescriptor::CPPTYPE_ENUM: {
-        const int number = get(&Reflection::GetEnumValue, &Reflection::GetRepeatedEnumValue);
-        const auto* known = field->enum_type()->FindValueByNumber(number);
-        return known == nullptr ? value(number) : value(known->name());
-      }
-      case FieldDescriptor::CPPTYPE_BOOL:
-        return value(get(&Reflection::GetBool, &Reflection::GetRepeatedBool));
-      case FieldDescriptor::CPPTYPE_INT32:
-        return value(get(&Reflection::GetInt32, &Reflection::GetRepeatedInt32));
-      case FieldDescriptor::CPPTYPE_INT64:
-        return value(get(&Reflection::GetInt64, &Reflection::GetRepeatedInt64));
-      case FieldDescriptor::CPPTYPE_UINT32:
-        return value(get(&Reflection::GetUInt32, &Reflection::GetRepeatedUInt32));
-      case FieldDescriptor::CPPTYPE_UINT64:
-        return value(get(&Reflection::GetUInt64, &Reflection::GetRepeatedUInt64));
-      default:
-        text_ += "null";  // etcd's messages have no other types
-    }
-  }
-  template <class Value>
-  void value(const Value& shown) {
-    text_ += Field("", shown).value_json();
-  }
-
-  std::string text_;
-  bool cut_ = false;
-};
-
-bool writes(const google::protobuf::RepeatedPtrField<etcdserverpb::RequestOp>& steps);
-bool writes(const etcdserverpb::TxnRequest& txn) { return writes(txn.success()) || writes(txn.failure()); }
-bool writes(const google::protobuf::RepeatedPtrField<etcdserverpb::RequestOp>& steps) {
-  return std::ranges::any_of(steps, [](const etcdserverpb::RequestOp& step) {
-    return step.has_request_put() || step.has_request_delete_range() || (step.has_request_txn() && writes(step.request_txn()));
-  });
-}
-
-// Requests that ask although others of their method change something.
-bool only_asks(const Message& request) {
-  if (const auto* txn = dynamic_cast<const etcdserverpb::TxnRequest*>(&request)) return !writes(*txn);
-  const auto* alarm = dynamic_cast<const etcdserverpb::AlarmRequest*>(&request);
+bool is_alarm_list(const Message* request) {
+  const auto* alarm = dynamic_cast<const etcdserverpb::AlarmRequest*>(request);
   return alarm != nullptr && alarm->action() == etcdserverpb::AlarmRequest::GET;
 }
 
-// Of the header, which is the first field of each response.
-int64_t revision_of(std::string_view response) {
-  using google::protobuf::internal::WireFormatLite;
-  google::protobuf::io::CodedInputStream in(reinterpret_cast<const uint8_t*>(response.data()),
-                                            static_cast<int>(response.size()));
-  uint32_t size = 0;
-  if (in.ReadTag() != WireFormatLite::MakeTag(1, WireFormatLite::WIRETYPE_LENGTH_DELIMITED) || !in.ReadVarint32(&size))
-    return 0;
-  const auto limit = in.PushLimit(static_cast<int>(size));
-  etcdserverpb::ResponseHeader header;
-  const bool good = header.MergePartialFromCodedStream(&in);
-  in.PopLimit(limit);
-  return good ? header.revision() : 0;
+// `method` is "KV/Put"; `name` is an element of Filter::methods.
+bool names_service(std::string_view name, std::string_view method) { return name == method.substr(0, method.find('/')); }
+bool names_method(std::string_view name, std::string_view method) {
+  return name == method || name == method.substr(method.find('/') + 1);
 }
 
-}  // namespace
-
-namespace {
-
-// A service, one of its methods, or both.
-bool names(std::string_view wanted, const google::protobuf::ServiceDescriptor& service) {
-  if (wanted == service.name()) return true;
-  for (int i = 0; i < service.method_count(); ++i) {
-    const std::string& method = service.method(i)->name();
-    if (wanted == method || wanted == service.name() + "/" + method) return true;
+std::vector<std::string> all_audited_methods() {
+  std::vector<std::string> all(kOtherMethods.begin(), kOtherMethods.end());
+  all.insert(all.end(), kReadMethods.begin(), kReadMethods.end());
+  for (const char* proto : {"rpc.proto", "v3lock.proto", "v3election.proto"}) {
+    const auto* file = google::protobuf::DescriptorPool::generated_pool()->FindFileByName(proto);
+    for (int s = 0; file != nullptr && s < file->service_count(); ++s) {
+      const auto& service = *file->service(s);
+      for (int m = 0; m < service.method_count(); ++m) all.push_back(service.name() + "/" + service.method(m)->name());
+    }
   }
-  return false;
+  return all;
 }
 
 }  // namespace
+
+// --- filter ---
 
 Status AuditLog::check(const Filter& filter) {
-  for (const std::string& wanted : filter.methods) {
-    bool known = false;
-    for (const char* proto : {"rpc.proto", "v3lock.proto", "v3election.proto"}) {
-      const auto* file = google::protobuf::DescriptorPool::generated_pool()->FindFileByName(proto);
-      for (int s = 0; file != nullptr && s < file->service_count(); ++s) known = known || names(wanted, *file->service(s));
+  const std::vector<std::string> all = all_audited_methods();
+  for (const std::string& name : filter.methods) {
+    const auto is_named = [&name](std::string_view method) {
+      return names_service(name, method) || names_method(name, method);
+    };
+    if (std::ranges::none_of(all, is_named)) {
+      return Status(Code::kInvalidArgument, "--audit-log-methods: no method or service " + base::flags::quote(name));
     }
-    if (!known)
-      return Status(Code::kInvalidArgument, "--audit-log-methods: no method or service " + base::flags::quote(wanted));
   }
   return {};
 }
 
-bool AuditLog::wants(std::string_view method) const {
-  if (filter_.methods.empty()) return true;
-  const size_t slash = method.find('/');
-  return std::ranges::any_of(filter_.methods, [&](std::string_view wanted) {
-    return wanted == method || wanted == method.substr(0, slash) || wanted == method.substr(slash + 1);
+bool AuditLog::selects(std::string_view method) const {
+  return filter_.methods.empty() || std::ranges::any_of(filter_.methods, [method](std::string_view name) {
+           return names_service(name, method) || names_method(name, method);
+         });
+}
+
+bool AuditLog::selects_reads(std::string_view method) const {
+  return std::ranges::any_of(filter_.methods, [method](std::string_view name) {
+    return names_method(name, method) || (names_service(name, method) && is_among(kReadOnlyServices, name)) ||
+           (method == "KV/RangeStream" && names_method(name, kRangeMethod));
   });
 }
 
+bool AuditLog::selects_keys(std::string_view key, std::string_view range_end) const {
+  const bool is_open = range_end == std::string_view("\0", 1);
+  return filter_.prefixes.empty() || std::ranges::any_of(filter_.prefixes, [&](std::string_view prefix) {
+           return key.starts_with(prefix) || (key < prefix && (is_open || range_end > prefix));
+         });
+}
+
+// --- lines ---
+
 void AuditLog::record(const Event& event) {
   const std::string_view method = short_method(event.context.path);
-  const bool is_question = std::ranges::find(kQuestions, method) != kQuestions.end();
-  if ((is_question && !is_refusal(event.status)) || !wants(method)) return;
-  RequestText request;
-  if (const MethodDescriptor* known = find_method(event.context.path)) {
-    const std::unique_ptr<Message> message(
-        google::protobuf::MessageFactory::generated_factory()->GetPrototype(known->input_type())->New());
-    if (message->ParseFromArray(event.request.data(), static_cast<int>(event.request.size()))) {
-      if ((event.status.ok() && only_asks(*message)) || !passes(*message, filter_.prefixes)) return;
-      request.append(*message);
-    }
+  const bool logs_writes = selects(method);
+  const bool logs_reads =
+      selects_reads(method == "KV/Txn" ? kRangeMethod : method) || (logs_writes && is_refusal(event.status));
+  if (!logs_reads && (!logs_writes || is_among(kReadMethods, method))) return;  // before the cost of parsing
+
+  const MethodDescriptor* const known = find_method(event.context.path);
+  const std::unique_ptr<Message> request = known == nullptr ? nullptr : parse_as(known->input_type(), event.request);
+  const bool is_read = is_among(kReadMethods, method) || is_read_only_txn(request.get()) || is_alarm_list(request.get());
+  if (!(is_read ? logs_reads : logs_writes)) return;
+
+  Entry entry;
+  entry.method = method;
+  entry.user = event.user;
+  if (event.context.tls_common_name != rpc::kUnnamedCertificate) entry.common_name = event.context.tls_common_name;
+  entry.address = event.context.peer;
+  entry.revision = audit::revision_of(event.response);
+  entry.outcome = base::code_name(event.status.code());
+  entry.error = event.status.text();
+  if (request == nullptr) return write(entry);
+
+  bool has_keys = false, is_selected = false;
+  for_each_range(*request, [&](const std::string& key, const std::string& range_end) {
+    has_keys = true;
+    is_selected = is_selected || selects_keys(key, range_end);
+  });
+  if (has_keys && !is_selected) return;
+  audit::Description description = audit::describe(*request);
+  entry.request = std::move(description.json);
+  entry.cut = description.cut;
+  if (!event.status.ok() || event.response.empty()) return write(entry);
+
+  audit::Effect effect = audit::effect_of(*request, event.response);
+  entry.written = std::move(effect.written);
+  if (effect.succeeded.has_value()) entry.branch = *effect.succeeded ? "success" : "failure";
+  if (entry.branch == "failure" && entry.written.empty()) entry.outcome = kCompareFailed;
+  if (is_among(kMethodsWithResponse, method)) {
+    if (const auto response = parse_as(known->output_type(), event.response)) entry.response = audit::describe(*response).json;
   }
-  std::string line = "{";
-  add(line, "ts", Field("", base::log::timestamp(clock_.unix_ns())));
-  add(line, "method", Field("", method));
-  add(line, "user", Field("", readable(event.user)));
-  add(line, "common-name", Field("", readable(event.context.tls_common_name)));
-  add(line, "address", Field("", event.context.peer));
-  if (!request.text().empty()) add(line, "request", Field::json("", request.text()));
-  if (request.cut()) add(line, "cut", Field("", true));
-  if (const int64_t revision = revision_of(event.response); revision > 0) add(line, "revision", Field("", revision));
-  add(line, "outcome", Field("", base::code_name(event.status.code())));
-  if (!event.status.ok()) add(line, "error", Field("", event.status.text()));
-  line += '}';
-  output_.write(line);
-  tell_drops();
+  write(entry);
 }
 
-// At most once a second a line says what was lost.
-void AuditLog::tell_drops() {
+void AuditLog::record_expiry(int64_t lease, const std::vector<std::string>& keys, int64_t revision) {
+  if (!selects(kExpiryMethod)) return;
+  Entry entry;
+  entry.method = kExpiryMethod;
+  entry.request = audit::Object().add({"ID", audit::lease_id_text(lease)}).text();
+  for (const std::string& key : keys) {
+    if (selects_keys(key, {})) entry.written.push_back(audit::write_of("delete", key).text());
+  }
+  if (!keys.empty() && entry.written.empty()) return;
+  entry.revision = revision;
+  entry.outcome = base::code_name(Code::kOk);
+  write(entry);
+}
+
+void AuditLog::write(const Entry& entry) {
+  const std::string time = base::log::timestamp(clock_.unix_ns());
+  size_t next = 0;  // in entry.written
+  for (size_t part = 1; part == 1 || next < entry.written.size(); ++part) {
+    std::string written;
+    while (next < entry.written.size() && written.size() < kWrittenBytesMax) {
+      written.append(written.empty() ? "[" : ",").append(entry.written[next++]);
+    }
+    audit::Object line;
+    line.add({"ts", time}).add({"method", entry.method}).add({"user", audit::printable(entry.user)});
+    line.add({"common-name", audit::printable(entry.common_name)}).add({"address", entry.address});
+    if (part == 1 && !entry.request.empty()) line.add(Field::json("request", entry.request));
+    if (part == 1 && entry.cut) line.add({"cut", true});
+    if (!entry.response.empty()) line.add(Field::json("response", entry.response));
+    if (!entry.branch.empty()) line.add({"branch", entry.branch});
+    if (part > 1 || next < entry.written.size()) line.add({"part", part});
+    if (!written.empty() || !entry.branch.empty()) line.add(Field::json("written", written.empty() ? "[]" : written + "]"));
+    if (entry.revision > 0) line.add({"revision", entry.revision});
+    line.add({"outcome", entry.outcome});
+    if (!entry.error.empty()) line.add({"error", entry.error});
+    output_.write(line.text());
+  }
+  report_drops();
+}
+
+// Marks the gap in the log itself, for readers who have nothing but this file.
+void AuditLog::report_drops() {
   const uint64_t dropped = output_.lines_dropped();
   const base::Instant now = clock_.now();
-  if (dropped == drops_told_ || now - told_at_ < kDropsToldEvery) return;
-  std::string line = "{";
-  add(line, "ts", Field("", base::log::timestamp(clock_.unix_ns())));
-  add(line, "lines-dropped", Field("", dropped - drops_told_));
-  add(line, "lines-dropped-total", Field("", dropped));
-  output_.write(line + "}");
-  drops_told_ = dropped;
-  told_at_ = now;
+  if (dropped == drops_reported_ || now - drops_reported_at_ < kDropReportInterval) return;
+  audit::Object line;
+  line.add({"ts", base::log::timestamp(clock_.unix_ns())});
+  line.add({"lines-dropped", dropped - drops_reported_}).add({"lines-dropped-total", dropped});
+  output_.write(line.text());
+  drops_reported_ = dropped;
+  drops_reported_at_ = now;
 }
 
-// --- unary calls ------------------------------------------------------------------------------------------------------------
+// --- unary calls ---
 
 namespace {
 
@@ -351,16 +306,19 @@ rpc::UnaryCall AuditLog::follow(rpc::UnaryCall call, std::string user) {
   return rpc::UnaryCall(rpc::detail::UnaryHold(new FollowedCall(*this, std::move(call), std::move(user))));
 }
 
-// --- streams ----------------------------------------------------------------------------------------------------------------
+// --- streams ---
 
 std::shared_ptr<AuditLog::Stream> AuditLog::follow(std::shared_ptr<rpc::ServerStream> stream) {
   return std::make_shared<Stream>(*this, std::move(stream));
 }
 
 AuditLog::Stream::Stream(AuditLog& log, std::shared_ptr<rpc::ServerStream> stream)
-    : log_(log), stream_(std::move(stream)), is_watch_(short_method(stream_->context().path) == "Watch/Watch") {}
+    : log_(log), stream_(std::move(stream)), method_(short_method(stream_->context().path)) {}
 
-void AuditLog::Stream::ended(const Status& status) { log_.record({context(), user, request_, {}, status}); }
+void AuditLog::Stream::ended(const Status& status) {
+  const bool is_logged_per_response = method_ == kWatchMethod || method_ == kKeepAliveMethod;
+  if (!is_logged_per_response || is_refusal(status)) log_.record({context(), user, request_, response_, status});
+}
 
 asio::awaitable<base::Result<std::optional<std::string>>> AuditLog::Stream::read() {
   base::Result<std::optional<std::string>> message = co_await stream_->read();
@@ -368,23 +326,30 @@ asio::awaitable<base::Result<std::optional<std::string>>> AuditLog::Stream::read
   co_return message;
 }
 
-// Answers to requests come here, one after the other.
+// A handler answers each request before it reads the next one.
 asio::awaitable<Status> AuditLog::Stream::write(std::string message) {
-  if (is_watch_) look_at_answer(message, request_);
+  inspect_response(message, request_);
   Status written = co_await stream_->write(std::move(message));
   co_return written;
 }
 
+// On a watch stream, these are responses that no request asked for. Those with `shared` hold events.
 bool AuditLog::Stream::try_write(std::string prefix, std::shared_ptr<const std::string> shared) {
-  if (is_watch_ && shared == nullptr) look_at_answer(prefix, {});
+  if (shared == nullptr) inspect_response(prefix, method_ == kWatchMethod ? std::string_view() : std::string_view(request_));
   return stream_->try_write(std::move(prefix), std::move(shared));
 }
 
-// A watch that its user may not have, or not any more.
-void AuditLog::Stream::look_at_answer(std::string_view message, std::string_view request) {
-  constexpr std::string_view kBefore = " desc = ";
+void AuditLog::Stream::inspect_response(std::string_view message, std::string_view request) {
+  if (method_ == kKeepAliveMethod) return log_.record({context(), user, request, message, Status()});
+  if (method_ != kWatchMethod) {
+    if (is_among(kMethodsWithResponse, method_)) response_ = message;
+    return;
+  }
   etcdserverpb::WatchResponse response;
-  if (!response.ParseFromArray(message.data(), static_cast<int>(message.size())) || !response.canceled()) return;
+  if (!response.ParseFromArray(message.data(), static_cast<int>(message.size()))) return;
+  if (response.created() && !response.canceled()) return log_.record({context(), user, request, message, Status()});
+  // A watch that was refused, or lost its permission, has the text of a gRPC error as its reason.
+  constexpr std::string_view kBefore = " desc = ";
   const std::string_view reason = response.cancel_reason();
   const size_t at = reason.find(kBefore);
   if (at == std::string_view::npos) return;

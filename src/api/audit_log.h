@@ -1,8 +1,8 @@
-// Who did what: one JSON line for each write, login, change of the cluster or its users, and for whatever was refused.
+// The audit log: one JSON line for each write, login, lease expiry, change to the cluster or its users, and refused request.
 //   {"ts":"2026-01-02T03:04:05.678901Z","method":"KV/Put","user":"ann","common-name":"","address":"127.0.0.1:39412",
-//    "request":{"key":"a"},"revision":5,"outcome":"OK"}
-// Never in it: values, passwords, tokens. What it knows of a request are its numbers and the texts that name something.
-// Bytes that are no text, as keys may hold them, are escaped: `\x00`, `\\`. Owner: core loop.
+//    "request":{"key":"a"},"written":[{"op":"put","key":"a"}],"revision":5,"outcome":"OK"}
+// "request" is what was asked, and may be cut. "written" is what was done, and is always complete: a long list continues on
+// further lines, numbered by "part". Lines never hold values, passwords or tokens (audit_text.h). Owner: core loop.
 #pragma once
 
 #include <functional>
@@ -20,14 +20,15 @@ namespace api {
 
 class AuditLog {
  public:
-  static constexpr size_t kRequestBytesMax = 4096;  // of a line's "request"; what is left out is told by "cut"
-  static constexpr size_t kTextBytesMax = 512;      // of a key or name
+  static constexpr size_t kWrittenBytesMax = 64 << 10;  // of one line's "written", give or take one element
 
   struct Filter {
-    std::vector<std::string> methods;   // "KV/Put", "Put" or "KV"; empty: all
-    std::vector<std::string> prefixes;  // of keys; requests without keys are always told of
+    // "KV/Put", "Put" or "KV"; empty: all. Successful reads are logged only if their method is named, or a service that has
+    // nothing but reads. "Range" includes the other forms of a range: RangeStream and read-only transactions.
+    std::vector<std::string> methods;
+    std::vector<std::string> prefixes;  // of keys; requests without keys always pass
   };
-  // Error: a method that no service has.
+  // Error: an unknown method or service.
   static base::Status check(const Filter& filter);
 
   struct Output {
@@ -37,30 +38,50 @@ class AuditLog {
   AuditLog(const base::Clock& clock, Filter filter, Output output)
       : clock_(clock), filter_(std::move(filter)), output_(std::move(output)) {}
 
+  // A finished gRPC call.
   struct Event {
     const rpc::CallContext& context;
-    std::string_view user;      // empty: nobody, or not known
-    std::string_view request;   // the message
-    std::string_view response;  // the message; empty without one
+    std::string_view user;      // empty: not logged in, or unknown
+    std::string_view request;   // encoded
+    std::string_view response;  // encoded; empty: none, or streamed
     base::Status status;
   };
   void record(const Event& event);
+  // An expired lease and keys that it took with it at `revision`. A lease with many keys is reported in several calls.
+  void record_expiry(int64_t lease, const std::vector<std::string>& keys, int64_t revision);
+  // A finished request of the v2 API. `path` is percent-decoded.
+  void record_v2(const rpc::HttpRequest& request, std::string_view path, int http_status, std::string_view body);
 
-  // The same call, told of when it is finished.
+  // These wrap a call, so that it is recorded when it is answered.
   rpc::UnaryCall follow(rpc::UnaryCall call, std::string user);
-  // The same stream. Its watches that are refused or cut are told of; of the rest the caller tells at the end.
+  std::shared_ptr<rpc::HttpCall> follow_v2(std::shared_ptr<rpc::HttpCall> call, std::string path);
+  // Watch and LeaseKeepAlive are recorded per response, other streams when the caller reports their end.
   class Stream;
   std::shared_ptr<Stream> follow(std::shared_ptr<rpc::ServerStream> stream);
 
  private:
-  bool wants(std::string_view method) const;
-  void tell_drops();
+  struct Entry {
+    std::string_view method, user, common_name, address;
+    std::string request, response;  // JSON; empty: none
+    bool cut = false;
+    std::string_view branch;           // "success" or "failure"; empty: not a transaction
+    std::vector<std::string> written;  // JSON
+    int64_t revision = 0;
+    std::string outcome, error;
+  };
+  static constexpr std::string_view kCompareFailed = "CompareFailed";  // the outcome if that is why nothing was written
+
+  bool selects(std::string_view method) const;
+  bool selects_reads(std::string_view method) const;
+  bool selects_keys(std::string_view key, std::string_view range_end) const;
+  void write(const Entry& entry);
+  void report_drops();
 
   const base::Clock& clock_;
   const Filter filter_;
   const Output output_;
-  uint64_t drops_told_ = 0;
-  base::Instant told_at_{};
+  uint64_t drops_reported_ = 0;
+  base::Instant drops_reported_at_{};
 };
 
 class AuditLog::Stream final : public rpc::ServerStream {
@@ -84,12 +105,13 @@ class AuditLog::Stream final : public rpc::ServerStream {
   void end(base::Status why) override { stream_->end(std::move(why)); }
 
  private:
-  void look_at_answer(std::string_view message, std::string_view request);
+  void inspect_response(std::string_view message, std::string_view request);
 
   AuditLog& log_;
   const std::shared_ptr<rpc::ServerStream> stream_;
-  const bool is_watch_;
-  std::string request_;  // the last one
+  const std::string_view method_;
+  std::string request_;   // the latest
+  std::string response_;  // of Lock and Campaign
 };
 
 }  // namespace api

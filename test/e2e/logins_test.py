@@ -85,7 +85,7 @@ class Logins(unittest.TestCase):
 
     def test_our_own_routes_refuse_other_origins_unless_cors_names_them(self):
         origin = {"Origin": "http://other.example"}
-        ours = [("POST", f"/{version}/browse/{call}") for version in ("v3", "v3beta", "v3alpha") for call in ("list", "members")]
+        ours = [("POST", f"/{root}/browse/{call}") for root in ("v3", "v3beta", "v3alpha") for call in ("list", "members")]
         ours += [("POST", "/v3/%62rowse/list"), ("OPTIONS", "/v3/browse/list"), ("GET", "/openapi.json")]
 
         def ask(member, method, path, headers):
@@ -100,7 +100,8 @@ class Logins(unittest.TestCase):
             self.assertEqual(ask(member, "POST", "/v3/cluster/member/list", origin), (200, "*"))
         with Member(f"--cors={origin['Origin']}") as member:
             for method, path in ours:
-                self.assertEqual(ask(member, method, path, origin), (204 if method == "OPTIONS" else 200, origin["Origin"]), path)
+                status = 204 if method == "OPTIONS" else 200
+                self.assertEqual(ask(member, method, path, origin), (status, origin["Origin"]), path)
 
 
 if __name__ == "__main__":

@@ -4,6 +4,7 @@
 
 #include <nlohmann/json.hpp>
 
+#include "api/audit_text.h"
 #include "rpc.pb.h"
 
 namespace api {
@@ -57,18 +58,50 @@ TEST_CASE("audit: a long request is cut and stays JSON") {
   Fixture fixture;
   AuditLog log = fixture.log();
   etcdserverpb::TxnRequest request;
-  for (int i = 0; i < 1000; ++i) request.add_success()->mutable_request_put()->set_key(std::string(1000, 'k'));
+  for (int i = 0; i < 100; ++i) request.add_success()->mutable_request_put()->set_key(std::string(5000, 'k'));
   rpc::CallContext context;
   context.path = "/etcdserverpb.KV/Txn";
   log.record({context, "", request.SerializeAsString(), "", base::Status()});
   REQUIRE(fixture.lines.size() == 1);
-  CHECK(fixture.lines[0].size() < 2 * AuditLog::kRequestBytesMax);
+  CHECK(fixture.lines[0].size() < 2 * audit::kMessageBytesMax);
   const auto line = nlohmann::json::parse(fixture.lines[0]);
   CHECK(line["cut"] == true);
-  CHECK(line["request"]["success"][0]["request_put"]["key"].get<std::string>().ends_with("k... (1000 bytes)"));
+  CHECK(line["request"]["success"][0]["request_put"]["key"].get<std::string>().ends_with("k... (5000 bytes)"));
 }
 
-TEST_CASE("audit: the filter of prefixes sees ranges and nested steps") {
+TEST_CASE("audit: a long list of writes continues on further lines") {
+  Fixture fixture;
+  AuditLog log = fixture.log();
+  etcdserverpb::TxnRequest request;
+  etcdserverpb::TxnResponse response;
+  response.set_succeeded(true);
+  std::vector<std::string> keys, logged;
+  for (int i = 0; i < 200; ++i) {
+    keys.push_back(std::string(1000, 'k') + std::to_string(i));
+    request.add_success()->mutable_request_put()->set_key(keys.back());
+    response.add_responses()->mutable_response_put();
+  }
+  rpc::CallContext context;
+  context.path = "/etcdserverpb.KV/Txn";
+  log.record({context, "ann", request.SerializeAsString(), response.SerializeAsString(), base::Status()});
+  CHECK(fixture.lines.size() == 4);
+  for (size_t i = 0; i < fixture.lines.size(); ++i) {
+    const auto line = nlohmann::json::parse(fixture.lines[i]);
+    CHECK(line.at("part") == i + 1);
+    CHECK(line.at("user") == "ann");
+    for (const auto& write : line.at("written")) logged.push_back(write.at("key").get<std::string>());
+  }
+  CHECK(logged == keys);
+}
+
+TEST_CASE("audit: lease IDs are printed as etcdctl prints them") {
+  CHECK(audit::lease_id_text(0x694d77aa9e38260f) == "694d77aa9e38260f");
+  CHECK(audit::lease_id_text(255) == "00000000000000ff");
+  CHECK(audit::lease_id_text(-255) == "-0000000000000ff");
+  CHECK(audit::lease_id_text(INT64_MIN) == "-8000000000000000");
+}
+
+TEST_CASE("audit: the prefix filter covers ranges and nested operations") {
   Fixture fixture;
   AuditLog log = fixture.log({{"KV"}, {"m/"}});
   const auto touches = [&](const std::string& key, const std::string& range_end) {
@@ -90,7 +123,7 @@ TEST_CASE("audit: the filter of prefixes sees ranges and nested steps") {
   CHECK(!touches("n", std::string(1, '\0')));
 }
 
-TEST_CASE("audit: lost lines are told of once a second") {
+TEST_CASE("audit: lost lines are reported at most once a second") {
   Fixture fixture;
   AuditLog log = fixture.log();
   fixture.dropped = 3;
@@ -105,8 +138,8 @@ TEST_CASE("audit: lost lines are told of once a second") {
   CHECK(nlohmann::json::parse(fixture.lines.back())["lines-dropped"] == 2);
 }
 
-TEST_CASE("audit: names of methods that no service has are refused") {
-  CHECK(AuditLog::check({{"KV", "Put", "Auth/UserAdd"}, {}}).ok());
+TEST_CASE("audit: unknown method names are refused") {
+  CHECK(AuditLog::check({{"KV", "Put", "Auth/UserAdd", "Browse", "V2", "LeaseExpire"}, {}}).ok());
   CHECK(!AuditLog::check({{"KV/UserAdd"}, {}}).ok());
   CHECK(!AuditLog::check({{"put"}, {}}).ok());
 }
