@@ -36,7 +36,7 @@ TEST_CASE("auth: hashes made by Go are accepted") {
                                 "$2a$04$5Voypno1WodH7zn3FbLSD.5Cn9PTXcUIZPMWe.Tvc10BfsdZ4yiDm"}}) {
     CAPTURE(made.password);
     CHECK(auth::matches(made.password, made.hashed, 4));
-    CHECK_FALSE(auth::matches(std::string(made.password) + "x", made.hashed, 4));
+    CHECK_FALSE(auth::matches("x" + std::string(made.password), made.hashed, 4));
   }
 }
 
