@@ -1,4 +1,4 @@
-// The door: what every call must pass before its handler sees it. Feature map 3.9, 3.12; wire-and-disk 10.
+// Admission: the checks that every call passes before its handler runs, and the hooks of the audit log and the tracer.
 #include <utility>
 
 #include "api/services.h"
@@ -49,7 +49,7 @@ void follow(AuditLog* audit, rpc::UnaryCall& call, const std::string& user) {
   if (audit != nullptr) call = audit->follow(std::move(call), user);
 }
 
-// `known`: not ok: nobody knows who calls. Takes `caller` and `call`.
+// `known` is the result of identifying the caller.
 void serve_known(member::Node& node, const Method& method, AuditLog* audit, const Status& known, Caller&& caller,
                  rpc::UnaryCall&& call) {
   follow(audit, call, caller.who.user);
@@ -110,7 +110,7 @@ Status check_needs(Access& access, Needs needs, Caller& caller) {
   return {};
 }
 
-// `user`: who asks is written there, unless null.
+// Stores the caller's name in `user`, unless that is null.
 asio::awaitable<Status> serve_stream(member::Node& node, std::shared_ptr<const Method> method,
                                      std::shared_ptr<rpc::ServerStream> stream, std::string* user) {
   Status admitted = admit_method("stream", node, stream->context(), *method);
@@ -128,7 +128,7 @@ asio::awaitable<Status> serve_stream(member::Node& node, std::shared_ptr<const M
       if (known->ok()) caller.who = std::move(***who);
     }
     if (user != nullptr) *user = caller.who.user;
-    // With kRights the handler says it in its own way: Watch by a response.
+    // With kRights the handler reports the error itself; Watch does so in a response.
     if (!known->ok() && method->needs != Needs::kRights) co_return *known;
     if (method->needs == Needs::kRoot && node.leader() != base::kNoNode) {
       Status read = co_await read_barrier(node);

@@ -134,13 +134,16 @@ Outcome Leases::revoke(std::string_view body) {
   if (!parse_request(body, &request)) return malformed_lease_request();
   const LeaseId id(request.id());
   if (!lessor_.exists(id)) return {lease_not_found(), 0, {}};
+  const bool reports_expiry = expiring_.contains(id);
   mvcc::Store::WriteTxn txn(node_.store());
   std::string last;  // Each key leaves the lease as it is deleted.
   for (std::vector<std::string> keys; !(keys = lessor_.keys_behind(id, last, kKeysStep)).empty();) {
     for (const std::string& key : keys) (void)txn.delete_range(key, {});
+    if (reports_expiry) on_expiry_(id, keys, txn.revision());
     last = std::move(keys.back());
     base::Fiber::worked(keys.size() * kDeleteUnits);
   }
+  if (reports_expiry && !txn.wrote()) on_expiry_(id, {}, txn.revision());
   txn.commit();
   lessor_.erase(id);
   node_.metrics().lease_revoked.add();
@@ -510,12 +513,14 @@ void Leases::revoke_expired(Instant now) {
   for (const LeaseId id : over) {
     request.set_id(id.value());
     ++revokes_in_flight_;
+    if (on_expiry_) expiring_.insert(id);
     node_.propose_in_term(wire::Op::kLeaseRevoke, request.SerializeAsString(), std::make_unique<RevokeWaiter>(*this, id));
   }
 }
 
 void Leases::revoke_done(LeaseId id, const Status& status) {
   --revokes_in_flight_;
+  expiring_.erase(id);
   if (status.ok()) {
     node_.metrics().lease_expired.add();
   } else if (!node_.stopping()) {

@@ -11,6 +11,7 @@
 #include <cstdint>
 #include <functional>
 #include <optional>
+#include <set>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -89,6 +90,11 @@ class Leases final : public mvcc::LeaseHooks {
   void renew_here(base::LeaseId id, Renewed done);
   void find_here(base::LeaseId id, bool with_keys, FoundDone done);
 
+  // Called while the revoke that this member proposed for an expired lease is applied: once for each batch of deleted keys, or
+  // once without keys.
+  using OnExpiry = std::function<void(base::LeaseId id, const std::vector<std::string>& keys, int64_t revision)>;
+  void set_on_expiry(OnExpiry on_expiry) { on_expiry_ = std::move(on_expiry); }
+
   const lease::Lessor& lessor() const { return lessor_; }
 
  private:
@@ -130,6 +136,8 @@ class Leases final : public mvcc::LeaseHooks {
   lease::Lessor lessor_;
   const bool fast_keep_alive_;
 
+  OnExpiry on_expiry_;
+  std::set<base::LeaseId> expiring_;  // the revokes in flight, if on_expiry_ is set
   size_t revokes_in_flight_ = 0;
   bool checkpoint_in_flight_ = false;
   bool backlog_ = false;  // the last scan left expired leases
