@@ -127,6 +127,10 @@ bool Pages::admit_http(const ClientSite& site, Visit& visit) const {
     if (visit.target.path.starts_with(old)) visit.target.path.replace(0, old.size(), "/v3/");
   }
   if (!admit_host(visit)) return false;
+  // Routes that etcd does not have follow the stricter policy of /kv/.
+  if (visit.target.path.starts_with("/v3/browse/") || visit.target.path == "/openapi.json") {
+    return admit_origin(visit) && !send_to_clean_path(visit, false);
+  }
   visit.cors = cors_headers(config_.cors, request.headers.find("origin"));
   if (request.method == "OPTIONS") {
     visit.finish(HttpResponse());

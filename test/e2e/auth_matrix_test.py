@@ -123,6 +123,7 @@ PAGES = [
     # Other names of the gateway, and the way of the console's page into it.
     (READ, "POST", "/v3beta/kv/range"), (READ, "POST", "/v3alpha/kv/range"), (READ, "POST", "/ui/v3/kv/range"),
     (WRITE, "POST", "/ui/v3/kv/put"), (ROOT, "POST", "/ui/v3/auth/user/list"),
+    (USER, "POST", "/v3/browse/list"),
     # Keys of version 2 have no users.
     *((SHUT, "GET", page) for page in ("/v2/keys/", "/v2/members", "/v2/machines", "/new")), (SHUT, "PUT", "/v2/keys/a"),
 ]
