@@ -1,9 +1,9 @@
 #include "backup/keys.h"
 
 #include "base/bytes.h"
+#include "base/key_file.h"
 #include "base/text/split.h"
 #include "datadir/sha256.h"
-#include "io/real_disk.h"
 
 namespace backup {
 namespace {
@@ -14,7 +14,6 @@ using base::Status;
 
 constexpr size_t kKeyBytes = 32;
 constexpr std::string_view kBlanks = " \t\r", kByteOrderMark = "\xef\xbb\xbf";
-constexpr size_t kKeyFileBytesMax = 64u << 10;
 
 std::string read_hex(std::string_view digits) {
   std::string bytes;
@@ -54,8 +53,7 @@ Result<Keys> Keys::parse(std::string_view text) {
 
 Result<Keys> Keys::read(const std::string& path) {
   if (path.empty()) return Keys();
-  io::RealDisk disk;
-  const Result<std::string> text = io::read_file(disk, path, kKeyFileBytesMax);
+  const Result<std::string> text = base::read_key_file(path);
   if (!text.ok()) return text.status();
   Result<Keys> keys = parse(*text);
   if (!keys.ok()) return Status(keys.status().code(), "key file " + path + ": " + std::string(keys.status().text()));
