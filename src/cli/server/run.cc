@@ -1,4 +1,5 @@
 #include "cli/server/run.h"
+#include "cli/server/audit.h"
 
 #include <absl/container/flat_hash_map.h>
 #include <sys/resource.h>
@@ -19,7 +20,6 @@
 #include "base/huge_pages.h"
 #include "base/log.h"
 #include "base/scheduling.h"
-#include "base/side_log.h"
 #include "base/verify.h"
 #include "cli/server/notify.h"
 #include "cli/server/tracing.h"
@@ -152,8 +152,7 @@ class Process {
   net::AsioLoop loop_;
   member::Metrics metrics_;
   member::Traffic traffic_{clock_};
-  std::unique_ptr<base::log::SideLog> audit_lines_;  // null: none
-  std::unique_ptr<api::AuditLog> audit_;
+  std::unique_ptr<Audit> audit_;         // null: none
   std::shared_ptr<rpc::Tracer> tracer_;  // null: none
   member::Metrics::Gauge auth_revision_{metrics_.registry, "etcd_debugging_auth_revision", "Revision of users and roles."};
   const base::metrics::Buckets turn_bounds_ = base::metrics::exponential(0.000078125, 2, 14);  // 5 ms is one of them
@@ -277,28 +276,9 @@ void Process::start_side_workers() {
 }
 
 Status Process::open_audit_log() {
-  cluster::AuditConfig wanted = config_.audit;
-  for (auto* list : {&wanted.outputs, &wanted.methods, &wanted.prefixes}) std::erase(*list, "");
-  if (wanted.outputs.empty()) return {};
-  api::AuditLog::Filter filter{wanted.methods, wanted.prefixes};
-  if (Status known = api::AuditLog::check(filter); !known.ok()) return known;
-  base::log::Options options;
-  options.outputs = wanted.outputs;
-  if (!wanted.rotation_json.empty()) {
-    const base::Result<base::log::Rotation> rotation = base::log::parse_rotation(wanted.rotation_json);
-    if (!rotation.ok()) {
-      const base::Status& why = rotation.status();
-      return Status(why.code(), "--audit-log-rotation-config-json: " + std::string(why.text()));
-    }
-    options.rotation = *rotation;
-  }
-  base::Result<std::unique_ptr<base::log::SideLog>> lines = base::log::SideLog::open(options);
-  if (!lines.ok()) return Status(lines.status().code(), "--audit-log-outputs: " + std::string(lines.status().text()));
-  audit_lines_ = std::move(*lines);
-  base::log::SideLog& log = *audit_lines_;
-  api::AuditLog::Output output{[&log](std::string_view line) { log.write(line); }, [&log] { return log.lines_dropped(); }};
-  audit_ = std::make_unique<api::AuditLog>(clock_, std::move(filter), std::move(output));
-  return {};
+  base::Result<std::unique_ptr<Audit>> audit = Audit::open(config_.audit, clock_, metrics_.registry);
+  if (audit.ok()) audit_ = std::move(*audit);
+  return audit.status();
 }
 
 // As etcd: a store that another process has open is waited for, for as long as that takes.
@@ -379,6 +359,7 @@ Status Process::open() {
   base::Result<std::unique_ptr<member::Node>> node = member::Node::open(config_, environment, std::move(*data));
   if (!node.ok()) return node.status();
   node_ = std::move(*node);
+  if (audit_ != nullptr) audit_->observe(node_->leases());
   if (Status opened = open_backup(); !opened.ok()) return opened;
   const auto step = [this](raft::Message message) { return node_->driver().step_snapshot(std::move(message)); };
   receiver_ = std::make_unique<member::SnapshotReceiver>(home_, environment, config_.snap_dir(), *peers_, step);
@@ -436,7 +417,7 @@ void Process::fill(web::ClientSite& site, rpc::Server& server, size_t body_bytes
 void Process::serve(Front& front) {
   rpc::Server& server = *front.server;
   if (front.port == web::Port::kClient) {  // The JSON gateway calls them where gRPC is not served.
-    api::Services services(server, *node_, audit_.get(), tracer_.get());
+    api::Services services(server, *node_, audit_ == nullptr ? nullptr : &audit_->log(), tracer_.get());
     api::add_all_services(services);
     server.set_call_observer(
         [this](std::string_view path, bool streaming, std::optional<base::Code> ended, base::Duration took) {
@@ -468,6 +449,7 @@ void Process::serve(Front& front) {
     if (front.port == web::Port::kClient) fill(*front.site, server, front.options.http_body_bytes_max);
     server.set_http_handler([this, port = front.port, site = front.site](std::shared_ptr<rpc::HttpCall> call) {
       if (port == web::Port::kPeer && peer_port_->serve(call)) return;
+      if (port == web::Port::kClient && audit_ != nullptr && config_.enable_v2) call = audit_->follow_v2(std::move(call));
       pages_->serve(port, *site, std::move(call));
     });
   }
@@ -586,7 +568,6 @@ void Process::close() {
   backup_.reset();
   node_.reset();
   audit_.reset();
-  audit_lines_.reset();
 }
 
 int Process::fail(const Status& status) {
