@@ -77,6 +77,15 @@ class Logins(unittest.TestCase):
                 root.put("a")
                 self.assertEqual((root.token.count("."), root.get("a")), (2, "v"))
 
+    def test_a_backup_key_is_read_from_a_pipe(self):
+        url, key = f"--backup-url=file://{self.folder}/backup", b"5e" * 32 + b"\n"
+        with Member(url, f"--backup-key-file={self.pipe('key', codecs.BOM_UTF8 + key)}") as member:
+            User(member).put("a-key-in-clear-text")
+            harness.wait_until("the first backup", lambda: any((self.folder / "backup").rglob("*.base")))
+        files = [path for path in (self.folder / "backup").rglob("*") if path.suffix in (".base", ".piece")]
+        self.assertTrue(files)
+        self.assertNotIn(b"clear-text", b"".join(path.read_bytes() for path in files))
+
     def test_an_hmac_secret_is_used_byte_for_byte(self):
         secret = codecs.BOM_UTF8 + b"a secret\n"
         with Member(CHEAP, f"--auth-token=jwt,sign-method=HS256,priv-key={self.pipe('secret', secret)}") as member:
@@ -84,7 +93,7 @@ class Logins(unittest.TestCase):
         self.assertEqual(base64.urlsafe_b64decode(signature + "="), hmac.digest(secret, signed.encode(), "sha256"))
 
     def test_our_own_routes_refuse_other_origins_unless_cors_names_them(self):
-        origin = {"Origin": "http://other.example"}
+        origin = {"Origin": "http://other.example:8080"}
         ours = [("POST", f"/{root}/browse/{call}") for root in ("v3", "v3beta", "v3alpha") for call in ("list", "members")]
         ours += [("POST", "/v3/%62rowse/list"), ("OPTIONS", "/v3/browse/list"), ("GET", "/openapi.json")]
 
