@@ -16,8 +16,8 @@ cli::OtelEnvironment read_otel_with(const std::map<std::string, std::string>& va
 
 TEST_CASE("otel: headers are decoded, and invalid ones are skipped") {
   const auto environment = read_otel_with(
-      {{"OTEL_EXPORTER_OTLP_HEADERS", " Authorization = Basic%20YQ== ,broken,grpc-timeout=1S,a b=c,x=%0A,tenant=a,tenant=b,"}});
-  const std::vector<rpc::Metadata::Field> expected = {{"authorization", "Basic YQ=="}, {"tenant", "b"}};
+      {{"OTEL_EXPORTER_OTLP_HEADERS", " Authorization = Basic%20YQ== ,broken,grpc-timeout=1S,a b=c,x=a%0Ab,id=a,id=b,"}});
+  const std::vector<rpc::Metadata::Field> expected = {{"authorization", "Basic YQ=="}, {"id", "b"}};
   CHECK(environment.collector.headers.copy() == expected);
 }
 
