@@ -10,6 +10,7 @@
 #include "base/flags.h"
 #include "base/log.h"
 #include "base/text/trimmed.h"
+#include "cli/full_names.h"
 #include "cli/password.h"
 #include "cli/text.h"
 #include "client/srv_endpoints.h"
@@ -184,6 +185,8 @@ Exit prepare(const Invocation& invocation, Setup& setup) {
   if (Exit exit = discover_endpoints(invocation.command, flags, invocation.terminal); exit.code != kExitOk) return exit;
   client::ClientConfig& config = setup.config;
   for (const std::string& endpoint : flags.endpoints) config.endpoints.emplace_back(base::trimmed(endpoint));
+  // etcd's commands log each failed attempt, as its etcdctl does. Our own commands print only their error.
+  config.quiet = invocation.command.group == cli::kFullNamesGroup && !flags.debug;
   config.dial_timeout = flags.dial_timeout;
   config.keepalive_time = flags.keepalive_time;
   config.keepalive_timeout = flags.keepalive_timeout;

@@ -52,6 +52,12 @@ class Scripts(unittest.TestCase):
         self.assertEqual(self.member.ctl("lock", "last", "--", "sh", "-c", script, check=False).returncode, 1)
         self.assertEqual(self.member.ctl("lock", "last", "true").returncode, 0)
 
+    def test_our_commands_print_only_their_error(self):
+        for command in (["ls"], ["tree"], ["export"], ["history", "b"]):
+            done = harness.ctl("--command-timeout=200ms", *command, endpoint=f"127.0.0.1:{harness.free_port()}", check=False)
+            self.assertRegex(done.stderr, "^Error: ", command)
+            self.assertNotIn('"level"', done.stderr)
+
 
 class OwnMember(unittest.TestCase):
     def test_passwords_on_standard_input(self):
