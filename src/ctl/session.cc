@@ -148,28 +148,29 @@ void set_user(const std::string& name, const std::string& password, std::string_
 }
 
 void add_global_flags(FlagSet& flags, GlobalFlags& values) {
-  flags.add("endpoints", &values.endpoints, "where the members listen, comma separated");
-  flags.add("debug", &values.debug, "print the environment variables read and log the client's work");
+  flags.add("endpoints", &values.endpoints, "comma-separated client URLs of the members");
+  flags.add("debug", &values.debug, "print the environment variables read and log failed requests");
   flags.add("write-out", &values.write_out, "output format (fields, json, protobuf, simple, table)", 'w').values = {
       "fields", "json", "protobuf", "simple", "table"};
   flags.add("hex", &values.hex, "print keys, values and ids in hexadecimal");
-  flags.add("dial-timeout", &values.dial_timeout, "how long connecting may take");
-  flags.add("command-timeout", &values.command_timeout, "how long a short command may take (without connecting)");
-  flags.add("keepalive-time", &values.keepalive_time, "silence after which the connection is probed");
-  flags.add("keepalive-timeout", &values.keepalive_timeout, "wait for the answer to a probe");
-  flags.add("max-request-bytes", &values.request_bytes_max, "largest request sent, in bytes (0: 2 MiB)");
-  flags.add("max-recv-bytes", &values.receive_bytes_max, "largest answer taken, in bytes (0: 2 GiB)");
-  flags.add("insecure-transport", &values.insecure_transport, "no TLS unless an endpoint or a certificate asks for it");
-  flags.add("insecure-discovery", &values.insecure_discovery, "take SRV records that name endpoints without TLS");
-  flags.add("insecure-skip-tls-verify", &values.insecure_skip_verify, "do not check the server's certificate (only for tests)");
-  flags.add("cert", &values.certificate, "file of the client's TLS certificate");
-  flags.add("key", &values.key, "file of the client's TLS key");
-  flags.add("cacert", &values.trusted_ca, "file of the CA certificates that the servers' certificates are checked against");
+  flags.add("dial-timeout", &values.dial_timeout, "timeout for connecting");
+  flags.add("command-timeout", &values.command_timeout, "timeout for short commands, excluding the time to connect");
+  flags.add("keepalive-time", &values.keepalive_time, "idle time before a keepalive ping");
+  flags.add("keepalive-timeout", &values.keepalive_timeout, "timeout for a keepalive ping");
+  flags.add("max-request-bytes", &values.request_bytes_max, "maximum size of a request, in bytes (0: 2 MiB)");
+  flags.add("max-recv-bytes", &values.receive_bytes_max, "maximum size of a response, in bytes (0: 2 GiB)");
+  flags.add("insecure-transport", &values.insecure_transport, "use TLS only if an endpoint or a certificate flag requires it");
+  flags.add("insecure-discovery", &values.insecure_discovery, "accept SRV records for endpoints without TLS");
+  flags.add("insecure-skip-tls-verify", &values.insecure_skip_verify,
+            "do not verify the server's certificate (only for testing)");
+  flags.add("cert", &values.certificate, "TLS client certificate file");
+  flags.add("key", &values.key, "TLS client key file");
+  flags.add("cacert", &values.trusted_ca, "CA bundle for verifying the servers' certificates");
   flags.add("auth-jwt-token", &values.token, "JWT to authenticate with, instead of --user and --password");
-  flags.add("user", &values.user, "name[:password] to authenticate with (asks for the password if it is missing)");
-  flags.add("password", &values.password, "password of --user, whose name then stands alone");
+  flags.add("user", &values.user, "name[:password] to authenticate with (prompts for the password if it is missing)");
+  flags.add("password", &values.password, "password of --user, which then holds only the name");
   flags.add("discovery-srv", &values.discovery_domain, "domain whose SRV records name the endpoints", 'd');
-  flags.add("discovery-srv-name", &values.discovery_service, "service name to ask for in SRV discovery");
+  flags.add("discovery-srv-name", &values.discovery_service, "service name for SRV discovery");
 }
 
 GlobalFlags& global_flags(const Command& command) { return *static_cast<GlobalFlags*>(command.root().state.get()); }
