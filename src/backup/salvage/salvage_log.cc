@@ -214,7 +214,7 @@ bool rebuild(datadir::Salvage& salvage, io::Disk& disk, const std::string& wal_d
   if (!end.ok()) salvage.add_loss(unreadable_text(end.status()));
   if (end.ok() && end->damaged_end) salvage.add_loss(damaged_end_text(*end->damaged_end));
   const std::optional<datadir::StoreHead> head = find_position(salvage.remains());
-  if (head && applied < head->index) salvage.add_loss(early_end_text());
+  if (applied < (head ? head->index : Index(salvage.remains().unverified_index()))) salvage.add_loss(early_end_text());
   return true;
 }
 

@@ -10,6 +10,7 @@
 #include "base/crc32c.h"
 #include "base/varint.h"
 #include "base/verify.h"
+#include "storage/keyspace.h"
 #include "storage/leveldb/key_order.h"
 #include "storage/leveldb/leveldb_records.h"
 #include "storage/leveldb/leveldb_rows.h"
@@ -144,11 +145,16 @@ class OpenTable {
   bool has_index() const { return has_index_; }
   // Without an index: the offset after the last block that was found, if more bytes follow.
   const std::optional<uint64_t>& rest() const { return rest_; }
-  // Like unpack().
-  std::optional<std::string> read(const BlockPlace& place, bool* is_repaired) const {
+  // Empty if the block cannot be read.
+  std::string read_raw(const BlockPlace& place) const {
     std::string block(place.bytes, '\0');
     const Result<size_t> got = file_->read_at(place.offset, block.data(), block.size());
-    if (!got.ok() || *got != block.size()) return std::nullopt;
+    return got.ok() && *got == block.size() ? block : std::string();
+  }
+  // Like unpack().
+  std::optional<std::string> read(const BlockPlace& place, bool* is_repaired) const {
+    std::string block = read_raw(place);
+    if (block.empty()) return std::nullopt;
     return unpack(std::move(block), is_repaired);
   }
 
@@ -285,7 +291,10 @@ class SalvageEngine::TableRows final : public SalvageEngine::Rows {
     const OpenTable::Block& block = open_->blocks()[block_];
     bool is_repaired = false;
     std::optional<std::string> entries = open_->read(block.place, &is_repaired);
-    if (!entries) lose(block.place.offset, "damaged block");
+    if (!entries) {
+      lose(block.place.offset, "damaged block");
+      engine_.note_corrupt_block(open_->read_raw(block.place));
+    }
     if (entries && is_repaired) engine_.note_repaired(tables_[table_].path, block.place.offset, "one byte was changed");
     bytes_ = std::move(entries).value_or("");
     entries_ = Entries(bytes_);
@@ -622,6 +631,22 @@ void SalvageEngine::note_lost(const Table& table, uint64_t offset, std::string w
   const std::lock_guard hold(mutex_);
   lost_.try_emplace(Place(table.path, offset),
                     LostRows{{table.path, offset, std::move(what)}, std::move(from), std::move(to), hides_older});
+}
+
+// The newest revisions and the meta rows often share a block, so the damage that loses the last writes also hides how far the
+// store had got.
+void SalvageEngine::note_corrupt_block(std::string_view block) const {
+  const std::string key = row_key(Bucket::kMeta, "consistent_index");
+  const std::lock_guard hold(mutex_);
+  for (Entries entries(block); entries.next();) {
+    if (entries.key() != key || entries.value().size() != sizeof(uint64_t)) continue;
+    unverified_index_ = std::max(unverified_index_, base::load_be64(entries.value().data()));
+  }
+}
+
+uint64_t SalvageEngine::unverified_index() const {
+  const std::lock_guard hold(mutex_);
+  return unverified_index_;
 }
 
 void SalvageEngine::note_repaired(const std::string& path, uint64_t offset, std::string what) const {

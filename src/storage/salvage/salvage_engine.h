@@ -63,6 +63,9 @@ class SalvageEngine final : public Engine {
   std::vector<LostRows> lost() const;
   // Damage that lost no data.
   std::vector<Damage> mended() const;
+  // The highest consistent_index that is still legible in the corrupt blocks found so far, or 0. No checksum confirms it, so
+  // use it only to warn of a loss.
+  uint64_t unverified_index() const;
   // Set if the logs end too early.
   const std::optional<Damage>& ends_early() const { return ends_early_; }
 
@@ -101,6 +104,7 @@ class SalvageEngine final : public Engine {
   void sort_tables();
   std::string path(const std::string& name) const { return io::join(dir_, name); }
   void note_lost(const Table& table, uint64_t offset, std::string what, std::string from, std::string to) const;
+  void note_corrupt_block(std::string_view block) const;
   void note_repaired(const std::string& path, uint64_t offset, std::string what) const;
 
   io::Disk& disk_;
@@ -118,6 +122,7 @@ class SalvageEngine final : public Engine {
   mutable std::mutex mutex_;  // guards the fields below
   mutable std::map<Place, LostRows> lost_;
   mutable std::map<Place, std::string> repaired_;
+  mutable uint64_t unverified_index_ = 0;
 };
 
 }  // namespace storage
