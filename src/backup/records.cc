@@ -28,9 +28,11 @@ void append_entry(std::string& out, const raft::Entry& entry) {
 }
 
 void append_mark(std::string& out, const Mark& mark) {
-  out += kMarkType;
-  base::append_le64(out, static_cast<uint64_t>(mark.unix_ms));
-  base::append_le64(out, static_cast<uint64_t>(mark.revision));
+  for (int i = 0; i < (mark.is_late ? 2 : 1); ++i) {
+    out += kMarkType;
+    base::append_le64(out, static_cast<uint64_t>(mark.unix_ms));
+    base::append_le64(out, static_cast<uint64_t>(mark.revision));
+  }
 }
 
 void Records::add(std::string_view bytes) {
@@ -44,8 +46,10 @@ Result<Records::Kind> Records::next() {
   if (rest.empty()) return Kind::kNone;
   if (rest[0] == kMarkType) {
     if (rest.size() < kMarkBytes) return Kind::kNone;
+    const bool is_repeated = mark_.index == next_ - 1;
     mark_ = {next_ - 1, static_cast<int64_t>(base::load_le64(rest.data() + 1)),
              static_cast<int64_t>(base::load_le64(rest.data() + 9))};
+    mark_.is_late = is_repeated;
     at_ += kMarkBytes;
     return Kind::kMark;
   }

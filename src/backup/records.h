@@ -3,6 +3,8 @@
 //
 //   entry: type 1 (0 normal, 1 conf change) | term 8 | size 4 | data        indexes are consecutive
 //   mark:  'm' | unix time in ms 8 | revision 8                             applies to the entries before it
+//
+// A late mark is written twice in a row, which older versions accept.
 #pragma once
 
 #include <cstdint>
@@ -25,6 +27,7 @@ struct Mark {
   int64_t unix_ms = 0;
   int64_t revision = 0;
   base::Term term = {};  // of the entry; not stored in chunks. 0: unknown
+  bool is_late = false;  // the member was catching up: the cluster may have committed these entries much earlier
 };
 
 void append_entry(std::string& out, const raft::Entry& entry);
@@ -40,6 +43,7 @@ class Records {
   // The next record; kNone if the bytes added so far hold no further complete record. Errors: kDataLoss.
   base::Result<Kind> next();
   const raft::Entry& entry() const { return entry_; }
+  // A late mark is returned twice, the second time with is_late.
   const Mark& mark() const { return mark_; }
   // True if no partial record remains.
   bool at_end() const { return at_ == bytes_.size(); }

@@ -192,8 +192,31 @@ class Restore(Case):
             self.assertEqual(done.returncode, 1)
             self.assertIn("the last covered moment is 2", done.stderr)
             self.assertEqual(member.ctl("get", "a", "c").stdout, "a\n2\nb\n2\n")
+            # With the flag again, the backup gets these writes from the log, but not their times.
+            unbacked = datetime.now(timezone.utc).isoformat()
+            member.stop()
+            member.flags.append(self.flag)
+            member.start()
+            wait_until_backed_up(member)
+            self.assertEqual(self.restored_hash(), member.hash()[0])
+            done = member.ctl("restore", "--from", self.url, "--at", unbacked, "--prefix", "", check=False)
+            self.assertIn("it is unknown when the writes between", done.stderr)
+            self.assertEqual(member.ctl("get", "a", "c").stdout, "a\n2\nb\n2\n")
             done = member.ctl("restore", "--from", self.url, "--at", "2026-02-31T00:00:00Z", "--prefix", "", check=False)
             self.assertIn("--at is a time like", done.stderr)
+
+    def test_an_idle_time_before_a_restart_stays_restorable(self):
+        with harness.Member(self.flag) as member:
+            wait_until_backed_up(member)
+            member.ctl("put", "a", "1")
+            wait_until_backed_up(member)
+            idle, wanted = datetime.now(timezone.utc).isoformat(), member.hash()[0]
+            member.stop()
+            self.assertEqual(self.restored_hash("--at", idle), wanted)
+            member.start()
+            member.get("/v3/kv/put", "POST", '{"key": "YQ==", "value": "Mg=="}')
+            wait_until_backed_up(member)
+            self.assertEqual(self.restored_hash("--at", idle), wanted)
 
     def test_only_members_with_the_same_state_form_a_cluster(self):
         cluster = harness.Cluster()

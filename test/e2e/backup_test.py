@@ -98,6 +98,10 @@ class AnyPlace(unittest.TestCase):
     def check_time(self, member, writers, at):
         """What is restored was there at that time, but for the last moments before it."""
         text = datetime.fromtimestamp(at, timezone.utc).isoformat()
+        if not self.exact_times:
+            tried = self.utl("snapshot", "restore", "--from", self.url, "--at", text, "--output", self.dir / f"{at}.db")
+            if "it is unknown when the writes between" in tried.stderr:
+                return
         hashed = json.loads(utl("hashkv", self.restore("--at", text), "-w", "json").stdout)
         revision = hashed["hashRevision"]
         self.assertEqual(hashed["hash"], member.hash(revision)[0])

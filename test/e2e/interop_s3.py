@@ -80,8 +80,8 @@ class Service:
 
 
 class RealService(backup_test.AnyPlace):
-    # A member that has started anew does not know when older entries were applied. Where the leader dies before it could write
-    # them, because the service was away, an older state comes back for a time among them.
+    # A restarted member does not know when older entries were applied. If the leader dies during an outage before it has
+    # written them, a time among them is refused or gives an older state.
     exact_times = False
 
     def test_every_moment_can_be_restored_though_leaders_die_and_connections_break(self):

@@ -9,7 +9,7 @@ namespace {
 
 // One hour. Beyond that, every second mark is dropped, and its entries get the time of the next mark.
 constexpr size_t kMarksMax = 36'000;
-constexpr auto kSaveInterval = std::chrono::seconds(1);
+constexpr auto kSaveInterval = std::chrono::seconds(1), kCatchUpRetry = std::chrono::seconds(1);
 constexpr size_t kMarksBeforeRewrite = 3600;
 
 }  // namespace
@@ -28,18 +28,40 @@ void Marks::adopt_loaded() {
   marks_.insert(marks_.begin(), loaded.begin(), loaded.end());
 }
 
+bool Marks::is_out_of_touch() const { return host_.now() > in_touch_at_ + kOutOfTouchAfter; }
+
+void Marks::watch_contact() {
+  const HostState state = host_.state();
+  is_catching_up_ = is_catching_up_ || state.installing || is_out_of_touch();
+  const bool has_leader = state.leader != base::kNoNode;
+  if (has_leader) in_touch_at_ = host_.now();
+  // The first attempt waits for a leader, so that it ends before this member serves its first client.
+  const bool is_first = next_catch_up_ == base::Instant();
+  if (!is_catching_up_ || host_.now() < next_catch_up_ || (!has_leader && !is_first)) return;
+  next_catch_up_ = base::Instant::max();
+  host_.catch_up([this](const base::Status& caught_up) {
+    next_catch_up_ = host_.now() + kCatchUpRetry;
+    if (!caught_up.ok()) return;
+    record();
+    is_catching_up_ = false;
+    in_touch_at_ = host_.now();
+  });
+}
+
 void Marks::record() {
   const HostState state = host_.state();
   if (state.installing || (!marks_.empty() && marks_.back().index >= state.applied)) return;
   const base::Term term = state.mid_entry ? base::Term(0) : state.applied_term;
-  marks_.push_back({state.applied, unix_ms(host_.loop().clock()), state.revision, term});
+  marks_.push_back({state.applied, unix_ms(host_.loop().clock()), state.revision, term, is_catching_up_ || is_out_of_touch()});
   if (marks_.size() <= kMarksMax) return;
   size_t remaining = marks_.size();
-  std::erase_if(marks_, [&remaining](const Mark&) { return --remaining % 2 == 1; });  // keeps the newest
+  std::erase_if(marks_, [&remaining](const Mark& mark) { return --remaining % 2 == 1 && !mark.is_late; });  // keeps the newest
 }
 
 void Marks::save() {
   if (host_.now() < next_save_ || marks_.empty() || marks_.back().index <= saved_) return;
+  // The file cannot hold late marks. Their entries get a late mark again after a restart, unless a newer mark was saved.
+  if (marks_.back().is_late) return;
   next_save_ = host_.now() + kSaveInterval;
   saved_ = marks_.back().index;
   std::vector<Mark> marks{marks_.back()};

@@ -17,6 +17,10 @@ inline constexpr auto kMarkInterval = std::chrono::milliseconds(100);  // the pr
 // A member that does not write keeps marks for this long, even if the writer has announced that it has their entries.
 inline constexpr auto kSpareMarks = std::chrono::minutes(30);
 
+// A member that has been stopped, frozen or without a leader for this long may have missed writes. Its marks are late until it
+// has caught up.
+inline constexpr auto kOutOfTouchAfter = std::chrono::seconds(5);
+
 class Marks {
  public:
   // The file at `path` is written on `worker`.
@@ -28,6 +32,8 @@ class Marks {
   void adopt_loaded();
   void discard_loaded() { loaded_.clear(); }
 
+  // Call regularly. Notices when this member has been out of touch, and when it has caught up.
+  void watch_contact();
   // Adds a mark if entries were applied since the last one.
   void record();
   // Writes the newest mark to the file, at most once a second.
@@ -40,12 +46,17 @@ class Marks {
   int64_t age_ms_after(base::Index index) const;
 
  private:
+  bool is_out_of_touch() const;
+
   Host& host_;
   base::Worker& worker_;
   const std::shared_ptr<MarkFile> file_;
   std::deque<Mark> marks_;  // ascending by index
   std::vector<Mark> loaded_;
   size_t marks_in_file_ = 0;
+  base::Instant in_touch_at_{};
+  bool is_catching_up_ = true;
+  base::Instant next_catch_up_{};  // Instant::max() while one is running
   base::Index saved_;
   base::Instant next_save_{};
 };

@@ -63,6 +63,7 @@ void BackupScheduler::start() {
 
 void BackupScheduler::tick() {
   timer_ = host_->loop().after(kMarkInterval, [this] { tick(); });
+  marks_.watch_contact();
   marks_.record();
   marks_.save();
   housekeeper_.watch_clock();

@@ -232,7 +232,7 @@ class Replay {
   Status play(Reader& chunk) {
     std::vector<raft::Entry> entries;  // since the last mark
     return read_through(chunk, [&](Records::Kind kind, const Records& records) {
-      if (ended_) return Status();
+      if (ended_) return kind == Records::Kind::kMark ? check_not_late(records.mark()) : Status();
       if (kind == Records::Kind::kEntry) {
         entries.push_back(records.entry());
         return Status();
@@ -241,6 +241,18 @@ class Replay {
       entries.clear();
       return applied;
     });
+  }
+
+  // Sees the marks after the moment. If the first of them are late and change keys, those changes may be older than the moment.
+  Status check_not_late(const Mark& mark) {
+    if (!next_mark_) return {};
+    if (mark.is_late && mark.revision > reached_.revision) {
+      return Status(Code::kOutOfRange, "that moment is not in the backup: it is unknown when the writes between " +
+                                           revision_text(reached_.revision, covered_ms_) + " and " +
+                                           revision_text(mark.revision, mark.unix_ms) + " were made; use --revision");
+    }
+    next_mark_ = mark.is_late || next_mark_->is_late ? std::optional(mark) : std::nullopt;
+    return {};
   }
 
   // Clocks are adjusted and differ between writers, so a later mark may have an earlier time. All entries up to the last chunk
@@ -281,6 +293,7 @@ class Replay {
   Status apply(const std::vector<raft::Entry>& entries, const Mark& mark, const std::string& chunk) {
     if (moment_.unix_ms && mark.unix_ms > *moment_.unix_ms && mark.index > certain_) {
       ended_ = true;
+      if (*moment_.unix_ms > covered_ms_) next_mark_ = mark;
       return {};
     }
     for (const raft::Entry& entry : entries) {
@@ -321,6 +334,7 @@ class Replay {
   int64_t covered_ms_;  // until this time, the cluster had no state later than reached_
   Index certain_;       // entries up to here belong to the moment, whatever their marks say
   bool ended_ = false;
+  std::optional<Mark> next_mark_;  // after the moment, while all marks since the moment may be late
   std::string replaceable_file_;
 };
 
