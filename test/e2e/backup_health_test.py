@@ -76,15 +76,18 @@ class Health(Case):
             path.write_bytes(path.read_bytes()[:choose.randrange(path.stat().st_size)])
 
         def needed_chunks():
+            """Without the last one, which the writer may not have read back yet and would simply write again."""
             copy = self.files("*.base")[-1]
-            return [path for path in sorted(copy.parent.glob("*.piece")) if path.stem > copy.stem]
+            return [path for path in sorted(copy.parent.glob("*.piece")) if path.stem > copy.stem][:-1]
 
         with harness.Cluster(self.flag) as cluster:
             wait_until_backed_up(*cluster.members)
             writers = Writers(cluster, count=1)
             self.addCleanup(writers.stop)
             for pick in choose.sample([lambda: self.files("*.base")[-1], lambda: choose.choice(needed_chunks())], 2):
-                harness.wait_until("chunks after the full copy", needed_chunks)
+                harness.wait_until("a healthy backup with chunks after its full copy",
+                                   lambda: needed_chunks() and all(metric(member, "healthy") for member in cluster.members),
+                                   REPAIR_SECONDS)
                 victim, newest = pick(), self.files("*.base")[-1]
                 choose.choice([Path.unlink, flip_a_bit, truncate])(victim)
                 harness.wait_until("a new full copy", lambda newest=newest: any(path > newest for path in self.files("*.base")),
