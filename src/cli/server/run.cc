@@ -191,7 +191,7 @@ class Process {
 void leave_database(const cluster::Config& config) {
   io::RealDisk disk;
   const auto member = datadir::StoppedMember::open(disk, config.data_dir, [] { return false; });
-  const Status left = member.ok() ? (*member)->leave_database() : member.status();
+  const Status left = member.ok() ? (*member)->leave_database(nullptr, config.effective_wal_dir()) : member.status();
   if (!left.ok()) base::log::warn("cannot leave a database for an older etcd", {{"error", left}});
 }
 
