@@ -3,7 +3,9 @@
 
 import json
 import subprocess
+import tempfile
 import unittest
+from pathlib import Path
 
 import harness
 from harness import Cluster, wait_until
@@ -61,6 +63,26 @@ class Divergence(unittest.TestCase):
             altered = cluster.followers()[0]
             restart_with_other_value(altered, "key", "a longer value")
             self.check_only_one_is_out(cluster, altered, "checksum of applied entry")
+
+    def test_a_diverged_member_writes_no_full_copy_of_the_backup(self):
+        with tempfile.TemporaryDirectory(prefix="etcd-e2e-") as backup, Cluster(f"--backup-url=file://{backup}") as cluster:
+            cluster.put("key", "value")
+            wait_until("the first full copy", lambda: "has a new full copy" in cluster.leader().log.text())
+            altered = cluster.followers()[0]
+            restart_with_other_value(altered, "key", "a longer value")
+            self.assertTrue(altered.log.wait_for(DIVERGED, 30 * harness.PATIENCE), altered.log.text())
+            copies = sorted(Path(backup).rglob("*.base"))
+            timeline = copies[-1].parent
+            order = json.dumps({"cluster": timeline.parent.name, "timeline": timeline.name, "after": 0, "key": 0})
+            replies = []
+
+            def has_finished():  # Polls as the writer of the backup does.
+                replies.append(json.loads(harness.http_request(altered.peer_url, "/members/backup", "POST", order)[2]))
+                return replies[-1]["refusal"] or replies[-1]["written"]
+
+            wait_until("the outcome of the order", has_finished)
+            self.assertIn(DIVERGED, replies[-1]["refusal"], replies[-1])
+            self.assertEqual(sorted(Path(backup).rglob("*.base")), copies)
 
     def test_two_members_report_a_difference_and_keep_serving(self):
         with Cluster(size=2) as cluster:

@@ -3,6 +3,7 @@
 #include <functional>
 #include <string>
 
+#include "member/errors.h"
 #include "member/maintenance/database_export.h"
 #include "member/maintenance/maintainer.h"
 #include "member/node.h"
@@ -53,6 +54,8 @@ Result<std::unique_ptr<peer::SnapshotBody>> open_snapshot_body(Node& node) {
 }
 
 Result<std::unique_ptr<peer::SnapshotBody>> open_snapshot_body(Node& node, base::Worker& worker) {
+  // Neither a follower nor the backup may receive data that the majority contradicts.
+  if (node.divergence().has_diverged()) return errors::diverged();
   Result<std::shared_ptr<DatabaseExport>> database = node.maintainer().open_export();
   if (!database.ok()) return database.status();
   return std::unique_ptr<peer::SnapshotBody>(std::make_unique<ExportBody>(worker, std::move(*database)));

@@ -12,7 +12,7 @@ namespace member {
 
 class Node;
 
-// Errors: too many exports are open; the server has stopped. The body may outlive the node.
+// Errors: too many exports are open; the server has stopped; this member has diverged. The body may outlive the node.
 base::Result<std::unique_ptr<peer::SnapshotBody>> open_snapshot_body(Node& node);
 // The same, read on `worker` instead of the helper thread.
 base::Result<std::unique_ptr<peer::SnapshotBody>> open_snapshot_body(Node& node, base::Worker& worker);
