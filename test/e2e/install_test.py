@@ -42,6 +42,15 @@ class Install(unittest.TestCase):
             make("uninstall", f"DESTDIR={root}", "PREFIX=/opt/etcd")
             self.assertEqual([path for path in prefix.rglob("*") if not path.is_dir()], [])
 
+    def test_the_program_is_hardened(self):
+        elf = subprocess.run(["readelf", "--wide", "--segments", "--dynamic", "--dyn-syms", harness.BIN / "etcd"],
+                             capture_output=True, text=True, check=True).stdout
+        for mark in (r"GNU_RELRO", r"Flags:.* NOW", r"Flags:.* PIE", r"GNU_STACK .* RW  ", r"__stack_chk_fail",
+                     r"__glibcxx_assert_fail"):
+            self.assertRegex(elf, mark)
+        if not harness.SANITIZED:
+            self.assertRegex(elf, r"__\w+printf_chk")
+
     def test_renamed_copies(self):
         """The program is in the name, whatever stands around it."""
         with tempfile.TemporaryDirectory(prefix="etcd-renamed-") as folder:
@@ -84,7 +93,8 @@ class Install(unittest.TestCase):
             self.assertIn(path, listed)
         needs = subprocess.run(["dpkg-deb", "--field", packages[0], "Depends"], capture_output=True, text=True,
                                check=True).stdout
-        for package in ("libc6", "libprotobuf32", "libsnappy1v5", "libssl3"):
+        for package in ("libc6", "libprotobuf32", "libsnappy1v5", "libssl3", "libnghttp2", "libleveldb", "libyaml",
+                        "libdeflate"):
             self.assertIn(package, needs)
         with tempfile.TemporaryDirectory(prefix="etcd-install-") as root:
             subprocess.run(["dpkg-deb", "--extract", packages[0], root], check=True)
