@@ -1,7 +1,7 @@
 # Dependencies, installation and packages. Included by the Makefile.
 
 # --- dependencies ---
-# Nothing else in the tree installs anything. Where releases name a package differently, the names have a | between them.
+# Nothing else in the tree installs anything. A | separates the names that a package has in different Debian releases.
 LLHTTP_DEV := $(if $(LLHTTP_SRC),node-llhttp,$(if $(wildcard /usr/include/llhttp.h),libllhttp-dev,libllhttp-dev|node-llhttp))
 DEPS_BUILD := ca-certificates g++ protobuf-compiler libprotobuf-dev libasio-dev libssl-dev libnghttp2-dev \
   libmimalloc-dev $(LLHTTP_DEV) libleveldb-dev libsnappy-dev libabsl-dev libcli11-dev nlohmann-json3-dev libyaml-dev \
@@ -9,11 +9,11 @@ DEPS_BUILD := ca-certificates g++ protobuf-compiler libprotobuf-dev libasio-dev 
   libdeflate-dev libpugixml-dev
 DEPS_TEST := $(DEPS_BUILD) doctest-dev python3 git procps openssl curl clang-format-19 shellcheck flake8 mypy
 DEPS_BENCH := $(DEPS_TEST) nghttp2-client valgrind
-DEPS_FUZZ := $(DEPS_TEST) clang-19 libclang-rt-19-dev llvm-19
+DEPS_CLANG := $(DEPS_TEST) clang-19 libclang-rt-19-dev llvm-19 mold clang-tidy-22
 DEPS_INTEROP := $(DEPS_TEST) python3-etcd3 python3-etcd3gw python3-prometheus-client sslscan debootstrap systemd-container
 
-# $(call install,PACKAGES): what is missing of them, by the first name that the package lists know, else the last. The lists are
-# fetched only if the first try fails.
+# $(call install,PACKAGES) installs the missing ones. Of alternative names it takes the first that apt knows, or else the last.
+# The package lists are updated only if the first attempt fails.
 install = @is_there() { [ "$$(dpkg-query -W -f '$${db:Status-Status}' "$$1" 2>/dev/null)" = installed ]; }; \
   has() { for one in $${1//|/ }; do is_there $$one && return; done; return 1; }; \
   missing=$$(for p in $(foreach package,$(1),'$(package)'); do has "$$p" || echo "$$p"; done); \
@@ -25,15 +25,16 @@ install = @is_there() { [ "$$(dpkg-query -W -f '$${db:Status-Status}' "$$1" 2>/d
   echo "  DEPS  installing:" $$missing; \
   $$get $$(names) || { $$root apt-get update && $$get $$(names); }
 
-.PHONY: deps deps-test deps-bench deps-fuzz deps-interop
+.PHONY: deps deps-test deps-bench deps-clang deps-fuzz deps-interop
 deps:  ## install what the build needs and is missing (Debian packages; sudo only if needed)
 	$(call install,$(DEPS_BUILD))
 deps-test:  ## ... and what the tests need
 	$(call install,$(DEPS_TEST))
 deps-bench:  ## ... and what bench and callgrind-gate need
 	$(call install,$(DEPS_BENCH))
-deps-fuzz:  ## ... and what fuzz needs
-	$(call install,$(DEPS_FUZZ))
+deps-clang:  ## ... and what DEV=1, lint, sanitize and fuzz need
+	$(call install,$(DEPS_CLANG))
+deps-fuzz: deps-clang
 deps-interop:  ## ... and what interop needs (Go itself is not installed)
 	$(call install,$(DEPS_INTEROP))
 
@@ -45,7 +46,7 @@ MANDIR := $(SHARE)/man
 DOCDIR := $(SHARE)/doc/etcd-cpp
 MANUAL := $(wildcard man/*.md man/*.png)
 UNITDIR ?= $(PREFIX)/lib/systemd/system
-# program:shell:where completions lie below share/.
+# program:shell:path of the completion script below share/
 COMPLETIONS := $(foreach p,etcdctl etcdutl,$(p):bash:bash-completion/completions/$(p) $(p):zsh:zsh/site-functions/_$(p) \
   $(p):fish:fish/vendor_completions.d/$(p).fish)
 

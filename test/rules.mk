@@ -62,12 +62,21 @@ check: $(UNIT_PROGRAMS) $(REPLAYS)  ## before each commit: tidy, unit and script
 	@$(SAN_ENV) test/run $(TEXT_TESTS) $^
 tidy:  ## the rules of the tree (includes, banned calls, dead files), and format and lint of new files
 	$(Q)test/tidy/tidy
-lint: generated  ## clang-tidy over new files; takes minutes
+lint: deps-clang  ## clang-tidy over new files; takes minutes
+	@$(MAKE) --no-print-directory generated
 	$(Q)test/tidy/lint --tidy
 unit: $(UNIT_MODULES:%=unit-%)  ## unit tests; unit-MOD runs those of one module
 script: $(SCRIPT_MODULES:%=script-%)  ## script tests; script-MOD runs those of one module
 e2e: all $(CLIENTS)  ## end-to-end tests; for one: make e2e E2E_TESTS=test/e2e/kv_test.py
 	@$(E2E_ENV) test/run $(E2E_TESTS)
+
+# Members that start, stop and crash find the bugs of object lifetimes.
+SANITIZED_E2E := $(patsubst %,test/e2e/%_test.py,process restart crash)
+.PHONY: sanitize sanitized-tests
+sanitize: deps-clang  ## unit and script tests, a short simulation, starts, stops and crashes under ASan and UBSan
+	@$(MAKE) --no-print-directory DEV=1 SAN=address,undefined sanitized-tests
+sanitized-tests: all $(filter-out $(DAMAGE),$(UNIT_PROGRAMS)) $(CLIENTS)
+	@$(E2E_ENV) SEEDS=3 test/run $(filter-out $(DAMAGE),$(UNIT_PROGRAMS)) $(SANITIZED_E2E)
 
 # --- simulation ---
 .PHONY: sim sim-night sim-mutants
