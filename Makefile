@@ -18,7 +18,7 @@ MAKEFLAGS += --no-builtin-rules $(if $(filter 0,$(MAKELEVEL)),-j$(shell nproc))
 VERSION := 3.7.5
 
 # --- compiler and flags ---
-KIND := $(if $(DEV),/dev)$(if $(SAN),$(if $(findstring thread,$(SAN)),/tsan,/asan))$(if $(FAILPOINTS),/failpoints)
+KIND := $(if $(DEV),/dev)$(if $(COVERAGE),/coverage)$(if $(SAN),$(if $(findstring thread,$(SAN)),/tsan,/asan))$(if $(FAILPOINTS),/failpoints)
 OUT ?= build$(KIND)$(if $(CLANG),/clang)
 USE_CLANG := $(CLANG)$(DEV)
 CXX := $(if $(USE_CLANG),clang++-19,$(CROSS)g++)
@@ -38,14 +38,16 @@ WARN += $(if $(USE_CLANG),-Wno-deprecated-declarations,-Wno-mismatched-new-delet
 # _FORTIFY_SOURCE needs the optimizer, and hides calls from the sanitizers.
 HARDEN := $(if $(DEV)$(SAN),,-U_FORTIFY_SOURCE -D_FORTIFY_SOURCE=2) -D_GLIBCXX_ASSERTIONS -fstack-protector-strong \
   -fstack-clash-protection $(if $(filter aarch64%,$(MACHINE)),-mbranch-protection=standard,-fcf-protection)
-SANITIZE := $(if $(SAN),-fsanitize=$(SAN) -fno-sanitize-recover=all)
+# Relocated counters live in the profile file, so that a member which is killed still leaves its coverage.
+INSTRUMENT := $(if $(SAN),-fsanitize=$(SAN) -fno-sanitize-recover=all) \
+  $(if $(COVERAGE),-fprofile-instr-generate -fcoverage-mapping -Xclang -mllvm -Xclang -runtime-counter-relocation)
 # Asio 1.22 does not detect clang's C++20 coroutines by itself.
 DEFINES := -DASIO_STANDALONE -DASIO_NO_DEPRECATED -DSPDLOG_COMPILED_LIB -DSPDLOG_FMT_EXTERNAL -D_FILE_OFFSET_BITS=64 \
   $(if $(USE_CLANG),-DASIO_HAS_CO_AWAIT) $(if $(SAN),-DETCD_DVERIFY) $(if $(FAILPOINTS),-DETCD_FAILPOINTS)
 GEN := build/gen
-CFLAGS = $(OPT) -g1 -fno-omit-frame-pointer $(HARDEN) $(SANITIZE) -isystem /usr/share/include
+CFLAGS = $(OPT) -g1 -fno-omit-frame-pointer $(HARDEN) $(INSTRUMENT) -isystem /usr/share/include
 CXXFLAGS = -std=c++20 $(CFLAGS) $(WARN) $(DEFINES) -Isrc -I$(GEN)
-LDFLAGS := $(SANITIZE) -pthread -pie -Wl,-z,relro,-z,now,-z,noexecstack $(if $(DEV),-fuse-ld=mold)
+LDFLAGS := $(INSTRUMENT) -pthread -pie -Wl,-z,relro,-z,now,-z,noexecstack $(if $(DEV),-fuse-ld=mold)
 
 # Debian 12 ships llhttp as sources, Debian 13 as a library. Later releases of Abseil merge some of these libraries.
 LLHTTP_SRC := $(wildcard /usr/share/llhttp)

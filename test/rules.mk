@@ -78,6 +78,17 @@ sanitize: deps-clang  ## unit and script tests, a short simulation, starts, stop
 sanitized-tests: all $(filter-out $(DAMAGE),$(UNIT_PROGRAMS)) $(CLIENTS)
 	@$(E2E_ENV) SEEDS=3 test/run $(filter-out $(DAMAGE),$(UNIT_PROGRAMS)) $(SANITIZED_E2E)
 
+PROFILES := $(abspath $(OUT)/profiles)
+.PHONY: coverage coverage-report
+coverage: deps-clang  ## line coverage of each folder, for the simulator and for all tests; slow
+	@$(MAKE) --no-print-directory DEV=1 COVERAGE=1 OPT=-O1 coverage-report
+coverage-report: all $(UNIT_PROGRAMS) $(REPLAYS) $(CLIENTS)
+	@rm -rf $(PROFILES)
+	-@LLVM_PROFILE_FILE=$(PROFILES)/sim/%m%c.profraw test/run $(SIM)
+	-@LLVM_PROFILE_FILE=$(PROFILES)/other/%m%c.profraw $(E2E_ENV) test/run $(filter-out $(SIM),$(UNIT_PROGRAMS)) $(REPLAYS) \
+	  $(filter-out %/install_test.py,$(E2E_TESTS))
+	@test/coverage $(PROFILES) $(OUT)/bin/etcd $(UNIT_PROGRAMS)
+
 # --- simulation ---
 .PHONY: sim sim-night sim-mutants
 sim: $(SIM)  ## a whole cluster on one thread in virtual time; SEED=n replays one run
