@@ -4,8 +4,11 @@
 
 #include <fstream>
 
-extern "C" [[gnu::weak]] void mi_option_set_enabled(mi_option_t option, bool enable);  // null in sanitizer builds
+// Declared again as weak, because sanitizer builds do not link mimalloc.
+// NOLINTBEGIN(readability-redundant-declaration)
+extern "C" [[gnu::weak]] void mi_option_set_enabled(mi_option_t option, bool enable);
 extern "C" [[gnu::weak]] void mi_collect(bool force) noexcept;
+// NOLINTEND(readability-redundant-declaration)
 
 namespace base {
 namespace {

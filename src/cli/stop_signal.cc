@@ -8,6 +8,7 @@
 #include "base/log.h"
 #include "cli/server/notify.h"
 #include "net/spawn.h"
+#include "net/sys.h"
 
 namespace cli {
 

@@ -274,7 +274,7 @@ Exit run_exec_watch(const Invocation& invocation, const V2Options& options, Keys
     asio::io_context loop{1};
     net::spawn(loop.get_executor(), "exec-watch", run_v2_program(loop, words, std::move(variables), &error));
     loop.run();
-    if (!error.empty()) invocation.terminal.err << error << std::endl;
+    if (!error.empty()) invocation.terminal.err << error << "\n" << std::flush;
     return false;
   });
 }

@@ -180,7 +180,7 @@ void WatchFeed::tell(const pb::WatchResponse& response) {
   const auto all = std::make_shared<const std::string>(common.SerializeAsString());
   const int64_t first = response.events().empty() ? 0 : response.events().begin()->kv().mod_revision();
   std::vector<std::shared_ptr<rpc::ServerStream>> too_slow;
-  if (!listeners_.empty()) shared_answers_.add(static_cast<double>(listeners_.size() - 1));
+  if (!listeners_.empty()) shared_answers_.add(listeners_.size() - 1);
   for (Listener& listener : listeners_) {
     if (is_progress(response) && !listener.wants_progress) continue;
     std::shared_ptr<const std::string> body = all;
