@@ -18,12 +18,12 @@ MAKEFLAGS += --no-builtin-rules $(if $(filter 0,$(MAKELEVEL)),-j$(shell nproc))
 VERSION := 3.7.5
 
 # --- compiler and flags ---
-KIND := $(if $(DEV),/dev)$(if $(COVERAGE),/coverage)$(if $(SAN),$(if $(findstring thread,$(SAN)),/tsan,/asan))$(if $(FAILPOINTS),/failpoints)
-OUT ?= build$(KIND)$(if $(CLANG),/clang)
+KIND := $(if $(DEV),/dev)$(if $(COVERAGE),/coverage)$(if $(SAN),$(if $(findstring thread,$(SAN)),/tsan,/asan))
+OUT ?= build$(KIND)$(if $(FAILPOINTS),/failpoints)$(if $(CLANG),/clang)
 USE_CLANG := $(CLANG)$(DEV)
-CXX := $(if $(USE_CLANG),clang++-19,$(CROSS)g++)
-CC := $(if $(USE_CLANG),clang-19,$(CROSS)gcc)
-MACHINE := $(shell $(CROSS)gcc -print-multiarch 2>/dev/null)
+CXX := $(if $(USE_CLANG),clang++-19,g++)
+CC := $(if $(USE_CLANG),clang-19,gcc)
+MACHINE := $(shell cc -print-multiarch 2>/dev/null)
 CCACHE := $(shell command -v ccache)
 export CCACHE_SLOPPINESS = pch_defines,time_macros,include_file_mtime,include_file_ctime
 export CCACHE_PCH_EXTSUM = true
@@ -110,7 +110,7 @@ $(OUT)/lib/libhttp1.a: $(if $(LLHTTP_SRC),$(patsubst %,$(OUT)/obj/llhttp/%.o,api
 $(foreach m,$(MODULES),$(eval $(OUT)/lib/lib$(m).a: $(call objects,src/$(m))))
 $(OUT)/lib/%.a:
 	$(call begin,AR,$@)
-	$(Q)rm -f $@ && $(CROSS)ar rcsT $@ $^
+	$(Q)rm -f $@ && ar rcsT $@ $^
 
 # One precompiled header with the libraries' headers. ccache identifies it by the .sum file.
 PCH := $(OUT)/pch/pch.h.$(if $(USE_CLANG),pch,gch)
