@@ -104,7 +104,7 @@ Result<size_t> FrameReader::take_message(std::string_view in, size_t at, std::ve
   needed_ = at + size;
   if (in.size() < needed_) return size_t{0};
   std::optional<raft::Message> message = decode_raft_message(in.substr(at, size));
-  if (!message) return Status(Code::kInvalidArgument, "rafthttp: a frame is no raft message");
+  if (!message) return Status(Code::kInvalidArgument, "rafthttp: a frame is not a raft message");
   at += size;
   if (channel_ == Channel::kMessage) {
     if (!is_link_heartbeat(*message)) out.push_back(std::move(*message));
@@ -143,7 +143,7 @@ Result<size_t> FrameReader::take_entries(std::string_view in, std::vector<raft::
   for (uint64_t i = 0; i < count; ++i) {
     const uint64_t size = base::load_be64(in.data() + at);
     std::optional<raft::Entry> entry = decode_raft_entry(in.substr(at + kNumberBytes, size));
-    if (!entry) return Status(Code::kInvalidArgument, "rafthttp: a frame is no raft entry");
+    if (!entry) return Status(Code::kInvalidArgument, "rafthttp: a frame is not a raft entry");
     message.entries.push_back(std::move(*entry));
     at += kNumberBytes + size;
   }

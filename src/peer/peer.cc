@@ -690,7 +690,7 @@ asio::awaitable<Status> Peer::probe_once(HttpClient& client, base::Duration* rou
   if (answer->status != 200) co_return Status(Code::kUnavailable, "unexpected http status " + std::to_string(answer->status));
   const size_t at = answer->body.find("\"Now\":\"");
   const std::optional<int64_t> theirs = at == std::string::npos ? std::nullopt : parse_time(answer->body.substr(at + 7));
-  if (!theirs) co_return Status(Code::kUnavailable, "no answer of a prober");
+  if (!theirs) co_return Status(Code::kUnavailable, "invalid probe response");
   *drift = base::Duration(shared_->timers.clock().unix_ns() - round_trip->count() / 2 - *theirs);
   co_return Status();
 }
