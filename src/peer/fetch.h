@@ -19,7 +19,6 @@
 namespace peer {
 
 inline constexpr size_t kFetchAnswerBytesMax = 4u << 20;
-inline constexpr size_t kFetchReadBytes = 16u << 10;
 
 struct Question {
   PeerUrl address;
@@ -38,9 +37,6 @@ struct Answer {
   // The first value; empty when there is none. `name` in lower case.
   std::string_view find(std::string_view name) const;
 };
-// Adds what `input` has of the answer that `parser` reads. True: that was all of it, and `input` holds what is behind it.
-// `ended`: nothing follows. Errors: the parser's.
-base::Result<bool> take_answer(http1::Parser& parser, std::string_view* input, bool ended, Answer* answer);
 
 // Errors: kUnavailable with Go's text of what failed; kDeadlineExceeded `context deadline exceeded`; kInvalidArgument for an
 // answer that is not HTTP; kResourceExhausted for one over `answer_bytes_max`. Any HTTP status is an answer.
