@@ -45,8 +45,8 @@ constexpr Word kWords[] = {
     {"ctl", "etcdctl", false}, {"utl", "etcdutl", false}, {"benchmark", "benchmark", false}, {"snapshot", "etcdctl", true}};
 
 // argv[1] of etcd that has no name of its own; it gets the arguments as they are.
-constexpr Mode kParts[] = {{"gateway", "pass TCP connections on to members", cli::gateway_main},
-                           {"grpc-proxy", "serve clients in the place of members", cli::grpc_proxy_main}};
+constexpr Mode kParts[] = {{"gateway", "forward TCP connections to members", cli::gateway_main},
+                           {"grpc-proxy", "proxy gRPC requests to members", cli::grpc_proxy_main}};
 
 static_assert(std::size(cli::kFirstWords) == std::size(kWords) + std::size(kParts) + 2);  // and server, help
 
@@ -104,7 +104,7 @@ void print_help() {
 // are flags.
 int main(int argc, char** argv) {
   fill_standard_descriptors();
-  base::outlive_stray_signals();
+  base::survive_stray_signals();
   const Mode* mode = mode_of_program(argc > 0 ? base_name(argv[0]) : "");
   if (mode != &kModes[0]) return mode->run(argc, argv);
   base::print_stacks_on_quit();

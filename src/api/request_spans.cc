@@ -13,14 +13,14 @@ using Steps = google::protobuf::RepeatedPtrField<etcdserverpb::RequestOp>;
 template <class Request>
 Request parse(std::string_view body) {
   Request request;
-  (void)request.ParseFromArray(body.data(), static_cast<int>(body.size()));  // What cannot be read is refused elsewhere.
+  (void)request.ParseFromArray(body.data(), static_cast<int>(body.size()));  // A malformed request is rejected elsewhere.
   return request;
 }
 
 const std::string& key_of(const etcdserverpb::RequestOp& step) {
   if (step.has_request_put()) return step.request_put().key();
   if (step.has_request_delete_range()) return step.request_delete_range().key();
-  return step.request_range().key();  // of others: ""
+  return step.request_range().key();  // "" for other operations
 }
 
 const char* type_of(const Steps& steps) {
@@ -57,7 +57,7 @@ void describe_txn(TraceSpan& span, const etcdserverpb::TxnRequest& request, bool
   span.truth("read_only", read_only);
 }
 
-// nullopt: etcd has none for it.
+// nullopt: etcd has no span for this operation.
 std::optional<TraceSpan> begin_write(const TraceSpan& call, Op op, std::string_view body) {
   std::optional<TraceSpan> span;
   const auto begin = [&](const char* name) { span.emplace(call.begin(name)); };
@@ -91,7 +91,8 @@ std::optional<TraceSpan> begin_write(const TraceSpan& call, Op op, std::string_v
 
 class TracedWaiter final : public member::Waiter {
  public:
-  // `call` is used only without `own`: its waiter owns the call then. `proposing`: until the proposal is on its way.
+  // `call` is used only without `own`, when the inner waiter owns the call. `proposing` is true until the proposal is
+  // submitted.
   TracedWaiter(const base::Clock& clock, TraceSpan& call, std::optional<TraceSpan> own, bool ends_with_call,
                std::shared_ptr<const bool> proposing, std::unique_ptr<Waiter> waiter)
       : clock_(clock),
@@ -133,7 +134,7 @@ void propose_traced(member::Node& node, const member::Caller& caller, Op op, std
                     std::unique_ptr<member::Waiter> waiter) {
   TraceSpan& call = *rpc::span_of(*caller.context);
   const auto proposing = std::make_shared<bool>(true);
-  const bool goes_on = op == Op::kCompaction;  // A physical one is not done when its entry is applied.
+  const bool goes_on = op == Op::kCompaction;  // A physical compaction continues after its entry is applied.
   node.propose(caller.who, op, body,
                std::make_unique<TracedWaiter>(node.environment().loop.clock(), call, begin_write(call, op, body), goes_on,
                                               proposing, std::move(waiter)));

@@ -79,7 +79,7 @@ std::function<void()> end_still(std::weak_ptr<rpc::ServerStream> weak) {
   return [weak = std::move(weak)] {
     const std::shared_ptr<rpc::ServerStream> stream = weak.lock();
     if (stream == nullptr) return;
-    base::log::warn("ended a database snapshot that its client stopped reading", {{"client", stream->context().peer}});
+    base::log::warn("aborted a database snapshot because the client stopped reading", {{"client", stream->context().peer}});
     stream->end(Status(base::Code::kDeadlineExceeded, "etcdserver: the client stopped reading the snapshot"));
   };
 }

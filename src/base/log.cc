@@ -259,7 +259,7 @@ void tell_drops(Pipeline& pipeline, int64_t at_ns) {
   pipeline.drops_told.store(dropped, std::memory_order_relaxed);
   pipeline.told_at_ns.store(at_ns, std::memory_order_relaxed);
   const Field fields[] = {{"lines-dropped", dropped - told}, {"lines-dropped-total", dropped}};
-  emit(&pipeline, Level::kWarn, {}, "log lines were dropped; the log outputs did not take them in time", fields, 2,
+  emit(&pipeline, Level::kWarn, {}, "log lines were dropped; the log outputs were too slow", fields, 2,
        std::source_location::current(), at_ns);
 }
 

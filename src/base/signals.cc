@@ -25,7 +25,7 @@ void outlive(int number) {
 
 }  // namespace
 
-void outlive_stray_signals() {
+void survive_stray_signals() {
   for (const int number : {SIGUSR1, SIGUSR2, SIGPIPE, SIGALRM, SIGXCPU, SIGXFSZ, SIGVTALRM, SIGPROF, SIGPOLL, SIGPWR}) {
     outlive(number);
   }

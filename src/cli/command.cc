@@ -135,7 +135,7 @@ void append_children(const Command& command, std::string& out) {
 std::unique_ptr<Command> make_help_command(Command& root) {
   auto help = std::make_unique<Command>("help [command]", "Help about any command");
   help->details =
-      "Shows the help of any command of the program.\nType " + root.name() + " help [path to command] for the whole of it.";
+      "Shows the help of any command of the program.\nType " + root.name() + " help [path to command] for details.";
   help->run = [&root](const Invocation& invocation) {
     const Result<Found> found = find_command(root, invocation.arguments);
     if (!found.ok()) {

@@ -7,7 +7,7 @@
 namespace cluster {
 namespace {
 
-constexpr size_t kStoreFilesMin = 74;  // LevelDB takes no smaller number
+constexpr size_t kStoreFilesMin = 74;  // LevelDB's minimum
 constexpr size_t kStoreFilesMax = 500;
 constexpr size_t kMembersMax = 64;
 

@@ -35,7 +35,7 @@ std::unique_ptr<Command> make_ctl_commands(Api api) {
   };
   const auto add_own = [&add](std::unique_ptr<Command> command) {
     command->run = [run = std::move(command->run)](const Invocation& invocation) {
-      return told_all(invocation, run(invocation));
+      return check_output_written(invocation, run(invocation));
     };
     add(kFullNamesGroup, std::move(command));
   };

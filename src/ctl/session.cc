@@ -295,7 +295,7 @@ client::ClientConfig config_for(const Setup& setup, const std::string& endpoint)
 Exit failed(const Status& status) { return fail(kExitError, std::string(status.text())); }
 
 void leave(const Invocation& invocation, const Exit& end) {
-  const Exit exit = told_all(invocation, end);
+  const Exit exit = check_output_written(invocation, end);
   if (!exit.error.empty()) invocation.terminal.err << "Error: " << exit.error << "\n";
   if (exit.code != kExitOk) invocation.terminal.err << invocation.command.root().explain_failure();
   invocation.terminal.err << std::flush;

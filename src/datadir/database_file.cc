@@ -11,7 +11,7 @@ namespace datadir {
 using base::Result;
 using base::Status;
 
-constexpr size_t kPieceBytes = 1u << 20;  // of one write to the file
+constexpr size_t kPieceBytes = 1u << 20;  // size of one write
 
 Status write_database(io::Disk& disk, storage::bolt::Writer& writer, const DatabaseFile& file, uint64_t bytes,
                       const Progress& progress) {

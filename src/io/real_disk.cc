@@ -101,7 +101,7 @@ class RealFile final : public File {
     const auto call = [&] { return ::fallocate(fd_, FALLOC_FL_ZERO_RANGE, static_cast<off_t>(offset), static_cast<off_t>(n)); };
     if (retry(call) == 0) return {};
     const bool cannot = errno == EOPNOTSUPP || errno == ENOSYS;
-    if (cannot) return Status(Code::kUnimplemented, "fallocate " + path_ + ": cannot make zeros of a range");
+    if (cannot) return Status(Code::kUnimplemented, "fallocate " + path_ + ": cannot zero a range");
     return trouble("fallocate", path_, errno);
   }
 
@@ -206,7 +206,7 @@ Status RealDisk::rename(const std::string& from, const std::string& to) {
   struct stat above, devices;
   if (::stat(parent(to).c_str(), &above) == 0 && ::stat("/dev", &devices) == 0 && above.st_dev == devices.st_dev &&
       above.st_ino == devices.st_ino) {
-    return Status(Code::kInvalidArgument, "rename " + from + " " + to + ": a file cannot take the place of a device");
+    return Status(Code::kInvalidArgument, "rename " + from + " " + to + ": cannot replace a device with a file");
   }
   if (::rename(from.c_str(), to.c_str()) != 0) return trouble("rename", from + " " + to, errno);
   return {};

@@ -239,7 +239,7 @@ base::Result<int64_t> Lessor::renew(LeaseId id, Instant now) {
   const auto found = leases_.find(id);
   if (found == leases_.end()) return not_found();
   Lease& lease = *found->second;
-  if (lease.expiry <= now) return Status(Code::kAborted, "lease is over, its revoke is on the way");
+  if (lease.expiry <= now) return Status(Code::kAborted, "lease has expired and is being revoked");
   lease.remaining_ttl_s = 0;
   start(id, lease, now);
   return lease.ttl_s;

@@ -74,7 +74,7 @@ struct Metrics {
 
   // --- server (core loop) ---
   Gauge has_leader{registry, "etcd_server_has_leader", "1 if a leader is known."};
-  Gauge is_leader{registry, "etcd_server_is_leader", "1 if this member leads."};
+  Gauge is_leader{registry, "etcd_server_is_leader", "1 if this member is the leader."};
   Gauge is_learner{registry, "etcd_server_is_learner", "1 if this member is a learner."};
   Counter leader_changes_seen{registry, "etcd_server_leader_changes_seen_total", "How often the leader changed."};
   Gauge proposals_committed{registry, "etcd_server_proposals_committed_total", "Index up to which proposals are committed."};
@@ -93,14 +93,14 @@ struct Metrics {
                       "1 if this member's data differs from the majority, so that it refuses clients."};
   Gauge data_disputed{registry, "etcd_server_data_disputed",
                       "1 if this member's data differs from another member's and no majority decides."};
-  Gauge quota_backend_bytes{registry, "etcd_server_quota_backend_bytes", "Bytes the store may hold."};
+  Gauge quota_backend_bytes{registry, "etcd_server_quota_backend_bytes", "Backend quota, in bytes."};
   Gauge snapshot_apply_in_progress{registry, "etcd_server_snapshot_apply_in_progress_total",
                                    "1 while a received snapshot is applied."};
-  Gauges server_id{registry, "etcd_server_id", "1 under the id of this member.", {"server_id"}};
-  Gauges server_version{registry, "etcd_server_version", "1 under the version that runs.", {"server_version"}};
-  Gauges server_go_version{registry, "etcd_server_go_version", "1 under the compiler's name (there is no Go).",
+  Gauges server_id{registry, "etcd_server_id", "1, labelled with this member's id.", {"server_id"}};
+  Gauges server_version{registry, "etcd_server_version", "1, labelled with the server version.", {"server_version"}};
+  Gauges server_go_version{registry, "etcd_server_go_version", "1, labelled with the compiler (this is not a Go program).",
                            {"server_go_version"}};
-  Gauges cluster_version{registry, "etcd_cluster_version", "1 under the version the cluster agreed on.", {"cluster_version"}};
+  Gauges cluster_version{registry, "etcd_cluster_version", "1, labelled with the cluster version.", {"cluster_version"}};
   Gauges feature_enabled{registry, "etcd_server_feature_enabled", "1 if the feature gate is on.", {"name", "stage"}};
   Gauges alarms{registry, "etcd_debugging_server_alarms", "1 while the alarm is on.", {"server_id", "alarm_type"}};
   Counters client_requests{registry, "etcd_server_client_requests_total", "Requests by kind and the client's API version.",
@@ -134,18 +134,19 @@ struct Metrics {
   Counter v2_expires{registry, "etcd_debugging_store_expires_total", "Keys of the v2 store that expired."};
   Counter v2_watch_requests{registry, "etcd_debugging_store_watch_requests_total", "Watches of the v2 store."};
   Gauge v2_watchers{registry, "etcd_debugging_store_watchers", "Watchers of the v2 store."};
-  Gauge proxy_cache_hits{registry, "etcd_grpc_proxy_cache_hits_total", "Answers a gRPC proxy had in its cache."};
+  Gauge proxy_cache_hits{registry, "etcd_grpc_proxy_cache_hits_total", "Cache hits of a gRPC proxy."};
   Gauge proxy_cache_keys{registry, "etcd_grpc_proxy_cache_keys_total", "Keys in the cache of a gRPC proxy."};
-  Gauge proxy_cache_misses{registry, "etcd_grpc_proxy_cache_misses_total", "Answers not in the cache of a gRPC proxy."};
-  Counter proxy_events_coalescing{registry, "etcd_grpc_proxy_events_coalescing_total", "Events a proxy sent once for many."};
-  Gauge proxy_watchers_coalescing{registry, "etcd_grpc_proxy_watchers_coalescing_total", "Watchers a gRPC proxy joined."};
+  Gauge proxy_cache_misses{registry, "etcd_grpc_proxy_cache_misses_total", "Cache misses of a gRPC proxy."};
+  Counter proxy_events_coalescing{registry, "etcd_grpc_proxy_events_coalescing_total", "Events coalesced by a gRPC proxy."};
+  Gauge proxy_watchers_coalescing{registry, "etcd_grpc_proxy_watchers_coalescing_total", "Watchers coalesced by a gRPC proxy."};
   Gauge current_revision{registry, "etcd_debugging_mvcc_current_revision", "Revision of the store."};
   Gauge compact_revision{registry, "etcd_debugging_mvcc_compact_revision", "Revision of the last compaction."};
   Gauge watch_streams{registry, "etcd_debugging_mvcc_watch_stream_total", "Watch streams open."};
   Gauge watchers{registry, "etcd_debugging_mvcc_watcher_total", "Watchers."};
   Gauge slow_watchers{registry, "etcd_debugging_mvcc_slow_watcher_total", "Watchers behind the present."};
   Counter watch_events{registry, "etcd_debugging_mvcc_events_total", "Events sent to watchers."};
-  Gauge pending_events{registry, "etcd_debugging_mvcc_pending_events_total", "Events queued for watchers, about."};
+  Gauge pending_events{registry, "etcd_debugging_mvcc_pending_events_total",
+                       "Approximate number of events queued for watchers."};
   Histogram watch_stream_duration{registry, "etcd_debugging_server_watch_send_loop_watch_stream_duration_seconds",
                                   "Time to hand a response with events to its stream.",
                                   base::metrics::exponential(0.001, 2, 14)};
@@ -154,17 +155,17 @@ struct Metrics {
   Histogram watch_control_duration{registry, "etcd_debugging_server_watch_send_loop_control_stream_duration_seconds",
                                    "Time to answer a request of a watch stream.", base::metrics::exponential(0.001, 2, 14)};
   Histogram watch_progress_duration{registry, "etcd_debugging_server_watch_send_loop_progress_duration_seconds",
-                                    "Time to tell the watchers of a stream their progress.",
+                                    "Time to send progress notifications on a watch stream.",
                                     base::metrics::exponential(0.001, 2, 14)};
   Counter compaction_keys{registry, "etcd_debugging_mvcc_db_compaction_keys_total", "Old revisions removed."};
   Gauge compaction_last{registry, "etcd_debugging_mvcc_db_compaction_last",
                         "When a compaction last ended, in seconds since 1970."};
   Histogram compaction_pause_ms{registry, "etcd_debugging_mvcc_db_compaction_pause_duration_milliseconds",
-                                "Pauses by one compaction step.", base::metrics::exponential(1, 2, 13)};
+                                "Pause caused by one compaction step.", base::metrics::exponential(1, 2, 13)};
   Histogram compaction_total_ms{registry, "etcd_debugging_mvcc_db_compaction_total_duration_milliseconds",
                                 "Time of a whole compaction.", base::metrics::exponential(100, 2, 14)};
   Histogram index_compaction_pause_ms{registry, "etcd_debugging_mvcc_index_compaction_pause_duration_milliseconds",
-                                      "Pauses by compacting the key index.", base::metrics::exponential(0.5, 2, 14)};
+                                      "Pause caused by compacting the key index.", base::metrics::exponential(0.5, 2, 14)};
   Histogram hash_duration{registry, "etcd_mvcc_hash_duration_seconds", "Time to hash the whole store.",
                           base::metrics::exponential(.01, 2, 15)};
   Histogram hash_rev_duration{registry, "etcd_mvcc_hash_rev_duration_seconds", "Time to hash the keys up to a revision.",
@@ -172,11 +173,11 @@ struct Metrics {
 
   // --- leases (core loop) ---
   Counter lease_granted{registry, "etcd_debugging_lease_granted_total", "Leases granted."};
-  Counter lease_revoked{registry, "etcd_debugging_lease_revoked_total", "Leases revoked, those that ended included."};
-  Counter lease_renewed{registry, "etcd_debugging_lease_renewed_total", "Renewals this member gave as the leader."};
+  Counter lease_revoked{registry, "etcd_debugging_lease_revoked_total", "Leases revoked, including expired ones."};
+  Counter lease_renewed{registry, "etcd_debugging_lease_renewed_total", "Lease renewals handled as the leader."};
   Histogram lease_ttl{registry, "etcd_debugging_lease_ttl_total", "TTLs granted, in seconds.",
                       base::metrics::exponential(1, 2, 24)};
-  Counter lease_expired{registry, "etcd_debugging_server_lease_expired_total", "Leases this member let end as the leader."};
+  Counter lease_expired{registry, "etcd_debugging_server_lease_expired_total", "Leases expired as the leader."};
 
   // --- disk (the thread that syncs: wal on the disk thread, backend and snapshots on the helper thread) ---
   Histogram wal_fsync_duration{registry, "etcd_disk_wal_fsync_duration_seconds", "Time of one sync of the log.",
@@ -214,14 +215,14 @@ struct Metrics {
   Counter client_sent_bytes{registry, "etcd_network_client_grpc_sent_bytes_total", "Bytes to gRPC clients."};
   Counters stream_failures{registry, "etcd_network_server_stream_failures_total", "Streams that failed here.", {"Type", "API"}};
   Gauges known_peers{registry, "etcd_network_known_peers", "1 for each member known.", {"Local", "Remote"}};
-  base::metrics::Computed tasks{registry, "go_goroutines", "Connections and calls under way (there is no Go).", "gauge"};
+  base::metrics::Computed tasks{registry, "go_goroutines", "Open connections and calls (this is not a Go program).", "gauge"};
 
   // --- the scrape itself ---
   Gauge scrapes_in_flight{registry, "promhttp_metric_handler_requests_in_flight", "Scrapes under way."};
   Counters scrapes{registry, "promhttp_metric_handler_requests_total", "Scrapes by status code.", {"code"}};
 
   Counters grpc_started{registry, "grpc_server_started_total", "RPCs begun.", {"grpc_service", "grpc_method", "grpc_type"}};
-  Counters grpc_handled{registry, "grpc_server_handled_total", "RPCs ended, by status code.",
+  Counters grpc_handled{registry, "grpc_server_handled_total", "RPCs completed, by status code.",
                         {"grpc_service", "grpc_method", "grpc_type", "grpc_code"}};
   Counters grpc_received{registry, "grpc_server_msg_received_total", "Messages of streams and calls received.",
                          {"grpc_service", "grpc_method", "grpc_type"}};

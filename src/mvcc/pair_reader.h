@@ -1,5 +1,5 @@
-// Reads stored pairs by their revisions from a view, many one after the other: rows near to each other cost a step instead of a
-// search, the least in ascending order. Any thread, one at a time.
+// Reads many stored key-value pairs from a view by revision. Nearby rows cost an iterator step instead of a seek; ascending
+// order is cheapest. Any thread, one at a time.
 #pragma once
 
 #include <memory>
@@ -19,32 +19,32 @@ namespace mvcc {
 
 class PairReader {
  public:
-  // `view` outlives this.
+  // `view` must outlive the reader.
   explicit PairReader(const storage::View& view);
   ~PairReader();
   PairReader(const PairReader&) = delete;
   PairReader& operator=(const PairReader&) = delete;
 
-  // Goes to a pair. False: no such row. kDataLoss from the engine, here and below.
+  // Seeks to a pair; false if there is no such row. This and the methods below return kDataLoss from the engine.
   base::Result<bool> find(Revision revision);
-  // Of the pair found last.
+  // The size of the current pair.
   size_t size() const;
-  // Until the next find(). A long value is not read for it: then it is shorter than size().
+  // Valid until the next find(). Omits a long value, in which case it is shorter than size().
   std::string_view outline() const;
   // REQUIRES: room for size() bytes.
   base::Status copy(char* to) const;
 
   // Finds the pair and appends it to `out`.
   base::Result<bool> read(Revision revision, std::string* out);
-  // Copies pairs to their places in `to`, which are as large as their versions say, in this order. Less than all of them: the
-  // next one is not there, or has another size.
+  // Copies pairs, in the given order, to their slots in `to`, which are sized according to their versions. Stops early at a
+  // pair that is missing or has a different size.
   struct Wanted {
-    const KeyRecord* record;  // the caller's
+    const KeyRecord* record;  // for the caller's use
     Version version;
     size_t at;
   };
   base::Result<size_t> copy(std::span<const Wanted> pairs, char* to);
-  // The same, where each has a place of its own.
+  // The same, with a separate destination for each pair.
   struct Place {
     Revision revision;
     size_t bytes;
@@ -61,7 +61,7 @@ class PairReader {
   const storage::View& view_;
   std::unique_ptr<storage::EngineIterator> rows_;
   Revision last_;
-  bool is_alone_ = false;  // what was found is in alone_
+  bool is_alone_ = false;  // the current pair is in alone_
   std::string alone_;
 };
 

@@ -17,12 +17,12 @@ namespace {
 
 // Clients ask again.
 base::Status store_replaced() {
-  return base::Status(base::Code::kUnavailable, "etcdserver: the member took over a snapshot during the read");
+  return base::Status(base::Code::kUnavailable, "etcdserver: the member installed a snapshot during the read");
 }
 
 base::Status lacks_row(const Version& version) {
   return base::Status(base::Code::kDataLoss,
-                      "the store lacks the row of revision " + std::to_string(version.main) + " that its index knows");
+                      "the store lacks the row of revision " + std::to_string(version.main) + " that its index refers to");
 }
 
 base::Status nobody_waits() { return base::Status(base::Code::kCancelled, "context canceled"); }

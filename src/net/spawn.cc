@@ -7,7 +7,7 @@
 namespace net {
 
 void coroutine_failed(const char* name, std::exception_ptr error) {
-  std::string why = "an exception left the coroutine ";
+  std::string why = "uncaught exception in coroutine ";
   why += name;
   try {
     std::rethrow_exception(error);

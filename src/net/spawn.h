@@ -10,7 +10,7 @@
 
 namespace net {
 
-// Stops the process: an exception left the coroutine called `name`.
+// Stops the process: uncaught exception in coroutine called `name`.
 [[noreturn]] void coroutine_failed(const char* name, std::exception_ptr error);
 
 // Runs `coroutine` on `executor`; called there, it runs up to its first wait before this returns. `name` must be a literal.

@@ -22,20 +22,20 @@ struct Metrics {
       registry, "etcd_network_peer_received_failures_total", "Requests of a member that failed.", {"From"}};
   Counters snapshot_send_success{registry, "etcd_network_snapshot_send_success", "Databases sent.", {"To"}};
   Gauges snapshot_send_inflights{registry, "etcd_network_snapshot_send_inflights_total", "Databases on their way.", {"To"}};
-  Counters snapshot_send_failures{registry, "etcd_network_snapshot_send_failures", "Databases that did not arrive.", {"To"}};
+  Counters snapshot_send_failures{registry, "etcd_network_snapshot_send_failures", "Snapshots that could not be sent.", {"To"}};
   Histograms snapshot_send_duration{registry,
                                     "etcd_network_snapshot_send_total_duration_seconds",
-                                    "Time to send a database.",
+                                    "Time to send a snapshot.",
                                     {"To"},
                                     base::metrics::exponential(0.1, 2, 10)};
   Counters snapshot_receive_success{registry, "etcd_network_snapshot_receive_success", "Databases received.", {"From"}};
   Gauges snapshot_receive_inflights{
       registry, "etcd_network_snapshot_receive_inflights_total", "Databases coming in.", {"From"}};
   Counters snapshot_receive_failures{
-      registry, "etcd_network_snapshot_receive_failures", "Databases that came to nothing.", {"From"}};
+      registry, "etcd_network_snapshot_receive_failures", "Snapshots that could not be received.", {"From"}};
   Histograms snapshot_receive_duration{registry,
                                        "etcd_network_snapshot_receive_total_duration_seconds",
-                                       "Time to receive a database.",
+                                       "Time to receive a snapshot.",
                                        {"From"},
                                        base::metrics::exponential(0.1, 2, 10)};
   Histograms round_trip_time{registry,

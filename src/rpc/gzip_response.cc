@@ -20,7 +20,7 @@ bool takes_gzip(std::string_view accepted) {
 
 }  // namespace
 
-HttpResponse packed_for(const HttpRequest& request, HttpResponse response) {
+HttpResponse gzip_if_accepted(const HttpRequest& request, HttpResponse response) {
   if (!takes_gzip(request.headers.find("accept-encoding"))) return response;
   response.body = gzip(response.body);
   response.headers.add("Content-Encoding", "gzip");

@@ -6,6 +6,6 @@
 namespace rpc {
 
 // Returns `response`, with its body compressed if the request's Accept-Encoding includes gzip. O(body).
-HttpResponse packed_for(const HttpRequest& request, HttpResponse response);
+HttpResponse gzip_if_accepted(const HttpRequest& request, HttpResponse response);
 
 }  // namespace rpc

@@ -102,7 +102,7 @@ bool Pages::is_trusted(const rpc::Metadata& headers) const {
 bool Pages::admit_origin(Visit& visit) const {
   const rpc::HttpRequest& request = visit.call->request();
   if (!is_trusted(request.headers)) {
-    visit.finish(plain_error(403, "pages of other origins are let in if --cors names their origin"));
+    visit.finish(plain_error(403, "cross-origin requests are allowed only if --cors lists the origin"));
     return false;
   }
   if (is_cross_origin(request.headers)) visit.cors = named_origin_headers(request.headers.find("origin"));
@@ -282,7 +282,7 @@ void Pages::serve_checked_pages(const Visit& visit) {
   if (path == "/metrics") {
     health_monitor_->on_scrape();
     HttpResponse page = with_body("text/plain; version=0.0.4; charset=utf-8; escaping=underscores", node_.metrics_text());
-    return visit.finish(rpc::packed_for(visit.call->request(), std::move(page)));
+    return visit.finish(rpc::gzip_if_accepted(visit.call->request(), std::move(page)));
   }
   if (path == "/health") return serve_health(visit);
   for (const std::string_view root : {"/livez", "/readyz"}) {

@@ -108,7 +108,7 @@ constexpr std::string_view kMemoryMap = "\n--- Memory map: ---\n";
 
 // Go's text format of a goroutine profile, with threads in place of goroutines.
 std::string stacks_page() {
-  const FunctionNames names;
+  const Symbolizer names;
   std::string out = "goroutine profile: total " + std::to_string(base::thread_stacks().size()) + "\n";
   for (const base::ThreadStack& stack : base::thread_stacks()) {
     const std::span<void* const> frames(stack.frames, static_cast<size_t>(stack.depth.load()));
@@ -124,7 +124,7 @@ std::string stacks_page() {
 }
 
 std::string symbols_page(std::string_view addresses) {
-  const FunctionNames names;
+  const Symbolizer names;
   std::string out = "num_symbols: 1\n";
   for (size_t count = 0; !addresses.empty() && count < kSymbolsMax; ++count) {
     const size_t plus = addresses.find('+');

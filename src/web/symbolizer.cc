@@ -27,7 +27,7 @@ std::string as_written(std::string_view mangled) {
 
 }  // namespace
 
-FunctionNames::FunctionNames() {
+Symbolizer::Symbolizer() {
   const int file = open("/proc/self/exe", O_RDONLY | O_CLOEXEC);
   if (file < 0) return;
   struct stat info = {};
@@ -40,17 +40,17 @@ FunctionNames::FunctionNames() {
   read_table();
 }
 
-FunctionNames::~FunctionNames() {
+Symbolizer::~Symbolizer() {
   if (!file_.empty()) munmap(const_cast<char*>(file_.data()), file_.size());
 }
 
 template <class Piece>
-const Piece* FunctionNames::pieces(uint64_t offset, uint64_t count) const {
+const Piece* Symbolizer::pieces(uint64_t offset, uint64_t count) const {
   if (offset > file_.size() || offset % alignof(Piece) != 0 || count > (file_.size() - offset) / sizeof(Piece)) return nullptr;
   return reinterpret_cast<const Piece*>(file_.data() + offset);
 }
 
-void FunctionNames::read_table() {
+void Symbolizer::read_table() {
   const auto* header = pieces<Elf64_Ehdr>(0, 1);
   if (header == nullptr || !file_.starts_with(ELFMAG) || header->e_ident[EI_CLASS] != ELFCLASS64) return;
   moves_ = header->e_type == ET_DYN;
@@ -72,7 +72,7 @@ void FunctionNames::read_table() {
             [](const Elf64_Sym* a, const Elf64_Sym* b) { return a->st_value < b->st_value; });
 }
 
-std::string_view FunctionNames::own_name(uint64_t place) const {
+std::string_view Symbolizer::own_name(uint64_t place) const {
   const auto behind = std::upper_bound(functions_.begin(), functions_.end(), place,
                                        [](uint64_t at, const Elf64_Sym* symbol) { return at < symbol->st_value; });
   if (behind == functions_.begin()) return {};
@@ -82,7 +82,7 @@ std::string_view FunctionNames::own_name(uint64_t place) const {
   return rest.substr(0, rest.find('\0'));
 }
 
-std::string FunctionNames::find(const void* address) const {
+std::string Symbolizer::find(const void* address) const {
   Dl_info info, own;
   if (dladdr(address, &info) == 0) return {};
   const uint64_t place = static_cast<const char*>(address) - static_cast<const char*>(info.dli_fbase);

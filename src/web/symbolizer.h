@@ -10,13 +10,13 @@
 
 namespace web {
 
-class FunctionNames {
+class Symbolizer {
  public:
   // Maps the executable and sorts its symbols, which takes a few milliseconds.
-  FunctionNames();
-  ~FunctionNames();
-  FunctionNames(const FunctionNames&) = delete;
-  FunctionNames& operator=(const FunctionNames&) = delete;
+  Symbolizer();
+  ~Symbolizer();
+  Symbolizer(const Symbolizer&) = delete;
+  Symbolizer& operator=(const Symbolizer&) = delete;
 
   // The demangled name; "etcd+0x1f" if there is no symbol; empty for an invalid address.
   std::string find(const void* address) const;

@@ -14,7 +14,7 @@ inline constexpr auto kForeignWatchMin = std::chrono::seconds(5);
 
 inline base::Status second_writer_error() {
   return base::Status(base::Code::kFailedPrecondition,
-                      "another cluster of the same id writes its backup there: each needs a URL of its own");
+                      "another cluster of the same id writes its backup there: each needs its own URL");
 }
 
 class ForeignTimeline {

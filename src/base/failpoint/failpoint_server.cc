@@ -123,7 +123,7 @@ void serve_if_asked() {
   if (address == nullptr || *address == '\0') return;
   const int listener = listen_on(address);
   if (listener < 0) {
-    std::printf("listen tcp %s: cannot be had\n", address);
+    std::printf("listen tcp %s: cannot bind\n", address);
     std::fflush(stdout);
     std::_Exit(1);
   }

@@ -13,7 +13,7 @@ namespace cli {
 namespace benchmark {
 
 std::unique_ptr<Command> make_benchmark_commands() {
-  auto root = std::make_unique<Command>("benchmark", "Puts load on an etcd cluster and measures how it answers.");
+  auto root = std::make_unique<Command>("benchmark", "Generates load on an etcd cluster and measures throughput and latency.");
   auto flags = std::make_shared<GlobalFlags>();
   add_global_flags(root->handed_down(), *flags);
   root->state = flags;

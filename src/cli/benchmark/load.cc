@@ -24,10 +24,10 @@ constexpr base::Duration kSyncTimeout = std::chrono::seconds(5);
 }  // namespace
 
 void add_global_flags(FlagSet& flags, GlobalFlags& values) {
-  flags.add("endpoints", &values.endpoints, "where the members listen, comma separated");
+  flags.add("endpoints", &values.endpoints, "comma-separated endpoints");
   flags.add("conns", &values.conns, "number of connections");
-  flags.add("clients", &values.clients, "number of clients, each with one request under way");
-  flags.add("target-leader", &values.target_leader, "use only the endpoint that leads");
+  flags.add("clients", &values.clients, "number of clients, each with one request in flight");
+  flags.add("target-leader", &values.target_leader, "use only the leader's endpoint");
   flags.add("precise", &values.precise, "print all digits");
   flags.add("sample", &values.sample, "also print a line for each second");
   flags.add("cert", &values.tls.certificate, "file of the client's TLS certificate");
@@ -35,8 +35,8 @@ void add_global_flags(FlagSet& flags, GlobalFlags& values) {
   flags.add("cacert", &values.tls.trusted_ca, "file of the CA certificates that the servers' certificates are checked against");
   flags.add("insecure-skip-tls-verify", &values.tls.insecure_skip_verify, "do not check the server's certificate");
   flags.add("user", &values.user, "name[:password] to authenticate with (asks for the password if it is missing)");
-  flags.add("dial-timeout", &values.dial_timeout, "how long connecting may take");
-  flags.add("auto-sync-interval", &values.auto_sync_interval, "how often to ask the members where they listen");
+  flags.add("dial-timeout", &values.dial_timeout, "connection timeout");
+  flags.add("auto-sync-interval", &values.auto_sync_interval, "interval between refreshes of the endpoint list");
   flags.add("report-perfdash", &values.report_perfdash, "also write the result as a file for perfdash");
 }
 

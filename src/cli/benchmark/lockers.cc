@@ -91,7 +91,7 @@ class ClientLock final : public Locker {
     std::string queue = client::queue_request(kName + "/", key_, "", session_.lease()).SerializeAsString();
     Status status = co_await session_.call("/etcdserverpb.KV/Txn", std::move(queue), &response);
     if (!status.ok()) co_return status;
-    if (response.responses_size() != 2) co_return Status(Code::kInternal, "bad answer to a transaction");
+    if (response.responses_size() != 2) co_return Status(Code::kInternal, "malformed transaction response");
     int64_t mine = response.header().revision();
     if (!response.succeeded() && response.responses(0).response_range().kvs_size() > 0) {
       mine = response.responses(0).response_range().kvs(0).create_revision();

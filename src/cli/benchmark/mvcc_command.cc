@@ -84,7 +84,7 @@ base::Status run_puts(const BatchFlags& batch, const PutFlags& put, io::Disk& di
 Exit run(const Invocation& invocation, const BatchFlags& batch, const PutFlags& put) {
   if (const std::string wrong = check(batch, put); !wrong.empty()) return fail(kExitError, wrong);
   if (!put.cpu_profile.empty() || !put.memory_profile.empty()) {
-    return fail(kExitBadFeature, "--cpuprofile and --memprofile write profiles of Go programs, which this is not; use perf");
+    return fail(kExitBadFeature, "--cpuprofile and --memprofile are only for Go programs; use perf");
   }
   const GlobalFlags& global = global_flags(invocation.command);
   Report report({global.precise, global.sample}, static_cast<size_t>(put.total));
@@ -105,7 +105,7 @@ std::unique_ptr<Command> make_mvcc_command() {
   auto mvcc = std::make_unique<Command>("mvcc", "Measures the store, without a server");
   auto batch = std::make_shared<BatchFlags>();
   mvcc->handed_down().add("batch-interval", &batch->interval_ms, "milliseconds between commits of the store");
-  mvcc->handed_down().add("batch-limit", &batch->limit, "changes that make a commit due before that");
+  mvcc->handed_down().add("batch-limit", &batch->limit, "number of changes that triggers an earlier commit");
   auto command = std::make_unique<Command>("put", "Writes keys into a store in ./mvcc-bench, which is removed afterwards");
   auto put = std::make_shared<PutFlags>();
   FlagSet& flags = command->flags();
@@ -114,8 +114,8 @@ std::unique_ptr<Command> make_mvcc_command() {
   flags.add("value-size", &put->value_size, "bytes of a value");
   flags.add("txn", &put->txn, "put in transactions");
   flags.add("txn-ops", &put->txn_ops, "puts of a transaction");
-  flags.add("cpuprofile", &put->cpu_profile, "not for this program: refused");
-  flags.add("memprofile", &put->memory_profile, "not for this program: refused");
+  flags.add("cpuprofile", &put->cpu_profile, "not supported");
+  flags.add("memprofile", &put->memory_profile, "not supported");
   command->state = put;
   command->run = [batch = batch.get(), put = put.get()](const Invocation& invocation) { return run(invocation, *batch, *put); };
   mvcc->state = batch;

@@ -117,12 +117,12 @@ std::unique_ptr<Command> make_put_command() {
   FlagSet& flags = command->flags();
   flags.add("key-size", &options.keys.key_size, "bytes of a key");
   flags.add("val-size", &options.keys.value_size, "bytes of a value");
-  flags.add("rate", &options.load.rate, "most puts a second (0: no limit)");
+  flags.add("rate", &options.load.rate, "maximum puts per second (0: no limit)");
   flags.add("total", &options.load.total, "number of puts");
   flags.add("key-space-size", &options.keys.key_space, "number of different keys");
-  flags.add("sequential-keys", &options.sequential, "keys one after the other instead of at random");
+  flags.add("sequential-keys", &options.sequential, "use sequential instead of random keys");
   flags.add("compact-interval", &options.compact_interval, "how often to compact the history while the load runs");
-  flags.add("compact-index-delta", &options.compact_delta, "revisions that a compaction leaves");
+  flags.add("compact-index-delta", &options.compact_delta, "revisions to keep when compacting");
   flags.add("check-hashkv", &options.check_hash, "print the hash over all keys at the end");
   return command;
 }

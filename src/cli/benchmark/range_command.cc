@@ -140,11 +140,11 @@ std::unique_ptr<Command> make_range_command() {
   auto command = std::make_unique<Command>("range key [end-range]", "Reads a key or a range of keys");
   RangeOptions& options = command->run_with(run_range);
   FlagSet& flags = command->flags();
-  flags.add("rate", &options.load.rate, "most requests a second (0: no limit)");
+  flags.add("rate", &options.load.rate, "maximum requests per second (0: no limit)");
   flags.add("total", &options.load.total, "number of requests");
   flags.add("consistency", &options.consistency, "l: linearizable, s: serializable");
-  flags.add("limit", &options.limit, "largest number of keys in an answer (0: no limit)");
-  flags.add("count-only", &options.count_only, "only how many keys there are");
+  flags.add("limit", &options.limit, "maximum number of keys in a response (0: no limit)");
+  flags.add("count-only", &options.count_only, "return only the number of keys");
   flags.add("keys-only", &options.keys_only, "keys without values");
   flags.add("stream", &options.stream, "RangeStream instead of Range");
   flags.add("paginate", &options.paginate, "in pages of 10000 keys");

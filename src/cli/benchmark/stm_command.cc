@@ -162,7 +162,7 @@ Exit run_stm(const Invocation& invocation, const StmOptions& options) {
 }  // namespace
 
 std::unique_ptr<Command> make_stm_command() {
-  auto command = std::make_unique<Command>("stm", "Transactions that are tried until nobody else was in between");
+  auto command = std::make_unique<Command>("stm", "Runs optimistic transactions, retrying on conflict");
   StmOptions& options = command->run_with(run_stm);
   FlagSet& flags = command->flags();
   flags.add("isolation", &options.isolation,
@@ -170,10 +170,10 @@ std::unique_ptr<Command> make_stm_command() {
   flags.add("keys", &options.keys, "number of different keys");
   flags.add("total", &options.load.total, "number of transactions");
   flags.add("keys-per-txn", &options.keys_per_txn, "keys that a transaction reads");
-  flags.add("txn-wr-percent", &options.write_percent, "how many of them in a hundred it writes");
+  flags.add("txn-wr-percent", &options.write_percent, "percentage of those keys that it writes");
   flags.add("stm-locker", &options.locker, "lock around each transaction: stm (none), lock-client, lock-rpc");
   flags.add("val-size", &options.value_size, "bytes of a value");
-  flags.add("rate", &options.load.rate, "most transactions a second (0: no limit)");
+  flags.add("rate", &options.load.rate, "maximum transactions per second (0: no limit)");
   return command;
 }
 

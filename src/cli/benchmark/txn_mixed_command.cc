@@ -98,10 +98,10 @@ std::unique_ptr<Command> make_txn_mixed_command() {
   FlagSet& flags = command->flags();
   flags.add("key-size", &options.keys.key_size, "bytes of a key");
   flags.add("val-size", &options.keys.value_size, "bytes of a value");
-  flags.add("rate", &options.load.rate, "most transactions a second (0: no limit)");
+  flags.add("rate", &options.load.rate, "maximum transactions per second (0: no limit)");
   flags.add("total", &options.load.total, "number of transactions");
-  flags.add("end-key", &options.end_key, "taken for compatibility: reads go over all keys up to the limit");
-  flags.add("limit", &options.limit, "largest number of keys in an answer");
+  flags.add("end-key", &options.end_key, "accepted for compatibility: reads cover all keys up to the limit");
+  flags.add("limit", &options.limit, "maximum number of keys in a response");
   flags.add("key-space-size", &options.keys.key_space, "number of different keys");
   flags.add("consistency", &options.consistency, "l: linearizable, s: serializable");
   flags.add("rw-ratio", &options.read_write_ratio, "reads for each write");

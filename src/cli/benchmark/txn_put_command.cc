@@ -64,7 +64,7 @@ std::unique_ptr<Command> make_txn_put_command() {
   flags.add("key-size", &options.keys.key_size, "bytes of a key");
   flags.add("val-size", &options.keys.value_size, "bytes of a value");
   flags.add("txn-ops", &options.ops, "puts in a transaction");
-  flags.add("rate", &options.load.rate, "most transactions a second (0: no limit)");
+  flags.add("rate", &options.load.rate, "maximum transactions per second (0: no limit)");
   flags.add("total", &options.load.total, "number of transactions");
   flags.add("key-space-size", &options.keys.key_space, "number of different keys");
   return command;

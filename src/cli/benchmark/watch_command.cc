@@ -16,7 +16,7 @@ constexpr int64_t kStreamsPerConnection = 100;
 constexpr int64_t kStreamsMax = 1'000'000, kWatchersMax = 100'000'000, kKeysMax = 100'000'000;
 
 constexpr const char* kDetails =
-    "Measures how fast watchers are made and how fast events reach them: every watcher watches one of --watched-key-total\n"
+    "Measures watcher creation and event delivery: every watcher watches one of --watched-key-total\n"
     "keys, then clients put these keys.";
 
 struct WatchOptions {
@@ -136,17 +136,17 @@ Exit run_watch(const Invocation& invocation, const WatchOptions& options) {
 }  // namespace
 
 std::unique_ptr<Command> make_watch_command() {
-  auto command = std::make_unique<Command>("watch", "Makes watchers and sends them events");
+  auto command = std::make_unique<Command>("watch", "Creates watchers and sends them events");
   WatchOptions& options = command->run_with(run_watch);
   FlagSet& flags = command->flags();
   flags.add("streams", &options.streams, "number of watch streams");
   flags.add("watch-per-stream", &options.per_stream, "watchers on each stream");
   flags.add("watched-key-total", &options.watched_keys, "number of keys to watch");
-  flags.add("put-rate", &options.put_rate, "most puts a second (0: no limit)");
+  flags.add("put-rate", &options.put_rate, "maximum puts per second (0: no limit)");
   flags.add("put-total", &options.put_total, "number of puts");
   flags.add("key-size", &options.key_size, "bytes of a key");
   flags.add("key-space-size", &options.key_space, "number of different keys");
-  flags.add("sequential-keys", &options.sequential, "keys one after the other instead of at random");
+  flags.add("sequential-keys", &options.sequential, "use sequential instead of random keys");
   command->details = kDetails;
   return command;
 }

@@ -160,7 +160,7 @@ std::unique_ptr<Command> make_watch_latency_command() {
   FlagSet& flags = command->flags();
   flags.add("streams", &options.streams, "number of watch streams");
   flags.add("watchers-per-stream", &options.per_stream, "watchers on each stream");
-  flags.add("prevkv", &options.prev_kv, "events with the pair that was there before");
+  flags.add("prevkv", &options.prev_kv, "include the previous key-value pair in events");
   flags.add("put-total", &options.put_total, "number of puts");
   flags.add("put-rate", &options.put_rate, "puts a second");
   flags.add("key-size", &options.key_size, "bytes of the key");

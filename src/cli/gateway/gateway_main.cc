@@ -17,12 +17,12 @@ std::unique_ptr<Command> make_commands(gateway::Options& options, const std::vec
   FlagSet& flags = start->flags();
   flags.add("listen-addr", &options.listen_addrs[0], "address that clients connect to");
   flags.add("discovery-srv", &options.discovery_srv, "DNS domain whose SRV records name the members");
-  flags.add("discovery-srv-name", &options.discovery_srv_name, "what the SRV service's name ends with");
-  flags.add("insecure-discovery", &options.insecure_discovery, "take members from SRV records that serve clear text, too");
+  flags.add("discovery-srv-name", &options.discovery_srv_name, "suffix of the SRV service name");
+  flags.add("insecure-discovery", &options.insecure_discovery, "also accept SRV records of members without TLS");
   flags.add("trusted-ca-file", &options.trusted_ca_file,
-            "CA certificates (PEM); members from SRV records get connections while their certificates for the domain verify");
-  flags.add("endpoints", &options.endpoints, "members to pass connections to, if no SRV record names any");
-  flags.add("retry-delay", &options.retry_delay, "pause before a member that did not answer is tried again");
+            "CA certificates (PEM); members from SRV records are used only while their certificates verify for the domain");
+  flags.add("endpoints", &options.endpoints, "endpoints to forward connections to if SRV discovery finds none");
+  flags.add("retry-delay", &options.retry_delay, "delay before retrying an unreachable member");
   start->run = [&options, &command_line](const Invocation& invocation) {
     options.endpoints_given = invocation.command.flags().changed("endpoints");
     (void)base::log::configure({});

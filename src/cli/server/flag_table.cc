@@ -235,7 +235,7 @@ Status set_backup_keep(Config& config, std::string_view word) {
   }
   const Result<int64_t> duration = base::flags::parse_duration(word);
   if (!duration.ok()) return duration.status();
-  if (*duration < 0) return invalid("a time to keep backups for is not negative");
+  if (*duration < 0) return invalid("the backup retention must not be negative");
   config.backup_keep = std::chrono::nanoseconds(*duration);
   return {};
 }

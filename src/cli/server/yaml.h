@@ -1,5 +1,5 @@
-// YAML as Go's sigs.k8s.io/yaml reads it, which is what etcd's configuration file goes through: libyaml's grammar, YAML 1.1's
-// rules for plain words, merge keys in the order they stand in, then JSON. Pure. Source of behaviour: go.yaml.in/yaml/v2.
+// Parses YAML as Go's sigs.k8s.io/yaml does for etcd's configuration file: libyaml's grammar, YAML 1.1's rules for plain
+// scalars, merge keys in document order, then conversion to JSON. Pure. Source of behaviour: go.yaml.in/yaml/v2.
 #pragma once
 
 #include <cstddef>
@@ -13,17 +13,17 @@
 
 namespace cli {
 
-inline constexpr size_t kYamlDepthMax = 1000;  // lists and maps in each other
+inline constexpr size_t kYamlDepthMax = 1000;  // nesting of lists and maps
 
 struct FileValue {
   enum class Kind { kNull, kBool, kNumber, kString, kList, kMap };
-  using Shared = std::shared_ptr<const FileValue>;  // an alias is the node it names
+  using Shared = std::shared_ptr<const FileValue>;  // an alias shares its anchor's node
 
   Kind kind = Kind::kNull;
   std::string text;                            // kBool: "true" or "false"; kNumber: shortest decimal; kString
   std::vector<Shared> items = {};              // kList
-  std::map<std::string, Shared> entries = {};  // kMap; of keys that are equal the last counts
-  size_t line = 0, end_line = 0;               // from 1; equal for blocks of text, whose lines belong together
+  std::map<std::string, Shared> entries = {};  // kMap; the last duplicate key wins
+  size_t line = 0, end_line = 0;               // 1-based; equal for block scalars, which may span lines
 
   // As Go's encoding/json names it: "string", "number", "array", ...
   std::string_view kind_name() const;

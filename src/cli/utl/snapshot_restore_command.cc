@@ -176,12 +176,12 @@ std::unique_ptr<Command> make_snapshot_restore_command() {
                                            "Creates a member's data directory from a snapshot file or a backup");
   RestoreFlags& values = command->run_with(run_restore);
   FlagSet& flags = command->flags();
-  flags.add("data-dir", &values.data_dir, "the data directory to make (default: the name and .etcd)");
-  flags.add("wal-dir", &values.wal_dir, "where the log goes (default: inside of --data-dir)");
+  flags.add("data-dir", &values.data_dir, "the data directory to create (default: NAME.etcd)");
+  flags.add("wal-dir", &values.wal_dir, "the WAL directory (default: inside --data-dir)");
   flags.add("initial-cluster", &values.initial_cluster, "members of the new cluster: comma-separated name=peer URL");
   flags.add("initial-cluster-token", &values.initial_cluster_token,
             "distinguishes the new cluster from others with the same URLs");
-  flags.add("initial-advertise-peer-urls", &values.peer_urls, "this member's peer URLs, as --initial-cluster has them");
+  flags.add("initial-advertise-peer-urls", &values.peer_urls, "this member's peer URLs, as listed in --initial-cluster");
   flags.add("name", &values.name, "this member's name");
   flags.add("skip-hash-check", &values.skip_hash_check,
             "do not check the digest at the end of the file (a database copied from a data directory has none)");

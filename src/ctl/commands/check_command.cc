@@ -71,7 +71,7 @@ const Model* find_model(std::string_view name) {
 // Puts of random keys by many clients, each with a connection of its own and one request under way.
 class Writers {
  public:
-  // `rate`: most puts a second, 0 for no limit.
+  // `rate`: maximum puts per second, 0 for no limit.
   Writers(const CheckOptions& options, int64_t key_bytes, int64_t value_bytes, int64_t rate, uint64_t seed)
       : prefix_(options.prefix),
         keys_(cli::benchmark::KeyFlags{key_bytes, value_bytes, INT64_MAX}, seed),

@@ -50,7 +50,7 @@ struct TxnOptions {
   bool interactive = false;
 };
 
-// As Go's strings.TrimSpace: a line copied from a page may end with a blank that is none in ASCII.
+// Trims like Go's strings.TrimSpace: a line copied from a web page may end with non-ASCII whitespace.
 std::string_view without_blanks(std::string_view text) {
   const auto is_blank = [](uint32_t rune) {
     return (rune >= '\t' && rune <= '\r') || rune == ' ' || rune == 0x85 || rune == 0xa0 || rune == 0x1680 ||
@@ -94,7 +94,7 @@ Exit run_txn(const Invocation& invocation, const TxnOptions& options) {
   Connection connection;
   Exit exit = open_session(invocation, setup, connection);
   if (exit.code != kExitOk) return exit;
-  // A put without a value must not take the lines behind it for one. Whoever types may end one with control-D.
+  // A put without a value must not consume the following lines. An interactive user can end a value with Ctrl-D.
   std::istringstream nothing;
   const bool typed = ::isatty(STDIN_FILENO) == 1;
   Terminal values{typed ? invocation.terminal.in : nothing, invocation.terminal.out, invocation.terminal.err};
@@ -111,7 +111,7 @@ Exit run_txn(const Invocation& invocation, const TxnOptions& options) {
   });
   if (exit.code != kExitOk) return exit;
   etcdserverpb::TxnResponse response;
-  // As in etcdctl --command-timeout does not count here: it waits for the cluster until the user interrupts.
+  // As in etcdctl, --command-timeout does not apply here: the command waits until the user interrupts it.
   const base::Status status =
       connection.client->call("/etcdserverpb.KV/Txn", request, client::Retry::kWrite, std::nullopt, response);
   return status.ok() ? setup.printer->txn(response) : failed(status);

@@ -9,10 +9,10 @@
 namespace ctl {
 
 // Returns `exit`, or an error if the command succeeded but writing its output failed.
-inline cli::Exit told_all(const cli::Invocation& invocation, cli::Exit exit) {
+inline cli::Exit check_output_written(const cli::Invocation& invocation, cli::Exit exit) {
   const bool lost = !invocation.terminal.out.flush();
   if (!lost || exit.code != cli::kExitOk || invocation.command.group != cli::kFullNamesGroup) return exit;
-  return cli::fail(cli::kExitIo, "cannot write all to standard output");
+  return cli::fail(cli::kExitIo, "cannot write to standard output");
 }
 
 }  // namespace ctl

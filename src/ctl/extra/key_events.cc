@@ -29,7 +29,8 @@ Status KeyEvents::read(const std::string& key, const std::string& range_end, int
   while (!ended_) {
     const auto told = [this, before = updates_] { return ended_ || updates_ != before; };
     if (run_loop_for(connection_.loop, patience_, told)) continue;
-    end(Status(Code::kDeadlineExceeded, "no word about how far the history is read; if this is a proxy, ask a member itself"));
+    end(Status(Code::kDeadlineExceeded,
+               "no watch progress notification arrived; if this is a proxy, connect to a member directly"));
   }
   return status_;
 }

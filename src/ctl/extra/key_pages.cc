@@ -44,7 +44,7 @@ Status KeyPages::next(etcdserverpb::RangeResponse& page) {
   const Result<std::string> answer = std::move(**answer_);
   answer_.reset();
   if (!answer.ok()) return answer.status();
-  if (!page.ParseFromString(*answer)) return Status(Code::kInternal, "bad answer to a Range");
+  if (!page.ParseFromString(*answer)) return Status(Code::kInternal, "malformed Range response");
   if (request_.revision() <= 0) request_.set_revision(page.header().revision());
   ended_ = !page.more() || page.kvs().empty();
   if (ended_) return Status();

@@ -246,7 +246,7 @@ std::unique_ptr<Command> make_restore_command() {
   flags.add("at", &options.moment.at, "as of this time, like 2026-12-18T03:00:00Z or -10m");
   flags.add("revision", &options.moment.revision, "as of this revision");
   flags.add("timeline", &options.moment.timeline, "which timeline, if two clusters wrote to the URL at once");
-  flags.add("prefix", &options.prefix, "keys that begin with this");
+  flags.add("prefix", &options.prefix, "prefix of the keys to restore");
   flags.add("dry-run", &options.dry_run, "change nothing; show what would change");
   flags.add("leased", &options.leased, "include keys with a lease; they are written without it");
   flags.add("max-txn-ops", &options.txn_ops_max, "changes in one transaction");

@@ -159,7 +159,7 @@ bool Proxy::serve_page(std::shared_ptr<rpc::HttpCall> call) {
     net::spawn(loop_.get_executor(), "member's metrics", answer_member_metrics(std::move(call)));
   } else if (path == "/proxy/metrics") {
     rpc::HttpResponse figures = page(200, "text/plain; version=0.0.4; charset=utf-8", registry_.expose());
-    call->finish(rpc::packed_for(call->request(), std::move(figures)));
+    call->finish(rpc::gzip_if_accepted(call->request(), std::move(figures)));
   } else {
     return false;
   }
@@ -206,7 +206,7 @@ asio::awaitable<void> Proxy::answer_member_metrics(std::shared_ptr<rpc::HttpCall
   Result<std::string> text = co_await config_.member_metrics();
   if (text.ok()) {
     rpc::HttpResponse figures = page(200, "text/plain; version=0.0.4", std::move(*text));
-    co_return call->finish(rpc::packed_for(call->request(), std::move(figures)));
+    co_return call->finish(rpc::gzip_if_accepted(call->request(), std::move(figures)));
   }
   base::log::warn("failed to fetch metrics from a member", {{"error", text.status()}});
   call->finish(page(500, "text/plain; charset=utf-8", "Internal server error\n"));

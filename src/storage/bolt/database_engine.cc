@@ -22,7 +22,7 @@ std::optional<Bucket> bucket_named(std::string_view name) {
   return std::nullopt;
 }
 
-Status read_only() { return Status(Code::kFailedPrecondition, "the database is only read"); }
+Status read_only() { return Status(Code::kFailedPrecondition, "the database is read-only"); }
 
 class Nothing final : public EngineSnapshot {};
 

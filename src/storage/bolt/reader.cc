@@ -67,9 +67,9 @@ class Reader::Walk {
 
   Status begin(const Bucket& bucket) {
     if (bucket.root != 0) return push(bucket.root, {}, false);
-    if (bucket.inline_page.size() < kPageHeaderBytes) return reader_.damaged(reader_.root_, "an inline bucket of no page");
+    if (bucket.inline_page.size() < kPageHeaderBytes) return reader_.damaged(reader_.root_, "an inline bucket without a page");
     const Header header = parse_header(bucket.inline_page);
-    if (header.flags != kLeafPage) return reader_.damaged(reader_.root_, "an inline bucket that is no leaf");
+    if (header.flags != kLeafPage) return reader_.damaged(reader_.root_, "an inline bucket that is not a leaf");
     path_.push_back({{reader_.root_, true, header.count, bucket.inline_page}, 0, {}, false});
     return enter(true);
   }
@@ -247,7 +247,7 @@ Status Reader::read_meta() {
       if (Status done = look(uint64_t{1} << log2); !done.ok()) return done;
     }
   }
-  if (!found) return Status(Code::kDataLoss, "bolt: no database: neither of the two metas is good");
+  if (!found) return Status(Code::kDataLoss, "bolt: no database: both meta pages are invalid");
   page_bytes_ = best.page_bytes;
   root_ = best.root;
   end_ = best.end;
@@ -277,7 +277,7 @@ Result<Reader::Page> Reader::read_page(uint64_t id) {
   const Header header = parse_header(page.bytes);
   if (header.id != id) return damaged(id, "it says it is page " + std::to_string(header.id));
   if (header.flags != kLeafPage && header.flags != kBranchPage) {
-    return damaged(id, "flags " + std::to_string(header.flags) + " are neither a leaf's nor a branch's");
+    return damaged(id, "flags " + std::to_string(header.flags) + " indicate neither a leaf nor a branch");
   }
   if (header.overflow >= end_ - id) return damaged(id, "it reaches beyond the pages in use");
   const uint64_t run = uint64_t{header.overflow} + 1;
@@ -321,7 +321,7 @@ bool Reader::next() {
     }
     if (walk_->next(&status_)) {
       if (!walk_->is_bucket()) return true;
-      status_ = damaged(walk_->page(), "a bucket inside bucket " + names_[at_] + ", which etcd never makes");
+      status_ = damaged(walk_->page(), "a bucket inside bucket " + names_[at_] + ", which etcd never creates");
       return false;
     }
     if (!status_.ok()) return false;

@@ -206,7 +206,7 @@ class Writer::Layout {
   Status add(std::string_view bucket, std::string_view key, std::string_view value) {
     while (at_ < buckets_.size() && buckets_[at_] < bucket) close_bucket();
     if (at_ == buckets_.size() || buckets_[at_] != bucket) {
-      return impossible("a row of bucket " + std::string(bucket) + ": it is unknown, or its turn is over");
+      return impossible("a row of bucket " + std::string(bucket) + ": the bucket is unknown or already written");
     }
     if (key.empty() || key.size() > kKeyBytesMax || value.size() > kValueBytesMax) {
       return impossible("a row of bucket " + std::string(bucket) + " with a key of " + std::to_string(key.size()) +

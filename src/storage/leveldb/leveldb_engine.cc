@@ -747,7 +747,7 @@ Status LevelDbEngine::begin_log(bool is_left_out) {
   if (is_left_out || !parts_->env.lacks_log()) return {};
   if (!parts_->env.log_error().ok()) return parts_->env.log_error();
   Status why = write_nothing();  // reports an earlier background error
-  return why.ok() ? Status(Code::kInternal, "leveldb: cannot begin a log") : why;
+  return why.ok() ? Status(Code::kInternal, "leveldb: cannot start a new log") : why;
 }
 
 Status LevelDbEngine::begin_bulk() {

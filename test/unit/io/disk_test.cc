@@ -173,7 +173,7 @@ TEST_CASE("disk: no file takes the place of a device") {
   (void)open(disk, file, OpenMode::kCreate);
   for (const char* folder : {"/dev", "//dev", "/dev/../dev"}) {
     const std::string device = io::join(folder, "no-such-device");
-    CHECK(disk.rename(file, device).text() == "rename " + file + " " + device + ": a file cannot take the place of a device");
+    CHECK(disk.rename(file, device).text() == "rename " + file + " " + device + ": cannot replace a device with a file");
   }
 }
 
