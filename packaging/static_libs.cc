@@ -1,7 +1,7 @@
-// What only the static program of `make dist` needs.
+// Code that only the static build (`make dist`) needs.
 //
-// spdlog and fmt: Debian has them as shared libraries and headers only, so what the program needs of them is compiled here from
-// these headers. And the system's certificates, which its OpenSSL looks for where Debian has them.
+// Debian ships spdlog and fmt only as shared libraries and headers, so the parts in use are compiled here from the headers.
+// This file also locates the system's CA certificates, since the linked OpenSSL looks only in Debian's location.
 #include <fmt/format-inl.h>
 #include <openssl/x509.h>
 #include <spdlog/async.h>
@@ -43,13 +43,13 @@ FMT_END_NAMESPACE
 
 namespace {
 
-// Before main(): other threads read the environment, too.
+// Runs before main(), because changing the environment is unsafe once other threads exist.
 __attribute__((constructor)) void find_certificates() {
   if (std::getenv("SSL_CERT_DIR") != nullptr) return;
   if (::access(X509_get_default_cert_file(), R_OK) == 0 || ::access(X509_get_default_cert_dir(), R_OK) == 0) return;
   for (const char* file : {"/etc/ssl/certs/ca-certificates.crt",                 // Debian, Arch, Gentoo
                            "/etc/pki/ca-trust/extracted/pem/tls-ca-bundle.pem",  // Fedora, RHEL
-                           "/etc/pki/tls/certs/ca-bundle.crt",                   // older ones
+                           "/etc/pki/tls/certs/ca-bundle.crt",                   // older Fedora and RHEL
                            "/etc/ssl/ca-bundle.pem",                             // SUSE
                            "/etc/ssl/cert.pem"}) {                               // Alpine
     if (::access(file, R_OK) == 0) {
