@@ -1,99 +1,100 @@
-# Settings of one member: `etcd --config-file etcd.conf.yml`. Nothing is set here; what stands behind a '#' is the default.
-# Flags and variables (ETCD_NAME) do not count beside this file.
+# Settings of one member: `etcd --config-file etcd.conf.yml`. All are commented out and show their defaults.
+# When this file is used, flags and environment variables (such as ETCD_NAME) are ignored.
 
 # --- member ---
 
-# Name of this member, for people and for --initial-cluster.
+# Human-readable name of this member, as used in --initial-cluster.
 #name: default
 
-# Directory that holds everything this member keeps.
+# Directory for this member's data.
 #data-dir: default.etcd
 
-# Directory for the log alone, as on a disk of its own.
+# Separate directory for the write-ahead log (WAL), for example on a dedicated disk.
 #wal-dir: ''
 
-# Applied entries after which a snapshot is made.
+# Number of applied entries between Raft snapshots.
 #snapshot-count: 10000
 
 # Time between heartbeats, in milliseconds.
 #heartbeat-interval: 100
 
-# Time without a leader before an election, in milliseconds: at least five heartbeats.
+# Time without a heartbeat before a follower starts an election, in milliseconds. At least five heartbeat intervals.
 #election-timeout: 1000
 
-# Whether a starting member skips most of its first election timeout.
+# Shorten the first election timeout after a start, so that a leader is elected sooner.
 #initial-election-tick-advance: true
 
-# Comma-separated URLs to listen on for other members.
+# Comma-separated URLs to listen on for peer traffic.
 #listen-peer-urls: http://localhost:2380
 
 # Comma-separated URLs to listen on for clients: gRPC, and HTTP unless --listen-client-http-urls is given.
 #listen-client-urls: http://localhost:2379
 
-# Comma-separated URLs to listen on for clients that speak HTTP only. Takes HTTP off --listen-client-urls.
+# Comma-separated URLs to listen on for HTTP clients. If set, --listen-client-urls serves only gRPC.
 #listen-client-http-urls: ''
 
-# Log files to keep (0: all).
+# Number of WAL files to keep (0: all).
 #max-wals: 5
 
-# Keep the member's memory in RAM, never swapped out.
+# Lock all current and future memory of the process in RAM with mlockall(2), so that it is never swapped out. Store files
+# are not loaded into memory. The start fails without CAP_IPC_LOCK or a sufficient RLIMIT_MEMLOCK.
 #memory-mlock: false
 
-# Bytes the store may hold. Above it an alarm stops writes. 0: 2 GiB; negative: no limit.
+# Size limit of the store in bytes. Exceeding it raises the NOSPACE alarm, which stops writes (0: 2 GiB; negative: none).
 #quota-backend-bytes: 0
 
-# Kind of bbolt's free list (array, map). Accepted for compatibility: this store has none.
+# Type of bbolt's freelist (array or map). Accepted for compatibility; it has no effect.
 #backend-bbolt-freelist-type: map
 
-# Longest time between commits to the store (100ms if not set).
+# Maximum time between commits to the store (default 100ms).
 #backend-batch-interval: 100ms
 
-# Most operations in a commit to the store (10000 if not set).
+# Maximum number of operations in one commit to the store (default 10000).
 #backend-batch-limit: 10000
 
-# Operations allowed in a transaction.
+# Maximum number of operations in a transaction.
 #max-txn-ops: 128
 
-# Size of a client request that is still accepted, in bytes.
+# Maximum size of a client request, in bytes.
 #max-request-bytes: 1572864
 
-# Streams one client connection may have open at a time.
+# Maximum number of concurrent streams on one client connection.
 #max-concurrent-streams: 4294967295
 
-# Shortest time between a client's pings that is tolerated.
+# Minimum interval that clients must keep between pings.
 #grpc-keepalive-min-time: 5s
 
 # Idle time after which the server pings a client (0: never).
 #grpc-keepalive-interval: 2h
 
-# Time a pinged client has to answer before its connection is closed (0: no limit).
+# Time to wait for the reply to a ping before the connection is closed (0: no limit).
 #grpc-keepalive-timeout: 20s
 
-# Serve the API as JSON over HTTP, too.
+# Also serve the v3 API as JSON over HTTP.
 #enable-grpc-gateway: true
 
-# Serve keys to plain HTTP below /kv/ on the client URLs.
+# Serve the REST API at /kv/ on the client URLs.
 #enable-rest: true
 
-# Serve a page for people at /ui/ on the client URLs.
+# Serve the web console at /ui/ on the client URLs.
 #enable-console: true
 
-# Serve the keys API of etcd 2 at /v2/keys, for discovery services and old tools.
+# Serve the v2 API at /v2/. Required to take over a data directory that holds v2 keys.
 #enable-v2: false
 
-# Keep a backup of every write there (file:///path or s3://bucket/prefix), to restore the cluster of any moment.
+# Location of the continuous backup (file:///path or s3://bucket/prefix), for point-in-time restores.
 #backup-url: ''
 
-# How far back the backup reaches (0: to its begin).
+# How long backup history is kept (0: forever).
 #backup-keep: 7d
 
-# File with the key that the backup is encrypted with.
+# File with the key that encrypts the backup.
 #backup-key-file: ''
 
-# Threads for the network (0: the main thread does it, best on small machines).
+# Number of network threads (0: use the main thread, which is best on small machines).
 #net-threads: 0
 
-# Features to switch, as name=true or name=false with commas between. There are:
+# Comma-separated name=true or name=false pairs that enable or disable features. The options are:
 # AllAlpha=true
 # AllBeta=true
 # CompactHashCheck=true
@@ -109,77 +110,75 @@
 
 # --- clustering ---
 
-# Comma-separated URLs under which other members reach this one.
+# Comma-separated peer URLs that this member advertises to the cluster.
 #initial-advertise-peer-urls: http://localhost:2380
 
-# Members of a cluster that starts, as name=url with commas between.
+# Members of the cluster at the first start, as comma-separated name=url pairs.
 #initial-cluster: default=http://localhost:2380
 
-# 'new' for a cluster that starts, 'existing' for a member that joins one.
-# Only the first start looks at it.
+# 'new' to bootstrap a cluster, 'existing' to join one. Used only at the first start.
 #initial-cluster-state: new
 
-# Word that goes into the ids of a new cluster.
-# Two clusters made from the same URLs never mix when their tokens differ.
+# Token from which the ids of a new cluster are derived. Different tokens keep clusters with the same URLs apart.
 #initial-cluster-token: etcd-cluster
 
-# Comma-separated URLs under which clients reach this member.
-# Client libraries connect to what stands here, so it must work from their machines.
+# Comma-separated client URLs that this member advertises. Client libraries connect to them, so they must be reachable from
+# the clients' machines.
 #advertise-client-urls: http://localhost:2379
 
-# v2 discovery: URL of the cluster's token.
+# v2 discovery: URL of the cluster's discovery token.
 #discovery: ''
 
-# v2 discovery: HTTP proxy on the way to it.
+# v2 discovery: HTTP proxy for requests to the discovery service.
 #discovery-proxy: ''
 
 # DNS domain whose SRV records list the members.
 #discovery-srv: ''
 
-# Suffix of the service name in those SRV records.
+# Suffix of the service name for SRV discovery.
 #discovery-srv-name: ''
 
-# Refuse membership changes that would lose the quorum.
+# Reject membership changes that would cause a loss of quorum.
 #strict-reconfig-check: true
 
-# Ask before an election whether it could be won, so that a member that returns disturbs nobody.
+# Run a pre-vote before each election, so that a rejoining member does not disrupt the leader.
 #pre-vote: true
 
-# History to keep when compacting by itself (0: never compact).
+# How much history automatic compaction keeps (0: disabled).
 #auto-compaction-retention: '0'
 
-# What the retention counts: 'periodic' for time (hours if no unit is given, e.g. '5m'), 'revision' for revisions.
+# Unit of the retention: 'periodic' for a duration such as '5m' (hours without a unit), 'revision' for a revision count.
 #auto-compaction-mode: periodic
 
 # --- security ---
 
-# Years that certificates made at start are valid.
+# Validity of generated certificates, in years.
 #self-signed-cert-validity: 1
 
-# TLS cipher suites by Go's names (empty: the library's choice).
+# List of TLS cipher suites, named as in Go (empty: OpenSSL's defaults).
 #cipher-suites: []
 
-# Comma-separated origins that web pages may call from (empty or *: all).
+# Comma-separated origins that are allowed to make cross-origin requests (empty or *: all).
 #cors: '*'
 
-# Comma-separated host names that HTTP requests without TLS may be for (empty or *: all).
+# Comma-separated Host header values that are allowed in HTTP requests without TLS (empty or *: all).
 #host-whitelist: '*'
 
-# Lowest TLS version: TLS1.2 or TLS1.3.
+# Minimum TLS version: TLS1.2 or TLS1.3.
 #tls-min-version: TLS1.2
 
-# Highest TLS version: TLS1.2 or TLS1.3 (empty: the library's choice).
+# Maximum TLS version: TLS1.2 or TLS1.3 (empty: the highest supported).
 #tls-max-version: ''
 
 # --- auth ---
 
-# Kind of token for users who log in, with its options: 'simple' or 'jwt,...'.
+# Type and options of authentication tokens: 'simple' or 'jwt,...'.
 #auth-token: simple
 
-# Cost of hashing a password, 4 to 31.
+# bcrypt cost for hashing passwords, 4 to 31.
 #bcrypt-cost: 10
 
-# Seconds a simple token lives.
+# Lifetime of a simple token, in seconds.
 #auth-token-ttl: 300
 
 # --- profiling and monitoring ---
@@ -187,46 +186,47 @@
 # Serve profiles under /debug/pprof/ on the client URLs.
 #enable-pprof: false
 
-# Detail of the metrics; 'extensive' adds histograms of gRPC calls.
+# Level of detail of the metrics: 'basic', or 'extensive' to add histograms of gRPC calls.
 #metrics: basic
 
-# Comma-separated URLs that serve /metrics and /health only. With https the client's certificate is used.
+# Comma-separated URLs that serve only metrics and health checks. https URLs use the TLS settings of the client port.
 #listen-metrics-urls: ''
 
 # --- logging ---
 
-# Kind of log; only 'zap' is left.
+# Logger to use; only 'zap' is supported.
 #logger: zap
 
-# Where logs go: stderr, stdout, systemd/journal or files. 'default' is stderr.
+# List of log destinations: stderr, stdout, systemd/journal or file paths. 'default' is stderr.
 #log-outputs: [default]
 
-# Least level that is logged: debug, info, warn, error, panic or fatal.
+# Minimum level to log: debug, info, warn, error, panic or fatal.
 #log-level: info
 
-# Form of the lines: json or console.
+# Log format: json or console.
 #log-format: json
 
-# Start a new log file when one is full; needs one file as output.
+# Rotate the log file. --log-outputs must name exactly one file.
 #enable-log-rotation: false
 
-# When to start a new log file and what to keep: maxsize (MB), maxage (days, 0: for ever), maxbackups (0: all),
-# localtime (in the names), compress (gzip).
+# Log rotation settings: maxsize (MB), maxage (days, 0: forever), maxbackups (0: all),
+# localtime (in file names), compress (gzip).
 #log-rotation-config-json: '{"maxsize": 100, "maxage": 0, "maxbackups": 0, "localtime": false, "compress": false}'
 
-# Where a line goes for each write, login, refusal and change of the cluster, as for --log-outputs (empty: nowhere).
+# Destinations of the audit log, as for --log-outputs (empty: disabled). It records writes, logins, denied requests and
+# cluster changes.
 #audit-log-outputs: []
 
-# Only of these services or methods: 'Auth,KV/Put,Txn' (empty: all).
+# Audit only these services or methods, for example 'Auth,KV/Put,Txn' (empty: all).
 #audit-log-methods: []
 
-# Of requests about keys, only those that touch a key with one of these prefixes (empty: all).
+# Audit key requests only if they touch a key with one of these prefixes (empty: all).
 #audit-log-prefixes: []
 
-# When to start a new file and what to keep, as for --log-rotation-config-json (empty: files grow).
+# Rotation settings of the audit log, as for --log-rotation-config-json (empty: no rotation).
 #audit-log-rotation-config-json: ''
 
-# Time from which on a request that takes longer is logged.
+# Log a warning for unary requests that take longer than this.
 #warning-unary-request-duration: 300ms
 
 # --- distributed tracing ---
@@ -237,45 +237,45 @@
 # Address of the collector: OTLP over gRPC, without TLS.
 #distributed-tracing-address: localhost:4317
 
-# Name of the service in traces, the same for all members.
+# Service name in traces; use the same for all members.
 #distributed-tracing-service-name: etcd
 
-# Name of this member in traces, different for each.
+# Instance id in traces; use a different one for each member.
 #distributed-tracing-instance-id: ''
 
-# Requests traced, of a million, besides those whose callers are traced.
+# Number of requests per million to trace, in addition to those that the client traces.
 #distributed-tracing-sampling-rate: 0
 
 # --- features ---
 
-# Time between comparisons of all members' data (0: none).
+# Interval between full corruption checks across the members (0: disabled).
 #corrupt-check-time: 0s
 
-# Time between comparisons of the hashes that compactions leave.
+# Interval between comparisons of the members' compaction hashes.
 #compact-hash-check-time: 1m
 
-# Revisions that one step of a compaction looks at (0: as many as take about a millisecond).
+# Maximum number of revisions in one compaction batch (default: as many as take about a millisecond).
 #compaction-batch-limit: 0
 
-# Time between progress notifications to watchers that want them.
+# Interval between progress notifications to watchers that request them.
 #watch-progress-notify-interval: 10m
 
-# Time from which on an apply that takes longer is logged.
+# Log a warning for entries that take longer than this to apply.
 #warning-apply-duration: 100ms
 
-# Defragment at start if that frees at least so many megabytes (0: never).
+# Defragment at startup if that frees at least this many megabytes (0: disabled).
 #bootstrap-defrag-threshold-megabytes: 0
 
-# Learners the cluster may have at a time.
+# Maximum number of learners in the cluster.
 #max-learners: 1
 
-# Pause between the steps of a compaction.
+# Pause between compaction batches (default 1ms).
 #compaction-sleep-interval: 1ms
 
-# Time between looks at a downgrade under way.
+# Interval between checks whether a downgrade has finished (0: it is never ended automatically).
 #downgrade-check-time: 5s
 
-# Entries kept in the log behind a snapshot, for members that are slow.
+# Minimum number of entries kept after a snapshot, so that slow followers can catch up from the log.
 #snapshot-catchup-entries: 5000
 
 # --- socket-options ---
@@ -289,45 +289,45 @@ socket-options:
 # --- client-transport-security ---
 
 client-transport-security:
-  # File with the certificate shown to clients.
+  # Server certificate file for client connections.
   #cert-file: ''
-  # File with that certificate's key.
+  # Private key file for --cert-file.
   #key-file: ''
-  # Demand a certificate from clients.
+  # Require clients to present a certificate.
   #client-cert-auth: false
-  # File with the certificate for connections to our own client port; --cert-file if not given.
+  # Certificate file for connections to this member's own client port (default: --cert-file).
   #client-cert-file: ''
-  # File with that certificate's key.
+  # Private key file for --client-cert-file.
   #client-key-file: ''
-  # Common names, one of which a client's certificate must have.
+  # List of common names that are allowed in client certificates.
   #allowed-cn: []
-  # Host names, one of which a client's certificate must be for.
+  # List of host names that are allowed in client certificates.
   #allowed-hostname: []
-  # File with the authorities that may sign clients' certificates.
+  # CA file for verifying client certificates.
   #trusted-ca-file: ''
-  # Make a certificate for clients at start.
+  # Generate a self-signed certificate for client connections.
   #auto-tls: false
 
 # --- peer-transport-security ---
 
 peer-transport-security:
-  # File with the certificate shown to members.
+  # Certificate file for peer connections.
   #cert-file: ''
-  # File with that certificate's key.
+  # Private key file for --peer-cert-file.
   #key-file: ''
-  # Demand a certificate from members.
+  # Require peers to present a certificate.
   #client-cert-auth: false
-  # File with the certificate for connections to members; --peer-cert-file if not given.
+  # Certificate file for outgoing peer connections (default: --peer-cert-file).
   #client-cert-file: ''
-  # File with that certificate's key.
+  # Private key file for --peer-client-cert-file.
   #client-key-file: ''
-  # File with the authorities that may sign members' certificates.
+  # CA file for verifying peer certificates.
   #trusted-ca-file: ''
-  # Common names, one of which a member's certificate must have.
+  # List of common names that are allowed in peer certificates.
   #allowed-cn: []
-  # Host names, one of which a member's certificate must be for.
+  # List of host names that are allowed in peer certificates.
   #allowed-hostname: []
-  # Make a certificate for members at start, if --peer-cert-file and --peer-key-file are not given.
+  # Generate a self-signed certificate for peer connections, unless --peer-cert-file and --peer-key-file are set.
   #auto-tls: false
-  # Do not compare a member's address with its certificate.
+  # Do not verify a connecting peer's address against its certificate.
   #skip-client-san-verification: false
