@@ -1,8 +1,7 @@
-"""How long the core loop's turns took during a step of a bench: whatever comes in waits for the end of the turn under way.
+"""Durations of the core loop's iterations during a benchmark step; new input waits for the current iteration to end.
 
-A member of ours has two histograms of them, one by the clock and one of what the loop's thread ran. A turn that is long only by
-the clock stood still, because other processes or the machine's host had the processor. Real etcd has no such metric: a dash.
-"""
+Our server has two histograms of them, one of wall time and one of the loop thread's CPU time. An iteration that is long only
+in wall time was descheduled by other processes or by the host. Real etcd has no such metric and shows a dash."""
 
 import re
 import time
@@ -34,12 +33,12 @@ class LoopTurns:
 
     def __exit__(self, *_):
         self.seconds += time.monotonic() - self.began
-        same = self.server.member.runs() and self.pid == self.server.pid  # One that was started anew counts from zero.
+        same = self.server.member.runs() and self.pid == self.server.pid  # A restarted member counts from zero.
         for taken, before, now in zip(self.taken, self.before, self.read()):
             taken.update({bound: count - (before[bound] if same else 0) for bound, count in now.items()})
 
     def figures(self):
-        """For each of TITLES what the step has to say; the next one begins."""
+        """Returns the current step's figure for each of TITLES, and starts the next step."""
         taken, seconds = self.taken, self.seconds
         self.taken, self.seconds = [Counter() for _ in HISTOGRAMS], 0
         return [figure(turns, seconds) for turns in taken]

@@ -15,7 +15,7 @@ class Refused(Exception):
 
 
 class User:
-    """Calls for one member as one user; without a name: as nobody."""
+    """Calls to one member as one user; unauthenticated if no name is given."""
 
     def __init__(self, member, name=None, password=None):
         self.member, self.name, self.password = member, name, password
@@ -74,7 +74,7 @@ class User:
 
 
 class Watch:
-    """The responses of one watch, as they come."""
+    """The responses of one watch, in order of arrival."""
 
     def __init__(self, user, request):
         self.connection = harness.http_connection(user.member.client_url, 20, user.member.credentials)

@@ -1,5 +1,6 @@
 #!/usr/bin/env python3
-"""Users by etcdctl: from a cluster open to all to one with roles; passwords typed unseen; clients whose token ends go on."""
+"""Auth through etcdctl: enabling roles on an open cluster, password prompts without echo, and clients that outlive their
+token."""
 
 import os
 import pty

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
-"""What strangers send while authentication is on: names and passwords of any bytes and lengths, tokens that are none, crowds of
-wrong logins."""
+"""Hostile input while authentication is on: names and passwords of any bytes and length, invalid tokens, floods of failed
+logins."""
 
 import base64
 import hashlib
@@ -76,7 +76,7 @@ class Strangers(unittest.TestCase):
         root = User(member)
         claims = {"username": "root", "revision": int(root.ask("auth/status")["authRevision"]), "exp": time.time() + 1000}
         root.token = signed(mine, claims)
-        # The server ends leases without a token of its own.
+        # The server expires leases without needing a token.
         root.ask("lease/grant", TTL=1, ID=7)
         root.ask("kv/put", key=text("leased"), value=text("v"), lease=7)
         head, body, signature = root.token.split(".")
@@ -91,7 +91,7 @@ class Strangers(unittest.TestCase):
         stranger = User(member)
         for stranger.token in forged:
             self.assertEqual(stranger.refusal("kv/put", key=text("a")), BAD_TOKEN, stranger.token[:200])
-        root.ask("auth/role/add", name="another")  # rights change, the token goes on
+        root.ask("auth/role/add", name="another")  # permissions change, the token stays valid
         root.token = signed(mine, claims, kid="any")
         harness.wait_until("the lease ends", lambda: root.get("leased") is None)
 

@@ -1,8 +1,9 @@
 #!/usr/bin/env python3
-"""Who may call what while authentication is on: every RPC of proto/, every route of the gateway and every page, for each kind
-of caller, known by a token or by the name in a certificate. Real etcd answers the same where it has the same.
+"""Authorization matrix: every RPC of proto/, every gateway route and every page, for each kind of caller, identified by a
+token or a certificate's common name. Real etcd gives the same results for the calls that it has.
 
-A new RPC or route without a row here fails. Each row is called over its route, RPCs without one over gRPC by hand."""
+A new RPC or route without a row here fails the test. Each row is called through its route, or over raw gRPC if it has
+none."""
 
 import base64
 import http.client
@@ -25,8 +26,8 @@ LET_IN = {OPEN: {"nobody", "forger", *USERS, *BY_NAME}, NO_FORGER: {"nobody", *U
           WRITE: {"writer", "root", "named root"}, BOTH: {"root", "named root"}, ROOT: {"root", "named root"}, SHUT: set()}
 REFUSED = {"nobody": "etcdserver: user name is empty", "forger": "etcdserver: invalid auth token"}
 DENIED = "etcdserver: permission denied"
-NO_USER = "etcdserver: user name not found"  # what a certificate's name that is no user's is told instead of root's methods
-IN, BESIDE = "m", "x"  # keys m... are what reader and writer have a right to
+NO_USER = "etcdserver: user name not found"  # what root-only methods return to a common name that is not a user
+IN, BESIDE = "m", "x"  # reader and writer have permissions on the keys m...
 LEASE = "77"  # has a key on it that reader and writer may see
 NO_MEMBER = "5"
 
@@ -43,7 +44,7 @@ GET, PUT, DELETE = one(key=IN), one(key=IN, value="v"), one(key=IN)
 NAME = {"name": text(IN)}
 HELD = {"leader": {"name": text(IN), "key": text(IN + "/1"), "rev": "1", "lease": "1"}}
 
-# RPC -> rows of (what the caller needs, the request, what whoever is let in is told: nothing is a good answer).
+# RPC -> rows of (required permission, request, expected error for an authorized caller: none means success).
 ROWS = {
     "KV.Range": [(READ, GET, ""), (READ, one(key=IN, range_end="n"), ""), (BOTH, one(key="l", range_end="n"), ""),
                  (READ, dict(GET, serializable=True), "")],
@@ -56,7 +57,7 @@ ROWS = {
                (BOTH, {"compare": [GET], "success": [{"request_put": PUT}]}, ""),
                (BOTH, {"success": [{"request_txn": {"failure": [{"request_put": PUT}, {"request_range": GET}]}}]}, "")],
     "KV.Compact": [(ROOT, {"revision": "99999"}, "etcdserver: mvcc: required revision is a future revision")],
-    # Lists show to everybody what he may see.
+    # Lists show each caller only the keys it may read.
     "Browse.List": [(USER, {}, ""), (USER, {"prefix": text(IN)}, "")],
     "Browse.History": [(READ, one(key=IN), ""), (READ, dict(one(key=IN), serializable=True), "")],
     "Browse.Members": [(LOGIN, {}, "")],
@@ -105,14 +106,14 @@ ROWS = {
     "Election.Leader": [(READ, NAME, "")],
     "Election.Observe": [(READ, NAME, "")],
     "Election.Resign": [(BOTH, HELD, "")],
-    "Auth.AuthDisable": [(ROOT, {}, "")],  # the last route: authentication is off behind it
+    "Auth.AuthDisable": [(ROOT, {}, "")],  # the last route: it turns authentication off
     "Health.Check": [(OPEN, b"", "")],
     "Health.List": [(OPEN, b"", "")],
     "Health.Watch": [(OPEN, b"", "")],
 }
-# Pages for whoever may connect.
+# Pages that need no authentication.
 OF_THE_MACHINE = ["/health", "/livez", "/readyz", "/version", "/metrics", "/debug/vars", "/debug/pprof/cmdline"]
-# What else the port of clients serves: (what the caller needs, method, path).
+# Other routes of the client port: (required permission, method, path).
 PAGES = [
     *((OPEN, "GET", page) for page in [*OF_THE_MACHINE, "/debug/requests", "/openapi.json", "/v3/rpc.swagger.json", "/ui/"]),
     (READ, "GET", f"/kv/{IN}"), (READ, "HEAD", f"/kv/{IN}"), (READ, "GET", f"/kv/{IN}?rev=1"),
@@ -130,7 +131,7 @@ PAGES = [
 # Paths in src/web that clients cannot ask for: those of other members, and parts of paths and keys.
 NOT_OF_CLIENTS = {"/members/promote", "/raft/stream", "/leases", "/leases/internal", "/discovery/", "/leader"}
 
-# Real etcd tells strangers first what is wrong with their URLs, and lets anybody wait for news of an election.
+# Real etcd validates URLs before it authenticates, and lets any caller observe an election.
 OTHERWISE_IN_ETCD = {"Cluster.MemberAdd", "Election.Observe"}
 
 
@@ -149,7 +150,7 @@ def routes():
 
 
 def page_paths():
-    """What requests to the port of clients are told apart by."""
+    """The paths by which the client port routes requests."""
     text = "".join((harness.TOP / "src/web" / name).read_text()
                    for name in ("pages.cc", "rest.h", "console.h", "v2_keys.h", "v2_keys.cc", "gateway.cc"))
     return set(re.findall(r'"(/[a-z][a-z0-9./]*)"', text)) - NOT_OF_CLIENTS
@@ -157,7 +158,7 @@ def page_paths():
 
 class Matrix(unittest.TestCase):
     def start(self):
-        """The member, and what callers show it: name -> certificate. Real etcd takes no names at its gateway."""
+        """The member, and the callers' certificates by name. Real etcd's gateway does not accept common names."""
         if not harness.is_ours():
             return harness.Member("--bcrypt-cost=4", "--enable-pprof"), {"": None}
         folder = self.enterContext(tempfile.TemporaryDirectory(prefix="etcd-matrix-"))
@@ -287,7 +288,7 @@ class Matrix(unittest.TestCase):
                             self.assertIn(NO_USER if is_unknown else REFUSED.get(caller, DENIED), answer)
 
     def call_page(self, method, path, caller, token):
-        """(status, text); of what goes on for ever only its beginning."""
+        """(status, text); only the beginning of an endless stream."""
         connection = self.connections[caller]
         body = json.dumps(PUT if path.endswith("put") else GET) if method == "POST" else "v" if method == "PUT" else None
         headers = {"X-Etcd-Console": "1"} | ({"Authorization": token} if token else {})

@@ -1,5 +1,6 @@
 #!/usr/bin/env python3
-"""Users at work: tokens on other members and over restarts, what ends them, streams that lose their right, certificates."""
+"""Auth at run time: tokens across members and restarts, token invalidation, streams that lose their permission,
+certificates."""
 
 import tempfile
 import unittest
@@ -231,7 +232,7 @@ class OneMember(unittest.TestCase):
                                        ("https://other.example", 400)):
                     answer = member.get("/v3/kv/range", "POST", '{"key": "Yg=="}', {"Origin": origin})
                     self.assertEqual(answer[0], status, answer)
-                # Who brings a token is its user, everywhere.
+                # A token identifies its user on every member.
                 member.credentials = shown["root"]
                 as_root.add_user("bob", "reader")
                 both = User(member, "bob", "bob")
@@ -240,7 +241,7 @@ class OneMember(unittest.TestCase):
                 member.credentials = shown["stranger"]
                 self.assertEqual(User(member).refusal("kv/range", key="Yg=="), DENIED)
             without = [flag for flag in flags if flag != "--client-cert-auth"]
-            with Member(*without, credentials=shown["root"]) as member:  # names count only where they are asked for
+            with Member(*without, credentials=shown["root"]) as member:  # names apply only if certificates are required
                 enable(member)
                 self.assertEqual(User(member).refusal("kv/range", key="Yg=="), "etcdserver: user name is empty")
 
@@ -269,7 +270,7 @@ class ThreeMembers(unittest.TestCase):
                 self.assertTrue(end["canceled"])
                 self.assertEqual(end["cancel_reason"], "rpc error: code = PermissionDenied desc = " + DENIED)
             self.check_range_streams(cluster, root, ann)
-            # A member that starts anew has seen no login.
+            # A restarted member has seen no login.
             cluster.members[2].restart()
             self.assertEqual(root.at(cluster.members[2]).get("b"), "3")
             for member in cluster.members:
@@ -277,7 +278,8 @@ class ThreeMembers(unittest.TestCase):
                     ann.at(member).get("b")
 
     def check_range_streams(self, cluster, root, ann):
-        """One a member waits for its client to read on when the right ends: nothing is sent but what was on its way."""
+        """One watch per member is blocked on its client when the permission is revoked: only data already in flight
+        arrives."""
         root.grant("reader", "READ", "r", "s")
         count = 40
         for number in range(count):
@@ -291,7 +293,7 @@ class ThreeMembers(unittest.TestCase):
             streams.append((member, connection, stream))
         root.revoke("reader", "r", "s")
         for member, connection, stream in streams:
-            with self.assertRaisesRegex(Refused, DENIED):  # A linearizable read: this member knows it by now.
+            with self.assertRaisesRegex(Refused, DENIED):  # A linearizable read, so this member has applied it.
                 ann.at(member).get("r00")
             window = (2**30).to_bytes(4, "big")
             connection.send(frame(WINDOW_UPDATE, 0, 0, window), frame(WINDOW_UPDATE, 0, stream, window))

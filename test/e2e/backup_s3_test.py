@@ -49,7 +49,7 @@ class S3(unittest.TestCase):
         return json.loads(utl("hashkv", file, "-w", "json").stdout)["hash"]
 
     def check_mood(self, mood, said):
-        """The member serves on and says what is wrong; nothing is missing once the service is well."""
+        """The member keeps serving and reports the fault; the backup is complete once the service recovers."""
         member = self.member()
         self.bucket.mood = mood
         member.ctl("put", "a", mood)
@@ -94,7 +94,7 @@ class S3(unittest.TestCase):
         member.stop()
         self.assertLess(time.monotonic() - started, 6 * harness.PATIENCE)
         self.bucket.mood = None
-        member.start()  # the log still has what is not in the backup
+        member.start()  # the log still has the entries that the backup lacks
         harness.wait_until("it is in the backup", lambda: behind(member) == 0)
         self.assertEqual(self.restored_hash(), member.hash()[0])
 

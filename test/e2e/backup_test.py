@@ -33,7 +33,7 @@ def behind(member):
 
 
 class Writers:
-    """Puts from several threads; `history` has what was acknowledged: revision -> (key, value)."""
+    """Puts from several threads; `history` records acknowledged writes: revision -> (key, value)."""
 
     def __init__(self, cluster, count=3):
         self.cluster, self.history, self.stopped = cluster, {}, threading.Event()
@@ -96,7 +96,7 @@ class AnyPlace(unittest.TestCase):
         self.assertEqual((hashed["hash"], hashed["hashRevision"]), (member.hash(revision)[0], revision))
 
     def check_time(self, member, writers, at):
-        """What is restored was there at that time, but for the last moments before it."""
+        """A restore yields the state at that time, except for the last moments before it."""
         text = datetime.fromtimestamp(at, timezone.utc).isoformat()
         if not self.exact_times:
             tried = self.utl("snapshot", "restore", "--from", self.url, "--at", text, "--output", self.dir / f"{at}.db")
@@ -112,7 +112,8 @@ class AnyPlace(unittest.TestCase):
         self.assertLess(revision, min(later, default=revision + 1))
 
     def check_kills(self, faults):
-        """The leader dies again and again, with `faults` by turns, under load; then any moment must come back."""
+        """Kills the leader repeatedly under load, cycling through `faults`; afterwards any point in time must be
+        restorable."""
         print(f"seed {SEED}, {KILLS} kills", flush=True)
         choose = random.Random(SEED)
         cluster = harness.Cluster(f"--backup-url={self.url}")
@@ -263,7 +264,7 @@ class Backup(AnyPlace):
             folder = next((self.dir / "kept").rglob("*.base")).parent
             member_id = f"{int(member.status()['header']['member_id']):x}"
             applied = int(member.status()["raftAppliedIndex"])
-            for index in range(applied + 1, applied + 10):  # the cluster may write something of its own in between
+            for index in range(applied + 1, applied + 10):  # the cluster may do internal writes in between
                 os.mkfifo(folder / f"{index:016x}.piece.{member_id}.part")
 
             def hangs():

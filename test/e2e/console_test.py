@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""The console at /ui/ without a browser: its files, what guards them, and the calls that its page makes."""
+"""The console at /ui/ without a browser: its files, their access checks, and the calls that its page makes."""
 
 import base64
 import json

@@ -11,7 +11,7 @@ from certificates import Authority
 
 
 class Deployed(harness.Member):
-    """`flags` are the whole command line; in them and in the environment {client}, {peer} and {data} stand for its own."""
+    """`flags` is the full command line; {client}, {peer} and {data} are substituted in it and in the environment."""
 
     def fill(self, text):
         return text.format(client=self.client_url, peer=self.peer_url, data=self.data_dir)
@@ -76,7 +76,7 @@ class Deployments(unittest.TestCase):
             self.check(member)
 
     def test_k3s(self):
-        """A file made of a struct: objects, numbers and lists, nothing left out."""
+        """A file serialized from a struct: objects, numbers and lists, with every field present."""
         tls = {"cert-file": str(self.certificate), "key-file": str(self.key), "client-cert-auth": True,
                "trusted-ca-file": str(self.authority)}
         with tempfile.TemporaryDirectory() as folder:
@@ -102,7 +102,7 @@ class Deployments(unittest.TestCase):
             self.check(member)
 
     def test_bitnami(self):
-        """What its scripts ask the client, and look for in the answers."""
+        """The client commands that its scripts run, and the output that they expect."""
         with harness.Member(environment={"ETCD_ON_K8S": "no", "ALLOW_NONE_AUTHENTICATION": "no"}) as member:
             self.assertIn("Authentication Status: false", member.ctl("auth", "status").stdout)
             member.ctl("user", "add", "root", "--interactive=false", stdin="secret\n")

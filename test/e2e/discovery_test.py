@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
-"""Members that are not told who founds the cluster: by an etcd, by the keys API of etcd 2, by SRV records. A discovery service
-that is away, full or wrong; and the same flags again once there is data."""
+"""Cluster discovery through an etcd, the v2 keys API and SRV records: a discovery service that is unreachable, full or wrong,
+and a restart with the same flags once there is data."""
 
 import base64
 import http.server
@@ -97,7 +97,7 @@ class Discovery(unittest.TestCase):
             self.check_cluster(members, late, "discovery: cluster is full")
             registered = service.ctl("get", "--prefix", "/_etcd/registry/abc/members/", "--print-value-only").stdout.split()
             self.assertEqual(sorted(registered), [f"{member.name}={member.peer_url}" for member in members])
-        # The service is gone and not asked: the same flags go on with the data.
+        # With existing data, the same flags work without contacting the service, which is gone.
         members[1].stop()
         members[1].start()
         self.assertTrue(members[1].log.wait_for("discovery token is ignored since cluster already initialized", 1))
@@ -115,7 +115,7 @@ class Discovery(unittest.TestCase):
             members = self.made(founder("a", url), founder("b", url))
             late, = self.made(founder("late", url))
             self.check_cluster(members, late, "discovery: cluster is full")
-            # As 3.2 does by default: who comes too late serves clients all the same, and goes on to after a restart.
+            # As 3.2 does by default, a member that registers too late serves clients as a proxy, also after a restart.
             proxy, = self.made(founder("proxy", url, "--discovery-fallback=proxy"))
             for _ in range(2):
                 proxy.launch()
@@ -156,7 +156,7 @@ class Discovery(unittest.TestCase):
                           f"{dns.address}: no such host", stranger.log.text())
 
     def test_srv_records_of_members_with_tls(self):
-        """Without a CA of their own they trust the system's, and who has a certificate for the domain."""
+        """Without a CA file they trust the system's CAs, and any peer with a certificate for the domain."""
         with tempfile.TemporaryDirectory() as folder:
             authority = certificates.Authority(folder)
             for domain, good in (("example.test", True), ("other.test", False)):
@@ -214,7 +214,7 @@ class KeysOfVersion2(unittest.TestCase):
                 self.assertEqual(ask("POST", urls=wrong)[0], 400, wrong)
             self.assertEqual(ask("DELETE", "/77")[0], 404)
             self.assertEqual(ask("POST", urls=[member.peer_url])[0], 409)
-            # One that is there already stays out of it: with a second voter nobody would lead.
+            # An existing member is not added again: with a second voter there would be no leader.
             own = ask("GET")[1]["members"][0]
             self.assertEqual(ask("PUT", "/" + own["id"], ["http://127.0.0.1:2"]), (204, None))
             self.assertEqual(ask("GET")[1]["members"], [own | {"peerURLs": ["http://127.0.0.1:2"]}])
@@ -250,7 +250,7 @@ class KeysOfVersion2(unittest.TestCase):
                                                     f"{member.client_url}\ncluster is healthy\n")
 
     def test_health_of_a_member_with_an_ipv6_address(self):
-        """Its page is asked for as [::1]:port: without the brackets no host is told from a port."""
+        """The page must be requested as [::1]:port; without brackets, host and port are ambiguous."""
         url = f"http://[::1]:{harness.free_port()}"
         try:
             socket.create_server(("::1", 0), family=socket.AF_INET6).close()

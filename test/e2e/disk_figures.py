@@ -1,4 +1,4 @@
-"""What a member's files take, and what the machine's disks wrote."""
+"""Measures a member's disk usage and the bytes written to the machine's disks."""
 
 import os
 from pathlib import Path
@@ -7,7 +7,7 @@ SECTOR_BYTES, SECTORS_WRITTEN = 512, 6  # of /sys/block/NAME/stat, whatever the 
 
 
 def folder_bytes(path):
-    """What the files below take on disk; some come and go meanwhile."""
+    """Disk usage of the files below a directory; files may appear and vanish meanwhile."""
     total = 0
     for folder, _, names in os.walk(path):
         for name in names:
@@ -19,14 +19,14 @@ def folder_bytes(path):
 
 
 def store_bytes(member):
-    """What the store of an end-to-end test's member takes; its log is another matter."""
+    """Disk usage of the store of an end-to-end test's member, without its WAL."""
     files = member.data_dir / "member"
     return folder_bytes(files) - folder_bytes(files / "wal")
 
 
 def written_bytes():
-    """What all disks of this machine have written since it started; the difference of two calls is the work between them, and
-    others' work. A process's own `write_bytes` counts a whole folio, up to megabytes, when ten kilobytes of it are written."""
+    """Bytes written to all disks of this machine since boot. The difference of two calls includes other processes' writes. A
+    process's own `write_bytes` counts a whole folio, up to megabytes, when ten kilobytes of it are written."""
     os.sync()
     stats = (Path("/sys/block", disk.parent.name, "stat").read_text() for disk in Path("/sys/block").glob("*/device"))
     return sum(int(stat.split()[SECTORS_WRITTEN]) for stat in stats) * SECTOR_BYTES

@@ -11,7 +11,8 @@ from restore_test import utl
 
 class EditedStore(unittest.TestCase):
     def exchange(self, member, part, writes, *flags):
-        """The `part` of before beside the rest of now, some writes later; starts on it and returns what the log says."""
+        """Combines an old copy of `part` with the rest after some more writes; starts the member and returns its log
+        output."""
         member.ctl("put", "key", "before")
         member.stop()
         old = member.root / "old"

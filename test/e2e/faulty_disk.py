@@ -1,5 +1,5 @@
-"""A disk that is slow or stands still when it is told to, for members started with its environment (test/torture/faults.c). Not
-for real etcd, whose programs load no shared libraries."""
+"""A disk that slows down or stalls on demand, for members started with its environment (test/torture/faults.c). It does not
+work with real etcd, whose programs load no shared libraries."""
 
 import os
 import subprocess

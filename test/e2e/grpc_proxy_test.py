@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""etcd grpc-proxy: what clients do at a member they do through it; many watches cost the member one; name spaces; its pages."""
+"""etcd grpc-proxy: client requests pass through it, watches are coalesced, namespaces, and its HTTP pages."""
 
 import concurrent.futures
 import json
@@ -29,7 +29,7 @@ class Proxy:
 
     def __init__(self, member, *flags):
         port = harness.free_port()
-        self.url = self.client_url = f"http://127.0.0.1:{port}"  # as a member has it: another proxy may stand in front
+        self.url = self.client_url = f"http://127.0.0.1:{port}"  # same as a member: another proxy may be in front
         self.command = [harness.SERVER, "grpc-proxy", "start", f"--listen-addr=127.0.0.1:{port}",
                         f"--endpoints={member.client_url}", f"--advertise-client-url=127.0.0.1:{port}", *flags]
 
@@ -64,7 +64,7 @@ def watchers_of(member):
 
 
 class Watch:
-    """A client's watch of one key over a connection of its own."""
+    """A watch of one key over a separate connection."""
 
     def __init__(self, url, key, start=0, token=None):
         self.connection = Connection(url, window=1 << 20)
@@ -132,7 +132,7 @@ class GrpcProxyTest(unittest.TestCase):
             self.assertEqual(watchers_of(self.member), before + 1)
             self.assertEqual(proxy.figure("etcd_grpc_proxy_watchers_coalescing_total"), 49)
             revision = int(json.loads(self.member.ctl("put", "shared", "1", "-w", "json").stdout)["header"]["revision"])
-            late = Watch(proxy.url, b"shared")  # hears only what comes after it
+            late = Watch(proxy.url, b"shared")  # receives only later events
             past = Watch(proxy.url, b"shared", start=revision)
             self.member.ctl("put", "shared", "2")
             for watch in watches:
@@ -156,7 +156,7 @@ class GrpcProxyTest(unittest.TestCase):
                 self.assertEqual([watch.value(), watch.value()], [b"1", b"2"])
 
     def test_watches_of_one_key_that_begin_elsewhere(self):
-        """Nobody joins a watch that waits for a revision still to come, and a quiet watch is told how far the member is."""
+        """A watch for a future revision is not coalesced with others, and an idle watch gets the member's progress."""
         with Proxy(self.member) as proxy:
             def put(value):
                 return json.loads(self.member.ctl("put", "other", value, "-w", "json").stdout)["header"]["revision"]
@@ -316,8 +316,8 @@ class GrpcProxyTest(unittest.TestCase):
             self.assertEqual(proxy.ctl("get", "1", "--print-value-only").stdout, "one\n")
 
     def test_leasing_is_linearizable(self):
-        """Clients of two proxies count two keys up, each by a transaction that fails when another was faster. Nobody reads what
-        is older than a write that had ended before, and no step is lost."""
+        """Clients of two proxies increment two keys with compare-and-swap transactions. No read is older than a previously
+        completed write, and no increment is lost."""
         flags = ("--experimental-leasing-prefix=own/",)
         counted, newest, wrong, guard = {b"a": 0, b"b": 0}, {b"a": 0, b"b": 0}, [], threading.Lock()
 
@@ -365,7 +365,8 @@ class GrpcProxyTest(unittest.TestCase):
             self.assertEqual((status, json.loads(body)["health"]), (503, "false"))
 
     def test_renewed_certificates(self):
-        """What members are shown is read again when it changes: a proxy outlives its certificates. None may name a user."""
+        """The proxy reloads its client certificate when it changes, since it outlives its certificates. None may name a
+        user."""
         with tempfile.TemporaryDirectory(prefix="etcd-proxy-") as folder:
             old, new = certificates.Authority(folder, "old"), certificates.Authority(folder, "new")
             server = old.sign("server", "server", "IP:127.0.0.1")

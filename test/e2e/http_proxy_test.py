@@ -66,7 +66,7 @@ class BehindAProxy(unittest.TestCase):
             self.assertTrue(proxy.heads[0].startswith("CONNECT member.invalid:2379 HTTP/1.1\r\n"), proxy.heads)
             self.assertIn("Proxy-Authorization: Basic " + base64.b64encode(b"user:p@ss").decode(), proxy.heads[0])
             self.assertEqual(ctl("member.invalid:2379", https_proxy=proxy.address).stdout, "OK\n")
-            # Not for this machine, nor for whom NO_PROXY names.
+            # The proxy is not used for this machine or for hosts in NO_PROXY.
             seen = len(proxy.heads)
             self.assertEqual(ctl(member.client_url, HTTPS_PROXY=proxy.address).stdout, "OK\n")
             self.assertNotEqual(ctl(behind, HTTPS_PROXY=proxy.address, NO_PROXY="a.org,.invalid").returncode, 0)

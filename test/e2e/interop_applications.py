@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
-"""Applications that keep their data in etcd, on three members of ours that lose their leader and are all restarted: Vault
-(locks, leases, transactions) and Traefik (a watch). The programs come from conda-forge, or the folder APPLICATIONS names."""
+"""Applications that store their data in etcd, on three of our members that lose their leader and are all restarted: Vault
+(locks, leases, transactions) and Traefik (a watch). The programs come from conda-forge or the directory in APPLICATIONS."""
 
 import json
 import os

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
-"""Users and roles of a cluster in which real etcd and ours take turns, of data directories that change hands, and of members
-that are replaced while clients work and rights change."""
+"""Users and roles in a mixed cluster of real etcd and our members, in data directories that move between the two, and on
+members that are replaced while clients run and permissions change."""
 
 import json
 import math
@@ -23,7 +23,7 @@ CHANGES = 300
 
 
 def known(root):
-    """All that a member knows of users and roles."""
+    """A member's complete state of users and roles."""
     status = root.ask("auth/status")
     users = sorted(root.ask("auth/user/list").get("users", []))
     roles = sorted(root.ask("auth/role/list").get("roles", []))
@@ -188,7 +188,7 @@ class Auth(unittest.TestCase):
                     here = known(root)
                     for other in roots[1:]:
                         wait_until("the same users and roles", lambda other=other: known(other) == here)
-            # What they compute of the same writes.
+            # The hashes that they compute for the same writes.
             root.refusal("auth/user/add", name="ann", password="p")
             root.ask("auth/user/changepw", name="ann", password="p")
             for _ in range(CHANGES):

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
-"""A cluster of real 3.7 members and one of ours goes down to 3.6 and up again, led by ours; what is refused of a downgrade is
-refused in etcd's words. Needs real etcd of 3.7 (etcd) and 3.6 (etcd-last-release) in ETCD_REFERENCE."""
+"""A cluster of real 3.7 members, led by one of ours, downgrades to 3.6 and upgrades again; an invalid downgrade gets etcd's
+error text. Needs real etcd 3.7 (etcd) and 3.6 (etcd-last-release) in ETCD_REFERENCE."""
 
 import json
 import os
@@ -14,7 +14,7 @@ REFERENCE = Path(os.environ.get("ETCD_REFERENCE", harness.TOP / "build/reference
 
 
 def versions(cluster):
-    """Version of the cluster as each member tells it."""
+    """The cluster version that each member reports."""
     return {json.loads(member.get("/version")[2])["etcdcluster"] for member in cluster.alive()}
 
 
@@ -49,11 +49,11 @@ class DowngradeTest(unittest.TestCase):
             for member in others:
                 wait_until("its storage is ready", lambda m=member: m.log.wait_for("The server is ready to downgrade", 1))
                 self.replace_program(cluster, member, older)
-            # Ours, too, on the directory as it is, and back.
+            # Our member also downgrades on the unchanged directory, and upgrades again.
             for program in (older, harness.SERVER):
                 self.replace_program(cluster, ours, program)
                 cluster.wait_for_equal_hashes()
-            # Ours is a 3.7 again: the job ends when it is told to.
+            # Our member is at 3.7 again, so the downgrade job ends only when it is cancelled.
             self.assertEqual(self.said(ours, "cancel"), "Downgrade cancel success, cluster version 3.6\n")
             for member in others:
                 self.replace_program(cluster, member, real)

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
-"""Kubernetes on our members: certificates and commands as kubeadm writes them, then the control plane of a cluster at work
-while members are killed, swapped for real etcd's and back, and restored from a snapshot. Its programs come from conda-forge, or
-from the folder KUBERNETES names. There are no kubelets: nodes are objects that say that they are ready."""
+"""Kubernetes on our members: certificates and commands as kubeadm writes them, then a running control plane while members are
+killed, swapped for real etcd and back, and restored from a snapshot. The programs come from conda-forge or the directory in
+KUBERNETES. There are no kubelets: nodes are objects that report themselves ready."""
 
 import base64
 import fcntl
@@ -118,7 +118,7 @@ class Api:
         return http.client.HTTPSConnection(ADDRESS, 6443, timeout=30, context=self.context)
 
     def ask(self, method, path, body=None, kind="application/json"):
-        """(status, answer); (0, what went wrong) without an answer."""
+        """(status, response), or (0, error) if there is no response."""
         if not hasattr(self.mine, "connection"):
             self.mine.connection = self.connection()
         try:
@@ -136,8 +136,8 @@ class Api:
 
 
 class Informer(threading.Thread):
-    """Knows all maps of a namespace as Kubernetes' own clients do: it lists, watches from there, and lists anew if it is told
-    that what it knows is too old."""
+    """Tracks all maps of a namespace like a Kubernetes informer: lists, watches from there, and lists again when its resource
+    version is too old."""
 
     def __init__(self, api):
         super().__init__(daemon=True)
@@ -182,7 +182,7 @@ class Informer(threading.Thread):
 
 
 class Writer(threading.Thread):
-    """Makes, changes and deletes maps; knows what has to be there, and asks what became of a failed request."""
+    """Creates, changes and deletes maps; tracks the expected state, and looks up the outcome of a failed request."""
 
     def __init__(self, api, number):
         super().__init__(daemon=True)
@@ -322,7 +322,7 @@ class KubernetesTest(unittest.TestCase):
         self.assertEqual(self.api.ask("PATCH", f"/api/v1/nodes/{name}/status", {"status": status}, MERGE)[0], 200)
 
     def check_pods(self, count):
-        """Controllers make so many pods, the scheduler gives each a node."""
+        """Controllers create that many pods, and the scheduler assigns each to a node."""
         path = "/apis/apps/v1/namespaces/default/deployments"
         template = {"metadata": {"labels": {"app": "d"}}, "spec": {"containers": [{"name": "c", "image": "none"}]}}
         deployment = {"metadata": {"name": "d"}, "spec": {
@@ -350,7 +350,8 @@ class KubernetesTest(unittest.TestCase):
         return first
 
     def check_streamed_list(self):
-        """A watch may begin with all there is; its end is told once the API server's cache is known to be up to date."""
+        """A watch may start with the initial state, whose end is marked once the API server's cache is known to be up to
+        date."""
         connection, names = self.api.connection(), set()
         self.addCleanup(connection.close)
         connection.request("GET", f"{MAPS}?watch=1&allowWatchBookmarks=true&sendInitialEvents=true"
@@ -363,7 +364,7 @@ class KubernetesTest(unittest.TestCase):
         self.assertGreaterEqual(len(names), MAPS_MADE)
 
     def check_old_page(self, go_on):
-        """Once its revision is compacted, the page comes with the offer to go on with today's."""
+        """Once its revision is compacted, a paged list returns a token to continue at the current revision."""
         def look():
             status, answer = self.api.ask("GET", f"{MAPS}?limit=100&continue={go_on}")
             return answer if status == 410 else None
@@ -371,7 +372,7 @@ class KubernetesTest(unittest.TestCase):
         self.assertEqual(self.api.ask("GET", f"{MAPS}?limit=100&continue={expired['metadata']['continue']}")[0], 200)
 
     def swap(self, member):
-        """The same data under real etcd and under ours again, while the API server runs."""
+        """Serves the same data from real etcd and then from ours again, while the API server runs."""
         if not (REFERENCE / "etcd").exists():
             return print("no real etcd to swap with")
         ours = member.program
@@ -387,7 +388,8 @@ class KubernetesTest(unittest.TestCase):
         self.work()
 
     def restore(self, member):
-        """An older state comes back. As revisions go on, the API server and its clients notice it and need no restart."""
+        """Restores an older state. Since revisions keep increasing, the API server and its clients notice and need no
+        restart."""
         saved, listed = self.folder / "saved.db", self.check_clients()
         member.ctl("snapshot", "save", saved)
         self.assertEqual(self.api.ask("DELETE", MAPS)[0], 200)
@@ -403,7 +405,8 @@ class KubernetesTest(unittest.TestCase):
         self.start_writers()
 
     def check_metrics(self):
-        """The API server answers lists from its cache, which needs our answers to requests for progress, and knows our size."""
+        """The API server serves lists from its cache, which needs our progress notifications, and reports our database
+        size."""
         text = self.api.ask("GET", "/metrics")[1]
         reads = re.findall(r'^apiserver_watch_cache_consistent_read_total\{fallback="(\w+)",.*success="(\w+)"\}', text, re.M)
         self.assertEqual(set(reads), {("false", "true")})

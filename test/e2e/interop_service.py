@@ -1,11 +1,10 @@
 #!/usr/bin/env python3
-"""The package on a Debian 12 that systemd has booted: Debian's etcd with its settings and data is replaced by ours, and back.
+"""Tests the package on Debian 12 booted with systemd: replaces Debian's etcd, with its settings and data, by ours and back.
 
 usage: interop_service.py     needs root, debootstrap, systemd-nspawn and a build
 
-The machine is a folder below build/fresh with a network of its own; nothing of it reaches this one.
-Last line: N passed, N failed.
-"""
+The machine is a directory below build/fresh with a private network, isolated from the host.
+Last line: N passed, N failed."""
 
 import os
 import re
@@ -51,7 +50,7 @@ class Booted:
                            lambda: self.run("systemctl is-system-running --wait")[1].strip() in ("running", "degraded"), 120)
 
     def run(self, command):
-        """The exit code and what was said."""
+        """The exit code and the output."""
         children = Path(f"/proc/{self.process.pid}/task/{self.process.pid}/children").read_text().split()
         if not children:
             return -1, self.log.text()
@@ -65,7 +64,7 @@ class Booted:
 
 
 SHELL_WORDS = "bash -c 'source /usr/share/bash-completion/completions/etcdctl && complete -p etcdctl'"
-# What an administrator does, the command, and what it says (a pattern).
+# Rows of (administrator's action, command, expected output as a pattern).
 STEPS = [
     ("Debian's member serves", f"systemctl is-active etcd && {CTL} put kept yes", r"active\nOK\n"),
     ("ours takes its place", "dpkg -i --auto-deconfigure /root/etcd.deb && systemctl is-active etcd && etcd --version",
@@ -97,7 +96,7 @@ STEPS = [
      f"chown -R etcd: default && systemctl start etcd && etcd --version && {CTL} get kept --print-value-only",
      r"etcd Version: 3\.4(.*\n)*still\n"),
 ]
-# Where even root may not raise that limit, a capability stands in for the unit's LimitMEMLOCK.
+# Where even root may not raise that limit, a capability replaces the unit's LimitMEMLOCK.
 MAY_LOCK = "[Service]\nCapabilityBoundingSet=CAP_IPC_LOCK\nAmbientCapabilities=CAP_IPC_LOCK\n"
 
 

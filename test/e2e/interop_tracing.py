@@ -59,7 +59,7 @@ def watch(url):
                 pass
 
 
-# Of what a lock writes: ids of its own, and ours does not ask for the owner in the same step.
+# A lock's writes differ: the ids are generated, and our server does not read the owner in the same step.
 LOCK_FREE = ("id", "success_first_lease", "compare_first_key", "success_first_key", "success_len", "failure_len")
 
 

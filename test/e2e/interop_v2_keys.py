@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
-"""/v2/keys in a cluster with members written in Go, which know nothing of them: they take no harm, and no key away. Needs
-real etcd of 3.7 (etcd) and 3.6 (etcd-last-release) in ETCD_REFERENCE."""
+"""/v2/keys in a cluster with Go members, which do not support it: they are unaffected and lose no v2 key. Needs real etcd 3.7
+(etcd) and 3.6 (etcd-last-release) in ETCD_REFERENCE."""
 
 import json
 import os
@@ -30,11 +30,11 @@ class MixedCluster(unittest.TestCase):
                 self.assertIn(first.get(f"/v2/keys/k{i}", "PUT", f"value={i}", FORM)[0], (200, 201))
             wait_until("the other of ours has them", lambda: value(second, "k4") == "4")
             cluster.wait_for_equal_hashes()
-            # All of Go's go on, also when they read it again at a start.
+            # All Go members keep running, also when they replay it at startup.
             for member in cluster.members[2:]:
                 member.restart()
             cluster.wait_for_equal_hashes()
-            # A leader written in Go sends its store to one of ours that was away for long.
+            # A Go leader sends a snapshot to one of our members that was down for a long time.
             second.stop()
             wait_until("Go's leads", lambda: cluster.leader() is third
                        or cluster.ctl("move-leader", cluster.id_of(third), check=False).returncode < 0)

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Flags at their ends, and certificates beside clear text: the member serves as usual or says what is wrong."""
+"""Flags at their limits, and certificates combined with clear text: the member serves normally or reports the error."""
 
 import signal
 import subprocess
@@ -57,7 +57,7 @@ class Ends(unittest.TestCase):
 
 
 class ClearText(unittest.TestCase):
-    """An http address serves anybody, whatever the flags demand of certificates: the log says so."""
+    """An http URL serves any client even if the flags require certificates, and the log warns about it."""
 
     def warnings(self, *flags):
         with harness.Member(*flags) as member:

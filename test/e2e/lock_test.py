@@ -24,7 +24,7 @@ def plain(value):
 
 
 class Call(threading.Thread):
-    """A request to the gateway that may wait. `answer` is what came, `stop()` makes its client go."""
+    """A gateway request that may block. `answer` holds the response; `stop()` disconnects the client."""
 
     def __init__(self, member, path, body, token=None):
         super().__init__(daemon=True)
@@ -51,7 +51,7 @@ class Call(threading.Thread):
 
 
 class Ctl:
-    """An etcdctl that runs until it is told to stop."""
+    """An etcdctl that runs until it is stopped."""
 
     def __init__(self, member, *arguments):
         self.process = subprocess.Popen([harness.CTL, f"--endpoints={member.client_url}", *arguments], stdin=subprocess.DEVNULL,
@@ -167,7 +167,7 @@ class Locks(unittest.TestCase):
         self.assertEqual(self.ask("election/proclaim", {"leader": won, "value": text("late")})["message"],
                          "election: not leader")
         self.assertEqual(self.ask("election/proclaim", {})["message"], '"leader" field must be provided')
-        if harness.is_ours():  # etcd makes a key that never campaigned
+        if harness.is_ours():  # etcd creates a key that never campaigned
             for leader in (dict(won, rev="0"), dict(won, key=text("elsewhere"))):
                 self.assertEqual(self.ask("election/proclaim", {"leader": leader})["message"], "election: not leader")
             self.assertEqual(self.keys("elsewhere"), [])
@@ -194,7 +194,7 @@ class Locks(unittest.TestCase):
         held = json.loads(second.line("kvs"))["kvs"][0]
         self.assertTrue(plain(held["key"]).startswith(b"g/"))
         self.assertEqual(second.stop(), 0)
-        if harness.is_ours():  # etcdctl leaves the key of who never had the lock to the end of its lease
+        if harness.is_ours():  # etcdctl leaves a waiter's key until its lease expires
             self.assertEqual(self.keys("g/"), [])
 
     def test_ctl_elect(self):
@@ -231,7 +231,7 @@ class Elsewhere(unittest.TestCase):
             given_up = Call(waits_at, "lock/lock", {"name": text("l")})
             harness.wait_until("three are in line", lambda: len(keys()) == 3)
             leader.kill()
-            given_up.stop()  # maybe while nobody leads
+            given_up.stop()  # possibly while there is no leader
             cluster.leader()
             harness.wait_until("who gave up is out of the line", lambda: len(keys()) == 2)
             self.assertIsNone(waiting.answer)

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Requests that look at or change very much: others are answered meanwhile, and what they read is of one moment."""
+"""Requests that read or change very many keys: other requests are served meanwhile, and their reads are consistent."""
 
 import json
 import threading
@@ -11,10 +11,10 @@ from raw_grpc import DATA, END_STREAM, Connection, field, fields
 
 RANGE, PUT, TXN, DELETE = (f"/etcdserverpb.KV/{name}" for name in ("Range", "Put", "Txn", "DeleteRange"))
 KEYS = 100_000
-KEY_END = "-" * 60  # long enough for what a deletion of all puts to go to the disk before it is whole
+KEY_END = "-" * 60  # long enough that a delete of all keys spills to disk before it completes
 PUTS_OF_A_TXN = 100
 BY_VERSION, DESCEND = 1, 2
-SERIALIZABLE = field(7, 1)  # others wait for what is committed
+SERIALIZABLE = field(7, 1)  # other requests wait for committed entries
 
 
 def message(answer):
@@ -27,7 +27,7 @@ def whole_range(*more):
 
 
 class Reader(threading.Thread):
-    """Asks for a key again and again; when each answer came, and which values there were."""
+    """Polls a key; records the time of each response and the values seen."""
 
     def __init__(self, url, request):
         super().__init__(daemon=True)

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Long values: the disk gives back what compactions free; a kill loses nothing; an altered value is named and never served."""
+"""Large values: compaction frees disk space, a kill loses nothing, and a corrupted value is reported and never served."""
 
 import subprocess
 import unittest

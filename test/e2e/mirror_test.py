@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""etcdctl make-mirror: all keys, then changes, under another prefix, over restarts and past a compaction."""
+"""etcdctl make-mirror: the initial copy, later changes, a different prefix, restarts and compaction."""
 
 import re
 import shutil
@@ -68,7 +68,7 @@ class Mirrors(unittest.TestCase):
         mirror = self.mirror(*flags)
         self.wait_for(expected)
 
-        # The source goes, changes and compacts behind the mirror's back.
+        # The source disconnects, then changes and compacts while the mirror is cut off.
         mirror[0].send_signal(signal.SIGSTOP)
         self.source.restart()
         self.source.ctl("put", "a/4", "late")

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""What people mistype in their first hour: the right word stands below etcd's own text."""
+"""Common beginners' typos: a suggestion is printed below etcd's own error text."""
 
 import os
 import pty
@@ -11,7 +11,7 @@ import harness
 
 class Mistakes(unittest.TestCase):
     def test_server(self) -> None:
-        """An unknown flag ends with 2, an unknown word with 1, as in etcd."""
+        """An unknown flag exits with 2 and an unknown argument with 1, as in etcd."""
         for word, code, hint in (("--data-dri", 2, "Did you mean --data-dir?"), ("crtl", 1, 'Did you mean "etcd ctl"?')):
             with self.subTest(word):
                 ended = harness.run_server(word, *(["x"] if code == 2 else []))
@@ -28,7 +28,7 @@ class Mistakes(unittest.TestCase):
                 self.assertIn(hint, ended.stderr.splitlines())
 
     def test_nobody_listens(self) -> None:
-        """In a pipe it is the last line; on a terminal it comes before the command gives up."""
+        """In a pipe it is the last line; on a terminal it appears before the command times out."""
         endpoint = f"127.0.0.1:{harness.free_port()}"
         ended = harness.ctl("--command-timeout=2s", "get", "a", endpoint=endpoint, check=False)
         self.assertEqual(ended.returncode, 1, ended)

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""What the manual of etcd 3.2 writes and today's etcd refuses."""
+"""Usage from the etcd 3.2 manual that current etcd rejects."""
 
 import concurrent.futures
 import json
@@ -14,7 +14,7 @@ import harness
 
 
 class Proxy(harness.Member):
-    """It is told where to listen alone, as it has nothing to advertise."""
+    """It needs only a listen address, as it has nothing to advertise."""
 
     def command(self):
         return [word for word in super().command() if not word.startswith("--advertise-client-urls")]
@@ -53,7 +53,7 @@ class OldManual(unittest.TestCase):
                 self.assertEqual(int(taken[1]) if taken else 0, 50 if member is leader else 0, member.name)
 
     def test_proxy(self):
-        """--proxy on: no member, but a way to the members, whoever they are by now."""
+        """--proxy on: not a member, but a proxy that follows membership changes."""
         with harness.Member("--enable-v2") as member:
             proxy = Proxy("--proxy=on", "--proxy-refresh-interval=50", f"--initial-cluster=default={member.peer_url}")
             self.addCleanup(proxy.remove)
@@ -68,7 +68,7 @@ class OldManual(unittest.TestCase):
             self.assertEqual(proxy.get("/v2/keys/x", "PUT", "value=1",
                                        {"Content-Type": "application/x-www-form-urlencoded"})[0], 201)
             self.assertEqual(proxy.stop(), -signal.SIGTERM)
-            # What it learned counts from then on, as in 3.2.
+            # From then on it uses the member list that it learned, as in 3.2.
             proxy.flags[2] = "--initial-cluster=default=http://127.0.0.1:1"
             member.client_url = f"http://127.0.0.1:{harness.free_port()}"
             start()
@@ -81,7 +81,7 @@ class OldManual(unittest.TestCase):
             self.assertEqual(proxy.wait(), 1)
 
     def test_read_only_proxy(self):
-        """--proxy readonly: what reads passes, what writes is answered 501. It may be there before the members."""
+        """--proxy readonly: reads pass and writes get 501. It may start before the members."""
         form = {"Content-Type": "application/x-www-form-urlencoded"}
         member = harness.Member("--enable-v2")
         proxy = harness.Member("--proxy=readonly", "--proxy-failure-wait=50", f"--initial-cluster=default={member.peer_url}")
@@ -100,7 +100,7 @@ class OldManual(unittest.TestCase):
         self.assertEqual(proxy.get("/v3/kv/put", "POST", '{"key":"eA=="}')[0], 501)
         self.assertEqual(json.loads(proxy.get("/v2/config/local/proxy")[2]), {"endpoints": [member.client_url]})
         self.assertNotEqual(proxy.ctl("put", "a", "b", "--command-timeout=3s", check=False).returncode, 0)
-        # One that waits for a change is answered when it comes; an answer of many pieces is whole.
+        # A long poll is answered when the change happens; a chunked response arrives complete.
         with concurrent.futures.ThreadPoolExecutor() as pool:
             change = pool.submit(proxy.get, "/v2/keys/x?wait=true&waitIndex=99", seconds=harness.START_SECONDS_MAX)
             while not change.done():
@@ -113,7 +113,7 @@ class OldManual(unittest.TestCase):
         self.assertEqual(proxy.stop(), -signal.SIGTERM)
 
     def test_read_only_proxy_of_members_with_tls(self):
-        """Nobody reads as the user that the proxy's own certificate names."""
+        """Clients cannot read as the user named in the proxy's own certificate."""
         with tempfile.TemporaryDirectory() as folder:
             authority = certificates.Authority(folder)
             names = "IP:127.0.0.1,DNS:localhost"

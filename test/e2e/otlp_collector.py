@@ -13,13 +13,13 @@ from raw_grpc import (ACK, DATA, END_HEADERS, END_STREAM, HEADERS, PING, PREFACE
                       literal)
 
 WINDOW = 1 << 24
-# mood: grpc-status of every answer; "silent": none comes
+# mood: the grpc-status of every response; "silent": no response
 MOODS = {"takes all": b"0", "is away": b"14", "refuses": b"3"}
 KINDS = {1: "internal", 2: "server", 3: "client"}
 
 
 def value_of(message):
-    """An AnyValue: text, truth, whole number."""
+    """An AnyValue: string, bool or integer."""
     for number, value in fields(message):
         if number == 1:
             return value.decode()
@@ -38,7 +38,7 @@ def all_of(message, wanted):
 
 
 class Span:
-    """As it came, with what its batch says of its origin."""
+    """The span as received, with the resource attributes of its batch."""
 
     def __init__(self, message, scope, resource):
         one = dict(fields(message))

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""The commands that etcd's etcdctl lacks, against one member: ours, or with ETCD_SERVER another."""
+"""The commands that etcd's etcdctl lacks, against one member: ours, or the one in ETCD_SERVER."""
 
 import fcntl
 import json
@@ -97,7 +97,7 @@ class OwnCommands(unittest.TestCase):
         self.assertIn("im/ok", self.run_ctl("get", "im/ok"))
 
     def test_pipes_that_stand_still(self):
-        """Whoever reads or writes at the other end may take longer than --command-timeout."""
+        """The process at the other end of the pipe may take longer than --command-timeout."""
         command = [harness.CTL, f"--endpoints={self.member.client_url}", "--command-timeout=2s"]
         lines = [json.dumps({"key": f"slow/{i:03}", "value": "x" * 10_000}).encode() + b"\n" for i in range(300)]
         with subprocess.Popen([*command, "import"], stdin=subprocess.PIPE, env=harness.clean_environment()) as importing:
@@ -144,7 +144,7 @@ class OwnCommands(unittest.TestCase):
         pair = json.loads(self.run_ctl("get", "edited", "-w", "json"))["kvs"][0]
         self.assertEqual((pair["value"], f"{pair['lease']:016x}"), ("bmV3", lease.zfill(16)))
         self.assertEqual(self.run_ctl("edit", "edited", environment=editor), "not changed\n")
-        # Somebody else is faster.
+        # Another client writes first.
         script = self.member.root / "editor"
         put = f"{harness.CTL} --endpoints={self.member.client_url} put edited theirs"
         script.write_text(f"#!/bin/sh\n{put} && echo mine > $1\n")
@@ -173,7 +173,7 @@ class OwnCommands(unittest.TestCase):
         self.assertEqual(self.run_ctl("edit", "lines", environment={"VISUAL": str(script)}), "not changed\n")
 
     def test_texts_from_windows(self):
-        """A mark at the begin of a file is passed over; what is no UTF-8 is called so."""
+        """A leading byte order mark is skipped; input that is not UTF-8 is reported as such."""
         mark = "\ufeff"
         self.assertIn("SUCCESS", self.run_ctl("txn", stdin=f'{mark}version("config") > "0"\r\n\r\n\r\n\r\n'))
         self.assertIn("imported 0 keys, 1 were", self.run_ctl("import", stdin=mark + '{"key":"config","value":"4444"}\r\n'))
@@ -282,7 +282,7 @@ class OwnCommands(unittest.TestCase):
                 os.close(terminal)
 
                 def next_picture(begin):
-                    """The lines of the first one whose first line begins so."""
+                    """The lines of the first one whose first line has this prefix."""
                     shown = b""
                     while b"(total)" not in shown.split(b"\x1b[H\x1b[J" + begin)[-1] or begin not in shown:
                         shown += os.read(screen, 4096)
@@ -322,7 +322,7 @@ class OwnCommands(unittest.TestCase):
     def test_doctor(self):
         answer = self.member.ctl("doctor", "-w", "json", check=False)
         found = json.loads(answer.stdout)
-        # A slow disk is no fault of ours.
+        # A slow disk is not a failure of this test.
         self.assertEqual([finding for finding in found["findings"] if "slow disk" not in finding["what"]], [])
         self.assertEqual(answer.returncode, 1 if found["findings"] else 0)
         member = found["members"][0]

@@ -212,7 +212,7 @@ class Rest(unittest.TestCase):
         self.assertEqual((kind, data["key"], data["value"], int(place)), ("put", "app/a", "1\n2", data["mod_revision"]))
         self.assertEqual(events.next()[1:], ("delete", {"key": "app/a", "mod_revision": int(place) + 2}))
         events.close()
-        # Two keys of one transaction: only the last moves the place of the client.
+        # Two keys of one transaction: only the last one advances the client's resume position.
         self.member.ctl("txn", stdin='\nput app/x 1\nput app/y 1\n\n\n')
         events = Events(self.member, "/kv/app/?watch", Last_Event_ID=str(int(place) + 2))
         first, second = events.next(), events.next()
@@ -296,7 +296,7 @@ class Switches(unittest.TestCase):
                 with self.subTest(path=path, method=method):
                     status, _, body = client.ask(method, path, Authorization=token)
                     self.assertEqual((status, json.loads(body)["message"]), (403, "etcdserver: permission denied"))
-            # A list shows what its reader may see, and counts no more than that.
+            # A list shows and counts only the keys that its reader may see.
             listed = client.json("/kv/", Authorization=token)
             self.assertEqual((listed["entries"], listed["count"]), ([{"folder": "app/", "keys": 2}], 2))
             self.assertEqual(client.json("/kv/secret/", Authorization=token)["entries"], [])

@@ -37,7 +37,7 @@ class Restart(unittest.TestCase):
     def test_after_a_kill(self):
         self.fill(ROWS)
         harness.wait_until("an index", self.files)
-        self.member.ctl("compaction", "2", "--physical")  # comes behind it, and is answered when it is on disk
+        self.member.ctl("compaction", "2", "--physical")  # is ordered after it, and is answered once it is on disk
         before = self.held()
         self.member.restart()
         self.assertEqual(self.held(), before)

@@ -83,7 +83,7 @@ class Handler(BaseHTTPRequestHandler):
         self.answer(status, f"<Error><Code>{code}</Code><Message>no</Message></Error>")
 
     def is_signed(self, url, body):
-        """Whether the request is signed as AWS' documents say, over what really came."""
+        """Whether the request, as actually received, is signed as the AWS documentation specifies."""
         shown = re.fullmatch(r"AWS4-HMAC-SHA256 Credential=(\S+?)/(\d+)/(\S+?)/s3/aws4_request,"
                              r"SignedHeaders=(\S+?),Signature=(\w+)", self.headers.get("authorization", ""))
         if not shown or shown[1] != KEY_ID or shown[3] != REGION or self.headers["host"] not in self.server.bucket.hosts:

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
-"""A damaged member without others and without a backup: etcdutl salvage saves what can be read, names what is lost, and the
-result is restored into a member that has exactly that."""
+"""A damaged member with no peers and no backup: etcdutl salvage saves the readable keys and lists the lost ones, and a member
+restored from the result has exactly those keys."""
 
 import base64
 import json
@@ -24,7 +24,7 @@ def value_of(key, number):
 
 
 def stamps(folder):
-    """What a change of a file changes."""
+    """The state that modifying a file would change."""
     return {path: (path.stat().st_size, path.stat().st_mtime_ns) for path in Path(folder).rglob("*")}
 
 
@@ -96,7 +96,7 @@ class Salvage(unittest.TestCase):
         return path, at
 
     def salvage(self, *flags, code):
-        """(what it says, the keys of a member that is made of the result)"""
+        """(its output, the keys of a member restored from the result)"""
         before = stamps(self.data)
         done = utl("salvage", "--data-dir", "data", "out.db", "-w", "json", *flags, cwd=self.dir)
         self.assertEqual(done.returncode, code, done.stdout + done.stderr)

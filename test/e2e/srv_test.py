@@ -13,7 +13,7 @@ PLAIN, SECURE = "_etcd-client._tcp.example.test", "_etcd-client-ssl._tcp.example
 
 
 def ctl(dns, *words, endpoint=None, **environment):
-    """etcdctl on the machine whose DNS this is; a member at the default address stands for the wrong cluster."""
+    """etcdctl on the machine that uses this DNS; a member at the default address represents the wrong cluster."""
     flags = [f"--endpoints={endpoint}"] if endpoint else []
     return subprocess.run([harness.CTL, *flags, *words], capture_output=True, text=True, check=False,
                           timeout=harness.COMMAND_SECONDS_MAX,
@@ -48,7 +48,8 @@ class Srv(unittest.TestCase):
                 self.assertEqual(meant.ctl("get", "k", "--print-value-only").stdout, "named\n")
 
     def test_names_in_certificates(self):
-        """One for the domain does for every member. Its own name does if a file says who signs: anybody may forge records."""
+        """A certificate for the domain is valid for every member. One for the member's own name needs a CA file, since SRV
+        records can be forged."""
         with tempfile.TemporaryDirectory() as folder:
             authority = certificates.Authority(folder)
             given, known = {"words": (f"--cacert={authority.file}",)}, {"environment": {"SSL_CERT_FILE": str(authority.file)}}

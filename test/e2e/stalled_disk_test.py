@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""A disk that stands still in the middle of a sync: who reads is answered meanwhile, alone and at each member of a cluster."""
+"""A disk that stalls during a sync: reads are still served, on a single member and on each member of a cluster."""
 
 import os
 import select

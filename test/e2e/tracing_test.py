@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Distributed tracing: what a collector gets of the clients' calls, and that a bad one harms nobody."""
+"""Distributed tracing: the spans that a collector receives for client calls, and that a faulty collector does no harm."""
 
 import json
 import ssl

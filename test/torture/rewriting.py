@@ -1,13 +1,13 @@
 #!/usr/bin/env python3
-"""One member whose large values are written anew all the time, with a compaction each 10 s, and killed now and then: is
-everything there that was acknowledged, and does the disk get its space back?
+"""Continuously overwrites large values on one member, compacts every 10 s and kills it occasionally. Checks that every
+acknowledged write survives and that disk space is reclaimed.
 
 usage: test/torture/rewriting.py [--server PROGRAM] [--gb N] [--seconds N] [--kills N] [--keys N] [--size BYTES] [--seed N]
        or make rewriting SECONDS=3600 KILLS=20 ARGS="--gb 30"
 
-GB are put evenly over SECONDS, or as fast as it goes. After each kill all keys are read: each has a whole value, the last one
-acknowledged or one sent after it. Prints a line a life of the member and what is left at the end; exits with 1 if something
-is wrong. Latency is what these clients saw, which are slow themselves: use `make bench` for that.
+Writes GB evenly over SECONDS, or as fast as possible. After each kill all keys are read: each must hold a complete value, the
+last one acknowledged or one sent after it. Prints one line per run of the member and the final disk usage; exits with 1 on a
+failure. The latency includes these slow clients: use `make bench` to measure it.
 """
 
 import argparse
@@ -28,13 +28,13 @@ KV = "/etcdserverpb.KV/"
 CLIENTS = 8
 PAGE = 200
 COMPACTION_SECONDS = 10
-REST_SECONDS = 10  # after the last compaction, until the disk is looked at
+REST_SECONDS = 10  # from the last compaction until disk usage is measured
 FINDINGS_MAX = 20
 NUMBER = struct.Struct(">Q")
 
 
 class Values:
-    """The value number n of any key: n and then noise that follows from n, so that a piece of another value is noticed."""
+    """Value number n of any key: n followed by noise derived from n, so that a fragment of another value is detected."""
 
     def __init__(self, size, seed):
         self.size = size
@@ -45,7 +45,7 @@ class Values:
         return NUMBER.pack(number) + self.noise[at:at + self.size - NUMBER.size]
 
     def number_of(self, value):
-        """None if it is no value of ours."""
+        """None if this test did not write the value."""
         number = NUMBER.unpack_from(value)[0] if len(value) == self.size else 0
         return number if value == self.make(number) else None
 
@@ -119,7 +119,8 @@ class Run:
             print(f"WRONG: {finding}", flush=True)
 
     def check(self):
-        """Reads everything; writers go on meanwhile, so what was acknowledged is looked up before and what was sent after."""
+        """Reads all keys while writers continue, so acknowledged writes are looked up before the read and sent ones after
+        it."""
         seen = 0
         with Connection(self.member.client_url, window=1 << 30, seconds=120) as connection:
             for first in range(0, self.options.keys, PAGE):
@@ -138,7 +139,7 @@ class Run:
         return seen
 
     def report(self, what):
-        """Before the member ends: what this life was like."""
+        """Records the figures of this run of the member before it stops."""
         pid = self.member.process.pid
         peak = next(line.split()[1] for line in Path(f"/proc/{pid}/status").read_text().splitlines() if "VmHWM" in line)
         times, self.times = sorted(self.times) or [0], []
@@ -172,7 +173,7 @@ class Run:
         self.over.set()
 
     def end(self):
-        """All is compacted; the space comes back by itself."""
+        """Everything is compacted; the space must be reclaimed automatically."""
         began = time.monotonic()
         self.member.ctl("compact", str(self.revision), "--physical", "--command-timeout=600s", seconds=600)
         took = time.monotonic() - began

@@ -31,7 +31,7 @@ struct Fixture {
   }
   void apply(Op op, const google::protobuf::Message& request) { CHECK(run(op, request) == base::Status()); }
 
-  // Each with a salt of its own.
+  // Each has a different salt.
   std::string hashed(std::string_view password) {
     std::string salt(8, 's');
     base::append_be64(salt, ++salts_);

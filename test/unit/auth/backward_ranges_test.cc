@@ -44,7 +44,7 @@ TEST_CASE("auth: a backward range gets the same verdict as in etcd's interval tr
     hash = (hash * 1099511628211u) ^ static_cast<uint64_t>(may);
     yes += static_cast<int>(may);
   }
-  // What Go's adt.IntervalTree says of these.
+  // The results of Go's adt.IntervalTree for these ranges.
   CHECK(yes == 5390);
   CHECK(hash == 0x21a3bd46906a4acd);
 }

@@ -52,7 +52,7 @@ TEST_CASE("auth: the next readable range from a key") {
 
 TEST_CASE("auth: the index agrees with a scan of all keys") {
   base::Rng rng(7);
-  // Keys are "a" to "p"; nothing lies between two of them but what no permission names.
+  // Keys are "a" to "p"; no permission names a key between two of them.
   const auto key = [](uint64_t i) { return std::string(1, static_cast<char>('a' + i)); };
   for (int round = 0; round < 2000; ++round) {
     std::vector<std::string> texts;

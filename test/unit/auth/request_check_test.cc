@@ -81,7 +81,7 @@ TEST_CASE("auth: permissions cover both branches of nested transactions") {
   CHECK(allowed(Op::kTxn, nested("read")));
   CHECK_FALSE(allowed(Op::kTxn, nested("write")));
   CHECK(allowed(Op::kCompaction, etcdserverpb::CompactionRequest()));
-  // Nobody logged in; and after authentication is off, everybody.
+  // No user is logged in; once authentication is off, all requests pass.
   CHECK(auth::check_request(f.store, Identity(), Op::kPut, put("both").SerializeAsString(), lease_keys).text() ==
         "etcdserver: user name is empty");
   CHECK(f.run(Op::kAuthDisable, etcdserverpb::AuthDisableRequest()).ok());

@@ -26,7 +26,7 @@ struct Members : auth_test::Fixture {
   std::string login(std::string_view user, int64_t seconds, uint64_t index) {
     return here.issue(user, here.letters(user, at(seconds).unix_s), Index(index), at(seconds));
   }
-  // As a request's token is looked for.
+  // Looks the token up as a request would.
   State ask(SimpleTokens& tokens, const std::string& token, int64_t seconds, uint64_t applied = 1000) {
     if (tokens.find_again(token, at(seconds).now) != nullptr) return State::kGood;
     return tokens.find(token, Index(applied), at(seconds)).state;
@@ -43,7 +43,7 @@ TEST_CASE("auth: a simple token has etcd's format and is valid on members that m
   for (const char letter : token.substr(0, 16)) CHECK(isalpha(letter) != 0);
   CHECK(m.here.find(token, Index(31), at(1)).user == "alice");
   CHECK(m.there.find(token, Index(31), at(1)).user == "alice");
-  // A user who was not there before, and a token that Go gave out.
+  // A newly created user, and a token issued by Go etcd.
   const std::string foreign = m.there.issue("bob", "abcdefghijklmnop", Index(40), at(2));
   CHECK(foreign == "abcdefghijklmnop.39");
   CHECK(m.there.find(foreign, Index(40), at(3)).user == "bob");
@@ -58,7 +58,7 @@ TEST_CASE("auth: a simple token expires when it is unused for the TTL") {
   CHECK(m.ask(m.there, token, 598) == State::kBad);  // never used there
   CHECK(m.ask(m.here, token, 898) == State::kBad);
   CHECK(m.ask(m.here, token, 899) == State::kBad);
-  // The seconds in it are the low bits of a time: the same bits come again after 48 days, the signature does not.
+  // The token holds the low bits of a time in seconds: they repeat after 48 days, but the signature does not.
   CHECK(m.ask(m.there, token, int64_t{1} << 22) == State::kBad);
 }
 

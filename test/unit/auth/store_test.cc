@@ -16,7 +16,7 @@ using storage::Bucket;
 using wire::Op;
 using namespace std::string_view_literals;
 
-// The same numbers as the Go program that made the sums below.
+// The same numbers as in the Go program that computed the checksums below.
 class Numbers {
  public:
   explicit Numbers(uint64_t seed) : state_(seed) {}
@@ -56,7 +56,7 @@ TEST_CASE("auth: errors, permissions, revision and rows are those of Go members"
     const std::string keys[] = {"a", "b", "ba", "c", "d", "e", ""},
                       ends[] = {"", std::string(1, '\0'), "b", "bb", "c", "f", "a"};
     const auto run = [&f](Op op, const google::protobuf::Message& message) {
-      // Entries are applied as root, who may be missing here: Go's program calls behind that check.
+      // Entries are applied as root, which may not exist here: the Go program bypasses that check.
       return f.store.apply_for_test(op, message.SerializeAsString());
     };
     for (int i = 0; i < 600; ++i) {

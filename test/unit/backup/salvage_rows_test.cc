@@ -1,4 +1,4 @@
-// The index of the keys tells which rows a damaged table had.
+// The key index shows which rows a damaged table held.
 #include "backup/salvage/salvage_rows.h"
 
 #include <doctest/doctest.h>

@@ -9,7 +9,7 @@
 
 using base::Fiber;
 
-TEST_CASE("fiber: work goes on where it stopped, with what is on its stack") {
+TEST_CASE("fiber: work resumes where it stopped, with its stack intact") {
   std::string log;
   Fiber fiber([&log] {
     for (int i = 0; i < 3; ++i) {
@@ -57,7 +57,7 @@ TEST_CASE("fiber: hurried it stops only where it says so; cancelled it can see t
   CHECK_FALSE(half.resume());
 }
 
-TEST_CASE("fiber: an exception goes on where the work was resumed") {
+TEST_CASE("fiber: an exception propagates to the caller that resumed the work") {
   Fiber fiber([] {
     Fiber::pause();
     throw std::runtime_error("why");

@@ -5,7 +5,7 @@
 
 #include <thread>
 
-TEST_CASE("scheduling: who stands back interrupts nobody, and a policy that we were started with stays") {
+TEST_CASE("scheduling: a batch thread does not preempt others, and an inherited policy is kept") {
   const auto policy_after = [](int policy, void (*change)()) {
     int found = -1;
     std::thread([&] {

@@ -7,7 +7,7 @@
 
 #include "base/spare_buffer.h"
 
-TEST_CASE("varint: what was put is taken, and nothing behind it") {
+TEST_CASE("varint: decoding returns the encoded value and consumes nothing after it") {
   for (int bits = 0; bits <= 64; ++bits) {
     const uint64_t value = bits == 64 ? UINT64_MAX : (uint64_t{1} << bits) - 1;
     CAPTURE(value);
@@ -45,7 +45,7 @@ TEST_CASE("varint: numbers that are cut off or too long are refused, those with 
   }
 }
 
-TEST_CASE("spare buffer: the longer one is kept, empty, and given away once") {
+TEST_CASE("spare buffer: the larger one is kept, cleared, and handed out once") {
   (void)base::SpareBuffer::take();
   base::SpareBuffer::keep(std::string(5000, 'a'));
   base::SpareBuffer::keep(std::string(100, 'b'));
@@ -57,7 +57,7 @@ TEST_CASE("spare buffer: the longer one is kept, empty, and given away once") {
   CHECK(base::SpareBuffer::take().capacity() < 100);
 }
 
-TEST_CASE("spare buffer: one that was lent is kept when the last has looked at it") {
+TEST_CASE("spare buffer: a lent one is reclaimed when its last reader releases it") {
   (void)base::SpareBuffer::take();
   std::shared_ptr<const std::string> lent = base::SpareBuffer::lend(std::string(5000, 'a')), other = lent;
   lent.reset();

@@ -9,7 +9,7 @@ namespace {
 
 using base::Status;
 
-// One text flag and one switch, and what they were set to.
+// One string flag and one boolean flag, with their parsed values.
 struct Probe {
   std::string name;
   bool on = false;
@@ -79,7 +79,7 @@ TEST_CASE("one-dash flags: mistakes and their texts") {
   for (const char* help : {"-h", "--help", "-h=1"}) CHECK(Probe().parse({help}).outcome == GoFlagSet::Outcome::kHelp);
 }
 
-TEST_CASE("one-dash flags: what was set is known") {
+TEST_CASE("one-dash flags: reports which flags were set") {
   Probe probe;
   CHECK(probe.parse({"--on=false"}).outcome == GoFlagSet::Outcome::kOk);
   CHECK(probe.flags.is_set("on"));

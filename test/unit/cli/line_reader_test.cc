@@ -46,7 +46,7 @@ TEST_CASE("input: a mark at the begin of a file is no part of its first line") {
   CHECK_FALSE(cli::get_line(in, line));
 }
 
-TEST_CASE("input: reading what never ends stops at the limit") {
+TEST_CASE("input: reading endless input stops at the limit") {
   Zeros zeros;
   std::istream in(&zeros);
   std::string line;
@@ -56,7 +56,7 @@ TEST_CASE("input: reading what never ends stops at the limit") {
   CHECK(cli::read_all(again).status().code() == base::Code::kOutOfRange);
 }
 
-TEST_CASE("input: what cannot be read is an error, not the end") {
+TEST_CASE("input: a read failure is an error, not end of input") {
   std::ifstream folder("/");
   std::string line;
   CHECK_FALSE(cli::get_line(folder, line));

@@ -44,7 +44,7 @@ TEST_CASE("limits: three times any duration still fits into the clock") {
   CHECK(kDurationMax < Duration::max() / 3);
 }
 
-TEST_CASE("limits: history is not compacted away under its writers") {
+TEST_CASE("limits: auto-compaction cannot remove history that writers still need") {
   struct Row {
     const char* mode;
     const char* retention;

@@ -60,7 +60,7 @@ TEST_CASE("v2 store: answers are etcd's to the byte") {
         "\"prevNode\":{\"key\":\"/a\",\"value\":\"2\",\"modifiedIndex\":2,\"createdIndex\":2}}\n");
 }
 
-TEST_CASE("v2 store: a folder beside names that sort before the slash") {
+TEST_CASE("v2 store: a directory next to names that sort before the slash") {
   V2Fixture f;
   for (const char* path : {"/d/a/1", "/d/a-b", "/d/a", "/d/a.c/2"}) f.set(path, "v");
   const std::string list = f.store.get("/d", false, kNow).body;
@@ -71,7 +71,7 @@ TEST_CASE("v2 store: a folder beside names that sort before the slash") {
   CHECK(f.store.get("/d/a-b", false, kNow).status == 200);
 }
 
-TEST_CASE("v2 store: what is refused changes nothing") {
+TEST_CASE("v2 store: a rejected request changes nothing") {
   V2Fixture f;
   f.set("/f", "v");
   f.set("/d/x", "v");

@@ -10,7 +10,7 @@ using ctl::FolderEntry;
 
 namespace {
 
-// What a server answers, and how often it was asked.
+// A fake server that counts its requests.
 struct Keys {
   std::map<std::string, std::string> pairs;
   size_t asked = 0;
@@ -43,7 +43,7 @@ std::string walked(Keys& keys, const std::string& prefix, uint64_t depth, bool s
 
 }  // namespace
 
-TEST_CASE("folder walk: what is a folder") {
+TEST_CASE("folder walk: which prefixes are folders") {
   struct Row {
     const char* rule;
     const char* prefix;

@@ -12,7 +12,7 @@ using ctl::LineSource;
 using ctl::parse_record;
 using ctl::readable_lines;
 
-TEST_CASE("records: any bytes come back as they were") {
+TEST_CASE("records: arbitrary bytes round-trip") {
   for (const std::string& bytes : {std::string("a"), std::string("\"\\\n\x1b é\x7f\xc2\x9b"), std::string("\0\1", 2),
                                    std::string("\xff\xfe"), std::string("\xed\xa0\x80"), std::string()}) {
     mvccpb::KeyValue pair;
@@ -106,7 +106,7 @@ TEST_CASE("changes: values as people read them") {
   CHECK(readable_lines(std::string(100'000, '[') + std::string(100'000, ']')).size() == 199'999);
 }
 
-TEST_CASE("changes: what differs, with two lines around it") {
+TEST_CASE("changes: a diff has two lines of context") {
   const std::string before = "1\n2\n3\n4\n5\n6\n7", after = "1\n2\n3\n4\nfive\n6\n7\n8";
   CHECK(change_text("k", &before, &after, false) ==
         "~ k\n    ...\n      3\n      4\n    - 5\n    + five\n      6\n      7\n    + 8\n");

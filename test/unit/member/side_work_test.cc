@@ -1,4 +1,4 @@
-// Which work runs when, and what never does, with threads that are played by hand.
+// The order in which work runs, and which work is dropped, with manually stepped threads.
 #include "member/access/side_work.h"
 
 #include <doctest/doctest.h>
@@ -15,7 +15,7 @@ using member::SideWork;
 using Kind = SideWork::Kind;
 using namespace std::chrono_literals;
 
-// One piece of work at a time, done when told.
+// Runs one job at a time, on demand.
 struct HandWorker final : base::Worker {
   void submit(std::function<void()> work, std::function<void()> done) override {
     REQUIRE(next == nullptr);

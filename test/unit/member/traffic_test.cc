@@ -133,7 +133,7 @@ TEST_CASE("traffic: a transaction inside another one is attributed to its first 
   CHECK(told.folders(0).writes() == 0);
 }
 
-TEST_CASE("traffic: many folders take no more room, and none of their calls is lost") {
+TEST_CASE("traffic: memory stays bounded with many folders, and every call is counted") {
   Asked asked;
   constexpr int kCalls = 20000;
   for (int i = 0; i < kCalls; ++i) asked.get("a/" + std::to_string(i) + "/b/" + std::to_string(i % 7) + "/key");

@@ -76,7 +76,7 @@ TEST_CASE("reads: waiting reads share one round, and later reads wait for the ne
   CHECK(reads.take_request(kWaitStart + 499ms).empty());
   const std::string again = reads.take_request(kWaitStart + 500ms);
   CHECK(again != first);
-  reads.confirm(first, Index(10));  // any attempt's answer counts: with slow ways between members it is the first that comes
+  reads.confirm(first, Index(10));  // any attempt's response is accepted: on slow links the first one arrives first
   reads.run(Index(9));
   CHECK(log.lines.empty());
   reads.confirm(again, Index(11));  // too late to matter

@@ -49,7 +49,7 @@ TEST_CASE("net: the turn meter distinguishes a busy turn from one that waited") 
     context.run();
     CHECK(turns.count() == 2);
     CHECK(running.count() == 2);
-    CHECK(turns.bucket(1) > 0);  // A busy machine makes any turn long.
+    CHECK(turns.bucket(1) > 0);  // On a busy machine any turn can be long.
     CHECK((running.bucket(1) > 0) == row.runs);
   }
 }

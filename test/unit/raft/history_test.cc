@@ -1,5 +1,5 @@
-// Leaders of another history: the cluster was restored from a snapshot without one of its members, or only one member was; or a
-// disk lost what it had saved.
+// Leaders with a different history: the cluster was restored from a snapshot without one of its members, or only one member
+// was restored, or a disk lost synced data.
 #include <doctest/doctest.h>
 
 #include <functional>
@@ -16,9 +16,9 @@ using raft::test::Single;
 
 namespace {
 
-constexpr uint64_t kRestored = 1'790'000'000;  // terms go on from the time of the restore
+constexpr uint64_t kRestored = 1'790'000'000;  // terms continue from the time of the restore
 
-// What the member says when it stops itself; "": it goes on.
+// The member's fatal message, or "" if it keeps running.
 std::string stopped_by(const std::function<void()>& task) {
   struct Hook {
     Hook() {
@@ -50,7 +50,7 @@ Message append_message(uint64_t term, uint64_t index, uint64_t log_term, const s
 
 }  // namespace
 
-TEST_CASE("raft: a leader whose log contradicts what is committed is not followed") {
+TEST_CASE("raft: a leader whose log contradicts committed entries is not followed") {
   // Committed: 1 1 1 2 2 2 4 4, and one more entry of term 4.
   struct Row {
     const char* rule;
@@ -98,7 +98,7 @@ TEST_CASE("raft: votes of a member that was just restored from a snapshot") {
   }
 }
 
-TEST_CASE("raft: a member that was restored alone takes no entries of the cluster that goes on without the restore") {
+TEST_CASE("raft: a member restored alone accepts no entries from the unrestored cluster") {
   for (const bool restored : {false, true}) {
     CAPTURE(restored);
     const uint64_t term = restored ? kRestored : 5;

@@ -5,7 +5,7 @@
 namespace rpc {
 namespace {
 
-TEST_CASE("rpc: who is reached through the proxy that the environment names") {
+TEST_CASE("rpc: which hosts are reached through the proxy from the environment") {
   struct Row {
     const char* no_proxy;
     const char* host;

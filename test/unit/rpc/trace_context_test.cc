@@ -42,7 +42,7 @@ TEST_CASE("trace context: which traceparent is continued") {
   }
 }
 
-TEST_CASE("trace context: a state that is wrong is left out, the trace goes on") {
+TEST_CASE("trace context: an invalid state is dropped and the trace continues") {
   struct Row {
     const char* rule;
     std::string in, out;
@@ -65,7 +65,7 @@ TEST_CASE("trace context: a state that is wrong is left out, the trace goes on")
   }
 }
 
-TEST_CASE("trace sampler: a share of the ids, the same ones for everybody") {
+TEST_CASE("trace sampler: samples a fraction of the ids, deterministically") {
   const auto id = [](uint8_t first, uint8_t last) {
     std::string out(16, '\0');
     out[8] = static_cast<char>(first);

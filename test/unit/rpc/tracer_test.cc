@@ -82,7 +82,7 @@ void add(SpanExporter& exporter, size_t count) {
   for (size_t i = 0; i < count; ++i) exporter.add("test", otlp::Span());
 }
 
-TEST_CASE("span exporter: a batch goes when it is full or after five seconds; a full queue takes no more") {
+TEST_CASE("span exporter: a batch is sent when full or after five seconds; a full queue drops spans") {
   TracerFixture fixture;
   const auto exporter = fixture.exporter();
   add(*exporter, kDefaultLimits.batch_max - 1);
@@ -106,7 +106,7 @@ TEST_CASE("span exporter: a batch goes when it is full or after five seconds; a 
   CHECK(fixture.spans(5) == 3);
 }
 
-TEST_CASE("span exporter: a collector that is away gets the batch again for a minute; one that refuses does not") {
+TEST_CASE("span exporter: an unreachable collector is retried for a minute; a rejected batch is not") {
   TracerFixture fixture;
   const auto exporter = fixture.exporter();
   add(*exporter, 2);
@@ -134,7 +134,7 @@ TEST_CASE("span exporter: a collector that is away gets the batch again for a mi
   CHECK(fixture.counted("sent", 3));
 }
 
-TEST_CASE("span exporter: at the end all is sent once, and nobody waits for a silent collector") {
+TEST_CASE("span exporter: shutdown sends everything once and does not wait for a silent collector") {
   TracerFixture fixture;
   const auto exporter = fixture.exporter();
   add(*exporter, kDefaultLimits.batch_max + 5);
@@ -160,7 +160,7 @@ std::string text_of(const otlp::Span& span, const std::string& key) {
   return "none";
 }
 
-TEST_CASE("tracer: a call's span continues its caller's trace, what is inside of it ends with it") {
+TEST_CASE("tracer: a call's span continues its caller's trace, and child spans end with it") {
   TracerFixture fixture;
   Tracer::Options options;
   options.server_host = "::1";
@@ -207,7 +207,7 @@ TEST_CASE("tracer: a call's span continues its caller's trace, what is inside of
   CHECK(text_of(put, "long") == std::string(TraceSpan::kTextBytesMax - 1, 'x'));
 }
 
-TEST_CASE("tracer: ids that it makes are sampled by their share") {
+TEST_CASE("tracer: generated ids are sampled at the configured rate") {
   TracerFixture fixture;
   Tracer::Options options;
   options.samples_per_million = 2000;
@@ -220,7 +220,7 @@ TEST_CASE("tracer: ids that it makes are sampled by their share") {
   CHECK(traced < 250);
 }
 
-TEST_CASE("span exporter: a batch comes to a collector over gRPC") {
+TEST_CASE("span exporter: a batch reaches a collector over gRPC") {
   struct HereWorker final : base::Worker {
     void submit(std::function<void()> work, std::function<void()> done) override {
       work();
