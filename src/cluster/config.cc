@@ -171,7 +171,7 @@ Status check_tls_versions(const Config& config) {
 
 // --- found at start ----------------------------------------------------------------------------------------------------------
 
-// Both lists would have to be asked; etcd asks one.
+// etcd would consult only one of the two lists, so setting both is refused.
 Status check_allowed_names(const TlsConfig& tls) {
   if (tls.cert_file.empty() || tls.allowed_cns.empty() || tls.allowed_hostnames.empty()) return {};
   return invalid("AllowedCNs and AllowedHostnames are mutually exclusive (cns=" + quoted_list(tls.allowed_cns) +
@@ -449,7 +449,7 @@ Status set_up_log(const LogConfig& log) {
 
 Status validate(Config& config) {
   if (Status status = set_up_log(config.log); !status.ok()) return status;
-  // Members tell each other their names in the log. One that is no text would leave an entry that nobody can read.
+  // Members publish their names through the log. Invalid UTF-8 would make that entry unreadable.
   if (!wire::valid_utf8(config.name)) return invalid("--name " + quote(config.name) + " is not valid UTF-8");
   if (Status status = check_urls(config); !status.ok()) return status;
   if (Status status = check_bootstrap(config); !status.ok()) return status;
@@ -479,7 +479,7 @@ Status validate(Config& config) {
 void finish(Config& config) {
   const std::string default_cluster = std::string(kDefaultName) + "=" + std::string(kDefaultPeerUrl);
   Result<std::string> host = std::string();
-  // The host's own address stands in where all addresses are listened on and nothing better was said.
+  // A member that listens on all addresses and has the default advertised URL advertises the host's address instead.
   const auto announce = [&](net::Urls& advertised, const net::Urls& listened, std::string_view unchanged) {
     const bool is_default = advertised.size() == 1 && advertised[0].text == unchanged;
     if (!is_default || listened.empty() || listened[0].hostname() != "0.0.0.0") return false;

@@ -1,5 +1,5 @@
-// Everything a member is told at start, from flags, environment or file (cli/server/flags.h fills it). Plain data: parsed,
-// durations in nanoseconds, sizes in bytes. Defaults are etcd's 3.7.5. Source of behaviour: etcd server/embed/config.go.
+// A member's configuration, filled from flags, the environment or a file by cli/server/flags.h. Plain data: durations in
+// nanoseconds, sizes in bytes. The defaults are those of etcd 3.7. Source: etcd server/embed/config.go.
 #pragma once
 
 #include <cstdint>
@@ -73,7 +73,7 @@ struct LogConfig {
   std::string rotation_json = R"({"maxsize": 100, "maxage": 0, "maxbackups": 0, "localtime": false, "compress": false})";
 };
 
-// Who did what: see api/audit_log.h.
+// See api/audit_log.h.
 struct AuditConfig {
   std::vector<std::string> outputs;  // empty: none
   std::vector<std::string> methods;
@@ -160,7 +160,7 @@ struct Config {
   Duration warning_unary_request_duration = std::chrono::milliseconds(300);
   bool enable_grpc_gateway = true;
   bool enable_rest = true;                          // ours: keys below /kv/
-  bool enable_console = true;                       // ours: a page for people at /ui/
+  bool enable_console = true;                       // ours: the web console at /ui/
   bool enable_v2 = false;                           // of 3.2 to 3.5: /v2/keys on the client port
   std::set<std::string> cors{"*"};                  // "*": every origin
   std::set<std::string> host_whitelist{"*"};
@@ -196,7 +196,7 @@ struct Config {
   static Config defaults();
 };
 
-// validate() says it when listen_client_urls was given and advertise_client_urls was not.
+// The error of validate() when listen_client_urls is set and advertise_client_urls is not.
 inline constexpr std::string_view kAdvertiseUnset =
     "--advertise-client-urls is required when --listen-client-urls is set explicitly";
 inline constexpr std::string_view kDefaultName = "default";
@@ -206,41 +206,40 @@ inline constexpr std::string_view kDefaultClientUrl = "http://localhost:2379";
 // "name=url,name=url2" of the advertised peer URLs; "" name counts as "default".
 std::string initial_cluster_from_name(const Config& config, std::string_view name);
 
-// Opens what config.log says. kInvalidArgument with etcd's text (R4.225); the log is then as before.
+// Opens the log outputs. kInvalidArgument has etcd's text, and leaves the logger unchanged.
 base::Status set_up_log(const LogConfig& log);
 
-// Everything that can be judged from the configuration alone, in etcd's order and words (R4.196-R4.202, R4.211, R4.214,
-// R4.224, R4.226), after the log is set up (its settings are judged first); warns as etcd does. kInvalidArgument: the text
-// for `failed to verify flags`.
+// Sets up logging, then runs the checks that need only the configuration, with etcd's order, texts and warnings.
+// kInvalidArgument: the error text of the `failed to verify flags` log line.
 base::Status validate(Config& config);
 
-// After validate: data_dir default, initial cluster of a renamed member, the host's address where 0.0.0.0 is listened on.
+// After validate(): fills in the default data_dir, the initial cluster of a renamed member, and the host's address where the
+// member listens on 0.0.0.0.
 void finish(Config& config);
 
-// What etcd finds out while it opens its listeners and before it reads its disk (R4.207, R4.212, R4.223, R4.226, R4.227), and
-// what this version cannot do yet although it was asked to. Parses the compaction mode and retention into their fields.
-// kInvalidArgument: the text for `discovery failed`.
+// The checks that etcd makes while it opens its listeners and before it reads its disk. Also parses the compaction mode and
+// retention into their fields. kInvalidArgument: the error text of the `discovery failed` log line.
 base::Status check_start(Config& config);
 
-// Whether the founders of a new cluster are asked for (--discovery-srv, --discovery-endpoints, --discovery):
-// datadir/discovery.h.
+// Whether --discovery-srv, --discovery-endpoints or --discovery is set; see datadir/discovery.h.
 bool wants_discovery(const Config& config);
 
 // "10.0.0.1:2380" for "name:2380"; blocking.
 using ResolveHost = std::function<base::Result<std::string>(const std::string& host_port)>;
-// Who forms the first cluster, for a member without a log: the parsed --initial-cluster, which must name us, with the URLs we
-// announce, as text or after asking DNS (waits up to 30 s for names), none twice (R4.190, R4.191, R4.211, R4.212).
-// kInvalidArgument: the text for `discovery failed`. `resolve` null: the system's resolver.
+// The parsed --initial-cluster, for a member without a log. It must list this member with its advertised URLs, literally or
+// after DNS resolution (retried for up to 30 s), and no URL twice. kInvalidArgument: the error text of the `discovery failed`
+// log line. A null `resolve` means the system's resolver.
 base::Result<net::UrlsMap> initial_members(const Config& config, const ResolveHost& resolve = nullptr);
 
-// Why two lists of URLs do not mean the same, as text or after asking DNS; empty when they do. Error: a name did not resolve.
+// Describes how two URL lists differ, literally and after DNS resolution; empty if they are equivalent. Fails if a name does
+// not resolve.
 base::Result<std::string> urls_difference(const net::Urls& a, const net::Urls& b, const ResolveHost& resolve = nullptr);
 
-// The line and the exit code of a start that failed: hints or `discovery failed` (R4.191, R4.233). Flushes the log.
+// Logs a failed start as etcd does, with hints or `discovery failed`, flushes the log and exits.
 [[noreturn]] void exit_after_failed_start(const Config& config, const base::Status& why);
 
-// The long `starting an etcd server` line (R11.13), and those about the limits on requests and store (R4.34, R4.232).
-// `members` empty for a member that has a log.
+// Logs the `starting an etcd server` line and the lines about request and store limits. `members` is empty for a member that
+// has a log.
 void log_start(const Config& config, bool member_initialized, const net::UrlsMap& members = {});
 
 // Go's humanize: 9000000000 -> "9.0 GB".

@@ -14,10 +14,10 @@ using base::log::duration_text;
 constexpr Duration kCheckIntervalMin = std::chrono::milliseconds(100);  // of comparisons between members
 constexpr Duration kPingIntervalMin = std::chrono::seconds(1);          // as grpc-go
 constexpr Duration kPingTimeoutMin = std::chrono::milliseconds(100);
-// Two of them fit what holds requests later: a frame between members, a page of a database file, an entry of a backup.
+// Two such requests fit into each later container: a peer frame, a database page and a backup entry.
 constexpr uint64_t kMessageBytesMax = 256u << 20;
 
-// Times without a meaning below zero keep their sign: each reader has its own default for them.
+// Negative durations keep their sign: each user of the value has its own default for them.
 void bound_durations(Config& config) {
   for (Duration* duration :
        {&config.raft_read_timeout, &config.raft_write_timeout, &config.backend_batch_interval,
@@ -67,7 +67,7 @@ Status bring_within_limits(Config& config) {
   if (config.max_concurrent_streams == 0) config.max_concurrent_streams = standard.max_concurrent_streams;
   constexpr uint64_t kRequestBytesMax = kMessageBytesMax - kRequestOverheadBytes;
   if (config.max_request_bytes > kRequestBytesMax) {
-    base::log::warn("no request can be as large as --max-request-bytes allows",
+    base::log::warn("--max-request-bytes exceeds the supported maximum; lowering it",
                     {{"given-max-request-bytes", config.max_request_bytes}, {"updated-max-request-bytes", kRequestBytesMax}});
     config.max_request_bytes = kRequestBytesMax;
   }

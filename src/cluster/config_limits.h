@@ -1,5 +1,5 @@
-// Durations and numbers at their ends. What would overflow, spin or lose data is refused, or becomes the nearest value that
-// does what was meant. Pure but for the log.
+// Bounds for extreme flag values. A value that would overflow, spin or lose data is refused, or clamped to the nearest one with
+// the intended effect. Pure except for logging.
 #pragma once
 
 #include <chrono>
@@ -12,10 +12,10 @@ namespace cluster {
 
 // Longer times mean "never". Sums of a few of them still fit into a Duration.
 inline constexpr base::Duration kDurationMax = std::chrono::hours(24 * 3650);
-// Below it a compaction would take away what clients have just written.
+// A shorter period would compact what clients have just written.
 inline constexpr base::Duration kCompactionPeriodMin = std::chrono::seconds(1);
 
-// After the retention of compactions was read. kInvalidArgument names the flag.
+// Call it after the compaction retention is parsed. kInvalidArgument names the flag.
 base::Status bring_within_limits(Config& config);
 
 }  // namespace cluster

@@ -27,14 +27,14 @@ const cluster::Member* find_by_name(const std::vector<cluster::Member>& members,
   return found == members.end() ? nullptr : &*found;
 }
 
-// What --initial-cluster says, ascending by the ids that a new cluster of them would have.
+// The members of --initial-cluster, ascending by the ids they would have in a new cluster.
 Result<std::vector<cluster::Member>> configured_members(const cluster::Config& config, const cluster::ResolveHost& resolve) {
   Result<net::UrlsMap> by_name = cluster::initial_members(config, resolve);
   if (!by_name.ok()) return by_name.status();
   return cluster::founding_members(*by_name, config.initial_cluster_token);
 }
 
-// Peer URLs of all but ourselves, sorted as text.
+// The peer URLs of the other members, sorted as strings.
 std::vector<std::string> others_urls(const std::vector<cluster::Member>& members, const std::string& own_name) {
   std::vector<std::string> urls;
   for (const cluster::Member& member : members) {
@@ -79,7 +79,7 @@ std::string cluster_text(const ClusterAnswer& cluster) {
   return out + "] RemovedMemberIDs:[]}";
 }
 
-// Gives our own list the ids that the running members have. Ours stay the names.
+// Copies the ids of the running members into the configured list. The configured names are kept.
 Status assign_ids(const ClusterAnswer& existing, std::vector<cluster::Member>* ours, const cluster::ResolveHost& resolve) {
   if (existing.members.size() != ours->size()) return invalid("member count is unequal");
   for (const cluster::Member& theirs : existing.members) {
@@ -111,7 +111,7 @@ Status assign_ids(const ClusterAnswer& existing, std::vector<cluster::Member>* o
   return {};
 }
 
-// The first peer URL of a member that gives a good answer to `path`.
+// Returns the first valid response to `path` from the member's peer URLs.
 template <class Parse>
 auto ask_member(const AskPeer& ask, const cluster::Member& member, const std::string& path, base::Duration timeout, Parse parse)
     -> decltype(parse(peer::Answer())) {
@@ -148,7 +148,7 @@ bool downgrade_enabled(const AskPeer& ask, const std::vector<cluster::Member>& m
   return false;
 }
 
-// At least one other member tells a cluster version that we can serve, and none tells one that we cannot.
+// True if at least one other member reports a cluster version that we support, and none reports one that we do not.
 bool is_compatible(const AskPeer& ask, const std::vector<cluster::Member>& members, NodeId self, base::Duration timeout) {
   std::vector<std::pair<NodeId, std::string>> versions;
   for (const cluster::Member& member : members) {
@@ -191,7 +191,7 @@ bool is_compatible(const AskPeer& ask, const std::vector<cluster::Member>& membe
   return good;
 }
 
-// Whether the cluster has seen this member at work: only then does it know client URLs of it.
+// Returns this member if it has run before: only then has it published client URLs.
 const cluster::Member* find_started(const ClusterAnswer& known, NodeId self) {
   const auto found = std::find_if(known.members.begin(), known.members.end(), [&](const cluster::Member& member) {
     return member.id == self && !member.client_urls.empty();
@@ -199,14 +199,14 @@ const cluster::Member* find_started(const ClusterAnswer& known, NodeId self) {
   return found == known.members.end() ? nullptr : &*found;
 }
 
-// A voter that was at work has acknowledged entries. Without its data it would break that promise:
+// A voter that has run has acknowledged entries. Restarting it without its data could lose them:
 //   a  1 2 3 4 5       entries 3 to 5 were acknowledged by a and b; then b loses its disk, and a is down
 //   b  (nothing)       b and c elect c, and 3 to 5 are lost
 //   c  1 2
 Status lost_voter(NodeId self) {
   return invalid("member " + base::hex(self.value()) +
                  " has already been bootstrapped, and its data is not here: bring the data back, or remove the member from the "
-                 "cluster and add it anew");
+                 "cluster and add it again");
 }
 
 Result<Bootstrap> found_cluster(const cluster::Config& config, std::vector<cluster::Member> members, const AskPeer& ask,
@@ -320,7 +320,7 @@ Result<Bootstrap> join_cluster(const cluster::Config& config, std::vector<cluste
 AskPeer ask_over_http(peer::DialOptions how) {
   return [how = std::move(how)](const net::Url& url, const std::string& path, base::Duration timeout) -> Result<peer::Answer> {
     std::optional<peer::PeerUrl> where = peer::parse_peer_url(url.text);
-    if (!where) return invalid("no URL of a member: " + url.text);
+    if (!where) return invalid("invalid peer URL: " + url.text);
     peer::Question question;
     question.address = std::move(*where);
     question.target = path;

@@ -1,6 +1,6 @@
-// Who a member without a log is and whose cluster it belongs to: one of the founders of a new cluster, or a newcomer to one
-// that runs and is asked for it over HTTP. Blocking; called once, before the loops run. Source: wire-and-disk 2.1, 2.2, 2.4;
-// etcd server/etcdserver/bootstrap.go, cluster_util.go. Texts: feature map 4.5.
+// Determines the identity and the cluster of a member that has no log: it either founds a new cluster, or joins a running one
+// and asks its members over HTTP. Blocking; called once, before the loops run. Source: etcd server/etcdserver/bootstrap.go,
+// cluster_util.go.
 #pragma once
 
 #include <functional>
@@ -21,29 +21,29 @@ inline constexpr base::Duration kJoinAskTimeout = std::chrono::seconds(10);
 struct Bootstrap {
   base::NodeId self;
   uint64_t cluster_id = 0;
-  std::vector<cluster::Member> founders;  // of a new cluster, ascending by id, with ourselves; empty for a newcomer
-  std::vector<cluster::Member> existing;  // of the cluster we join, as it told them, with ourselves
+  std::vector<cluster::Member> founders;  // of a new cluster, including this member, ascending by id; empty when joining
+  std::vector<cluster::Member> existing;  // of the cluster being joined, as it reported them, including this member
 };
 
 // GET `path` at a peer URL.
 using AskPeer = std::function<base::Result<peer::Answer>(const net::Url& url, const std::string& path, base::Duration timeout)>;
 AskPeer ask_over_http(peer::DialOptions how);
 
-// kLogIsEmpty: this member's log has its name and no entries. A start ended early, so it never acknowledged anything, whatever
-// the others know of it.
+// kLogIsEmpty: the log names this member but has no entries. The first start ended early, so the member never acknowledged
+// anything, even if its peers have seen it.
 enum class Begun { kNo, kLogIsEmpty };
-// kInvalidArgument: the text behind `discovery failed`.
+// kInvalidArgument: the error text of the `discovery failed` log line.
 base::Result<Bootstrap> bootstrap(const cluster::Config& config, const AskPeer& ask,
                                   const cluster::ResolveHost& resolve = nullptr, Begun begun = Begun::kNo);
 
-// The members and the id in an answer to GET /members.
+// The response to GET /members.
 struct ClusterAnswer {
   uint64_t cluster_id = 0;
   std::vector<cluster::Member> members;
 };
 base::Result<ClusterAnswer> parse_members_answer(const peer::Answer& answer);
 
-// Major and minor of a version as /version tells it: "3.7.1". nullopt: not a version.
+// The major and minor number of a version such as "3.7.1". Parsing gives nullopt for anything else.
 struct MinorVersion {
   int major = 0;
   int minor = 0;
@@ -51,12 +51,12 @@ struct MinorVersion {
   std::string text() const { return std::to_string(major) + "." + std::to_string(minor) + ".0"; }
 };
 std::optional<MinorVersion> parse_minor_version(std::string_view text);
-// What /version says.
+// The response to GET /version.
 struct PeerVersions {
   std::string server, cluster;
 };
 base::Result<PeerVersions> parse_version_answer(const peer::Answer& answer);
-// Asked at one peer URL of the member after the other.
+// Tries the member's peer URLs in order.
 base::Result<PeerVersions> ask_versions(const AskPeer& ask, const cluster::Member& member, base::Duration timeout);
 
 }  // namespace datadir

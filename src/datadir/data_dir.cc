@@ -35,7 +35,7 @@ Status explain(const Status& status, std::string_view doing) {
   return Status(status.code(), std::string(doing) + ": " + std::string(status.text()));
 }
 
-// Etcds written in Go know this name, and remove it.
+// Go etcd uses the same name for its probe, and removes the file.
 std::string probe_path(const cluster::Config& config) { return config.snap_dir() + "/.touch"; }
 
 Status make_member_dirs(const cluster::Config& config, io::Disk& disk) {
@@ -58,14 +58,14 @@ Status make_member_dirs(const cluster::Config& config, io::Disk& disk) {
   return {};
 }
 
-// Some ways to copy a directory leave out empty folders, and the absence of this one has a meaning: set_purged_store_aside().
+// Some copy tools skip empty directories, and a missing snap directory has a meaning: see set_purged_store_aside().
 Status fill_snap_dir(const cluster::Config& config, io::Disk& disk) {
   const Result<bool> filled = io::exists(disk, probe_path(config));
   if (!filled.ok()) return filled.status();
   return *filled ? Status() : io::write_file_durably(disk, probe_path(config), "");
 }
 
-void warn_of_strangers(const cluster::Config& config, io::Disk& disk) {
+void warn_of_unknown_files(const cluster::Config& config, io::Disk& disk) {
   Result<std::vector<std::string>> names = disk.list(config.data_dir);
   if (!names.ok()) return;
   for (const std::string& name : *names) {
@@ -124,14 +124,14 @@ Result<DataDir> reopen(const cluster::Config& config, io::Disk& disk, const AskP
   out.self = NodeId(metadata.nodeid());
   out.cluster_id = metadata.clusterid();
   if (out.log.entries.empty() && out.log.state.empty() && out.snapshot.index == base::Index(0)) {
-    // The first start ended before its first entries were durable: nothing was ever promised, so the bootstrap is done again.
+    // The first start ended before any entry was durable. Nothing was acknowledged, so the bootstrap can be repeated.
     Result<Bootstrap> who = bootstrap(config, ask, nullptr, Begun::kLogIsEmpty);
     if (!who.ok()) return who.status();
     if (who->self != out.self || who->cluster_id != out.cluster_id) {
       return Status(Code::kInvalidArgument,
                     "the empty log in " + config.effective_wal_dir() + " belongs to member " + base::hex(out.self.value()) +
                         " of cluster " + base::hex(out.cluster_id) +
-                        ", the flags name another; start this one with an empty data directory, or with the flags of before");
+                        ", but the flags name another; use an empty data directory or the original flags");
     }
     out.bootstrap_members = std::move(who->founders);
     out.existing_members = std::move(who->existing);
@@ -148,14 +148,13 @@ Result<uint64_t> import_database(storage::bolt::Rows& rows, io::Disk& disk, cons
   return imported->rows;
 }
 
-constexpr const char* kImporting = ".importing";  // behind the name of a store that is being made,
-constexpr const char* kOutdated = ".outdated";    // and of the one whose place it took
+constexpr const char* kImporting = ".importing";  // suffix of a store that is being imported
+constexpr const char* kOutdated = ".outdated";    // suffix of the store that it replaces
 
-// Copies the rows of a database of Go etcd into a new store, which gets its name when it is whole; one of before, which the
-// database has left behind, goes then. The database stays as it is: with the log of now, etcd can go on from it for as long as
-// the log reaches back to it.
+// Imports the database of a Go etcd into a new store. The store is renamed into place only when it is complete, and an older
+// store is removed then. The database is not changed: Go etcd can resume from it as long as the log reaches back to it.
 Status take_over(const FoundStore& database, io::Disk& disk, const std::string& store, LegacyStore* legacy) {
-  base::log::info("taking over the database of an etcd written in Go", {{"path", database.path}});
+  base::log::info("taking over the database of a Go etcd", {{"path", database.path}});
   Result<std::unique_ptr<io::File>> file = disk.open(database.path, io::OpenMode::kRead);
   if (!file.ok()) return file.status();
   Result<std::unique_ptr<storage::bolt::Reader>> rows = storage::bolt::Reader::open(std::move(*file));
@@ -179,9 +178,9 @@ Status take_over(const FoundStore& database, io::Disk& disk, const std::string& 
   return done;
 }
 
-// A new member has neither. A log is made before our store, so a store alone has lost its log: deleted, on a disk that is not
-// mounted, or in a folder that --wal-dir named before. To found or join anew on top of it would end in data that nobody has
-// agreed on. An etcd written in Go makes its database first: one without data in it may be of a start that failed.
+// A new member has neither a log nor a store. We create the log first, so a store without one has lost it: it was deleted, its
+// disk is not mounted, or --wal-dir changed. Bootstrapping on top of that store would serve data that no quorum agreed on. Go
+// etcd creates its database first, so an empty database may be left from a failed start.
 Status refuse_store_without_log(const cluster::Config& config, io::Disk& disk, const FoundStore& store) {
   if (store.kind == FoundStore::Kind::kNone) return {};
   if (store.kind == FoundStore::Kind::kDatabase && !store.head.holds_data()) return {};
@@ -191,15 +190,15 @@ Status refuse_store_without_log(const cluster::Config& config, io::Disk& disk, c
   if (!config.wal_dir.empty() && is_inside.ok() && *is_inside) {
     text += "the log is in " + inside + "; start without --wal-dir, or move it";
   } else {
-    text += "name the log's folder with --wal-dir if it has one of its own, mount its disk, or bring it back; keep " +
-            store.path + " in any case, it may be the only copy";
+    text += "set --wal-dir if the log is in a separate directory, mount its disk, or restore it; keep " + store.path +
+            " in any case, it may be the only copy";
   }
   return Status(Code::kDataLoss, std::move(text));
 }
 
-// The manual of etcd has the data of a member made anew by moving member/snap away, where its database is: the next start goes
-// through the log again. Our store is beside that folder, and goes out of the way here. A log that no longer reaches back to
-// the beginning, or that ends before the store does, cannot give the data back.
+// etcd's manual rebuilds a member's data by moving member/snap, and the database in it, away: the next start replays the log.
+// Our store is outside that directory, so it is moved aside here. That is refused if the log does not start at the first entry,
+// or ends before the store does.
 Status set_purged_store_aside(const cluster::Config& config, io::Disk& disk, FoundStore* store) {
   if (store->kind != FoundStore::Kind::kOurs || config.force_new_cluster) return {};
   const Result<bool> has_folder = io::exists(disk, config.snap_dir());
@@ -210,22 +209,21 @@ Status set_purged_store_aside(const cluster::Config& config, io::Disk& disk, Fou
   const auto look = [&](const storage::WalContents& log) {
     begin = log.start.index;
     fit = check_log_of_store(disk, config, *store, log.start, log);
-    return Status(Code::kCancelled, "it was only looked at");
+    return Status(Code::kCancelled, "inspection only");
   };
   const Status seen = storage::Wal::open_newest(disk, config.effective_wal_dir(), wal_options(config), look).status();
   if (seen.code() != Code::kCancelled) return seen;
   if (begin > base::Index(0)) {
     return Status(Code::kDataLoss,
-                  config.snap_dir() +
-                      " is gone, as if the data were to be made anew from the log, but that goes on from entry " +
+                  config.snap_dir() + " is gone, which requests a rebuild from the log, but the log only goes on from entry " +
                       std::to_string(begin.value()) +
                       ": if the data are damaged, remove this member from the cluster and add it again with a new data "
-                      "directory; if the folder was lost when the directory was copied, make it again, empty, to go on with " +
+                      "directory; if it was lost in a copy, create it again, empty, to continue with " +
                       store->path + " as it is");
   }
   if (!fit.ok()) return fit;
   const std::string aside = store->path + ".purged";
-  base::log::warn("the folder of snapshots is gone: making the data anew from the log",
+  base::log::warn("the snap directory is missing; rebuilding the store from the log",
                   {{"folder", config.snap_dir()}, {"data-of-before", aside}});
   Status moved = io::remove_tree(disk, aside);
   if (moved.ok()) moved = disk.rename(store->path, aside);
@@ -259,7 +257,7 @@ Result<DataDir> open_data_dir(const cluster::Config& config, io::Disk& disk, con
   if (!fit.ok()) return fit;
   Status made = make_member_dirs(config, disk);
   if (!made.ok()) return made;
-  warn_of_strangers(config, disk);
+  warn_of_unknown_files(config, disk);
   LegacyStore legacy;
   Result<DataDir> out = Status(Code::kInternal, "not opened");
   if (*initialized) {
@@ -283,7 +281,7 @@ Result<DataDir> open_data_dir(const cluster::Config& config, io::Disk& disk, con
   Result<std::unique_ptr<storage::LevelDbEngine>> engine = storage::LevelDbEngine::open(disk, store_dir, options);
   if (!engine.ok()) return engine.status();
   out->engine = std::move(*engine);
-  // A kill may have come before the end of a take-over.
+  // Leftovers of an interrupted takeover.
   for (const char* left : {kImporting, kOutdated}) (void)io::remove_tree(disk, store_dir + left);
   Status installed = finish_installation(*out->engine, disk, config.snap_dir(), out->snapshot.index);
   if (!installed.ok()) return installed;

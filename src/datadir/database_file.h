@@ -1,4 +1,4 @@
-// Writes a database as a file that has its name when it is whole: `path` has its new content or the old one.
+// Writes a bbolt database atomically: `path` has either its old or its new content.
 #pragma once
 
 #include <cstdint>
@@ -12,11 +12,11 @@ namespace datadir {
 
 struct DatabaseFile {
   std::string path;
-  std::string unfinished;  // its name until then, in the same folder
-  bool has_digest = true;  // behind the database, as snapshot files have it
+  std::string unfinished;  // the temporary name, in the same directory
+  bool has_digest = true;  // append a SHA-256 digest, as in snapshot files
 };
 
-// `bytes`: about, of all rows; for `progress`. Errors: the writer's and the disk's.
+// `bytes`: the approximate size of all rows, for `progress`. Returns the errors of the writer and the disk.
 base::Status write_database(io::Disk& disk, storage::bolt::Writer& writer, const DatabaseFile& file, uint64_t bytes,
                             const Progress& progress);
 

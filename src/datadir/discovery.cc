@@ -45,9 +45,9 @@ void pause(base::Duration how_long) {
   asio::steady_timer(loop, how_long).wait();
 }
 
-// --- SRV records -------------------------------------------------------------------------------------------------------------
+// --- SRV records ---
 
-// Runs one question to DNS on a loop of its own.
+// Runs one DNS query on its own event loop.
 template <class Value, class Ask>
 Result<Value> ask_dns(Ask ask) {
   asio::io_context loop{1};
@@ -230,14 +230,14 @@ Result<Discovered> discover_by_srv(const cluster::Config& config, Founding found
   return Discovered{std::move(cluster), config.initial_cluster_token, resolve};
 }
 
-// --- an etcd as discovery service --------------------------------------------------------------------------------------------
+// --- an etcd as discovery service ---
 
 class EtcdRegistry final : public Registry {
  public:
   explicit EtcdRegistry(const cluster::DiscoveryConfig& config)
       : config_(config), root_(base::clean_path("/_etcd/registry/" + config.token)), members_(root_ + "/members") {}
 
-  // Again before each call until it works: the log-in may have found nobody.
+  // Retried before each call until it succeeds: the login may have reached no endpoint.
   Status open() {
     if (client_ != nullptr) return {};
     client::ClientConfig config;
@@ -280,7 +280,7 @@ class EtcdRegistry final : public Registry {
   Result<std::vector<Founder>> founders() override {
     etcdserverpb::RangeRequest request;
     request.set_key(members_ + "/");
-    request.set_range_end(members_ + "0");  // behind the slash
+    request.set_range_end(members_ + "0");  // '0' follows '/'
     etcdserverpb::RangeResponse response;
     if (Status read = call("/etcdserverpb.KV/Range", request, response); !read.ok()) return read;
     std::vector<Founder> out;
@@ -314,7 +314,7 @@ class EtcdRegistry final : public Registry {
     return passing(client_->call(method, request, client::Retry::kRead, deadline, response));
   }
 
-  // What a service in trouble says is worth another try; what it says of us and of our request is not.
+  // Errors of an unhealthy service are retried; errors about our request or credentials are not.
   static Status passing(const Status& status) {
     switch (status.code()) {
       case Code::kUnknown:
@@ -335,9 +335,9 @@ class EtcdRegistry final : public Registry {
   std::unique_ptr<client::Client> client_;
 };
 
-// --- a service with the keys API of etcd 2 -----------------------------------------------------------------------------------
+// --- a service with the keys API of etcd 2 ---
 
-// Dials by way of a proxy that connects where it is asked to.
+// Dials through an HTTP CONNECT proxy.
 class ProxyDialer final : public peer::Dialer {
  public:
   ProxyDialer(asio::io_context& loop, rpc::HttpProxy proxy, std::shared_ptr<net::TlsPolicy> tls)
@@ -436,7 +436,7 @@ class HttpRegistry final : public Registry {
       };
       return {};
     }
-    // What is in clear text the proxy itself asks for: many make tunnels to port 443 only.
+    // Plain HTTP requests are sent to the proxy itself, because many proxies tunnel only to port 443.
     root_ = "http://" + address_.authority + root_;
     address_.host = proxy->host;
     address_.port = proxy->port;
@@ -449,7 +449,7 @@ class HttpRegistry final : public Registry {
     return found != node.end() && found->is_string() ? found->get<std::string>() : std::string();
   }
 
-  // The node of the answer. kNotFound: there is no such key.
+  // Returns the node in the response. kNotFound: there is no such key.
   Result<nlohmann::json> ask(const char* method, const std::string& below, std::string form) {
     peer::Question question;
     question.address = address_;
@@ -481,7 +481,7 @@ class HttpRegistry final : public Registry {
   }
 
   peer::PeerUrl address_;
-  std::string root_;      // the keys' path; behind a proxy a whole URL
+  std::string root_;      // the path of the keys; a full URL when a proxy is used
   http1::Fields fields_;  // of each request
   peer::DialOptions how_;
   peer::MakeDialer make_dialer_;

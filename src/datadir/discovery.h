@@ -1,8 +1,8 @@
-// Who founds a new cluster with us when --initial-cluster does not say it: the hosts that a domain's SRV records name
-// (--discovery-srv), or those who register at a discovery service under the same token: an etcd (--discovery-endpoints), or an
-// HTTP service with the keys API of etcd 2 (--discovery). Keys and texts are etcd's, so members written in Go and ours find
-// each other. Blocking; called before the loops run. Source: etcd server/embed/config.go, client/pkg/srv, v3discovery,
-// v2discovery.
+// Finds the founders of a new cluster when --initial-cluster does not list them: from a domain's SRV records (--discovery-srv),
+// or from the members that register under the same token at a discovery service, which is an etcd (--discovery-endpoints) or an
+// HTTP service with the v2 keys API (--discovery). Keys and values are etcd's, so Go members and ours find each other. An
+// incomplete answer is retried and then refused; it never founds a smaller cluster. Blocking; called before the loops run.
+// Source: etcd server/embed/config.go, client/pkg/srv, v3discovery, v2discovery.
 #pragma once
 
 #include <string>
@@ -14,16 +14,16 @@ namespace datadir {
 
 inline constexpr size_t kRegistryAnswerBytesMax = 4u << 20;
 
-// What the flags of a static cluster would say.
+// The result, as the flags of a static cluster would give it.
 struct Discovered {
   std::string initial_cluster, token;
-  cluster::ResolveHost resolve;  // by the DNS that named the hosts; null: the system's
+  cluster::ResolveHost resolve;  // uses the DNS servers that named the hosts; null: the system's resolver
 };
 // REQUIRES: cluster::wants_discovery(config). Errors: `failed to join discovery cluster (X)`,
 // `error setting up initial cluster: X`.
-enum class Founding { kJoins, kObserves };  // a proxy asks who the founders are and is none
+enum class Founding { kJoins, kObserves };  // a proxy reads the founders without being one
 base::Result<Discovered> discover(const cluster::Config& config, Founding founding = Founding::kJoins);
-// Whether a start ended with the first of these; whether because others had founded the cluster.
+// Whether a start failed at the discovery service, and whether that was because the cluster is full.
 bool is_discovery_failure(const base::Status& status);
 bool is_full_cluster(const base::Status& status);
 

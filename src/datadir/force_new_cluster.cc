@@ -21,7 +21,7 @@ using base::Result;
 using base::Status;
 using storage::Bucket;
 
-// What etcd invents for a member that its own log does not know.
+// The placeholder that etcd uses for a member that its own log does not list.
 constexpr const char* kUnknownPeerUrl = "http://localhost:2380";
 
 Result<std::optional<std::string>> read_meta(const storage::Engine& engine, std::string_view name) {
@@ -37,7 +37,7 @@ void include(std::vector<NodeId>* ids, NodeId id) {
   if (std::count(ids->begin(), ids->end(), id) == 0) ids->push_back(id);
 }
 
-// Whom the store lists. The configuration of raft may know fewer: a row can be left over of a change that was only half made.
+// The members in the store. Raft may know fewer: a half-applied change can leave a stale row.
 Result<std::vector<NodeId>> ids_in_store(const storage::Engine& engine) {
   std::vector<NodeId> ids;
   const std::unique_ptr<storage::EngineIterator> row = engine.iterate();
@@ -55,7 +55,7 @@ bool removes(const storage::WalEntry& entry, NodeId id) {
          change.type() == raftpb::ConfChangeRemoveNode && change.node_id() == id.value();
 }
 
-// Real etcd dies of it later.
+// Go etcd starts in this state and crashes later.
 Status removed_for_good() {
   return Status(Code::kFailedPrecondition,
                 "the member has been permanently removed from the cluster; its data directory "
@@ -126,13 +126,13 @@ std::vector<raft::ConfChange> changes_to_be_alone(const raft::ConfState& state, 
 
 namespace {
 
-// Who was in the group as of which entry.
+// Raft's configuration as of an entry.
 struct Group {
   Index applied;
   raft::ConfState state;
 };
 
-// As the store tells it, or, if it is older than these rows, the snapshot in the log.
+// Read from the store, or from the log's snapshot if the store predates those rows.
 Result<Group> group_in_store(const DataDir& data) {
   Result<std::optional<std::string>> applied = read_meta(*data.engine, "consistent_index");
   if (!applied.ok()) return applied.status();
@@ -182,15 +182,14 @@ std::optional<size_t> drop_own_removal(std::vector<storage::WalEntry>& entries, 
 //   after    ... 6 7   8 9   10: -2   11: -3 |       commit 11: member 1 is alone, and may lead
 Status force_new_cluster(DataDir* data) {
   storage::WalContents& log = data->log;
-  // 1. Who is in the group. A member that was removed cannot come back.
+  // 1. Read the configuration. A removed member cannot come back.
   const Result<bool> removed = is_removed(*data);
   if (!removed.ok()) return removed.status();
   if (*removed) return removed_for_good();
   const Result<Group> group = group_in_store(*data);
   if (!group.ok()) return group.status();
 
-  // 2. Keep all of the log, whether this member had heard that it was committed or not: what a quorum acknowledged may be here
-  // only as a tail that nobody confirmed.
+  // 2. Keep the whole log: entries that a quorum acknowledged may not be marked as committed here.
   const Index commit_before = log.state.commit;
   const Index committed = std::max({commit_before, group->applied, data->snapshot.index});
   const std::optional<size_t> changed = drop_own_removal(log.entries, data->self, group->applied, committed);
@@ -214,7 +213,7 @@ Status force_new_cluster(DataDir* data) {
   }
   log.state.commit = commit;
 
-  // 4. Write what is new. Entries that are written again replace those of before.
+  // 4. Write the changes. Rewritten entries replace the old ones.
   if (first_changed < log.entries.size()) {
     storage::WalBatch batch;
     data->wal->encode(std::span(log.entries).subspan(first_changed), log.state, &batch);

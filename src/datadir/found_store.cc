@@ -19,7 +19,7 @@ using base::Index;
 using base::Result;
 using base::Status;
 
-// LevelDB writes when it opens: here into memory.
+// LevelDB writes when it opens; the overlay keeps those writes in memory.
 Result<StoreHead> head_of_ours(io::Disk& disk, const std::string& path, const WaitForLock& wait) {
   Result<std::unique_ptr<io::File>> lock = open_locked(disk, io::join(path, "LOCK"), io::OpenMode::kCreate, wait);
   if (!lock.ok()) return lock.status();
@@ -41,9 +41,9 @@ std::string text(Index index) { return std::to_string(index.value()); }
 
 Status mismatch(std::string what) { return Status(Code::kDataLoss, std::move(what) + "; " + std::string(storage::kWayOut)); }
 
-// The members that the log names up to where the store stands are in it. Some may be missing, as their change was refused when
-// it was applied; if all are, it is the log of another cluster. Nothing can be said where the log does not begin with the
-// members: snapshot records of versions up to 3.4 do not name them.
+// The store must know the members that the log names up to its applied index. Some may be missing because their conf change was
+// rejected; if all are, the log belongs to another cluster. Snapshot records of 3.4 and older name no members, so they cannot
+// be checked.
 Status check_members(const cluster::Config& config, const FoundStore& store, const storage::WalSnapshot& snapshot,
                      const storage::WalContents& log) {
   raft::ConfState state;
@@ -82,7 +82,7 @@ Result<FoundStore> find_store(io::Disk& disk, const std::string& member_dir, con
   if (!file.ok()) return file.status();
   Result<StoreHead> head = head_of_database(disk, database.path);
   if (!head.ok()) {
-    // It is not needed once there is a store of ours, and may have been left half there.
+    // The database is not needed once we have a store, and it may be incomplete.
     if (ours.kind == FoundStore::Kind::kOurs) return ours;
     return head.status();
   }
@@ -108,7 +108,7 @@ Status check_log_of_store(io::Disk& disk, const cluster::Config& config, const F
   const bool takes_what_is_there = config.unsafe_no_fsync || config.force_new_cluster;
   if (log.is_shortened && store.kind == FoundStore::Kind::kOurs && !takes_what_is_there) {
     return mismatch("the last file of the log in " + config.effective_wal_dir() +
-                    " ends in the middle of a record, and what stood behind it is lost: if this is a copy, it is not complete");
+                    " ends in the middle of a record, and the rest is lost: if this is a copy, it is not complete");
   }
   const Index at = store.head.index, last = log.entries.empty() ? snapshot.index : log.entries.back().index;
   if (at < snapshot.index || store.head.is_installing) {
@@ -116,11 +116,11 @@ Status check_log_of_store(io::Disk& disk, const cluster::Config& config, const F
     const Result<bool> there = io::exists(disk, received);
     if (!there.ok()) return there.status();
     if (*there) return check_received_database(disk, received);
-    if (store.head.is_installing) return {};  // perhaps an earlier one: who goes on with it knows
+    if (store.head.is_installing) return {};  // perhaps of an earlier snapshot; finish_installation() checks
     if (store.kind == FoundStore::Kind::kNone) {
       return mismatch("there is no store in " + config.member_dir() + " though the log in " + config.effective_wal_dir() +
-                      " begins behind entry " + text(snapshot.index) +
-                      ": it was deleted, its disk is not mounted, or --data-dir names another folder than before");
+                      " begins after entry " + text(snapshot.index) +
+                      ": it was deleted, its disk is not mounted, or --data-dir has changed");
     }
     return mismatch("the store " + store.path + " ends at entry " + text(at) + ", before the snapshot of the log at " +
                     text(snapshot.index) + ": the store was damaged or replaced");
@@ -140,13 +140,13 @@ Status check_log_of_store(io::Disk& disk, const cluster::Config& config, const F
   const auto term_of = [&](Index index) {
     return index <= snapshot.index ? snapshot.term : log.entries[index - snapshot.index - 1].term;
   };
-  // An etcd written in Go notes index and term one after the other, and may have been committed in between.
+  // Go etcd updates the index and the term separately, and may commit in between.
   const base::Term logged = term_of(at);
   if (store.head.term > base::Term(0) && store.head.term != logged && store.head.term != term_of(at - 1)) {
     return mismatch("the store " + store.path + " has entry " + text(at) + " of term " +
                     std::to_string(store.head.term.value()) + ", the log in " + config.effective_wal_dir() +
                     " has it of term " + std::to_string(logged.value()) +
-                    ": they are not of one member, or one of them was replaced");
+                    ": they belong to different members, or one of them was replaced");
   }
   return check_members(config, store, snapshot, log);
 }

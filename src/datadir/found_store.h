@@ -1,5 +1,5 @@
-// The store that a start would go on from, looked at before a byte of the directory is changed: ours (member/store), the
-// database of an etcd written in Go (member/snap/db), or the one that went further where the two took turns.
+// Finds the store that a start would use, without changing the directory: ours (member/store), the database of a Go etcd
+// (member/snap/db), or, if there are both, the one that has applied more entries.
 #pragma once
 
 #include <memory>
@@ -18,18 +18,18 @@ struct FoundStore {
   Kind kind = Kind::kNone;
   std::string path;
   StoreHead head;
-  // Held while it is copied: bbolt waits for it. Null unless kDatabase.
+  // Held during the import, so that Go etcd waits. Null unless kDatabase.
   std::unique_ptr<io::File> database_lock;
 };
 
-// `wait`: for another process that has it open. Errors as open_locked(); kDataLoss: damaged.
+// `wait` is called while another process has the store open. Errors as for open_locked(); kDataLoss: corrupt.
 base::Result<FoundStore> find_store(io::Disk& disk, const std::string& member_dir, const WaitForLock& wait);
 
-// Which of two stores counts, for tools: true: member/store, false: member/snap/db, which need not be there. Errors as above.
+// For tools. True: use member/store. False: use member/snap/db, which may not exist. Errors as above.
 base::Result<bool> is_ours_newer(io::Disk& disk, const std::string& member_dir, const WaitForLock& wait);
 
-// Whether the log, read from `snapshot` on, can be that of the store: before either is changed. With `force_new_cluster` a log
-// that ends too early is told in etcd's words. kDataLoss: it cannot.
+// Checks that the log, read from `snapshot` on, belongs to the store. Changes neither. With `force_new_cluster`, a log that
+// ends too early is reported with etcd's text. kDataLoss: they do not match.
 base::Status check_log_of_store(io::Disk& disk, const cluster::Config& config, const FoundStore& store,
                                 const storage::WalSnapshot& snapshot, const storage::WalContents& log);
 

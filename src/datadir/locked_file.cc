@@ -9,7 +9,7 @@ using base::Status;
 Result<std::unique_ptr<io::File>> open_locked(io::Disk& disk, const std::string& path, io::OpenMode how,
                                               const WaitForLock& wait) {
   for (;;) {
-    // Anew each time: a file that was replaced meanwhile is not the one that counts.
+    // Reopened each time, because the file may have been replaced.
     Result<std::unique_ptr<io::File>> file = disk.open(path, how);
     if (!file.ok()) return file.status();
     Status locked = (*file)->lock();

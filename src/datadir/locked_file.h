@@ -1,5 +1,4 @@
-// Files that another process may be writing to, opened with their lock held: bbolt guards its database so, and whoever reads it
-// without asking sees pages of two moments.
+// Opens a file with its lock held. bbolt protects its database this way; a reader that ignores the lock can see a torn state.
 #pragma once
 
 #include <functional>
@@ -10,11 +9,11 @@
 
 namespace datadir {
 
-// Called between two tries while another process has the lock; false: give up. Empty: do not wait.
+// Called between attempts while another process holds the lock; returns false to give up. Empty: do not wait.
 using WaitForLock = std::function<bool()>;
 
-// `how`: kRead shares the lock with other readers. Errors: those of opening; kFailedPrecondition `... file already locked`
-// without a wait, kDeadlineExceeded `timeout` with one.
+// kRead takes a shared lock. Besides the errors of opening: kFailedPrecondition `... file already locked` without `wait`,
+// kDeadlineExceeded `timeout` with it.
 base::Result<std::unique_ptr<io::File>> open_locked(io::Disk& disk, const std::string& path, io::OpenMode how,
                                                     const WaitForLock& wait);
 

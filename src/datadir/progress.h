@@ -1,4 +1,4 @@
-// How far long work on files has come, for people who watch.
+// Progress reports of long file operations.
 #pragma once
 
 #include <cstdint>
@@ -6,7 +6,7 @@
 
 namespace datadir {
 
-// Bytes done of about how many. Empty: nobody watches.
+// Bytes done and the estimated total. May be empty.
 using Progress = std::function<void(uint64_t done, uint64_t total)>;
 
 }  // namespace datadir

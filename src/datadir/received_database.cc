@@ -32,7 +32,7 @@ Status check_received_database(io::Disk& disk, const std::string& path) {
   if (!database.ok()) return database.status();
   Result<StoreHead> head = read_store_head(**database);
   if (!head.ok()) return head.status();
-  head->storage_version.clear();  // of its sender, which may be on its way down to the cluster's
+  head->storage_version.clear();  // the sender's, which may still be ahead of a downgraded cluster
   return check_versions(*head);
 }
 

@@ -15,10 +15,12 @@ using base::Result;
 using base::Status;
 using Founders = std::vector<Registry::Founder>;
 
-constexpr size_t kFoundersToldMax = 1000;  // in the log
+constexpr size_t kFoundersLoggedMax = 1000;  // in the log
 
 Status refused(std::string text) { return Status(Code::kInvalidArgument, std::move(text)); }
-bool may_pass(const Status& status) { return status.code() == Code::kUnavailable || status.code() == Code::kDeadlineExceeded; }
+bool is_transient(const Status& status) {
+  return status.code() == Code::kUnavailable || status.code() == Code::kDeadlineExceeded;
+}
 
 std::string joined(const Founders& founders) {
   std::string out;
@@ -26,7 +28,7 @@ std::string joined(const Founders& founders) {
   return out;
 }
 
-// Whether these can be one cluster: readable, with names and URLs of their own.
+// Checks that all entries parse and that names and URLs are unique.
 Status check_founders(const Founders& founders) {
   std::set<std::string> names, seen;
   for (const Registry::Founder& founder : founders) {
@@ -52,7 +54,7 @@ class Joining {
     return cluster;
   }
 
-  Result<std::string> look_on() {
+  Result<std::string> observe() {
     for (;;) {
       const Result<size_t> size = read_size();
       if (!size.ok()) return size.status();
@@ -97,12 +99,12 @@ class Joining {
 
   // Calls `ask` until it gives an answer or a final error.
   template <class Ask>
-  auto persist(const char* reason, Ask ask) -> decltype(ask()) {
+  auto with_retries(const char* reason, Ask ask) -> decltype(ask()) {
     for (;;) {
       auto answer = ask();
       const Status status = status_of(answer);
       if (status.ok()) tries_ = 0;
-      if (status.ok() || !may_pass(status)) return answer;
+      if (status.ok() || !is_transient(status)) return answer;
       if (Status again = wait_to_retry(reason, status, &tries_); !again.ok()) return again;
     }
   }
@@ -125,7 +127,7 @@ class Joining {
   }
 
   Result<size_t> read_size() {
-    const Result<std::string> text = persist("cluster status check", [this] { return registry_.size(); });
+    const Result<std::string> text = with_retries("cluster status check", [this] { return registry_.size(); });
     if (text.status().code() == Code::kNotFound) return refused("discovery: size key not found");
     if (!text.ok()) return text.status();
     const char* begin = text->data() + (text->starts_with('+') ? 1 : 0);
@@ -136,13 +138,13 @@ class Joining {
     return size;
   }
 
-  // In the order in which they came.
+  // In order of registration.
   Result<Founders> read_founders() {
-    Result<Founders> found = persist("cluster status check", [this] { return registry_.founders(); });
+    Result<Founders> found = with_retries("cluster status check", [this] { return registry_.founders(); });
     if (!found.ok()) return found;
     std::ranges::stable_sort(*found, {}, &Registry::Founder::created);
     for (const Registry::Founder& founder : *found) {
-      if (told_.size() == kFoundersToldMax || !told_.insert(founder.id).second) continue;
+      if (logged_.size() == kFoundersLoggedMax || !logged_.insert(founder.id).second) continue;
       const bool good = founder.urls.find('=') != std::string::npos;
       base::log::write(good ? base::log::Level::kInfo : base::log::Level::kWarn,
                        good ? "found peer from discovery service" : "invalid peer info returned from discovery service",
@@ -153,14 +155,14 @@ class Joining {
   }
 
   Status add_self(Founders with_us, ptrdiff_t place) {
-    if (registered_) {  // The service forgets, or answers from a member that is behind.
+    if (registered_) {  // The service lost the entry, or answered from a lagging member.
       const Status lost(Code::kUnavailable, "the service does not show the member that was registered");
       if (Status again = wait_to_retry("register member itself", lost, &times_lost_); !again.ok()) return again;
     }
     with_us.resize(std::max(with_us.size(), static_cast<size_t>(place) + 1));
     with_us[static_cast<size_t>(place)] = self_;
     if (Status fit = check_founders(with_us); !fit.ok()) return fit;
-    const Status added = persist("register member itself", [this] { return registry_.add(self_.id, self_.urls); });
+    const Status added = with_retries("register member itself", [this] { return registry_.add(self_.id, self_.urls); });
     if (!added.ok()) return added;
     registered_ = true;
     base::log::info("register member itself successfully", {{"memberKey", self_.id}, {"memberInfo", self_.urls}});
@@ -170,10 +172,10 @@ class Joining {
   Registry& registry_;
   const Registry::Founder self_;
   const std::function<void(base::Duration)>& pause_;
-  std::set<std::string> told_;
+  std::set<std::string> logged_;
   size_t waits_for_ = 0;
   int tries_ = 0, times_lost_ = 0;
-  bool registered_ = false;  // by us, now
+  bool registered_ = false;  // by this process
 };
 
 }  // namespace
@@ -190,7 +192,7 @@ Result<std::string> join_registry(Registry& registry, const std::string& id, con
 }
 
 Result<std::string> read_registry(Registry& registry, const std::function<void(base::Duration)>& pause) {
-  return Joining(registry, "", "", pause).look_on();
+  return Joining(registry, "", "", pause).observe();
 }
 
 }  // namespace datadir

@@ -1,6 +1,5 @@
-// How the founders of a cluster find each other at a service that knows only the cluster's token: each writes its name and URLs
-// there, and waits until there are as many as the service was told. Pure but for the log. Source of behaviour: etcd
-// server/etcdserver/api/v3discovery, v2discovery of 3.5.
+// The discovery protocol: each founder registers its name and URLs under the cluster's token, and waits until the configured
+// number have done so. Pure except for logging. Source: etcd server/etcdserver/api/v3discovery, and v2discovery of 3.5.
 #pragma once
 
 #include <functional>
@@ -15,9 +14,9 @@ namespace datadir {
 
 inline constexpr int kRegistryRetriesMax = 8;  // after pauses of 2, 4, ... 256 s
 inline constexpr std::string_view kClusterFull = "discovery: cluster is full";
-inline constexpr auto kFoundersPause = std::chrono::milliseconds(500);  // between looks at who has come
+inline constexpr auto kFoundersPause = std::chrono::milliseconds(500);  // between polls
 
-// Errors of all its calls: kUnavailable and kDeadlineExceeded are worth another try, the others are final.
+// A discovery service. kUnavailable and kDeadlineExceeded are retried; other errors are final.
 class Registry {
  public:
   struct Founder {
@@ -26,21 +25,21 @@ class Registry {
     uint64_t created = 0;
   };
   virtual ~Registry() = default;
-  // How many founders the cluster has, as written. kNotFound: nobody has said.
+  // The configured number of founders, unparsed. kNotFound: it is not set.
   virtual base::Result<std::string> size() = 0;
-  // In any order; what else stands there is left out or comes as it is.
+  // In any order. Malformed entries may be included.
   virtual base::Result<std::vector<Founder>> founders() = 0;
   virtual base::Status add(const std::string& id, const std::string& urls) = 0;
   virtual base::Status remove(const std::string& id) = 0;
 };
 
-// Registers `id` with `urls` and waits for the other founders: "a=url,b=url", those who came first, in the order in which they
-// came. What is wrong with a founder is told before it registers, and one that was not let in takes its entry back, so that
-// the token stays good. Errors: `discovery: cluster is full`, `discovery: size key not found`, ...
+// Registers `id` with `urls`, waits for the other founders, and returns the first ones in order of registration: "a=url,b=url".
+// A founder is validated before it registers, and one that fails removes its entry, so that the token stays usable. Errors:
+// `discovery: cluster is full`, `discovery: size key not found`, ...
 base::Result<std::string> join_registry(Registry& registry, const std::string& id, const std::string& urls,
                                         const std::function<void(base::Duration)>& pause);
 
-// The same cluster for somebody who is no founder: waits until all have come.
+// Waits for all founders and returns the same list, without registering.
 base::Result<std::string> read_registry(Registry& registry, const std::function<void(base::Duration)>& pause);
 
 }  // namespace datadir

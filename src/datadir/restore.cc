@@ -38,8 +38,8 @@ using storage::bucket_name;
 
 constexpr size_t kReadBytes = 1u << 20;
 constexpr size_t kRevisionBytes = 17;
-constexpr std::string_view kUnfinished = ".restoring";  // behind the names of what is being made
-constexpr int64_t kBumpedRevisionMax = INT64_MAX / 2;   // as many are left to write to
+constexpr std::string_view kUnfinished = ".restoring";  // suffix of directories under construction
+constexpr int64_t kBumpedRevisionMax = INT64_MAX / 2;   // leaves as many revisions for later writes
 
 Status invalid_restore(std::string text) { return Status(Code::kInvalidArgument, std::move(text)); }
 
@@ -52,7 +52,7 @@ std::string byte_list(std::string_view bytes) {
   return out + "]";
 }
 
-// Folders that get their names when all is done, and go away otherwise.
+// Directories that are renamed into place on success and removed otherwise.
 class Unfinished {
  public:
   explicit Unfinished(io::Disk& disk) : disk_(disk) {}
@@ -60,13 +60,13 @@ class Unfinished {
     if (finished_) return;
     for (auto it = made_.rbegin(); it != made_.rend(); ++it) {
       const Status removed = io::remove_tree(disk_, *it);
-      if (!removed.ok()) base::log::warn("cannot remove what an unfinished restore made", {{"error", removed}});
+      if (!removed.ok()) base::log::warn("cannot remove the files of an unfinished restore", {{"error", removed}});
     }
   }
   Unfinished(const Unfinished&) = delete;
   Unfinished& operator=(const Unfinished&) = delete;
 
-  // Makes `dir` and its missing parents; the topmost that was missing goes away with it.
+  // Creates `dir` and its missing parents. On failure the topmost one that was created is removed.
   Status make_parents(const std::string& dir) {
     std::string missing;
     for (std::string at = dir; !at.empty() && at != "/" && at != "."; at = io::parent(at)) {
@@ -78,7 +78,7 @@ class Unfinished {
     if (!missing.empty()) made_.push_back(missing);
     return io::make_dirs(disk_, dir);
   }
-  // A new folder that becomes `final_name` beside it. What an interrupted restore left there goes first.
+  // Creates a directory that will be renamed to `final_name`, after removing what an interrupted restore left there.
   Result<std::string> make(const std::string& final_name) {
     const std::string path = final_name + std::string(kUnfinished);
     Status status = io::remove_tree(disk_, path);
@@ -135,7 +135,7 @@ Status check_digest(io::File& file, uint64_t size, bool skip, const Progress& pr
 
 namespace {
 
-// The rows of a snapshot without those that say who was in its cluster.
+// The rows of a snapshot without its membership rows.
 class RestoredRows final : public storage::bolt::Rows {
  public:
   RestoredRows(storage::bolt::Reader& rows, uint64_t file_bytes, const Progress& progress)
@@ -158,7 +158,7 @@ class RestoredRows final : public storage::bolt::Rows {
       return true;
     }
     status_ = rows_.status();
-    // Pages hold more than rows: what is left to count is nothing to wait for.
+    // Pages are larger than their rows, so the count ends below the file size.
     if (progress_ && status_.ok()) progress_(2 * file_bytes_, 2 * file_bytes_);
     return false;
   }
@@ -193,7 +193,7 @@ std::string be64(uint64_t number) {
   return out;
 }
 
-// Who will be in the cluster, ascending by id, and which of them this directory is for.
+// The members of the new cluster, ascending by id, and the one that this directory is for.
 struct NewCluster {
   std::vector<cluster::Member> members;
   NodeId self;
@@ -231,7 +231,7 @@ Result<NewCluster> plan_cluster(const RestoreOptions& options) {
   return cluster;
 }
 
-// What the rows say of the cluster that they are from.
+// Facts about the cluster that the snapshot came from.
 struct OldCluster {
   int64_t latest_revision = 0;
   Term term;
@@ -250,12 +250,12 @@ Result<OldCluster> import_snapshot(const RestoreOptions& options, io::Disk& disk
   Result<storage::bolt::Imported> imported = storage::bolt::import_rows(rows, engine);
   if (!imported.ok()) return imported.status();
   if (imported->skipped > 0) {
-    base::log::warn("left out rows of buckets that no etcd of today has", {{"rows", imported->skipped}});
+    base::log::warn("skipped the rows of unknown buckets", {{"rows", imported->skipped}});
   }
   return OldCluster{rows.latest_revision(), rows.term()};
 }
 
-// The store has its rows already; those of its members go.
+// For a store that was moved into place: erases its membership rows.
 Result<OldCluster> adopt_store(const RestoreOptions& options, storage::Backend& backend) {
   for (const Bucket bucket : {Bucket::kMembers, Bucket::kMembersRemoved}) {
     std::vector<std::string> keys;
@@ -269,7 +269,7 @@ Result<OldCluster> adopt_store(const RestoreOptions& options, storage::Backend& 
   return OldCluster{options.store_revision, known ? Term(base::load_be64((*term)->data())) : Term()};
 }
 
-// The store: all rows but the old membership, the new one, and the log position they stand at.
+// Writes the store: all rows except the old membership, the new membership, and the applied index.
 Status write_store(io::Disk& disk, const std::string& dir, const RestoreOptions& options, const Progress& progress,
                    const NewCluster& cluster, OldCluster* old, std::string* v2_json) {
   Result<std::unique_ptr<storage::LevelDbEngine>> engine = storage::LevelDbEngine::open(disk, dir);
@@ -312,15 +312,15 @@ Status write_store(io::Disk& disk, const std::string& dir, const RestoreOptions&
   return status;
 }
 
-// The term from which the new cluster's elections go on: nobody has used a later one, so no entry of a member that still has
-// its old data can pass for one of the new cluster (raft::kRestoredTermMin).
+// The first term of the new cluster. No member has used a later one, so entries of a member that still has its old data cannot
+// be mistaken for entries of the new cluster (raft::kRestoredTermMin).
 Term unused_term(Term of_snapshot) {
   const Term now(static_cast<uint64_t>(base::RealClock().unix_ns() / 1'000'000'000));
   return std::max({now, of_snapshot + 1, raft::kRestoredTermMin});
 }
 
-// The log of a cluster whose founders are its first entries, all committed, with a snapshot behind them. The entries are those
-// that etcdutl writes: members restored by it and by us agree on them.
+// Writes a log whose first entries add the founders, all committed and followed by a snapshot. The entries equal those of Go's
+// etcdutl, so members restored by either tool agree.
 Status write_log(io::Disk& disk, const std::string& wal_dir, const std::string& snap_dir, const NewCluster& cluster, Term term,
                  std::string v2_json) {
   etcdserverpb::Metadata metadata;
@@ -346,7 +346,7 @@ Status write_log(io::Disk& disk, const std::string& wal_dir, const std::string& 
   return (*wal)->write(batch);
 }
 
-// What an interrupted restore left does not count, nor what each new file system has.
+// Leftovers of an interrupted restore and lost+found are ignored.
 Result<bool> is_empty_or_missing(io::Disk& disk, const std::string& dir) {
   Result<bool> there = io::exists(disk, dir);
   if (!there.ok() || !*there) return there.ok() ? Result<bool>(true) : there;
@@ -357,7 +357,7 @@ Result<bool> is_empty_or_missing(io::Disk& disk, const std::string& dir) {
   });
 }
 
-// Below the folder `member`: "wal", mostly. Empty: it has a folder elsewhere.
+// The WAL's path relative to `member`, usually "wal". Empty: it is elsewhere.
 std::string place_of_log(const RestoreOptions& options) {
   const auto whole = [](const std::string& path) { return base::clean_path(std::filesystem::absolute(path).string()); };
   const std::string member = whole(options.data_dir + "/member") + "/", log = whole(options.wal_dir);
@@ -373,7 +373,7 @@ Status check_target(io::Disk& disk, const RestoreOptions& options) {
   return {};
 }
 
-// Before anything is made: the digest, and that it is a database.
+// Checks the digest and the file format before anything is created.
 Status check_file(io::Disk& disk, const RestoreOptions& options, const Progress& progress) {
   Result<std::unique_ptr<io::File>> file = open_locked(disk, options.snapshot_path, io::OpenMode::kRead, options.wait);
   if (!file.ok()) return file.status();

@@ -1,7 +1,6 @@
-// A member's data directory out of a snapshot file: the database of any etcd from 3.4 on or of ours, with the log of a new
-// cluster in front of it. Blocking, flat memory: rows stream from the file into the store. Nothing of the target is touched
-// before the file's digest was checked, and what is made gets its name last: a restore that fails leaves the target as it was.
-// Source: wire-and-disk 8.3; etcd etcdutl/snapshot.
+// Creates a member's data directory from a snapshot file, ours or of etcd 3.4 and later, with the log of a new cluster.
+// Blocking; constant memory, as rows stream from the file into the store. The digest is verified before the target is touched,
+// and the result is renamed into place last, so a failed restore leaves the target unchanged. Source: etcd etcdutl/snapshot.
 #pragma once
 
 #include <functional>
@@ -15,12 +14,12 @@
 
 namespace datadir {
 
-// What is in the data directory beside `member` while one is made, or was left there by a kill: it does not count.
+// A scratch directory next to `member`, used during a restore. One left by a crash does not make the target non-empty.
 inline constexpr const char* kReplayedFolder = "member.replayed";
 
 struct RestoreOptions {
   std::string snapshot_path;
-  // Instead of a file: the store of a stopped member, which is moved and becomes that of the new one, and its revision.
+  // Instead of a file: the store of a stopped member, which is moved into the new directory, and its revision.
   std::string store_dir;
   int64_t store_revision = 0;
   // Identifies the restored state. If set, it goes into the member ids of a cluster with several members, so that members which
@@ -33,22 +32,22 @@ struct RestoreOptions {
   std::string initial_cluster;
   std::string initial_cluster_token;
   bool skip_hash_check = false;
-  uint64_t initial_memory_map_bytes = 0;  // only told in the log
+  uint64_t initial_memory_map_bytes = 0;  // only logged
   uint64_t bump_revision = 0;             // both or neither
   bool mark_compacted = false;
-  WaitForLock wait;  // for who writes to the file: it may be the database of a member
+  WaitForLock wait;  // the file may be the database of a running member
 };
 
-// Errors are etcdutl's texts; damage of the file is kDataLoss and says where. It is read twice: for its digest, then for its
-// rows.
+// Errors have etcdutl's texts; a corrupt file gives kDataLoss with the position. The file is read twice: for its digest, then
+// for its rows.
 base::Status restore_snapshot(io::Disk& disk, const RestoreOptions& options, const Progress& progress = nullptr);
 
 bool has_several_members(const RestoreOptions& options);
 
-// A file has a digest behind its database if its size says so: databases are whole sectors.
+// The size shows whether a digest follows the database, which consists of whole sectors.
 inline constexpr size_t kSnapshotDigestBytes = 32;
 inline bool has_digest(uint64_t file_bytes) { return file_bytes % io::kSectorBytes == kSnapshotDigestBytes; }
-// The digest must be that of what is before it. With `skip` nothing is read. kInvalidArgument: there is none; kDataLoss.
+// Verifies the trailing digest. With `skip` nothing is read. kInvalidArgument: there is none; kDataLoss: it does not match.
 base::Status check_digest(io::File& file, uint64_t size, bool skip, const Progress& progress);
 
 struct SnapshotFileStatus {

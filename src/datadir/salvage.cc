@@ -39,12 +39,12 @@ constexpr uint64_t kFoundBytesMax = 256u << 20;  // of values that are found in 
 
 std::string begin_of(Bucket bucket) { return std::string(1, static_cast<char>(bucket)); }
 
-// Whether rows of the buckets from `first` to `last` may be among them.
+// Whether the lost rows may include rows of the buckets `first` to `last`.
 bool may_have(const storage::LostRows& rows, Bucket first, Bucket last) {
   return rows.from < storage::bucket_end(last) && rows.to >= begin_of(first);
 }
 
-// The revision of a key that may be cut short, as the end of a range. `fill`: what the bytes that it lacks may have been.
+// The revision in a possibly truncated row key that bounds a range. `fill` stands in for the missing bytes.
 int64_t revision_of(std::string_view key, char fill) {
   if (key < begin_of(Bucket::kKey)) return 0;
   if (key >= storage::bucket_end(Bucket::kKey)) return kUnbounded;
@@ -53,7 +53,7 @@ int64_t revision_of(std::string_view key, char fill) {
   return static_cast<int64_t>(std::min<uint64_t>(base::load_be64(main.data()), kUnbounded));
 }
 
-// In a transaction and those in it.
+// Includes nested transactions.
 template <class See>
 void for_each_put(const etcdserverpb::TxnRequest& txn, const See& see) {
   for (const auto* operations : {&txn.success(), &txn.failure()}) {
@@ -74,7 +74,7 @@ std::string revisions_text(int64_t first, int64_t last) {
 // What goes into the snapshot file.
 class Salvage::Rows final : public storage::bolt::Rows {
  public:
-  // `reads`: otherwise values have the right size and nothing in them.
+  // Without `reads`, values have the right size but no content.
   Rows(Salvage& salvage, bool reads, bool with_older)
       : salvage_(salvage),
         reads_(reads),
@@ -87,7 +87,7 @@ class Salvage::Rows final : public storage::bolt::Rows {
 
   bool next() override {
     if (!std::exchange(begun_, true)) {
-      // It stands on the first row.
+      // The iterator is on the first row.
     } else if (is_added_) {
       ++added_;
     } else {
@@ -125,13 +125,13 @@ class Salvage::Rows final : public storage::bolt::Rows {
     if (with_older_ && salvage_.unreadable_.contains(parsed->revision)) return false;
     wire::KeyValue pair;
     if (!reads_ && salvage_.cuts_.empty()) return true;
-    if (!wire::parse(row_->value(), pair)) return true;  // of a restore that raised the revision
+    if (!wire::parse(row_->value(), pair)) return true;  // written by a restore with --bump-revision
     const auto cut = salvage_.cuts_.find(pair.key);
     if (cut != salvage_.cuts_.end() && parsed->revision <= cut->second.last) {
-      if (parsed->revision < cut->second.last || !cut->second.buries) return false;
+      if (parsed->revision < cut->second.last || !cut->second.ends_in_tombstone) return false;
       key_ = mvcc::RowKey(parsed->revision, true).view();
-      buried_.clear();
-      wire::append(wire::KeyValue{pair.key, 0, 0, 0, {}, 0}, buried_);
+      tombstone_.clear();
+      wire::append(wire::KeyValue{pair.key, 0, 0, 0, {}, 0}, tombstone_);
       is_whole_ = false;
       return true;
     }
@@ -144,7 +144,7 @@ class Salvage::Rows final : public storage::bolt::Rows {
   bool read_value() {
     if (is_added_) return true;
     if (!is_whole_) {
-      value_ = buried_;
+      value_ = tombstone_;
       return true;
     }
     const size_t bytes = row_->value_bytes();
@@ -160,9 +160,9 @@ class Salvage::Rows final : public storage::bolt::Rows {
   std::map<std::string, std::string>::const_iterator added_;
   bool begun_ = false;
   bool is_added_ = false;  // the row is from there
-  bool is_whole_ = true;   // else it is buried_
+  bool is_whole_ = true;   // else it is tombstone_
   std::string_view bucket_, value_;
-  std::string key_, buffer_, buried_;
+  std::string key_, buffer_, tombstone_;
   absl::flat_hash_set<std::pair<uint64_t, uint64_t>> live_;  // two hashes of each key: two keys never share both
   Status status_;
 };
@@ -175,7 +175,7 @@ Result<std::unique_ptr<Salvage>> Salvage::open(io::Disk& disk, const std::string
   if (!*ours && !*database) return disk.stat(salvage->store_dir_).status();
   bool is_ours = *ours;
   if (is_ours) {
-    // On a file system that is only read nobody has the store open.
+    // On a read-only file system no process can have the store open.
     Result<std::unique_ptr<io::File>> lock = open_locked(disk, salvage->store_dir_ + "/LOCK", io::OpenMode::kReadWrite, wait);
     const bool needs_none = lock.status().code() == Code::kNotFound || lock.status().text().ends_with("read-only file system");
     if (!lock.ok() && !needs_none) return lock.status();
@@ -189,8 +189,8 @@ Result<std::unique_ptr<Salvage>> Salvage::open(io::Disk& disk, const std::string
   if (!is_ours) {
     return Status(Code::kUnimplemented,
                   member +
-                      "/snap/db is the database of an etcd written in Go, which has no checksums: nobody "
-                      "can tell what is damaged in it; 'etcdutl snapshot save' copies one that can be read");
+                      "/snap/db is the database of an etcd written in Go, which has no checksums, so corruption "
+                      "cannot be located; 'etcdutl snapshot save' copies a readable one");
   }
   Result<std::unique_ptr<storage::SalvageEngine>> remains = storage::SalvageEngine::open(disk, salvage->store_dir_);
   if (!remains.ok()) return remains.status();
@@ -202,11 +202,11 @@ Result<std::unique_ptr<Salvage>> Salvage::open(io::Disk& disk, const std::string
       received_database_path(member + "/snap", base::Index(index.size() == 8 ? base::load_be64(index.data()) : 0));
   if (const Result<bool> there = io::exists(disk, received); there.ok() && *there) {
     return Status(Code::kFailedPrecondition,
-                  "the member ended while it took over the snapshot of another one, and that is whole: "
+                  "the member stopped while it installed a snapshot, and that snapshot is intact: "
                   "'etcdutl snapshot restore --skip-hash-check " +
                       received + "' restores it");
   }
-  salvage->add_loss("the member ended while it took over the snapshot of another one: keys may be older than they were");
+  salvage->add_loss("the member stopped while it installed a snapshot: keys may have outdated values");
   return salvage;
 }
 
@@ -231,7 +231,7 @@ Status Salvage::survey(const Progress& progress, const FindRows& find_rows) {
   if (find_rows && !remains_->lost().empty()) {
     if (const std::optional<KnownRows> known = find_rows(*remains_)) add_rows(*known);
   }
-  judge_lost_rows();
+  assess_lost_rows();
   for (const storage::Damage& damage : remains_->mended()) add_harmless(damage.text());
   return {};
 }
@@ -254,7 +254,7 @@ Status Salvage::see_row(storage::SalvageEngine::Walk& row, std::string& value) {
   unreadable_rows_.emplace(row.key());
   const std::string bucket(storage::bucket_name(static_cast<Bucket>(row.key()[0])));
   add_loss("a row of bucket " + bucket + " (" + base::hex_bytes(row.key().substr(1)) +
-           "): " + (has_sense ? row.damage().text() : "it makes no sense"));
+           "): " + (has_sense ? row.damage().text() : "it is malformed"));
   return {};
 }
 
@@ -268,7 +268,7 @@ void Salvage::see_revision(const mvcc::ParsedRowKey& row) {
   newest_ = row.revision;
 }
 
-// What is known of lost rows takes their place, so that only their values are missing.
+// Known rows replace the lost ones, so that only their values are missing.
 void Salvage::add_rows(const KnownRows& known) {
   std::set<std::string> there, erased;
   const std::vector<storage::LostRows> lost = remains_->lost();
@@ -294,8 +294,8 @@ void Salvage::add_rows(const KnownRows& known) {
   known_to_ = known.last.main;
 }
 
-// The last revision of which a row may be among these; 0: none, or none that could hide behind an older one of its key: a
-// compaction has left one row of each.
+// The last revision that may have a row among these. 0: none, or none that an older row of its key could replace, because a
+// compaction has left one row per key.
 int64_t Salvage::last_missing(const storage::LostRows& rows) const {
   const int64_t first = revision_of(rows.from, '\0'), last = revision_of(rows.to, '\xff');
   if (last <= std::max(finished_compact_, known_to_)) return 0;
@@ -305,17 +305,17 @@ int64_t Salvage::last_missing(const storage::LostRows& rows) const {
     if (from <= last && to >= first) found = std::max(found, std::min(to, last));
   }
   if (found > 0) return found > known_to_ ? found : 0;
-  // All revisions are there. They were the end of a transaction, or copies of rows that are elsewhere.
+  // No revision is missing, so the rows were the end of a transaction, or copies of rows stored elsewhere.
   const std::unique_ptr<storage::EngineIterator> row = remains_->iterate_outlines();
   row->seek(rows.to);
   return row->valid() && row->key() == rows.to ? 0 : first;
 }
 
-void Salvage::judge_lost_rows() {
+void Salvage::assess_lost_rows() {
   for (const storage::LostRows& rows : remains_->lost()) {
     std::string what;
     const auto lacks = [&what](const std::string& thing) { what += (what.empty() ? "" : ", ") + thing; };
-    if (may_have(rows, Bucket::kAuth, Bucket::kAuthUsers)) lacks("users, roles, or that clients must log in");
+    if (may_have(rows, Bucket::kAuth, Bucket::kAuthUsers)) lacks("users, roles, or whether authentication is enabled");
     if (may_have(rows, Bucket::kKey, Bucket::kKey)) {
       const int64_t first = revision_of(rows.from, '\0'), last = revision_of(rows.to, '\xff');
       const int64_t missing = last_missing(rows);
@@ -327,7 +327,7 @@ void Salvage::judge_lost_rows() {
     }
     if (may_have(rows, Bucket::kLease, Bucket::kLease)) {
       lacks_leases_ = true;
-      lacks("leases (keys that had one of them go in a day, unless it is kept alive)");
+      lacks("leases (their keys expire in a day unless the lease is renewed)");
     }
     const auto is_named = [&rows](const auto& row) {
       return row.second.damage.path == rows.damage.path && row.second.damage.offset == rows.damage.offset;
@@ -358,7 +358,7 @@ void Salvage::find_values(const std::string& wal_dir) {
   };
   std::map<std::string, uint64_t> before;  // files, and how many of their values cannot be read
   for (const auto& [revision, row] : unreadable_) ++before[row.damage.path];
-  (void)storage::wal::visit_remains(disk_, wal_dir, {see_entry});  // whoever applies the log tells what is wrong with it
+  (void)storage::wal::visit_remains(disk_, wal_dir, {see_entry});  // errors are reported when the log is applied
   std::map<std::string, uint64_t> after;
   for (const auto& [revision, row] : unreadable_) ++after[row.damage.path];
   for (const auto& [path, count] : before) {
@@ -368,7 +368,7 @@ void Salvage::find_values(const std::string& wal_dir) {
   }
 }
 
-// Whether it is the value of an unreadable row, which can be read from now on.
+// Returns whether this is the value of an unreadable row, which is readable from now on.
 bool Salvage::has_value(Revision revision, std::string_view value) {
   const auto row = unreadable_.find(revision);
   const storage::ValuePlace& place = row->second.place;
@@ -464,7 +464,7 @@ void Salvage::name_loss(const std::string& key, const KeyState& state, bool with
   }
 }
 
-// Keys that are attached to a lease that is lost would live for ever.
+// Keys attached to a lost lease would never expire.
 void Salvage::add_leases(const std::set<int64_t>& known) {
   std::string value;
   for (const int64_t id : known) {

@@ -1,9 +1,9 @@
-// What can still be read of a damaged member that does not run, as a snapshot file. Its directory is not changed.
+// Writes what is still readable of a stopped, corrupt member as a snapshot file. The member's directory is not changed.
 //
-// Nobody may take an old value for the newest one: a key whose newest value cannot be read is left out whole, and named. Its
-// row becomes that of a deletion, so that revisions do not go back and watchers hear that it is gone. Where rows are lost of
-// which not even the keys are known, each key may be meant that was not written since. Blocking. Memory: 16 bytes a key, and
-// the names of what is lost; all keys where lost rows have no names.
+// Invariant: an old value never passes for the newest one. A key whose newest value is unreadable is left out and reported. Its
+// row becomes a tombstone, so that revisions do not go back and watchers see the deletion. If rows are lost along with their
+// keys, every key that was not written since may be affected. Blocking. Memory: 16 bytes per key plus the names of lost keys;
+// all keys if lost rows have no names.
 #pragma once
 
 #include <cstdint>
@@ -34,10 +34,10 @@ struct LostKey {
 
 struct SalvageReport {
   int64_t revision = 0;  // the newest
-  uint64_t keys = 0;     // that came out
+  uint64_t keys = 0;     // in the snapshot file
   std::vector<LostKey> lost;
   std::vector<std::string> other_losses;  // each with file and offset
-  std::vector<std::string> harmless;      // damage that costs nothing
+  std::vector<std::string> harmless;      // corruption that lost no data
   bool is_complete() const { return lost.empty() && other_losses.empty(); }
 };
 
@@ -46,15 +46,15 @@ class Salvage {
   // Errors: as StoppedMember::open(); kUnimplemented: it is the database of an etcd written in Go.
   static base::Result<std::unique_ptr<Salvage>> open(io::Disk& disk, const std::string& data_dir, const WaitForLock& wait);
 
-  // Rows that may be among those that cannot be read, as they are known from elsewhere: all that there were up to `last`.
+  // Rows known from another source, such as a backup: all that existed up to `last`. They give names to lost rows.
   struct KnownRows {
     std::map<std::string, std::string> rows;  // pairs without their values, by the key of the row
     mvcc::Revision last;
   };
   using FindRows = std::function<std::optional<KnownRows>(const storage::SalvageEngine& remains)>;
-  // Reads all there is, once. First. `find_rows`: asked if rows are lost.
+  // Reads the whole store once; call it first. `find_rows` is called if rows are lost.
   base::Status survey(const Progress& progress, const FindRows& find_rows = nullptr);
-  // Values that cannot be read may still be in the Raft log: their checksums tell. After survey().
+  // Looks for unreadable values in the Raft log, by their checksums. Call it after survey().
   void find_values(const std::string& wal_dir);
   // The store as it was found. Values that cannot be read are empty in it.
   const storage::SalvageEngine& remains() const { return *remains_; }
@@ -62,18 +62,18 @@ class Salvage {
   bool lacks_names() const { return !nameless_.empty(); }
   bool lacks_anything() const { return lacks_names() || !unreadable_.empty() || !report_.other_losses.empty(); }
   bool lacks_value(mvcc::Revision revision) const { return unreadable_.contains(revision); }
-  // The keys of rows whose values cannot be read, be they the newest or not.
+  // The keys of all rows with unreadable values, including older revisions.
   std::set<std::string> keys_without_value() const;
-  // Goes on from `store`: what was found, and what was done to it since.
+  // Continues with `store`, which holds the salvaged rows and later changes.
   void go_on_from(std::unique_ptr<storage::Engine> store) { store_ = std::move(store); }
-  // The same store, whole: it was found elsewhere. Null with go_on_from(): it is not needed any more.
+  // Continues with an intact copy of the store from another source. Null after go_on_from(): it is no longer needed.
   void take_instead(std::unique_ptr<storage::Engine> store);
-  // Keys that were written, or may have been deleted, later than the store tells.
+  // Keys that were written, or may have been deleted, after the state in the store.
   struct Outdated {
     std::set<std::string, std::less<>> keys;
-    std::vector<std::pair<std::string, std::string>> ranges;  // as requests write them
+    std::vector<std::pair<std::string, std::string>> ranges;  // key and range_end, as in requests
     storage::Damage why;
-    std::set<int64_t> leases{};  // whose end deleted what was attached to them
+    std::set<int64_t> leases{};  // revoked or expired, which deleted their keys
     bool empty() const { return keys.empty() && ranges.empty() && leases.empty(); }
     bool has(std::string_view key, int64_t lease) const;
   };
@@ -81,13 +81,13 @@ class Salvage {
   void add_loss(std::string what) { report_.other_losses.push_back(std::move(what)); }
   void add_harmless(std::string what) { report_.harmless.push_back(std::move(what)); }
 
-  // Writes the snapshot file; last. `with_older`: a key whose newest value is lost comes out with the newest that can be read.
+  // Writes the snapshot file; call it last. `with_older`: a key whose newest value is lost gets its newest readable value.
   base::Status save(const std::string& path, bool with_older, const Progress& progress);
   const SalvageReport& report() const { return report_; }
 
  private:
   class Rows;
-  // Of a key, in the order of its rows.
+  // The state of a key while its rows are read in order.
   struct KeyState {
     mvcc::Revision newest, readable;
     bool live = false;
@@ -97,7 +97,7 @@ class Salvage {
   };
   struct Cut {  // rows up to it are left out
     mvcc::Revision last;
-    bool buries = false;  // in the place of the last one comes a deletion
+    bool ends_in_tombstone = false;  // the last one is replaced by a tombstone
   };
   struct Nameless {  // rows
     storage::Damage damage;
@@ -110,7 +110,7 @@ class Salvage {
   base::Status see_row(storage::SalvageEngine::Walk& row, std::string& value);
   void see_revision(const mvcc::ParsedRowKey& row);
   void add_rows(const KnownRows& known);
-  void judge_lost_rows();
+  void assess_lost_rows();
   int64_t last_missing(const storage::LostRows& rows) const;
   void name_losses(bool with_older);
   void name_loss(const std::string& key, const KeyState& state, bool with_older);

@@ -1,4 +1,4 @@
-// The digest behind the database in a snapshot file.
+// The digest that follows the database in a snapshot file.
 #pragma once
 
 #include <openssl/evp.h>
@@ -17,7 +17,7 @@ class Sha256 {
     VERIFY(context_ != nullptr && EVP_DigestInit_ex(context_.get(), EVP_sha256(), nullptr) == 1);
   }
   void add(std::string_view bytes) { VERIFY(EVP_DigestUpdate(context_.get(), bytes.data(), bytes.size()) == 1); }
-  // 32 bytes. Once.
+  // Returns 32 bytes. Call it once.
   std::string finish() {
     std::string out(static_cast<size_t>(EVP_MD_size(EVP_sha256())), '\0');
     VERIFY(EVP_DigestFinal_ex(context_.get(), reinterpret_cast<unsigned char*>(out.data()), nullptr) == 1);

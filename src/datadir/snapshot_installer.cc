@@ -56,7 +56,7 @@ Status SnapshotInstaller::open() {
   return engine_.begin_bulk();
 }
 
-// Rows of buckets that no etcd of today has are left behind.
+// Rows of unknown buckets are skipped.
 void SnapshotInstaller::next_new() {
   new_key_.clear();
   while (new_->next()) {
@@ -81,7 +81,7 @@ Result<bool> SnapshotInstaller::step() {
   }
   for (seen_bytes_ = 0; seen_bytes_ < kStepBytes && (more_old() || !new_key_.empty());) {
     const int order = !more_old() ? 1 : new_key_.empty() ? -1 : old_->key().compare(new_key_);
-    if (order < 0 && old_->key() == marker_key()) {  // Of an installation that ended early: it goes with the last write.
+    if (order < 0 && old_->key() == marker_key()) {  // Left by an interrupted installation; the last write erases it.
       old_->next();
       continue;
     }
@@ -128,7 +128,7 @@ Status finish_installation(storage::Engine& engine, io::Disk& disk, const std::s
   if (!there.ok()) return there.status();
   if (!*there) {
     if (!*marked) return {};
-    return Status(Code::kDataLoss, "the store is in the middle of taking over a snapshot and " + path +
+    return Status(Code::kDataLoss, "the store is in the middle of installing a snapshot and " + path +
                                        " is not there; " + std::string(storage::kWayOut));
   }
   base::log::info("Recovering from snapshot backend", {{"path", path}, {"snapshot-index", index.value()}});

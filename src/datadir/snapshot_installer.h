@@ -1,7 +1,7 @@
-// Makes the store's engine hold what a received database holds, in bounded steps for the helper thread. Both are walked in key
-// order and only what differs is written: a member that lags has most rows already. The engine is not of one moment meanwhile:
-// a marker row is written first and erased last, and who finds it at a start goes through the database again, which is kept
-// until then. Readers of before keep their views. Wire-and-disk 4.10.
+// Installs a received database into the storage engine, in bounded steps on the helper thread. Both are walked in key order and
+// only differences are written, since a lagging member already has most rows. Until this finishes, the engine mixes old and new
+// rows. Invariant: a marker row is written first and erased last, and the database is kept until then; a start that finds the
+// marker repeats the installation. Existing readers keep their views.
 #pragma once
 
 #include <cstdint>
@@ -21,7 +21,7 @@ class SnapshotInstaller {
   // `path`: a bbolt database, see received_database_path().
   SnapshotInstaller(storage::Engine& engine, io::Disk& disk, std::string path, base::Index index);
 
-  // One step; true: the engine holds the database, durably. Errors: what reading and writing say; the database must be kept.
+  // Runs one step. True: the engine durably holds the database. After a read or write error the database must be kept.
   base::Result<bool> step();
 
   uint64_t rows_written() const { return rows_written_; }
@@ -45,8 +45,8 @@ class SnapshotInstaller {
   size_t seen_bytes_ = 0;
 };
 
-// At a start: if the engine is in the middle of an installation, or ends before the snapshot that the log begins with, and the
-// database is there, brings it to the end. Otherwise nothing happens. Blocking.
+// At startup: completes the installation if the engine is in the middle of one, or ends before the log's snapshot, and the
+// database exists. Does nothing otherwise. Blocking.
 base::Status finish_installation(storage::Engine& engine, io::Disk& disk, const std::string& snap_dir,
                                  base::Index snapshot_index);
 

@@ -41,7 +41,7 @@ class OtherVersion final : public Rows {
       : rows_(std::move(rows)), version_(std::move(version)) {}
 
   bool next() override {
-    if (on_version_) {  // it stood before the row that rows_ is at
+    if (on_version_) {  // it sorts before the current row of rows_
       on_version_ = false;
       return more_;
     }
@@ -104,7 +104,7 @@ Status StoppedMember::try_open() {
   if (!database.ok()) return database.status();
   const std::string wal = data_dir_ + "/member/wal";
   Result<std::vector<std::string>> names = disk_.list(wal);
-  if (!names.ok() && names.status().code() != Code::kNotFound) return names.status();  // it may stand elsewhere
+  if (!names.ok() && names.status().code() != Code::kNotFound) return names.status();  // it may be in --wal-dir
   if (names.ok()) std::erase_if(*names, [](const std::string& name) { return !name.ends_with(".wal"); });
   if (names.ok() && !names->empty()) {
     Result<std::unique_ptr<io::File>> newest =
@@ -210,8 +210,8 @@ Status StoppedMember::save(const DatabaseFile& file, const Progress& progress) {
   if (installing->has_value()) {
     return Status(
         Code::kFailedPrecondition,
-        "the member was killed while it took over a snapshot of another one: its store is of two moments until it has "
-        "started once");
+        "the member was killed while it installed a snapshot: its store mixes old and new rows until it has been "
+        "started again");
   }
   const storage::View view({}, *engine_, engine_->snapshot());
   storage::bolt::Writer writer(storage::bolt::bucket_names(), [&] { return storage::bolt::rows_of(view); });
@@ -234,8 +234,8 @@ Result<uint64_t> StoppedMember::entries_not_applied() {
   return last - std::min(last, applied);
 }
 
-// A server in Go that waits for the lock has opened the file of before: it would go on with one that has no name any more, and
-// lose what it writes. So it must find no database there, and starts again with the right one.
+// A Go server that waits for the lock has the old file open. It would continue with an unlinked file and lose its writes.
+// Zeroing the old file's meta pages makes it fail, and its next start opens the new file.
 Status StoppedMember::rewrite_database(const Change& change, const Progress& progress) {
   Status done = copy_database(change, {database_path(), unfinished_database(), false}, progress);
   if (!done.ok() || io::count_names(*database_lock_) > 0) return done;
@@ -285,7 +285,7 @@ Result<mvcc::KeyHash> hash_of_file(io::Disk& disk, const std::string& path, int6
     if (task.wants_read()) task.read();
   } while (!task.step());
   if (task.status().ok()) return task.result();
-  // As etcd's store says it, without the name of the server that stands in front on the wire.
+  // etcdutl prints the store's error without the "etcdserver: " prefix of the API.
   constexpr std::string_view kServer = "etcdserver: ";
   std::string_view text = task.status().text();
   if (text.starts_with(kServer)) text.remove_prefix(kServer.size());

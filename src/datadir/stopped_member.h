@@ -1,6 +1,5 @@
-// The store of a member that does not run, for tools: ours (member/store), or the database of an etcd written in Go
-// (member/snap/db), which is rewritten to a file of its own that then takes its name. While it is open no server can open it.
-// Blocking; flat memory.
+// The store of a stopped member, for tools: ours (member/store), or the database of a Go etcd (member/snap/db), which is
+// changed by writing a new file and renaming it. No server can open the store meanwhile. Blocking; constant memory.
 #pragma once
 
 #include <functional>
@@ -19,8 +18,8 @@ namespace datadir {
 
 class StoppedMember {
  public:
-  // `wait`: called between two tries while another process has the store open; false: give up. `disk` outlives this.
-  // Errors: `stat D/member/snap/db: no such file or directory` when D holds no store of either kind; `timeout`; kDataLoss.
+  // `wait` is called between attempts while another process has the store open, and returns false to give up. `disk` outlives
+  // this. Errors: `stat D/member/snap/db: no such file or directory` if D holds neither kind of store; `timeout`; kDataLoss.
   static base::Result<std::unique_ptr<StoppedMember>> open(io::Disk& disk, const std::string& data_dir,
                                                            const std::function<bool()>& wait);
 
@@ -34,13 +33,13 @@ class StoppedMember {
   base::Status set_storage_version(const std::string& version, const Progress& progress = nullptr);
   // Rewrites everything, so that what was erased takes no space.
   base::Status defragment(const Progress& progress = nullptr);
-  // A snapshot file, as a running member gives it: all rows as a database, with a digest behind. `path` has its new content or
-  // the old one. Of the log only what the store has applied is in it. kFailedPrecondition: the store is not of one moment.
+  // Atomically writes a snapshot file like that of a running member: all rows as a database, followed by a digest. It holds
+  // only the applied entries. kFailedPrecondition: a snapshot installation is unfinished.
   base::Status save_snapshot(const std::string& path, const Progress& progress = nullptr);
-  // The way back: an etcd written in Go finds our store as its database (member/snap/db) and goes on from there, in the same
-  // directory, and we after it (found_store.h). Nothing to do where the store is such a database. Errors as above.
+  // Writes our store as member/snap/db, so that Go etcd can start in the same directory, and we again after it (found_store.h).
+  // `wal_dir`: empty for member/wal. Writes nothing if the store already is such a database. Errors as above.
   base::Status leave_database(const Progress& progress = nullptr, const std::string& wal_dir = "");
-  // How many entries the log (member/wal) has behind those: none after a member was stopped in order.
+  // The number of entries in member/wal that the store has not applied: 0 after a clean stop.
   base::Result<uint64_t> entries_not_applied();
 
  private:
@@ -48,19 +47,19 @@ class StoppedMember {
   base::Status try_open();
   uint64_t store_bytes() const;
   std::string database_path() const { return data_dir_ + "/member/snap/db"; }
-  std::string unfinished_database() const { return database_path() + ".tmp.rewrite"; }  // a name that servers clear away
+  std::string unfinished_database() const { return database_path() + ".tmp.rewrite"; }  // servers remove db.tmp*
 
   using Change = std::function<std::unique_ptr<storage::bolt::Rows>(std::unique_ptr<storage::bolt::Reader>)>;
   base::Status save(const DatabaseFile& file, const Progress& progress);
   base::Status rewrite_store(const Progress& progress);
-  // Once: the lock stays with the file of before.
+  // Call it at most once: the lock stays on the old file.
   base::Status rewrite_database(const Change& change, const Progress& progress);
   base::Status copy_database(const Change& change, const DatabaseFile& file, const Progress& progress);
 
   io::Disk& disk_;
   const std::string data_dir_;
   std::unique_ptr<storage::LevelDbEngine> engine_;
-  // What a server in Go locks: its database, and the newest segment of its log, unless that has a folder of its own.
+  // What Go etcd locks: its database, and its newest WAL segment unless that is in a separate directory.
   std::unique_ptr<io::File> database_lock_, log_lock_;
 };
 

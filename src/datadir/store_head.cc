@@ -45,7 +45,7 @@ Status refused_store(std::string text) { return Status(Code::kFailedPrecondition
 Result<StoreHead> read_store_head(const storage::Engine& engine) {
   StoreHead head;
   const std::unique_ptr<storage::EngineIterator> row = engine.iterate();
-  // In the order of the buckets: a database is walked forward.
+  // In bucket order, because a database can only be iterated forward.
   const std::pair<Bucket, Visit> buckets[] = {
       {Bucket::kCluster,
        [&](std::string_view key, std::string_view value) {

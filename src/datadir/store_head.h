@@ -1,6 +1,6 @@
-// What the small rows of a store say about it, and whether this version may run on it. Asked of a member's own store, of the
-// database of an etcd written in Go, and of one that another member sends, each time before anything of it is changed, taken
-// over or served. Source: etcd storage/schema/schema.go, etcdserver/version/downgrade.go.
+// The metadata of a store, and whether this version can run on it. Read from our own store, a Go etcd's database or a received
+// snapshot, always before it is changed, taken over or served. Source: etcd storage/schema/schema.go,
+// etcdserver/version/downgrade.go.
 #pragma once
 
 #include <set>
@@ -18,16 +18,16 @@ struct StoreHead {
   std::string storage_version;  // "3.7.0"; empty: written before 3.6, or by a cluster that has no version yet
   std::string cluster_version;
   bool has_conf_state = false;  // false: written before 3.5, or by a member whose members never changed
-  bool is_installing = false;   // a received database takes its place, and has not yet done so
+  bool is_installing = false;   // a snapshot installation is unfinished
   std::set<base::NodeId> members, removed;
 
-  // False for what a start leaves behind that ended before its member was one.
+  // False for the leftovers of a start that failed before the member joined a cluster.
   bool holds_data() const { return index > base::Index(0) || !members.empty() || !removed.empty() || !cluster_version.empty(); }
 };
 
 base::Result<StoreHead> read_store_head(const storage::Engine& engine);
 
-// Whether this version may run on such a store; what it may not is logged and worded as etcd does. kFailedPrecondition.
+// kFailedPrecondition if this version cannot run on the store, with etcd's log lines and texts.
 base::Status check_versions(const StoreHead& head);
 
 }  // namespace datadir

@@ -90,7 +90,7 @@ void call(const SitePtr& site, const RestRequestPtr& request, std::string_view m
   if (unary) request->call->on_closed([unary] { unary->cancel(); });
 }
 
-// --- one key ----------------------------------------------------------------------------------------------------------------
+// --- one key ---
 
 // The first pair of a RangeResponse; false: there is none.
 bool first_pair(std::string_view message, wire::ResponseHeader* header, wire::KeyValue* pair) {
@@ -108,7 +108,7 @@ bool first_pair(std::string_view message, wire::ResponseHeader* header, wire::Ke
   return false;
 }
 
-// Text is shown by a browser as text; what is none it offers to save.
+// Browsers display text, and offer to download anything else.
 std::string_view type_of(std::string_view value) {
   const bool text = value.find('\0') == std::string_view::npos && wire::valid_utf8(value);
   return text ? "text/plain; charset=utf-8" : "application/octet-stream";
@@ -163,9 +163,9 @@ void get_value(const SitePtr& site, const RestRequestPtr& request, int64_t revis
        });
 }
 
-// --- many keys --------------------------------------------------------------------------------------------------------------
+// --- many keys ---
 
-// A RangeResponse that comes in pieces, as JSON (a line a key) or as lines of names.
+// Prints a RangeResponse that arrives in chunks, as JSON with one line per key, or as lines of names.
 class PairPrinter {
  public:
   PairPrinter(bool as_text, bool with_values) : as_text_(as_text), with_values_(with_values) {}
@@ -233,7 +233,7 @@ std::string_view list_type(const RestRequest& request) {
   return wants_text(request) ? "text/plain; charset=utf-8" : "application/json";
 }
 
-// When it breaks off, so does the connection.
+// After a failure the connection is aborted, so that the list does not look complete.
 asio::awaitable<void> send_pairs(RestRequestPtr request, std::shared_ptr<SourceReader> source, PairPrinter printer) {
   request->call->begin(200, request->first_headers(list_type(*request)));
   while (source->left() > 0) {
@@ -260,7 +260,7 @@ void list_pairs(const SitePtr& site, const RestRequestPtr& request, int64_t revi
   range.serializable = request->flag("serializable");
   range.keys_only = request->flag("keys") || wants_text(*request);
   if (span.end != std::string_view("\0", 1) && range.key >= range.range_end) {
-    return request->fail(400, Status(Code::kInvalidArgument, "after names a key behind the prefix"));
+    return request->fail(400, Status(Code::kInvalidArgument, "after names a key beyond the prefix"));
   }
   const bool with_values = !range.keys_only;
   call(site, request, "/etcdserverpb.KV/Range", wire::encode(range), [site, request, with_values](LocalAnswer answer) {
@@ -369,7 +369,7 @@ void get(const SitePtr& site, const RestRequestPtr& request) {
   net::spawn(site->home.get_executor(), "rest folder", list_folder(site, request, *limit));
 }
 
-// --- writes -----------------------------------------------------------------------------------------------------------------
+// --- writes ---
 
 int64_t revision_of(std::string_view message) {
   wire::Reader reader(message, 1);

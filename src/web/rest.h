@@ -1,10 +1,9 @@
-// Plain HTTP for people with curl: a key is a path below /kv/, its value the body, its mod revision the ETag. Every request
-// becomes a call inside this process that reaches the handlers of gRPC by the same door. openapi.json describes it to users.
-// Owner: core loop.
+// The REST API: a key is a path below /kv/, its value is the body, and its mod revision is the ETag. Each request becomes an
+// in-process call to the gRPC handlers and passes the same checks. openapi.json describes it to users. Owner: core loop.
 //
 //   GET    /kv/app/name            the value's bytes        ?rev= ?serializable
 //   GET    /kv/app/                one level of the tree    ?after= ?limit= ?text
-//   GET    /kv/app?prefix          all that begins so       ?keys ?rev= and those above
+//   GET    /kv/app?prefix          all keys with the prefix ?keys ?rev= and those above
 //   GET    /kv/app/?watch          server-sent events       Last-Event-ID, ?rev=
 //   PUT    /kv/app/name            stores the body          ?ttl=
 //   DELETE /kv/app/name            removes it               ?prefix
@@ -28,7 +27,7 @@ namespace web {
 inline constexpr std::string_view kRestRoot = "/kv/";
 inline constexpr size_t kEventStreamsMax = 4096;  // of one port; more are refused
 
-// What a request's headers ask of the key before anything is done.
+// The condition that If-Match or If-None-Match puts on the key.
 struct Precondition {
   enum class Kind { kNone, kExists, kAbsent, kIs, kIsNot };
   Kind kind = Kind::kNone;
@@ -37,19 +36,19 @@ struct Precondition {
 };
 // From If-Match and If-None-Match: `*`, or one revision as in an ETag. kInvalidArgument: something else, or both.
 base::Result<Precondition> read_precondition(const rpc::Metadata& headers);
-// "30", "30s", "1m30s" in whole seconds, rounded up. kInvalidArgument: no time, or none left.
+// Parses "30", "30s" or "1m30s" into whole seconds, rounded up. kInvalidArgument: not a positive duration.
 base::Result<int64_t> read_ttl(std::string_view text);
-// The HTTP status that tells it best: as the JSON gateway, but for what plain HTTP has a word for.
+// The HTTP status for an error: that of the JSON gateway, unless HTTP has a more specific one.
 int rest_status(const base::Status& status);
 
-// What a request below /kv/ is told that is refused before anybody looks at it; "" for other requests.
+// The error body for a request below /kv/ that the HTTP layer refuses; "" for other paths.
 std::string rest_refusal_json(std::string_view target, int http_status, const std::string& why);
 
 struct RestSite;
 
 class Rest {
  public:
-  // `calls`: where the services are.
+  // `calls` reaches the gRPC services.
   Rest(asio::io_context& home, rpc::LocalCalls& calls, member::Node& node);
   ~Rest();
 
@@ -57,7 +56,7 @@ class Rest {
   void serve(std::shared_ptr<rpc::HttpCall> call, Target target, rpc::Metadata headers);
 
  private:
-  const std::shared_ptr<RestSite> site_;  // with requests under way
+  const std::shared_ptr<RestSite> site_;  // shared with requests in flight
 };
 
 }  // namespace web

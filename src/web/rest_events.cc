@@ -1,7 +1,7 @@
-// GET with ?watch: changes as server-sent events, which browsers and curl read. An event's id is the revision up to which all
-// has been told, so a client that comes back with Last-Event-ID misses nothing; of a transaction only the last event has one.
-// Between events, ids alone keep the connection awake and the place fresh. When the history after that id is compacted, a
-// client that comes back is told 410, and one that fell behind gets an event `compacted` as the last.
+// GET with ?watch: changes as server-sent events. An event's id is the revision up to which all changes were sent, so a client
+// that reconnects with Last-Event-ID misses nothing; only the last event of a transaction has an id. While idle, bare ids keep
+// the connection alive and the position current. If the history after that id is compacted, a reconnecting client gets 410, and
+// a lagging one gets a final `compacted` event.
 #include "member/errors.h"
 #include "member/node.h"
 #include "mvcc/request.h"
@@ -22,7 +22,7 @@ constexpr auto kProgressInterval = std::chrono::seconds(15);  // proxies and bro
 
 struct Feed {
   Feed(SitePtr s, RestRequestPtr r, int64_t start)
-      : site(std::move(s)), request(std::move(r)), start_revision(start), awake(site->home) {
+      : site(std::move(s)), request(std::move(r)), start_revision(start), progress_timer(site->home) {
     ++site->event_streams;
   }
   ~Feed() { --site->event_streams; }
@@ -33,10 +33,10 @@ struct Feed {
   const RestRequestPtr request;
   const int64_t start_revision;
   std::shared_ptr<rpc::LocalStream> stream;
-  asio::steady_timer awake;
+  asio::steady_timer progress_timer;
 };
 
-// "rpc error: code = PermissionDenied desc = etcdserver: permission denied" as the error it was.
+// Turns "rpc error: code = PermissionDenied desc = etcdserver: permission denied" back into a Status.
 Status reason_of(const std::string& text) {
   constexpr std::string_view kBefore = " desc = ";
   const size_t at = text.find(kBefore);
@@ -57,7 +57,7 @@ std::string status_event(std::string_view type, const Status& status, int64_t co
 
 std::string id_line(int64_t revision) { return "id: " + std::to_string(revision) + "\n"; }
 
-// A response as events; of a revision only the last one moves the client's place.
+// Prints a response as events. Only the last event of a revision advances the client's position.
 std::string print_events(const etcdserverpb::WatchResponse& response) {
   if (response.events_size() == 0) return id_line(response.header().revision()) + "\n";
   std::string out;
@@ -101,12 +101,12 @@ std::string progress_request() {
   return message.SerializeAsString();
 }
 
-// Asks where the watch is, again and again; the answer goes out as an id.
-asio::awaitable<void> keep_awake(std::shared_ptr<Feed> feed) {
+// Requests progress periodically; each response is sent as a bare id.
+asio::awaitable<void> keep_alive(std::shared_ptr<Feed> feed) {
   while (!feed->stream->closed()) {
     asio::error_code ignored;
-    feed->awake.expires_after(kProgressInterval);
-    co_await feed->awake.async_wait(asio::redirect_error(asio::use_awaitable, ignored));
+    feed->progress_timer.expires_after(kProgressInterval);
+    co_await feed->progress_timer.async_wait(asio::redirect_error(asio::use_awaitable, ignored));
     if (feed->stream->closed()) co_return;
     const Status sent = co_await feed->stream->send(progress_request());
     if (!sent.ok()) co_return;
@@ -156,7 +156,7 @@ asio::awaitable<void> send_events(std::shared_ptr<Feed> feed) {
   std::string create = create_request(*feed->request, feed->start_revision);
   (void)co_await feed->stream->send(std::move(create));
   const bool begun = co_await begin(feed);
-  if (begun) net::spawn(feed->site->home.get_executor(), "rest events awake", keep_awake(feed));
+  if (begun) net::spawn(feed->site->home.get_executor(), "rest events keepalive", keep_alive(feed));
   for (bool more = begun; more;) {
     const std::optional<std::string> message = co_await feed->stream->receive();
     std::string out;
@@ -167,7 +167,7 @@ asio::awaitable<void> send_events(std::shared_ptr<Feed> feed) {
   }
   if (begun) feed->request->call->end();
   feed->stream->cancel(Status(Code::kCancelled, "context canceled"));
-  feed->awake.cancel();
+  feed->progress_timer.cancel();
 }
 
 // The revision to begin with; 0: now.
@@ -176,10 +176,10 @@ Result<int64_t> read_start(const RestRequest& request) {
   if (last.empty()) return read_number(request.target, "rev", 0);
   Target header;
   header.query.emplace_back("Last-Event-ID", last);
-  const Result<int64_t> told = read_number(header, "Last-Event-ID", 0);
-  if (!told.ok()) return told;
-  if (*told == INT64_MAX) return Status(Code::kInvalidArgument, "Last-Event-ID takes a revision");
-  return *told + 1;
+  const Result<int64_t> last_id = read_number(header, "Last-Event-ID", 0);
+  if (!last_id.ok()) return last_id;
+  if (*last_id == INT64_MAX) return Status(Code::kInvalidArgument, "Last-Event-ID takes a revision");
+  return *last_id + 1;
 }
 
 }  // namespace

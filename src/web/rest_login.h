@@ -1,5 +1,4 @@
-// Names and passwords that come with each request (HTTP's Basic, `curl -u`): logged in once, and the token kept for a while.
-// Owner: core loop.
+// HTTP Basic authentication (`curl -u`): logs in once and caches the token. Owner: core loop.
 #pragma once
 
 #include <absl/container/flat_hash_map.h>
@@ -19,14 +18,14 @@ class BasicLogins {
  public:
   static constexpr size_t kKnownMax = 1000;
 
-  // `secret`: random bytes of this process; passwords are not kept. `token_life`: of those that a login gives out.
+  // `secret`: random bytes of this process, so that only digests of passwords are kept. `token_life`: the lifetime of a token.
   BasicLogins(std::string secret, base::Duration token_life) : secret_(std::move(secret)), keep_for_(token_life / 2) {}
 
   static bool is_basic(std::string_view authorization) { return authorization.starts_with("Basic "); }
   // Runs `done` with a token, perhaps at once. REQUIRES: is_basic of the request; this object lives until then.
   void log_in(rpc::LocalCalls& calls, const base::Clock& clock, const rpc::HttpRequest& request,
               std::function<void(base::Result<std::string>)> done);
-  // The token is no good any more.
+  // Drops a token that is no longer valid.
   void forget(std::string_view token);
 
  private:

@@ -34,7 +34,7 @@ std::optional<int64_t> parse_number(std::string_view text) {
   return number;
 }
 
-// `"7"`, W/"7" as a proxy that compresses makes of it, or 7 as a person types it.
+// Accepts `"7"`, W/"7" from a compressing proxy, and a plain 7.
 std::optional<int64_t> parse_etag(std::string_view tag) {
   if (tag.starts_with("W/")) tag.remove_prefix(2);
   if (tag.size() > 2 && tag.front() == '"' && tag.back() == '"') tag = tag.substr(1, tag.size() - 2);
@@ -49,7 +49,7 @@ struct PendingCall {
 
 }  // namespace
 
-// --- what is asked ----------------------------------------------------------------------------------------------------------
+// --- what is asked ---
 
 bool Precondition::holds_for(int64_t mod_revision) const {
   switch (kind) {
@@ -80,7 +80,7 @@ Result<Precondition> read_precondition(const rpc::Metadata& headers) {
   }
   const std::optional<int64_t> revision = parse_etag(tag);
   if (!revision) {
-    return invalid(std::string(wanted ? "If-Match" : "If-None-Match") + " takes one ETag of this server, as \"7\", or *");
+    return invalid(std::string(wanted ? "If-Match" : "If-None-Match") + " takes one ETag of this server, such as \"7\", or *");
   }
   out.kind = wanted ? Precondition::Kind::kIs : Precondition::Kind::kIsNot;
   out.revision = *revision;
@@ -93,7 +93,7 @@ Result<int64_t> read_ttl(std::string_view text) {
   } else if (const Result<int64_t> ns = base::flags::parse_duration(text); ns.ok() && *ns > 0) {
     return *ns / kNsPerSecond + (*ns % kNsPerSecond > 0 ? 1 : 0);
   }
-  return invalid("ttl takes a time above zero, as 30s or 5m");
+  return invalid("ttl takes a positive duration, such as 30s or 5m");
 }
 
 Result<int64_t> read_number(const Target& target, std::string_view name, int64_t otherwise) {
@@ -164,7 +164,7 @@ asio::awaitable<rpc::LocalAnswer> call_service(std::shared_ptr<RestSite> site, R
   co_return answer;
 }
 
-// --- what is answered -------------------------------------------------------------------------------------------------------
+// --- what is answered ---
 
 int rest_status(const Status& status) {
   if (status == mvcc::errors::compacted()) return 410;
@@ -184,7 +184,7 @@ std::string rest_refusal_json(std::string_view target, int http_status, const st
 
 namespace {
 
-// Values are what somebody stored: no browser may take one for a script or a page, nor another origin for its own.
+// Values are user data: browsers must not run them as scripts or pages, and other origins must not embed them.
 void add_guards(rpc::Metadata& headers) {
   headers.append("Cache-Control", "no-cache");
   headers.append("Cross-Origin-Resource-Policy", "same-origin");
@@ -216,7 +216,8 @@ void RestRequest::fail(int http_status, const Status& status, int64_t revision) 
   response.headers.add("Content-Type", "application/json");
   if (revision != 0) response.headers.add("ETag", etag(revision));
   if (http_status == 401) response.headers.add("WWW-Authenticate", "Basic realm=\"etcd\", charset=\"UTF-8\"");
-  if (!append_status_json(status, {}, &response.body)) response.body = R"({"code":13,"message":"an error that is no text"})";
+  if (!append_status_json(status, {}, &response.body))
+    response.body = R"({"code":13,"message":"the error text is not valid UTF-8"})";
   response.body += '\n';
   finish(std::move(response));
 }
@@ -246,7 +247,7 @@ void append_pair_fields(const wire::KeyValue& pair, bool with_value, std::string
   if (pair.lease != 0) json->append(",\"lease\":\"" + base::hex(static_cast<uint64_t>(pair.lease)) + "\"");
 }
 
-// --- writes under a condition -----------------------------------------------------------------------------------------------
+// --- writes under a condition ---
 
 std::string conditional_write(const RestRequest& request, const Precondition& precondition, int64_t lease) {
   using Kind = Precondition::Kind;

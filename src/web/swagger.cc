@@ -34,7 +34,7 @@ class Document {
   json take_definitions() { return std::move(definitions_); }
 
  private:
-  // 64-bit numbers are texts in JSON, for clients whose numbers are floating.
+  // 64-bit integers are strings in JSON, because many clients parse numbers as doubles.
   json schema_of(const FieldDescriptor& field) {
     switch (field.type()) {
       case FieldDescriptor::TYPE_MESSAGE:
@@ -70,7 +70,7 @@ class Document {
   void add(const Descriptor& message) {
     const std::string name = type_name(message.full_name());
     if (definitions_.contains(name)) return;
-    definitions_[name] = {{"type", "object"}};  // before its fields: a message may be in itself
+    definitions_[name] = {{"type", "object"}};  // first, because a message may contain itself
     json properties = json::object();
     for (int i = 0; i < message.field_count(); ++i) {
       const FieldDescriptor& field = *message.field(i);

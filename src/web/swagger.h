@@ -1,5 +1,5 @@
-// The JSON gateway described for tools that make clients of it: an OpenAPI 2.0 ("Swagger") document made from the same tables
-// that requests go by, so that the two agree. Pure.
+// An OpenAPI 2.0 (Swagger) document of the JSON gateway, for client generators. It is built from the routing table, so the two
+// agree. Pure.
 #pragma once
 
 #include <string>

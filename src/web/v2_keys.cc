@@ -25,11 +25,11 @@ using rpc::HttpResponse;
 
 constexpr std::string_view kKeys = "/v2/keys", kMembers = "/v2/members", kMachines = "/v2/machines", kStats = "/v2/stats/";
 constexpr auto kTick = std::chrono::milliseconds(500);
-constexpr base::Duration kFollowersPatience = std::chrono::seconds(2);  // for the leader to let keys expire
+constexpr base::Duration kFollowerExpiryDelay = std::chrono::seconds(2);  // for the leader to let keys expire
 constexpr int64_t kSecond = 1'000'000'000;
 constexpr uint64_t kTtlMax = 100ull * 365 * 24 * 3600;
 
-// What a client sent, in the URL or as a form.
+// The parameters of a request, from the query or a form.
 class Form {
  public:
   Form(const rpc::HttpRequest& request, const Target& target) {
@@ -69,7 +69,7 @@ class Form {
     return out;
   }
 
-  // The first mistake counts.
+  // Keeps the first error.
   void fail(int code, std::string cause) {
     if (error_ == 0) error_ = code, cause_ = std::move(cause);
   }
@@ -120,7 +120,7 @@ nlohmann::ordered_json v2_member(const cluster::Member& member) {
   return json;
 }
 
-// {"peerURLs": [...]}, of a member that comes or moves. Empty: it is not that.
+// Parses {"peerURLs": [...]}. Empty: the body is invalid.
 std::vector<std::string> read_peer_urls(const std::string& body) {
   const nlohmann::json json = nlohmann::json::parse(body, nullptr, false);
   std::vector<std::string> texts;
@@ -141,39 +141,39 @@ int http_status_of(const base::Status& status) {
 
 }  // namespace
 
-// Answers a change once it is applied, or says why it was not.
+// Responds to a write once it is applied or has failed.
 class V2Keys::Waiter final : public member::Waiter {
  public:
-  Waiter(V2Keys& keys, Question question) : keys_(keys), question_(std::move(question)) {}
+  Waiter(V2Keys& keys, V2Call v2_call) : keys_(keys), call_(std::move(v2_call)) {}
 
   void done(member::Outcome outcome) override {
     if (!outcome.status.ok()) {
-      return keys_.answer(question_, v2_error(cluster::v2::kRaftInternal, std::string(outcome.status.text()), 0));
+      return keys_.answer(call_, v2_error(cluster::v2::kRaftInternal, std::string(outcome.status.text()), 0));
     }
     V2Answer answer = V2Answer::unpacked(outcome.fields, static_cast<uint64_t>(outcome.revision));
-    keys_.stats_.count_write(question_.request, answer.status < 300);
-    if (question_.no_value && answer.status < 300) {
+    keys_.stats_.count_write(call_.request, answer.status < 300);
+    if (call_.no_value && answer.status < 300) {
       answer.body.resize(answer.body.find(",\"node\""));
       answer.body += "}\n";
     }
-    keys_.answer(question_, std::move(answer));
+    keys_.answer(call_, std::move(answer));
   }
 
  private:
   V2Keys& keys_;
-  const Question question_;
+  const V2Call call_;
 };
 
 V2Keys::V2Keys(asio::io_context& home, member::Node& node)
     : node_(node), store_(node.v2_store()), timer_(home), stats_(node.environment().loop.clock().unix_ns()) {
-  store_.set_on_change([this] { tell_all(); });
+  store_.set_on_change([this] { notify_all(); });
   tick();
 }
 
 V2Keys::~V2Keys() { store_.set_on_change(nullptr); }
 
-void V2Keys::add_headers(const Question& question, uint64_t index, rpc::Metadata* headers) const {
-  *headers = question.cors;
+void V2Keys::add_headers(const V2Call& v2_call, uint64_t index, rpc::Metadata* headers) const {
+  *headers = v2_call.cors;
   headers->add("Content-Type", "application/json");
   headers->add("X-Etcd-Cluster-Id", base::hex(node_.membership().cluster_id()));
   headers->add("X-Etcd-Index", std::to_string(index));
@@ -181,24 +181,24 @@ void V2Keys::add_headers(const Question& question, uint64_t index, rpc::Metadata
   headers->add("X-Raft-Term", std::to_string(node_.term().value()));
 }
 
-void V2Keys::answer(const Question& question, V2Answer answer) const {
+void V2Keys::answer(const V2Call& v2_call, V2Answer answer) const {
   HttpResponse response;
   response.status = answer.status;
-  add_headers(question, answer.index, &response.headers);
+  add_headers(v2_call, answer.index, &response.headers);
   response.body = std::move(answer.body);
-  question.call->finish(std::move(response));
+  v2_call.call->finish(std::move(response));
 }
 
 void V2Keys::serve(const std::shared_ptr<HttpCall>& call, const Target& target, const rpc::Metadata& cors) {
-  Question question{call, cors, {}, false};
+  V2Call v2_call{call, cors, {}, false};
   const std::string& path = target.path;
   const std::string& method = call->request().method;
-  if (node_.access().enabled()) return answer(question, unauthorized());
-  if (path == kKeys || path.starts_with(std::string(kKeys) + "/")) return serve_keys(std::move(question), target);
-  if (path.starts_with(kStats)) return serve_stats(question, std::string_view(path).substr(kStats.size()));
-  if (path == "/new") return serve_new(question, target);
+  if (node_.access().enabled()) return answer(v2_call, unauthorized());
+  if (path == kKeys || path.starts_with(std::string(kKeys) + "/")) return serve_keys(std::move(v2_call), target);
+  if (path.starts_with(kStats)) return serve_stats(v2_call, std::string_view(path).substr(kStats.size()));
+  if (path == "/new") return serve_new(v2_call, target);
   const bool of_members = path == kMembers || path.starts_with(std::string(kMembers) + "/");
-  if (of_members) return serve_members(question, std::string_view(path).substr(kMembers.size()));
+  if (of_members) return serve_members(v2_call, std::string_view(path).substr(kMembers.size()));
   if (path != kMachines) return finish_with(*call, cors, not_found());
   if (method != "GET" && method != "HEAD") return finish_with(*call, cors, method_not_allowed("GET"));
   std::string urls;
@@ -208,14 +208,14 @@ void V2Keys::serve(const std::shared_ptr<HttpCall>& call, const Target& target, 
   finish_with(*call, cors, with_body("text/plain; charset=utf-8", urls));
 }
 
-void V2Keys::serve_new(const Question& question, const Target& target) {
-  const rpc::HttpRequest& asked = question.call->request();
-  if (asked.method != "GET") return finish_with(*question.call, question.cors, method_not_allowed("GET"));
+void V2Keys::serve_new(const V2Call& v2_call, const Target& target) {
+  const rpc::HttpRequest& asked = v2_call.call->request();
+  if (asked.method != "GET") return finish_with(*v2_call.call, v2_call.cors, method_not_allowed("GET"));
   const bool only_size = target.query.size() == (target.has("size") ? 1U : 0U) && check_query_decodes(target.raw_query).ok();
-  if (!only_size) return finish_with(*question.call, question.cors, plain_error(400, "size is the only parameter"));
+  if (!only_size) return finish_with(*v2_call.call, v2_call.cors, plain_error(400, "size is the only parameter"));
   const std::string_view size = target.has("size") ? target.value("size") : "3";
   const bool good = !size.empty() && size.size() <= 2 && size != "0" && size.find_first_not_of("0123456789") == size.npos;
-  if (!good) return finish_with(*question.call, question.cors, plain_error(400, "size must be a number from 1 to 99"));
+  if (!good) return finish_with(*v2_call.call, v2_call.cors, plain_error(400, "size must be a number from 1 to 99"));
   const auto draw = [this] { return base::hex(static_cast<uint64_t>(node_.new_lease_id().value())); };
   const std::string path = "/discovery/" + draw() + draw();
   Request request;
@@ -223,43 +223,45 @@ void V2Keys::serve_new(const Question& question, const Target& target) {
   request.set_path("/1" + path + "/_config/size");
   request.set_val(std::string(size));
   const std::string url = (asked.secure ? "https://" : "http://") + std::string(asked.headers.find("host")) + "/v2/keys" + path;
-  node_.propose_message(wire::Op::kV2, request, [question, url](const base::Status& done) {
+  node_.propose_message(wire::Op::kV2, request, [v2_call, url](const base::Status& done) {
     HttpResponse response =
         done.ok() ? with_body("text/plain; charset=utf-8", url) : plain_error(503, std::string(done.text()));
-    finish_with(*question.call, question.cors, std::move(response));
+    finish_with(*v2_call.call, v2_call.cors, std::move(response));
   });
 }
 
-void V2Keys::tell_members(const Question& question, int status, std::string body) const {
+void V2Keys::respond_members(const V2Call& v2_call, int status, std::string body) const {
   HttpResponse response = with_body("application/json", std::move(body));
   response.status = status;
   response.headers.add("X-Etcd-Cluster-Id", base::hex(node_.membership().cluster_id()));
-  finish_with(*question.call, question.cors, std::move(response));
+  finish_with(*v2_call.call, v2_call.cors, std::move(response));
 }
 
-// GET lists; POST adds one with the peer URLs of the body, PUT gives /v2/members/ID others, DELETE removes it.
-void V2Keys::serve_members(const Question& question, std::string_view below) {
-  const rpc::HttpRequest& asked = question.call->request();
+// GET lists the members and POST adds one. PUT /v2/members/ID changes the peer URLs and DELETE removes the member.
+void V2Keys::serve_members(const V2Call& v2_call, std::string_view below) {
+  const rpc::HttpRequest& asked = v2_call.call->request();
   const bool adds = asked.method == "POST", moves = asked.method == "PUT", removes = asked.method == "DELETE";
-  if (asked.method == "GET" || asked.method == "HEAD") return list_members(question, below);
+  if (asked.method == "GET" || asked.method == "HEAD") return list_members(v2_call, below);
   if (!adds && !moves && !removes) {
-    return finish_with(*question.call, question.cors, method_not_allowed("GET,POST,DELETE,PUT"));
+    return finish_with(*v2_call.call, v2_call.cors, method_not_allowed("GET,POST,DELETE,PUT"));
   }
   const std::optional<uint64_t> id = below.starts_with('/') ? base::parse_hex(below.substr(1)) : std::nullopt;
-  if (adds ? below.size() > 1 : !id) return tell_members(question, 404, message_json("No such member: " + std::string(below)));
+  if (adds ? below.size() > 1 : !id)
+    return respond_members(v2_call, 404, message_json("No such member: " + std::string(below)));
   // Pages of other origins cannot send this type unless --cors lets them.
   if (!removes && !asked.headers.find("content-type").starts_with("application/json")) {
-    return tell_members(question, 415, message_json("Bad Content-Type, accept application/json"));
+    return respond_members(v2_call, 415, message_json("Bad Content-Type, accept application/json"));
   }
   cluster::Member member;
   if (!removes) member.peer_urls = read_peer_urls(asked.body);
   if (!removes && member.peer_urls.empty()) {
-    return tell_members(question, 400, message_json("the body has no peerURLs that can be used"));
+    return respond_members(v2_call, 400, message_json("the body has no valid peerURLs"));
   }
-  const auto gone = [call = question.call] { return call->closed(); };
-  const auto answered = [this, question](int good, const std::string& body) {
-    return [this, question, good, body](const base::Status& done) {
-      done.ok() ? tell_members(question, good, body) : tell_members(question, http_status_of(done), message_json(done.text()));
+  const auto gone = [call = v2_call.call] { return call->closed(); };
+  const auto answered = [this, v2_call](int good, const std::string& body) {
+    return [this, v2_call, good, body](const base::Status& done) {
+      done.ok() ? respond_members(v2_call, good, body)
+                : respond_members(v2_call, http_status_of(done), message_json(done.text()));
     };
   };
   if (removes) return node_.reconfiguration().remove(base::NodeId(*id), answered(204, ""), gone);
@@ -268,73 +270,75 @@ void V2Keys::serve_members(const Question& question, std::string_view below) {
   node_.reconfiguration().add(member, answered(201, v2_member(member).dump() + "\n"), gone);
 }
 
-void V2Keys::list_members(const Question& question, std::string_view below) const {
-  const auto tell = [&](int status, const nlohmann::ordered_json& json) { tell_members(question, status, json.dump() + "\n"); };
+void V2Keys::list_members(const V2Call& v2_call, std::string_view below) const {
+  const auto respond = [&](int status, const nlohmann::ordered_json& json) {
+    respond_members(v2_call, status, json.dump() + "\n");
+  };
   if (below.empty() || below == "/") {
     nlohmann::ordered_json list = nlohmann::ordered_json::array();
     for (const auto& [id, member] : node_.membership().members()) list.push_back(v2_member(member));
-    return tell(200, {{"members", std::move(list)}});
+    return respond(200, {{"members", std::move(list)}});
   }
-  if (below != "/leader") return tell(404, {{"message", "Not found"}});
+  if (below != "/leader") return respond(404, {{"message", "Not found"}});
   const cluster::Member* leader = node_.membership().find(node_.leader());
-  if (leader == nullptr) return tell(503, {{"message", "During election"}});
-  tell(200, v2_member(*leader));
+  if (leader == nullptr) return respond(503, {{"message", "During election"}});
+  respond(200, v2_member(*leader));
 }
 
-void V2Keys::serve_stats(const Question& question, std::string_view which) {
-  const auto respond = [&](HttpResponse response) { finish_with(*question.call, question.cors, std::move(response)); };
+void V2Keys::serve_stats(const V2Call& v2_call, std::string_view which) {
+  const auto respond = [&](HttpResponse response) { finish_with(*v2_call.call, v2_call.cors, std::move(response)); };
   if (which != "self" && which != "leader" && which != "store") return respond(not_found());
-  if (question.call->request().method != "GET") return respond(method_not_allowed("GET"));
+  if (v2_call.call->request().method != "GET") return respond(method_not_allowed("GET"));
   const int64_t now_ns = node_.environment().loop.clock().unix_ns();
   stats_.observe_leader(node_.leader(), now_ns);
-  if (which == "leader" && !node_.is_leader()) return tell_members(question, 403, message_json("not current leader"));
+  if (which == "leader" && !node_.is_leader()) return respond_members(v2_call, 403, message_json("not current leader"));
   respond(with_body("application/json", which == "self"     ? stats_.self_json(node_.membership(), node_.config().name, now_ns)
                                         : which == "leader" ? V2Stats::leader_json(node_.membership())
                                                             : stats_.store_json(store_.expired_count(), waiting_.size())));
 }
 
-void V2Keys::serve_keys(Question question, const Target& target) {
-  const rpc::HttpRequest& asked = question.call->request();
+void V2Keys::serve_keys(V2Call v2_call, const Target& target) {
+  const rpc::HttpRequest& asked = v2_call.call->request();
   constexpr std::string_view kV2Methods[] = {"HEAD", "GET", "PUT", "POST", "DELETE"};
   if (std::ranges::find(kV2Methods, asked.method) == std::end(kV2Methods)) {
-    return finish_with(*question.call, question.cors, method_not_allowed("HEAD,GET,PUT,POST,DELETE"));
+    return finish_with(*v2_call.call, v2_call.cors, method_not_allowed("HEAD,GET,PUT,POST,DELETE"));
   }
-  Request& request = question.request;
+  Request& request = v2_call.request;
   request.set_method(asked.method);
   request.set_path(base::clean_path(std::string_view(target.path).substr(kKeys.size())));
   Form form(asked, target);
   read_form(form, node_.environment().loop.clock().unix_ns(), &request);
-  question.no_value = form.flag("noValueOnSuccess");
-  if (form.error() != 0) return answer(question, v2_error(form.error(), form.cause(), 0));
-  if (asked.method != "GET" && asked.method != "HEAD") return propose(std::move(question));
-  if (request.wait()) return wait(question);
-  if (!request.quorum()) return read(question);
-  node_.linearizable_barrier([this, question = std::move(question)](const base::Status& current) {
-    if (current.ok()) return read(question);
-    answer(question, v2_error(cluster::v2::kRaftInternal, std::string(current.text()), 0));
+  v2_call.no_value = form.flag("noValueOnSuccess");
+  if (form.error() != 0) return answer(v2_call, v2_error(form.error(), form.cause(), 0));
+  if (asked.method != "GET" && asked.method != "HEAD") return propose(std::move(v2_call));
+  if (request.wait()) return wait(v2_call);
+  if (!request.quorum()) return read(v2_call);
+  node_.linearizable_barrier([this, v2_call = std::move(v2_call)](const base::Status& current) {
+    if (current.ok()) return read(v2_call);
+    answer(v2_call, v2_error(cluster::v2::kRaftInternal, std::string(current.text()), 0));
   });
 }
 
-void V2Keys::read(const Question& question) {
-  if (node_.access().enabled()) return answer(question, unauthorized());  // since it was asked
+void V2Keys::read(const V2Call& v2_call) {
+  if (node_.access().enabled()) return answer(v2_call, unauthorized());  // enabled since the request arrived
   const int64_t now_ns = node_.environment().loop.clock().unix_ns();
-  V2Answer found = store_.get(question.request.path(), question.request.recursive(), now_ns);
+  V2Answer found = store_.get(v2_call.request.path(), v2_call.request.recursive(), now_ns);
   stats_.count_read(found.status < 300);
-  answer(question, std::move(found));
+  answer(v2_call, std::move(found));
 }
 
-void V2Keys::propose(Question question) {
-  Request request = question.request;
+void V2Keys::propose(V2Call v2_call) {
+  Request request = v2_call.request;
   request.set_path("/1" + request.path());  // where members up to 3.5 keep them
-  node_.propose_own(wire::Op::kV2, request.SerializeAsString(), std::make_unique<Waiter>(*this, std::move(question)));
+  node_.propose_own(wire::Op::kV2, request.SerializeAsString(), std::make_unique<Waiter>(*this, std::move(v2_call)));
 }
 
-// --- waiting -----------------------------------------------------------------------------------------------------------------
+// --- waiting ---
 
-void V2Keys::wait(const Question& question) {
-  const Request& request = question.request;
+void V2Keys::wait(const V2Call& v2_call) {
+  const Request& request = v2_call.request;
   Waiting waiting;
-  waiting.call = question.call;
+  waiting.call = v2_call.call;
   waiting.wait.path = request.path();
   waiting.wait.recursive = request.recursive();
   waiting.wait.since = request.since() == 0 ? store_.index() + 1 : request.since();
@@ -342,23 +346,23 @@ void V2Keys::wait(const Question& question) {
   waiting.until = node_.environment().loop.clock().now() + kV2WaitTime;
   const auto found = store_.find_event(waiting.wait);
   if (!found.ok()) {
-    return answer(question, v2_error(cluster::v2::kEventIndexCleared, std::string(found.status().text()), store_.index()));
+    return answer(v2_call, v2_error(cluster::v2::kEventIndexCleared, std::string(found.status().text()), store_.index()));
   }
   if (waiting_.size() >= kV2WaitsMax) {
-    return answer(question, v2_error(cluster::v2::kRaftInternal, "etcdserver: too many requests", store_.index()));
+    return answer(v2_call, v2_error(cluster::v2::kRaftInternal, "etcdserver: too many requests", store_.index()));
   }
   rpc::Metadata headers;
-  add_headers(question, store_.index(), &headers);
-  question.call->begin(200, std::move(headers));  // at once: the client knows from here on that it misses nothing
-  if (tell(waiting)) return;
+  add_headers(v2_call, store_.index(), &headers);
+  v2_call.call->begin(200, std::move(headers));  // sent now, so that the client knows its wait is registered
+  if (notify(waiting)) return;
   waiting_.push_back(std::move(waiting));
-  question.call->on_closed([this, call = question.call.get()] {
+  v2_call.call->on_closed([this, call = v2_call.call.get()] {
     std::erase_if(waiting_, [call](const Waiting& one) { return one.call.get() == call; });
   });
 }
 
-bool V2Keys::tell(Waiting& waiting) const {
-  if (node_.access().enabled()) {  // since they wait
+bool V2Keys::notify(Waiting& waiting) const {
+  if (node_.access().enabled()) {  // enabled since the wait began
     waiting.call->end();
     return true;
   }
@@ -366,8 +370,8 @@ bool V2Keys::tell(Waiting& waiting) const {
     const auto found = store_.find_event(waiting.wait);
     if (found.ok() && *found == nullptr) return false;
     const int64_t now_ns = node_.environment().loop.clock().unix_ns();
-    const bool told = found.ok() && waiting.call->try_write(cluster::V2Store::event_json(**found, now_ns));
-    if (!told || !waiting.stream) {
+    const bool sent = found.ok() && waiting.call->try_write(cluster::V2Store::event_json(**found, now_ns));
+    if (!sent || !waiting.stream) {
       waiting.call->end();
       return true;
     }
@@ -375,11 +379,11 @@ bool V2Keys::tell(Waiting& waiting) const {
   }
 }
 
-void V2Keys::tell_all() {
-  std::erase_if(waiting_, [this](Waiting& waiting) { return tell(waiting); });
+void V2Keys::notify_all() {
+  std::erase_if(waiting_, [this](Waiting& waiting) { return notify(waiting); });
 }
 
-// Lets keys expire and waits end. The leader is first; where it does not serve these keys, another member does it.
+// Expires keys and ends old waits. The leader proposes the expiry; a follower steps in if the leader does not serve v2.
 void V2Keys::tick() {
   timer_.expires_after(kTick);
   timer_.async_wait([this](const asio::error_code& error) {
@@ -392,8 +396,8 @@ void V2Keys::tick() {
     });
     const int64_t next_ns = store_.next_expiration(), now_ns = clock.unix_ns();
     stats_.observe_leader(node_.leader(), now_ns);
-    const int64_t patience_ns = node_.is_leader() ? 0 : kFollowersPatience.count();
-    if (next_ns != 0 && next_ns + patience_ns <= now_ns) {
+    const int64_t delay_ns = node_.is_leader() ? 0 : kFollowerExpiryDelay.count();
+    if (next_ns != 0 && next_ns + delay_ns <= now_ns) {
       Request sync;
       sync.set_method("SYNC");
       sync.set_time(now_ns);

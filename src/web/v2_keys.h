@@ -1,7 +1,6 @@
-// /v2: the API of etcd 2 as far as discovery services and the tools of that time need it. /v2/keys is served in full (values,
-// folders, TTL, comparisons, waiting) out of cluster::V2Store; /v2/members lists and changes members, /v2/machines tells where
-// they serve; /new makes a place where the founders of a cluster find each other. Clients with users would need those of
-// version 2, which do not exist, so nothing is served while users are on. Owner: core loop. Source: etcd 3.5
+// The v2 API. /v2/keys is served in full (values, directories, TTLs, comparisons, waits) from cluster::V2Store. /v2/members
+// lists and changes members, /v2/machines lists client URLs, /v2/stats has statistics, and /new creates a discovery token.
+// There are no v2 users, so nothing is served while authentication is enabled. Owner: core loop. Source: etcd 3.5
 // server/etcdserver/api/v2http.
 #pragma once
 
@@ -23,7 +22,7 @@ class Node;
 namespace web {
 
 inline constexpr size_t kV2WaitsMax = 10'000;
-inline constexpr auto kV2WaitTime = std::chrono::minutes(5);  // then the answer ends without an event
+inline constexpr auto kV2WaitTime = std::chrono::minutes(5);  // then the response ends without an event
 
 class V2Keys {
  public:
@@ -37,11 +36,11 @@ class V2Keys {
   void serve(const std::shared_ptr<rpc::HttpCall>& call, const Target& target, const rpc::Metadata& cors);
 
  private:
-  struct Question {
+  struct V2Call {
     std::shared_ptr<rpc::HttpCall> call;
     rpc::Metadata cors;
     etcdserverpb::Request request;
-    bool no_value = false;  // the answer to a change says only what was done
+    bool no_value = false;  // the response to a write has only the action
   };
   struct Waiting {
     std::shared_ptr<rpc::HttpCall> call;
@@ -51,21 +50,21 @@ class V2Keys {
   };
   class Waiter;
 
-  void serve_keys(Question question, const Target& target);
+  void serve_keys(V2Call v2_call, const Target& target);
   // As discovery.etcd.io: a new token for `size` founders, as the URL for --discovery.
-  void serve_new(const Question& question, const Target& target);
-  void serve_stats(const Question& question, std::string_view which);
-  void serve_members(const Question& question, std::string_view below);
-  void list_members(const Question& question, std::string_view below) const;
-  void tell_members(const Question& question, int status, std::string body) const;
-  void read(const Question& question);
-  void wait(const Question& question);
-  void propose(Question question);
-  void answer(const Question& question, cluster::V2Answer answer) const;
-  void add_headers(const Question& question, uint64_t index, rpc::Metadata* headers) const;
-  // False: it waits for more.
-  bool tell(Waiting& waiting) const;
-  void tell_all();
+  void serve_new(const V2Call& v2_call, const Target& target);
+  void serve_stats(const V2Call& v2_call, std::string_view which);
+  void serve_members(const V2Call& v2_call, std::string_view below);
+  void list_members(const V2Call& v2_call, std::string_view below) const;
+  void respond_members(const V2Call& v2_call, int status, std::string body) const;
+  void read(const V2Call& v2_call);
+  void wait(const V2Call& v2_call);
+  void propose(V2Call v2_call);
+  void answer(const V2Call& v2_call, cluster::V2Answer answer) const;
+  void add_headers(const V2Call& v2_call, uint64_t index, rpc::Metadata* headers) const;
+  // Sends the events that are due. False: the wait continues.
+  bool notify(Waiting& waiting) const;
+  void notify_all();
   void tick();
 
   member::Node& node_;

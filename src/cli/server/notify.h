@@ -1,4 +1,4 @@
-// Tells the service manager (systemd, Type=notify) how far the process is.
+// Reports the process's state to the service manager (systemd, Type=notify).
 #pragma once
 
 #include <string_view>

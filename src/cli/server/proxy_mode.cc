@@ -30,10 +30,10 @@ constexpr size_t kFileBytesMax = 1u << 20;
 constexpr const char* kFileKey = "PeerURLs";
 constexpr auto kFirstAnswerPause = std::chrono::seconds(1);
 
-// Which of the members' URLs for clients are of use.
+// Which client URLs the proxy can use.
 enum class Wanted { kAll, kHttp, kHttps };
 
-// Where the members listen for each other, kept over restarts, and for clients.
+// The members' peer URLs, which are saved across restarts, and their client URLs.
 class Members {
  public:
   Members(const cluster::Config& config, peer::DialOptions how, Wanted wanted)
@@ -62,7 +62,7 @@ class Members {
     return {};
   }
 
-  // URLs for clients. The first time it waits for a member that answers: a proxy may be there before its cluster.
+  // Returns the client URLs. The first call waits for a member to answer, since a proxy may start before its cluster.
   asio::awaitable<Result<Texts>> find(asio::io_context& loop) {
     std::string told;
     for (;;) {
@@ -89,7 +89,8 @@ class Members {
           co_await peer::fetch(loop, how_, std::move(question), base::RealClock().now() + datadir::kBootstrapAskTimeout);
       const Result<datadir::ClusterAnswer> cluster = answer.ok() ? datadir::parse_members_answer(*answer) : answer.status();
       if (cluster.ok() && !cluster->members.empty()) co_return take(cluster->members);
-      why = Status(Code::kUnavailable, "no member tells the others: " + url + ": " + std::string(cluster.status().text()));
+      why = Status(Code::kUnavailable,
+                   "no member returned the member list: " + url + ": " + std::string(cluster.status().text()));
     }
     co_return why;
   }
@@ -105,10 +106,10 @@ class Members {
     }
     if (std::exchange(peers_, peers) != peers || !kept_) keep();
     if (!clients.empty()) return clients;
-    if (wanted_ == Wanted::kAll) return Status(Code::kUnavailable, "no member has told its URLs for clients");
+    if (wanted_ == Wanted::kAll) return Status(Code::kUnavailable, "no member has published client URLs");
     const std::string scheme = wanted_ == Wanted::kHttps ? "https" : "http";
     return Status(Code::kInvalidArgument, "no member serves clients with " + scheme +
-                                              " URLs, which --listen-client-urls has; a proxy passes bytes on as they are");
+                                              " URLs, as --listen-client-urls requires; the proxy forwards bytes unchanged");
   }
 
   bool is_wanted(const std::string& url) const {
@@ -118,7 +119,7 @@ class Members {
   void keep() {
     Status saved = io::make_dirs(disk_, dir_);
     if (saved.ok()) saved = io::write_file_durably(disk_, file(), nlohmann::json{{kFileKey, peers_}}.dump());
-    if (!saved.ok()) base::log::warn("failed to keep the members' URLs", {{"path", file()}, {"error", saved}});
+    if (!saved.ok()) base::log::warn("failed to save the members' URLs", {{"path", file()}, {"error", saved}});
     kept_ = saved.ok();
   }
 
@@ -133,15 +134,15 @@ class Members {
 
 [[noreturn]] void refuse(const Status& why) { base::log::exit_fatal("failed to start the proxy", {{"error", why}}); }
 
-// How members are asked for clients. They would take every client for the user that a certificate of ours names: it is not
-// shown then.
+// How client requests reach the members. A certificate that names a user is not presented, because the members would treat
+// every client as that user.
 peer::DialOptions without_name(peer::DialOptions how) {
   if (how.tls == nullptr) return how;
   const std::shared_ptr<const net::TlsMaterial> material = how.tls->current();
   const X509* const certificate = SSL_CTX_get0_certificate(material->client().native_handle());
   const std::string name = certificate == nullptr ? std::string() : net::common_name_of(certificate);
   if (name.empty()) return how;
-  base::log::warn("members are not shown the certificate of this proxy: they would take its clients for the user it names",
+  base::log::warn("not presenting the proxy's certificate: members would treat all clients as the user it names",
                   {{"common-name", name}});
   net::TlsOptions options = how.tls->options();
   options.cert_file = options.key_file = options.client_cert_file = options.client_key_file = "";
@@ -180,7 +181,7 @@ int run_proxy(const cluster::Config& config, const ProxyFlags& flags) {
   for (const net::Url& url : config.listen_client_urls) {
     options.listen_addrs.push_back(url.address());
     if (url.is_tls() == config.listen_client_urls.front().is_tls()) continue;
-    refuse(Status(Code::kInvalidArgument, "the URLs that a proxy listens on are all http or all https"));
+    refuse(Status(Code::kInvalidArgument, "a proxy's listen URLs must be all http or all https"));
   }
   Members members(config, std::move(*how), config.listen_client_urls.front().is_tls() ? Wanted::kHttps : Wanted::kHttp);
   if (const Status opened = members.open(config); !opened.ok()) refuse(opened);

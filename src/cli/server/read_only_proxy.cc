@@ -27,7 +27,7 @@ constexpr size_t kDescriptorsOfOwn = 24;       // the loop's, the log's, those o
 constexpr uint32_t kStreamsOfConnection = 16;  // over HTTP/2: each takes a descriptor towards a member
 constexpr const char* kEndpointsPage = "/v2/config/local/proxy";
 
-// They concern one connection, not what passes it. The writer of heads adds those that are needed.
+// Hop-by-hop headers are not forwarded. The HTTP writer adds the ones it needs.
 bool is_of_connection(std::string_view name) {
   constexpr std::array<std::string_view, 11> kNames{
       "connection",        "keep-alive", "proxy-authenticate", "proxy-authorization", "proxy-connection", "te", "trailer",
@@ -35,7 +35,7 @@ bool is_of_connection(std::string_view name) {
   return std::ranges::count(kNames, name) > 0;
 }
 
-// "X-Etcd-Index": as members write names, before the parser made them small; scripts look for them.
+// Restores the case of a header name, as in "X-Etcd-Index": the parser lowercases it, and scripts match it literally.
 std::string as_written(std::string name) {
   for (size_t i = 0; i < name.size(); ++i) {
     if (i == 0 || name[i - 1] == '-') name[i] = static_cast<char>(std::toupper(static_cast<unsigned char>(name[i])));
@@ -97,7 +97,7 @@ asio::awaitable<Status> ReadOnlyProxy::refresh() {
     const base::Instant failed_until = known == endpoints_.end() ? base::Instant() : known->failed_until;
     now.push_back({text, std::move(*url), failed_until});
   }
-  if (now.empty()) co_return Status(Code::kUnavailable, "no member has a URL for clients");
+  if (now.empty()) co_return Status(Code::kUnavailable, "no member has a client URL");
   endpoints_ = std::move(now);
   co_return Status();
 }
@@ -108,11 +108,11 @@ asio::awaitable<void> ReadOnlyProxy::keep_refreshing() {
     const auto [stopped] = co_await refresh_timer_.async_wait(net::kAwait);
     if (stopped) co_return;
     const Status refreshed = co_await refresh();
-    if (!refreshed.ok()) base::log::warn("failed to refresh the members; those known stay", {{"error", refreshed}});
+    if (!refreshed.ok()) base::log::warn("failed to refresh the member list; keeping the previous one", {{"error", refreshed}});
   }
 }
 
-// --- requests ---------------------------------------------------------------------------------------------------------------
+// --- requests ---
 
 void ReadOnlyProxy::serve(std::shared_ptr<rpc::HttpCall> call) {
   const rpc::HttpRequest& request = call->request();
@@ -129,7 +129,7 @@ void ReadOnlyProxy::serve(std::shared_ptr<rpc::HttpCall> call) {
   net::spawn(loop_.get_executor(), "read-only proxy", pass(std::move(call)));
 }
 
-// In turn, those that failed lately behind the others.
+// Round robin, with recently failed members last.
 std::vector<ReadOnlyProxy::Endpoint> ReadOnlyProxy::in_order() {
   std::vector<Endpoint> out = endpoints_;
   std::ranges::rotate(out, out.begin() + static_cast<ptrdiff_t>(turn_++ % out.size()));
@@ -176,7 +176,7 @@ std::string request_bytes(const rpc::HttpRequest& request, const peer::PeerUrl& 
   return bytes + request.body;
 }
 
-// An error: the client has got nothing yet, and another member may be asked.
+// On an error nothing was sent to the client yet, so another member can be tried.
 asio::awaitable<Status> ReadOnlyProxy::ask(std::shared_ptr<rpc::HttpCall> call, peer::PeerUrl url) {
   asio::steady_timer limit(loop_, kDialTimeout);
   Result<std::unique_ptr<net::Stream>> dialled = co_await dialer_->dial(url, limit.expiry());
@@ -228,11 +228,11 @@ asio::awaitable<Status> ReadOnlyProxy::ask(std::shared_ptr<rpc::HttpCall> call, 
     }
   }
   stream->close();
-  // An answer that broke off is told by its missing end: `call` goes without one.
+  // A truncated response is left unfinished, so that the client notices.
   co_return begun ? Status() : status;
 }
 
-// --- the process ------------------------------------------------------------------------------------------------------------
+// --- the process ---
 
 Status ReadOnlyProxy::listen() {
   rpc::ServerOptions options;

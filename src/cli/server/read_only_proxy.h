@@ -1,6 +1,5 @@
-// `etcd --proxy readonly`, as 3.2 has it: passes GET requests on to the members of a cluster and answers 501 to all others. It
-// reads HTTP, so that clients may speak TLS to it or not, whatever the members do. Owner: one loop, the process's only one.
-// Source of behaviour: etcd 3.2 proxy/httpproxy.
+// `etcd --proxy readonly`, from 3.2: forwards GET requests to the members and answers all others with 501. It parses HTTP, so
+// clients and members can use TLS independently. Owner: the process's only loop. Source: etcd 3.2 proxy/httpproxy.
 #pragma once
 
 #include <asio.hpp>
@@ -20,13 +19,13 @@ struct ReadOnlyProxyOptions {
   net::Urls listen_urls;
   std::shared_ptr<net::TlsPolicy> tls;  // towards clients; null: none of `listen_urls` is https
   peer::DialOptions members;            // how they are reached
-  // The members' URLs for clients, asked for at the start and every `refresh_interval`.
+  // Returns the members' client URLs. Called at startup and every `refresh_interval`.
   std::function<asio::awaitable<base::Result<std::vector<std::string>>>(asio::io_context& loop)> find_endpoints;
   base::Duration refresh_interval;
-  base::Duration failure_wait;  // one that did not answer is asked after the others for so long
+  base::Duration failure_wait;  // a failed member is tried last for this long
 };
 
-// Until a signal ends it; the exit code.
+// Runs until a signal and returns the exit code.
 int run_read_only_proxy(ReadOnlyProxyOptions options);
 
 }  // namespace cli

@@ -35,7 +35,7 @@ std::string number_json(double value) {
   return std::string(buffer, end.ptr);
 }
 
-// A word without quotes: YAML 1.1's booleans, null, numbers; else text.
+// An unquoted scalar: a YAML 1.1 boolean, null or number, or else a string.
 FileValue plain_word(const std::string& word) {
   static constexpr std::array<std::string_view, 11> kTrue{"y",    "Y",    "yes", "Yes", "YES", "true",
                                                           "True", "TRUE", "on",  "On",  "ON"};
@@ -79,7 +79,7 @@ class YamlReader {
   explicit YamlReader(std::string_view text) : text_(text) {
     VERIFY(yaml_parser_initialize(&parser_) != 0);
     yaml_parser_set_input_string(&parser_, reinterpret_cast<const unsigned char*>(text.data()), text.size());
-    // An editor may have left out the mark that says UTF-16. No YAML begins with a zero byte or has one in second place.
+    // An editor may omit the UTF-16 byte order mark. Valid YAML has no zero in its first two bytes.
     if (text.size() >= 2 && text[0] != '\0' && text[1] == '\0') yaml_parser_set_encoding(&parser_, YAML_UTF16LE_ENCODING);
     if (text.size() >= 2 && text[0] == '\0' && text[1] != '\0') yaml_parser_set_encoding(&parser_, YAML_UTF16BE_ENCODING);
   }
@@ -175,7 +175,7 @@ class YamlReader {
     if (name != nullptr) anchors_[std::string(text_of(name))] = value;
   }
 
-  // A finished value goes where it stands: into the list, as the map's next key, or behind that key.
+  // Stores a finished value: as a list item, as the map's next key, or as that key's value.
   Status place(const std::shared_ptr<FileValue>& value, size_t line, bool is_merge_word) {
     if (open_.empty()) {
       root_ = value;
@@ -199,7 +199,7 @@ class YamlReader {
     return {};
   }
 
-  // What the map had under the same keys before counts no more; what comes later does. Of a list the first counts most.
+  // Merged keys override earlier ones and are overridden by later ones. In a list of merges the first wins.
   static Status merge(FileValue& map, const FileValue& from, size_t line) {
     const Status wrong = invalid_line(line, "map merge requires map or sequence of maps as the value");
     if (from.kind == Kind::kList) {
@@ -242,7 +242,7 @@ class YamlReader {
   std::shared_ptr<FileValue> root_;
   std::vector<Open> open_;
   std::map<std::string, std::shared_ptr<FileValue>> anchors_;
-  FileValue::Shared long_quote_;  // the last that goes over several lines
+  FileValue::Shared long_quote_;  // the last quoted string that spans several lines
 };
 
 }  // namespace

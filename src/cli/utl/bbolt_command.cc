@@ -1,5 +1,5 @@
-// etcdutl bbolt: those of bbolt's own commands that only look, for snapshot files and the databases of Go members. What they
-// print, and where, is theirs. Source of behaviour: bbolt cmd/bbolt/command.
+// etcdutl bbolt: the read-only commands of bbolt's tool, with the same output, for snapshot files and the databases of Go
+// members. Source: bbolt cmd/bbolt/command.
 #include <openssl/sha.h>
 
 #include <algorithm>
@@ -23,7 +23,7 @@ using base::Result;
 using base::Status;
 using storage::bolt::Reader;
 
-constexpr const char* kFormatUsage = "form of the output: auto|ascii-encoded|hex|bytes|redacted";
+constexpr const char* kFormatUsage = "output format: auto|ascii-encoded|hex|bytes|redacted";
 
 // The reader holds the lock as long as it lives.
 Result<std::unique_ptr<Reader>> open(const Invocation& invocation) {
@@ -88,7 +88,7 @@ Exit check(const Invocation& invocation) {
     invocation.terminal.out << "OK\n";
     return Exit();
   }
-  // What is behind the first damage cannot be told from it.
+  // Reading stops at the first corruption, so at most one error is reported.
   invocation.terminal.out << status.text() << "\n1 errors found\n";
   return fail(kExitError, "invalid value");
 }
@@ -239,8 +239,8 @@ Command& add(Command& parent, const char* use, const char* brief, size_t least, 
 }  // namespace
 
 std::unique_ptr<Command> make_bbolt_command() {
-  auto bbolt = std::make_unique<Command>("bbolt <subcommand>", "Looks into snapshot files and the databases of Go members");
-  add(*bbolt, "check <bbolt-file>", "Reads the whole file and says whether it is sound", 1, 1).run = check;
+  auto bbolt = std::make_unique<Command>("bbolt <subcommand>", "Inspects snapshot files and the databases of Go members");
+  add(*bbolt, "check <bbolt-file>", "Checks the whole file for corruption", 1, 1).run = check;
   add(*bbolt, "buckets <bbolt-file>", "Lists the buckets", 1, 1).run = list_buckets;
   Command& keys = add(*bbolt, "keys <bbolt-file> <bucket>", "Lists the keys of a bucket", 2, SIZE_MAX);
   auto format = std::make_shared<std::string>("auto");
@@ -249,7 +249,7 @@ std::unique_ptr<Command> make_bbolt_command() {
   keys.run = [format = format.get()](const Invocation& invocation) { return list_keys(invocation, *format); };
   Command& get_one = add(*bbolt, "get <bbolt-file> <bucket> <key>", "Shows the value of a key", 3, SIZE_MAX);
   auto flags = std::make_shared<GetFlags>();
-  get_one.flags().add("parse-format", &flags->parse_format, "form of the key: ascii-encoded|hex");
+  get_one.flags().add("parse-format", &flags->parse_format, "key format: ascii-encoded|hex");
   get_one.flags().add("format", &flags->format, kFormatUsage);
   get_one.state = flags;
   get_one.run = [flags = flags.get()](const Invocation& invocation) { return get(invocation, *flags); };

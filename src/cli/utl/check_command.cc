@@ -10,9 +10,9 @@ namespace cli::utl {
 namespace {
 
 constexpr const char* kCheckDetails =
-    "Reads every byte of a stopped member's data directory that matters: the records of the log, the blocks of the store, its\n"
-    "rows and what they promise each other, the members, and the snapshot files. It changes nothing. What is wrong is printed\n"
-    "with its file and offset, and the exit code is then 1. Directories of an etcd written in Go can be looked at, too.\n";
+    "Verifies a stopped member's data directory without changing it: the WAL records, the blocks and rows of the store and\n"
+    "their consistency, the saved index, the members and the snapshot files. Each problem is printed with its file and\n"
+    "offset, and the exit code is then 1. It also checks the directories of Go etcd.\n";
 
 Exit run_check(const Invocation& invocation, std::string wal_dir) {
   if (invocation.arguments.size() != 1) return fail(kExitBadArguments, "check requires exactly one argument");
@@ -39,10 +39,10 @@ Exit run_check(const Invocation& invocation, std::string wal_dir) {
 }  // namespace
 
 std::unique_ptr<Command> make_check_command() {
-  auto command = std::make_unique<Command>("check <data-dir>", "Looks whether a data directory is sound");
+  auto command = std::make_unique<Command>("check <data-dir>", "Checks a data directory for corruption");
   command->details = kCheckDetails;
   std::string& wal_dir = command->run_with(run_check);
-  command->flags().add("wal-dir", &wal_dir, "where the log is (default: inside of the data directory)");
+  command->flags().add("wal-dir", &wal_dir, "WAL directory (default: inside the data directory)");
   return command;
 }
 

@@ -16,9 +16,9 @@ Exit defragment_directory(const Invocation& invocation, const std::string& data_
 }
 
 std::unique_ptr<Command> make_defrag_command() {
-  auto command = std::make_unique<Command>("defrag", "Gives back the disk space of what was erased");
+  auto command = std::make_unique<Command>("defrag", "Reclaims the disk space of deleted data");
   std::string& data_dir = command->run_with(defragment_directory);
-  command->flags().add("data-dir", &data_dir, "the data directory of a member that does not run (required)").required = true;
+  command->flags().add("data-dir", &data_dir, "data directory of a stopped member (required)").required = true;
   return command;
 }
 

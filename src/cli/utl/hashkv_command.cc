@@ -11,8 +11,8 @@ namespace cli::utl {
 namespace {
 
 constexpr const char* kHashDetails =
-    "Shows the hash over the history of all keys, as HashKV of a running member gives it. The file is a snapshot or the\n"
-    "database of an etcd written in Go (member/snap/db); the data directory of a stopped member will do, too.\n";
+    "Shows the hash over the history of all keys, as HashKV of a running member does. The file is a snapshot or the\n"
+    "database of an etcd written in Go (member/snap/db); the data directory of a stopped member also works.\n";
 
 Exit show_hash(const mvcc::KeyHash& hash, const std::string& format, std::ostream& out) {
   const Row cells{std::to_string(hash.hash), std::to_string(hash.revision), std::to_string(hash.compact_revision)};
@@ -56,7 +56,7 @@ std::unique_ptr<Command> make_hashkv_command() {
   command->details = kHashDetails;
   command->check_arguments = wrong_arguments;
   int64_t& revision = command->run_with(run_hashkv);
-  command->flags().add("rev", &revision, "up to which revision (default: the newest)");
+  command->flags().add("rev", &revision, "last revision to hash (default: the newest)");
   return command;
 }
 

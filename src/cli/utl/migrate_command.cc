@@ -61,7 +61,7 @@ Result<MinorVersion> detect(const datadir::StoppedMember& member) {
   if (!row.ok()) return row.status();
   if (row->has_value()) {
     if (std::optional<MinorVersion> version = datadir::parse_minor_version(**row)) return *version;
-    return Status(Code::kDataLoss, "the storage version " + in_quotes(**row) + " is no version");
+    return Status(Code::kDataLoss, "the storage version " + in_quotes(**row) + " is not a version");
   }
   Result<std::optional<std::string>> term = member.meta("term");
   if (!term.ok()) return term.status();
@@ -180,12 +180,12 @@ Exit run_migrate(const Invocation& invocation, const MigrateFlags& flags) {
 }  // namespace
 
 std::unique_ptr<Command> make_migrate_command() {
-  auto command = std::make_unique<Command>("migrate", "Makes a data directory fit for another version of etcd");
+  auto command = std::make_unique<Command>("migrate", "Prepares a data directory for another version of etcd");
   MigrateFlags& values = command->run_with(run_migrate);
   FlagSet& flags = command->flags();
-  flags.add("data-dir", &values.data_dir, "the data directory of a member that does not run").required = true;
-  flags.add("target-version", &values.target_version, "the version it is to fit, X.Y, at least 3.5").required = true;
-  flags.add("force", &values.force, "if it does not fit, write the version all the same (not recommended)");
+  flags.add("data-dir", &values.data_dir, "data directory of a stopped member").required = true;
+  flags.add("target-version", &values.target_version, "target version as X.Y, at least 3.5").required = true;
+  flags.add("force", &values.force, "set the version even if the checks fail (not recommended)");
   return command;
 }
 

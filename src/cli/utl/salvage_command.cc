@@ -22,12 +22,12 @@ namespace {
 constexpr int kExitSomethingLost = 2;
 
 constexpr const char* kSalvageDetails =
-    "For a member whose files are damaged, and that has neither a backup nor other members: makes a snapshot file of all that "
-    "can\n"
-    "still be read, and of what the Raft log has behind the store. The data directory is not changed. A key whose newest value "
-    "is\n"
-    "lost is left out, so that nobody takes an old value for it, and named with the file and the offset of the damage.\n"
-    "Exit code 0: nothing is lost; 2: there is a file, and what it lacks was told; 1: there is none.\n\n"
+    "The last resort for a corrupt member without a backup or healthy peers. Writes a snapshot file of everything that is\n"
+    "still readable, including unapplied entries of the Raft log. The data directory is not changed. A key whose newest\n"
+    "value is lost is left out, so that an old value cannot pass for it, and is reported with the file and offset of the\n"
+    "corruption.\n"
+    "Exit code 0: nothing is lost; 2: the file was written, with the reported losses; 1: no file was written.\n"
+    "\n"
     "Then: etcdutl snapshot restore <filename> --data-dir <new dir> --bump-revision 1000000000 --mark-compacted\n";
 
 struct SalvageFlags {
@@ -62,7 +62,7 @@ void show_text(const datadir::SalvageReport& report, const std::string& path, bo
   out << "Saved " << number_of(report.keys, "key", "keys") << " of revision " << report.revision << " in " << path << "; ";
   if (report.is_complete()) out << "nothing is lost";
   if (!report.lost.empty()) out << number_of(report.lost.size(), "key is lost", "keys are lost");
-  if (!report.other_losses.empty()) out << (report.lost.empty() ? "" : ", and ") << "more may be missing, as told above";
+  if (!report.other_losses.empty()) out << (report.lost.empty() ? "" : ", and ") << "more may be missing, as reported above";
   out << "\n";
 }
 
@@ -86,7 +86,7 @@ void show_json(const datadir::SalvageReport& report, const std::string& path, st
   out << json.dump(-1, ' ', false, nlohmann::ordered_json::error_handler_t::replace) << "\n";
 }
 
-// What is made must not change what it is made of.
+// The output must not be written into the directory being salvaged.
 bool is_inside(const std::string& path, const std::string& dir) {
   std::error_code error;
   const std::filesystem::path file = std::filesystem::weakly_canonical(path, error);
@@ -98,11 +98,12 @@ Exit run_salvage(const Invocation& invocation, SalvageFlags flags) {
   if (invocation.arguments.size() != 1) return fail(kExitBadArguments, "salvage requires exactly one argument");
   const std::string& path = invocation.arguments[0];
   const std::string format = write_out(invocation.command);
-  if (format != "simple" && format != "json") return fail(kExitBadFeature, "salvage knows the output formats simple and json");
+  if (format != "simple" && format != "json")
+    return fail(kExitBadFeature, "salvage supports only the output formats simple and json");
   while (flags.data_dir.size() > 1 && flags.data_dir.back() == '/') flags.data_dir.pop_back();
   if (flags.wal_dir.empty()) flags.wal_dir = flags.data_dir + "/member/wal";
   if (is_inside(path, flags.data_dir) || is_inside(path, flags.wal_dir)) {
-    return fail(kExitError, path + " is inside of the data directory, which is not to be changed");
+    return fail(kExitError, path + " is inside of the data directory, which must stay unchanged");
   }
   io::RealDisk real_disk;
   io::StoppableDisk disk(real_disk);
@@ -149,14 +150,14 @@ Exit run_salvage(const Invocation& invocation, SalvageFlags flags) {
 
 std::unique_ptr<Command> make_salvage_command() {
   auto command = std::make_unique<Command>("salvage <filename> --data-dir {data dir}",
-                                           "Makes a snapshot file of what can be read of a damaged member");
+                                           "Saves the readable data of a corrupt member as a snapshot file");
   command->details = kSalvageDetails;
   SalvageFlags& values = command->run_with(run_salvage);
   FlagSet& flags = command->flags();
-  flags.add("data-dir", &values.data_dir, "the data directory of a member that does not run (required)").required = true;
-  flags.add("wal-dir", &values.wal_dir, "where the log is (default: inside of the data directory)");
-  flags.add("keep-older", &values.keep_older, "keys whose newest value is lost come out with the newest that can be read");
-  flags.add("without-log", &values.without_log, "leave out what the Raft log has behind the store");
+  flags.add("data-dir", &values.data_dir, "data directory of a stopped member (required)").required = true;
+  flags.add("wal-dir", &values.wal_dir, "WAL directory (default: inside the data directory)");
+  flags.add("keep-older", &values.keep_older, "use the newest readable value for keys whose latest value is lost");
+  flags.add("without-log", &values.without_log, "do not apply the Raft log's unapplied entries");
   return command;
 }
 

@@ -13,9 +13,8 @@ namespace cli::utl {
 namespace {
 
 constexpr const char* kSaveDetails =
-    "Makes a snapshot file of a stopped member's store, as 'etcdctl snapshot save' makes it of a running one. It is for "
-    "machines\n"
-    "whose member will not run again: 'snapshot restore' makes a new member of the file, of this version or of real etcd.\n";
+    "Writes a snapshot file from a stopped member's store, as 'etcdctl snapshot save' does from a running member. Use it\n"
+    "when the member will not run again. 'snapshot restore', ours or Go etcd's, creates a new member from the file.\n";
 
 Exit run_save(const Invocation& invocation, const std::string& data_dir) {
   if (invocation.arguments.size() != 1) return fail(kExitBadArguments, "snapshot save requires exactly one argument");
@@ -48,10 +47,10 @@ Exit run_save(const Invocation& invocation, const std::string& data_dir) {
 
 std::unique_ptr<Command> make_snapshot_save_command() {
   auto command =
-      std::make_unique<Command>("save <filename> --data-dir {data dir}", "Makes a snapshot file of a stopped member's store");
+      std::make_unique<Command>("save <filename> --data-dir {data dir}", "Saves a stopped member's store as a snapshot file");
   std::string& data_dir = command->run_with(run_save);
   command->details = kSaveDetails;
-  command->flags().add("data-dir", &data_dir, "the data directory of a member that does not run (required)").required = true;
+  command->flags().add("data-dir", &data_dir, "data directory of a stopped member (required)").required = true;
   return command;
 }
 

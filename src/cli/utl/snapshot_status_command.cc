@@ -12,7 +12,7 @@ namespace cli::utl {
 namespace {
 
 constexpr const char* kStatusDetails =
-    "Reads a whole snapshot file and shows what it holds. With --write-out=simple one line has, with commas between: hash,\n"
+    "Reads a whole snapshot file and shows what it holds. --write-out=simple prints comma-separated fields: hash,\n"
     "revision, number of keys, size, storage version.\n";
 
 Exit show_status(const datadir::SnapshotFileStatus& status, const std::string& format, std::ostream& out) {

@@ -37,13 +37,13 @@ bool is_format(std::string_view text) {
 }
 
 std::unique_ptr<Command> make_utl_commands() {
-  auto root = std::make_unique<Command>("etcdutl", "Works on the files of members that do not run.");
+  auto root = std::make_unique<Command>("etcdutl", "Works on snapshot files and the data directories of stopped members.");
   auto flags = std::make_shared<GlobalFlags>();
-  root->handed_down().add("timeout", &flags->lock_timeout, "how long to wait for the lock of a data directory; 0: for ever");
-  root->handed_down().add("write-out", &flags->write_out, "form of the output (fields, json, simple, table)", 'w');
+  root->handed_down().add("timeout", &flags->lock_timeout, "how long to wait for the lock of a data directory; 0: forever");
+  root->handed_down().add("write-out", &flags->write_out, "output format (fields, json, simple, table)", 'w');
   root->state = flags;
   root->prefix_matching = true;
-  auto snapshot = std::make_unique<Command>("snapshot <subcommand>", "Snapshot files of members");
+  auto snapshot = std::make_unique<Command>("snapshot <subcommand>", "Manages snapshot files");
   snapshot->add(make_snapshot_restore_command());
   snapshot->add(make_snapshot_save_command());
   snapshot->add(make_snapshot_status_command());

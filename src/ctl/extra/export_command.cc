@@ -19,11 +19,11 @@ using cli::kExitOk;
 using cli::ProgressLine;
 
 constexpr const char* kExportDetails =
-    R"(Writes the keys that begin with a prefix, or all, to standard output: a line of JSON each, all as of one revision.
+    R"(Writes the keys that begin with a prefix, or all, to standard output: one JSON line per key, all at one revision.
 
 {"key":"a","value":"b"}
 
-Bytes that are no UTF-8 stand in "key_base64" or "value_base64" instead. "lease" is there if the key has one.
+Bytes that are not UTF-8 are in "key_base64" or "value_base64" instead. "lease" is present if the key has one.
 `etcdctl import` reads these lines.)";
 
 struct ExportOptions {
@@ -40,7 +40,7 @@ Exit run_export(const Invocation& invocation, const ExportOptions& options) {
                  options.revision);
   uint64_t keys = 0;
   std::string lines;
-  std::optional<ProgressLine> line;  // not among the keys on a terminal
+  std::optional<ProgressLine> line;  // omitted on a terminal, where it would mix with the keys
   if (::isatty(STDOUT_FILENO) == 0) line.emplace(invocation.terminal.err, "exporting");
   for (;;) {
     etcdserverpb::RangeResponse page;
@@ -65,7 +65,7 @@ Exit run_export(const Invocation& invocation, const ExportOptions& options) {
 std::unique_ptr<Command> make_export_command() {
   auto command = std::make_unique<Command>("export [options] [prefix]", "Writes keys and values as lines of JSON");
   ExportOptions& options = command->run_with(run_export);
-  command->flags().add("rev", &options.revision, "as of this revision (0: now)");
+  command->flags().add("rev", &options.revision, "export at this revision (0: the newest)");
   command->details = kExportDetails;
   return command;
 }

@@ -22,7 +22,7 @@ constexpr size_t kChunkBytes = 1 << 20;
 
 Status wrong(std::string text) { return Status(Code::kInvalidArgument, std::move(text)); }
 
-// The text of `name` or the bytes of `name`_base64, of which there must be one.
+// Reads `name` as text or `name`_base64 as bytes. Exactly one of them must be present.
 Status take_bytes(const Record& record, const std::string& name, std::string& out) {
   const auto text = record.find(name), coded = record.find(name + "_base64");
   if ((text == record.end()) == (coded == record.end())) {

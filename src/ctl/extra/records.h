@@ -1,5 +1,5 @@
-// Pairs as lines of JSON, for export and import: {"key":"a","value":"b"}. Bytes that are no UTF-8 are in "key_base64" or
-// "value_base64" instead, so that nobody has to guess. "lease" stands where the key had one. Pure.
+// Key-value pairs as JSON lines, for export and import: {"key":"a","value":"b"}. Bytes that are not valid UTF-8 are in
+// "key_base64" or "value_base64" instead. "lease" is present if the key had one. Pure.
 #pragma once
 
 #include <istream>
@@ -11,7 +11,7 @@
 
 namespace ctl {
 
-// Appends the line with its end.
+// Appends the record and a newline.
 void append_record(std::string& out, const mvccpb::KeyValue& pair);
 
 // How "key" and "value" are encoded. etcd's own JSON (etcdctl get -w json, the gateway) has base64 in those two fields.
@@ -29,7 +29,7 @@ class LineSource {
   static constexpr size_t kLineBytesMax = 64 << 20;
 
   explicit LineSource(std::istream& in) : in_(in) {}
-  // Without its end; lives until the next call. False at the end of the input. Errors: kResourceExhausted.
+  // The next line without its newline, valid until the next call. False at the end of the input. Errors: kResourceExhausted.
   base::Result<bool> next(std::string_view& line);
 
  private:

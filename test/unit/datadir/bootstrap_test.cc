@@ -66,7 +66,7 @@ TEST_CASE("bootstrap: founders are the same on every member, ascending by id") {
   CHECK(a->self != b->self);
 }
 
-TEST_CASE("bootstrap: a newcomer takes ids and cluster from those who run") {
+TEST_CASE("bootstrap: a joining member takes the ids from the running members") {
   const Result<Bootstrap> joined = datadir::bootstrap(config_of(kTwo, true), told(kBoth));
   REQUIRE(joined.ok());
   CHECK(joined->self == NodeId(7));
@@ -75,7 +75,7 @@ TEST_CASE("bootstrap: a newcomer takes ids and cluster from those who run") {
   CHECK(joined->existing.size() == 2);
 }
 
-TEST_CASE("bootstrap: what is refused, in etcd's words") {
+TEST_CASE("bootstrap: refusals have etcd's texts") {
   struct Row {
     const char* rule;
     const char* initial_cluster;
@@ -113,7 +113,7 @@ TEST_CASE("bootstrap: what is refused, in etcd's words") {
   CHECK(again.status().text().find("has already been bootstrapped") != std::string::npos);
 }
 
-TEST_CASE("bootstrap: a voter that was at work does not come back without its data") {
+TEST_CASE("bootstrap: a voter that has run cannot restart without its data") {
   struct Row {
     const char* rule;
     const char* self;  // as the others know it
@@ -169,7 +169,7 @@ TEST_CASE("bootstrap: a joiner asks the next member when a list is outdated or u
   }
 }
 
-TEST_CASE("versions: major and minor of what members tell") {
+TEST_CASE("versions: parses the major and minor number") {
   CHECK(datadir::parse_minor_version("3.7.1") == MinorVersion{3, 7});
   CHECK(datadir::parse_minor_version("3.10.0-rc.1+git") == MinorVersion{3, 10});
   for (const char* bad : {"", "3", "3.7", "3.7.", "a.b.c", "3.7.1.2", "not_decided", "-3.7.1", "3..1", "99999999.1.1"}) {

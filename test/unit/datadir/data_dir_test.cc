@@ -119,7 +119,7 @@ TEST_CASE("data dir: a log that is not the store's is refused before a byte is c
   }
 }
 
-TEST_CASE("data dir: of a take-over that was killed before its end nothing stays") {
+TEST_CASE("data dir: an interrupted takeover leaves nothing behind") {
   const SilentLog silent;
   io::MemDisk disk;
   make_ours(disk);
@@ -130,7 +130,7 @@ TEST_CASE("data dir: of a take-over that was killed before its end nothing stays
   CHECK(*disk.list("/data/member") == std::vector<std::string>{"snap", "store", "wal"});
 }
 
-TEST_CASE("data dir: an unfinished copy of the log is refused, but to who takes what is there") {
+TEST_CASE("data dir: an unfinished copy of the log is refused unless a flag accepts data loss") {
   const SilentLog silent;
   io::MemDisk disk;
   make_ours(disk, content(), kThree);
@@ -144,7 +144,7 @@ TEST_CASE("data dir: an unfinished copy of the log is refused, but to who takes 
 }
 
 // As the manual of etcd has the data of a member made anew.
-TEST_CASE("data dir: without the folder of snapshots the data is made anew from a log that is whole") {
+TEST_CASE("data dir: without the snap directory the store is rebuilt from a complete log") {
   const SilentLog silent;
   const std::string folder = std::string(kDataDir) + "/member/snap", before = std::string(kStoreDir) + ".purged/CURRENT";
   io::MemDisk disk;

@@ -146,7 +146,7 @@ std::vector<uint64_t> stored_members(const DataDir& data) {
 
 }  // namespace
 
-TEST_CASE("legacy store: the members are those of the entry that the keys stand at") {
+TEST_CASE("legacy store: the members are those at the consistent index") {
   const SilentLog silent;
   io::MemDisk disk;
   make_old(disk);
@@ -168,7 +168,7 @@ TEST_CASE("legacy store: the members are those of the entry that the keys stand 
   }
 }
 
-TEST_CASE("legacy store: without a key ever written, the log tells all") {
+TEST_CASE("legacy store: with consistent index 0, the members come from the log") {
   const SilentLog silent;
   io::MemDisk disk;
   Content rows;

@@ -9,7 +9,7 @@
 
 using namespace datadir::stopped_data;
 
-TEST_CASE("received database: the members in it make the data that older versions want in a .snap file") {
+TEST_CASE("received database: its members become the .snap data that older versions need") {
   cluster::Member member;
   member.id = base::NodeId(0x2a);
   member.name = "m1";

@@ -65,7 +65,7 @@ Result<std::string> join(Service& service, std::vector<std::string> later = {}, 
 
 }  // namespace
 
-TEST_CASE("registry: founders are those who came first, in that order") {
+TEST_CASE("registry: the first to register are the founders, in order") {
   Service service;
   service.come("b=http://127.0.0.1:2");
   const Result<std::string> cluster = join(service, {"a=http://127.0.0.1:1,a=http://127.0.0.1:11", "c=http://127.0.0.1:3"});
@@ -73,7 +73,7 @@ TEST_CASE("registry: founders are those who came first, in that order") {
   CHECK(*cluster == "b=http://127.0.0.1:2,us=http://127.0.0.1:9,a=http://127.0.0.1:1,a=http://127.0.0.1:11");
 }
 
-TEST_CASE("registry: who comes again finds its place") {
+TEST_CASE("registry: a restarted founder keeps its position") {
   Service service;
   service.wanted = "2";
   service.members["1f"] = {"1f", kOwn, ++service.created};
@@ -81,7 +81,7 @@ TEST_CASE("registry: who comes again finds its place") {
   CHECK(*join(service) == std::string(kOwn) + ",b=http://127.0.0.1:2");
 }
 
-TEST_CASE("registry: what is refused, in etcd's words, and leaves no entry") {
+TEST_CASE("registry: refusals have etcd's texts and leave no entry") {
   struct Row {
     const char* rule;
     const char* size;
@@ -114,7 +114,7 @@ TEST_CASE("registry: what is refused, in etcd's words, and leaves no entry") {
   }
 }
 
-TEST_CASE("registry: a service that is away is asked again, for minutes and not for ever") {
+TEST_CASE("registry: an unreachable service is retried for a bounded time") {
   Service service;
   service.wanted = "1";
   service.failures = 3;
@@ -127,7 +127,7 @@ TEST_CASE("registry: a service that is away is asked again, for minutes and not 
   CHECK(seconds == 510);
 }
 
-TEST_CASE("registry: a service that forgets does not hold us for ever") {
+TEST_CASE("registry: a service that loses entries is retried for a bounded time") {
   Service service;
   service.keeps = false;
   CHECK(join(service).status().text() == "discovery: too many retries");
@@ -140,7 +140,7 @@ TEST_CASE("registry: garbage among the founders does not count") {
   CHECK(*join(service) == kOwn);
 }
 
-TEST_CASE("registry: who only looks on waits for all founders and is none") {
+TEST_CASE("registry: an observer waits for all founders without registering") {
   Service service;
   service.come("a=http://127.0.0.1:1");
   const auto come = [&service](base::Duration) { service.come("b=http://127.0.0.1:" + std::to_string(service.created + 1)); };

@@ -77,7 +77,7 @@ TEST_CASE("restore: an error of the disk at any step leaves no target behind, or
   CHECK(refused > 20);
 }
 
-TEST_CASE("restore: the log goes where it is told to, however that is written") {
+TEST_CASE("restore: the log goes to --wal-dir, however the path is written") {
   const SilentLog quiet;
   for (const char* where : {"/data/member/wal", "/data//member/wal/", "/data/../data/member/wal", "/data/member/log", "/log"}) {
     CAPTURE(where);
@@ -91,7 +91,7 @@ TEST_CASE("restore: the log goes where it is told to, however that is written") 
   }
 }
 
-TEST_CASE("restore: the newest revision is not raised past the last one there is") {
+TEST_CASE("restore: --bump-revision cannot overflow the revision") {
   const SilentLog quiet;
   datadir::RestoreOptions raised = options();
   raised.mark_compacted = true;

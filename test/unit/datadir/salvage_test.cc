@@ -93,7 +93,7 @@ void flush(io::Disk& disk) {
 
 }  // namespace
 
-TEST_CASE("salvage: of a sound member everything") {
+TEST_CASE("salvage: a healthy member loses nothing") {
   const QuietLog quiet;
   io::MemDisk disk;
   make_ours(disk);
@@ -104,7 +104,7 @@ TEST_CASE("salvage: of a sound member everything") {
   CHECK(report.revision == kKeys + 1);
 }
 
-TEST_CASE("salvage: keys that others know to have been written later do not come out as they were") {
+TEST_CASE("salvage: keys known to be outdated are left out") {
   const QuietLog quiet;
   io::MemDisk disk;
   Content rows = content();
@@ -159,7 +159,7 @@ TEST_CASE("salvage: a key without its newest value is left out and named; an old
   CHECK(found.size() == kKeys + 3);
 }
 
-TEST_CASE("salvage: where rows are lost with their keys, no key shows what it was before them") {
+TEST_CASE("salvage: where rows are lost with their keys, no key shows an older value") {
   const QuietLog quiet;
   io::MemDisk disk;
   Content rows;
@@ -231,7 +231,7 @@ TEST_CASE("salvage: keys do not outlive a lease that is lost") {
   CHECK(has_lease);
 }
 
-TEST_CASE("salvage: what it does not read, it refuses") {
+TEST_CASE("salvage: unsupported directories are refused") {
   const QuietLog quiet;
   io::MemDisk disk;
   CHECK(Salvage::open(disk, kDataDir, nullptr).status().code() == Code::kNotFound);

@@ -123,7 +123,7 @@ TEST_CASE("snapshot installer: the store holds the database's rows, and only tho
   CHECK(scene.disk.list(kSnaps).value() == std::vector<std::string>{"0000000000000001-0000000000000002.snap"});
 }
 
-TEST_CASE("snapshot installer: the power fails at each change of the disk, also while the start brings it to its end") {
+TEST_CASE("snapshot installer: the power fails at each change of the disk, also during recovery") {
   uint64_t cuts = 0;
   for (uint64_t n = 0;; ++n) {
     CAPTURE(n);

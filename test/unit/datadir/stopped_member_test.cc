@@ -38,7 +38,7 @@ uint32_t hash_of(io::Disk& disk, int64_t revision = 0) {
 
 }  // namespace
 
-TEST_CASE("stopped member: nothing there, or nothing that is a store") {
+TEST_CASE("stopped member: a directory without a store is refused") {
   io::MemDisk disk;
   CHECK(StoppedMember::open(disk, kDataDir, never_wait).status().text() ==
         "stat /data/member/snap/db: no such file or directory");
@@ -46,7 +46,7 @@ TEST_CASE("stopped member: nothing there, or nothing that is a store") {
   CHECK(open(disk)->meta("term").status().code() == Code::kDataLoss);
 }
 
-TEST_CASE("stopped member: both kinds hold, change and keep the same") {
+TEST_CASE("stopped member: both kinds of store behave the same") {
   const QuietLog quiet;
   io::MemDisk ours, database;
   make_ours(ours);
@@ -73,7 +73,7 @@ TEST_CASE("stopped member: both kinds hold, change and keep the same") {
   CHECK(io::read_file(database, "/data/member/snap/db", 1 << 24).value() == database_of(content()));
 }
 
-TEST_CASE("stopped member: hashes of revisions that there are not") {
+TEST_CASE("stopped member: hashes of future or compacted revisions fail") {
   const QuietLog quiet;
   io::MemDisk disk;
   make_ours(disk);
@@ -131,7 +131,7 @@ TEST_CASE("stopped member: an etcd written in Go locks its database, wherever it
   CHECK_FALSE((*running)->lock().ok());
 }
 
-TEST_CASE("stopped member: where ours and an etcd written in Go took turns, the store that went further counts") {
+TEST_CASE("stopped member: of two stores, the one with the higher index is used") {
   const QuietLog quiet;
   for (const uint64_t index : {0, 100}) {
     CAPTURE(index);

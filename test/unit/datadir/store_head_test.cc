@@ -73,7 +73,7 @@ TEST_CASE("store head: what a member must not run on is refused before a byte is
   }
 }
 
-TEST_CASE("store head: a store whose log is elsewhere is nobody's new member") {
+TEST_CASE("store head: a store without its log does not bootstrap") {
   const SilentLog silent;
   for (const bool ours : {true, false}) {
     CAPTURE(ours);
@@ -101,7 +101,7 @@ TEST_CASE("store head: a store whose log is elsewhere is nobody's new member") {
     const auto before = files_of(disk, kDataDir);
     refused = start_with_wal(disk);
     CHECK(refused.code() == Code::kDataLoss);
-    CHECK(refused.text().find("name the log's folder with --wal-dir") != std::string_view::npos);
+    CHECK(refused.text().find("set --wal-dir if the log is in a separate directory") != std::string_view::npos);
     CHECK(refused.text().find("remove") == std::string_view::npos);
     CHECK(files_of(disk, kDataDir) == before);
     // And put right.
@@ -109,7 +109,7 @@ TEST_CASE("store head: a store whose log is elsewhere is nobody's new member") {
   }
 }
 
-TEST_CASE("store head: a received database is judged by its cluster's version") {
+TEST_CASE("store head: a received database is checked against its cluster version") {
   const SilentLog silent;
   const auto received = [](const char* bucket, const char* key, const std::string& value) {
     io::MemDisk disk;
