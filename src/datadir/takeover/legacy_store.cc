@@ -128,6 +128,14 @@ Status check_peer_versions(const AskPeer& ask, const cluster::Membership& member
   return {};
 }
 
+// complete_3_4() replaces all member rows. This names those that the whole log does not know either.
+void log_stale_members(const StoreHead& head, const cluster::Membership& at_end_of_log) {
+  for (const NodeId id : head.members) {
+    if (at_end_of_log.find(id) != nullptr || at_end_of_log.is_removed(id)) continue;
+    base::log::warn("dropped a stale member that is not in Raft's configuration", {{"member-id", base::hex(id.value())}});
+  }
+}
+
 // Replaces the rows of `bucket` whose keys start with `prefix` by those of `source`.
 Status replace_rows(storage::Backend& store, const storage::Backend& source, Bucket bucket, std::string_view prefix = "") {
   std::vector<std::string> old;
@@ -233,6 +241,7 @@ Status LegacyStore::inspect(io::Disk& disk, const cluster::Config& config, const
   if (done.ok() && (is_3_4_ || replay.keys.has_keys())) {
     done = check_peer_versions(ask, replay.membership, log, replay.keys.has_keys() ? kFirstWithoutV2 : kFirstSharingLog);
   }
+  if (done.ok() && is_3_4_) log_stale_members(head, replay.membership);
   if (done.ok() && rebuilds) rebuilt_ = std::move(engine);
   return done;
 }
