@@ -1,5 +1,5 @@
-// etcdserverpb.Watch: one coroutine a stream reads requests; events reach the stream from the hub, past the coroutine.
-// Source: etcd v3rpc/watch.go.
+// etcdserverpb.Watch: one coroutine per stream reads requests; the hub writes events to the stream directly. Source: etcd
+// v3rpc/watch.go.
 #include "api/request_spans.h"
 #include "api/services.h"
 #include "auth/errors.h"
@@ -16,7 +16,7 @@ using base::Code;
 using base::Result;
 using base::Status;
 
-// The client sends no more requests; its watchers go on until the stream is dead.
+// The client has sent its last request; its watchers continue until the stream closes.
 asio::awaitable<void> wait_for_end(std::shared_ptr<rpc::ServerStream> stream) {
   auto end = std::make_shared<asio::steady_timer>(co_await asio::this_coro::executor, asio::steady_timer::time_point::max());
   stream->on_closed([end] { end->cancel(); });
@@ -54,7 +54,7 @@ asio::awaitable<Status> serve(member::Node& node, member::Caller caller, std::sh
     }
     spans.answered(**message, *answer);
     if (answer->empty()) continue;
-    // Waits while the client does not take what is queued: so requests cannot pile up answers.
+    // Backpressure: wait until the client reads, so that requests cannot pile up responses.
     Status written = co_await stream->write(std::move(*answer));
     if (!written.ok()) co_return written;
   }
@@ -62,7 +62,7 @@ asio::awaitable<Status> serve(member::Node& node, member::Caller caller, std::sh
 
 asio::awaitable<Status> serve_watch(member::Node& node, member::Caller caller, std::shared_ptr<rpc::ServerStream> stream) {
   auto session = std::make_shared<member::WatchSession>(node, stream, caller);
-  // By a post: the hub may be in the middle of writing to the stream.
+  // Posted, because the hub may be in the middle of writing to the stream.
   stream->on_drained([&loop = node.environment().loop, weak = std::weak_ptr<member::WatchSession>(session)] {
     loop.post([weak] {
       if (const auto alive = weak.lock()) alive->drained();

@@ -24,7 +24,7 @@ struct Attributes {
 
 // Keep a policy that the operator chose.
 
-void go_first() {
+void mark_latency_sensitive() {
   Attributes wanted;
   if (::syscall(SYS_sched_getattr, 0, &wanted, sizeof wanted, 0) != 0 || wanted.policy != SCHED_OTHER) return;
   wanted.flags = 0;
@@ -32,7 +32,7 @@ void go_first() {
   (void)::syscall(SYS_sched_setattr, 0, &wanted, 0);
 }
 
-void stand_back() {
+void mark_batch_thread() {
   const sched_param none{};
   if (::sched_getscheduler(0) == SCHED_OTHER) (void)::sched_setscheduler(0, SCHED_BATCH, &none);
 }

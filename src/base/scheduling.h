@@ -4,8 +4,8 @@
 namespace base {
 
 // Marks this thread as latency-sensitive: it preempts threads that run longer. No effect before Linux 6.12.
-void go_first();
+void mark_latency_sensitive();
 // Marks this thread as batch work: it does not preempt others when it wakes.
-void stand_back();
+void mark_batch_thread();
 
 }  // namespace base

@@ -30,7 +30,7 @@ constexpr std::string_view kPromotePrefix = "/members/promote/";
 // How long /members waits for the leader's confirmation. A founding member waits one second for the answer.
 constexpr base::Duration kMembersWaitMax = std::chrono::milliseconds(700);
 
-// Every answer but a refused method and a refused hash names the cluster.
+// Every response carries the cluster id, except for a rejected method or hash request.
 void answer(member::Node& node, rpc::HttpCall& call, int status, std::string_view type, std::string body) {
   rpc::HttpResponse response;
   response.status = status;
@@ -49,7 +49,7 @@ void refuse_plainly(rpc::HttpCall& call, int status, std::string_view text) {
   call.finish(plain_error(status, std::string(text)));
 }
 
-// As Go's: before anything else is looked at.
+// As in Go etcd, the method is checked first.
 bool allow_only(const rpc::HttpCall& call, std::string_view method, rpc::HttpCall& answered) {
   if (call.request().method == method) return true;
   answered.finish(method_not_allowed(std::string(method)));
@@ -95,7 +95,7 @@ void serve_members(member::Node& node, const Call& call) {
   node.linearizable_barrier([respond](const Status& read) { respond(read.ok()); });
 }
 
-// Who is no leader any more asks the one who is, as for its own clients.
+// A former leader forwards the request to the current one, as it does for its own clients.
 void promote(member::Node& node, const Call& call, uint64_t id, const std::string& token) {
   node.reconfiguration().promote(base::NodeId(id), token, [&node, call, id](const Status& done) {
     if (done.ok()) return answer(node, *call, 200, "application/json", members_json(node) + "\n");
@@ -116,7 +116,7 @@ void serve_promotion(member::Node& node, const Call& call, std::string_view id_t
   if (error != std::errc() || end != id_text.data() + id_text.size() || id_text.empty()) {
     return refuse(node, *call, 404, "member " + std::string(id_text) + " not found in cluster");
   }
-  // A member that does not lead sends the token of its client along.
+  // A follower forwards its client's token.
   struct Asked {
     explicit Asked(std::string_view text) {
       if (text.data() != nullptr) metadata.add("token", std::string(text));
@@ -135,8 +135,7 @@ void serve_promotion(member::Node& node, const Call& call, std::string_view id_t
   });
 }
 
-// {"revision": n} as Go's encoding/json reads it: nothing and null are 0, names are compared without case. nullopt: it
-// cannot be read so.
+// Parses {"revision": n} as Go's encoding/json does: a missing or null value is 0, and names ignore case. nullopt: invalid.
 std::optional<int64_t> asked_revision(const nlohmann::json& asked) {
   if (asked.is_null()) return 0;
   if (!asked.is_object()) return std::nullopt;
@@ -162,7 +161,7 @@ void serve_hash(member::Node& node, const Call& call) {
   if (!revision) return refuse_plainly(*call, 400, "error unmarshalling request");
   node.maintainer().hash_kv(*revision, [&node, call](const base::Result<member::HashAnswer>& hash) {
     if (!hash.ok()) {
-      // Members know the texts without the prefix that clients see.
+      // Peers expect the text without the prefix that clients see.
       std::string text(hash.status().text());
       if (text.starts_with("etcdserver: mvcc:")) text = text.substr(std::string_view("etcdserver: ").size());
       base::log::warn("failed to get hashKV", {{"error", text}});

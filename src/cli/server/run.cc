@@ -57,17 +57,17 @@ namespace {
 using base::Status;
 
 constexpr auto kClientDrainPatience = std::chrono::seconds(3);
-constexpr auto kPeerDrainPatience = std::chrono::milliseconds(100);  // for the ends of the streams
-constexpr auto kPeerDialTimeout = std::chrono::seconds(1);           // and the election timeout
-// An append has up to 1 MiB of entries, or one that is larger: as large as a request may be, here or at a sender with other
-// flags.
+constexpr auto kPeerDrainPatience = std::chrono::milliseconds(100);  // for the streams to close
+constexpr auto kPeerDialTimeout = std::chrono::seconds(1);           // plus the election timeout
+// An append holds up to 1 MiB of entries, or a single larger one, up to the request limit of this member or of a sender with
+// different flags.
 constexpr size_t kPeerBodyBytesMin = 16u << 20;
-constexpr auto kMemoryKept = std::chrono::seconds(10);  // by the allocator, after it was freed
+constexpr auto kMemoryKept = std::chrono::seconds(10);  // how long the allocator keeps freed memory
 constexpr auto kStopPatience = std::chrono::seconds(5);
 constexpr auto kTracePatience = std::chrono::seconds(2);  // for the last spans
 constexpr size_t kSecretBytes = 32;
 constexpr unsigned kSideWorkersMax = 16;
-constexpr int kSideNiceness = 10;  // Linux has one for each thread.
+constexpr int kSideNiceness = 10;  // On Linux, niceness is per thread.
 
 rpc::ServerOptions rpc_options(const cluster::Config& config, bool grpc, bool http) {
   rpc::ServerOptions options;
@@ -107,15 +107,15 @@ class Process {
   int run();
 
  private:
-  struct Front {  // one server and the ports it will serve once the member is ready
+  struct Front {  // a server and the ports that it serves once the member is ready
     web::Port port;
     std::unique_ptr<rpc::Server> server;
-    std::shared_ptr<web::ClientSite> site;  // client ports that serve HTTP have something in it
+    std::shared_ptr<web::ClientSite> site;  // filled in for client ports that serve HTTP
     rpc::ServerOptions options;
     struct Ear {
       std::unique_ptr<net::Listener> listener;
-      std::string address;                   // as the URLs have it
-      bool tls = false, clear_text = false;  // both: the first byte tells
+      std::string address;                   // as written in the URLs
+      bool tls = false, clear_text = false;  // both: detected from the first byte
     };
     std::vector<Ear> listeners;
   };
@@ -144,47 +144,46 @@ class Process {
   int fail(const Status& status);
 
   const cluster::Config config_;
-  bool initialized_ = false;  // a log was there
+  bool initialized_ = false;  // a WAL existed at startup
   base::RealClock clock_;
   io::RealDisk disk_;
   asio::io_context home_{1};
-  std::vector<std::unique_ptr<net::LoopThread>> net_threads_;  // --net-threads; none: home owns the connections too
+  std::vector<std::unique_ptr<net::LoopThread>> net_threads_;  // --net-threads; empty: the core loop owns the connections
   net::AsioLoop loop_;
   member::Metrics metrics_;
   member::Traffic traffic_{clock_};
   std::unique_ptr<Audit> audit_;         // null: none
   std::shared_ptr<rpc::Tracer> tracer_;  // null: none
   member::Metrics::Gauge auth_revision_{metrics_.registry, "etcd_debugging_auth_revision", "Revision of users and roles."};
-  const base::metrics::Buckets turn_bounds_ = base::metrics::exponential(0.000078125, 2, 14);  // 5 ms is one of them
+  const base::metrics::Buckets turn_bounds_ = base::metrics::exponential(0.000078125, 2, 14);  // 5 ms is a bound
   member::Metrics::Histogram turns_{metrics_.registry, "etcd_debugging_core_loop_turn_duration_seconds",
-                                    "How long what came in had to wait until the core loop looked at it again.", turn_bounds_};
+                                    "Time that input waited for the core loop to poll again.", turn_bounds_};
   member::Metrics::Histogram turns_running_{metrics_.registry, "etcd_debugging_core_loop_turn_cpu_seconds",
-                                            "The same without the time in which the loop's thread had no processor.",
+                                            "The same, excluding time in which the loop's thread was descheduled.",
                                             turn_bounds_};
   cluster::HttpMemberClient member_client_{home_, clock_};
   peer::Metrics peer_metrics_{metrics_.registry};
   std::unique_ptr<peer::Dialer> dialer_;
   std::unique_ptr<peer::HttpTransport> peers_;
   std::unique_ptr<member::Node> node_;
-  std::unique_ptr<backup::BackupScheduler> backup_;  // null: none is kept
+  std::unique_ptr<backup::BackupScheduler> backup_;  // null: no backup
   std::unique_ptr<member::SnapshotReceiver> receiver_;
   std::unique_ptr<web::PeerPort> peer_port_;
   std::unique_ptr<web::Pages> pages_;
   std::shared_ptr<net::TlsPolicy> client_tls_, peer_tls_;  // null: none
   std::vector<Front> fronts_;
   const member::GrpcMethodMetrics* metrics_of(std::string_view path);
-  absl::flat_hash_map<const char*, const member::GrpcMethodMetrics*>
-      methods_;  // by the path's bytes, which a method has for life
+  absl::flat_hash_map<const char*, const member::GrpcMethodMetrics*> methods_;  // keyed by the path's address, which is stable
   const char* last_path_ = nullptr;
   const member::GrpcMethodMetrics* last_method_ = nullptr;
   uint64_t calls_in_flight_ = 0;
   asio::signal_set signals_;
   int stopped_by_ = 0;
   std::vector<base::Worker*> side_workers_;
-  const char* failed_text_ = "discovery failed";                  // etcd's word for most starts that fail
+  const char* failed_text_ = "discovery failed";                  // etcd's text for most failed starts
   std::optional<net::WorkerThread> disk_worker_, helper_worker_;  // last: their jobs use the members above
   std::vector<std::unique_ptr<net::WorkerThread>> side_threads_;
-  std::vector<std::unique_ptr<net::WorkerThread>> backup_threads_;  // none: no backup is kept
+  std::vector<std::unique_ptr<net::WorkerThread>> backup_threads_;  // empty: no backup
 };
 
 // Writes the store as a bbolt database, so that an older etcd can be started on the same directory.
@@ -206,7 +205,7 @@ Status Process::bind(web::Port port, const net::Urls& urls, bool grpc, bool http
   Front front;
   front.port = port;
   front.options = rpc_options(config_, grpc, http);
-  // Members' connections live where raft does: a hop for each message would cost more than its bytes.
+  // Peer connections run on the core loop with raft: a thread hop per message would cost more than the I/O.
   const std::vector<asio::io_context*> loops = port == web::Port::kPeer ? std::vector<asio::io_context*>() : net_loops();
   if (port == web::Port::kPeer) {
     front.options.http_body_bytes_max = peer_body_bytes_max(config_);
@@ -234,7 +233,7 @@ Status Process::bind(web::Port port, const net::Urls& urls, bool grpc, bool http
   return {};
 }
 
-// Ports are taken before the data directory is touched: a member started twice fails here and harms nothing.
+// Ports are bound before the data directory is touched, so a member that is started twice fails here and does no harm.
 Status Process::bind() {
   const bool http_apart = !config_.listen_client_http_urls.empty();
   base::log::info("configuring peer listeners", {{"listen-peer-urls", texts(config_.listen_peer_urls)}});
@@ -259,13 +258,13 @@ Status Process::bind() {
   return status;
 }
 
-// One for each core, and one for what is short. The first is as good as any thread, so that who logs in alone does not wait for
-// whatever else this machine does; the others are of low priority: a crowd takes what is left.
+// One worker per core, plus one for short jobs. The first has normal priority, so that a single login does not wait for other
+// load on the machine; the others have low priority, so that a flood of logins gets only spare CPU time.
 void Process::start_side_workers() {
-  disk_worker_->submit(base::go_first, [] {});
-  // The store's commits and compactions let others go first, but have as large a share of the time as any: a starved commit
-  // would hold up all writes. (LevelDB's thread takes after this one.)
-  helper_worker_->submit(base::stand_back, [] {});
+  disk_worker_->submit(base::mark_latency_sensitive, [] {});
+  // Commits and compactions do not preempt other threads but keep their full share of CPU time, because a starved commit would
+  // block all writes. LevelDB's thread inherits this policy.
+  helper_worker_->submit(base::mark_batch_thread, [] {});
   const unsigned count = std::clamp(std::thread::hardware_concurrency(), 1u, kSideWorkersMax) + 1;
   for (unsigned i = 0; i < count; ++i) {
     side_threads_.push_back(std::make_unique<net::WorkerThread>(home_, "etcd-side"));
@@ -281,7 +280,7 @@ Status Process::open_audit_log() {
   return audit.status();
 }
 
-// As etcd: a store that another process has open is waited for, for as long as that takes.
+// As in etcd, waits indefinitely for a store that another process has open.
 datadir::WaitForLock Process::wait_for_store() const {
   static constexpr auto kTellAfter = std::chrono::seconds(10);
   return [this, pause = utl::wait_for_lock(base::Duration(0)), began = clock_.now(), told = false]() mutable {
@@ -295,8 +294,8 @@ datadir::WaitForLock Process::wait_for_store() const {
   };
 }
 
-// The founders of a cluster ask each other what they know of it, and nobody serves before it has its answers. Started at the
-// same moment, all would wait for their time to run out: so each turns the others away meanwhile, as if not started.
+// The founders of a cluster query each other, and none serves before it has its answers. Started simultaneously, all would wait
+// for their timeouts, so each rejects the others' connections meanwhile, as if it had not started.
 datadir::AskPeer Process::ask_and_turn_away(datadir::AskPeer ask) {
   static constexpr auto kLook = std::chrono::milliseconds(2);
   return [this, ask = std::move(ask)](const net::Url& url, const std::string& path, base::Duration timeout) {
@@ -314,7 +313,7 @@ datadir::AskPeer Process::ask_and_turn_away(datadir::AskPeer ask) {
   };
 }
 
-// Who begins the cluster, as far as the flags alone tell.
+// The initial members, as far as the flags alone determine them.
 net::UrlsMap Process::told_founders() const {
   if (initialized_) return {};
   if (!config_.discovery.endpoints.empty()) return {{config_.name, config_.advertise_peer_urls}};
@@ -329,7 +328,7 @@ Status Process::open() {
   cluster::log_start(config_, initialized_, told_founders());
   base::Result<peer::DialOptions> dialling = cluster::dial_options(config_, peer_tls_);
   if (!dialling.ok()) return dialling.status();
-  // Records may be forged: whoever they lead to must be of the domain that was asked for.
+  // SRV records may be forged, so a peer's certificate must be for the requested domain.
   const bool by_srv = !initialized_ && !config_.discovery_srv.empty();
   if (by_srv && config_.peer_tls.trusted_ca_file.empty()) dialling->server_name = config_.discovery_srv;
   datadir::AskPeer ask = datadir::ask_over_http(*dialling);
@@ -395,9 +394,9 @@ Status Process::open_backup() {
   return {};
 }
 
-// `path` is the server's own copy: its address is as good as its text.
+// `path` is the server's own copy, so its address identifies it.
 const member::GrpcMethodMetrics* Process::metrics_of(std::string_view path) {
-  if (path.data() == last_path_) return last_method_;  // a call asks at its begin and its end
+  if (path.data() == last_path_) return last_method_;  // a call looks it up at its start and its end
   const auto [known, fresh] = methods_.try_emplace(path.data(), nullptr);
   if (fresh) known->second = metrics_.grpc_method(path);
   last_path_ = path.data();
@@ -433,7 +432,7 @@ void Process::serve(Front& front) {
       (received ? metrics_.client_received_bytes : metrics_.client_sent_bytes).add(bytes);
       if (const member::GrpcMethodMetrics* method = metrics_of(path)) (received ? method->received : method->sent)->add();
     });
-    // At level debug every call is told of.
+    // At debug level every call is logged.
     const bool all = base::log::enabled(base::log::Level::kDebug);
     const base::Duration told_from = all ? base::Duration(-1) : config_.warning_unary_request_duration;
     server.set_finish_observer([this, told_from, all](const rpc::FinishedUnary& call) {
@@ -510,7 +509,7 @@ void Process::begin_stop(int signal) {
                                           {"advertise-peer-urls", texts(config_.advertise_peer_urls)},
                                           {"advertise-client-urls", texts(config_.advertise_client_urls)}});
   (void)notify_service_manager("STOPPING=1");
-  // Clients are served meanwhile: what they ask goes to the new leader.
+  // Clients are served meanwhile; their requests go to the new leader.
   node_->reconfiguration().hand_over([this](const Status& done) {
     if (!done.ok()) {
       base::log::warn("leadership transfer failed", {{"local-member-id", base::hex(node_->id().value())}, {"error", done}});
@@ -527,7 +526,7 @@ void Process::leave_cluster() {
   net::spawn(home_.get_executor(), "stop", stop_all());
 }
 
-// First the clients' calls end (or run out of patience), then the member makes what it applied durable.
+// First the clients' calls finish or time out, then the member makes the applied state durable.
 asio::awaitable<void> Process::stop_all() {
   traffic_.stop();
   for (Front& front : fronts_) {
@@ -597,9 +596,9 @@ int Process::run() {
   if (status.ok()) status = bind();
   if (status.ok()) status = open();
   if (!status.ok()) return fail(status);
-  const auto work = asio::make_work_guard(home_);  // It runs until it is stopped: the check waits on other threads.
+  const auto work = asio::make_work_guard(home_);  // keeps the loop running while the check waits for other threads
   if (initialized_ && config_.feature_gates.enabled(cluster::Feature::kInitialCorruptCheck)) {
-    // Nothing is applied and nobody is served before; a signal meanwhile just ends the process.
+    // Nothing is applied or served before the check ends; a signal meanwhile simply ends the process.
     node_->corruption_checker().check_initially([this, &status](const Status& checked) {
       status = checked;
       checked.ok() ? begin() : home_.stop();
@@ -607,7 +606,7 @@ int Process::run() {
   } else {
     begin();
   }
-  base::go_first();
+  base::mark_latency_sensitive();
   net::measure_turns(home_, &turns_, &turns_running_);
   home_.run();
   net::stop_measuring_turns();

@@ -22,7 +22,7 @@ std::array<uint32_t, 256> make_crc_table() {
 
 // A changed byte changes the checksum, and each later byte applies one more CRC step to that difference. Undoing as many steps
 // as there are later bytes yields the change itself, which fits in one byte.
-bool mend_byte(char* bytes, size_t size, uint32_t difference) {
+bool repair_byte(char* bytes, size_t size, uint32_t difference) {
   static const std::array<uint32_t, 256> kTable = make_crc_table();
   static const std::array<uint8_t, 256> kByTop = [] {
     std::array<uint8_t, 256> by_top{};

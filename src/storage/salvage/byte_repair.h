@@ -10,7 +10,7 @@ namespace storage {
 inline constexpr size_t kMendedBytesMax = 8u << 10;
 
 // `difference` is the actual checksum XOR the expected one. False: no single byte explains it, or `size` is too large.
-bool mend_byte(char* bytes, size_t size, uint32_t difference);
+bool repair_byte(char* bytes, size_t size, uint32_t difference);
 
 // Whether two checksums differ in only one byte. Then the stored checksum was changed, not the data.
 inline bool is_one_byte(uint32_t difference) {

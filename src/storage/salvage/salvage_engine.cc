@@ -83,7 +83,7 @@ bool mend(std::string& block) {
   const size_t covered = block.size() - kCrcBytes;
   const uint32_t crc = base::crc32c(std::string_view(block).substr(0, covered));
   const uint32_t stored = base::load_le32(block.data() + covered);
-  return is_one_byte(stored ^ masked_crc(crc)) || mend_byte(block.data(), covered, crc ^ unmasked_crc(stored));
+  return is_one_byte(stored ^ masked_crc(crc)) || repair_byte(block.data(), covered, crc ^ unmasked_crc(stored));
 }
 
 // The entries of a raw block; nullopt if it is corrupt.

@@ -26,7 +26,7 @@ using VisitRecord = std::function<void(const Record& record)>;
 void read_segment(std::string_view bytes, const VisitRecord& visit, const std::function<void(size_t)>& damaged_at) {
   uint32_t crc = 0;
   bool knows_crc = false;  // the previous record was valid
-  std::string mended;
+  std::string repaired;
   for (size_t at = 0; at + kFrameHeadBytes <= bytes.size();) {
     const uint64_t head = base::load_le64(bytes.data() + at);
     if (head == 0) {
@@ -48,9 +48,9 @@ void read_segment(std::string_view bytes, const VisitRecord& visit, const std::f
     bool is_sound = difference == 0;
     if (!is_sound && knows_crc) {  // a single changed byte can be corrected
       const bool is_in_crc = is_one_byte(difference);
-      mended = record->data;
-      is_sound = is_in_crc || mend_byte(mended.data(), mended.size(), difference);
-      if (is_sound) visit({record->type, record->crc, mended});
+      repaired = record->data;
+      is_sound = is_in_crc || repair_byte(repaired.data(), repaired.size(), difference);
+      if (is_sound) visit({record->type, record->crc, repaired});
       crc = is_in_crc ? got : record->crc;
     } else {
       if (is_sound && record->type != kCrc) visit(*record);

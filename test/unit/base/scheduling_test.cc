@@ -16,8 +16,8 @@ TEST_CASE("scheduling: a batch thread does not preempt others, and an inherited 
     }).join();
     return found;
   };
-  CHECK(policy_after(SCHED_OTHER, base::stand_back) == SCHED_BATCH);
-  CHECK(policy_after(SCHED_OTHER, base::go_first) == SCHED_OTHER);
-  CHECK(policy_after(SCHED_IDLE, base::stand_back) == SCHED_IDLE);
-  CHECK(policy_after(SCHED_IDLE, base::go_first) == SCHED_IDLE);
+  CHECK(policy_after(SCHED_OTHER, base::mark_batch_thread) == SCHED_BATCH);
+  CHECK(policy_after(SCHED_OTHER, base::mark_latency_sensitive) == SCHED_OTHER);
+  CHECK(policy_after(SCHED_IDLE, base::mark_batch_thread) == SCHED_IDLE);
+  CHECK(policy_after(SCHED_IDLE, base::mark_latency_sensitive) == SCHED_IDLE);
 }
