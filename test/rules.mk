@@ -120,26 +120,26 @@ fuzz-search: $(FUZZERS:%=$(OUT)/test/fuzz_%)
 	  $(OUT)/test/fuzz_$$f -max_total_time=$(FUZZ_SECONDS) -rss_limit_mb=1024 -timeout=10 -print_final_stats=1 -verbosity=0 \
 	    -artifact_prefix=$(OUT)/corpus/$$f- $(OUT)/corpus/$$f test/fuzz/corpus/$$f || failed=$$((failed + 1)); \
 	done; echo "$$(($(words $(FUZZERS)) - failed)) passed, $$failed failed"; [ $$failed = 0 ]
-damage: $(DAMAGE)  ## flip FLIPS=20000 bits of members' files, one a start: SEED=n, VERBOSE=1
+damage: $(DAMAGE)  ## flip FLIPS=20000 bits of members' files, one per start: SEED=n, VERBOSE=1
 	@FLIPS=$(FLIPS) $<
 damage-files: all  ## damage files of real members: SECONDS=60 alone, then as one of three (ARGS=--cluster: only that); SEED=n
 	@for how in $(or $(ARGS),"" --cluster); do \
 	  $(E2E_ENV) test/damage/files --seconds $(SECONDS) $(if $(SEED),--seed $(SEED)) $$how; done
 
-# Faults at real processes. SECONDS and KILLS bound it, SEED=n repeats the order of the faults.
+# Fault injection in real processes. SECONDS and KILLS bound it, SEED=n repeats the order of the faults.
 .PHONY: torture rewriting failpoints
 SECONDS ?= 60
-torture: all  ## faults at three real members under load: SECONDS=60 KILLS=n SEED=n ARGS=--namespaces
+torture: all  ## inject faults into three real members under load: SECONDS=60 KILLS=n SEED=n ARGS=--namespaces
 	@test/torture/torture.py --server $(abspath $(OUT)/bin/etcd) --seconds $(SECONDS) $(if $(KILLS),--kills $(KILLS)) \
 	  $(if $(SEED),--seed $(SEED)) $(ARGS)
-rewriting: all  ## values of 10 KB written anew while the member is killed: SECONDS=3600 KILLS=20 ARGS="--gb 30"
+rewriting: all  ## overwrite values of 10 KB while the member is killed: SECONDS=3600 KILLS=20 ARGS="--gb 30"
 	@test/torture/rewriting.py --server $(abspath $(OUT)/bin/etcd) --seconds $(SECONDS) $(if $(KILLS),--kills $(KILLS)) \
 	  $(if $(SEED),--seed $(SEED)) $(ARGS)
-failpoints:  ## a build with etcd's failpoints in build/failpoints, and what holds for them
+failpoints:  ## a build with etcd's failpoints in build/failpoints, and their tests
 	@$(MAKE) --no-print-directory FAILPOINTS=1 all
 	@ETCD_BIN=$(abspath build/failpoints/bin) test/e2e/failpoints.py
 
-# --- beside real etcd ---
+# --- comparison with real etcd ---
 .PHONY: reference interop interop-quick raft-scripts bench bench-cluster callgrind-gate fresh-machine
 reference:  ## build real etcd 3.7.5 and 3.6 with Go into build/reference, for interop and bench
 	@test/e2e/build_reference $(REFERENCE)
@@ -149,13 +149,13 @@ interop: deps-interop  ## what needs Go and Python: real etcdctl, differential r
 interop-quick:  ## the part of interop that fits in ten minutes and installs nothing
 	@$(MAKE) --no-print-directory all $(CLIENTS) $(filter %/script_raft,$(UNIT_PROGRAMS)) reference
 	@$(E2E_ENV) test/e2e/interop quick
-raft-scripts: $(OUT)/test/script_raft  ## the Raft stories of etcd-io/raft 3.7.0, fetched by Go, against src/raft
+raft-scripts: $(OUT)/test/script_raft  ## the Raft test scripts of etcd-io/raft 3.7.0, fetched by Go, against src/raft
 	@dir=$$(GOFLAGS=-mod=mod go mod download -json go.etcd.io/raft/v3@v3.7.0 | sed -n 's/.*"Dir": "\(.*\)",*/\1/p'); \
 	  RAFT_TESTDATA=$$dir/testdata $<
-bench: deps-bench  ## the table of test/bench/README.md: ours beside real etcd where REFERENCE has it
+bench: deps-bench  ## the table of test/bench/README.md: ours compared with real etcd, if REFERENCE has it
 	@$(MAKE) --no-print-directory all $(BENCHES)
 	@$(E2E_ENV) test/bench/bench $(ARGS)
-bench-cluster: deps-bench  ## three members beside three of etcd: speed, leaders lost, a member that joins
+bench-cluster: deps-bench  ## three members compared with etcd: speed, leader loss, joining a member
 	@$(MAKE) --no-print-directory all
 	@$(E2E_ENV) test/bench/cluster_bench $(ARGS)
 callgrind-gate: deps-bench  ## instructions per Range and per Put against their limits

@@ -13,7 +13,7 @@ TITLES = ("turns' p99.9, share above 5 ms", "... as far as they ran")
 
 
 class LoopTurns:
-    """Of a bench.Server, during the blocks that run `with` this, as one step until figures() is asked."""
+    """Measures a bench.Server during the `with` blocks, as one step until figures() is called."""
 
     def __init__(self, server):
         self.server, self.taken, self.seconds = server, [Counter() for _ in HISTOGRAMS], 0
@@ -45,7 +45,8 @@ class LoopTurns:
 
 
 def figure(turns, seconds):
-    """Of turns by upper bound: the bound of the p99.9, and the long ones' time as if each had taken all of its bound."""
+    """From turn counts by bucket: the bucket of the p99.9, and the total time of long turns, each counted at its upper
+    bound."""
     bounds = sorted(turns)
     total = turns[bounds[-1]] if bounds else 0
     if total == 0:

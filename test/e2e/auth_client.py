@@ -11,7 +11,7 @@ def text(key):
 
 
 class Refused(Exception):
-    """An answer that is an error; its text."""
+    """An error response and its text."""
 
 
 class User:
@@ -44,7 +44,7 @@ class User:
         return answer
 
     def refusal(self, path, **body):
-        """The error's text; None: there was none."""
+        """The error text, or None on success."""
         try:
             self.ask(path, **body)
         except Refused as refused:
@@ -95,7 +95,7 @@ class Watch:
 
 
 def enable(member):
-    """User root with password root; authentication is on. Gives root."""
+    """Creates user root with password root and enables authentication. Returns root."""
     nobody = User(member)
     nobody.add_user("root")
     nobody.ask("auth/role/add", name="root")

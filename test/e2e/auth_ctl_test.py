@@ -21,14 +21,14 @@ class Ctl(unittest.TestCase):
     def test_from_open_to_all_to_roles(self):
         with harness.Member(CHEAP) as member:
             ctl = member.ctl
-            # With authentication off a user is let in, with a warning.
+            # With authentication off, --user is accepted with a warning.
             early = ctl("--user=ann:x", "put", "a", "1")
             self.assertEqual(early.stdout, "OK\n")
             self.assertIn("authentication is not enabled", early.stderr)
             self.assertEqual(ctl("auth", "enable", check=False).stderr.splitlines()[-1],
                              "Error: etcdserver: root user does not exist")
             ctl("user", "add", "root", stdin="secret\nsecret\n")
-            ctl("role", "add", "root")  # as an attempt leaves it that was broken off
+            ctl("role", "add", "root")  # as left by an interrupted attempt
             self.assertEqual(ctl("auth", "enable").stdout, "Authentication Enabled\n")
             refused = ctl("get", "a", check=False)
             self.assertEqual(refused.returncode, 1)

@@ -28,7 +28,7 @@ def encode(data):
 
 
 def signed(key, claims, **header):
-    """A web token of this RSA key."""
+    """A JWT signed with this RSA key."""
     head = encode({"alg": "RS256", "typ": "JWT", **header}) + b"." + encode(claims)
     done = subprocess.run(["openssl", "dgst", "-sha256", "-sign", key], input=head, stdout=subprocess.PIPE, check=True)
     return (head + b"." + encode(done.stdout)).decode()
@@ -54,7 +54,7 @@ class Strangers(unittest.TestCase):
             for password in ("p" * (PASSWORD_BYTES_MAX + 1), "a\0b", "p" * 1_000_000):
                 self.assertIsNotNone(root.refusal("auth/user/add", name="ann", password=password))
                 self.assertEqual(User(member).refusal("auth/authenticate", name=names[2], password=password), FAILED)
-            with Connection(member.client_url) as connection:  # bytes that are no text
+            with Connection(member.client_url) as connection:  # bytes that are not UTF-8
                 message = field(1, b"\xff\xfe") + field(2, b"\xff")
                 for path in ("UserAdd", "Authenticate", "RoleAdd", "UserDelete"):
                     stream = connection.start(f"/etcdserverpb.Auth/{path}", message, [(b"token", root.token.encode())])
@@ -103,7 +103,7 @@ class Strangers(unittest.TestCase):
             self.assertIsNone(root.get("a"))
 
     def test_logs_hold_no_secrets(self):
-        with Member(CHEAP, "--log-level=debug", "--warning-apply-duration=1ns") as member:  # each entry is told of
+        with Member(CHEAP, "--log-level=debug", "--warning-apply-duration=1ns") as member:  # each entry is logged
             root = enable(member)
             root.add_user("ann", password="first secret")
             root.ask("auth/user/changepw", name="ann", password="second secret")
@@ -126,7 +126,7 @@ class Strangers(unittest.TestCase):
                 return sum(int(thread.read_text().split()[0])
                            for thread in Path(f"/proc/{member.process.pid}/task").glob("*/schedstat"))
 
-            def cost(name):  # the time it takes, whatever else this machine does
+            def cost(name):  # its cost, independent of machine load
                 before = cpu_ns()
                 for number in range(4):
                     with self.assertRaisesRegex(Refused, FAILED):
@@ -141,7 +141,7 @@ class Strangers(unittest.TestCase):
             with Connection(member.client_url) as connection:
                 streams = [connection.start("/etcdserverpb.Auth/Authenticate", field(1, b"user %d" % i) + field(2, b"wrong"))
                            for i in range(3000)]
-                connection.finish(streams[-1])  # refused at once: no room
+                connection.finish(streams[-1])  # rejected at once: queue full
                 root.log_in()
                 root.put("a", "1")
                 self.assertEqual(root.get("a"), "1")

@@ -121,14 +121,14 @@ PAGES = [
     (BOTH, "GET", "/kv/?prefix"), (BOTH, "GET", "/kv/?watch"), (USER, "GET", "/kv/"),
     (WRITE, "PUT", f"/kv/{IN}"), (WRITE, "PUT", f"/kv/{IN}?ttl=100"), (WRITE, "DELETE", f"/kv/{IN}"),
     (WRITE, "DELETE", f"/kv/{IN}?prefix"), (BOTH, "DELETE", "/kv/l"),
-    # Other names of the gateway, and the way of the console's page into it.
+    # The gateway's alias prefixes, and the console's route into it.
     (READ, "POST", "/v3beta/kv/range"), (READ, "POST", "/v3alpha/kv/range"), (READ, "POST", "/ui/v3/kv/range"),
     (WRITE, "POST", "/ui/v3/kv/put"), (ROOT, "POST", "/ui/v3/auth/user/list"),
     (USER, "POST", "/v3/browse/list"),
-    # Keys of version 2 have no users.
+    # The v2 keys API has no users.
     *((SHUT, "GET", page) for page in ("/v2/keys/", "/v2/members", "/v2/machines", "/new")), (SHUT, "PUT", "/v2/keys/a"),
 ]
-# Paths in src/web that clients cannot ask for: those of other members, and parts of paths and keys.
+# Paths in src/web that clients cannot request: peer routes, and fragments of paths and keys.
 NOT_OF_CLIENTS = {"/members/promote", "/raft/stream", "/leases", "/leases/internal", "/discovery/", "/leader"}
 
 # Real etcd validates URLs before it authenticates, and lets any caller observe an election.

@@ -227,7 +227,7 @@ class OneMember(unittest.TestCase):
                 self.assertEqual(User(member).get("b"), "1")
                 self.assertEqual(User(member).refusal("kv/put", key="Yg==", value=""), DENIED)
                 self.assertEqual(member.ctl("get", "b", "--print-value-only").stdout, "1\n")
-                # A browser shows the certificate for the pages of others too.
+                # A browser also presents the certificate for other sites' pages.
                 for origin, status in ((member.client_url, 200), ("https://known.example:8443", 200),
                                        ("https://other.example", 400)):
                     answer = member.get("/v3/kv/range", "POST", '{"key": "Yg=="}', {"Origin": origin})
@@ -297,7 +297,7 @@ class ThreeMembers(unittest.TestCase):
                 ann.at(member).get("r00")
             window = (2**30).to_bytes(4, "big")
             connection.send(frame(WINDOW_UPDATE, 0, 0, window), frame(WINDOW_UPDATE, 0, stream, window))
-            self.assertLess(len(connection.finish(stream)), 11 * len(BIG))  # the message that was on its way, of ten pairs
+            self.assertLess(len(connection.finish(stream)), 11 * len(BIG))  # the message in flight, with ten pairs
             ends = [line for line in member.get("/metrics")[2].decode().splitlines()
                     if line.startswith("grpc_server_handled_total") and 'method="RangeStream"' in line and line[-2:] != " 0"]
             self.assertEqual(len(ends), 1, ends)

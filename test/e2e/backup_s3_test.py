@@ -31,7 +31,7 @@ class S3(unittest.TestCase):
         self.addCleanup(self.bucket.__exit__)
 
     def member(self):
-        """One that keeps its backup in the bucket, and has begun with that."""
+        """A member that backs up to the bucket and has started doing so."""
         member = harness.Member(f"--backup-url={self.bucket.url}", environment=self.bucket.environment)
         self.addCleanup(member.remove)
         member.start()
@@ -147,7 +147,7 @@ class S3(unittest.TestCase):
         harness.wait_until("it is in the backup", lambda: behind(member) == 0)
         self.assertEqual(len({name.rsplit("/", 1)[0] for name in self.bucket.objects}), 1)
         self.assertEqual(self.restored_hash(), member.hash()[0])
-        # When things were written is known though the member has started since then.
+        # Write times are known even though the member has restarted since.
         file = self.dir / "then.db"
         done = self.utl("snapshot", "restore", "--from", self.bucket.url, "--output", file, "--at",
                         (then + timedelta(seconds=1.5)).isoformat())

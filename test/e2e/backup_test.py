@@ -22,7 +22,7 @@ from restore_test import utl
 SEED = int(os.environ.get("SEED", "0")) or random.SystemRandom().randrange(1, 1 << 31)
 KILLS = int(os.environ.get("KILLS", "1"))
 RESTORES = max(4, KILLS // 5)
-TIME_SECONDS = 1.5 * harness.PATIENCE  # how exact a time is, on a busy machine
+TIME_SECONDS = 1.5 * harness.PATIENCE  # time tolerance on a busy machine
 
 
 def behind(member):
@@ -82,7 +82,7 @@ class AnyPlace(unittest.TestCase):
         return utl(*arguments, environment=self.environment)
 
     def restore(self, *arguments, code=0):
-        """The snapshot file of a moment."""
+        """The snapshot file for a point in time."""
         file = self.dir / "moment.db"
         file.unlink(missing_ok=True)
         done = self.utl("snapshot", "restore", "--from", self.url, "--output", file, *arguments)
@@ -246,7 +246,7 @@ class Backup(AnyPlace):
         with harness.Member(f"--backup-url={self.url}") as first:
             harness.wait_until("it is in the backup", lambda: behind(first) == 0)
             other = harness.Member(f"--backup-url={self.url}")
-            twin = harness.Member(f"--backup-url={self.url}")  # of the same id: only the port it listens on is another
+            twin = harness.Member(f"--backup-url={self.url}")  # same id: only its listen port differs
             twin.flags += [f"--initial-advertise-peer-urls={first.peer_url}", f"--initial-cluster=default={first.peer_url}"]
             with other, twin:
                 harness.wait_until("it is in the backup", lambda: behind(other) == 0)

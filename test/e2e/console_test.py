@@ -46,7 +46,7 @@ class Console(unittest.TestCase):
         files = {path.name for path in (harness.TOP / "src/web/page").iterdir()}
         self.assertEqual(files - seen, {"index.html", "openapi.json"})
         self.assertLess(total, PAGE_BYTES_MAX)
-        # The first page waits for these alone: browsers ask for so many at a time.
+        # The first page load needs only these: browsers fetch this many in parallel.
         first = set(re.findall(r'(?:href|src)="(\w+\.\w+)"', page.decode()))
         for name in [name for name in first if name.endswith(".js")]:
             self.assertLessEqual(set(re.findall(r"from '\./(\w+\.js)'", self.member.get("/ui/" + name)[2].decode())), first)

@@ -60,7 +60,7 @@ class Deployments(unittest.TestCase):
         self.kubeadm("--experimental-initial-corrupt-check=true", "--experimental-watch-progress-notify-interval=5s")
 
     def test_kubespray(self):
-        """Nothing but variables, in the spelling of its templates."""
+        """Environment variables only, spelled as in its templates."""
         environment = {"ETCD_DATA_DIR": "{data}", "ETCD_ADVERTISE_CLIENT_URLS": "{client}", "ETCD_METRICS": "basic",
                        "ETCD_INITIAL_ADVERTISE_PEER_URLS": "{peer}", "ETCD_INITIAL_CLUSTER_STATE": "new",
                        "ETCD_LISTEN_CLIENT_URLS": "{client}", "ETCD_ELECTION_TIMEOUT": "5000", "ETCD_HEARTBEAT_INTERVAL": "250",

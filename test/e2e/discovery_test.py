@@ -33,7 +33,7 @@ def start_all(members):
 
 
 class ForwardProxy(http.server.ThreadingHTTPServer):
-    """Asks `target`, whatever host a URL names."""
+    """Connects to `target`, whatever host a URL names."""
 
     def __init__(self, target):
         self.target, self.asked, self.users = target, [], []
@@ -127,7 +127,7 @@ class Discovery(unittest.TestCase):
             self.assertTrue(token.decode().startswith(f"{service.client_url}/v2/keys/discovery/"), token)
             alone, = self.made(founder("alone", f"--discovery={token.decode()}"))
             alone.start()
-            self.assertEqual(service.ctl("get", "--prefix", "").stdout, "")  # nothing of it is seen by today's clients
+            self.assertEqual(service.ctl("get", "--prefix", "").stdout, "")  # invisible to v3 clients
 
     def test_the_service_is_reached_through_a_proxy(self):
         with harness.Member("--enable-v2") as service, ForwardProxy(service.client_url) as proxy:
@@ -200,7 +200,7 @@ class Discovery(unittest.TestCase):
 
 
 class KeysOfVersion2(unittest.TestCase):
-    """As curl and the clients of that time talk to it."""
+    """As used by curl and the v2 clients."""
 
     def test_members(self):
         """The members API that the manual of 3.2 points to."""

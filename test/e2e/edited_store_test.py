@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
-"""Twins of etcd's acceptance tests that open the database of a stopped member: our store, the same harm, the same outcome.
-test/README.md lists all of them."""
+"""Counterparts of etcd's acceptance tests that edit a stopped member's database: the same damage to our store must have the
+same outcome. test/README.md lists all of them."""
 
 import shutil
 import unittest

@@ -23,11 +23,11 @@ class FaultyDisk:
         self.environment = {"LD_PRELOAD": str(library), "TORTURE_FAULTS": str(self.control)}
 
     def stand_still(self):
-        """No sync ends until slow_down()."""
+        """Blocks every sync until slow_down()."""
         self.tell(STANDS_STILL)
 
     def slow_down(self, milliseconds=0):
-        """Each sync takes so much longer, in steps of SLOW_UNIT_MS."""
+        """Delays each sync by this much, in steps of SLOW_UNIT_MS."""
         self.tell(min(milliseconds // SLOW_UNIT_MS, STANDS_STILL - 1))
 
     def tell(self, how):

@@ -242,7 +242,7 @@ class GrpcProxyTest(unittest.TestCase):
             wait_until("nobody without a name reads it", lambda: "user name is empty" in read().stderr)
             self.assertEqual(read("--user=root:root").stdout, "secret\n")
             self.assertIn("permission denied", read("--user=u:u").stderr)
-            # Clients log in again if the reason why a watch is refused is this very text, also where it would join another.
+            # Clients log in again only if a watch is refused with exactly this text, also when it would be coalesced.
             token = User(member, "root", "root").token
             with Watch(proxy.url, b"k", token=token), Watch(proxy.url, b"k", token="old.1") as watch:
                 self.assertEqual(watch.created[6], b"rpc error: code = Unauthenticated desc = etcdserver: invalid auth token")
@@ -290,7 +290,7 @@ class GrpcProxyTest(unittest.TestCase):
             self.assertEqual(second.ctl("del", "a", "z").stdout, "2\n")
             self.assertEqual((read(first), read(second, "n")), ("", ""))
 
-            # A key that got a lease goes without a write: it must not be answered from memory any more.
+            # A leased key can disappear without a write, so it must no longer be served from the cache.
             self.assertEqual(read(first), "")
             wait_until("the proxy owns the key", lambda: first.ctl("get", "k").returncode == 0 and "own/k" in owned())
             lease = member.ctl("lease", "grant", "100").stdout.split()[1]

@@ -38,7 +38,7 @@ def hash_of(root):
 
 
 class Changes:
-    """Random ones, each at a random member; the answer is the error's text."""
+    """Random requests, each to a random member; the result is the error text."""
 
     def __init__(self, seed):
         self.random = random.Random(seed)
@@ -85,8 +85,8 @@ class Guarded(Cluster):
 
 
 class Work:
-    """Clients of a cluster, each a thread, until stop(): one that writes all the time, one that gives and takes the right to
-    secret, and readers of it."""
+    """Client threads that run until stop(): one writes continuously, one grants and revokes the permission on `secret`, and
+    the others read it."""
 
     def __init__(self, cluster):
         self.endpoints = lambda: [member.client_url for member in cluster.members]
@@ -129,7 +129,7 @@ class Work:
             self.opened = time.monotonic()
             tries = client.tries
             client.ask("/v3/auth/role/grant", {"name": "reader", "perm": dict(right, permType="READ")})
-            certain = client.tries == tries + 1  # else one may still be on its way
+            certain = client.tries == tries + 1  # otherwise one may still be in flight
             self.over.wait(0.1)
 
     def look(self, number):
@@ -202,7 +202,7 @@ class Auth(unittest.TestCase):
             wait_until("equal hashes", lambda: len({hash_of(other) for other in roots}) == 1)
 
     def test_members_of_both_kinds_apply_the_same_for_a_range_that_holds_nothing(self):
-        """It ends before it begins; etcd's answer depends on how it keeps the permissions."""
+        """A backward range; etcd's result depends on how it stores the permissions."""
         with Cluster(CHEAP, programs=[None, REFERENCE, None]) as cluster:
             root = enable(cluster.members[0])
             root.ask("auth/role/add", name="r")

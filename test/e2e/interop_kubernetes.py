@@ -260,7 +260,7 @@ class KubernetesTest(unittest.TestCase):
         wait_until("changes", lambda: sum(writer.done for writer in self.writers) >= before + done, 60)
 
     def check_clients(self):
-        """All that was acknowledged is there, and those that watched have seen it."""
+        """Every acknowledged change is present, and the watchers have seen it."""
         for writer in self.writers:
             writer.over.set()
         for writer in self.writers:
@@ -335,7 +335,7 @@ class KubernetesTest(unittest.TestCase):
         wait_until(f"{count} pods have nodes", placed, 60)
 
     def check_pages(self):
-        """Pages of one revision, complete, in order; gives how the second one is asked for."""
+        """Checks that the pages are of one revision, complete and in order; returns the request for the second one."""
         names, go_on, first, revisions = [], "", "", set()
         while go_on or not names:
             status, page = self.api.ask("GET", f"{MAPS}?limit=100&continue={go_on}")

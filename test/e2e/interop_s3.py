@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
-"""Backups in a real S3-compatible service, SeaweedFS from conda-forge: leaders die and its connections are cut under load, then
-random moments are restored and compared with what the clients saw. KILLS=100 takes it seriously."""
+"""Backups in a real S3-compatible service, SeaweedFS from conda-forge: leaders are killed and its connections are cut under
+load, then random points in time are restored and compared with what the clients saw. KILLS=100 gives a thorough run."""
 
 import hashlib
 import http.client
@@ -26,7 +26,7 @@ PARTS = ("master", "volume", "filer")
 
 
 class Service:
-    """On free ports of 127.0.0.1, with its data in a folder of its own."""
+    """Runs on free ports of 127.0.0.1, with a separate data directory."""
 
     def __init__(self):
         self.dir = Path(tempfile.mkdtemp(prefix="etcd-e2e-"))

@@ -39,7 +39,7 @@ def installed(root, *packages):
 
 
 class Booted:
-    """A folder in which systemd runs as on a machine."""
+    """A directory booted with systemd as a container."""
 
     def __init__(self, root):
         command = ["systemd-nspawn", "--boot", f"--directory={root}", "--private-network", "--register=no", "--keep-unit",

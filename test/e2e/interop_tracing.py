@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
-"""The same calls to our server and to real etcd, both traced: the spans that a collector gets are compared. Only ids, times and
-ports are taken out."""
+"""Sends the same traced calls to our server and to real etcd, and compares the spans that a collector receives. Only ids,
+times and ports are ignored."""
 
 import difflib
 import os
@@ -48,7 +48,7 @@ CALLS = (
 
 
 def watch(url):
-    """Three watchers, one of them refused, one cancelled; the client goes while the last is open."""
+    """Three watchers, one refused and one cancelled; the client disconnects while the last is open."""
     create, cancel = (lambda wanted: field(1, wanted)), field(2, field(1, 0))
     with Connection(url) as connection:
         connection.send(frame(HEADERS, END_HEADERS, 1, call_headers("/etcdserverpb.Watch/Watch")))

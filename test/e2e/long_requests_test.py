@@ -37,7 +37,7 @@ class Reader(threading.Thread):
 
     def run(self):
         while not self.stopping:
-            with Connection(self.url) as connection:  # A connection's window is not given back.
+            with Connection(self.url) as connection:  # The connection's window is never replenished.
                 for _ in range(500):
                     answer = message(connection.call(RANGE, self.request))
                     self.answers.append(time.monotonic())
@@ -69,7 +69,7 @@ class LongRequests(unittest.TestCase):
                 connection.call(TXN, b"".join(field(2, field(2, put)) for put in puts))
 
     def served_during(self, path, request, *how_read):
-        """The answer, and a reader that was at work all the time."""
+        """The response, and a reader that ran throughout."""
         with Connection(self.member.client_url, window=1 << 30) as connection, \
                 Reader(self.member.client_url, b"".join((field(1, f"k{0:07}{KEY_END}".encode()), *how_read))) as reader:
             harness.wait_until("the reader is at work", lambda: reader.answers)

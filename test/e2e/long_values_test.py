@@ -43,7 +43,7 @@ class LongValues(unittest.TestCase):
         store = self.member.data_dir / "member/store"
         newest = max(store.glob("*.values"))
         with open(newest, "r+b") as file:
-            file.seek(-VALUE_BYTES // 2, 2)  # in the last value, which lives
+            file.seek(-VALUE_BYTES // 2, 2)  # in the last value, which is live
             file.write(b"altered")
         done = self.utl("check", self.member.data_dir)
         self.assertEqual(done.returncode, 1)

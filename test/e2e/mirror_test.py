@@ -93,7 +93,7 @@ class Mirrors(unittest.TestCase):
         self.assertEqual(done.returncode, 128, done.stderr)
 
     def test_a_recreated_destination(self):
-        """The file says that all is there; the cluster that had it is gone."""
+        """The file says that everything was copied, but that cluster is gone."""
         self.source.ctl("put", "old", "o")
         state = self.source.root / "resume"
         mirror = self.mirror(f"--resume-file={state}")

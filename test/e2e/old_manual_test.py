@@ -22,7 +22,7 @@ class Proxy(harness.Member):
 
 class OldManual(unittest.TestCase):
     def test_flags(self):
-        """A flag wins over its variable; the old name of the retention."""
+        """A flag overrides its variable; the retention flag's old name works."""
         with harness.Member("--auto-compaction=1", environment={"ETCD_NAME": "other", "ETCD_SNAPSHOT_COUNT": "9"}) as member:
             started = next(line for line in member.log_objects() if line["msg"] == "starting an etcd server")
             self.assertEqual((started["name"], started["snapshot-count"]), ("default", 9))

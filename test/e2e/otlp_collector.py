@@ -1,6 +1,6 @@
-"""A collector of traces on 127.0.0.1, for tests: OTLP over gRPC by hand, every span kept, and every mood it may be in.
+"""A trace collector on 127.0.0.1 for tests: a minimal OTLP over gRPC server that keeps every span and can simulate failures.
 
-  with Collector() as collector: ... collector.address, collector.wait_for("put"), collector.mood = "refuses"
+    with Collector() as collector: ... collector.address, collector.wait_for("put"), collector.mood = "refuses"
 """
 
 import gzip
@@ -127,7 +127,7 @@ class Collector:
                            frame(HEADERS, END_HEADERS | END_STREAM, number, literal(b"grpc-status", MOODS[self.mood])))
 
     def wait_for(self, *names, seconds=30):
-        """Until there is a span of each name; gives all spans so far."""
+        """Waits for a span of each name; returns all spans so far."""
         with self.changed:
             if not self.changed.wait_for(lambda: {span.name for span in self.spans} >= set(names), seconds * harness.PATIENCE):
                 raise AssertionError(f"no span of {names}, only {[span.name for span in self.spans]}")

@@ -156,7 +156,7 @@ class OwnCommands(unittest.TestCase):
             self.assertEqual(file.read(), "mine\n")
         shutil.rmtree(os.path.dirname(kept))
         self.assertEqual(self.run_ctl("get", "edited"), "edited\ntheirs\n")
-        # One that saved and died.
+        # An editor that saves and then dies.
         script.write_text("#!/bin/sh\necho hours > $1\nkill -9 $$\n")
         died = self.member.ctl("edit", "edited", environment={"VISUAL": str(script)}, check=False)
         kept = died.stderr.split()[-1]
@@ -165,7 +165,7 @@ class OwnCommands(unittest.TestCase):
         shutil.rmtree(os.path.dirname(kept))
 
     def test_edit_of_a_text_from_windows(self):
-        """An editor that ends its last line ends it as the others."""
+        """An editor that terminates the last line uses the same line ending as the other lines."""
         self.run_ctl("put", "lines", "a\r\nb")
         script = self.member.root / "windows-editor"
         script.write_text("#!/bin/sh\nprintf '\\r\\n' >> $1\n")
@@ -187,7 +187,8 @@ class OwnCommands(unittest.TestCase):
             self.assertIn(f"Error: {complaint}\n", done.stderr.decode())
 
     def test_lines_of_a_transaction(self):
-        """One copied from a page ends with a blank that is none in ASCII; one without a value does not swallow the next."""
+        """A line copied from a web page ends with non-ASCII whitespace; a put without a value does not consume the next
+        line."""
         self.run_ctl("txn", stdin="\u00a0\nput copied v\u00a0\n\n\u3000\n")
         self.assertEqual(self.run_ctl("get", "copied", "--print-value-only"), "v\n")
         refused = self.member.ctl("txn", stdin="\nput copied\nput other w\n\n\n", check=False)
@@ -195,7 +196,7 @@ class OwnCommands(unittest.TestCase):
                          (128, "Error: put command needs 1 argument and input from stdin or 2 arguments\n"))
 
     def test_what_is_typed_arrives(self):
-        """A value with a tab and letters of other languages, whatever the environment says of the language."""
+        """A value with a tab and non-ASCII letters, whatever the locale."""
         for language in ({}, {"LC_ALL": "C"}, {"LC_ALL": "C.UTF-8"}):
             screen, terminal = pty.openpty()
             with subprocess.Popen([harness.CTL, f"--endpoints={self.member.client_url}", "txn", "-i"], stdin=terminal,

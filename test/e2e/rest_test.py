@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Keys over plain HTTP, as people with curl use them: values, folders, conditions, times to live, events, rights, bad input."""
+"""The REST API as used with curl: values, folders, preconditions, TTLs, events, permissions, bad input."""
 
 import base64
 import http.client
@@ -16,7 +16,7 @@ ORIGIN = "http://elsewhere.example:8080"
 
 
 class Client:
-    """One connection that is kept; answers are (status, headers, body)."""
+    """One keep-alive connection; responses are (status, headers, body)."""
 
     def __init__(self, member):
         self.connection = http.client.HTTPConnection(member.client_url.split("//")[1], timeout=harness.COMMAND_SECONDS_MAX)
@@ -175,7 +175,7 @@ class Rest(unittest.TestCase):
         message = "etcdserver: key is not provided"
         status, headers, body = self.client.put("/kv/", "x")
         self.assertEqual((status, json.loads(body)["message"], headers["Content-Type"]), (400, message, "application/json"))
-        for size in (250_000, 4_000_000):  # more than a request may have, and than HTTP lets in
+        for size in (250_000, 4_000_000):  # above the request limit, and above the HTTP limit
             status, headers, body = Client(self.member).put("/kv/a", "x" * size)
             self.assertEqual((status, json.loads(body), headers["Content-Type"]),
                              (413, {"code": 3, "message": "etcdserver: request is too large"}, "application/json"))

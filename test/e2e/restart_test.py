@@ -1,5 +1,6 @@
 #!/usr/bin/env python3
-"""A member reads its index at the next start, not all rows, however it ended; without one it has the same data."""
+"""A member loads its saved index at the next start instead of all rows, however it stopped; without one it has the same
+data."""
 
 import re
 import subprocess

@@ -16,7 +16,7 @@ from pathlib import Path
 import harness
 from restore_test import utl
 
-LONG = 3000  # bytes: such values are kept apart
+LONG = 3000  # bytes: such values go to the value log
 
 
 def value_of(key, number):
@@ -47,7 +47,7 @@ def pairs_of(member):
 
 
 class Salvage(unittest.TestCase):
-    """The member was restored once, so its log has not all that it holds, and killed, so its store has not all of its log."""
+    """The member was restored once, so its log lacks some of its data, and then killed, so its store lags its log."""
 
     @classmethod
     def setUpClass(cls):
@@ -146,7 +146,7 @@ class Salvage(unittest.TestCase):
         self.assertIn("Raft log cannot be read", report["otherLosses"][0])
 
     def test_a_damaged_table_never_shows_older_values(self):
-        self.flip("member/store/*.ldb", "short/100 has 500")  # one byte is put right
+        self.flip("member/store/*.ldb", "short/100 has 500")  # one byte is repaired
         self.assertEqual(self.salvage(code=0)[1], self.pairs)
         path, _ = self.flip("member/store/*.ldb", "short/120 has 520", count=17)
         report, pairs = self.salvage(code=2)

@@ -1,5 +1,6 @@
 #!/usr/bin/env python3
-"""Flags that say which cluster is meant: SRV records for etcdctl, discovery flags for a member. Never another cluster."""
+"""Flags that select the cluster: SRV records for etcdctl, discovery flags for a member. They never lead to another
+cluster."""
 
 import subprocess
 import tempfile
@@ -35,7 +36,7 @@ class Srv(unittest.TestCase):
                 self.assertEqual(done.returncode, 0)
                 self.assertEqual(meant.ctl("get", "k", "--print-value-only").stdout, "variable\n")
                 self.assertEqual(other.ctl("get", "k").stdout, "")
-                # Nothing secure is found, so only endpoints that were given are asked.
+                # No secure endpoint is found, so only the given endpoints are used.
                 words = ("--discovery-srv=example.test", "--insecure-discovery=false", "put", "k", "secure")
                 done = ctl(dns, *words)
                 self.assertEqual(done.returncode, 1)

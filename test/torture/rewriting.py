@@ -73,7 +73,7 @@ class Run:
         return b"key/%09d" % number
 
     def write(self, client):
-        """Puts keys of this client alone, each client every CLIENTS-th key, in random order."""
+        """Puts this client's share of the keys, every CLIENTS-th one, in random order."""
         choose = random.Random(self.options.seed * CLIENTS + client)
         for done in range(client, self.total, CLIENTS):
             due = self.began + self.options.seconds * done / self.total
@@ -87,7 +87,7 @@ class Run:
             self.acknowledged[key] = self.sent[key]
 
     def put(self, client, request):
-        """Until it is acknowledged; False if the run ends before."""
+        """Retries until it is acknowledged; False if the run ends first."""
         while not self.over.is_set():
             self.serves.wait(1)
             began = time.monotonic()
@@ -155,7 +155,7 @@ class Run:
         print(f"        serves after {took:.2f} s; {self.check()} keys looked at", flush=True)
 
     def live(self):
-        """Lives and deaths, until all is put."""
+        """Starts and kills the member until all data is written."""
         writers = [threading.Thread(target=self.write, args=(client,)) for client in range(CLIENTS)]
         for thread in (*writers, threading.Thread(target=self.compact)):
             thread.start()

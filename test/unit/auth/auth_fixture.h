@@ -1,4 +1,4 @@
-// An auth store on an engine in memory, with entries as members propose them.
+// An auth store on an in-memory engine, with entries as members propose them.
 #pragma once
 
 #include <doctest/doctest.h>
@@ -25,7 +25,7 @@ struct Fixture {
   Fixture() { REQUIRE(store.recover().ok()); }
 
   auth::Identity as(std::string_view user) const { return {std::string(user), store.revision()}; }
-  // As root; gives the status.
+  // Applies as root; returns the status.
   base::Status run(Op op, const google::protobuf::Message& request) {
     return store.apply(as("root"), op, request.SerializeAsString()).status();
   }

@@ -7,7 +7,7 @@
 
 namespace {
 
-// The same numbers in any language.
+// A generator that yields the same numbers in any language.
 class Draw {
  public:
   uint64_t below(uint64_t n) {

@@ -110,7 +110,7 @@ TEST_CASE("auth: each signing method accepts its own tokens and no others") {
     CHECK(reader->read(*token, kNow).ok());
     CHECK(reader->sign({"bob", 7, kNow}).status().text() == "auth: token signing attempted with verify-only key");
   }
-  // The public key is known to all: nothing signed with it as a secret may pass.
+  // The public key is not secret: a token that uses it as an HMAC secret must be rejected.
   const auto hs = make("HS256", "", rsa.open), rs = make("RS256", rsa.open, "");
   CHECK(rs->read(*hs->sign({"root", 7, kNow + 10}), kNow).status().text() == "invalid signing method");
 }

@@ -38,8 +38,8 @@ Request request(const std::function<void(Request&)>& fill) {
 
 }  // namespace
 
-// 600 random changes and questions a seed, done by the auth store of etcd 3.7.4 too: a checksum over every error text, every
-// answer about permissions and, at the end, all rows.
+// 600 random changes and queries per seed, also run on the auth store of etcd 3.7.4: a checksum over every error text, every
+// permission check and the final rows.
 TEST_CASE("auth: errors, permissions, revision and rows are those of Go members") {
   struct Row {
     uint64_t seed;

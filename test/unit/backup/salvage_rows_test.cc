@@ -39,7 +39,7 @@ void fill(io::Disk& disk) {
   REQUIRE((*engine)->compact("", "").ok());
 }
 
-// Zeros in the table that has `text`.
+// Zeroes part of the table that contains `text`.
 void damage(io::Disk& disk, const std::string& text, size_t bytes) {
   const std::vector<std::string> names = *disk.list(kStoreDir);
   for (const std::string& name : names) {
@@ -66,7 +66,7 @@ datadir::SalvageReport salvage(io::Disk& disk, bool with_index) {
 
 }  // namespace
 
-TEST_CASE("salvage: with the index of the keys, a damaged block costs those that were in it") {
+TEST_CASE("salvage: with the key index, a damaged block loses only the keys that it held") {
   const QuietLog quiet;
   io::MemDisk disk;
   fill(disk);

@@ -22,7 +22,7 @@ TEST_CASE("fiber: work resumes where it stopped, with its stack intact") {
   CHECK_FALSE(Fiber::inside());
 }
 
-TEST_CASE("fiber: a turn ends when enough was done, wherever that is") {
+TEST_CASE("fiber: a turn ends once enough work is done, at any point") {
   std::vector<int> numbers(20'000);
   for (size_t i = 0; i < numbers.size(); ++i) numbers[i] = static_cast<int>(i * 7919 % numbers.size());
   const auto sort = [&numbers] {
@@ -39,7 +39,7 @@ TEST_CASE("fiber: a turn ends when enough was done, wherever that is") {
   Fiber::worked(1'000'000);  // Nothing outside of one.
 }
 
-TEST_CASE("fiber: hurried it stops only where it says so; cancelled it can see that") {
+TEST_CASE("fiber: a hurried fiber yields only explicitly; a cancelled one can detect it") {
   int steps = 0;
   Fiber fiber([&steps] {
     for (; !Fiber::cancelled(); ++steps) Fiber::worked(Fiber::kUnitsPerTurn);

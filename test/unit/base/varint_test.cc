@@ -23,7 +23,7 @@ TEST_CASE("varint: decoding returns the encoded value and consumes nothing after
   }
 }
 
-TEST_CASE("varint: numbers that are cut off or too long are refused, those with needless bytes are not") {
+TEST_CASE("varint: truncated or overlong numbers are rejected, padded ones are accepted") {
   struct Row {
     const char* rule;
     std::string bytes;

@@ -29,7 +29,7 @@ struct Probe {
   GoFlagSet::Parsed parse(std::vector<std::string> words) { return flags.parse(words); }
 };
 
-TEST_CASE("one-dash flags: the forms Go takes") {
+TEST_CASE("one-dash flags: the forms that Go accepts") {
   struct Row {
     const char* rule;
     std::vector<std::string> words;
@@ -60,7 +60,7 @@ TEST_CASE("one-dash flags: the forms Go takes") {
   }
 }
 
-TEST_CASE("one-dash flags: mistakes and their texts") {
+TEST_CASE("one-dash flags: errors and their texts") {
   struct Row {
     std::vector<std::string> words;
     const char* error;

@@ -36,7 +36,7 @@ TEST_CASE("input: lines as std::getline reads them") {
   CHECK(*cli::read_all(all) == std::string("a\0\nb", 4));
 }
 
-TEST_CASE("input: a mark at the begin of a file is no part of its first line") {
+TEST_CASE("input: a byte order mark is not part of the first line") {
   std::istringstream in(
       "\xef\xbb\xbf"
       "a\n\xef\xbb\xbf");

@@ -21,7 +21,7 @@ base::Result<Config> started(const std::function<void(Config&)>& change) {
   return config;
 }
 
-// Every field that a duration of the command line or the file goes to.
+// Every field that takes a duration from the command line or the file.
 constexpr Duration Config::* kDurations[] = {&Config::raft_read_timeout,       &Config::raft_write_timeout,
                                              &Config::backend_batch_interval,  &Config::compaction_sleep_interval,
                                              &Config::grpc_keepalive_min_time, &Config::grpc_keepalive_interval,
@@ -82,7 +82,7 @@ TEST_CASE("limits: pings and checks neither spin nor end every connection") {
   CHECK(off->corrupt_check_time.count() == 0);
 }
 
-TEST_CASE("limits: numbers at their ends") {
+TEST_CASE("limits: numbers at their bounds") {
   const auto zero = started([](Config& c) {
     c.snapshot_count = c.snapshot_catchup_entries = c.max_concurrent_streams = 0;
     c.max_request_bytes = 0;

@@ -35,7 +35,7 @@ struct V2Fixture {
 
 }  // namespace
 
-TEST_CASE("v2 store: answers are etcd's to the byte") {
+TEST_CASE("v2 store: responses match etcd's byte for byte") {
   V2Fixture f;
   CHECK(
       f.set("/a", "<1>").body ==
@@ -115,7 +115,7 @@ TEST_CASE("v2 store: a rejected request changes nothing") {
   CHECK(f.apply("PUT", "/f", compare("v", 1)).body.starts_with("{\"action\":\"compareAndSwap\""));
 }
 
-TEST_CASE("v2 store: keys with a TTL go when the log says so, and a restart changes nothing") {
+TEST_CASE("v2 store: keys with a TTL expire through the log, and a restart changes nothing") {
   V2Fixture f;
   const V2Answer with_ttl = f.apply("PUT", "/t", [](Request& request) { request.set_expiration(kNow + 5 * kSecond / 2); });
   CHECK(with_ttl.body.find("\"expiration\":\"2023-11-14T22:13:22.5Z\",\"ttl\":3") != std::string::npos);

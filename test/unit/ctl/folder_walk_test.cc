@@ -64,7 +64,7 @@ TEST_CASE("folder walk: which prefixes are folders") {
   CHECK(walked(keys, "/r", 1, true) == "/r/pods/:2:22 /r2/:1:7 ");
 }
 
-TEST_CASE("folder walk: a folder costs the same however much is in it, and no key is lost between pages") {
+TEST_CASE("folder walk: a folder's cost is independent of its size, and no key is lost between pages") {
   Keys keys;
   for (int i = 0; i < 20000; ++i) keys.pairs["big/" + std::to_string(i)] = "";
   for (int i = 0; i < 3000; ++i) keys.pairs["c" + std::to_string(i)] = "";
@@ -77,7 +77,7 @@ TEST_CASE("folder walk: a folder costs the same however much is in it, and no ke
   CHECK(walked(keys, "b", 1, true) == "big/:20000:168890 big0:1:4 ");
 }
 
-TEST_CASE("readable: nothing that a terminal would obey, nothing lost in JSON") {
+TEST_CASE("readable: terminal control characters are escaped, and JSON is lossless") {
   using namespace ctl;
   CHECK(shown_name("a\x1b[31m\n\\ \xff é \xc2\x9b \xe2\x80\xae") == "a\\x1b[31m\\n\\\\ \\xff é \\u009b \\u202e");
   CHECK(shown_line("a\\b\tc\r") == "a\\b\tc\\x0d");

@@ -31,7 +31,7 @@ TEST_CASE("records: arbitrary bytes round-trip") {
   }
 }
 
-TEST_CASE("records: a line that is none says why") {
+TEST_CASE("records: an invalid line is rejected with the reason") {
   struct Row {
     const char* line;
     const char* error;
@@ -83,7 +83,7 @@ TEST_CASE("records: text that happens to be valid base64 stays text") {
   CHECK(parse_record(R"({"key":"name","version":1,"value":"true"})", ctl::RecordEncoding::kText)->value() == "true");
 }
 
-TEST_CASE("records: lines of any length, with and without an end") {
+TEST_CASE("records: lines of any length, with and without a newline") {
   const std::string large(3 << 20, 'x');
   std::istringstream in("a\n\n" + large + "\nlast");
   LineSource lines(in);
@@ -95,7 +95,7 @@ TEST_CASE("records: lines of any length, with and without an end") {
   CHECK(!lines.next(line).value());
 }
 
-TEST_CASE("changes: values as people read them") {
+TEST_CASE("changes: values are shown in readable form") {
   using Lines = std::vector<std::string>;
   CHECK(readable_lines("a\nb\x1b") == Lines{"a", "b\\x1b"});
   CHECK(readable_lines(R"({"a":[1,{}],"b\"]":1.0})") ==

@@ -36,7 +36,7 @@ TEST_CASE("entries: which entries every member can apply") {
   };
   etcdserverpb::PutRequest put;
   put.set_key("k");
-  // A name that is no UTF-8 is no message for Go.
+  // Go rejects a message with a name that is not UTF-8.
   const std::string bad_name = "\x12\x03\x0a\x01\xff";
   cluster::Member member;
   member.id = base::NodeId(9);

@@ -54,7 +54,7 @@ struct SideWorkFixture {
 
 }  // namespace
 
-TEST_CASE("side work: long work leaves a thread for short work, which goes first") {
+TEST_CASE("side work: long jobs leave a thread for short jobs, which have priority") {
   SideWorkFixture f;
   for (const char name : {'A', 'B', 'C', 'D'}) f.add(Kind::kLong, name);
   CHECK(f.busy() == 2);
@@ -63,7 +63,7 @@ TEST_CASE("side work: long work leaves a thread for short work, which goes first
   CHECK(f.busy() == 3);
   f.add(Kind::kShort, 'y');
   f.workers[2].finish();
-  CHECK(f.work.waiting() == 2);  // y is at work, C and D wait
+  CHECK(f.work.waiting() == 2);  // y is running, C and D wait
   f.finish_all();
   CHECK(f.ran.size() == 6);
   CHECK(f.ran.find('y') < f.ran.find('C'));

@@ -151,7 +151,7 @@ TEST_CASE("traffic: memory stays bounded with many folders, and every call is co
   CHECK(std::abs(all - 2 * kCalls) < 20);
 }
 
-TEST_CASE("traffic: of very many calls each folder keeps its share") {
+TEST_CASE("traffic: under very many calls each folder keeps its share") {
   Asked asked;
   constexpr int kCalls = 160'000;
   for (int i = 0; i < kCalls; ++i) asked.get(i % 16 == 0 ? "rare/key" : "often/key");  // the same period as the sampling

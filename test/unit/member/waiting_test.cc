@@ -152,7 +152,7 @@ TEST_CASE("request ids: consecutive, and far from those of any other process") {
 
 namespace {
 
-// One timer at a time, and a clock that is moved by hand.
+// One timer at a time, and a manually advanced clock.
 class HandLoop final : public base::Loop, public base::Clock {
  public:
   void post(std::function<void()> task) override { task(); }

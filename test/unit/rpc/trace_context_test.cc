@@ -7,7 +7,7 @@ namespace {
 
 const std::string kTrace = "4bf92f3577b34da6a3ce929d0e0e4736", kSpan = "00f067aa0ba902b7";
 
-TEST_CASE("trace context: which traceparent is continued") {
+TEST_CASE("trace context: which traceparent values are accepted") {
   struct Row {
     const char* rule;
     std::string parent;

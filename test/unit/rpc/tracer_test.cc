@@ -1,4 +1,4 @@
-// Spans from their call to the collector, on a clock that is moved by hand; the last test has a real connection.
+// Spans from their call to the collector, on a manually advanced clock; the last test uses a real connection.
 #include "rpc/trace/tracer.h"
 
 #include <doctest/doctest.h>
@@ -56,7 +56,7 @@ struct TracerFixture {
   HandLoop loop;
   base::metrics::Registry registry;
   std::vector<SpanExporter::Batch> batches;
-  std::vector<SpanExporter::Done> waiting;  // answers that the collector owes
+  std::vector<SpanExporter::Done> waiting;  // responses that the collector has not sent yet
 
   std::unique_ptr<SpanExporter> exporter() {
     return std::make_unique<SpanExporter>(loop, registry, otlp::Resource(),
