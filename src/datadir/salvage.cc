@@ -232,7 +232,7 @@ Status Salvage::survey(const Progress& progress, const FindRows& find_rows) {
     if (const std::optional<KnownRows> known = find_rows(*remains_)) add_rows(*known);
   }
   assess_lost_rows();
-  for (const storage::Damage& damage : remains_->mended()) add_harmless(damage.text());
+  for (const storage::Damage& damage : remains_->repaired()) add_harmless(damage.text());
   return {};
 }
 

@@ -17,7 +17,8 @@ struct Metrics {
       registry, "etcd_network_disconnected_peers_total", "Times a member's connections were lost.", {"Local", "Remote"}};
   Counters sent_bytes{registry, "etcd_network_peer_sent_bytes_total", "Bytes sent to a member.", {"To"}};
   Counters received_bytes{registry, "etcd_network_peer_received_bytes_total", "Bytes from a member.", {"From"}};
-  Counters sent_failures{registry, "etcd_network_peer_sent_failures_total", "Messages to a member that were lost.", {"To"}};
+  Counters sent_failures{
+      registry, "etcd_network_peer_sent_failures_total", "Messages to a member that could not be sent.", {"To"}};
   Counters received_failures{
       registry, "etcd_network_peer_received_failures_total", "Requests of a member that failed.", {"From"}};
   Counters snapshot_send_success{registry, "etcd_network_snapshot_send_success", "Databases sent.", {"To"}};

@@ -11,7 +11,7 @@ namespace cli::utl {
 namespace {
 
 constexpr const char* kHashDetails =
-    "Shows the hash over the history of all keys, as HashKV of a running member does. The file is a snapshot or the\n"
+    "Shows the hash of the history of all keys, as HashKV of a running member does. The file is a snapshot or the\n"
     "database of an etcd written in Go (member/snap/db); the data directory of a stopped member also works.\n";
 
 Exit show_hash(const mvcc::KeyHash& hash, const std::string& format, std::ostream& out) {
@@ -52,7 +52,7 @@ Exit run_hashkv(const Invocation& invocation, int64_t revision) {
 }  // namespace
 
 std::unique_ptr<Command> make_hashkv_command() {
-  auto command = std::make_unique<Command>("hashkv <filename>", "Shows the hash over the history of all keys");
+  auto command = std::make_unique<Command>("hashkv <filename>", "Shows the hash of the history of all keys");
   command->details = kHashDetails;
   command->check_arguments = wrong_arguments;
   int64_t& revision = command->run_with(run_hashkv);

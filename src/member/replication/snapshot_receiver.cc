@@ -257,7 +257,7 @@ asio::awaitable<Status> SnapshotReceiver::check(Reception& reception) {
   co_await on_helper(std::move(work));
   // This member cannot use the cluster's database at all. Continuing would serve outdated data and permissions.
   if (done.code() == Code::kFailedPrecondition) {
-    base::fatal("cannot take over the cluster's database: " + std::string(done.text()));
+    base::fatal("cannot install the cluster's database: " + std::string(done.text()));
   }
   if (done.ok() && consistent_index < reception.message.snapshot->index.value()) {
     done = Status(Code::kDataLoss, "the database ends at entry " + std::to_string(consistent_index) +

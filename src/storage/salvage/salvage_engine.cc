@@ -661,7 +661,7 @@ std::vector<LostRows> SalvageEngine::lost() const {
   return all;
 }
 
-std::vector<Damage> SalvageEngine::mended() const {
+std::vector<Damage> SalvageEngine::repaired() const {
   const std::lock_guard hold(mutex_);
   std::vector<Damage> all;
   for (const auto& [place, what] : repaired_) all.push_back({place.first, place.second, what});

@@ -62,7 +62,7 @@ class SalvageEngine final : public Engine {
   // The losses that iterators have found so far.
   std::vector<LostRows> lost() const;
   // Damage that lost no data.
-  std::vector<Damage> mended() const;
+  std::vector<Damage> repaired() const;
   // The highest consistent_index that is still legible in the corrupt blocks found so far, or 0. No checksum confirms it, so
   // use it only to warn of a loss.
   uint64_t unverified_index() const;

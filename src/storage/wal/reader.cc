@@ -287,7 +287,7 @@ Status LogReader::end_of_last(SegmentWindow& window, uint64_t skip, bool break_i
   const size_t last_set = bytes->find_last_not_of('\0');
   if (last_set == std::string_view::npos) return {};
   if (ProofSearch(bytes->substr(skip), break_is_entry).found()) {
-    return Status(Code::kDataLoss, "wal: " + why + " in " + position() + ", though records behind it were synced; " +
+    return Status(Code::kDataLoss, "wal: " + why + " in " + position() + ", though later records were synced; " +
                                        damage_advice());
   }
   torn_bytes_ = last_set + 1;
