@@ -1,5 +1,5 @@
-// Starts on directories that hold something already: whether log and store belong together, what --force-new-cluster keeps, and
-// stores that older versions wrote. What is refused is left as it was.
+// Starting on existing directories: whether log and store match, what --force-new-cluster keeps, and stores written by older
+// versions. A rejected directory is left unchanged.
 #include "datadir/data_dir.h"
 
 #include <doctest/doctest.h>
@@ -54,7 +54,7 @@ storage::WalEntry removal(uint64_t index, NodeId id) {
           std::make_shared<const std::string>(raft::encode({0, raft::ConfChangeType::kRemoveNode, id, ""}))};
 }
 
-// Behind the restored log, with its commit index as it was.
+// After the restored log, with its commit index unchanged.
 void append(io::Disk& disk, const std::vector<storage::WalEntry>& entries) {
   auto log = storage::Wal::open(disk, kLogDir, Index(kRestored), Term(1));
   REQUIRE(log.ok());
@@ -74,7 +74,7 @@ std::string payload(const storage::WalEntry& entry) { return entry.data == nullp
 
 }  // namespace
 
-TEST_CASE("data dir: a log that is not the store's is refused before a byte is changed") {
+TEST_CASE("data dir: a log that does not match the store is rejected before any byte is changed") {
   const SilentLog silent;
   struct Row {
     const char* what;
@@ -143,7 +143,7 @@ TEST_CASE("data dir: an unfinished copy of the log is refused unless a flag acce
   CHECK(start(disk, true).ok());
 }
 
-// As the manual of etcd has the data of a member made anew.
+// The procedure from etcd's manual for rebuilding a member's data.
 TEST_CASE("data dir: without the snap directory the store is rebuilt from a complete log") {
   const SilentLog silent;
   const std::string folder = std::string(kDataDir) + "/member/snap", before = std::string(kStoreDir) + ".purged/CURRENT";
@@ -167,7 +167,7 @@ TEST_CASE("data dir: without the snap directory the store is rebuilt from a comp
   REQUIRE(io::remove_tree(disk, kStoreDir).ok());
   CHECK(start(disk).ok());
 
-  io::MemDisk restored;  // its log begins behind a snapshot
+  io::MemDisk restored;  // its log starts after a snapshot
   make_ours(restored, content(), kThree);
   REQUIRE(io::remove_tree(restored, folder).ok());
   const auto files = files_of(restored, kDataDir);
@@ -185,7 +185,7 @@ TEST_CASE("data dir: a forced new cluster keeps all of the log, and lists one me
   make_ours(disk, content(), kThree);
   const NodeId self = start(disk)->self;
   append(disk, {put_entry(4, "acknowledged"), removal(5, self), put_entry(6, "and this")});
-  change_store(disk, [](storage::WriteBatch& batch) {  // of nobody that raft knows
+  change_store(disk, [](storage::WriteBatch& batch) {  // of a member unknown to raft
     batch.put(storage::row_key(Bucket::kMembers, "abc"), "{\"id\":2748,\"peerURLs\":[\"http://stray:2380\"]}");
   });
   REQUIRE(start(disk, true).ok());
@@ -195,7 +195,7 @@ TEST_CASE("data dir: a forced new cluster keeps all of the log, and lists one me
   const std::vector<storage::WalEntry>& log = data->log.entries;
   REQUIRE(log.size() == 3 + 3);
   CHECK(payload(log[0]) == "acknowledged");
-  CHECK(payload(log[1]).empty());  // it would have ended this member
+  CHECK(payload(log[1]).empty());  // it would have stopped this member
   CHECK(log[1].type == storage::kEntryNormal);
   CHECK(payload(log[2]) == "and this");
   CHECK(data->log.state.commit == log.back().index);

@@ -62,7 +62,7 @@ std::string snapshot_json(bool has_keys) {
   return json;
 }
 
-// Members 1 and 2; 3 was removed before the snapshot, 4 came right behind it, 2 went after the last key was written.
+// Members 1 and 2; 3 was removed before the snapshot, 4 came right after it, 2 was removed after the last key was written.
 void make_old(io::Disk& disk, bool has_keys = false) {
   Content rows = content();
   rows.erase({"meta", "term"});

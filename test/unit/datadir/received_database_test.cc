@@ -1,4 +1,4 @@
-// What is read from a database that another member sent, before it takes the place of the store.
+// Reading a database received from another member, before it replaces the store.
 #include "datadir/received_database.h"
 
 #include <doctest/doctest.h>

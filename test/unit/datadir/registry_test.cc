@@ -13,7 +13,7 @@ using base::Result;
 using base::Status;
 using datadir::Registry;
 
-// A discovery service; others come while one waits.
+// A fake discovery service; other members register during a wait.
 class Service final : public Registry {
  public:
   Result<std::string> size() override {
@@ -133,7 +133,7 @@ TEST_CASE("registry: a service that loses entries is retried for a bounded time"
   CHECK(join(service).status().text() == "discovery: too many retries");
 }
 
-TEST_CASE("registry: garbage among the founders does not count") {
+TEST_CASE("registry: malformed entries are not counted as founders") {
   Service service;
   service.wanted = "1";
   service.come("nonsense");

@@ -1,4 +1,4 @@
-// What comes out of a damaged member: keys with their newest values, and the names of those that have none.
+// Salvaging a damaged member: keys with their newest values, and the names of the keys whose values are lost.
 #include "datadir/salvage.h"
 
 #include <doctest/doctest.h>
@@ -71,7 +71,7 @@ std::map<std::string, std::string> pairs(io::Disk& disk) {
   return newest;
 }
 
-// The file that has `text`, which is altered there.
+// Corrupts the file that contains `text`, at that position.
 std::string alter_file(io::Disk& disk, const std::string& text, size_t bytes) {
   for (auto [path, content] : files_of(disk, kStoreDir)) {
     const size_t at = content.find(text);
@@ -124,7 +124,7 @@ TEST_CASE("salvage: keys known to be outdated are left out") {
   CHECK(pairs(disk)["taken off it"] == value_of(kKeys + 4, 10));
 }
 
-TEST_CASE("salvage: a key without its newest value is left out and named; an older value of another one costs nothing") {
+TEST_CASE("salvage: a key whose newest value is lost is omitted and reported; a lost older value is harmless") {
   const QuietLog quiet;
   io::MemDisk disk;
   Content rows = content();
@@ -184,11 +184,11 @@ TEST_CASE("salvage: where rows are lost with their keys, no key shows an older v
   }
   CHECK(nameless > 0);
   CHECK(nameless < 60);  // a block of them
-  // Whoever wants them gets the rest as they are.
+  // On request, the remaining keys are recovered as they are.
   CHECK(salvage(disk, true).keys == found.size() + report.lost.size());
 }
 
-TEST_CASE("salvage: what a compaction left alone cannot hide behind older values") {
+TEST_CASE("salvage: a key's only version after a compaction is not masked by older values") {
   const QuietLog quiet;
   io::MemDisk disk;
   Content rows;

@@ -1,4 +1,4 @@
-// On which stores a member may run, asked of our store and of a database alike, and that nothing is written where it may not.
+// Which stores a member may run on, for both our store and a bbolt database. A rejected store is not written to.
 #include "datadir/store_head.h"
 
 #include <doctest/doctest.h>
@@ -32,13 +32,13 @@ constexpr std::string_view kTooNew = "invalid downgrade; server version is lower
 
 }  // namespace
 
-TEST_CASE("store head: what a member must not run on is refused before a byte is changed") {
+TEST_CASE("store head: an unusable store is rejected before any byte is changed") {
   const SilentLog silent;
   struct Row {
     const char* what;
     const char *bucket, *key;
     std::string value;
-    std::string text;  // in the refusal; empty: it starts
+    std::string text;  // expected error text; empty: it starts
   };
   const Row rows[] = {
       {"authentication enabled", "auth", "authEnabled", "\x01", ""},
@@ -58,7 +58,7 @@ TEST_CASE("store head: what a member must not run on is refused before a byte is
       changed[{row.bucket, row.key}] = row.value;
       io::MemDisk disk;
       make_ours(disk, changed);
-      if (!ours) {  // The log of the one, the database of the other.
+      if (!ours) {  // One member's log with another member's database.
         REQUIRE(io::remove_tree(disk, kStoreDir).ok());
         changed[{"meta", "consistent_index"}] = number(1);
         changed[{"meta", "term"}] = number(1);
@@ -92,7 +92,7 @@ TEST_CASE("store head: a store without its log does not bootstrap") {
       REQUIRE(io::remove_tree(disk, kStoreDir).ok());
       make_database(disk, moved);
     }
-    // The flag names a folder without a log, and there is one inside.
+    // The flag names a directory without a log, while the data directory has one.
     Status refused = start_with_wal(disk, "/elsewhere");
     CHECK(refused.code() == Code::kDataLoss);
     CHECK(refused.text().find("start without --wal-dir") != std::string_view::npos);
@@ -121,5 +121,5 @@ TEST_CASE("store head: a received database is checked against its cluster versio
   CHECK(received("auth", "authEnabled", "\x01").ok());
   CHECK(received("cluster", "clusterVersion", "3.8.0").text() == kTooNew);
   CHECK(received("cluster", "clusterVersion", "3.7.0").ok());
-  CHECK(received("meta", "storageVersion", "3.8.0").ok());  // its sender is on its way down
+  CHECK(received("meta", "storageVersion", "3.8.0").ok());  // its sender is being downgraded
 }
