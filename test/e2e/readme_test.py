@@ -71,6 +71,10 @@ class Readme(unittest.TestCase):
             if folder.is_dir():
                 self.assertIn(f"`src/{folder.name}`", PAGES[harness.TOP / "src/README.md"])
 
+    def test_the_manual_has_every_alert(self):
+        rules = re.findall(r"- alert: (\w+)", (harness.TOP / "packaging/monitoring/alerts.yml").read_text())
+        self.assertEqual(sorted(re.findall(r"^\| `(Etcd\w+)`", PAGES[MAN / "monitoring.md"], re.MULTILINE)), sorted(rules))
+
     def test_put_and_get_as_written(self):
         block = next(block for block in blocks(README) if "etcdctl" in block)
         with harness.Member() as member:
