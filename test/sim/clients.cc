@@ -17,7 +17,8 @@ using namespace std::chrono_literals;
 
 namespace {
 
-constexpr uint64_t kKeys = 8, kObjects = 6, kAccounts = 5;
+constexpr uint64_t kKeys = 8, kObjects = 6, kAccounts = 5, kSameKeys = 4;
+constexpr int64_t kQueueLengthMax = 12;
 constexpr size_t kWatchBytesHeld = 64 << 10;
 
 std::string_view path_of(Op op) {
@@ -52,6 +53,13 @@ etcdserverpb::RequestOp put_op(const std::string& key, const std::string& value,
 etcdserverpb::RequestOp get_op(const std::string& key) {
   etcdserverpb::RequestOp op;
   op.mutable_request_range()->set_key(key);
+  return op;
+}
+
+etcdserverpb::RequestOp delete_op(const std::string& key, const std::string& range_end = "") {
+  etcdserverpb::RequestOp op;
+  op.mutable_request_delete_range()->set_key(key);
+  op.mutable_request_delete_range()->set_range_end(range_end);
   return op;
 }
 
@@ -128,6 +136,19 @@ void Client::run(Op op, std::string request, bool serializable, Then then) {
         if (then) return then(Operation(ended));
         think();
       });
+}
+
+void Client::compact(int64_t revision) {
+  history_.compaction_asked = std::max(history_.compaction_asked, revision);
+  etcdserverpb::CompactionRequest request;
+  request.set_revision(revision);
+  Machine& machine = some_machine();
+  call(
+      machine,
+      [&machine, body = request.SerializeAsString()](member::Node&, Cluster::Reply reply) {
+        serve(machine, Op::kCompaction, body, std::move(reply));
+      },
+      [this](const Answer&) { think(); });
 }
 
 namespace {
@@ -311,11 +332,77 @@ class LockClient final : public Client {
   }
 };
 
+// --- a queue: each key is created once and deleted once ---
+
+class QueueClient final : public Client {
+ public:
+  using Client::Client;
+
+ private:
+  void act() override {
+    etcdserverpb::RangeRequest head;
+    head.set_key("q");
+    head.set_range_end("r");
+    head.set_limit(1);
+    run(Op::kRange, head.SerializeAsString(), false, [this](const Operation& read) {
+      if (read.outcome != Operation::kOk || stopped_) return think();
+      etcdserverpb::RangeResponse response;
+      VERIFY(response.ParseFromString(read.response));
+      const bool dequeues = static_cast<int64_t>(rng().below(kQueueLengthMax)) < response.count();
+      dequeues ? dequeue(response.kvs(0)) : enqueue();
+    });
+  }
+
+  void enqueue() {
+    constexpr uint64_t kFirstNumber = 1'000'000;  // All numbers have the same length, so the keys sort by age.
+    etcdserverpb::PutRequest request;
+    request.set_value(history_.value() + std::string(rng().below(400), '.'));
+    request.set_key("q" + std::to_string(kFirstNumber + history_.values));
+    run(Op::kPut, request.SerializeAsString(), false);
+  }
+
+  void dequeue(const mvccpb::KeyValue& head) {
+    etcdserverpb::TxnRequest txn;
+    etcdserverpb::Compare* compare = txn.add_compare();
+    compare->set_key(head.key());
+    compare->set_target(etcdserverpb::Compare::MOD);
+    compare->set_mod_revision(head.mod_revision());
+    *txn.add_success() = delete_op(head.key());
+    run(Op::kTxn, txn.SerializeAsString(), false);
+  }
+};
+
+// --- two changes of one key in one revision ---
+
+// etcd refuses a transaction whose put and delete overlap, unless the delete has no upper bound. These keys sort after all
+// others, so such a delete affects no other client.
+class SameKeyClient final : public Client {
+ public:
+  using Client::Client;
+
+ private:
+  void act() override {
+    const etcdserverpb::RequestOp put = put_op(some_key("z", kSameKeys), history_.value());
+    const etcdserverpb::RequestOp erase = delete_op(rng().one_in(2) ? "z" : put.request_put().key(), std::string(1, '\0'));
+    const uint64_t order = rng().below(3);  // 0: only the put, so that later transactions find the key
+    etcdserverpb::TxnRequest txn;
+    if (order == 1) *txn.add_success() = erase;
+    *txn.add_success() = put;
+    if (order == 2) *txn.add_success() = erase;
+    *txn.add_success() = get_op(put.request_put().key());
+    run(Op::kTxn, txn.SerializeAsString(), false, [this, order](const Operation& written) {
+      if (written.outcome == Operation::kOk && order == 2) probe("a transaction wrote and deleted the same key");
+      think();
+    });
+  }
+};
+
 // --- leases -----------------------------------------------------------------------------------------------------------------
 
 class LeaseClient final : public Client {
  public:
-  using Client::Client;
+  LeaseClient(Cluster& cluster, History& history, int number, Duration pace, bool rewrites_keys)
+      : Client(cluster, history, number, pace), rewrites_keys_(rewrites_keys) {}
 
  private:
   static constexpr int kRenewalsMax = 6;
@@ -351,7 +438,7 @@ class LeaseClient final : public Client {
     put.set_lease(lease.id);
     run(Op::kPut, put.SerializeAsString(), false, [this, at, key](const Operation& written) {
       if (written.outcome == Operation::kOk) history_.leases[at].key = key;
-      if (written.outcome == Operation::kOk && rng().one_in(6) && !stopped_) return let_go(at, key);
+      if (written.outcome == Operation::kOk && rewrites_keys_ && rng().one_in(6) && !stopped_) return let_go(at, key);
       renew(at, static_cast<int>(rng().below(kRenewalsMax)));
     });
   }
@@ -413,6 +500,7 @@ class LeaseClient final : public Client {
         [this](const Answer&) { think(); });
   }
 
+  const bool rewrites_keys_;
   int64_t granted_ = 0;
 };
 
@@ -426,17 +514,18 @@ class CompactClient final : public Client {
   void act() override {
     const int64_t now = cluster_.oracle().revision();
     const int64_t revision = now - static_cast<int64_t>(rng().below(60));
-    if (revision <= 1) return think();
-    history_.compaction_asked = std::max(history_.compaction_asked, revision);
-    etcdserverpb::CompactionRequest request;
-    request.set_revision(revision);
-    Machine& machine = some_machine();
-    call(
-        machine,
-        [&machine, body = request.SerializeAsString()](member::Node&, Cluster::Reply reply) {
-          serve(machine, Op::kCompaction, body, std::move(reply));
-        },
-        [this](const Answer&) { think(); });
+    revision <= 1 ? think() : compact(revision);
+  }
+};
+
+class CleanupClient final : public Client {
+ public:
+  using Client::Client;
+
+ private:
+  void act() override {
+    run(Op::kDeleteRange, delete_op("k", "l").request_delete_range().SerializeAsString(), false,
+        [this](const Operation& deleted) { deleted.outcome == Operation::kOk ? compact(deleted.revision) : think(); });
   }
 };
 
@@ -455,7 +544,14 @@ std::unique_ptr<Client> make_client(Work work, Cluster& cluster, History& histor
     case Work::kLocks:
       return std::make_unique<LockClient>(cluster, history, number, pace);
     case Work::kLeases:
-      return std::make_unique<LeaseClient>(cluster, history, number, pace);
+    case Work::kSessions:
+      return std::make_unique<LeaseClient>(cluster, history, number, pace, work == Work::kLeases);
+    case Work::kQueue:
+      return std::make_unique<QueueClient>(cluster, history, number, pace);
+    case Work::kSameKey:
+      return std::make_unique<SameKeyClient>(cluster, history, number, pace);
+    case Work::kCleanup:
+      return std::make_unique<CleanupClient>(cluster, history, number, pace);
     case Work::kCompactions:
       return std::make_unique<CompactClient>(cluster, history, number, pace * 10);
   }

@@ -62,6 +62,8 @@ class Client {
   using Then = std::function<void(const Operation&)>;
   void run(wire::Op op, std::string request, bool serializable, Then then = nullptr);
   void call(Machine& machine, std::function<void(member::Node&, Cluster::Reply)> what, Cluster::Done done);
+  // Requests a compaction; then think().
+  void compact(int64_t revision);
   // Who runs operations from now on; at first root.
   void set_caller(rpc::LocalCaller caller, std::string user) {
     caller_ = std::move(caller);
@@ -79,7 +81,19 @@ class Client {
   std::string user_;
 };
 
-enum class Work { kLook, kKeys, kObjects, kTransfers, kLocks, kLeases, kCompactions };
+enum class Work {
+  kLook,
+  kKeys,
+  kObjects,
+  kTransfers,
+  kLocks,
+  kLeases,
+  kSessions,  // leases whose keys are never written twice
+  kQueue,
+  kSameKey,  // transactions that write and delete one key
+  kCompactions,
+  kCleanup,  // deletes the keys of kKeys, which has the large values, and compacts all history
+};
 std::unique_ptr<Client> make_client(Work work, Cluster& cluster, History& history, int number, base::Duration pace);
 
 // A watcher over one prefix, or all keys; on a stream of its own, which may be slow to read.

@@ -11,11 +11,12 @@
 #include "base/debug/stop_hook.h"
 #include "datadir/data_dir.h"
 #include "datadir/received_database.h"
-#include "datadir/small_files.h"
-#include "member/maintenance/index_keeper.h"
 #include "member/replication/peer_messages.h"
 #include "member/replication/raft_driver.h"
 #include "member/watch/watchers.h"
+#include "sim/files.h"
+#include "sim/state_check.h"
+#include "sim/thresholds.h"
 #include "wire/codec.h"
 
 namespace sim {
@@ -28,10 +29,7 @@ using namespace std::chrono_literals;
 namespace {
 
 constexpr size_t kStoryLinesMax = 4000;
-constexpr uint64_t kSmallSegmentBytes = 32 << 10;
-constexpr size_t kClusterLongValueBytes = 5;
-constexpr uint64_t kClusterValueFileBytes = 16 << 10;
-constexpr member::IndexOptions kClusterIndex{20, 5, 3};
+constexpr base::Duration kInstallPoll = 10ms;
 constexpr base::Duration kSupervisorPause = 1s;
 constexpr std::string_view kNobodyToAsk = "could not retrieve cluster information";
 constexpr uint64_t kDamagedBytesMax = 8 << 20;  // from the beginning of a file
@@ -204,15 +202,16 @@ Machine::Machine(Cluster& cluster, size_t number, std::string initial_cluster, b
   // So that snapshots, segment releases and databases for who lags come within a run.
   config_.snapshot_count = 100;
   config_.snapshot_catchup_entries = 40;
+  config_.compaction_batch_limit = 20;
   if (varied) {
     base::Rng& rng = cluster.world().rng();
     config_.snapshot_count = 10 + rng.below(200);
     config_.snapshot_catchup_entries = 1 + rng.below(config_.snapshot_count);
+    config_.compaction_batch_limit = 8 + static_cast<int64_t>(rng.below(64));
     config_.pre_vote = !rng.one_in(10);
     config_.strict_reconfig_check = !rng.one_in(10);
   }
   if (cluster.keeps_log()) config_.snapshot_count = 1'000'000;
-  config_.compaction_batch_limit = 20;
   config_.max_learners = 2;
   config_.bcrypt_cost = 4;
   config_.client_tls.client_cert_auth = true;  // who names himself is believed here
@@ -291,8 +290,23 @@ bool Machine::start(std::string* why) {
     cluster_.tell("member " + std::to_string(number_) + " leaves: it was removed");
     kill();
   });
+  check_state("after a start");
   node_->start([this] { ready_ = true; });
   return true;
+}
+
+void Machine::check_state(const std::string& when) {
+  if (damaged_ || node_->installing() || node_->is_mid_entry()) return;
+  probe(("memory was compared with the rows " + when).c_str());
+  const std::string difference = compare_state_with_rows(*node_);
+  if (!difference.empty()) cluster_.fail("member " + std::to_string(number_) + " " + when + ": " + difference);
+}
+
+void Machine::check_state_once_installed(base::Index snapshot) {
+  loop_->after(kInstallPoll, [this, snapshot] {
+    const bool is_installed = node_->applied_index() >= snapshot && !node_->installing() && !node_->is_mid_entry();
+    is_installed ? check_state("after a snapshot") : check_state_once_installed(snapshot);
+  });
 }
 
 void Machine::stop_process() {
@@ -350,17 +364,7 @@ void Machine::damage(Damage damage) {
 
 void Machine::damage_files(Damage damage) {
   base::Rng& rng = cluster_.world().rng();
-  std::vector<std::string> files, folders = {config_.data_dir};
-  while (!folders.empty()) {
-    const std::string folder = folders.back();
-    folders.pop_back();
-    const base::Result<std::vector<std::string>> names = disk_->list(folder);
-    if (!names.ok()) continue;
-    for (const std::string& name : *names) {
-      const std::string path = io::join(folder, name);
-      (disk_->stat(path)->is_dir ? folders : files).push_back(path);
-    }
-  }
+  const std::vector<std::string> files = list_files(*disk_, config_.data_dir);
   if (files.empty()) return;
   const std::string path = files[rng.below(files.size())];
   std::string bytes(std::min<uint64_t>(disk_->stat(path)->size_bytes, kDamagedBytesMax), '\0');
@@ -468,6 +472,7 @@ void Machine::take_snapshot(raft::Message message, std::string database, std::fu
       [this, arrived, saved, done = std::move(done)] {
         if (!saved->ok() || !member::is_valid_from_peer(*arrived)) return done(false);
         probe("a database was installed");
+        check_state_once_installed(arrived->snapshot->index);
         done(node_->driver().step(std::move(*arrived)).ok());
       });
 }
@@ -477,12 +482,8 @@ void Machine::take_snapshot(raft::Message message, std::string database, std::fu
 Cluster::Cluster(uint64_t seed, size_t members, bool varied, bool keeps_log)
     : varied_(varied), keeps_log_(keeps_log), world_(seed), network_(world_) {
   base::set_stop_hook_for_test(throw_stopped);
-  // Every second story has segments that are full soon.
-  if (varied && seed % 2 == 0) datadir::set_wal_segment_bytes_for_test(kSmallSegmentBytes);
-  // Every third keeps most values apart.
-  if (varied && seed % 3 == 0) datadir::set_long_values_for_test(kClusterLongValueBytes, kClusterValueFileBytes);
-  // All that are varied write their index every few rows.
-  if (varied) member::set_index_options_for_test(kClusterIndex);
+  if (varied) draw_thresholds(seed);
+  check_snapshot_transfers();
   network_.set_on_sent([this](NodeId from, const raft::Message& message) { sent(from, message); });
   world_.set_on_stopped([this](World::Owner owner, const MemberStopped& stopped) { on_stopped(owner, stopped); });
   std::string initial;
@@ -492,10 +493,29 @@ Cluster::Cluster(uint64_t seed, size_t members, bool varied, bool keeps_log)
 
 Cluster::~Cluster() {
   machines_.clear();
-  datadir::set_wal_segment_bytes_for_test(storage::kWalSegmentBytes);
-  datadir::set_long_values_for_test(storage::LevelDbOptions().long_value_bytes, storage::LevelDbOptions().value_file_bytes);
-  member::set_index_options_for_test({});
+  reset_thresholds();
   base::set_stop_hook_for_test(nullptr);
+}
+
+void Cluster::set_quota_bytes(int64_t bytes) {
+  quota_bytes_ = bytes;
+  for (const auto& machine : machines_) machine->next_config().quota_backend_bytes = bytes;
+}
+
+void Cluster::check_snapshot_transfers() {
+  network_.snapshot_hooks().started = [this](NodeId from, const raft::Message& snapshot) {
+    Machine *leader = by_id(from), *follower = by_id(snapshot.to);
+    // A damaged leader may be unable to read its WAL, and a damaged follower may have lost what it acknowledged.
+    const bool is_sound =
+        leader != nullptr && leader->up() && !leader->damaged() && follower != nullptr && !follower->damaged();
+    if (!is_sound) return;
+    if (const std::string wrong = catch_up_check_.on_started(leader->node(), snapshot, world_.now()); !wrong.empty())
+      fail(wrong);
+  };
+  network_.snapshot_hooks().delivered = [this](NodeId from, NodeId to, base::Index index) {
+    Machine* leader = by_id(from);
+    if (leader != nullptr && leader->up()) catch_up_check_.on_delivered(leader->node(), to, index);
+  };
 }
 
 void Cluster::start_all() {
@@ -507,6 +527,7 @@ void Cluster::start_all() {
 Machine& Cluster::add_machine(const std::string& initial_cluster) {
   const size_t number = machines_.size();
   machines_.push_back(std::make_unique<Machine>(*this, number, initial_cluster, true, varied_));
+  machines_.back()->next_config().quota_backend_bytes = quota_bytes_;
   return *machines_.back();
 }
 
@@ -564,6 +585,9 @@ void Cluster::sent(NodeId from, const raft::Message& message) {
   const base::Index committed = asks ? node.driver().status().hard_state.commit : node.committed_index();
   const RaftWatch::Sender sender{from, committed, node.applied_index()};
   if (std::string wrong = raft_watch_.sent(sender, message); !wrong.empty()) fail(wrong);
+  if (message.type == raft::MessageType::kApp && message.index + 1 < node.driver().log().first_index()) {
+    probe("a leader sent entries that had left its memory");
+  }
   if (on_sent_) on_sent_(from, message);
 }
 

@@ -19,6 +19,7 @@
 #include "sim/network.h"
 #include "sim/oracle.h"
 #include "sim/raft_watch.h"
+#include "sim/catch_up_check.h"
 #include "sim/world.h"
 #include "web/pages.h"
 
@@ -67,6 +68,10 @@ class Machine {
   // It may refuse to start, or stop itself, and is then gone; what it serves while it runs must be right.
   bool damaged() const { return damaged_; }
 
+  // Fails the run if the state in memory differs from the rows. Does nothing while the state is changing, or on a damaged disk.
+  void check_state(const std::string& when);
+  bool received_snapshot() const { return received_ > 0; }
+
   bool up() const { return node_ != nullptr; }
   bool serves() const { return up() && ready_; }
   bool paused() const;
@@ -105,6 +110,7 @@ class Machine {
   class Tap;
   class Members;
   void stop_process();
+  void check_state_once_installed(base::Index snapshot);
   void take_snapshot(raft::Message message, std::string database, std::function<void(bool)> done);
 
   Cluster& cluster_;
@@ -141,6 +147,8 @@ class Cluster {
   ~Cluster();
 
   bool keeps_log() const { return keeps_log_; }
+  // For the founders and for all that join later. REQUIRES: no member has started.
+  void set_quota_bytes(int64_t bytes);
   World& world() { return world_; }
   Network& network() { return network_; }
   Oracle& oracle() { return oracle_; }
@@ -184,6 +192,7 @@ class Cluster {
   const std::vector<std::string>& story() const { return story_; }
 
  private:
+  void check_snapshot_transfers();
   void on_stopped(World::Owner owner, const MemberStopped& stopped);
   void sent(base::NodeId from, const raft::Message& message);
 
@@ -192,6 +201,8 @@ class Cluster {
   Network network_;
   Oracle oracle_;
   RaftWatch raft_watch_;
+  CatchUpCheck catch_up_check_;
+  int64_t quota_bytes_ = 0;
   Network::OnSent on_sent_;
   std::function<void(peer::Answer&)> on_answer_;
   std::vector<std::unique_ptr<Machine>> machines_;

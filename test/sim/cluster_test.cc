@@ -33,8 +33,9 @@ std::string line_of(const sim::Plan& plan) {
 bool parse_line(const std::string& line, sim::Plan* plan) {
   std::istringstream in(line);
   int64_t storm_s = 0, pace_ms = 0;
-  if (!(in >> plan->seed >> plan->members >> plan->faults >> storm_s >> plan->clients >> plan->watchers >> pace_ms))
-    return false;
+  if (!(in >> plan->seed)) return false;
+  *plan = sim::plan_of(plan->seed);  // for what the line does not say: users, workload, quota
+  if (!(in >> plan->members >> plan->faults >> storm_s >> plan->clients >> plan->watchers >> pace_ms)) return false;
   plan->storm = std::chrono::seconds(storm_s);
   plan->pace = std::chrono::milliseconds(pace_ms);
   return true;
@@ -81,6 +82,9 @@ TEST_CASE("cluster: every promise is kept, whatever happens to members, disks an
   const double simulated = std::chrono::duration<double>(total.simulated).count();
   std::cout << count << " seeds from " << first << ": " << simulated << " s simulated in " << took << " s, " << simulated / took
             << " times real time; " << total.steps << " steps, " << total.ok << " calls ok, " << total.unknown << " unknown\n";
+  if (count >= kSeedsOfACheck) {
+    for (const std::string& name : sim::probes_missing()) CHECK_MESSAGE(!name.starts_with("threshold"), "never: ", name);
+  }
   if (std::getenv("SEEDS") == nullptr) return;
   for (const auto& [name, times] : sim::probes()) std::cout << "  " << times << "  " << name << "\n";
   for (const std::string& name : sim::probes_missing()) std::cout << "  never: " << name << "\n";

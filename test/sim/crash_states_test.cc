@@ -2,6 +2,8 @@
 // is not synced there each allowed choice of pieces (sectors, sizes, names; any order, so any subset) makes a disk from which
 // the member must start with all that was acknowledged. The run is the same each time: one thread, one seed.
 //
+// Each start compares the memory with the rows, and one more start per cut finds an index file damaged.
+//
 // All of it takes minutes: STRIDE=1 makes it so; CUT=n looks at one cut alone. In between every STRIDE-th cut is taken.
 #include <doctest/doctest.h>
 
@@ -16,6 +18,7 @@
 #include "io/disk.h"
 #include "member/maintenance/database_export.h"
 #include "member/maintenance/defragmenter.h"
+#include "sim/files.h"
 #include "sim/sim_member.h"
 
 namespace {
@@ -85,6 +88,7 @@ class CrashMachine final : public sim::SimMember {
       if (!served) return;
       for (uint64_t i = 0; i < kEvents && !disk_.lost_power(); ++i) {
         if (in_flight < kInFlightMax && rng_.one_in(3)) put(history, in_flight);
+        if (rng_.one_in(30)) create_and_delete();
         if (rng_.one_in(150) && node_->store().current_revision() > 3) compact(history);
         if (rng_.one_in(400)) node_->defragmenter().run([](const Status&) {});
         if (!loop_->step()) break;
@@ -149,6 +153,20 @@ class CrashMachine final : public sim::SimMember {
     node_->propose_own(wire::Op::kPut, wire::encode(request), std::make_unique<PutWaiter>(history, in_flight, key, value));
   }
 
+  // Replaces a short-lived key by the next one. Every third transaction also writes and deletes the same key.
+  void create_and_delete() {
+    etcdserverpb::TxnRequest txn;
+    txn.add_success()->mutable_request_delete_range()->set_key("lock" + std::to_string(locks_));
+    txn.add_success()->mutable_request_put()->set_key("lock" + std::to_string(++locks_));
+    txn.add_success()->mutable_request_put()->set_key("z");
+    if (locks_ % 3 == 0) {
+      etcdserverpb::DeleteRangeRequest* rest = txn.add_success()->mutable_request_delete_range();
+      rest->set_key("z");
+      rest->set_range_end(std::string(1, '\0'));
+    }
+    node_->propose_message(wire::Op::kTxn, txn, [](const Status&) {});
+  }
+
   void compact(Acknowledged& history) {
     wire::CompactionRequest request;
     request.revision = node_->store().current_revision() - 1;
@@ -157,7 +175,7 @@ class CrashMachine final : public sim::SimMember {
                        std::make_unique<CompactWaiter>(history, request.revision));
   }
 
-  uint64_t proposed_ = 0;
+  uint64_t proposed_ = 0, locks_ = 0;
 };
 
 // Which pieces are kept, as a function of the piece's number.
@@ -210,7 +228,7 @@ uint64_t number_of(const char* name, uint64_t otherwise) {
 TEST_CASE("crash states: from each state that a cut may leave, a member starts with all that was acknowledged") {
   base::log::set_level(base::log::Level::kError);
   const uint64_t stride = number_of("STRIDE", kStrideDefault), only = number_of("CUT", UINT64_MAX);
-  uint64_t cuts = 0, states = 0;
+  uint64_t cuts = 0, states = 0, damaged_indexes = 0;
   for (uint64_t cut = only == UINT64_MAX ? 0 : only;; cut += stride) {
     CAPTURE(cut);
     Acknowledged history;
@@ -230,8 +248,18 @@ TEST_CASE("crash states: from each state that a cut may leave, a member starts w
       check(machine, history);
       ++states;
     }
+    base::Rng rng(cut);
+    left->power_cut(rng);
+    if (const std::string damage = sim::damage_index_file(*left, config().member_dir(), rng); !damage.empty()) {
+      CAPTURE(damage);
+      const Status booted = machine.boot_on(*left);
+      REQUIRE_MESSAGE(booted.ok(), booted.to_string());
+      check(machine, history);
+      ++damaged_indexes;
+    }
     if (!was_cut || only != UINT64_MAX) break;
   }
+  CHECK((damaged_indexes > 0 || only != UINT64_MAX));
   CHECK(states > cuts);
   MESSAGE("looked at " << states << " states after " << cuts << " cuts");
 }

@@ -6,6 +6,8 @@
 #include "cluster/membership.h"
 #include "member/replication/raft_driver.h"
 #include "member/replication/reconfiguration.h"
+#include "sim/files.h"
+#include "sim/thresholds.h"
 
 namespace sim {
 
@@ -16,10 +18,27 @@ using namespace std::chrono_literals;
 
 namespace {
 constexpr size_t kMachinesMax = 12;
+constexpr Duration kSnapshotDelayMax = 3s;
 std::string name_of(const Machine& machine) { return "member " + std::to_string(machine.number()); }
 // As it knows them. REQUIRES: up.
 std::vector<NodeId> voters_of(Machine& machine) { return machine.node().driver().status().config.conf_state().voters; }
 }  // namespace
+
+void Nemesis::start() {
+  if (has(Fault::kSlowNetwork) && cluster_.world().rng().one_in(2))
+    cluster_.network().set_snapshot_delay_max(kSnapshotDelayMax);
+  rest();
+}
+
+void Nemesis::restart(Machine& machine) {
+  base::Rng& rng = cluster_.world().rng();
+  if (has(Fault::kIndexFiles) && rng.one_in(2)) {
+    const std::string what = damage_index_file(machine.disk(), machine.config().member_dir(), rng);
+    if (!what.empty()) cluster_.tell("on " + name_of(machine) + ", " + what);
+  }
+  cluster_.tell(name_of(machine) + " starts");
+  cluster_.start(machine);
+}
 
 void Nemesis::rest() {
   if (ended_) return;
@@ -80,8 +99,7 @@ bool Nemesis::recover_something() {
     cluster_.tell(name_of(machine) + " goes on");
     machine.resume();
   } else {
-    cluster_.tell(name_of(machine) + " starts");
-    cluster_.start(machine);
+    restart(machine);
   }
   return true;
 }
@@ -441,11 +459,13 @@ void Nemesis::end() {
   cluster_.network().heal();
   cluster_.network().set_slowness(1);
   cluster_.network().set_posts_in(40);
+  cluster_.network().set_snapshot_delay_max(0s);
   for (Machine* machine : cluster_.members()) {
+    if (machine->up()) probe_thresholds(*machine);
     if (machine->up() && machine->fault_planned()) machine->cut_power();
     if (machine->paused()) machine->resume();
     machine->set_slowness(1, 1);
-    if (!machine->up()) cluster_.start(*machine);
+    if (!machine->up()) restart(*machine);
   }
 }
 

@@ -16,7 +16,7 @@ namespace sim {
 class Nemesis {
  public:
   Nemesis(Cluster& cluster, uint32_t faults) : cluster_(cluster), plots_(cluster, faults), faults_(faults) {}
-  void start() { rest(); }
+  void start();
   // No more trouble; what is there is healed, whoever is down comes back.
   void end();
   // Machines that are still to join, leave or be promoted.
@@ -27,6 +27,7 @@ class Nemesis {
   void rest();
   void act();
   bool recover_something();
+  void restart(Machine& machine);
   Machine* victim();
   void cut();
   void keep_state(Machine& machine);

@@ -213,12 +213,15 @@ void SimTransport::end_snapshot(NodeId to, bool sent) {
 }
 
 void SimTransport::send_snapshot(raft::Message message, std::unique_ptr<peer::SnapshotBody> body) {
+  if (const auto& started = network_.snapshot_hooks().started) started(self_, message);
   if (!peers_.contains(message.to)) return end_snapshot(message.to, false);
   std::shared_ptr<peer::SnapshotBody> shared = std::move(body);
-  shared->open([this, shared, message = std::move(message)](const base::Result<uint64_t>& size) mutable {
+  shared->open([this, shared, message = std::move(message)](const base::Result<uint64_t>& size) {
     const NodeId to = message.to;
     if (!size.ok()) return end_snapshot(to, false);
-    pull(shared, std::make_shared<std::string>(), std::move(message));
+    const auto transfer = [this, shared, message] { pull(shared, std::make_shared<std::string>(), message); };
+    if (network_.snapshot_delay_max() == Duration(0)) return transfer();
+    loop_.after(world_.random(network_.snapshot_delay_max()), transfer);
   });
 }
 
@@ -240,8 +243,9 @@ void SimTransport::pull(std::shared_ptr<peer::SnapshotBody> body, std::shared_pt
     std::string bytes;
     peer::append_message(message, bytes);
     const auto answered = std::make_shared<bool>(false);
-    const auto answer = [this, to, answered, alive = alive_](bool taken) {
+    const auto answer = [this, to, index = message.snapshot->index, answered, alive = alive_](bool taken) {
       if (!*alive || std::exchange(*answered, true)) return;
+      if (const auto& delivered = network_.snapshot_hooks().delivered; taken && delivered) delivered(self_, to, index);
       end_snapshot(to, taken);
     };
     loop_.after(10s, [answer] { answer(false); });  // who died meanwhile is found dead by then

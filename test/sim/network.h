@@ -49,6 +49,16 @@ class Network {
     if (on_sent_) on_sent_(from, message);
   }
 
+  // Called when a snapshot transfer starts, and just before its sender learns that it succeeded.
+  struct SnapshotHooks {
+    std::function<void(base::NodeId from, const raft::Message&)> started;
+    std::function<void(base::NodeId from, base::NodeId to, base::Index)> delivered;
+  };
+  SnapshotHooks& snapshot_hooks() { return snapshot_hooks_; }
+  // Each snapshot transfer takes up to this much longer, as if the store were large.
+  void set_snapshot_delay_max(base::Duration delay) { snapshot_delay_max_ = delay; }
+  base::Duration snapshot_delay_max() const { return snapshot_delay_max_; }
+
   // 1: a local network; more: that many times slower, with outliers.
   void set_slowness(int64_t times) { slowness_ = times; }
   void set_posts_in(uint64_t n) { posts_in_ = n; }
@@ -62,6 +72,8 @@ class Network {
   std::set<base::NodeId> refusing_;
   std::set<std::pair<base::NodeId, base::NodeId>> cuts_;
   OnSent on_sent_;
+  SnapshotHooks snapshot_hooks_;
+  base::Duration snapshot_delay_max_{0};
   int64_t slowness_ = 1;
   uint64_t posts_in_ = 40;
 };

@@ -36,6 +36,23 @@ constexpr const char* kExpected[] = {
     "a right was taken away",
     "a user came back as another",
     "a user logged in",
+    "an index file was deleted",
+    "an index file was truncated",
+    "a bit of an index file was flipped",
+    "a transaction wrote and deleted the same key",
+    "a leader sent entries that had left its memory",
+    "the alarm of a dead member ended",
+    "memory was compared with the rows after a start",
+    "memory was compared with the rows after a snapshot",
+    // The default set of seeds must reach all that begin with "threshold".
+    "threshold: the index has several files",
+    "threshold: the WAL has several segments",
+    "threshold: a WAL segment was purged",
+    "threshold: there are several value files",
+    "threshold: a value file was removed",
+    "threshold: a follower dropped entries from memory",
+    "threshold: the log in memory moved on during a snapshot transfer",
+    "threshold: the quota refused a write",
 };
 
 std::map<std::string, uint64_t>& counts() {

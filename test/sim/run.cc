@@ -26,6 +26,8 @@ constexpr Duration kServiceWithin = 20s;  // after the end of all faults
 constexpr Duration kAgreeWithin = 30s;    // all members at the same entry, watchers included
 constexpr Duration kLook = 20ms;          // between looks at all members
 constexpr Duration kLeaseLateMax = 20s;   // after peace: the longest TTL, an election and what piled up
+constexpr Duration kAlarmEndsWithin = 25s;  // to free the space, elect a leader and let a follower clear the alarm
+constexpr Duration kCleanupPace = 1s;
 constexpr double kDriftMax = 0.011;
 constexpr Duration kStaleRenewalMax = 1100ms;  // a leader that is none any more finds out within an election timeout
 
@@ -74,11 +76,14 @@ class Story {
  private:
   World& world() { return cluster_.world(); }
   bool has_users() const { return plan_.users && !history_.for_validator; }
+  bool has_quota() const { return plan_.quota_bytes > 0 && !history_.for_validator; }
+  bool only_creates_and_deletes() const { return plan_.create_and_delete_only && !history_.for_validator; }
   bool wait(Duration limit, const std::function<bool()>& condition) {
     return world().run_while_not(limit, [&] { return cluster_.failed() || condition(); }) && !cluster_.failed();
   }
 
   void play() {
+    if (has_quota()) cluster_.set_quota_bytes(plan_.quota_bytes);
     cluster_.start_all();
     watch_over();
     const auto all_serve = [this] {
@@ -93,6 +98,7 @@ class Story {
     while (world().now() < end && !cluster_.failed()) world().run_for(100ms);
     if (cluster_.failed()) return;
     nemesis_.end();
+    if (has_quota() && !alarm_ends_with_its_cause()) return;
     if (!service_is_back()) return;
     for (const auto& client : clients_) client->stop();
     const auto all_idle = [this] { return std::ranges::all_of(clients_, [](const auto& c) { return c->idle(); }); };
@@ -127,8 +133,8 @@ class Story {
             cluster_.fail("two leaders of term " + std::to_string(node.term().value()));
           }
         }
-        const auto [state, fresh] = state_at_.emplace(node.applied_index().value(), state_of(node));
-        if (!fresh && state->second != state_of(node)) {
+        const uint64_t state = state_of(node);
+        if (state_at_.try_emplace(node.applied_index().value(), state).first->second != state) {
           cluster_.fail("member " + std::to_string(machine->number()) + " differs from another at entry " +
                         std::to_string(node.applied_index().value()));
         }
@@ -138,17 +144,21 @@ class Story {
   }
 
   void start_clients() {
-    constexpr Work kWork[] = {Work::kKeys,  Work::kObjects, Work::kTransfers, Work::kLeases, Work::kKeys,
-                              Work::kLocks, Work::kLeases,  Work::kObjects,   Work::kKeys};
+    constexpr Work kMixed[] = {Work::kKeys,  Work::kObjects, Work::kTransfers, Work::kLeases,  Work::kKeys,
+                               Work::kLocks, Work::kLeases,  Work::kSameKey,   Work::kObjects, Work::kKeys};
+    constexpr Work kCreateAndDelete[] = {Work::kQueue, Work::kLocks, Work::kSessions};
     for (size_t i = 0; i < plan_.clients; ++i) {
-      const Work work = kWork[i % std::size(kWork)];
+      Work work =
+          only_creates_and_deletes() ? kCreateAndDelete[i % std::size(kCreateAndDelete)] : kMixed[i % std::size(kMixed)];
+      if (history_.for_validator && work == Work::kSameKey) work = Work::kObjects;  // Its model has no range deletes.
       if (history_.for_validator && work == Work::kLeases) continue;  // They end by themselves.
       clients_.push_back(make_client(work, cluster_, history_, static_cast<int>(i), plan_.pace));
     }
     if (!history_.for_validator) clients_.push_back(make_client(Work::kCompactions, cluster_, history_, 99, plan_.pace));
     constexpr const char* kPrefixes[] = {"k", "o", "a", "l"};
     for (size_t i = 0; i < plan_.watchers; ++i) {
-      watchers_.push_back(std::make_unique<WatchClient>(cluster_, history_, kPrefixes[i % std::size(kPrefixes)]));
+      const char* prefix = !only_creates_and_deletes() ? kPrefixes[i % std::size(kPrefixes)] : i % 2 == 0 ? "q" : "l";
+      watchers_.push_back(std::make_unique<WatchClient>(cluster_, history_, prefix));
     }
     if (has_users()) {
       clients_.push_back(make_rights_client(cluster_, history_, 100, plan_.pace));
@@ -158,6 +168,51 @@ class Story {
     }
     for (const auto& client : clients_) client->start();
     for (const auto& watcher : watchers_) watcher->start();
+  }
+
+  void add_client(Work work, Duration pace) {
+    clients_.push_back(make_client(work, cluster_, history_, 200 + static_cast<int>(clients_.size()), pace));
+    clients_.back()->start();
+  }
+
+  // Replaces the load by a client that frees the space. NOSPACE must then end, even if the member that raised it is dead.
+  bool alarm_ends_with_its_cause() {
+    for (const auto& client : clients_) client->stop();
+    (void)wait(kAgreeWithin, [this] { return all_agree(); });  // members_agree() reports a failure later
+    Machine* dead = kill_alarm_raiser();
+    add_client(Work::kCleanup, kCleanupPace);
+    const auto has_ended = [this] {
+      Machine* leader = cluster_.leader();
+      return leader != nullptr && !leader->node().alarms().any(member::AlarmType::kNoSpace);
+    };
+    bool ended = wait(kAlarmEndsWithin, has_ended);
+    if (dead != nullptr) {
+      // A membership change that was still under way may have left the others without a quorum.
+      const bool had_quorum = cluster_.leader() != nullptr;
+      if (ended) probe("the alarm of a dead member ended");
+      cluster_.start(*dead);
+      if (!ended && !had_quorum) ended = wait(kAlarmEndsWithin, has_ended);
+    }
+    if (!ended) cluster_.fail("the NOSPACE alarm does not end although the space is free");
+    add_client(Work::kTransfers, plan_.pace);
+    return ended;
+  }
+
+  // Returns null if there is no alarm, or if the cluster cannot spare a member.
+  Machine* kill_alarm_raiser() {
+    if (!all_agree()) return nullptr;
+    member::Node& leader = cluster_.leader()->node();
+    const std::vector<Machine*> all = present();
+    const bool is_complete =
+        all.size() == leader.membership().members().size() && std::ranges::none_of(all, &Machine::damaged);
+    if (!is_complete || leader.membership().voter_count() < 3) return nullptr;
+    for (Machine* machine : all) {
+      if (!leader.alarms().all().contains({machine->id(), member::AlarmType::kNoSpace})) continue;
+      cluster_.tell("member " + std::to_string(machine->number()) + ", which raised NOSPACE, is killed");
+      machine->kill();
+      return machine;
+    }
+    return nullptr;
   }
 
   // A write of each member's client succeeds soon after the faults have ended.
@@ -184,17 +239,19 @@ class Story {
     return all;
   }
 
+  // Every member follows the leader and has applied all that is committed.
+  bool all_agree() {
+    const std::vector<Machine*> all = present();
+    if (all.empty()) return false;
+    const member::Node& leader = cluster_.leader()->node();
+    return std::ranges::all_of(all, [&leader](Machine* machine) {
+      return machine->up() && !machine->node().installing() && machine->node().applied_index() == leader.committed_index() &&
+             machine->node().leader() == leader.id();
+    });
+  }
+
   bool members_agree() {
-    const auto agree = [this] {
-      const std::vector<Machine*> all = present();
-      if (all.empty()) return false;
-      const base::Index committed = all.front()->node().committed_index();
-      return std::ranges::all_of(all, [&](Machine* machine) {
-        return machine->up() && !machine->node().installing() && machine->node().applied_index() == committed &&
-               machine->node().leader() == cluster_.leader()->node().id();
-      });
-    };
-    if (wait(kAgreeWithin, agree)) return true;
+    if (wait(kAgreeWithin, [this] { return all_agree(); })) return true;
     std::string where;
     for (const auto& machine : cluster_.machines()) {
       if (machine->gone) continue;
@@ -255,6 +312,7 @@ class Story {
     const Oracle& oracle = cluster_.oracle();
     if (std::string wrong = check_operations(oracle, history_.operations); !wrong.empty()) return cluster_.fail(wrong);
     for (const Operation& operation : history_.operations) {
+      if (operation.error.ends_with("database space exceeded")) probe("threshold: the quota refused a write");
       if (operation.outcome != Operation::kUnknown || operation.op != wire::Op::kPut) continue;
       etcdserverpb::PutRequest put;
       VERIFY(put.ParseFromString(operation.request));
@@ -280,6 +338,7 @@ class Story {
       if (!lease.revoked) probe("a lease ended by time");
     }
     for (Machine* machine : present()) {
+      machine->check_state("at the end");
       const std::vector<NodeId>& voters = machine->node().driver().conf_state().voters;
       for (const auto& [id, member] : machine->node().membership().members()) {
         const bool votes = std::ranges::count(voters, id) > 0;
@@ -317,6 +376,11 @@ Plan plan_of(uint64_t seed) {
   if (rng.one_in(3)) plan.faults = static_cast<uint32_t>(rng.next()) & kAllFaults;
   plan.pace = std::chrono::milliseconds(30 + rng.below(300));
   plan.users = rng.one_in(3);
+  const uint64_t load = rng.below(5);
+  plan.create_and_delete_only = load == 0;
+  // After a cleanup less than half of the smallest quota is in use, which ends any alarm.
+  if (load == 1) plan.quota_bytes = static_cast<int64_t>(24'000 + rng.below(24'000));
+  if (plan.create_and_delete_only) plan.users = false;  // The users' clients update keys.
   return plan;
 }
 
@@ -325,6 +389,8 @@ std::string describe(const Plan& plan) {
          std::to_string(plan.faults) + ", " +
          std::to_string(std::chrono::duration_cast<std::chrono::seconds>(plan.storm).count()) + " s, " +
          std::to_string(plan.clients) + " clients, " + (plan.users ? "users, " : "") +
+         (plan.create_and_delete_only ? "create and delete only, " : "") +
+         (plan.quota_bytes > 0 ? "quota " + std::to_string(plan.quota_bytes) + ", " : "") +
          std::to_string(plan.watchers) + " watchers";
 }
 

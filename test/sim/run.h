@@ -23,8 +23,9 @@ enum class Fault : uint32_t {
   kTransfers = 128,  // of leadership
   kMembers = 256,    // who belongs to the cluster
   kDates = 512,      // clocks set by hand
+  kIndexFiles = 1024,  // deleted, truncated or flipped while their member is down
 };
-inline constexpr uint32_t kAllFaults = 1023;
+inline constexpr uint32_t kAllFaults = 2047;
 
 struct Plan {
   uint64_t seed = 1;
@@ -34,6 +35,8 @@ struct Plan {
   base::Duration pace = std::chrono::milliseconds(150);
   size_t clients = 8, watchers = 3;
   bool users = false;  // authentication is on, and rights come and go
+  bool create_and_delete_only = false;  // locks, queues and sessions: no key is ever updated
+  int64_t quota_bytes = 0;              // 0: the default, which no run reaches
   // Only what etcd's validator has a model of is asked, and the logs keep everything; where to write it, see history_files.h.
   std::string for_validator;
 };

@@ -17,6 +17,7 @@
 #include "member/node.h"
 #include "mvcc/request.h"
 #include "rpc.pb.h"
+#include "sim/state_check.h"
 #include "sim/sim_loop.h"
 #include "sim/world.h"
 
@@ -57,6 +58,7 @@ class SimMember {
         config_, member::Environment{*loop_, *disk_worker_, *helper_worker_, disk_, rng_.next(), *metrics_}, std::move(*data));
     if (!node.ok()) return node.status();
     node_ = std::move(*node);
+    REQUIRE(compare_state_with_rows(*node_) == "");
     bool ready = false;
     node_->start([&ready] { ready = true; });
     for (int i = 0; i < 100000 && !ready; ++i) REQUIRE(loop_->step());
