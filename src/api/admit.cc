@@ -3,11 +3,11 @@
 
 #include "api/services.h"
 #include "api/signal.h"
+#include "base/text/utf8.h"
 #include "member/errors.h"
 #include "member/metrics.h"
 #include "member/watch/leader_guard.h"
 #include "rpc/trace/tracer.h"
-#include "wire/utf8.h"
 
 namespace api {
 
@@ -17,7 +17,7 @@ base::Status admit(std::string_view kind, const member::Node& node, const rpc::C
   if (on_learner == OnLearner::kRefused && node.is_learner()) return member::errors::learner_unsupported();
   const std::string_view version =
       context.metadata == nullptr ? std::string_view() : context.metadata->find("client-api-version");
-  if (!version.empty() && !wire::valid_utf8(version)) return member::errors::invalid_client_api_version();
+  if (!version.empty() && !base::valid_utf8(version)) return member::errors::invalid_client_api_version();
   node.metrics().record_client_request(kind, version);
   if (member::needs_leader(context) && node.leader() == base::kNoNode) return member::errors::no_leader();
   return {};

@@ -8,28 +8,11 @@
 
 #include "base/bytes.h"
 #include "base/flags.h"
+#include "base/text/utf8.h"
 #include "base/verify.h"
 
 namespace cli {
 namespace {
-
-void append_utf8(std::string& out, uint32_t rune) {
-  if (rune < 0x80) {
-    out += static_cast<char>(rune);
-  } else if (rune < 0x800) {
-    out += static_cast<char>(0xc0 | (rune >> 6));
-    out += static_cast<char>(0x80 | (rune & 0x3f));
-  } else if (rune < 0x10000) {
-    out += static_cast<char>(0xe0 | (rune >> 12));
-    out += static_cast<char>(0x80 | ((rune >> 6) & 0x3f));
-    out += static_cast<char>(0x80 | (rune & 0x3f));
-  } else {
-    out += static_cast<char>(0xf0 | (rune >> 18));
-    out += static_cast<char>(0x80 | ((rune >> 12) & 0x3f));
-    out += static_cast<char>(0x80 | ((rune >> 6) & 0x3f));
-    out += static_cast<char>(0x80 | (rune & 0x3f));
-  }
-}
 
 // Takes `count` digits from the front; false if there are fewer.
 bool take_digits(std::string_view& text, size_t count, unsigned base, uint32_t& value) {
@@ -77,7 +60,7 @@ bool take_escape(std::string_view& text, std::string& out) {
     case 'U':
       if (!take_digits(text, kind == 'u' ? 4 : 8, 16, value)) return false;
       if (value > 0x10ffff || (value >= 0xd800 && value < 0xe000)) return false;
-      append_utf8(out, value);
+      base::append_utf8(out, value);
       return true;
     default: return false;
   }

@@ -13,13 +13,13 @@
 #include "base/flags.h"
 #include "base/log.h"
 #include "base/text/split.h"
+#include "base/text/utf8.h"
 #include "cluster/config_limits.h"
 #include "cluster/default_host.h"
 #include "cluster/descriptors.h"
 #include "cluster/version.h"
 #include "net/sys.h"
 #include "net/tls/tls_as_go.h"
-#include "wire/utf8.h"
 
 namespace cluster {
 namespace {
@@ -450,7 +450,7 @@ Status set_up_log(const LogConfig& log) {
 Status validate(Config& config) {
   if (Status status = set_up_log(config.log); !status.ok()) return status;
   // Members publish their names through the log. Invalid UTF-8 would make that entry unreadable.
-  if (!wire::valid_utf8(config.name)) return invalid("--name " + quote(config.name) + " is not valid UTF-8");
+  if (!base::valid_utf8(config.name)) return invalid("--name " + quote(config.name) + " is not valid UTF-8");
   if (Status status = check_urls(config); !status.ok()) return status;
   if (Status status = check_bootstrap(config); !status.ok()) return status;
   config.existing_cluster = config.initial_cluster_state == "existing";

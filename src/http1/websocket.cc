@@ -16,15 +16,6 @@ constexpr size_t kKeyBytes = 16;
 
 bool is_control(uint8_t opcode) { return opcode >= 8; }
 
-bool is_utf8(std::string_view text) {
-  for (size_t i = 0; i < text.size();) {
-    const base::Rune rune = base::decode_rune(text.substr(i));
-    if (!rune.valid) return false;
-    i += rune.bytes;
-  }
-  return true;
-}
-
 bool may_be_sent(uint16_t code) {
   return (code >= 1000 && code <= 1003) || (code >= 1007 && code <= 1013) || (code >= 3000 && code <= 4999);
 }
@@ -156,7 +147,7 @@ WebSocketParser::Event WebSocketParser::end_close() {
     code_ = static_cast<uint16_t>(load_big_endian(std::string_view(control_).substr(0, 2)));
     if (!may_be_sent(code_)) return fail(kWebSocketProtocolError, "bad close code " + std::to_string(code_));
     payload_ = control_.substr(2);
-    if (!is_utf8(payload_)) return fail(kWebSocketProtocolError, "invalid utf8 payload in close frame");
+    if (!base::valid_utf8(payload_)) return fail(kWebSocketProtocolError, "invalid utf8 payload in close frame");
   } else if (control_.size() == 1) {
     return fail(kWebSocketProtocolError, "bad close code " + std::to_string(static_cast<uint8_t>(control_[0])));
   }

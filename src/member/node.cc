@@ -9,6 +9,7 @@
 #include "base/failpoint/failpoint.h"
 #include "base/log.h"
 #include "base/metrics.h"
+#include "base/text/utf8.h"
 #include "base/verify.h"
 #include "cluster/conf_state_json.h"
 #include "cluster/v2_store.h"
@@ -31,7 +32,6 @@
 #include "storage/keyspace.h"
 #include "storage/leveldb/seal.h"
 #include "storage/recovery_advice.h"
-#include "wire/utf8.h"
 
 namespace member {
 namespace {
@@ -390,7 +390,7 @@ void Node::propose(const auth::Identity& who, wire::Op op, std::string_view body
     request.header.username = who.user;
     request.header.auth_revision = who.revision;
   }
-  if (!wire::valid_utf8(request.header.username)) return refuse(errors::unmarshal());
+  if (!base::valid_utf8(request.header.username)) return refuse(errors::unmarshal());
 
   // Every decoder in the cluster must read the entry alike, so a client's encoding never enters the log.
   std::optional<std::string> canonical;

@@ -5,6 +5,7 @@
 #include <limits>
 
 #include "base/bytes.h"
+#include "base/text/utf8.h"
 
 namespace rpc {
 
@@ -40,27 +41,8 @@ void append_percent(unsigned char c, std::string& out) {
 
 // Length of the UTF-8 sequence at the front of `text`; 0 when it is not one (overlong, surrogate, out of range, cut).
 size_t utf8_length(std::string_view text) {
-  const auto byte = [&](size_t i) { return static_cast<unsigned char>(text[i]); };
-  const unsigned char first = byte(0);
-  if (first < 0x80) return 1;
-  size_t size = 0;
-  unsigned char low = 0x80, high = 0xbf;
-  if (first >= 0xc2 && first <= 0xdf) {
-    size = 2;
-  } else if (first >= 0xe0 && first <= 0xef) {
-    size = 3;
-    if (first == 0xe0) low = 0xa0;
-    if (first == 0xed) high = 0x9f;
-  } else if (first >= 0xf0 && first <= 0xf4) {
-    size = 4;
-    if (first == 0xf0) low = 0x90;
-    if (first == 0xf4) high = 0x8f;
-  }
-  if (size == 0 || text.size() < size || byte(1) < low || byte(1) > high) return 0;
-  for (size_t i = 2; i < size; ++i) {
-    if (byte(i) < 0x80 || byte(i) > 0xbf) return 0;
-  }
-  return size;
+  const base::Rune rune = base::decode_rune(text);
+  return rune.valid ? rune.bytes : 0;
 }
 
 int hex_value(char c) {

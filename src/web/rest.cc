@@ -7,6 +7,7 @@
 #include "base/flags.h"
 #include "base/text/percent.h"
 #include "base/text/split.h"
+#include "base/text/utf8.h"
 #include "browse.pb.h"
 #include "member/access/access.h"
 #include "member/errors.h"
@@ -17,7 +18,6 @@
 #include "web/source_reader.h"
 #include "wire/json.h"
 #include "wire/reader.h"
-#include "wire/utf8.h"
 
 namespace web {
 
@@ -110,7 +110,7 @@ bool first_pair(std::string_view message, wire::ResponseHeader* header, wire::Ke
 
 // Browsers display text, and offer to download anything else.
 std::string_view type_of(std::string_view value) {
-  const bool text = value.find('\0') == std::string_view::npos && wire::valid_utf8(value);
+  const bool text = value.find('\0') == std::string_view::npos && base::valid_utf8(value);
   return text ? "text/plain; charset=utf-8" : "application/octet-stream";
 }
 

@@ -6,11 +6,11 @@
 #include <span>
 #include <vector>
 
+#include "base/text/utf8.h"
 #include "base/varint.h"
 #include "base/verify.h"
 #include "raft_internal.pb.h"
 #include "wire/reader.h"
-#include "wire/utf8.h"
 
 namespace wire {
 namespace {
@@ -196,7 +196,7 @@ class CanonicalEncoder {
       if (!scanner.next(raw)) return false;
       const FieldDescriptor* field = type.FindFieldByNumber(static_cast<int>(raw.number));
       if (field != nullptr && raw.type == wire_type_of(*field)) {
-        if (field->type() == FieldDescriptor::TYPE_STRING && !valid_utf8(raw.payload)) return false;
+        if (field->type() == FieldDescriptor::TYPE_STRING && !base::valid_utf8(raw.payload)) return false;
         add_known(*field, raw, message.known);
       } else if (unknown_ == UnknownFields::kKeep || (unknown_ == UnknownFields::kKeepUnlessMistyped && field == nullptr)) {
         add_unknown(raw, depth_left, message.unknown);

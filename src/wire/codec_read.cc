@@ -1,8 +1,8 @@
 #include <iterator>
 
+#include "base/text/utf8.h"
 #include "wire/codec.h"
 #include "wire/reader.h"
-#include "wire/utf8.h"
 #include "wire/v2_field.h"
 
 namespace wire {
@@ -272,7 +272,7 @@ bool read_fields(Reader& in, RequestHeader& out) {
         break;
       case bytes_tag(2):
         out.username = in.take_bytes();
-        if (!valid_utf8(out.username)) in.fail();
+        if (!base::valid_utf8(out.username)) in.fail();
         break;
       case varint_tag(3):
         out.auth_revision = in.take_varint();

@@ -321,7 +321,7 @@ class JsonParser {
       code = 0x10000 + ((code - 0xd800) << 10) + (low - 0xdc00);
       *i += 6;
     }
-    append_utf8(code);
+    base::append_utf8(unescaped_, code);
     return true;
   }
 
@@ -329,22 +329,6 @@ class JsonParser {
     const char* const from = document_.data() + i + 2;
     const auto read = std::from_chars(from, from + 4, *code, 16);
     return read.ec == std::errc() && read.ptr == from + 4;
-  }
-
-  void append_utf8(uint32_t code) {
-    const auto put = [&](uint32_t byte) { unescaped_.push_back(static_cast<char>(byte)); };
-    if (code < 0x80) return put(code);
-    if (code < 0x800) {
-      put(0xc0 | code >> 6);
-    } else if (code < 0x10000) {
-      put(0xe0 | code >> 12);
-      put(0x80 | (code >> 6 & 0x3f));
-    } else {
-      put(0xf0 | code >> 18);
-      put(0x80 | (code >> 12 & 0x3f));
-      put(0x80 | (code >> 6 & 0x3f));
-    }
-    put(0x80 | (code & 0x3f));
   }
 
   // --- errors; all return false

@@ -3,9 +3,9 @@
 #include <array>
 #include <charconv>
 
+#include "base/text/utf8.h"
 #include "wire/json.h"
 #include "wire/reader.h"
-#include "wire/utf8.h"
 
 namespace wire {
 
@@ -239,7 +239,7 @@ class FieldPrinter {
 }  // namespace
 
 bool append_json_string(std::string_view text, JsonStyle style, std::string* json) {
-  if (!valid_utf8(text)) return false;
+  if (!base::valid_utf8(text)) return false;
   json->push_back('"');
   size_t plain = 0;  // from here on nothing had to be changed
   for (size_t i = 0; i < text.size(); ++i) {

@@ -5,9 +5,9 @@
 #include <cstdlib>
 #include <string>
 
+#include "base/text/utf8.h"
 #include "rpc.pb.h"
 #include "wire/json.h"
-#include "wire/utf8.h"
 
 namespace {
 
@@ -52,7 +52,7 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
     std::string bytes;
     const base::Status read = wire::json_to_message(document, type, &bytes);
     if (!read.ok()) {
-      if (!wire::valid_utf8(read.text()) && wire::valid_utf8(document)) std::abort();
+      if (!base::valid_utf8(read.text()) && base::valid_utf8(document)) std::abort();
       continue;
     }
     const std::unique_ptr<google::protobuf::Message> message(prototype.New());

@@ -3,6 +3,7 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <string>
 #include <string_view>
 
 namespace base {
@@ -34,6 +35,24 @@ inline Rune decode_rune(std::string_view text) {
   }
   if (value < least || value > 0x10ffff || (value >= 0xd800 && value <= 0xdfff)) return kInvalid;
   return {value, bytes, true};
+}
+
+// Whether all of `text` is UTF-8, as protobuf requires of string fields.
+inline bool valid_utf8(std::string_view text) {
+  while (!text.empty()) {
+    const Rune rune = decode_rune(text);
+    if (!rune.valid) return false;
+    text.remove_prefix(rune.bytes);
+  }
+  return true;
+}
+
+// REQUIRES: `rune` is at most U+10FFFF.
+inline void append_utf8(std::string& out, uint32_t rune) {
+  constexpr uint32_t kLeadBits[] = {0x00, 0xc0, 0xe0, 0xf0};
+  int following = rune < 0x80 ? 0 : rune < 0x800 ? 1 : rune < 0x10000 ? 2 : 3;
+  out += static_cast<char>(kLeadBits[following] | rune >> (6 * following));
+  while (following-- > 0) out += static_cast<char>(0x80 | (rune >> (6 * following) & 0x3f));
 }
 
 }  // namespace base

@@ -7,9 +7,9 @@
 #include "base/text/percent.h"
 #include "base/text/split.h"
 #include "base/text/trimmed.h"
+#include "base/text/utf8.h"
 #include "cli/server/otel_environment.h"
 #include "net/tls/tls_policy.h"
-#include "wire/utf8.h"
 
 namespace cli {
 
@@ -20,7 +20,7 @@ otlp::Resource trace_resource(const cluster::TracingConfig& config, std::string_
     if (equals == std::string::npos) continue;
     const std::string key(base::trimmed(std::string_view(pair).substr(0, equals)));
     const std::string value = base::percent_decoded(base::trimmed(std::string_view(pair).substr(equals + 1)));
-    if (!key.empty() && wire::valid_utf8(key) && wire::valid_utf8(value)) attributes[key] = value;
+    if (!key.empty() && base::valid_utf8(key) && base::valid_utf8(value)) attributes[key] = value;
   }
   attributes["service.name"] = config.service_name;
   if (!config.instance_id.empty()) attributes["service.instance.id"] = config.instance_id;

@@ -12,6 +12,7 @@
 
 #include "base/bytes.h"
 #include "base/text/trimmed.h"
+#include "base/text/utf8.h"
 #include "cli/text.h"
 #include "ctl/extra/readable.h"
 
@@ -127,7 +128,7 @@ std::vector<std::string> readable_lines(std::string_view value) {
   std::vector<std::string> lines;
   const std::string fields = kubernetes_fields(value);
   if (!fields.empty()) value = fields;
-  if (!is_text(value) || value.find('\0') != std::string_view::npos) {
+  if (!base::valid_utf8(value) || value.find('\0') != std::string_view::npos) {
     for (size_t at = 0; at < value.size(); at += kHexLineBytes)
       lines.push_back(base::hex_bytes(value.substr(at, kHexLineBytes)));
     return lines;

@@ -8,6 +8,7 @@
 #include <ostream>
 
 #include "base/text/trimmed.h"
+#include "base/text/utf8.h"
 #include "ctl/extra/own_commands.h"
 #include "ctl/extra/readable.h"
 #include "ctl/extra/scratch_folder.h"
@@ -135,7 +136,7 @@ Exit run_edit(const Invocation& invocation) {
   if (exit.code != kExitOk) return exit;
   if (!status.ok()) return failed(status);
   const std::string& before = pair.value();
-  if (!is_text(before)) return fail(kExitInvalidInput, "the value is not UTF-8 text, so an editor could corrupt it");
+  if (!base::valid_utf8(before)) return fail(kExitInvalidInput, "the value is not UTF-8 text, so an editor could corrupt it");
   ScratchFile file;
   const std::string_view start = base::trimmed(before).substr(0, 1);
   status = file.write(before, start == "{" || start == "[");

@@ -53,23 +53,12 @@ std::string shown(std::string_view bytes, bool is_name) {
 
 }  // namespace
 
-bool is_text(std::string_view bytes) {
-  while (!bytes.empty()) {
-    bytes.remove_prefix(plain_bytes(bytes));
-    if (bytes.empty()) break;
-    const base::Rune rune = base::decode_rune(bytes);
-    if (!rune.valid) return false;
-    bytes.remove_prefix(rune.bytes);
-  }
-  return true;
-}
-
 std::string shown_name(std::string_view bytes) { return shown(bytes, true); }
 std::string shown_line(std::string_view text) { return shown(text, false); }
 
 void append_json_bytes(std::string& json, std::string_view name, std::string_view bytes) {
   json.append("\"").append(name);
-  if (!is_text(bytes)) {
+  if (!base::valid_utf8(bytes)) {
     json.append("_base64\":\"").append(base::base64_encode(bytes)).append("\"");
     return;
   }

@@ -6,9 +6,6 @@
 
 namespace ctl {
 
-// Whether `bytes` is valid UTF-8. Control codes count as text.
-bool is_text(std::string_view bytes);
-
 // Escapes a name into one terminal line. Control codes, bidirectional marks and invalid UTF-8 become \x1b, \u202e and the like,
 // and a backslash is doubled.
 std::string shown_name(std::string_view bytes);

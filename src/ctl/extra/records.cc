@@ -5,6 +5,7 @@
 
 #include "base/bytes.h"
 #include "base/text/trimmed.h"
+#include "base/text/utf8.h"
 #include "cli/line_reader.h"
 #include "ctl/extra/readable.h"
 
@@ -91,7 +92,7 @@ Result<mvccpb::KeyValue> parse_record(std::string_view line, RecordEncoding enco
     if (cli::is_utf16(line)) return wrong("it is UTF-16 and must be UTF-8");
     const std::string_view text = base::trimmed(line);
     if (text == "{" || text == "[") return wrong("each record must be one line of JSON, as `jq -c` prints it");
-    return wrong(is_text(line) ? "it is not a JSON object" : "it is not UTF-8");
+    return wrong(base::valid_utf8(line) ? "it is not a JSON object" : "it is not UTF-8");
   }
   if (record.contains("kvs")) {
     return wrong("it is a whole response of `etcdctl get -w json`: pipe it through `jq -c '.kvs[]'` and use --encoding=base64");

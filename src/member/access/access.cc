@@ -4,12 +4,12 @@
 #include "auth/mac.h"
 #include "base/bytes.h"
 #include "base/log.h"
+#include "base/text/utf8.h"
 #include "member/errors.h"
 #include "member/leases.h"
 #include "member/node.h"
 #include "raft_internal.pb.h"
 #include "rpc/unnamed_certificate.h"
-#include "wire/utf8.h"
 
 namespace member {
 
@@ -102,7 +102,7 @@ std::optional<Status> Access::identify(const rpc::CallContext& context, Identity
   // `etcdctl endpoint health` accepts. An invalid name must not get into an entry, where it would stop Go members.
   if (context.tls_common_name == rpc::kUnnamedCertificate) {
     *who = Identity{std::string(), store_.revision()};
-  } else if (wire::valid_utf8(context.tls_common_name)) {
+  } else if (base::valid_utf8(context.tls_common_name)) {
     *who = Identity{std::string(context.tls_common_name), store_.revision()};
   }
   return Status();

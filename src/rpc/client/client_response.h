@@ -31,8 +31,6 @@ class ClientResponse {
   // Something has arrived: the server has begun to work, the call must not be tried again.
   bool begun() const { return begun_; }
   bool mid_message() const { return reader_.mid_message(); }
-  // Bytes that a not yet complete message holds.
-  size_t partial_bytes() const { return reader_.mid_message() ? reader_.buffered_bytes() : 0; }
 
   static constexpr size_t kForeignBodyBytesMax = 1024;  // of an answer that is not gRPC, kept for the error text
 

@@ -6,7 +6,6 @@
 
 #include "base/flags.h"
 #include "base/text/utf8.h"
-#include "wire/utf8.h"
 
 namespace rpc {
 
@@ -48,7 +47,7 @@ std::string readable(std::string_view bytes) {
         "\xb0\xb1\xb2\xb3\xb4\xb5\xb6\xb7\xb8\xb9\xba\xbb\xbc\xbd\xbe\xbf");
     if (lead != std::string::npos && !base::decode_rune(std::string_view(out).substr(lead)).valid) out.resize(lead);
   }
-  if (wire::valid_utf8(out)) return out;
+  if (base::valid_utf8(out)) return out;
   const std::string quoted = base::flags::quote(out);
   return quoted.substr(1, quoted.size() - 2);
 }

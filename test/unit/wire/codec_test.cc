@@ -2,9 +2,9 @@
 
 #include <doctest/doctest.h>
 
+#include "base/text/utf8.h"
 #include "raft_internal.pb.h"
 #include "rpc.pb.h"
-#include "wire/utf8.h"
 
 namespace wire {
 namespace {
@@ -334,7 +334,7 @@ TEST_CASE("utf8: what protobuf takes") {
                       {"\xff", false}};
   for (const Row& row : rows) {
     CAPTURE(row.text);
-    CHECK(valid_utf8(row.text) == row.valid);
+    CHECK(base::valid_utf8(row.text) == row.valid);
   }
 }
 
