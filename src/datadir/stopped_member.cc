@@ -179,6 +179,7 @@ Status StoppedMember::rewrite_store(const Progress& progress) {
     if (!range.has_value()) break;
     done = engine_->compact(range->begin, range->limit);
   }
+  (void)engine_->check_value_files();  // Marks damaged files, so that tidy() rewrites them even if they are mostly live.
   for (bool more = true; done.ok() && more;) {
     const Result<bool> tidied = engine_->tidy(storage::Engine::Tidiness::kAll);
     done = tidied.status();

@@ -17,21 +17,33 @@ def check(member):
 
 
 class DeadRecords(unittest.TestCase):
+    def corrupt_a_dead_record(self, member, garbage_bytes):
+        member.ctl("put", "garbage", stdin="x" * garbage_bytes)
+        member.ctl("put", "garbage", "short")
+        member.ctl("put", "kept", stdin="k" * VALUE_BYTES)
+        member.ctl("compaction", member.status()["header"]["revision"], "--physical")
+        member.stop()
+        (path,) = (member.data_dir / "member/store").glob("*.values")
+        data = bytearray(path.read_bytes())
+        data[HEADER_BYTES // 2] ^= 1
+        path.write_bytes(data)
+        code, text = check(member)
+        self.assertEqual(code, 1, text)
+        self.assertIn(f"damaged record in {path} at offset 0", text)
+        return path
+
+    def test_an_offline_defragmentation_removes_the_damage_from_a_mostly_live_file(self):
+        with harness.Member() as member:
+            self.corrupt_a_dead_record(member, 2000)
+            subprocess.run([harness.BIN / "etcdutl", "defrag", "--data-dir", member.data_dir], capture_output=True, check=True)
+            code, text = check(member)
+            self.assertEqual(code, 0, text)
+            member.start()
+            self.assertEqual(member.ctl("get", "kept", "--print-value-only").stdout, "k" * VALUE_BYTES + "\n")
+
     def test_a_corrupt_header_is_reported_and_collected(self):
         with harness.Member() as member:
-            member.ctl("put", "garbage", stdin="x" * VALUE_BYTES)
-            member.ctl("put", "garbage", "short")
-            member.ctl("put", "kept", stdin="k" * VALUE_BYTES)
-            member.ctl("compaction", member.status()["header"]["revision"], "--physical")
-            member.stop()
-            (path,) = (member.data_dir / "member/store").glob("*.values")
-            data = bytearray(path.read_bytes())
-            data[HEADER_BYTES // 2] ^= 1
-            path.write_bytes(data)
-            code, text = check(member)
-            self.assertEqual(code, 1, text)
-            self.assertIn(f"damaged record in {path} at offset 0", text)
-
+            path = self.corrupt_a_dead_record(member, VALUE_BYTES)
             member.start()
             for _ in range(VALUES):
                 member.ctl("put", "garbage", stdin="x" * VALUE_BYTES)
