@@ -15,7 +15,7 @@ namespace api {
 
 class Signal {
  public:
-  explicit Signal(asio::any_io_executor executor) : timer_(std::move(executor)) {}
+  explicit Signal(const asio::any_io_executor& executor) : timer_(executor) {}
 
   void raise() {
     raised_ = true;

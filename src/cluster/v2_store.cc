@@ -342,7 +342,7 @@ V2Store::Outcome V2Store::make_parents(const std::string& path, size_t value_byt
     return Refusal{v2::kInvalidField, "the key is too long"};
   }
   if (bytes_ + bytes > kV2BytesMax && !in_legacy_write_)
-    return Refusal{v2::kRaftInternal, "etcdserver: the keys of version 2 may have 16 MiB in all"};
+    return Refusal{v2::kRaftInternal, "etcdserver: the v2 keys would exceed 16 MiB in total"};
   for (std::string& part : missing) {
     V2Node folder;
     folder.set_path(std::move(part));
@@ -399,7 +399,7 @@ V2Store::Outcome V2Store::update(const std::string& path, const Request& request
   V2Node node = *before;
   if (!request.refresh() && !node.dir()) {
     if (bytes_ - node.value().size() + request.val().size() > kV2BytesMax && !in_legacy_write_) {
-      return Refusal{v2::kRaftInternal, "etcdserver: the keys of version 2 may have 16 MiB in all"};
+      return Refusal{v2::kRaftInternal, "etcdserver: the v2 keys would exceed 16 MiB in total"};
     }
     node.set_value(request.val());
   }

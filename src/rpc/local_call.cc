@@ -339,7 +339,7 @@ class LocalWait final : public LocalUnary {
     const bool answered = message.has_value();
     if (answered) (void)co_await self->stream_->receive();
     LocalAnswer answer{self->stream_->status(), answered ? std::move(*message) : std::string(), nullptr};
-    if (answer.status.ok() && !answered) answer.status = Status(Code::kInternal, "the handler gave no answer");
+    if (answer.status.ok() && !answered) answer.status = Status(Code::kInternal, "the handler sent no response");
     if (const auto done = std::exchange(self->done_, nullptr)) done(std::move(answer));
   }
 

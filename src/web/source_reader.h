@@ -17,10 +17,8 @@ inline constexpr size_t kSourcePieceBytes = 64 * 1024;
 
 class SourceReader {
  public:
-  SourceReader(asio::any_io_executor executor, std::unique_ptr<rpc::ChunkSource> source)
-      : timer_(std::move(executor), asio::steady_timer::time_point::max()),
-        source_(std::move(source)),
-        left_(source_->size()) {}
+  SourceReader(const asio::any_io_executor& executor, std::unique_ptr<rpc::ChunkSource> source)
+      : timer_(executor, asio::steady_timer::time_point::max()), source_(std::move(source)), left_(source_->size()) {}
   uint64_t left() const { return left_; }
   // The next 1..kSourcePieceBytes bytes. REQUIRES: left() > 0; `self` is this object, kept alive for a late callback.
   static asio::awaitable<base::Result<std::string>> read(std::shared_ptr<SourceReader> self) {

@@ -509,6 +509,7 @@ Result<std::unique_ptr<RestoredStore>> RestoredStore::open(Archive& archive, con
   return restored;
 }
 
+// NOLINTNEXTLINE(bugprone-exception-escape): an exception from a library is fatal here, as everywhere in the program.
 RestoredStore::~RestoredStore() {
   if (player_ != nullptr) {
     const LogSuppressor suppressor;

@@ -194,6 +194,7 @@ class ObjectSource final : public Source {
 class ObjectSink final : public Sink {
  public:
   ObjectSink(std::shared_ptr<Bucket> bucket, std::string key) : bucket_(std::move(bucket)), key_(std::move(key)) {}
+  // NOLINTNEXTLINE(bugprone-exception-escape): an exception from a library is fatal here, as everywhere in the program.
   ~ObjectSink() override {
     if (finished_ || upload_id_.empty()) return;
     const Result<S3Response> response = bucket_->client().require({"DELETE", key_, {{"uploadId", upload_id_}}});

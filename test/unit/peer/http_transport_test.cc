@@ -309,14 +309,14 @@ TEST_CASE("transport: of several answers to appends the last is sent") {
 }
 
 TEST_CASE("transport: which answers to appends are left out for one that follows in the same batch") {
-  struct Answer {
+  struct Reply {
     uint64_t index;
     bool reject = false;
-    bool operator==(const Answer&) const = default;
+    bool operator==(const Reply&) const = default;
   };
   struct Row {
     const char* rule;
-    std::vector<Answer> answers, sent;
+    std::vector<Reply> answers, sent;
   };
   for (const Row& row : {Row{"refused in reverse order, then accepted", {{12, true}, {11, true}, {12}}, {{12}}},
                          Row{"of several refusals the last", {{12, true}, {11, true}}, {{11, true}}},
@@ -326,14 +326,14 @@ TEST_CASE("transport: which answers to appends are left out for one that follows
     World world;
     const auto messages = world.open(Channel::kMessage);
     std::vector<raft::Message> batch;
-    for (const Answer& answer : row.answers) {
+    for (const Reply& answer : row.answers) {
       batch.push_back(world.message(raft::MessageType::kAppResp));
       batch.back().index = base::Index(answer.index);
       batch.back().reject = answer.reject;
     }
     world.transport.send(std::move(batch));
     world.settle();
-    std::vector<Answer> sent;
+    std::vector<Reply> sent;
     for (const raft::Message& m : read_all(Channel::kMessage, messages->written)) sent.push_back({m.index.value(), m.reject});
     CHECK(sent == row.sent);
   }
