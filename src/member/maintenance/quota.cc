@@ -83,7 +83,8 @@ bool Quota::has_recovered() const {
 
 void Quota::tick(base::Instant now) {
   const bool raised = alarms_.any(AlarmType::kNoSpace);
-  if (!raised && !raising_) {
+  // Reset only when an alarm has ended: a proposal that timed out may still raise one.
+  if (std::exchange(was_raised_, raised) && !raised && !raising_) {
     may_clear_own_ = false;
     refused_cost_ = 0;
   }

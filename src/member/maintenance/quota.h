@@ -68,6 +68,7 @@ class Quota {
   std::vector<std::unique_ptr<Waiter>> refused_;  // while raising_
   uint64_t refused_cost_ = 0;                     // of the write that raised the alarm
   bool may_clear_own_ = false;
+  bool was_raised_ = false;                               // at the previous tick
   base::Instant recovered_since_ = base::Instant::max();  // max: there is no alarm, or too little space
   base::Instant next_attempt_{};
   size_t attempts_running_ = 0;  // probes and proposals

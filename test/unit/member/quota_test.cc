@@ -1,0 +1,63 @@
+#include "member/maintenance/quota.h"
+
+#include <doctest/doctest.h>
+
+#include "storage/backend.h"
+#include "storage/memory_engine.h"
+#include "unit/member/replication_world.h"
+#include "unit/quiet_log.h"
+#include "wire/codec.h"
+
+namespace member {
+namespace {
+
+// A leader whose proposals all time out.
+struct TimingOutConsensus final : Consensus {
+  base::NodeId leader() const override { return base::NodeId(1); }
+  bool is_leader() const override { return true; }
+  base::Duration request_timeout() const override { return {}; }
+  void propose_message(wire::Op, const google::protobuf::Message&, Done done) override {
+    ++proposals;
+    done(base::Status(base::Code::kUnavailable, "timed out"));
+  }
+  void linearizable_barrier(Done done) override { done({}); }
+
+  int proposals = 0;
+};
+
+TEST_CASE("quota: an alarm that commits after its proposal timed out is cleared, but one set by hand is not") {
+  const QuietLog quiet;
+  replication_test::Time time;
+  replication_test::Machine machine(time);
+  machine.config.quota_backend_bytes = 1000;
+  storage::MemoryEngine engine;
+  storage::Backend backend(engine);
+  Alarms alarms(backend);
+  const cluster::Membership membership(backend, base::NodeId(1), 7, 1);
+  TimingOutConsensus consensus;
+  uint64_t used_bytes = 1000;
+  Quota quota(machine.config, machine.environment, membership, alarms, consensus, [&] { return used_bytes; });
+  const auto pass_the_delay = [&] {
+    quota.tick(time.clock.now());
+    time.run_for(Quota::kClearDelay);
+    quota.tick(time.clock.now());
+  };
+  const Alarm own{base::NodeId(1), AlarmType::kNoSpace};
+
+  quota.on_applied(wire::Op::kPut, wire::encode(wire::PutRequest{"key", "value"}));
+  REQUIRE(consensus.proposals == 1);
+  used_bytes = 0;
+  pass_the_delay();
+  alarms.activate(own);
+  pass_the_delay();
+  CHECK(consensus.proposals == 2);
+
+  alarms.deactivate(own);
+  pass_the_delay();
+  alarms.activate(own);
+  pass_the_delay();
+  CHECK(consensus.proposals == 2);
+}
+
+}  // namespace
+}  // namespace member
