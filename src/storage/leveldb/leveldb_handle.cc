@@ -65,11 +65,11 @@ leveldb::Status LevelDbHandle::get(std::string_view key, std::string* value) con
 }
 
 std::unique_ptr<leveldb::Iterator> LevelDbHandle::iterate() const {
-  using Reference = std::shared_ptr<leveldb::DB>;
-  Reference db = acquire();
+  using SharedDb = std::shared_ptr<leveldb::DB>;
+  SharedDb db = acquire();
   if (db == nullptr) return std::unique_ptr<leveldb::Iterator>(leveldb::NewErrorIterator(closed_error()));
   std::unique_ptr<leveldb::Iterator> rows(db->NewIterator(verified_reads(/*fill_cache=*/false)));
-  rows->RegisterCleanup([](void* reference, void*) { delete static_cast<Reference*>(reference); }, new Reference(std::move(db)),
+  rows->RegisterCleanup([](void* reference, void*) { delete static_cast<SharedDb*>(reference); }, new SharedDb(std::move(db)),
                         nullptr);
   return rows;
 }
