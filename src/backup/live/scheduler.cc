@@ -207,8 +207,9 @@ void BackupScheduler::on_audit(const AuditRequest& request, const AuditResult& r
   if (stopping_ || !result.failure.ok()) return;
   const Position* position = writer_.position();
   if (position == nullptr) {
-    // Without a writer to announce it, the reach is what this member finds.
-    if (result.damage.ok() && (role_.other_writer() != nullptr || host_->log().term(result.end.last) == result.end.last_term)) {
+    // The reach is also what this member finds, but only in its own history. Unless a writer has named the timeline, the audit
+    // has read the newest one, which may be from before a restore.
+    if (result.damage.ok() && (request.timeline.has_value() || host_->log().term(result.end.last) == result.end.last_term)) {
       if (!writes_) reach_ = std::max(reach_, result.end.last);
       newest_write_ms_ = std::max(newest_write_ms_, result.end.unix_ms);
     }

@@ -283,6 +283,21 @@ TEST_CASE("scheduler: a cluster reports a timeline on top of its own, and takes 
   CHECK(check(archive, *archive.cluster(""))->ranges.front().to.last == production.applied());
 }
 
+TEST_CASE("scheduler: a follower does not count the longer log from before a restore as its own backup") {
+  SimWorld world;
+  SimCluster original(world, world.storage, 1), restored(world, world.storage, 3, 2);
+  original.start_all();
+  original.run_with_load(30);
+  original.stop_all();
+  restored.start_all();
+  world.run(60s);
+  check_all_healthy(restored);
+  world.storage.read_only = true;
+  restored.put();
+  world.run(kBehindLimit + 5s);
+  check_unhealthy(restored, 1, "recent writes are not in the backup");
+}
+
 TEST_CASE("scheduler: a stop flushes the last write, also when no member leads") {
   for (const base::Duration running : {base::Duration(0), base::Duration(10s)}) {
     CAPTURE(running.count());
