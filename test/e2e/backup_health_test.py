@@ -1,10 +1,11 @@
 #!/usr/bin/env python3
-"""A backup that reports itself healthy can be restored, and a restore does no harm. SEED=n repeats the sabotage of one run.
+"""A backup that reports itself healthy can be restored, and a restore does no harm. SEED=n chooses another sabotage.
 
 test/unit/backup/scheduler_test.cc runs many more sabotages and the idle case in virtual time.
 """
 
 import json
+import os
 import random
 import re
 import shutil
@@ -15,9 +16,10 @@ from datetime import datetime, timedelta, timezone
 from pathlib import Path
 
 import harness
-from backup_test import SEED, Writers, behind
+from backup_test import Writers, behind
 from restore_test import utl
 
+SEED = int(os.environ.get("SEED", "1"))
 KEY_ID_AT = 96  # the offset in a backup file; four zero bytes mean clear text
 REPAIR_SECONDS = 120
 
