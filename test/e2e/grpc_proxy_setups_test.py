@@ -37,6 +37,7 @@ class Setups(unittest.TestCase):
                 # After its promotion the member is used: it is the only endpoint left.
                 number = f"{int(learner.status()['header']['member_id']):x}"
                 harness.wait_until("promotion", lambda: voter.ctl("member", "promote", number, check=False).returncode == 0)
+                harness.wait_until("the promotion is applied", lambda: (now := learner.status()) and not now.get("isLearner"))
                 voter.kill()
                 harness.wait_until("a read", lambda: proxy.ctl("get", "a", "--consistency=s", "--command-timeout=1s",
                                                                check=False).stdout == "a\n5\n")
