@@ -112,20 +112,21 @@ void read_form(Form& form, int64_t now_ns, Request* request) {
 }
 
 nlohmann::ordered_json v2_member(const cluster::Member& member) {
-  nlohmann::ordered_json json;
-  json["id"] = base::hex(member.id.value());
-  json["name"] = member.name;
-  json["peerURLs"] = member.peer_urls;
-  json["clientURLs"] = member.client_urls;
-  return json;
+  nlohmann::ordered_json object;
+  object["id"] = base::hex(member.id.value());
+  object["name"] = member.name;
+  object["peerURLs"] = member.peer_urls;
+  object["clientURLs"] = member.client_urls;
+  return object;
 }
 
 // Parses {"peerURLs": [...]}. Empty: the body is invalid.
 std::vector<std::string> read_peer_urls(const std::string& body) {
-  const nlohmann::json json = nlohmann::json::parse(body, nullptr, false);
+  const nlohmann::json object = nlohmann::json::parse(body, nullptr, false);
   std::vector<std::string> texts;
-  if (!json.is_object() || !json.contains("peerURLs") || !json["peerURLs"].is_array()) return texts;
-  for (const nlohmann::json& url : json["peerURLs"]) texts.push_back(url.is_string() ? url.get<std::string>() : std::string());
+  if (!object.is_object() || !object.contains("peerURLs") || !object["peerURLs"].is_array()) return texts;
+  for (const nlohmann::json& url : object["peerURLs"])
+    texts.push_back(url.is_string() ? url.get<std::string>() : std::string());
   const base::Result<net::Urls> urls = net::parse_urls(texts);
   return urls.ok() ? net::texts(*urls) : std::vector<std::string>();
 }
@@ -245,7 +246,8 @@ void V2Keys::serve_members(const V2Call& v2_call, std::string_view below) {
   if (!adds && !moves && !removes) {
     return finish_with(*v2_call.call, v2_call.cors, method_not_allowed("GET,POST,DELETE,PUT"));
   }
-  const std::optional<uint64_t> id = below.starts_with('/') ? base::parse_hex(below.substr(1)) : std::nullopt;
+  std::optional<uint64_t> id;
+  if (below.starts_with('/')) id = base::parse_hex(below.substr(1));
   if (adds ? below.size() > 1 : !id)
     return respond_members(v2_call, 404, message_json("No such member: " + std::string(below)));
   // Pages of other origins cannot send this type unless --cors lets them.
@@ -264,8 +266,9 @@ void V2Keys::serve_members(const V2Call& v2_call, std::string_view below) {
                 : respond_members(v2_call, http_status_of(done), message_json(done.text()));
     };
   };
-  if (removes) return node_.reconfiguration().remove(base::NodeId(*id), answered(204, ""), gone);
-  if (moves) return node_.reconfiguration().update(base::NodeId(*id), member.peer_urls, answered(204, ""), gone);
+  const base::NodeId target(id.value_or(0));
+  if (removes) return node_.reconfiguration().remove(target, answered(204, ""), gone);
+  if (moves) return node_.reconfiguration().update(target, member.peer_urls, answered(204, ""), gone);
   member.id = cluster::member_id(member.peer_urls, "", node_.environment().loop.clock().unix_ns() / kSecond);
   node_.reconfiguration().add(member, answered(201, v2_member(member).dump() + "\n"), gone);
 }

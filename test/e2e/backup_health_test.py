@@ -266,4 +266,4 @@ class Restore(Case):
 
 
 if __name__ == "__main__":
-    harness.main(at_a_time=4)
+    harness.main(at_a_time=2)

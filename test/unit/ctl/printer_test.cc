@@ -44,7 +44,7 @@ Shown show(const char* format, bool hex, Print print) {
 const char* kHeader = "header { cluster_id: 15967972750642569462 member_id: 655066372522343161 revision: 4 raft_term: 2 }";
 
 // Each row is what etcdctl 3.7.1 printed for the same answer.
-struct Row {
+struct RecordRow {
   const char* format;
   bool hex;
   const char* out;
@@ -54,7 +54,7 @@ TEST_CASE("printers: a range") {
   const auto response = parsed<etcdserverpb::RangeResponse>(
       std::string(kHeader) + R"(kvs { key: "foo" create_revision: 2 mod_revision: 4 version: 3 value: "b\"\xff\n" lease: 255 }
                                 kvs { key: "g" create_revision: 3 mod_revision: 3 version: 1 } more: true count: 9)");
-  for (const Row& row : std::initializer_list<Row>{
+  for (const RecordRow& row : std::initializer_list<RecordRow>{
            {"simple", false, "foo\nb\"\xff\n\ng\n\n"},
            {"simple", true, "\\x66\\x6f\\x6f\n\\x62\\x22\\xff\\x0a\n\\x67\n\n"},
            {"fields", false,
@@ -206,7 +206,7 @@ TEST_CASE("printers: a watch") {
       R"(watch_id: 3 events { kv { key: "k" create_revision: 2 mod_revision: 3 version: 2 value: "v" lease: 5 }
                                 prev_kv { key: "k" create_revision: 2 mod_revision: 2 version: 1 value: "u" } }
                                 events { type: DELETE kv { key: "k" mod_revision: 4 } })");
-  for (const Row& row : std::initializer_list<Row>{
+  for (const RecordRow& row : std::initializer_list<RecordRow>{
            {"simple", false, "PUT\nk\nu\nk\nv\nDELETE\nk\n\n"},
            {"simple", true, "PUT\n\\x6b\n\\x75\n\\x6b\n\\x76\nDELETE\n\\x6b\n\n"},
            {"json", false,
