@@ -225,6 +225,7 @@ void AuditLog::record_expiry(int64_t lease, const std::vector<std::string>& keys
 }
 
 void AuditLog::write(const Entry& entry) {
+  report_drops();  // First: if the output fails right now, the marker must not be lost with this entry.
   const std::string time = base::log::timestamp(clock_.unix_ns());
   size_t next = 0;  // in entry.written
   for (size_t part = 1; part == 1 || next < entry.written.size(); ++part) {
@@ -246,7 +247,6 @@ void AuditLog::write(const Entry& entry) {
     if (!entry.error.empty()) line.add({"error", entry.error});
     output_.write(line.text());
   }
-  report_drops();
 }
 
 // Marks the gap in the log itself, for readers who have nothing but this file.

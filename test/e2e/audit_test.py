@@ -214,7 +214,7 @@ class Audit(unittest.TestCase):
             file.seek(size - 10)
             torn, *rest = file.read().splitlines()
         self.assertEqual(len(torn), 10)
-        self.assertEqual([json.loads(rest[0])["request"], json.loads(rest[1])["lines-dropped"]], [{"key": "b"}, 1])
+        self.assertEqual([json.loads(rest[0])["lines-dropped"], json.loads(rest[1])["request"]], [1, {"key": "b"}])
 
     def test_a_full_file_is_rotated(self):
         member = self.start('--audit-log-rotation-config-json={"maxsize":1,"maxbackups":1}')

@@ -132,10 +132,10 @@ TEST_CASE("audit: lost lines are reported at most once a second") {
   fixture.dropped = 5;
   put(log, "c");
   CHECK(fixture.lines.size() == 4);
-  CHECK(nlohmann::json::parse(fixture.lines[1])["lines-dropped"] == 3);
+  CHECK(nlohmann::json::parse(fixture.lines[0])["lines-dropped"] == 3);
   fixture.clock.seconds += std::chrono::seconds(1);
   put(log, "d");
-  CHECK(nlohmann::json::parse(fixture.lines.back())["lines-dropped"] == 2);
+  CHECK(nlohmann::json::parse(fixture.lines.at(4))["lines-dropped"] == 2);
 }
 
 TEST_CASE("audit: unknown method names are refused") {
