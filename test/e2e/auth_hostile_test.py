@@ -46,14 +46,15 @@ class Strangers(unittest.TestCase):
                 root.ask("auth/user/grant", user=name, role=name)
                 User(member, name, password)
                 with self.assertRaisesRegex(Refused, FAILED):
-                    User(member, name, password + "x")
+                    # bcrypt ignores what follows the longest password, so a wrong one has to differ before that.
+                    User(member, name, password + "x" if len(password.encode()) < PASSWORD_BYTES_MAX else password[:-1] + "x")
             too_long = "etcdserver: the name of a user or role is longer than 32768 bytes"
             for path in ("auth/user/add", "auth/role/add"):
                 self.assertEqual(root.refusal(path, name="n" * (NAME_BYTES_MAX + 1), password="x"), too_long)
                 self.assertIn("name is empty", root.refusal(path, name="", password="x"))
             for password in ("p" * (PASSWORD_BYTES_MAX + 1), "a\0b", "p" * 1_000_000):
                 self.assertIsNotNone(root.refusal("auth/user/add", name="ann", password=password))
-                self.assertEqual(User(member).refusal("auth/authenticate", name=names[2], password=password), FAILED)
+                self.assertEqual(User(member).refusal("auth/authenticate", name=names[3], password=password), FAILED)
             with Connection(member.client_url) as connection:  # bytes that are not UTF-8
                 message = field(1, b"\xff\xfe") + field(2, b"\xff")
                 for path in ("UserAdd", "Authenticate", "RoleAdd", "UserDelete"):

@@ -126,7 +126,8 @@ PAGES = [
     (WRITE, "POST", "/ui/v3/kv/put"), (ROOT, "POST", "/ui/v3/auth/user/list"),
     (USER, "POST", "/v3/browse/list"),
     # The v2 keys API has no users.
-    *((SHUT, "GET", page) for page in ("/v2/keys/", "/v2/members", "/v2/machines", "/new")), (SHUT, "PUT", "/v2/keys/a"),
+    *((SHUT, "GET", page) for page in ("/v2/keys/", "/v2/members", "/v2/machines", "/v2/stats/self", "/new")),
+    (SHUT, "PUT", "/v2/keys/a"),
 ]
 # Paths in src/web that clients cannot request: peer routes, and fragments of paths and keys.
 NOT_OF_CLIENTS = {"/members/promote", "/raft/stream", "/leases", "/leases/internal", "/discovery/", "/leader"}

@@ -214,8 +214,8 @@ class PeerPortTest(unittest.TestCase):
                     body = f'{{"revision":{revision}}}'
                     self.assertEqual(harness.http_request(member.peer_url, "/members/hashkv", "GET", body)[0], status)
             for revision in (-1, -2, -2**63):
-                hashed = member.hash(revision)
-                self.assertEqual(hashed, ("1084519789" if isinstance(hashed[0], str) else 1084519789, str(revision)))
+                refused = member.ctl("endpoint", "hashkv", f"--rev={revision}", check=False)
+                self.assertIn("InvalidArgument", refused.stderr)
             member.ctl("put", "still", "here")
 
 

@@ -320,9 +320,9 @@ class PeerGarbage(unittest.TestCase):
         self.assertTrue(other.wait_answered(10), member.log.text()[-5000:])
         noise = Noise(f"{SEED}-posts")
         status, headers, body = harness.http_request(member.peer_url, "/members")
-        self.assertEqual(status, 200)
+        self.assertEqual(status, 503)  # There is no leader to confirm the list.
         cluster = headers["X-Etcd-Cluster-ID"]
-        members = {item["name"]: item for item in json.loads(body)}
+        members = {item["name"]: item for item in json.loads(body)["lastKnownMembers"]}
         us, them = members["default"]["id"], next(item["id"] for item in members.values() if item["peerURLs"] == [other.url])
         for _ in range(ROUNDS):
             path = noise.some(["/raft", "/raft", "/raft/snapshot", "/raft/stream/message/1", f"/raft/stream/msgapp/{them:x}"])
