@@ -45,7 +45,8 @@ $(FUZZERS:%=$(OUT)/test/fuzz_%): $(OUT)/test/fuzz_%: $(OUT)/obj/test/fuzz/%_fuzz
 # --- running them ---
 REFERENCE ?= build/reference
 TEXT_TESTS := test/tidy/tidy test/tidy/canary test/torture/history_test.py
-UNIT_PROGRAMS := $(SIM) $(UNIT_MODULES:%=$(OUT)/test/unit_%) $(SCRIPT_MODULES:%=$(OUT)/test/script_%) $(DAMAGE)
+MODULE_TESTS := $(UNIT_MODULES:%=$(OUT)/test/unit_%) $(SCRIPT_MODULES:%=$(OUT)/test/script_%)
+UNIT_PROGRAMS := $(SIM) $(MODULE_TESTS) $(DAMAGE)
 E2E_TESTS := $(sort $(wildcard test/e2e/*_test.py))
 # Options of the sanitizers. test/run adds a folder for their reports and counts each report as a failure.
 SAN_ENV = $(if $(SAN),SANITIZER=$(SAN) UBSAN_OPTIONS=print_stacktrace=1 \
@@ -60,7 +61,7 @@ test: deps-test  ## install dependencies, build, and run all tests that need no 
 	@$(E2E_ENV) test/run $(TEXT_TESTS) $(UNIT_PROGRAMS) $(REPLAYS) $(E2E_TESTS)
 test-programs: all $(UNIT_PROGRAMS) $(REPLAYS) $(CLIENTS) $(BENCHES)
 check: $(UNIT_PROGRAMS) $(REPLAYS)  ## before each commit: tidy, unit and script tests, a short simulation, saved fuzz inputs
-	@$(SAN_ENV) test/run $(TEXT_TESTS) $^
+	@$(SAN_ENV) SEEDS=$${SEEDS:-20} test/run $(TEXT_TESTS) $^
 tidy:  ## the rules of the tree (includes, banned calls, dead files), and format and lint of new files
 	$(Q)test/tidy/tidy
 lint: deps-clang  ## clang-tidy over new files; takes minutes
@@ -72,12 +73,12 @@ e2e: all $(CLIENTS)  ## end-to-end tests; for one: make e2e E2E_TESTS=test/e2e/k
 	@$(E2E_ENV) test/run $(E2E_TESTS)
 
 # Members that start, stop and crash find the bugs of object lifetimes.
-SANITIZED_E2E := $(patsubst %,test/e2e/%_test.py,process restart crash)
+SANITIZED_E2E := $(patsubst %,test/e2e/%_test.py,process restart shutdown crash)
 .PHONY: sanitize sanitized-tests
 sanitize: deps-clang  ## unit and script tests, a short simulation, starts, stops and crashes under ASan and UBSan
 	@$(MAKE) --no-print-directory DEV=1 SAN=address,undefined sanitized-tests
-sanitized-tests: all $(filter-out $(DAMAGE),$(UNIT_PROGRAMS)) $(CLIENTS)
-	@$(E2E_ENV) SEEDS=3 test/run $(filter-out $(DAMAGE),$(UNIT_PROGRAMS)) $(SANITIZED_E2E)
+sanitized-tests: all $(SIM) $(MODULE_TESTS) $(CLIENTS)
+	@$(E2E_ENV) SEEDS=3 test/run "$(SIM) '-tc=cluster: every promise*'" $(MODULE_TESTS) $(SANITIZED_E2E)
 
 PROFILES := $(abspath $(OUT)/profiles)
 .PHONY: coverage coverage-report

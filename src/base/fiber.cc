@@ -7,12 +7,13 @@
 #include <exception>
 #include <utility>
 
+#include "base/sanitizers.h"
 #include "base/verify.h"
 
 // Sanitizers must be notified of each stack switch.
-#if defined(__SANITIZE_ADDRESS__)
+#if defined(ETCD_ASAN)
 #include <sanitizer/common_interface_defs.h>
-#elif defined(__SANITIZE_THREAD__)
+#elif defined(ETCD_TSAN)
 #include <sanitizer/tsan_interface.h>
 #endif
 
@@ -25,12 +26,12 @@ struct Fiber::Context {
   size_t units_left = 0;
   bool hurries = false, is_cancelled = false, ended = false;
   std::exception_ptr thrown;
-#if defined(__SANITIZE_ADDRESS__)
+#if defined(ETCD_ASAN)
   void* own_fake = nullptr;
   void* caller_fake = nullptr;
   const void* caller_stack = nullptr;
   size_t caller_size = 0;
-#elif defined(__SANITIZE_THREAD__)
+#elif defined(ETCD_TSAN)
   void* own_tsan = nullptr;
   void* caller_tsan = nullptr;
 #endif
@@ -50,27 +51,27 @@ constexpr size_t kGuardBytes = 4096;
 void Fiber::Context::enter() {
   VERIFY(t_current == nullptr && !ended);
   t_current = this;
-#if defined(__SANITIZE_ADDRESS__)
+#if defined(ETCD_ASAN)
   __sanitizer_start_switch_fiber(&caller_fake, stack + kGuardBytes, kStackBytes);
-#elif defined(__SANITIZE_THREAD__)
+#elif defined(ETCD_TSAN)
   caller_tsan = __tsan_get_current_fiber();
   __tsan_switch_to_fiber(own_tsan, 0);
 #endif
   VERIFY(::swapcontext(&caller, &own) == 0);
-#if defined(__SANITIZE_ADDRESS__)
+#if defined(ETCD_ASAN)
   __sanitizer_finish_switch_fiber(caller_fake, nullptr, nullptr);
 #endif
   t_current = nullptr;
 }
 
 void Fiber::Context::leave() {
-#if defined(__SANITIZE_ADDRESS__)
+#if defined(ETCD_ASAN)
   __sanitizer_start_switch_fiber(ended ? nullptr : &own_fake, caller_stack, caller_size);
-#elif defined(__SANITIZE_THREAD__)
+#elif defined(ETCD_TSAN)
   __tsan_switch_to_fiber(caller_tsan, 0);
 #endif
   VERIFY(::swapcontext(&own, &caller) == 0);
-#if defined(__SANITIZE_ADDRESS__)
+#if defined(ETCD_ASAN)
   __sanitizer_finish_switch_fiber(own_fake, &caller_stack, &caller_size);
 #endif
 }
@@ -78,7 +79,7 @@ void Fiber::Context::leave() {
 // makecontext() passes only integers.
 void Fiber::Context::run(unsigned high, unsigned low) {
   auto* self = reinterpret_cast<Context*>(static_cast<uintptr_t>(high) << 32 | low);
-#if defined(__SANITIZE_ADDRESS__)
+#if defined(ETCD_ASAN)
   __sanitizer_finish_switch_fiber(nullptr, &self->caller_stack, &self->caller_size);
 #endif
   // An exception cannot unwind past this stack, so resume() rethrows it. Tests throw where a real process would abort.
@@ -108,14 +109,14 @@ Fiber::Fiber(std::function<void()> work) : context_(std::make_unique<Context>())
   const auto address = reinterpret_cast<uintptr_t>(&it);
   ::makecontext(&it.own, reinterpret_cast<void (*)()>(&Context::run), 2, static_cast<unsigned>(address >> 32),
                 static_cast<unsigned>(address));
-#if defined(__SANITIZE_THREAD__)
+#if defined(ETCD_TSAN)
   it.own_tsan = __tsan_create_fiber(0);
 #endif
 }
 
 Fiber::~Fiber() {
   VERIFY(t_current != context_.get());
-#if defined(__SANITIZE_THREAD__)
+#if defined(ETCD_TSAN)
   __tsan_destroy_fiber(context_->own_tsan);
 #endif
   (void)::munmap(context_->stack, kStackBytes + kGuardBytes);

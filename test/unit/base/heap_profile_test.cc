@@ -7,7 +7,9 @@
 #include <thread>
 #include <vector>
 
-#if !defined(__SANITIZE_ADDRESS__) && !defined(__SANITIZE_THREAD__)
+#include "base/sanitizers.h"
+
+#if !defined(ETCD_ASAN) && !defined(ETCD_TSAN)
 
 namespace {
 

@@ -4,6 +4,7 @@
 #include <set>
 
 #include "base/debug/process_metrics.h"
+#include "base/sanitizers.h"
 #include "net/spawn.h"
 #include "unit/rpc/test_client.h"
 
@@ -109,10 +110,10 @@ TEST_CASE("http: a single byte at a time, and 100-continue") {
 TEST_CASE("http: a streamed answer comes in chunks, one write each, and waits for a slow client") {
   for (const bool split : {false, true}) {
     CAPTURE(split);
+    size_t written = 0;
+    bool gone = false;  // set when the server is destroyed, too
     World world(split);
     auto server = world.make_server();
-    size_t written = 0;
-    bool gone = false;
     auto stream = [](std::shared_ptr<rpc::HttpCall> call, size_t* count) -> asio::awaitable<void> {
       rpc::Metadata headers;
       headers.add("Content-Type", "application/json");
@@ -220,7 +221,7 @@ TEST_CASE("http: who gives up an answer of which the head was all does no harm t
   CHECK(raw.expect("GET /2 []"));
 }
 
-#if !defined(__SANITIZE_ADDRESS__) && !defined(__SANITIZE_THREAD__)  // those keep what was freed
+#if !defined(ETCD_ASAN) && !defined(ETCD_TSAN)  // those keep what was freed
 TEST_CASE("http: of a long answer over HTTP/2 only what is not sent yet is kept") {
   World world;
   auto server = world.make_server();
