@@ -16,7 +16,7 @@ using cli::kExitError;
 using cli::kExitOk;
 
 constexpr const char* kStatusDetails =
-    "Shows the status of each endpoint. With --write-out=simple each line has these comma-separated fields: endpoint, ID,\n"
+    "Shows the status of the --endpoints. With --write-out=simple each line has these comma-separated fields: endpoint, ID,\n"
     "version, storage version, database size, size in use, percentage not in use, quota, whether it leads, whether it is a\n"
     "learner, raft term, raft index, applied index, errors, downgrade target, whether a downgrade is enabled.\n";
 
