@@ -190,7 +190,7 @@ Access::Attention end_when_refused(Access& access, const std::shared_ptr<rpc::Se
 
 asio::awaitable<Status> read_barrier(member::Node& node) {
   struct Barrier {
-    explicit Barrier(asio::any_io_executor executor) : signal(std::move(executor)) {}
+    explicit Barrier(const asio::any_io_executor& executor) : signal(executor) {}
     Signal signal;
     std::optional<Status> read;
   };

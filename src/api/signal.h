@@ -56,7 +56,7 @@ class Proposal {
 
  private:
   struct State {
-    explicit State(asio::any_io_executor executor) : signal(std::move(executor)) {}
+    explicit State(const asio::any_io_executor& executor) : signal(executor) {}
     Signal signal;
     std::optional<member::Outcome> outcome;
   };

@@ -67,7 +67,7 @@ int find(X509_LOOKUP* lookup, X509_LOOKUP_TYPE type, const X509_NAME* name, X509
 }
 
 X509_LOOKUP_METHOD* folders() {
-  static X509_LOOKUP_METHOD* const method = [] {
+  static X509_LOOKUP_METHOD* const kMethod = [] {
     X509_LOOKUP_METHOD* const made = X509_LOOKUP_meth_new("folders");
     VERIFY(made != nullptr);
     X509_LOOKUP_meth_set_new_item(made, make_state);
@@ -75,7 +75,7 @@ X509_LOOKUP_METHOD* folders() {
     X509_LOOKUP_meth_set_get_by_subject(made, find);
     return made;
   }();
-  return method;
+  return kMethod;
 }
 
 }  // namespace

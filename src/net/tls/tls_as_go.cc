@@ -198,8 +198,8 @@ void free_text(void*, void* text, CRYPTO_EX_DATA*, int, long, void*) { delete st
 
 // The ex_data index under which a connection stores the text for out_of_time().
 int time_index() {
-  static const int index = SSL_get_ex_new_index(0, nullptr, nullptr, nullptr, free_text);
-  return index;
+  static const int kIndex = SSL_get_ex_new_index(0, nullptr, nullptr, nullptr, free_text);
+  return kIndex;
 }
 
 std::string rfc3339_of(const std::tm& time) {

@@ -133,7 +133,7 @@ TEST_CASE("auth: errors, permissions, revision and rows are those of Go members"
       add(status.text());
       const Identity who = f.as(users[next(5)]);
       key = keys[next(6)], end = ends[next(7)];
-      if (end != "" && end != "\0"sv && end <= key) end = "";
+      if (!end.empty() && end != "\0"sv && end <= key) end = "";
       add(f.store.check_keys(who, Right::kRead, {key, end}).text());
       add(f.store.check_keys(who, Right::kWrite, {key, end}).text());
       add(f.store.check_admin(who).text());

@@ -18,7 +18,10 @@ class Service final : public Registry {
  public:
   Result<std::string> size() override {
     ++asked;
-    if (failures > 0 && failures-- > 0) return Status(Code::kUnavailable, "connection refused");
+    if (failures > 0) {
+      --failures;
+      return Status(Code::kUnavailable, "connection refused");
+    }
     return wanted.empty() ? Result<std::string>(Status(Code::kNotFound, "")) : wanted;
   }
   Result<std::vector<Founder>> founders() override {

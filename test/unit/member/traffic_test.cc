@@ -159,8 +159,8 @@ TEST_CASE("traffic: under very many calls each folder keeps its share") {
   const browsepb::TrafficResponse told = asked.told();
   REQUIRE(told.folders_size() == 2);
   const int rare = told.folders(0).folder() == "rare/" ? 0 : 1;
-  CHECK(told.folders(rare).reads() == doctest::Approx(kCalls / 16).epsilon(0.15));
-  CHECK(told.folders(1 - rare).reads() == doctest::Approx(kCalls * 15 / 16).epsilon(0.01));
+  CHECK(told.folders(rare).reads() == doctest::Approx(kCalls / 16.0).epsilon(0.15));
+  CHECK(told.folders(1 - rare).reads() == doctest::Approx(kCalls * 15 / 16.0).epsilon(0.01));
 }
 
 TEST_CASE("traffic: the slowest calls are kept for a minute") {

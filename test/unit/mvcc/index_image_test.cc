@@ -112,7 +112,9 @@ TEST_CASE("index image: files plus the remaining rows equal a full scan, for any
     if (files.empty()) continue;
     File& file = files[rng.below(files.size())];
     if (file.bytes.empty()) continue;
-    file.bytes[rng.below(file.bytes.size())] ^= static_cast<char>(1 + rng.below(255));
+    const uint64_t flipped_bits = 1 + rng.below(255);
+    char& byte = file.bytes[rng.below(file.bytes.size())];
+    byte = static_cast<char>(static_cast<uint8_t>(byte) ^ flipped_bits);
     mvcc::StoreImage damaged, cut;
     CHECK_FALSE(read_files(files, *view, "key2", &damaged));
     file.bytes.resize(rng.below(file.bytes.size()));

@@ -92,7 +92,7 @@ class World {
       call.finish(found.SerializeAsString());
     });
   }
-  ~World() {
+  ~World() {  // NOLINT(bugprone-exception-escape): an exception here should end the test program.
     channel_->close();
     proxy_->stop();
     (void)wait_for(loop, stop(&front_));

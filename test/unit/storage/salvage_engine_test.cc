@@ -252,7 +252,7 @@ TEST_CASE("salvage engine: a damaged log yields exactly the writes before the da
     }
     const Found found = read(disk);
     CHECK(std::find(models.begin(), models.end(), found.rows) != models.end());
-    CHECK((found.ends_early || found.rows.size() > 0));
+    CHECK((found.ends_early || !found.rows.empty()));
   }
 }
 
