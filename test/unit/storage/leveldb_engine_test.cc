@@ -69,6 +69,9 @@ uint64_t seeds(uint64_t otherwise) {
   return text == nullptr ? otherwise : std::strtoull(text, nullptr, 10);
 }
 
+// A run that SEEDS has shortened checks the data, but cannot be expected to reach every kind of outcome.
+bool has_few_seeds() { return seeds(UINT64_MAX) < 1000; }
+
 std::unique_ptr<LevelDbEngine> open(io::Disk& disk, const LevelDbOptions& options = small()) {
   auto engine = LevelDbEngine::open(disk, kDir, options);
   REQUIRE_MESSAGE(engine.ok(), engine.status().to_string());
@@ -377,6 +380,7 @@ TEST_CASE("leveldb: after a power cut at any change the database is an exact pre
       model = durable = attempted = found;
     }
   }
+  if (has_few_seeds()) return;
   CHECK((last_kept > 50 && last_lost > 50));
   CHECK(went_ahead > 1000);
 }
@@ -421,6 +425,7 @@ TEST_CASE("leveldb: a power cut amid writes in bulk leaves a prefix of them, and
     REQUIRE(std::find(prefixes.begin(), prefixes.end(), found) != prefixes.end());
     ++(ended ? cut_behind : cut_amid);
   }
+  if (has_few_seeds()) return;
   CHECK((cut_amid > 50 && cut_behind > 50));
 }
 
@@ -486,6 +491,7 @@ TEST_CASE("leveldb: damage is named, or what is read is right") {
     REQUIRE_MESSAGE((is_file_cut || kept + 1 >= history.size()), path);
     cut += kept < history.size() ? 1 : 0;
   }
+  if (has_few_seeds()) return;
   CHECK(refused > 50);
   CHECK(cut > 0);
   CHECK(found_while_reading > 0);
