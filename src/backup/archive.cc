@@ -157,7 +157,11 @@ Result<std::vector<Cluster>> Archive::clusters(const Names& excluded) {
   for (auto& [id, timelines] : found) {
     Cluster cluster{id, {}};
     for (auto& [timeline_id, timeline] : timelines) {
-      if (timeline.copies.empty() && timeline.chunks.empty()) continue;
+      if (timeline.copies.empty() && timeline.chunks.empty()) {
+        cluster.emptied = std::move(timeline);
+        continue;
+      }
+      cluster.emptied.reset();
       std::ranges::sort(timeline.copies, {}, &ArchiveFile::first);
       drop_superseded(timeline);
       cluster.timelines.push_back(std::move(timeline));

@@ -34,7 +34,7 @@ struct ArchiveFile {
   std::string version = {};  // see StoredFile
 };
 
-// Has at least one full copy or chunk.
+// Has at least one full copy or chunk, except in Cluster::emptied.
 struct Timeline {
   uint64_t cluster_id = 0;
   TimelineId id;
@@ -49,6 +49,8 @@ struct Timeline {
 struct Cluster {
   uint64_t id = 0;
   std::vector<Timeline> timelines;  // oldest first
+  // A folder that is newer than all timelines and has nothing but its heartbeat.
+  std::optional<Timeline> emptied = {};
 
   // Null if there is none.
   const Timeline* find(const TimelineId& timeline) const;

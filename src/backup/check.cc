@@ -154,6 +154,11 @@ Result<Report> check(Archive& archive, const Cluster& cluster, Depth depth, cons
   for (const Timeline& timeline : cluster.timelines) {
     if (Status checked = checker.check_timeline(timeline); !checked.ok()) return checked;
   }
+  if (Status complete = check_not_emptied(archive, cluster); !complete.ok()) {
+    if (complete.code() != Code::kDataLoss) return complete;
+    checker.note(complete);
+    checker.report().restores_newest = false;
+  }
   if (cluster.timelines.size() > 1) {
     const Result<Span> newest = read_span(archive, cluster.timelines.back());
     if (!newest.ok()) return newest.status();

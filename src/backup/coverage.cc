@@ -130,11 +130,24 @@ Status two_writers(const Span& older, const Span& newer) {
                     span_text(older) + ", or " + span_text(newer));
 }
 
+Status check_not_emptied(Archive& archive, const Cluster& cluster) {
+  if (!cluster.emptied) return {};
+  const Result<Span> emptied = read_span(archive, *cluster.emptied);
+  const Result<Span> newest = emptied.ok() ? read_span(archive, cluster.timelines.back()) : emptied;
+  if (!newest.ok()) return newest.status();
+  // A writer may have abandoned the new timeline and continued the old one.
+  if (newest->end_ms > std::max(emptied->end_ms, emptied->previous_end_ms)) return {};
+  return Status(Code::kDataLoss, "the newest timeline, " + timeline_text(emptied->id) +
+                                     ", has no full copy and no log; for the end of the previous one, try --revision " +
+                                     std::to_string(newest->last_revision));
+}
+
 Result<int64_t> highest_revision(Archive& archive) {
-  const Result<std::vector<Cluster>> clusters = archive.clusters();
+  Result<std::vector<Cluster>> clusters = archive.clusters();
   if (!clusters.ok()) return clusters.status();
   int64_t highest = 0;
-  for (const Cluster& cluster : *clusters) {
+  for (Cluster& cluster : *clusters) {
+    if (cluster.emptied) cluster.timelines.push_back(*cluster.emptied);
     for (const Timeline& timeline : cluster.timelines) {
       const Result<Span> span = read_span(archive, timeline);
       if (!span.ok()) return span.status();

@@ -46,6 +46,10 @@ bool were_concurrent(const Span& older, const Span& newer);
 // Describes both timelines and asks for --timeline.
 base::Status two_writers(const Span& older, const Span& newer);
 
+// kDataLoss if the cluster went on in a timeline of which only the heartbeat is left, so that the end of the newest remaining
+// timeline is not its newest state. Other errors: the store's.
+base::Status check_not_emptied(Archive& archive, const Cluster& cluster);
+
 // The highest revision in any backup at this URL. Other clusters count, because a restore may have changed the cluster id.
 base::Result<int64_t> highest_revision(Archive& archive);
 

@@ -64,6 +64,10 @@ Status Auditor::audit(Archive& archive, const AuditRequest& request, AuditResult
   }
   if (Status read = request.reads_contents ? scrub(archive, needed, request) : Status(); !read.ok()) return read;
   judge(*timeline, needed, request, result);
+  if (Status complete = result.damage.ok() ? check_not_emptied(archive, *cluster) : Status(); !complete.ok()) {
+    if (complete.code() != Code::kDataLoss) return complete;
+    result.damage = std::move(complete);
+  }
   return find_rival(archive, *cluster, *timeline, result);
 }
 

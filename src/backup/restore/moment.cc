@@ -62,6 +62,7 @@ Result<const Timeline*> choose_timeline(Archive& archive, const Cluster& cluster
     if (const Timeline* named = cluster.find(*moment.timeline)) return named;
     return Status(Code::kNotFound, "the backup has no timeline " + timeline_text(*moment.timeline));
   }
+  if (Status complete = moment.is_newest() ? check_not_emptied(archive, cluster) : Status(); !complete.ok()) return complete;
   if (cluster.timelines.size() == 1) return &cluster.timelines.front();
   std::vector<Span> spans;
   for (const Timeline& timeline : cluster.timelines) {

@@ -233,6 +233,21 @@ TEST_CASE("replay: an older timeline does not pass for the newest state") {
   check_refused(backup, {}, "has no full copy: nothing can be restored from it; try --revision 41");
 }
 
+TEST_CASE("replay: an older timeline does not pass for the newest state if only the heartbeat of a newer one is left") {
+  TestBackup backup({}, 0);
+  fill(backup, {101});
+  const TimelineId older = backup.timeline, newer{base::Term(2), Index(500)};
+  REQUIRE(write_heartbeat(backup.archive, {5, newer, Index(600), 90, 200'000, false, 101'000}).ok());
+  check_refused(backup, {}, "has no full copy and no log; for the end of the previous one, try --revision 41");
+  CHECK_FALSE(backup.verify().restores_newest);
+  CHECK(*highest_revision(backup.archive) == 90);
+  CHECK(replay_to(backup, {41})->timeline == older);
+  // The older timeline is the cluster's again once it has grown past the newer one.
+  backup.add_chunk(300'000, 41);
+  CHECK(replay_to(backup, {})->index == Index(kCopyAt + 4));
+  CHECK(backup.verify().restores_newest);
+}
+
 TEST_CASE("replay: timelines that were written at the same time must be chosen between") {
   TestBackup backup({}, 0);
   fill(backup, {101, 130});
