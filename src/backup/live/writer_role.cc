@@ -23,6 +23,7 @@ void WriterRole::update(Announcement own) {
   claims_as_leader_ = claims_ && state.leads;
   if (!claims_) {
     sent_.reset();
+    keyless_peers_.clear();
     peers_asked_ = false;
     return;
   }
@@ -33,6 +34,9 @@ void WriterRole::update(Announcement own) {
   own.writer = host_.id();
   own.leads = state.leads;
   announce(own);
+  // A timeout is no answer: the slow member may be the one with the key.
+  const auto is_keyless = [this](base::NodeId peer) { return keyless_peers_.contains(peer); };
+  peers_asked_ = peers_asked_ || std::ranges::all_of(host_.peers(), is_keyless);
 }
 
 void WriterRole::announce(const Announcement& own) {
@@ -40,18 +44,16 @@ void WriterRole::announce(const Announcement& own) {
   if (sent_ && since < kAnnounceIntervalMin) return;
   const std::vector<base::NodeId> peers = host_.peers();
   if (sent_ && since < kAnnounceInterval && own.reach == sent_->reach && own.error == sent_->error && peers == sent_to_) return;
-  const bool is_first = !sent_;
   sent_ = own;
   sent_to_ = peers;
   sent_at_ = host_.now();
-  if (is_first) {
-    replies_pending_ += peers.size();
-    peers_asked_ = replies_pending_ == 0;
-  }
   for (const base::NodeId peer : peers) {
-    host_.ask(peer, to_json(own), kAnnounceTimeout, [this, is_first](const base::Result<std::string>& reply) {
-      if (reply.ok() && reply_has_key(*reply)) peer_has_key_until_ = host_.now() + kPeerKeyMemory;
-      if (is_first && --replies_pending_ == 0) peers_asked_ = claims_;
+    host_.ask(peer, to_json(own), kAnnounceTimeout, [this, peer](const base::Result<std::string>& reply) {
+      if (reply.ok() && reply_has_key(*reply)) {
+        peer_has_key_until_ = host_.now() + kPeerKeyMemory;
+      } else if (reply.ok() || reply.status().code() == base::Code::kUnimplemented) {
+        keyless_peers_.insert(peer);
+      }
     });
   }
 }

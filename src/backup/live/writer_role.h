@@ -6,6 +6,7 @@
 #pragma once
 
 #include <optional>
+#include <set>
 
 #include "backup/live/host.h"
 #include "backup/live/messages.h"
@@ -47,8 +48,8 @@ class WriterRole {
   const bool has_key_;
   const base::Instant started_;
   bool claims_ = false, claims_as_leader_ = false;
-  bool peers_asked_ = false;  // all peers have had the chance to say that they have a key
-  size_t replies_pending_ = 0;
+  std::set<base::NodeId> keyless_peers_;  // have answered during this claim that they have no key, or keep no backup
+  bool peers_asked_ = false;              // at some time during this claim, that held for all connected members
   base::NodeId leader_;
   base::Instant leader_since_{}, peer_has_key_until_{};
   std::optional<Announcement> heard_;

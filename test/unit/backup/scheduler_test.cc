@@ -219,6 +219,24 @@ TEST_CASE("scheduler: nothing is written in clear text while any member has a ke
   }
 }
 
+TEST_CASE("scheduler: a member without a key does not write before a slow member has answered") {
+  for (const bool has_key : {true, false}) {
+    CAPTURE(has_key);
+    SimWorld world;
+    SimCluster cluster(world, world.storage, 2);
+    if (has_key) cluster[1].key_file = world.write_keys("key", "a");
+    cluster[1].is_slow = true;
+    cluster.start_all();
+    cluster.run_with_load(4);
+    CHECK(world.storage.memory.files.empty());
+    cluster[1].is_slow = false;
+    cluster.run_with_load(30);
+    world.run(2s);
+    check_healthy(cluster, 1);
+    for (const std::string& name : world.storage.names("")) CHECK_MESSAGE((world.key_id_of(name) != 0) == has_key, name);
+  }
+}
+
 TEST_CASE("scheduler: an order of an older member, which names no key, is not accepted") {
   SimWorld world;
   SimCluster cluster(world, world.storage, 2);

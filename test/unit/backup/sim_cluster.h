@@ -93,6 +93,7 @@ class SimCluster {
     SimStorage* storage = nullptr;
     std::string key_file;
     bool running = true;
+    bool is_slow = false;  // messages to it time out
     member::BackupDuty* duty = nullptr;
     io::MemDisk disk;
     base::metrics::Registry registry;
@@ -217,6 +218,7 @@ class SimCluster {
     }
     void ask(base::NodeId id, std::string message, base::Duration, Reply done) override {
       loop().after(std::chrono::milliseconds(1), [&other = cluster_[id.value() - 1], message, done] {
+        if (other.is_slow) return done(base::Status(base::Code::kDeadlineExceeded, "timed out"));
         done(other.duty != nullptr ? other.duty->answer(message) : base::Status(base::Code::kUnimplemented, "no such page"));
       });
     }
