@@ -272,6 +272,8 @@ std::string BackupScheduler::problem() const {
     return "member " + base::hex(writer->writer.value()) + " writes the backup and reports: " + writer->error;
   }
   if (const Status verdict = audits_.verdict(); !verdict.ok()) return std::string(verdict.text());
+  // A sound backup may still be that of another history, as after a restore.
+  if (reach_ == Index(0)) return "no member has confirmed yet that the backup at this URL has this cluster's data";
   if (host_->now() < had_leader_at_ + kBehindLimit) return "";
   return "this member has no leader, so it cannot tell whether the cluster has writes that the backup lacks";
 }

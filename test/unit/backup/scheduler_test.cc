@@ -316,6 +316,20 @@ TEST_CASE("scheduler: a follower does not count the longer log from before a res
   check_unhealthy(restored, 1, "recent writes are not in the backup");
 }
 
+TEST_CASE("scheduler: a restored cluster is not healthy before it has a backup of its own") {
+  SimWorld world;
+  SimCluster original(world, world.storage, 1), restored(world, world.storage, 3, 2);
+  original.start_all();
+  original.run_with_load(30);
+  original.stop_all();
+  restored.elect(base::NodeId(1));
+  restored.start(1);
+  world.run(1s);
+  check_unhealthy(restored, 1, "no member has confirmed yet");
+  world.run(60s);
+  check_all_healthy(restored);
+}
+
 TEST_CASE("scheduler: a stop flushes the last write, also when no member leads") {
   for (const base::Duration running : {base::Duration(0), base::Duration(10s)}) {
     CAPTURE(running.count());
