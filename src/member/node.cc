@@ -103,6 +103,20 @@ void log_recovered(const cluster::Membership& membership, NodeId self) {
   }
 }
 
+// REQUIRES: the node's configuration, backend and membership are constructed.
+AccessHost access_host(Node& node) {
+  return {.config = node.config(),
+          .environment = node.environment(),
+          .backend = node.backend(),
+          .consensus = node,
+          .cluster_id = node.membership().cluster_id(),
+          .current_revision = [&node] { return node.store().current_revision(); },
+          .applied_index = [&node] { return node.applied_index(); },
+          .is_stopping = [&node] { return node.stopping(); },
+          .propose_own = std::bind_front(&Node::propose_own, &node),
+          .lease_keys = [&node](base::LeaseId lease, const auto& visit) { node.leases().lessor().for_each_key(lease, visit); }};
+}
+
 }  // namespace
 
 Node::Node(const cluster::Config& config, Environment environment, datadir::DataDir& data)
@@ -113,7 +127,7 @@ Node::Node(const cluster::Config& config, Environment environment, datadir::Data
       membership_(backend_, data.self, data.cluster_id, static_cast<size_t>(std::max<int64_t>(config.max_learners, 0))),
       alarms_(backend_),
       v2_store_(std::make_unique<cluster::V2Store>(backend_)),
-      access_(std::make_unique<Access>(*this)),
+      access_(std::make_unique<Access>(access_host(*this))),
       request_ids_(environment.seed ^ data.self.value()),
       lease_ids_(~environment.seed ^ data.self.value()),
       reads_(request_ids_),

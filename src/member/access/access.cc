@@ -7,7 +7,6 @@
 #include "base/text/utf8.h"
 #include "member/errors.h"
 #include "member/leases.h"
-#include "member/node.h"
 #include "raft_internal.pb.h"
 #include "rpc/unnamed_certificate.h"
 
@@ -49,15 +48,12 @@ std::string_view token_of(const rpc::CallContext& context) {
   return token;
 }
 
-Access::Access(Node& node)
-    : node_(node),
-      side_work_(side_workers(node.environment())),
-      logins_(node, store_, side_work_, tokens_, secret(node.environment())),
-      store_(node.backend(), [this](std::string_view password) { return logins_.hash_now(password); }),
-      tokens_(node, store_, side_work_),
-      lease_keys_([&node](base::LeaseId lease, const std::function<bool(std::string_view key)>& visit) {
-        node.leases().lessor().for_each_key(lease, visit);
-      }) {}
+Access::Access(AccessHost host)
+    : host_(std::move(host)),
+      side_work_(side_workers(host_.environment)),
+      logins_(host_, store_, side_work_, tokens_, secret(host_.environment)),
+      store_(host_.backend, [this](std::string_view password) { return logins_.hash_now(password); }),
+      tokens_(host_, store_, side_work_) {}
 
 Access::~Access() = default;
 
@@ -95,7 +91,7 @@ std::optional<Status> Access::identify(const rpc::CallContext& context, Identity
     if (known && !known->ok()) base::log::warn("invalid auth token", {{"token-fingerprint", fingerprint(token)}});
     return known;
   }
-  const bool by_name = node_.config().client_tls.client_cert_auth && !context.tls_common_name.empty() &&
+  const bool by_name = host_.config.client_tls.client_cert_auth && !context.tls_common_name.empty() &&
                        (context.metadata == nullptr || context.metadata->find(kGatewayField).data() == nullptr);
   if (!by_name) return Status();
   // As in etcd, a certificate without a name is a login without permissions. It gets `permission denied`, which
@@ -142,7 +138,7 @@ Status Access::check_login(Caller& caller) {
 
 Status Access::check_token(const Caller& caller) const {
   constexpr int64_t kNsPerSecond = 1'000'000'000;
-  const bool over = enabled() && node_.environment().loop.clock().unix_ns() / kNsPerSecond >= caller.who.ends_s;
+  const bool over = enabled() && host_.environment.loop.clock().unix_ns() / kNsPerSecond >= caller.who.ends_s;
   return over ? auth::errors::bad_token() : Status();
 }
 
@@ -167,7 +163,7 @@ base::Result<std::optional<auth::KeyRanges::Part>> Access::readable_from(Caller&
 Status Access::check_request(Caller& caller, Op op, std::string_view body) {
   if (!enabled()) return {};
   if (Status known = refresh(caller); !known.ok()) return known;
-  return auth::check_request(store_, caller.who, op, body, lease_keys_);
+  return auth::check_request(store_, caller.who, op, body, host_.lease_keys);
 }
 
 Outcome Access::answer(Caller& caller, Op question, std::string_view body) {
@@ -176,7 +172,7 @@ Outcome Access::answer(Caller& caller, Op question, std::string_view body) {
   }
   base::Result<std::string> fields = store_.apply(caller.who, question, body);
   if (!fields.ok()) return {fields.status(), 0, {}};
-  return {Status(), node_.store().current_revision(), std::move(*fields)};
+  return {Status(), host_.current_revision(), std::move(*fields)};
 }
 
 bool Access::reaches_all(const Identity& who, Right right) const {
@@ -188,15 +184,15 @@ Status Access::check_lease(Caller& caller, Right right, base::LeaseId lease) {
   if (!enabled()) return {};
   if (Status known = check_login(caller); !known.ok()) return known;
   if (reaches_all(caller.who, right)) return {};
-  return auth::check_lease(store_, caller.who, right, lease, lease_keys_);
+  return auth::check_lease(store_, caller.who, right, lease, host_.lease_keys);
 }
 
 void Access::when_admin(std::shared_ptr<Caller> caller, std::function<void(const Status&)> done) {
   if (!enabled()) return done(Status());
   // A caller that is refused locally does not wait for a barrier.
-  if (Status here = check_admin(*caller); !here.ok() || node_.leader() == base::kNoNode) return done(here);
-  node_.linearizable_barrier([this, caller = std::move(caller), done = std::move(done)](const Status& read) {
-    const bool alone = !read.ok() && !node_.stopping() && node_.leader() == base::kNoNode;
+  if (Status here = check_admin(*caller); !here.ok() || host_.consensus.leader() == base::kNoNode) return done(here);
+  host_.consensus.linearizable_barrier([this, caller = std::move(caller), done = std::move(done)](const Status& read) {
+    const bool alone = !read.ok() && !host_.is_stopping() && host_.consensus.leader() == base::kNoNode;
     done(read.ok() || alone ? check_admin(*caller) : read);
   });
 }
@@ -235,7 +231,7 @@ void Access::changed() {
   ++changes_;
   const bool idle = rechecks_left_ == 0;
   rechecks_left_ = rechecks_.size();
-  if (idle && rechecks_left_ > 0) node_.environment().loop.post([this] { run_rechecks(); });
+  if (idle && rechecks_left_ > 0) host_.environment.loop.post([this] { run_rechecks(); });
 }
 
 // Runs the callbacks round-robin, a batch per loop turn, until all have run since the last change.
@@ -250,7 +246,7 @@ void Access::run_rechecks() {
     const Look look = next->second;  // a copy, because it may unregister itself
     checks += 1 + look();
   }
-  if (rechecks_left_ > 0) node_.environment().loop.post([this] { run_rechecks(); });
+  if (rechecks_left_ > 0) host_.environment.loop.post([this] { run_rechecks(); });
 }
 
 // --- log entries ---
@@ -258,7 +254,7 @@ void Access::run_rechecks() {
 Status Access::check_entry(const wire::InternalRequest& request) const {
   if (!enabled()) return {};
   const Identity who{std::string(request.header.username), request.header.auth_revision};
-  return auth::check_request(store_, who, request.op, request.body, lease_keys_);
+  return auth::check_request(store_, who, request.op, request.body, host_.lease_keys);
 }
 
 Outcome Access::apply(base::Index index, const wire::InternalRequest& request) {
@@ -277,7 +273,7 @@ Outcome Access::apply(base::Index index, const wire::InternalRequest& request) {
   if (enabled() && !was_enabled) tokens_.on_enable(index);
   if (!enabled() && was_enabled) tokens_.on_disable();
   if (enabled() != was_enabled || store_.revision() != revision) changed();
-  return {Status(), node_.store().current_revision(), std::move(*answer)};
+  return {Status(), host_.current_revision(), std::move(*answer)};
 }
 
 std::optional<Identity> Access::renewed(const wire::RequestHeader& header) const {

@@ -18,6 +18,7 @@
 #include "auth/store.h"
 #include "base/ids.h"
 #include "base/status.h"
+#include "member/access/access_host.h"
 #include "member/access/logins.h"
 #include "member/access/side_work.h"
 #include "member/access/tokens.h"
@@ -26,8 +27,6 @@
 #include "wire/codec.h"
 
 namespace member {
-
-class Node;
 
 // The caller, for the duration of a call. Anonymous while auth is off, or without a token or certificate.
 struct Caller {
@@ -43,7 +42,7 @@ class Access {
   // How many open streams and watchers are rechecked per loop turn after a change: about a millisecond.
   static constexpr size_t kChecksPerTurn = 2000;
 
-  explicit Access(Node& node);
+  explicit Access(AccessHost host);
   ~Access();
   Access(const Access&) = delete;
   Access& operator=(const Access&) = delete;
@@ -134,12 +133,11 @@ class Access {
   void run_rechecks();
   bool reaches_all(const auth::Identity& who, auth::Right right) const;
 
-  Node& node_;
+  const AccessHost host_;
   SideWork side_work_;
   Logins logins_;
   auth::Store store_;
   Tokens tokens_;
-  const auth::LeaseKeys lease_keys_;
   uint64_t changes_ = 0;
   std::map<uint64_t, Look> rechecks_;
   uint64_t last_recheck_id_ = 0;  // id

@@ -7,7 +7,6 @@
 #include "member/access/side_work.h"
 #include "member/access/tokens.h"
 #include "member/errors.h"
-#include "member/node.h"
 
 namespace member {
 
@@ -28,13 +27,13 @@ int bcrypt_cost(const cluster::Config& config) {
 
 }  // namespace
 
-Logins::Logins(Node& node, const auth::Store& store, SideWork& side_work, Tokens& tokens, std::string secret)
-    : node_(node),
+Logins::Logins(const AccessHost& host, const auth::Store& store, SideWork& side_work, Tokens& tokens, std::string secret)
+    : host_(host),
       store_(store),
       side_work_(side_work),
       tokens_(tokens),
       secret_(std::move(secret)),
-      cost_(bcrypt_cost(node.config())),
+      cost_(bcrypt_cost(host.config)),
       remembered_(auth::mac(secret_, {"passwords"})) {}
 
 std::string Logins::new_salt() {
@@ -52,7 +51,7 @@ void Logins::hash(std::string password, std::function<void(Result<std::string>)>
   if (Status good = auth::check_password(password); !good.ok()) return done(good);
   auto hashed = std::make_shared<Result<std::string>>(std::string());
   side_work_.run(
-      SideWork::Kind::kLong, {}, node_.environment().loop.clock().now() + node_.request_timeout(),
+      SideWork::Kind::kLong, {}, host_.environment.loop.clock().now() + host_.consensus.request_timeout(),
       [hashed, password = std::move(password), cost = cost_, salt = new_salt()] {
         *hashed = auth::hash_password(password, cost, salt);
       },
@@ -68,7 +67,7 @@ void Logins::hash(std::string password, std::function<void(Result<std::string>)>
 void Logins::log_in(std::string user, std::string password, std::string_view peer, Done done) {
   auto login = std::make_shared<Login>(Login{std::move(user), std::move(password), std::string(peer), std::move(done)});
   // A lagging member may not know the user yet, or may still have the old password.
-  node_.linearizable_barrier(
+  host_.consensus.linearizable_barrier(
       [this, login = std::move(login)](const Status& read) { read.ok() ? check(login) : login->done({read, 0, {}}); });
 }
 
@@ -92,7 +91,7 @@ void Logins::compare(const LoginPtr& login, std::string hashed) {
   if (same.size() > 1) return;
   auto matches = std::make_shared<bool>(false);
   side_work_.run(
-      SideWork::Kind::kLong, login->peer, node_.environment().loop.clock().now() + node_.request_timeout(),
+      SideWork::Kind::kLong, login->peer, host_.environment.loop.clock().now() + host_.consensus.request_timeout(),
       [matches, password = login->password, hashed, cost = cost_] { *matches = auth::matches(password, hashed, cost); },
       [this, key, hashed, matches](const Status& ran) {
         compared(key, hashed, ran.ok() ? Result<bool>(*matches) : Result<bool>(ran));

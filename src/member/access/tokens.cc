@@ -8,7 +8,6 @@
 #include "base/log.h"
 #include "member/access/side_work.h"
 #include "member/errors.h"
-#include "member/node.h"
 #include "raft_internal.pb.h"
 #include "storage/keyspace.h"
 
@@ -30,10 +29,10 @@ Result<Index> read_enabled_at(const storage::Backend& backend) {
   return Index(row->has_value() && (*row)->size() == sizeof(uint64_t) ? base::load_be64((*row)->data()) : 0);
 }
 
-Outcome answer_token(const Node& node, const std::string& token) {
+Outcome answer_token(const AccessHost& host, const std::string& token) {
   etcdserverpb::AuthenticateResponse response;
   response.set_token(token);
-  return {Status(), node.store().current_revision(), response.SerializeAsString()};
+  return {Status(), host.current_revision(), response.SerializeAsString()};
 }
 
 std::chrono::seconds simple_life(const cluster::Config& config) {
@@ -51,13 +50,10 @@ class Issue final : public Waiter {
 
 }  // namespace
 
-Tokens::Tokens(Node& node, const auth::Store& store, SideWork& side_work)
-    : node_(node),
-      store_(store),
-      side_work_(side_work),
-      simple_(store, node.membership().cluster_id(), simple_life(node.config())) {}
+Tokens::Tokens(const AccessHost& host, const auth::Store& store, SideWork& side_work)
+    : host_(host), store_(store), side_work_(side_work), simple_(store, host.cluster_id, simple_life(host.config)) {}
 
-base::Duration Tokens::life() const { return kind_ == Kind::kJwt ? jwt_options_.ttl : simple_life(node_.config()); }
+base::Duration Tokens::life() const { return kind_ == Kind::kJwt ? jwt_options_.ttl : simple_life(host_.config); }
 
 Result<Tokens::Keys> Tokens::read_keys(const auth::JwtOptions& options) {
   Keys keys;
@@ -72,7 +68,7 @@ Result<Tokens::Keys> Tokens::read_keys(const auth::JwtOptions& options) {
 }
 
 Status Tokens::open() {
-  const std::string& flag = node_.config().auth_token;
+  const std::string& flag = host_.config.auth_token;
   if (flag.empty()) kind_ = Kind::kNone;
   if (!flag.starts_with("jwt,")) return {};
   kind_ = Kind::kJwt;
@@ -94,12 +90,12 @@ Status Tokens::open() {
 Status Tokens::on_recover(Index applied) {
   time_ = time();
   oldest_revision_ = store_.revision();
-  const Result<Index> stored = read_enabled_at(node_.backend());
+  const Result<Index> stored = read_enabled_at(host_.backend);
   if (!stored.ok()) return stored.status();
   if (*stored <= applied) {
     simple_.set_enabled_at(*stored);
   } else {  // A restore started a new log.
-    storage::erase_row(node_.backend(), storage::Bucket::kMeta, kEnabledAtRow);
+    storage::erase_row(host_.backend, storage::Bucket::kMeta, kEnabledAtRow);
   }
   return {};
 }
@@ -112,13 +108,13 @@ void Tokens::enabled_at(Index index) {
 void Tokens::on_enable(Index index) {
   std::string row;
   base::append_be64(row, index.value());
-  storage::put_row(node_.backend(), storage::Bucket::kMeta, kEnabledAtRow, row);
+  storage::put_row(host_.backend, storage::Bucket::kMeta, kEnabledAtRow, row);
   enabled_at(index);
 }
 
 // Auth may have been disabled and enabled again in the entries that this member missed.
 Status Tokens::on_snapshot(bool was_enabled, Index index) {
-  const Result<Index> stored = read_enabled_at(node_.backend());
+  const Result<Index> stored = read_enabled_at(host_.backend);
   if (!stored.ok()) return stored.status();
   if (!store_.enabled()) {
     simple_.clear();
@@ -172,11 +168,11 @@ void Tokens::reload_keys() {
 }
 
 auth::SimpleTokens::Time Tokens::time() const {
-  const base::Clock& clock = node_.environment().loop.clock();
+  const base::Clock& clock = host_.environment.loop.clock();
   return {clock.now(), clock.unix_ns() / 1'000'000'000};
 }
 
-base::Instant Tokens::deadline() const { return node_.environment().loop.clock().now() + node_.request_timeout(); }
+base::Instant Tokens::deadline() const { return host_.environment.loop.clock().now() + host_.consensus.request_timeout(); }
 
 // --- verification ---
 
@@ -198,7 +194,7 @@ std::optional<Status> Tokens::find(std::string_view token, auth::Identity* who) 
     who->revision = store_.revision();
     return Status();
   }
-  const auth::SimpleTokens::Found found = simple_.find(token, node_.applied_index(), time_);
+  const auth::SimpleTokens::Found found = simple_.find(token, host_.applied_index(), time_);
   if (found.state == auth::SimpleTokens::State::kAhead) return std::nullopt;
   if (found.state == auth::SimpleTokens::State::kBad) return auth::errors::bad_token();
   who->user = found.user;
@@ -218,7 +214,7 @@ Tokens::Who Tokens::find_claims(const auth::JwtClaims& claims) const {
 void Tokens::find_later(std::string token, std::string_view peer, std::function<void(Who)> done) {
   if (kind_ == Kind::kSimple) {
     // If the token is real, its entry is committed, and the barrier waits until it is applied.
-    return node_.linearizable_barrier([this, token = std::move(token), done = std::move(done)](const Status& read) {
+    return host_.consensus.linearizable_barrier([this, token = std::move(token), done = std::move(done)](const Status& read) {
       auth::Identity who;
       const Status known = read.ok() ? find(token, &who).value_or(auth::errors::bad_token()) : read;
       done(known.ok() ? Who(std::move(who)) : Who(known));
@@ -251,7 +247,7 @@ void Tokens::issue(const std::string& user, std::function<void(Outcome)> done) {
     etcdserverpb::InternalAuthenticateRequest request;
     request.set_name(user);
     request.set_simple_token(simple_.letters(user, time().unix_s));
-    return node_.propose_own(wire::Op::kAuthenticate, request.SerializeAsString(), std::make_unique<Issue>(std::move(done)));
+    return host_.propose_own(wire::Op::kAuthenticate, request.SerializeAsString(), std::make_unique<Issue>(std::move(done)));
   }
   const std::chrono::seconds ttl = std::chrono::duration_cast<std::chrono::seconds>(jwt_options_.ttl);
   const auth::JwtClaims claims{user, store_.revision(), time().unix_s + ttl.count()};
@@ -261,7 +257,7 @@ void Tokens::issue(const std::string& user, std::function<void(Outcome)> done) {
       [this, token, done = std::move(done)](const Status& ran) {
         const Status failed = ran.ok() ? token->status() : ran;
         if (!failed.ok()) return done({failed, 0, {}});
-        done(answer_token(node_, **token));
+        done(answer_token(host_, **token));
       });
 }
 

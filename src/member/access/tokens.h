@@ -13,11 +13,11 @@
 #include "auth/store.h"
 #include "auth/text_map.h"
 #include "base/status.h"
+#include "member/access/access_host.h"
 #include "member/waiters.h"
 
 namespace member {
 
-class Node;
 class SideWork;
 
 class Tokens {
@@ -27,7 +27,7 @@ class Tokens {
 
   using Who = base::Result<auth::Identity>;
 
-  Tokens(Node& node, const auth::Store& store, SideWork& side_work);
+  Tokens(const AccessHost& host, const auth::Store& store, SideWork& side_work);
 
   // The lifetime of a new token.
   base::Duration life() const;
@@ -68,7 +68,7 @@ class Tokens {
   auth::SimpleTokens::Time time() const;
   base::Instant deadline() const;
 
-  Node& node_;
+  const AccessHost& host_;
   const auth::Store& store_;
   SideWork& side_work_;
   Kind kind_ = Kind::kSimple;
