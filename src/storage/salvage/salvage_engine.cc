@@ -78,7 +78,7 @@ class Entries {
 };
 
 // Corrects the block if exactly one byte was changed.
-bool mend(std::string& block) {
+bool correct_one_byte(std::string& block) {
   if (block.size() < kBlockTailBytes) return false;
   const size_t covered = block.size() - kCrcBytes;
   const uint32_t crc = base::crc32c(std::string_view(block).substr(0, covered));
@@ -89,7 +89,7 @@ bool mend(std::string& block) {
 // The entries of a raw block; nullopt if it is corrupt.
 std::optional<std::string> unpack(std::string block, bool* is_repaired) {
   *is_repaired = !is_whole_block(block);
-  if (*is_repaired && !mend(block)) return std::nullopt;
+  if (*is_repaired && !correct_one_byte(block)) return std::nullopt;
   const char compression = block[block.size() - kBlockTailBytes];
   block.resize(block.size() - kBlockTailBytes);
   if (compression == 1) {
