@@ -9,17 +9,11 @@
 #include <cstring>
 #include <utility>
 
-#if defined(__SANITIZE_ADDRESS__) || defined(__SANITIZE_THREAD__)
-#define HTTP2_PLAIN_MALLOC 1
-#elif defined(__has_feature)
-#if __has_feature(address_sanitizer) || __has_feature(thread_sanitizer) || __has_feature(memory_sanitizer)
-#define HTTP2_PLAIN_MALLOC 1
-#endif
-#endif
+#include "base/sanitizers.h"
 
 namespace http2 {
 
-#ifdef HTTP2_PLAIN_MALLOC
+#if defined(ETCD_ASAN) || defined(ETCD_TSAN)
 
 nghttp2_mem* block_pool() { return nullptr; }
 

@@ -13,14 +13,7 @@
 #include <unordered_map>
 #include <vector>
 
-#if defined(__has_feature)
-#if __has_feature(address_sanitizer) || __has_feature(thread_sanitizer) || __has_feature(memory_sanitizer)
-#define ETCD_SANITIZED 1
-#endif
-#endif
-#if defined(__SANITIZE_ADDRESS__) || defined(__SANITIZE_THREAD__)
-#define ETCD_SANITIZED 1
-#endif
+#include "base/sanitizers.h"
 
 namespace base::heap_profile {
 namespace {
@@ -160,7 +153,7 @@ std::string text() {
   return out;
 }
 
-#ifndef ETCD_SANITIZED
+#if !defined(ETCD_ASAN) && !defined(ETCD_TSAN)
 
 // Only for the operators below.
 inline void* sampled(void* at, size_t bytes) {
@@ -212,7 +205,7 @@ inline void give(void* at) {
 
 }  // namespace base::heap_profile
 
-#ifndef ETCD_SANITIZED
+#if !defined(ETCD_ASAN) && !defined(ETCD_TSAN)
 
 using base::heap_profile::give;
 using base::heap_profile::take;
