@@ -35,6 +35,7 @@ class GoScanner {
   explicit GoScanner(std::string_view bytes) : rest_(bytes) {}
 
   bool at_end() const { return rest_.empty(); }
+  size_t left() const { return rest_.size(); }
 
   // False: malformed.
   bool next(RawField& field) {
@@ -169,6 +170,41 @@ void add_unknown(const RawField& raw, int depth_left, std::string& unknown) {
   unknown += raw.encoded;
 }
 
+// Whether the tag and the varint or length of a kVarint or kBytes field, which took `size` bytes in all, are as short as
+// possible.
+bool is_shortest(const RawField& raw, size_t size) {
+  const size_t value_size = raw.type == WireType::kVarint ? base::varint_size(raw.varint)
+                                                          : base::varint_size(raw.payload.size()) + raw.payload.size();
+  return size == base::varint_size(tag_of(raw.number, raw.type)) + value_size;
+}
+
+// True only if CanonicalEncoder would write `bytes` unchanged, whatever it does with unknown fields. Nearly every client sends
+// this encoding, and recognizing it needs no allocation.
+bool is_canonical(const Descriptor& type, std::string_view bytes, int depth_left) {
+  uint32_t previous_number = 0;
+  for (GoScanner scanner(bytes); !scanner.at_end();) {
+    const size_t left_before = scanner.left();
+    RawField raw;
+    if (!scanner.next(raw)) return false;
+    const FieldDescriptor* field = type.FindFieldByNumber(static_cast<int>(raw.number));
+    if (field == nullptr || raw.type != wire_type_of(*field) || !is_shortest(raw, left_before - scanner.left())) return false;
+
+    const bool in_oneof = field->containing_oneof() != nullptr;
+    const bool in_order = raw.number > previous_number || (raw.number == previous_number && field->is_repeated());
+    if (!(in_oneof ? scanner.at_end() : in_order)) return false;
+    previous_number = raw.number;
+
+    if (const Descriptor* nested = field->message_type(); nested != nullptr) {
+      if (depth_left <= 0 || !is_canonical(*nested, raw.payload, depth_left - 1)) return false;
+      continue;
+    }
+    if (raw.varint == 0 && raw.payload.empty() && !in_oneof && !field->is_repeated()) return false;
+    if (raw.varint != narrowed(*field, raw.varint)) return false;
+    if (field->type() == FieldDescriptor::TYPE_STRING && !base::valid_utf8(raw.payload)) return false;
+  }
+  return true;
+}
+
 class CanonicalEncoder {
  public:
   CanonicalEncoder(UnknownFields unknown, std::string& out) : unknown_(unknown), out_(out) {}
@@ -258,6 +294,7 @@ class CanonicalEncoder {
 std::optional<std::string> canonical_request(Op op, std::string_view body, UnknownFields unknown) {
   const FieldDescriptor* field = etcdserverpb::InternalRaftRequest::descriptor()->FindFieldByNumber(static_cast<int>(op));
   VERIFY(field != nullptr && op != Op::kV2);
+  if (is_canonical(*field->message_type(), body, kDepthMax)) return std::string(body);
   std::string out;
   out.reserve(body.size());
   if (!CanonicalEncoder(unknown, out).write_message(*field->message_type(), std::span(&body, 1), kDepthMax))

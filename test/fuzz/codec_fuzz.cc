@@ -57,6 +57,9 @@ void compare_request(wire::Op op, std::string_view bytes) {
   reference.DiscardUnknownFields();
   require(wire::encode(ours) == reference.SerializeAsString());
   require(wire::canonical_request(op, *canonical, wire::UnknownFields::kKeep) == canonical);
+  // An unknown field at the end forces the request through the encoder, even if it was recognized as canonical.
+  require(wire::canonical_request(op, std::string(bytes) + "\xc0\x3e\x01", wire::UnknownFields::kDrop) ==
+          wire::canonical_request(op, bytes, wire::UnknownFields::kDrop));
 }
 
 // What the body of `op` says once unknown fields are gone.

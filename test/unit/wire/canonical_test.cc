@@ -149,6 +149,29 @@ TEST_CASE("canonical: every legal encoding of every request type becomes the one
   }
 }
 
+TEST_CASE("canonical: a request passes unchanged only if decoding and encoding it would change nothing") {
+  const std::string unknown_field = from_hex("c03e01");  // forces the request through the encoder
+  base::Rng rng(1);
+  int unchanged = 0, changed = 0;
+  for (const FieldDescriptor* field : request_fields()) {
+    const auto op = static_cast<Op>(field->number());
+    for (uint64_t seed = 1; seed <= (op == Op::kTxn ? 100 : 10); ++seed) {
+      const std::string canonical = Speller(seed).message(*field->message_type(), 3).canonical;
+      for (int round = 0; round < 30 && !canonical.empty(); ++round) {
+        std::string request = canonical;
+        char& byte = request[rng.below(request.size())];
+        byte = rng.one_in(4) ? '\0' : static_cast<char>(byte ^ (1 << rng.below(8)));
+        const bool passes = canonical_request(op, request, UnknownFields::kDrop) == request;
+        ++(passes ? unchanged : changed);
+        if (!passes) continue;
+        REQUIRE(canonical_hex(op, base::hex_bytes(request + unknown_field), UnknownFields::kDrop) == base::hex_bytes(request));
+      }
+    }
+  }
+  CHECK(unchanged > 100);
+  CHECK(changed > 100);
+}
+
 TEST_CASE("canonical: single rules") {
   struct Row {
     const char* rule;
