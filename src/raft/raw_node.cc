@@ -11,6 +11,23 @@ namespace raft {
 using base::Code;
 using base::Status;
 
+namespace {
+
+// A leader acknowledges each proposal to itself. All acknowledgements in `after_save` are delivered after the same save, so the
+// newest one makes its predecessor of the same term redundant.
+void merge_own_acknowledgements(std::vector<Message>& after_save) {
+  if (after_save.size() < 2) return;
+  Message& previous = after_save[after_save.size() - 2];
+  const Message& newest = after_save.back();
+  const auto is_own = [](const Message& m) { return m.type == MessageType::kAppResp && m.to == m.from; };
+  if (!is_own(previous) || !is_own(newest) || previous.term != newest.term) return;
+  VERIFY(!previous.reject && !newest.reject && previous.index < newest.index);
+  previous.index = newest.index;
+  after_save.pop_back();
+}
+
+}  // namespace
+
 RawNode::RawNode(const Config& config)
     : raft_(config),
       async_(config.async_storage_writes),
@@ -29,7 +46,9 @@ void RawNode::bootstrap(const std::vector<ConfChange>& members) {
 Status RawNode::propose(Data data) {
   std::vector<Entry> entries(1);
   entries.front().data = std::move(data);
-  return raft_.propose(std::move(entries));
+  Status proposed = raft_.propose(std::move(entries));
+  if (async_) merge_own_acknowledgements(raft_.messages_after_save);
+  return proposed;
 }
 
 Status RawNode::propose(std::vector<Data> batch) {
@@ -62,7 +81,10 @@ Status RawNode::step(Message message) {
   const bool from_a_leader =
       message.type == MessageType::kApp || message.type == MessageType::kHeartbeat || message.type == MessageType::kSnap;
   if (from_a_leader && message.from == raft_.id()) return {Code::kInvalidArgument, "raft: message from this member itself"};
-  return raft_.step(std::move(message));
+  const bool is_proposal = message.type == MessageType::kProp;
+  Status stepped = raft_.step(std::move(message));
+  if (async_ && is_proposal) merge_own_acknowledgements(raft_.messages_after_save);
+  return stepped;
 }
 
 void RawNode::read_index(std::string context) {

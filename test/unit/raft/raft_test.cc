@@ -664,6 +664,39 @@ TEST_CASE("raw node: entries that come back while they are replaced are stable o
   CHECK(node.raft().log().term(Index(1)) == Term(1));
 }
 
+TEST_CASE("raw node: one acknowledgement covers the proposals of one asynchronous write") {
+  Single leader({1}, [](Config& config) { config.async_storage_writes = true; });
+  RawNode& node = *leader.node;
+  const auto take_write = [&] {
+    std::vector<Message> messages = node.take_ready().messages;
+    const auto write = std::ranges::find(messages, kLocalAppendThread, &Message::to);
+    REQUIRE(write != messages.end());
+    return *write;
+  };
+  const auto finish = [&](const Message& write) {
+    leader.log.append(write.entries);
+    for (const Message& response : write.responses) REQUIRE(node.step(response).ok());
+  };
+  node.campaign();
+  finish(take_write());  // its vote
+  finish(take_write());  // its first entry
+
+  Message forwarded = message(MessageType::kProp, 2, 1, 0);
+  forwarded.entries.push_back(make_entry("c"));
+  REQUIRE(node.propose(make_entry("a").data).ok());
+  REQUIRE(node.propose(make_entry("b").data).ok());
+  REQUIRE(node.step(forwarded).ok());
+  const Message first = take_write();
+  REQUIRE(node.propose(make_entry("d").data).ok());
+  const Message second = take_write();
+  CHECK(std::ranges::count(first.responses, MessageType::kAppResp, &Message::type) == 1);
+  CHECK(node.raft().hard_state().commit == Index(1));
+  finish(first);
+  CHECK(node.raft().hard_state().commit == Index(4));
+  finish(second);
+  CHECK(node.raft().hard_state().commit == Index(5));
+}
+
 TEST_CASE("raw node: asynchronous writes overlap, and nothing is applied before it is in the own log") {
   Single leader({1}, [](Config& config) { config.async_storage_writes = true; });
   RawNode& node = *leader.node;
