@@ -51,6 +51,13 @@ void Report::sort() {
 
 std::string Report::number(double value) const { return options_.precise ? float_text(value) : formatted("%4.4f", value); }
 
+base::Duration Report::percentile(double percent) {
+  if (took_ns_.empty()) return base::Duration(0);
+  sort();
+  const auto rank = static_cast<size_t>(std::ceil(percent * static_cast<double>(took_ns_.size()) / 100));
+  return base::Duration(took_ns_[std::clamp<size_t>(rank, 1, took_ns_.size()) - 1]);
+}
+
 Report::Numbers Report::numbers(base::Duration total) {
   if (took_ns_.empty()) return {};
   sort();

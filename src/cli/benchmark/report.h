@@ -32,6 +32,9 @@ class Report {
 
   // What went wrong, and how often.
   const std::map<std::string, uint64_t>& errors() const { return errors_; }
+  uint64_t count() const { return took_ns_.size(); }
+  // The smallest result that at least `percent` of the results do not exceed; 0 when nothing was added.
+  base::Duration percentile(double percent);
   // Numbers of a run that took `total`; all 0 when nothing was added.
   struct Numbers {
     double slowest = 0, stddev = 0, per_second = 0;

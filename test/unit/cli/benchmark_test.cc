@@ -3,6 +3,7 @@
 #include <set>
 
 #include "cli/benchmark/key_maker.h"
+#include "cli/benchmark/kubernetes/shape.h"
 #include "cli/benchmark/progress_bar.h"
 #include "cli/benchmark/report.h"
 #include "rpc.pb.h"
@@ -12,6 +13,37 @@ namespace {
 
 using std::chrono::milliseconds;
 using std::chrono::seconds;
+
+TEST_CASE("kubernetes: the rates of 100,000 nodes") {
+  kubernetes::Options options;
+  options.nodes = 100'000;
+  std::vector<uint64_t> writes;
+  for (const kubernetes::Resource& resource : kubernetes::resources(options)) {
+    writes.push_back(resource.writes_within(seconds(1)));
+    CHECK(resource.due(writes.back()) == seconds(1));
+  }
+  const std::vector<uint64_t> expected = {10'000, 400, 1000, 1000};
+  CHECK(writes == expected);
+}
+
+TEST_CASE("kubernetes: a write is guarded by the mod revision and reads the key if the guard fails") {
+  etcdserverpb::TxnRequest txn;
+  REQUIRE(txn.ParseFromString(kubernetes::guarded_write("k", 0, "v", 7)));
+  CHECK(txn.ShortDebugString() ==
+        R"(compare { target: MOD key: "k" mod_revision: 0 } success { request_put { key: "k" value: "v" lease: 7 } } )"
+        R"(failure { request_range { key: "k" } })");
+  REQUIRE(txn.ParseFromString(kubernetes::guarded_write("k", 5, std::nullopt, 0)));
+  CHECK(txn.compare(0).mod_revision() == 5);
+  CHECK(txn.success(0).request_delete_range().key() == "k");
+}
+
+TEST_CASE("report: a percentile of few results is the next higher one") {
+  Report report(ReportOptions{}, 0);
+  CHECK(report.percentile(99).count() == 0);
+  for (int i = 10; i >= 1; --i) report.add(0, milliseconds(i));
+  CHECK(report.percentile(50) == milliseconds(5));
+  CHECK(report.percentile(99) == milliseconds(10));
+}
 
 TEST_CASE("report: nothing, results, errors") {
   Report report(ReportOptions{}, 0);
