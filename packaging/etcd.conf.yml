@@ -91,8 +91,8 @@
 # File with the key that encrypts the backup.
 #backup-key-file: ''
 
-# Number of network threads (0: use the main thread, which is best on small machines).
-#net-threads: 0
+# Number of network threads (0: use the main thread; auto: half of the usable CPUs, at most 8, or 0 below three CPUs).
+#net-threads: auto
 
 # Comma-separated name=true or name=false pairs that enable or disable features. The options are:
 # AllAlpha=true

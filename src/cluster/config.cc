@@ -10,6 +10,7 @@
 #include <optional>
 #include <thread>
 
+#include "base/cgroup.h"
 #include "base/flags.h"
 #include "base/log.h"
 #include "base/text/split.h"
@@ -606,7 +607,6 @@ void log_start(const Config& c, bool member_initialized, const net::UrlsMap& mem
   using base::log::Field;
   const auto list = [](const std::set<std::string>& set) { return std::vector<std::string>(set.begin(), set.end()); };
   const auto text = [](Duration duration) { return duration_text(duration.count()); };
-  const auto processors = std::thread::hardware_concurrency();
   const int64_t quota = c.quota_backend_bytes == 0 ? kQuotaBytesDefault : c.quota_backend_bytes;
   const Duration heartbeat = std::chrono::milliseconds(c.heartbeat_ms);
   const int64_t retention = c.auto_compaction_mode == CompactionMode::kPeriodic ? c.auto_compaction_period.count()
@@ -620,8 +620,8 @@ void log_start(const Config& c, bool member_initialized, const net::UrlsMap& mem
        {"go-version", compiler_text()},
        {"go-os", os_name()},
        {"go-arch", architecture()},
-       {"max-cpu-set", processors},
-       {"max-cpu-available", processors},
+       {"max-cpu-set", base::usable_cpus()},
+       {"max-cpu-available", base::affinity_cpus()},
        {"member-initialized", member_initialized},
        {"name", c.name},
        {"data-dir", c.data_dir},

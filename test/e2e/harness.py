@@ -5,6 +5,7 @@ Black box: the same tests run against real etcd. Which programs are used is told
   ETCD_SERVER         the server instead of $ETCD_BIN/etcd
   ETCD_CTL            the client instead of $ETCD_BIN/etcdctl
   ETCD_TEST_PROGRAMS  folder of the compiled test clients (default build/test)
+  ETCD_TEST_NET_THREADS  --net-threads of each member of ours whose test does not choose it (default: the member's own)
   SANITIZER           what a sanitizer build has in it, as `make SAN=...` sets it; else empty
 A wait is a wait for a line of the log, for the end of a process or for bytes on a socket, with a limit; what can only be asked
 for again and again (wait_until) is asked for at an interval.
@@ -151,7 +152,12 @@ class Member:
         return [str(self.program), f"--name={self.name}", f"--data-dir={self.data_dir}",
                 f"--listen-client-urls={self.client_url}", f"--advertise-client-urls={self.client_url}",
                 f"--listen-peer-urls={self.peer_url}", f"--initial-advertise-peer-urls={self.peer_url}",
-                f"--initial-cluster={self.name}={self.peer_url}"] + self.flags
+                f"--initial-cluster={self.name}={self.peer_url}"] + self.net_threads_flag() + self.flags
+
+    def net_threads_flag(self):
+        count = os.environ.get("ETCD_TEST_NET_THREADS")
+        ours = is_ours() and os.path.realpath(self.program) == os.path.realpath(BIN / "etcd")
+        return [f"--net-threads={count}"] if count and ours and "ETCD_NET_THREADS" not in self.environment else []
 
     def launch(self):
         """Starts the process and does not wait for it to be ready."""

@@ -5,8 +5,10 @@
 #include <set>
 #include <string>
 
+#include "base/cgroup.h"
 #include "base/flags.h"
 #include "base/text/split.h"
+#include "cli/server/net_threads.h"
 
 namespace cli {
 namespace {
@@ -109,6 +111,18 @@ constexpr Binding unsigned32_field() {
           },
           [](Config& config, const FileValue& value) { return number_from_file<uint32_t>(value, field<Path...>(config)); },
           "uint32"};
+}
+
+// A number, or "auto" for the default.
+Status set_net_threads(Config& config, std::string_view word) {
+  if (word != "auto") return unsigned32_field<&Config::net_threads>().from_word(config, word);
+  config.net_threads = default_net_threads(base::usable_cpus());
+  return {};
+}
+
+FileProblem net_threads_from_file(Config& config, const FileValue& value) {
+  const bool is_default = value.kind == Kind::kNull || (value.kind == Kind::kString && value.text == "auto");
+  return is_default ? problem(set_net_threads(config, "auto")) : number_from_file(value, config.net_threads);
 }
 
 template <auto... Path>
@@ -412,9 +426,9 @@ constexpr ServerFlag kMember[] = {
     {"backup-keep", "backup-keep", " '7d'", "How long backup history is kept (0: forever).", special_field<set_backup_keep>()},
     {"backup-key-file", "backup-key-file", " ''", "File with the key that encrypts the backup.",
      text_field<&C::backup_key_file>()},
-    {"net-threads", "net-threads", " '0'",
-     "Number of network threads (0: use the main thread, which is best on small machines).",
-     unsigned32_field<&C::net_threads>()},
+    {"net-threads", "net-threads", " 'auto'",
+     "Number of network threads (0: use the main thread; auto: half of the usable CPUs, at most 8, or 0 below three CPUs).",
+     {set_net_threads, net_threads_from_file, "uint32"}},
     {"feature-gates", "feature-gates", " ''",
      "Comma-separated name=true or name=false pairs that enable or disable features. The options are:",
      special_field<set_feature_gates>()},

@@ -16,6 +16,7 @@
 #include "api/services.h"
 #include "backup/live/node_host.h"
 #include "base/bytes.h"
+#include "base/cgroup.h"
 #include "base/debug/heap_profile.h"
 #include "base/huge_pages.h"
 #include "base/log.h"
@@ -265,7 +266,7 @@ void Process::start_side_workers() {
   // Commits and compactions do not preempt other threads but keep their full share of CPU time, because a starved commit would
   // block all writes. LevelDB's thread inherits this policy.
   helper_worker_->submit(base::mark_batch_thread, [] {});
-  const unsigned count = std::clamp(std::thread::hardware_concurrency(), 1u, kSideWorkersMax) + 1;
+  const unsigned count = std::clamp(base::usable_cpus(), 1u, kSideWorkersMax) + 1;
   for (unsigned i = 0; i < count; ++i) {
     side_threads_.push_back(std::make_unique<net::WorkerThread>(home_, "etcd-side"));
     const int niceness = i == 0 ? 0 : kSideNiceness;

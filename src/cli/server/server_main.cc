@@ -14,10 +14,12 @@
 #include <string>
 #include <vector>
 
+#include "base/cgroup.h"
 #include "base/failpoint/failpoint.h"
 #include "base/log.h"
 #include "cli/server/flag_table.h"
 #include "cli/server/flags.h"
+#include "cli/server/net_threads.h"
 #include "cli/server/proxy_mode.h"
 #include "cli/server/run.h"
 #include "cluster/config.h"
@@ -174,6 +176,7 @@ int server_main(int argc, char** argv) {
   if (const Status ready = cluster::check_start(config); !ready.ok()) cluster::exit_after_failed_start(config, ready);
   check_compaction_unit(config, type == "member");
   if (config.memory_mlock) lock_memory();
+  if (!config.set_explicitly.contains("net-threads")) config.net_threads = default_net_threads(base::usable_cpus());
   const int code = cli::run(config);
   if (code == kFallsBackToProxy) {  // The folders made for a member are empty: a proxy has none.
     for (const char* folder : {"/member/snap", "/member"}) std::filesystem::remove(config.data_dir + folder, absent);

@@ -3,9 +3,11 @@
 #include <algorithm>
 #include <set>
 
+#include "base/cgroup.h"
 #include "base/flags.h"
 #include "cli/server/flag_table.h"
 #include "cli/server/flags.h"
+#include "cli/server/net_threads.h"
 
 using base::Result;
 using base::Status;
@@ -35,6 +37,18 @@ std::vector<std::string> messages(const std::vector<cli::Note>& notes) {
 }
 
 }  // namespace
+
+TEST_CASE("server flags: net-threads is a number or auto") {
+  const std::pair<unsigned, uint32_t> defaults[] = {{1, 0}, {2, 0}, {3, 1}, {4, 2}, {16, 8}, {256, 8}};
+  for (const auto& [cpus, threads] : defaults) CHECK(cli::default_net_threads(cpus) == threads);
+  const uint32_t automatic = cli::default_net_threads(base::usable_cpus());
+  CHECK(read({"--net-threads=33", "--net-threads=auto"}).config.net_threads == automatic);
+  CHECK(read({"--net-threads=many"}).outcome != Outcome::kRun);
+  CHECK(read_text("net-threads: auto").outcome == Outcome::kRun);
+  CHECK(read_text("net-threads: 33").config.net_threads == 33);
+  CHECK(read_text("net-threads: 0").config.set_explicitly.contains("net-threads"));
+  CHECK(read_text("net-threads: many").outcome != Outcome::kRun);
+}
 
 TEST_CASE("server flags: every row is read from flag and environment, and named once") {
   std::set<std::string_view> names;
