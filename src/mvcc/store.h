@@ -115,6 +115,8 @@ class Store {
   // Before recover(). Null: no leases exist; nobody listens.
   void set_leases(LeaseHooks* leases) { leases_ = leases; }
   void set_observer(Observer* observer) { observer_ = observer; }
+  // At any time. Null: none. restart() replaces the index without reporting any change.
+  void set_index_observer(KeyIndex::Observer* observer) { index_.set_observer(observer); }
 
   // Reads all rows back into memory. REQUIRES: called once, before anything else. kDataLoss: a row that cannot be understood.
   base::Status recover();

@@ -218,6 +218,23 @@ struct KeyIndex::Path {
   int at[kDepthMax];
 };
 
+KeyIndex::Usage KeyIndex::Usage::of(const KeyRecord& record) {
+  Usage usage;
+  for (size_t i = 0; i < record.versions(); ++i) usage.bytes += record.version(i).size;
+  if (record.live()) {
+    usage.keys = 1;
+    usage.live_bytes = record.newest.size;
+  }
+  return usage;
+}
+
+KeyIndex::Usage& KeyIndex::Usage::operator+=(const Usage& change) {
+  keys += change.keys;
+  bytes += change.bytes;
+  live_bytes += change.live_bytes;
+  return *this;
+}
+
 KeyIndex::KeyIndex() : path_(std::make_unique<Path>()) {}
 
 KeyIndex::~KeyIndex() { clear(); }
@@ -474,7 +491,16 @@ void KeyIndex::add_weight(const KeyRecord& record, const Totals& was) {
   add(totals_, delta);
 }
 
+// Before `version` is added to the record.
+void KeyIndex::report_new_version(const KeyRecord& record, const Version& version) {
+  const int64_t size = version.size;
+  Usage change = version.tombstone ? Usage{0, size, 0} : Usage{1, size, size};
+  if (record.live()) change += Usage{-1, 0, -int64_t{record.newest.size}};
+  observer_->on_index_change(record.key(), change, !version.tombstone);
+}
+
 void KeyIndex::put(KeyRecord& record, const Version& version) {
+  if (observer_ != nullptr) report_new_version(record, version);
   const Totals was = weight(record);
   record.put(version);
   ++versions_;
@@ -483,6 +509,7 @@ void KeyIndex::put(KeyRecord& record, const Version& version) {
 }
 
 void KeyIndex::bury(KeyRecord& record, const Version& tombstone) {
+  if (observer_ != nullptr) report_new_version(record, tombstone);
   const Totals was = weight(record);
   record.bury(tombstone);
   ++versions_;
@@ -498,12 +525,19 @@ void KeyIndex::restore(KeyRecord& record, const Version& version, int64_t create
 }
 
 void KeyIndex::drop_oldest(KeyRecord& record, size_t count) {
-  for (size_t i = 0; i < count; ++i) row_bytes_ -= record.version(i).size;
+  uint64_t dropped_bytes = 0;
+  for (size_t i = 0; i < count; ++i) dropped_bytes += record.version(i).size;
+  row_bytes_ -= dropped_bytes;
+  if (observer_ != nullptr) observer_->on_index_change(record.key(), {0, -static_cast<int64_t>(dropped_bytes), 0}, false);
   record.drop_oldest(count);
   versions_ -= count;
 }
 
 void KeyIndex::erase(KeyRecord& record) {
+  if (observer_ != nullptr) {
+    const Usage usage = Usage::of(record);
+    observer_->on_index_change(record.key(), {-usage.keys, -usage.bytes, -usage.live_bytes}, false);
+  }
   const Path path = path_to(record);
   path_record_ = nullptr;
   versions_ -= record.versions();

@@ -29,6 +29,24 @@ class KeyIndex {
     friend bool operator==(const Totals&, const Totals&) = default;
   };
 
+  // What keys take in the store, or a change of that. Bytes are those of the encoded pairs.
+  struct Usage {
+    int64_t keys = 0;        // that exist
+    int64_t bytes = 0;       // of all versions, tombstones included
+    int64_t live_bytes = 0;  // of the newest versions of the keys that exist
+
+    static Usage of(const KeyRecord& record);  // O(versions)
+    Usage& operator+=(const Usage& change);
+    friend bool operator==(const Usage&, const Usage&) = default;
+  };
+
+  // Receives each change by put(), bury(), drop_oldest() and erase(). It must not use the index during the call.
+  class Observer {
+   public:
+    virtual ~Observer() = default;
+    virtual void on_index_change(std::string_view key, const Usage& change, bool is_put) = 0;
+  };
+
   KeyIndex();
   ~KeyIndex();
   KeyIndex(const KeyIndex&) = delete;
@@ -78,6 +96,8 @@ class KeyIndex {
   void restore(KeyRecord& record, const Version& version, int64_t create_revision, int64_t put_version);
   void drop_oldest(KeyRecord& record, size_t count);
   void erase(KeyRecord& record);
+  // Null: none. swap() leaves the observer in place and reports nothing.
+  void set_observer(Observer* observer) { observer_ = observer; }
 
   // Takes records in, which come in key order and are above all that it has; each costs a fraction of find_or_make(). Nothing
   // else may be done before finish().
@@ -103,6 +123,7 @@ class KeyIndex {
   // Looks for the record unless it is the one found last.
   const Path& path_to(const KeyRecord& record);
   void add_weight(const KeyRecord& record, const Totals& was);
+  void report_new_version(const KeyRecord& record, const Version& version);
   Cursor select(uint64_t rank) const;
 
   KeyNode* root_ = nullptr;
@@ -112,6 +133,7 @@ class KeyIndex {
   size_t records_ = 0;
   size_t versions_ = 0;
   uint64_t row_bytes_ = 0;
+  Observer* observer_ = nullptr;
   // The way to the record found last by a write: what is written next, mostly.
   std::unique_ptr<Path> path_;
   const KeyRecord* path_record_ = nullptr;  // null: path_ is not valid
