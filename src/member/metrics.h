@@ -210,6 +210,18 @@ struct Metrics {
   Histogram snap_save_duration{registry, "etcd_debugging_snap_save_total_duration_seconds", "Time to save a .snap file.",
                                base::metrics::exponential(0.001, 2, 14)};
 
+  // --- prefix quotas (core loop) ---
+  Gauge prefix_quotas{registry, "etcd_server_prefix_quotas", "Number of prefix quotas; only the fullest have series."};
+  Gauges prefix_quota_used{registry, "etcd_server_prefix_quota_used", "Keys, and bytes with history.", {"prefix", "resource"}};
+  Gauges prefix_quota_limit{
+      registry, "etcd_server_prefix_quota_limit", "Keys, bytes, or bytes per second.", {"prefix", "resource", "mode"}};
+  Counters prefix_quota_written{
+      registry, "etcd_server_prefix_quota_written_bytes_total", "Bytes put through all members.", {"prefix"}};
+  Counters prefix_quota_exceeded{registry,
+                                 "etcd_server_prefix_quota_exceeded_total",
+                                 "Writes through this member that exceeded a limit.",
+                                 {"prefix", "resource", "mode"}};
+
   // --- client network (core loop; bytes are those of the messages, without headers and pages) ---
   Counter client_received_bytes{registry, "etcd_network_client_grpc_received_bytes_total", "Bytes from gRPC clients."};
   Counter client_sent_bytes{registry, "etcd_network_client_grpc_sent_bytes_total", "Bytes to gRPC clients."};

@@ -24,6 +24,8 @@
 #include "member/maintenance/quota.h"
 #include "member/maintenance/version_monitor.h"
 #include "member/metrics.h"
+#include "member/quota/admission.h"
+#include "member/quota/quota_report.h"
 #include "member/replication/raft_driver.h"
 #include "member/replication/reconfiguration.h"
 #include "member/watch/leader_guard.h"
@@ -232,6 +234,7 @@ void Node::create_parts() {
   corruption_checker_ = std::make_unique<CorruptionChecker>(config_, environment_, membership_, *store_, *maintainer_, *this);
   quota_ =
       std::make_unique<Quota>(config_, environment_, membership_, alarms_, *this, [this] { return db_size_in_use_bytes(); });
+  prefix_quotas_ = std::make_unique<QuotaTable>(*store_, environment_.loop);
   divergence_ = std::make_unique<DivergenceMonitor>(environment_, membership_, *store_, checksums_, *this,
                                                     static_cast<DivergenceMonitor::Owner&>(*this));
 }
@@ -266,6 +269,7 @@ Status Node::recover(datadir::DataDir& data) {
   // 3. Keys and leases.
   if (Status status = recover_store(); !status.ok()) return status;
   create_parts();
+  if (Status status = prefix_quotas_->recover(); !status.ok()) return status;
 
   // 4. The log: entries after the applied index are applied again.
   driver_ = std::make_unique<RaftDriver>(config_, environment_, membership_, make_driver_host(*this));
@@ -419,6 +423,13 @@ void Node::propose(const auth::Identity& who, wire::Op op, std::string_view body
     return refuse(errors::request_too_large());
   }
 
+  // Prefix quotas come first: a write that they refuse must not raise the alarm of the whole store.
+  if (!prefix_quotas_->all().empty()) {
+    const auto permitted = [&] { return check_permissions(request).ok(); };
+    Status admitted = admit_to_quotas(*prefix_quotas_, op, request.body, permitted, waiter);
+    if (!admitted.ok()) return refuse(std::move(admitted));
+  }
+
   // The writes in flight count against the quota too. One without permission will fail at apply, and must not raise the alarm.
   const auto cost = static_cast<uint64_t>(mvcc::request_cost(op, request.body));
   if (cost > 0 && !quota_->has_room_for(waiters_.total_cost() + cost) && check_permissions(request).ok()) {
@@ -566,6 +577,7 @@ base::Result<Exchanged> Node::exchange(Images& images) {
   images.access = std::move(*access);
   images.leases = leases_->restart(std::move(images.leases));
   images.store = store_->restart(std::move(images.store));
+  if (Status reloaded = prefix_quotas_->reload(); !reloaded.ok()) return reloaded;
   if (!membership_.cluster_version().empty()) {
     leases_->on_cluster_version();
     report_if_ready();
@@ -687,6 +699,7 @@ void Node::stop(std::function<void()> done) {
   value_log_gc_.stop();
   versions_->stop();
   auto_compactor_->stop();
+  prefix_quotas_->stop();
   corruption_checker_->stop();
   divergence_->stop();
   access_->stop();
@@ -719,6 +732,7 @@ std::string Node::metrics_text() {
   }
   metrics.is_learner.set(is_learner() ? 1 : 0);
   metrics.quota_backend_bytes.set(static_cast<double>(quota_bytes()));
+  refresh_quota_metrics(*prefix_quotas_, metrics);
   metrics.proposals_committed.set(static_cast<double>(committed_index().value()));
   metrics.proposals_applied.set(static_cast<double>(applied_index().value()));
   metrics.proposals_pending.set(static_cast<double>(waiters_.size()));

@@ -54,6 +54,7 @@ class LeaderGuard;
 class Leases;
 class IndexKeeper;
 class Quota;
+class QuotaTable;
 class RaftDriver;
 class Reconfiguration;
 class VersionMonitor;
@@ -138,6 +139,7 @@ class Node final : public Consensus,
   Health& health() { return health_; }
   const Health& health() const { return health_; }
   Quota& quota() { return *quota_; }
+  QuotaTable& prefix_quotas() { return *prefix_quotas_; }
   AppliedChecksums& checksums() { return checksums_; }
   const DivergenceMonitor& divergence() const { return *divergence_; }
   // Exports use commits().whole_view(), which must be released before the node is. REQUIRES: !is_mid_entry().
@@ -262,6 +264,7 @@ class Node final : public Consensus,
   std::unique_ptr<Reconfiguration> reconfiguration_;
   std::unique_ptr<CorruptionChecker> corruption_checker_;
   std::unique_ptr<Quota> quota_;
+  std::unique_ptr<QuotaTable> prefix_quotas_;
   std::unique_ptr<DivergenceMonitor> divergence_;
   std::unique_ptr<RaftDriver> driver_;
   Turns turns_;

@@ -10,6 +10,7 @@
 #include "member/metrics.h"
 #include "member/node.h"
 #include "member/observe/request_log.h"
+#include "member/quota/quota_table.h"
 #include "member/replication/raft_driver.h"
 #include "member/replication/reconfiguration.h"
 
@@ -69,6 +70,7 @@ void Node::on_request_applied(AppliedEntry entry, std::unique_ptr<Waiter> waiter
   const wire::InternalRequest& request = entry.request;
   if (entry.outcome.status.ok()) {
     if (request.op == wire::Op::kCompaction) maintainer_->on_compaction();
+    prefix_quotas_->on_applied(request.op, request.body);
     quota_->on_applied(request.op, request.body);
   }
   if (entry.took > config_.warning_apply_duration || entry.failed) log_applied(*this, entry);
