@@ -238,6 +238,7 @@ void add_all_services(Services& services) {
   add_lease_service(services);
   add_lock_service(services);
   add_maintenance_service(services);
+  add_quota_service(services);
   add_snapshot_service(services);
   add_watch_service(services);
 }

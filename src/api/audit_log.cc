@@ -11,6 +11,7 @@
 #include "base/flags.h"
 #include "base/log.h"
 #include "base/log_time.h"
+#include "quota.pb.h"
 #include "rpc.pb.h"
 #include "rpc/unnamed_certificate.h"
 
@@ -35,7 +36,8 @@ constexpr auto kReadMethods = std::to_array<std::string_view>(
      "Lease/LeaseLeases",  "Auth/AuthStatus",  "Auth/UserGet",       "Auth/UserList",        "Auth/RoleGet",
      "Auth/RoleList",      "Health/Check",     "Health/List",        "Health/Watch",         "Cluster/MemberList",
      "Maintenance/Status", "Maintenance/Hash", "Maintenance/HashKV", "Election/Leader",      "Election/Observe",
-     "Browse/List",        "Browse/History",   "Browse/Members",     "Browse/Usage",         "Browse/Traffic"});
+     "Browse/List",        "Browse/History",   "Browse/Members",     "Browse/Usage",         "Browse/Traffic",
+     "Quota/List"});
 constexpr auto kReadOnlyServices = std::to_array<std::string_view>({"Watch", "Browse", "Health"});
 // Names of lines that have no method in a .proto file of etcd's.
 constexpr auto kOtherMethods =
@@ -56,6 +58,7 @@ std::string_view short_method(std::string_view path) {
 
 const MethodDescriptor* find_method(std::string_view path) {
   (void)etcdserverpb::PutRequest::descriptor();  // registers the file in the pool
+  (void)quotapb::SetRequest::descriptor();
   std::string name(path.substr(path.starts_with('/') ? 1 : 0));
   std::replace(name.begin(), name.end(), '/', '.');
   return google::protobuf::DescriptorPool::generated_pool()->FindMethodByName(name);
@@ -118,7 +121,7 @@ bool names_method(std::string_view name, std::string_view method) {
 std::vector<std::string> all_audited_methods() {
   std::vector<std::string> all(kOtherMethods.begin(), kOtherMethods.end());
   all.insert(all.end(), kReadMethods.begin(), kReadMethods.end());
-  for (const char* proto : {"rpc.proto", "v3lock.proto", "v3election.proto"}) {
+  for (const char* proto : {"rpc.proto", "v3lock.proto", "v3election.proto", "quota.proto"}) {
     const auto* file = google::protobuf::DescriptorPool::generated_pool()->FindFileByName(proto);
     for (int s = 0; file != nullptr && s < file->service_count(); ++s) {
       const auto& service = *file->service(s);

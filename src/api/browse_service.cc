@@ -12,6 +12,7 @@
 #include "browse.pb.h"
 #include "member/observe/state_report.h"
 #include "member/observe/traffic.h"
+#include "member/quota/quota_report.h"
 #include "mvcc/index/key_index.h"
 #include "mvcc/request.h"
 #include "wire/codec.h"
@@ -249,7 +250,8 @@ class UsageScan : public std::enable_shared_from_this<UsageScan> {
   void work() {
     if (node_.stopping()) return call_.finish(member::errors::stopped());
     if (call_.cancelled()) return call_.finish(Status(base::Code::kCancelled, "context canceled"));
-    if (Status allowed = check(); !allowed.ok()) return call_.finish(std::move(allowed));  // Permissions may have changed.
+    // Permissions may have changed.
+    if (Status allowed = check_readable(prefix_); !allowed.ok()) return call_.finish(std::move(allowed));
     const base::Instant began = loop_.clock().now();
     const bool more = add_some();
     if (parts_.size() > kUsagePartsMax) return call_.finish(member::errors::too_many_parts());
@@ -266,10 +268,10 @@ class UsageScan : public std::enable_shared_from_this<UsageScan> {
   static constexpr int kRest = 20;
   static constexpr size_t kSharersMax = 8;
 
-  Status check() {
+  Status check_readable(std::string_view prefix) {
     const std::string_view open("\0", 1);
-    return node_.access().check_keys(caller_, auth::Right::kRead,
-                                     {prefix_.empty() ? open : std::string_view(prefix_), end_.empty() ? open : end_});
+    const std::string end = end_of_prefix(prefix);
+    return node_.access().check_keys(caller_, auth::Right::kRead, {prefix.empty() ? open : prefix, end.empty() ? open : end});
   }
 
   void rest(base::Instant asked, base::Duration took) {
@@ -332,6 +334,19 @@ class UsageScan : public std::enable_shared_from_this<UsageScan> {
     return bytes;
   }
 
+  void add_quotas(browsepb::UsageResponse& response) {
+    std::vector<const member::PrefixQuota*> quotas;
+    for (const auto& [prefix, quota] : node_.prefix_quotas().all()) {
+      if (prefix.starts_with(prefix_) || (prefix_.starts_with(prefix) && check_readable(prefix).ok())) {
+        quotas.push_back(quota.get());
+      }
+    }
+    response.set_quota_count(quotas.size());
+    for (const member::PrefixQuota* quota : member::fullest_quotas(quotas, member::kQuotasShownMax, loop_.clock().now())) {
+      member::describe_quota(*quota, *response.add_quotas());
+    }
+  }
+
   void finish() {
     browsepb::UsageResponse response;
     fill_header(node_, node_.store().current_revision(), response.mutable_header());
@@ -343,6 +358,7 @@ class UsageScan : public std::enable_shared_from_this<UsageScan> {
       part.set_bytes(usage.bytes);
       part.set_history_bytes(usage.history_bytes);
     }
+    add_quotas(response);
     call_.finish(response.SerializeAsString());
   }
 

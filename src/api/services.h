@@ -87,6 +87,7 @@ void add_kv_service(Services& services);
 void add_lease_service(Services& services);
 void add_lock_service(Services& services);
 void add_maintenance_service(Services& services);
+void add_quota_service(Services& services);
 void add_snapshot_service(Services& services);
 void add_watch_service(Services& services);
 

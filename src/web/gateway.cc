@@ -10,6 +10,7 @@
 #include "browse.pb.h"
 #include "cluster/config.h"
 #include "net/spawn.h"
+#include "quota.pb.h"
 #include "rpc.pb.h"
 #include "rpc/grpc_text.h"
 #include "v3election.pb.h"
@@ -108,6 +109,9 @@ constexpr RouteName kRoutes[] = {{"kv/range", "KV", "Range"},
                                  {"browse/members", "Browse", "Members"},
                                  {"browse/usage", "Browse", "Usage"},
                                  {"browse/traffic", "Browse", "Traffic"},
+                                 {"quota/set", "Quota", "Set"},
+                                 {"quota/list", "Quota", "List"},
+                                 {"quota/remove", "Quota", "Remove"},
                                  {"lock/lock", "Lock", "Lock"},
                                  {"lock/unlock", "Lock", "Unlock"},
                                  {"election/campaign", "Election", "Campaign"},
@@ -120,6 +124,7 @@ const google::protobuf::ServiceDescriptor* find_service(std::string_view name) {
   const std::string service(name);
   const google::protobuf::FileDescriptor* file = etcdserverpb::RangeRequest::descriptor()->file();
   if (name == "Browse") file = browsepb::ListRequest::descriptor()->file();
+  if (name == "Quota") file = quotapb::ListRequest::descriptor()->file();
   if (name == "Lock") file = v3lockpb::LockRequest::descriptor()->file();
   if (name == "Election") file = v3electionpb::LeaderRequest::descriptor()->file();
   return file->FindServiceByName(service);

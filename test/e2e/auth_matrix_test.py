@@ -63,6 +63,9 @@ ROWS = {
     "Browse.Members": [(LOGIN, {}, "")],
     "Browse.Usage": [(READ, {"prefix": text(IN)}, "")],
     "Browse.Traffic": [(ROOT, {}, "")],
+    "Quota.Set": [(ROOT, {"definition": {"prefix": text(BESIDE), "observe": True}}, "")],
+    "Quota.List": [(ROOT, {}, "")],
+    "Quota.Remove": [(ROOT, {"prefix": text(IN)}, f'etcdserver: there is no quota for prefix "{IN}"')],
     "Watch.Watch": [(READ, {"create_request": GET}, ""), (BOTH, {"create_request": one(key=IN, range_end="\0")}, "")],
     "Lease.LeaseGrant": [(LOGIN, {"TTL": "100"}, "")],
     "Lease.LeaseRevoke": [(LOGIN, {"ID": "5"}, "etcdserver: requested lease not found")],
@@ -263,7 +266,8 @@ class Matrix(unittest.TestCase):
         self.assertEqual([path for path in page_paths() if not any(page.startswith(path) for _, _, page in PAGES)], [],
                          "each path has its rows")
         if not harness.is_ours():
-            table = {path: rpc for path, rpc in table.items() if not rpc.startswith("Browse") and rpc not in OTHERWISE_IN_ETCD}
+            table = {path: rpc for path, rpc in table.items()
+                     if not rpc.startswith(("Browse", "Quota")) and rpc not in OTHERWISE_IN_ETCD}
         order = list(ROWS)
         for path, rpc in sorted(table.items(), key=lambda route: order.index(route[1])):
             if rpc == "Auth.AuthDisable":

@@ -4,6 +4,7 @@
 
 #include "base/log.h"
 #include "net/spawn.h"
+#include "quota.pb.h"
 #include "rpc.pb.h"
 #include "rpc/gzip_response.h"
 #include "v3election.pb.h"
@@ -64,9 +65,12 @@ Proxy::Proxy(asio::io_context& loop, const base::Clock& clock, Config config)
 void Proxy::add_services(rpc::Server& server) {
   members_.avoid_learners();
   const auto forward = [this](std::shared_ptr<rpc::ServerStream> client) { return forwarder_.stream(std::move(client)); };
-  for (const google::protobuf::FileDescriptor* file :
-       {pb::RangeRequest::descriptor()->file(), v3lockpb::LockRequest::descriptor()->file(),
-        v3electionpb::LeaderKey::descriptor()->file()}) {
+  std::vector<const google::protobuf::FileDescriptor*> files = {pb::RangeRequest::descriptor()->file(),
+                                                                v3lockpb::LockRequest::descriptor()->file(),
+                                                                v3electionpb::LeaderKey::descriptor()->file()};
+  // A client that is confined to a namespace must not change the quota of that namespace, or of any other.
+  if (config_.key_prefix.empty()) files.push_back(quotapb::SetRequest::descriptor()->file());
+  for (const google::protobuf::FileDescriptor* file : files) {
     for (int i = 0; i < file->service_count(); ++i) {
       const google::protobuf::ServiceDescriptor& service = *file->service(i);
       for (int k = 0; k < service.method_count(); ++k) {
