@@ -8,6 +8,7 @@
 #include "ctl/extra/folder_walk.h"
 #include "ctl/extra/key_pages.h"
 #include "ctl/extra/own_commands.h"
+#include "ctl/extra/quota_text.h"
 #include "ctl/extra/readable.h"
 #include "member/errors.h"
 
@@ -29,14 +30,28 @@ constexpr const char* kDuDetails =
     R"(Shows how much space the keys below a prefix take, largest group first: the bytes of live keys and values, the number of
 keys, and the number of writes to them. If there are old versions or deleted keys, HISTORY shows their bytes, which a
 compaction frees. Kubernetes keys (below /registry/) are grouped by resource, other keys by their first folder, or by more
-folders with --depth. Go etcd has to send all values for this, and does not report history.)";
+folders with --depth. Go etcd has to send all values for this, and does not report history. Quotas that overlap the
+prefix follow, fullest first.)";
 
 struct DuOptions {
   uint64_t depth = 0;
 };
 
-// The history column and field appear only where there is history.
-void print(const std::vector<std::pair<std::string, Usage>>& parts, const Usage& total, Format format, std::ostream& out) {
+struct DuQuotas {
+  QuotaStates fullest;
+  uint64_t count = 0;
+};
+
+void print_quotas(const DuQuotas& quotas, Format format, std::ostream& out) {
+  if (quotas.count == 0) return;
+  out << "\nQUOTAS\n" << quotas_text(quotas.fullest, format);
+  const uint64_t omitted = quotas.count - static_cast<uint64_t>(quotas.fullest.size());
+  if (omitted > 0) out << "and " << omitted << " more; see etcdctl quota list\n";
+}
+
+// History and quotas appear only where there are any.
+void print(const std::vector<std::pair<std::string, Usage>>& parts, const Usage& total, const DuQuotas& quotas, Format format,
+           std::ostream& out) {
   const bool has_history = total.history_bytes > 0;
   if (format == Format::kJson) {
     const auto members = [has_history](const Usage& usage) {
@@ -50,7 +65,9 @@ void print(const std::vector<std::pair<std::string, Usage>>& parts, const Usage&
       append_json_bytes(json += '{', "name", name);
       json += "," + members(usage);
     }
-    out << json << "],\"total\":{" << members(total) << "}\n";
+    out << json << "],\"total\":{" << members(total);
+    if (quotas.count > 0) out << ",\"quotas\":" << quotas_json(quotas.fullest) << ",\"quota_count\":" << quotas.count;
+    out << "}\n";
     return;
   }
   if (format == Format::kTable) {
@@ -63,7 +80,7 @@ void print(const std::vector<std::pair<std::string, Usage>>& parts, const Usage&
       if (has_history) rows.back().push_back(humanize_bytes(usage.history_bytes));
     }
     out << draw_table(header, rows);
-    return;
+    return print_quotas(quotas, format, out);
   }
   const auto line = [&](const Usage& usage, const std::string& name) {
     out << formatted("%9s %10llu %10llu  ", humanize_bytes(usage.bytes).c_str(), static_cast<unsigned long long>(usage.keys),
@@ -73,6 +90,7 @@ void print(const std::vector<std::pair<std::string, Usage>>& parts, const Usage&
   out << "    BYTES       KEYS   VERSIONS  " << (has_history ? " HISTORY  " : "") << "NAME\n";
   for (const auto& [name, usage] : parts) line(usage, name.empty() ? "(in no folder)" : shown_name(name));
   line(total, "(total)");
+  print_quotas(quotas, format, out);
 }
 
 using Parts = std::map<std::string, Usage, std::less<>>;
@@ -96,7 +114,8 @@ Status find_member(Connection& connection, const Setup& setup, const std::string
 
 // The server does the scan. It throttles the scan under write load, so this may take longer than other commands.
 constexpr int kUsageTimeouts = 12;
-Status ask_usage(Connection& connection, const Setup& setup, const std::string& prefix, uint64_t depth, Parts& found) {
+Status ask_usage(Connection& connection, const Setup& setup, const std::string& prefix, uint64_t depth, Parts& found,
+                 DuQuotas& quotas) {
   browsepb::UsageRequest request;
   request.set_prefix(prefix);
   request.set_depth(depth);
@@ -106,6 +125,7 @@ Status ask_usage(Connection& connection, const Setup& setup, const std::string& 
   for (const browsepb::UsagePart& part : response.parts()) {
     found[part.name()] = {part.keys(), part.versions(), part.bytes(), part.history_bytes()};
   }
+  quotas = {response.quotas(), response.quota_count()};
   return status;
 }
 
@@ -136,8 +156,9 @@ Exit run_du(const Invocation& invocation, const DuOptions& options) {
   if (exit.code != kExitOk) return exit;
   const std::string prefix = invocation.arguments.empty() ? "" : invocation.arguments[0];
   Parts found;
+  DuQuotas quotas;
   Status status = find_member(connection, setup, prefix);
-  if (status.ok()) status = ask_usage(connection, setup, prefix, options.depth, found);
+  if (status.ok()) status = ask_usage(connection, setup, prefix, options.depth, found, quotas);
   if (status.code() == Code::kUnimplemented) {
     invocation.terminal.err << "note: this server does not report history; only live keys are counted\n";
     status = read_all(connection, setup, prefix, options.depth, found);
@@ -148,7 +169,7 @@ Exit run_du(const Invocation& invocation, const DuOptions& options) {
   std::vector<std::pair<std::string, Usage>> parts(found.begin(), found.end());
   std::ranges::stable_sort(parts, std::greater<>(),
                            [](const auto& part) { return part.second.bytes + part.second.history_bytes; });
-  print(parts, total, setup.printer->format(), invocation.terminal.out);
+  print(parts, total, quotas, setup.printer->format(), invocation.terminal.out);
   return exit;
 }
 

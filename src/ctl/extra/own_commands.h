@@ -18,6 +18,7 @@ std::unique_ptr<Command> make_edit_command();
 std::unique_ptr<Command> make_history_command();
 std::unique_ptr<Command> make_diff_command();
 std::unique_ptr<Command> make_du_command();
+std::unique_ptr<Command> make_quota_command();
 std::unique_ptr<Command> make_top_command();
 std::unique_ptr<Command> make_doctor_command();
 std::unique_ptr<Command> make_restore_command();
