@@ -66,8 +66,9 @@ async function role_card(role) {
 }
 
 async function draw() {
-  const [{ enabled }, { users = [] }, { roles = [] }] =
+  const [{ enabled }, { users = [] }, { roles: all = [] }] =
     await Promise.all(['status', 'user/list', 'role/list'].map((path) => call('auth/' + path)));
+  const roles = all.filter((role) => !role.startsWith('etcd-quota:'));
   const group = (title, add, cards) =>
     [el('div', 'title', el('h2', '', title), add), cards.length ? el('div', 'cards', cards) : quiet('None yet.')];
   fill(place,

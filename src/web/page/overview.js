@@ -51,6 +51,17 @@ function show_usage({ parts = [] }) {
     [...largest(parts, 'bytes', 'history_bytes').map((part) => row(folder_link(part.name), [part])), row('Total', parts)]);
 }
 
+function show_quotas({ quotas = [], quota_count }) {
+  const share = (show, used = 0, max) => [show(used), max && [` of ${show(max)} `,
+    h('meter', { max, high: max * 0.9, optimum: 0, value: used, 'aria-label': 'Quota used' })]];
+  const row = ({ definition: limit, ...used }) => [[folder_link(limit.prefix), limit.observe && ' (observed)'],
+    share(size, used.used_bytes, limit.bytes), share(number, used.used_keys, limit.keys),
+    limit.write_rate ? size(limit.write_rate) + '/s' : 'unlimited', number(used.exceeded)];
+  return quotas.length > 0 && el('section', 'card', el('h2', '', 'Quotas'),
+    table(['Prefix', 'Size with history', 'Keys', 'Write rate', 'Exceeded'], quotas.slice(0, kRowsMax).map(row)),
+    quota_count > kRowsMax && quiet(`The fullest of ${number(quota_count)}; etcdctl quota list shows all.`));
+}
+
 function show_load({ folders = [], slowest = [], window_ms }) {
   const rate = (rows, name) => (total(rows, name) * 1000) / (window_ms || 1);
   const row = (name, rows) =>
@@ -132,7 +143,12 @@ export function show_overview(signal) {
     fill(facts, show_facts(answer));
     return answer;
   }
-  const refresh_usage = async () => fill(usage, show_usage(await read('browse/usage', {}, signal)));
+  const quotas = el('div', 'cards');
+  async function refresh_usage() {
+    const answer = await read('browse/usage', {}, signal);
+    fill(usage, show_usage(answer));
+    fill(quotas, show_quotas(answer));
+  }
   repeat(refresh, kHealthMs, signal, fail(health));
   repeat(refresh_usage, kUsageMs, signal, fail(usage));
   const refresh_load = async () => fill(load, show_load(await call('browse/traffic', {}, signal)));
@@ -147,5 +163,5 @@ export function show_overview(signal) {
     card('Store', facts, session.root && buttons(act('Compact', compact), act('Disarm alarms', disarm),
       act('Download snapshot', save_snapshot), act('Move leader', move_leader),
       act('Compare data', async () => fill(compared, await compare_data())))),
-    card('Space by folder', usage), card('Load on this member', load)));
+    card('Space by folder', usage), card('Load on this member', load)), quotas);
 }
