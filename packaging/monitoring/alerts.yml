@@ -63,6 +63,22 @@ groups:
         annotations:
           summary: "{{ $labels.instance }}: at its current growth, the store will be full within four hours"
           action: "etcdctl du shows what fills the store, and etcdctl top --cluster shows the writes. Then compact old revisions."
+      - alert: EtcdPrefixQuotaNearlyFull
+        expr: >-
+          max by (job, prefix, resource) (etcd_server_prefix_quota_used{job="etcd"}
+          / ignoring (mode) etcd_server_prefix_quota_limit{job="etcd", mode="enforce"}) > 0.9
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.prefix }} uses {{ $value | humanizePercentage }} of the {{ $labels.resource }} of its quota"
+          action: "etcdctl quota list shows the usage. Compact old revisions, delete keys, or raise the quota."
+      - alert: EtcdPrefixQuotaRefusesWrites
+        expr: sum by (job, prefix, resource) (rate(etcd_server_prefix_quota_exceeded_total{job="etcd", mode="enforce"}[5m])) > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "The quota of {{ $labels.prefix }} refuses writes because of its limit on {{ $labels.resource }}"
+          action: "etcdctl top --cluster shows the writes. Compact old revisions, delete keys, or raise the quota."
       - alert: EtcdFewFileDescriptors
         expr: process_open_fds{job="etcd"} / process_max_fds{job="etcd"} > 0.8
         for: 10m

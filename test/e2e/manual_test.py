@@ -273,6 +273,7 @@ class Manual(unittest.TestCase):
         for output in (folder, tree, difference, (self.scratch / "app.jsonl").read_text()):
             self.assertIn("greeting", output)
         self.assertRegex(history, "(?s)hello.*goodbye")
+        self.assertRegex(self.run_all(block("quotas"))[2], "(?s)/registry/events/.*enforce.*/registry/pods/.*observe")
         self.run_all(block("compact"))
         self.assertIn("compacted", self.attempt("etcdctl get app/greeting --rev 2").stderr)
 
