@@ -3,6 +3,7 @@
 // when, so each of these steps is part of what etcd answers. Stays in bounds whatever `less` says.
 #pragma once
 
+#include <algorithm>
 #include <bit>
 #include <cstddef>
 #include <cstdint>
@@ -14,7 +15,8 @@ namespace base {
 template <class T, class Less>
 class GoSorter {
  public:
-  GoSorter(std::vector<T>& items, Less less) : v_(items), less_items_(std::move(less)) {}
+  GoSorter(std::vector<T>& items, Less less, size_t wanted)
+      : v_(items), less_items_(std::move(less)), wanted_(static_cast<Place>(std::min(wanted, items.size()))) {}
 
   void sort() {
     if (v_.size() > 1) quicksort(0, size(), std::bit_width(v_.size()));
@@ -35,7 +37,7 @@ class GoSorter {
   // [begin, end); after `bad_pivots_left` unbalanced splits it gives up and sorts by heap.
   void quicksort(Place begin, Place end, int bad_pivots_left) {
     bool balanced = true, in_order = true;
-    for (;;) {
+    while (begin < wanted_) {  // A partition never affects the items before it.
       const Place length = end - begin;
       if (length <= kInsertionMax) return insert_all(begin, end);
       if (bad_pivots_left == 0) return heap_sort(begin, length);
@@ -175,11 +177,13 @@ class GoSorter {
 
   std::vector<T>& v_;
   Less less_items_;
+  const Place wanted_;
 };
 
+// Only the first `wanted` places are sorted. They get the same items as in a complete sort.
 template <class T, class Less>
-void sort_as_go(std::vector<T>& items, Less less) {
-  GoSorter<T, Less>(items, std::move(less)).sort();
+void sort_as_go(std::vector<T>& items, Less less, size_t wanted = SIZE_MAX) {
+  GoSorter<T, Less>(items, std::move(less), wanted).sort();
 }
 
 }  // namespace base
