@@ -50,7 +50,7 @@ bool CompactionTask::step_index() {
       at.next();
       continue;
     }
-    store_.save_dropped(record, revision_);
+    store_.save_dropped(record, record.version(cut.dropped - 1).revision());
     for (size_t i = 0; i < cut.dropped; ++i) {
       const Version& version = record.version(i);
       dropped_.push_back({version.revision(), version.tombstone != 0});

@@ -1,16 +1,14 @@
 #include "mvcc/range_reader.h"
 
 #include <algorithm>
-#include <type_traits>
 #include <utility>
 
-#include "base/bytes.h"
 #include "base/fiber.h"
-#include "base/sort_as_go.h"
 #include "base/verify.h"
 #include "mvcc/pair_reader.h"
 #include "mvcc/store.h"
 #include "storage/backend.h"
+#include "wire/reader.h"
 
 namespace mvcc {
 namespace {
@@ -18,11 +16,6 @@ namespace {
 // Clients ask again.
 base::Status store_replaced() {
   return base::Status(base::Code::kUnavailable, "etcdserver: the member installed a snapshot during the read");
-}
-
-base::Status lacks_row(const Version& version) {
-  return base::Status(base::Code::kDataLoss,
-                      "the store lacks the row of revision " + std::to_string(version.main) + " that its index refers to");
 }
 
 base::Status nobody_waits() { return base::Status(base::Code::kCancelled, "context canceled"); }
@@ -34,10 +27,12 @@ using wire::SortOrder;
 using wire::SortTarget;
 
 constexpr std::string_view kOpenEnd("\0", 1);
-constexpr size_t kSortPrefixBytes = 16;
+constexpr int64_t kAllRows = kSubMax + 1;  // of a transaction
 constexpr size_t kReadBytes = 256u << 10;  // in one step of read_all()
-constexpr size_t kReadUnits = 5;           // of Fiber::worked(), a row
-constexpr size_t kKeptBytesMax = 32u << 20;
+constexpr size_t kRecordsPerUnit = 4;
+constexpr uint32_t kPrevKvsField = 3;  // of DeleteRangeResponse
+constexpr uint64_t kSmallValueSortPairsMax = 256, kSmallValueSortBytesMax = 512u << 10;
+constexpr uint64_t kSmallSortOutputPairsMax = 10'000;
 // Rows that lie apart cost much more than rows side by side. The store keeps them, but for long answers, which would push out
 // what others use.
 constexpr size_t kKeptAnswerBytesMax = 1u << 20;
@@ -46,6 +41,24 @@ constexpr size_t kViewedPairsMin = 16;  // for fewer, a view costs more than it 
 
 size_t tail_size(bool more, int64_t count) {
   return wire::range_response_size({}, 0, more, count) - wire::range_response_size({}, 0, false, 0);
+}
+
+// Whether the order differs from that of the index. Numbers that etcd does not know mean no sort.
+bool needs_sort(const wire::RangeRequest& request) {
+  return request.sort_target >= SortTarget::kVersion && request.sort_target <= SortTarget::kValue &&
+         request.sort_order >= SortOrder::kNone && request.sort_order <= SortOrder::kDescend;
+}
+
+wire::KeyValue without_value(const std::string& pair) {
+  wire::KeyValue parsed;
+  VERIFY(wire::parse(pair, parsed));
+  parsed.value = {};
+  return parsed;
+}
+
+PairBytes encode_key(std::string_view key, const Located& at) {
+  return std::make_shared<const std::string>(
+      wire::encode(wire::KeyValue{key, at.create_revision, at.version.main, at.key_version, {}, 0}));
 }
 
 }  // namespace
@@ -59,22 +72,29 @@ bool KeyRange::contains(std::string_view key) const {
   return key >= begin && (open_end || key < end);
 }
 
-// A pair of a sorted answer.
-struct RangeReader::Item {
-  Version version;
-  const KeyRecord* record;  // null when pinned: it may go
-  uint32_t bytes;           // as it will be answered
-  uint32_t kept;            // its place in kept_, from 1 on; 0: not kept
-  // What to sort by: the number in `first`; of a value its first 16 bytes.
-  uint64_t first;
-  uint64_t second;
-};
+KeyIndex::Totals totals_of(const KeyIndex& index, const KeyRange& range) {
+  if (!range.open_end && range.end <= range.begin) return {};
+  const KeyIndex::Totals low = index.before(range.begin), high = range.open_end ? index.totals() : index.before(range.end);
+  return {high.live - low.live, high.bytes - low.bytes};
+}
 
-const Version& RangeReader::version_of(const Item& item) { return item.version; }
+SortSize sort_size(const Store& store, const wire::RangeRequest& request, bool is_present) {
+  if (!needs_sort(request) || request.count_only || request.range_end.empty()) return SortSize::kSmall;
+  if (is_present) {
+    const KeyIndex::Totals input = totals_of(store.index(), KeyRange::of(request.key, request.range_end));
+    const bool is_small = request.sort_target == SortTarget::kValue
+                              ? input.live <= kSmallValueSortPairsMax && input.bytes <= kSmallValueSortBytesMax
+                              : input.live < RangeReader::kMeasureStep;
+    if (is_small) return SortSize::kSmall;
+    if (input.live <= kSmallSortOutputPairsMax) return SortSize::kLargeInput;
+  }
+  const bool is_limited = request.limit > 0 && static_cast<uint64_t>(request.limit) <= kSmallSortOutputPairsMax;
+  return is_limited ? SortSize::kLargeInput : SortSize::kLargeOutput;
+}
 
 RangeReader::RangeReader(const Store& store, const wire::RangeRequest& request, int64_t revision, Count count)
     : store_(store),
-      at_(revision),
+      before_{revision, kAllRows},
       count_what_(count),
       key_(request.key),
       range_end_(request.range_end),
@@ -86,10 +106,9 @@ RangeReader::RangeReader(const Store& store, const wire::RangeRequest& request, 
               request.max_create_revision != 0;
   if (request.limit > 0) limit_ = static_cast<uint64_t>(request.limit);
   const bool by_key = request.sort_target < SortTarget::kVersion || request.sort_target > SortTarget::kValue;
-  const bool ordered = request.sort_order >= SortOrder::kNone && request.sort_order <= SortOrder::kDescend;
   if (by_key) {
     if (request.sort_order == SortOrder::kDescend) mode_ = Mode::kDescending;
-  } else if (ordered) {
+  } else if (needs_sort(request)) {
     mode_ = Mode::kSorted;
   }
   strip_value_ = request.keys_only && request.sort_target == SortTarget::kValue;
@@ -97,18 +116,38 @@ RangeReader::RangeReader(const Store& store, const wire::RangeRequest& request, 
 }
 
 RangeReader::~RangeReader() {
-  if (view_ != nullptr) std::erase(store_.readers_, this);
+  if (registered_) store_.readers_.erase(*registered_);
+}
+
+void RangeReader::read_before(Revision next) {
+  VERIFY(next.main == before_.main && !place_.started);
+  before_ = next;
+}
+
+void RangeReader::retain() {
+  if (!registered_) registered_ = store_.readers_.insert(store_.readers_.end(), this);
+  // A compaction has come already, and waits for the caller's Store::Hold.
+  if (view_ == nullptr && before_.main < store_.compact_revision()) use_view(store_.backend().view());
 }
 
 void RangeReader::pin() {
-  VERIFY(view_ == nullptr);
-  view_ = store_.backend().view();
-  store_.readers_.push_back(this);
-  for (Item& item : items_) item.record = nullptr;
+  retain();
+  if (view_ == nullptr) use_view(store_.backend().view());
+}
+
+void RangeReader::use_view(std::shared_ptr<const storage::View> view) {
+  rest();
+  view_ = std::move(view);
+  if (sorter_ != nullptr) sorter_->forget_records();
+  for (SortedPair& pair : sorted_) pair.record = nullptr;
 }
 
 // Whether what exists now is what exists at our revision.
-bool RangeReader::at_present() const { return at_ >= store_.newest_; }
+bool RangeReader::at_present() const { return before_.sub == kAllRows && before_.main >= store_.newest_; }
+
+SortSize RangeReader::sort_size() const {
+  return measured_ ? SortSize::kSmall : mvcc::sort_size(store_, request_, at_present());
+}
 
 bool RangeReader::passes_filters(const Pair& pair) const {
   const int64_t mod = pair.at.version.main, created = pair.at.create_revision;
@@ -120,9 +159,9 @@ bool RangeReader::passes_filters(const Pair& pair) const {
 
 // --- walking the index ---
 
-// As KeyRecord::find(at_): the newest version answers it mostly.
+// As KeyRecord::find_before(): the newest version answers it mostly.
 std::optional<Located> RangeReader::find(const KeyRecord& record) const {
-  if (record.newest.main > at_ || !record.live()) return record.find(at_);
+  if (record.newest.main >= before_.main || !record.live()) return record.find_before(before_);
   return Located{record.newest, record.created, record.key_version};
 }
 
@@ -155,7 +194,7 @@ bool RangeReader::walk(Place* place, size_t records_max, const Visit& visit) con
     place->started = true;
     const KeyRecord* record = store_.index().find(range_.begin);
     if (record != nullptr) {
-      if (const std::optional<Located> at = record->find(at_)) {
+      if (const std::optional<Located> at = find(*record)) {
         visit(Pair{record->key(), record, *at});
         return true;
       }
@@ -226,7 +265,7 @@ bool RangeReader::walk_descending(Place* place, size_t records_max, const Visit&
     Pair pair{};
     if (order <= 0) {
       const KeyRecord& record = cursor.record();
-      at = record.find(at_);
+      at = find(record);
       pair = {record.key(), &record, {}};
       cursor.previous();
     }
@@ -246,13 +285,14 @@ bool RangeReader::walk_descending(Place* place, size_t records_max, const Visit&
 }
 
 // A compaction is about to drop versions of the record; a later one may drop more.
-void RangeReader::save(const KeyRecord& record) {
+void RangeReader::save(const KeyRecord& record, Revision last_dropped) {
   if (done_ || (measured_ && mode_ == Mode::kSorted) || !range_.contains(record.key())) return;
   if (measured_ && place_.started) {
     if (mode_ == Mode::kAscending ? record.key() <= place_.key : record.key() >= place_.key) return;
   }
-  const std::optional<Located> at = record.find(at_);
-  if (at) saved_.try_emplace(std::string(record.key()), Saved{at->version, at->create_revision, at->key_version});
+  const std::optional<Located> at = find(record);
+  if (!at || at->version.revision() > last_dropped) return;
+  saved_.try_emplace(std::string(record.key()), Saved{at->version, at->create_revision, at->key_version});
 }
 
 // --- the size ---
@@ -295,16 +335,18 @@ bool RangeReader::measure_by_counts() {
 }
 
 void RangeReader::finish_measure() {
-  stored_.reset();
+  rest();
   measured_ = true;
-  size_ = field_bytes_ + tail_size(more_, count_);
+  size_ = field_bytes_ + (layout_ == Layout::kRange ? tail_size(more_, count_) : 0);
   place_ = {};
   if (mode_ == Mode::kSorted) saved_.clear();
 }
 
-// Whether a step that only walks the index had to read so many rows that it ends here.
-bool RangeReader::reads_enough(const Pair& pair, size_t* reads) const {
-  return keys_only_ && pair.at.version.has_lease && ++*reads >= kReadStep;
+Result<bool> RangeReader::measure_briefly() {
+  if (mvcc::sort_size(store_, request_, /*is_present=*/true) != SortSize::kSmall) return false;
+  const Result<bool> known = measure();
+  const bool sorts_again = known.ok() && !*known && !place_.started;  // see finish_sort()
+  return sorts_again ? measure() : known;
 }
 
 Result<bool> RangeReader::measure() {
@@ -315,14 +357,16 @@ Result<bool> RangeReader::measure() {
     return true;
   }
   Status status;
-  size_t reads = 0;
+  size_t visited = 0;
+  begin_step();
   const bool count_on = !counted_ && count_what_ == Count::kRange;
   const auto visit = [&](const Pair& pair) {
+    ++visited;
     if (count_on) ++count_;
     if (request_.count_only || !passes_filters(pair)) return true;
     if (mode_ == Mode::kSorted) {
       status = collect(pair);
-      return status.ok() && !reads_enough(pair, &reads);
+      return status.ok() && step_has_room();
     }
     if (pairs_ < limit_) {
       const Result<size_t> bytes = pair_bytes(pair);
@@ -332,105 +376,67 @@ Result<bool> RangeReader::measure() {
       }
       ++pairs_;
       field_bytes_ += wire::kv_field_size(*bytes);
-      return !reads_enough(pair, &reads);
+      return step_has_room();
     }
     more_ = true;
     return count_on;
   };
-  const bool by_value = mode_ == Mode::kSorted && request_.sort_target == SortTarget::kValue;
-  const bool through = walk(&place_, by_value ? kReadStep : kMeasureStep, visit);
+  // The walk holds a cursor, so it must not pause. The sorter does, afterwards.
+  const bool through = walk(&place_, kMeasureStep, visit);
+  units_ += (through ? visited : kMeasureStep) / kRecordsPerUnit;
+  outlines_.reset();
+  if (status.ok() && sorter_ != nullptr) status = sorter_->digest();
   if (!status.ok()) return status;
   const bool enough = !count_on && more_;
   if (!through && !enough) return false;
-  if (mode_ == Mode::kSorted) {
-    status = sort_items();
-    if (!status.ok()) return status;
+  if (sorter_ != nullptr) {
+    const Result<bool> is_sorted = finish_sort();
+    if (!is_sorted.ok() || !*is_sorted) return is_sorted;
   }
   finish_measure();
   return true;
 }
 
 Status RangeReader::collect(const Pair& pair) {
-  Item item{pair.at.version, view_ == nullptr ? pair.record : nullptr, 0, 0, 0, 0};
-  switch (request_.sort_target) {
-    case SortTarget::kVersion:
-      item.first = static_cast<uint64_t>(pair.at.key_version);
-      break;
-    case SortTarget::kCreate:
-      item.first = static_cast<uint64_t>(pair.at.create_revision);
-      break;
-    case SortTarget::kMod:
-      item.first = static_cast<uint64_t>(pair.at.version.main);
-      break;
-    default: {
-      Result<PairBytes> bytes = fetch(pair.record, pair.at.version);
-      if (!bytes.ok()) return bytes.status();
-      wire::KeyValue kv;
-      VERIFY(wire::parse(**bytes, kv));
-      char prefix[kSortPrefixBytes] = {};
-      std::copy_n(kv.value.data(), std::min(kv.value.size(), kSortPrefixBytes), prefix);
-      item.first = base::load_be64(prefix);
-      item.second = base::load_be64(prefix + 8);
-      kv.value = {};
-      item.bytes = static_cast<uint32_t>(strip_value_ ? wire::encoded_size(kv) : (*bytes)->size());
-      if (kept_bytes_ + (*bytes)->size() <= kKeptBytesMax) {
-        kept_bytes_ += (*bytes)->size();
-        kept_.push_back(std::move(*bytes));
-        item.kept = static_cast<uint32_t>(kept_.size());
-      }
-      items_.push_back(item);
-      return {};
-    }
+  if (sorter_ == nullptr) {
+    sorter_ = std::make_unique<RangeSorter>(request_, counted_ ? static_cast<uint64_t>(count_) : 0,
+                                            [this](const SortedPair& again) { return fetch(again.record, again.version); });
   }
-  const Result<size_t> bytes = pair_bytes(pair);
+  Result<PairBytes> whole = request_.sort_target == SortTarget::kValue ? fetch(pair.record, pair.at.version) : PairBytes();
+  if (!whole.ok()) return whole.status();
+  Result<size_t> bytes = pair_bytes(pair);
   if (!bytes.ok()) return bytes.status();
-  item.bytes = static_cast<uint32_t>(*bytes);
-  items_.push_back(item);
+  if (strip_value_) bytes = wire::encoded_size(without_value(**whole));
+  sorter_->add(view_ == nullptr ? pair.record : nullptr, pair.at, *bytes, std::move(*whole));
   return {};
 }
 
-Status RangeReader::sort_items() {
-  Status status;
-  const auto full_value = [&](const Item& item) {
-    if (item.kept == 0) Fiber::worked(kReadUnits);
-    Result<PairBytes> bytes = item.kept != 0 ? Result<PairBytes>(kept_[item.kept - 1]) : fetch(item.record, item.version);
-    wire::KeyValue kv;
-    if (!bytes.ok()) {
-      status = bytes.status();
-      return std::string();
-    }
-    VERIFY(wire::parse(**bytes, kv));
-    return std::string(kv.value);
-  };
-  const bool by_value = request_.sort_target == SortTarget::kValue;
-  const auto less = [&](const Item& a, const Item& b) {
-    Fiber::worked(1);
-    if (a.first != b.first) return a.first < b.first;
-    if (!by_value) return false;
-    if (a.second != b.second) return a.second < b.second;
-    return full_value(a) < full_value(b);
-  };
-  if (request_.sort_order == SortOrder::kDescend) {
-    base::sort_as_go(items_, [&](const Item& a, const Item& b) { return less(b, a); });
-  } else {
-    base::sort_as_go(items_, less);
+// False: the sorter needs the pairs once more.
+Result<bool> RangeReader::finish_sort() {
+  const Result<bool> is_final = sorter_->finish();
+  if (!is_final.ok()) return is_final;
+  if (!*is_final) {
+    counted_ = true;
+    place_ = {};
+    return false;
   }
-  kept_ = {};
-  const size_t wanted = std::min<uint64_t>(limit_, items_.size());
-  more_ = items_.size() > wanted;
-  items_.resize(wanted);
-  pairs_ = items_.size();
-  for (const Item& item : items_) field_bytes_ += wire::kv_field_size(item.bytes);
-  return status;
+  RangeSorter::Sorted sorted = sorter_->result();
+  sorter_.reset();
+  sorted_ = std::move(sorted.pairs);
+  pairs_ = sorted_.size();
+  field_bytes_ = sorted.field_bytes;
+  more_ = sorted.more;
+  return true;
 }
 
 // --- the bytes ---
 
 Result<PairBytes> RangeReader::fetch(const KeyRecord* record, const Version& version) const {
+  units_ += read_units(version.size);
   if (record != nullptr && (view_ == nullptr || store_.has_hot(*record, version))) return store_.load(*record, version);
   Result<PairBytes> bytes =
       view_ == nullptr ? PairBytes(store_.load_pair(version.revision())) : fetch_pinned(version.revision());
-  if (bytes.ok() && (*bytes == nullptr || (*bytes)->size() != version.size)) return lacks_row(version);
+  if (bytes.ok() && (*bytes == nullptr || (*bytes)->size() != version.size)) return missing_row(version);
   return bytes;
 }
 
@@ -447,28 +453,32 @@ Result<PairBytes> RangeReader::fetch_pinned(Revision revision) const {
   return *found ? PairBytes(std::move(bytes)) : PairBytes();
 }
 
-namespace {
-
-Result<PairBytes> without_value(Result<PairBytes> pair) {
-  if (!pair.ok()) return pair;
-  wire::KeyValue kv;
-  VERIFY(wire::parse(**pair, kv));
-  kv.value = {};
-  return PairBytes(std::make_shared<const std::string>(wire::encode(kv)));
+// The pair without its value.
+Result<PairBytes> RangeReader::fetch_key(const KeyRecord* record, const Version& version) const {
+  if (version.size < OutlineReader::kPairBytesMin) {
+    const Result<PairBytes> whole = fetch(record, version);
+    if (!whole.ok()) return whole;
+    return PairBytes(std::make_shared<const std::string>(wire::encode(without_value(**whole))));
+  }
+  if (outlines_ == nullptr) outlines_ = std::make_unique<OutlineReader>(store_, view_);
+  const Result<wire::KeyValue> outline = outlines_->read(record, version);
+  units_ += outlines_->take_units();
+  if (!outline.ok()) return outline.status();
+  return PairBytes(std::make_shared<const std::string>(wire::encode(*outline)));
 }
-
-}  // namespace
 
 Result<PairBytes> RangeReader::encode(const Pair& pair) const {
   if (!keys_only_) return fetch(pair.record, pair.at.version);
-  if (pair.at.version.has_lease) return without_value(fetch(pair.record, pair.at.version));
-  const wire::KeyValue kv{pair.key, pair.at.create_revision, pair.at.version.main, pair.at.key_version, {}, 0};
-  return PairBytes(std::make_shared<const std::string>(wire::encode(kv)));
+  if (pair.at.version.has_lease) return fetch_key(pair.record, pair.at.version);
+  return encode_key(pair.key, pair.at);
 }
 
-Result<PairBytes> RangeReader::encode(const Item& item) const {
-  Result<PairBytes> bytes = fetch(item.record, item.version);
-  return request_.keys_only ? without_value(std::move(bytes)) : bytes;
+Result<PairBytes> RangeReader::encode(const SortedPair& pair) const {
+  if (!request_.keys_only) return fetch(pair.record, pair.version);
+  if (pair.record == nullptr || pair.version.has_lease) return fetch_key(pair.record, pair.version);
+  const std::optional<Located> at = find(*pair.record);
+  VERIFY(at.has_value());
+  return encode_key(pair.record->key(), *at);
 }
 
 template <class Visit>
@@ -480,7 +490,7 @@ bool RangeReader::advance(size_t records_max, const Visit& visit) {
   };
   if (mode_ == Mode::kSorted) {
     for (size_t left = records_max; left > 0 && produced_ < pairs_; --left) {
-      if (!hand_on(items_[produced_])) break;
+      if (!hand_on(sorted_[produced_])) break;
     }
   } else if (produced_ < pairs_) {
     const bool through =
@@ -493,19 +503,18 @@ bool RangeReader::advance(size_t records_max, const Visit& visit) {
 template <class Get, class Sink>
 Result<bool> RangeReader::produce(size_t records_max, const Get& get, const Sink& sink) {
   Status status;
-  const bool through = advance(records_max, [&]<class From>(const From& from) {
+  begin_step();
+  const bool through = advance(records_max, [&](const auto& from) {
     auto bytes = get(from);
     if (!bytes.ok()) {
       status = bytes.status();
       return false;
     }
-    if constexpr (std::is_same_v<From, Pair>) {
-      VERIFY(keys_only_ || (*bytes)->size() == from.at.version.size);
-    } else {
-      VERIFY((*bytes)->size() == from.bytes);
-    }
-    return sink(std::move(*bytes));
+    VERIFY(request_.keys_only || (*bytes)->size() == version_of(from).size);
+    // Whole pairs are bounded by the sink, which counts their bytes.
+    return sink(std::move(*bytes)) && (!request_.keys_only || step_has_room());
   });
+  outlines_.reset();
   return status.ok() ? Result<bool>(through) : status;
 }
 
@@ -537,6 +546,7 @@ Result<bool> RangeReader::read_rows(std::string* out, size_t bytes_max) {
   size_t stored = 0;
   for (PairReader::Wanted pair : std::span(wanted_.data(), next)) {
     char* const to = wire::put_kv_prefix(out->data() + pair.at, pair.version.size);
+    if (layout_ == Layout::kDeletePrevKvs) (*out)[pair.at] = static_cast<char>(wire::bytes_tag(kPrevKvsField));
     if (pair.record != nullptr && store_.has_hot(*pair.record, pair.version)) {
       store_.hot(*pair.record).copy(to, pair.version.size);
     } else {
@@ -567,7 +577,7 @@ Status RangeReader::read_stored(std::string* out) {
   PairReader& pairs = is_pinned ? stored() : own.emplace(*view);
   const Result<size_t> copied = pairs.copy(wanted_, out->data());
   if (!copied.ok()) return copied.status();
-  if (*copied < wanted_.size()) return lacks_row(wanted_[*copied].version);
+  if (*copied < wanted_.size()) return missing_row(wanted_[*copied].version);
   if (size_ > kKeptAnswerBytesMax) return {};
   int64_t last = 0;
   for (const PairReader::Wanted& pair : wanted_) {
@@ -584,7 +594,7 @@ Result<bool> RangeReader::read(std::string* out, size_t bytes_max) {
   const Result<bool> through = request_.keys_only ? read_keys(out, bytes_max) : read_rows(out, bytes_max);
   if (!through.ok() || !*through) return through.ok() ? Result<bool>(true) : through;
   rest();
-  wire::append_range_tail(more_, count_, *out);
+  if (layout_ == Layout::kRange) wire::append_range_tail(more_, count_, *out);
   done_ = true;
   saved_.clear();
   return false;
@@ -592,6 +602,7 @@ Result<bool> RangeReader::read(std::string* out, size_t bytes_max) {
 
 void RangeReader::rest() {
   stored_.reset();
+  outlines_.reset();
   wanted_ = {};
 }
 
@@ -614,21 +625,22 @@ Result<bool> RangeReader::read_pairs(std::vector<PairBytes>* pairs, size_t bytes
 
 Status RangeReader::measure_all() {
   for (;;) {
+    const size_t before = units_;
     const Result<bool> known = measure();
     if (!known.ok()) return known.status();
+    Fiber::worked(units_ - before);
     if (*known) return {};
-    Fiber::worked(kMeasureStep / 4);
     if (Fiber::cancelled()) return nobody_waits();
   }
 }
 
 Status RangeReader::read_all(std::vector<PairBytes>* pairs) {
   for (;;) {
-    const size_t before = pairs->size();
+    const size_t before = units_;
     const Result<bool> more = read_pairs(pairs, kReadBytes);
     if (!more.ok()) return more.status();
+    Fiber::worked(units_ - before + (*more ? kReadStep / kRecordsPerUnit : 0));
     if (!*more) return {};
-    Fiber::worked(kReadStep / 4 + (pairs->size() - before) * kReadUnits);
     if (Fiber::cancelled()) return nobody_waits();
   }
 }

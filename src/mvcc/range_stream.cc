@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "base/failpoint/failpoint.h"
+#include "base/fiber.h"
 #include "base/verify.h"
 #include "mvcc/range_reader.h"
 #include "mvcc/request.h"
@@ -12,6 +13,23 @@ namespace {
 
 using base::Result;
 using base::Status;
+
+// The number of pairs in a chunk follows from the sizes of earlier pairs, so their bytes need a bound of their own.
+constexpr size_t kChunkBytesMax = 4u << 20;
+constexpr size_t kChunkStepBytes = 256u << 10;
+
+// Reads the reader's pairs, up to the step that passes `bytes_max`.
+Status read_chunk(RangeReader& reader, size_t bytes_max, std::vector<PairBytes>* pairs) {
+  for (size_t bytes = 0; bytes < bytes_max;) {
+    const size_t first = pairs->size(), units = reader.units();
+    const Result<bool> more = reader.read_pairs(pairs, kChunkStepBytes);
+    if (!more.ok() || !*more) return more.status();
+    for (size_t i = first; i < pairs->size(); ++i) bytes += (*pairs)[i]->size();
+    base::Fiber::worked(RangeReader::kReadStep / 4 + reader.units() - units);
+    if (base::Fiber::cancelled()) return Status(base::Code::kCancelled, "context canceled");
+  }
+  return {};
+}
 
 int64_t next_chunk_pairs(int64_t pairs, size_t bytes, size_t target) {
   if (bytes < target / 2) return pairs * 2;
@@ -35,8 +53,8 @@ Result<bool> RangeStream::next_sorted(const wire::ResponseHeader& header, int64_
     whole.key = key_;
     whole.range_end = range_end_;
     sorted_ = std::make_unique<RangeReader>(store_, whole, at);
-    if (Status status = sorted_->measure_all(); !status.ok()) return status;
     sorted_->pin();
+    if (Status status = sorted_->measure_all(); !status.ok()) return status;
   }
   std::vector<PairBytes> pairs;
   const Result<bool> more = sorted_->read_pairs(&pairs, chunk_bytes_);
@@ -104,14 +122,17 @@ Result<bool> RangeStream::next(wire::ResponseHeader header, std::string* out) {
 
   // 3. Read them. The next chunk begins behind the last one.
   std::vector<PairBytes> pairs;
-  if (Status status = reader.read_all(&pairs); !status.ok()) return status;
+  if (Status status = read_chunk(reader, std::max(kChunkBytesMax, 2 * chunk_bytes_), &pairs); !status.ok()) return status;
+  const bool is_cut = pairs.size() < reader.pairs(), has_more = is_cut || reader.more();
+  if (is_cut) chunk_pairs_ = static_cast<int64_t>(pairs.size());
+  if (is_cut && limit_ < 0) limit_ = INT64_MAX;
   size_t bytes = 0;
   for (const PairBytes& pair : pairs) {
     response.kvs.push_back(*pair);
     bytes += wire::kv_field_size(pair->size());
   }
   sent_ += static_cast<int64_t>(pairs.size());
-  if (reader.more()) {
+  if (has_more) {
     wire::KeyValue last_pair;
     VERIFY(wire::parse(response.kvs.back(), last_pair));
     key_.assign(last_pair.key);
@@ -119,9 +140,9 @@ Result<bool> RangeStream::next(wire::ResponseHeader header, std::string* out) {
   }
 
   // 4. The last chunk tells how many keys there are, those behind the limit, too.
-  if (!reader.more() || sent_ == limit_) {
+  if (!has_more || sent_ == limit_) {
     response.header = header;
-    response.more = reader.more();
+    response.more = has_more;
     response.count = sent_;
     if (response.more) {
       const Result<int64_t> behind = count_rest(*at);

@@ -31,7 +31,7 @@ Result<Reply> run_put(Store& store, std::string_view body, Answer answer) {
   const PutOutcome outcome = run_put(store, write, request, answer);
   write.commit();
   Reply reply{store.current_revision(), {}};
-  if (outcome.prev != nullptr && answer == Answer::kWanted) {
+  if (outcome.prev != nullptr && answer != Answer::kUnread) {
     wire::append_kv_prefix(outcome.prev->size(), reply.fields);  // prev_kv has the number that kvs have in a Range: 2.
     reply.fields += *outcome.prev;
   }
@@ -41,22 +41,26 @@ Result<Reply> run_put(Store& store, std::string_view body, Answer answer) {
 Result<Reply> run_delete(Store& store, std::string_view body, Answer answer) {
   wire::DeleteRangeRequest request;
   if (!wire::parse(body, request)) return errors::malformed();
-  std::vector<PairBytes> prev;
   const CountedTxn counted(store.counters());
-  if (request.prev_kv && answer == Answer::kWanted) {
-    Status status = read_pairs(store, request.key, request.range_end, store.current_revision(), &prev);
-    if (!status.ok()) base::fatal("cannot read the store: " + status.to_string());
-  }
+  ResponseReads reads(store, answer);
+  Result<ResponseReads::Read> previous = ResponseReads::Read();
+  const bool reads_previous = request.prev_kv && answer != Answer::kUnread;
+  if (reads_previous) ++store.counters().ranges;
   Store::WriteTxn write(store);
+  if (reads_previous)
+    previous = reads.read_previous(request.key, request.range_end, write, RangeReader::Layout::kDeletePrevKvs);
+  if (!previous.ok()) base::fatal("cannot read the store: " + previous.status().to_string());
   wire::DeleteRangeResponse response;
   response.deleted = write.delete_range(request.key, request.range_end);
+  response.prev_kvs = std::move(previous->pairs);
   write.commit();
   Reply reply{store.current_revision(), {}};
-  if (answer == Answer::kUnread) return reply;
-  response.prev_kvs.assign(prev.size(), {});
-  for (size_t i = 0; i < prev.size(); ++i) response.prev_kvs[i] = *prev[i];
-  reply.fields = wire::encode(response);
-  reply.fields.erase(0, wire::range_response_size({}, 0, false, 0));  // the header field, of no bytes
+  if (previous->deferred != nullptr) {
+    previous->deferred->retain();
+    reply.deferred = std::make_shared<DeferredReply>(response, std::move(previous->deferred));
+  } else if (answer != Answer::kUnread) {
+    reply.fields = fields_of(response);
+  }
   return reply;
 }
 
@@ -112,6 +116,16 @@ Result<Reply> run_range(const Store& store, const wire::RangeRequest& request, A
   return reply;
 }
 
+// Whether a range on any level asks for a revision.
+bool names_revision(const wire::TxnRequest& request) {
+  const auto does = [](const wire::RequestOp& op) {
+    if (const auto* inner = std::get_if<std::unique_ptr<wire::TxnRequest>>(&op)) return names_revision(**inner);
+    const auto* range = std::get_if<wire::RangeRequest>(&op);
+    return range != nullptr && range->revision != 0;
+  };
+  return std::ranges::any_of(request.success, does) || std::ranges::any_of(request.failure, does);
+}
+
 // One key, as it is now: what most Ranges ask for.
 bool is_get(const wire::RangeRequest& request) {
   return request.range_end.empty() && request.revision <= 0 && !request.keys_only && !request.count_only &&
@@ -141,7 +155,7 @@ Result<RangeAnswer> open_range(Store& store, const wire::RangeRequest& request) 
   const Result<int64_t> at = resolve(store, request.revision);
   if (!at.ok()) return at.status();
   auto reader = std::make_unique<RangeReader>(store, request, *at);
-  const Result<bool> known = reader->measure();
+  const Result<bool> known = reader->measure_briefly();
   if (!known.ok()) return known.status();
   if (*known && reader->size() <= kInlineAnswerBytesMax) {
     Status status = read_inline(*reader, &answer.reply.fields);
@@ -162,6 +176,7 @@ Result<RangeAnswer> open_range(Store& store, std::string_view body) {
 Status check_ranges(const Store& store, std::string_view txn) {
   wire::TxnRequest request;
   if (!wire::parse(txn, request)) return errors::malformed();
+  if (!names_revision(request)) return {};  // Spares evaluating the compares, which may be long.
   Status status = Txn(store, request, Answer::kUnread).prepare();
   const bool by_range = status == errors::future_revision() || status == errors::compacted();
   return by_range ? status : Status();
@@ -199,13 +214,23 @@ bool is_wide(const Store& store, std::string_view key, std::string_view range_en
   return end - store.index().live_before(range.begin) > kShortReadKeysMax;
 }
 
-// `oldest`: lowered to the oldest revision that is read.
-bool is_long(const Store& store, const wire::TxnRequest& request, int64_t& oldest) {
+uint64_t compared_bytes(const Store& store, const wire::Compare& compare) {
+  if (compare.target != wire::CompareTarget::kValue) return 0;
+  const KeyRange range = KeyRange::of(compare.key, compare.range_end);
+  if (!range.single) return totals_of(store.index(), range).bytes;
+  const KeyRecord* record = store.index().find(compare.key);
+  return record != nullptr ? record->newest.size : 0;
+}
+
+// `oldest`: lowered to the oldest revision that is read. `bytes`: raised by the values that compares read.
+bool is_long(const Store& store, const wire::TxnRequest& request, int64_t& oldest, uint64_t& bytes) {
+  for (const wire::Compare& compare : request.compare) bytes += compared_bytes(store, compare);
   bool found = std::ranges::any_of(
       request.compare, [&store](const wire::Compare& one) { return is_wide(store, one.key, one.range_end); });
   for (const auto* branch : {&request.success, &request.failure}) {
     for (const wire::RequestOp& op : *branch) {
-      if (const auto* inner = std::get_if<std::unique_ptr<wire::TxnRequest>>(&op)) found |= is_long(store, **inner, oldest);
+      if (const auto* inner = std::get_if<std::unique_ptr<wire::TxnRequest>>(&op))
+        found |= is_long(store, **inner, oldest, bytes);
       const auto* range = std::get_if<wire::RangeRequest>(&op);
       if (range == nullptr) continue;
       if (range->revision > 0) oldest = std::min(oldest, range->revision);
@@ -213,7 +238,7 @@ bool is_long(const Store& store, const wire::TxnRequest& request, int64_t& oldes
       found = found || (!range->range_end.empty() && (range->revision > 0 || is_wide(store, range->key, range->range_end)));
     }
   }
-  return found;
+  return found || bytes > kStepUnits * kBytesPerUnit;
 }
 
 }  // namespace
@@ -222,10 +247,11 @@ std::optional<int64_t> long_read(const Store& store, std::string_view txn) {
   wire::TxnRequest request;
   if (!wire::parse(txn, request)) return std::nullopt;
   int64_t oldest = store.current_revision();
-  return is_long(store, request, oldest) ? std::optional(oldest) : std::nullopt;
+  uint64_t bytes = 0;
+  return is_long(store, request, oldest, bytes) ? std::optional(oldest) : std::nullopt;
 }
 
-Result<Reply> execute_read(const Store& store, wire::Op op, std::string_view body) {
+Result<Reply> execute_read(const Store& store, wire::Op op, std::string_view body, Answer answer) {
   if (op == wire::Op::kRange) {
     wire::RangeRequest request;
     if (!wire::parse(body, request)) return errors::malformed();
@@ -235,7 +261,7 @@ Result<Reply> execute_read(const Store& store, wire::Op op, std::string_view bod
   wire::TxnRequest request;
   if (!wire::parse(body, request)) return errors::malformed();
   const CountedTxn counted(store.counters());
-  Txn txn(store, request, Answer::kWanted);
+  Txn txn(store, request, answer);
   Status status = txn.prepare();
   if (!status.ok()) return status;
   return txn.run(nullptr);

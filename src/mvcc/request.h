@@ -17,10 +17,14 @@
 
 namespace mvcc {
 
+class DeferredReply;
+
 struct Reply {
   int64_t revision = 0;  // for the header
   std::string fields;    // the response but for the header
   uint64_t branches = 0;  // of a transaction: a checksum of the results of its compares, nested ones included
+  // Only with Answer::kDeferrable. If set, `fields` is empty and the response comes from here.
+  std::shared_ptr<DeferredReply> deferred = nullptr;
 };
 
 // What the server decides the way of a request by.
@@ -40,7 +44,8 @@ base::Status check_range_stream(std::string_view body, Checked* checked = nullpt
 int64_t request_cost(wire::Op op, std::string_view body);
 
 // Whether somebody reads the answer. With kUnread nothing is read that only the answer needs; effects and errors are the same.
-enum class Answer { kWanted, kUnread };
+// With kDeferrable the long reads of a Txn or DeleteRange are left to Reply::deferred.
+enum class Answer { kWanted, kUnread, kDeferrable };
 
 // What the entries of a cluster mean, by its version. Up to 3.6 the members that were not asked leave the ranges that stand
 // directly in a transaction out, so those cannot make it fail there, whatever their revision (nested ones can).
@@ -57,7 +62,7 @@ base::Status check_ranges(const Store& store, std::string_view txn);
 std::optional<int64_t> long_read(const Store& store, std::string_view txn);
 inline constexpr uint64_t kShortReadKeysMax = 256;
 // kRange, or a kTxn that is read_only: the same on a store nobody may change.
-base::Result<Reply> execute_read(const Store& store, wire::Op op, std::string_view body);
+base::Result<Reply> execute_read(const Store& store, wire::Op op, std::string_view body, Answer answer = Answer::kWanted);
 
 // A Range whose answer may be big.
 struct RangeAnswer {

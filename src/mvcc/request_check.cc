@@ -193,6 +193,7 @@ bool deleted_then_read(const std::vector<RequestOp>& ops, std::optional<std::str
 
 Status check_overlaps(const TxnRequest& request) {
   for (const auto* branch : {&request.success, &request.failure}) {
+    if (branch->empty() || (branch->size() == 1 && !std::holds_alternative<Nested>(branch->front()))) continue;
     std::deque<std::string> ends;
     if (!Touched(&ends).add(*branch, &ends)) return errors::duplicate_key();
   }

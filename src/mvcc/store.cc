@@ -107,6 +107,13 @@ Status Store::compact(int64_t revision) {
   const bool previous_completed = scheduled_revision_ == finished_;
   scheduled_ = Scheduled{revision, compacted_, previous_completed};
   compacted_ = scheduled_revision_ = revision;
+  // Readers that are only retained get a view before the compaction can erase their rows.
+  std::shared_ptr<const storage::View> view;
+  for (RangeReader* reader : readers_) {
+    if (reader->view_ != nullptr) continue;
+    if (view == nullptr) view = backend_.view();
+    reader->use_view(view);
+  }
   storage::put_row(backend_, Bucket::kMeta, kScheduledCompactRow, RowKey({revision, 0}, false).in_bucket());
   FAILPOINT(compactBeforeCommitScheduledCompact);
   if (observer_ != nullptr) observer_->on_compact(revision);
@@ -123,10 +130,8 @@ std::unique_ptr<CompactionTask> Store::next_compaction() {
 bool Store::may_step_compaction(int64_t revision) const { return !in_write_ && (held_.empty() || *held_.begin() >= revision); }
 
 // Before a record loses what a reader at an older revision may still come to.
-void Store::save_dropped(const KeyRecord& record, int64_t at) {
-  for (RangeReader* reader : readers_) {
-    if (reader->at_ < at) reader->save(record);
-  }
+void Store::save_dropped(const KeyRecord& record, Revision last_dropped) {
+  for (RangeReader* reader : readers_) reader->save(record, last_dropped);
 }
 
 // --- writing ---
@@ -150,14 +155,8 @@ void Store::WriteTxn::put(std::string_view key, std::string_view value, LeaseId 
   KeyRecord& record = index.find_or_make(key);
   const bool existed = record.live();
   const Version before = record.newest;
+  const LeaseId old_lease = existed ? store_.outlines_.lease(record, before) : base::kNoLease;
   PairBytes prev_pair = existed && record.hot != 0 ? store_.hot_.get(record) : nullptr;
-  LeaseId old_lease;
-  if (existed && before.has_lease) {
-    if (prev_pair == nullptr) prev_pair = store_.load(record, before);
-    wire::KeyValue old;
-    VERIFY(wire::parse(*prev_pair, old));
-    old_lease = LeaseId(old.lease);
-  }
 
   const Revision revision = next_revision();
   const wire::KeyValue pair{key,          existed ? record.created : main_, main_, existed ? record.key_version + 1 : 1, value,
@@ -191,6 +190,7 @@ int64_t Store::WriteTxn::delete_range(std::string_view key, std::string_view ran
     KeyRecord* record = store_.index_.find(key);
     if (record == nullptr || !record->live()) return 0;
     erase(*record);
+    base::Fiber::worked(store_.outlines_.take_units());
     return 1;
   }
   // Nothing moves in the index while records are buried, nor in pauses: only transactions and compactions do that, and both
@@ -201,7 +201,7 @@ int64_t Store::WriteTxn::delete_range(std::string_view key, std::string_view ran
   for (; at.valid() && range.contains(at.record().key()); at.next_live()) {
     erase(at.record());
     ++deleted;
-    base::Fiber::worked(kEraseUnits);
+    base::Fiber::worked(kEraseUnits + store_.outlines_.take_units());
   }
   return deleted;
 }
@@ -218,13 +218,9 @@ void Store::WriteTxn::erase(KeyRecord& record) {
   const std::string_view key = record.key();
   const Version before = record.newest;
   const bool is_told = tells_events();
-  PairBytes prev_pair = record.hot != 0 && (is_told || before.has_lease) ? store_.hot_.get(record) : nullptr;
-  if (before.has_lease) {
-    if (prev_pair == nullptr) prev_pair = store_.load(record, before);
-    wire::KeyValue old;
-    VERIFY(wire::parse(*prev_pair, old));
-    if (store_.leases_ != nullptr) store_.leases_->detach(LeaseId(old.lease), key);
-  }
+  const LeaseId lease = store_.outlines_.lease(record, before);
+  if (lease != base::kNoLease && store_.leases_ != nullptr) store_.leases_->detach(lease, key);
+  PairBytes prev_pair = record.hot != 0 && is_told ? store_.hot_.get(record) : nullptr;
   const Revision revision = next_revision();
   row_.clear();
   wire::append(wire::KeyValue{key, 0, 0, 0, {}, 0}, row_);
@@ -240,6 +236,7 @@ void Store::WriteTxn::commit() {
   VERIFY(!committed_);
   committed_ = true;
   store_.in_write_ = false;
+  store_.outlines_.rest();
   if (!wrote()) return;
   FAILPOINT(beforeWritebackBuf);
   store_.current_ = main_;

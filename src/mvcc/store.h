@@ -11,6 +11,7 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <list>
 #include <memory>
 #include <optional>
 #include <set>
@@ -25,6 +26,7 @@
 #include "mvcc/hot_values.h"
 #include "mvcc/index/key_index.h"
 #include "mvcc/index/store_image.h"
+#include "mvcc/outline_reader.h"
 #include "mvcc/revision.h"
 
 namespace storage {
@@ -191,7 +193,7 @@ class Store {
   friend class RangeReader;
 
   void adopt(StoreImage& image);
-  void save_dropped(const KeyRecord& record, int64_t at);
+  void save_dropped(const KeyRecord& record, Revision last_dropped);
 
   storage::Backend& backend_;
   const Options options_;
@@ -218,7 +220,8 @@ class Store {
   bool compaction_running_ = false;
   int64_t newest_ = 1;                   // main of the newest version in the index: current_, or that of the open transaction
   mutable std::multiset<int64_t> held_;  // by Holds
-  mutable std::vector<RangeReader*> readers_;  // those that walk the index at a fixed revision
+  mutable std::list<RangeReader*> readers_;  // those that walk the index at a fixed revision
+  OutlineReader outlines_{*this};  // finds the leases of the pairs that the open transaction replaces
 };
 
 // One write transaction: main = current + 1, a sub per row. The writes are visible at once to who reads through the store; the
@@ -238,6 +241,8 @@ class Store::WriteTxn {
   // What a read in this transaction sees: main once a row was written, else the revision before.
   int64_t revision() const { return sub_ == 0 ? main_ - 1 : main_; }
   bool wrote() const { return sub_ != 0; }
+  // The row that the next write will get.
+  Revision next_row() const { return {main_, sub_}; }
   void commit();
 
  private:

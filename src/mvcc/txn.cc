@@ -28,7 +28,6 @@ using Nested = std::unique_ptr<TxnRequest>;
 
 // In the units of Fiber::worked().
 constexpr size_t kCompareStep = 1000;
-constexpr size_t kCompareReadUnits = 5;
 
 int sign(int64_t a, int64_t b) { return a < b ? -1 : a > b ? 1 : 0; }
 
@@ -46,12 +45,34 @@ bool accepts(CompareResult wanted, int order) {
   return true;  // A number etcd does not know says yes.
 }
 
-bool reads_row(const Compare& compare, const Located& at) {
-  return compare.target == CompareTarget::kValue || (compare.target == CompareTarget::kLease && at.version.has_lease);
-}
+// Reads what compares need beyond the index. It holds files of the engine, so it must not live across a pause.
+class ComparedRows {
+ public:
+  explicit ComparedRows(const Store& store) : store_(store), outlines_(store) {}
+  int64_t lease(const KeyRecord& record, const Version& version) {
+    const LeaseId id = outlines_.lease(record, version);
+    units_ += outlines_.take_units();
+    return id.value();
+  }
+  // Valid until the next call.
+  std::string_view value(const KeyRecord& record, const Version& version) {
+    units_ += read_units(version.size);
+    pair_ = store_.load(record, version);
+    wire::KeyValue parsed;
+    VERIFY(wire::parse(*pair_, parsed));
+    return parsed.value;
+  }
+  size_t units() const { return units_; }
+
+ private:
+  const Store& store_;
+  OutlineReader outlines_;
+  PairBytes pair_;
+  size_t units_ = 0;
+};
 
 // `at` empty: a key that does not exist, all its numbers are 0.
-bool compare_record(const Store& store, const Compare& compare, const KeyRecord* record, const std::optional<Located>& at) {
+bool compare_record(ComparedRows& rows, const Compare& compare, const KeyRecord* record, const std::optional<Located>& at) {
   int order = 0;
   switch (compare.target) {
     case CompareTarget::kVersion:
@@ -63,23 +84,26 @@ bool compare_record(const Store& store, const Compare& compare, const KeyRecord*
     case CompareTarget::kMod:
       order = sign(at ? at->version.main : 0, compare.number_for(Given::kModRevision));
       break;
-    case CompareTarget::kValue:
-    case CompareTarget::kLease: {
-      wire::KeyValue pair;
-      PairBytes bytes;
-      if (at && reads_row(compare, *at)) {
-        bytes = store.load(*record, at->version);
-        VERIFY(wire::parse(*bytes, pair));
-      }
-      if (compare.target == CompareTarget::kLease) {
-        order = sign(pair.lease, compare.number_for(Given::kLease));
-      } else {
-        order = pair.value.compare(compare.given == Given::kValue ? compare.value : std::string_view());
-      }
+    case CompareTarget::kLease:
+      order = sign(at ? rows.lease(*record, at->version) : 0, compare.number_for(Given::kLease));
+      break;
+    case CompareTarget::kValue: {
+      const std::string_view value = at ? rows.value(*record, at->version) : std::string_view();
+      order = value.compare(compare.given == Given::kValue ? compare.value : std::string_view());
       break;
     }
   }
   return accepts(compare.result, order);
+}
+
+// The same for a single key. It may pause.
+bool compare_record(const Store& store, const Compare& compare, const KeyRecord* record, const std::optional<Located>& at) {
+  std::optional<ComparedRows> rows(std::in_place, store);
+  const bool holds = compare_record(*rows, compare, record, at);
+  const size_t units = rows->units();
+  rows.reset();
+  Fiber::worked(units);
+  return holds;
 }
 
 }  // namespace
@@ -126,18 +150,23 @@ bool Txn::holds(const Compare& compare) const {
       if (!key.empty() && at.valid() && at.record().key() == key) at.next();
       const bool present = store_.is_present(revision_);
       if (present && at.valid() && !at.record().live()) at.next_live();
-      size_t units = 0;
+      std::optional<ComparedRows> rows(std::in_place, store_);
+      size_t records = 0;
+      bool holds_so_far = true;
       for (more = false; at.valid() && range.contains(at.record().key()); present ? at.next_live() : at.next()) {
-        if ((more = units >= kCompareStep)) break;
+        if ((more = records + rows->units() >= kCompareStep)) break;
         const KeyRecord& record = at.record();
         key.assign(record.key());
         const std::optional<Located> found = record.find(revision_);
-        units += found && reads_row(compare, *found) ? kCompareReadUnits : 1;
+        ++records;
         if (!found) continue;
         any = true;
-        if (!compare_record(store_, compare, &record, found)) return false;
+        if (!(holds_so_far = compare_record(*rows, compare, &record, found))) break;
       }
+      const size_t units = records + rows->units();
+      rows.reset();
       Fiber::worked(units);
+      if (!holds_so_far) return false;
     }
   }
   if (any) return true;
@@ -215,29 +244,102 @@ Status Txn::prepare() {
   size_t at = 0;
   const bool needs = needs_old_pair(request_, &at);
   VERIFY(at == path_.size());
-  Deleted deleted;
+  std::optional<Deleted> deleted;
+  if (needs) deleted.emplace();
   at = 0;
-  Status status = check(request_, &at, needs ? &deleted : nullptr);
+  Status status = check(request_, &at, deleted ? &*deleted : nullptr);
   if (!unread_.ok()) answer_ = Answer::kUnread;
   return status;
 }
 
 // --- running ---
 
-std::string_view Txn::keep(PairBytes pair) { return *answered_.emplace_back(std::move(pair)); }
+Result<bool> ResponseReads::fits_inline(RangeReader& reader) {
+  if (units_ >= kInlineUnitsMax) return false;
+  const Result<bool> known = reader.measure_briefly();
+  units_ += reader.units();
+  if (!known.ok() || !*known) return known;
+  const size_t units = reader.pairs() * kRowUnits + reader.size() / kBytesPerUnit;
+  if (units_ + units > kInlineUnitsMax) return false;
+  units_ += units;
+  return true;
+}
 
-Status Txn::range(const wire::RangeRequest& request, int64_t revision, wire::RangeResponse* out) {
-  out->header.revision = revision;
+Result<ResponseReads::Read> ResponseReads::read(const wire::RangeRequest& request, int64_t revision,
+                                                const Store::WriteTxn* write, RangeReader::Layout layout) {
+  Read read;
+  RangeReader reader(store_, request, revision);
+  const Result<bool> is_inline = may_defer_ ? fits_inline(reader) : Result<bool>(true);
+  if (!is_inline.ok()) return is_inline.status();
+  if (!*is_inline) {
+    read.deferred = std::make_unique<RangeReader>(store_, request, revision);
+    if (write != nullptr && write->next_row().main == revision) read.deferred->read_before(write->next_row());
+    read.deferred->set_layout(layout);
+    return read;
+  }
+  const size_t first = pairs_.size();
+  Status status = reader.measure_all();
+  if (status.ok()) status = reader.read_all(&pairs_);
+  if (!status.ok()) return status;
+  for (size_t i = first; i < pairs_.size(); ++i) read.pairs.push_back(*pairs_[i]);
+  read.more = reader.more();
+  read.count = reader.count();
+  return read;
+}
+
+Result<ResponseReads::Read> ResponseReads::read_previous(std::string_view key, std::string_view range_end,
+                                                         const Store::WriteTxn& write, RangeReader::Layout layout) {
+  wire::RangeRequest request;
+  request.key = key;
+  request.range_end = range_end;
+  return read(request, write.revision(), &write, layout);
+}
+
+void Txn::keep_deferred(ResponseReads::Read& read) {
+  if (read.deferred != nullptr) deferred_.emplace(operations_ - 1, std::move(read.deferred));
+}
+
+Status Txn::answer_range(const wire::RangeRequest& request, const Store::WriteTxn* write, wire::RangeResponse* out) {
+  out->header.revision = now(write);
   ++store_.counters().ranges;
   if (answer_ == Answer::kUnread) return {};
-  RangeReader reader(store_, request, request.revision > 0 ? request.revision : revision);
-  const size_t first = answered_.size();
-  Status status = reader.measure_all();
-  if (status.ok()) status = reader.read_all(&answered_);
-  for (size_t i = first; i < answered_.size(); ++i) out->kvs.push_back(*answered_[i]);
-  out->more = reader.more();
-  out->count = reader.count();
-  return status;
+  Result<ResponseReads::Read> read =
+      reads_.read(request, request.revision > 0 ? request.revision : now(write), write, RangeReader::Layout::kRange);
+  if (!read.ok()) return read.status();
+  keep_deferred(*read);
+  out->kvs = std::move(read->pairs);
+  out->more = read->more;
+  out->count = read->count;
+  return {};
+}
+
+Status Txn::answer_put(const wire::PutRequest& request, Store::WriteTxn& write, wire::PutResponse* out) {
+  if (request.prev_kv && answer_ != Answer::kUnread) {
+    Result<ResponseReads::Read> read = reads_.read_previous(request.key, {}, write, RangeReader::Layout::kPutPrevKv);
+    if (!read.ok()) return read.status();
+    keep_deferred(*read);
+    out->has_prev_kv = !read->pairs.empty();
+    if (out->has_prev_kv) out->prev_kv = read->pairs.front();
+  }
+  const PutOutcome outcome = run_put(store_, write, request, Answer::kUnread);
+  out->header.revision = write.revision();
+  // Only ignore_value and ignore_lease read the old pair here. The size of the request does not bound that work.
+  Fiber::worked(2 * outcome.bytes_read / kBytesPerUnit);
+  return {};
+}
+
+Status Txn::answer_delete(const wire::DeleteRangeRequest& request, Store::WriteTxn& write, wire::DeleteRangeResponse* out) {
+  if (request.prev_kv && answer_ != Answer::kUnread) {
+    ++store_.counters().ranges;
+    Result<ResponseReads::Read> read =
+        reads_.read_previous(request.key, request.range_end, write, RangeReader::Layout::kDeletePrevKvs);
+    if (!read.ok()) return read.status();
+    keep_deferred(*read);
+    out->prev_kvs = std::move(read->pairs);
+  }
+  out->deleted = write.delete_range(request.key, request.range_end);
+  out->header.revision = write.revision();
+  return {};
 }
 
 PutOutcome run_put(const Store& store, Store::WriteTxn& write, const wire::PutRequest& request, Answer answer) {
@@ -257,51 +359,28 @@ PutOutcome run_put(const Store& store, Store::WriteTxn& write, const wire::PutRe
   VERIFY(!keep_old || old != nullptr);  // check() found it, and that nothing on the way takes it.
   write.put(request.key, request.ignore_value ? pair.value : request.value,
             LeaseId(request.ignore_lease ? pair.lease : request.lease));
+  if (old != nullptr) outcome.bytes_read = old->size();
   if (request.prev_kv) outcome.prev = std::move(old);
   return outcome;
-}
-
-Status read_pairs(const Store& store, std::string_view key, std::string_view range_end, int64_t revision,
-                  std::vector<PairBytes>* out) {
-  ++store.counters().ranges;
-  wire::RangeRequest request;
-  request.key = key;
-  request.range_end = range_end;
-  RangeReader reader(store, request, revision);
-  Status status = reader.measure_all();
-  return status.ok() ? reader.read_all(out) : status;
 }
 
 Status Txn::run(const TxnRequest& request, size_t* at, Store::WriteTxn* write, wire::TxnResponse* out) {
   out->succeeded = path_[*at];
   for (const RequestOp& op : taken(request, at)) {
     wire::ResponseOp& answer = out->responses.emplace_back();
+    ++operations_;
+    Status status;
     if (const auto* range_request = std::get_if<wire::RangeRequest>(&op)) {
-      Status status = range(*range_request, now(write), &answer.emplace<wire::RangeResponse>());
-      if (!status.ok()) return status;
-    } else if (const auto* put = std::get_if<wire::PutRequest>(&op)) {
-      auto& response = answer.emplace<wire::PutResponse>();
-      PutOutcome outcome = run_put(store_, *write, *put, answer_);
-      response.header.revision = write->revision();
-      if (outcome.prev != nullptr) {
-        response.has_prev_kv = true;
-        response.prev_kv = keep(std::move(outcome.prev));
-      }
-    } else if (const auto* remove = std::get_if<wire::DeleteRangeRequest>(&op)) {
-      auto& response = answer.emplace<wire::DeleteRangeResponse>();
-      const size_t first = answered_.size();
-      if (remove->prev_kv && answer_ == Answer::kWanted) {
-        Status status = read_pairs(store_, remove->key, remove->range_end, write->revision(), &answered_);
-        if (!status.ok()) return status;
-      }
-      for (size_t i = first; i < answered_.size(); ++i) response.prev_kvs.push_back(*answered_[i]);
-      response.deleted = write->delete_range(remove->key, remove->range_end);
-      response.header.revision = write->revision();
+      status = answer_range(*range_request, write, &answer.emplace<wire::RangeResponse>());
+    } else if (const auto* put_request = std::get_if<wire::PutRequest>(&op)) {
+      status = answer_put(*put_request, *write, &answer.emplace<wire::PutResponse>());
+    } else if (const auto* delete_request = std::get_if<wire::DeleteRangeRequest>(&op)) {
+      status = answer_delete(*delete_request, *write, &answer.emplace<wire::DeleteRangeResponse>());
     } else if (const auto* nested = std::get_if<Nested>(&op)) {
       auto& response = answer.emplace<std::unique_ptr<wire::TxnResponse>>(std::make_unique<wire::TxnResponse>());
-      Status status = run(**nested, at, write, response.get());
-      if (!status.ok()) return status;
+      status = run(**nested, at, write, response.get());
     }
+    if (!status.ok()) return status;
   }
   return {};
 }
@@ -318,10 +397,12 @@ Result<Reply> Txn::run(Store::WriteTxn* write) {
   if (!unread_.ok()) return unread_;
   Reply reply{now(write), {}};
   for (const bool succeeded : path_) reply.branches = 3 * reply.branches + (succeeded ? 1 : 2);
-  if (answer_ == Answer::kWanted) {
-    // Without a header it still writes the field, of no bytes.
-    reply.fields = wire::encode(response);
-    reply.fields.erase(0, wire::range_response_size({}, 0, false, 0));
+  if (!deferred_.empty()) {
+    // Until here no compaction step could run: the write was open, or the caller has a Store::Hold.
+    for (const auto& [position, reader] : deferred_) reader->retain();
+    reply.deferred = std::make_shared<DeferredReply>(response, std::move(deferred_));
+  } else if (answer_ != Answer::kUnread) {
+    reply.fields = fields_of(response);
   }
   return reply;
 }

@@ -9,16 +9,53 @@
 #include <string_view>
 #include <vector>
 
+#include "mvcc/deferred_reply.h"
 #include "mvcc/request.h"
 #include "mvcc/store.h"
 #include "wire/codec.h"
 
 namespace mvcc {
 
+// Runs the reads that only the response to one request needs. With Answer::kDeferrable it runs them as long as they are short
+// together, and defers the others.
+class ResponseReads {
+ public:
+  // Enough for one pair of the default maximum size, so that a guarded update with a get never waits for a slot.
+  static constexpr size_t kInlineUnitsMax = 4096;
+
+  ResponseReads(const Store& store, Answer answer) : store_(store), may_defer_(answer == Answer::kDeferrable) {}
+
+  struct Read {
+    std::vector<std::string_view> pairs;  // valid as long as the ResponseReads
+    bool more = false;
+    int64_t count = 0;
+    std::unique_ptr<RangeReader> deferred;  // if set, the above are empty
+  };
+  // Reads at `revision`. If `write` has written that revision, its rows so far count and its later ones do not.
+  base::Result<Read> read(const wire::RangeRequest& request, int64_t revision, const Store::WriteTxn* write,
+                          RangeReader::Layout layout);
+  // The pairs that a put or a delete is about to replace.
+  base::Result<Read> read_previous(std::string_view key, std::string_view range_end, const Store::WriteTxn& write,
+                                   RangeReader::Layout layout);
+
+ private:
+  base::Result<bool> fits_inline(RangeReader& reader);
+
+  const Store& store_;
+  const bool may_defer_;
+  size_t units_ = 0;  // spent inline
+  std::vector<PairBytes> pairs_;
+};
+
 class Txn {
  public:
   Txn(const Store& store, const wire::TxnRequest& request, Answer answer, Rules rules = Rules::kSince37)
-      : store_(store), request_(request), answer_(answer), rules_(rules), revision_(store.current_revision()) {}
+      : store_(store),
+        request_(request),
+        answer_(answer),
+        rules_(rules),
+        revision_(store.current_revision()),
+        reads_(store, answer) {}
 
   // Decides and checks. An error: the transaction fails and nothing was touched. REQUIRES: first, and once.
   base::Status prepare();
@@ -39,8 +76,10 @@ class Txn {
   bool needs_old_pair(const wire::TxnRequest& request, size_t* at) const;
   base::Status run(const wire::TxnRequest& request, size_t* at, Store::WriteTxn* write, wire::TxnResponse* out);
   int64_t now(const Store::WriteTxn* write) const { return write != nullptr ? write->revision() : revision_; }
-  base::Status range(const wire::RangeRequest& request, int64_t revision, wire::RangeResponse* out);
-  std::string_view keep(PairBytes pair);
+  base::Status answer_range(const wire::RangeRequest& request, const Store::WriteTxn* write, wire::RangeResponse* out);
+  base::Status answer_put(const wire::PutRequest& request, Store::WriteTxn& write, wire::PutResponse* out);
+  base::Status answer_delete(const wire::DeleteRangeRequest& request, Store::WriteTxn& write, wire::DeleteRangeResponse* out);
+  void keep_deferred(ResponseReads::Read& read);
 
   const Store& store_;
   const wire::TxnRequest& request_;
@@ -49,16 +88,16 @@ class Txn {
   const int64_t revision_;
   base::Status unread_;              // why the ranges of kUpTo36 that would fail are not read
   std::vector<bool> path_;           // which branch of each transaction on the path, in the order they are met
-  std::vector<PairBytes> answered_;  // what the views in the answer point into
+  ResponseReads reads_;
+  DeferredReply::Readers deferred_;
+  size_t operations_ = 0;  // begun so far, on all levels
 };
 
 // What a put needs of the pair it replaces, and does: in and out of transactions.
 struct PutOutcome {
   PairBytes prev;  // if asked for and there
+  size_t bytes_read = 0;
 };
 PutOutcome run_put(const Store& store, Store::WriteTxn& write, const wire::PutRequest& request, Answer answer);
-// Pairs of a range, all of them, as of now. For prev_kvs.
-base::Status read_pairs(const Store& store, std::string_view key, std::string_view range_end, int64_t revision,
-                        std::vector<PairBytes>* out);
 
 }  // namespace mvcc

@@ -106,15 +106,17 @@ const Version& KeyRecord::version(size_t position) const {
   return history != nullptr && position < history->size ? history->begin()[position] : newest;
 }
 
-std::optional<Located> KeyRecord::find(int64_t at) const {
-  if (newest.main <= at) {
+std::optional<Located> KeyRecord::find(int64_t at) const { return find_before({at, kSubMax + 1}); }
+
+std::optional<Located> KeyRecord::find_before(Revision next) const {
+  if (newest.revision() < next) {
     if (newest.tombstone || empty()) return std::nullopt;
     return Located{newest, created, key_version};
   }
   if (history == nullptr) return std::nullopt;
   const Version* const versions = std::as_const(*history).begin();
   const Version* const above =
-      std::partition_point(versions, versions + history->size, [at](const Version& v) { return v.main <= at; });
+      std::partition_point(versions, versions + history->size, [next](const Version& v) { return v.revision() < next; });
   if (above == versions) return std::nullopt;
   const size_t position = static_cast<size_t>(above - versions) - 1;
   if (versions[position].tombstone) return std::nullopt;

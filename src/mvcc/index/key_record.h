@@ -88,6 +88,8 @@ struct KeyRecord {
 
   // The version that a read at `at` sees.
   std::optional<Located> find(int64_t at) const;
+  // The version that a read sees just before the row `next` is written, which may be in the middle of a transaction.
+  std::optional<Located> find_before(Revision next) const;
   // The version at `position`, counted from the oldest, even if a later one has the same main revision. A tombstone has create
   // revision 0 and version 0.
   Located locate(size_t position) const;

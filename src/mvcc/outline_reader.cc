@@ -1,0 +1,73 @@
+#include "mvcc/outline_reader.h"
+
+#include <utility>
+
+#include "base/verify.h"
+#include "mvcc/read_cost.h"
+#include "mvcc/store.h"
+#include "storage/backend.h"
+
+namespace mvcc {
+namespace {
+
+// Opening a view costs about as much as reading this many bytes.
+constexpr size_t kWholeBytesMax = 32u << 10;
+constexpr size_t kSeekUnits = 20;
+
+}  // namespace
+
+base::Status missing_row(const Version& version) {
+  return base::Status(base::Code::kDataLoss,
+                      "the store lacks the row of revision " + std::to_string(version.main) + " that its index refers to");
+}
+
+OutlineReader::OutlineReader(const Store& store, std::shared_ptr<const storage::View> view)
+    : store_(store), view_(std::move(view)) {}
+
+OutlineReader::~OutlineReader() = default;
+
+// The encoded pair, with or without its value.
+base::Result<std::string_view> OutlineReader::find(const KeyRecord* record, const Version& version) {
+  if (record != nullptr && store_.has_hot(*record, version)) return std::string_view(store_.hot(*record));
+  const bool is_short = version.size < kPairBytesMin;
+  if (view_ == nullptr && record != nullptr && (is_short || whole_bytes_ + version.size <= kWholeBytesMax)) {
+    if (!is_short) whole_bytes_ += version.size;
+    units_ += read_units(version.size);
+    whole_ = store_.load(*record, version);
+    return std::string_view(*whole_);
+  }
+  const RowKey key(version.revision(), false);
+  if (rows_ == nullptr || !rows_->find(key.view())) {  // The row may be newer than the iterator.
+    rows_ = (view_ != nullptr ? view_ : store_.backend().view())->iterate_outlines();
+    if (!rows_->find(key.view())) return rows_->status().ok() ? missing_row(version) : rows_->status();
+  }
+  if (rows_->value_bytes() != version.size) return missing_row(version);
+  units_ += kSeekUnits + rows_->value().size() / kBytesPerUnit;
+  return rows_->value();
+}
+
+base::Result<wire::KeyValue> OutlineReader::read(const KeyRecord* record, const Version& version) {
+  const base::Result<std::string_view> bytes = find(record, version);
+  if (!bytes.ok()) return bytes.status();
+  wire::KeyValue pair;
+  VERIFY(wire::parse(*bytes, pair));
+  pair.value = {};
+  return pair;
+}
+
+base::LeaseId OutlineReader::lease(const KeyRecord& record, const Version& version) {
+  if (!version.has_lease) return base::kNoLease;
+  const base::Result<wire::KeyValue> pair = read(&record, version);
+  if (!pair.ok()) base::fatal("cannot read the store: " + pair.status().to_string());
+  return base::LeaseId(pair->lease);
+}
+
+size_t OutlineReader::take_units() { return std::exchange(units_, 0); }
+
+void OutlineReader::rest() {
+  rows_.reset();
+  whole_.reset();
+  whole_bytes_ = 0;
+}
+
+}  // namespace mvcc

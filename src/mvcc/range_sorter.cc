@@ -1,0 +1,154 @@
+#include "mvcc/range_sorter.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "base/bytes.h"
+#include "base/fiber.h"
+#include "base/sort_as_go.h"
+#include "base/verify.h"
+#include "mvcc/read_cost.h"
+
+namespace mvcc {
+namespace {
+
+constexpr size_t kSortPrefixBytes = 16;
+constexpr size_t kComparedBytesPerUnit = 8 * kBytesPerUnit;
+
+std::string_view value_in(const std::string& pair) {
+  wire::KeyValue parsed;
+  VERIFY(wire::parse(pair, parsed));
+  return parsed.value;
+}
+
+}  // namespace
+
+RangeSorter::RangeSorter(const wire::RangeRequest& request, uint64_t pairs_expected, Load load)
+    : target_(request.sort_target),
+      descending_(request.sort_order == wire::SortOrder::kDescend),
+      limit_(request.limit > 0 ? static_cast<uint64_t>(request.limit) : UINT64_MAX),
+      pairs_expected_(pairs_expected),
+      load_(std::move(load)),
+      keeps_all_(request.limit <= 0) {}
+
+void RangeSorter::add(const KeyRecord* record, const Located& at, size_t response_bytes, Bytes whole) {
+  Item item{{at.version, record}, static_cast<uint32_t>(response_bytes), 0, 0, 0, nullptr};
+  if (target_ == wire::SortTarget::kValue) {
+    const std::string_view value = value_in(*whole);
+    char prefix[kSortPrefixBytes] = {};
+    value.copy(prefix, kSortPrefixBytes);
+    item.first = base::load_be64(prefix);
+    item.second = base::load_be64(prefix + 8);
+    item.value_bytes = static_cast<uint32_t>(value.size());
+    if (value.size() > kSortPrefixBytes) item.whole = std::move(whole);
+  } else if (target_ == wire::SortTarget::kVersion) {
+    item.first = static_cast<uint64_t>(at.key_version);
+  } else {
+    item.first = static_cast<uint64_t>(target_ == wire::SortTarget::kCreate ? at.create_revision : at.version.main);
+  }
+  added_.push_back(std::move(item));
+}
+
+void RangeSorter::forget_records() {
+  VERIFY(added_.empty());
+  for (Item& item : items_) item.pair.record = nullptr;
+  if (last_) last_->pair.record = nullptr;
+}
+
+// --- comparing ---
+
+std::string_view RangeSorter::value_of(const Item& item, Bytes* holder) {
+  if (item.whole != nullptr) return value_in(*item.whole);
+  base::Fiber::worked(read_units(item.pair.version.size));
+  base::Result<Bytes> whole = load_(item.pair);
+  if (!whole.ok()) {
+    status_ = whole.status();
+    return {};
+  }
+  *holder = std::move(*whole);
+  return value_in(**holder);
+}
+
+// After a failure all pairs are equal, which ends any sort quickly.
+bool RangeSorter::is_lower(const Item& a, const Item& b) {
+  base::Fiber::worked(1);
+  if (status_.ok() && base::Fiber::cancelled()) status_ = base::Status(base::Code::kCancelled, "context canceled");
+  if (!status_.ok()) return false;
+  if (a.first != b.first) return a.first < b.first;
+  if (a.second != b.second) return a.second < b.second;
+  const size_t shorter = std::min(a.value_bytes, b.value_bytes);
+  if (shorter <= kSortPrefixBytes) return a.value_bytes < b.value_bytes;  // One value is a prefix of the other.
+  base::Fiber::worked(shorter / kComparedBytesPerUnit);
+  Bytes a_holder, b_holder;
+  const std::string_view a_value = value_of(a, &a_holder);
+  return a_value < value_of(b, &b_holder);
+}
+
+// --- selecting ---
+
+void RangeSorter::keep(Item item) {
+  if (item.whole != nullptr && kept_bytes_ + item.whole->size() > kKeptBytesMax) item.whole.reset();
+  if (item.whole != nullptr) kept_bytes_ += item.whole->size();
+  items_.push_back(std::move(item));
+}
+
+// Keeps the item if it is among the best limit_ + 1 so far.
+void RangeSorter::offer(Item item) {
+  if (in_order_) {
+    in_order_ = !last_ || !precedes(item, *last_);
+    last_ = item;
+  }
+  if (items_.size() <= limit_) return keep(std::move(item));
+  if (in_order_) return;
+  if (!std::exchange(is_heap_, true)) std::make_heap(items_.begin(), items_.end(), order());
+  if (!precedes(item, items_.front())) return;
+  std::pop_heap(items_.begin(), items_.end(), order());
+  if (items_.back().whole != nullptr) kept_bytes_ -= items_.back().whole->size();
+  items_.pop_back();
+  keep(std::move(item));
+  std::push_heap(items_.begin(), items_.end(), order());
+}
+
+base::Status RangeSorter::digest() {
+  items_.reserve(keeps_all_ || limit_ >= pairs_expected_ ? pairs_expected_ : limit_ + 1);
+  for (Item& item : added_) keeps_all_ ? keep(std::move(item)) : offer(std::move(item));
+  added_.clear();
+  return status_;
+}
+
+bool RangeSorter::sort_heap_without_ties() {
+  std::sort_heap(items_.begin(), items_.end(), order());
+  const auto are_equal = [this](const Item& earlier, const Item& later) { return !precedes(earlier, later); };
+  return std::adjacent_find(items_.begin(), items_.end(), are_equal) == items_.end();
+}
+
+base::Result<bool> RangeSorter::finish() {
+  VERIFY(added_.empty());
+  bool is_final = true;
+  if (is_heap_) {
+    is_final = sort_heap_without_ties();
+  } else if (keeps_all_ || !in_order_) {  // Go's sort leaves input that is in order as it is.
+    base::sort_as_go(items_, order(), std::min<uint64_t>(limit_, items_.size()));
+  }
+  if (!status_.ok()) return status_;
+  if (is_final) return true;
+  keeps_all_ = true;
+  is_heap_ = false;
+  items_.clear();
+  kept_bytes_ = 0;
+  return false;
+}
+
+RangeSorter::Sorted RangeSorter::result() const {
+  Sorted sorted;
+  const size_t wanted = std::min<uint64_t>(limit_, items_.size());
+  sorted.more = items_.size() > wanted;
+  sorted.pairs.reserve(wanted);
+  for (size_t i = 0; i < wanted; ++i) {
+    sorted.pairs.push_back(items_[i].pair);
+    sorted.field_bytes += wire::kv_field_size(items_[i].response_bytes);
+  }
+  return sorted;
+}
+
+}  // namespace mvcc

@@ -1,0 +1,93 @@
+// Sorts the pairs of a Range by version, revision or value, in the order that etcd gives. Owner: core loop.
+//
+// With a limit of n it keeps only the best n + 1 pairs. They decide the result if the input was in order already, or if they
+// all differ. Otherwise the order of equal pairs is that of Go's unstable sort, which depends on the whole input
+// (base/sort_as_go.h): the sorter then asks for the input again and keeps 64 bytes for every pair.
+//
+//   do { for each step { add() the pairs in key order; digest(); } } while (!finish());
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <functional>
+#include <memory>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "base/status.h"
+#include "mvcc/index/key_record.h"
+#include "wire/codec.h"
+
+namespace mvcc {
+
+struct SortedPair {
+  Version version;
+  const KeyRecord* record;  // null: unknown
+};
+
+class RangeSorter {
+ public:
+  using Bytes = std::shared_ptr<const std::string>;
+  // Reads a whole pair.
+  using Load = std::function<base::Result<Bytes>(const SortedPair&)>;
+  // Values that may have to be compared in full stay in memory up to this bound; the others are read again.
+  static constexpr size_t kKeptBytesMax = 32u << 20;
+
+  // `pairs_expected`: a hint for the size of the input. REQUIRES: the target is not the key.
+  RangeSorter(const wire::RangeRequest& request, uint64_t pairs_expected, Load load);
+
+  // Never pauses. `response_bytes`: the size of the pair in the response. `whole`: the pair, for a sort by value.
+  void add(const KeyRecord* record, const Located& at, size_t response_bytes, Bytes whole);
+  // Compares what was added. This and finish() pause on a fiber, and fail with Load's errors or kCancelled.
+  base::Status digest();
+  // Ends the input. False: the same input must be added again.
+  base::Result<bool> finish();
+  // Key records may be freed from now on.
+  void forget_records();
+
+  // --- after finish()
+  struct Sorted {
+    std::vector<SortedPair> pairs;
+    uint64_t field_bytes = 0;  // of the pairs as fields of the response
+    bool more = false;         // the limit cut some off
+  };
+  Sorted result() const;
+
+  size_t pairs_held_for_test() const { return items_.size(); }
+
+ private:
+  struct Item {
+    SortedPair pair;
+    uint32_t response_bytes;
+    uint32_t value_bytes;
+    uint64_t first, second;  // the number to sort by, or the first 16 bytes of the value
+    Bytes whole;             // null: not needed or not kept
+  };
+
+  std::string_view value_of(const Item& item, Bytes* holder);
+  bool is_lower(const Item& a, const Item& b);
+  bool precedes(const Item& a, const Item& b) { return descending_ ? is_lower(b, a) : is_lower(a, b); }
+  auto order() {
+    return [this](const Item& a, const Item& b) { return precedes(a, b); };
+  }
+  void keep(Item item);
+  void offer(Item item);
+  bool sort_heap_without_ties();
+
+  const wire::SortTarget target_;
+  const bool descending_;
+  const uint64_t limit_;
+  const uint64_t pairs_expected_;
+  const Load load_;
+  base::Status status_;
+  bool keeps_all_;
+  bool in_order_ = true;      // no pair so far precedes the one before it
+  bool is_heap_ = false;      // items_ is a heap with the worst pair on top; otherwise it is in input order
+  std::optional<Item> last_;  // while in_order_
+  std::vector<Item> added_, items_;
+  size_t kept_bytes_ = 0;
+};
+
+}  // namespace mvcc
