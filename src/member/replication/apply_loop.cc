@@ -10,6 +10,7 @@ namespace {
 
 constexpr auto kApplyTurn = std::chrono::microseconds(100);
 constexpr size_t kEntriesPerClockRead = 16;
+constexpr size_t kLongEntryBytes = 32u << 10;  // the clock is read after each such entry
 
 }  // namespace
 
@@ -55,9 +56,11 @@ bool ApplyLoop::apply_batch() {
   while (!empty() && budget > 0 && !owner_.store_is_full()) {
     Request& request = queue_.front();
     for (; request.next < request.entries.size() && budget > 0; ++request.next, --budget) {
-      if (!pass_failpoint(request.entries[request.next])) return false;
-      apply(request.entries[request.next]);
-      if (budget % kEntriesPerClockRead == 0 && clock.now() >= end) budget = 1;
+      const raft::Entry& entry = request.entries[request.next];
+      if (!pass_failpoint(entry)) return false;
+      const bool is_long = entry.payload().size() >= kLongEntryBytes;
+      apply(entry);
+      if ((is_long || budget % kEntriesPerClockRead == 0) && clock.now() >= end) budget = 1;
     }
     if (request.next < request.entries.size()) break;
     finish_request();
