@@ -3,6 +3,7 @@
 #include <memory>
 #include <optional>
 
+#include "api/long_read.h"
 #include "api/proto_call.h"
 #include "api/range_source.h"
 #include "api/request_spans.h"
@@ -29,14 +30,18 @@ void answer(const member::Node& node, rpc::UnaryCall& call, int64_t revision, co
 
 class WriteWaiter final : public member::Waiter {
  public:
-  WriteWaiter(member::Node& node, rpc::UnaryCall call) : node_(node), call_(std::move(call)) {}
+  WriteWaiter(member::Node& node, member::ClientKey client, rpc::UnaryCall call)
+      : node_(node), client_(client), call_(std::move(call)) {}
+  bool accepts_deferred() const override { return true; }
   void done(member::Outcome outcome) override {
     if (!outcome.status.ok()) return call_.finish(std::move(outcome.status));
-    answer(node_, call_, outcome.revision, outcome.fields);
+    if (outcome.deferred == nullptr) return answer(node_, call_, outcome.revision, outcome.fields);
+    answer_deferred(node_, client_, std::move(call_), outcome.revision, std::move(outcome.deferred));
   }
 
  private:
   member::Node& node_;
+  const member::ClientKey client_;
   rpc::UnaryCall call_;
 };
 
@@ -48,59 +53,71 @@ class ReadTxn : public std::enable_shared_from_this<ReadTxn> {
       : node_(node),
         caller_(std::move(caller)),
         call_(std::move(call)),
+        request_(call_.request()),
         arrived_(began),
         began_(node.environment().loop.clock().now()) {}
 
   void run() {
     if (!allowed()) return finish();
-    const std::optional<int64_t> oldest = mvcc::long_read(node_.store(), call_.request());
-    if (!oldest) {
-      reply_ = mvcc::execute_read(node_.store(), Op::kTxn, call_.request());
+    if (!mvcc::long_read(node_.store(), request_)) {
+      execute();
       return finish();
     }
-    if (node_.big_reads >= kBigReadsMax) return call_.finish(member::errors::too_many_requests());
-    big_read_.emplace(node_);
     const std::shared_ptr<ReadTxn> self = shared_from_this();
-    hold_.emplace(node_.store(), *oldest);
-    node_.turns().add_long([self] { self->work(); }, [self] { return !self->node_.stopping() && !self->call_.cancelled(); },
-                           [self] {
-                             self->big_read_.reset();
-                             self->hold_.reset();
-                             self->finish();
-                           });
+    const member::ClientKey client = client_of(caller_);
+    const std::function<bool()> wanted = [self] { return !self->node_.stopping() && !self->call_.cancelled(); };
+    admit_read(node_, client, mvcc::SortSize::kSmall, wanted, [self, client, wanted](ReadPermit permit) {
+      self->permit_ = std::move(permit);
+      self->reply_ = read_aborted(self->node_);
+      if (!self->permit_) return self->finish();
+      self->node_.turns().add_long([self] { self->work(); }, wanted, [self] { self->finish(); }, client);
+    });
   }
 
  private:
+  void execute() { reply_ = mvcc::execute_read(node_.store(), Op::kTxn, request_, mvcc::Answer::kDeferrable); }
   bool allowed() {
-    Status status = node_.access().check_request(caller_, Op::kTxn, call_.request());
+    Status status = node_.access().check_request(caller_, Op::kTxn, request_);
     if (status.ok()) return true;
     reply_ = std::move(status);
     return false;
   }
   void work() {
     if (!allowed()) return;  // The permission may have been revoked while the read was queued.
-    reply_ = mvcc::execute_read(node_.store(), Op::kTxn, call_.request());
-    if (!base::Fiber::cancelled()) return;  // Otherwise the result may be incomplete.
-    reply_ = node_.stopping() ? member::errors::stopped() : Status(Code::kUnavailable, "etcdserver: the read was ended");
+    hold_.emplace(node_.store(), mvcc::long_read(node_.store(), request_).value_or(node_.store().compact_revision()));
+    execute();
+    if (base::Fiber::cancelled()) reply_ = read_aborted(node_);  // The result may be incomplete.
   }
   void finish() {
-    const base::Duration took = node_.environment().loop.clock().now() - began_;
-    node_.metrics().record_request("ReadonlyTxn", reply_.ok(), took);
-    if (member::is_slow(node_, took) || began_ - arrived_ + took > member::kTraceFrom) {
-      member::FinishedTxn finished{call_.request(), reply_.status(), {}, 0, began_ - arrived_, took};
-      if (reply_.ok()) finished.fields = reply_->fields, finished.revision = reply_->revision;
-      member::log_slow_read_txn(node_, finished);
+    hold_.reset();
+    permit_ = {};
+    if (!reply_.ok()) {
+      record(reply_.status(), {});
+      return call_.finish(reply_.status());
     }
-    if (!reply_.ok()) return call_.finish(reply_.status());
-    answer(node_, call_, reply_->revision, reply_->fields);
+    if (reply_->deferred == nullptr) {
+      record(Status(), reply_->fields);
+      return answer(node_, call_, reply_->revision, reply_->fields);
+    }
+    answer_deferred(
+        node_, client_of(caller_), std::move(call_), reply_->revision, std::move(reply_->deferred),
+        [self = shared_from_this()](const Status& status, std::string_view fields) { self->record(status, fields); });
+  }
+  // REQUIRES: the call is not finished yet.
+  void record(const Status& status, std::string_view fields) {
+    const base::Duration took = node_.environment().loop.clock().now() - began_;
+    node_.metrics().record_request("ReadonlyTxn", status.ok(), took);
+    if (!member::is_slow(node_, took) && began_ - arrived_ + took <= member::kTraceFrom) return;
+    member::log_slow_read_txn(node_, {request_, status, fields, status.ok() ? reply_->revision : 0, began_ - arrived_, took});
   }
 
   member::Node& node_;
   member::Caller caller_;
   rpc::UnaryCall call_;
+  const std::string_view request_;
   const base::Instant arrived_, began_;
   std::optional<mvcc::Store::Hold> hold_;
-  std::optional<BigRead> big_read_;
+  ReadPermit permit_;
   base::Result<mvcc::Reply> reply_ = Status(Code::kInternal, "not executed");
 };
 
@@ -195,7 +212,7 @@ void write(member::Node& node, member::Caller caller, rpc::UnaryCall call) {
   if (op == Op::kCompaction) {
     waiter = std::make_unique<CompactWaiter>(node, checked.physical, std::move(call));
   } else {
-    waiter = std::make_unique<WriteWaiter>(node, std::move(call));
+    waiter = std::make_unique<WriteWaiter>(node, op == Op::kPut ? member::kNoClient : client_of(caller), std::move(call));
   }
   if (is_traced(caller)) return propose_traced(node, caller, op, body, std::move(waiter));
   node.propose(caller.who, op, body, std::move(waiter));

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <set>
 
+#include "api/long_read.h"
 #include "api/proto_call.h"
 #include "api/range_source.h"
 #include "api/request_spans.h"
@@ -113,9 +114,8 @@ std::string encode_list(const wire::ResponseHeader& header, const std::vector<le
   return with_header(header, response.SerializeAsString());
 }
 
-void list(member::Node& node, member::Caller caller, rpc::UnaryCall call) {
-  etcdserverpb::LeaseLeasesRequest request;
-  if (!read_request(call, &request)) return;
+// `permit` empty: a long list must get one first.
+void answer_lease_list(member::Node& node, member::Caller caller, rpc::UnaryCall call, ReadPermit permit) {
   const lease::Lessor& lessor = node.leases().lessor();
   const base::Instant now = node.environment().loop.clock().now();
   if (node.access().enabled()) {
@@ -130,19 +130,34 @@ void list(member::Node& node, member::Caller caller, rpc::UnaryCall call) {
     wire::ResponseHeader header;
     std::vector<lease::Info> leases;
     std::string answer;
+    ReadPermit permit;
   };
-  if (node.big_reads >= kBigReadsMax) return call.finish(member::errors::too_many_requests());
-  ++node.big_reads;
-  auto job = std::make_shared<Job>(Job{std::move(call), node.header(), lessor.unsorted(now), {}});
+  if (!permit) {
+    const auto waiting = std::make_shared<rpc::UnaryCall>(std::move(call));
+    return admit_read(
+        node, client_of(caller), mvcc::SortSize::kSmall, [&node, waiting] { return !node.stopping() && !waiting->cancelled(); },
+        [&node, caller, waiting](ReadPermit granted) {
+          if (!granted) return waiting->finish(read_aborted(node));
+          answer_lease_list(node, caller, std::move(*waiting), std::move(granted));
+        });
+  }
+  auto job = std::make_shared<Job>(Job{std::move(call), node.header(), lessor.unsorted(now), {}, std::move(permit)});
   node.environment().helper.submit(
       [job] {
         lease::sort_by_end(job->leases);
         job->answer = encode_list(job->header, job->leases);
       },
-      [&node, job] {
-        --node.big_reads;
+      [job] {
+        job->permit = {};  // here, because the helper thread may be the last to hold the job
         job->call.finish(std::move(job->answer));
       });
+}
+
+void list(member::Node& node, member::Caller caller, rpc::UnaryCall call) {
+  etcdserverpb::LeaseLeasesRequest request;
+  if (!read_request(call, &request)) return;
+  ReadPermit permit = try_admit_read(node, client_of(caller), mvcc::SortSize::kSmall);
+  answer_lease_list(node, std::move(caller), std::move(call), std::move(permit));
 }
 
 // --- LeaseKeepAlive ---------------------------------------------------------------------------------------------------------

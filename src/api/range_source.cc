@@ -1,7 +1,9 @@
 #include "api/range_source.h"
 
 #include <algorithm>
+#include <type_traits>
 
+#include "api/long_read.h"
 #include "api/proto_call.h"
 #include "api/request_spans.h"
 #include "api/services.h"
@@ -12,6 +14,7 @@
 #include "member/metrics.h"
 #include "member/observe/request_log.h"
 #include "member/stall_detector.h"
+#include "mvcc/deferred_reply.h"
 #include "mvcc/range_stream.h"
 #include "mvcc/request.h"
 
@@ -26,11 +29,18 @@ constexpr size_t kPairsRoomBytes = 4096;  // a reader overshoots by one pair; th
 
 constexpr base::Duration kFilesKeptMax = std::chrono::milliseconds(100);
 
-// Streams one RangeResponse from a reader. Lives as long as the call waits for bytes.
+// A deferred response up to this size is sent as one message.
+constexpr size_t kWholeResponseBytesMax = 1u << 20;
+
+Status stopped_reading() { return Status(Code::kDeadlineExceeded, "etcdserver: the client stopped reading the answer"); }
+
+// Streams one response from a measured mvcc::RangeReader or mvcc::DeferredReply. Lives as long as the call waits for bytes.
+template <class Reader>
 class RangeSource final : public rpc::ChunkSource {
  public:
-  RangeSource(member::Node& node, std::unique_ptr<mvcc::RangeReader> reader, int64_t revision)
-      : node_(node), reader_(std::move(reader)), count_(reader_->count()) {
+  RangeSource(member::Node& node, member::ClientKey client, ReadPermit permit, std::shared_ptr<Reader> reader, int64_t revision)
+      : node_(node), client_(client), permit_(std::move(permit)), reader_(std::move(reader)) {
+    if constexpr (kIsRange) count_ = reader_->count();
     wire::append_range_head(node.header(revision), buffer_);
     size_ = buffer_.size() + reader_->size();
     stall_detector_ = member::StallDetector::watch(node_.environment().loop, [this] { give_up(); });
@@ -45,14 +55,15 @@ class RangeSource final : public rpc::ChunkSource {
 
   // Lives until `done` was called.
   void next(size_t max, Done done) override {
-    if (reader_ == nullptr) {
-      return done(Status(Code::kDeadlineExceeded, "etcdserver: the client stopped reading the answer"));
-    }
+    // A client may repeat a request that ended with kDeadlineExceeded, which is harmless only for a Range.
+    if (reader_ == nullptr) return done(kIsRange ? stopped_reading() : read_aborted(node_));
     stall_detector_->end_wait();
-    node_.turns().add([this, max, done = std::move(done)] { produce(max, done); });
+    node_.turns().add(client_, [this, max, done = std::move(done)] { produce(max, done); });
   }
 
  private:
+  static constexpr bool kIsRange = std::is_same_v<Reader, mvcc::RangeReader>;
+
   // One step of the reader. Steps that find nothing are repeated, one per loop turn.
   void produce(size_t max, const Done& done) {
     if (more_ && buffer_.size() - taken_ < max) {
@@ -67,7 +78,7 @@ class RangeSource final : public rpc::ChunkSource {
       Result<bool> more = reader_->read(&buffer_, is_rest ? max : max - std::min(max, buffer_.size() + kPairsRoomBytes));
       if (!more.ok()) return done(more.status());
       more_ = *more;
-      if (buffer_.empty()) return node_.turns().add([this, max, done] { produce(max, done); });
+      if (buffer_.empty()) return node_.turns().add(client_, [this, max, done] { produce(max, done); });
     }
     const bool is_all = taken_ == 0 && buffer_.size() <= max;
     std::string chunk = is_all ? std::exchange(buffer_, {}) : buffer_.substr(taken_, max);
@@ -77,22 +88,23 @@ class RangeSource final : public rpc::ChunkSource {
     done(std::move(chunk));
   }
 
-  // The client has stopped reading: release its view and its slot.
+  // The client has stopped reading: release its view and its slots.
   void give_up() {
     reader_.reset();
     buffer_ = {};
-    place_.reset();
+    permit_ = {};
   }
 
   member::Node& node_;
-  std::unique_ptr<mvcc::RangeReader> reader_;  // null: abandoned
-  std::optional<BigRead> place_{node_};
+  const member::ClientKey client_;
+  ReadPermit permit_;
+  std::shared_ptr<Reader> reader_;  // null: abandoned
   std::shared_ptr<member::StallDetector> stall_detector_;
   std::string buffer_;  // the bytes from taken_ on are read but not yet delivered
   size_t taken_ = 0;
   uint64_t given_ = 0;
   base::Instant read_at_{};
-  const int64_t count_;
+  int64_t count_ = 0;
   uint64_t size_ = 0;
   bool more_ = true;
 };
@@ -120,35 +132,165 @@ struct Timing {
   }
 };
 
-// Measures the response, and sorts it if requested, over several loop turns.
-struct Measuring : std::enable_shared_from_this<Measuring> {
-  Measuring(member::Node& n, rpc::UnaryCall c, mvcc::RangeAnswer a, Timing t)
-      : node(n), call(std::move(c)), answer(std::move(a)), timing(t) {}
-  void start() {
-    const std::shared_ptr<Measuring> self = shared_from_this();
-    node.turns().add_long([self] { self->measure(); }, [self] { return !self->node.stopping() && !self->call.cancelled(); },
-                          [self] { self->finish(); });
+// The request is parsed once, for both the permission check and the read.
+Result<mvcc::RangeAnswer> open_range(member::Node& node, member::Caller& caller, std::string_view bytes) {
+  wire::RangeRequest request;
+  if (!node.access().enabled() || !wire::parse(bytes, request)) return mvcc::open_range(node.store(), bytes);
+  Status allowed = node.access().check_keys(caller, auth::Right::kRead, {request.key, request.range_end});
+  if (!allowed.ok()) return allowed;
+  return mvcc::open_range(node.store(), request);
+}
+
+// Returns false, without answering, if the response needs a reader.
+bool answer_at_once(member::Node& node, rpc::UnaryCall& call, const Timing& timing, const Result<mvcc::RangeAnswer>& answer) {
+  if (answer.ok() && answer->reader != nullptr) return false;
+  timing.record(node, call, answer.status(), answer.ok() ? &*answer : nullptr);
+  if (answer.ok()) {
+    call.finish(with_header(node.header(answer->reply.revision), answer->reply.fields));
+  } else {
+    call.finish(answer.status());
   }
+  return true;
+}
+
+// A Range that needs a reader: it waits for its slots, is measured and sorted over several loop turns, and is then streamed.
+class LongRange : public std::enable_shared_from_this<LongRange> {
+ public:
+  LongRange(member::Node& node, member::Caller caller, rpc::UnaryCall call, Timing timing)
+      : node_(node), caller_(std::move(caller)), client_(client_of(caller_)), call_(std::move(call)), timing_(timing) {}
+
+  void start(mvcc::RangeAnswer answer) {
+    const mvcc::SortSize sort = answer.reader->sort_size();
+    permit_ = try_admit_read(node_, client_, sort);
+    if (permit_) return measure(std::move(answer));
+    // A waiting read pins nothing. It starts over later, at the revision and with the permissions of that time.
+    --node_.store().counters().ranges;
+    admit_read(node_, client_, sort, wanted(),
+               [self = shared_from_this()](ReadPermit permit) { self->reopen(std::move(permit)); });
+  }
+
+ private:
+  std::function<bool()> wanted() {
+    return [self = shared_from_this()] { return !self->node_.stopping() && !self->call_.cancelled(); };
+  }
+  void reopen(ReadPermit permit) {
+    permit_ = std::move(permit);
+    if (!permit_) return finish(read_aborted(node_));
+    Result<mvcc::RangeAnswer> answer = open_range(node_, caller_, call_.request());
+    if (!answer_at_once(node_, call_, timing_, answer)) measure(std::move(*answer));
+  }
+  void measure(mvcc::RangeAnswer answer) {
+    answer_ = std::move(answer);
+    if (answer_.reader->measured()) return finish(Status());  // The index's counts usually suffice.
+    const std::shared_ptr<LongRange> self = shared_from_this();
+    node_.turns().add_long([self] { self->status_ = self->answer_.reader->measure_all(); }, wanted(),
+                           [self] { self->finish(self->status_); }, client_);
+  }
+  void finish(Status status) {
+    if (status.code() == Code::kCancelled) status = read_aborted(node_);
+    timing_.record(node_, call_, status, &answer_);
+    if (!status.ok()) return call_.finish(std::move(status));
+    permit_.sort.reset();
+    call_.finish(std::make_unique<RangeSource<mvcc::RangeReader>>(node_, client_, std::move(permit_), std::move(answer_.reader),
+                                                                  answer_.reply.revision));
+  }
+
+  member::Node& node_;
+  member::Caller caller_;
+  const member::ClientKey client_;
+  rpc::UnaryCall call_;
+  const Timing timing_;
+  ReadPermit permit_;
+  mvcc::RangeAnswer answer_;
+  Status status_;
+};
+
+// The same for the deferred reads of a Txn or DeleteRange, whose revision is fixed already.
+class DeferredAnswer : public std::enable_shared_from_this<DeferredAnswer> {
+ public:
+  DeferredAnswer(member::Node& node, member::ClientKey client, rpc::UnaryCall call, int64_t revision,
+                 std::shared_ptr<mvcc::DeferredReply> reply, OnMeasured measured)
+      : node_(node),
+        client_(client),
+        call_(std::move(call)),
+        revision_(revision),
+        reply_(std::move(reply)),
+        measured_(std::move(measured)) {}
+
+  void start() {
+    const std::shared_ptr<DeferredAnswer> self = shared_from_this();
+    const std::function<bool()> wanted = [self] {
+      return !self->node_.stopping() && (self->is_audited() || !self->call_.cancelled());
+    };
+    admit_read(node_, client_, reply_->sort_size(), wanted, [self, wanted](ReadPermit permit) {
+      self->permit_ = std::move(permit);
+      if (!self->permit_) return self->finish();
+      self->node_.turns().add_long([self] { self->status_ = self->work(); }, wanted, [self] { self->finish(); }, self->client_);
+    });
+  }
+
+ private:
+  // The audit log finds out from the response what was written, so it needs all of it, even if the client has gone.
+  bool is_audited() const { return !node_.config().audit.outputs.empty(); }
+
   // On a fiber.
-  void measure() {
-    for (known = false; known.ok() && !*known && !base::Fiber::cancelled();) {
-      known = answer.reader->measure();
-      base::Fiber::worked(mvcc::RangeReader::kMeasureStep / 4);
+  Status work() {
+    if (Status status = reply_->measure_all(); !status.ok()) return status;
+    if (reply_->size() > kWholeResponseBytesMax && !is_audited()) return {};
+    wire::append_range_head(node_.header(revision_), whole_);
+    head_bytes_ = whole_.size();
+    whole_.reserve(head_bytes_ + reply_->size());
+    while (!base::Fiber::cancelled()) {
+      const size_t before = whole_.size();
+      const Result<bool> more = reply_->read(&whole_, kWholeResponseBytesMax);
+      if (!more.ok() || !*more) return more.status();
+      base::Fiber::worked(mvcc::kStepUnits / 2 + (whole_.size() - before) / mvcc::kBytesPerUnit);
     }
-    if (known.ok() && !*known) known = Status(Code::kCancelled, "context canceled");
+    return read_aborted(node_);
   }
   void finish() {
-    const Status status = node.stopping() ? member::errors::stopped() : known.status();
-    timing.record(node, call, status, &answer);
-    if (!status.ok()) return call.finish(status);
-    call.finish(std::make_unique<RangeSource>(node, std::move(answer.reader), answer.reply.revision));
+    if (!permit_ || status_.code() == Code::kCancelled) status_ = read_aborted(node_);
+    if (measured_) measured_(status_, std::string_view(whole_).substr(head_bytes_));
+    if (!status_.ok()) return call_.finish(status_);
+    if (!whole_.empty()) return call_.finish(std::move(whole_));
+    permit_.sort.reset();
+    call_.finish(
+        std::make_unique<RangeSource<mvcc::DeferredReply>>(node_, client_, std::move(permit_), std::move(reply_), revision_));
   }
-  member::Node& node;
-  rpc::UnaryCall call;
-  mvcc::RangeAnswer answer;
-  const Timing timing;
-  const BigRead place{node};
-  Result<bool> known = false;
+
+  member::Node& node_;
+  const member::ClientKey client_;
+  rpc::UnaryCall call_;
+  const int64_t revision_;
+  std::shared_ptr<mvcc::DeferredReply> reply_;
+  const OnMeasured measured_;
+  ReadPermit permit_;
+  Status status_;
+  std::string whole_;  // the response, unless it is streamed
+  size_t head_bytes_ = 0;
+};
+
+// Ends a RangeStream whose client has stopped reading, if it holds one of the few slots for sorted responses.
+class StreamStallGuard {
+ public:
+  StreamStallGuard(base::Loop& loop, const ReadPermit& permit, const std::shared_ptr<rpc::ServerStream>& stream) {
+    if (permit.sorted_response == nullptr) return;
+    detector_ = member::StallDetector::watch(loop, [weak = std::weak_ptr(stream)] {
+      if (const std::shared_ptr<rpc::ServerStream> stalled = weak.lock()) stalled->end(stopped_reading());
+    });
+  }
+  ~StreamStallGuard() {
+    if (detector_ != nullptr) detector_->stop();
+  }
+  StreamStallGuard(const StreamStallGuard&) = delete;
+  StreamStallGuard& operator=(const StreamStallGuard&) = delete;
+
+  void set_writing(bool is_writing) {
+    if (detector_ != nullptr) is_writing ? detector_->begin_wait() : detector_->end_wait();
+  }
+
+ private:
+  std::shared_ptr<member::StallDetector> detector_;
 };
 
 // Builds the next chunk over several loop turns. The data that it reads stays pinned meanwhile.
@@ -158,9 +300,7 @@ struct StreamChunk {
     const int64_t current = node.store().current_revision();
     const mvcc::Store::Hold hold(node.store(), std::min(current, range.revision() > 0 ? range.revision() : current));
     more = range.next(node.header(), &bytes);
-    if (base::Fiber::cancelled()) {
-      more = node.stopping() ? member::errors::stopped() : Status(Code::kUnavailable, "etcdserver: the read was aborted");
-    }
+    if (base::Fiber::cancelled()) more = read_aborted(node);
   }
   member::Node& node;
   mvcc::RangeStream& range;
@@ -178,31 +318,16 @@ std::string with_header(const wire::ResponseHeader& header, std::string_view fie
   return out;
 }
 
-namespace {
-
-// The request is parsed once, for both the permission check and the read.
-Result<mvcc::RangeAnswer> open_range(member::Node& node, member::Caller& caller, std::string_view bytes) {
-  wire::RangeRequest request;
-  if (!node.access().enabled() || !wire::parse(bytes, request)) return mvcc::open_range(node.store(), bytes);
-  Status allowed = node.access().check_keys(caller, auth::Right::kRead, {request.key, request.range_end});
-  if (!allowed.ok()) return allowed;
-  return mvcc::open_range(node.store(), request);
-}
-
-}  // namespace
-
 void answer_range(member::Node& node, member::Caller caller, rpc::UnaryCall call, base::Instant began) {
   const Timing timing{began, node.environment().loop.clock().now()};
   Result<mvcc::RangeAnswer> answer = open_range(node, caller, call.request());
-  if (!answer.ok() || answer->reader == nullptr) timing.record(node, call, answer.status(), answer.ok() ? &*answer : nullptr);
-  if (!answer.ok()) return call.finish(answer.status());
-  if (answer->reader == nullptr) return call.finish(with_header(node.header(answer->reply.revision), answer->reply.fields));
-  if (node.big_reads >= kBigReadsMax) return call.finish(member::errors::too_many_requests());
-  const Result<bool> known = answer->reader->measure();  // The index's counts usually suffice.
-  if (known.ok() && !*known) return std::make_shared<Measuring>(node, std::move(call), std::move(*answer), timing)->start();
-  timing.record(node, call, known.status(), &*answer);
-  if (!known.ok()) return call.finish(known.status());
-  call.finish(std::make_unique<RangeSource>(node, std::move(answer->reader), answer->reply.revision));
+  if (answer_at_once(node, call, timing, answer)) return;
+  std::make_shared<LongRange>(node, std::move(caller), std::move(call), timing)->start(std::move(*answer));
+}
+
+void answer_deferred(member::Node& node, member::ClientKey client, rpc::UnaryCall call, int64_t revision,
+                     std::shared_ptr<mvcc::DeferredReply> reply, OnMeasured measured) {
+  std::make_shared<DeferredAnswer>(node, client, std::move(call), revision, std::move(reply), std::move(measured))->start();
 }
 
 asio::awaitable<Status> serve_range_stream(member::Node& node, member::Caller caller,
@@ -215,8 +340,6 @@ asio::awaitable<Status> serve_range_stream(member::Node& node, member::Caller ca
   if (!checked.ok()) co_return checked;
   wire::RangeRequest request;
   if (!wire::parse(bytes, request)) co_return member::errors::unmarshal();
-  if (node.big_reads >= kBigReadsMax) co_return member::errors::too_many_requests();
-  const BigRead place(node);
   trace_read(stream->context(), wire::Op::kRange, bytes, true);
   if (!request.serializable) {
     Status read = co_await read_barrier(node);
@@ -231,18 +354,26 @@ asio::awaitable<Status> serve_range_stream(member::Node& node, member::Caller ca
   const member::Access::Attention guard = end_when_refused(node.access(), stream, check);
   const std::function<bool()> wanted = [&node, &stream] { return !node.stopping() && !stream->closed(); };
   if (Status allowed = check(); !allowed.ok()) co_return allowed;
+  const member::ClientKey client = client_of(caller);
+  const mvcc::SortSize sort = mvcc::sort_size(node.store(), request, /*is_present=*/request.revision <= 0);
+  ReadPermit permit = co_await await_read_permit(node, client, sort, wanted);
+  if (!permit) co_return read_aborted(node);
+  StreamStallGuard stall_guard(node.environment().loop, permit, stream);
   for (bool more = true; more;) {
     if (node.stopping()) co_return member::errors::stopped();
     StreamChunk chunk(node, range);
     const base::Instant before = node.environment().loop.clock().now();
     const std::function<void()> make = [&chunk] { chunk.make(); };
-    co_await member::await_turns(node.turns(), make, wanted);
+    co_await member::await_turns(node.turns(), make, wanted, client);
+    permit.sort.reset();  // The first chunk sorts all pairs.
     node.metrics().record_range(chunk.more.ok(), node.environment().loop.clock().now() - before);
     // The permission may have been revoked during the read.
     if (Status allowed = check(); !allowed.ok()) co_return allowed;
     if (!chunk.more.ok()) co_return chunk.more.status();
     more = *chunk.more;
+    stall_guard.set_writing(true);
     Status written = co_await stream->write(std::move(chunk.bytes));
+    stall_guard.set_writing(false);
     if (!written.ok()) co_return written;
   }
   co_return Status();

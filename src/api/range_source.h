@@ -1,6 +1,9 @@
-// Range responses too large to hold in memory (the head, then chunks as the socket drains), and RangeStream.
+// Responses too large to hold in memory (the head, then chunks as the socket drains): Range, the deferred reads of Txn and
+// DeleteRange, and RangeStream.
 #pragma once
 
+#include <functional>
+#include <memory>
 #include <string>
 
 #include "member/access/access.h"
@@ -10,7 +13,7 @@
 
 namespace api {
 
-// Large responses and streams in progress at once; more are refused.
+// Usage scans in progress at once; more are refused.
 inline constexpr size_t kBigReadsMax = 4096;
 // Holds one of those slots for its lifetime.
 class BigRead {
@@ -28,6 +31,11 @@ class BigRead {
 std::string with_header(const wire::ResponseHeader& header, std::string_view fields);
 // Executes the call's RangeRequest now and responds, at once or in chunks. `began`: its arrival, for the metrics.
 void answer_range(member::Node& node, member::Caller caller, rpc::UnaryCall call, base::Instant began);
+// Completes a response off the apply path and sends it. `measured`, if set, is called first; its `fields` are empty if the
+// response is sent in chunks.
+using OnMeasured = std::function<void(const base::Status& status, std::string_view fields)>;
+void answer_deferred(member::Node& node, member::ClientKey client, rpc::UnaryCall call, int64_t revision,
+                     std::shared_ptr<mvcc::DeferredReply> reply, OnMeasured measured = nullptr);
 asio::awaitable<base::Status> serve_range_stream(member::Node& node, member::Caller caller,
                                                  std::shared_ptr<rpc::ServerStream> stream);
 

@@ -117,6 +117,7 @@ class TracedWaiter final : public member::Waiter {
     waiter_->done(std::move(outcome));
   }
   bool abandoned() const override { return waiter_->abandoned(); }
+  bool accepts_deferred() const override { return waiter_->accepts_deferred(); }
 
  private:
   const base::Clock& clock_;

@@ -127,7 +127,8 @@ void Applier::apply(base::Index index, base::Term term, const std::shared_ptr<co
 void Applier::apply_request(base::Index index, base::Term term, std::string_view data, wire::InternalRequest& request) {
   base::Instant deadline;
   std::unique_ptr<Waiter> waiter = parts_.waiters.take(request.id(), &deadline);
-  const mvcc::Answer answer = waiter != nullptr ? mvcc::Answer::kWanted : mvcc::Answer::kUnread;
+  mvcc::Answer answer = mvcc::Answer::kUnread;
+  if (waiter != nullptr) answer = waiter->accepts_deferred() ? mvcc::Answer::kDeferrable : mvcc::Answer::kWanted;
   const base::Instant before = parts_.clock.now();
   Outcome outcome = execute(index, request, answer);
   // A body that cannot be decoded fails without any effect. Only failed entries are examined, so that the others are decoded
@@ -229,7 +230,7 @@ Outcome Applier::execute_kv(const wire::InternalRequest& request, mvcc::Answer a
   base::Result<mvcc::Reply> reply = mvcc::execute(parts_.store, request.op, request.body, answer, rules);
   if (!reply.ok()) return {reply.status(), 0, {}};
   parts_.checksums.add(reply->branches);
-  return {Status(), reply->revision, std::move(reply->fields)};
+  return {Status(), reply->revision, std::move(reply->fields), std::move(reply->deferred)};
 }
 
 Outcome Applier::execute_v2(std::string_view body) {

@@ -28,17 +28,19 @@ inline asio::awaitable<void> await_worker(base::Worker& worker, std::function<vo
 
 // `work` runs on a fiber for as long as it is `wanted`, see Turns::add_long(); the coroutine waits for its end in any case.
 template <class Token>
-auto work_in_turns_and_wait(Turns& turns, std::function<void()> work, std::function<bool()> wanted, Token&& token) {
+auto work_in_turns_and_wait(Turns& turns, ClientKey client, std::function<void()> work, std::function<bool()> wanted,
+                            Token&& token) {
   return asio::async_initiate<Token, void()>(
-      [&turns](auto handler, std::function<void()> job, std::function<bool()> still) {
+      [&turns, client](auto handler, std::function<void()> job, std::function<bool()> still) {
         auto shared = std::make_shared<decltype(handler)>(std::move(handler));
-        turns.add_long(std::move(job), std::move(still), [shared] { std::move (*shared)(); });
+        turns.add_long(std::move(job), std::move(still), [shared] { std::move (*shared)(); }, client);
       },
       token, std::move(work), std::move(wanted));
 }
 
-inline asio::awaitable<void> await_turns(Turns& turns, std::function<void()> work, std::function<bool()> wanted) {
-  co_await work_in_turns_and_wait(turns, std::move(work), std::move(wanted), asio::use_awaitable);
+inline asio::awaitable<void> await_turns(Turns& turns, std::function<void()> work, std::function<bool()> wanted,
+                                         ClientKey client = kNoClient) {
+  co_await work_in_turns_and_wait(turns, client, std::move(work), std::move(wanted), asio::use_awaitable);
 }
 
 }  // namespace member

@@ -724,7 +724,8 @@ std::string Node::metrics_text() {
   metrics.compact_revision.set(static_cast<double>(store_->compact_revision()));
   metrics.db_total_size.set(static_cast<double>(db_size_bytes()));
   metrics.db_total_size_in_use.set(static_cast<double>(db_size_in_use_bytes()));
-  metrics.db_open_read_transactions.set(static_cast<double>(1 + big_reads));  // One always reads the present.
+  const size_t long_reads = big_reads + read_slots_.responses.used();
+  metrics.db_open_read_transactions.set(static_cast<double>(1 + long_reads));  // One always reads the present.
   watchers_->refresh_metrics();
   metrics.known_peers.clear();
   for (const auto& [member, ignored] : membership().members()) {

@@ -27,6 +27,7 @@
 #include "member/maintenance/value_log_gc.h"
 #include "member/observe/health.h"
 #include "member/read_queue.h"
+#include "member/read_slots.h"
 #include "member/replication/snapshot_installation.h"
 #include "member/request_id.h"
 #include "member/turns.h"
@@ -154,8 +155,9 @@ class Node final : public Consensus,
   const Access& access() const { return *access_; }
   VersionMonitor& versions() { return *versions_; }
   cluster::V2Store& v2_store() { return *v2_store_; }
-  size_t big_reads = 0;  // range_source counts itself here
+  size_t big_reads = 0;  // usage scans in progress
   Turns& turns() { return turns_; }
+  ReadSlots& read_slots() { return read_slots_; }
 
   base::NodeId id() const { return membership_.self(); }
   base::NodeId leader() const override;
@@ -268,6 +270,7 @@ class Node final : public Consensus,
   std::unique_ptr<DivergenceMonitor> divergence_;
   std::unique_ptr<RaftDriver> driver_;
   Turns turns_;
+  ReadSlots read_slots_{turns_};
 
   EngineCommits commits_{backend_, environment_, *this};
   SnapshotInstallation installation_{backend_, *engine_, environment_, *this};

@@ -1,11 +1,13 @@
-// Time slicing of long reads on the core loop. All clients share one FIFO queue, so they get equal shares. Each pass of the
-// loop runs pieces from it for at most kTurnMax, which bounds the delay of other work however many reads there are. Owner: core
-// loop.
+// Time slicing of long reads on the core loop. Each client has a FIFO queue of short pieces, and the queues are served
+// round-robin, so a client's share does not depend on how many reads it has. Each pass of the loop runs pieces for at most
+// kTurnMax, which bounds the delay of other work however many reads there are. Owner: core loop.
 #pragma once
 
+#include <cstdint>
 #include <deque>
 #include <functional>
 #include <list>
+#include <map>
 #include <memory>
 
 #include "base/fiber.h"
@@ -13,9 +15,14 @@
 
 namespace member {
 
+// Identifies a client for scheduling.
+using ClientKey = uint64_t;
+// Work that is not attributed to a client shares one queue.
+inline constexpr ClientKey kNoClient = 0;
+
 class Turns {
  public:
-  static constexpr base::Duration kTurnMax = std::chrono::milliseconds(3);
+  static constexpr base::Duration kTurnMax = std::chrono::milliseconds(1);
   static constexpr size_t kPiecesMax = 8;  // per turn: their output is encoded and sent afterwards
 
   explicit Turns(base::Loop& loop) : loop_(loop), alive_(std::make_shared<bool>(true)) {}
@@ -24,11 +31,13 @@ class Turns {
   Turns& operator=(const Turns&) = delete;
 
   // Runs `piece`, which is short, in one of the next turns.
-  void add(std::function<void()> piece);
+  void add(ClientKey client, std::function<void()> piece);
+  void add(std::function<void()> piece) { add(kNoClient, std::move(piece)); }
 
   // Runs `work` on a fiber, which yields at base::Fiber::worked(). `wanted` is checked before each slice; once it returns
   // false, the fiber is cancelled. `done` runs afterwards, outside the fiber.
-  void add_long(std::function<void()> work, std::function<bool()> wanted, std::function<void()> done);
+  void add_long(std::function<void()> work, std::function<bool()> wanted, std::function<void()> done,
+                ClientKey client = kNoClient);
   // Cancels all long work and runs it to completion now, because the data that it reads is about to be replaced.
   void end_long();
 
@@ -43,12 +52,15 @@ class Turns {
   using Position = std::list<Long>::iterator;
   void schedule();
   void turn();
-  void resume(Position at);
+  std::function<void()> take_next();
+  void resume_later(ClientKey client, Position at);
   void finish(Position at);
 
   base::Loop& loop_;
   const std::shared_ptr<bool> alive_;
-  std::deque<std::function<void()>> pieces_;
+  std::map<ClientKey, std::deque<std::function<void()>>> queues_;  // none is empty
+  std::deque<ClientKey> rotation_;                                 // the keys of queues_, in the order of service
+  size_t pieces_ = 0;
   std::list<Long> long_;
   uint64_t generation_ = 0;  // of long_: invalidates the queued pieces of work that end_long() ended
   bool scheduled_ = false;

@@ -12,6 +12,10 @@
 #include "base/clock.h"
 #include "base/status.h"
 
+namespace mvcc {
+class DeferredReply;
+}
+
 namespace member {
 
 // The result of applying an entry: an error, or the response without its header, and the revision for that header.
@@ -19,6 +23,7 @@ struct Outcome {
   base::Status status;
   int64_t revision = 0;
   std::string fields;
+  std::shared_ptr<mvcc::DeferredReply> deferred = nullptr;  // replaces `fields`, for a Waiter that accepts it
 };
 
 class Waiter {
@@ -28,6 +33,8 @@ class Waiter {
   virtual void done(Outcome outcome) = 0;
   // Whether the client has gone. Checked only for requests that may wait for long.
   virtual bool abandoned() const { return false; }
+  // Whether it completes the long reads of a transaction itself, after the entry has been applied.
+  virtual bool accepts_deferred() const { return false; }
 };
 
 // Operations that complete several waiters do so in the order in which they were added.

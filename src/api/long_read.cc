@@ -1,0 +1,92 @@
+#include "api/long_read.h"
+
+#include <memory>
+#include <string_view>
+#include <utility>
+
+#include "member/errors.h"
+#include "rpc/unnamed_certificate.h"
+
+namespace api {
+namespace {
+
+using member::SlotPool;
+
+// The first slot that a permit lacks, and its pool. Both are null if the permit is complete.
+std::pair<SlotPool::Slot*, SlotPool*> missing_slot(member::ReadSlots& pools, mvcc::SortSize sort, ReadPermit& permit) {
+  if (permit.response == nullptr) return {&permit.response, &pools.responses};
+  if (sort == mvcc::SortSize::kLargeOutput && permit.sorted_response == nullptr) {
+    return {&permit.sorted_response, &pools.sorted_responses};
+  }
+  if (sort != mvcc::SortSize::kSmall && permit.sort == nullptr) return {&permit.sort, &pools.sorts};
+  return {nullptr, nullptr};
+}
+
+// Takes the slots one after the other.
+struct ReadAdmission : std::enable_shared_from_this<ReadAdmission> {
+  ReadAdmission(member::Node& n, member::ClientKey c, mvcc::SortSize s, std::function<bool()> w,
+                std::function<void(ReadPermit)> a)
+      : node(n), client(c), sort(s), wanted(std::move(w)), admitted(std::move(a)) {}
+
+  void take_next() {
+    const auto [slot, pool] = missing_slot(node.read_slots(), sort, permit);
+    if (slot == nullptr) return admitted(std::move(permit));
+    pool->take(client, wanted, [self = shared_from_this(), place = slot](SlotPool::Slot granted) {
+      if (granted == nullptr || !self->wanted()) return self->admitted({});
+      *place = std::move(granted);
+      self->take_next();
+    });
+  }
+
+  member::Node& node;
+  const member::ClientKey client;
+  const mvcc::SortSize sort;
+  const std::function<bool()> wanted;
+  const std::function<void(ReadPermit)> admitted;
+  ReadPermit permit;
+};
+
+}  // namespace
+
+member::ClientKey client_of(const member::Caller& caller) {
+  std::string_view name = caller.who.user;
+  if (name.empty()) name = caller.context->tls_common_name;
+  if (name.empty() || name == rpc::kUnnamedCertificate) name = caller.context->peer;
+  return std::hash<std::string_view>()(name);
+}
+
+ReadPermit try_admit_read(member::Node& node, member::ClientKey client, mvcc::SortSize sort) {
+  ReadPermit permit;
+  for (;;) {
+    const auto [slot, pool] = missing_slot(node.read_slots(), sort, permit);
+    if (slot == nullptr) return permit;
+    *slot = pool->try_take(client);
+    if (*slot == nullptr) return {};
+  }
+}
+
+void admit_read(member::Node& node, member::ClientKey client, mvcc::SortSize sort, const std::function<bool()>& wanted,
+                const std::function<void(ReadPermit)>& admitted) {
+  std::make_shared<ReadAdmission>(node, client, sort, wanted, admitted)->take_next();
+}
+
+asio::awaitable<ReadPermit> await_read_permit(member::Node& node, member::ClientKey client, mvcc::SortSize sort,
+                                              std::function<bool()> wanted) {
+  ReadPermit permit;
+  const auto start = [&](auto handler) {
+    const auto resume = std::make_shared<decltype(handler)>(std::move(handler));
+    admit_read(node, client, sort, wanted, [&permit, resume](ReadPermit granted) {
+      permit = std::move(granted);
+      std::move (*resume)();
+    });
+  };
+  co_await asio::async_initiate<const asio::use_awaitable_t<>&, void()>(start, asio::use_awaitable);
+  co_return permit;
+}
+
+base::Status read_aborted(const member::Node& node) {
+  if (node.stopping()) return member::errors::stopped();
+  return base::Status(base::Code::kUnavailable, "etcdserver: the read was aborted");
+}
+
+}  // namespace api

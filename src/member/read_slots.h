@@ -1,0 +1,84 @@
+// Bounds the memory of long reads by bounding how many run at once. A read that finds no free slot waits. Clients take turns,
+// and no client can hold all slots of a kind. Owner: core loop.
+#pragma once
+
+#include <cstddef>
+#include <deque>
+#include <functional>
+#include <map>
+#include <memory>
+
+#include "member/turns.h"
+
+namespace member {
+
+// A counting semaphore that serves clients round-robin, and each client's requests in order.
+class SlotPool {
+ public:
+  // The slot is free again when the last copy is destroyed, which may be after the pool.
+  using Slot = std::shared_ptr<const void>;
+
+  // `turns` outlives the pool.
+  SlotPool(Turns& turns, size_t slots_max, size_t client_slots_max)
+      : turns_(turns), slots_max_(slots_max), client_slots_max_(client_slots_max) {}
+  ~SlotPool() { *alive_ = false; }
+  SlotPool(const SlotPool&) = delete;
+  SlotPool& operator=(const SlotPool&) = delete;
+
+  // Null: the client must wait.
+  Slot try_take(ClientKey client);
+  // `granted` runs once, in a later turn. It may get null instead of a slot once `wanted` returns false.
+  void take(ClientKey client, std::function<bool()> wanted, std::function<void(Slot)> granted);
+
+  size_t used() const { return used_; }
+  size_t waiting() const { return waiting_; }
+
+ private:
+  // Requests that are no longer wanted are dropped whenever the queues have doubled, from this length on.
+  static constexpr size_t kSweepFrom = 64;
+
+  struct Request {
+    std::function<bool()> wanted;
+    std::function<void(Slot)> granted;
+  };
+  struct Client {
+    size_t used = 0;
+    std::deque<Request> requests;
+    bool in_rotation = false;
+  };
+  struct Held;
+
+  Slot occupy(ClientKey key);
+  void release(ClientKey key);
+  void enter_rotation(ClientKey key);
+  void grant();
+  void answer(ClientKey key, Request request, Slot slot);
+  void sweep();
+
+  Turns& turns_;
+  const size_t slots_max_, client_slots_max_;
+  const std::shared_ptr<bool> alive_ = std::make_shared<bool>(true);
+  std::map<ClientKey, Client> clients_;  // those that hold a slot or are in the rotation
+  // Clients that wait and are below their own bound. Invariant: empty unless all slots are used.
+  std::deque<ClientKey> rotation_;
+  size_t used_ = 0, waiting_ = 0;
+  size_t sweep_at_ = kSweepFrom;
+};
+
+// A read takes the slots that it needs in this order, so that reads cannot deadlock.
+struct ReadSlots {
+  static constexpr size_t kResponsesMax = 4096, kClientResponsesMax = 1024;
+  static constexpr size_t kSortedResponsesMax = 16, kClientSortedResponsesMax = 4;
+  static constexpr size_t kSortsMax = 3, kClientSortsMax = 2;
+
+  explicit ReadSlots(Turns& turns)
+      : responses(turns, kResponsesMax, kClientResponsesMax),
+        sorted_responses(turns, kSortedResponsesMax, kClientSortedResponsesMax),
+        sorts(turns, kSortsMax, kClientSortsMax) {}
+
+  SlotPool responses;         // every long read, until its response is sent: each pins a view of the store
+  SlotPool sorted_responses;  // mvcc::SortSize::kLargeOutput, until the response is sent
+  SlotPool sorts;             // kLargeInput and kLargeOutput, until the pairs are sorted
+};
+
+}  // namespace member

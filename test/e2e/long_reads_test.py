@@ -1,0 +1,164 @@
+#!/usr/bin/env python3
+"""Long reads wait for slots per client, and those inside a write transaction do not hold up later writes.
+
+A client that opens no flow-control window keeps its slots, which makes its next read wait for as long as the test needs."""
+
+import base64
+import json
+import os
+import re
+import signal
+import struct
+import tempfile
+import unittest
+
+import harness
+from raw_grpc import HEADERS, RST_STREAM, WINDOW_UPDATE, Connection, field, fields, frame
+
+RANGE, STREAM, PUT, TXN, DELETE, COMPACT = (
+    f"/etcdserverpb.KV/{name}" for name in ("Range", "RangeStream", "Put", "Txn", "DeleteRange", "Compact"))
+KEYS = 10_100  # a sorted response with more than 10,000 pairs needs a slot
+CLIENT_SORTED_RESPONSES_MAX, CLIENT_RESPONSES_MAX, RESPONSES_MAX = 4, 1024, 4096
+BY_VERSION, BY_MOD, BY_VALUE = 1, 3, 4
+NO_ORDER, DESCEND = 0, 2  # without an order the target ascends
+CANCEL = 8
+WINDOW = 1 << 30
+ALL = field(1, b"k") + field(2, b"l")
+SERIALIZABLE = field(7, 1)
+
+
+def sorted_by(target, limit=0, order=DESCEND):
+    return ALL + field(3, limit) + field(5, order) + field(6, target)
+
+
+def values(message, number):
+    return [value for found, value in fields(message) if found == number]
+
+
+def pairs(range_response):
+    """(key, value) of each pair."""
+    return [(pair[1], pair.get(5, b"")) for pair in map(dict, map(fields, values(range_response, 2)))]
+
+
+def put(key, value):
+    return field(2, field(1, key) + field(2, value))
+
+
+def txn(*operations):
+    return b"".join(field(2, operation) for operation in operations)
+
+
+def range_responses(txn_response):
+    return [found for operation in values(txn_response, 3) for found in values(operation, 1)]
+
+
+def open_window(connection, stream):
+    connection.send(*(frame(WINDOW_UPDATE, 0, number, struct.pack(">I", WINDOW)) for number in (0, stream)))
+
+
+def cancel(connection, streams):
+    connection.send(*(frame(RST_STREAM, 0, stream, struct.pack(">I", CANCEL)) for stream in streams))
+
+
+class LongReads(unittest.TestCase):
+    def start(self, *flags):
+        self.member = harness.Member(*flags).start()
+        self.addCleanup(self.member.remove)
+        self.client = self.connect(WINDOW)
+        for start in range(0, KEYS, 100):
+            self.call(TXN, txn(*(put(b"k%05d" % i, b"%0120d" % (i * 7919 % KEYS)) for i in range(start, start + 100))))
+
+    def connect(self, window):
+        connection = Connection(self.member.client_url, window=window, seconds=120)
+        self.addCleanup(connection.close)
+        return connection
+
+    def call(self, path, request):
+        answer = self.client.call(path, request)
+        self.assertTrue(answer, f"{path} failed")
+        return answer[5:]
+
+    def long_reads(self):
+        text = self.member.get("/metrics")[2].decode()
+        return int(re.search(r"^etcd_mvcc_db_open_read_transactions (\d+)", text, re.M)[1]) - 1
+
+    def hold_sorted_slots(self):
+        """A connection whose next large sort has to wait, and the streams that cause this."""
+        connection = self.connect(0)
+        streams = [connection.start(RANGE, sorted_by(BY_MOD)) for _ in range(CLIENT_SORTED_RESPONSES_MAX)]
+        for _ in streams:
+            while connection.read_frame()[0] != HEADERS:
+                pass
+        return connection, streams
+
+    def test_a_range_in_a_write_transaction_is_read_later_at_its_own_revision(self):
+        self.start()
+        before = pairs(self.call(RANGE, sorted_by(BY_VALUE)))
+        slow, blockers = self.hold_sorted_slots()
+        stream = slow.start(TXN, txn(put(b"ka", b"2"), field(1, sorted_by(BY_VALUE)), put(b"kb", b"3"),
+                                     field(1, sorted_by(BY_VALUE, 1))))
+        harness.wait_until("the transaction is applied", lambda: pairs(self.call(RANGE, field(1, b"kb"))))
+        self.assertEqual(pairs(self.call(RANGE, sorted_by(BY_VALUE)))[:2], [(b"kb", b"3"), (b"ka", b"2")])
+        self.call(DELETE, ALL)
+        revision = dict(fields(values(self.call(PUT, field(1, b"x")), 1)[0]))[3]
+        self.call(COMPACT, field(1, revision) + field(2, 1))
+        harness.wait_until("only the blockers and the transaction read", lambda: self.long_reads() == len(blockers) + 1)
+        cancel(slow, blockers)
+        open_window(slow, stream)
+        first, second = range_responses(slow.finish(stream)[5:])
+        self.assertEqual(pairs(first), [(b"ka", b"2"), *before])
+        self.assertEqual(pairs(second), [(b"kb", b"3")])
+        harness.wait_until("all slots are free", lambda: self.long_reads() == 0)
+
+    def test_a_limit_gives_the_start_of_the_complete_order_in_every_method(self):
+        self.start()
+        for target, order in ((BY_VERSION, NO_ORDER), (BY_MOD, DESCEND), (BY_VALUE, NO_ORDER)):
+            with self.subTest(target=target):
+                expected, request = pairs(self.call(RANGE, sorted_by(target, 0, order)))[:3], sorted_by(target, 3, order)
+                self.assertEqual(pairs(self.call(RANGE, request)), expected)
+                if order == NO_ORDER:  # RangeStream refuses the others
+                    self.assertEqual(pairs(values(self.call(STREAM, request), 1)[0]), expected)
+                for writes in ((), (put(b"x", b""),)):
+                    self.assertEqual(pairs(range_responses(self.call(TXN, txn(*writes, field(1, request))))[0]), expected)
+
+    def test_a_client_with_too_many_long_reads_waits_and_does_not_block_others(self):
+        self.start()
+        slow = self.connect(0)
+        request = ALL + field(3, 600) + SERIALIZABLE
+        streams = [slow.start(RANGE, request) for _ in range(RESPONSES_MAX + 10)]
+        harness.wait_until("the reads have begun", self.long_reads)
+        self.assertEqual(len(pairs(self.call(RANGE, request))), 600)
+        harness.wait_until("the client holds only its share", lambda: self.long_reads() <= CLIENT_RESPONSES_MAX)
+        cancel(slow, streams[:-1])
+        open_window(slow, streams[-1])
+        self.assertEqual(len(pairs(slow.finish(streams[-1])[5:])), 600)
+
+    def test_a_member_stops_while_reads_wait(self):
+        self.start()
+        slow, blockers = self.hold_sorted_slots()
+        for path, request in ((RANGE, sorted_by(BY_MOD)), (STREAM, sorted_by(BY_MOD, 0, NO_ORDER)),
+                              (TXN, txn(put(b"x", b""), field(1, sorted_by(BY_MOD))))):
+            slow.start(path, request)
+        harness.wait_until("the reads are waiting", lambda: self.long_reads() == len(blockers) + 3)
+        self.member.process.send_signal(signal.SIGTERM)
+        slow.close()
+        self.assertEqual(self.member.wait(), -signal.SIGTERM, self.member.log.text()[-3000:])
+
+    def test_the_gateway_and_the_audit_log_get_a_deferred_response(self):
+        directory = tempfile.TemporaryDirectory()
+        self.addCleanup(directory.cleanup)
+        log = os.path.join(directory.name, "audit.log")
+        everything = {"key": base64.b64encode(b"k").decode(), "range_end": base64.b64encode(b"l").decode(), "prev_kv": True}
+        for flags in ((), (f"--audit-log-outputs={log}", "--audit-log-methods=DeleteRange")):
+            self.start(*flags)
+            code, _, body = self.member.get("/v3/kv/deleterange", "POST", json.dumps(everything))
+            self.assertEqual((code, len(json.loads(body)["prev_kvs"])), (200, KEYS))
+
+        def logged():
+            with open(log, encoding="utf-8") as lines:
+                return f'"deleted":{KEYS}' in lines.read()
+        harness.wait_until("the audit log names the deletion", logged)
+
+
+if __name__ == "__main__":
+    harness.main()
