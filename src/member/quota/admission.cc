@@ -89,6 +89,7 @@ class ReservingWaiter final : public Waiter {
     inner_->done(std::move(outcome));
   }
   bool abandoned() const override { return inner_->abandoned(); }
+  bool accepts_deferred() const override { return inner_->accepts_deferred(); }
 
  private:
   const Claims claims_;
