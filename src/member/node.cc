@@ -135,7 +135,6 @@ Node::Node(const cluster::Config& config, Environment environment, datadir::Data
       reads_(request_ids_),
       leader_guard_(std::make_unique<LeaderGuard>(std::chrono::milliseconds(config.election_ms))),
       versions_(std::make_unique<VersionMonitor>(config_, environment_, backend_, membership_, *this)),
-      reconfiguration_(std::make_unique<Reconfiguration>(*this)),
       turns_(environment.loop) {}
 
 Node::~Node() = default;
@@ -273,6 +272,8 @@ Status Node::recover(datadir::DataDir& data) {
 
   // 4. The log: entries after the applied index are applied again.
   driver_ = std::make_unique<RaftDriver>(config_, environment_, membership_, make_driver_host(*this));
+  reconfiguration_ = std::make_unique<Reconfiguration>(config_, environment_, membership_, *driver_, *this,
+                                                       static_cast<Reconfiguration::Owner&>(*this));
   return driver_->start(data, applied, commits_.term(), *members);
 }
 

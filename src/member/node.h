@@ -28,6 +28,7 @@
 #include "member/observe/health.h"
 #include "member/read_queue.h"
 #include "member/read_slots.h"
+#include "member/replication/reconfiguration.h"
 #include "member/replication/snapshot_installation.h"
 #include "member/request_id.h"
 #include "member/turns.h"
@@ -57,7 +58,6 @@ class IndexKeeper;
 class Quota;
 class QuotaTable;
 class RaftDriver;
-class Reconfiguration;
 class VersionMonitor;
 class Watchers;
 
@@ -74,6 +74,7 @@ class Node final : public Consensus,
                    private DivergenceMonitor::Owner,
                    private EngineCommits::Owner,
                    private Maintainer::Owner,
+                   private Reconfiguration::Owner,
                    private SnapshotInstallation::Owner {
  public:
   // Reads all state back into memory (store, members, alarms). REQUIRES: data from open_data_dir.
@@ -91,7 +92,7 @@ class Node final : public Consensus,
   void on_removed(base::Duration delay);
   // Ends every wait with `server stopped`, makes what is applied durable, then runs `done`. Nothing may be called after.
   void stop(std::function<void()> done);
-  bool stopping() const { return stopping_; }
+  bool stopping() const override { return stopping_; }
 
   // --- requests ---
   // Proposes a request, in its canonical encoding. The permissions of `who` are checked when it is applied. `waiter` gets the
@@ -107,7 +108,7 @@ class Node final : public Consensus,
                        std::function<void(const base::Status&)> done) override;
   // Proposes a membership change and fills in its id. `waiter` gets the errors of cluster::Membership. Without a leader the
   // change is queued until there is one or its client disconnects.
-  void propose_conf_change(raft::ConfChange change, std::unique_ptr<Waiter> waiter);
+  void propose_conf_change(raft::ConfChange change, std::unique_ptr<Waiter> waiter) override;
   // Runs `reader` when the state machine holds everything that was acknowledged before this call.
   void linearizable_read(std::unique_ptr<Reader> reader);
   void linearizable_barrier(std::function<void(const base::Status&)> done) override;

@@ -4,7 +4,6 @@
 #include "base/log.h"
 #include "cluster/member_client.h"
 #include "member/errors.h"
-#include "member/node.h"
 #include "member/replication/raft_driver.h"
 #include "peer/transport.h"
 
@@ -60,16 +59,16 @@ std::string_view type_text(raft::ConfChangeType type) { return raft::name_of(typ
 // Waits for the result of a conf change.
 class ChangeWaiter final : public Waiter {
  public:
-  ChangeWaiter(Node& node, raft::ConfChange change, Reconfiguration::Done done, Reconfiguration::Gone gone)
-      : node_(node), change_(std::move(change)), done_(std::move(done)), gone_(std::move(gone)) {}
+  ChangeWaiter(base::Loop& loop, NodeId self, raft::ConfChange change, Reconfiguration::Done done, Reconfiguration::Gone gone)
+      : loop_(loop), self_(self), change_(std::move(change)), done_(std::move(done)), gone_(std::move(gone)) {}
   bool abandoned() const override { return gone_ && gone_(); }
   void done(Outcome outcome) override {
     // After this turn: by then Raft has the change, too.
-    node_.environment().loop.post(
-        [&node = node_, change = std::move(change_), status = std::move(outcome.status), done = std::move(done_)] {
+    loop_.post(
+        [self = self_, change = std::move(change_), status = std::move(outcome.status), done = std::move(done_)] {
           if (status.code() != Code::kUnavailable) {  // The outcome is known.
             base::log::info("applied a configuration change through raft",
-                            {{"local-member-id", base::hex(node.id().value())},
+                            {{"local-member-id", base::hex(self.value())},
                              {"raft-conf-change", type_text(change.type)},
                              {"raft-conf-change-node-id", base::hex(change.node_id.value())}});
           }
@@ -78,7 +77,8 @@ class ChangeWaiter final : public Waiter {
   }
 
  private:
-  Node& node_;
+  base::Loop& loop_;
+  NodeId self_;
   raft::ConfChange change_;
   Reconfiguration::Done done_;
   Reconfiguration::Gone gone_;
@@ -115,39 +115,39 @@ bool may_make(const cluster::Membership& membership, const raft::ConfChange& cha
 
 // Voters that have been connected for kHealthInterval, including this member.
 size_t Reconfiguration::connected_voters() const {
-  const base::Instant since = node_.environment().loop.clock().now() - kHealthInterval;
+  const base::Instant since = environment_.loop.clock().now() - kHealthInterval;
   size_t connected = 0;
-  for (const auto& [id, member] : node_.membership().members()) {
+  for (const auto& [id, member] : membership_.members()) {
     if (member.is_learner) continue;
-    if (id == node_.id()) {
+    if (id == membership_.self()) {
       ++connected;
       continue;
     }
-    if (node_.environment().peers == nullptr) continue;
-    const std::optional<base::Instant> active = node_.environment().peers->active_since(id);
+    if (environment_.peers == nullptr) continue;
+    const std::optional<base::Instant> active = environment_.peers->active_since(id);
     if (active && *active < since) ++connected;
   }
   return connected;
 }
 
 void Reconfiguration::propose(raft::ConfChange change, Done done, Gone gone) {
-  auto waiter = std::make_unique<ChangeWaiter>(node_, change, std::move(done), std::move(gone));
-  node_.propose_conf_change(std::move(change), std::move(waiter));
+  auto waiter = std::make_unique<ChangeWaiter>(environment_.loop, membership_.self(), change, std::move(done), std::move(gone));
+  owner_.propose_conf_change(std::move(change), std::move(waiter));
 }
 
 // --- add, remove, update ----------------------------------------------------------------------------------------------------
 
 Status Reconfiguration::check_add(const cluster::Member& member) const {
-  if (!node_.config().strict_reconfig_check) return {};
-  const std::string self = base::hex(node_.id().value());
-  if (!member.is_learner && !may_add_voter(node_.membership())) {
+  if (!config_.strict_reconfig_check) return {};
+  const std::string self = base::hex(membership_.self().value());
+  if (!member.is_learner && !may_add_voter(membership_)) {
     base::log::warn("rejecting member add request; not enough healthy members",
                     {{"local-member-id", self},
                      {"requested-member-add", cluster::go_text(member)},
                      {"error", errors::not_enough_started_members()}});
     return errors::not_enough_started_members();
   }
-  const size_t voters = node_.membership().voter_count();
+  const size_t voters = membership_.voter_count();
   if (voters > 1 && connected_voters() < quorum(voters + 1)) {
     base::log::warn(
         "rejecting member add request; local member has not been connected to majority peers, reconfigure breaks "
@@ -165,19 +165,19 @@ void Reconfiguration::add(const cluster::Member& member, Done done, Gone gone) {
 }
 
 Status Reconfiguration::check_remove(NodeId id) const {
-  if (!node_.config().strict_reconfig_check || node_.membership().is_learner(id)) return {};
-  const std::string self = base::hex(node_.id().value()), target = base::hex(id.value());
-  if (!may_remove_voter(node_.membership(), id)) {
+  if (!config_.strict_reconfig_check || membership_.is_learner(id)) return {};
+  const std::string self = base::hex(membership_.self().value()), target = base::hex(id.value());
+  if (!may_remove_voter(membership_, id)) {
     base::log::warn(
         "rejecting member remove request; not enough healthy members",
         {{"local-member-id", self}, {"requested-member-remove-id", target}, {"error", errors::not_enough_started_members()}});
     return errors::not_enough_started_members();
   }
-  peer::Transport* peers = node_.environment().peers;
-  const bool is_down = id != node_.id() && (peers == nullptr || !peers->active_since(id));
+  peer::Transport* peers = environment_.peers;
+  const bool is_down = id != membership_.self() && (peers == nullptr || !peers->active_since(id));
   if (is_down) return {};  // it is not part of the active quorum
   const size_t active = connected_voters();
-  if (active < 2 + (node_.membership().voter_count() - 1) / 2) {
+  if (active < 2 + (membership_.voter_count() - 1) / 2) {
     base::log::warn(
         "rejecting member remove request; local member has not been connected to all peers, reconfigure breaks "
         "active quorum",
@@ -200,15 +200,15 @@ void Reconfiguration::update(NodeId id, const std::vector<std::string>& peer_url
   member.id = id;
   member.peer_urls = peer_urls;
   // Without this field, etcd up to 3.5 would turn a learner into a voter.
-  member.is_learner = node_.membership().is_learner(id);
+  member.is_learner = membership_.is_learner(id);
   propose({0, raft::ConfChangeType::kUpdateNode, id, cluster::member_json(member)}, std::move(done), std::move(gone));
 }
 
 // --- promotion --------------------------------------------------------------------------------------------------------------
 
 Status Reconfiguration::check_promote(NodeId id) const {
-  const raft::NodeStatus status = node_.driver().status();
-  const auto learner = status.progress.find(id), own = status.progress.find(node_.id());
+  const raft::NodeStatus status = driver_.status();
+  const auto learner = status.progress.find(id), own = status.progress.find(membership_.self());
   if (learner == status.progress.end() || own == status.progress.end()) return errors::member_not_found();
   const double ready = static_cast<double>(learner->second.match.value()) /
                        static_cast<double>(std::max<uint64_t>(own->second.match.value(), 1));
@@ -217,9 +217,9 @@ Status Reconfiguration::check_promote(NodeId id) const {
                      {{"learner-ready-percent", ready}, {"ready-percent-threshold", kLearnerReadyPart}});
     return errors::learner_not_ready();
   }
-  if (node_.config().strict_reconfig_check && !may_promote(node_.membership())) {
+  if (config_.strict_reconfig_check && !may_promote(membership_)) {
     base::log::warn("rejecting member promote request; not enough healthy members",
-                    {{"local-member-id", base::hex(node_.id().value())},
+                    {{"local-member-id", base::hex(membership_.self().value())},
                      {"requested-member-remove-id", base::hex(id.value())},
                      {"error", errors::not_enough_started_members()}});
     return errors::not_enough_started_members();
@@ -228,10 +228,10 @@ Status Reconfiguration::check_promote(NodeId id) const {
 }
 
 void Reconfiguration::promote_as_leader(NodeId id, base::Instant deadline, Done done) {
-  if (!node_.is_leader()) return done(errors::not_leader());
+  if (!consensus_.is_leader()) return done(errors::not_leader());
   if (Status allowed = check_promote(id); !allowed.ok()) return done(allowed);
   const std::string context = "{\"id\":" + std::to_string(id.value()) + ",\"peerURLs\":null,\"isPromote\":true}";
-  const base::Clock& clock = node_.environment().loop.clock();
+  const base::Clock& clock = environment_.loop.clock();
   propose({0, raft::ConfChangeType::kAddNode, id, context}, std::move(done),
           [&clock, deadline] { return clock.now() >= deadline; });
 }
@@ -245,28 +245,28 @@ struct Reconfiguration::Promotion {
 };
 
 void Reconfiguration::promote(NodeId id, const std::string& token, Done done) {
-  const base::Instant deadline = node_.environment().loop.clock().now() + node_.request_timeout();
+  const base::Instant deadline = environment_.loop.clock().now() + consensus_.request_timeout();
   ask_leader(std::make_shared<Promotion>(Promotion{id, token, deadline, std::move(done)}));
 }
 
 void Reconfiguration::ask_leader_again(std::shared_ptr<Promotion> promotion) {
-  node_.environment().loop.after(kPromoteRetry, [this, promotion = std::move(promotion)] { ask_leader(promotion); });
+  environment_.loop.after(kPromoteRetry, [this, promotion = std::move(promotion)] { ask_leader(promotion); });
 }
 
 void Reconfiguration::ask_leader(std::shared_ptr<Promotion> promotion) {
-  const base::Instant now = node_.environment().loop.clock().now();
-  if (node_.stopping()) return promotion->done(errors::stopped());
+  const base::Instant now = environment_.loop.clock().now();
+  if (owner_.stopping()) return promotion->done(errors::stopped());
   if (now >= promotion->deadline) {
-    return promotion->done(node_.leader() == base::kNoNode ? errors::no_leader() : errors::timeout());
+    return promotion->done(consensus_.leader() == base::kNoNode ? errors::no_leader() : errors::timeout());
   }
-  if (node_.is_leader()) return promote_as_leader(promotion->id, promotion->deadline, promotion->done);
-  const cluster::Member* leader = node_.membership().find(node_.leader());
-  if (leader == nullptr || node_.environment().members == nullptr) return ask_leader_again(std::move(promotion));
+  if (consensus_.is_leader()) return promote_as_leader(promotion->id, promotion->deadline, promotion->done);
+  const cluster::Member* leader = membership_.find(consensus_.leader());
+  if (leader == nullptr || environment_.members == nullptr) return ask_leader_again(std::move(promotion));
   peer::Question question;
   question.method = "POST";
   question.target = "/members/promote/" + std::to_string(promotion->id.value());
   if (!promotion->token.empty()) question.fields.emplace_back("Authorization", promotion->token);
-  node_.environment().members->ask(
+  environment_.members->ask(
       *leader, std::move(question), promotion->deadline - now, [this, promotion](const Result<peer::Answer>& answer) {
         if (!answer.ok()) return ask_leader_again(promotion);
         const auto says = [&](const Status& status) { return answer->body.find(status.text()) != std::string::npos; };
@@ -282,8 +282,8 @@ void Reconfiguration::ask_leader(std::shared_ptr<Promotion> promotion) {
 // --- leadership -------------------------------------------------------------------------------------------------------------
 
 void Reconfiguration::move_leader(NodeId to, base::Duration timeout, Done done) {
-  if (!node_.is_leader()) return done(errors::not_leader());
-  const cluster::Member* member = node_.membership().find(to);
+  if (!consensus_.is_leader()) return done(errors::not_leader());
+  const cluster::Member* member = membership_.find(to);
   if (member == nullptr || member->is_learner) return done(errors::bad_leader_transferee());
   transfer(to, timeout, false, std::move(done));
 }
@@ -297,33 +297,33 @@ struct Reconfiguration::Transfer {
 };
 
 void Reconfiguration::transfer(NodeId to, base::Duration timeout, bool leaving, Done done) {
-  base::log::info("leadership transfer starting", {{"local-member-id", base::hex(node_.id().value())},
-                                                   {"current-leader-member-id", base::hex(node_.leader().value())},
+  base::log::info("leadership transfer starting", {{"local-member-id", base::hex(membership_.self().value())},
+                                                   {"current-leader-member-id", base::hex(consensus_.leader().value())},
                                                    {"transferee-member-id", base::hex(to.value())}});
-  const base::Instant now = node_.environment().loop.clock().now();
-  node_.driver().transfer_leader(to);
+  const base::Instant now = environment_.loop.clock().now();
+  driver_.transfer_leader(to);
   wait_for_leader(std::make_shared<Transfer>(Transfer{to, now, now + timeout, leaving, std::move(done)}));
 }
 
 void Reconfiguration::wait_for_leader(std::shared_ptr<Transfer> transfer) {
-  base::Loop& loop = node_.environment().loop;
-  const NodeId leader = node_.leader();
-  const bool another = leader != base::kNoNode && leader != node_.id();
+  base::Loop& loop = environment_.loop;
+  const NodeId leader = consensus_.leader();
+  const bool another = leader != base::kNoNode && leader != membership_.self();
   if (leader == transfer->to || (transfer->leaving && another)) {
     const base::Duration took = loop.clock().now() - transfer->began;
-    base::log::info("leadership transfer finished", {{"local-member-id", base::hex(node_.id().value())},
-                                                     {"old-leader-member-id", base::hex(node_.id().value())},
+    base::log::info("leadership transfer finished", {{"local-member-id", base::hex(membership_.self().value())},
+                                                     {"old-leader-member-id", base::hex(membership_.self().value())},
                                                      {"new-leader-member-id", base::hex(leader.value())},
                                                      base::log::Field::duration("took", took.count())});
     return transfer->done(Status());
   }
   if (loop.clock().now() >= transfer->deadline) return transfer->done(errors::timeout_leader_transfer());
   // Raft has aborted the transfer, because the successor hangs or could not campaign.
-  if (transfer->leaving && node_.driver().leads()) {
-    const NodeId next = node_.driver().successor();
-    if (next != base::kNoNode) node_.driver().transfer_leader(transfer->to = next);
+  if (transfer->leaving && driver_.leads()) {
+    const NodeId next = driver_.successor();
+    if (next != base::kNoNode) driver_.transfer_leader(transfer->to = next);
   }
-  if (transfer->leaving && !node_.environment().peers->reaches(transfer->to)) return transfer->done(errors::unhealthy());
+  if (transfer->leaving && !environment_.peers->reaches(transfer->to)) return transfer->done(errors::unhealthy());
   // A transfer takes about one round trip. Polling every millisecond lasts a few seconds at most.
   loop.after(std::chrono::milliseconds(1),
              [this, transfer = std::move(transfer)]() mutable { wait_for_leader(std::move(transfer)); });
@@ -331,15 +331,15 @@ void Reconfiguration::wait_for_leader(std::shared_ptr<Transfer> transfer) {
 
 void Reconfiguration::hand_over(Done done) {
   const auto skip = [&](const char* why) {
-    base::log::info(why, {{"local-member-id", base::hex(node_.id().value())},
-                          {"current-leader-member-id", base::hex(node_.leader().value())}});
+    base::log::info(why, {{"local-member-id", base::hex(membership_.self().value())},
+                          {"current-leader-member-id", base::hex(consensus_.leader().value())}});
     done(Status());
   };
-  if (!node_.is_leader()) return skip("skipped leadership transfer; local server is not leader");
-  if (node_.membership().voter_count() <= 1) return skip("skipped leadership transfer for single voting member cluster");
-  const NodeId next = node_.driver().successor();
+  if (!consensus_.is_leader()) return skip("skipped leadership transfer; local server is not leader");
+  if (membership_.voter_count() <= 1) return skip("skipped leadership transfer for single voting member cluster");
+  const NodeId next = driver_.successor();
   if (next == base::kNoNode) return done(errors::unhealthy());
-  transfer(next, node_.request_timeout(), true, std::move(done));
+  transfer(next, consensus_.request_timeout(), true, std::move(done));
 }
 
 }  // namespace member

@@ -10,12 +10,16 @@
 
 #include "base/clock.h"
 #include "base/status.h"
+#include "cluster/config.h"
 #include "cluster/membership.h"
+#include "member/consensus.h"
+#include "member/environment.h"
+#include "member/waiters.h"
 #include "peer/fetch.h"
 
 namespace member {
 
-class Node;
+class RaftDriver;
 
 inline constexpr base::Duration kHealthInterval = std::chrono::seconds(5);    // a peer connected this long is healthy
 inline constexpr double kLearnerReadyPart = 0.9;                              // of the leader's log
@@ -35,7 +39,25 @@ class Reconfiguration {
   // Whether the client has stopped waiting.
   using Gone = std::function<bool()>;
 
-  explicit Reconfiguration(Node& node) : node_(node) {}
+  class Owner {
+   public:
+    // Fills in the change's id. `waiter` gets the errors of cluster::Membership.
+    virtual void propose_conf_change(raft::ConfChange change, std::unique_ptr<Waiter> waiter) = 0;
+    virtual bool stopping() const = 0;
+
+   protected:
+    ~Owner() = default;
+  };
+
+  // All arguments outlive this.
+  Reconfiguration(const cluster::Config& config, const Environment& environment, const cluster::Membership& membership,
+                  RaftDriver& driver, const Consensus& consensus, Owner& owner)
+      : config_(config),
+        environment_(environment),
+        membership_(membership),
+        driver_(driver),
+        consensus_(consensus),
+        owner_(owner) {}
 
   // These wait for a leader, and to be applied, as long as their client does.
   void add(const cluster::Member& member, Done done, Gone gone = nullptr);
@@ -64,7 +86,12 @@ class Reconfiguration {
   base::Status check_promote(base::NodeId id) const;
   size_t connected_voters() const;
 
-  Node& node_;
+  const cluster::Config& config_;
+  const Environment& environment_;
+  const cluster::Membership& membership_;
+  RaftDriver& driver_;
+  const Consensus& consensus_;
+  Owner& owner_;
 };
 
 }  // namespace member
