@@ -83,6 +83,9 @@ struct AuditConfig {
 
 enum class CompactionMode { kPeriodic, kRevision };
 
+// Also the priority of members that have no such flag, such as Go etcd.
+inline constexpr uint32_t kDefaultLeaderPriority = 1;
+
 struct Config {
   // --- this member ---
   std::string name = "default";
@@ -113,6 +116,7 @@ struct Config {
   bool initial_election_tick_advance = true;
   bool pre_vote = true;
   bool strict_reconfig_check = true;
+  uint32_t leader_priority = kDefaultLeaderPriority;  // ours: the fit voter with the highest one leads
   uint64_t snapshot_count = 10000;                  // applied entries between snapshots
   uint64_t snapshot_catchup_entries = 5000;         // entries kept in the log behind a snapshot
   uint64_t max_snapshots = 5;                       // files kept; 0: all

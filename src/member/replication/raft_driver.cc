@@ -34,6 +34,8 @@ constexpr uint64_t kInflightBytesMax = 32u << 20;
 constexpr uint64_t kElectionsBeforeTransfer = 2, kElectionsBetweenTransfers = 10;
 // Followers wait this many heartbeat intervals before they forward membership changes to a new leader.
 constexpr int kBeatsToSettle = 3;
+// A successor's priority counts only if it lacks at most this many committed entries.
+constexpr uint64_t kSuccessorLagMax = 1000;
 
 // Writes Raft's log lines with the logger name "raft", as etcd does.
 class RaftLog final : public raft::Logger {
@@ -203,6 +205,7 @@ std::string RaftDriver::status_json() const { return raft::to_json(raft_->status
 
 void RaftDriver::tick() {
   if (held_up()) return;
+  ++ticks_;
   raft_->tick();
   wal_->save_commit_soon();
   if (catch_up_.tick(raft_->raft())) wal_->purge();
@@ -235,13 +238,19 @@ void RaftDriver::transfer_leader(NodeId to) {
 }
 
 NodeId RaftDriver::successor() const {
-  using Rank = std::tuple<bool, Index>;  // recently active, then the length of its log
+  using Rank = std::tuple<bool, bool, uint32_t, Index, uint64_t>;  // responds, caught up, priority, log, last response
   std::optional<Rank> best;
   NodeId next = base::kNoNode;
   for (const auto& [id, progress] : raft_->raft().group().progress()) {
     if (id == membership_.self() || progress.is_learner || environment_.peers == nullptr || !environment_.peers->reaches(id))
       continue;
-    const Rank rank{progress.recent_active, progress.match};
+    const Candidacy candidacy = candidacies_.contains(id) ? candidacies_.at(id) : Candidacy();
+    if (candidacy.unsound) continue;
+    // Raft clears recent_active once per election timeout, so it alone would favour the first member to respond after that.
+    const uint64_t responded_at = responded_at_.contains(id) ? responded_at_.at(id) : 0;
+    const bool responds = progress.recent_active || (responded_at > 0 && ticks_ - responded_at <= config_.election_ticks() / 2);
+    const bool caught_up = progress.match + kSuccessorLagMax >= committed_;
+    const Rank rank{responds, caught_up, caught_up ? candidacy.priority : 0, progress.match, responded_at};
     if (best && rank <= *best) continue;
     best = rank;
     next = id;
@@ -404,6 +413,7 @@ bool RaftDriver::handle_ready() {
       leader_since_ = environment_.loop.clock().now();
       log_leader(before, leader_);
       heartbeats_.clear();
+      responded_at_.clear();
       host_->on_leader_change(before, leader_);
     }
     if (ready.hard_state) committed_ = std::max(committed_, ready.hard_state->commit);
@@ -636,6 +646,9 @@ void RaftDriver::on_messages(std::vector<raft::Message> messages) {
   put_appends_in_order(messages);
   for (raft::Message& message : messages) {
     if (message.to != membership_.self() || FAILPOINT_RETURNS(raftDropHeartbeat) || !is_valid_from_peer(message)) continue;
+    if (message.type == raft::MessageType::kHeartbeatResp && membership_.find(message.from) != nullptr) {
+      responded_at_[message.from] = ticks_;
+    }
     const bool is_proposal = message.type == raft::MessageType::kProp;
     const auto accept = [this](raft::Entry& entry) { return can_apply(entry) && host_->canonicalize(entry); };
     if (is_proposal && !std::ranges::all_of(message.entries, accept)) {

@@ -119,9 +119,17 @@ class RaftDriver final : public peer::Events,
   void request_read_index(std::string context);
 
   // --- leadership ---
+  // On a follower, this asks the leader for the transfer.
   void transfer_leader(base::NodeId to);
-  // On a leader: the reachable voter with the longest log, or kNoNode.
+  // On a leader: the best reachable voter, or kNoNode. Voters that respond and have caught up come first, then the highest
+  // priority, then the longest log.
   base::NodeId successor() const;
+  // What a member has reported about itself (operations/leader_priority.h).
+  struct Candidacy {
+    uint32_t priority = cluster::kDefaultLeaderPriority;
+    bool unsound = false;  // it is never a successor
+  };
+  void set_candidacies(std::map<base::NodeId, Candidacy> candidacies) { candidacies_ = std::move(candidacies); }
   // A proposal would go into this member's log as the leader's. leader() may lag behind this by a turn.
   bool leads() const;
   // A leadership transfer is in progress, so another member may already be the leader.
@@ -244,6 +252,9 @@ class RaftDriver final : public peer::Events,
   base::Index commit_at_conf_change_;  // members that were removed by it may have acknowledged writes up to here
   raft::SnapshotPtr installing_;       // null: no install is in progress
   uint64_t stalled_ticks_ = 0;         // leader: ticks without a finished WAL batch while a quorum is ahead of the WAL
+  uint64_t ticks_ = 0;
+  std::map<base::NodeId, uint64_t> responded_at_;  // leader: the tick of each member's last heartbeat response
+  std::map<base::NodeId, Candidacy> candidacies_;
   bool turn_posted_ = false;
   bool founding_ = false;  // the cluster has never had a leader
 
