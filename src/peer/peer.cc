@@ -169,6 +169,7 @@ void Peer::close() {
   closed_ = true;
   end_streams();
   pipeline_.clear();
+  pipeline_bytes_ = 0;
   for (HttpClient* client : clients_) client->close();
   for (Pause* pause : pauses_) pause->wake.notify();
   if (active_since_) {
@@ -385,10 +386,15 @@ asio::awaitable<void> Peer::write_stream(std::shared_ptr<Peer>, std::shared_ptr<
 // --- POST /raft -------------------------------------------------------------------------------------------------------------
 
 void Peer::post(raft::Message message) {
-  if (pipeline_.size() >= kPipelineQueueMax) {
+  // Raft repeats its own messages, but not a client's forwarded request, so those get the bounds of a stream's queue.
+  const bool is_request = message.type == raft::MessageType::kProp || message.type == raft::MessageType::kReadIndex;
+  const size_t bytes = held_bytes(message);
+  const bool fits = pipeline_.size() < kStreamQueueMessagesMax && pipeline_bytes_ + bytes <= kStreamQueueBytesMax;
+  if (pipeline_.size() >= kPipelineQueueMax && !(is_request && fits)) {
     shared_->metrics.sent_failures.with({name()}).add();
     return report_unreachable();
   }
+  pipeline_bytes_ += bytes;
   pipeline_.push_back(std::move(message));
   if (pipeline_workers_ >= kPipelineWorkersMax) return;
   if (shared_->gate.spawn(shared_->loop.get_executor(), "peer pipeline", work_pipeline(shared_from_this())))
@@ -402,6 +408,7 @@ asio::awaitable<void> Peer::work_pipeline(std::shared_ptr<Peer>) {
   while (!closed_ && !pipeline_.empty()) {
     const raft::Message message = std::move(pipeline_.front());
     pipeline_.pop_front();
+    pipeline_bytes_ -= held_bytes(message);
     const std::string used = url();
     Status sent;
     if (!client.is_open()) sent = co_await client.open(used, shared_->timeouts.dial);
@@ -417,6 +424,7 @@ asio::awaitable<void> Peer::work_pipeline(std::shared_ptr<Peer>) {
     report_unreachable();
     // One that does not answer gets no more of these; raft sends anew what still matters.
     pipeline_.clear();
+    pipeline_bytes_ = 0;
   }
   --pipeline_workers_;
 }

@@ -153,6 +153,7 @@ class Peer : public std::enable_shared_from_this<Peer> {
   bool closed_ = false;
   std::array<std::shared_ptr<Writer>, 2> writers_;  // by Channel; null: it has no such stream open
   std::deque<raft::Message> pipeline_;
+  size_t pipeline_bytes_ = 0;
   int pipeline_workers_ = 0;
   int snapshots_ = 0;
   std::vector<HttpClient*> clients_;  // of the coroutines, to close them

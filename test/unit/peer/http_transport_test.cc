@@ -471,6 +471,23 @@ TEST_CASE("transport: without a stream messages go by POST, and a refused one is
   CHECK_FALSE(world.transport.active_since(kOther).has_value());
 }
 
+TEST_CASE("transport: a burst of forwarded proposals waits for POST up to the bounds of a stream") {
+  World world;
+  world.dialer.takes_nothing = true;
+  const auto dropped = [&world] { return world.metrics.sent_failures.with({"b"}).value(); };
+  size_t fitting = kStreamQueueMessagesMax, bytes = 10;
+  SUBCASE("many") {}
+  SUBCASE("large") {
+    fitting = 2 * kPipelineQueueMax;
+    bytes = kStreamQueueBytesMax / fitting - 1024;
+  }
+  const raft::Message proposal = world.message(raft::MessageType::kProp, bytes);
+  for (size_t i = 0; i < fitting; ++i) world.send(proposal);
+  CHECK(dropped() == 0);
+  world.send(proposal);
+  CHECK(dropped() == 1);
+}
+
 TEST_CASE("transport: requests of strangers, of removed members, and for others") {
   World world;
   std::map<std::string, std::string, std::less<>> fields{{"x-server-version", "3.7.1"},
