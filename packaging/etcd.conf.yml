@@ -91,6 +91,9 @@
 # File with the key that encrypts the backup.
 #backup-key-file: ''
 
+# The caught-up member with the highest priority becomes the leader (0: lead only if no other member can).
+#leader-priority: 1
+
 # Number of network threads (0: use the main thread; auto: half of the usable CPUs, at most 8, or 0 below three CPUs).
 #net-threads: auto
 

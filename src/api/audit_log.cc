@@ -37,7 +37,7 @@ constexpr auto kReadMethods = std::to_array<std::string_view>(
      "Auth/RoleList",      "Health/Check",     "Health/List",        "Health/Watch",         "Cluster/MemberList",
      "Maintenance/Status", "Maintenance/Hash", "Maintenance/HashKV", "Election/Leader",      "Election/Observe",
      "Browse/List",        "Browse/History",   "Browse/Members",     "Browse/Usage",         "Browse/Traffic",
-     "Quota/List"});
+     "Browse/Fitness",     "Quota/List"});
 constexpr auto kReadOnlyServices = std::to_array<std::string_view>({"Watch", "Browse", "Health"});
 // Names of lines that have no method in a .proto file of etcd's.
 constexpr auto kOtherMethods =

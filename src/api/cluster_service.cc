@@ -1,6 +1,7 @@
 #include "api/proto_call.h"
 #include "api/services.h"
 #include "member/errors.h"
+#include "member/operations/fitness_check.h"
 #include "member/replication/reconfiguration.h"
 #include "rpc.pb.h"
 
@@ -106,6 +107,12 @@ void promote_member(member::Node& node, member::Caller caller, rpc::UnaryCall ca
   node.is_leader() ? promote(std::string()) : node.access().token_for_members(caller, promote);
 }
 
+void report_fitness(member::Node& node, member::Caller, rpc::UnaryCall call) {
+  node.fitness().survey([shared = share(std::move(call))](const base::Result<browsepb::FitnessResponse>& cluster) {
+    cluster.ok() ? shared->finish(cluster->SerializeAsString()) : shared->finish(cluster.status());
+  });
+}
+
 }  // namespace
 
 void add_cluster_service(Services& services) {
@@ -114,6 +121,7 @@ void add_cluster_service(Services& services) {
   services.unary("/etcdserverpb.Cluster/MemberRemove", Needs::kRoot, remove_member);
   services.unary("/etcdserverpb.Cluster/MemberUpdate", Needs::kRoot, update_member);
   services.unary("/etcdserverpb.Cluster/MemberPromote", Needs::kRoot, promote_member);
+  services.unary("/browsepb.Browse/Fitness", Needs::kLogin, report_fitness);
 }
 
 }  // namespace api

@@ -24,6 +24,8 @@
 #include "member/maintenance/quota.h"
 #include "member/maintenance/version_monitor.h"
 #include "member/metrics.h"
+#include "member/operations/fitness_check.h"
+#include "member/operations/leader_priority.h"
 #include "member/quota/admission.h"
 #include "member/quota/quota_report.h"
 #include "member/replication/raft_driver.h"
@@ -274,6 +276,9 @@ Status Node::recover(datadir::DataDir& data) {
   driver_ = std::make_unique<RaftDriver>(config_, environment_, membership_, make_driver_host(*this));
   reconfiguration_ = std::make_unique<Reconfiguration>(config_, environment_, membership_, *driver_, *this,
                                                        static_cast<Reconfiguration::Owner&>(*this));
+  fitness_ = std::make_unique<FitnessCheck>(
+      FitnessCheck::Parts{config_, environment_, membership_, alarms_, health_, *driver_, *reconfiguration_, *this});
+  leader_priority_ = std::make_unique<LeaderPriority>(config_, environment_.loop.clock(), membership_, *driver_, *fitness_);
   return driver_->start(data, applied, commits_.term(), *members);
 }
 
@@ -315,6 +320,7 @@ void Node::tick() {
   next_tick_ = std::max(next_tick_ + interval, now);
   tick_timer_ = environment_.loop.at(next_tick_, [this] { tick(); });
   driver_->tick();
+  leader_priority_->tick();
   expire_waits(now);
   access_->tick(now);
   leases_->tick(now);
@@ -703,6 +709,7 @@ void Node::stop(std::function<void()> done) {
   prefix_quotas_->stop();
   corruption_checker_->stop();
   divergence_->stop();
+  fitness_->stop();
   access_->stop();
   watchers_->stop();
   leases_->stop();

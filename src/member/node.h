@@ -52,7 +52,9 @@ class Access;
 class AutoCompactor;
 class CorruptionChecker;
 class Defragmenter;
+class FitnessCheck;
 class LeaderGuard;
+class LeaderPriority;
 class Leases;
 class IndexKeeper;
 class Quota;
@@ -149,6 +151,8 @@ class Node final : public Consensus,
   Watchers& watchers() { return *watchers_; }
   RaftDriver& driver() { return *driver_; }
   Reconfiguration& reconfiguration() { return *reconfiguration_; }
+  FitnessCheck& fitness() { return *fitness_; }
+  LeaderPriority& leader_priority() { return *leader_priority_; }
   Leases& leases() { return *leases_; }
   CorruptionChecker& corruption_checker() { return *corruption_checker_; }
   LeaderGuard& leader_guard() { return *leader_guard_; }
@@ -270,6 +274,8 @@ class Node final : public Consensus,
   std::unique_ptr<QuotaTable> prefix_quotas_;
   std::unique_ptr<DivergenceMonitor> divergence_;
   std::unique_ptr<RaftDriver> driver_;
+  std::unique_ptr<FitnessCheck> fitness_;
+  std::unique_ptr<LeaderPriority> leader_priority_;
   Turns turns_;
   ReadSlots read_slots_{turns_};
 

@@ -15,6 +15,8 @@
 #include "member/maintenance/maintainer.h"
 #include "member/node.h"
 #include "member/observe/state_report.h"
+#include "member/operations/fitness_check.h"
+#include "member/operations/leader_priority.h"
 #include "member/replication/reconfiguration.h"
 #include "peer/transport.h"
 #include "web/http_access.h"
@@ -185,6 +187,14 @@ void serve_checksums(member::Node& node, const Call& call, std::string_view from
          member::encode_checksums(node.membership().cluster_id(), node.id(), run));
 }
 
+void serve_fitness(member::Node& node, const Call& call, bool uses_priorities) {
+  if (!allow_only(*call, "GET", *call)) return;
+  if (uses_priorities) node.leader_priority().on_priorities_in_use();
+  node.fitness().check_self([&node, call](const browsepb::MemberFitness& fitness) {
+    answer(node, *call, 200, "application/protobuf", fitness.SerializeAsString());
+  });
+}
+
 void serve_downgrade(member::Node& node, const Call& call) {
   if (!allow_only(*call, "GET", *call)) return;
   node.linearizable_barrier([&node, call](const Status& read) {
@@ -213,6 +223,8 @@ bool serve_member_page(member::Node& node, const Call& call, const std::string& 
     serve_checksums(node, call, std::string_view(path).substr(member::kChecksumsPage.size()));
   } else if (path.starts_with(kPromotePrefix)) {
     serve_promotion(node, call, std::string_view(path).substr(kPromotePrefix.size()));
+  } else if (path == member::kFitnessPage || path == member::kPriorityPage) {
+    serve_fitness(node, call, path == member::kPriorityPage);
   } else if (path == member::kStatePage) {
     if (allow_only(*call, "GET", *call)) {
       member::read_state(node, [&node, call](const browsepb::MemberState& state) {

@@ -12,6 +12,7 @@
 #include "member/metrics.h"
 #include "member/node.h"
 #include "rpc/gzip_response.h"
+#include "web/can_stop_page.h"
 #include "web/gateway.h"
 #include "web/health_monitor.h"
 #include "web/member_pages.h"
@@ -285,6 +286,11 @@ void Pages::serve_checked_pages(const Visit& visit) {
     return visit.finish(rpc::gzip_if_accepted(visit.call->request(), std::move(page)));
   }
   if (path == "/health") return serve_health(visit);
+  if (path == kCanStopPage) {
+    if (!visit.is_get()) return visit.finish(method_not_allowed("GET"));
+    // Without CORS headers: the page names members, which other origins must not read.
+    return serve_can_stop(node_, visit.target, [call = visit.call](HttpResponse page) { call->finish(std::move(page)); });
+  }
   for (const std::string_view root : {"/livez", "/readyz"}) {
     if (path == root || (path.starts_with(root) && path[root.size()] == '/')) return serve_checks(visit, root);
   }

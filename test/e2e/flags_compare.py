@@ -244,7 +244,8 @@ def summary(folder, code, started, stdout, lines):
         return re.sub(r'(converting YAML to JSON: yaml: ).*', r'\1', text)
     notes = ['exit %d%s' % (code, ' after it was ready' if started else '')]
     for line in stdout.splitlines():
-        own = r'    |  --(?:net-threads|enable-(?:rest|console|v2) |audit-log-|backup-|compaction-batch-)|CAUTIOUS|The unsafe'
+        own = (r'    |  --(?:net-threads|leader-priority|enable-(?:rest|console|v2) |audit-log-|backup-|compaction-batch-)'
+               r'|CAUTIOUS|The unsafe')
         if re.match(own, line):
             continue  # descriptions are each program's own, and so are some flags
         if re.match(r'(Git SHA|Go Version):', line):

@@ -330,6 +330,7 @@ void Reconfiguration::wait_for_leader(std::shared_ptr<Transfer> transfer) {
 }
 
 void Reconfiguration::hand_over(Done done) {
+  leaving_ = true;
   const auto skip = [&](const char* why) {
     base::log::info(why, {{"local-member-id", base::hex(membership_.self().value())},
                           {"current-leader-member-id", base::hex(consensus_.leader().value())}});

@@ -72,6 +72,8 @@ class Reconfiguration {
   // Before a graceful stop: transfers the leadership to RaftDriver::successor(). Ok if this member is not the leader, or once
   // any other member is. Fails as soon as the successor disconnects, so that a cluster which stops as a whole does not wait.
   void hand_over(Done done);
+  // hand_over() was called, so this member is about to stop.
+  bool leaving() const { return leaving_; }
 
  private:
   struct Promotion;
@@ -92,6 +94,7 @@ class Reconfiguration {
   RaftDriver& driver_;
   const Consensus& consensus_;
   Owner& owner_;
+  bool leaving_ = false;
 };
 
 }  // namespace member

@@ -1,0 +1,196 @@
+#include "member/operations/fitness_check.h"
+
+#include <memory>
+#include <utility>
+
+#include "base/bytes.h"
+#include "cluster/member_client.h"
+#include "member/errors.h"
+#include "member/observe/state_report.h"
+#include "member/replication/raft_driver.h"
+#include "member/replication/reconfiguration.h"
+
+namespace member {
+namespace {
+
+using base::Code;
+using base::NodeId;
+using base::Result;
+using base::Status;
+using browsepb::MemberFitness;
+
+constexpr std::string_view kLinearizablePage = "/downgrade/enabled";  // of etcd 3.5 and later
+constexpr base::Duration kWalPollInterval = std::chrono::milliseconds(5);
+constexpr size_t kFitnessBytesMax = 64u << 10;
+constexpr const char* kLagging = "has not caught up with a leader";
+constexpr const char* kCorruptAlarm = "has a CORRUPT alarm";
+
+MemberFitness unfit(const std::string& problem) {
+  MemberFitness fitness;
+  fitness.set_problem(problem);
+  return fitness;
+}
+
+MemberFitness unresponsive(const Status& error) { return unfit("does not respond: " + std::string(error.text())); }
+
+}  // namespace
+
+// --- this member ---
+
+// A linearizable read that gives up after kSelfCheckTimeout.
+void FitnessCheck::confirm(Consensus::Done done) {
+  const auto once = [pending = std::make_shared<Consensus::Done>(std::move(done))](const Status& status) {
+    if (*pending) std::exchange(*pending, nullptr)(status);
+  };
+  base::Loop& loop = parts_.environment.loop;
+  const base::TimerId timer = loop.after(kSelfCheckTimeout, [once] { once(errors::timeout()); });
+  parts_.consensus.linearizable_barrier([&loop, timer, once](const Status& status) {
+    loop.cancel(timer);
+    once(status);
+  });
+}
+
+std::string FitnessCheck::own_defect() const {
+  if (stopped_ || parts_.reconfiguration.leaving()) return "is stopping";
+  if (!parts_.health.failure().ok()) return "refuses clients: " + std::string(parts_.health.failure().text());
+  if (!parts_.health.serving()) return "does not serve clients";
+  if (parts_.alarms.all().contains({parts_.membership.self(), AlarmType::kCorrupt})) return kCorruptAlarm;
+  return "";
+}
+
+// A defect takes precedence over `problem`.
+MemberFitness FitnessCheck::own_fitness(const std::string& problem, bool unsound) const {
+  const std::string defect = own_defect();
+  MemberFitness fitness;
+  fitness.mutable_member()->set_id(parts_.membership.self().value());
+  fitness.set_problem(defect.empty() ? problem : defect);
+  fitness.set_unsound(unsound || !defect.empty());
+  fitness.set_self_reported(true);
+  fitness.set_cluster_id(parts_.membership.cluster_id());
+  fitness.set_leader_priority(parts_.config.leader_priority);
+  const peer::Transport* peers = parts_.environment.peers;
+  for (const auto& [id, member] : parts_.membership.members()) {
+    if (id != parts_.membership.self() && (peers == nullptr || !peers->reaches(id))) fitness.add_unreached_peers(id.value());
+  }
+  return fitness;
+}
+
+void FitnessCheck::check_self(Done done) {
+  if (!own_defect().empty()) return done(own_fitness("", true));
+  const base::Instant deadline = parts_.environment.loop.clock().now() + kSelfCheckTimeout;
+  confirm([this, deadline, done = std::move(done)](const Status& read) {
+    if (!read.ok()) return done(own_fitness(kLagging, false));
+    wait_for_wal(parts_.driver.applied(), deadline, done);
+  });
+}
+
+// A member applies what a quorum has committed, even while its own WAL is stalled.
+void FitnessCheck::wait_for_wal(base::Index index, base::Instant deadline, Done done) {
+  base::Loop& loop = parts_.environment.loop;
+  if (stopped_ || parts_.driver.saved() >= index) return done(own_fitness("", false));
+  if (loop.clock().now() >= deadline) return done(own_fitness("has a stalled disk", true));
+  loop.after(kWalPollInterval, [this, index, deadline, done = std::move(done)] { wait_for_wal(index, deadline, done); });
+}
+
+// --- another member ---
+
+void FitnessCheck::ask(const cluster::Member& member, std::string_view page, std::function<void(Result<peer::Answer>)> done) {
+  if (stopped_ || parts_.environment.members == nullptr) return done(errors::stopped());
+  peer::Question question;
+  question.target = page;
+  question.answer_bytes_max = kFitnessBytesMax;
+  parts_.environment.members->ask(member, std::move(question), kPeerCheckTimeout,
+                                  [this, done = std::move(done)](Result<peer::Answer> answer) {
+                                    stopped_ ? done(errors::stopped()) : done(std::move(answer));
+                                  });
+}
+
+MemberFitness FitnessCheck::read_report(NodeId id, const Result<peer::Answer>& answer) const {
+  if (!answer.ok()) return unresponsive(answer.status());
+  MemberFitness fitness;
+  if (answer->status != 200 || !fitness.ParseFromString(answer->body)) {
+    return unfit("responds with HTTP status " + std::to_string(answer->status) + " and no report");
+  }
+  if (fitness.cluster_id() != parts_.membership.cluster_id() || fitness.member().id() != id.value()) {
+    return unfit("is not the member that responds at its peer URL");
+  }
+  return fitness;
+}
+
+MemberFitness FitnessCheck::read_linearizable_page(NodeId id, const Result<peer::Answer>& answer) const {
+  if (!answer.ok()) return unresponsive(answer.status());
+  if (answer->find("x-etcd-cluster-id") != base::hex(parts_.membership.cluster_id())) {
+    return unfit("does not respond as a member of this cluster");
+  }
+  if (!parts_.alarms.all().contains({id, AlarmType::kCorrupt})) return unfit(answer->status == 200 ? "" : kLagging);
+  MemberFitness fitness = unfit(kCorruptAlarm);
+  fitness.set_unsound(true);
+  return fitness;
+}
+
+void FitnessCheck::check(const cluster::Member& member, std::string_view page, Done done) {
+  const auto finish = [member, done = std::move(done)](MemberFitness fitness) {
+    fitness.clear_member();
+    fill_member(member, fitness.mutable_member());
+    done(std::move(fitness));
+  };
+  if (member.id == parts_.membership.self()) return check_self(finish);
+  if (member.name.empty()) return finish(unfit("has not started"));
+  ask(member, page, [this, member, finish](const Result<peer::Answer>& report) {
+    if (!report.ok() || report->status != 404) return finish(read_report(member.id, report));
+    ask(member, kLinearizablePage,
+        [this, id = member.id, finish](const Result<peer::Answer>& answer) { finish(read_linearizable_page(id, answer)); });
+  });
+}
+
+// --- all members ---
+
+void FitnessCheck::survey(SurveyDone done) {
+  if (queued_.size() >= kSurveyWaitersMax) return done(errors::too_many_requests());
+  queued_.push_back(std::move(done));
+  start_survey();
+}
+
+void FitnessCheck::start_survey() {
+  if (!surveying_.empty() || queued_.empty()) return;
+  surveying_.swap(queued_);
+  confirm([this](const Status& read) {
+    if (read.ok()) return check_all();
+    finish_survey(stopped_ ? errors::stopped() : Status(Code::kUnavailable, "no leader with a quorum responds"));
+  });
+}
+
+void FitnessCheck::check_all() {
+  struct Survey {
+    std::map<NodeId, cluster::Member> members;
+    std::map<NodeId, MemberFitness> results;
+  };
+  const auto state = std::make_shared<Survey>();
+  state->members = parts_.membership.members();
+  const auto collect = [this, state](MemberFitness fitness) {
+    const NodeId id(fitness.member().id());
+    state->results[id] = std::move(fitness);
+    if (state->results.size() < state->members.size()) return;
+    const cluster::Membership& membership = parts_.membership;
+    if (membership.members() != state->members) return check_all();
+    browsepb::FitnessResponse response;
+    response.mutable_header()->set_cluster_id(membership.cluster_id());
+    response.mutable_header()->set_member_id(membership.self().value());
+    response.mutable_header()->set_raft_term(parts_.driver.term().value());
+    for (auto& result : state->results) *response.add_members() = std::move(result.second);
+    response.set_leader(parts_.consensus.leader().value());
+    response.set_removed_known(true);
+    for (const NodeId removed : membership.removed()) response.add_removed(removed.value());
+    response.set_learners_max(parts_.config.max_learners);
+    finish_survey(response);
+  };
+  VERIFY(!state->members.empty());  // A leader has confirmed the list.
+  for (const auto& [id, member] : state->members) check(member, kFitnessPage, collect);
+}
+
+void FitnessCheck::finish_survey(const Result<browsepb::FitnessResponse>& result) {
+  for (const SurveyDone& done : std::exchange(surveying_, {})) done(result);
+  start_survey();
+}
+
+}  // namespace member

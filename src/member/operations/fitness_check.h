@@ -1,0 +1,82 @@
+// Checks whether members can be counted on, for the quorum and as leaders. Nothing is cached: a member is fit only if, after it
+// was asked, it has
+//   - completed a linearizable read, so it reaches a leader that has a quorum, and has applied all that was acknowledged;
+//   - those entries in its own WAL, so its disk works;
+//   - no known damage, and no shutdown in progress.
+// Go etcd and older releases are asked for a page that needs a linearizable read. Their disks are not checked.
+// Owner: core loop.
+#pragma once
+
+#include <functional>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "browse.pb.h"
+#include "cluster/config.h"
+#include "cluster/membership.h"
+#include "member/alarms.h"
+#include "member/consensus.h"
+#include "member/environment.h"
+#include "member/observe/health.h"
+#include "peer/fetch.h"
+
+namespace member {
+
+class RaftDriver;
+class Reconfiguration;
+
+// GET on the peer port; returns a MemberFitness.
+inline constexpr std::string_view kFitnessPage = "/members/fitness";
+
+class FitnessCheck {
+ public:
+  static constexpr base::Duration kSelfCheckTimeout = std::chrono::seconds(2);
+  static constexpr base::Duration kPeerCheckTimeout = kSelfCheckTimeout + std::chrono::seconds(1);
+  static constexpr size_t kSurveyWaitersMax = 256;
+
+  // All outlive the check.
+  struct Parts {
+    const cluster::Config& config;
+    const Environment& environment;
+    const cluster::Membership& membership;
+    const Alarms& alarms;
+    const Health& health;
+    const RaftDriver& driver;
+    const Reconfiguration& reconfiguration;
+    Consensus& consensus;
+  };
+  using Done = std::function<void(browsepb::MemberFitness)>;
+  using SurveyDone = std::function<void(const base::Result<browsepb::FitnessResponse>&)>;
+
+  explicit FitnessCheck(const Parts& parts) : parts_(parts) {}
+  // From now on every member is reported as unfit.
+  void stop() { stopped_ = true; }
+
+  // Each callback runs once, possibly before the function returns.
+  void check_self(Done done);
+  // Any member, including this one. `page`: kFitnessPage, or another page with the same response.
+  void check(const cluster::Member& member, std::string_view page, Done done);
+  // All members. kUnavailable: no leader confirms the member list. If the list changes meanwhile, all are checked again.
+  // One survey runs at a time; the calls that arrive meanwhile share the next one.
+  void survey(SurveyDone done);
+
+ private:
+  void confirm(Consensus::Done done);
+  void wait_for_wal(base::Index index, base::Instant deadline, Done done);
+  std::string own_defect() const;
+  browsepb::MemberFitness own_fitness(const std::string& problem, bool unsound) const;
+  void ask(const cluster::Member& member, std::string_view page, std::function<void(base::Result<peer::Answer>)> done);
+  browsepb::MemberFitness read_report(base::NodeId id, const base::Result<peer::Answer>& answer) const;
+  browsepb::MemberFitness read_linearizable_page(base::NodeId id, const base::Result<peer::Answer>& answer) const;
+  void start_survey();
+  void check_all();
+  void finish_survey(const base::Result<browsepb::FitnessResponse>& result);
+
+  const Parts parts_;
+  std::vector<SurveyDone> surveying_;  // wait for the running survey; empty: none runs
+  std::vector<SurveyDone> queued_;     // wait for the next one
+  bool stopped_ = false;
+};
+
+}  // namespace member

@@ -1,0 +1,21 @@
+// GET /health/can-stop[?member=ID|NAME]: whether the cluster keeps its quorum without that member, by default this one.
+// 200: yes. 503: no, or it cannot be checked. 404: no such member. Owner: core loop.
+#pragma once
+
+#include <functional>
+#include <string_view>
+
+#include "rpc/server.h"
+#include "web/http_access.h"
+
+namespace member {
+class Node;
+}  // namespace member
+
+namespace web {
+
+inline constexpr std::string_view kCanStopPage = "/health/can-stop";
+
+void serve_can_stop(member::Node& node, const Target& target, std::function<void(rpc::HttpResponse)> respond);
+
+}  // namespace web
