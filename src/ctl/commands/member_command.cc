@@ -6,6 +6,7 @@
 #include "base/text/split.h"
 #include "cli/text.h"
 #include "ctl/commands/commands.h"
+#include "ctl/membership/member_operations.h"
 #include "ctl/requests.h"
 #include "ctl/session.h"
 #include "net/url.h"
@@ -53,6 +54,8 @@ std::unique_ptr<Command> make_list_command() {
 struct ChangeOptions {
   std::string peer_urls;
   bool learner = false;
+  bool promote = false;
+  base::Duration wait_timeout = kNewMemberWaitDefault;
 };
 
 // The peer URLs may also follow the name or id, without the flag.
@@ -94,19 +97,6 @@ std::string argument_error(const std::vector<std::string>& arguments) {
   return text;
 }
 
-// What the new member is to be started with.
-void print_environment(const std::string& name, const std::string& urls, const etcdserverpb::MemberAddResponse& response,
-                       std::ostream& out) {
-  std::string cluster;
-  for (const etcdserverpb::Member& member : response.members()) {
-    for (const std::string& url : member.peerurls()) {
-      cluster += (cluster.empty() ? "" : ",") + (member.id() == response.member().id() ? name : member.name()) + "=" + url;
-    }
-  }
-  out << "\nETCD_NAME=" << base::flags::quote(name) << "\nETCD_INITIAL_CLUSTER=" << base::flags::quote(cluster)
-      << "\nETCD_INITIAL_ADVERTISE_PEER_URLS=" << base::flags::quote(urls) << "\nETCD_INITIAL_CLUSTER_STATE=\"existing\"\n";
-}
-
 Exit run_member_add(const Invocation& invocation, ChangeOptions options) {
   std::vector<std::string> arguments = invocation.arguments;
   take_urls_argument(arguments, options);
@@ -117,6 +107,8 @@ Exit run_member_add(const Invocation& invocation, ChangeOptions options) {
   Exit exit = read_peer_urls(options, urls);
   if (exit.code == kExitOk) exit = check_urls(urls);
   if (exit.code != kExitOk) return exit;
+  if (options.promote && !options.learner) return fail(kExitBadArguments, "--promote needs --learner");
+  if (options.promote) return add_and_promote(invocation, arguments[0], options.peer_urls, options.wait_timeout);
   for (const std::string& url : urls) request.add_peerurls(url);
   request.set_islearner(options.learner);
   Setup setup;
@@ -176,6 +168,8 @@ std::unique_ptr<Command> make_member_add_command() {
   ChangeOptions& options = command->run_with(run_member_add);
   command->flags().add("peer-urls", &options.peer_urls, "comma-separated peer URLs of the new member");
   command->flags().add("learner", &options.learner, "add the member as a learner, which does not vote until it is promoted");
+  command->flags().add("promote", &options.promote, "with --learner: wait until the member has caught up, then promote it");
+  command->flags().add("wait-timeout", &options.wait_timeout, "how long --promote waits for the member to start and catch up");
   return command;
 }
 
@@ -193,9 +187,12 @@ std::unique_ptr<Command> make_member_command() {
                                            "Manages cluster membership. `etcdctl member --help` lists the subcommands");
   command->details = "Manages cluster membership";
   command->add(make_member_add_command());
+  command->add(make_can_stop_command());
   command->add(make_list_command());
   command->add(make_plain_command("promote <memberID>", "Promotes a learner to a voting member", run_promote));
   command->add(make_plain_command("remove <memberID>", "Removes a member from the cluster", run_remove));
+  command->add(make_replace_command());
+  command->add(make_retire_command());
   command->add(make_update_command());
   return command;
 }
