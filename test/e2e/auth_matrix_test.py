@@ -61,7 +61,7 @@ ROWS = {
     "Browse.List": [(USER, {}, ""), (USER, {"prefix": text(IN)}, "")],
     "Browse.History": [(READ, one(key=IN), ""), (READ, dict(one(key=IN), serializable=True), "")],
     "Browse.Members": [(LOGIN, {}, "")],
-    "Browse.Fitness": [(LOGIN, b"", "")],
+    "Browse.Fitness": [(LOGIN, {}, "")],
     "Browse.Usage": [(READ, {"prefix": text(IN)}, "")],
     "Browse.Traffic": [(ROOT, {}, "")],
     "Quota.Set": [(ROOT, {"definition": {"prefix": text(BESIDE), "observe": True}}, "")],
@@ -230,7 +230,7 @@ class Matrix(unittest.TestCase):
 
     def call_grpc(self, rpc, message, token, credentials):
         """Whether there was an answer."""
-        package = {"Health": "grpc.health.v1", "Browse": "browsepb"}.get(rpc.split(".")[0], "etcdserverpb")
+        package = "grpc.health.v1" if rpc.startswith("Health") else "etcdserverpb"
         extra = [(b"token", token.encode())] if token else []
 
         def wrap(plain):
