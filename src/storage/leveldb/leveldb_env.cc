@@ -273,6 +273,8 @@ leveldb::Status LevelDbEnv::NewSequentialFile(const std::string& path, leveldb::
 
 leveldb::Status LevelDbEnv::NewRandomAccessFile(const std::string& path, leveldb::RandomAccessFile** result) {
   Result<std::unique_ptr<io::File>> file = disk_.open(path, io::OpenMode::kRead);
+  // LevelDB would pass NotFound on to a reader, who would take it for an absent key.
+  if (file.status().code() == Code::kNotFound) return leveldb::Status::Corruption(std::string(file.status().text()));
   if (!file.ok()) return to_leveldb(file.status());
   *result = new RandomAccessFile(std::move(*file), path);
   return leveldb::Status::OK();
