@@ -15,6 +15,7 @@
 #include "base/bytes.h"
 #include "base/log.h"
 #include "base/verify.h"
+#include "storage/damage.h"
 #include "storage/keyspace.h"
 #include "storage/leveldb/key_order.h"
 #include "storage/leveldb/leveldb_env.h"
@@ -84,6 +85,19 @@ Status name_damage(io::Disk& disk, const std::vector<std::string>& paths, const 
   }
   return from_leveldb(status);
 }
+
+// Shows results to the damage handler on their way to the caller.
+struct DamageReporter {
+  Status read(Status result) const {
+    if (!result.ok() && handler && is_unreadable(result)) handler(result);
+    return result;
+  }
+  Status written(Status result) const {
+    if (!result.ok() && handler && is_damage(result)) handler(result);
+    return result;
+  }
+  std::function<void(const Status&)> handler;
+};
 
 class Snapshot final : public EngineSnapshot {
  public:
@@ -161,8 +175,9 @@ class Iterator final : public EngineIterator {
 
   // `files` belongs to the same moment as `rows`.
   Iterator(std::unique_ptr<leveldb::Iterator> rows, io::Disk& disk, const ValueFiles& values, ValueFiles::SetPointer files,
-           What what, const std::atomic<uint64_t>& rewritten_to)
+           What what, const std::atomic<uint64_t>& rewritten_to, const DamageReporter& reporter)
       : disk_(disk),
+        reporter_(reporter),
         values_(values),
         files_(std::move(files)),
         what_(what),
@@ -196,7 +211,7 @@ class Iterator final : public EngineIterator {
     return reference_ ? reference_->extend_crc(crc) : EngineIterator::extend_crc(crc);
   }
   Status copy_value(char* to) const override {
-    if (reference_ && !is_whole_) return read_whole(values_, *files_, *reference_, to);
+    if (reference_ && !is_whole_) return reporter_.read(read_whole(values_, *files_, *reference_, to));
     return EngineIterator::copy_value(to);
   }
   bool find(std::string_view key) override {
@@ -240,7 +255,8 @@ class Iterator final : public EngineIterator {
     if (!valid_ || LevelDbEnv::reads() != reads) {
       if (const leveldb::Status status = it_->status(); !status.ok()) {
         valid_ = false;  // LevelDB would skip the corrupt block
-        damage_ = status.IsCorruption() ? name_damage(disk_, LevelDbEnv::recent_files(), status) : from_leveldb(status);
+        damage_ = reporter_.read(status.IsCorruption() ? name_damage(disk_, LevelDbEnv::recent_files(), status)
+                                                       : from_leveldb(status));
       }
     }
     if (!valid_) return;
@@ -254,7 +270,7 @@ class Iterator final : public EngineIterator {
     if (!damage_.ok()) damage_ = {};
     reference_ = looks_like_reference(row) ? parse_reference(row) : std::nullopt;
     is_whole_ = reference_ && (what_ == What::kValues || reference_->rest.empty());
-    if (is_whole_) damage_ = read_whole(values_, *files_, *reference_, &whole_);
+    if (is_whole_) damage_ = reporter_.read(read_whole(values_, *files_, *reference_, &whole_));
     return damage_.ok();
   }
 
@@ -272,6 +288,7 @@ class Iterator final : public EngineIterator {
   }
 
   io::Disk& disk_;
+  const DamageReporter& reporter_;
   const ValueFiles& values_;
   ValueFiles::SetPointer files_;
   const What what_;
@@ -306,7 +323,7 @@ struct LevelDbEngine::Parts {
     const auto* const snapshot = static_cast<const Snapshot*>(at);
     std::unique_ptr<leveldb::Iterator> rows = snapshot != nullptr ? snapshot->rows().iterate() : nullptr;
     ValueFiles::SetPointer files = snapshot != nullptr ? snapshot->files() : values.pin([&] { rows = db.iterate(); });
-    return std::make_unique<Iterator>(std::move(rows), disk, values, std::move(files), what, rewritten_to);
+    return std::make_unique<Iterator>(std::move(rows), disk, values, std::move(files), what, rewritten_to, reporter);
   }
   // A revision that predates the snapshot and was never rewritten is the same now as it was then. Reading it from the current
   // state uses the Bloom filters and the block cache, which a view cannot.
@@ -355,6 +372,7 @@ struct LevelDbEngine::Parts {
   const RowOrder order;
   ValueFiles values;
   LevelDbHandle db;
+  DamageReporter reporter;
   std::optional<ValueMover> mover;  // of the file that is being collected
   Status failure;                   // of an earlier write, whose changes to `values` must never be committed
   uint64_t unmerged_bytes = 0;      // written since maintain() last looked at the free space
@@ -502,7 +520,7 @@ Result<bool> LevelDbEngine::get(std::string_view key, std::string* value, const 
     const leveldb::Status found =
         snapshot != nullptr ? parts_->get(*static_cast<const Snapshot*>(snapshot), key, value) : parts_->db.get(key, value);
     if (found.IsNotFound()) return false;
-    if (!found.ok()) return from_leveldb(found);
+    if (!found.ok()) return parts_->reporter.read(from_leveldb(found));
     if (!looks_like_reference(*value)) return true;
     const std::string row = std::move(*value);
     const std::optional<Reference> reference = parse_reference(row);
@@ -515,7 +533,7 @@ Result<bool> LevelDbEngine::get(std::string_view key, std::string* value, const 
       gone = file;
       continue;
     }
-    if (Status done = read_whole(parts_->values, *files, *reference, value); !done.ok()) return done;
+    if (Status done = read_whole(parts_->values, *files, *reference, value); !done.ok()) return parts_->reporter.read(done);
     return true;
   }
 }
@@ -534,11 +552,11 @@ std::shared_ptr<const EngineSnapshot> LevelDbEngine::snapshot() const {
 
 Status LevelDbEngine::write(const Changes& changes, bool /*sync*/) {
   if (!parts_->failure.ok()) return parts_->failure;
-  parts_->failure = write_changes(changes);
+  parts_->failure = parts_->reporter.written(write_changes(changes));
   if (!parts_->failure.ok()) return parts_->failure;
   if (is_revision_key(parts_->last_revision)) parts_->complete_below = main_of(parts_->last_revision);
   // In bulk mode the newest rows are only in the memtable, which a reopen would lose.
-  if (!parts_->env.lacks_log()) parts_->failure = maintain();
+  if (!parts_->env.lacks_log()) parts_->failure = parts_->reporter.written(maintain());
   return parts_->failure;
 }
 
@@ -633,7 +651,7 @@ Status LevelDbEngine::write_ahead(const Changes& changes) {
   batch.Clear();
   // In descending order: inserting at the front of a run takes a third of the steps in LevelDB's skip list.
   for (auto row = rows.rbegin(); row != rows.rend(); ++row) put_short(row->key, row->value, batch);
-  return from_leveldb(parts_->db.write(batch, /*sync=*/false));
+  return parts_->reporter.written(from_leveldb(parts_->db.write(batch, /*sync=*/false)));
 }
 
 // Every commit writes new revisions and rows of the later buckets, so each level can have one table that spans the end of the
@@ -655,7 +673,8 @@ Status LevelDbEngine::synced_write(leveldb::WriteBatch& batch) {
   parts_->unmerged_bytes += batch.ApproximateSize();
   (void)parts_->env.remove_left_over();
   // A background compaction found corruption, and all writes fail from then on.
-  if (written.IsCorruption()) return name_damage(parts_->disk, parts_->env.background_reads(), written);
+  if (written.IsCorruption())
+    return parts_->reporter.written(name_damage(parts_->disk, parts_->env.background_reads(), written));
   return from_leveldb(written);
 }
 
@@ -695,7 +714,8 @@ Result<bool> LevelDbEngine::tidy(Tidiness how) {
     if (!file) return false;
     mover.emplace(parts_->db, values, *file);
   }
-  return move_some();
+  const Result<bool> moved = move_some();
+  return moved.ok() ? moved : parts_->reporter.written(moved.status());
 }
 
 Result<bool> LevelDbEngine::move_some() {
@@ -738,6 +758,19 @@ Result<bool> LevelDbEngine::copy_some(leveldb::WriteBatch& batch) {
 }
 
 std::vector<std::string> LevelDbEngine::check_value_files() { return parts_->values.check_records(); }
+
+Status LevelDbEngine::check_value_files_exist() const {
+  const ValueFiles::SetPointer files = parts_->values.pin([] {});
+  for (const auto& [number, held] : *files) {
+    const Result<io::FileInfo> info = parts_->disk.stat(io::join(parts_->dir, value_file_name(number)));
+    if (!info.ok()) return info.status();
+  }
+  return {};
+}
+
+void LevelDbEngine::set_damage_handler(std::function<void(const Status&)> handler) {
+  parts_->reporter.handler = std::move(handler);
+}
 
 // Flushes the memtable, so that later writes go to a new log.
 Status LevelDbEngine::begin_log(bool is_left_out) {

@@ -69,6 +69,12 @@ class LevelDbEngine final : public Engine {
   // Reads every record of every value file, live or dead, and describes the first damage in each file. tidy() then collects
   // these files first. From the thread that writes.
   std::vector<std::string> check_value_files();
+  // Reads go through open descriptors, so they do not notice a deleted file. Any thread.
+  base::Status check_value_files_exist() const;
+
+  // `handler` sees each error that means damage (storage/damage.h), in the thread that met it and before the caller does.
+  // REQUIRES: no other thread uses the engine yet.
+  void set_damage_handler(std::function<void(const base::Status&)> handler);
 
  private:
   struct Parts;

@@ -57,11 +57,17 @@ class Checker {
     if (Status done = make_room(); !done.ok()) return done;
     const Result<uint64_t> bytes = sum_sizes();
     if (!bytes.ok()) return bytes.status();
-    return LevelDbFiles{*bytes, manifest_.order, find_split_keys(manifest_)};
+    LevelDbFiles files{*bytes, manifest_.order, find_split_keys(manifest_), {}};
+    for (const auto& [number, table] : manifest_.tables) files.tables.push_back(path(table_name(number)));
+    return files;
   }
 
  private:
   std::string path(const std::string& name) const { return io::join(dir_, name); }
+  std::string table_name(uint64_t number) const {
+    const std::string old_name = leveldb_file_name(number, ".sst"), name = leveldb_file_name(number, ".ldb");
+    return names_.contains(old_name) && !names_.contains(name) ? old_name : name;
+  }
 
   // A database whose creation was interrupted has only a manifest.
   Result<LevelDbFiles> check_new() const {
@@ -111,9 +117,8 @@ class Checker {
 
   Status check_tables() const {
     for (const auto& [number, table] : manifest_.tables) {
-      std::string name = leveldb_file_name(number, ".ldb");
-      if (names_.count(name) == 0) name = leveldb_file_name(number, ".sst");
-      if (names_.count(name) == 0) return corrupt_log("file " + path(leveldb_file_name(number, ".ldb")) + " is missing");
+      const std::string name = table_name(number);
+      if (names_.count(name) == 0) return corrupt_log("file " + path(name) + " is missing");
       const Result<io::FileInfo> info = disk_.stat(path(name));
       if (!info.ok()) return info.status();
       if (info->size_bytes != table.bytes) {

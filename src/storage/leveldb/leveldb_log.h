@@ -20,6 +20,7 @@ struct LevelDbFiles {
   std::string order;   // the name of the comparator that the manifest was written with; empty: a new database
   // Keys with versions in two tables of one level. Only earlier releases wrote such tables; see leveldb_handle.h.
   std::vector<std::string> split_keys;
+  std::vector<std::string> tables;  // the paths of the live ones
 };
 
 // The folder exists and nobody has the database open.
