@@ -8,6 +8,9 @@
 #include "datadir/force_new_cluster.h"
 #include "datadir/found_store.h"
 #include "datadir/received_database.h"
+#include "datadir/repair/log_replay.h"
+#include "datadir/repair/repair_history.h"
+#include "datadir/repair/store_repair.h"
 #include "datadir/small_files.h"
 #include "datadir/snapshot_installer.h"
 #include "datadir/takeover/legacy_store.h"
@@ -84,13 +87,6 @@ std::string metadata_of(NodeId self, uint64_t cluster) {
 uint64_t g_wal_segment_bytes = storage::kWalSegmentBytes;
 storage::LevelDbOptions g_store_options;
 
-storage::WalOptions wal_options(const cluster::Config& config) {
-  storage::WalOptions options;
-  options.segment_bytes = g_wal_segment_bytes;
-  options.no_sync = config.unsafe_no_fsync;
-  return options;
-}
-
 Result<DataDir> create(const cluster::Config& config, io::Disk& disk, Bootstrap who) {
   DataDir out;
   out.self = who.self;
@@ -104,6 +100,11 @@ Result<DataDir> create(const cluster::Config& config, io::Disk& disk, Bootstrap 
   return out;
 }
 
+bool was_left_behind_by_repair(const cluster::Config& config, io::Disk& disk) {
+  const RepairHistory history = load_repair_history(disk, config.member_dir());
+  return !history.recent.empty() && history.recent.back().replays_log;
+}
+
 Result<DataDir> reopen(const cluster::Config& config, io::Disk& disk, const AskPeer& ask, const FoundStore& store,
                        LegacyStore* legacy) {
   DataDir out;
@@ -112,6 +113,10 @@ Result<DataDir> reopen(const cluster::Config& config, io::Disk& disk, const AskP
     return fit.ok() ? legacy->inspect(disk, config, ask, store, log) : fit;
   };
   auto opened = storage::Wal::open_newest(disk, config.effective_wal_dir(), wal_options(config), fits);
+  if (!opened.ok() && was_left_behind_by_repair(config, disk)) {
+    auto older = open_log_for_replay(config, disk, store.head.index, fits);
+    if (older.ok()) opened = std::move(older);
+  }
   if (!opened.ok()) return opened.status();
   out.snapshot = opened->second.start;
   out.wal = std::move(opened->first);
@@ -148,8 +153,7 @@ Result<uint64_t> import_database(storage::bolt::Rows& rows, io::Disk& disk, cons
   return imported->rows;
 }
 
-constexpr const char* kImporting = ".importing";  // suffix of a store that is being imported
-constexpr const char* kOutdated = ".outdated";    // suffix of the store that it replaces
+constexpr const char* kOutdated = ".outdated";  // suffix of the store that an imported one replaces
 
 // Imports the database of a Go etcd into a new store. The store is renamed into place only when it is complete, and an older
 // store is removed then. The database is not changed: Go etcd can resume from it as long as the log reaches back to it.
@@ -234,6 +238,22 @@ Status set_purged_store_aside(const cluster::Config& config, io::Disk& disk, Fou
 
 }  // namespace
 
+storage::WalOptions wal_options(const cluster::Config& config) {
+  storage::WalOptions options;
+  options.segment_bytes = g_wal_segment_bytes;
+  options.no_sync = config.unsafe_no_fsync;
+  return options;
+}
+
+storage::LevelDbOptions store_options() {
+  storage::LevelDbOptions options = g_store_options;
+  options.write_buffer_bytes = kWriteBufferBytes;
+  options.block_cache_bytes = kBlockCacheBytes;
+  options.open_files_max =
+      cluster::share_descriptors(std::max(net::descriptor_limit(), cluster::kDescriptorsReserved + 1)).store_files;
+  return options;
+}
+
 void set_wal_segment_bytes_for_test(uint64_t bytes) { g_wal_segment_bytes = bytes; }
 void set_long_values_for_test(size_t long_value_bytes, uint64_t value_file_bytes) {
   g_store_options.long_value_bytes = long_value_bytes;
@@ -269,19 +289,16 @@ Result<DataDir> open_data_dir(const cluster::Config& config, io::Disk& disk, con
   }
   if (!out.ok()) return out;
 
-  storage::LevelDbOptions options = g_store_options;
-  options.write_buffer_bytes = kWriteBufferBytes;
-  options.block_cache_bytes = kBlockCacheBytes;
-  options.open_files_max =
-      cluster::share_descriptors(std::max(net::descriptor_limit(), cluster::kDescriptorsReserved + 1)).store_files;
   const std::string store_dir = config.member_dir() + "/store";
   if (*initialized && store->kind == FoundStore::Kind::kDatabase) {
     if (Status taken = take_over(*store, disk, store_dir, &legacy); !taken.ok()) return taken;
   }
-  Result<std::unique_ptr<storage::LevelDbEngine>> engine = storage::LevelDbEngine::open(disk, store_dir, options);
+  Result<std::unique_ptr<storage::LevelDbEngine>> engine = storage::LevelDbEngine::open(disk, store_dir, store_options());
   if (!engine.ok()) return engine.status();
+  out->store = engine->get();
   out->engine = std::move(*engine);
-  // Leftovers of an interrupted takeover.
+  // Leftovers of an interrupted takeover or repair.
+  (void)io::remove_tree(disk, io::join(config.member_dir(), kFetchedDatabaseName));
   for (const char* left : {kImporting, kOutdated}) (void)io::remove_tree(disk, store_dir + left);
   Status installed = finish_installation(*out->engine, disk, config.snap_dir(), out->snapshot.index);
   if (!installed.ok()) return installed;
@@ -291,6 +308,7 @@ Result<DataDir> open_data_dir(const cluster::Config& config, io::Disk& disk, con
   if (completed.ok() && !config.force_new_cluster) completed = drop_stale_members(*out);
   if (!completed.ok()) return completed;
   remove_received_databases(disk, config.snap_dir());
+  remove_received_databases(disk, config.member_dir());  // of a repair
   if (Status filled = fill_snap_dir(config, disk); !filled.ok()) return filled;
   const bool founds = !out->bootstrap_members.empty() || !out->existing_members.empty() || !*initialized;
   if (founds) {

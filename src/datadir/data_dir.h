@@ -30,12 +30,18 @@ struct DataDir {
   // Members of the cluster being joined, including this one. They are the peers until the log or a snapshot names them.
   std::vector<cluster::Member> existing_members;
   std::unique_ptr<storage::Engine> engine;
+  storage::LevelDbEngine* store = nullptr;  // `engine`, if it is the one in member/store
   std::unique_ptr<storage::Wal> wal;
   storage::WalContents log;       // the entries after `snapshot`
   storage::WalSnapshot snapshot;  // index 0: none
 };
 
 inline constexpr std::string_view kDatabaseName = "db";
+inline constexpr const char* kImporting = ".importing";  // suffix of a store that is being imported
+
+// The options with which a member opens its log and its store.
+storage::WalOptions wal_options(const cluster::Config& config);
+storage::LevelDbOptions store_options();
 
 // Whether `config.data_dir` holds a member's log.
 base::Result<bool> has_log(const cluster::Config& config, io::Disk& disk);

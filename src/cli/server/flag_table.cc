@@ -643,6 +643,10 @@ constexpr ServerFlag kTracing[] = {
 constexpr ServerFlag kFeatures[] = {
     {"corrupt-check-time", "corrupt-check-time", " '0s'",
      "Interval between full corruption checks across the members (0: disabled).", duration_field<&C::corrupt_check_time>()},
+    {"self-repair", "self-repair", " 'true'", "Replace a damaged or diverged store by a snapshot from another member.",
+     switch_field<&C::self_repair>()},
+    {"scrub-interval", "scrub-interval", " '24h0m0s'", "Interval between background checks of the stored files (0: disabled).",
+     duration_field<&C::scrub_interval>()},
     {"compact-hash-check-time", "compact-hash-check-time", " '1m'",
      "Interval between comparisons of the members' compaction hashes.", duration_field<&C::compact_hash_check_time>()},
     {"compaction-batch-limit", "compaction-batch-limit", "",

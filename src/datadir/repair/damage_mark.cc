@@ -1,0 +1,38 @@
+#include "datadir/repair/damage_mark.h"
+
+#include "storage/recovery_advice.h"
+
+namespace datadir {
+namespace {
+
+constexpr size_t kCauseBytesMax = 2048;
+
+std::string damage_mark_path(const std::string& member_dir) { return member_dir + "/store/DAMAGED"; }
+
+}  // namespace
+
+base::Status write_damage_mark(io::Disk& disk, const std::string& member_dir, std::string_view cause) {
+  const std::string path = damage_mark_path(member_dir);
+  if (base::Status made = io::make_dirs(disk, io::parent(path)); !made.ok()) return made;
+  return io::write_file_durably(disk, path, cause.substr(0, kCauseBytesMax));
+}
+
+std::optional<std::string> read_damage_mark(io::Disk& disk, const std::string& member_dir) {
+  const std::string path = damage_mark_path(member_dir);
+  if (!disk.stat(path).ok()) return std::nullopt;
+  const base::Result<std::string> cause = io::read_file(disk, path, kCauseBytesMax);
+  return cause.ok() && !cause->empty() ? *cause : "the store is marked as damaged by " + path;
+}
+
+base::Status remove_damage_mark(io::Disk& disk, const std::string& member_dir) {
+  const std::string path = damage_mark_path(member_dir);
+  const base::Status removed = disk.unlink(path);
+  return removed.ok() ? disk.sync_dir(io::parent(path)) : removed;
+}
+
+std::string cause_of(const base::Status& damage) {
+  const std::string_view text = damage.text().substr(0, damage.text().find(storage::kWayOut));
+  return std::string(text.substr(0, text.find_last_not_of(" :;") + 1).substr(0, kCauseBytesMax));
+}
+
+}  // namespace datadir

@@ -1,0 +1,22 @@
+// The durable verdict that a store must not be served: the file member/store/DAMAGED, whose text is the cause. It lies inside
+// the store, so the rename that sets the store aside also withdraws the verdict. Blocking; any thread.
+#pragma once
+
+#include <optional>
+#include <string>
+#include <string_view>
+
+#include "base/status.h"
+#include "io/disk.h"
+
+namespace datadir {
+
+base::Status write_damage_mark(io::Disk& disk, const std::string& member_dir, std::string_view cause);
+// nullopt: there is no mark. A mark that cannot be read still counts.
+std::optional<std::string> read_damage_mark(io::Disk& disk, const std::string& member_dir);
+base::Status remove_damage_mark(io::Disk& disk, const std::string& member_dir);
+
+// The text of an error about damage, without its advice for a manual recovery.
+std::string cause_of(const base::Status& damage);
+
+}  // namespace datadir

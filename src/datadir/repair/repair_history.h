@@ -1,0 +1,40 @@
+// The repairs that a member has made, in member/repairs.json. They feed the metrics, `doctor` and the back-off. The file is
+// advisory: if it is missing or malformed, the history is empty. Blocking.
+#pragma once
+
+#include <cstdint>
+#include <string>
+#include <vector>
+
+#include "base/clock.h"
+#include "base/status.h"
+#include "io/disk.h"
+
+namespace datadir {
+
+inline constexpr size_t kRepairsListedMax = 16;
+inline constexpr base::Duration kRepairBackoffMax = std::chrono::minutes(10);
+
+struct RepairRecord {
+  int64_t unix_ms = 0;  // of its end
+  int64_t took_ms = 0;
+  std::string cause;
+  std::string source;        // "member NAME", or "its own log"
+  bool replays_log = false;  // the new store is older than the log's newest snapshot; see log_replay.h
+};
+
+struct RepairHistory {
+  uint64_t total = 0;
+  std::vector<RepairRecord> recent;  // oldest first
+
+  void add(RepairRecord repair);
+  size_t count_within(base::Duration span, int64_t now_unix_ms) const;
+  // How long the next repair must wait. After one repair in the last hour, the next keeps a distance of as long as that one
+  // took. The distance doubles with each further one, which bounds the share of the peers' time that a failing disk can take.
+  base::Duration backoff(int64_t now_unix_ms) const;
+};
+
+RepairHistory load_repair_history(io::Disk& disk, const std::string& member_dir);
+base::Status save_repair_history(io::Disk& disk, const std::string& member_dir, const RepairHistory& history);
+
+}  // namespace datadir

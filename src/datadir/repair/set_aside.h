@@ -1,0 +1,20 @@
+// Moves data that a member no longer trusts out of its way. The data is renamed, never deleted: only copies older than the
+// newest kSetAsideCopiesMax are removed. Blocking.
+#pragma once
+
+#include <cstddef>
+#include <string>
+
+#include "base/status.h"
+#include "io/disk.h"
+
+namespace datadir {
+
+inline constexpr size_t kSetAsideCopiesMax = 2;
+
+// Durably renames `path` to `path`.set-aside-N, with N above that of all earlier copies, and returns the new path.
+base::Result<std::string> set_aside(io::Disk& disk, const std::string& path);
+// Removes the oldest copies of `path` beyond the bound. Call it once `path` has been replaced. Failures are logged.
+void prune_set_aside(io::Disk& disk, const std::string& path);
+
+}  // namespace datadir

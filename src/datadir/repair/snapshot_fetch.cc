@@ -1,0 +1,226 @@
+#include "datadir/repair/snapshot_fetch.h"
+
+#include <algorithm>
+#include <optional>
+
+#include "base/bytes.h"
+#include "base/log.h"
+#include "client/client.h"
+#include "datadir/bootstrap.h"
+#include "datadir/sha256.h"
+#include "net/spawn.h"
+#include "peer/http_client.h"
+#include "rpc.pb.h"
+
+namespace datadir {
+namespace {
+
+using base::Code;
+using base::Result;
+using base::Status;
+using base::Term;
+
+constexpr base::Duration kPeerAnswerTimeout = std::chrono::seconds(3);
+// The sender reads its whole store once before the first byte.
+constexpr base::Duration kTransferStallMax = std::chrono::seconds(60);
+constexpr base::Duration kClientTransferMax = std::chrono::hours(1);
+constexpr base::Duration kClientKeepalive = std::chrono::seconds(15);
+constexpr size_t kDownloadWriteBytes = 1u << 20;
+constexpr size_t kTrailingDigestBytes = 32;
+constexpr size_t kRefusalBytesMax = 512;
+
+// Writes a snapshot file without its trailing digest, and verifies that digest. The file is not synced: no start relies on it.
+class Download {
+ public:
+  Download(io::Disk& disk, std::string path) : disk_(disk), path_(std::move(path)) {}
+
+  Status add(std::string_view bytes) {
+    held_ += bytes;
+    return held_.size() < kDownloadWriteBytes ? Status() : write();
+  }
+
+  Status finish() {
+    if (held_.size() < kTrailingDigestBytes) return Status(Code::kDataLoss, "the snapshot is incomplete");
+    if (Status written = write(); !written.ok()) return written;
+    return digest_.finish() == held_ ? Status() : Status(Code::kDataLoss, "the snapshot does not match its digest");
+  }
+
+ private:
+  Status write() {
+    if (file_ == nullptr) {
+      Result<std::unique_ptr<io::File>> file = disk_.open(path_, io::OpenMode::kTruncate);
+      if (!file.ok()) return file.status();
+      file_ = std::move(*file);
+    }
+    const std::string_view bytes(held_.data(), held_.size() - kTrailingDigestBytes);
+    digest_.add(bytes);
+    Status written = file_->write_at(size_bytes_, bytes);
+    size_bytes_ += bytes.size();
+    held_.erase(0, bytes.size());
+    return written;
+  }
+
+  io::Disk& disk_;
+  const std::string path_;
+  std::unique_ptr<io::File> file_;
+  Sha256 digest_;
+  std::string held_;  // its last bytes may be the digest
+  uint64_t size_bytes_ = 0;
+};
+
+// --- the peer port ---
+
+// kNotFound: the peer does not have the page.
+asio::awaitable<Result<Term>> read_snapshot_page(peer::HttpClient* client, std::string url, const SnapshotRequest* request,
+                                                 Download* download) {
+  Status done = co_await client->open(url, kPeerAnswerTimeout);
+  if (!done.ok()) co_return done;
+  http1::Fields fields;
+  fields.emplace_back("X-Etcd-Cluster-ID", base::hex(request->plan.cluster_id));
+  fields.emplace_back("X-Server-From", base::hex(request->plan.self.value()));
+  std::string target = std::string(kRepairSnapshotPage) + base::hex(request->applied_min.value());
+  done = co_await client->request("GET", std::move(target), std::move(fields), 0, kPeerAnswerTimeout);
+  if (!done.ok()) co_return done;
+  peer::Answer answer;
+  for (;;) {
+    const base::Duration stall = answer.status == 200 ? kTransferStallMax : kPeerAnswerTimeout;
+    const Result<http1::Event> event = co_await client->next(stall);
+    if (!event.ok()) co_return Status(Code::kUnavailable, std::string(event.status().text()));
+    if (*event == http1::Event::kEnd) break;
+    if (*event == http1::Event::kHead) {
+      answer.status = client->head().status;
+      answer.fields = client->head().fields;
+      if (answer.status == 200) base::log::info("fetching a snapshot for the repair", {{"address", url}});
+    } else if (answer.status == 200) {
+      done = download->add(client->body());
+      if (!done.ok()) co_return done;
+    } else if (answer.body.size() < kRefusalBytesMax) {
+      answer.body += client->body().substr(0, kRefusalBytesMax);
+    }
+  }
+  if (answer.status != 200) {
+    const Code code = answer.status == 404 ? Code::kNotFound : answer.status == 410 ? Code::kAborted : Code::kUnavailable;
+    co_return Status(code, answer.body.substr(0, answer.body.find('\n')));
+  }
+  const std::optional<uint64_t> term = base::parse_hex(answer.find(kRepairTermHeader));
+  if (!term) co_return Status(Code::kUnavailable, "the response names no term");
+  done = download->finish();
+  if (!done.ok()) co_return done;
+  co_return Term(*term);
+}
+
+asio::awaitable<void> read_snapshot_page_into(peer::HttpClient* client, net::TimerQueue* timers, std::string url,
+                                              const SnapshotRequest* request, Download* download, Result<Term>* result) {
+  *result = co_await read_snapshot_page(client, std::move(url), request, download);
+  client->close();
+  timers->stop();
+}
+
+Result<Term> fetch_from_peer_port(io::Disk& disk, const peer::DialOptions& how, const std::string& url,
+                                  const SnapshotRequest& request) {
+  const base::RealClock clock;
+  asio::io_context loop{1};
+  net::TimerQueue timers(loop, clock);
+  const std::unique_ptr<peer::Dialer> dialer = peer::make_dialer(loop, how);
+  peer::HttpClient client(*dialer, timers);
+  Download download(disk, request.path);
+  Result<Term> result = Status(Code::kInternal, "not fetched");
+  net::spawn(loop.get_executor(), "repair", read_snapshot_page_into(&client, &timers, url, &request, &download, &result));
+  loop.run();
+  return result;
+}
+
+// --- the client port ---
+
+// Members have no credentials for each other's client ports. These are the certificates that such a port may accept.
+std::vector<client::TlsFiles> client_identities(const cluster::Config& config, const std::string& url) {
+  if (!url.starts_with("https:") && !url.starts_with("unixs:")) return {client::TlsFiles()};
+  std::vector<client::TlsFiles> identities;
+  for (const cluster::TlsConfig* side : {&config.client_tls, &config.peer_tls}) {
+    client::TlsFiles& files = identities.emplace_back();
+    files.certificate = side->client_cert_file.empty() ? side->cert_file : side->client_cert_file;
+    files.key = side->client_key_file.empty() ? side->key_file : side->client_key_file;
+    files.trusted_ca = config.client_tls.trusted_ca_file.empty() ? side->trusted_ca_file : config.client_tls.trusted_ca_file;
+    files.insecure_skip_verify = config.client_tls.auto_tls && !config.client_tls.has_key_pair();
+  }
+  return identities;
+}
+
+Result<Term> term_of_sound_member(client::Client& client, const base::Clock& clock, uint64_t cluster_id) {
+  etcdserverpb::StatusResponse status;
+  const Status asked = client.call("/etcdserverpb.Maintenance/Status", etcdserverpb::StatusRequest(), client::Retry::kRead,
+                                   clock.now() + kPeerAnswerTimeout, status);
+  if (!asked.ok()) return asked;
+  if (status.header().cluster_id() != cluster_id) return Status(Code::kFailedPrecondition, "it belongs to another cluster");
+  for (const std::string& error : status.errors()) {
+    const bool is_blamed = error.find("CORRUPT") != std::string::npos &&
+                           error.find(std::to_string(status.header().member_id())) != std::string::npos;
+    if (is_blamed || error.starts_with("data d")) return Status(Code::kFailedPrecondition, error);  // diverged or disputed
+  }
+  return Term(status.raftterm());
+}
+
+Result<Term> fetch_from_client_port(io::Disk& disk, const std::string& url, client::TlsFiles tls,
+                                    const SnapshotRequest& request) {
+  const base::RealClock clock;
+  asio::io_context loop{1};
+  client::ClientConfig config;
+  config.endpoints = {url};
+  config.tls = std::move(tls);
+  config.keepalive_time = config.keepalive_timeout = kClientKeepalive;
+  config.quiet = true;
+  const Result<std::unique_ptr<client::Client>> client = client::Client::open(loop, clock, std::move(config));
+  if (!client.ok()) return client.status();
+  if (Result<Term> term = term_of_sound_member(**client, clock, request.plan.cluster_id); !term.ok()) return term;
+  base::log::info("fetching a snapshot for the repair", {{"address", url}});
+  Download download(disk, request.path);
+  const auto take = [&download](const std::string& message) {
+    etcdserverpb::SnapshotResponse response;
+    return response.ParseFromString(message) ? download.add(response.blob()) : Status(Code::kInternal, "malformed response");
+  };
+  Status done = (*client)->read_stream("/etcdserverpb.Maintenance/Snapshot", etcdserverpb::SnapshotRequest(),
+                                       clock.now() + kClientTransferMax, take);
+  if (done.ok()) done = download.finish();
+  if (!done.ok()) return done;
+  return term_of_sound_member(**client, clock, request.plan.cluster_id);
+}
+
+// The peer port tells the cluster id and the current client URLs.
+Result<Term> fetch_from_other_program(const cluster::Config& config, io::Disk& disk, const peer::DialOptions& how,
+                                      const std::string& peer_url, const SnapshotRequest& request) {
+  const Result<net::Url> url = net::parse_url(peer_url);
+  if (!url.ok()) return url.status();
+  const Result<peer::Answer> answer = ask_over_http(how)(*url, "/members", kPeerAnswerTimeout);
+  if (!answer.ok()) return answer.status();
+  const Result<ClusterAnswer> listed = parse_members_answer(*answer);
+  if (!listed.ok()) return listed.status();
+  if (listed->cluster_id != request.plan.cluster_id) return Status(Code::kUnavailable, "it belongs to another cluster");
+  std::string why = "it has no client URL";
+  for (const cluster::Member& member : listed->members) {
+    if (member.id != request.peer.id && std::ranges::count(member.peer_urls, peer_url) == 0) continue;
+    for (const std::string& client_url : member.client_urls) {
+      for (client::TlsFiles& tls : client_identities(config, client_url)) {
+        Result<Term> fetched = fetch_from_client_port(disk, client_url, std::move(tls), request);
+        if (fetched.ok() || fetched.status().code() == Code::kResourceExhausted) return fetched;
+        why = client_url + " gives no snapshot: " + std::string(fetched.status().text());
+      }
+    }
+  }
+  return Status(Code::kUnimplemented, why);
+}
+
+}  // namespace
+
+FetchSnapshot fetch_from_peers(const cluster::Config& config, io::Disk& disk, peer::DialOptions how) {
+  return [&config, &disk, how = std::move(how)](const SnapshotRequest& request) {
+    Result<Term> fetched = Status(Code::kUnavailable, "it has no peer URL");
+    for (const std::string& url : request.peer.peer_urls) {
+      fetched = fetch_from_peer_port(disk, how, url, request);
+      if (fetched.status().code() == Code::kNotFound) fetched = fetch_from_other_program(config, disk, how, url, request);
+      if (fetched.status().code() != Code::kUnavailable && fetched.status().code() != Code::kDeadlineExceeded) break;
+    }
+    return fetched;
+  };
+}
+
+}  // namespace datadir

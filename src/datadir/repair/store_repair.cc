@@ -1,0 +1,228 @@
+#include "datadir/repair/store_repair.h"
+
+#include <algorithm>
+
+#include "base/bytes.h"
+#include "base/log.h"
+#include "cluster/v2_store_json.h"
+#include "datadir/data_dir.h"
+#include "datadir/received_database.h"
+#include "datadir/repair/damage_mark.h"
+#include "datadir/repair/log_replay.h"
+#include "datadir/repair/repair_history.h"
+#include "datadir/repair/set_aside.h"
+#include "datadir/store_head.h"
+#include "io/tree.h"
+#include "raft/raft.h"
+#include "storage/bolt/buckets.h"
+#include "storage/bolt/database_engine.h"
+#include "storage/bolt/reader.h"
+#include "storage/snap/snap.h"
+
+namespace datadir {
+namespace {
+
+using base::Code;
+using base::Index;
+using base::Result;
+using base::Status;
+using base::Term;
+
+Status unfit(std::string why) { return Status(Code::kFailedPrecondition, std::move(why)); }
+
+// nullopt: the log does not hold that entry.
+std::optional<Term> term_in_log(const storage::WalContents& log, Index index) {
+  if (index < log.start.index || index - log.start.index > log.entries.size()) return std::nullopt;
+  return index == log.start.index ? log.start.term : log.entries[index - log.start.index - 1].term;
+}
+
+// A cluster that was restored from a backup may have the same ids as before, but its entries differ from the committed ones.
+Status check_same_history(const storage::WalContents& log, const storage::SnapFile& fetched) {
+  const Index committed = std::max(log.state.commit, log.start.index);
+  const bool continues = fetched.index <= committed ? term_in_log(log, fetched.index) == fetched.term
+                                                    : term_in_log(log, committed) <= fetched.term;
+  // See Raft::is_from_before_restore().
+  const Term last_term = log.entries.empty() ? log.start.term : log.entries.back().term;
+  const bool predates_restore = last_term == Term(1) && log.state.term >= raft::kRestoredTermMin && fetched.term > Term(1) &&
+                                fetched.term < log.state.term - raft::kRestoreSpread;
+  if (continues && !predates_restore) return {};
+  return unfit("its entry " + std::to_string(fetched.index.value()) + " of term " + std::to_string(fetched.term.value()) +
+               " contradicts this member's log; one of the two was restored from a backup");
+}
+
+class StoreReplacement {
+ public:
+  StoreReplacement(const cluster::Config& config, io::Disk& disk, const base::Clock& clock, const RepairPlan& plan)
+      : config_(config), disk_(disk), clock_(clock), plan_(plan) {}
+
+  Status from_peer(const cluster::Member& peer, const std::string& name, Index applied_min, const FetchSnapshot& fetch) {
+    const Result<Term> peer_term = fetch({plan_, peer, applied_min, fetched_});
+    Status done = peer_term.ok() ? install(*peer_term, "member " + name) : peer_term.status();
+    // The disk may be full.
+    (void)disk_.unlink(fetched_);
+    (void)io::remove_tree(disk_, importing_);
+    return done;
+  }
+
+  // Leaves no store, so that the start applies the log from its first entry.
+  Status from_own_log() {
+    const Result<OpenedLog> log = open_log_for_replay(config_, disk_, Index(0), nullptr);
+    if (!log.ok()) return log.status();
+    Status done = mark_old_store();
+    if (done.ok()) done = record("its own log", Index(0));
+    if (done.ok()) done = set_old_store_aside();
+    if (done.ok()) finish("its own log", Index(0));
+    return done;
+  }
+
+ private:
+  Status install(Term peer_term, const std::string& source) {
+    const Result<storage::SnapFile> fetched = describe_database();
+    if (!fetched.ok()) return fetched.status();
+    const auto judge = [&](const storage::WalContents& log) { return check_same_history(log, *fetched); };
+    const Result<OpenedLog> log =
+        fetched->index < plan_.log_start
+            ? open_log_for_replay(config_, disk_, fetched->index, judge)
+            : storage::Wal::open_newest(disk_, config_.effective_wal_dir(), wal_options(config_), judge);
+    if (!log.ok()) return log.status();
+    Status done = import();
+    if (done.ok()) done = mark_old_store();
+    if (done.ok()) done = advance_log(*log->first, log->second, *fetched, peer_term);
+    if (done.ok()) done = record(source, fetched->index);
+    if (done.ok()) done = set_old_store_aside();
+    if (done.ok()) done = disk_.rename(importing_, store_);
+    if (done.ok()) done = disk_.sync_dir(config_.member_dir());
+    if (done.ok()) finish(source, fetched->index);
+    return done;
+  }
+
+  // The fetched database as a Raft snapshot.
+  Result<storage::SnapFile> describe_database() const {
+    if (Status usable = check_received_database(disk_, fetched_); !usable.ok()) return usable;
+    const auto database = storage::bolt::DatabaseEngine::open_unchecked(disk_, fetched_);
+    if (!database.ok()) return database.status();
+    const Result<StoreHead> head = read_store_head(**database);
+    if (!head.ok()) return head.status();
+    if (head->index == Index(0) || head->term == Term(0)) return unfit("its snapshot names no applied entry");
+    storage::Backend rows(**database);
+    cluster::Membership membership(rows, plan_.self, plan_.cluster_id, 0);
+    if (Status read = membership.recover(); !read.ok()) return read;
+    if (membership.is_removed(plan_.self)) return Status(Code::kAborted, "this member was removed from the cluster");
+    if (membership.find(plan_.self) == nullptr) return unfit("its snapshot does not list this member");
+    storage::SnapFile snapshot{head->index, head->term, {}, cluster::v2_store_json(membership)};
+    for (const auto& [id, member] : membership.members()) {
+      (member.is_learner ? snapshot.conf_state.learners : snapshot.conf_state.voters).push_back(id);
+    }
+    return snapshot;
+  }
+
+  Status import() {
+    if (Status removed = io::remove_tree(disk_, importing_); !removed.ok()) return removed;
+    Result<std::unique_ptr<io::File>> file = disk_.open(fetched_, io::OpenMode::kRead);
+    if (!file.ok()) return file.status();
+    const Result<std::unique_ptr<storage::bolt::Reader>> rows = storage::bolt::Reader::open(std::move(*file));
+    if (!rows.ok()) return rows.status();
+    const auto engine = storage::LevelDbEngine::open(disk_, importing_, store_options());
+    if (!engine.ok()) return engine.status();
+    return storage::bolt::import_rows(**rows, **engine).status();
+  }
+
+  // Fails while a tool has the store open. Also creates the snap directory, whose absence would request a rebuild.
+  Status mark_old_store() {
+    if (disk_.stat(store_).ok()) {
+      Result<std::unique_ptr<io::File>> lock = open_locked(disk_, io::join(store_, "LOCK"), io::OpenMode::kCreate, nullptr);
+      if (!lock.ok()) return lock.status();
+      store_lock_ = std::move(*lock);
+      if (Status marked = write_damage_mark(disk_, config_.member_dir(), plan_.cause); !marked.ok()) return marked;
+    }
+    return io::make_dirs(disk_, config_.snap_dir());
+  }
+
+  // Does what Raft does with a snapshot message from a member in `peer_term`. The snapshot is committed, so if our log has
+  // another entry or none at its index, no later entry of ours can ever commit (Raft 5.3), and dropping them loses nothing.
+  // The term rises with the commit index, or a deposed leader would take our commit index for an acknowledgement.
+  Status advance_log(storage::Wal& wal, const storage::WalContents& log, const storage::SnapFile& fetched, Term peer_term) {
+    if (fetched.index <= std::max(log.state.commit, log.start.index)) return {};
+    storage::HardState state = log.state;
+    state.commit = fetched.index;
+    if (const Term term = std::max(peer_term, fetched.term); term > state.term) {
+      state.term = term;
+      state.vote = base::kNoNode;
+    }
+    const bool has_entry = term_in_log(log, fetched.index) == fetched.term;
+    if (!has_entry) {
+      if (Status saved = storage::SnapDir(disk_, config_.snap_dir()).save(fetched); !saved.ok()) return saved;
+    }
+    const storage::WalSnapshot record{fetched.index, fetched.term, fetched.conf_state};
+    storage::WalBatch batch;
+    wal.encode({}, state, &batch, has_entry ? nullptr : &record);
+    const Status written = wal.write(batch);
+    if (!written.ok()) base::fatal("raft log: the state of the disk is unknown after a failed write: " + written.to_string());
+    return {};
+  }
+
+  // Comes before the renames, because the next start needs `replays_log`. A kill in between counts a repair twice.
+  Status record(const std::string& source, Index applied) {
+    RepairHistory history = load_repair_history(disk_, config_.member_dir());
+    const auto took = std::chrono::duration_cast<std::chrono::milliseconds>(clock_.now() - began_);
+    history.add({clock_.unix_ns() / 1'000'000, took.count(), plan_.cause, source, applied < plan_.log_start});
+    return save_repair_history(disk_, config_.member_dir(), history);
+  }
+
+  Status set_old_store_aside() {
+    if (store_lock_ == nullptr) return {};
+    const Result<std::string> aside = set_aside(disk_, store_);
+    if (aside.ok()) base::log::info("set the damaged store aside", {{"path", *aside}});
+    return aside.status();
+  }
+
+  void finish(const std::string& source, Index applied) {
+    base::log::warn("repaired the store", {{"local-member-id", base::hex(plan_.self.value())},
+                                           {"cause", plan_.cause},
+                                           {"source", source},
+                                           {"applied-index", applied.value()},
+                                           base::log::Field::duration("took", (clock_.now() - began_).count())});
+    prune_set_aside(disk_, store_);
+  }
+
+  const cluster::Config& config_;
+  io::Disk& disk_;
+  const base::Clock& clock_;
+  const RepairPlan& plan_;
+  const base::Instant began_ = clock_.now();
+  const std::string store_ = config_.member_dir() + "/store";
+  const std::string importing_ = store_ + kImporting;
+  const std::string fetched_ = io::join(config_.member_dir(), kFetchedDatabaseName);
+  std::unique_ptr<io::File> store_lock_;  // null: there is no old store
+};
+
+// The first attempt asks for a database that needs no replay.
+Index oldest_usable_index(const cluster::Config& config, io::Disk& disk, const RepairPlan& plan, size_t attempt) {
+  if (attempt == 0) return plan.log_start;
+  const Result<std::vector<storage::WalSnapshot>> snapshots = storage::Wal::valid_snapshots(disk, config.effective_wal_dir());
+  return snapshots.ok() && !snapshots->empty() ? snapshots->front().index : plan.log_start;
+}
+
+}  // namespace
+
+Status repair_store(const cluster::Config& config, io::Disk& disk, const base::Clock& clock, const RepairPlan& plan,
+                    const FetchSnapshot& fetch, size_t attempt) {
+  const Index applied_min = oldest_usable_index(config, disk, plan, attempt);
+  std::string reasons;
+  bool has_running_peer = false;
+  for (const cluster::Member& peer : plan.peers) {
+    const std::string name = peer.name.empty() ? base::hex(peer.id.value()) : peer.name;
+    Status done = StoreReplacement(config, disk, clock, plan).from_peer(peer, name, applied_min, fetch);
+    if (done.ok() || done.code() == Code::kAborted) return done;
+    has_running_peer = has_running_peer || done.code() == Code::kUnimplemented;
+    reasons += (reasons.empty() ? "" : "; ") + name + ": " + std::string(done.text());
+  }
+  if (has_running_peer) {
+    Status done = StoreReplacement(config, disk, clock, plan).from_own_log();
+    if (done.ok()) return done;
+    reasons += "; " + cause_of(done);
+  }
+  return Status(has_running_peer ? Code::kUnimplemented : Code::kUnavailable, reasons);
+}
+
+}  // namespace datadir
