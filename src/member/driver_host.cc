@@ -6,6 +6,7 @@
 #include "member/applier.h"
 #include "member/entry_check.h"
 #include "member/node.h"
+#include "member/repair/self_repair.h"
 #include "member/replication/snapshot_sender.h"
 
 namespace member {
@@ -38,6 +39,7 @@ class NodeDriverHost final : public RaftDriver::Host {
   void on_saved() override { node_.commits().on_saved(); }
   // The code is Unavailable, so that clients retry on another member.
   void on_store_corrupt(const base::Status& error) override {
+    node_.repair().on_damage(error);
     if (!node_.health().failure().ok()) return;
     const std::string text = "etcdserver: this member's store is corrupt: " + std::string(error.text());
     node_.health().fail(base::Status(base::Code::kUnavailable, text));

@@ -89,6 +89,11 @@ struct Metrics {
   Counter learner_promote_successes{registry, "etcd_server_learner_promote_successes", "Learners promoted here."};
   Counters learner_promote_failures{registry, "etcd_server_learner_promote_failures", "Refused promotions by reason.",
                                     {"Reason"}};
+  Counter repairs{registry, "etcd_server_repairs_total",
+                  "Repairs of this member's store since its data directory was created."};
+  Gauge repairing{registry, "etcd_server_repairing", "1 while this member repairs its store and serves no clients."};
+  Counter scrub_read_bytes{registry, "etcd_server_scrub_read_bytes_total", "Bytes that the background scrub has verified."};
+  Gauge scrub_last{registry, "etcd_server_scrub_last_timestamp_seconds", "When the last scrub ended; 0: none since the start."};
   Gauge data_diverged{registry, "etcd_server_data_diverged",
                       "1 if this member's data differs from the majority, so that it refuses clients."};
   Gauge data_disputed{registry, "etcd_server_data_disputed",

@@ -28,6 +28,8 @@
 #include "member/operations/leader_priority.h"
 #include "member/quota/admission.h"
 #include "member/quota/quota_report.h"
+#include "member/repair/disk_liveness.h"
+#include "member/repair/self_repair.h"
 #include "member/replication/raft_driver.h"
 #include "member/replication/reconfiguration.h"
 #include "member/watch/leader_guard.h"
@@ -87,9 +89,11 @@ bool is_about_members(wire::Op op) {
 }
 
 // A start reads no separately stored values, and no rows if there is a saved index. This finds corruption afterwards.
-void read_all_once(Maintainer& maintainer) {
-  maintainer.hash_kv(0, [](const base::Result<HashAnswer>& read) {
-    if (read.status().code() == base::Code::kDataLoss) base::fatal("store: " + read.status().to_string());
+void read_all_once(Maintainer& maintainer, SelfRepair& repair) {
+  maintainer.hash_kv(0, [&repair](const base::Result<HashAnswer>& read) {
+    if (read.status().code() != base::Code::kDataLoss) return;
+    repair.on_damage(read.status());
+    if (!repair.is_due()) base::fatal("store: " + read.status().to_string());
   });
 }
 
@@ -271,6 +275,8 @@ Status Node::recover(datadir::DataDir& data) {
   if (Status status = recover_store(); !status.ok()) return status;
   create_parts();
   if (Status status = prefix_quotas_->recover(); !status.ok()) return status;
+  repair_ = std::make_unique<SelfRepair>(config_, environment_, membership_, alarms_, health_, data.store);
+  disk_liveness_ = std::make_unique<DiskLiveness>(config_, environment_);
 
   // 4. The log: entries after the applied index are applied again.
   driver_ = std::make_unique<RaftDriver>(config_, environment_, membership_, make_driver_host(*this));
@@ -299,7 +305,7 @@ void Node::start(std::function<void()> on_ready) {
   std::string seal;
   if (engine_->apart_bytes() > 0 || *engine_->get(storage::kSealKey, &seal)) {
     environment_.loop.after(kReadAllPause, [this] {
-      if (!stopping_) read_all_once(*maintainer_);
+      if (!stopping_) read_all_once(*maintainer_, *repair_);
     });
   }
   defragmenter_->run_at_start();
@@ -309,6 +315,7 @@ void Node::start(std::function<void()> on_ready) {
   auto_compactor_->start();
   corruption_checker_->start();
   divergence_->start();
+  if (!repair_->start()) divergence_->restore_verdict();
   driver_->start_peers();
   tick();
 }
@@ -326,6 +333,10 @@ void Node::tick() {
   leases_->tick(now);
   leader_guard_->tick(now, leader() != base::kNoNode);
   quota_->tick(now);
+  repair_->tick(now);
+  // The WAL pauses while a snapshot is installed.
+  const bool log_waits = driver_->saved() < driver_->log().last_index() && !installing();
+  disk_liveness_->tick(now, {log_waits, driver_->saved().value()}, {backend_.commit_running(), engine_writes_});
   if (alarms_.any(AlarmType::kNoSpace)) auto_compactor_->compact_urgently();
   // A diverged leader would send its data to the followers in snapshots, and one with a corrupt store can send none.
   if (!health_.failure().ok() && driver_->leads() && now >= next_transfer_at_) {
@@ -529,6 +540,7 @@ bool Node::awaits_commit() const { return maintainer_->awaits_commit() || (drive
 Index Node::saved_index() const { return driver_->saved(); }
 
 void Node::on_committed(Index index, Term term) {
+  ++engine_writes_;
   maintainer_->on_commit();
   index_->look();
   if (installing()) return installation_.go_on();
@@ -537,6 +549,7 @@ void Node::on_committed(Index index, Term term) {
 }
 
 void Node::on_went_ahead() {
+  ++engine_writes_;
   if (installing()) return installation_.go_on();
   driver_->wake();
   stopping_ ? commit_or_end() : commits_.schedule();
@@ -675,7 +688,10 @@ void Node::hash_kv(int64_t revision, std::function<void(const base::Result<HashA
   maintainer_->hash_kv(revision, std::move(done));
 }
 
-void Node::on_diverged() { health_.fail(errors::diverged()); }
+void Node::on_diverged() {
+  repair_->on_diverged(divergence_->state().index);
+  health_.fail(errors::diverged());
+}
 
 std::unique_ptr<mvcc::Task> Node::prepare_compaction() { return index_->prepare_compaction(); }
 
@@ -710,6 +726,7 @@ void Node::stop(std::function<void()> done) {
   corruption_checker_->stop();
   divergence_->stop();
   fitness_->stop();
+  repair_->stop();
   access_->stop();
   watchers_->stop();
   leases_->stop();

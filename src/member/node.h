@@ -52,6 +52,7 @@ class Access;
 class AutoCompactor;
 class CorruptionChecker;
 class Defragmenter;
+class DiskLiveness;
 class FitnessCheck;
 class LeaderGuard;
 class LeaderPriority;
@@ -60,6 +61,7 @@ class IndexKeeper;
 class Quota;
 class QuotaTable;
 class RaftDriver;
+class SelfRepair;
 class VersionMonitor;
 class Watchers;
 
@@ -142,6 +144,8 @@ class Node final : public Consensus,
   ValueLogGc& value_log_gc() { return value_log_gc_; }
   Health& health() { return health_; }
   const Health& health() const { return health_; }
+  SelfRepair& repair() { return *repair_; }
+  DiskLiveness& disk_liveness() const { return *disk_liveness_; }
   Quota& quota() { return *quota_; }
   QuotaTable& prefix_quotas() { return *prefix_quotas_; }
   AppliedChecksums& checksums() { return checksums_; }
@@ -264,6 +268,9 @@ class Node final : public Consensus,
   std::unique_ptr<Defragmenter> defragmenter_;
   ValueLogGc value_log_gc_{*this};
   Health health_;
+  std::unique_ptr<SelfRepair> repair_;
+  std::unique_ptr<DiskLiveness> disk_liveness_;
+  uint64_t engine_writes_ = 0;  // completed ones
   std::unique_ptr<Watchers> watchers_;
   std::unique_ptr<LeaderGuard> leader_guard_;
   std::unique_ptr<VersionMonitor> versions_;

@@ -11,6 +11,7 @@
 #include "member/leases.h"
 #include "member/metrics.h"
 #include "member/node.h"
+#include "member/repair/disk_liveness.h"
 #include "rpc/gzip_response.h"
 #include "web/can_stop_page.h"
 #include "web/gateway.h"
@@ -62,7 +63,7 @@ std::string health_json(bool healthy, const std::string& reason) {
 
 struct Check {
   const char* name;
-  enum Kind { kDataCorruption, kSerializableRead, kLinearizableRead, kNonLearner } kind;
+  enum Kind { kDataCorruption, kSerializableRead, kLinearizableRead, kNonLearner, kDisk } kind;
 };
 constexpr Check kLivezChecks[] = {{"serializable_read", Check::kSerializableRead}};
 constexpr Check kReadyzChecks[] = {{"data_corruption", Check::kDataCorruption},
@@ -77,6 +78,7 @@ Status run_local_check(const member::Node& node, Check::Kind kind) {
   if (kind == Check::kDataCorruption) return node.health().failure();
   if (kind == Check::kNonLearner && node.is_learner()) return Status(base::Code::kUnknown, "not supported for learner");
   if (kind == Check::kSerializableRead) return node.serializable_read_check();
+  if (kind == Check::kDisk) return node.disk_liveness().check();
   return {};
 }
 
@@ -364,6 +366,8 @@ void Pages::serve_checks(const Visit& visit, std::string_view root) {
     checks.assign(std::begin(kLivezChecks), std::end(kLivezChecks));
   else
     checks.assign(std::begin(kReadyzChecks), std::end(kReadyzChecks));
+  // Listed only when it fails, so that the page of a healthy member equals etcd's.
+  if (root == "/livez" && !node_.disk_liveness().check().ok()) checks.push_back({"disk", Check::kDisk});
   if (target.path != root) {
     const std::string_view name = std::string_view(target.path).substr(root.size() + 1);
     std::erase_if(checks, [&](const Check& check) { return check.name != name; });

@@ -5,8 +5,8 @@
 //   once after a start or a snapshot           compare HashKV, which covers the values that were already in the store
 //
 // Invariant: a member is declared diverged only if a majority of the voters, and at least two, agree with each other and differ
-// from it. Any other difference is reported as a dispute and changes nothing. The verdict lasts until the process ends.
-// Owner: core loop.
+// from it. Any other difference is reported as a dispute and changes nothing. The verdict lasts until the store is
+// replaced (repair/self_repair.h). Owner: core loop.
 #pragma once
 
 #include <functional>
@@ -81,6 +81,8 @@ class DivergenceMonitor {
   // Before the first entry is applied.
   void start();
   void stop();
+  // An earlier run found that this store has diverged.
+  void restore_verdict() { set_state({DivergenceState::Kind::kDiverged, checksums_.end() - 1}, "stored verdict"); }
   // A snapshot has replaced the store.
   void on_store_replaced();
 

@@ -21,6 +21,7 @@ constexpr HealthCheck kHealthChecks[] = {
     {"no_space", Severity::kCritical},
     {"corrupt", Severity::kCritical},
     {"data_mismatch", Severity::kCritical},
+    {"damaged", Severity::kCritical},
     {"disk_stalled", Severity::kCritical},
     {"backup_failing", Severity::kCritical},
     {"certificate_expired", Severity::kCritical},
@@ -39,6 +40,7 @@ constexpr HealthCheck kHealthChecks[] = {
     {"disk_nearly_full", Severity::kWarning},
     {"fragmented", Severity::kWarning},
     {"slow_disk", Severity::kWarning},
+    {"repeated_repairs", Severity::kWarning},
     {"file_descriptors", Severity::kWarning},
     {"clock_skew", Severity::kWarning},
     {"certificate_expiring", Severity::kWarning},
@@ -47,6 +49,7 @@ constexpr HealthCheck kHealthChecks[] = {
     {"wrong_address", Severity::kWarning, false},
     {"advertised_url", Severity::kNote},
     {"learner", Severity::kNote},
+    {"repaired", Severity::kNote},
     {"mixed_patch_versions", Severity::kNote},
     {"expired_authority", Severity::kNote},
     {"unchecked", Severity::kNote},
@@ -56,6 +59,8 @@ constexpr int64_t kClockSkewMsMax = 2000;
 constexpr int64_t kSecondsPerDay = 86'400;
 constexpr int64_t kCertificateDaysMin = 28;  // a certificate that was just issued for 30 days is fine
 constexpr uint64_t kLagEntriesMax = 5'000;   // beyond this a member refuses writes
+constexpr uint64_t kRepeatedRepairsMin = 3;  // in a day
+constexpr int64_t kRepairShownDays = 7;
 constexpr int64_t kBackupBehindMsMax = 10'000;
 constexpr int64_t kQuotaPercentMax = 80, kFdPercentMax = 80;
 constexpr int64_t kUnusedBytesMin = 100 << 20;       // less is not worth a defragmentation
@@ -406,6 +411,7 @@ class Assessment {
     check_links(state);
     check_progress(state);
     check_space(state);
+    check_repairs(name, state.repair());
     check_latency(name, state.wal_syncs(), 1, "WAL syncs");
     check_latency(name, state.commits(), kCommitSlowdown, "backend commits");
     check_process(state);
@@ -460,6 +466,29 @@ class Assessment {
       add("disk_nearly_full", name_of(state),
           "its disk has only " + size_text(static_cast<int64_t>(state.disk_free_bytes())) + " free",
           "free up space or enlarge the disk: the member stops when it cannot write its log");
+    }
+  }
+
+  void check_repairs(const std::string& name, const browsepb::RepairState& repair) {
+    if (!repair.store_damage().empty()) {
+      add("damaged", name, "its store is damaged: " + repair.store_damage(),
+          "with --self-repair and a healthy peer it repairs itself; otherwise replace it, restore a backup, or run `etcdutl "
+          "salvage`");
+    }
+    if (!repair.log_damage().empty()) {
+      add("damaged", name, "its log is damaged: " + repair.log_damage(),
+          "it may be unable to restart: save a snapshot, check its disk, and replace the member");
+    }
+    if (repair.total() == 0 || repair.last_age_ms() / 1000 > kRepairShownDays * kSecondsPerDay) return;
+    const std::string last = count_text(repair.last_age_ms() / 60'000, "minute") + " ago from " + repair.last_source() + " (" +
+                             count_text(static_cast<int64_t>(repair.total()), "repair") + " in all): " + repair.last_cause();
+    if (repair.in_last_day() < kRepeatedRepairsMin) {
+      add("repaired", name, "repaired its store " + last,
+          "read the kernel log for disk errors; the old store is in member/store.set-aside-N and may be deleted");
+    } else {
+      add("repeated_repairs", name,
+          "repaired its store at least " + std::to_string(repair.in_last_day()) + " times in a day, last " + last,
+          "its disk or memory is probably failing: check them, or move the member to another machine");
     }
   }
 

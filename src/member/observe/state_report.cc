@@ -18,6 +18,7 @@
 #include "member/metrics.h"
 #include "member/node.h"
 #include "member/observe/health_model.h"
+#include "member/repair/self_repair.h"
 #include "member/replication/raft_driver.h"
 #include "net/tls/certificate.h"
 #include "peer/transport.h"
@@ -48,6 +49,24 @@ void fill_latencies(const base::metrics::Histogram& histogram, browsepb::Latenci
   out.set_count(count + histogram.bucket(histogram.bounds().size()));
 }
 
+// Causes quote file names and error texts, which need not be UTF-8.
+std::string printable(std::string text) {
+  std::ranges::replace_if(text, [](unsigned char c) { return c < ' ' || c > '~'; }, '?');
+  return text;
+}
+
+void fill_repairs(const SelfRepair& repair, int64_t unix_ms, browsepb::RepairState& out) {
+  out.set_store_damage(printable(repair.store_damage()));
+  out.set_log_damage(printable(repair.log_damage()));
+  const datadir::RepairHistory& history = repair.history();
+  if (history.recent.empty()) return;
+  out.set_total(history.total);
+  out.set_in_last_day(history.count_within(std::chrono::hours(24), unix_ms));
+  out.set_last_age_ms(std::max<int64_t>(unix_ms - history.recent.back().unix_ms, 0));
+  out.set_last_cause(printable(history.recent.back().cause));
+  out.set_last_source(printable(history.recent.back().source));
+}
+
 // Everything that needs no disk access.
 MemberState state_in_memory(Node& node) {
   MemberState state;
@@ -64,6 +83,7 @@ MemberState state_in_memory(Node& node) {
   const base::metrics::ProcessFigures process = base::metrics::read_process_figures();
   state.set_open_fds(process.open_fds);
   state.set_max_fds(process.max_fds);
+  fill_repairs(node.repair(), state.unix_ms(), *state.mutable_repair());
   state.set_backup_configured(node.maintainer().backup() != nullptr);
   if (const std::optional<browsepb::BackupState> backup = find_backup_state(state.status())) *state.mutable_backup() = *backup;
   return state;

@@ -1,0 +1,51 @@
+#include "member/repair/disk_liveness.h"
+
+#include <utility>
+
+namespace member {
+namespace {
+
+constexpr base::Duration kDiskProbeInterval = std::chrono::seconds(2);
+
+// Errors are ignored: a disk that reports one has not stalled.
+void probe_disk(io::Disk& disk, const std::string& path) {
+  const base::Result<std::unique_ptr<io::File>> file = disk.open(path, io::OpenMode::kCreate);
+  if (file.ok() && (*file)->write_at(0, "\n").ok()) (void)(*file)->sync();
+}
+
+}  // namespace
+
+void DiskLiveness::observe(base::Instant now, Writes writes, Progress& progress) {
+  const bool moved = std::exchange(progress.completed, writes.completed) != writes.completed;
+  if (moved) last_write_at_ = now;
+  if (moved || !writes.pending) progress.pending_since.reset();
+  if (writes.pending && !progress.pending_since) progress.pending_since = now;
+}
+
+void DiskLiveness::tick(base::Instant now, Writes log, Writes store) {
+  observe(now, log, log_);
+  observe(now, store, store_);
+}
+
+base::Status DiskLiveness::check() {
+  const base::Instant now = environment_.loop.clock().now();
+  const bool is_idle = !last_write_at_ || now - *last_write_at_ >= kDiskProbeInterval;
+  if (is_idle && !probe_.pending_since) {
+    probe_.pending_since = now;
+    environment_.disk.submit([&disk = environment_.files, path = config_.snap_dir() + "/.touch"] { probe_disk(disk, path); },
+                             [this] {
+                               probe_.pending_since.reset();
+                               last_write_at_ = environment_.loop.clock().now();
+                             });
+  }
+  for (const Progress* progress : {&log_, &store_, &probe_}) {
+    const base::Duration pending = now - progress->pending_since.value_or(now);
+    if (pending < kDiskStallMax) continue;
+    const auto seconds = std::chrono::duration_cast<std::chrono::seconds>(pending).count();
+    return base::Status(base::Code::kUnavailable,
+                        "the disk has stalled: a write has been pending for " + std::to_string(seconds) + " s");
+  }
+  return {};
+}
+
+}  // namespace member

@@ -1,0 +1,122 @@
+#include "member/repair/self_repair.h"
+
+#include <utility>
+
+#include "base/bytes.h"
+#include "base/log.h"
+#include "datadir/repair/damage_mark.h"
+#include "member/metrics.h"
+
+namespace member {
+namespace {
+
+constexpr std::string_view kDivergedCause = "data diverged from the majority";
+// Operators who enable etcd's periodic checks expect their CORRUPT alarm, so those get time to raise it.
+constexpr base::Duration kCorruptAlarmWait = std::chrono::seconds(10);
+
+}  // namespace
+
+SelfRepair::SelfRepair(const cluster::Config& config, const Environment& environment, const cluster::Membership& membership,
+                       const Alarms& alarms, Health& health, storage::LevelDbEngine* store)
+    : config_(config),
+      environment_(environment),
+      membership_(membership),
+      alarms_(alarms),
+      health_(health),
+      history_(datadir::load_repair_history(environment.files, config.member_dir())),
+      scrubber_(config, environment, store, [this](const Scrubber::Outcome& outcome) { on_scrubbed(outcome); }) {
+  if (store != nullptr) store->set_damage_handler([this](const base::Status& damage) { on_damage(damage); });
+  environment.metrics.repairs.set_total(history_.total);
+}
+
+void SelfRepair::set_restart(std::function<void()> restart) {
+  restart_ = std::move(restart);
+  tick(environment_.loop.clock().now());
+}
+
+bool SelfRepair::start() {
+  scrubber_.start();
+  const std::optional<std::string> cause = datadir::read_damage_mark(environment_.files, config_.member_dir());
+  if (!cause || is_marked_) return true;
+  // The start could not repair this store, so a restart would not either. Damage is found again if it is still there, but
+  // divergence would be served for some seconds.
+  was_declined_ = true;
+  can_repair_ = false;
+  const bool is_alone = config_.force_new_cluster || membership_.members().size() <= 1;
+  if (cause->starts_with(kDivergedCause) && !is_alone) return false;
+  const base::Status removed = datadir::remove_damage_mark(environment_.files, config_.member_dir());
+  base::log::warn("starting with a store that was marked as damaged", {{"cause", *cause}, {"error", removed}});
+  return true;
+}
+
+void SelfRepair::stop() {
+  is_ending_ = true;
+  scrubber_.stop();
+}
+
+void SelfRepair::tick(base::Instant now) {
+  const bool is_enabled = config_.self_repair && !config_.force_new_cluster && restart_ != nullptr;
+  can_repair_ = is_enabled && !was_declined_ && membership_.members().size() > 1;
+  restart_if_due(now);
+}
+
+void SelfRepair::restart_if_due(base::Instant now) {
+  if (!is_due() || is_ending_ || now < restart_from_) return;
+  // The alarm asks for an operator, who may want to examine the member first.
+  if (has_diverged_ && alarms_.any(AlarmType::kCorrupt)) return;
+  is_ending_ = true;
+  environment_.loop.post(restart_);
+}
+
+// A second thread waits here until the mark is durable, so that it cannot end the process before.
+void SelfRepair::mark(const std::string& cause) {
+  std::call_once(marking_, [&] {
+    const base::Status marked = datadir::write_damage_mark(environment_.files, config_.member_dir(), cause);
+    if (!marked.ok()) base::log::error("cannot mark the store for a repair; check the disk", {{"error", marked}});
+    is_marked_ = marked.ok();
+  });
+}
+
+void SelfRepair::on_damage(const base::Status& damage) {
+  if (can_repair_) mark(datadir::cause_of(damage));
+  if (is_reported_.exchange(true)) return;
+  const std::string id = base::hex(membership_.self().value());
+  if (is_due()) {
+    base::log::error("the store is damaged; repairing it from a peer",
+                     {{"local-member-id", id}, {"cause", datadir::cause_of(damage)}});
+  } else {
+    base::log::error("the store is damaged", {{"local-member-id", id}, {"error", damage}});
+  }
+  environment_.loop.post([this, damage] { handle_damage(damage); });
+}
+
+void SelfRepair::handle_damage(const base::Status& damage) {
+  store_damage_ = datadir::cause_of(damage);
+  if (!is_due()) return;
+  // The code is Unavailable, so that clients retry on another member.
+  if (health_.failure().ok()) {
+    health_.fail(base::Status(base::Code::kUnavailable, "etcdserver: this member's store is corrupt: " + store_damage_));
+  }
+  restart_if_due(environment_.loop.clock().now());
+}
+
+void SelfRepair::on_diverged(base::Index index) {
+  has_diverged_ = true;
+  const bool has_etcd_checks =
+      config_.corrupt_check_time > base::Duration(0) || config_.feature_gates.enabled(cluster::Feature::kCompactHashCheck);
+  if (has_etcd_checks) restart_from_ = environment_.loop.clock().now() + kCorruptAlarmWait;
+  mark(std::string(kDivergedCause) + " at log index " + std::to_string(index.value()));
+}
+
+void SelfRepair::on_scrubbed(const Scrubber::Outcome& outcome) {
+  if (!outcome.store.ok()) on_damage(outcome.store);
+  log_damage_ = datadir::cause_of(outcome.log);
+  if (outcome.log.ok()) return;
+  base::log::error("the log is damaged; this member may be unable to restart", {{"error", outcome.log}});
+  // In this mode the start replaces a member whose log it cannot read.
+  if (outcome.log_needed && config_.initial_cluster_state == "auto" && can_repair_ && !std::exchange(is_ending_, true)) {
+    environment_.loop.post(restart_);
+  }
+}
+
+}  // namespace member

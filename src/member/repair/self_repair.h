@@ -1,0 +1,77 @@
+// Leads a running member from damage or divergence to its repair. Owner: core loop, except where noted.
+//
+//   a read, a write or the scrubber meets damage     1. the verdict is made durable (datadir/repair/damage_mark.h)
+//   a majority contradicts this member           ->  2. the member refuses clients
+//                                                    3. the process hands over the leadership and restarts itself
+//                                                    4. the start finds the mark and repairs (datadir/repair/store_repair.h)
+//
+// Step 1 happens in the thread that met the damage, before its caller sees the error. If that caller cannot continue and calls
+// base::fatal(), the process skips to step 4.
+#pragma once
+
+#include <atomic>
+#include <functional>
+#include <mutex>
+#include <string>
+
+#include "cluster/config.h"
+#include "cluster/membership.h"
+#include "datadir/repair/repair_history.h"
+#include "member/alarms.h"
+#include "member/environment.h"
+#include "member/observe/health.h"
+#include "member/repair/scrubber.h"
+
+namespace member {
+
+class SelfRepair {
+ public:
+  // All arguments outlive this. `store` is null if the engine has no files.
+  SelfRepair(const cluster::Config& config, const Environment& environment, const cluster::Membership& membership,
+             const Alarms& alarms, Health& health, storage::LevelDbEngine* store);
+
+  // `restart` is called once, for step 3. Without it, damage is only reported.
+  void set_restart(std::function<void()> restart);
+  // False if the store carries the verdict of an earlier run that it has diverged.
+  bool start();
+  void stop();
+  void tick(base::Instant now);
+
+  // Any thread. Only the first report counts.
+  void on_damage(const base::Status& damage);
+  void on_diverged(base::Index index);
+  // The verdict is durable, and the next start will repair the store. Any thread.
+  bool is_due() const { return is_marked_ && can_repair_; }
+
+  const datadir::RepairHistory& history() const { return history_; }
+  // Damage that no repair is under way for; empty: none is known.
+  const std::string& store_damage() const { return store_damage_; }
+  const std::string& log_damage() const { return log_damage_; }
+
+ private:
+  void mark(const std::string& cause);
+  void handle_damage(const base::Status& damage);
+  void on_scrubbed(const Scrubber::Outcome& outcome);
+  void restart_if_due(base::Instant now);
+
+  const cluster::Config& config_;
+  const Environment& environment_;
+  const cluster::Membership& membership_;
+  const Alarms& alarms_;
+  Health& health_;
+  const datadir::RepairHistory history_;
+  Scrubber scrubber_;
+
+  std::function<void()> restart_;
+  std::once_flag marking_;
+  std::atomic<bool> can_repair_{false};
+  std::atomic<bool> is_marked_{false};
+  std::atomic<bool> is_reported_{false};
+  bool was_declined_ = false;  // the start found a mark and did not repair
+  bool has_diverged_ = false;
+  bool is_ending_ = false;  // restarting or stopping
+  base::Instant restart_from_{};
+  std::string store_damage_, log_damage_;
+};
+
+}  // namespace member

@@ -1,0 +1,127 @@
+#include "member/repair/snapshot_donor.h"
+
+#include <optional>
+#include <utility>
+
+#include "base/bytes.h"
+#include "base/log.h"
+#include "datadir/repair/snapshot_fetch.h"
+#include "member/await_worker.h"
+#include "member/maintenance/database_export.h"
+#include "member/node.h"
+#include "member/stall_detector.h"
+#include "net/spawn.h"
+
+namespace member {
+namespace {
+
+using base::Status;
+
+constexpr base::Duration kMidEntryRetry = std::chrono::milliseconds(2);
+
+struct Donation {
+  std::shared_ptr<rpc::HttpCall> call;
+  std::string to;
+  std::shared_ptr<DatabaseExport> database;  // null once the receiver has stalled
+};
+
+void refuse_donation(rpc::HttpCall& call, int status, std::string_view why) {
+  rpc::HttpResponse response;
+  response.status = status;
+  response.headers.add("Content-Type", "text/plain; charset=utf-8");
+  response.body = std::string(why) + "\n";
+  call.finish(std::move(response));
+}
+
+// A copy of disputed data would create a majority for it.
+Status check_own_data(const Node& node) {
+  if (!node.health().failure().ok()) return node.health().failure();
+  const std::string doubt = node.divergence().state().text();
+  if (!doubt.empty()) return Status(base::Code::kUnavailable, doubt);
+  for (const Alarm& alarm : node.alarms().all()) {
+    if (alarm.type == AlarmType::kCorrupt && alarm.member == node.id()) {
+      return Status(base::Code::kUnavailable, "a CORRUPT alarm names this member");
+    }
+  }
+  return {};
+}
+
+asio::awaitable<Status> stream_database(Node& node, std::shared_ptr<Donation> donation, std::shared_ptr<StallDetector> stall) {
+  const Status abandoned(base::Code::kCancelled, "the receiver has stopped reading");
+  for (bool more = true; more;) {
+    if (donation->database == nullptr || donation->call->closed()) co_return abandoned;
+    std::function<void()> step = [database = donation->database] { database->step(); };
+    co_await await_worker(node.environment().helper, std::move(step));
+    DatabaseExport& database = *donation->database;
+    if (!database.status().ok()) co_return database.status();
+    more = database.more();
+    std::string piece = std::exchange(database.buffer(), std::string());
+    if (!more) {
+      if (Status sound = check_own_data(node); !sound.ok()) co_return sound;
+      piece += database.digest();
+    }
+    if (piece.empty()) continue;
+    stall->begin_wait();
+    const Status written = co_await donation->call->write(std::move(piece));
+    stall->end_wait();
+    if (!written.ok()) co_return written;
+  }
+  co_return Status();
+}
+
+// After an error the call is released without end(), which aborts the response.
+asio::awaitable<void> donate(Node& node, std::shared_ptr<Donation> donation) {
+  const auto release_view = [weak = std::weak_ptr<Donation>(donation)] {
+    if (const std::shared_ptr<Donation> stalled = weak.lock()) stalled->database.reset();
+  };
+  const std::shared_ptr<StallDetector> stall = StallDetector::watch(node.environment().loop, release_view);
+  const Status sent = co_await stream_database(node, donation, stall);
+  stall->stop();
+  if (sent.ok()) {
+    donation->call->end();
+    base::log::info("sent a snapshot for a repair", {{"to", donation->to}});
+  } else {
+    base::log::warn("failed to send a snapshot for a repair", {{"to", donation->to}, {"error", sent}});
+  }
+}
+
+void begin_donation(asio::io_context& loop, Node& node, const std::shared_ptr<rpc::HttpCall>& call, base::NodeId to,
+                    base::Index applied_min) {
+  if (node.is_mid_entry() && !node.stopping()) {
+    node.environment().loop.after(kMidEntryRetry, [&loop, &node, call, to, applied_min] {
+      if (!call->closed()) begin_donation(loop, node, call, to, applied_min);
+    });
+    return;
+  }
+  if (node.membership().is_removed(to)) return refuse_donation(*call, 410, "this member was removed from the cluster");
+  if (node.membership().find(to) == nullptr) return refuse_donation(*call, 403, "it does not know this member");
+  if (const Status sound = check_own_data(node); !sound.ok()) return refuse_donation(*call, 503, sound.text());
+  if (node.installing() || node.applied_index() < applied_min) return refuse_donation(*call, 503, "it is still catching up");
+  base::Result<std::shared_ptr<DatabaseExport>> database = node.maintainer().open_export();
+  if (!database.ok()) return refuse_donation(*call, 503, database.status().text());
+  rpc::Metadata headers;
+  headers.add("Content-Type", "application/octet-stream");
+  headers.add(std::string(datadir::kRepairTermHeader), base::hex(node.term().value()));
+  call->begin(200, std::move(headers));
+  const auto donation = std::make_shared<Donation>(Donation{call, base::hex(to.value()), std::move(*database)});
+  net::spawn(loop.get_executor(), "repair snapshot", donate(node, donation));
+}
+
+}  // namespace
+
+bool serve_repair_snapshot(asio::io_context& loop, Node& node, const std::shared_ptr<rpc::HttpCall>& call) {
+  const rpc::HttpRequest& request = call->request();
+  if (!request.target.starts_with(datadir::kRepairSnapshotPage)) return false;
+  const std::optional<uint64_t> applied_min = base::parse_hex(request.target.substr(datadir::kRepairSnapshotPage.size()));
+  const std::optional<uint64_t> to = base::parse_hex(request.headers.find("x-server-from"));
+  if (request.method != "GET" || !applied_min || !to) {
+    refuse_donation(*call, 400, "malformed request");
+  } else if (request.headers.find("x-etcd-cluster-id") != base::hex(node.membership().cluster_id())) {
+    refuse_donation(*call, 412, "it belongs to another cluster");
+  } else {
+    begin_donation(loop, node, call, base::NodeId(*to), base::Index(*applied_min));
+  }
+  return true;
+}
+
+}  // namespace member
