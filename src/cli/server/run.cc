@@ -8,6 +8,7 @@
 #include <algorithm>
 #include <array>
 #include <asio.hpp>
+#include <atomic>
 #include <csignal>
 #include <future>
 #include <optional>
@@ -18,11 +19,14 @@
 #include "base/bytes.h"
 #include "base/cgroup.h"
 #include "base/debug/heap_profile.h"
+#include "base/fatal_handler.h"
 #include "base/huge_pages.h"
 #include "base/log.h"
 #include "base/scheduling.h"
 #include "base/verify.h"
 #include "cli/server/notify.h"
+#include "cli/server/repair_mode.h"
+#include "cli/server/restart.h"
 #include "cli/server/tracing.h"
 #include "cli/stop_signal.h"
 #include "cli/utl/lock_wait.h"
@@ -31,6 +35,7 @@
 #include "cluster/transport_security.h"
 #include "datadir/bootstrap.h"
 #include "datadir/discovery.h"
+#include "datadir/repair/snapshot_fetch.h"
 #include "datadir/stopped_member.h"
 #include "io/real_disk.h"
 #include "member/maintenance/corruption_checker.h"
@@ -38,6 +43,8 @@
 #include "member/node.h"
 #include "member/observe/request_log.h"
 #include "member/observe/traffic.h"
+#include "member/repair/self_repair.h"
+#include "member/repair/snapshot_donor.h"
 #include "member/replication/raft_driver.h"
 #include "member/replication/reconfiguration.h"
 #include "member/replication/snapshot_receiver.h"
@@ -49,6 +56,7 @@
 #include "peer/http_transport.h"
 #include "rpc/server.h"
 #include "web/gateway.h"
+#include "web/http_access.h"
 #include "web/pages.h"
 #include "web/peer_port.h"
 
@@ -87,6 +95,14 @@ rpc::ServerOptions rpc_options(const cluster::Config& config, bool grpc, bool ht
 
 size_t peer_body_bytes_max(const cluster::Config& config) {
   return std::max<size_t>(kPeerBodyBytesMin, 2 * size_t{config.max_request_bytes});
+}
+
+// Null unless the member runs and no signal has asked it to stop.
+std::atomic<const member::SelfRepair*> g_self_repair{nullptr};
+
+void restart_if_repair_is_due() {
+  const member::SelfRepair* const repair = g_self_repair;
+  if (repair != nullptr && repair->is_due()) restart_process();
 }
 
 // One member as a process: threads, ports, signals. Everything happens on the core loop.
@@ -128,16 +144,23 @@ class Process {
   datadir::WaitForLock wait_for_store() const;
   datadir::AskPeer ask_and_turn_away(datadir::AskPeer ask);
   net::UrlsMap told_founders() const;
+  Status open_or_repair();
+  [[noreturn]] void repair(const datadir::RepairPlan& plan);
+  LeaderSnapshot* ask_leader_for_snapshot(const datadir::RepairPlan& plan, const peer::DialOptions& dialling);
+  void open_transport(base::NodeId self, uint64_t cluster_id, const peer::DialOptions& dialling);
   Status open();
   void start_side_workers();
   Status open_backup();
   void begin();
   void fill(web::ClientSite& site, rpc::Server& server, size_t body_bytes_max);
+  void listen(Front& front, Front::Ear& ear);
   void serve(Front& front);
   void count_traffic();
   void look_at_memory();
   void on_ready();
   void begin_stop(int signal);
+  void stop_for_repair();
+  void hand_over_and_stop();
   void leave_cluster();
   asio::awaitable<void> stop_all();
   bool cluster_is_older() const;
@@ -171,6 +194,7 @@ class Process {
   std::unique_ptr<member::SnapshotReceiver> receiver_;
   std::unique_ptr<web::PeerPort> peer_port_;
   std::unique_ptr<web::Pages> pages_;
+  std::unique_ptr<LeaderSnapshot> leader_snapshot_;        // only during a repair
   std::shared_ptr<net::TlsPolicy> client_tls_, peer_tls_;  // null: none
   std::vector<Front> fronts_;
   const member::GrpcMethodMetrics* metrics_of(std::string_view path);
@@ -180,6 +204,8 @@ class Process {
   uint64_t calls_in_flight_ = 0;
   asio::signal_set signals_;
   int stopped_by_ = 0;
+  bool is_stopping_ = false;
+  bool restarts_ = false;  // for a repair, unless a signal comes
   std::vector<base::Worker*> side_workers_;
   const char* failed_text_ = "discovery failed";                  // etcd's text for most failed starts
   std::optional<net::WorkerThread> disk_worker_, helper_worker_;  // last: their jobs use the members above
@@ -322,6 +348,76 @@ net::UrlsMap Process::told_founders() const {
   return founders.ok() ? std::move(*founders) : net::UrlsMap();
 }
 
+// A store that is marked as damaged is never opened.
+Status Process::open_or_repair() {
+  Status opened;
+  std::optional<datadir::RepairPlan> plan = datadir::plan_repair(config_, disk_, opened, wait_for_store());
+  if (!plan) opened = open();
+  if (!opened.ok() && node_ == nullptr) plan = datadir::plan_repair(config_, disk_, opened, wait_for_store());
+  if (plan) repair(*plan);
+  return opened;
+}
+
+// Ends with a new start of the process. Meanwhile the peer port is closed, so that the others treat this member as down. So are
+// client ports with TLS, where gRPC clients would get a connection and send their calls here.
+void Process::repair(const datadir::RepairPlan& plan) {
+  const base::Result<peer::DialOptions> dialling = cluster::dial_options(config_, peer_tls_);
+  if (!dialling.ok()) end_process(0, fail(dialling.status()));
+  RepairMode mode(
+      config_, disk_, loop_, *helper_worker_, plan, datadir::fetch_from_peers(config_, disk_, *dialling),
+      [&] { return ask_leader_for_snapshot(plan, *dialling); },
+      [this](const Status& repaired) { repaired.ok() ? restart_process() : end_process(0, fail(repaired)); });
+  for (Front& front : fronts_) {
+    front.server->set_http_handler([&mode](const std::shared_ptr<rpc::HttpCall>& call) { mode.serve(*call); });
+    front.options.serve_grpc = false;
+    for (Front::Ear& ear : front.listeners) {
+      if (front.port == web::Port::kMetrics || (front.port == web::Port::kClient && !ear.tls)) listen(front, ear);
+    }
+    front.listeners.clear();
+  }
+  // The repair survives a kill at any step, so there is nothing to finish.
+  signals_.add(SIGINT);
+  signals_.add(SIGTERM);
+  signals_.async_wait([](const asio::error_code&, int signal) { end_process(signal, 0); });
+  failed_text_ = "cannot repair the store";
+  mode.start();
+  home_.run();
+  base::fatal("the core loop ended during a repair");
+}
+
+LeaderSnapshot* Process::ask_leader_for_snapshot(const datadir::RepairPlan& plan, const peer::DialOptions& dialling) {
+  if (const Status bound = bind(web::Port::kPeer, config_.listen_peer_urls, false, true); !bound.ok()) {
+    base::log::warn("creating peer listener failed", {{"error", bound}});
+    return nullptr;
+  }
+  open_transport(plan.self, plan.cluster_id, dialling);
+  // The helper thread is busy with the repair's attempts, so the receiver writes on the disk thread.
+  const member::Environment environment{loop_, *disk_worker_, *disk_worker_, disk_, 0, metrics_, nullptr, nullptr, {},
+                                        {},    nullptr};
+  leader_snapshot_ = std::make_unique<LeaderSnapshot>(home_, environment, *peers_, config_.member_dir(), plan);
+  Front& front = fronts_.back();
+  front.server->set_http_handler([this](const std::shared_ptr<rpc::HttpCall>& call) {
+    if (!leader_snapshot_->serve(call)) call->finish(web::plain_error(503, "it is repairing its own store"));
+  });
+  for (Front::Ear& ear : front.listeners) listen(front, ear);
+  front.listeners.clear();
+  return leader_snapshot_.get();
+}
+
+void Process::open_transport(base::NodeId self, uint64_t cluster_id, const peer::DialOptions& dialling) {
+  peer::Identity us;
+  us.self = self;
+  us.cluster_id = cluster_id;
+  us.version = cluster::kVersion;
+  us.peer_urls = texts(config_.advertise_peer_urls);
+  dialer_ = peer::make_dialer(home_, dialling);
+  peer::Timeouts timeouts;
+  timeouts.dial = kPeerDialTimeout + std::chrono::milliseconds(config_.election_ms);
+  timeouts.read = config_.raft_read_timeout;
+  timeouts.write = config_.raft_write_timeout;
+  peers_ = std::make_unique<peer::HttpTransport>(home_, clock_, *dialer_, peer_metrics_, std::move(us), timeouts);
+}
+
 Status Process::open() {
   base::Result<bool> initialized = datadir::has_log(config_, disk_);
   if (!initialized.ok()) return initialized.status();
@@ -338,18 +434,8 @@ Status Process::open() {
   if (!data.ok()) return data.status();
   std::random_device entropy;
   const uint64_t seed = static_cast<uint64_t>(entropy()) << 32 | entropy();
-  peer::Identity us;
-  us.self = data->self;
-  us.cluster_id = data->cluster_id;
-  us.version = cluster::kVersion;
-  us.peer_urls = texts(config_.advertise_peer_urls);
   member_client_.set_dialling(*dialling);
-  dialer_ = peer::make_dialer(home_, *dialling);
-  peer::Timeouts timeouts;
-  timeouts.dial = kPeerDialTimeout + std::chrono::milliseconds(config_.election_ms);
-  timeouts.read = config_.raft_read_timeout;
-  timeouts.write = config_.raft_write_timeout;
-  peers_ = std::make_unique<peer::HttpTransport>(home_, clock_, *dialer_, peer_metrics_, std::move(us), timeouts);
+  open_transport(data->self, data->cluster_id, *dialling);
   std::string secret(kSecretBytes, '\0');
   for (char& byte : secret) byte = static_cast<char>(entropy());
   start_side_workers();
@@ -359,6 +445,9 @@ Status Process::open() {
   base::Result<std::unique_ptr<member::Node>> node = member::Node::open(config_, environment, std::move(*data));
   if (!node.ok()) return node.status();
   node_ = std::move(*node);
+  node_->repair().set_restart([this] { stop_for_repair(); });
+  g_self_repair = &node_->repair();
+  base::set_fatal_handler(restart_if_repair_is_due);
   if (audit_ != nullptr) audit_->observe(node_->leases());
   if (Status opened = open_backup(); !opened.ok()) return opened;
   const auto step = [this](raft::Message message) { return node_->driver().step_snapshot(std::move(message)); };
@@ -414,6 +503,17 @@ void Process::fill(web::ClientSite& site, rpc::Server& server, size_t body_bytes
   if (config_.enable_rest) site.rest = std::make_unique<web::Rest>(home_, server.local(), *node_);
 }
 
+void Process::listen(Front& front, Front::Ear& ear) {
+  rpc::ServerOptions options = front.options;
+  if (ear.tls) {
+    options.tls = front.port == web::Port::kPeer ? peer_tls_ : client_tls_;
+    options.or_clear_text = ear.clear_text;
+    options.rejected_text =
+        front.port == web::Port::kPeer ? "rejected connection on peer endpoint" : "rejected connection on client endpoint";
+  }
+  front.server->listen(std::move(ear.listener), std::move(options));
+}
+
 void Process::serve(Front& front) {
   rpc::Server& server = *front.server;
   if (front.port == web::Port::kClient) {  // The JSON gateway calls them where gRPC is not served.
@@ -449,20 +549,14 @@ void Process::serve(Front& front) {
     if (front.port == web::Port::kClient) fill(*front.site, server, front.options.http_body_bytes_max);
     server.set_http_handler([this, port = front.port, site = front.site](std::shared_ptr<rpc::HttpCall> call) {
       if (port == web::Port::kPeer && peer_port_->serve(call)) return;
+      if (port == web::Port::kPeer && member::serve_repair_snapshot(home_, *node_, call)) return;
       if (port == web::Port::kClient && audit_ != nullptr && config_.enable_v2) call = audit_->follow_v2(std::move(call));
       pages_->serve(port, *site, std::move(call));
     });
   }
   for (Front::Ear& ear : front.listeners) {
     const std::string address = ear.listener->address();
-    rpc::ServerOptions options = front.options;
-    if (ear.tls) {
-      options.tls = front.port == web::Port::kPeer ? peer_tls_ : client_tls_;
-      options.or_clear_text = ear.clear_text;
-      options.rejected_text =
-          front.port == web::Port::kPeer ? "rejected connection on peer endpoint" : "rejected connection on client endpoint";
-    }
-    server.listen(std::move(ear.listener), std::move(options));
+    listen(front, ear);
     if (front.port == web::Port::kPeer) {
       base::log::info("serving peer traffic", {{"address", address}});
     } else if (front.port == web::Port::kMetrics) {
@@ -492,6 +586,7 @@ void Process::look_at_memory() {
 }
 
 void Process::on_ready() {
+  if (restarts_) return;
   base::log::info("ready to serve client requests");
   count_traffic();
   look_at_memory();
@@ -504,12 +599,25 @@ void Process::on_ready() {
 
 void Process::begin_stop(int signal) {
   stopped_by_ = signal;
+  g_self_repair = nullptr;
   base::log::info("received signal; shutting down", {{"signal", signal == SIGINT ? "interrupt" : "terminated"}});
   base::log::info("closing etcd server", {{"name", config_.name},
                                           {"data-dir", config_.data_dir},
                                           {"advertise-peer-urls", texts(config_.advertise_peer_urls)},
                                           {"advertise-client-urls", texts(config_.advertise_client_urls)}});
   (void)notify_service_manager("STOPPING=1");
+  hand_over_and_stop();
+}
+
+void Process::stop_for_repair() {
+  if (is_stopping_) return;
+  restarts_ = true;
+  base::log::warn("restarting for a repair", {{"local-member-id", base::hex(node_->id().value())}});
+  hand_over_and_stop();
+}
+
+void Process::hand_over_and_stop() {
+  if (std::exchange(is_stopping_, true)) return;
   // Clients are served meanwhile; their requests go to the new leader.
   node_->reconfiguration().hand_over([this](const Status& done) {
     if (!done.ok()) {
@@ -520,7 +628,8 @@ void Process::begin_stop(int signal) {
 }
 
 void Process::leave_cluster() {
-  if (stopped_by_ != 0) return;
+  if (std::exchange(is_stopping_, true)) return;
+  g_self_repair = nullptr;
   signals_.cancel();
   base::log::warn("server error", {{"error", "the member has been permanently removed from the cluster"}});
   base::log::warn("data-dir used by this member must be removed");
@@ -559,6 +668,7 @@ bool Process::cluster_is_older() const {
 // Joins the threads, then closes the store, the WAL and the audit log. REQUIRES: the core loop has stopped.
 void Process::close() {
   VERIFY(home_.stopped());
+  g_self_repair = nullptr;
   for (const auto& thread : net_threads_) thread->stop();
   backup_threads_.clear();
   side_threads_.clear();
@@ -595,7 +705,7 @@ int Process::run() {
   for (uint32_t i = 0; i < config_.net_threads; ++i) net_threads_.push_back(std::make_unique<net::LoopThread>("etcd-net"));
   Status status = open_audit_log();
   if (status.ok()) status = bind();
-  if (status.ok()) status = open();
+  if (status.ok()) status = open_or_repair();
   if (!status.ok()) return fail(status);
   const auto work = asio::make_work_guard(home_);  // keeps the loop running while the check waits for other threads
   if (initialized_ && config_.feature_gates.enabled(cluster::Feature::kInitialCorruptCheck)) {
@@ -613,9 +723,11 @@ int Process::run() {
   net::stop_measuring_turns();
   if (!status.ok()) {
     base::log::error("checkInitialHashKV failed", {{"error", status}});
+    restart_if_repair_is_due();
     close();
     end_process(0, fail(status));
   }
+  if (restarts_ && stopped_by_ == 0) restart_process();
   base::log::info("closed etcd server", {{"name", config_.name},
                                          {"data-dir", config_.data_dir},
                                          {"advertise-peer-urls", texts(config_.advertise_peer_urls)},
