@@ -64,6 +64,8 @@ class Machine {
   };
   void damage(Damage damage);
   void keep_state() { kept_ = disk_->clone(); }
+  // REQUIRES: not up.
+  void replace_disk(std::unique_ptr<io::MemDisk> disk) { disk_ = std::move(disk); }
   bool has_kept_state() const { return kept_ != nullptr; }
   // It may refuse to start, or stop itself, and is then gone; what it serves while it runs must be right.
   bool damaged() const { return damaged_; }

@@ -7,6 +7,7 @@
 #include "member/replication/raft_driver.h"
 #include "member/replication/reconfiguration.h"
 #include "sim/files.h"
+#include "sim/repair.h"
 #include "sim/thresholds.h"
 
 namespace sim {
@@ -36,8 +37,20 @@ void Nemesis::restart(Machine& machine) {
     const std::string what = damage_index_file(machine.disk(), machine.config().member_dir(), rng);
     if (!what.empty()) cluster_.tell("on " + name_of(machine) + ", " + what);
   }
+  if (has(Fault::kIndexFiles) && !cluster_.keeps_log() && !machine.damaged()) damage_and_repair(machine);
   cluster_.tell(name_of(machine) + " starts");
   cluster_.start(machine);
+}
+
+// The damage is taken back if no peer can repair it now, because the member would wait for as long as the faults last. It has
+// random numbers of its own, so that the other faults of a seed do not depend on it.
+void Nemesis::damage_and_repair(Machine& machine) {
+  base::Rng rng(static_cast<uint64_t>(cluster_.world().now().time_since_epoch().count()) + machine.number());
+  if (machine.id() == base::kNoNode || !rng.one_in(4)) return;
+  std::unique_ptr<io::MemDisk> intact = machine.disk().clone();
+  const std::string what = damage_store(machine.disk(), machine.config().member_dir(), rng);
+  if (!repair_if_damaged(cluster_, machine).ok()) return machine.replace_disk(std::move(intact));
+  cluster_.tell("on " + name_of(machine) + ", " + what + ", and it repairs its store");
 }
 
 void Nemesis::rest() {

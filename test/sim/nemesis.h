@@ -28,6 +28,7 @@ class Nemesis {
   void act();
   bool recover_something();
   void restart(Machine& machine);
+  void damage_and_repair(Machine& machine);
   Machine* victim();
   void cut();
   void keep_state(Machine& machine);

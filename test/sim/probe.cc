@@ -28,6 +28,7 @@ constexpr const char* kExpected[] = {
     "a disk lost or changed what it held",
     "a damaged member refused to start",
     "a damaged member stopped itself",
+    "a store was repaired from a peer",
     "power was cut behind a vote",
     "an old entry was acknowledged to a new leader",
     "power was cut in an installation",
