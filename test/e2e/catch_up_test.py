@@ -83,7 +83,7 @@ class CatchUp(unittest.TestCase):
             wait_until("purged segments", lambda: len(list(Path(leader.data_dir, "member", "wal").glob("*.wal"))) <= 3)
 
     def test_a_leader_with_a_corrupt_value_transfers_the_leadership(self):
-        with Cluster(*FLAGS) as cluster:
+        with Cluster(*FLAGS, "--self-repair=false") as cluster:
             leader, other, away = cluster.members
             value = b"needle" * 50_000
             cluster.put("first", "1")

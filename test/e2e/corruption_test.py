@@ -65,7 +65,7 @@ class CorruptionTest(unittest.TestCase):
             cluster.ctl("put", "still", "here")  # Nobody else takes harm.
 
     def test_the_periodic_check_blames_who_differs_from_the_leader(self):
-        with Cluster("--corrupt-check-time=500ms") as cluster:
+        with Cluster("--corrupt-check-time=500ms", "--self-repair=false") as cluster:
             away = self.follower_with_other_data(cluster)
             away.start()
             blamed = member_id(away)
@@ -88,7 +88,8 @@ class CorruptionTest(unittest.TestCase):
             cluster.wait_for_equal_hashes()
 
     def test_compaction_hashes_tell_the_minority(self):
-        with Cluster("--feature-gates=CompactHashCheck=true", "--compact-hash-check-time=500ms") as cluster:
+        with Cluster("--feature-gates=CompactHashCheck=true", "--compact-hash-check-time=500ms",
+                     "--self-repair=false") as cluster:
             away = self.follower_with_other_data(cluster)
             away.start()
             blamed = member_id(away)

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""With default flags, a member whose data differs from the majority stops serving clients, and no other member does."""
+"""A member whose data differs from the majority stops serving clients, and no other member does."""
 
 import json
 import subprocess
@@ -11,6 +11,7 @@ import harness
 from harness import Cluster, wait_until
 
 DIVERGED = "this member's data differs from the majority"
+NO_REPAIR = "--self-repair=false"  # repair_test.py has what happens without it
 VERIFIED = "the stored data matches that of another member"
 
 
@@ -45,7 +46,7 @@ class Divergence(unittest.TestCase):
                 self.assertEqual((member.get("/readyz")[0], errors_of(member)), (200, ""))
 
     def test_a_restart_with_another_value_of_the_same_size(self):
-        with Cluster() as cluster:
+        with Cluster(NO_REPAIR) as cluster:
             cluster.put("key", "value")
             cluster.put("newer", "value")
             cluster.ctl("compact", "--physical", cluster.leader().status()["header"]["revision"])
@@ -58,14 +59,15 @@ class Divergence(unittest.TestCase):
             self.check_only_one_is_out(cluster, altered, "HashKV")
 
     def test_a_difference_in_the_index_shows_at_the_next_entry(self):
-        with Cluster() as cluster:
+        with Cluster(NO_REPAIR) as cluster:
             cluster.put("key", "value")
             altered = cluster.followers()[0]
             restart_with_other_value(altered, "key", "a longer value")
             self.check_only_one_is_out(cluster, altered, "checksum of applied entry")
 
     def test_a_diverged_member_writes_no_full_copy_of_the_backup(self):
-        with tempfile.TemporaryDirectory(prefix="etcd-e2e-") as backup, Cluster(f"--backup-url=file://{backup}") as cluster:
+        with tempfile.TemporaryDirectory(prefix="etcd-e2e-") as backup, \
+                Cluster(f"--backup-url=file://{backup}", NO_REPAIR) as cluster:
             cluster.put("key", "value")
             wait_until("the first full copy", lambda: "has a new full copy" in cluster.leader().log.text())
             altered = cluster.followers()[0]

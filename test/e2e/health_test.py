@@ -151,7 +151,7 @@ class Health(HealthCase):
                 one["where"] == hidden.name and wrong in one["what"] for one in doctor(asked)["findings"]))
 
     def test_a_member_with_different_data(self):
-        with Cluster() as cluster:
+        with Cluster("--self-repair=false") as cluster:
             cluster.put("key", "value")
             cluster.wait_for_equal_hashes()
             altered, asked = cluster.followers()

@@ -30,6 +30,7 @@ MISSING = {
 OWN = {r"etcd_debugging_core_loop_turn_.*": "one loop does all requests: how long it is away from the next",
        r"etcd_server_prefix_quota.*": "quotas per prefix",
        r"etcd_server_data_(diverged|disputed)": "our members compare what they apply",
+       r"etcd_server_(repair|scrub).*": "our members scrub their files and repair their stores",
        r"etcd_server_(health_finding|failures_tolerated)": "the health model that doctor and the console use"}
 # Label values only one side can have: the label is left out of the comparison.
 OWN_VALUES = {"server_go_version", "server_id", "Local", "Remote"}

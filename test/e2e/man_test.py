@@ -15,6 +15,7 @@ HELP_ITSELF = {"--help", "--version", "--config-file"}
 # Flags that real etcd does not have: left out when the page is held against it.
 OURS = {"--net-threads", "--enable-v2", "--enable-rest", "--enable-console", "--audit-log-outputs", "--audit-log-methods",
         "--leader-priority",
+        "--self-repair", "--scrub-interval",
         "--audit-log-prefixes", "--audit-log-rotation-config-json", "--backup-url", "--backup-keep",
         "--backup-key-file"} | LISTED_ONLY
 

@@ -1,0 +1,100 @@
+"""Damage to a member's files, and what the tests of repairs have in common."""
+
+import base64
+import json
+import re
+import shutil
+
+import harness
+from harness import wait_until
+
+REPAIRED = '"repaired the store"'
+WAITING = "waiting for a healthy member"
+SMALL_LOG = ("--snapshot-count=10", "--snapshot-catchup-entries=5")
+
+
+def store_of(member):
+    return member.data_dir / "member" / "store"
+
+
+def stop(member):
+    """A member that stops before the cluster has agreed on its version leaves a second copy of its data, for an older etcd."""
+    member.stop()
+    (member.data_dir / "member" / "snap" / "db").unlink(missing_ok=True)
+
+
+def set_aside(member):
+    return sorted(path.name for path in store_of(member).parent.glob("store.set-aside-*"))
+
+
+def text(raw):
+    return base64.b64encode(raw).decode()
+
+
+def put(member, key, value):
+    """Whether it was acknowledged."""
+    return member.get("/v3/kv/put", "POST", json.dumps({"key": text(key), "value": text(value)}))[0] == 200
+
+
+def fill(cluster, count=25):
+    """Writes short values, and long ones, which go to value files. Returns them once all members have applied them."""
+    data = {b"key%d" % i: b"<%d>" % i * (1000 if i % 5 == 0 else 2) for i in range(count)}
+    for key, value in data.items():
+        wait_until("a put", lambda: put(cluster.members[0], key, value))
+    cluster.wait_for_equal_hashes()
+    return data
+
+
+def contents(member):
+    """All keys and values, read linearizably; None if the member does not serve."""
+    try:
+        status, _, body = member.get("/v3/kv/range", "POST", json.dumps({"key": text(b"\0"), "range_end": text(b"\0")}))
+    except (OSError, harness.http.client.HTTPException):
+        return None
+    pairs = json.loads(body).get("kvs", []) if status == 200 else None
+    return pairs and {base64.b64decode(pair["key"]): base64.b64decode(pair["value"]) for pair in pairs}
+
+
+def overwrite(folder, needle, pattern="*"):
+    """Changes a byte inside `needle`, once a file of `folder` has it. Returns that file."""
+    def find():
+        return next((path for path in folder.glob(pattern) if needle in path.read_bytes()), None)
+    path = wait_until("the bytes on disk", find)
+    with open(path, "r+b") as file:
+        file.seek(path.read_bytes().index(needle) + len(needle) // 2)
+        file.write(b"?")
+    return path
+
+
+def damage_value(member, value):
+    return overwrite(store_of(member), value[:2000], "*.values")
+
+
+def truncate(path):
+    path.write_bytes(path.read_bytes()[:10])
+
+
+# Of a stopped member with value files.
+DAMAGES = {
+    "no CURRENT": lambda member: (store_of(member) / "CURRENT").unlink(),
+    "short manifest": lambda member: [truncate(path) for path in store_of(member).glob("MANIFEST-*")],
+    "no value files": lambda member: [path.unlink() for path in store_of(member).glob("*.values")],
+    "no store": lambda member: shutil.rmtree(store_of(member)),
+}
+
+
+def wait_for_line(member, line, start=0):
+    found = member.log.wait_for(line, 60 * harness.PATIENCE, start)
+    assert found, f"no {line} in the log:\n{member.log.text()}"
+    return found
+
+
+def wait_until_repaired(member):
+    """Returns the log line of the repair, once the member serves again."""
+    line = wait_for_line(member, REPAIRED)
+    wait_for_line(member, harness.READY, member.log.lines.index(line))
+    return json.loads(line)
+
+
+def metric(member, name):
+    return float(re.search(rf"^{name} (\S+)$", member.get("/metrics")[2].decode(), re.MULTILINE)[1])
