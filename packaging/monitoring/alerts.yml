@@ -97,7 +97,22 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} holds different data than the majority and refuses clients"
-          action: "Remove the member, delete its data directory and add it again."
+          action: "It repairs itself from a peer. If the alert stays, replace the member."
+      - alert: EtcdRepairStuck
+        expr: etcd_server_repairing{job="etcd"} == 1
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} cannot repair its damaged store"
+          action: "Its log gives the reason for each peer. Start a healthy member, or free disk space."
+      - alert: EtcdDamagedFiles
+        expr: >-
+          max by (job, check, member) (etcd_server_health_finding{job="etcd", check=~"damaged|repeated_repairs"})
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.member }} has damaged files ({{ $labels.check }})"
+          action: "Check its disk and memory. etcdctl doctor names the file."
       - alert: EtcdDataDisputed
         expr: etcd_server_data_disputed{job="etcd"} == 1
         for: 1m
