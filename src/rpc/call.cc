@@ -25,6 +25,8 @@ constexpr Header kPlainContentType = {"content-type", "application/grpc", true};
 constexpr Header kGzipEncoding = {"grpc-encoding", "gzip", true};
 constexpr std::array<Header, 1> kOkTrailers = {{{"grpc-status", "0", true}}};
 constexpr size_t kHoldStepBytes = 16 * 1024;  // request bytes are counted against the server in steps of this
+constexpr size_t kCallBytes = 2048;           // what a call takes without its messages
+constexpr size_t kGrowAtOnceBytes = 32 * 1024;  // a buffer that has this much is grown to what may arrive
 constexpr size_t kSharedBytesMin = 4096;      // a shorter part costs less to copy than to name
 constexpr size_t kLentBytesMin = 16 * 1024;   // a longer piece goes to the socket from where it is
 
@@ -207,6 +209,7 @@ void Call::begin_http() {
   request.peer = peer_->address;
   request.tls_common_name = peer_->tls_common_name;
   request.secure = connection_->is_tls();
+  request.connection = peer_->account;
   http_ = std::make_shared<Http2Request>(loop_, core_, connection_, id_, std::move(request));
 }
 
@@ -225,6 +228,7 @@ void Call::dispatch() {
   context_.path = method_->path;
   context_.metadata = &metadata_;
   context_.peer = peer_->address;
+  context_.connection = peer_->account.get();
   context_.tls_common_name = peer_->tls_common_name;
   if (peer_->has_certificate && peer_->tls_common_name.empty()) context_.tls_common_name = kUnnamedCertificate;
   if (timeout_) {
@@ -275,7 +279,10 @@ void Call::read_unary(std::string_view bytes) {
     switch (reader_.next(&bytes)) {
       case MessageReader::Got::kMore:
         if (granted_) connection_->session().consumed(id_, std::exchange(owed_bytes_, 0));
-        hold_request_bytes(reader_.buffered_bytes());
+        if (reserved_bytes_ > 0 && reader_.buffered_bytes() >= kGrowAtOnceBytes) {
+          reader_.message().reserve(granted_ ? reader_.size() : connection_->stream_window_bytes());
+        }
+        (void)hold_request_bytes(reader_.buffered_bytes(), kHoldStepBytes);
         return;
       case MessageReader::Got::kPrefix:
         prefix_known();
@@ -301,7 +308,7 @@ void Call::read_unary(std::string_view bytes) {
 // As soon as its length is known, which stands in its first five bytes, the connection is asked for a reservation. Once that is
 // granted, credit is given back for each piece that arrives, before anybody has taken it.
 void Call::prefix_known() {
-  if (reserved_bytes_ == 0 && reader_.size() + kMessagePrefixBytes > http2::kStreamWindowBytes) {
+  if (reserved_bytes_ == 0 && reader_.size() + kMessagePrefixBytes > connection_->stream_window_bytes()) {
     reserved_bytes_ = reader_.size();
     connection_->reserve(this);
   }
@@ -320,11 +327,22 @@ void Call::give_back_reservation() {
   granted_ = false;
 }
 
-// The whole server holds at most kServerRequestBytesMax of unfinished requests; who would go over it is refused.
-void Call::hold_request_bytes(size_t bytes) {
-  if (bytes < held_bytes_ + kHoldStepBytes && bytes >= held_bytes_) return;
-  if (connection_->core().hold_request_bytes(bytes, held_bytes_)) return;
+// Counts the request against the memory budget, unless it has grown by less than `step_bytes`. False: it has been refused.
+bool Call::hold_request_bytes(size_t bytes, size_t step_bytes) {
+  if (bytes < held_bytes_ + step_bytes && bytes >= held_bytes_) return true;
+  if (peer_->account->hold_request(bytes, held_bytes_)) return true;
   request_broken(Status(Code::kResourceExhausted, "grpc: the server holds too many request bytes"));
+  return false;
+}
+
+void Call::note_answered() {
+  if (unanswered_bytes_ > 0) connection_->remove_unanswered(std::exchange(unanswered_bytes_, 0));
+}
+
+// Streams are left out: their handlers wait for the queue to drain, and watches have their own share of the budget.
+void Call::count_unsent() {
+  const bool counts = queued_ >= kCallBytes && !method_->stream;
+  peer_->account->hold_response(counts ? queued_ : 0, unsent_bytes_);
 }
 
 Status Call::unpack(std::string& message) {
@@ -357,6 +375,9 @@ void Call::request_broken(Status why) {
 }
 
 void Call::dispatch_unary() {
+  if (!hold_request_bytes(request_.size() + kCallBytes, 0)) return;
+  unanswered_bytes_ = held_bytes_;
+  connection_->add_unanswered(unanswered_bytes_);
   phase_ = Phase::kAnswered;
   home_active_ = true;
   tell_home(CallMessage::Kind::kUnary);
@@ -397,7 +418,7 @@ void Call::read_messages() {
   }
   if (connection_ == nullptr) return;
   backlog_.erase(0, backlog_.size() - input.size());
-  hold_request_bytes(inbox_bytes_ + backlog_.size() + reader_.buffered_bytes());
+  (void)hold_request_bytes(inbox_bytes_ + backlog_.size() + reader_.buffered_bytes(), kHoldStepBytes);
   // The end of the request is told behind its last message, hence not while some of it waits for room.
   if (remote_ended_ && backlog_.empty() && !request_broken_ && !half_close_told_ && inbox_messages_ < kInboxMessagesMax) {
     half_close_told_ = true;
@@ -430,6 +451,7 @@ void Call::queue(Piece piece) {
   }
   queued_ += piece.size();
   pieces_.push_back(std::move(piece));
+  count_unsent();
   if (!headers_sent_) {
     send_headers(/*only=*/false);
   } else {
@@ -500,6 +522,7 @@ void Call::drop_unsent() {
   const size_t begun = first_piece_ + (piece_offset_ > 0 ? 1 : 0);
   for (size_t i = begun; i < pieces_.size(); ++i) queued_ -= pieces_[i].size();
   pieces_.resize(begun);
+  count_unsent();
 }
 
 // An answer that is not from a handler; its HTTP status may tell more than 200.
@@ -547,6 +570,7 @@ http2::Body::Ready Call::ready() {
 void Call::give(size_t size, std::string& out, http2::SharedParts* shared) {
   VERIFY(size <= queued_);
   queued_ -= size;
+  count_unsent();
   size_t left = size, drained = 0;
   // `owner`: of the part; null: nobody keeps it.
   const auto add = [&](std::string_view part, size_t before, const std::shared_ptr<const std::string>& owner) {
@@ -598,11 +622,14 @@ void Call::stop(const Status& why) {
 void Call::stream_closed(const Status& why) {
   if (http_ != nullptr) http_->stream_closed();
   give_back_reservation();
-  if (held_bytes_ > 0) (void)connection_->core().hold_request_bytes(0, held_bytes_);
+  note_answered();
+  // A unary request stays in memory until its handler is done, also if the client has cancelled it.
+  if (!home_active_ || method_->stream) peer_->account->release_request(held_bytes_);
   connection_ = nullptr;
   loop_->timers().disarm(deadline_);
   pieces_.clear();
   first_piece_ = piece_offset_ = queued_ = 0;
+  count_unsent();
   if (!home_active_) return settle();
   cancelled_.store(true, std::memory_order_relaxed);
   if (has_source_ || method_->stream) tell_dead(close_why_.ok() ? why : close_why_);
@@ -629,12 +656,15 @@ void Call::tell_dead(Status why) {
 
 // Gives the call back to the pool if this was the last that it waited for.
 void Call::settle() {
-  if (connection_ == nullptr && !home_active_) loop_->recycle(this);
+  if (connection_ != nullptr || home_active_) return;
+  peer_->account->release_request(held_bytes_);
+  loop_->recycle(this);
 }
 
 void Call::receive_at_owner(CallMessage message) {
   using Kind = CallMessage::Kind;
   const bool open = connection_ != nullptr && !ended_;
+  note_answered();  // The first message of a unary handler is its answer.
   switch (message.kind) {
     case Kind::kReply:
       home_active_ = false;

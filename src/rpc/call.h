@@ -129,7 +129,9 @@ class Call final : public detail::UnaryState, public http2::Body {
   void settle();
   void tell_home(CallMessage::Kind kind, uint64_t number = 0);
   void tell_dead(base::Status why);
-  void hold_request_bytes(size_t bytes);
+  bool hold_request_bytes(size_t bytes, size_t step_bytes);
+  void note_answered();
+  void count_unsent();
 
   void pull(size_t max);
   void chunk_done(base::Result<std::string> chunk);
@@ -167,7 +169,9 @@ class Call final : public detail::UnaryState, public http2::Body {
   size_t inbox_messages_ = 0;  // handed to home and not yet consumed
   size_t owed_bytes_ = 0;      // window credit for bytes that arrived
   uint32_t reserved_bytes_ = 0;
-  size_t held_bytes_ = 0;  // counted in ServerCore::request_bytes
+  size_t held_bytes_ = 0;        // of the request, counted in the connection's account
+  size_t unsent_bytes_ = 0;      // of the response, likewise
+  size_t unanswered_bytes_ = 0;  // counted in GrpcConnection::add_unanswered()
   std::vector<Piece> pieces_;
   size_t first_piece_ = 0, piece_offset_ = 0, queued_ = 0;
   uint64_t source_left_ = 0;

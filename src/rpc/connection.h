@@ -8,6 +8,7 @@
 
 #include "net/spawn.h"
 #include "net/stream.h"
+#include "rpc/memory_budget.h"
 #include "rpc/net_loop.h"
 #include "rpc/registry.h"
 #include "rpc/server.h"
@@ -20,7 +21,6 @@ inline constexpr auto kFirstBytesTimeout = std::chrono::seconds(60);  // the fir
 inline constexpr auto kWriteStallTimeout = std::chrono::seconds(60);  // a peer that takes nothing
 inline constexpr auto kLingerTimeout = std::chrono::seconds(1);       // after our last byte, for the peer to close first
 inline constexpr auto kDrainPingTimeout = std::chrono::seconds(5);    // between the two GOAWAYs
-inline constexpr size_t kServerRequestBytesMax = 512 * 1024 * 1024;   // request bytes held by all calls of a server
 
 // What streaming calls end with when the server stops.
 inline const base::Status& server_stopped() {
@@ -35,18 +35,8 @@ struct ServerCore {
   Server::CallObserver observer;                     // home only
   Server::MessageObserver message_observer;          // home only
   Server::FinishObserver finish_observer;            // home only
-  std::atomic<size_t> request_bytes{0};              // held by calls now
+  std::shared_ptr<MemoryBudget> budget;
   std::atomic<bool> stopping{false};
-
-  // Counts `bytes` of a request instead of the `held` ones of before. False: that takes the server over kServerRequestBytesMax
-  // (and is counted all the same, until less is held).
-  bool hold_request_bytes(size_t bytes, size_t& held) {
-    const size_t more = bytes - held;  // modulo 2^64: fewer work too
-    const size_t before = request_bytes.fetch_add(more, std::memory_order_relaxed);
-    const bool over = bytes > held && before + more > kServerRequestBytesMax;
-    held = bytes;
-    return !over;
-  }
 };
 
 // What all calls of a connection share; counted by the calls, so that it outlives the connection if they do. Owner thread.
@@ -54,6 +44,7 @@ struct PeerInfo {
   std::string address;
   std::string tls_common_name;
   bool has_certificate = false;  // a verified one, with or without a name
+  std::shared_ptr<MemoryAccount> account;
   size_t users = 1;
 
   static void release(PeerInfo* info) {

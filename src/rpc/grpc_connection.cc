@@ -21,8 +21,16 @@ const Status& cancelled() {
   return status;
 }
 
-http2::SessionOptions session_options(const ServerOptions& options) {
+// A client may fill the window of each stream that it opens, so a small budget needs small windows.
+uint32_t stream_window_for(const MemoryBudget& budget) {
+  constexpr size_t kWindowBytesMin = 64 * 1024, kWindowsPerBudget = 4096;
+  return static_cast<uint32_t>(
+      std::clamp<size_t>(budget.limit_bytes() / kWindowsPerBudget, kWindowBytesMin, http2::kStreamWindowBytes));
+}
+
+http2::SessionOptions session_options(const ServerOptions& options, uint32_t stream_window_bytes) {
   http2::SessionOptions out;
+  out.stream_window_bytes = stream_window_bytes;
   // Clients that are told the bound wait for a stream to end instead of being refused.
   out.streams_max = std::min<size_t>(options.concurrent_streams_max, http2::kStreamsPerConnectionMax);
   out.streams_max_advertised = static_cast<uint32_t>(out.streams_max);
@@ -37,17 +45,21 @@ GrpcConnection::GrpcConnection(std::shared_ptr<NetLoop> loop, std::shared_ptr<Se
       core_(std::move(core)),
       options_(std::move(options)),
       stream_(std::move(stream)),
-      peer_(new PeerInfo{stream_->peer(), stream_->tls_common_name(), stream_->tls_peer().has_certificate}),
-      session_(http2::Role::kServer, *this, session_options(*options_)),
+      peer_(new PeerInfo{stream_->peer(), stream_->tls_common_name(), stream_->tls_peer().has_certificate,
+                         std::make_shared<MemoryAccount>(core_->budget)}),
+      stream_window_bytes_(stream_window_for(*core_->budget)),
+      session_(http2::Role::kServer, *this, session_options(*options_, stream_window_bytes_)),
       unblocked_(loop_->io()),
       my_turn_(loop_->io()),
       timer_([](void* self) { static_cast<GrpcConnection*>(self)->fire_timer(); }, this),
-      stall_timer_([](void* self) { static_cast<GrpcConnection*>(self)->fire_stall(); }, this) {}
+      stall_timer_([](void* self) { static_cast<GrpcConnection*>(self)->fire_stall(); }, this),
+      pause_timer_([](void* self) { static_cast<GrpcConnection*>(self)->unblocked_.notify(); }, this) {}
 
 GrpcConnection::~GrpcConnection() {
   VERIFY(calls_.empty());
   loop_->timers().disarm(timer_);
   loop_->timers().disarm(stall_timer_);
+  loop_->timers().disarm(pause_timer_);
   PeerInfo::release(peer_);
 }
 
@@ -66,6 +78,8 @@ asio::awaitable<void> GrpcConnection::run(std::string first) {
       co_await unblocked_.wait();
       continue;
     }
+    if (should_pause()) co_await pause();
+    if (closed_) break;
     const Status waited = co_await stream_->readable();
     if (!waited.ok() || closed_) break;
     if (is_patient()) {
@@ -296,30 +310,24 @@ void GrpcConnection::on_ping(std::string_view eight_bytes, bool ack) {
   if (ping_strikes_ > kPingStrikesMax) session_.terminate(ErrorCode::kEnhanceYourCalm, "too_many_pings");
 }
 
-// --- large requests -------------------------------------------------------------------------------------------------------
+// --- backpressure ---
 
-void GrpcConnection::reserve(Call* call) {
-  if (wait_credit_.empty() && (reserved_bytes_ == 0 || reserved_bytes_ + call->reserved_bytes() <= kReservedBytesMax)) {
-    reserved_bytes_ += call->reserved_bytes();
-    call->grant();
-  } else {
-    wait_credit_.emplace(call->id(), call);
-  }
+// Only complete requests count: they are answered without further input, so the pause ends. A client with unread responses is
+// not paused, because they may need its window updates.
+bool GrpcConnection::should_pause() const {
+  return unanswered_bytes_ > kLightConnectionBytes && peer_->account->requests_are_short_of_memory() &&
+         peer_->account->has_few_responses();
 }
 
-void GrpcConnection::unreserve(Call* call) {
-  if (!call->granted()) {
-    wait_credit_.erase(call->id());
-    return;
-  }
-  reserved_bytes_ -= call->reserved_bytes();
-  while (!wait_credit_.empty()) {
-    Call* next = wait_credit_.begin()->second;
-    if (reserved_bytes_ > 0 && reserved_bytes_ + next->reserved_bytes() > kReservedBytesMax) break;
-    wait_credit_.erase(wait_credit_.begin());
-    reserved_bytes_ += next->reserved_bytes();
-    next->grant();
-  }
+asio::awaitable<void> GrpcConnection::pause() {
+  loop_->timers().arm(pause_timer_, loop_->clock().now() + kReadPauseMax);
+  co_await unblocked_.wait();
+  loop_->timers().disarm(pause_timer_);
+}
+
+void GrpcConnection::remove_unanswered(size_t bytes) {
+  unanswered_bytes_ -= bytes;
+  if (pause_timer_.armed() && !should_pause()) unblocked_.notify();
 }
 
 // --- time and the end -----------------------------------------------------------------------------------------------------

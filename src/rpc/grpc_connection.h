@@ -2,7 +2,6 @@
 // A turn: one read, all frames in it, then one send of everything that is ready. Owner: its loop's thread.
 #pragma once
 
-#include <map>
 #include <memory>
 #include <string>
 #include <vector>
@@ -20,7 +19,8 @@ inline constexpr size_t kDrainFastBytes = 256 * 1024;             // of a connec
 inline constexpr size_t kFastAfterBytes = 8 * 1024 * 1024;        // more than the kernel holds for one that does not read
 inline constexpr size_t kSendBytesPerTurnMax = 1024 * 1024;       // then other connections get their turn
 inline constexpr size_t kReadWhileBlockedBytesMax = 1024 * 1024;  // read from a peer that does not take our output
-inline constexpr size_t kReservedBytesMax = 64 * 1024 * 1024;     // requests larger than a window under way on a connection
+// A connection that is slowed down for lack of memory is still read this often, for its pings, resets and window updates.
+inline constexpr auto kReadPauseMax = std::chrono::milliseconds(100);
 inline constexpr int kPingStrikesMax = 2;
 inline constexpr auto kIdlePingInterval = std::chrono::hours(2);  // pings allowed without a stream
 
@@ -50,9 +50,14 @@ class GrpcConnection final : public Connection, private http2::Events {
   const ServerOptions& options() const { return *options_; }
   bool is_tls() const { return stream_->is_tls(); }
   void mark_dirty();
-  // A request of `bytes` is larger than a stream's window: the call gets credit now or, in order, when others are done.
-  void reserve(Call* call);
-  void unreserve(Call* call);
+  MemoryAccount& account() { return *peer_->account; }
+  uint32_t stream_window_bytes() const { return stream_window_bytes_; }
+  // A request is larger than a stream's window: the call gets credit now, or in turn when others are done.
+  void reserve(Call* call) { loop_->reservations().request(reservations_, call); }
+  void unreserve(Call* call) { loop_->reservations().release(reservations_, call); }
+  // Count the complete unary requests that have no response yet.
+  void add_unanswered(size_t bytes) { unanswered_bytes_ += bytes; }
+  void remove_unanswered(size_t bytes);
 
  private:
   void* on_stream_begin(http2::StreamId id) override;
@@ -65,6 +70,8 @@ class GrpcConnection final : public Connection, private http2::Events {
   void on_settings(uint32_t) override;
   void on_progress_sent() override { forgive_pings_ = true; }
 
+  bool should_pause() const;
+  asio::awaitable<void> pause();
   bool read_some();
   bool feed(std::string_view bytes);
   bool send(std::string_view bytes, const http2::SharedParts& shared);
@@ -82,10 +89,11 @@ class GrpcConnection final : public Connection, private http2::Events {
   const std::unique_ptr<net::Stream> stream_;
   PeerInfo* peer_;
   const Method* last_method_ = nullptr;
+  const uint32_t stream_window_bytes_;
   http2::Session session_;
   std::vector<Call*> calls_;      // open streams
-  std::map<http2::StreamId, Call*> wait_credit_;  // large requests that wait for a reservation, in order
-  size_t reserved_bytes_ = 0;
+  Reservations::Client reservations_;
+  size_t unanswered_bytes_ = 0;
 
   bool reading_ = false;  // go_on() has not seen the end
   bool in_turn_ = false;  // feed or drain is running: no second one inside
@@ -99,6 +107,7 @@ class GrpcConnection final : public Connection, private http2::Events {
   net::Wake unblocked_, my_turn_;
   net::Timer timer_;  // first bytes, then keepalive, then drain, then linger
   net::Timer stall_timer_;
+  net::Timer pause_timer_;  // armed while reading is paused
 
   enum class Stage { kOpening, kOpen, kDraining, kDrained, kLingering };
   Stage stage_ = Stage::kOpening;

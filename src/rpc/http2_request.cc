@@ -40,8 +40,6 @@ Http2Request::Http2Request(std::shared_ptr<NetLoop> loop, std::shared_ptr<Server
       request_(std::move(request)),
       head_only_(request_.method == "HEAD") {}
 
-Http2Request::~Http2Request() { (void)core_->hold_request_bytes(0, held_bytes_); }
-
 // --- request ----------------------------------------------------------------------------------------------------------------
 
 void Http2Request::data(std::string_view bytes) {
@@ -50,7 +48,7 @@ void Http2Request::data(std::string_view bytes) {
     return refuse(413, "the body is larger than " + std::to_string(connection_->options().http_body_bytes_max) + " bytes");
   }
   request_.body.append(bytes);
-  if (!core_->hold_request_bytes(request_.body.size(), held_bytes_))
+  if (!connection_->account().hold_request(request_.body.size(), held_bytes_))
     return refuse(503, "the server holds too many request bytes");
   connection_->session().consumed(id_, bytes.size());
   connection_->mark_dirty();
@@ -64,8 +62,9 @@ void Http2Request::end_stream() {
 }
 
 void Http2Request::stream_closed() {
+  connection_->account().release_request(held_bytes_);
+  connection_->account().hold_response(0, unsent_bytes_);
   connection_ = nullptr;
-  (void)core_->hold_request_bytes(0, held_bytes_);
   if (exchange_ == nullptr) return;
   const bool whole = done_ && sent_ == output_.size();
   loop_->on_home([exchange = std::move(exchange_), whole] {
@@ -110,6 +109,7 @@ void Http2Request::answer(HttpExchange* from, HttpResponse response) {
   if (body && !response.chunked) length = response.body.size();
   if (body && !head_only_) {
     output_ = std::move(response.body);
+    count_unsent();
     if (response.chunked) trailer_texts_ = wire_fields(response.trailers.copy());
     trailers_ = headers_of(trailer_texts_);
   }
@@ -123,6 +123,7 @@ void Http2Request::answer_head(HttpExchange* from, int status, http1::Fields fie
 void Http2Request::answer_chunk(HttpExchange* from, std::string chunk, bool) {
   if (from != exchange_.get() || connection_ == nullptr || !answered_ || done_) return;
   output_ += chunk;
+  count_unsent();
   wake();
 }
 
@@ -141,6 +142,8 @@ void Http2Request::answer_broken(HttpExchange* from) {
   connection_->mark_dirty();
 }
 
+void Http2Request::count_unsent() { connection_->account().hold_response(output_.size() - sent_, unsent_bytes_); }
+
 void Http2Request::wake() {
   if (deferred_) {
     deferred_ = false;
@@ -158,6 +161,7 @@ http2::Body::Ready Http2Request::ready() {
 void Http2Request::take(size_t size, std::string& out) {
   out.append(output_, sent_, size);
   sent_ += size;
+  count_unsent();
   if (2 * sent_ >= output_.size() && !done_) {  // What follows may come before all of it is sent, again and again.
     output_.erase(0, sent_);
     sent_ = 0;

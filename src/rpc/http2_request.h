@@ -18,7 +18,6 @@ class Http2Request final : public http2::Body, public HttpCarrier, public std::e
   // `request`: all but its body. REQUIRES: core->http_handler.
   Http2Request(std::shared_ptr<NetLoop> loop, std::shared_ptr<ServerCore> core, GrpcConnection* connection, http2::StreamId id,
                HttpRequest request);
-  ~Http2Request() override;
 
   void data(std::string_view bytes);
   void end_stream();
@@ -41,6 +40,7 @@ class Http2Request final : public http2::Body, public HttpCarrier, public std::e
   void refuse(int status, const std::string& text);
   void send_head(int status, const http1::Fields& fields, std::optional<size_t> length);
   void wake();
+  void count_unsent();
 
   const std::shared_ptr<NetLoop> loop_;
   const std::shared_ptr<ServerCore> core_;
@@ -51,7 +51,7 @@ class Http2Request final : public http2::Body, public HttpCarrier, public std::e
   std::shared_ptr<HttpExchange> exchange_;
   std::string output_;
   size_t sent_ = 0;        // of output_
-  size_t held_bytes_ = 0;  // of the body, counted in ServerCore::request_bytes
+  size_t held_bytes_ = 0, unsent_bytes_ = 0;  // of the request and the response, counted in the connection's account
   bool answered_ = false;  // the head is out
   bool done_ = false;      // and nothing is added to output_
   bool deferred_ = false;  // the session waits for resume()

@@ -68,7 +68,7 @@ asio::awaitable<void> HttpConnection::run(std::string first) {
   if (sent && !peer_ended_) co_await linger();
   abort();
   while (!reader_done_) co_await wake_.wait();
-  (void)core_->hold_request_bytes(0, held_bytes_);
+  account_.release_request(held_bytes_);
   loop_->remove(this);
 }
 
@@ -137,7 +137,7 @@ asio::awaitable<bool> HttpConnection::read_request(HttpRequest& request) {
           co_return false;
         }
         request.body.append(parser_.body());
-        if (!core_->hold_request_bytes(request.body.size(), held_bytes_)) {
+        if (!account_.hold_request(request.body.size(), held_bytes_)) {
           refuse(503, "the server holds too many request bytes");
           co_return false;
         }
@@ -198,7 +198,7 @@ asio::awaitable<bool> HttpConnection::exchange(HttpRequest request) {
   }
   const std::shared_ptr<HttpExchange> over = std::move(current_);
   current_.reset();
-  (void)core_->hold_request_bytes(0, held_bytes_);
+  account_.release_request(held_bytes_);
   loop_->on_home([over, alive] {
     if (!alive) over->peer_gone();
     over->over();

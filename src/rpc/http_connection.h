@@ -69,7 +69,8 @@ class HttpConnection final : public Connection, public HttpCarrier {
   std::string_view unparsed_;
   std::string output_;
   std::shared_ptr<HttpExchange> current_;
-  size_t held_bytes_ = 0;  // of the body, counted in ServerCore::request_bytes
+  MemoryAccount account_{core_->budget};
+  size_t held_bytes_ = 0;  // of the body, counted in account_
   bool sending_ = false;  // bytes that are no longer in output_
   bool answer_done_ = false;
   bool upgraded_ = false;       // bytes go to the handler as they come

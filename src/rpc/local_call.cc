@@ -32,6 +32,7 @@ void fill_context(const Method& method, const LocalCaller& caller, base::Instant
   context.metadata = &caller.metadata;
   if (is_bounded(caller.timeout)) context.deadline = now + *caller.timeout;
   context.peer = caller.peer;
+  context.connection = caller.connection.get();
   context.tls_common_name = caller.tls_common_name;
 }
 

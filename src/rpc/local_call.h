@@ -29,6 +29,7 @@ struct LocalCaller {
   std::optional<base::Duration> timeout;  // zero or less: the deadline has passed
   std::string peer;
   std::string tls_common_name;
+  std::shared_ptr<const MemoryAccount> connection = nullptr;  // as HttpRequest::connection
 };
 
 // A message, a source of one, or an error.

@@ -16,6 +16,7 @@
 #include "base/status.h"
 #include "net/readiness_probe.h"
 #include "net/timer_queue.h"
+#include "rpc/reservations.h"
 
 namespace rpc {
 
@@ -72,6 +73,7 @@ class NetLoop : public std::enable_shared_from_this<NetLoop> {
   bool is_home() const { return &io_ == &home_; }
   const base::Clock& clock() const { return clock_; }
   net::TimerQueue& timers() { return timers_; }
+  Reservations& reservations() { return reservations_; }
   // Valid within a turn only: connections share them.
   char* read_buffer() { return read_buffer_.get(); }
   std::string& out_buffer() { return out_buffer_; }
@@ -139,6 +141,7 @@ class NetLoop : public std::enable_shared_from_this<NetLoop> {
   const base::Clock& clock_;
   const std::shared_ptr<ServerCore> core_;
   net::TimerQueue timers_;
+  Reservations reservations_{timers_};
   net::ReadinessProbe& others_;
   std::unique_ptr<char[]> read_buffer_;
   std::string out_buffer_;

@@ -33,6 +33,15 @@ class Server::Impl {
         gate(home_io) {
     if (net.empty()) net.push_back(&home_io);
     for (asio::io_context* io : net) loops.push_back(std::make_shared<NetLoop>(*io, home_io, clock, core));
+    set_memory_budget(std::make_shared<MemoryBudget>());
+  }
+
+  void set_memory_budget(std::shared_ptr<MemoryBudget> budget) {
+    VERIFY(listeners.empty() && connections == 0);
+    for (const std::shared_ptr<NetLoop>& loop : loops) {
+      loop->reservations().set_bytes_max(budget->reserved_bytes_max() / loops.size());
+    }
+    core->budget = std::move(budget);
   }
 
   void start(std::unique_ptr<net::Listener> listener, ServerOptions port_options) {
@@ -159,6 +168,8 @@ void Server::set_http_handler(HttpHandler handler) {
   impl_->core->http_handler = std::move(handler);
 }
 
+void Server::set_memory_budget(std::shared_ptr<MemoryBudget> budget) { impl_->set_memory_budget(std::move(budget)); }
+
 void Server::set_call_observer(CallObserver observer) {
   VERIFY(impl_->listeners.empty());
   impl_->core->observer = std::move(observer);
@@ -209,7 +220,7 @@ asio::awaitable<void> Server::stop(std::chrono::nanoseconds patience) { return i
 Server::Stats Server::stats() const {
   Stats stats;
   stats.connections = impl_->connections;
-  stats.request_bytes = impl_->core->request_bytes.load(std::memory_order_relaxed);
+  stats.request_bytes = impl_->core->budget->request_bytes();
   for (const std::shared_ptr<NetLoop>& loop : impl_->loops) {
     stats.streams += loop->counters.streams.load(std::memory_order_relaxed);
     stats.bytes_received += loop->counters.bytes_received.load(std::memory_order_relaxed);

@@ -22,6 +22,9 @@ class TlsPolicy;
 
 namespace rpc {
 
+class MemoryAccount;
+class MemoryBudget;
+
 // A response message that is produced while the socket drains. The length prefix comes from size(), so it must be exact.
 class ChunkSource {
  public:
@@ -56,6 +59,7 @@ struct CallContext {
   std::optional<base::Instant> deadline;  // from grpc-timeout
   std::string_view peer;                  // "127.0.0.1:39412", "unix:@"
   std::string_view tls_common_name;       // of the verified client certificate; empty without
+  const MemoryAccount* connection = nullptr;  // of the HTTP/2 connection; null without one
 };
 
 // A unary call at the moment its answer is known; the views end with the observer's call.
@@ -168,6 +172,7 @@ struct HttpRequest {
   bool secure = false;          // came over TLS
   bool upgrade = false;         // asks for another protocol and may be given one: HttpCall::upgrade()
   bool streamed = false;        // `body` is empty: HttpCall::read() gives it as it comes
+  std::shared_ptr<const MemoryAccount> connection = nullptr;  // of the HTTP/2 connection; null with HTTP/1.1
 };
 struct HttpResponse {
   int status = 200;
@@ -236,6 +241,8 @@ class Server {
   void add_unary(std::string path, UnaryHandler handler, Pace pace = Pace::kPrompt);
   void add_stream(std::string path, StreamHandler handler);
   void set_http_handler(HttpHandler handler);
+  // Replaces the server's own budget by one that others share. REQUIRES: before the first connection.
+  void set_memory_budget(std::shared_ptr<MemoryBudget> budget);
 
   // Takes connections from a bound and listening socket. `options` differs per port in serve_*.
   void listen(std::unique_ptr<net::Listener> listener, ServerOptions options);

@@ -420,6 +420,7 @@ Result<rpc::LocalCaller> gateway_caller(const rpc::HttpRequest& request, bool by
   if (!address.empty()) forwarded_for.append(forwarded_for.empty() ? "" : ", ").append(address);
   if (!forwarded_for.empty()) caller.metadata.add("x-forwarded-for", std::move(forwarded_for));
   caller.peer = request.peer;
+  caller.connection = request.connection;
   if (by_certificate) caller.tls_common_name = request.tls_common_name;
   return caller;
 }

@@ -132,6 +132,7 @@ rpc::LocalCaller rest_caller(const RestRequest& request) {
     if (value.data() != nullptr) caller.metadata.append(name, value);
   }
   caller.peer = http.peer;
+  caller.connection = http.connection;
   caller.tls_common_name = http.tls_common_name;
   return caller;
 }

@@ -1,0 +1,116 @@
+// The memory budget: its accounts, and the flow control of a server that uses it.
+#include "rpc/memory_budget.h"
+
+#include <doctest/doctest.h>
+
+#include "unit/rpc/test_client.h"
+
+namespace {
+
+constexpr size_t kMiB = size_t{1} << 20;
+
+// A server with the smallest budget. "/t.T/Hold" keeps its calls; "/t.T/Big" answers with a megabyte.
+struct BudgetRig {
+  explicit BudgetRig(bool split) : world(split) {
+    server->set_memory_budget(budget);
+    server->add_unary("/t.T/Hold", [this](rpc::UnaryCall call) { held.push_back(std::move(call)); });
+    server->add_unary("/t.T/Big", [](rpc::UnaryCall call) { call.finish(std::string(kMiB, 'a')); });
+  }
+  size_t answer_held() {
+    for (rpc::UnaryCall& call : held) call.finish(std::string("done"));
+    return std::exchange(held, {}).size();
+  }
+
+  rpc_test::World world;
+  const std::shared_ptr<rpc::MemoryBudget> budget = std::make_shared<rpc::MemoryBudget>(rpc::kMemoryBudgetMin);
+  decltype(world.make_server()) server = world.make_server();
+  std::vector<rpc::UnaryCall> held;
+};
+
+}  // namespace
+
+TEST_CASE("memory budget: the default is a quarter of the memory, within bounds") {
+  CHECK(rpc::default_memory_budget(512 * kMiB) == 128 * kMiB);
+  CHECK(rpc::default_memory_budget(100 * kMiB) == rpc::kMemoryBudgetMin);
+  CHECK(rpc::default_memory_budget(UINT64_MAX) == rpc::kMemoryBudgetDefaultMax);
+  CHECK(rpc::MemoryBudget(1).limit_bytes() == rpc::kMemoryBudgetMin);
+}
+
+TEST_CASE("memory budget: only the connection that holds the most is refused") {
+  const auto budget = std::make_shared<rpc::MemoryBudget>();
+  {
+    rpc::MemoryAccount heavy(budget), medium(budget), light(budget);
+    size_t heavy_held = 0, medium_held = 0, light_held = 0;
+    CHECK(heavy.hold_request(budget->request_bytes_max(), heavy_held));
+    CHECK(light.hold_request(1000, light_held));
+    CHECK(medium.hold_request(2 * kMiB, medium_held));
+    CHECK(!heavy.hold_request(heavy_held + 1, heavy_held));
+    CHECK(heavy.hold_request(heavy_held - 1, heavy_held));
+    CHECK(budget->refusals() == 1);
+  }
+  CHECK(budget->request_bytes() == 0);
+}
+
+TEST_CASE("memory budget: more requests than fit are delayed, not refused") {
+  for (const bool split : {false, true}) {
+    BudgetRig rig(split);
+    auto client = rpc_test::Client::connect(rig.world, *rig.server);
+    constexpr size_t kCalls = 50;
+    for (size_t i = 0; i < kCalls; ++i) client->call("/t.T/Hold", rpc_test::framed(std::string(kMiB, 'q')));
+    for (size_t answered = 0; answered < kCalls; answered += rig.answer_held()) {
+      REQUIRE(client->pump([&] { return !rig.held.empty(); }, std::chrono::seconds(60)));
+      for (int i = 0; i < 100; ++i) client->turn();
+      CHECK(rig.held.size() * kMiB <= rig.budget->reserved_bytes_max());
+    }
+    REQUIRE(client->pump([&] { return rig.budget->request_bytes() == 0; }));
+    CHECK(rig.budget->refusals() == 0);
+  }
+}
+
+TEST_CASE("memory budget: a connection whose small requests wait is read more slowly") {
+  BudgetRig rig(false);
+  auto client = rpc_test::Client::connect(rig.world, *rig.server);
+  constexpr size_t kCalls = 3000, kBytes = 15'000;
+  static_assert(kCalls * kBytes > rpc::kMemoryBudgetMin / 2);
+  for (size_t i = 0; i < kCalls; ++i) client->call("/t.T/Hold", rpc_test::framed(std::string(kBytes, 'q')));
+  for (int i = 0; i < 2000; ++i) client->turn();
+  CHECK(rig.held.size() < kCalls);
+  size_t answered = 0;
+  REQUIRE(client->pump([&] { return (answered += rig.answer_held()) == kCalls; }, std::chrono::seconds(60)));
+  CHECK(rig.budget->refusals() == 0);
+}
+
+TEST_CASE("memory budget: clients that stop in the middle of large requests block no other") {
+  BudgetRig rig(false);
+  const std::string whole = rpc_test::framed(std::string(kMiB, 'q'));
+  std::vector<std::unique_ptr<rpc_test::Client>> stalled;
+  for (int i = 0; i < 7; ++i) {
+    stalled.push_back(rpc_test::Client::connect(rig.world, *rig.server));
+    for (int call = 0; call < 3; ++call) stalled.back()->call("/t.T/Hold", whole.substr(0, 1000), {}, true);
+    for (int turn = 0; turn < 20; ++turn) stalled.back()->turn();
+  }
+  auto client = rpc_test::Client::connect(rig.world, *rig.server);
+  client->call("/t.T/Hold", whole);
+  REQUIRE(client->pump([&] { return rig.held.size() == 1; }, std::chrono::seconds(60)));
+  CHECK(rig.held[0].request().size() == kMiB);
+}
+
+TEST_CASE("memory budget: unread responses and cancelled requests are counted until they are gone") {
+  for (const bool split : {false, true}) {
+    BudgetRig rig(split);
+    auto client = rpc_test::Client::connect(rig.world, *rig.server);
+    const http2::StreamId id = client->call("/t.T/Hold", rpc_test::framed(std::string(50'000, 'q')));
+    REQUIRE(client->pump([&] { return rig.held.size() == 1; }));
+    client->session().reset(id, http2::ErrorCode::kCancel);
+    REQUIRE(client->pump([&] { return rig.held[0].cancelled(); }));
+    CHECK(rig.budget->request_bytes() >= 50'000);
+    const rpc::MemoryAccount& account = *rig.held[0].context().connection;
+
+    client->reading = false;
+    for (int i = 0; i < 20; ++i) client->call("/t.T/Big", rpc_test::framed(""));
+    REQUIRE(client->pump([&] { return account.must_read_first(); }));
+    CHECK(rig.answer_held() == 1);
+    client->reading = true;
+    REQUIRE(client->pump([&] { return rig.budget->response_bytes() == 0 && rig.budget->request_bytes() == 0; }));
+  }
+}
