@@ -24,6 +24,7 @@ struct WatchHub::Commit {
       : store(hub.store_),
         loads_left(hub.limits_.live_prev_loads_max),
         sends_left(hub.limits_.live_sends_max),
+        load_bytes_left(hub.limits_.prev_bytes / 2),
         main(m),
         events(e) {}
 
@@ -47,9 +48,10 @@ struct WatchHub::Commit {
     if (*pair != nullptr) return true;
     if (loaded.empty()) loaded.resize(events.size());
     if (loaded[i] == nullptr) {
-      if (loads_left == 0) return false;
+      if (loads_left == 0 || load_bytes_left == 0) return false;
       --loads_left;
       loaded[i] = store.load_pair(event.prev);
+      if (loaded[i] != nullptr) load_bytes_left -= std::min(load_bytes_left, loaded[i]->size());
     }
     *pair = loaded[i];
     return true;
@@ -73,7 +75,7 @@ struct WatchHub::Commit {
   }
 
   const Store& store;
-  size_t loads_left, sends_left;
+  size_t loads_left, sends_left, load_bytes_left;
   const int64_t main;
   const std::span<const Event> events;
   Bodies whole;  // of all events

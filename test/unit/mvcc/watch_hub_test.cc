@@ -578,6 +578,28 @@ TEST_CASE("watch: long pairs before are not held for all events at once") {
   world.hub.close(stream);
 }
 
+TEST_CASE("watch: a commit reads a bounded number of bytes of previous pairs") {
+  mvcc::WatchLimits limits;
+  limits.prev_bytes = 10'000;
+  mvcc::Options options;
+  options.hot_bytes_max = 0;
+  WatchFixture world(limits, options);
+  PagedSink sink;
+  mvcc::WatchStream* stream = world.hub.open(sink);
+  for (const char* key : {"a", "b", "c", "d", "e"}) world.db.put(key, std::string(4000, 'v'));
+  mvcc::WatchRequest request = watch_of("a", "z");
+  request.prev_kv = true;
+  world.watch(stream, request);
+  mvcc::Store::WriteTxn all(*world.db.store);
+  CHECK(all.delete_range("a", "z") == 5);
+  all.commit();
+  CHECK(sink.whole == 0);
+  world.run();
+  REQUIRE(sink.pages.size() == 1);
+  CHECK(sink.pages[0]->count() == 5);
+  world.hub.close(stream);
+}
+
 TEST_CASE("watch: a stream of many watchers is taken apart in steps") {
   mvcc::WatchLimits limits;
   limits.close_step = 8;
