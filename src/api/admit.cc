@@ -1,9 +1,11 @@
-// Admission: the checks that every call passes before its handler runs, and the hooks of the audit log and the tracer.
+// Admission: the queue and the checks that every call passes before its handler runs, and the hooks of the audit log and the
+// tracer.
 #include <utility>
 
 #include "api/services.h"
 #include "api/signal.h"
 #include "base/text/utf8.h"
+#include "member/admission/admission.h"
 #include "member/errors.h"
 #include "member/metrics.h"
 #include "member/watch/leader_guard.h"
@@ -27,6 +29,7 @@ namespace {
 
 using base::Status;
 using member::Access;
+using member::Admission;
 using member::Caller;
 
 // A member whose data cannot be trusted still serves the calls that are needed to diagnose and replace it.
@@ -87,6 +90,90 @@ void serve_unary(member::Node& node, const Method& method, AuditLog* audit, rpc:
   });
 }
 
+// --- waiting for a turn ---
+
+// The name under which a call is queued. A token that has not been verified yet gives none.
+std::string queue_name(member::Node& node, const rpc::CallContext& context) {
+  auth::Identity who;
+  const std::optional<Status> known = node.access().enabled() ? node.access().identify(context, &who) : std::nullopt;
+  return known && known->ok() && !who.user.empty() ? std::move(who.user) : std::string(context.tls_common_name);
+}
+
+// All checks are made when the call starts, so that they hold for the state that it runs in.
+class QueuedCall final : public Admission::Job {
+ public:
+  QueuedCall(member::Node& node, const Method& method, AuditLog* audit, rpc::UnaryCall call)
+      : node_(node), method_(method), audit_(audit), call_(std::move(call)) {}
+  void start(Admission::Slot slot) override {
+    serve_unary(node_, method_, audit_, node_.admission().attach(std::move(call_), std::move(slot)));
+  }
+  void refuse(Status why) override {
+    if (audit_ != nullptr) follow(audit_, call_, node_.access().enabled() ? queue_name(node_, call_.context()) : std::string());
+    call_.finish(std::move(why));
+  }
+  bool abandoned() const override { return call_.cancelled(); }
+  bool needs_leader() const override { return member::needs_leader(call_.context()); }
+
+ private:
+  member::Node& node_;
+  const Method& method_;
+  AuditLog* const audit_;
+  rpc::UnaryCall call_;
+};
+
+void serve_in_turn(member::Node& node, const Method& method, member::RequestForm form, AuditLog* audit, rpc::UnaryCall call) {
+  Admission& admission = node.admission();
+  const member::Demand demand = member::demand_of(form, call.context(), call.request());
+  const auto start = [&](Admission::Slot slot) {
+    serve_unary(node, method, audit, admission.attach(std::move(call), std::move(slot)));
+  };
+  if (admission.try_start(demand, start)) return;
+  const std::string name = queue_name(node, call.context());
+  admission.enqueue(demand, name, std::make_unique<QueuedCall>(node, method, audit, std::move(call)));
+}
+
+// A stream's slot, or the reason why it gets none.
+struct StreamTurn {
+  explicit StreamTurn(const asio::any_io_executor& executor) : signal(executor) {}
+  Signal signal;
+  Admission::Slot slot;
+  Status refused;
+};
+
+class QueuedStream final : public Admission::Job {
+ public:
+  QueuedStream(std::shared_ptr<rpc::ServerStream> stream, std::shared_ptr<StreamTurn> turn)
+      : stream_(std::move(stream)), turn_(std::move(turn)) {}
+  void start(Admission::Slot slot) override {
+    turn_->slot = std::move(slot);
+    turn_->signal.raise();
+  }
+  void refuse(Status why) override {
+    turn_->refused = std::move(why);
+    turn_->signal.raise();
+  }
+  bool abandoned() const override { return stream_->closed(); }
+
+ private:
+  const std::shared_ptr<rpc::ServerStream> stream_;
+  const std::shared_ptr<StreamTurn> turn_;
+};
+
+// Runs the handler of a stream that has one request and a finite response. The request is not read yet, so its key is unknown.
+asio::awaitable<Status> serve_stream_in_turn(member::Node& node, StreamHandler handler, member::RequestForm form, Caller caller,
+                                             std::shared_ptr<rpc::ServerStream> stream) {
+  const asio::any_io_executor executor = co_await asio::this_coro::executor;
+  const auto turn = std::make_shared<StreamTurn>(executor);
+  const member::Demand demand = member::demand_of(form, stream->context(), std::string_view());
+  if (!node.admission().try_start(demand, [&turn](Admission::Slot slot) { turn->slot = std::move(slot); })) {
+    node.admission().enqueue(demand, queue_name(node, stream->context()), std::make_unique<QueuedStream>(stream, turn));
+    co_await turn->signal.wait();
+    if (!turn->slot) co_return turn->refused;
+  }
+  Status done = co_await handler(node, std::move(caller), stream);
+  co_return done;
+}
+
 // --- streams ----------------------------------------------------------------------------------------------------------------
 
 template <class Token>
@@ -144,7 +231,10 @@ asio::awaitable<Status> serve_stream(member::Node& node, std::shared_ptr<const M
     };
     guard = end_when_refused(access, stream, check);
   }
-  Status done = co_await method->stream(node, std::move(caller), stream);
+  const std::optional<member::RequestForm> form = member::request_form(method->path);
+  asio::awaitable<Status> serving = form ? serve_stream_in_turn(node, method->stream, *form, std::move(caller), stream)
+                                         : method->stream(node, std::move(caller), stream);
+  Status done = co_await std::move(serving);
   co_return done;
 }
 
@@ -203,11 +293,18 @@ asio::awaitable<Status> read_barrier(member::Node& node) {
   co_return *barrier->read;
 }
 
+Services::Services(rpc::Server& server, member::Node& node, AuditLog* audit, rpc::Tracer* tracer)
+    : server_(server), node_(node), audit_(audit), tracer_(tracer) {
+  server_.set_memory_budget(node_.admission().budget());
+}
+
 void Services::unary(std::string path, Needs needs, UnaryHandler handler, OnLearner on_learner, rpc::Pace pace) {
   const auto method = std::make_shared<const Method>(Method{std::move(path), needs, on_learner, handler, nullptr});
   methods_.push_back(method);
-  const auto serve = [&node = node_, method, audit = audit_, tracer = tracer_](rpc::UnaryCall call) {
+  const std::optional<member::RequestForm> form = member::request_form(method->path);
+  const auto serve = [&node = node_, method, form, audit = audit_, tracer = tracer_](rpc::UnaryCall call) {
     if (tracer != nullptr) call = tracer->follow(std::move(call));
+    if (form) return serve_in_turn(node, *method, *form, audit, std::move(call));
     serve_unary(node, *method, audit, std::move(call));
   };
   server_.add_unary(method->path, serve, pace);

@@ -50,8 +50,7 @@ base::Status admit(std::string_view kind, const member::Node& node, const rpc::C
 class Services {
  public:
   // The arguments outlive this and its handlers. `audit` and `tracer` may be null.
-  Services(rpc::Server& server, member::Node& node, AuditLog* audit = nullptr, rpc::Tracer* tracer = nullptr)
-      : server_(server), node_(node), audit_(audit), tracer_(tracer) {}
+  Services(rpc::Server& server, member::Node& node, AuditLog* audit = nullptr, rpc::Tracer* tracer = nullptr);
 
   void unary(std::string path, Needs needs, UnaryHandler handler, OnLearner on_learner = OnLearner::kRefused,
              rpc::Pace pace = rpc::Pace::kPrompt);

@@ -118,6 +118,19 @@ struct Metrics {
   Histograms request_duration{registry, "etcd_server_request_duration_seconds", "Time from proposal to answer.",
                               {"type", "success"}, base::metrics::exponential(0.001, 2, 14)};
 
+  // --- admission control and the memory budget (core loop) ---
+  Gauges request_queue_length{registry, "etcd_server_request_queue_length", "Requests that wait for their turn.", {"lane"}};
+  Gauges requests_running{registry, "etcd_server_request_queue_running", "Requests that have left the queue and not finished.",
+                          {"lane"}};
+  Histogram request_queue_wait{registry, "etcd_server_request_queue_wait_seconds", "Time that queued requests waited.",
+                               base::metrics::exponential(0.0005, 2, 16)};
+  Counter request_queue_refused{registry, "etcd_server_request_queue_refused_total",
+                                "Requests that a queue refused with too many requests."};
+  Gauge memory_budget{registry, "etcd_server_memory_budget_bytes", "Memory that clients may make this member hold."};
+  Gauges memory_budget_used{registry, "etcd_server_memory_budget_used_bytes", "Bytes of the memory budget in use.", {"kind"}};
+  Counter memory_budget_refused{registry, "etcd_server_memory_budget_refused_total",
+                                "Requests refused because the memory budget was used up."};
+
   // --- health pages (core loop) ---
   Counter health_success{registry, "etcd_server_health_success", "Health checks that passed."};
   Counter health_failures{registry, "etcd_server_health_failures", "Health checks that failed."};

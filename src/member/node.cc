@@ -14,6 +14,7 @@
 #include "cluster/conf_state_json.h"
 #include "cluster/v2_store.h"
 #include "member/access/access.h"
+#include "member/admission/admission.h"
 #include "member/driver_host.h"
 #include "member/errors.h"
 #include "member/leases.h"
@@ -88,6 +89,11 @@ bool is_about_members(wire::Op op) {
   return op == wire::Op::kClusterMemberAttrSet || op == wire::Op::kClusterVersionSet || op == wire::Op::kDowngradeInfoSet;
 }
 
+// Clients' writes are delayed well before propose() would refuse them, which leaves room for revokes and compactions.
+bool has_room_for_writes(const RaftDriver& driver) {
+  return driver.committed() - driver.applied() <= kCommitApplyGapMax / 2 && !driver.full();
+}
+
 // A start reads no separately stored values, and no rows if there is a saved index. This finds corruption afterwards.
 void read_all_once(Maintainer& maintainer, SelfRepair& repair) {
   maintainer.hash_kv(0, [&repair](const base::Result<HashAnswer>& read) {
@@ -130,6 +136,10 @@ AccessHost access_host(Node& node) {
 Node::Node(const cluster::Config& config, Environment environment, datadir::DataDir& data)
     : config_(config),
       environment_(environment),
+      admission_(std::make_unique<Admission>(
+          environment.loop, environment.metrics,
+          Admission::Owner{[this] { return leader() != base::kNoNode; }, [this] { return has_room_for_writes(*driver_); }},
+          config.memory_budget_bytes, request_timeout())),
       engine_(std::move(data.engine)),
       backend_(*engine_, backend_options(config)),
       membership_(backend_, data.self, data.cluster_id, static_cast<size_t>(std::max<int64_t>(config.max_learners, 0))),
@@ -200,7 +210,7 @@ Status Node::recover_store() {
   if (config_.compaction_batch_limit > 0) options.compaction_batch_rows = static_cast<size_t>(config_.compaction_batch_limit);
   store_ = std::make_unique<mvcc::Store>(backend_, options);
   store_->set_leases(leases_.get());
-  watchers_ = std::make_unique<Watchers>(environment_, config_, *store_);
+  watchers_ = std::make_unique<Watchers>(environment_, config_, *store_, admission_->budget()->watch_bytes_max());
   checksums_.set_next(watchers_.get());
   store_->set_observer(&checksums_);
   index_ = std::make_unique<IndexKeeper>(*this);
@@ -329,6 +339,7 @@ void Node::tick() {
   driver_->tick();
   leader_priority_->tick();
   expire_waits(now);
+  admission_->tick();
   access_->tick(now);
   leases_->tick(now);
   leader_guard_->tick(now, leader() != base::kNoNode);
@@ -727,6 +738,7 @@ void Node::stop(std::function<void()> done) {
   divergence_->stop();
   fitness_->stop();
   repair_->stop();
+  admission_->stop();
   access_->stop();
   watchers_->stop();
   leases_->stop();
@@ -752,6 +764,7 @@ std::string Node::metrics_text() {
   const size_t long_reads = big_reads + read_slots_.responses.used();
   metrics.db_open_read_transactions.set(static_cast<double>(1 + long_reads));  // One always reads the present.
   watchers_->refresh_metrics();
+  admission_->refresh_metrics();
   metrics.known_peers.clear();
   for (const auto& [member, ignored] : membership().members()) {
     metrics.known_peers.with({base::hex(id().value()), base::hex(member.value())}).set(1);

@@ -49,6 +49,7 @@ class V2Store;
 namespace member {
 
 class Access;
+class Admission;
 class AutoCompactor;
 class CorruptionChecker;
 class Defragmenter;
@@ -160,6 +161,7 @@ class Node final : public Consensus,
   Leases& leases() { return *leases_; }
   CorruptionChecker& corruption_checker() { return *corruption_checker_; }
   LeaderGuard& leader_guard() { return *leader_guard_; }
+  Admission& admission() { return *admission_; }
   Access& access() { return *access_; }
   const Access& access() const { return *access_; }
   VersionMonitor& versions() { return *versions_; }
@@ -247,6 +249,7 @@ class Node final : public Consensus,
 
   const cluster::Config config_;
   Environment environment_;
+  std::unique_ptr<Admission> admission_;  // before all parts that hold calls, whose slots return to it
   std::unique_ptr<storage::Engine> engine_;
   storage::Backend backend_;
   cluster::Membership membership_;

@@ -165,6 +165,24 @@ class V2Keys::Waiter final : public member::Waiter {
   const V2Call call_;
 };
 
+class V2Keys::Queued final : public member::Admission::Job {
+ public:
+  Queued(V2Keys& keys, V2Call v2_call, bool writes) : keys_(keys), call_(std::move(v2_call)), writes_(writes) {}
+
+  void start(member::Admission::Slot slot) override { keys_.run(std::move(call_), writes_, std::move(slot)); }
+  void refuse(base::Status why) override {
+    keys_.answer(call_, v2_error(cluster::v2::kRaftInternal, std::string(why.text()), 0));
+  }
+  // A client may close its side of the connection after the request, and still read the response.
+  bool abandoned() const override { return false; }
+  std::string_view path() const { return call_.request.path(); }
+
+ private:
+  V2Keys& keys_;
+  V2Call call_;
+  const bool writes_;
+};
+
 V2Keys::V2Keys(asio::io_context& home, member::Node& node)
     : node_(node), store_(node.v2_store()), timer_(home), stats_(node.environment().loop.clock().unix_ns()) {
   store_.set_on_change([this] { notify_all(); });
@@ -187,6 +205,7 @@ void V2Keys::answer(const V2Call& v2_call, V2Answer answer) const {
   response.status = answer.status;
   add_headers(v2_call, answer.index, &response.headers);
   response.body = std::move(answer.body);
+  if (v2_call.slot != nullptr) v2_call.slot->charge(response.body.size(), 0);
   v2_call.call->finish(std::move(response));
 }
 
@@ -313,9 +332,27 @@ void V2Keys::serve_keys(V2Call v2_call, const Target& target) {
   read_form(form, node_.environment().loop.clock().unix_ns(), &request);
   v2_call.no_value = form.flag("noValueOnSuccess");
   if (form.error() != 0) return answer(v2_call, v2_error(form.error(), form.cause(), 0));
-  if (asked.method != "GET" && asked.method != "HEAD") return propose(std::move(v2_call));
-  if (request.wait()) return wait(v2_call);
-  if (!request.quorum()) return read(v2_call);
+  const bool writes = asked.method != "GET" && asked.method != "HEAD";
+  if (!writes && request.wait()) return wait(v2_call);
+  admit(std::move(v2_call), writes);
+}
+
+void V2Keys::admit(V2Call v2_call, bool writes) {
+  const std::shared_ptr<HttpCall> call = v2_call.call;
+  const rpc::HttpRequest& asked = call->request();
+  const member::Lane read_lane = v2_call.request.recursive() ? member::Lane::kScan : member::Lane::kGet;
+  auto job = std::make_unique<Queued>(*this, std::move(v2_call), writes);
+  const member::Demand demand{writes ? member::Lane::kWrite : read_lane, asked.target.size() + asked.body.size(), job->path(),
+                              asked.peer, asked.connection.get()};
+  if (node_.admission().try_start(demand, [&job](member::Admission::Slot slot) { job->start(std::move(slot)); })) return;
+  node_.admission().enqueue(demand, asked.tls_common_name, std::move(job));
+}
+
+void V2Keys::run(V2Call v2_call, bool writes, member::Admission::Slot slot) {
+  if (node_.access().enabled()) return answer(v2_call, unauthorized());  // enabled while the request was queued
+  v2_call.slot = std::make_shared<member::Admission::Slot>(std::move(slot));
+  if (writes) return propose(std::move(v2_call));
+  if (!v2_call.request.quorum()) return read(v2_call);
   node_.linearizable_barrier([this, v2_call = std::move(v2_call)](const base::Status& current) {
     if (current.ok()) return read(v2_call);
     answer(v2_call, v2_error(cluster::v2::kRaftInternal, std::string(current.text()), 0));

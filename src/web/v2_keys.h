@@ -11,6 +11,7 @@
 
 #include "cluster/v2_store.h"
 #include "etcdserver.pb.h"
+#include "member/admission/admission.h"
 #include "rpc/server.h"
 #include "web/http_access.h"
 #include "web/v2_stats.h"
@@ -40,7 +41,8 @@ class V2Keys {
     std::shared_ptr<rpc::HttpCall> call;
     rpc::Metadata cors;
     etcdserverpb::Request request;
-    bool no_value = false;  // the response to a write has only the action
+    bool no_value = false;                                    // the response to a write has only the action
+    std::shared_ptr<member::Admission::Slot> slot = nullptr;  // held by a read or write that has started
   };
   struct Waiting {
     std::shared_ptr<rpc::HttpCall> call;
@@ -49,6 +51,7 @@ class V2Keys {
     base::Instant until;
   };
   class Waiter;
+  class Queued;
 
   void serve_keys(V2Call v2_call, const Target& target);
   // As discovery.etcd.io: a new token for `size` founders, as the URL for --discovery.
@@ -57,6 +60,9 @@ class V2Keys {
   void serve_members(const V2Call& v2_call, std::string_view below);
   void list_members(const V2Call& v2_call, std::string_view below) const;
   void respond_members(const V2Call& v2_call, int status, std::string body) const;
+  // Waits for the turn of a read or write, and runs it.
+  void admit(V2Call v2_call, bool writes);
+  void run(V2Call v2_call, bool writes, member::Admission::Slot slot);
   void read(const V2Call& v2_call);
   void wait(const V2Call& v2_call);
   void propose(V2Call v2_call);

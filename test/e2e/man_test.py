@@ -16,6 +16,7 @@ HELP_ITSELF = {"--help", "--version", "--config-file"}
 OURS = {"--net-threads", "--enable-v2", "--enable-rest", "--enable-console", "--audit-log-outputs", "--audit-log-methods",
         "--leader-priority",
         "--self-repair", "--scrub-interval",
+        "--memory-budget-bytes",
         "--audit-log-prefixes", "--audit-log-rotation-config-json", "--backup-url", "--backup-keep",
         "--backup-key-file"} | LISTED_ONLY
 

@@ -54,6 +54,7 @@
 #include "net/sys.h"
 #include "net/turn_meter.h"
 #include "peer/http_transport.h"
+#include "rpc/memory_budget.h"
 #include "rpc/server.h"
 #include "web/gateway.h"
 #include "web/http_access.h"
@@ -91,6 +92,11 @@ rpc::ServerOptions rpc_options(const cluster::Config& config, bool grpc, bool ht
   options.serve_http = http;
   if (config.enable_rest) options.refusal_json = &web::rest_refusal_json;
   return options;
+}
+
+cluster::Config with_memory_budget(cluster::Config config) {
+  if (config.memory_budget_bytes == 0) config.memory_budget_bytes = rpc::default_memory_budget(base::usable_memory_bytes());
+  return config;
 }
 
 size_t peer_body_bytes_max(const cluster::Config& config) {
@@ -765,7 +771,7 @@ void Process::begin() {
 
 int run(const cluster::Config& config) {
   if (web::profiles_enabled(config)) base::heap_profile::start();
-  return Process(config).run();
+  return Process(with_memory_budget(config)).run();
 }
 
 }  // namespace cli

@@ -23,11 +23,12 @@ base::Duration progress_interval(const cluster::Config& config) {
 
 }  // namespace
 
-Watchers::Watchers(const Environment& environment, const cluster::Config& config, mvcc::Store& store)
+Watchers::Watchers(const Environment& environment, const cluster::Config& config, mvcc::Store& store, size_t queued_bytes_max)
     : environment_(environment),
       hub_(store, environment.seed),
       rng_(environment.seed),
-      progress_interval_(progress_interval(config)) {
+      progress_interval_(progress_interval(config)),
+      queued_bytes_max_(queued_bytes_max) {
   hub_.set_wake([this] { schedule(); });
 }
 
@@ -102,9 +103,9 @@ size_t Watchers::count_queued() const {
 
 void Watchers::queued(size_t bytes) {
   queued_bytes_ += bytes;
-  if (queued_bytes_ <= kWatchQueuedBytesTotalMax || throttled_) return;
+  if (queued_bytes_ <= queued_bytes_max_ || throttled_) return;
   queued_bytes_ = count_queued();
-  if (queued_bytes_ <= kWatchQueuedBytesTotalMax / 2) return;
+  if (queued_bytes_ <= queued_bytes_max_ / 2) return;
   throttled_ = true;
   relief_timer_ = environment_.loop.after(kWatchReliefInterval, [this] { relieve(); });
 }
@@ -112,7 +113,7 @@ void Watchers::queued(size_t bytes) {
 // Polls while throttled, because a stream below its own queue limit never reports that it has drained.
 void Watchers::relieve() {
   queued_bytes_ = count_queued();
-  throttled_ = queued_bytes_ > kWatchQueuedBytesTotalMax / 4;
+  throttled_ = queued_bytes_ > queued_bytes_max_ / 4;
   for (const auto& [number, session] : sessions_) {
     if (!session->full()) session->drained();
   }
@@ -144,6 +145,7 @@ void Watchers::refresh_metrics() {
   double pending = 0;
   for (const auto& [number, session] : sessions_) pending += session->pending_events();
   metrics.pending_events.set(pending);
+  metrics.memory_budget_used.with({"watches"}).set(static_cast<double>(count_queued()));
 }
 
 }  // namespace member

@@ -12,6 +12,7 @@
 #include "member/environment.h"
 #include "mvcc/task.h"
 #include "mvcc/watch/watch_hub.h"
+#include "rpc/memory_budget.h"
 
 namespace cluster {
 struct Config;
@@ -25,8 +26,9 @@ class WatchSession;
 // Bytes queued for one stream before its watchers have to wait; a response is queued whole. REQUIRES: above
 // rpc::kStreamQueuedBytesMax, so that the stream says when it has drained.
 inline constexpr size_t kWatchQueuedBytesMax = 1u << 20;
-// Bytes queued for all watch streams. Above it, each stream is throttled to the second value...
-inline constexpr size_t kWatchQueuedBytesTotalMax = 256u << 20;
+// Bytes queued for all watch streams, with the largest default memory budget. Above the watches' share of the budget, each
+// stream is throttled to the second value...
+inline constexpr size_t kWatchQueuedBytesTotalMax = rpc::kMemoryBudgetDefaultMax / 4;
 inline constexpr size_t kWatchQueuedBytesShort = 16u << 10;
 // ... and is polled at this interval.
 inline constexpr auto kWatchReliefInterval = std::chrono::milliseconds(100);
@@ -35,7 +37,7 @@ inline constexpr auto kLongRevisionRest = std::chrono::seconds(10);
 
 class Watchers final : public mvcc::Observer {
  public:
-  Watchers(const Environment& environment, const cluster::Config& config, mvcc::Store& store);
+  Watchers(const Environment& environment, const cluster::Config& config, mvcc::Store& store, size_t queued_bytes_max);
   ~Watchers() override;
   Watchers(const Watchers&) = delete;
   Watchers& operator=(const Watchers&) = delete;
@@ -81,6 +83,7 @@ class Watchers final : public mvcc::Observer {
   mvcc::WatchHub hub_;
   base::Rng rng_;
   const base::Duration progress_interval_;
+  const size_t queued_bytes_max_;  // of all streams
   std::map<uint64_t, WatchSession*> sessions_;  // in order of creation
   uint64_t last_session_ = 0;
   std::set<KeyWatch*> own_;

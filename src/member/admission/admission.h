@@ -1,0 +1,181 @@
+// Admission control: decides when each client request may start. Everything behind it (the log, the disk, ReadIndex rounds) is
+// first in, first out, so only a small batch of each lane is let in at a time. The other requests wait in the lane's fair
+// queue. While a lane has room and nothing waits, a request starts at once, without allocation. Owner: core loop.
+//
+//   try_start() --- room ------------------------------+
+//        |                                             v
+//        +-- no room: enqueue() -> FairQueue -> Job::start(Slot) ... ~Slot makes room for the next
+//
+// Invariant: a Job gets exactly one of start() and refuse(), or is destroyed with this object. A refused one has no effect.
+#pragma once
+
+#include <absl/container/flat_hash_map.h>
+
+#include <array>
+#include <functional>
+#include <memory>
+#include <optional>
+#include <string_view>
+#include <vector>
+
+#include "base/loop.h"
+#include "base/status.h"
+#include "member/admission/demand.h"
+#include "member/admission/fair_queue.h"
+#include "rpc/memory_budget.h"
+#include "rpc/server.h"
+
+namespace member {
+
+struct Metrics;
+
+struct LaneLimits {
+  // The batch: requests that have started and not finished. Its bytes include the expected responses.
+  size_t batch_requests;
+  size_t batch_bytes;
+  // When no request of a batch finishes for a while, the member is waiting (for a slow disk, a distant leader, a client that
+  // does not read) or the requests are long. Another batch may then start, within these totals.
+  size_t running_requests;
+  size_t running_bytes;
+  // Of one connection and key prefix; 0: no limit. With a limit, a flow that runs nothing may exceed running_requests, because
+  // the lane's other requests may last for as long as their clients like.
+  size_t running_per_flow;
+};
+inline constexpr std::array<LaneLimits, kLanes> kLaneLimits = {{
+    {64, 4u << 20, 1024, SIZE_MAX, 0},      // Lane::kRevoke
+    {512, 4u << 20, 400'000, SIZE_MAX, 0},  // Lane::kGet
+    {512, 4u << 20, 4096, 12u << 20, 0},    // Lane::kWrite
+    {64, 4u << 20, 1024, SIZE_MAX, 32},     // Lane::kScan
+}};
+// Above this many requests in a lane, those of the heaviest clients are refused; above twice as many, all.
+inline constexpr size_t kQueuedRequestsMax = 100'000;
+
+class Admission {
+ public:
+  // The state of the member.
+  struct Owner {
+    std::function<bool()> has_leader;
+    std::function<bool()> has_room_for_writes;
+  };
+
+  // The right to run one request, until it is destroyed.
+  class Slot {
+   public:
+    Slot() = default;
+    Slot(Slot&& other) noexcept;
+    Slot& operator=(Slot&& other) noexcept;
+    ~Slot();
+    explicit operator bool() const { return admission_ != nullptr; }
+    // Charges the request's client for the response and for the rows that were visited.
+    void charge(uint64_t response_bytes, uint64_t rows);
+
+   private:
+    friend class Admission;
+    struct Hold {
+      Lane lane = Lane::kGet;
+      size_t bytes = 0;
+      uint64_t batch = 0;
+      uint64_t flow = 0;                       // flow_of(), in lanes with a limit per flow
+      FairQueue::Flow* queued_flow = nullptr;  // null: it was not queued
+    };
+    Slot(Admission& admission, const Hold& hold) : admission_(&admission), hold_(hold) {}
+    Admission* admission_ = nullptr;
+    Hold hold_;
+  };
+
+  // A request that waits. It keeps the views of its Demand valid.
+  class Job : public FairQueue::Item {
+   public:
+    virtual void start(Slot slot) = 0;
+    virtual void refuse(base::Status why) = 0;
+    // The client has gone, or its deadline has passed.
+    virtual bool abandoned() const = 0;
+    // The client wants an error rather than wait for a leader.
+    virtual bool needs_leader() const { return false; }
+
+   private:
+    friend class Admission;
+    Demand demand_;
+    base::Instant queued_at_{};
+  };
+
+  // `patience`: how long a request waits for a member that cannot serve it.
+  Admission(base::Loop& loop, Metrics& metrics, Owner owner, size_t budget_bytes, base::Duration patience);
+  ~Admission();
+  Admission(const Admission&) = delete;
+  Admission& operator=(const Admission&) = delete;
+
+  // Runs `start(Slot)` now if the request need not wait, and returns whether it did.
+  template <class Start>
+  bool try_start(const Demand& demand, Start&& start) {
+    if (!is_uncontended(demand)) return false;
+    const base::Instant began = clock_.now();
+    start(take_slot(demand, nullptr));
+    count_direct_start(demand.lane, began);
+    return true;
+  }
+  // `name`: the user or certificate name, or empty. The job may be refused before this returns.
+  void enqueue(const Demand& demand, std::string_view name, std::unique_ptr<Job> job);
+  // A call that charges `slot` for its response and holds it until that has been produced.
+  rpc::UnaryCall attach(rpc::UnaryCall call, Slot slot);
+
+  // Call once per heartbeat interval: drops the requests that can no longer be served.
+  void tick();
+  // Refuses what waits, and everything that would have to wait from now on.
+  void stop();
+  void refresh_metrics();
+
+  const std::shared_ptr<rpc::MemoryBudget>& budget() const { return budget_; }
+  size_t queued(Lane lane) const { return lanes_[static_cast<size_t>(lane)].queue.size(); }
+  size_t running(Lane lane) const { return lanes_[static_cast<size_t>(lane)].running.requests; }
+
+ private:
+  class AttachedCall;
+  struct Load {
+    size_t requests = 0, bytes = 0;
+  };
+  struct LaneState {
+    Lane lane = Lane::kGet;
+    LaneLimits limits{};
+    FairQueue queue;
+    Load batch, running;
+    uint64_t batch_number = 0;
+    absl::flat_hash_map<uint64_t, size_t> running_by_flow;
+    size_t response_bytes = 0;  // moving average
+    base::Duration spent{};     // on starting requests, since the loop last ran other work
+    int quiet_polls = 0;        // since a request last finished
+    bool may_resume = false;    // a suspended flow may have become able to run
+  };
+
+  LaneState& state_of(Lane lane) { return lanes_[static_cast<size_t>(lane)]; }
+  bool has_room(const LaneState& state) const;
+  bool flow_may_run(const LaneState& state, const Demand& demand) const;
+  bool is_uncontended(const Demand& demand);
+  Slot take_slot(const Demand& demand, FairQueue::Flow* queued_flow);
+  void give_back(const Slot::Hold& hold);
+  void count_direct_start(Lane lane, base::Instant began);
+  void schedule();
+  void dispatch(LaneState& state);
+  void schedule_poll();
+  void poll();
+  static void begin_batch(LaneState& state);
+  base::Status reason_to_drop(const Job& job, base::Instant now) const;
+  void drop_hopeless(LaneState& state);
+  void refuse(Job& job, base::Status why);
+
+  base::Loop& loop_;
+  const base::Clock& clock_;
+  Metrics& metrics_;
+  const Owner owner_;
+  const base::Duration patience_;
+  const std::shared_ptr<rpc::MemoryBudget> budget_;
+  const std::shared_ptr<bool> alive_ = std::make_shared<bool>(true);
+  std::vector<std::unique_ptr<AttachedCall>> idle_calls_;
+  std::array<LaneState, kLanes> lanes_;
+  base::Instant swept_at_{};
+  bool scheduled_ = false;
+  bool polling_ = false;
+  bool stopped_ = false;
+};
+
+}  // namespace member
