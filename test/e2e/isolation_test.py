@@ -1,0 +1,155 @@
+#!/usr/bin/env python3
+"""A flood of requests beside a polite client. The tests compare the order in which requests are served, never times."""
+
+import base64
+import json
+import re
+import subprocess
+import threading
+import unittest
+from concurrent.futures import ThreadPoolExecutor
+
+import harness
+from raw_grpc import DATA, END_HEADERS, END_STREAM, HEADERS, RST_STREAM, WINDOW_UPDATE, Connection, call_headers, field, fields
+from raw_grpc import frame, grpc
+
+RANGE, PUT = "/etcdserverpb.KV/Range", "/etcdserverpb.KV/Put"
+MB = 1024 * 1024
+FLOOD = 6000
+RUNNING_MAX = 4096  # writes that a member proposes while none is applied
+
+
+def metric(member, name):
+    page = member.get("/metrics")[2].decode()
+    return float(re.search(rf"^{re.escape(name)} (\S+)$", page, re.M)[1])
+
+
+def queued(member, lane):
+    return metric(member, f'etcd_server_request_queue_length{{lane="{lane}"}}')
+
+
+def put(key):
+    return field(1, key) + field(2, b"v")
+
+
+def revision_of(response):
+    return dict(fields(dict(fields(response[5:]))[1]))[3]
+
+
+class Flood:
+    """Sends requests without waiting, and collects the responses on a thread. A failed request has an empty one."""
+
+    def __init__(self, url, path, messages):
+        self.connection = Connection(url, window=2 ** 30, seconds=120)
+        self.responses, self.count = {}, len(messages)
+        self.reader = threading.Thread(target=self.read, daemon=True)
+        self.reader.start()
+        headers = call_headers(path)
+        self.connection.send(*(frame(HEADERS, END_HEADERS, 2 * i + 1, headers) + frame(DATA, END_STREAM, 2 * i + 1, grpc(one))
+                               for i, one in enumerate(messages)))
+
+    def read(self):
+        data = {}
+        while len(self.responses) < self.count and (got := self.connection.read_frame()):
+            kind, flags, stream, payload = got
+            if kind == DATA:
+                data[stream] = data.get(stream, b"") + payload
+            if kind == RST_STREAM or kind == HEADERS and flags & END_STREAM:
+                self.responses[stream // 2] = data.pop(stream, b"")
+
+    def finish(self):
+        self.reader.join()
+        self.connection.close()
+        return [self.responses.get(i, b"") for i in range(self.count)]
+
+
+@unittest.skipUnless(harness.is_ours(), "etcd has no fair queues")
+class Isolation(unittest.TestCase):
+    NET_THREADS = 0
+
+    def member(self, *flags):
+        member = harness.Member(f"--net-threads={self.NET_THREADS}", *flags).start()
+        self.addCleanup(member.remove)
+        return member
+
+    def test_others_overtake_a_flood(self):
+        # The followers are paused while the queue fills. The long election timeout keeps the leader and the requests alive.
+        with harness.Cluster(f"--net-threads={self.NET_THREADS}", "--election-timeout=50000", "--enable-v2") as cluster:
+            leader, followers = cluster.leader(), cluster.followers()
+            for follower in followers:
+                follower.pause()
+            events = [put(b"/registry/events/%d" % i) for i in range(FLOOD)]
+            flood = Flood(leader.client_url, PUT, [*events, put(b"/registry/pods/one")])
+            waiting = FLOOD + 1 - RUNNING_MAX
+            harness.wait_until("the queue is full", lambda: queued(leader, "write") == waiting and
+                               metric(leader, 'etcd_server_request_queue_running{lane="write"}') == RUNNING_MAX, 60)
+
+            other = Flood(leader.client_url, PUT, [put(b"/registry/events/other")])
+            with ThreadPoolExecutor(2) as pool:
+                body = json.dumps({"key": base64.b64encode(b"/registry/events/json").decode()})
+                gateway = pool.submit(leader.get, "/v3/kv/put", "POST", body, seconds=120)
+                v2 = pool.submit(leader.get, "/v2/keys/two?value=v", "PUT", seconds=120)
+                try:
+                    harness.wait_until("they are queued too", lambda: queued(leader, "write") == waiting + 3)
+                    self.assertEqual(leader.ctl("get", "none", "--consistency=s").stdout, "")
+                    self.assertIsNotNone(leader.status())
+                finally:
+                    for follower in followers:
+                        follower.resume()
+            responses = flood.finish()
+            self.assertEqual(responses.count(b""), 0)
+            self.assertEqual(v2.result()[0], 201)
+            through_gateway = int(json.loads(gateway.result()[2])["header"]["revision"])
+            for revision in revision_of(responses[-1]), revision_of(other.finish()[0]), through_gateway:
+                self.assertLess(revision, RUNNING_MAX + 100)
+
+    def test_more_large_writes_than_fit_the_budget_are_all_served(self):
+        member = self.member(f"--memory-budget-bytes={64 * MB}")
+        done = subprocess.run([harness.SERVER, "benchmark", f"--endpoints={member.client_url}", "--conns=5", "--clients=80",
+                               "put", "--total=80", "--val-size=1000000"], capture_output=True, text=True, timeout=300)
+        self.assertEqual(done.returncode, 0, done.stderr)
+        self.assertEqual(member.status()["header"]["revision"], "81", done.stdout)
+
+    def test_range_streams_take_turns(self):
+        member = self.member()
+        member.ctl("put", "key", "value")
+        with Connection(member.client_url) as connection:
+            streams = range(1, 81, 2)
+            connection.send(*(frame(HEADERS, END_HEADERS, stream, call_headers(RANGE + "Stream")) for stream in streams))
+            harness.wait_until("those beyond the connection's share wait", lambda: queued(member, "scan") == 8)
+            self.assertIn("value", member.ctl("get", "k", "--prefix").stdout)
+            for stream in streams:
+                connection.send(frame(DATA, END_STREAM, stream, grpc(field(1, b"key"))))
+                self.assertIn(b"value", connection.finish(stream))
+
+    def test_a_client_that_does_not_read_stays_within_the_budget(self):
+        member = self.member(f"--memory-budget-bytes={64 * MB}")
+        self.assertEqual(metric(member, "etcd_server_memory_budget_bytes"), 64 * MB)
+        member.ctl("put", "big", stdin="v" * MB)
+        used = 'etcd_server_memory_budget_used_bytes{kind="responses"}'
+        with Connection(member.client_url, window=0, seconds=120) as stuck:
+            streams = []
+            # One at a time: responses that are on their way to a network thread are not counted yet.
+            while queued(member, "get") == 0:
+                self.assertLess(len(streams), 32)
+                before = metric(member, used)
+                streams.append(stuck.start(RANGE, field(1, b"big")))
+                harness.wait_until("it is answered or waits", lambda: metric(member, used) > before or queued(member, "get"))
+            streams += [stuck.start(RANGE, field(1, b"big")) for _ in range(100)]
+            harness.wait_until("the further requests wait", lambda: queued(member, "get") >= 100)
+            self.assertLess(metric(member, used), 20 * MB)
+            self.assertGreater(len(member.ctl("get", "big").stdout), MB)
+            # Cancelling what it has not read lets the rest of its requests run.
+            last = streams.pop()
+            stuck.send(*(frame(RST_STREAM, 0, stream, (8).to_bytes(4, "big")) for stream in streams))
+            stuck.send(*(frame(WINDOW_UPDATE, 0, stream, (2 * MB).to_bytes(4, "big")) for stream in (0, last)))
+            self.assertGreater(len(stuck.finish(last)), MB)
+        harness.wait_until("the memory is returned", lambda: metric(member, used) == 0)
+
+
+class IsolationWithNetThreads(Isolation):
+    NET_THREADS = 2
+
+
+if __name__ == "__main__":
+    harness.main()
