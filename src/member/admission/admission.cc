@@ -120,7 +120,9 @@ rpc::UnaryCall Admission::attach(rpc::UnaryCall call, Slot slot) {
 
 Admission::Slot Admission::take_slot(const Demand& demand, FairQueue::Flow* queued_flow) {
   LaneState& state = state_of(demand.lane);
-  Slot::Hold hold{demand.lane, demand.bytes + state.response_bytes, state.batch_number, 0, queued_flow};
+  // A transaction's response may take long to read, and must not use up the bytes that bound the writes.
+  const size_t response_bytes = demand.lane == Lane::kWrite ? 0 : state.response_bytes;
+  Slot::Hold hold{demand.lane, demand.bytes + response_bytes, state.batch_number, 0, queued_flow};
   if (state.batch.requests == 0) state.quiet_polls = 0;
   for (Load* load : {&state.batch, &state.running}) {
     ++load->requests;

@@ -30,7 +30,7 @@ namespace member {
 struct Metrics;
 
 struct LaneLimits {
-  // The batch: requests that have started and not finished. Its bytes include the expected responses.
+  // The batch: requests that have started and not finished. The bytes of reads include their expected responses.
   size_t batch_requests;
   size_t batch_bytes;
   // When no request of a batch finishes for a while, the member is waiting (for a slow disk, a distant leader, a client that

@@ -41,8 +41,11 @@ struct FairQueue::Flow {
     if (was_ready) parent->order.erase(*place);
     place.reset();
     if (!is_ready()) return;
-    if (!was_ready) served = std::max(served, parent->virtual_time);
-    sparse = (sparse || !was_ready) && served <= parent->virtual_time + kBurst;
+    if (!was_ready) {
+      served = std::max(served, parent->virtual_time);
+      sparse_until = parent->virtual_time + kBurst;
+    }
+    sparse = served <= sparse_until;
     place = parent->order.emplace(sparse ? kSparseRank : served + 1, this);
     served_when_placed = served;
   }
@@ -101,6 +104,7 @@ struct FairQueue::Flow {
   Flow* parent = nullptr;
   uint64_t served = 0, served_when_placed = 0;
   std::optional<Order::iterator> place;
+  uint64_t sparse_until = 0;
   bool sparse = false;
   bool used = false;  // since the last forget_idle()
   size_t size = 0;

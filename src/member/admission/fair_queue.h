@@ -4,7 +4,7 @@
 // Each level uses start-time fair queueing (Goyal, Vin and Cheng, 1996) with the sparse-flow rule of FQ-CoDel (RFC 8290):
 //   - A flow's `served` is the cost that it has been charged. The backlogged flow with the lowest one is next, and its value
 //     becomes the level's virtual time. A flow that was idle starts at the virtual time, so it cannot save up service.
-//   - A flow that was idle is sparse until it is kBurst ahead of the virtual time. Sparse flows go first, in turn.
+//   - A flow that was idle is sparse until it is kBurst ahead of the virtual time of its return. Sparse flows go first.
 //   - Together, the sparse flows get at most kBurst and one item ahead of the others, so new flows cannot starve old ones.
 //   - A flow keeps its place for a quantum of cost, so that the responses of one connection can be sent together.
 #pragma once
