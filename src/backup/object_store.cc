@@ -154,6 +154,7 @@ class DirectoryStore final : public ObjectStore {
     if (!names.ok()) return names.status().code() == Code::kNotFound ? Status() : names.status();
     for (const std::string& entry : *names) {
       const std::string name = below.empty() ? entry : io::join(below, entry);
+      if (name == "lost+found") continue;  // at the top of a mounted volume; only root may open it
       const Result<io::FileInfo> info = disk_.stat(io::join(root_, name));
       if (info.status().code() == Code::kNotFound) continue;  // removed meanwhile
       if (!info.ok()) return info.status();

@@ -8,6 +8,7 @@
 #include "backup/prune.h"
 #include "backup/records.h"
 #include "backup/time_text.h"
+#include "temporary_folder.h"
 #include "test_backup.h"
 
 using base::Code;
@@ -133,6 +134,15 @@ TEST_CASE("archive: nothing is pruned while a timeline's end is unknown") {
   backup.store->busy = last;
   CHECK(prune(backup.archive, *backup.archive.cluster(""), 9999).status().code() == Code::kUnavailable);
   CHECK(backup.store->files.size() == files);
+}
+
+TEST_CASE("archive: the lost+found of a mounted volume is not opened") {
+  const TemporaryFolder folder;
+  const std::unique_ptr<ObjectStore> store = *open_object_store("file://" + folder.path, "test");
+  for (const char* name : {"lost+found/12", "cluster/file"}) REQUIRE(store->replace(name, "bytes").ok());
+  const std::vector<StoredFile> files = *store->list();
+  REQUIRE(files.size() == 1);
+  CHECK(files[0].name == "cluster/file");
 }
 
 TEST_CASE("archive: the second writer of a chunk gets kAlreadyExists") {
