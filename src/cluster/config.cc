@@ -96,8 +96,11 @@ Status check_urls(const Config& config) {
 Status check_bootstrap(const Config& config) {
   const int methods = !config.initial_cluster.empty() + !config.discovery_srv.empty() + !config.discovery.endpoints.empty() +
                       !config.discovery.v2_url.empty();
-  if (!is_one_of(config.initial_cluster_state, {"new", "existing"})) {
+  if (!is_one_of(config.initial_cluster_state, {"new", "existing", "auto"})) {
     return invalid("unexpected clusterState " + quote(config.initial_cluster_state));
+  }
+  if (config.initial_cluster_state == "auto" && wants_discovery(config)) {
+    return invalid("--initial-cluster-state auto needs --initial-cluster and cannot be combined with discovery");
   }
   if (methods > 1) {
     return invalid("multiple discovery or bootstrap flags are set. Choose one of \"initial-cluster\", \"discovery-endpoints\" "

@@ -7,6 +7,7 @@
 
 #include "base/bytes.h"
 #include "base/log.h"
+#include "datadir/auto_start/protocol.h"
 #include "datadir/discovery.h"
 
 namespace datadir {
@@ -330,6 +331,8 @@ AskPeer ask_over_http(peer::DialOptions how) {
 
 Result<Bootstrap> bootstrap(const cluster::Config& config, const AskPeer& ask, const cluster::ResolveHost& resolve,
                             Begun begun) {
+  // With `auto` the log is created earlier. If it has vanished since, founding a cluster here would bypass every check.
+  if (auto_start::is_enabled(config)) return invalid("the log in " + config.effective_wal_dir() + " is gone; start again");
   if (cluster::wants_discovery(config)) {
     const Result<Discovered> found = discover(config);
     if (!found.ok()) return found.status();

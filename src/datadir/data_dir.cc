@@ -5,8 +5,10 @@
 #include "base/bytes.h"
 #include "base/log.h"
 #include "cluster/descriptors.h"
+#include "datadir/auto_start/volume.h"
 #include "datadir/force_new_cluster.h"
 #include "datadir/found_store.h"
+#include "datadir/member_log.h"
 #include "datadir/received_database.h"
 #include "datadir/repair/log_replay.h"
 #include "datadir/repair/repair_history.h"
@@ -72,7 +74,7 @@ void warn_of_unknown_files(const cluster::Config& config, io::Disk& disk) {
   Result<std::vector<std::string>> names = disk.list(config.data_dir);
   if (!names.ok()) return;
   for (const std::string& name : *names) {
-    if (name != "member" && name != "fixtures" && name != "lost+found")
+    if (name != "member" && name != "fixtures" && name != "lost+found" && !auto_start::is_own_file(name))
       base::log::warn("found invalid file under data directory", {{"filename", name}, {"data-dir", config.data_dir}});
   }
 }
@@ -130,7 +132,8 @@ Result<DataDir> reopen(const cluster::Config& config, io::Disk& disk, const AskP
   out.cluster_id = metadata.clusterid();
   if (out.log.entries.empty() && out.log.state.empty() && out.snapshot.index == base::Index(0)) {
     // The first start ended before any entry was durable. Nothing was acknowledged, so the bootstrap can be repeated.
-    Result<Bootstrap> who = bootstrap(config, ask, nullptr, Begun::kLogIsEmpty);
+    Result<Bootstrap> who = auto_start::is_enabled(config) ? auto_start::read_first_start(config, disk)
+                                                           : bootstrap(config, ask, nullptr, Begun::kLogIsEmpty);
     if (!who.ok()) return who.status();
     if (who->self != out.self || who->cluster_id != out.cluster_id) {
       return Status(Code::kInvalidArgument,
@@ -258,6 +261,12 @@ void set_wal_segment_bytes_for_test(uint64_t bytes) { g_wal_segment_bytes = byte
 void set_long_values_for_test(size_t long_value_bytes, uint64_t value_file_bytes) {
   g_store_options.long_value_bytes = long_value_bytes;
   g_store_options.value_file_bytes = value_file_bytes;
+}
+
+storage::WalOptions log_options(const cluster::Config& config) { return wal_options(config); }
+
+Status create_empty_log(const cluster::Config& config, io::Disk& disk, NodeId self, uint64_t cluster_id) {
+  return create(config, disk, {self, cluster_id, {}, {}}).status();
 }
 
 Result<bool> has_log(const cluster::Config& config, io::Disk& disk) {

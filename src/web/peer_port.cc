@@ -3,6 +3,7 @@
 #include <ctime>
 
 #include "base/bytes.h"
+#include "member/auto_start/auto_member.h"
 #include "member/replication/snapshot_receiver.h"
 #include "net/spawn.h"
 #include "web/http_access.h"
@@ -72,6 +73,10 @@ bool PeerPort::serve(const std::shared_ptr<HttpCall>& call) {
     serve_snapshot(call, request);
   } else if (request.path == kProbePath) {
     serve_probe(*call);
+  } else if (auto_member_ != nullptr && request.path == datadir::auto_start::kReportPath) {
+    serve_auto_report(*call);
+  } else if (auto_member_ != nullptr && request.path == datadir::auto_start::kJoinPath) {
+    serve_auto_join(call);
   } else {
     return false;
   }
@@ -143,6 +148,21 @@ void PeerPort::serve_probe(HttpCall& call) {
   response.headers.append("Content-Type", "text/plain; charset=utf-8");
   response.body = "{\"OK\":true,\"Now\":\"" + time_text(clock_.unix_ns()) + "\"}\n";
   call.finish(std::move(response));
+}
+
+void PeerPort::serve_auto_report(HttpCall& call) {
+  if (call.request().method != "GET") return call.finish(method_not_allowed("GET"));
+  call.finish(with_body("application/json", datadir::auto_start::to_json(auto_member_->report())));
+}
+
+void PeerPort::serve_auto_join(const std::shared_ptr<HttpCall>& call) {
+  if (call->request().method != "POST") return call->finish(method_not_allowed("POST"));
+  auto_member_->admit(call->request().body, [call](const Status& done) {
+    if (done.ok()) return call->finish(rpc::HttpResponse());
+    const base::Code code = done.code();
+    const int status = code == base::Code::kInvalidArgument ? 400 : code == base::Code::kPermissionDenied ? 403 : 503;
+    call->finish(plain_error(status, std::string(done.text())));
+  });
 }
 
 }  // namespace web

@@ -1,5 +1,6 @@
 // The part of the peer port that other members use: /raft, /raft/stream/..., /raft/snapshot, /raft/probing. Hands requests to
-// the transport and its answers back. Everything else on the port is web/pages.h. Owner: core loop. Wire-and-disk 3.
+// the transport and its answers back. Also the two routes of --initial-cluster-state auto. Everything else on the port is
+// web/pages.h. Owner: core loop. Wire-and-disk 3.
 #pragma once
 
 #include <asio.hpp>
@@ -11,6 +12,7 @@
 #include "rpc/server.h"
 
 namespace member {
+class AutoMember;
 class SnapshotReceiver;
 }  // namespace member
 
@@ -18,9 +20,10 @@ namespace web {
 
 class PeerPort {
  public:
-  // All outlive it. `receiver` null: databases are refused.
-  PeerPort(const base::Clock& clock, peer::HttpTransport& transport, member::SnapshotReceiver* receiver)
-      : clock_(clock), transport_(transport), receiver_(receiver) {}
+  // All outlive it. `receiver` null: databases are refused. `auto_member` null: its routes do not exist.
+  PeerPort(const base::Clock& clock, peer::HttpTransport& transport, member::SnapshotReceiver* receiver,
+           member::AutoMember* auto_member = nullptr)
+      : clock_(clock), transport_(transport), receiver_(receiver), auto_member_(auto_member) {}
 
   // False: not one of ours.
   bool serve(const std::shared_ptr<rpc::HttpCall>& call);
@@ -32,6 +35,8 @@ class PeerPort {
   void serve_message(rpc::HttpCall& call, const peer::Request& request);
   void serve_snapshot(std::shared_ptr<rpc::HttpCall> call, const peer::Request& request);
   void serve_probe(rpc::HttpCall& call);
+  void serve_auto_report(rpc::HttpCall& call);
+  void serve_auto_join(const std::shared_ptr<rpc::HttpCall>& call);
   void refuse(rpc::HttpCall& call, const peer::Refusal& refusal, bool stream = false);
   rpc::Metadata headers() const;
   rpc::Metadata stream_headers() const;
@@ -39,6 +44,7 @@ class PeerPort {
   const base::Clock& clock_;
   peer::HttpTransport& transport_;
   member::SnapshotReceiver* const receiver_;
+  member::AutoMember* const auto_member_;
 };
 
 }  // namespace web

@@ -274,7 +274,7 @@ FileProblem cluster_state_from_file(Config& config, const FileValue& value) {
 }
 
 Status set_cluster_state(Config& config, std::string_view word) {
-  if (word != "new" && word != "existing") return invalid("invalid value");
+  if (word != "new" && word != "existing" && word != "auto") return invalid("invalid value");
   config.initial_cluster_state = word;
   return {};
 }
@@ -448,7 +448,8 @@ constexpr ServerFlag kClustering[] = {
     {"initial-cluster-state",
      "initial-cluster-state",
      " 'new'",
-     "'new' to bootstrap a cluster, 'existing' to join one.\nUsed only at the first start.",
+     "'new' to bootstrap a cluster, 'existing' to join one; both are used only at the first start.\n"
+     "'auto' founds, restarts, joins or replaces a member that lost its data, as the other members' answers require.",
      {set_cluster_state, cluster_state_from_file, "string"}},
     {"initial-cluster-token", "initial-cluster-token", " 'etcd-cluster'",
      "Token from which the ids of a new cluster are derived.\nDifferent tokens keep clusters with the same URLs apart.",

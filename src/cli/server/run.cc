@@ -24,6 +24,7 @@
 #include "base/log.h"
 #include "base/scheduling.h"
 #include "base/verify.h"
+#include "cli/server/auto_start.h"
 #include "cli/server/notify.h"
 #include "cli/server/repair_mode.h"
 #include "cli/server/restart.h"
@@ -38,6 +39,7 @@
 #include "datadir/repair/snapshot_fetch.h"
 #include "datadir/stopped_member.h"
 #include "io/real_disk.h"
+#include "member/auto_start/auto_member.h"
 #include "member/maintenance/corruption_checker.h"
 #include "member/metrics.h"
 #include "member/node.h"
@@ -199,6 +201,7 @@ class Process {
   std::unique_ptr<backup::BackupScheduler> backup_;  // null: no backup
   std::unique_ptr<member::SnapshotReceiver> receiver_;
   std::unique_ptr<web::PeerPort> peer_port_;
+  std::unique_ptr<member::AutoMember> auto_member_;  // null: not --initial-cluster-state auto
   std::unique_ptr<web::Pages> pages_;
   std::unique_ptr<LeaderSnapshot> leader_snapshot_;        // only during a repair
   std::shared_ptr<net::TlsPolicy> client_tls_, peer_tls_;  // null: none
@@ -458,7 +461,8 @@ Status Process::open() {
   if (Status opened = open_backup(); !opened.ok()) return opened;
   const auto step = [this](raft::Message message) { return node_->driver().step_snapshot(std::move(message)); };
   receiver_ = std::make_unique<member::SnapshotReceiver>(home_, environment, config_.snap_dir(), *peers_, step);
-  peer_port_ = std::make_unique<web::PeerPort>(clock_, *peers_, receiver_.get());
+  if (datadir::auto_start::is_enabled(config_)) auto_member_ = std::make_unique<member::AutoMember>(*node_);
+  peer_port_ = std::make_unique<web::PeerPort>(clock_, *peers_, receiver_.get(), auto_member_.get());
   pages_ = std::make_unique<web::Pages>(home_, *node_, config_);
   metrics_.registry.before_expose([this] {
     uint64_t tasks = calls_in_flight_;
@@ -597,7 +601,7 @@ void Process::on_ready() {
   count_traffic();
   look_at_memory();
   for (Front& front : fronts_) {
-    if (front.port != web::Port::kPeer) serve(front);
+    if (!front.listeners.empty()) serve(front);
   }
   base::log::info("notifying init daemon");
   if (notify_service_manager("READY=1")) base::log::info("successfully notified init daemon");
@@ -760,7 +764,8 @@ void Process::begin() {
                                                       {"listen-client-urls", texts(config_.listen_client_urls)},
                                                       {"listen-metrics-urls", texts(config_.listen_metrics_urls)}});
   for (Front& front : fronts_) {
-    if (front.port == web::Port::kPeer) serve(front);
+    // With `auto`, probes are answered from the start: restarting a member does not help it to catch up or find a quorum.
+    if (front.port == web::Port::kPeer || (front.port == web::Port::kMetrics && auto_member_ != nullptr)) serve(front);
   }
   node_->set_on_removed([this] { leave_cluster(); });
   node_->start([this] { on_ready(); });
@@ -771,6 +776,11 @@ void Process::begin() {
 
 int run(const cluster::Config& config) {
   if (web::profiles_enabled(config)) base::heap_profile::start();
+  if (datadir::auto_start::is_enabled(config)) {
+    std::random_device entropy;
+    const Status startable = wait_until_startable(config, static_cast<uint64_t>(entropy()) << 32 | entropy());
+    if (!startable.ok()) cluster::exit_after_failed_start(config, startable);
+  }
   return Process(with_memory_budget(config)).run();
 }
 

@@ -1,0 +1,289 @@
+#include "datadir/auto_start/decision.h"
+
+#include <algorithm>
+
+#include "base/bytes.h"
+
+namespace datadir::auto_start {
+namespace {
+
+using Action = Decision::Action;
+using State = Report::State;
+using Contacts = std::vector<Contact>;
+using Answers = std::vector<const Contact*>;  // each has a report
+
+Decision act(Action action, std::string reason = "", std::string_view remedy = "") {
+  Decision out;
+  out.action = action;
+  out.reason = std::move(reason);
+  out.remedy = remedy;
+  return out;
+}
+
+Decision wait_for(std::string reason, std::string_view remedy) { return act(Action::kWait, std::move(reason), remedy); }
+
+Decision new_id(VolumeState volume, std::string reason) {
+  Decision out = act(Action::kNewId, std::move(reason));
+  out.volume = volume;
+  return out;
+}
+
+std::string label(const Contact& contact) {
+  return contact.founder_name.empty() ? contact.urls.front() : contact.founder_name + " (" + contact.urls.front() + ")";
+}
+
+std::string member_text(base::NodeId id) { return "member " + base::hex(id.value()); }
+
+// The answers of other processes that satisfy `wanted`.
+template <class Predicate>
+Answers answers_where(const LocalState& local, const Contacts& contacts, Predicate wanted) {
+  Answers out;
+  for (const Contact& contact : contacts) {
+    if (contact.answer.ok() && contact.answer->id != local.id && wanted(*contact.answer)) out.push_back(&contact);
+  }
+  return out;
+}
+
+bool is_running(const Report& report) { return report.state == State::kRunning || report.state == State::kPlain; }
+
+const cluster::Member* find_member(const Report& report, base::NodeId id) {
+  const auto found = std::ranges::find(report.members, id, &cluster::Member::id);
+  return found == report.members.end() ? nullptr : &*found;
+}
+
+bool any_has_removed(const Answers& answers, base::NodeId id) {
+  return std::ranges::any_of(answers, [id](const Contact* contact) { return contact->answer->removed.contains(id); });
+}
+
+// A member publishes its client URLs through the log each time it starts.
+bool any_has_seen_running(const Answers& answers, base::NodeId id) {
+  return std::ranges::any_of(answers, [id](const Contact* contact) {
+    const cluster::Member* member = find_member(*contact->answer, id);
+    return member != nullptr && !member->client_urls.empty();
+  });
+}
+
+// --- a member with a log ---
+
+Decision decide_restart(const LocalState& local, const Contacts& contacts) {
+  const Answers own = answers_where(local, contacts, [&](const Report& r) { return r.cluster_id == local.cluster_id; });
+  if (any_has_removed(own, local.id)) {
+    return new_id(VolumeState::kRemoved, member_text(local.id) + " was removed from the cluster");
+  }
+  if (local.log_is_empty && any_has_seen_running(own, local.id)) {
+    return new_id(VolumeState::kDamaged, member_text(local.id) + " has run before, but its log is empty");
+  }
+  const Answers rivals = answers_where(local, contacts, [&](const Report& report) {
+    return std::ranges::any_of(report.members,
+                               [&](const auto& member) { return share_url(member.peer_urls, local.peer_urls); });
+  });
+  if (own.empty() && !rivals.empty()) {
+    return wait_for("the data directory belongs to cluster " + base::hex(local.cluster_id) + ", but " + label(*rivals[0]) +
+                        " runs cluster " + base::hex(rivals[0]->answer->cluster_id) + " with a member at this address",
+                    "stop the other cluster to use this data, or move this data directory away to join that cluster");
+  }
+  return act(Action::kRun);
+}
+
+// --- joining ---
+
+// Whether the list is still the one that the cluster was founded with. The cluster id is a hash of the founders' ids.
+bool lists_the_founders(const LocalState& local, const Report& report) {
+  std::vector<base::NodeId> ids;
+  for (const cluster::Member& member : report.members) {
+    const auto founder = local.founders.find(member.name);
+    if (member.is_learner || founder == local.founders.end() || net::texts(founder->second) != member.peer_urls) return false;
+    ids.push_back(member.id);
+  }
+  return cluster::cluster_id(ids) == report.cluster_id;
+}
+
+// A founder that is late writes the same first entries as the others, so that it does not depend on the one that answered.
+Decision take_place(const LocalState& local, const Report& report, base::NodeId id) {
+  Decision out = act(Action::kTakePlace);
+  out.place.self = id;
+  out.place.cluster_id = report.cluster_id;
+  if (lists_the_founders(local, report)) {
+    out.place.founders = report.members;
+    for (cluster::Member& founder : out.place.founders) founder.client_urls.clear();
+  } else {
+    out.place.existing = report.members;
+  }
+  return out;
+}
+
+// An outdated list may show a member as unstarted although it has since voted. So the list must be the leader's, or every
+// started voter must have answered.
+bool is_up_to_date(const Report& report, const Answers& running) {
+  if (report.state == State::kRunning && report.leader == report.id) return true;
+  return std::ranges::all_of(report.members, [&](const cluster::Member& member) {
+    const auto is_member = [&](const Contact* contact) { return share_url(contact->urls, member.peer_urls); };
+    return member.is_learner || member.name.empty() || std::ranges::any_of(running, is_member);
+  });
+}
+
+// The entry that `etcdctl member add` has made for this member, if it has never been started. Only such entries lack a name.
+std::optional<Decision> take_added_place(const LocalState& local, const Answers& running) {
+  std::optional<Decision> out;
+  for (const Contact* contact : running) {
+    for (const cluster::Member& member : contact->answer->members) {
+      if (!member.name.empty() || !std::ranges::is_permutation(member.peer_urls, local.peer_urls)) continue;
+      if (any_has_seen_running(running, member.id) || any_has_removed(running, member.id)) continue;
+      if (is_up_to_date(*contact->answer, running)) return take_place(local, *contact->answer, member.id);
+      out = wait_for("waiting for the leader, or all voters, to confirm that " + member_text(member.id) + " has never run",
+                     "start the other members");
+    }
+  }
+  return out;
+}
+
+std::string missing_voters(const Report& report, const Answers& running) {
+  std::string out;
+  for (const cluster::Member& member : report.members) {
+    const auto is_member = [&](const Contact* contact) { return contact->answer->id == member.id; };
+    if (member.is_learner || std::ranges::any_of(running, is_member)) continue;
+    out += (out.empty() ? "; missing voters: " : ", ") + (member.name.empty() ? member.peer_urls.front() : member.name);
+  }
+  return out;
+}
+
+Decision ask_to_join(const Answers& running) {
+  const Contact *with_auto = nullptr, *best = nullptr;
+  for (const Contact* contact : running) {
+    const Report& report = *contact->answer;
+    if (report.state != State::kRunning) continue;
+    with_auto = contact;
+    if (report.leader == report.id || (best == nullptr && report.leader != base::kNoNode)) best = contact;
+  }
+  const std::string cluster = "cluster " + base::hex(running[0]->answer->cluster_id);
+  if (with_auto == nullptr) {
+    return wait_for(cluster + " exists, but none of its members that answer runs with --initial-cluster-state auto",
+                    "run 'etcdctl member remove' for this member's old entry, if there is one, and 'etcdctl member add'; "
+                    "this member then joins by itself");
+  }
+  if (best == nullptr) {
+    return wait_for("waiting for a quorum: " + cluster + " has no leader" + missing_voters(*with_auto->answer, running),
+                    kQuorumRemedy);
+  }
+  Decision out = act(Action::kAskToJoin);
+  out.cluster_id = best->answer->cluster_id;
+  out.urls = best->urls;
+  return out;
+}
+
+Decision decide_join(const LocalState& local, const Answers& running) {
+  const uint64_t cluster_id = local.volume == VolumeState::kRemoved ? local.cluster_id : running[0]->answer->cluster_id;
+  for (const Contact* contact : running) {
+    if (contact->answer->cluster_id == cluster_id) continue;
+    return wait_for("found two clusters: " + base::hex(cluster_id) + ", and " + base::hex(contact->answer->cluster_id) +
+                        " at " + label(*contact),
+                    "stop the members of the wrong cluster, or correct --initial-cluster");
+  }
+  if (any_has_removed(running, local.id) || any_has_seen_running(running, local.id)) {
+    return new_id(local.volume, "the id of " + member_text(local.id) + " has been used");
+  }
+  for (const Contact* contact : running) {
+    if (find_member(*contact->answer, local.id) != nullptr) return take_place(local, *contact->answer, local.id);
+  }
+  if (std::optional<Decision> added = take_added_place(local, running)) return std::move(*added);
+  if (local.volume == VolumeState::kRemoved && !local.founders.contains(local.name)) {
+    return wait_for("this member was removed from the cluster, and --initial-cluster does not list it",
+                    "stop it; or, to let it join again, add it to --initial-cluster or move its data directory away");
+  }
+  return ask_to_join(running);
+}
+
+// --- founding ---
+
+// Why `contact` forbids founding. An error or a timeout does, because a member with data may be behind it.
+std::optional<Decision> objection(const LocalState& local, const Contact& contact) {
+  const bool is_own_address = contact.founder_name == local.name;
+  if (!contact.answer.ok()) {
+    if (is_own_address && contact.urls == local.peer_urls) return std::nullopt;
+    return wait_for("no answer from " + label(contact) + ": " + std::string(contact.answer.status().text()),
+                    "start that member, and check its address, its certificate and the network; a cluster is founded only when "
+                    "every member has answered that it is empty");
+  }
+  const Report& report = *contact.answer;
+  if (report.state != State::kEmpty) {
+    return wait_for("waiting for a quorum: " + label(contact) + " has data, but is not running as a member",
+                    "see that member's log; " + std::string(kQuorumRemedy));
+  }
+  if (contact.founder_name.empty()) return std::nullopt;
+  if (report.name != contact.founder_name || is_own_address != (report.id == local.id)) {
+    return wait_for("the address of " + label(contact) + " is answered by " + member_text(report.id) + " named " + report.name,
+                    "give each member its own name, peer URL and data directory");
+  }
+  if (report.token_digest != local.token_digest || report.founders_digest != founders_digest(local.founders)) {
+    return wait_for(label(contact) + " has a different --initial-cluster or --initial-cluster-token",
+                    "start all founders with the same values");
+  }
+  return std::nullopt;
+}
+
+Decision decide_founding(const LocalState& local, const Contacts& contacts) {
+  Bootstrap place;
+  place.self = local.id;
+  std::vector<base::NodeId> ids;
+  for (const Contact& contact : contacts) {
+    if (std::optional<Decision> wait = objection(local, contact)) return std::move(*wait);
+    if (contact.founder_name.empty()) continue;
+    cluster::Member founder;
+    founder.id = contact.answer.ok() ? contact.answer->id : local.id;
+    founder.name = contact.founder_name;
+    founder.peer_urls = contact.urls;
+    ids.push_back(founder.id);
+    place.founders.push_back(std::move(founder));
+  }
+  std::ranges::sort(place.founders, {}, &cluster::Member::id);
+  if (std::ranges::adjacent_find(place.founders, {}, &cluster::Member::id) != place.founders.end()) {
+    return wait_for("two founders have the same id", "do not copy one member's data directory to another");
+  }
+  if (!local.has_listened) return wait_for("listening for members of an existing cluster", "");
+  if (!local.backup) return act(Action::kReadBackup);
+  if (!local.backup->ok()) {
+    return wait_for(
+        "all founders are empty, but " + std::string(local.backup->text()),
+        "restore the backup with 'etcdutl snapshot restore --from', or make it readable; to found an empty cluster instead, "
+        "set another --backup-url");
+  }
+  place.cluster_id = cluster::cluster_id(ids);
+  for (const Contact& contact : contacts) {
+    if (contact.founder_name.empty() || contact.founder_name == local.name) continue;
+    if (contact.answer->proposed_cluster_id == place.cluster_id) continue;
+    Decision out = wait_for("waiting for " + label(contact) + " to agree to found the cluster", "see that member's log");
+    out.cluster_id = place.cluster_id;
+    return out;
+  }
+  Decision out = act(Action::kTakePlace);
+  out.place = std::move(place);
+  return out;
+}
+
+// No running member has answered, and this member may not found a cluster.
+Decision wait_for_cluster(const LocalState& local, const Contacts& contacts) {
+  const bool is_alone = std::ranges::all_of(contacts, [&](const Contact& contact) { return contact.urls == local.peer_urls; });
+  if (local.volume == VolumeState::kDamaged && is_alone && local.has_listened) return act(Action::kFail, local.damage);
+  const std::string why = local.volume == VolumeState::kDamaged   ? local.damage
+                          : local.volume == VolumeState::kRemoved ? "this member was removed from its cluster"
+                                                                  : "--initial-cluster does not list it as a founder";
+  return wait_for("waiting for a quorum: no running member answers, and this member can only join: " + why, kQuorumRemedy);
+}
+
+}  // namespace
+
+Decision decide(const LocalState& local, const std::vector<Contact>& contacts) {
+  if (local.volume == VolumeState::kLog) return decide_restart(local, contacts);
+  const auto has_our_token = [&](const Report& r) { return r.state == State::kPlain || r.token_digest == local.token_digest; };
+  const Answers running = answers_where(local, contacts, [&](const Report& r) { return is_running(r) && has_our_token(r); });
+  if (!running.empty()) return decide_join(local, running);
+  if (const Answers foreign = answers_where(local, contacts, is_running); !foreign.empty()) {
+    return wait_for(label(*foreign[0]) + " belongs to another cluster, " + base::hex(foreign[0]->answer->cluster_id) +
+                        ", with a different --initial-cluster-token",
+                    "correct --initial-cluster or --initial-cluster-token, or stop that cluster");
+  }
+  const bool may_found = local.volume == VolumeState::kEmpty && local.founders.contains(local.name);
+  return may_found ? decide_founding(local, contacts) : wait_for_cluster(local, contacts);
+}
+
+}  // namespace datadir::auto_start

@@ -1,0 +1,70 @@
+// What a member with --initial-cluster-state auto does next: a pure function of its own state and of one round of answers.
+// README.md here explains why the rules give at most one cluster.
+#pragma once
+
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "datadir/auto_start/protocol.h"
+
+namespace datadir::auto_start {
+
+enum class VolumeState {
+  kEmpty,    // has never held data
+  kLog,      // has a sound log
+  kDamaged,  // has held data, but its log is lost or damaged
+  kRemoved,  // has a sound log of a member that the cluster has removed
+};
+
+struct LocalState {
+  std::string name;
+  std::vector<std::string> peer_urls;  // as advertised
+  net::UrlsMap founders;               // --initial-cluster
+  std::string token_digest;
+
+  VolumeState volume = VolumeState::kEmpty;
+  base::NodeId id;          // kLog: from the log; otherwise an id that has never been used in Raft
+  uint64_t cluster_id = 0;  // kLog and kRemoved
+  bool log_is_empty = false;
+  std::string damage;  // kDamaged: what is wrong, and the way out
+
+  bool has_listened = false;  // for long enough that the members of an existing cluster would have connected
+  // nullopt: not read yet. Ok: there is no backup URL, or it holds no cluster. Otherwise why it forbids founding.
+  std::optional<base::Status> backup;
+};
+
+// A founder, including this member, or another address that belongs to a cluster.
+struct Contact {
+  std::string founder_name;  // empty: not a founder
+  std::vector<std::string> urls;
+  base::Result<Report> answer = base::Status(base::Code::kUnavailable, "not asked yet");
+};
+
+struct Decision {
+  enum class Action {
+    kWait,
+    kRun,         // start on the existing log
+    kTakePlace,   // set old data aside, create a log for `place`, and start
+    kAskToJoin,   // send a JoinRequest for `cluster_id` to `urls`
+    kNewId,       // go on under a new id, with the volume in state `volume`
+    kReadBackup,  // fill in LocalState::backup and decide again
+    kFail,        // exit with `reason`
+  };
+  Action action = Action::kWait;
+  std::string reason, remedy;
+  Bootstrap place;
+  uint64_t cluster_id = 0;  // kWait: the cluster that this member agrees to found; 0: none
+  std::vector<std::string> urls;
+  VolumeState volume = VolumeState::kEmpty;
+};
+
+// What an operator can do about a cluster that has lost its quorum.
+inline constexpr std::string_view kQuorumRemedy =
+    "start the missing members with their data; if their data is lost for good, restart one member that has its data once with "
+    "--force-new-cluster, which may lose the latest writes, or restore a backup; the others then join by themselves";
+
+// REQUIRES: `contacts` has every founder.
+Decision decide(const LocalState& local, const std::vector<Contact>& contacts);
+
+}  // namespace datadir::auto_start

@@ -1,0 +1,232 @@
+#include "datadir/auto_start/starter.h"
+
+#include <algorithm>
+#include <set>
+#include <utility>
+
+#include "base/bytes.h"
+#include "base/log.h"
+#include "base/text/trimmed.h"
+#include "datadir/auto_start/volume.h"
+
+namespace datadir::auto_start {
+namespace {
+
+using base::Code;
+using base::Result;
+using base::Status;
+
+constexpr base::Duration kRoundPause = std::chrono::milliseconds(250);
+constexpr base::Duration kJoinRequestTimeout = std::chrono::seconds(15);
+constexpr base::Duration kBackupAgeMax = std::chrono::seconds(5);
+// A new reason is logged after the first, an unchanged one after the second.
+constexpr base::Duration kLogPauseMin = std::chrono::seconds(1), kLogPauseMax = std::chrono::seconds(10);
+// Members retry their connections every 100 ms; an attempt to a dead host takes an election timeout and a second.
+constexpr int kElectionsToListen = 2;
+constexpr size_t kRefusalBytesMax = 1024;
+constexpr std::string_view kMembersPath = "/members";
+
+cluster::Member at_urls(const std::vector<std::string>& urls) {
+  cluster::Member member;
+  member.peer_urls = urls;
+  return member;
+}
+
+Result<Report> plain_report(const peer::Answer& answer) {
+  Result<ClusterAnswer> cluster = parse_members_answer(answer);
+  if (!cluster.ok()) return cluster.status();
+  Report out;
+  out.state = Report::State::kPlain;
+  out.cluster_id = cluster->cluster_id;
+  out.members = std::move(cluster->members);
+  return out;
+}
+
+Result<net::UrlsMap> parse_founders(const std::string& initial_cluster) {
+  Result<net::UrlsMap> founders = net::parse_urls_map(initial_cluster);
+  if (!founders.ok()) {
+    return Status(Code::kInvalidArgument, "error setting up initial cluster: " + std::string(founders.status().text()));
+  }
+  std::set<std::string> seen;
+  for (const auto& [name, urls] : *founders) {
+    if (name.empty()) return Status(Code::kInvalidArgument, "initial cluster " + initial_cluster + " has an empty name");
+    for (const net::Url& url : urls) {
+      if (seen.insert(url.text).second) continue;
+      return Status(Code::kInvalidArgument, "initial cluster " + net::urls_map_text(*founders) + " has duplicate url");
+    }
+  }
+  return founders;
+}
+
+}  // namespace
+
+Status Starter::open(const WaitForLock& wait_for_lock) {
+  Result<net::UrlsMap> founders = parse_founders(config_.initial_cluster);
+  if (!founders.ok()) return founders.status();
+  local_.name = config_.name;
+  local_.peer_urls = net::texts(config_.advertise_peer_urls);
+  local_.founders = std::move(*founders);
+  local_.token_digest = token_digest(config_.initial_cluster_token);
+  for (const auto& [name, urls] : local_.founders) contacts_.push_back({.founder_name = name, .urls = net::texts(urls)});
+  if (Status seen = inspect_volume(config_, parts_.disk, wait_for_lock, &local_); !seen.ok()) return seen;
+  if (local_.volume == VolumeState::kLog) return {};
+  if (local_.volume == VolumeState::kDamaged) {
+    base::log::warn("the log is lost or damaged; this member can only join again under a new id", {{"error", local_.damage}});
+  }
+  const Result<base::NodeId> id = next_member_id(config_, parts_.disk, rng_);
+  if (id.ok()) local_.id = *id;
+  return id.status();
+}
+
+void Starter::start(Done done) {
+  VERIFY(local_.id != base::kNoNode);
+  done_ = std::move(done);
+  started_at_ = parts_.loop.clock().now();
+  begin_round();
+}
+
+Report Starter::report() const {
+  Report out;
+  const bool is_empty = local_.volume == VolumeState::kEmpty;
+  out.state = is_empty ? Report::State::kEmpty : Report::State::kHasData;
+  out.id = local_.id;
+  out.name = local_.name;
+  out.token_digest = local_.token_digest;
+  out.cluster_id = local_.volume == VolumeState::kLog ? local_.cluster_id : 0;
+  out.founders_digest = founders_digest(local_.founders);
+  out.proposed_cluster_id = proposed_cluster_id_;
+  return out;
+}
+
+// A contact that is added during a round counts as silent in that round.
+void Starter::add_contact(const std::vector<std::string>& urls) {
+  if (urls.empty() || share_url(urls, local_.peer_urls)) return;
+  if (contacts_.size() >= local_.founders.size() + kLearnedContactsMax) return;
+  if (std::ranges::any_of(contacts_, [&](const Contact& known) { return share_url(known.urls, urls); })) return;
+  contacts_.push_back({.founder_name = "", .urls = urls});
+}
+
+void Starter::begin_round() {
+  VERIFY(answers_pending_ == 0);
+  const base::Instant now = parts_.loop.clock().now();
+  local_.has_listened = now - started_at_ >= kElectionsToListen * std::chrono::milliseconds(config_.election_ms);
+  if (now - backup_read_at_ > kBackupAgeMax) local_.backup.reset();
+  if (!parts_.read_backup) local_.backup = Status();
+  if (contacts_.empty()) return step();
+  answers_pending_ = contacts_.size();
+  for (size_t i = 0; i < contacts_.size(); ++i) ask(i, kReportPath);
+}
+
+void Starter::ask(size_t contact, std::string_view path) {
+  peer::Question question;
+  question.target = path;
+  // A member with a log starts without answers, so it waits less for them.
+  const base::Duration election = std::chrono::milliseconds(config_.election_ms);
+  const base::Duration timeout = local_.volume == VolumeState::kLog ? election : std::max(election, kReportTimeout);
+  const auto on_response = [this, contact, path](const Result<peer::Answer>& answer) {
+    if (!answer.ok()) return on_answer(contact, answer.status());
+    if (path == kMembersPath) return on_answer(contact, plain_report(*answer));
+    if (answer->status == 404) return ask(contact, kMembersPath);
+    if (answer->status == 200) return on_answer(contact, parse_report(answer->body));
+    on_answer(contact, Status(Code::kUnavailable, "HTTP status " + std::to_string(answer->status)));
+  };
+  parts_.members.ask(at_urls(contacts_[contact].urls), std::move(question), timeout, on_response);
+}
+
+void Starter::on_answer(size_t contact, Result<Report> answer) {
+  if (answer.ok() && (answer->state == Report::State::kPlain || answer->token_digest == local_.token_digest)) {
+    for (const cluster::Member& member : answer->members) add_contact(member.peer_urls);
+  }
+  contacts_[contact].answer = std::move(answer);
+  if (--answers_pending_ == 0) step();
+}
+
+void Starter::step() {
+  const Decision decision = decide(local_, contacts_);
+  if (decision.action != Decision::Action::kReadBackup) {
+    proposed_cluster_id_ = decision.action == Decision::Action::kWait ? decision.cluster_id : 0;
+  }
+  switch (decision.action) {
+    case Decision::Action::kWait:
+      return wait(decision.reason, decision.remedy);
+    case Decision::Action::kRun:
+      return finish(Status());
+    case Decision::Action::kTakePlace:
+      return finish(take_place(decision.place));
+    case Decision::Action::kAskToJoin:
+      return ask_to_join(decision);
+    case Decision::Action::kNewId:
+      if (Status taken = take_new_id(decision); !taken.ok()) return finish(taken);
+      return begin_round();
+    case Decision::Action::kReadBackup:
+      reason_ = "reading the backup";
+      return parts_.read_backup([this](const Status& backup) {
+        local_.backup = backup;
+        backup_read_at_ = parts_.loop.clock().now();
+        step();
+      });
+    case Decision::Action::kFail:
+      return finish(Status(Code::kDataLoss, decision.reason));
+  }
+}
+
+// The next round finds the result in the member list.
+void Starter::ask_to_join(const Decision& decision) {
+  JoinRequest request;
+  request.cluster_id = decision.cluster_id;
+  request.token_proof = token_proof(config_.initial_cluster_token);
+  request.member = at_urls(local_.peer_urls);
+  request.member.id = local_.id;
+  request.member.name = local_.name;
+  peer::Question question;
+  question.method = "POST";
+  question.target = kJoinPath;
+  question.body = to_json(request);
+  const auto on_response = [this, url = decision.urls.front()](const Result<peer::Answer>& answer) {
+    if (answer.ok() && answer->status == 200) return begin_round();
+    const std::string why(answer.ok() ? base::trimmed(answer->body).substr(0, kRefusalBytesMax) : answer.status().text());
+    wait("not admitted by " + url + " yet: " + why, "if this lasts, check 'etcdctl member list' and the log of that member");
+  };
+  parts_.members.ask(at_urls(decision.urls), std::move(question), kJoinRequestTimeout, on_response);
+}
+
+Status Starter::take_new_id(const Decision& decision) {
+  // A member with a log keeps an id that it has saved in an earlier attempt to join.
+  const bool had_log = local_.volume == VolumeState::kLog;
+  if (Status discarded = had_log ? Status() : discard_next_member_id(config_, parts_.disk); !discarded.ok()) return discarded;
+  const Result<base::NodeId> id = next_member_id(config_, parts_.disk, rng_);
+  if (!id.ok()) return id.status();
+  base::log::warn("taking a new member id", {{"reason", decision.reason}, {"local-member-id", base::hex(id->value())}});
+  local_.id = *id;
+  local_.volume = decision.volume;
+  if (had_log) local_.damage = decision.reason;
+  return {};
+}
+
+Status Starter::take_place(const Bootstrap& place) {
+  base::log::info(place.founders.empty() ? "joining the cluster" : "founding the cluster",
+                  {{"local-member-id", base::hex(place.self.value())}, {"cluster-id", base::hex(place.cluster_id)}});
+  return prepare_first_start(config_, parts_.disk, place);
+}
+
+void Starter::wait(const std::string& reason, const std::string& remedy) {
+  reason_ = reason;
+  const base::Instant now = parts_.loop.clock().now();
+  if (logged_reason_.empty() || now - logged_at_ >= (reason == logged_reason_ ? kLogPauseMax : kLogPauseMin)) {
+    base::log::write(remedy.empty() ? base::log::Level::kInfo : base::log::Level::kWarn, "waiting to start",
+                     {{"reason", reason}, {"remedy", remedy}});
+    logged_reason_ = reason;
+    logged_at_ = now;
+  }
+  parts_.loop.after(kRoundPause, [this] { begin_round(); });
+}
+
+void Starter::finish(Status status) {
+  if (status.ok()) {
+    local_.volume = VolumeState::kLog;  // It must not report itself as empty any more.
+    status = discard_next_member_id(config_, parts_.disk);
+  }
+  std::exchange(done_, nullptr)(status);
+}
+
+}  // namespace datadir::auto_start

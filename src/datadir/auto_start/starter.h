@@ -1,0 +1,74 @@
+// Runs before a member with --initial-cluster-state auto starts: asks the other members in rounds and carries out what decide()
+// says, until the data directory has a log to start on. All I/O comes in through Parts, so the simulator runs this class
+// unchanged. Owner: its loop.
+#pragma once
+
+#include <functional>
+#include <string>
+#include <vector>
+
+#include "base/loop.h"
+#include "base/rng.h"
+#include "cluster/member_client.h"
+#include "datadir/auto_start/decision.h"
+#include "datadir/locked_file.h"
+#include "io/disk.h"
+
+namespace datadir::auto_start {
+
+// Addresses that are asked besides the founders.
+inline constexpr size_t kLearnedContactsMax = 32;
+
+class Starter {
+ public:
+  using Done = std::function<void(const base::Status&)>;
+  // All of it outlives the Starter.
+  struct Parts {
+    base::Loop& loop;
+    io::Disk& disk;
+    cluster::MemberClient& members;
+    // Calls back later with a value for LocalState::backup. Null: there is no backup URL.
+    std::function<void(Done)> read_backup;
+    uint64_t seed;
+  };
+
+  Starter(const cluster::Config& config, Parts parts) : config_(config), parts_(std::move(parts)), rng_(parts_.seed) {}
+
+  // Reads the flags and the data directory. Blocking.
+  base::Status open(const WaitForLock& wait);
+  // `done` runs once, when no request is in flight; ok: open_data_dir() may be called. Until then the loop must not run without
+  // this object. REQUIRES: open() succeeded.
+  void start(Done done);
+
+  // The answer to GET kReportPath.
+  Report report() const;
+  // A Raft request has arrived from a member with these peer URLs, so a cluster counts on this address.
+  void on_raft_request(const std::vector<std::string>& peer_urls) { add_contact(peer_urls); }
+  // What it waits for.
+  const std::string& reason() const { return reason_; }
+
+ private:
+  void add_contact(const std::vector<std::string>& urls);
+  void begin_round();
+  void ask(size_t contact, std::string_view path);
+  void on_answer(size_t contact, base::Result<Report> answer);
+  void step();
+  void ask_to_join(const Decision& decision);
+  base::Status take_new_id(const Decision& decision);
+  base::Status take_place(const Bootstrap& place);
+  void wait(const std::string& reason, const std::string& remedy);
+  void finish(base::Status status);
+
+  const cluster::Config& config_;
+  Parts parts_;
+  base::Rng rng_;
+  Done done_;
+  LocalState local_;
+  std::vector<Contact> contacts_;  // only grows: an address that was once part of a cluster must answer before a founding
+  size_t answers_pending_ = 0;
+  uint64_t proposed_cluster_id_ = 0;
+  base::Instant started_at_{}, backup_read_at_{}, logged_at_{};
+  std::string reason_ = "asking the other members", logged_reason_;
+};
+
+}  // namespace datadir::auto_start

@@ -1,0 +1,47 @@
+#include "member/auto_start/admission.h"
+
+#include <algorithm>
+
+#include "base/bytes.h"
+#include "datadir/auto_start/protocol.h"
+
+namespace member {
+namespace {
+
+AdmissionStep refuse_admission(std::string why) { return {AdmissionStep::Kind::kRefuse, base::kNoNode, std::move(why)}; }
+
+std::string describe(const cluster::Member& member) {
+  return "member " + base::hex(member.id.value()) + (member.name.empty() ? "" : " (" + member.name + ")");
+}
+
+}  // namespace
+
+const cluster::Member* find_old_self(const std::map<base::NodeId, cluster::Member>& members, const cluster::Member& joiner) {
+  const cluster::Member* by_name = nullptr;
+  for (const auto& [id, member] : members) {
+    if (datadir::auto_start::share_url(member.peer_urls, joiner.peer_urls)) return &member;
+    if (member.name == joiner.name) by_name = &member;
+  }
+  return by_name;
+}
+
+AdmissionStep next_admission_step(const AdmissionFacts& facts, const cluster::Member& joiner) {
+  if (facts.members.contains(joiner.id)) return {AdmissionStep::Kind::kDone, base::kNoNode, ""};
+  if (facts.removed.contains(joiner.id)) return refuse_admission("its id has been removed");
+  if (const cluster::Member* old = find_old_self(facts.members, joiner)) {
+    if (old->name != joiner.name) {
+      return refuse_admission("its peer URL belongs to " + describe(*old) + "; correct the name or URL, or remove that member");
+    }
+    if (old->id != facts.silent) {
+      return refuse_admission(describe(*old) + " has the same name and is alive; stop one of the two, or rename this one");
+    }
+    return {AdmissionStep::Kind::kRemove, old->id, ""};
+  }
+  const auto learners = std::ranges::count_if(facts.members, [](const auto& entry) { return entry.second.is_learner; });
+  if (static_cast<size_t>(learners) >= facts.learners_max) {
+    return refuse_admission("the cluster has as many learners as --max-learners allows; one must be promoted or removed first");
+  }
+  return {AdmissionStep::Kind::kAddLearner, base::kNoNode, ""};
+}
+
+}  // namespace member

@@ -1,0 +1,215 @@
+#include "member/auto_start/auto_member.h"
+
+#include <openssl/crypto.h>
+
+#include <algorithm>
+
+#include "base/bytes.h"
+#include "base/log.h"
+#include "cluster/member_client.h"
+#include "datadir/auto_start/decision.h"
+#include "member/auto_start/admission.h"
+#include "member/node.h"
+#include "member/replication/reconfiguration.h"
+#include "peer/transport.h"
+
+namespace member {
+namespace {
+
+namespace auto_start = datadir::auto_start;
+using base::Code;
+using base::Result;
+using base::Status;
+
+constexpr base::Duration kAutoTick = std::chrono::milliseconds(250);
+// A learner is caught up if it applies everything that the leader has committed within this time.
+constexpr base::Duration kCatchUpLagMax = std::chrono::seconds(2);
+constexpr int kElectionsBeforeWarning = 3;
+constexpr base::Duration kQuorumWarningPause = std::chrono::seconds(10);
+
+// Gives up at a deadline, so that a change which was held for lack of a leader is not proposed on outdated facts.
+class PromotionWaiter final : public Waiter {
+ public:
+  PromotionWaiter(const base::Clock& clock, base::Duration timeout, AutoMember::Done done)
+      : clock_(clock), deadline_(clock.now() + timeout), done_(std::move(done)) {}
+  bool abandoned() const override { return clock_.now() >= deadline_; }
+  void done(Outcome outcome) override { done_(outcome.status); }
+
+ private:
+  const base::Clock& clock_;
+  const base::Instant deadline_;
+  const AutoMember::Done done_;
+};
+
+bool equal_secrets(std::string_view a, std::string_view b) {
+  return a.size() == b.size() && CRYPTO_memcmp(a.data(), b.data(), a.size()) == 0;
+}
+
+Status try_again(const std::string& what, const Status& cause) {
+  return Status(Code::kUnavailable, what + ": " + std::string(cause.text()));
+}
+
+}  // namespace
+
+AutoMember::AutoMember(Node& node) : node_(node) {
+  VERIFY(auto_start::is_enabled(node.config()) && node.environment().members != nullptr && node.environment().peers != nullptr);
+  next_quorum_warning_ = now() + kElectionsBeforeWarning * std::chrono::milliseconds(node_.config().election_ms);
+  node_.environment().loop.after(kAutoTick, [this] { tick(); });
+}
+
+base::Instant AutoMember::now() const { return node_.environment().loop.clock().now(); }
+
+auto_start::Report AutoMember::report() const {
+  auto_start::Report out;
+  out.state = auto_start::Report::State::kRunning;
+  out.id = node_.id();
+  out.name = node_.config().name;
+  out.token_digest = auto_start::token_digest(node_.config().initial_cluster_token);
+  out.cluster_id = node_.membership().cluster_id();
+  out.leader = node_.leader();
+  for (const auto& [id, member] : node_.membership().members()) out.members.push_back(member);
+  out.removed = node_.membership().removed();
+  return out;
+}
+
+// --- admitting a member ---
+
+struct AutoMember::Join {
+  cluster::Member joiner;
+  base::NodeId silent;  // its old self, if that did not answer
+  Done done;
+};
+
+void AutoMember::admit(std::string_view body, Done done) {
+  if (body.size() > auto_start::kJoinRequestBytesMax) return done(Status(Code::kInvalidArgument, "the request is too large"));
+  Result<auto_start::JoinRequest> request = auto_start::parse_join_request(body);
+  if (!request.ok()) return done(request.status());
+  if (request->cluster_id != node_.membership().cluster_id() ||
+      !equal_secrets(request->token_proof, auto_start::token_proof(node_.config().initial_cluster_token))) {
+    return done(Status(Code::kPermissionDenied, "the cluster id or --initial-cluster-token does not match"));
+  }
+  if (joins_ >= kJoinRequestsMax) return done(Status(Code::kResourceExhausted, "too many members are joining"));
+  ++joins_;
+  const auto join = std::make_shared<Join>();
+  join->joiner = std::move(request->member);
+  join->joiner.is_learner = true;
+  join->done = [this, done = std::move(done)](const Status& status) {
+    --joins_;
+    done(status);
+  };
+  check_joiner(join);
+}
+
+void AutoMember::ask_report(const cluster::Member& member, std::function<void(const Result<peer::Answer>&)> done) {
+  peer::Question question;
+  question.target = auto_start::kReportPath;
+  node_.environment().members->ask(member, std::move(question), auto_start::kReportTimeout, std::move(done));
+}
+
+// The joiner must be the process behind its peer URLs. With TLS this also verifies its server certificate.
+void AutoMember::check_joiner(const std::shared_ptr<Join>& join) {
+  ask_report(join->joiner, [this, join](const Result<peer::Answer>& answer) {
+    if (!answer.ok()) return join->done(try_again("the cluster cannot reach its peer URL", answer.status()));
+    const Result<auto_start::Report> report = auto_start::parse_report(answer->body);
+    if (!report.ok() || report->id != join->joiner.id) {
+      return join->done(Status(Code::kFailedPrecondition, "another process answers at its peer URL; stop one of the two"));
+    }
+    check_old_self(join);
+  });
+}
+
+// The old self may be at another address, and may be starting or run without `auto`.
+void AutoMember::check_old_self(const std::shared_ptr<Join>& join) {
+  const cluster::Member* old = find_old_self(node_.membership().members(), join->joiner);
+  if (old == nullptr) return change_membership(join);
+  ask_report(*old, [this, join, id = old->id](const Result<peer::Answer>& answer) {
+    const Result<auto_start::Report> report = answer.ok() ? auto_start::parse_report(answer->body) : answer.status();
+    if (!answer.ok() || (report.ok() && report->id != id)) join->silent = id;
+    change_membership(join);
+  });
+}
+
+void AutoMember::change_membership(const std::shared_ptr<Join>& join) {
+  node_.linearizable_barrier([this, join](const Status& confirmed) {
+    if (!confirmed.ok()) return join->done(try_again("waiting for a quorum", confirmed));
+    const bool is_connected = join->silent == node_.id() || node_.environment().peers->active_since(join->silent).has_value();
+    const AdmissionFacts facts{node_.membership().members(), node_.membership().removed(),
+                               static_cast<size_t>(std::max<int64_t>(node_.config().max_learners, 0)),
+                               is_connected ? base::kNoNode : join->silent};
+    const AdmissionStep step = next_admission_step(facts, join->joiner);
+    const auto is_late = [this, deadline = now() + node_.request_timeout()] { return now() >= deadline; };
+    const auto log_and_answer = [join, step](const Status& changed) {
+      if (changed.ok()) {
+        const bool removed = step.kind == AdmissionStep::Kind::kRemove;
+        base::log::info(
+            removed ? "removed a member that has come back without its data" : "admitted a member as a learner",
+            {{"name", join->joiner.name}, {"member-id", base::hex((removed ? step.old_self : join->joiner.id).value())}});
+      }
+      join->done(changed.ok() ? changed : try_again("the membership change failed", changed));
+    };
+    switch (step.kind) {
+      case AdmissionStep::Kind::kDone:
+        return join->done(Status());
+      case AdmissionStep::Kind::kRefuse:
+        return join->done(Status(Code::kFailedPrecondition, step.refusal));
+      case AdmissionStep::Kind::kRemove:
+        return node_.reconfiguration().remove(step.old_self, log_and_answer, is_late);
+      case AdmissionStep::Kind::kAddLearner:
+        return node_.reconfiguration().add(join->joiner, log_and_answer, is_late);
+    }
+  });
+}
+
+// --- promoting this member ---
+
+void AutoMember::tick() {
+  if (node_.stopping()) return;
+  node_.environment().loop.after(kAutoTick, [this] { tick(); });
+  warn_without_quorum();
+  if (node_.is_learner() && !promotion_step_running_) measure_catch_up();
+}
+
+// A linearizable barrier proves that the leader has a quorum and that this member has applied all committed entries. Adding a
+// live voter to a live quorum keeps a quorum, so the promotion needs no other check.
+void AutoMember::measure_catch_up() {
+  promotion_step_running_ = true;
+  node_.linearizable_barrier([this, began = now()](const Status& read) {
+    promotion_step_running_ = false;
+    if (!read.ok() || now() - began > kCatchUpLagMax || !node_.health().failure().ok()) return caught_up_since_.reset();
+    if (!caught_up_since_) caught_up_since_ = now();
+    if (node_.is_learner() && now() - *caught_up_since_ >= kCaughtUpBeforePromotion) propose_promotion();
+  });
+}
+
+// The proposal reaches the leader through Raft, so it needs no client credentials and works with a Go leader.
+void AutoMember::propose_promotion() {
+  promotion_step_running_ = true;
+  const auto done = [this](const Status& promoted) {
+    promotion_step_running_ = false;
+    const std::string self = base::hex(node_.id().value());
+    if (promoted.ok()) return base::log::info("promoted this member to a voter", {{"local-member-id", self}});
+    base::log::warn("failed to promote this member; will retry", {{"local-member-id", self}, {"error", promoted}});
+  };
+  const std::string context = "{\"id\":" + std::to_string(node_.id().value()) + ",\"peerURLs\":null,\"isPromote\":true}";
+  node_.propose_conf_change({0, raft::ConfChangeType::kAddNode, node_.id(), context},
+                            std::make_unique<PromotionWaiter>(node_.environment().loop.clock(), node_.request_timeout(), done));
+}
+
+void AutoMember::warn_without_quorum() {
+  if (node_.leader() != base::kNoNode) {
+    next_quorum_warning_ = now() + kElectionsBeforeWarning * std::chrono::milliseconds(node_.config().election_ms);
+  }
+  if (now() < next_quorum_warning_) return;
+  next_quorum_warning_ = now() + kQuorumWarningPause;
+  std::vector<std::string> missing;
+  for (const auto& [id, member] : node_.membership().members()) {
+    if (id == node_.id() || member.is_learner || node_.environment().peers->active_since(id)) continue;
+    missing.push_back(member.name + " (" + base::hex(id.value()) + ")");
+  }
+  base::log::warn("waiting for a quorum", {{"cluster-id", base::hex(node_.membership().cluster_id())},
+                                           {"voters", node_.membership().voter_count()},
+                                           {"missing-voters", missing},
+                                           {"remedy", auto_start::kQuorumRemedy}});
+}
+
+}  // namespace member
