@@ -1,0 +1,258 @@
+#!/usr/bin/env python3
+"""--initial-cluster-state auto with real processes: founding, lost volumes and logs, growing, and starts that must wait."""
+
+import json
+import shutil
+import signal
+import tempfile
+import unittest
+from pathlib import Path
+
+import certificates
+import harness
+from harness import Cluster, Member, wait_until
+
+AUTO = "--initial-cluster-state=auto"
+PATIENT = "--election-timeout=30000"  # also how long a starting member waits for answers, and half of how long it listens
+SECONDS_MAX = 90
+
+
+def wipe(member):
+    member.kill()
+    shutil.rmtree(member.data_dir)
+
+
+def files_of(directory):
+    return {path.relative_to(directory): path.read_bytes() for path in directory.rglob("*") if path.is_file()}
+
+
+class AutoStart(unittest.TestCase):
+    def logs(self, member, text):
+        line = member.log.wait_for(text, SECONDS_MAX * harness.PATIENCE)
+        self.assertIsNotNone(line, f"{member.name} did not log {text!r}:\n{member.log.text()[-6000:]}")
+        return line
+
+    def waits(self, member, reason):
+        entry = json.loads(self.logs(member, reason))
+        self.assertEqual(entry["msg"], "waiting to start")
+        self.assertTrue(entry["remedy"])
+        self.assertTrue(member.runs())
+        self.assertNotIn(harness.READY, member.log.text())
+
+    def becomes_voter(self, member):
+        self.logs(member, "promoted this member to a voter")
+
+    def has_key(self, member, *flags):
+        wait_until("the key", lambda: member.ctl(*flags, "get", "key", "--print-value-only", check=False).stdout == "value\n")
+
+    def member(self, *flags, **options):
+        member = Member(*flags, **options)
+        self.addCleanup(member.remove)
+        return member
+
+    def test_founding_waits_for_every_founder_and_a_restart_keeps_the_ids(self):
+        cluster = Cluster(AUTO)
+        self.addCleanup(cluster.__exit__)
+        first, second, _ = cluster.members
+        probes = f"http://127.0.0.1:{harness.free_port()}"
+        first.flags.append(f"--listen-metrics-urls={probes}")
+        second.launch()
+        self.logs(second, "waiting to start")
+        first.launch()
+        self.waits(first, "no answer from m2")
+        self.assertEqual(harness.http_request(probes, "/livez")[0], 200)
+        code, _, body = harness.http_request(probes, "/readyz")
+        self.assertEqual(code, 503)
+        self.assertIn(b"waiting to start", body)
+        self.assertEqual(json.loads(harness.http_request(probes, "/health")[2])["health"], "false")
+        self.assertEqual(first.stop(), -signal.SIGTERM)
+        cluster.start()
+        self.logs(second, harness.READY)
+        cluster.put("key", "value")
+        ids = {name: listed["ID"] for name, listed in cluster.listed().items()}
+        for member in cluster.members:
+            member.kill()
+        first.launch()
+        self.assertIn("--force-new-cluster", self.logs(first, '"msg":"waiting for a quorum"'))
+        self.assertEqual([harness.http_request(probes, page)[0] for page in ("/livez", "/health")], [200, 503])
+        cluster.start()
+        self.has_key(second)
+        self.assertEqual({name: listed["ID"] for name, listed in cluster.listed().items()}, ids)
+
+    def test_lost_volume_with_tls_and_auth(self):
+        folder = self.enterContext(tempfile.TemporaryDirectory())
+        authority, stranger = certificates.Authority(folder), certificates.Authority(folder, "stranger")
+
+        def tls(signer, name):
+            pair = signer.sign(name, name, "IP:127.0.0.1")
+            return [f"--peer-cert-file={pair[0]}", f"--peer-key-file={pair[1]}", f"--peer-trusted-ca-file={authority.file}",
+                    "--peer-client-cert-auth"]
+        root = "--user=root:secret"
+        with Cluster(AUTO, "--bcrypt-cost=4", "--snapshot-count=5", "--snapshot-catchup-entries=1", *tls(authority, "member"),
+                     peer_scheme="https") as cluster:
+            cluster.put("key", "value")
+            lost = cluster.members[0]
+            old_id = cluster.listed()["m0"]["ID"]
+            for command in ("user add root:secret", "user grant-role root root", "auth enable"):
+                cluster.ctl(*command.split())
+            outsider = self.member(f"--initial-cluster={cluster.initial()}", AUTO, *tls(stranger, "outsider"), name="outsider",
+                                   peer_scheme="https").launch()
+            self.waits(outsider, "no running member answers")
+            wipe(lost)
+            lost.launch()
+            self.becomes_voter(lost)
+            self.has_key(lost, root)
+            listed = json.loads(lost.ctl(root, "member", "list", "-w", "json").stdout)["members"]
+            self.assertEqual(sorted(member["name"] for member in listed), ["m0", "m1", "m2"])
+            self.assertNotIn(old_id, [member["ID"] for member in listed])
+
+    def test_damaged_log_is_set_aside(self):
+        with Cluster(AUTO) as cluster:
+            cluster.put("key", "value")
+            damaged = cluster.members[1]
+            self.has_key(damaged)
+            damaged.stop()
+            with open(next((damaged.data_dir / "member/wal").glob("*.wal")), "r+b") as segment:
+                segment.seek(100)
+                segment.write(b"damage")
+            before = files_of(damaged.data_dir / "member")
+            damaged.launch()
+            self.becomes_voter(damaged)
+            self.has_key(damaged)
+            self.assertTrue(files_of(damaged.data_dir / "member.set-aside-1") == before)
+
+    def test_old_volume_returns_after_its_successor_joined(self):
+        with Cluster(AUTO) as cluster:
+            cluster.put("key", "value")
+            member = cluster.members[2]
+            member.kill()
+            member.data_dir.rename(member.root / "old")
+            member.launch()
+            self.logs(member, harness.READY)
+            wipe(member)
+            (member.root / "old").rename(member.data_dir)
+            member.flags.append(PATIENT)
+            member.launch()
+            self.logs(member, "was removed from the cluster")
+            self.becomes_voter(member)
+            self.has_key(member)
+            self.assertEqual(len(json.loads(member.ctl("member", "list", "-w", "json").stdout)["members"]), 3)
+
+    def test_two_of_three_lost_wait_until_an_operator_decides(self):
+        with Cluster(AUTO, "--max-learners=2") as cluster:
+            survivor, *lost = cluster.members
+            cluster.put("key", "value", at=survivor)
+            survivor.stop()
+            for member in lost:
+                wipe(member)
+            for member in lost:
+                self.waits(member.launch(), "no answer from m0")
+            survivor.launch()
+            for member in lost:
+                self.waits(member, "has no leader; missing voters")
+            survivor.kill()
+            survivor.flags.append("--force-new-cluster")
+            survivor.launch()
+            for member in lost:
+                self.becomes_voter(member)
+                self.has_key(member)
+
+    def test_all_volumes_lost_with_a_backup(self):
+        backup = Path(self.enterContext(tempfile.TemporaryDirectory()))
+        with Cluster(AUTO, f"--backup-url=file://{backup}") as cluster:
+            cluster.put("key", "value")
+            wait_until("a full copy", lambda: list(backup.rglob("*.base")), SECONDS_MAX)
+            for member in cluster.members:
+                wipe(member)
+            for member in cluster.members:
+                member.launch()
+            for member in cluster.members:
+                self.waits(member, "the backup holds cluster")
+
+    def test_unreadable_backup_is_not_taken_for_an_empty_one(self):
+        member = self.member(AUTO)
+        (member.root / "file").touch()
+        member.flags.append(f"--backup-url=file://{member.root}/file/backup")
+        self.waits(member.launch(), "the backup cannot be read")
+
+    def test_old_volume_does_not_enter_a_second_founding(self):
+        with Cluster(AUTO) as cluster:
+            member = cluster.members[0]
+            member.kill()
+            member.data_dir.rename(member.root / "old")
+            for other in cluster.members[1:]:
+                wipe(other)
+            cluster.start()
+            wipe(member)
+            (member.root / "old").rename(member.data_dir)
+            member.flags.append(PATIENT)
+            self.waits(member.launch(), "the data directory belongs to cluster")
+
+    def test_one_grows_to_three_and_the_only_founder_loses_its_volume(self):
+        with Cluster(AUTO, "--max-learners=2", size=1) as cluster:
+            founder = cluster.members[0]
+            cluster.put("key", "value")
+            added = [self.member(*founder.flags, name=name).launch() for name in ("m1", "m2")]
+            for member in added:
+                self.becomes_voter(member)
+            wipe(founder)
+            founder.flags.append(PATIENT)
+            founder.launch()
+            self.logs(founder, "joining the cluster")
+            self.has_key(founder, "--consistency=s")
+
+    def test_second_member_with_the_same_name_waits(self):
+        with Cluster(AUTO) as cluster:
+            before = cluster.id_of(cluster.members[1])
+            self.waits(self.member(*cluster.members[1].flags, name="m1").launch(), "has the same name and is alive")
+            same_url = f"--initial-advertise-peer-urls={cluster.members[1].peer_url}"
+            self.waits(self.member(*cluster.members[1].flags, same_url, name="m1").launch(), "another process answers")
+            self.assertEqual(cluster.id_of(cluster.members[1]), before)
+
+    def test_another_cluster_at_the_same_addresses(self):
+        with Cluster(AUTO) as cluster:
+            member = cluster.members[0]
+            wipe(member)
+            member.flags.append("--initial-cluster-token=other")
+            self.waits(member.launch(), "belongs to another cluster")
+
+    def test_removed_member_stays_out_unless_it_is_listed(self):
+        with Cluster(AUTO) as cluster:
+            member = cluster.members[2]
+            member.stop()
+            cluster.take_out(member)
+            member.flags += [PATIENT, f"--initial-cluster={cluster.initial()}"]
+            self.waits(member.launch(), "does not list it")
+            member.stop()
+            member.flags.pop()
+            self.logs(member.launch(), harness.READY)
+
+    def test_cluster_without_auto_admits_only_members_that_were_added(self):
+        with Cluster(size=1) as cluster:
+            cluster.put("key", "value")
+            self.assertEqual(harness.http_request(cluster.members[0].peer_url, "/members/auto/join", "POST", "{}")[0], 404)
+            member = self.member(f"--initial-cluster={cluster.initial()}", AUTO, name="m1").launch()
+            self.waits(member, "none of its members that answer runs with")
+            added = json.loads(cluster.ctl("member", "add", "m1", f"--peer-urls={member.peer_url}", "-w", "json").stdout)
+            self.logs(member, harness.READY)
+            self.has_key(member)
+            self.assertEqual(cluster.listed()["m1"]["ID"], added["member"]["ID"])
+
+    def test_lone_member_without_its_log_stops_and_keeps_its_data(self):
+        with Member(AUTO) as member:
+            self.assertEqual(harness.http_request(member.peer_url, "/members/auto/join", "POST", "{}")[0], 400)
+            member.stop()
+            shutil.rmtree(member.data_dir / "member/wal")
+            before = files_of(member.data_dir / "member")
+            self.assertEqual(member.launch().wait(SECONDS_MAX), 1)
+            self.assertIn("etcdutl salvage", member.log.text())
+            self.assertTrue(files_of(member.data_dir / "member") == before)
+
+    def test_discovery_is_refused(self):
+        done = harness.run_server(AUTO, "--discovery-srv=example.invalid")
+        self.assertEqual(done.returncode, 1)
+        self.assertIn("cannot be combined with discovery", done.stderr)
+
+
+if __name__ == "__main__":
+    harness.main(at_a_time=5)

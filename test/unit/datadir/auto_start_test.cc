@@ -1,0 +1,141 @@
+#include "datadir/auto_start/decision.h"
+
+#include <doctest/doctest.h>
+
+#include <functional>
+
+namespace datadir::auto_start {
+namespace {
+
+using base::NodeId;
+using Action = Decision::Action;
+using State = Report::State;
+
+std::string peer_url(uint64_t n) { return "http://10.0.0." + std::to_string(n) + ":2380"; }
+
+// Founder m1 with id 1, after a round in which m1, m2 and m3 are empty and agree.
+struct Round {
+  Round() {
+    local.name = "m1";
+    local.peer_urls = {peer_url(1)};
+    local.founders = net::parse_urls_map("m1=" + peer_url(1) + ",m2=" + peer_url(2) + ",m3=" + peer_url(3)).value();
+    local.token_digest = token_digest("token");
+    local.id = NodeId(1);
+    local.has_listened = true;
+    local.backup = base::Status();
+    for (uint64_t n = 1; n <= 3; ++n) {
+      Report report;
+      report.state = State::kEmpty;
+      report.id = NodeId(n);
+      report.name = "m" + std::to_string(n);
+      report.token_digest = local.token_digest;
+      report.founders_digest = founders_digest(local.founders);
+      report.proposed_cluster_id = cluster_id;
+      contacts.push_back({report.name, {peer_url(n)}, report});
+    }
+  }
+  Report& of(size_t n) { return *contacts[n - 1].answer; }
+  void silence(size_t n) { contacts[n - 1].answer = base::Status(base::Code::kDeadlineExceeded, "timeout"); }
+  // Member n runs, with m2 as the leader, and knows m1 as `first`.
+  Report& runs(size_t n, NodeId first) {
+    Report& report = of(n);
+    report.state = State::kRunning;
+    report.cluster_id = cluster_id;
+    report.leader = NodeId(2);
+    report.members = {{first, "m1", {peer_url(1)}, {}, false},
+                      {NodeId(2), "m2", {peer_url(2)}, {"http://client"}, false},
+                      {NodeId(3), "m3", {peer_url(3)}, {"http://client"}, false}};
+    return report;
+  }
+  void has_log() {
+    local.volume = VolumeState::kLog;
+    local.cluster_id = cluster_id;
+  }
+
+  const uint64_t cluster_id = cluster::cluster_id({NodeId(1), NodeId(2), NodeId(3)});
+  LocalState local;
+  std::vector<Contact> contacts;
+};
+
+constexpr NodeId kOldSelf(9);
+
+}  // namespace
+
+TEST_CASE("auto start: what a member does after a round") {
+  struct Row {
+    const char* rule;
+    std::function<void(Round&)> change;
+    Action action;
+    const char* reason;
+  };
+  const std::vector<Row> rows = {
+      {"all empty and agreed", [](Round&) {}, Action::kTakePlace, ""},
+      {"its own name need not resolve", [](Round& r) { r.silence(1); }, Action::kTakePlace, ""},
+      {"a silent founder", [](Round& r) { r.silence(3); }, Action::kWait, "no answer from m3"},
+      {"a silent former peer", [](Round& r) { r.contacts.push_back({.founder_name = "", .urls = {peer_url(4)}}); },
+       Action::kWait, "no answer from http"},
+      {"a founder with data", [](Round& r) { r.of(2).state = State::kHasData; }, Action::kWait, "has data"},
+      {"other founders", [](Round& r) { r.of(2).founders_digest = "x"; }, Action::kWait, "different --initial-cluster"},
+      {"another token", [](Round& r) { r.of(2).token_digest = "x"; }, Action::kWait, "different --initial-cluster"},
+      {"a twin at its address", [](Round& r) { r.of(1).id = NodeId(7); }, Action::kWait, "is answered by"},
+      {"a copied directory", [](Round& r) { r.of(3).id = NodeId(2); }, Action::kWait, "the same id"},
+      {"a founder saw other ids", [](Round& r) { r.of(3).proposed_cluster_id = 5; }, Action::kWait, "to agree"},
+      {"too early", [](Round& r) { r.local.has_listened = false; }, Action::kWait, "listening"},
+      {"backup unread", [](Round& r) { r.local.backup.reset(); }, Action::kReadBackup, ""},
+      {"backup objects", [](Round& r) { r.local.backup = base::Status(base::Code::kUnavailable, "no S3"); }, Action::kWait,
+       "no S3"},
+      {"damaged", [](Round& r) { r.local.volume = VolumeState::kDamaged; }, Action::kWait, "can only join"},
+      {"not a founder", [](Round& r) { r.local.name = "m4"; }, Action::kWait, "can only join"},
+      {"a late founder", [](Round& r) { r.runs(2, NodeId(1)); }, Action::kTakePlace, ""},
+      {"never under the old id", [](Round& r) { r.runs(2, kOldSelf); }, Action::kAskToJoin, ""},
+      {"no leader", [](Round& r) { r.runs(2, kOldSelf).leader = base::kNoNode; }, Action::kWait, "missing voters: m1, m3"},
+      {"its id has run", [](Round& r) { r.runs(2, NodeId(1)).members[0].client_urls = {"x"}; }, Action::kNewId, "used"},
+      {"its id was removed", [](Round& r) { r.runs(2, kOldSelf).removed = {NodeId(1)}; }, Action::kNewId, "used"},
+      {"a foreign cluster", [](Round& r) { r.runs(2, kOldSelf).token_digest = "x"; }, Action::kWait, "another cluster"},
+      {"two clusters", [](Round& r) { r.runs(2, kOldSelf), r.runs(3, kOldSelf).cluster_id = 5; }, Action::kWait,
+       "two clusters"},
+      {"added, says the leader", [](Round& r) { r.runs(2, kOldSelf).members[0].name = ""; }, Action::kTakePlace, ""},
+      {"added, says a follower", [](Round& r) { r.runs(3, kOldSelf).members[0].name = ""; }, Action::kWait, "to confirm"},
+      {"a restart needs no answer", [](Round& r) { r.has_log(), r.silence(2), r.silence(3); }, Action::kRun, ""},
+      {"a removed log", [](Round& r) { r.has_log(), r.runs(2, kOldSelf).removed = {NodeId(1)}; }, Action::kNewId, "removed"},
+      {"a log of another cluster", [](Round& r) { r.has_log(), r.runs(2, kOldSelf).cluster_id = 5; }, Action::kWait, "belongs"},
+  };
+  for (const Row& row : rows) {
+    Round round;
+    row.change(round);
+    const Decision decision = decide(round.local, round.contacts);
+    INFO(std::string(row.rule), ": ", decision.reason);
+    CHECK(decision.action == row.action);
+    CHECK(decision.reason.find(row.reason) != std::string::npos);
+  }
+}
+
+TEST_CASE("auto start: a late founder writes the same first entries as the first one") {
+  Round round;
+  const Bootstrap first = decide(round.local, round.contacts).place;
+  round.runs(2, NodeId(1));
+  const Bootstrap late = decide(round.local, round.contacts).place;
+  CHECK(first.founders.size() == 3);
+  CHECK(late.founders == first.founders);
+  CHECK(late.cluster_id == first.cluster_id);
+  CHECK(parse_place(to_json(late))->founders == first.founders);
+}
+
+TEST_CASE("auto start: messages survive encoding, and malformed ones are errors") {
+  Round round;
+  Report& report = round.runs(2, NodeId(1));
+  report.removed = {kOldSelf};
+  CHECK(*parse_report(to_json(report)) == report);
+  const std::string nested = R"({"members":)" + std::string(50000, '[') + std::string(50000, ']') + "}";
+  for (const std::string& text : {std::string(), std::string("[]"), std::string(R"({"state":"empty"})"), nested}) {
+    CHECK(!parse_report(text).ok());
+    CHECK(!parse_join_request(text).ok());
+    CHECK(!parse_place(text).ok());
+  }
+  JoinRequest request{1, token_proof("token"), {NodeId(1), "m1", {peer_url(1)}, {}, false}};
+  CHECK(parse_join_request(to_json(request))->member == request.member);
+  request.member.peer_urls = {"nonsense"};
+  CHECK(!parse_join_request(to_json(request)).ok());
+}
+
+}  // namespace datadir::auto_start
