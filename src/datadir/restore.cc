@@ -12,6 +12,7 @@
 #include "cluster/config.h"
 #include "cluster/membership.h"
 #include "cluster/v2_store_json.h"
+#include "datadir/auto_start/volume.h"
 #include "datadir/sha256.h"
 #include "etcdserver.pb.h"
 #include "io/tree.h"
@@ -346,14 +347,15 @@ Status write_log(io::Disk& disk, const std::string& wal_dir, const std::string& 
   return (*wal)->write(batch);
 }
 
-// Leftovers of an interrupted restore and lost+found are ignored.
+// Leftovers of an interrupted restore, lost+found, and the files of a member that waits to start are ignored.
 Result<bool> is_empty_or_missing(io::Disk& disk, const std::string& dir) {
   Result<bool> there = io::exists(disk, dir);
   if (!there.ok() || !*there) return there.ok() ? Result<bool>(true) : there;
   Result<std::vector<std::string>> names = disk.list(dir);
   if (!names.ok()) return false;
   return std::all_of(names->begin(), names->end(), [](const std::string& name) {
-    return name == "member" + std::string(kUnfinished) || name == "lost+found" || name == kReplayedFolder;
+    return name == "member" + std::string(kUnfinished) || name == "lost+found" || name == kReplayedFolder ||
+           auto_start::is_own_file(name);
   });
 }
 

@@ -157,10 +157,12 @@ class AutoStart(unittest.TestCase):
                 self.becomes_voter(member)
                 self.has_key(member)
 
-    def test_all_volumes_lost_with_a_backup(self):
+    def test_all_volumes_lost_with_a_backup_wait_for_a_restore(self):
         backup = Path(self.enterContext(tempfile.TemporaryDirectory()))
-        with Cluster(AUTO, f"--backup-url=file://{backup}") as cluster:
+        with Cluster(AUTO, "--max-learners=2", f"--backup-url=file://{backup}/live") as cluster:
             cluster.put("key", "value")
+            self.has_key(cluster.members[0])
+            cluster.members[0].ctl("snapshot", "save", str(backup / "saved.db"))
             wait_until("a full copy", lambda: list(backup.rglob("*.base")), SECONDS_MAX)
             for member in cluster.members:
                 wipe(member)
@@ -168,6 +170,14 @@ class AutoStart(unittest.TestCase):
                 member.launch()
             for member in cluster.members:
                 self.waits(member, "the backup holds cluster")
+            first = cluster.members[0]
+            restored = harness.run_server("snapshot", "restore", str(backup / "saved.db"), f"--data-dir={first.data_dir}",
+                                          "--name=m0", f"--initial-cluster=m0={first.peer_url}",
+                                          f"--initial-advertise-peer-urls={first.peer_url}", seconds=SECONDS_MAX)
+            self.assertEqual(restored.returncode, 0, restored.stderr)
+            for member in cluster.members[1:]:
+                self.becomes_voter(member)
+                self.has_key(member)
 
     def test_unreadable_backup_is_not_taken_for_an_empty_one(self):
         member = self.member(AUTO)

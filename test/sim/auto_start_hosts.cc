@@ -82,6 +82,11 @@ Host::Process::Process(Host& host)
       metrics(host.config_),
       client(std::make_unique<Client>(host)) {}
 
+bool Host::is_voter() const {
+  const cluster::Member* self = node() == nullptr ? nullptr : node()->membership().find(node()->id());
+  return self != nullptr && !self->is_learner && process_->is_ready;
+}
+
 void Host::answer(const peer::Question& question, const std::function<void(peer::Answer)>& done) {
   member::AutoMember* running = process_->auto_member.get();
   if (question.target == auto_start::kReportPath) {

@@ -41,7 +41,7 @@ class Host {
 
   bool is_up() const { return process_ != nullptr; }
   bool is_waiting() const { return is_up() && node() == nullptr; }
-  bool is_voter() const { return node() != nullptr && process_->is_ready && !node()->is_learner(); }
+  bool is_voter() const;
   member::Node* node() const { return is_up() ? process_->node.get() : nullptr; }
   datadir::auto_start::Starter& starter() const { return *process_->starter; }
   MachineLoop& loop() const { return process_->loop; }

@@ -8,6 +8,7 @@
 #include "base/log.h"
 #include "base/text/trimmed.h"
 #include "datadir/auto_start/volume.h"
+#include "datadir/data_dir.h"
 
 namespace datadir::auto_start {
 namespace {
@@ -141,7 +142,17 @@ void Starter::on_answer(size_t contact, Result<Report> answer) {
   if (--answers_pending_ == 0) step();
 }
 
+// An operator may restore a backup into the directory of a waiting member, which is then no longer empty.
+Status Starter::notice_restored_data() {
+  if (local_.volume != VolumeState::kEmpty) return {};
+  const Result<bool> restored = has_log(config_, parts_.disk);
+  if (!restored.ok() || !*restored) return restored.status();
+  base::log::info("found a log in the data directory", {{"wal-dir", config_.effective_wal_dir()}});
+  return inspect_volume(config_, parts_.disk, nullptr, &local_);
+}
+
 void Starter::step() {
+  if (Status noticed = notice_restored_data(); !noticed.ok()) return finish(noticed);
   const Decision decision = decide(local_, contacts_);
   if (decision.action != Decision::Action::kReadBackup) {
     proposed_cluster_id_ = decision.action == Decision::Action::kWait ? decision.cluster_id : 0;

@@ -52,6 +52,7 @@ class Starter {
   void begin_round();
   void ask(size_t contact, std::string_view path);
   void on_answer(size_t contact, base::Result<Report> answer);
+  base::Status notice_restored_data();
   void step();
   void ask_to_join(const Decision& decision);
   base::Status take_new_id(const Decision& decision);
