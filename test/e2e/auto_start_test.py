@@ -265,4 +265,4 @@ class AutoStart(unittest.TestCase):
 
 
 if __name__ == "__main__":
-    harness.main(at_a_time=5)
+    harness.main(at_a_time=8)
