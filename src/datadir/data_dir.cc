@@ -263,8 +263,6 @@ void set_long_values_for_test(size_t long_value_bytes, uint64_t value_file_bytes
   g_store_options.value_file_bytes = value_file_bytes;
 }
 
-storage::WalOptions log_options(const cluster::Config& config) { return wal_options(config); }
-
 Status create_empty_log(const cluster::Config& config, io::Disk& disk, NodeId self, uint64_t cluster_id) {
   return create(config, disk, {self, cluster_id, {}, {}}).status();
 }

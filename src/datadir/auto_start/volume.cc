@@ -96,7 +96,7 @@ Status inspect_log(const cluster::Config& config, io::Disk& disk, const Result<F
     local->cluster_id = metadata.clusterid();
     return Status(Code::kCancelled, "inspection only");
   };
-  const Status seen = storage::Wal::open_newest(disk, config.effective_wal_dir(), log_options(config), look).status();
+  const Status seen = storage::Wal::open_newest(disk, config.effective_wal_dir(), wal_options(config), look).status();
   if (seen.code() == Code::kCancelled) return {};
   if (seen.code() != Code::kDataLoss && seen.code() != Code::kNotFound) return seen;
   mark_damaged(local, seen.text());
