@@ -23,7 +23,7 @@ using base::Result;
 using base::Status;
 using namespace std::chrono_literals;
 
-constexpr uint64_t kSegmentBytes = 256 << 10;
+constexpr uint64_t kHostSegmentBytes = 256 << 10;
 constexpr uint64_t kMetadataOffset = 28;  // inside the second record of a segment
 
 // LevelDB compacts on its own thread, which must be idle for a power cut to be reproducible.
@@ -191,7 +191,7 @@ void Host::corrupt_log() {
 // --- the site ---
 
 Site::Site(uint64_t seed, size_t founders, bool has_backup) : world_(seed), has_backup_(has_backup) {
-  datadir::set_wal_segment_bytes_for_test(kSegmentBytes);
+  datadir::set_wal_segment_bytes_for_test(kHostSegmentBytes);
   base::set_stop_hook_for_test([](const std::string& text) { throw MemberStopped(text); });
   world_.set_on_stopped([this](World::Owner owner, const MemberStopped& stopped) {
     fail(std::string("a member stopped itself: ") + stopped.what());
