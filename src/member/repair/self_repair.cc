@@ -105,7 +105,7 @@ void SelfRepair::on_diverged(base::Index index) {
   const bool has_etcd_checks =
       config_.corrupt_check_time > base::Duration(0) || config_.feature_gates.enabled(cluster::Feature::kCompactHashCheck);
   if (has_etcd_checks) restart_from_ = environment_.loop.clock().now() + kCorruptAlarmWait;
-  mark(std::string(kDivergedCause) + " at log index " + std::to_string(index.value()));
+  mark(std::string(kDivergedCause).append(" at log index ").append(std::to_string(index.value())));
 }
 
 void SelfRepair::on_scrubbed(const Scrubber::Outcome& outcome) {
