@@ -1,0 +1,21 @@
+"""What packaging/Containerfile says about the image. Tests that stand in for a container engine apply these settings."""
+
+import json
+import re
+
+import harness
+
+TEXT = (harness.TOP / "packaging/Containerfile").read_text().replace("\\\n", " ")
+
+
+def instruction(name):
+    (arguments,) = re.findall(rf"^{name} (.*)$", TEXT, re.MULTILINE)
+    return arguments
+
+
+ENVIRONMENT = dict(setting.split("=", 1) for setting in instruction("ENV").split())
+USER, GROUP = map(int, instruction("USER").split(":"))
+WORKDIR = instruction("WORKDIR")
+# Without a shell in the image, both must be JSON lists.
+COMMAND = json.loads(instruction("CMD"))
+HEALTH_CHECK = json.loads(instruction("HEALTHCHECK").split(" CMD ")[1])
