@@ -10,6 +10,7 @@ DEPS_BUILD := ca-certificates g++ protobuf-compiler libprotobuf-dev libasio-dev 
 DEPS_TEST := $(DEPS_BUILD) doctest-dev python3 git procps openssl curl clang-format-19 shellcheck flake8 mypy
 DEPS_BENCH := $(DEPS_TEST) nghttp2-client valgrind
 DEPS_CLANG := $(DEPS_TEST) clang-19 libclang-rt-19-dev llvm-19 mold clang-tidy-22
+DEPS_CHART := $(DEPS_TEST) python3-yaml iproute2
 DEPS_INTEROP := $(DEPS_TEST) python3-etcd3 python3-etcd3gw python3-prometheus-client sslscan debootstrap systemd-container
 
 # $(call install,PACKAGES) installs the missing ones. Of alternative names it takes the first that apt knows, or else the last.
@@ -25,7 +26,7 @@ install = @is_there() { [ "$$(dpkg-query -W -f '$${db:Status-Status}' "$$1" 2>/d
   echo "  DEPS  installing:" $$missing; \
   $$get $$(names) || { $$root apt-get update && $$get $$(names); }
 
-.PHONY: deps deps-test deps-bench deps-clang deps-fuzz deps-interop
+.PHONY: deps deps-test deps-bench deps-clang deps-fuzz deps-chart deps-interop
 deps:  ## install what the build needs and is missing (Debian packages; sudo only if needed)
 	$(call install,$(DEPS_BUILD))
 deps-test:  ## ... and what the tests need
@@ -35,6 +36,8 @@ deps-bench:  ## ... and what bench and callgrind-gate need
 deps-clang:  ## ... and what DEV=1, lint, sanitize and fuzz need
 	$(call install,$(DEPS_CLANG))
 deps-fuzz: deps-clang
+deps-chart:  ## ... and what test-chart needs (Helm, Compose and Kubernetes are not installed)
+	$(call install,$(DEPS_CHART))
 deps-interop:  ## ... and what interop needs (Go itself is not installed)
 	$(call install,$(DEPS_INTEROP))
 
@@ -79,3 +82,9 @@ dist: deps  ## static programs that run on any Linux: build/etcd-vVERSION-linux-
 dist-tarball: $(OUT)/obj/src/main.o $(OUT)/obj/packaging/static_libs.o $(LIBS)
 	$(call begin,DIST,$(OUT)/etcd-v$(VERSION)-linux.tar.gz)
 	$(Q)packaging/dist $(OUT) $(VERSION) $^ $(if $(LLHTTP_SRC),,-lllhttp)
+
+# --- the Helm chart ---
+.PHONY: test-chart
+test-chart: deps-chart  ## lint and render the Helm chart, then run it on a real API server; needs root, see test/chart/README.md
+	@$(MAKE) --no-print-directory all
+	@$(E2E_ENV) test/run -t 3600 test/chart/render_test.py test/chart/play_test.py

@@ -16,13 +16,13 @@ def encode_name(name):
 class DnsServer:
     """`srv`: name -> [(priority, weight, port, target)]; `hosts`: name -> [address]. Both may change while it serves."""
 
-    def __init__(self, srv=None, hosts=None):
+    def __init__(self, srv=None, hosts=None, listen=("127.0.0.1", 0)):
         self.srv = srv or {}
         self.hosts = hosts or {}
         self.asked = []
         self.socket = socket.socket(socket.AF_INET, socket.SOCK_DGRAM)
-        self.socket.bind(("127.0.0.1", 0))
-        self.address = "127.0.0.1:%d" % self.socket.getsockname()[1]
+        self.socket.bind(listen)
+        self.address = "%s:%d" % self.socket.getsockname()
         self.thread = threading.Thread(target=self.serve, daemon=True)
         self.thread.start()
 

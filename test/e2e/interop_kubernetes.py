@@ -64,6 +64,16 @@ def kubeadm(folder, *arguments):
         raise AssertionError(f"kubeadm {arguments}: {done.stdout}{done.stderr}")
 
 
+def write_control_plane(folder):
+    """Has kubeadm write certificates, kubeconfigs and manifests into the folder."""
+    version = subprocess.run([PROGRAMS / "kubeadm", "version", "-o", "short"], capture_output=True, text=True).stdout
+    (folder / "kubeadm.yaml").write_text(CONFIG.replace("FOLDER", str(folder)).replace("VERSION", version.strip()))
+    kubeadm(folder, "certs", "all")
+    kubeadm(folder, "kubeconfig", "all", f"--kubeconfig-dir={folder}")
+    kubeadm(folder, "etcd", "local", "--dry-run")
+    kubeadm(folder, "control-plane", "all", "--dry-run")
+
+
 class Etcd(harness.Member):
     """A member with the flags of kubeadm's manifest. `others`: members that found the cluster with it, on other ports."""
 
@@ -222,13 +232,7 @@ class KubernetesTest(unittest.TestCase):
     def setUp(self):
         self.folder = Path(tempfile.mkdtemp(prefix="etcd-e2e-"))
         self.addCleanup(shutil.rmtree, self.folder, ignore_errors=True)
-        version = subprocess.run([PROGRAMS / "kubeadm", "version", "-o", "short"], capture_output=True, text=True).stdout
-        config = CONFIG.replace("FOLDER", str(self.folder)).replace("VERSION", version.strip())
-        (self.folder / "kubeadm.yaml").write_text(config)
-        kubeadm(self.folder, "certs", "all")
-        kubeadm(self.folder, "kubeconfig", "all", f"--kubeconfig-dir={self.folder}")
-        kubeadm(self.folder, "etcd", "local", "--dry-run")
-        kubeadm(self.folder, "control-plane", "all", "--dry-run")
+        write_control_plane(self.folder)
 
     def member(self, *numbers):
         member = Etcd(self.folder, *numbers)

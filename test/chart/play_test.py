@@ -1,0 +1,386 @@
+#!/usr/bin/python3
+"""Installs the chart with Helm on a real API server with the real controllers, and runs its pods with node.py. Needs root.
+
+  KUBERNETES  the directory of kubeadm, kube-apiserver and kube-controller-manager (default: where PATH has kube-apiserver)
+  CRDS        a directory with the CRDs of cert-manager and the Prometheus operator; without it, one test is skipped
+"""
+
+import base64
+import concurrent.futures
+import itertools
+import json
+import os
+import re
+import shlex
+import shutil
+import subprocess
+import sys
+import tempfile
+import threading
+import unittest
+from pathlib import Path
+
+import yaml
+from helm import CHART, EVERYTHING, helm, of_kind, render, require
+
+sys.path[:0] = [str(Path(__file__).resolve().parents[1] / folder) for folder in ("e2e", "torture")]
+if shutil.which("kube-apiserver"):
+    os.environ.setdefault("KUBERNETES", str(Path(shutil.which("kube-apiserver")).parent))
+import harness  # noqa: E402
+import interop_kubernetes as kubernetes  # noqa: E402
+from certificates import Authority  # noqa: E402
+from gateway import Gateway, Refused, Unknown, decode, encode  # noqa: E402
+from node import Node  # noqa: E402
+
+CONTROLLERS = "statefulset,job,disruption,garbagecollector,serviceaccount,pvc-protection"
+WAIT_SECONDS_MAX = 240
+WAITING = "waiting to start"
+MANUAL = (harness.TOP / "man/kubernetes.md").read_text()
+
+
+def start_control_plane(folder):
+    kubernetes.write_control_plane(folder)
+    kubernetes.Etcd(folder).start()
+    kubernetes.Part(folder, "kube-apiserver")
+    api = kubernetes.Api(folder)
+    harness.wait_until("the API server is ready", lambda: api.ask("GET", "/readyz")[0] == 200, WAIT_SECONDS_MAX)
+    os.environ["KUBECONFIG"] = str(folder / "super-admin.conf")
+    kubernetes.Part(folder, "kube-controller-manager", f"--controllers={CONTROLLERS}", "--leader-elect=false")
+    return api
+
+
+class Writer(threading.Thread):
+    """Puts new keys through the ready members, without TLS, and remembers which were acknowledged."""
+
+    def __init__(self, test):
+        super().__init__(daemon=True)
+        self.test, self.acknowledged, self.over = test, [], threading.Event()
+        test.addCleanup(self.over.set)
+        self.start()
+
+    def run(self):
+        numbers = itertools.count()
+        while not self.over.wait(0.3):
+            for pod in [pod for pod in self.test.members() if pod.is_ready]:
+                key, gateway = f"key{next(numbers)}", Gateway(pod.address, 2379, 10)
+                try:
+                    gateway.call("kv/put", {"key": encode(key), "value": encode(key)})
+                    self.acknowledged.append(key)
+                except (Refused, Unknown):
+                    pass
+                gateway.close()
+
+    def check(self):
+        """Writes still succeed, and every member has all that were acknowledged."""
+        before = len(self.acknowledged)
+        self.test.wait("another write", lambda: len(self.acknowledged) > before)
+        wanted = set(self.acknowledged)
+        for pod in self.test.members():
+            pairs = json.loads(self.test.ctl("get", "key", "--prefix", "-w", "json", pod=pod))["kvs"]
+            self.test.assertEqual(wanted - {decode(pair["value"]) for pair in pairs}, set())
+
+
+class Release(unittest.TestCase):
+    """Each test has a namespace that enforces the restricted Pod Security Standard, and a release named etcd in it."""
+    namespaces = (f"test{number}" for number in itertools.count())
+    node: Node
+
+    def setUp(self):
+        self.namespace = next(self.namespaces)
+        self.objects = f"/api/v1/namespaces/{self.namespace}"
+        self.values = {}
+        labels = {"pod-security.kubernetes.io/enforce": "restricted"}
+        self.create("/api/v1/namespaces", {"metadata": {"name": self.namespace, "labels": labels}})
+        self.addCleanup(self.remove)
+
+    def remove(self):
+        self.node.missing_in_dns.clear()
+        self.node.unable_to_start.clear()
+        helm("uninstall", "etcd", f"--namespace={self.namespace}", check=False)
+        self.node.ask_until_answered("DELETE", f"/apis/batch/v1/namespaces/{self.namespace}/jobs?propagationPolicy=Background")
+        self.wait("all pods have stopped", lambda: not any(pod.is_alive() for pod in self.node.pods_in(self.namespace)))
+
+    def logs(self):
+        return "".join(f"\n---- {pod.name} at {pod.address}\n" + "\n".join(line[:400] for line in pod.log().splitlines()[-12:])
+                       for pod in self.node.pods_in(self.namespace))
+
+    def wait(self, what, condition):
+        try:
+            found = harness.wait_until(what, lambda: self.node.errors or condition(), WAIT_SECONDS_MAX)
+        except AssertionError as error:
+            self.fail(f"{error}{self.logs()}")
+        if self.node.errors:
+            self.fail(self.node.errors.pop())
+        return found
+
+    # --- Kubernetes and Helm ---
+
+    def create(self, path, manifest):
+        status, response = self.node.ask_until_answered("POST", path, manifest)
+        self.assertEqual(status, 201, response)
+
+    def create_secret(self, name, entries):
+        data = {key: base64.b64encode(value).decode() for key, value in entries.items()}
+        self.create(f"{self.objects}/secrets", {"metadata": {"name": name}, "data": data})
+
+    def helm(self, *arguments, **options):
+        try:
+            return helm(*arguments, f"--namespace={self.namespace}", **options)
+        except AssertionError as error:
+            self.fail(f"{error}{self.logs()}")
+
+    def deploy(self, **changes):
+        self.values |= changes
+        self.helm("upgrade", "--install", "etcd", CHART, values=self.values)
+
+    def delete_pod(self, pod):
+        self.node.ask_until_answered("DELETE", f"{self.objects}/pods/{pod.name}")
+        self.wait(f"{pod.name} has stopped", lambda: not pod.is_alive())
+
+    def lose_volumes(self, *pods):
+        """No pod starts again before all have stopped."""
+        self.node.unable_to_start |= {pod.name for pod in pods}
+        for pod in pods:
+            self.node.ask_until_answered("DELETE", f"{self.objects}/persistentvolumeclaims/data-{pod.name}")
+            self.delete_pod(pod)
+        self.node.unable_to_start.clear()
+
+    def evict(self, pod):
+        """The HTTP status of a dry run."""
+        eviction = {"apiVersion": "policy/v1", "kind": "Eviction", "metadata": {"name": pod.name}}
+        return self.node.api.ask("POST", f"{self.objects}/pods/{pod.name}/eviction?dryRun=All", eviction)[0]
+
+    # --- the members ---
+
+    def members(self):
+        pods = self.node.pods_in(self.namespace)
+        return sorted((pod for pod in pods if "subdomain" in pod.spec and not pod.deleted.is_set()), key=lambda pod: pod.name)
+
+    def ctl(self, *arguments, pod=None):
+        """Runs etcdctl in a member's container until it succeeds."""
+        def attempt():
+            code, output = (pod or self.members()[0]).execute("etcdctl", *arguments)
+            return code == 0 and [line for line in output.splitlines() if not line.startswith('{"level"')] + [""]
+        return "\n".join(self.wait(f"etcdctl {arguments}", attempt))
+
+    def wait_for_cluster(self, size):
+        """Waits until exactly `size` pods run, and all are ready and voters. Returns (cluster ID, {name: member ID})."""
+        def look():
+            pods = self.members()
+            if [pod.name for pod in pods] != [f"etcd-{i}" for i in range(size)] or not all(pod.is_ready for pod in pods):
+                return None
+            listed = json.loads(self.ctl("member", "list", "-w", "json"))
+            ids = {member.get("name", ""): member["ID"] for member in listed["members"] if not member.get("isLearner")}
+            if len(listed["members"]) != size or sorted(ids) != [pod.name for pod in pods]:
+                return None
+            return listed["header"]["cluster_id"], ids
+        return self.wait(f"a cluster of {size}", look)
+
+    def wait_until_waiting(self, names):
+        """These pods pass their startup probe, say that they wait, and are not ready."""
+        def look():
+            pods = [pod for pod in self.members() if pod.name in names and pod.has_started and WAITING in pod.log()]
+            return len(pods) == len(names) and pods
+        for pod in self.wait(f"{names} are waiting", look):
+            self.assertEqual((pod.is_ready, pod.restarts), (False, 0))
+
+
+class Plain(Release):
+    def test_founding_with_late_names_a_lost_volume_and_a_rolling_update(self):
+        self.node.missing_in_dns.add("etcd-2")
+        self.deploy()
+        self.wait_until_waiting(["etcd-0", "etcd-1"])
+        self.node.missing_in_dns.clear()
+        cluster, founders = self.wait_for_cluster(3)
+        self.assertEqual([pod.restarts for pod in self.members()], [0, 0, 0])
+        writer = Writer(self)
+        writer.check()
+
+        self.lose_volumes(self.members()[0])
+        same_cluster, members = self.wait_for_cluster(3)
+        self.assertEqual((same_cluster, [name for name in members if members[name] != founders[name]]), (cluster, ["etcd-0"]))
+        writer.check()
+
+        flag = "--quota-backend-bytes=4294967296"
+        self.deploy(flags={"quota-backend-bytes": 4294967296})
+        self.wait("the update", lambda: [flag in pod.spec["containers"][0]["command"] for pod in self.members()] == [True] * 3)
+        self.assertEqual(self.wait_for_cluster(3), (cluster, members))
+        writer.check()
+
+    def test_neither_an_eviction_nor_an_upgrade_stops_a_second_member(self):
+        self.deploy()
+        before = self.wait_for_cluster(3)
+        first, _, last = self.members()
+        self.wait("an eviction is allowed", lambda: self.evict(last) == 201)
+        self.node.unable_to_start.add(first.name)
+        self.delete_pod(first)
+        self.wait("an eviction is refused", lambda: self.evict(last) == 429)
+        with concurrent.futures.ThreadPoolExecutor() as pool:
+            upgrade = pool.submit(self.deploy, podAnnotations={"changed": "yes"})
+            self.wait("the check has failed", lambda: any(
+                pod.name.startswith("etcd-can-stop") and pod.restarts for pod in self.node.pods_in(self.namespace)))
+            self.assertFalse(last.deleted.is_set())
+            self.node.unable_to_start.clear()
+            upgrade.result()
+        self.wait("the update", lambda: ["annotations" in pod.metadata for pod in self.members()] == [True] * 3)
+        self.assertEqual(self.wait_for_cluster(3), before)
+
+    def test_scaling(self):
+        self.deploy(replicas=1)
+        cluster, _ = self.wait_for_cluster(1)
+        first, writer = self.members()[0], Writer(self)
+        writer.check()
+        # The rollback to revision 1 scales down too. The step after it finds the volumes of removed members.
+        for size in (3, "rollback", 5, 3, 1):
+            if size == "rollback":
+                self.helm("rollback", "etcd", 1)
+            else:
+                self.deploy(replicas=size)
+            self.assertEqual(self.wait_for_cluster(1 if size == "rollback" else size)[0], cluster)
+            writer.check()
+        self.assertEqual((self.members(), first.restarts), ([first], 0))
+        self.assertEqual(len(self.node.get(f"{self.objects}/persistentvolumeclaims")["items"]), 5)
+
+    def test_two_lost_volumes_wait_for_a_person(self):
+        self.deploy()
+        self.wait_for_cluster(3)
+        self.lose_volumes(*self.members()[:2])
+        self.wait_until_waiting(["etcd-0", "etcd-1"])
+        self.wait("no member is ready", lambda: not any(pod.is_ready for pod in self.members()))
+
+    def test_the_peer_urls_cannot_change(self):
+        self.deploy(replicas=1)
+        for values in ({"tls": {"peer": {"existingSecret": "peer"}}}, {"clusterDomain": "other.test"}):
+            refused = self.helm("upgrade", "etcd", CHART, values=self.values | values, check=False)
+            self.assertIn("the peer URLs cannot change", refused.stderr)
+
+
+class Secure(Release):
+    def issue_certificates(self):
+        """Signs what the chart would ask of cert-manager, and returns the values that use the results as existing secrets."""
+        self.authority = Authority(tempfile.mkdtemp())
+        asking = {"tls": {port: {"issuerRef": {"name": "ca"}} for port in ("client", "peer")}}
+        tls = {}
+        for port, request in zip(("client", "peer"), of_kind("Certificate", render(asking, namespace=self.namespace))):
+            spec = request["spec"]
+            self.assertEqual(spec["secretName"], f"etcd-{port}-tls")
+            usage = ",".join(usage.replace(" auth", "Auth") for usage in spec["usages"] if usage.endswith(" auth"))
+            pair = self.authority.sign(port, names=",".join(f"DNS:{name}" for name in spec["dnsNames"]), usage=usage,
+                                       subject="/", key_usage="digitalSignature")
+            files = {"tls.crt": pair[0], "tls.key": pair[1], "ca.crt": self.authority.file}
+            self.create_secret(f"my-{port}", {name: file.read_bytes() for name, file in files.items()})
+            tls[port] = {"existingSecret": f"my-{port}"}
+        return tls
+
+    def peer_port_accepts(self, name):
+        """Whether a certificate of the same CA for this name is accepted."""
+        credentials = harness.Credentials(self.authority.file, self.authority.sign("caller", "caller", f"DNS:{name}"))
+        credentials.context.check_hostname = False
+        url = f"https://{self.members()[0].address}:2380"
+        try:
+            return harness.http_request(url, "/members", credentials=credentials)[0] == 200
+        except OSError:
+            return False
+
+    def test_tls_and_auth_through_a_lost_volume_and_scaling_down(self):
+        self.create_secret("root", {"password": b"$(se:cret)"})
+        self.deploy(tls=self.issue_certificates(), auth={"existingSecret": "root"})
+        cluster, _ = self.wait_for_cluster(3)
+        self.ctl("put", "key", "value")
+        _, output = self.members()[0].execute("etcdctl", "get", "key", variables={"ETCDCTL_USER": ""})
+        self.assertIn("permission denied", output)
+        self.assertTrue(self.peer_port_accepts(f"*.etcd-headless.{self.namespace}.svc.cluster.local"))
+        self.assertFalse(self.peer_port_accepts("application.test"))
+
+        self.lose_volumes(self.members()[0])
+        self.assertEqual(self.wait_for_cluster(3)[0], cluster)
+        self.deploy(podAnnotations={"changed": "yes"})
+        self.wait("the update", lambda: ["annotations" in pod.metadata for pod in self.members()] == [True] * 3)
+        self.wait_for_cluster(3)
+        self.deploy(replicas=1)
+        self.assertEqual(self.wait_for_cluster(1)[0], cluster)
+        self.assertEqual(self.ctl("get", "key", "--print-value-only"), "value\n")
+
+    def test_all_volumes_lost_wait_until_the_backup_is_restored(self):
+        claim = {"accessModes": ["ReadWriteMany"], "resources": {"requests": {"storage": "1Gi"}}}
+        self.create(f"{self.objects}/persistentvolumeclaims", {"metadata": {"name": "shared"}, "spec": claim})
+        self.create_secret("keys", {"keys": b"5a" * 32 + b"\n"})
+        self.deploy(backup={"url": "file:///backup", "existingClaim": "shared", "keySecret": "keys"})
+        self.wait_for_cluster(3)
+        revision = json.loads(self.ctl("put", "key", "value", "-w", "json"))["header"]["revision"]
+        self.wait("the backup has the write", lambda: self.members()[0].execute(
+            "etcdutl", "snapshot", "restore", "--from=file:///backup", "--backup-key-file=/etc/etcd/backup/keys",
+            f"--revision={revision}", "--output=/var/lib/etcd/check.db")[0] == 0)
+
+        self.lose_volumes(*self.members())
+        self.wait_until_waiting(["etcd-0", "etcd-1", "etcd-2"])
+        (restore,) = re.findall(r"kubectl exec etcd-0 -- (etcdutl snapshot restore (?:.*\\\n)*.*)", MANUAL)
+        restore = restore.replace("\\\n", " ").replace(".default.", f".{self.namespace}.")
+        restore = restore.replace("etcd.default", f"etcd.{self.namespace}")
+        code, output = self.members()[0].execute(*shlex.split(restore))
+        self.assertEqual(code, 0, output)
+        self.delete_pod(self.members()[0])
+        self.wait_for_cluster(3)
+        for pod in self.members():
+            self.assertEqual(self.ctl("get", "key", "--print-value-only", pod=pod), "value\n")
+
+
+class Manifests(Release):
+    def check_accepted(self, manifest):
+        group = "api/v1" if manifest["apiVersion"] == "v1" else f"apis/{manifest['apiVersion']}"
+        plural = re.sub("y$", "ie", manifest["kind"].lower()) + "s"
+        path = f"/{group}/namespaces/{manifest['metadata']['namespace']}/{plural}?dryRun=All&fieldValidation=Strict"
+        self.wait(f"the API server knows {plural}", lambda: self.node.get(path.partition("?")[0]))
+        self.create(path, manifest)
+
+    def everything(self, custom):
+        objects = render(EVERYTHING, namespace=self.namespace)
+        return [one for one in objects if one["apiVersion"].startswith(("cert-manager.", "monitoring.")) == custom]
+
+    def test_the_api_server_knows_all_fields(self):
+        for manifest in self.everything(custom=False):
+            self.check_accepted(manifest)
+
+    @unittest.skipUnless("CRDS" in os.environ, "CRDS is not set")
+    def test_cert_manager_and_the_prometheus_operator_know_all_fields(self):
+        for file in Path(os.environ["CRDS"]).glob("*.yaml"):
+            self.create("/apis/apiextensions.k8s.io/v1/customresourcedefinitions", yaml.safe_load(file.read_text()))
+        manifests = self.everything(custom=True)
+        self.assertEqual(len(manifests), 4)
+        for manifest in manifests:
+            self.check_accepted(manifest)
+
+    def test_the_static_pod_is_valid_and_has_the_settings_of_kubeadm(self):
+        ours = yaml.safe_load((harness.TOP / "packaging/kubeadm/etcd.yaml").read_text())
+        self.wait("a service account", lambda: self.node.get("/api/v1/namespaces/kube-system/serviceaccounts/default"))
+        self.check_accepted(ours)
+        text = (self.node.folder / "etcd.yaml").read_text().replace(kubernetes.ADDRESS, "10.0.0.1").replace("=m0", "=m1")
+        text = text.replace(f"{self.node.folder}/pki", "/etc/kubernetes/pki")
+        theirs = yaml.safe_load(text.replace(f"{self.node.folder}/etcd", "/var/lib/etcd"))
+        self.assertEqual(ours["metadata"], theirs["metadata"])
+        missing = set(theirs["spec"]["containers"][0]["command"]) - set(ours["spec"]["containers"][0]["command"])
+        self.assertEqual(missing, {"--initial-cluster=m1=https://10.0.0.1:2380"})
+
+
+def run_isolated():
+    """Runs this file again in mount and PID namespaces of its own, so that no mount and no process outlives it."""
+    require("helm", "kubernetes-helm")
+    if "KUBERNETES" not in os.environ:
+        require("kube-apiserver", "kubernetes-server")
+    if os.geteuid() != 0:
+        sys.exit("this test needs root, to create namespaces")
+    with tempfile.TemporaryDirectory(prefix="etcd-chart-") as scratch:
+        isolated = ["unshare", "--mount", "--pid", "--fork", "--kill-child", "--mount-proc", sys.executable, *sys.argv]
+        folders = dict.fromkeys(("TMPDIR", "HELM_CACHE_HOME", "KUBECACHEDIR"), scratch)
+        return subprocess.run(isolated, env=os.environ | folders).returncode
+
+
+if __name__ == "__main__":
+    if os.getpid() != 1 or "KUBECACHEDIR" not in os.environ:
+        sys.exit(run_isolated())
+    if not kubernetes.own_network():
+        sys.exit("not allowed to create a network namespace")
+    os.umask(0o022)
+    folder = Path(tempfile.mkdtemp())
+    Release.node = Node(start_control_plane(folder), folder)
+    harness.main()
