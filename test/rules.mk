@@ -129,11 +129,14 @@ damage-files: all  ## damage files of real members: SECONDS=60 alone, then as on
 	  $(E2E_ENV) test/damage/files --seconds $(SECONDS) $(if $(SEED),--seed $(SEED)) $$how; done
 
 # Fault injection in real processes. SECONDS and KILLS bound it, SEED=n repeats the order of the faults.
-.PHONY: torture rewriting failpoints
+.PHONY: torture torture-repair rewriting failpoints
 SECONDS ?= 60
 torture: all  ## inject faults into three real members under load: SECONDS=60 KILLS=n SEED=n ARGS=--namespaces
 	@test/torture/torture.py --server $(abspath $(OUT)/bin/etcd) --seconds $(SECONDS) $(if $(KILLS),--kills $(KILLS)) \
 	  $(if $(SEED),--seed $(SEED)) $(ARGS)
+ROUNDS ?= 200
+torture-repair: all  ## damage files and wipe volumes of three members that must repair themselves: ROUNDS=200 SEED=n
+	@test/torture/self_repair.py --server $(abspath $(OUT)/bin/etcd) --rounds $(ROUNDS) $(if $(SEED),--seed $(SEED)) $(ARGS)
 rewriting: all  ## overwrite values of 10 KB while the member is killed: SECONDS=3600 KILLS=20 ARGS="--gb 30"
 	@test/torture/rewriting.py --server $(abspath $(OUT)/bin/etcd) --seconds $(SECONDS) $(if $(KILLS),--kills $(KILLS)) \
 	  $(if $(SEED),--seed $(SEED)) $(ARGS)

@@ -43,6 +43,8 @@ class Gateway:
         except (OSError, http.client.HTTPException) as error:
             self.close()
             raise Unknown(repr(error)) from error
+        if response.status == 503 and not body.startswith(b"{"):  # a member that is being repaired
+            raise Unknown(body.decode(errors="replace"))
         answer = json.loads(body) if body else {}
         if response.status != 200:
             text = answer.get("message", "")
@@ -54,6 +56,8 @@ class Gateway:
         try:
             self.connection.request("POST", "/v3/" + path, json.dumps(message))
             response = self.connection.getresponse()
+            if response.status != 200:
+                raise Unknown(response.read().decode(errors="replace"))
             while line := response.readline():
                 if line.strip():
                     yield json.loads(line)

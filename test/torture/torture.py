@@ -499,12 +499,16 @@ class Run:
                    "watchers": [asdict(looker.watcher) for looker in self.lookers]}
         Path(self.options.out, "history.json").write_text(json.dumps(history))
 
+    def prepare(self):
+        """Runs before the clients start."""
+
     def go(self):
         self.began = time.monotonic()
         for member in self.members:
             member.start(self.members)
         for member in self.members:
             member.wait_ready()
+        self.prepare()
         for thread in [*self.clients, *self.lookers, self.story]:
             thread.start()
         try:
@@ -526,6 +530,19 @@ def shim():
     target = Path(tempfile.gettempdir(), f"torture-faults-{os.getuid()}-{os.getpid()}.so")
     faulty_disk.build(target)
     return str(target)
+
+
+def conclude(run):
+    """Prints and saves the report; returns the exit code."""
+    report = json.dumps(run.report, indent=1)
+    Path(run.options.out, "report.json").write_text(report)
+    print(report)
+    failed = len(run.wrong)
+    print(f"{run.report['acknowledged'] + run.report['reads']} answers checked, {failed} findings")
+    if not failed:
+        shutil.rmtree(run.options.out, ignore_errors=True)
+    print(f"{0 if failed else 1} passed, {1 if failed else 0} failed")
+    return 1 if failed else 0
 
 
 def main():
@@ -553,15 +570,7 @@ def main():
     finally:
         run.remove()
         os.unlink(options.shim)
-    report = json.dumps(run.report, indent=1)
-    Path(options.out, "report.json").write_text(report)
-    print(report)
-    failed = len(run.wrong)
-    print(f"{run.report['acknowledged'] + run.report['reads']} answers checked, {failed} findings")
-    if not failed:
-        shutil.rmtree(options.out, ignore_errors=True)
-    print(f"{0 if failed else 1} passed, {1 if failed else 0} failed")
-    return 1 if failed else 0
+    return conclude(run)
 
 
 if __name__ == "__main__":
