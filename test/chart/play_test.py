@@ -32,6 +32,7 @@ from certificates import Authority  # noqa: E402
 from gateway import Gateway, Refused, Unknown, decode, encode  # noqa: E402
 from node import Node  # noqa: E402
 
+# Others would delete the pods, whose node does not exist.
 CONTROLLERS = "statefulset,job,disruption,garbagecollector,serviceaccount,pvc-protection"
 WAIT_SECONDS_MAX = 240
 WAITING = "waiting to start"
@@ -45,7 +46,9 @@ def start_control_plane(folder):
     api = kubernetes.Api(folder)
     harness.wait_until("the API server is ready", lambda: api.ask("GET", "/readyz")[0] == 200, WAIT_SECONDS_MAX)
     os.environ["KUBECONFIG"] = str(folder / "super-admin.conf")
-    kubernetes.Part(folder, "kube-controller-manager", f"--controllers={CONTROLLERS}", "--leader-elect=false")
+    manifest = folder / "kube-controller-manager.yaml"
+    manifest.write_text(re.sub("--controllers=.*", f"--controllers={CONTROLLERS}", manifest.read_text()))
+    kubernetes.Part(folder, "kube-controller-manager", "--leader-elect=false")
     return api
 
 
@@ -102,7 +105,7 @@ class Release(unittest.TestCase):
 
     def logs(self):
         return "".join(f"\n---- {pod.name} at {pod.address}\n" + "\n".join(line[:400] for line in pod.log().splitlines()[-12:])
-                       for pod in self.node.pods_in(self.namespace))
+                       for pod in self.node.pods_in(self.namespace) if pod.is_alive())
 
     def wait(self, what, condition):
         try:
@@ -305,11 +308,11 @@ class Secure(Release):
         claim = {"accessModes": ["ReadWriteMany"], "resources": {"requests": {"storage": "1Gi"}}}
         self.create(f"{self.objects}/persistentvolumeclaims", {"metadata": {"name": "shared"}, "spec": claim})
         self.create_secret("keys", {"keys": b"5a" * 32 + b"\n"})
-        self.deploy(backup={"url": "file:///backup", "existingClaim": "shared", "keySecret": "keys"})
+        self.deploy(backup={"url": "file:///backup/etcd", "existingClaim": "shared", "keySecret": "keys"})
         self.wait_for_cluster(3)
         revision = json.loads(self.ctl("put", "key", "value", "-w", "json"))["header"]["revision"]
         self.wait("the backup has the write", lambda: self.members()[0].execute(
-            "etcdutl", "snapshot", "restore", "--from=file:///backup", "--backup-key-file=/etc/etcd/backup/keys",
+            "etcdutl", "snapshot", "restore", "--from=file:///backup/etcd", "--backup-key-file=/etc/etcd/backup/keys",
             f"--revision={revision}", "--output=/var/lib/etcd/check.db")[0] == 0)
 
         self.lose_volumes(*self.members())

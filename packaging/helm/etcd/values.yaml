@@ -45,7 +45,7 @@ auth:
   passwordKey: password
 
 backup:
-  # s3://bucket/prefix, or file:///backup together with existingClaim.
+  # s3://bucket/prefix, or file:///backup/etcd together with existingClaim.
   url: ""
   keep: 7d
   # A ReadWriteMany claim, which all members mount at /backup.
