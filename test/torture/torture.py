@@ -408,7 +408,7 @@ class Run:
             answer = gateway.call("kv/range", {"key": encode(FIRST), "range_end": encode(BEHIND), "serializable": True,
                                                "revision": at})
             digest = gateway.call("maintenance/hashkv", {"revision": at})
-        except Unknown:
+        except (Refused, Unknown):
             return None
         finally:
             gateway.close()
