@@ -293,7 +293,7 @@ Status Node::recover(datadir::DataDir& data) {
   reconfiguration_ = std::make_unique<Reconfiguration>(config_, environment_, membership_, *driver_, *this,
                                                        static_cast<Reconfiguration::Owner&>(*this));
   fitness_ = std::make_unique<FitnessCheck>(
-      FitnessCheck::Parts{config_, environment_, membership_, alarms_, health_, *driver_, *reconfiguration_, *this});
+      FitnessCheck::Parts{config_, environment_, membership_, alarms_, health_, *repair_, *driver_, *reconfiguration_, *this});
   leader_priority_ = std::make_unique<LeaderPriority>(config_, environment_.loop.clock(), membership_, *driver_, *fitness_);
   return driver_->start(data, applied, commits_.term(), *members);
 }

@@ -11,6 +11,7 @@ import unittest
 import auth_client
 import certificates
 import harness
+import store_damage
 from harness import Cluster, Member, wait_until
 
 ROOT = "--user=root:root"
@@ -189,6 +190,16 @@ class OwnServer(unittest.TestCase):
             self.assertNotIn(third.peer_url.encode(), body)
             other.kill()
             self.assertEqual(at.get(f"/health/can-stop?member={third.name}")[0], 503)
+
+    def test_a_voter_with_unrepaired_damage_does_not_count(self):
+        with Cluster("--self-repair=false", "--scrub-interval=500ms") as cluster:
+            store_damage.fill(cluster)
+            at, _, damaged = cluster.members
+            wait_until("a value file", lambda: list(store_damage.store_of(damaged).glob("*.values")))[0].unlink()
+            store_damage.wait_for_line(damaged, "the store is damaged")
+            wait_until("no", lambda: f"no: without {at.name}" in (answer := can_stop(at, at.name).stdout)
+                       and f"{damaged.name} has a damaged store" in answer)
+            at.ctl("member", "can-stop", damaged.name, "--wait=50s")
 
     def test_leader_priority_with_tls(self):
         with tempfile.TemporaryDirectory() as folder:

@@ -7,6 +7,7 @@
 #include "cluster/member_client.h"
 #include "member/errors.h"
 #include "member/observe/state_report.h"
+#include "member/repair/self_repair.h"
 #include "member/replication/raft_driver.h"
 #include "member/replication/reconfiguration.h"
 
@@ -53,6 +54,7 @@ void FitnessCheck::confirm(Consensus::Done done) {
 std::string FitnessCheck::own_defect() const {
   if (stopped_ || parts_.reconfiguration.leaving()) return "is stopping";
   if (!parts_.health.failure().ok()) return "refuses clients: " + std::string(parts_.health.failure().text());
+  if (!parts_.repair.store_damage().empty()) return "has a damaged store: " + parts_.repair.store_damage();
   if (!parts_.health.serving()) return "does not serve clients";
   if (parts_.alarms.all().contains({parts_.membership.self(), AlarmType::kCorrupt})) return kCorruptAlarm;
   return "";

@@ -25,6 +25,7 @@ namespace member {
 
 class RaftDriver;
 class Reconfiguration;
+class SelfRepair;
 
 // GET on the peer port; returns a MemberFitness.
 inline constexpr std::string_view kFitnessPage = "/members/fitness";
@@ -42,6 +43,7 @@ class FitnessCheck {
     const cluster::Membership& membership;
     const Alarms& alarms;
     const Health& health;
+    const SelfRepair& repair;
     const RaftDriver& driver;
     const Reconfiguration& reconfiguration;
     Consensus& consensus;
