@@ -37,7 +37,7 @@ bool is_diagnostic(std::string_view path) {
   if (path.starts_with("/etcdserverpb.Maintenance/")) return !path.ends_with("/Snapshot");
   return path.starts_with("/etcdserverpb.Cluster/") || path.starts_with("/grpc.health.v1.Health/") ||
          path == "/etcdserverpb.Auth/Authenticate" || path == "/etcdserverpb.Auth/AuthStatus" ||
-         path == "/browsepb.Browse/Members";
+         path == "/browsepb.Browse/Members" || path == "/browsepb.Browse/Fitness";
 }
 
 Status admit_method(std::string_view kind, const member::Node& node, const rpc::CallContext& context, const Method& method) {

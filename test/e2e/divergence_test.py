@@ -64,6 +64,7 @@ class Divergence(unittest.TestCase):
             altered = cluster.followers()[0]
             restart_with_other_value(altered, "key", "a longer value")
             self.check_only_one_is_out(cluster, altered, "checksum of applied entry")
+            altered.ctl("member", "can-stop", altered.name, "--wait=20s")  # It still serves what its replacement needs.
 
     def test_a_diverged_member_writes_no_full_copy_of_the_backup(self):
         with tempfile.TemporaryDirectory(prefix="etcd-e2e-") as backup, \
