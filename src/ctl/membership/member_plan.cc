@@ -82,6 +82,13 @@ Result<uint64_t> find_replaced(const FitnessResponse& cluster, std::string_view 
   const std::optional<uint64_t> id = base::parse_hex(text);
   std::vector<const MemberFitness*> found = member::members_named(cluster, text);
   if (found.size() == 1 && id == found.front()->member().id()) return *id;
+  const Status unknown(Code::kNotFound, "member not found: " + std::string(text) +
+                                            "; if it has been removed, use `member add --learner --promote`");
+
+  // If no member has ever been removed, the old one is still listed.
+  const bool may_be_removed = !cluster.removed_known() || !cluster.removed().empty();
+  if (!may_be_removed && found.empty()) return unknown;
+  if (!may_be_removed && found.size() == 1) return found.front()->member().id();
 
   // The new member may have the old one's name. Only a voter that is down can be taken for the old one.
   const bool is_unique = found.size() == 1;
@@ -92,8 +99,6 @@ Result<uint64_t> find_replaced(const FitnessResponse& cluster, std::string_view 
   if (found.size() > 1) return member::member_named(cluster, text).status();
 
   // Either an earlier run has removed it, or it is misspelled and the cluster must not grow.
-  const Status unknown(Code::kNotFound, "member not found: " + std::string(text) +
-                                            "; if it has been removed, use `member add --learner --promote`");
   if (id && std::ranges::count(cluster.removed(), *id) > 0) return none;
   if (id && text.size() >= kIdDigitsMin && cluster.removed_known()) return unknown;
   // The names of removed members are not recorded. A cluster of the usual odd size is even while it lacks one.

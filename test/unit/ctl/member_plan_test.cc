@@ -102,6 +102,18 @@ TEST_CASE("member plan: which member is replaced") {
   }
 }
 
+TEST_CASE("member plan: nothing is resumed in a cluster that has never removed a member") {
+  const auto replaced = [](std::string_view members, const char* old, const char* name) {
+    browsepb::FitnessResponse cluster = survey_of(members);
+    cluster.set_removed_known(true);
+    const auto id = ctl::find_replaced(cluster, old, goal_of(0, name, name));
+    return id.ok() ? std::to_string(*id) : "refused";
+  };
+  CHECK(replaced("x z", "w", "n") == "refused");
+  CHECK(replaced("x y z n", "w", "n") == "refused");
+  CHECK(replaced("x y z", "y", "y") == "2");
+}
+
 TEST_CASE("member plan: the new member takes no name or URL of an unrelated member") {
   CHECK(ctl::check_goal(survey_of("a b c"), goal_of(1, "a", "a")).ok());
   CHECK(ctl::check_goal(survey_of("a b @n*"), goal_of(1, "n", "n")).ok());
