@@ -70,13 +70,17 @@ class MemberOperation {
     const base::RealClock clock;
     const base::Instant began = clock.now();
     base::Instant last_success = began;
+    std::optional<base::Instant> refused_since;
     for (;;) {
       const Status status = take_step();
       terminal_.out.flush();
       if (outcome_) return *outcome_;
       if (status.ok()) last_success = clock.now();
-      const base::Duration patience = !resolved_ || status.code() == Code::kAborted ? kRefusalPatience : kFailurePatience;
-      if (!status.ok() && (is_permanent(status) || clock.now() - last_success >= patience)) return give_up(status.text());
+      const bool is_refused = !resolved_ || status.code() == Code::kAborted;
+      refused_since = is_refused ? std::optional(refused_since.value_or(clock.now())) : std::nullopt;
+      const bool has_persisted = clock.now() - last_success >= kFailurePatience ||
+                                 clock.now() - refused_since.value_or(clock.now()) >= kRefusalPatience;
+      if (!status.ok() && (is_permanent(status) || has_persisted)) return give_up(status.text());
       if (!waiting_for_.empty() && clock.now() - began >= wait_timeout) return give_up("timed out: " + waiting_for_);
       if (!status.ok() || !waiting_for_.empty()) pause_between_steps();
     }
