@@ -93,6 +93,10 @@ void set_quota(member::Node& node, const auth::Identity& who, const quotapb::Set
                              given.write_rate(), given.observe(), node.access().store().revision()};
   RoleChanges::Plan plan;
   if (const PrefixQuota* old = node.prefix_quotas().find(definition.prefix)) {
+    // Tools repeat their settings, and each role change makes logged-in clients repeat their writes in flight.
+    QuotaDefinition same = definition;
+    same.version = old->definition().version;
+    if (old->definitions().size() == 1 && same == old->definition()) return answer_set_quota(node, definition.prefix, call);
     plan.remove.assign(old->definitions().begin(), old->definitions().end());
     definition.version = std::max(definition.version, old->definition().version + 1);
   } else if (node.prefix_quotas().all().size() >= QuotaTable::kQuotasMax) {

@@ -107,6 +107,19 @@ class OneMember(unittest.TestCase):
                 self.assertIn(cause, done.stderr)
         self.assertEqual(quotas(self.member, "bad/"), {})
 
+    def test_a_prefix_that_looks_mistyped_gets_a_warning(self):
+        self.client.put("odd/*used")
+        for prefix, is_odd in [("odd/*a", True), ("odd/\r", True), (" odd/", True), ("\ufeffodd/", True), ('"odd/"', True),
+                               ("odd/*", False), ("odd/a b,%2C", False)]:
+            self.assertEqual("no key starts with" in self.set(prefix, "--keys=9").stderr, is_odd, prefix)
+            self.assertIn(prefix, quotas(self.member))
+
+    def test_repeating_a_set_changes_no_role(self):
+        self.set("same/", "--keys=1")
+        before = self.client.ask("auth/status")["authRevision"]
+        self.assertIn("keys: 0 of 1", self.set("same/", "--keys=1").stdout)
+        self.assertEqual(self.client.ask("auth/status")["authRevision"], before)
+
     def test_every_write_path_is_refused_and_deletes_work(self):
         for key in ("full/1", "full/2", "full/3"):
             self.client.put(key)

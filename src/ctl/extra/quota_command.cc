@@ -1,6 +1,7 @@
 #include <ostream>
 
 #include "base/flags.h"
+#include "base/text/trimmed.h"
 #include "ctl/extra/checked_output.h"
 #include "ctl/extra/own_commands.h"
 #include "ctl/extra/quota_text.h"
@@ -58,6 +59,12 @@ Exit read_quota_limits(const Invocation& invocation, const QuotaSetOptions& opti
   return {};
 }
 
+// Wildcards, quotes, a byte order mark and surrounding blanks are legal in a prefix, but rarely meant.
+bool looks_mistyped(std::string_view prefix) {
+  return prefix.find_first_of("*\"'") != std::string_view::npos || prefix.starts_with("\xEF\xBB\xBF") ||
+         base::trimmed(prefix) != prefix;
+}
+
 Exit run_quota_set(const Invocation& invocation, const QuotaSetOptions& options) {
   if (invocation.arguments.size() != 1) return fail(kExitBadArguments, "quota set takes one prefix");
   quotapb::SetRequest request;
@@ -76,6 +83,10 @@ Exit run_quota_set(const Invocation& invocation, const QuotaSetOptions& options)
   *quotas.Add() = response.quota();
   const Format format = setup.printer->format();
   invocation.terminal.out << (format == Format::kJson ? quota_json(response.quota()) + "\n" : quotas_text(quotas, format));
+  if (response.quota().used_keys() == 0 && looks_mistyped(invocation.arguments[0])) {
+    invocation.terminal.err << "warning: no key starts with " << base::flags::quote(invocation.arguments[0])
+                            << "; wildcards, quotes and blanks are part of the prefix\n";
+  }
   if (is_over_quota(response.quota())) {
     invocation.terminal.err << "warning: the prefix is already over this quota; nothing is deleted"
                             << (options.observe ? "\n" : ", but puts that add to the excess are refused\n");
