@@ -53,7 +53,7 @@ using storage::Bucket;
 // The row's key, LevelDB's sequence number and lengths, and its share of filter and index.
 constexpr uint64_t kEngineBytesPerRow = 18 + 8 + 4 + 2;
 constexpr uint64_t kEngineBytesPerLease = 9 + 14 + 8 + 4 + 2;  // the same with the row's value
-constexpr uint64_t kSmallBucketsBytes = 4096;     // members, versions, the applied index: used even by an empty store
+constexpr uint64_t kSmallBucketsBytes = 4096;          // members, versions, the applied index: used even by an empty store
 constexpr uint64_t kLeaseBytesParallelMin = 1u << 20;  // above this, reading leases on a second thread is faster
 constexpr base::Duration kPublishRetry = std::chrono::seconds(1);
 constexpr base::Duration kReadAllPause = std::chrono::milliseconds(500);  // so that the start itself is not delayed
@@ -240,8 +240,8 @@ Status Node::recover_store() {
 }
 
 void Node::create_parts() {
-  const Applier::Parts parts{backend_,   *store_,  alarms_,   membership_,              *v2_store_,
-                             checksums_, waiters_, metrics(), environment_.loop.clock()};
+  const Applier::Parts parts{
+      backend_, *store_, alarms_, membership_, *v2_store_, checksums_, waiters_, metrics(), environment_.loop.clock()};
   applier_ = std::make_unique<Applier>(parts, static_cast<Applier::Owner&>(*this));
   maintainer_ = std::make_unique<Maintainer>(config_, environment_, *store_, commits_, static_cast<Maintainer::Owner&>(*this));
   defragmenter_ = std::make_unique<Defragmenter>(*this);
