@@ -106,7 +106,8 @@ Result<bool> is_ours_newer(io::Disk& disk, const std::string& member_dir, const 
 Status check_log_of_store(io::Disk& disk, const cluster::Config& config, const FoundStore& store,
                           const storage::WalSnapshot& snapshot, const storage::WalContents& log) {
   const bool takes_what_is_there = config.unsafe_no_fsync || config.force_new_cluster;
-  if (log.is_shortened && store.kind == FoundStore::Kind::kOurs && !takes_what_is_there) {
+  // Also without a store: opening the log would cut it, and a repair would then take it for sound.
+  if (log.is_shortened && store.kind != FoundStore::Kind::kDatabase && !takes_what_is_there) {
     return mismatch("the last file of the log in " + config.effective_wal_dir() +
                     " ends in the middle of a record, and the rest is lost: if this is a copy, it is not complete");
   }
