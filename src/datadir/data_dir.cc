@@ -10,6 +10,7 @@
 #include "datadir/found_store.h"
 #include "datadir/member_log.h"
 #include "datadir/received_database.h"
+#include "datadir/repair/damage_mark.h"
 #include "datadir/repair/log_replay.h"
 #include "datadir/repair/repair_history.h"
 #include "datadir/repair/store_repair.h"
@@ -189,6 +190,12 @@ Status take_over(const FoundStore& database, io::Disk& disk, const std::string& 
 // disk is not mounted, or --wal-dir changed. Bootstrapping on top of that store would serve data that no quorum agreed on. Go
 // etcd creates its database first, so an empty database may be left from a failed start.
 Status refuse_store_without_log(const cluster::Config& config, io::Disk& disk, const FoundStore& store) {
+  // A member that loses its whole directory while it runs writes the mark and restarts itself. It must not begin as a new one.
+  if (store.kind == FoundStore::Kind::kNone && read_damage_mark(disk, config.member_dir())) {
+    return Status(Code::kDataLoss, "no log in " + config.effective_wal_dir() + " though " + store.path +
+                                       " is marked as damaged: this member has lost its files; mount its disk, or " +
+                                       std::string(storage::kWayOut));
+  }
   if (store.kind == FoundStore::Kind::kNone) return {};
   if (store.kind == FoundStore::Kind::kDatabase && !store.head.holds_data()) return {};
   std::string text = "no log in " + config.effective_wal_dir() + " though " + store.path + " holds a member's data: ";
