@@ -43,7 +43,6 @@ class Scrubber::Pass {
   void skip() { steps_.pop_front(); }
   bool done() const { return steps_.empty(); }
   bool is_at_log() const { return steps_.front().kind == Kind::kListSegments || steps_.front().kind == Kind::kSegment; }
-  bool is_at_newest_segment() const { return steps_.front().kind == Kind::kSegment && steps_.front().name == newest_segment_; }
 
  private:
   enum class Kind { kManifest, kTable, kValueFiles, kValues, kListSegments, kSegment };
@@ -195,7 +194,6 @@ void Scrubber::finish_step(const Result<uint64_t>& bytes) {
     base::log::warn("the scrub skipped a file", {{"error", suspected_}});
   } else if (pass_->is_at_log()) {
     outcome_.log = suspected_;
-    outcome_.log_needed = pass_->is_at_newest_segment();
   } else {
     outcome_.store = suspected_;
   }

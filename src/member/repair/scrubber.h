@@ -23,7 +23,6 @@ class Scrubber {
  public:
   struct Outcome {
     base::Status store, log;  // the damage found in each
-    bool log_needed = false;  // the damaged segment is the newest, which every start reads
   };
 
   // The arguments outlive this; with a null `store` nothing is scrubbed. `done` runs after each pass.

@@ -11,6 +11,8 @@ namespace member {
 namespace {
 
 constexpr std::string_view kDivergedCause = "data diverged from the majority";
+// A small store is repaired within milliseconds, so probes and clients would never see that it had diverged.
+constexpr base::Duration kDivergedWait = std::chrono::seconds(5);
 // Operators who enable etcd's periodic checks expect their CORRUPT alarm, so those get time to raise it.
 constexpr base::Duration kCorruptAlarmWait = std::chrono::seconds(10);
 
@@ -104,7 +106,7 @@ void SelfRepair::on_diverged(base::Index index) {
   has_diverged_ = true;
   const bool has_etcd_checks =
       config_.corrupt_check_time > base::Duration(0) || config_.feature_gates.enabled(cluster::Feature::kCompactHashCheck);
-  if (has_etcd_checks) restart_from_ = environment_.loop.clock().now() + kCorruptAlarmWait;
+  restart_from_ = environment_.loop.clock().now() + (has_etcd_checks ? kCorruptAlarmWait : kDivergedWait);
   mark(std::string(kDivergedCause).append(" at log index ").append(std::to_string(index.value())));
 }
 
@@ -112,11 +114,9 @@ void SelfRepair::on_scrubbed(const Scrubber::Outcome& outcome) {
   if (!outcome.store.ok()) on_damage(outcome.store);
   log_damage_ = datadir::cause_of(outcome.log);
   if (outcome.log.ok()) return;
+  // The member keeps running. It still knows all that it acknowledged, and a restart could cost the cluster its quorum for
+  // good.
   base::log::error("the log is damaged; this member may be unable to restart", {{"error", outcome.log}});
-  // In this mode the start replaces a member whose log it cannot read.
-  if (outcome.log_needed && config_.initial_cluster_state == "auto" && can_repair_ && !std::exchange(is_ending_, true)) {
-    environment_.loop.post(restart_);
-  }
 }
 
 }  // namespace member
