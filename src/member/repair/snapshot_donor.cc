@@ -5,12 +5,14 @@
 
 #include "base/bytes.h"
 #include "base/log.h"
+#include "cluster/member_client.h"
 #include "datadir/repair/snapshot_fetch.h"
 #include "member/await_worker.h"
 #include "member/maintenance/database_export.h"
 #include "member/node.h"
 #include "member/stall_detector.h"
 #include "net/spawn.h"
+#include "peer/transport.h"
 
 namespace member {
 namespace {
@@ -18,6 +20,7 @@ namespace {
 using base::Status;
 
 constexpr base::Duration kMidEntryRetry = std::chrono::milliseconds(2);
+constexpr base::Duration kRequesterCheckTimeout = std::chrono::seconds(1);
 
 struct Donation {
   std::shared_ptr<rpc::HttpCall> call;
@@ -107,6 +110,24 @@ void begin_donation(asio::io_context& loop, Node& node, const std::shared_ptr<rp
   net::spawn(loop.get_executor(), "repair snapshot", donate(node, donation));
 }
 
+// Member ids are public, so without peer certificates any host can use one. A request in the name of a running member is
+// refused. A member under repair is disconnected, or, while it waits for the leader's snapshot, answers other pages with 503.
+void check_requester(asio::io_context& loop, Node& node, const std::shared_ptr<rpc::HttpCall>& call, base::NodeId to,
+                     base::Index applied_min) {
+  static constexpr std::string_view kRunning = "it is still connected to a running member with this id";
+  if (to == node.id()) return refuse_donation(*call, 403, kRunning);
+  const cluster::Member* const member = node.membership().find(to);
+  if (member == nullptr || !node.environment().peers->active_since(to))
+    return begin_donation(loop, node, call, to, applied_min);
+  peer::Question question;
+  question.target = "/version";
+  node.environment().members->ask(*member, question, kRequesterCheckTimeout, [=, &loop, &node](const auto& answer) {
+    if (call->closed()) return;
+    if (!answer.ok() || answer->status != 503) return refuse_donation(*call, 403, kRunning);
+    begin_donation(loop, node, call, to, applied_min);
+  });
+}
+
 }  // namespace
 
 bool serve_repair_snapshot(asio::io_context& loop, Node& node, const std::shared_ptr<rpc::HttpCall>& call) {
@@ -119,7 +140,7 @@ bool serve_repair_snapshot(asio::io_context& loop, Node& node, const std::shared
   } else if (request.headers.find("x-etcd-cluster-id") != base::hex(node.membership().cluster_id())) {
     refuse_donation(*call, 412, "it belongs to another cluster");
   } else {
-    begin_donation(loop, node, call, base::NodeId(*to), base::Index(*applied_min));
+    check_requester(loop, node, call, base::NodeId(*to), base::Index(*applied_min));
   }
   return true;
 }
