@@ -313,7 +313,8 @@ void Node::start(std::function<void()> on_ready) {
   next_tick_ = environment_.loop.clock().now();
   maintainer_->start();
   std::string seal;
-  if (engine_->apart_bytes() > 0 || *engine_->get(storage::kSealKey, &seal)) {
+  const base::Result<bool> is_sealed = engine_->get(storage::kSealKey, &seal);
+  if (engine_->apart_bytes() > 0 || !is_sealed.ok() || *is_sealed) {
     environment_.loop.after(kReadAllPause, [this] {
       if (!stopping_) read_all_once(*maintainer_, *repair_);
     });
