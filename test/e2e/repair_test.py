@@ -9,6 +9,7 @@ import subprocess
 import tempfile
 import threading
 import unittest
+from datetime import datetime, timedelta
 
 import certificates
 import harness
@@ -22,6 +23,10 @@ SNAPSHOT_PAGE = "/members/snapshot/v1/0"
 def doctor(member):
     report = json.loads(member.ctl("doctor", "--skip-hash", "-w", "json", check=False).stdout)
     return {(item["check"], item["where"]): item for item in (report.get("findings") or []) + (report.get("notes") or [])}
+
+
+def time_of(line):
+    return datetime.strptime(line["ts"], "%Y-%m-%dT%H:%M:%S.%f%z")
 
 
 class Repair(unittest.TestCase):
@@ -54,7 +59,12 @@ class Repair(unittest.TestCase):
             data = fill(cluster)
             leader = cluster.leader()
             path = damage_value(leader, data[b"key5"])
-            leader.ctl("snapshot", "save", leader.root / "saved.db", check=False)
+
+            def is_found():  # Until its commit has ended, the value is read from memory.
+                leader.ctl("snapshot", "save", leader.root / "saved.db", check=False)
+                return "the store is damaged" in leader.log.text()
+
+            wait_until("the damage", is_found)
             self.assertIn(path.name, wait_until_repaired(leader)["cause"])
             self.assertTrue(leader.runs())
             self.assertTrue((store_of(leader).with_name("store.set-aside-1") / path.name).exists())
@@ -95,7 +105,10 @@ class Repair(unittest.TestCase):
             subprocess.run([harness.PROGRAMS / "alter_store_client", store_of(member), "key1", "another value"], check=True,
                            capture_output=True)
             member.launch()
-            self.assertIn("diverged", wait_until_repaired(member)["cause"])
+            verdict = json.loads(wait_for_line(member, "this member's data differs from the majority"))
+            self.assertIn(f"diverged from the majority at log index {verdict['index']}", wait_until_repaired(member)["cause"])
+            restart = json.loads(wait_for_line(member, "restarting for a repair"))
+            self.assertGreater(time_of(restart) - time_of(verdict), timedelta(seconds=3), "probes must see the divergence")
             self.check_data(cluster, data)
 
     def test_two_of_three_with_tls_and_authentication(self):
@@ -138,6 +151,28 @@ class Repair(unittest.TestCase):
             first.start()
             self.check_data(cluster, data)
 
+    def test_a_truncated_log_stays_refused_without_a_readable_store(self):
+        with Cluster() as cluster:
+            data = fill(cluster)
+            for member, kind in zip(cluster.followers(), ("no CURRENT", "no store")):
+                stop(member)
+                DAMAGES[kind](member)
+                (segment,) = (member.data_dir / "member" / "wal").glob("*.wal")
+                size = segment.read_bytes().index(data[b"key10"]) + 100
+                os.truncate(segment, size)
+                self.assertEqual(member.launch().wait(), 1, kind)
+                self.assertIn("ends in the middle of a record", member.log.lines[-1])
+                self.assertEqual(segment.stat().st_size, size)
+
+    def test_members_that_lose_their_directories_do_not_found_an_empty_cluster(self):
+        with Cluster("--scrub-interval=500ms") as cluster:
+            fill(cluster, 2)
+            for member in cluster.members:
+                member.data_dir.rename(member.root / "lost")
+            for member in cluster.members:
+                self.assertEqual(member.wait(60 * harness.PATIENCE), 1)
+                self.assertIn("this member has lost its files", member.log.lines[-1])
+
     def test_what_is_not_repaired(self):
         with Member() as lone:
             lone.ctl("put", "key", "value")
@@ -149,12 +184,18 @@ class Repair(unittest.TestCase):
             switched_off, removed, other = cluster.members
             header = other.status()["header"]
             asker = {"X-Etcd-Cluster-ID": f"{int(header['cluster_id']):x}", "X-Server-From": cluster.id_of(removed)}
-            for changed, status in (({}, 200), ({"X-Etcd-Cluster-ID": "1"}, 412), ({"X-Server-From": "1"}, 403)):
-                self.assertEqual(harness.http_request(other.peer_url, SNAPSHOT_PAGE, headers={**asker, **changed})[0], status)
+
+            def fetch(changed=None):
+                return harness.http_request(other.peer_url, SNAPSHOT_PAGE, headers={**asker, **(changed or {})})[0]
+
+            wait_until("a refusal in the name of a running member", lambda: fetch() == 403)
+            self.assertEqual(fetch({"X-Server-From": cluster.id_of(other)}), 403)
+            self.assertEqual([fetch({"X-Server-From": "1"}), fetch({"X-Etcd-Cluster-ID": "1"})], [403, 412])
             self.assertEqual(harness.http_request(other.peer_url, SNAPSHOT_PAGE)[0], 400)
             stop(removed)
+            wait_until("a snapshot for a member that is down", lambda: fetch() == 200)
             cluster.take_out(removed)
-            wait_until("the removal", lambda: harness.http_request(other.peer_url, SNAPSHOT_PAGE, headers=asker)[0] == 410)
+            wait_until("the removal", lambda: fetch() == 410)
             stop(switched_off)
             switched_off.flags.append("--self-repair=false")
             for member, reason in ((switched_off, "CURRENT is missing"), (removed, "was removed from the cluster")):
