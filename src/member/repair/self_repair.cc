@@ -114,8 +114,7 @@ void SelfRepair::on_scrubbed(const Scrubber::Outcome& outcome) {
   if (!outcome.store.ok()) on_damage(outcome.store);
   log_damage_ = datadir::cause_of(outcome.log);
   if (outcome.log.ok()) return;
-  // The member keeps running. It still knows all that it acknowledged, and a restart could cost the cluster its quorum for
-  // good.
+  // The member keeps running: it still knows all that it acknowledged, and a restart could cost the cluster its quorum.
   base::log::error("the log is damaged; this member may be unable to restart", {{"error", outcome.log}});
 }
 
