@@ -6,6 +6,7 @@ pod's status. The caller must be root, in network and mount namespaces of its ow
 """
 
 import base64
+import contextlib
 import http.client
 import itertools
 import os
@@ -247,8 +248,10 @@ class Pod(threading.Thread):
     def terminate(self, process):
         self.is_ready = False
         deadline = time.monotonic() + self.spec["terminationGracePeriodSeconds"]
-        while process.poll() is None and not send_to_child(process, signal.SIGTERM):
+        # Process 1 never receives a signal that it has no handler for, and one that has just started has none yet.
+        while process.poll() is None and time.monotonic() < deadline and not child_handles(process, signal.SIGTERM):
             time.sleep(harness.LOOK_SECONDS)
+        send_to_child(process, signal.SIGTERM)
         try:
             process.wait(deadline - time.monotonic())
         except subprocess.TimeoutExpired:
@@ -261,13 +264,21 @@ def expand(text, variables):
     return re.sub(r"\$\((\w+)\)", lambda found: variables.get(found[1], found[0]), text)
 
 
+def child_of(process):
+    """Raises ValueError or OSError if the process has no child yet, or no longer."""
+    return int(Path(f"/proc/{process.pid}/task/{process.pid}/children").read_text())
+
+
+def child_handles(process, number):
+    with contextlib.suppress(ValueError, OSError):
+        caught = re.search(r"SigCgt:\s*(\w+)", Path(f"/proc/{child_of(process)}/status").read_text())[1]
+        return bool(int(caught, 16) >> (number - 1) & 1)
+    return False
+
+
 def send_to_child(process, number):
-    """False if the process has no child yet, or no longer."""
-    try:
-        os.kill(int(Path(f"/proc/{process.pid}/task/{process.pid}/children").read_text()), number)
-    except (ValueError, OSError):
-        return False
-    return True
+    with contextlib.suppress(ValueError, OSError):
+        os.kill(child_of(process), number)
 
 
 class Node(threading.Thread):
