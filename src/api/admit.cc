@@ -10,6 +10,7 @@
 #include "member/metrics.h"
 #include "member/watch/leader_guard.h"
 #include "rpc/trace/tracer.h"
+#include "rpc/unnamed_certificate.h"
 
 namespace api {
 
@@ -96,7 +97,8 @@ void serve_unary(member::Node& node, const Method& method, AuditLog* audit, rpc:
 std::string queue_name(member::Node& node, const rpc::CallContext& context) {
   auth::Identity who;
   const std::optional<Status> known = node.access().enabled() ? node.access().identify(context, &who) : std::nullopt;
-  return known && known->ok() && !who.user.empty() ? std::move(who.user) : std::string(context.tls_common_name);
+  if (known && known->ok() && !who.user.empty()) return std::move(who.user);
+  return std::string(context.tls_common_name == rpc::kUnnamedCertificate ? std::string_view() : context.tls_common_name);
 }
 
 // All checks are made when the call starts, so that they hold for the state that it runs in.
