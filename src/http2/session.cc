@@ -562,6 +562,17 @@ void Session::consumed(StreamId id, size_t bytes) {
   if (bytes > 0) (void)nghttp2_session_consume_stream(impl_->session, id, bytes);
 }
 
+void Session::set_stream_windows(uint32_t bytes) {
+  const nghttp2_settings_entry entry{NGHTTP2_SETTINGS_INITIAL_WINDOW_SIZE, bytes};
+  (void)nghttp2_submit_settings(impl_->session, NGHTTP2_FLAG_NONE, &entry, 1);
+}
+
+void Session::widen_window(StreamId id, uint32_t bytes) {
+  const int32_t size = nghttp2_session_get_stream_effective_local_window_size(impl_->session, id);
+  if (size < 0) return;  // The stream is gone.
+  (void)nghttp2_session_set_local_window_size(impl_->session, NGHTTP2_FLAG_NONE, id, size + static_cast<int32_t>(bytes));
+}
+
 void Session::reset(StreamId id, ErrorCode error) {
   (void)nghttp2_submit_rst_stream(impl_->session, NGHTTP2_FLAG_NONE, id, static_cast<uint32_t>(error));
 }

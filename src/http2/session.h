@@ -141,6 +141,11 @@ class Session {
   void resume(StreamId id);
   // The application has used `bytes` of what on_data gave for `id`.
   void consumed(StreamId id, size_t bytes);
+  // Changes the receive window of all streams, open ones too, by a SETTINGS frame. What is left of a window may become
+  // negative.
+  void set_stream_windows(uint32_t bytes);
+  // Enlarges the receive window of one stream.
+  void widen_window(StreamId id, uint32_t bytes);
   void reset(StreamId id, ErrorCode error);
 
   void ping(std::string_view eight_bytes);

@@ -51,7 +51,7 @@ void Call::clear() {
   method_ = nullptr;
   told_dead_ = remote_ended_ = half_close_told_ = headers_sent_ = ended_ = has_source_ = pulling_ = granted_ = false;
   deferred_ = request_broken_ = is_grpc_ = malformed_connection_ = has_authority_ = false;
-  source_busy_ = source_dead_ = false;
+  window_restored_ = source_busy_ = source_dead_ = false;
   for (std::string* text :
        {&path_, &authority_, &verb_, &bad_content_type_, &subtype_, &encoding_, &content_type_, &status_text_}) {
     text->clear();
@@ -184,6 +184,7 @@ void Call::headers_end(bool end_stream) {
     phase_ = Phase::kAnswered;
     if (!refuse_headers()) dispatch();
   }
+  if (phase_ == Phase::kStreaming || phase_ == Phase::kHttp) restore_window();
   if (end_stream) this->end_stream();
 }
 
@@ -280,9 +281,10 @@ void Call::read_unary(std::string_view bytes) {
       case MessageReader::Got::kMore:
         if (granted_) connection_->session().consumed(id_, std::exchange(owed_bytes_, 0));
         if (reserved_bytes_ > 0 && reader_.buffered_bytes() >= kGrowAtOnceBytes) {
-          reader_.message().reserve(granted_ ? reader_.size() : connection_->stream_window_bytes());
+          reader_.message().reserve(granted_ ? reader_.size() : connection_->first_window_bytes());
         }
-        (void)hold_request_bytes(reader_.buffered_bytes(), kHoldStepBytes);
+        if (reader_.mid_message()) count_incomplete(std::min(reader_.size(), connection_->stream_window_bytes()));
+        (void)hold_request_bytes(reader_.buffered_bytes(), held_bytes_ == 0 ? 0 : kHoldStepBytes);
         return;
       case MessageReader::Got::kPrefix:
         prefix_known();
@@ -308,7 +310,9 @@ void Call::read_unary(std::string_view bytes) {
 // As soon as its length is known, which stands in its first five bytes, the connection is asked for a reservation. Once that is
 // granted, credit is given back for each piece that arrives, before anybody has taken it.
 void Call::prefix_known() {
-  if (reserved_bytes_ == 0 && reader_.size() + kMessagePrefixBytes > connection_->stream_window_bytes()) {
+  // The session returns credit in steps of half a window, so a later message of a stream can count on the other half only.
+  const size_t window = phase_ == Phase::kRequest ? connection_->first_window_bytes() : connection_->stream_window_bytes() / 2;
+  if (reserved_bytes_ == 0 && reader_.size() + kMessagePrefixBytes > window) {
     reserved_bytes_ = reader_.size();
     connection_->reserve(this);
   }
@@ -316,8 +320,28 @@ void Call::prefix_known() {
 
 void Call::grant() {
   granted_ = true;
+  restore_window();
   connection_->session().consumed(id_, std::exchange(owed_bytes_, 0));
   connection_->mark_dirty();
+}
+
+// Only unary requests without a reservation are held back. Keep-alives and watches must go on.
+void Call::window_narrowed() {
+  if (granted_ || phase_ == Phase::kStreaming || phase_ == Phase::kHttp) {
+    restore_window();
+  } else if (phase_ == Phase::kRequest && reader_.mid_message()) {
+    prefix_known();
+  }
+}
+
+void Call::restore_window() {
+  const uint32_t missing = connection_->stream_window_bytes() - connection_->first_window_bytes();
+  if (missing > 0 && !std::exchange(window_restored_, true)) connection_->session().widen_window(id_, missing);
+}
+
+void Call::count_incomplete(size_t bytes) {
+  connection_->remove_incomplete(std::exchange(incomplete_bytes_, bytes));
+  connection_->add_incomplete(bytes);
 }
 
 void Call::give_back_reservation() {
@@ -375,6 +399,7 @@ void Call::request_broken(Status why) {
 }
 
 void Call::dispatch_unary() {
+  count_incomplete(0);
   if (!hold_request_bytes(request_.size() + kCallBytes, 0)) return;
   unanswered_bytes_ = held_bytes_;
   connection_->add_unanswered(unanswered_bytes_);
@@ -622,6 +647,7 @@ void Call::stop(const Status& why) {
 void Call::stream_closed(const Status& why) {
   if (http_ != nullptr) http_->stream_closed();
   give_back_reservation();
+  count_incomplete(0);
   note_answered();
   // A unary request stays in memory until its handler is done, also if the client has cancelled it.
   if (!home_active_ || method_->stream) peer_->account->release_request(held_bytes_);

@@ -54,6 +54,8 @@ class Call final : public detail::UnaryState, public http2::Body {
   void stop(const base::Status& why);
   // More of the reserved window was granted by the connection.
   void grant();
+  // The connection's first_window_bytes() has shrunk.
+  void window_narrowed();
   http2::StreamId id() const { return id_; }
   uint32_t reserved_bytes() const { return reserved_bytes_; }
   bool granted() const { return granted_; }
@@ -115,6 +117,8 @@ class Call final : public detail::UnaryState, public http2::Body {
   void read_unary(std::string_view bytes);
   base::Status unpack(std::string& message);
   void prefix_known();
+  void restore_window();
+  void count_incomplete(size_t bytes);
   void request_broken(base::Status why);
   void give_back_reservation();
   void dispatch_unary();
@@ -155,6 +159,7 @@ class Call final : public detail::UnaryState, public http2::Body {
   bool has_source_ = false;
   bool pulling_ = false;
   bool granted_ = false;
+  bool window_restored_ = false;
   bool deferred_ = false;  // the session waits for resume()
   bool request_broken_ = false;
   std::string path_, authority_, verb_, bad_content_type_, subtype_, encoding_;
@@ -171,6 +176,7 @@ class Call final : public detail::UnaryState, public http2::Body {
   uint32_t reserved_bytes_ = 0;
   size_t held_bytes_ = 0;        // of the request, counted in the connection's account
   size_t unsent_bytes_ = 0;      // of the response, likewise
+  size_t incomplete_bytes_ = 0;  // counted in GrpcConnection::add_incomplete()
   size_t unanswered_bytes_ = 0;  // counted in GrpcConnection::add_unanswered()
   std::vector<Piece> pieces_;
   size_t first_piece_ = 0, piece_offset_ = 0, queued_ = 0;

@@ -28,6 +28,13 @@ uint32_t stream_window_for(const MemoryBudget& budget) {
       std::clamp<size_t>(budget.limit_bytes() / kWindowsPerBudget, kWindowBytesMin, http2::kStreamWindowBytes));
 }
 
+// Small enough that the first windows of all the streams that a connection may open fill only half of the request share.
+uint32_t narrow_window_for(const MemoryBudget& budget) {
+  constexpr size_t kWindowBytesMin = 512, kWindowBytesMax = 16 * 1024;
+  const size_t bytes = budget.request_bytes_max() / 2 / http2::kStreamsPerConnectionMax;
+  return static_cast<uint32_t>(std::clamp(bytes, kWindowBytesMin, kWindowBytesMax));
+}
+
 http2::SessionOptions session_options(const ServerOptions& options, uint32_t stream_window_bytes) {
   http2::SessionOptions out;
   out.stream_window_bytes = stream_window_bytes;
@@ -121,6 +128,7 @@ bool GrpcConnection::feed(std::string_view bytes) {
   ping_unanswered_ = false;
   in_turn_ = true;
   const Status fed = session_.feed(bytes, last_read_);
+  if (fed.ok() && should_narrow_windows()) narrow_windows();
   in_turn_ = false;
   if (last_method_ != nullptr && last_method_->pace == Pace::kPrompt) stream_->set_patient(false);
   return fed.ok();
@@ -311,6 +319,22 @@ void GrpcConnection::on_ping(std::string_view eight_bytes, bool ack) {
 }
 
 // --- backpressure ---
+
+bool GrpcConnection::should_narrow_windows() const {
+  constexpr size_t kWindowsMax = 16, kWindowsMaxIfShortOfMemory = 2;
+  if (first_window_bytes_ < stream_window_bytes_) return false;
+  if (incomplete_bytes_ <= kWindowsMaxIfShortOfMemory * stream_window_bytes_) return false;
+  return incomplete_bytes_ > kWindowsMax * stream_window_bytes_ || peer_->account->requests_are_short_of_memory();
+}
+
+// Clients send a frame of each request in turn, so thousands of requests would all fill their windows before one is complete.
+// Pausing cannot help, because incomplete requests free no memory. Instead the connection's windows shrink, for the rest of its
+// life, so that all but small requests need a reservation and wait at the client.
+void GrpcConnection::narrow_windows() {
+  first_window_bytes_ = narrow_window_for(*core_->budget);
+  session_.set_stream_windows(first_window_bytes_);
+  for (Call* call : calls_) call->window_narrowed();
+}
 
 // Only complete requests count: they are answered without further input, so the pause ends. A client with unread responses is
 // not paused, because they may need its window updates.

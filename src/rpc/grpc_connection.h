@@ -51,7 +51,12 @@ class GrpcConnection final : public Connection, private http2::Events {
   bool is_tls() const { return stream_->is_tls(); }
   void mark_dirty();
   MemoryAccount& account() { return *peer_->account; }
+  // The window that a stream starts with, and that of a stream which is not held back. They differ after narrow_windows().
+  uint32_t first_window_bytes() const { return first_window_bytes_; }
   uint32_t stream_window_bytes() const { return stream_window_bytes_; }
+  // Count what the client may send, without a reservation, for the unary requests that have arrived in part.
+  void add_incomplete(size_t bytes) { incomplete_bytes_ += bytes; }
+  void remove_incomplete(size_t bytes) { incomplete_bytes_ -= bytes; }
   // A request is larger than a stream's window: the call gets credit now, or in turn when others are done.
   void reserve(Call* call) { loop_->reservations().request(reservations_, call); }
   void unreserve(Call* call) { loop_->reservations().release(reservations_, call); }
@@ -70,6 +75,8 @@ class GrpcConnection final : public Connection, private http2::Events {
   void on_settings(uint32_t) override;
   void on_progress_sent() override { forgive_pings_ = true; }
 
+  bool should_narrow_windows() const;
+  void narrow_windows();
   bool should_pause() const;
   asio::awaitable<void> pause();
   bool read_some();
@@ -90,9 +97,11 @@ class GrpcConnection final : public Connection, private http2::Events {
   PeerInfo* peer_;
   const Method* last_method_ = nullptr;
   const uint32_t stream_window_bytes_;
+  uint32_t first_window_bytes_ = stream_window_bytes_;
   http2::Session session_;
   std::vector<Call*> calls_;      // open streams
   Reservations::Client reservations_;
+  size_t incomplete_bytes_ = 0;
   size_t unanswered_bytes_ = 0;
 
   bool reading_ = false;  // go_on() has not seen the end

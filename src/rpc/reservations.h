@@ -3,6 +3,7 @@
 // take turns. Owner: one net loop.
 #pragma once
 
+#include <array>
 #include <chrono>
 #include <cstddef>
 #include <list>
@@ -23,7 +24,15 @@ class Reservations {
  public:
   // The state of one connection.
   struct Client {
-    std::map<http2::StreamId, Call*> waiting;
+    using Queue = std::map<http2::StreamId, Call*>;
+    bool is_waiting() const { return !waiting[0].empty() || !waiting[1].empty(); }
+    Queue& queue_of(const Call* call);
+    // REQUIRES: is_waiting().
+    Queue& next_queue() { return waiting[waiting[preferred].empty() ? 1 - preferred : preferred]; }
+
+    // Medium and large messages take turns, so that neither kind waits behind a flood of the other.
+    std::array<Queue, 2> waiting;
+    size_t preferred = 0;
     size_t bytes = 0;
     std::list<Client*>::iterator turn;  // valid while calls wait
   };
@@ -33,7 +42,7 @@ class Reservations {
   Reservations(const Reservations&) = delete;
   Reservations& operator=(const Reservations&) = delete;
 
-  // One message may always be reserved, whatever its size. Connections without a reservation may use a quarter more.
+  // One message may always be reserved, whatever its size. Connections that have reserved little may use up to a quarter more.
   void set_bytes_max(size_t bytes) { bytes_max_ = bytes; }
   // Calls Call::grant() now or later.
   void request(Client& client, Call* call);
@@ -41,6 +50,7 @@ class Reservations {
   void release(Client& client, Call* call);
 
  private:
+  size_t limit_for(const Client& client) const;
   void grant_what_fits();
   void grant_first(Client& client);
   void relieve_stall();

@@ -3,11 +3,21 @@
 
 #include <doctest/doctest.h>
 
+#include <algorithm>
+
 #include "unit/rpc/test_client.h"
 
 namespace {
 
 constexpr size_t kMiB = size_t{1} << 20;
+
+asio::awaitable<base::Status> acknowledge_messages(std::shared_ptr<rpc::ServerStream> stream) {
+  for (;;) {
+    const base::Result<std::optional<std::string>> message = co_await stream->read();
+    if (!message.ok() || !*message) co_return base::Status();
+    (void)stream->try_write("ok", nullptr);
+  }
+}
 
 // A server with the smallest budget. "/t.T/Hold" keeps its calls; "/t.T/Big" answers with a megabyte.
 struct BudgetRig {
@@ -15,6 +25,7 @@ struct BudgetRig {
     server->set_memory_budget(budget);
     server->add_unary("/t.T/Hold", [this](rpc::UnaryCall call) { held.push_back(std::move(call)); });
     server->add_unary("/t.T/Big", [](rpc::UnaryCall call) { call.finish(std::string(kMiB, 'a')); });
+    server->add_stream("/t.T/Acknowledge", acknowledge_messages);
   }
   size_t answer_held() {
     for (rpc::UnaryCall& call : held) call.finish(std::string("done"));
@@ -65,6 +76,62 @@ TEST_CASE("memory budget: more requests than fit are delayed, not refused") {
     REQUIRE(client->pump([&] { return rig.budget->request_bytes() == 0; }));
     CHECK(rig.budget->refusals() == 0);
   }
+}
+
+TEST_CASE("memory budget: more first windows than fit are delayed, and streams go on meanwhile") {
+  for (const bool split : {false, true}) {
+    BudgetRig rig(split);
+    auto client = rpc_test::Client::connect(rig.world, *rig.server);
+    const auto round_trip = [&](http2::StreamId id) {
+      const size_t before = client->reply(id).messages.size();
+      client->send(id, rpc_test::framed(std::string(20'000, 's')));
+      REQUIRE(client->pump([&] { return client->reply(id).messages.size() > before; }, std::chrono::seconds(60)));
+    };
+    const http2::StreamId earlier = client->call("/t.T/Acknowledge", "", {}, true);
+    round_trip(earlier);
+
+    constexpr size_t kCalls = 700, kBytes = 70'000;
+    static_assert(kCalls * 64 * 1024 > rpc::kMemoryBudgetMin / 2);
+    for (size_t i = 0; i < kCalls; ++i) client->call("/t.T/Hold", rpc_test::framed(std::string(kBytes, 'q')));
+    REQUIRE(client->pump([&] { return !rig.held.empty(); }, std::chrono::seconds(60)));
+    for (int i = 0; i < 1000; ++i) client->turn();
+    const http2::StreamId later = client->call("/t.T/Acknowledge", "", {}, true);
+    for (const http2::StreamId id : {earlier, later, earlier, later, earlier, later}) round_trip(id);
+    REQUIRE(rig.budget->refusals() == 0);
+    size_t answered = 0;
+    REQUIRE(client->pump([&] { return (answered += rig.answer_held()) == kCalls; }, std::chrono::seconds(60)));
+    CHECK(rig.budget->refusals() == 0);
+  }
+}
+
+TEST_CASE("memory budget: a stream's message arrives although credit for the previous one is still owed") {
+  BudgetRig rig(false);
+  auto client = rpc_test::Client::connect(rig.world, *rig.server);
+  const http2::StreamId id = client->call("/t.T/Acknowledge", "", {}, true);
+  for (const size_t bytes : {size_t{30'000}, size_t{60'000}}) {  // The window is 64 KiB.
+    const size_t before = client->reply(id).messages.size();
+    client->send(id, rpc_test::framed(std::string(bytes, 's')));
+    REQUIRE(client->pump([&] { return client->reply(id).messages.size() > before; }));
+  }
+}
+
+TEST_CASE("memory budget: a medium request overtakes the large ones of its connection") {
+  BudgetRig rig(false);
+  auto client = rpc_test::Client::connect(rig.world, *rig.server);
+  constexpr size_t kCalls = 100, kMediumBytes = 10'000;
+  for (size_t i = 0; i < kCalls; ++i) client->call("/t.T/Hold", rpc_test::framed(std::string(kMiB / 2, 'q')));
+  for (int i = 0; i < 500; ++i) client->turn();
+  client->call("/t.T/Hold", rpc_test::framed(std::string(kMediumBytes, 'm')));
+  size_t overtaken_by = 0;
+  const auto has_arrived = [&] {
+    if (std::ranges::any_of(rig.held, [&](const rpc::UnaryCall& call) { return call.request().size() == kMediumBytes; })) {
+      return true;
+    }
+    overtaken_by += rig.answer_held();
+    return false;
+  };
+  REQUIRE(client->pump(has_arrived, std::chrono::seconds(60)));
+  CHECK(overtaken_by < kCalls / 2);
 }
 
 TEST_CASE("memory budget: a connection whose small requests wait is read more slowly") {
