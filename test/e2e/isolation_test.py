@@ -2,6 +2,7 @@
 """A flood of requests beside a polite client. The tests compare the order in which requests are served, never times."""
 
 import base64
+import contextlib
 import json
 import re
 import subprocess
@@ -28,6 +29,16 @@ def queued(member, lane):
     return metric(member, f'etcd_server_request_queue_length{{lane="{lane}"}}')
 
 
+def running(member, lane):
+    return metric(member, f'etcd_server_request_queue_running{{lane="{lane}"}}')
+
+
+def log_in(member, user):
+    """The metadata of that user's calls."""
+    body = member.get("/v3/auth/authenticate", "POST", json.dumps({"name": user, "password": "secret"}))[2]
+    return [(b"token", json.loads(body)["token"].encode())]
+
+
 def put(key):
     return field(1, key) + field(2, b"v")
 
@@ -39,12 +50,12 @@ def revision_of(response):
 class Flood:
     """Sends requests without waiting, and collects the responses on a thread. A failed request has an empty one."""
 
-    def __init__(self, url, path, messages):
+    def __init__(self, url, path, messages, metadata=()):
         self.connection = Connection(url, window=2 ** 30, seconds=120)
         self.responses, self.count = {}, len(messages)
         self.reader = threading.Thread(target=self.read, daemon=True)
         self.reader.start()
-        headers = call_headers(path)
+        headers = call_headers(path, metadata)
         self.connection.send(*(frame(HEADERS, END_HEADERS, 2 * i + 1, headers) + frame(DATA, END_STREAM, 2 * i + 1, grpc(one))
                                for i, one in enumerate(messages)))
 
@@ -76,13 +87,14 @@ class Isolation(unittest.TestCase):
         # The followers are paused while the queue fills. The long election timeout keeps the leader and the requests alive.
         with harness.Cluster(f"--net-threads={self.NET_THREADS}", "--election-timeout=50000", "--enable-v2") as cluster:
             leader, followers = cluster.leader(), cluster.followers()
+            lease = leader.ctl("lease", "grant", "600").stdout.split()[1]
             for follower in followers:
                 follower.pause()
             events = [put(b"/registry/events/%d" % i) for i in range(FLOOD)]
             flood = Flood(leader.client_url, PUT, [*events, put(b"/registry/pods/one")])
             waiting = FLOOD + 1 - RUNNING_MAX
             harness.wait_until("the queue is full", lambda: queued(leader, "write") == waiting and
-                               metric(leader, 'etcd_server_request_queue_running{lane="write"}') == RUNNING_MAX, 60)
+                               running(leader, "write") == RUNNING_MAX, 60)
 
             other = Flood(leader.client_url, PUT, [put(b"/registry/events/other")])
             with ThreadPoolExecutor(2) as pool:
@@ -93,6 +105,9 @@ class Isolation(unittest.TestCase):
                     harness.wait_until("they are queued too", lambda: queued(leader, "write") == waiting + 3)
                     self.assertEqual(leader.ctl("get", "none", "--consistency=s").stdout, "")
                     self.assertIsNotNone(leader.status())
+                    self.assertIn("TTL(600)", leader.ctl("lease", "keep-alive", "--once", lease).stdout)
+                    self.assertEqual(leader.get("/livez")[0], 200)
+                    self.assertIn(leader.client_url, leader.ctl("member", "list", "--consistency=s").stdout)
                 finally:
                     for follower in followers:
                         follower.resume()
@@ -103,12 +118,41 @@ class Isolation(unittest.TestCase):
             for revision in revision_of(responses[-1]), revision_of(other.finish()[0]), through_gateway:
                 self.assertLess(revision, RUNNING_MAX + 100)
 
+    def test_more_connections_give_a_user_no_larger_share(self):
+        flags = f"--net-threads={self.NET_THREADS}", "--election-timeout=50000", "--bcrypt-cost=4"
+        with harness.Cluster(*flags) as cluster, contextlib.ExitStack() as connections:
+            leader, followers = cluster.leader(), cluster.followers()
+            for user in "root", "polite":
+                leader.ctl("user", "add", f"{user}:secret")
+                leader.ctl("user", "grant-role", user, "root")
+            leader.ctl("auth", "enable")
+            noisy, polite = log_in(leader, "root"), log_in(leader, "polite")
+            for follower in followers:
+                follower.pause()
+            try:
+                flood = Flood(leader.client_url, PUT, [put(b"key")] * RUNNING_MAX, noisy)
+                harness.wait_until("no further write can start", lambda: running(leader, "write") == RUNNING_MAX, 60)
+                for _ in range(300):
+                    connections.enter_context(Connection(leader.client_url)).start(PUT, put(b"key"), noisy)
+                harness.wait_until("each connection has a write queued", lambda: queued(leader, "write") == 300)
+                other = Flood(leader.client_url, PUT, [put(b"key")], polite)
+                harness.wait_until("the other user's is queued", lambda: queued(leader, "write") == 301)
+            finally:
+                for follower in followers:
+                    follower.resume()
+            self.assertEqual(flood.finish().count(b""), 0)
+            self.assertLess(revision_of(other.finish()[0]), RUNNING_MAX + 100)
+
     def test_more_large_writes_than_fit_the_budget_are_all_served(self):
         member = self.member(f"--memory-budget-bytes={64 * MB}")
-        done = subprocess.run([harness.SERVER, "benchmark", f"--endpoints={member.client_url}", "--conns=5", "--clients=80",
-                               "put", "--total=80", "--val-size=1000000"], capture_output=True, text=True, timeout=300)
-        self.assertEqual(done.returncode, 0, done.stderr)
-        self.assertEqual(member.status()["header"]["revision"], "81", done.stdout)
+        revision = 1
+        for connections, writes, size in (5, 80, 1_000_000), (1, 700, 70_000):
+            done = subprocess.run([harness.SERVER, "benchmark", f"--endpoints={member.client_url}", f"--conns={connections}",
+                                   f"--clients={writes}", "put", f"--total={writes}", f"--val-size={size}"],
+                                  capture_output=True, text=True, timeout=300)
+            self.assertEqual(done.returncode, 0, done.stderr)
+            revision += writes
+            self.assertEqual(member.status()["header"]["revision"], str(revision), done.stdout)
 
     def test_range_streams_take_turns(self):
         member = self.member()
