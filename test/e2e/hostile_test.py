@@ -18,7 +18,9 @@ MB = 1024 * 1024
 
 class Hostile(unittest.TestCase):
     def setUp(self):
-        self.member = harness.Member().start()
+        # The default budget depends on the machine's memory, and a small one would prevent the bursts below.
+        flags = [f"--memory-budget-bytes={1024 * MB}"] if harness.is_ours() else []
+        self.member = harness.Member(*flags).start()
         self.addCleanup(self.member.remove)
         with Connection(self.member.client_url) as connection:
             connection.call(PUT, field(1, b"key") + field(2, b"value"))
