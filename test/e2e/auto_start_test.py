@@ -138,6 +138,58 @@ class AutoStart(unittest.TestCase):
             self.has_key(member)
             self.assertEqual(len(json.loads(member.ctl("member", "list", "-w", "json").stdout)["members"]), 3)
 
+    def test_volume_that_was_rolled_back_joins_under_a_new_id(self):
+        # One voter, so that the leader cannot change: a new one would not know what the member has acknowledged.
+        with Cluster(AUTO, size=1) as cluster:
+            leader = cluster.members[0]
+            member = cluster.add(learner=True)
+            member.flags.append("--initial-cluster-state=existing")
+            member.start().stop()
+            shutil.copytree(member.data_dir, member.root / "copy")
+            old_id = cluster.id_of(member)
+            cluster.put("key", "value")
+            index = int(leader.status()["raftIndex"])
+            member.start()
+
+            def acknowledged():
+                return int(json.loads(harness.http_request(leader.peer_url, "/members/auto")[2])["acknowledged"][old_id], 16)
+            wait_until("the acknowledgement", lambda: acknowledged() >= index)
+            wipe(member)
+            (member.root / "copy").rename(member.data_dir)
+            member.flags += [AUTO, PATIENT]
+            self.logs(member.launch(), "lacks entries that it has acknowledged")
+            self.logs(member, harness.READY)
+            self.has_key(member, "--consistency=s")
+            members = json.loads(leader.ctl("member", "list", "-w", "json").stdout)["members"]
+            self.assertNotIn(int(old_id, 16), [listed["ID"] for listed in members])
+
+    def test_copy_of_a_running_member_joins_under_its_own_id(self):
+        with Cluster(AUTO, size=1) as cluster:
+            original = cluster.members[0]
+            cluster.put("key", "value")
+            original.stop()
+            copy = self.member(*original.flags, PATIENT, name="m1")
+            shutil.copytree(original.data_dir, copy.data_dir)
+            original.start()
+            self.logs(copy.launch(), harness.READY)
+            self.assertNotEqual(copy.status()["header"]["member_id"], original.status()["header"]["member_id"])
+            self.has_key(copy, "--consistency=s")
+
+    def test_forgotten_force_new_cluster_does_not_split_a_running_cluster(self):
+        with Cluster(AUTO) as cluster:
+            member = cluster.members[0]
+            member.stop()
+            member.flags += [PATIENT, "--force-new-cluster"]
+            self.logs(member.launch(), "start without --force-new-cluster")
+            self.assertEqual(member.wait(SECONDS_MAX), 1)
+
+    def test_unlisted_member_with_data_prevents_a_founding(self):
+        founder = self.member(AUTO, "--election-timeout=5000", name="m0")
+        unlisted = self.member(AUTO, f"--initial-cluster=m0={founder.peer_url}", name="m1")
+        (unlisted.data_dir / "member/snap").mkdir(parents=True)
+        self.waits(unlisted.launch(), "no running member answers")
+        self.waits(founder.launch(), "has data, but is not running")
+
     def test_two_of_three_lost_wait_until_an_operator_decides(self):
         with Cluster(AUTO, "--max-learners=2") as cluster:
             survivor, *lost = cluster.members

@@ -256,7 +256,7 @@ void Site::tick() {
     // A member keeps trying to open streams to its peers.
     for (const auto& [peer_id, member] : host->node()->membership().members()) {
       Host* peer = find(member.peer_urls.front());
-      if (peer->is_waiting() && peer->partition == host->partition) peer->starter().on_raft_request({host->url()});
+      if (peer->is_waiting() && peer->partition == host->partition) peer->starter().on_peer_request({host->url()});
     }
   }
   if (is_writing_ && world_.rng().one_in(3)) write();

@@ -14,8 +14,6 @@
 #include "cluster/member_client.h"
 #include "cluster/transport_security.h"
 #include "datadir/auto_start/starter.h"
-#include "datadir/auto_start/volume.h"
-#include "datadir/data_dir.h"
 #include "io/real_disk.h"
 #include "net/asio_loop.h"
 #include "net/listener.h"
@@ -131,14 +129,12 @@ Status WaitingProcess::open_ports() {
 
 rpc::HttpResponse WaitingProcess::answer_peer(const rpc::HttpRequest& http) {
   const std::string path = web::parse_target(http.target).path;
+  peer::Request request;
+  request.header = [&http](std::string_view name) { return http.headers.find(name); };
+  starter_.on_peer_request(peer::sender_of(request).urls);
   if (path == datadir::auto_start::kReportPath) {
     if (http.method != "GET") return web::method_not_allowed("GET");
     return web::with_body("application/json", datadir::auto_start::to_json(starter_.report()));
-  }
-  if (path.starts_with("/raft")) {
-    peer::Request request;
-    request.header = [&http](std::string_view name) { return http.headers.find(name); };
-    starter_.on_raft_request(peer::sender_of(request).urls);
   }
   return web::plain_error(503, "the member has not started yet");
 }
@@ -186,12 +182,6 @@ Status wait_until_startable(const cluster::Config& config, uint64_t seed) {
     base::log::warn(
         "peer certificates are not checked, so any host that reaches the peer port and knows "
         "--initial-cluster-token can join the cluster; set --peer-client-cert-auth");
-  }
-  if (config.force_new_cluster) {  // The operator has decided; the other members are not asked.
-    io::RealDisk disk;
-    const Result<bool> has_log = datadir::has_log(config, disk);
-    if (!has_log.ok()) return has_log.status();
-    if (*has_log) return datadir::auto_start::discard_next_member_id(config, disk);
   }
   return WaitingProcess(config, seed).run();
 }

@@ -65,13 +65,60 @@ bool any_has_seen_running(const Answers& answers, base::NodeId id) {
 
 // --- a member with a log ---
 
+// A copy of a data directory has the id of the original. If both ran, that id would vote and acknowledge entries twice.
+std::optional<Decision> avoid_duplicate_id(const LocalState& local, const Contacts& contacts) {
+  std::optional<Decision> out;
+  for (const Contact& contact : contacts) {
+    if (!contact.answer.ok() || contact.answer->id != local.id || contact.answer->cluster_id != local.cluster_id) continue;
+    const std::string reason = label(contact) + " has a copy of the data directory of " + member_text(local.id);
+    if (contact.answer->state == State::kRunning) return new_id(VolumeState::kDamaged, reason + ", and is running");
+    if (contact.answer->name != local.name) out = wait_for(reason, "stop one of the two, and move its data directory away");
+  }
+  return out;
+}
+
+// A log can look sound although it lacks entries that it has acknowledged: the volume was rolled back, or its last records were
+// damaged. Only a leader of a later term may have truncated them, so an earlier leader's report proves nothing.
+bool has_lost_entries(const LocalState& local, const Answers& own) {
+  return std::ranges::any_of(own, [&](const Contact* contact) {
+    const Report& report = *contact->answer;
+    const auto stored = report.acknowledged.find(local.id);
+    return report.term >= local.term && stored != report.acknowledged.end() && stored->second > local.last_index;
+  });
+}
+
+// A flag that was left in place would split the cluster at this member's next start, and the others would drop their writes.
+Decision decide_forced(const LocalState& local, const Contacts& contacts) {
+  const Answers running = answers_where(local, contacts, is_running);
+  for (const Contact* contact : running) {
+    const Report& report = *contact->answer;
+    size_t voters = 0, present = 0;
+    for (const cluster::Member& member : report.members) {
+      if (member.is_learner) continue;
+      ++voters;
+      const auto is_member = [&](const Contact* other) {
+        return other->answer->id == member.id && other->answer->cluster_id == report.cluster_id;
+      };
+      if (std::ranges::any_of(running, is_member)) ++present;
+    }
+    if (2 * present <= voters) continue;
+    return act(Action::kFail, "a quorum of cluster " + base::hex(report.cluster_id) + " is running, including " +
+                                  label(*contact) + "; start without --force-new-cluster, or stop those members first");
+  }
+  return act(Action::kRun);
+}
+
 Decision decide_restart(const LocalState& local, const Contacts& contacts) {
+  if (std::optional<Decision> duplicate = avoid_duplicate_id(local, contacts)) return std::move(*duplicate);
   const Answers own = answers_where(local, contacts, [&](const Report& r) { return r.cluster_id == local.cluster_id; });
   if (any_has_removed(own, local.id)) {
     return new_id(VolumeState::kRemoved, member_text(local.id) + " was removed from the cluster");
   }
   if (local.log_is_empty && any_has_seen_running(own, local.id)) {
     return new_id(VolumeState::kDamaged, member_text(local.id) + " has run before, but its log is empty");
+  }
+  if (has_lost_entries(local, own)) {
+    return new_id(VolumeState::kDamaged, "the log of " + member_text(local.id) + " lacks entries that it has acknowledged");
   }
   const Answers rivals = answers_where(local, contacts, [&](const Report& report) {
     return std::ranges::any_of(report.members,
@@ -273,6 +320,7 @@ Decision wait_for_cluster(const LocalState& local, const Contacts& contacts) {
 }  // namespace
 
 Decision decide(const LocalState& local, const std::vector<Contact>& contacts) {
+  if (local.is_forced) return decide_forced(local, contacts);
   if (local.volume == VolumeState::kLog) return decide_restart(local, contacts);
   const auto has_our_token = [&](const Report& r) { return r.state == State::kPlain || r.token_digest == local.token_digest; };
   const Answers running = answers_where(local, contacts, [&](const Report& r) { return is_running(r) && has_our_token(r); });

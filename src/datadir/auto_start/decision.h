@@ -27,7 +27,10 @@ struct LocalState {
   base::NodeId id;          // kLog: from the log; otherwise an id that has never been used in Raft
   uint64_t cluster_id = 0;  // kLog and kRemoved
   bool log_is_empty = false;
-  std::string damage;  // kDamaged: what is wrong, and the way out
+  base::Term term;         // kLog: the highest in the log
+  base::Index last_index;  // kLog
+  bool is_forced = false;  // --force-new-cluster is set, and there is a log, sound or not
+  std::string damage;      // kDamaged: what is wrong, and the way out
 
   bool has_listened = false;  // for long enough that the members of an existing cluster would have connected
   // nullopt: not read yet. Ok: there is no backup URL, or it holds no cluster. Otherwise why it forbids founding.

@@ -49,6 +49,18 @@ class FieldReader {
     for (const json& item : array(key)) out.insert(NodeId(hex_of(item.is_string() ? item.get<std::string>() : "", key)));
     return out;
   }
+  std::map<NodeId, base::Index> indexes(const char* key) {
+    std::map<NodeId, base::Index> out;
+    const auto found = object_.find(key);
+    if (found == object_.end() || !found->is_object()) {
+      reject(key);
+      return out;
+    }
+    for (auto item = found->begin(); item != found->end(); ++item) {
+      out[NodeId(hex_of(item.key(), key))] = base::Index(hex_of(item->is_string() ? item->get<std::string>() : "", key));
+    }
+    return out;
+  }
   std::vector<cluster::Member> members(const char* key) {
     std::vector<cluster::Member> out;
     for (const json& item : array(key)) {
@@ -108,6 +120,9 @@ std::string to_json(const Report& report) {
   out["members"] = member_array(report.members);
   out["removed"] = json::array();
   for (const NodeId id : report.removed) out["removed"].push_back(base::hex(id.value()));
+  out["term"] = base::hex(report.term.value());
+  out["acknowledged"] = json::object();
+  for (const auto& [id, index] : report.acknowledged) out["acknowledged"][base::hex(id.value())] = base::hex(index.value());
   return dump(out);
 }
 
@@ -128,6 +143,8 @@ Result<Report> parse_report(std::string_view text) {
   out.leader = NodeId(fields.hex("leader"));
   out.members = fields.members("members");
   out.removed = fields.ids("removed");
+  out.term = base::Term(fields.hex("term"));
+  out.acknowledged = fields.indexes("acknowledged");
   if (!fields.status().ok()) return fields.status();
   return out;
 }

@@ -1,12 +1,13 @@
 // What members that run with --initial-cluster-state auto say to each other on the peer port, as JSON. Pure.
 //
-//   GET  /members/auto        a Report
+//   GET  /members/auto        a Report; a member that has data sends its X-PeerURLs
 //   POST /members/auto/join   a JoinRequest; 200: one step was made, or none is left; otherwise the reason as text
 //
 // Members without the flag, and Go etcd, answer both with 404.
 #pragma once
 
 #include <cstdint>
+#include <map>
 #include <set>
 #include <string>
 #include <string_view>
@@ -48,6 +49,8 @@ struct Report {
   base::NodeId leader;
   std::vector<cluster::Member> members;  // ascending by id
   std::set<base::NodeId> removed;
+  base::Term term;
+  std::map<base::NodeId, base::Index> acknowledged;  // leader only: the last entry that each member has stored in `term`
 
   friend bool operator==(const Report&, const Report&) = default;
 };

@@ -71,7 +71,7 @@ Status Starter::open(const WaitForLock& wait_for_lock) {
   for (const auto& [name, urls] : local_.founders) contacts_.push_back({.founder_name = name, .urls = net::texts(urls)});
   if (Status seen = inspect_volume(config_, parts_.disk, wait_for_lock, &local_); !seen.ok()) return seen;
   if (local_.volume == VolumeState::kLog) return {};
-  if (local_.volume == VolumeState::kDamaged) {
+  if (local_.volume == VolumeState::kDamaged && !local_.is_forced) {
     base::log::warn("the log is lost or damaged; this member can only join again under a new id", {{"error", local_.damage}});
   }
   const Result<base::NodeId> id = next_member_id(config_, parts_.disk, rng_);
@@ -121,6 +121,10 @@ void Starter::begin_round() {
 void Starter::ask(size_t contact, std::string_view path) {
   peer::Question question;
   question.target = path;
+  // An empty founder must learn of this member's data, also if its --initial-cluster does not list this member.
+  if (local_.volume != VolumeState::kEmpty && !local_.peer_urls.empty()) {
+    question.fields.emplace_back("X-PeerURLs", local_.peer_urls.front());
+  }
   // A member with a log starts without answers, so it waits less for them.
   const base::Duration election = std::chrono::milliseconds(config_.election_ms);
   const base::Duration timeout = local_.volume == VolumeState::kLog ? election : std::max(election, kReportTimeout);

@@ -42,8 +42,8 @@ class Starter {
 
   // The answer to GET kReportPath.
   Report report() const;
-  // A Raft request has arrived from a member with these peer URLs, so a cluster counts on this address.
-  void on_raft_request(const std::vector<std::string>& peer_urls) { add_contact(peer_urls); }
+  // A request has arrived from a member that has data and these peer URLs, so a cluster counts on this address.
+  void on_peer_request(const std::vector<std::string>& peer_urls) { add_contact(peer_urls); }
   // What it waits for.
   const std::string& reason() const { return reason_; }
 

@@ -94,6 +94,8 @@ Status inspect_log(const cluster::Config& config, io::Disk& disk, const Result<F
     local->volume = VolumeState::kLog;
     local->id = NodeId(metadata.nodeid());
     local->cluster_id = metadata.clusterid();
+    local->term = std::max(log.state.term, log.entries.empty() ? log.start.term : log.entries.back().term);
+    local->last_index = log.entries.empty() ? log.start.index : log.entries.back().index;
     return Status(Code::kCancelled, "inspection only");
   };
   const Status seen = storage::Wal::open_newest(disk, config.effective_wal_dir(), wal_options(config), look).status();
@@ -153,6 +155,7 @@ Status inspect_volume(const cluster::Config& config, io::Disk& disk, const WaitF
   if (code == Code::kFailedPrecondition || code == Code::kPermissionDenied) return store.status();
   const Result<bool> has_wal = has_log(config, disk);
   if (!has_wal.ok()) return has_wal.status();
+  local->is_forced = config.force_new_cluster && *has_wal;
   return *has_wal ? inspect_log(config, disk, store, local) : inspect_without_log(config, disk, local);
 }
 

@@ -10,6 +10,7 @@
 #include "datadir/auto_start/decision.h"
 #include "member/auto_start/admission.h"
 #include "member/node.h"
+#include "member/replication/raft_driver.h"
 #include "member/replication/reconfiguration.h"
 #include "peer/transport.h"
 
@@ -69,6 +70,9 @@ auto_start::Report AutoMember::report() const {
   out.leader = node_.leader();
   for (const auto& [id, member] : node_.membership().members()) out.members.push_back(member);
   out.removed = node_.membership().removed();
+  const raft::NodeStatus status = node_.driver().status();
+  out.term = status.hard_state.term;
+  for (const auto& [id, progress] : status.progress) out.acknowledged[id] = progress.match;
   return out;
 }
 

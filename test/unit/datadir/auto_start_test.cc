@@ -50,6 +50,23 @@ struct Round {
   void has_log() {
     local.volume = VolumeState::kLog;
     local.cluster_id = cluster_id;
+    local.term = base::Term(5);
+    local.last_index = base::Index(100);
+  }
+  void leader_has_acknowledgement(uint64_t term, uint64_t index) {
+    Report& report = runs(2, NodeId(1));
+    report.term = base::Term(term);
+    report.acknowledged[NodeId(1)] = base::Index(index);
+  }
+  // Member n starts on a copy of m1's data directory.
+  void starts_on_copy(size_t n) {
+    of(n).state = State::kHasData;
+    of(n).id = local.id;
+    of(n).cluster_id = cluster_id;
+  }
+  void is_forced() {
+    has_log();
+    local.is_forced = true;
   }
 
   const uint64_t cluster_id = cluster::cluster_id({NodeId(1), NodeId(2), NodeId(3)});
@@ -97,6 +114,15 @@ TEST_CASE("auto start: what a member does after a round") {
       {"added, says the leader", [](Round& r) { r.runs(2, kOldSelf).members[0].name = ""; }, Action::kTakePlace, ""},
       {"added, says a follower", [](Round& r) { r.runs(3, kOldSelf).members[0].name = ""; }, Action::kWait, "to confirm"},
       {"a restart needs no answer", [](Round& r) { r.has_log(), r.silence(2), r.silence(3); }, Action::kRun, ""},
+      {"a complete log", [](Round& r) { r.has_log(), r.leader_has_acknowledgement(5, 100); }, Action::kRun, ""},
+      {"a rolled back log", [](Round& r) { r.has_log(), r.leader_has_acknowledgement(5, 101); }, Action::kNewId, "lacks"},
+      {"a deposed leader", [](Round& r) { r.has_log(), r.leader_has_acknowledgement(4, 101); }, Action::kRun, ""},
+      {"its own answer", [](Round& r) { r.has_log(), r.starts_on_copy(1); }, Action::kRun, ""},
+      {"a copy starts", [](Round& r) { r.has_log(), r.starts_on_copy(2); }, Action::kWait, "a copy"},
+      {"a copy runs", [](Round& r) { r.has_log(), r.runs(2, NodeId(1)).id = NodeId(1); }, Action::kNewId, "a copy"},
+      {"forced beside a minority", [](Round& r) { r.is_forced(), r.runs(2, NodeId(1)); }, Action::kRun, ""},
+      {"forced beside a quorum", [](Round& r) { r.is_forced(), r.runs(2, NodeId(1)), r.runs(3, NodeId(1)); }, Action::kFail,
+       "without --force-new-cluster"},
       {"a removed log", [](Round& r) { r.has_log(), r.runs(2, kOldSelf).removed = {NodeId(1)}; }, Action::kNewId, "removed"},
       {"a log of another cluster", [](Round& r) { r.has_log(), r.runs(2, kOldSelf).cluster_id = 5; }, Action::kWait, "belongs"},
   };
@@ -125,6 +151,7 @@ TEST_CASE("auto start: messages survive encoding, and malformed ones are errors"
   Round round;
   Report& report = round.runs(2, NodeId(1));
   report.removed = {kOldSelf};
+  round.leader_has_acknowledgement(5, 100);
   CHECK(*parse_report(to_json(report)) == report);
   const std::string nested = R"({"members":)" + std::string(50000, '[') + std::string(50000, ']') + "}";
   for (const std::string& text : {std::string(), std::string("[]"), std::string(R"({"state":"empty"})"), nested}) {
