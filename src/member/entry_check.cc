@@ -8,6 +8,7 @@
 #include "cluster/membership.h"
 #include "etcdserver.pb.h"
 #include "raft_internal.pb.h"
+#include "wire/canonical_check.h"
 #include "wire/codec.h"
 #include "wire/reader.h"
 
@@ -66,6 +67,7 @@ bool canonicalize(raft::Entry& entry, wire::UnknownFields unknown) {
   wire::InternalRequest request;
   const bool is_request = entry.type == raft::EntryType::kNormal && wire::parse(entry.payload(), request);
   if (!is_request || !request.has_header || request.op == wire::Op::kNone || request.op == wire::Op::kV2) return true;
+  if (wire::is_canonical_request(request.op, request.body)) return true;
   const std::optional<std::string> body = wire::canonical_request(request.op, request.body, unknown);
   if (!body) return false;
   if (*body != request.body) {

@@ -39,6 +39,7 @@
 #include "storage/keyspace.h"
 #include "storage/leveldb/seal.h"
 #include "storage/recovery_advice.h"
+#include "wire/canonical_check.h"
 
 namespace member {
 namespace {
@@ -442,7 +443,7 @@ void Node::propose(const auth::Identity& who, wire::Op op, std::string_view body
 
   // Every decoder in the cluster must read the entry alike, so a client's encoding never enters the log.
   std::optional<std::string> canonical;
-  if (!is_about_members(op) && op != wire::Op::kV2) {
+  if (!is_about_members(op) && op != wire::Op::kV2 && !wire::is_canonical_request(op, body)) {
     canonical = wire::canonical_request(op, body, loggable_unknown_fields());
     if (!canonical) return refuse(errors::unmarshal());
     request.body = *canonical;

@@ -10,6 +10,7 @@
 #include "base/varint.h"
 #include "base/verify.h"
 #include "raft_internal.pb.h"
+#include "wire/canonical_check.h"
 #include "wire/reader.h"
 
 namespace wire {
@@ -289,16 +290,21 @@ class CanonicalEncoder {
   std::string& out_;
 };
 
-}  // namespace
-
-std::optional<std::string> canonical_request(Op op, std::string_view body, UnknownFields unknown) {
+const Descriptor& request_type(Op op) {
   const FieldDescriptor* field = etcdserverpb::InternalRaftRequest::descriptor()->FindFieldByNumber(static_cast<int>(op));
   VERIFY(field != nullptr && op != Op::kV2);
-  if (is_canonical(*field->message_type(), body, kDepthMax)) return std::string(body);
+  return *field->message_type();
+}
+
+}  // namespace
+
+bool is_canonical_request(Op op, std::string_view body) { return is_canonical(request_type(op), body, kDepthMax); }
+
+std::optional<std::string> canonical_request(Op op, std::string_view body, UnknownFields unknown) {
+  if (is_canonical_request(op, body)) return std::string(body);
   std::string out;
   out.reserve(body.size());
-  if (!CanonicalEncoder(unknown, out).write_message(*field->message_type(), std::span(&body, 1), kDepthMax))
-    return std::nullopt;
+  if (!CanonicalEncoder(unknown, out).write_message(request_type(op), std::span(&body, 1), kDepthMax)) return std::nullopt;
   return out;
 }
 
