@@ -96,11 +96,18 @@ class Admission::AttachedCall final : public rpc::detail::UnaryState {
 
   rpc::UnaryCall call;
   Slot slot;
+  size_t write_position = 0;  // in Admission::writes_
 
  private:
   // This object is pooled or destroyed afterwards.
   std::pair<rpc::UnaryCall, Slot> detach() {
     std::unique_ptr<AttachedCall> self(this);
+    if (slot.hold_.lane == Lane::kWrite) {
+      std::vector<AttachedCall*>& writes = slot.admission_->writes_;
+      writes.back()->write_position = write_position;
+      writes[write_position] = writes.back();
+      writes.pop_back();
+    }
     auto& pool = slot.admission_->idle_calls_;
     std::pair<rpc::UnaryCall, Slot> parts(std::move(call), std::move(slot));
     if (pool.size() < kIdleCallsMax) pool.push_back(std::move(self));
@@ -115,7 +122,24 @@ rpc::UnaryCall Admission::attach(rpc::UnaryCall call, Slot slot) {
   idle_calls_.pop_back();
   attached->call = std::move(call);
   attached->slot = std::move(slot);
+  if (attached->slot.hold_.lane == Lane::kWrite) {
+    attached->write_position = writes_.size();
+    writes_.push_back(attached);
+  }
   return rpc::UnaryCall(rpc::detail::UnaryHold(attached));
+}
+
+void Admission::defer_response(const rpc::CallContext& context) {
+  const auto write = std::ranges::find_if(writes_, [&context](const AttachedCall* one) { return &one->context() == &context; });
+  const std::optional<RequestForm> form = request_form(context.path);
+  if (write == writes_.end() || !form) return;
+  Slot::Hold& hold = (*write)->slot.hold_;
+  VERIFY(!hold.is_deferred);
+  leave_lane(hold);
+  hold.is_deferred = true;
+  hold.flow = flow_of(demand_of(*form, context, (*write)->request()));
+  ++deferred_by_flow_[hold.flow];
+  if (queued(Lane::kWrite) > 0) schedule();
 }
 
 Admission::Slot Admission::take_slot(const Demand& demand, FairQueue::Flow* queued_flow) {
@@ -137,6 +161,19 @@ Admission::Slot Admission::take_slot(const Demand& demand, FairQueue::Flow* queu
 
 void Admission::give_back(const Slot::Hold& hold) {
   LaneState& state = state_of(hold.lane);
+  if (hold.is_deferred) {
+    const auto flow = deferred_by_flow_.find(hold.flow);
+    state.may_resume |= flow->second == kDeferredPerFlowMax;
+    if (--flow->second == 0) deferred_by_flow_.erase(flow);
+  } else {
+    leave_lane(hold);
+  }
+  if (hold.queued_flow != nullptr) FairQueue::release(hold.queued_flow);
+  if (state.queue.size() > 0) schedule();
+}
+
+void Admission::leave_lane(const Slot::Hold& hold) {
+  LaneState& state = state_of(hold.lane);
   const auto subtract = [&hold](Load& load) {
     VERIFY(load.requests > 0 && load.bytes >= hold.bytes);
     --load.requests;
@@ -150,8 +187,6 @@ void Admission::give_back(const Slot::Hold& hold) {
     state.may_resume |= flow->second == state.limits.running_per_flow || flow->second == 1;
     if (--flow->second == 0) state.running_by_flow.erase(flow);
   }
-  if (hold.queued_flow != nullptr) FairQueue::release(hold.queued_flow);
-  if (state.queue.size() > 0) schedule();
 }
 
 // --- starting requests ---
@@ -181,6 +216,10 @@ bool Admission::has_room(const LaneState& state) const {
 
 bool Admission::flow_may_run(const LaneState& state, const Demand& demand) const {
   if (state.lane != Lane::kRevoke && demand.connection != nullptr && demand.connection->must_read_first()) return false;
+  if (state.lane == Lane::kWrite && !deferred_by_flow_.empty()) {
+    const auto deferred = deferred_by_flow_.find(flow_of(demand));
+    if (deferred != deferred_by_flow_.end() && deferred->second >= kDeferredPerFlowMax) return false;
+  }
   if (state.limits.running_per_flow == 0) return true;
   const auto flow = state.running_by_flow.find(flow_of(demand));
   if (flow == state.running_by_flow.end()) return true;

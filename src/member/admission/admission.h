@@ -49,6 +49,8 @@ inline constexpr std::array<LaneLimits, kLanes> kLaneLimits = {{
 }};
 // Above this many requests in a lane, those of the heaviest clients are refused; above twice as many, all.
 inline constexpr size_t kQueuedRequestsMax = 100'000;
+// With this many applied writes whose responses are deferred, a connection and key prefix gets no further write started.
+inline constexpr size_t kDeferredPerFlowMax = 32;
 
 class Admission {
  public:
@@ -77,6 +79,7 @@ class Admission {
       uint64_t batch = 0;
       uint64_t flow = 0;                       // flow_of(), in lanes with a limit per flow
       FairQueue::Flow* queued_flow = nullptr;  // null: it was not queued
+      bool is_deferred = false;                // it counts in deferred_by_flow_ instead of its lane
     };
     Slot(Admission& admission, const Hold& hold) : admission_(&admission), hold_(hold) {}
     Admission* admission_ = nullptr;
@@ -118,6 +121,9 @@ class Admission {
   void enqueue(const Demand& demand, std::string_view name, std::unique_ptr<Job> job);
   // A call that charges `slot` for its response and holds it until that has been produced.
   rpc::UnaryCall attach(rpc::UnaryCall call, Slot slot);
+  // The write of this attached call has been applied, and its response needs long reads. The call leaves the write lane, so
+  // that it delays only the writes of its own flow. O(running writes).
+  void defer_response(const rpc::CallContext& context);
 
   // Call once per heartbeat interval: drops the requests that can no longer be served.
   void tick();
@@ -153,6 +159,7 @@ class Admission {
   bool is_uncontended(const Demand& demand);
   Slot take_slot(const Demand& demand, FairQueue::Flow* queued_flow);
   void give_back(const Slot::Hold& hold);
+  void leave_lane(const Slot::Hold& hold);
   void count_direct_start(Lane lane, base::Instant began);
   void schedule();
   void dispatch(LaneState& state);
@@ -171,6 +178,8 @@ class Admission {
   const std::shared_ptr<rpc::MemoryBudget> budget_;
   const std::shared_ptr<bool> alive_ = std::make_shared<bool>(true);
   std::vector<std::unique_ptr<AttachedCall>> idle_calls_;
+  std::vector<AttachedCall*> writes_;  // the unfinished calls that were attached in the write lane
+  absl::flat_hash_map<uint64_t, size_t> deferred_by_flow_;
   std::array<LaneState, kLanes> lanes_;
   base::Instant swept_at_{};
   bool scheduled_ = false;
