@@ -36,7 +36,7 @@ class WriteWaiter final : public member::Waiter {
   void done(member::Outcome outcome) override {
     if (!outcome.status.ok()) return call_.finish(std::move(outcome.status));
     if (outcome.deferred == nullptr) return answer(node_, call_, outcome.revision, outcome.fields);
-    answer_deferred(node_, client_, std::move(call_), outcome.revision, std::move(outcome.deferred));
+    answer_deferred_write(node_, client_, std::move(call_), outcome.revision, std::move(outcome.deferred));
   }
 
  private:
@@ -99,7 +99,7 @@ class ReadTxn : public std::enable_shared_from_this<ReadTxn> {
       record(Status(), reply_->fields);
       return answer(node_, call_, reply_->revision, reply_->fields);
     }
-    answer_deferred(
+    answer_deferred_read(
         node_, client_of(caller_), std::move(call_), reply_->revision, std::move(reply_->deferred),
         [self = shared_from_this()](const Status& status, std::string_view fields) { self->record(status, fields); });
   }

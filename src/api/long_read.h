@@ -31,8 +31,7 @@ void admit_read(member::Node& node, member::ClientKey client, mvcc::SortSize sor
 asio::awaitable<ReadPermit> await_read_permit(member::Node& node, member::ClientKey client, mvcc::SortSize sort,
                                               std::function<bool()> wanted);
 
-// The error of a long read that was ended early, by a shutdown, a received snapshot or its client. It is never kCancelled: a
-// client that still waits would send its request again, and that may be a transaction that has been applied.
+// The error of a long read that was ended early, by a shutdown, a received snapshot or its client.
 base::Status read_aborted(const member::Node& node);
 
 }  // namespace api

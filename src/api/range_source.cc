@@ -9,6 +9,7 @@
 #include "api/services.h"
 #include "base/fiber.h"
 #include "base/spare_buffer.h"
+#include "member/admission/admission.h"
 #include "member/await_worker.h"
 #include "member/errors.h"
 #include "member/metrics.h"
@@ -34,14 +35,29 @@ constexpr size_t kWholeResponseBytesMax = 1u << 20;
 
 Status stopped_reading() { return Status(Code::kDeadlineExceeded, "etcdserver: the client stopped reading the answer"); }
 
+// What a response belongs to.
+struct Answered {
+  int64_t revision;
+  bool is_write;
+
+  // The error for a response that cannot be completed. Clients and proxies repeat requests that fail with kUnavailable,
+  // kCancelled or kDeadlineExceeded, so an applied write gets none of these.
+  Status failure(Status cause) const {
+    if (!is_write) return cause;
+    return Status(Code::kUnknown, "etcdserver: the request was applied at revision " + std::to_string(revision) +
+                                      ", but its response could not be completed: " + std::string(cause.text()));
+  }
+};
+
 // Streams one response from a measured mvcc::RangeReader or mvcc::DeferredReply. Lives as long as the call waits for bytes.
 template <class Reader>
 class RangeSource final : public rpc::ChunkSource {
  public:
-  RangeSource(member::Node& node, member::ClientKey client, ReadPermit permit, std::shared_ptr<Reader> reader, int64_t revision)
-      : node_(node), client_(client), permit_(std::move(permit)), reader_(std::move(reader)) {
-    if constexpr (kIsRange) count_ = reader_->count();
-    wire::append_range_head(node.header(revision), buffer_);
+  RangeSource(member::Node& node, member::ClientKey client, ReadPermit permit, std::shared_ptr<Reader> reader,
+              Answered answered)
+      : node_(node), client_(client), answered_(answered), permit_(std::move(permit)), reader_(std::move(reader)) {
+    if constexpr (std::is_same_v<Reader, mvcc::RangeReader>) count_ = reader_->count();
+    wire::append_range_head(node.header(answered.revision), buffer_);
     size_ = buffer_.size() + reader_->size();
     stall_detector_ = member::StallDetector::watch(node_.environment().loop, [this] { give_up(); });
     stall_detector_->begin_wait();
@@ -55,15 +71,12 @@ class RangeSource final : public rpc::ChunkSource {
 
   // Lives until `done` was called.
   void next(size_t max, Done done) override {
-    // A client may repeat a request that ended with kDeadlineExceeded, which is harmless only for a Range.
-    if (reader_ == nullptr) return done(kIsRange ? stopped_reading() : read_aborted(node_));
+    if (reader_ == nullptr) return done(answered_.failure(stopped_reading()));
     stall_detector_->end_wait();
     node_.turns().add(client_, [this, max, done = std::move(done)] { produce(max, done); });
   }
 
  private:
-  static constexpr bool kIsRange = std::is_same_v<Reader, mvcc::RangeReader>;
-
   // One step of the reader. Steps that find nothing are repeated, one per loop turn.
   void produce(size_t max, const Done& done) {
     if (more_ && buffer_.size() - taken_ < max) {
@@ -76,7 +89,7 @@ class RangeSource final : public rpc::ChunkSource {
       buffer_.reserve(std::min<uint64_t>(max, size_));
       const bool is_rest = size_ - given_ <= max;  // then nothing can exceed the bound
       Result<bool> more = reader_->read(&buffer_, is_rest ? max : max - std::min(max, buffer_.size() + kPairsRoomBytes));
-      if (!more.ok()) return done(more.status());
+      if (!more.ok()) return done(answered_.failure(more.status()));
       more_ = *more;
       if (buffer_.empty()) return node_.turns().add(client_, [this, max, done] { produce(max, done); });
     }
@@ -97,6 +110,7 @@ class RangeSource final : public rpc::ChunkSource {
 
   member::Node& node_;
   const member::ClientKey client_;
+  const Answered answered_;
   ReadPermit permit_;
   std::shared_ptr<Reader> reader_;  // null: abandoned
   std::shared_ptr<member::StallDetector> stall_detector_;
@@ -192,7 +206,7 @@ class LongRange : public std::enable_shared_from_this<LongRange> {
     if (!status.ok()) return call_.finish(std::move(status));
     permit_.sort.reset();
     call_.finish(std::make_unique<RangeSource<mvcc::RangeReader>>(node_, client_, std::move(permit_), std::move(answer_.reader),
-                                                                  answer_.reply.revision));
+                                                                  Answered{answer_.reply.revision, /*is_write=*/false}));
   }
 
   member::Node& node_;
@@ -208,19 +222,19 @@ class LongRange : public std::enable_shared_from_this<LongRange> {
 // The same for the deferred reads of a Txn or DeleteRange, whose revision is fixed already.
 class DeferredAnswer : public std::enable_shared_from_this<DeferredAnswer> {
  public:
-  DeferredAnswer(member::Node& node, member::ClientKey client, rpc::UnaryCall call, int64_t revision,
+  DeferredAnswer(member::Node& node, member::ClientKey client, rpc::UnaryCall call, Answered answered,
                  std::shared_ptr<mvcc::DeferredReply> reply, OnMeasured measured)
       : node_(node),
         client_(client),
         call_(std::move(call)),
-        revision_(revision),
+        answered_(answered),
         reply_(std::move(reply)),
         measured_(std::move(measured)) {}
 
   void start() {
     const std::shared_ptr<DeferredAnswer> self = shared_from_this();
     const std::function<bool()> wanted = [self] {
-      return !self->node_.stopping() && (self->is_audited() || !self->call_.cancelled());
+      return !self->node_.stopping() && (!self->call_.cancelled() || (self->answered_.is_write && self->is_audited()));
     };
     admit_read(node_, client_, reply_->sort_size(), wanted, [self, wanted](ReadPermit permit) {
       self->permit_ = std::move(permit);
@@ -237,7 +251,7 @@ class DeferredAnswer : public std::enable_shared_from_this<DeferredAnswer> {
   Status work() {
     if (Status status = reply_->measure_all(); !status.ok()) return status;
     if (reply_->size() > kWholeResponseBytesMax && !is_audited()) return {};
-    wire::append_range_head(node_.header(revision_), whole_);
+    wire::append_range_head(node_.header(answered_.revision), whole_);
     head_bytes_ = whole_.size();
     whole_.reserve(head_bytes_ + reply_->size());
     while (!base::Fiber::cancelled()) {
@@ -251,17 +265,17 @@ class DeferredAnswer : public std::enable_shared_from_this<DeferredAnswer> {
   void finish() {
     if (!permit_ || status_.code() == Code::kCancelled) status_ = read_aborted(node_);
     if (measured_) measured_(status_, std::string_view(whole_).substr(head_bytes_));
-    if (!status_.ok()) return call_.finish(status_);
+    if (!status_.ok()) return call_.finish(answered_.failure(status_));
     if (!whole_.empty()) return call_.finish(std::move(whole_));
     permit_.sort.reset();
     call_.finish(
-        std::make_unique<RangeSource<mvcc::DeferredReply>>(node_, client_, std::move(permit_), std::move(reply_), revision_));
+        std::make_unique<RangeSource<mvcc::DeferredReply>>(node_, client_, std::move(permit_), std::move(reply_), answered_));
   }
 
   member::Node& node_;
   const member::ClientKey client_;
   rpc::UnaryCall call_;
-  const int64_t revision_;
+  const Answered answered_;
   std::shared_ptr<mvcc::DeferredReply> reply_;
   const OnMeasured measured_;
   ReadPermit permit_;
@@ -270,11 +284,11 @@ class DeferredAnswer : public std::enable_shared_from_this<DeferredAnswer> {
   size_t head_bytes_ = 0;
 };
 
-// Ends a RangeStream whose client has stopped reading, if it holds one of the few slots for sorted responses.
+// Ends a RangeStream whose client has stopped reading, if it keeps its slots between chunks.
 class StreamStallGuard {
  public:
-  StreamStallGuard(base::Loop& loop, const ReadPermit& permit, const std::shared_ptr<rpc::ServerStream>& stream) {
-    if (permit.sorted_response == nullptr) return;
+  StreamStallGuard(base::Loop& loop, bool keeps_slots, const std::shared_ptr<rpc::ServerStream>& stream) {
+    if (!keeps_slots) return;
     detector_ = member::StallDetector::watch(loop, [weak = std::weak_ptr(stream)] {
       if (const std::shared_ptr<rpc::ServerStream> stalled = weak.lock()) stalled->end(stopped_reading());
     });
@@ -325,9 +339,17 @@ void answer_range(member::Node& node, member::Caller caller, rpc::UnaryCall call
   std::make_shared<LongRange>(node, std::move(caller), std::move(call), timing)->start(std::move(*answer));
 }
 
-void answer_deferred(member::Node& node, member::ClientKey client, rpc::UnaryCall call, int64_t revision,
-                     std::shared_ptr<mvcc::DeferredReply> reply, OnMeasured measured) {
-  std::make_shared<DeferredAnswer>(node, client, std::move(call), revision, std::move(reply), std::move(measured))->start();
+void answer_deferred_write(member::Node& node, member::ClientKey client, rpc::UnaryCall call, int64_t revision,
+                           std::shared_ptr<mvcc::DeferredReply> reply) {
+  node.admission().defer_response(call.context());
+  const Answered answered{revision, /*is_write=*/true};
+  std::make_shared<DeferredAnswer>(node, client, std::move(call), answered, std::move(reply), nullptr)->start();
+}
+
+void answer_deferred_read(member::Node& node, member::ClientKey client, rpc::UnaryCall call, int64_t revision,
+                          std::shared_ptr<mvcc::DeferredReply> reply, OnMeasured measured) {
+  const Answered answered{revision, /*is_write=*/false};
+  std::make_shared<DeferredAnswer>(node, client, std::move(call), answered, std::move(reply), std::move(measured))->start();
 }
 
 asio::awaitable<Status> serve_range_stream(member::Node& node, member::Caller caller,
@@ -356,16 +378,20 @@ asio::awaitable<Status> serve_range_stream(member::Node& node, member::Caller ca
   if (Status allowed = check(); !allowed.ok()) co_return allowed;
   const member::ClientKey client = client_of(caller);
   const mvcc::SortSize sort = mvcc::sort_size(node.store(), request, /*is_present=*/request.revision <= 0);
-  ReadPermit permit = co_await await_read_permit(node, client, sort, wanted);
-  if (!permit) co_return read_aborted(node);
-  StreamStallGuard stall_guard(node.environment().loop, permit, stream);
+  // Only a sorted stream pins a view between its chunks. The others hold no slot while their clients read, however slowly.
+  const bool keeps_slots = request.sort_target != wire::SortTarget::kKey;
+  StreamStallGuard stall_guard(node.environment().loop, keeps_slots, stream);
+  ReadPermit permit;
   for (bool more = true; more;) {
+    if (!permit) permit = co_await await_read_permit(node, client, sort, wanted);
+    if (!permit) co_return read_aborted(node);
     if (node.stopping()) co_return member::errors::stopped();
     StreamChunk chunk(node, range);
     const base::Instant before = node.environment().loop.clock().now();
     const std::function<void()> make = [&chunk] { chunk.make(); };
     co_await member::await_turns(node.turns(), make, wanted, client);
     permit.sort.reset();  // The first chunk sorts all pairs.
+    if (!keeps_slots) permit.response.reset();
     node.metrics().record_range(chunk.more.ok(), node.environment().loop.clock().now() - before);
     // The permission may have been revoked during the read.
     if (Status allowed = check(); !allowed.ok()) co_return allowed;

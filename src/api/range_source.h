@@ -31,11 +31,13 @@ class BigRead {
 std::string with_header(const wire::ResponseHeader& header, std::string_view fields);
 // Executes the call's RangeRequest now and responds, at once or in chunks. `began`: its arrival, for the metrics.
 void answer_range(member::Node& node, member::Caller caller, rpc::UnaryCall call, base::Instant began);
-// Completes a response off the apply path and sends it. `measured`, if set, is called first; its `fields` are empty if the
-// response is sent in chunks.
+// Completes the response to an applied write off the apply path, and sends it.
+void answer_deferred_write(member::Node& node, member::ClientKey client, rpc::UnaryCall call, int64_t revision,
+                           std::shared_ptr<mvcc::DeferredReply> reply);
+// The same for a read-only Txn. `measured` is called first; its `fields` are empty if the response is sent in chunks.
 using OnMeasured = std::function<void(const base::Status& status, std::string_view fields)>;
-void answer_deferred(member::Node& node, member::ClientKey client, rpc::UnaryCall call, int64_t revision,
-                     std::shared_ptr<mvcc::DeferredReply> reply, OnMeasured measured = nullptr);
+void answer_deferred_read(member::Node& node, member::ClientKey client, rpc::UnaryCall call, int64_t revision,
+                          std::shared_ptr<mvcc::DeferredReply> reply, OnMeasured measured);
 asio::awaitable<base::Status> serve_range_stream(member::Node& node, member::Caller caller,
                                                  std::shared_ptr<rpc::ServerStream> stream);
 

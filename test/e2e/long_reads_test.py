@@ -13,12 +13,16 @@ import tempfile
 import unittest
 
 import harness
-from raw_grpc import HEADERS, RST_STREAM, WINDOW_UPDATE, Connection, field, fields, frame
+from raw_grpc import END_STREAM, HEADERS, RST_STREAM, WINDOW_UPDATE, Connection, field, fields, frame
+from snapshot_install_test import BULK_BYTES, FLAGS, Writer, left_behind
 
 RANGE, STREAM, PUT, TXN, DELETE, COMPACT = (
     f"/etcdserverpb.KV/{name}" for name in ("Range", "RangeStream", "Put", "Txn", "DeleteRange", "Compact"))
 KEYS = 10_100  # a sorted response with more than 10,000 pairs needs a slot
 CLIENT_SORTED_RESPONSES_MAX, CLIENT_RESPONSES_MAX, RESPONSES_MAX = 4, 1024, 4096
+FLOW_DEFERRED_MAX = 32
+RUNNING_WRITES, QUEUED_WRITES = (f'etcd_server_request_queue_{name}{{lane="write"}}' for name in ("running", "length"))
+UNKNOWN = 2
 BY_VERSION, BY_MOD, BY_VALUE = 1, 3, 4
 NO_ORDER, DESCEND = 0, 2  # without an order the target ascends
 CANCEL = 8
@@ -60,6 +64,20 @@ def cancel(connection, streams):
     connection.send(*(frame(RST_STREAM, 0, stream, struct.pack(">I", CANCEL)) for stream in streams))
 
 
+def wait_for_headers(connection):
+    while connection.read_frame()[0] != HEADERS:
+        pass
+
+
+def first_status(connection):
+    """grpc-status in the first trailers of a connection. It is their first field, and HPACK has no index for its name yet."""
+    kind = flags = 0
+    while kind != HEADERS or not flags & END_STREAM:
+        kind, flags, _, block = connection.read_frame()
+    value = block[2 + (block[1] & 0x7F):]
+    return int(value[1:1 + value[0]])
+
+
 class LongReads(unittest.TestCase):
     def start(self, *flags):
         self.member = harness.Member(*flags).start()
@@ -78,17 +96,18 @@ class LongReads(unittest.TestCase):
         self.assertTrue(answer, f"{path} failed")
         return answer[5:]
 
+    def metric(self, name):
+        return int(re.search(rf"^{re.escape(name)} (\d+)", self.member.get("/metrics")[2].decode(), re.M)[1])
+
     def long_reads(self):
-        text = self.member.get("/metrics")[2].decode()
-        return int(re.search(r"^etcd_mvcc_db_open_read_transactions (\d+)", text, re.M)[1]) - 1
+        return self.metric("etcd_mvcc_db_open_read_transactions") - 1
 
     def hold_sorted_slots(self):
         """A connection whose next large sort has to wait, and the streams that cause this."""
         connection = self.connect(0)
         streams = [connection.start(RANGE, sorted_by(BY_MOD)) for _ in range(CLIENT_SORTED_RESPONSES_MAX)]
         for _ in streams:
-            while connection.read_frame()[0] != HEADERS:
-                pass
+            wait_for_headers(connection)
         return connection, streams
 
     def test_a_range_in_a_write_transaction_is_read_later_at_its_own_revision(self):
@@ -109,6 +128,43 @@ class LongReads(unittest.TestCase):
         self.assertEqual(pairs(first), [(b"ka", b"2"), *before])
         self.assertEqual(pairs(second), [(b"kb", b"3")])
         harness.wait_until("all slots are free", lambda: self.long_reads() == 0)
+
+    def test_writes_whose_responses_wait_hold_up_only_their_own_flow(self):
+        self.start()
+        slow, blockers = self.hold_sorted_slots()
+        streams = [slow.start(TXN, txn(put(b"w", b""), field(1, sorted_by(BY_MOD)))) for _ in range(FLOW_DEFERRED_MAX)]
+        harness.wait_until("the transactions are applied", lambda: self.long_reads() == len(blockers) + len(streams))
+        self.assertEqual(self.metric(RUNNING_WRITES), 0)
+        last = slow.start(PUT, field(1, b"last"))
+        harness.wait_until("the next write of this flow waits", lambda: self.metric(QUEUED_WRITES) == 1)
+        self.call(PUT, field(1, b"other"))
+        self.assertFalse(pairs(self.call(RANGE, field(1, b"last"))))
+        cancel(slow, streams + blockers)
+        open_window(slow, last)
+        self.assertTrue(slow.finish(last))
+
+    def test_a_stream_holds_no_slot_while_its_client_reads(self):
+        self.start()
+        slow = self.connect(0)
+        stream = slow.start(STREAM, ALL)
+        wait_for_headers(slow)
+        harness.wait_until("the slot is free", lambda: self.long_reads() == 0)
+        open_window(slow, stream)
+        self.assertIn(b"k%05d" % (KEYS - 1), slow.finish(stream))
+
+    def test_an_applied_write_whose_response_is_lost_gets_no_error_that_invites_a_retry(self):
+        with harness.Cluster(*FLAGS) as cluster:
+            writer, away = Writer(cluster.leader()), cluster.followers()[0]
+            for key in (b"k1", b"k2", b"k3"):
+                writer.put(key, b"v" * (1 << 20))
+            with Connection(away.client_url, window=0, seconds=120) as slow:
+                stream = slow.start(DELETE, ALL + field(3, 1))
+                wait_for_headers(slow)
+                self.assertIs(left_behind(cluster, writer, BULK_BYTES, writer.bulk), away)
+                self.assertTrue(away.log.wait_for("applied snapshot", 60), away.log.text())
+                open_window(slow, stream)
+                self.assertEqual(first_status(slow), UNKNOWN)
+            cluster.wait_for_equal_hashes()
 
     def test_a_limit_gives_the_start_of_the_complete_order_in_every_method(self):
         self.start()
