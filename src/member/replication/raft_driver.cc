@@ -28,8 +28,6 @@ using base::Term;
 // etcd's settings of raft (wire-and-disk 4.2).
 constexpr uint64_t kMessageBytesMax = 1u << 20;
 constexpr uint64_t kInflightMessagesMax = 512;
-// A batch of proposals must fit into one append, or its rest would wait for the follower's response.
-constexpr size_t kBatchBytesMax = kMessageBytesMax / 4;
 // Bytes in flight to one follower. This must stay below the transport's queue limit.
 constexpr uint64_t kInflightBytesMax = 32u << 20;
 // In election timeouts: when a leader with a stalled disk first transfers the leadership, and how often it retries.
@@ -308,26 +306,9 @@ bool RaftDriver::hands_over() const { return raft_->raft().lead_transferee() != 
 bool RaftDriver::leads() const { return raft_->raft().role() == raft::Role::kLeader && !hands_over(); }
 
 void RaftDriver::propose_or_hold(uint64_t id, std::shared_ptr<const std::string> data, std::function<bool()> awaited) {
-  if (batch_bytes_ + data->size() > kBatchBytesMax) propose_batch();
-  batch_bytes_ += data->size();
-  batch_.push_back({id, std::move(data), std::move(awaited)});
-  wake();
-}
-
-// A batch costs one message to each follower, or to the leader. Raft takes all of it or nothing.
-void RaftDriver::propose_batch() {
-  if (batch_.empty()) return;
-  std::vector<raft::Data> entries;
-  entries.reserve(batch_.size());
-  for (const Proposal& proposal : batch_) entries.push_back(proposal.data);
-  if (!held_proposals_.empty() || !reaches_leader() || full() || !raft_->propose(std::move(entries)).ok()) {
-    for (Proposal& proposal : batch_) {
-      const auto retry = [this, data = proposal.data] { return propose(data).ok(); };
-      held_proposals_.add({proposal.data->size(), std::move(proposal.awaited), retry, proposal.id});
-    }
-  }
-  batch_.clear();
-  batch_bytes_ = 0;
+  if (held_proposals_.empty() && propose(data).ok()) return;
+  const size_t bytes = data->size();
+  held_proposals_.add({bytes, std::move(awaited), [this, data = std::move(data)] { return propose(data).ok(); }, id});
 }
 
 void RaftDriver::propose_or_hold(const raft::ConfChange& change, std::function<bool()> awaited) {
@@ -385,7 +366,6 @@ void RaftDriver::release_proposals() {
 std::unordered_set<uint64_t> RaftDriver::held_requests() const {
   std::unordered_set<uint64_t> ids = held_proposals_.ids();
   ids.merge(held_changes_.ids());
-  for (const Proposal& proposal : batch_) ids.insert(proposal.id);
   return ids;
 }
 
@@ -404,7 +384,6 @@ void RaftDriver::request_read_index(std::string context) {
 
 // Handles everything that arrived since the last turn as one batch.
 void RaftDriver::turn() {
-  propose_batch();
   if (held_up()) return;
   // 1. Raft's output: messages leave, new entries are queued for the WAL and committed ones for the store.
   const bool any = handle_ready() || before_save_.reopened();

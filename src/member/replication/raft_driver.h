@@ -111,7 +111,6 @@ class RaftDriver final : public peer::Events,
   base::Status propose(std::shared_ptr<const std::string> data);
   base::Status propose_conf_change(const raft::ConfChange& change);
   // The same, but queued until a leader can take it, for as long as `awaited` returns true. `id`: of the request in `data`.
-  // Requests reach Raft in batches, at the latest in the next turn.
   void propose_or_hold(uint64_t id, std::shared_ptr<const std::string> data, std::function<bool()> awaited);
   void propose_or_hold(const raft::ConfChange& change, std::function<bool()> awaited);
   void release_proposals();
@@ -216,7 +215,6 @@ class RaftDriver final : public peer::Events,
   void send_snapshot(raft::Message message);
   void finish_install(std::vector<raft::Message> responses);
 
-  void propose_batch();
   bool takes_proposals() const;
   bool takes_changes() const;
   HeldProposals::Held hold_forwarded(raft::Message message);
@@ -260,13 +258,6 @@ class RaftDriver final : public peer::Events,
   bool turn_posted_ = false;
   bool founding_ = false;  // the cluster has never had a leader
 
-  struct Proposal {
-    uint64_t id;
-    std::shared_ptr<const std::string> data;
-    std::function<bool()> awaited;
-  };
-  std::vector<Proposal> batch_;  // requests that Raft has not seen yet; a turn is scheduled unless it is empty
-  size_t batch_bytes_ = 0;
   HeldProposals held_proposals_, held_changes_;  // requests; membership changes
   EarlyAppends early_appends_;
   base::TimerId early_appends_end_ = base::kNoTimer;

@@ -101,7 +101,7 @@ struct Replica {
   uint64_t checksum = 0, received_checksum = 0;
   bool cut_off = false, installing = false, reported_corrupt = false, rejects_snapshots = false;
   Status read_error;
-  int snapshots_sent = 0, snapshots_installed = 0, messages_with_entries = 0;
+  int snapshots_sent = 0, snapshots_installed = 0;
 };
 
 struct Group {
@@ -161,7 +161,6 @@ std::optional<base::Instant> FakeTransport::active_since(NodeId id) const {
 void FakeTransport::send(std::vector<raft::Message> messages) {
   for (raft::Message& message : messages) {
     if (!reaches(message.to)) continue;
-    if (!message.entries.empty()) ++group.replicas.at(self).messages_with_entries;
     group.time.loop.after(1ms, [this, message] { group.replicas.at(message.to).driver.on_messages({message}); });
   }
 }
@@ -216,37 +215,6 @@ TEST_CASE("raft driver: proposals are applied by every member") {
   group.write(50);
   CHECK(group.converges());
   CHECK(group.leader()->driver.applied() == before + 50);
-}
-
-TEST_CASE("raft driver: the requests of one turn share their messages, and wait together while no leader is reachable") {
-  Group group;
-  Replica& leader = *group.leader();
-  Replica& follower = group.replicas.at(&leader == &group.replicas.begin()->second ? NodeId(2) : NodeId(1));
-  const base::Index before = leader.driver.applied();
-  const auto propose_fifty = [](Replica& at) {
-    at.messages_with_entries = 0;
-    for (uint64_t id = 1; id <= 50; ++id) at.driver.propose_or_hold(id, entry_at(0, 0, 0).data, [] { return true; });
-  };
-  propose_fifty(leader);
-  group.time.run_for(50ms);
-  CHECK(leader.driver.applied() == before + 50);
-  CHECK(leader.messages_with_entries == 2);
-
-  propose_fifty(follower);
-  group.time.run_for(50ms);
-  CHECK(leader.driver.applied() == before + 100);
-  CHECK(follower.messages_with_entries == 1);
-
-  propose_fifty(follower);
-  CHECK(follower.driver.held_requests().size() == 50);
-  follower.cut_off = true;
-  group.time.run_for(50ms);
-  CHECK(follower.driver.held_requests().size() == 50);
-  follower.cut_off = false;
-  follower.driver.release_proposals();
-  group.time.run_for(1s);
-  CHECK(group.converges());
-  CHECK(leader.driver.applied() == before + 150);
 }
 
 TEST_CASE("raft driver: one snapshot is enough although the log in memory moves on during the transfer") {
