@@ -54,6 +54,17 @@ class Repair(unittest.TestCase):
                 wait_until("the repair in doctor's report", lambda: finding in doctor(other))
             self.assertEqual(set_aside(member), ["store.set-aside-2", "store.set-aside-3"])
 
+    def test_a_file_that_is_too_long_to_be_read(self):
+        with Cluster() as cluster:
+            data = fill(cluster)
+            member = cluster.followers()[0]
+            stop(member)
+            with open(store_of(member) / "CURRENT", "ab") as file:
+                file.write(b"x" * 300)
+            member.start()
+            self.assertIn(REPAIRED, member.log.text())
+            self.check_data(cluster, data)
+
     def test_a_leader_that_reads_a_damaged_value(self):
         with Cluster() as cluster:
             data = fill(cluster)

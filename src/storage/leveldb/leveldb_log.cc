@@ -95,6 +95,8 @@ class Checker {
   }
 
   Status read_manifest() {
+    const Result<io::FileInfo> info = disk_.stat(path("CURRENT"));
+    if (info.ok() && info->size_bytes > kCurrentBytesMax) return corrupt_log("damaged file " + path("CURRENT"));
     const Result<std::string> current = io::read_file(disk_, path("CURRENT"), kCurrentBytesMax);
     if (!current.ok()) return current.status();
     if (!current->starts_with("MANIFEST-") || current->back() != '\n') return corrupt_log("damaged file " + path("CURRENT"));
