@@ -14,6 +14,7 @@
 #include "member/node.h"
 #include "member/observe/request_text.h"
 #include "rpc.pb.h"
+#include "wire/reader.h"
 
 namespace member {
 namespace {
@@ -227,11 +228,19 @@ struct Stats {
   std::string content;
 };
 
-template <class Request, class Response>
+// Reads one number without decoding the pairs around it, which a flood of slow lists would pay for on the core loop.
+int64_t number_in(std::string_view response, uint32_t field) {
+  wire::Reader reader(response, 0);
+  for (uint32_t tag = 0; reader.next(&tag); reader.skip(tag)) {
+    if (tag == wire::varint_tag(field)) return reader.take_int64();
+  }
+  return 0;
+}
+
+template <class Request>
 struct Both {
   explicit Both(const rpc::FinishedUnary& call) : good(call.status.ok()) {
     (void)read(call.request, &request);
-    if (good && call.source == nullptr) (void)read(call.response, &response);
     stats.request_count = 0;
     stats.request_size = static_cast<int64_t>(request.ByteSizeLong());
     stats.response_count = 0;
@@ -239,7 +248,6 @@ struct Both {
   }
   const bool good;
   Request request;
-  Response response;
   Stats stats;
 };
 
@@ -252,28 +260,30 @@ Stats stats_of(const rpc::FinishedUnary& call) {
     if (call.status == early) return {};
   }
   if (path == "/etcdserverpb.KV/Range") {
-    Both<RangeRequest, RangeResponse> both(call);
+    Both<RangeRequest> both(call);
     both.stats.content = message_text(both.request);
-    if (both.good) both.stats.response_count = call.source ? call.source->count() : both.response.count();
+    if (!both.good) return both.stats;
+    both.stats.response_count = call.source ? call.source->count() : number_in(call.response, RangeResponse::kCountFieldNumber);
     return both.stats;
   }
   if (path == "/etcdserverpb.KV/Put") {
-    Both<PutRequest, PutResponse> both(call);
+    Both<PutRequest> both(call);
     both.stats.content = put_text(call.request);
     both.stats.request_count = 1;
     return both.stats;
   }
   if (path == "/etcdserverpb.KV/DeleteRange") {
-    Both<DeleteRangeRequest, DeleteRangeResponse> both(call);
+    Both<DeleteRangeRequest> both(call);
     both.stats.content = message_text(both.request);
-    if (both.good) both.stats.response_count = both.response.deleted();
+    if (both.good) both.stats.response_count = number_in(call.response, DeleteRangeResponse::kDeletedFieldNumber);
     return both.stats;
   }
   if (path == "/etcdserverpb.KV/Txn") {
-    Both<TxnRequest, TxnResponse> both(call);
+    Both<TxnRequest> both(call);
     both.stats.request_size = 0;
     if (!both.good) return both.stats;
-    const auto& ops = both.response.succeeded() ? both.request.success() : both.request.failure();
+    const bool succeeded = number_in(call.response, TxnResponse::kSucceededFieldNumber) != 0;
+    const auto& ops = succeeded ? both.request.success() : both.request.failure();
     both.stats.request_count = ops.size();
     for (const RequestOp& op : ops) both.stats.request_size += static_cast<int64_t>(op.ByteSizeLong());
     both.stats.content = txn_text(call.request);
