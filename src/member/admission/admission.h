@@ -44,7 +44,7 @@ struct LaneLimits {
 inline constexpr std::array<LaneLimits, kLanes> kLaneLimits = {{
     {64, 4u << 20, 1024, SIZE_MAX, 0},      // Lane::kRevoke
     {512, 4u << 20, 400'000, SIZE_MAX, 0},  // Lane::kGet
-    {512, 4u << 20, 4096, 12u << 20, 0},    // Lane::kWrite
+    {512, 4u << 20, 4096, 6u << 20, 0},     // Lane::kWrite
     {64, 4u << 20, 1024, SIZE_MAX, 32},     // Lane::kScan
 }};
 // Above this many requests in a lane, those of the heaviest clients are refused; above twice as many, all.
