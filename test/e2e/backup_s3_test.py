@@ -144,7 +144,7 @@ class S3(unittest.TestCase):
         member.start()
         member.ctl("put", "a", "2")
         self.bucket.mood = None
-        harness.wait_until("it is in the backup", lambda: behind(member) == 0)
+        harness.wait_until("it is in the backup", lambda: behind(member) == 0, seconds=120)  # 300 MB, at low priority
         self.assertEqual(len({name.rsplit("/", 1)[0] for name in self.bucket.objects}), 1)
         self.assertEqual(self.restored_hash(), member.hash()[0])
         # Write times are known even though the member has restarted since.
