@@ -164,7 +164,7 @@ void list(member::Node& node, member::Caller caller, rpc::UnaryCall call) {
 
 // A renewal that must wait, for the coroutine of its stream.
 struct Renewal {
-  explicit Renewal(asio::any_io_executor executor) : timer(std::move(executor), asio::steady_timer::time_point::max()) {}
+  explicit Renewal(const asio::any_io_executor& executor) : timer(executor, asio::steady_timer::time_point::max()) {}
   asio::steady_timer timer;
   std::optional<Result<int64_t>> ttl;
 };

@@ -484,7 +484,7 @@ void Node::propose_conf_change(raft::ConfChange change, std::unique_ptr<Waiter> 
   change.id = request_ids_.next();
   conf_change_waiters_.add(change.id, std::move(waiter), environment_.loop.clock().now() + kConfChangeWaitMax);
   const uint64_t id = change.id;
-  driver_->propose_or_hold(std::move(change), [this, id] { return conf_change_waiters_.contains(id); });
+  driver_->propose_or_hold(change, [this, id] { return conf_change_waiters_.contains(id); });
 }
 
 void Node::on_removed(base::Duration delay) {

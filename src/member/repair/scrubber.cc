@@ -207,7 +207,8 @@ void Scrubber::finish_pass() {
   const base::Duration took = clock.now() - began_;
   const bool is_damaged = !outcome_.store.ok() || !outcome_.log.ok();
   base::log::info("finished a scrub", {{"found-damage", is_damaged}, base::log::Field::duration("took", took.count())});
-  environment_.metrics.scrub_last.set(static_cast<double>(clock.unix_ns() / 1'000'000'000));
+  const int64_t unix_seconds = clock.unix_ns() / 1'000'000'000;
+  environment_.metrics.scrub_last.set(static_cast<double>(unix_seconds));
   after(std::max(config_.scrub_interval - took, kScrubRetryPause), &Scrubber::begin_pass);
   done_(outcome_);
 }
