@@ -3,6 +3,7 @@
 #include "base/bytes.h"
 #include "base/key_file.h"
 #include "base/text/split.h"
+#include "base/text/trimmed.h"
 #include "datadir/sha256.h"
 
 namespace backup {
@@ -13,7 +14,6 @@ using base::Result;
 using base::Status;
 
 constexpr size_t kKeyBytes = 32;
-constexpr std::string_view kBlanks = " \t\r", kByteOrderMark = "\xef\xbb\xbf";
 
 std::string read_hex(std::string_view digits) {
   std::string bytes;
@@ -30,11 +30,9 @@ std::string read_hex(std::string_view digits) {
 Result<Keys> Keys::parse(std::string_view text) {
   Keys keys;
   size_t number = 0;
-  if (text.starts_with(kByteOrderMark)) text.remove_prefix(kByteOrderMark.size());
-  for (std::string line : base::split(std::string(text), '\n')) {
+  for (const std::string& raw : base::split(base::decode_key_text(text), '\n')) {
     ++number;
-    line.erase(line.find_last_not_of(kBlanks) + 1);
-    line.erase(0, line.find_first_not_of(kBlanks));
+    const std::string_view line = base::trimmed(raw);
     if (line.empty() || line[0] == '#') continue;
     Key key;
     if (line.size() == 2 * kKeyBytes) key.bytes = read_hex(line);
@@ -53,7 +51,7 @@ Result<Keys> Keys::parse(std::string_view text) {
 
 Result<Keys> Keys::read(const std::string& path) {
   if (path.empty()) return Keys();
-  const Result<std::string> text = base::read_key_file(path);
+  const Result<std::string> text = base::read_key_bytes(path);
   if (!text.ok()) return text.status();
   Result<Keys> keys = parse(*text);
   if (!keys.ok()) return Status(keys.status().code(), "key file " + path + ": " + std::string(keys.status().text()));

@@ -4,6 +4,7 @@
 
 #include <cstdlib>
 
+#include "base/key_file.h"
 #include "base/text/split.h"
 #include "base/text/trimmed.h"
 #include "io/real_disk.h"
@@ -16,7 +17,6 @@ using base::Result;
 using base::Status;
 
 constexpr size_t kIniBytesMax = 1u << 20;
-constexpr std::string_view kByteOrderMark = "\xEF\xBB\xBF";
 
 using IniFile = std::map<std::string, IniSection>;
 
@@ -28,8 +28,15 @@ std::string section_name(std::string_view line) {
   return std::string(inside.substr(0, blank)) + " " + std::string(base::trimmed(inside.substr(blank), " \t\"'"));
 }
 
+// Drops a trailing comment and enclosing quotes, as the AWS SDK for Go does. A `#` or `;` starts a comment only after a blank.
+std::string_view plain_value(std::string_view text) {
+  for (const char* comment : {" #", " ;", "\t#", "\t;"}) text = text.substr(0, text.find(comment));
+  text = base::trimmed(text);
+  const bool is_quoted = text.size() >= 2 && text.front() == text.back() && (text.front() == '"' || text.front() == '\'');
+  return is_quoted ? text.substr(1, text.size() - 2) : text;
+}
+
 IniFile parse_ini(std::string_view text) {
-  if (text.starts_with(kByteOrderMark)) text.remove_prefix(kByteOrderMark.size());
   IniFile file;
   IniSection* section = nullptr;
   std::string parent;  // the last key without a value, with a dot appended
@@ -45,7 +52,9 @@ IniFile parse_ini(std::string_view text) {
     const size_t equals = line.find('=');
     if (section == nullptr || equals == std::string_view::npos) continue;
     const std::string key = absl::AsciiStrToLower(std::string(base::trimmed(line.substr(0, equals))));
-    const std::string_view value = base::trimmed(line.substr(equals + 1));
+    const std::string_view rest = line.substr(equals + 1);
+    // The shell interprets the quotes and comments of a command.
+    const std::string_view value = key == "credential_process" ? base::trimmed(rest) : plain_value(rest);
     const size_t indent = raw.find_first_not_of(" \t");
     if (indent <= parent_indent) parent.clear();
     if (parent.empty() && value.empty()) {
@@ -64,7 +73,7 @@ Result<IniFile> read_ini(const Variable& variable, const char* name, const char*
   *path = named.empty() ? variable("HOME") + below_home : named;
   io::RealDisk disk;
   const Result<std::string> text = io::read_file(disk, *path, kIniBytesMax);
-  if (text.ok()) return parse_ini(*text);
+  if (text.ok()) return parse_ini(base::decode_key_text(*text));
   const Code code = text.status().code();
   if (named.empty() || (code != Code::kPermissionDenied && code != Code::kResourceExhausted)) return IniFile();
   return Status(Code::kInvalidArgument, std::string(name) + ": " + std::string(text.status().text()));

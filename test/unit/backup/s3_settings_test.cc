@@ -126,6 +126,27 @@ TEST_CASE("s3: the config file is read as AWS's tools read it") {
   CHECK(read_s3_settings("s3://b", from(variables)).status().text().find("[services lokal]") != std::string::npos);
 }
 
+TEST_CASE("s3: comments and quotes are not part of a value, except in a command") {
+  const File credentials("[default]\naws_access_key_id = id  # ours\naws_secret_access_key = \"a#b;c\"\t; rotated\n");
+  const File config(
+      "[default]\nregion = 'eu-west-1'\ns3 =  # nested\n  endpoint_url = http://objects # local\n"
+      "[profile tool]\ncredential_process = \"/my tool\" --tag \"a #1\"\n");
+  Variables variables{{"AWS_SHARED_CREDENTIALS_FILE", credentials.path}, {"AWS_CONFIG_FILE", config.path}};
+  CHECK(source_of(variables)->keys.key_id == "id");
+  CHECK(source_of(variables)->keys.secret == "a#b;c");
+  CHECK(read_s3_settings("s3://b", from(variables))->region == "eu-west-1");
+  CHECK(read_s3_settings("s3://b", from(variables))->host == "objects");
+  variables["AWS_PROFILE"] = "tool";
+  CHECK(source_of(variables)->command == R"("/my tool" --tag "a #1")");
+}
+
+TEST_CASE("s3: a config file in UTF-16, as Windows PowerShell writes it, is read") {
+  std::string utf16 = "\xFF\xFE";
+  for (const char c : std::string("[default]\r\nendpoint_url = http://objects\r\n")) utf16 += {c, '\0'};
+  const File config(utf16);
+  CHECK(read_s3_settings("s3://b", from({{"AWS_CONFIG_FILE", config.path}}))->host == "objects");
+}
+
 TEST_CASE("s3: instance metadata is a source only when it is enabled") {
   Variables variables{{"AWS_EC2_METADATA_SERVICE_ENDPOINT", "http://127.0.0.1:1"}};
   CHECK(!source_of(variables).ok());
