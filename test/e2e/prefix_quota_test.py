@@ -7,11 +7,10 @@ import unittest
 
 import auth_client
 import harness
-import raw_grpc
 from auth_client import User, text
 from grpc_proxy_test import Proxy
 from harness import Cluster, Member, wait_until
-from raw_grpc import field
+from raw_grpc import call_at_once, field
 from restore_test import utl
 
 DENIED = "etcdserver: permission denied"
@@ -33,19 +32,6 @@ def put_op(key, value="v"):
 def refusal(member, key, value="v"):
     """The error text of a put; empty on success."""
     return User(member).refusal("kv/put", key=text(key), value=text(value)) or ""
-
-
-def call_at_once(member, path, messages):
-    """Sends all calls before reading any response. Returns the indexes of those that succeeded."""
-    with raw_grpc.Connection(member.client_url, window=1 << 24) as connection:
-        waiting, succeeded = {connection.start(path, message): at for at, message in enumerate(messages)}, set()
-        while waiting:
-            kind, flags, stream, payload = connection.read_frame()
-            if kind == raw_grpc.DATA and payload:
-                succeeded.add(waiting[stream])
-            if kind == raw_grpc.HEADERS and flags & raw_grpc.END_STREAM:
-                del waiting[stream]
-        return succeeded
 
 
 def compact(member):
@@ -92,6 +78,7 @@ class OneMember(unittest.TestCase):
     def test_limits_as_people_type_them(self):
         for size, keys, rate, expected in [("1.5 GiB", "1,000,000", "512kib/s", (3 << 29, 10 ** 6, 512 << 10)),
                                            (" 500Mi ", "1.1k", "60 MB / min", (500 << 20, 1100, 10 ** 6)),
+                                           ("1.250kB", "2.500k", "1.000M", (1250, 2500, 10 ** 6)),
                                            ("1000B", "1_000", "5M", (1000, 1000, 5 * 10 ** 6))]:
             quota = json.loads(self.set("typed/", f"--bytes={size}", f"--keys={keys}", f"--write-rate={rate}", "-wjson").stdout)
             self.assertEqual((quota["bytes"], quota["keys"], quota["write_rate"]), expected)
@@ -99,6 +86,8 @@ class OneMember(unittest.TestCase):
                                  (["bad/", "--bytes=-1"], "expected a size"), (["bad/", "--bytes="], "expected a size"),
                                  (["bad/", "--bytes=99999PB"], "too large"), (["bad/", "--keys=0"], "at least 1"),
                                  (["bad/", "--keys=1.5"], "whole number"), (["bad/", "--write-rate=5MB/x"], "5MB/s"),
+                                 (["bad/", "--keys=50.000"], "whole number"), (["bad/", "--bytes=500.000B"], "expected a size"),
+                                 (["bad/", "--write-rate=2.500/s"], "5MB/s"), (["bad/", "--bytes=0,500GB"], "expected a size"),
                                  (["bad/"], "needs --bytes"), (["--keys=1"], "one prefix"), (["", "--keys=1"], "is empty"),
                                  (["bad/" * 300, "--keys=1"], "longer than 1024")]:
             with self.subTest(arguments):

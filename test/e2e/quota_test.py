@@ -5,26 +5,16 @@ import json
 import unittest
 
 import harness
-import raw_grpc
 from harness import wait_until
-from raw_grpc import field
+from raw_grpc import call_at_once, field
 
 QUOTA = "--quota-backend-bytes=500000"
 
 
 def put_at_once(member, keys):
     """Sends all puts before reading any response. Returns the keys that were acknowledged."""
-    with raw_grpc.Connection(member.client_url, window=1 << 24) as connection:
-        waiting, acknowledged = {}, []
-        for key in keys:
-            waiting[connection.start("/etcdserverpb.KV/Put", field(1, key.encode()) + field(2, b"v" * 5000))] = key
-        while waiting:
-            kind, flags, stream, payload = connection.read_frame()
-            if kind == raw_grpc.DATA and payload:
-                acknowledged.append(waiting[stream])
-            if kind == raw_grpc.HEADERS and flags & raw_grpc.END_STREAM:
-                del waiting[stream]
-        return acknowledged
+    puts = [field(1, key.encode()) + field(2, b"v" * 5000) for key in keys]
+    return [keys[at] for at in sorted(call_at_once(member, "/etcdserverpb.KV/Put", puts))]
 
 
 def alarmed(member):

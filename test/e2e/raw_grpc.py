@@ -156,3 +156,16 @@ class Connection:
 
     def __exit__(self, *_):
         self.close()
+
+
+def call_at_once(member, path, messages):
+    """Sends all calls before reading any response. Returns the indexes of those that succeeded."""
+    with Connection(member.client_url, window=1 << 24) as connection:
+        waiting, succeeded = {connection.start(path, message): at for at, message in enumerate(messages)}, set()
+        while waiting:
+            kind, flags, stream, payload = connection.read_frame()
+            if kind == DATA and payload:
+                succeeded.add(waiting[stream])
+            if kind == HEADERS and flags & END_STREAM:
+                del waiting[stream]
+        return succeeded

@@ -1,7 +1,8 @@
 #include "ctl/extra/quota_text.h"
 
+#include <absl/strings/ascii.h>
+
 #include <algorithm>
-#include <cctype>
 #include <cmath>
 #include <cstdlib>
 #include <optional>
@@ -18,19 +19,17 @@ namespace {
 
 // --- input ---
 
-std::string in_lower_case(std::string_view text) {
-  std::string lower(base::trimmed(text));
-  for (char& c : lower) c = static_cast<char>(std::tolower(static_cast<unsigned char>(c)));
-  return lower;
-}
+std::string in_lower_case(std::string_view text) { return absl::AsciiStrToLower(std::string(base::trimmed(text))); }
 
 // "12", "1.5", "1,000" or "1_000". A separator must precede exactly three digits, so that "1,5" is not read as 15.
+// "0,500" is not a grouped number either.
 std::optional<long double> parse_decimal(std::string text) {
   std::ranges::replace(text, '_', ',');
   const size_t point = std::min(text.find('.'), text.size());
   const std::vector<std::string> groups = base::split(std::string_view(text).substr(0, point), ',');
   const bool is_grouped = std::all_of(groups.begin() + 1, groups.end(), [](const auto& group) { return group.size() == 3; });
-  if (!is_grouped || text.starts_with(',') || text.find(',', point) != std::string::npos) return std::nullopt;
+  if (!is_grouped || text.starts_with(',') || text.starts_with("0,") || text.find(',', point) != std::string::npos)
+    return std::nullopt;
   std::erase(text, ',');
   char* end = nullptr;
   const long double number = std::strtold(text.c_str(), &end);
@@ -44,6 +43,8 @@ std::optional<long double> parse_quantity(std::string_view text) {
   const size_t digits = std::min(text.find_first_not_of("0123456789.,_"), text.size());
   const std::optional<long double> number = parse_decimal(std::string(text.substr(0, digits)));
   const std::string_view unit = base::trimmed(text.substr(digits));
+  // Without a multiplier, "50.000" is fifty thousand in many countries, and must not become a limit of 50.
+  if (unit.empty() && digits > 4 && text[digits - 4] == '.') return std::nullopt;
   if (!number || unit.empty()) return number;
   const size_t power = kMultipliers.find(unit[0]);
   if (power == std::string_view::npos || (unit.size() > 1 && unit.substr(1) != "i")) return std::nullopt;
