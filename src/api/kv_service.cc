@@ -107,8 +107,9 @@ class ReadTxn : public std::enable_shared_from_this<ReadTxn> {
   void record(const Status& status, std::string_view fields) {
     const base::Duration took = node_.environment().loop.clock().now() - began_;
     node_.metrics().record_request("ReadonlyTxn", status.ok(), took);
-    if (!member::is_slow(node_, took) && began_ - arrived_ + took <= member::kTraceFrom) return;
-    member::log_slow_read_txn(node_, {request_, status, fields, status.ok() ? reply_->revision : 0, began_ - arrived_, took});
+    if (!member::is_slow(node_.config(), took) && began_ - arrived_ + took <= member::kTraceFrom) return;
+    member::log_slow_read_txn(node_.config(), node_.environment(),
+                              {request_, status, fields, status.ok() ? reply_->revision : 0, began_ - arrived_, took});
   }
 
   member::Node& node_;
@@ -141,12 +142,12 @@ class KvReader final : public member::Reader {
   void failed(const Status& status) {
     const base::Duration took = clock().now() - began_;
     node_.metrics().record_request("Range", false, took);
-    if (!member::is_slow(node_, took)) return;
+    if (!member::is_slow(node_.config(), took)) return;
     member::FinishedRange finished;
     finished.request = call_.request();
     finished.status = status;
     finished.waited = finished.took = took;
-    member::log_slow_range(node_, finished);
+    member::log_slow_range(node_.config(), node_.environment(), finished);
   }
 
   member::Node& node_;

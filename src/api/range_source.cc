@@ -131,7 +131,7 @@ struct Timing {
     const base::Instant now = node.environment().loop.clock().now();
     node.metrics().record_range(status.ok(), now - range);
     node.metrics().record_request("Range", status.ok(), now - request);
-    if (!member::is_slow(node, now - request)) return;
+    if (!member::is_slow(node.config(), now - request)) return;
     member::FinishedRange finished;
     finished.request = call.request();
     finished.status = status;
@@ -142,7 +142,7 @@ struct Timing {
       finished.revision = answer->reply.revision;
       if (answer->reader != nullptr) finished.pairs = answer->reader->pairs(), finished.bytes = answer->reader->size();
     }
-    member::log_slow_range(node, finished);
+    member::log_slow_range(node.config(), node.environment(), finished);
   }
 };
 

@@ -6,6 +6,7 @@
 #include "base/log.h"
 #include "member/errors.h"
 #include "member/metrics.h"
+#include "member/node_wiring.h"
 #include "member/watch/watch_session.h"
 #include "rpc.pb.h"
 
@@ -61,7 +62,7 @@ asio::awaitable<Status> serve(member::Node& node, member::Caller caller, std::sh
 }
 
 asio::awaitable<Status> serve_watch(member::Node& node, member::Caller caller, std::shared_ptr<rpc::ServerStream> stream) {
-  auto session = std::make_shared<member::WatchSession>(node, stream, caller);
+  auto session = member::make_watch_session(node, stream, caller);
   // Posted, because the hub may be in the middle of writing to the stream.
   stream->on_drained([&loop = node.environment().loop, weak = std::weak_ptr<member::WatchSession>(session)] {
     loop.post([weak] {

@@ -7,12 +7,14 @@
 #include "base/failpoint/failpoint.h"
 #include "base/fiber.h"
 #include "base/log.h"
+#include "cluster/config.h"
 #include "cluster/member_client.h"
+#include "cluster/membership.h"
+#include "datadir/bootstrap.h"
 #include "lease.pb.h"
 #include "member/errors.h"
 #include "member/metrics.h"
-#include "member/node.h"
-#include "member/replication/raft_driver.h"
+#include "member/turns.h"
 #include "rpc.pb.h"
 
 namespace member {
@@ -30,13 +32,8 @@ constexpr size_t kDeleteUnits = 4;  // see Fiber::worked()
 Status lease_not_found() { return Status(Code::kNotFound, "etcdserver: requested lease not found"); }
 
 bool at_least_3_6(const std::string& version) {
-  int parts[2] = {0, 0};
-  size_t part = 0;
-  for (const char c : version) {
-    if (c == '.' && ++part == 2) break;
-    if (c >= '0' && c <= '9') parts[part] = parts[part] * 10 + (c - '0');
-  }
-  return parts[0] > 3 || (parts[0] == 3 && parts[1] >= 6);
+  const std::optional<datadir::MinorVersion> parsed = datadir::parse_minor_version(version);
+  return parsed && *parsed >= datadir::MinorVersion{3, 6};
 }
 
 // A request in the log parsed when it was proposed, so a failure means corruption.
@@ -64,41 +61,23 @@ std::string id_text(LeaseId id) {
   return base::hex_bytes(bytes);
 }
 
-class CheckpointWaiter final : public Waiter {
- public:
-  explicit CheckpointWaiter(std::function<void(const Status&)> done) : done_(std::move(done)) {}
-  void done(Outcome outcome) override { done_(outcome.status); }
-
- private:
-  std::function<void(const Status&)> done_;
-};
-
-std::string checkpoint_body(const std::vector<lease::Checkpoint>& checkpoints) {
+etcdserverpb::LeaseCheckpointRequest checkpoint_request(const std::vector<lease::Checkpoint>& checkpoints) {
   etcdserverpb::LeaseCheckpointRequest request;
   for (const lease::Checkpoint& checkpoint : checkpoints) {
     etcdserverpb::LeaseCheckpoint* out = request.add_checkpoints();
     out->set_id(checkpoint.id.value());
     out->set_remaining_ttl(checkpoint.remaining_ttl_s);
   }
-  return request.SerializeAsString();
+  return request;
 }
 
 }  // namespace
 
-class RevokeWaiter final : public Waiter {
- public:
-  RevokeWaiter(Leases& leases, LeaseId id) : leases_(leases), id_(id) {}
-  void done(Outcome outcome) override { leases_.revoke_done(id_, outcome.status); }
-
- private:
-  Leases& leases_;
-  const LeaseId id_;
-};
-
-Leases::Leases(Node& node)
-    : node_(node),
-      lessor_(node.backend(), lessor_options(node.config())),
-      fast_keep_alive_(node.config().feature_gates.enabled(cluster::Feature::kFastLeaseKeepAlive)) {}
+Leases::Leases(Parts parts)
+    : parts_(std::move(parts)),
+      loop_(parts_.environment.loop),
+      lessor_(parts_.backend, lessor_options(parts_.config)),
+      fast_keep_alive_(parts_.config.feature_gates.enabled(cluster::Feature::kFastLeaseKeepAlive)) {}
 
 std::unique_ptr<lease::LessorImage> Leases::restart(std::unique_ptr<lease::LessorImage> image) {
   on_cluster_version();
@@ -106,26 +85,31 @@ std::unique_ptr<lease::LessorImage> Leases::restart(std::unique_ptr<lease::Lesso
 }
 
 void Leases::on_cluster_version() {
-  lessor_.set_persist_checkpoints(node_.config().feature_gates.enabled(cluster::Feature::kLeaseCheckpointPersist) ||
-                                  at_least_3_6(node_.cluster_version()));
+  lessor_.set_persist_checkpoints(parts_.config.feature_gates.enabled(cluster::Feature::kLeaseCheckpointPersist) ||
+                                  at_least_3_6(parts_.membership.cluster_version()));
 }
 
-bool Leases::may_work() const { return lessor_.is_primary() && !node_.stopping(); }
+bool Leases::may_work() const { return lessor_.is_primary() && !parts_.is_stopping(); }
+
+bool Leases::has_remote_leader() const {
+  const base::NodeId leader = parts_.consensus.leader();
+  return leader != base::kNoNode && leader != parts_.membership.self();
+}
 
 // --- entries of the log -----------------------------------------------------------------------------------------------------
 
 Outcome Leases::grant(std::string_view body) {
   etcdserverpb::LeaseGrantRequest request;
   if (!parse_request(body, &request)) return malformed_lease_request();
-  Result<int64_t> granted = lessor_.grant(LeaseId(request.id()), request.ttl(), node_.environment().loop.clock().now());
+  Result<int64_t> granted = lessor_.grant(LeaseId(request.id()), request.ttl(), loop_.clock().now());
   if (!granted.ok()) return {granted.status(), 0, {}};
-  node_.metrics().lease_granted.add();
-  node_.metrics().lease_ttl.observe(static_cast<double>(*granted));
+  parts_.environment.metrics.lease_granted.add();
+  parts_.environment.metrics.lease_ttl.observe(static_cast<double>(*granted));
   arm();
   etcdserverpb::LeaseGrantResponse response;
   response.set_id(request.id());
   response.set_ttl(*granted);
-  return {Status(), node_.store().current_revision(), response.SerializeAsString()};
+  return {Status(), parts_.store.current_revision(), response.SerializeAsString()};
 }
 
 // The keys and the lease's row are erased in the same engine commit.
@@ -135,7 +119,7 @@ Outcome Leases::revoke(std::string_view body) {
   const LeaseId id(request.id());
   if (!lessor_.exists(id)) return {lease_not_found(), 0, {}};
   const bool reports_expiry = expiring_.contains(id);
-  mvcc::Store::WriteTxn txn(node_.store());
+  mvcc::Store::WriteTxn txn(parts_.store);
   std::string last;  // Each key leaves the lease as it is deleted.
   for (std::vector<std::string> keys; !(keys = lessor_.keys_behind(id, last, kKeysStep)).empty();) {
     for (const std::string& key : keys) (void)txn.delete_range(key, {});
@@ -146,7 +130,7 @@ Outcome Leases::revoke(std::string_view body) {
   if (reports_expiry && !txn.wrote()) on_expiry_(id, {}, txn.revision());
   txn.commit();
   lessor_.erase(id);
-  node_.metrics().lease_revoked.add();
+  parts_.environment.metrics.lease_revoked.add();
   const auto waiting = revoke_waits_.find(id);
   if (waiting != revoke_waits_.end()) {
     const std::vector<Continuation> all = std::move(waiting->second);
@@ -154,18 +138,18 @@ Outcome Leases::revoke(std::string_view body) {
     revoke_waits_count_ -= all.size();
     for (const Continuation& resume : all) resume(Status());
   }
-  return {Status(), node_.store().current_revision(), {}};
+  return {Status(), parts_.store.current_revision(), {}};
 }
 
 Outcome Leases::checkpoint(std::string_view body) {
   etcdserverpb::LeaseCheckpointRequest request;
   if (!parse_request(body, &request)) return malformed_lease_request();
-  const Instant now = node_.environment().loop.clock().now();
+  const Instant now = loop_.clock().now();
   for (const etcdserverpb::LeaseCheckpoint& one : request.checkpoints()) {
     lessor_.checkpoint(LeaseId(one.id()), one.remaining_ttl(), now);
   }
   arm();
-  return {Status(), node_.store().current_revision(), {}};
+  return {Status(), parts_.store.current_revision(), {}};
 }
 
 // --- events of the member ---
@@ -174,8 +158,8 @@ Outcome Leases::checkpoint(std::string_view body) {
 // renewed leases until it stepped down, up to two election timeouts after the others lost contact with it.
 void Leases::on_leading(base::Term term) {
   if (std::exchange(leading_term_, term) == term) return;
-  const auto extend = 2 * std::chrono::milliseconds(node_.config().election_ms);
-  lessor_.promote(node_.environment().loop.clock().now(), extend);
+  const auto extend = 2 * std::chrono::milliseconds(parts_.config.election_ms);
+  lessor_.promote(loop_.clock().now(), extend);
   if (!lessor_.is_primary()) return;  // Promotion took several turns, and another member leads by now.
   stalled_ = false;
   end_waits(leader_waits_, Status());
@@ -184,7 +168,7 @@ void Leases::on_leading(base::Term term) {
 
 void Leases::on_following() {
   lessor_.demote();
-  node_.environment().loop.cancel(timer_);
+  loop_.cancel(timer_);
   timer_ = base::kNoTimer;
   // Renewals that wait for a revoke are retried: the new leader may have extended the lease.
   const auto all = std::exchange(revoke_waits_, {});
@@ -193,12 +177,12 @@ void Leases::on_following() {
     for (const Continuation& resume : waits) resume(Status());
   }
   // Requests that waited for a leader are forwarded to it.
-  if (node_.leader() != base::kNoNode && !node_.stopping()) end_waits(leader_waits_, Status());
+  if (parts_.consensus.leader() != base::kNoNode && !parts_.is_stopping()) end_waits(leader_waits_, Status());
 }
 
 void Leases::on_applied() {
   if (applied_waits_.empty()) return;
-  const base::Index applied = node_.applied_index();
+  const base::Index applied = parts_.applied_index();
   std::vector<Wait> all;
   all.swap(applied_waits_);
   for (Wait& wait : all) {
@@ -212,8 +196,8 @@ void Leases::on_applied() {
 
 // A quorum's confirmation from before a stall, or from during a leadership transfer, does not prove that we still lead.
 void Leases::tick(Instant now) {
-  const auto late = kTicksMissedMax * std::chrono::milliseconds(node_.config().heartbeat_ms);
-  if ((last_tick_ != Instant() && now - last_tick_ > late) || node_.driver().hands_over()) {
+  const auto late = kTicksMissedMax * std::chrono::milliseconds(parts_.config.heartbeat_ms);
+  if ((last_tick_ != Instant() && now - last_tick_ > late) || parts_.hands_over()) {
     stalled_ = true;
     stalled_at_ = now;
   }
@@ -243,7 +227,7 @@ void Leases::stop() {
 // --- waiting ---
 
 void Leases::add_wait(std::vector<Wait>& waits, Wait wait) {
-  if (node_.stopping()) return wait.resume(errors::stopped());
+  if (parts_.is_stopping()) return wait.resume(errors::stopped());
   if (waits.size() >= kWaitsMax) return wait.resume(errors::too_many_requests());
   waits.push_back(std::move(wait));
 }
@@ -255,30 +239,30 @@ void Leases::end_waits(std::vector<Wait>& waits, const Status& status) {
 
 // An entry that is committed but not applied may grant the requested lease.
 void Leases::wait_applied(Continuation resume) {
-  const base::Index committed = node_.committed_index();
-  if (committed <= node_.applied_index()) return resume(Status());
-  add_wait(applied_waits_, {committed, node_.environment().loop.clock().now() + kAppliedWaitMax, std::move(resume)});
+  const base::Index committed = parts_.committed_index();
+  if (committed <= parts_.applied_index()) return resume(Status());
+  add_wait(applied_waits_, {committed, loop_.clock().now() + kAppliedWaitMax, std::move(resume)});
 }
 
 bool Leases::leadership_in_doubt() const {
-  if (stalled_ || node_.driver().hands_over()) return true;
-  const base::Duration span = node_.environment().loop.clock().now() - last_tick_;
-  return span > kTicksMissedMax * std::chrono::milliseconds(node_.config().heartbeat_ms);
+  if (stalled_ || parts_.hands_over()) return true;
+  const base::Duration span = loop_.clock().now() - last_tick_;
+  return span > kTicksMissedMax * std::chrono::milliseconds(parts_.config.heartbeat_ms);
 }
 
 // etcd's ensureLeadership and waitAppliedIndex. A follower refuses at once. The barrier may be confirmed by another leader, so
 // leadership is checked again afterwards. An unknown lease may have been granted by another leader.
 void Leases::when_primary(LeaseId id, Continuation resume) {
-  if (!node_.is_leader()) return resume(errors::not_primary());
+  if (!parts_.consensus.is_leader()) return resume(errors::not_primary());
   const auto when_applied = [this, resume] {
     wait_applied([this, resume](const Status& applied) {
       resume(applied.ok() && !lessor_.is_primary() ? errors::not_primary() : applied);
     });
   };
   if (!leadership_in_doubt() && lessor_.exists(id)) return when_applied();
-  const Instant asked = node_.environment().loop.clock().now();
-  node_.linearizable_barrier([this, asked, resume, when_applied](const Status& read) {
-    if (!read.ok() || !may_work() || !node_.driver().leads()) return resume(errors::not_primary());
+  const Instant asked = loop_.clock().now();
+  parts_.consensus.linearizable_barrier([this, asked, resume, when_applied](const Status& read) {
+    if (!read.ok() || !may_work() || !parts_.leads()) return resume(errors::not_primary());
     if (stalled_at_ <= asked) stalled_ = false;
     when_applied();
   });
@@ -287,7 +271,7 @@ void Leases::when_primary(LeaseId id, Continuation resume) {
 // Waits for at most the request timeout.
 void Leases::wait_leader(Continuation resume) {
   add_wait(leader_waits_,
-           {base::Index(0), node_.environment().loop.clock().now() + node_.request_timeout(), std::move(resume)});
+           {base::Index(0), loop_.clock().now() + parts_.consensus.request_timeout(), std::move(resume)});
 }
 
 // --- renewals and lookups ---
@@ -296,7 +280,7 @@ std::optional<Result<int64_t>> Leases::renew_now(LeaseId id) {
   if (FAILPOINT_ARMED(beforeCheckpointInLeaseRenew)) return std::nullopt;  // The failpoint must delay only this renewal.
   if (!may_work() || leadership_in_doubt() || !fast_keep_alive_) return std::nullopt;
   if (!lessor_.exists(id) || lessor_.renewal_needs_checkpoint(id)) return std::nullopt;
-  Result<int64_t> ttl = lessor_.renew(id, node_.environment().loop.clock().now());
+  Result<int64_t> ttl = lessor_.renew(id, loop_.clock().now());
   if (!ttl.ok() && ttl.status().code() == Code::kAborted) return std::nullopt;
   if (ttl.ok()) renewed();
   return ttl;
@@ -304,21 +288,20 @@ std::optional<Result<int64_t>> Leases::renew_now(LeaseId id) {
 
 // Re-arms the timer: if a promotion gave a lease more than its TTL, a renewal makes it expire earlier.
 void Leases::renewed() {
-  node_.metrics().lease_renewed.add();
+  parts_.environment.metrics.lease_renewed.add();
   arm();
 }
 
 // Retries after a pause, unless the deadline would have passed by then.
 template <class Done>
 void Leases::ask_again(Instant deadline, const Done& done, std::function<void()> again) {
-  base::Loop& loop = node_.environment().loop;
-  if (node_.stopping()) return done(errors::stopped());
-  if (loop.clock().now() + kAskLeaderPause > deadline) return done(errors::timeout());
-  loop.after(kAskLeaderPause, std::move(again));
+  if (parts_.is_stopping()) return done(errors::stopped());
+  if (loop_.clock().now() + kAskLeaderPause > deadline) return done(errors::timeout());
+  loop_.after(kAskLeaderPause, std::move(again));
 }
 
 void Leases::renew(LeaseId id, Renewed done) {
-  renew_until(id, node_.environment().loop.clock().now() + node_.request_timeout(), std::move(done));
+  renew_until(id, loop_.clock().now() + parts_.consensus.request_timeout(), std::move(done));
 }
 
 void Leases::renew_until(LeaseId id, Instant deadline, Renewed done) {
@@ -331,7 +314,7 @@ void Leases::renew_until(LeaseId id, Instant deadline, Renewed done) {
       ask_again(deadline, done, [this, id, deadline, done] { renew_until(id, deadline, done); });
     });
   }
-  if (node_.leader() != base::kNoNode && node_.leader() != node_.id()) {
+  if (has_remote_leader()) {
     etcdserverpb::LeaseKeepAliveRequest request;
     request.set_id(id.value());
     return ask_leader("/leases", request.SerializeAsString(),
@@ -340,7 +323,7 @@ void Leases::renew_until(LeaseId id, Instant deadline, Renewed done) {
                           etcdserverpb::LeaseKeepAliveResponse response;
                           // An empty body parses too, so only a response with the lease's id counts.
                           if (response.ParseFromString(*answer) && response.id() == id.value()) return done(response.ttl());
-                        } else if (answer.status().code() == Code::kNotFound || node_.stopping()) {
+                        } else if (answer.status().code() == Code::kNotFound || parts_.is_stopping()) {
                           return done(answer.status());
                         }
                         ask_again(deadline, done, [this, id, deadline, done] { renew_until(id, deadline, done); });
@@ -353,8 +336,8 @@ void Leases::renew_until(LeaseId id, Instant deadline, Renewed done) {
 }
 
 void Leases::ask_leader(std::string path, std::string body, std::function<void(Result<std::string>)> done) {
-  const cluster::Member* leader = node_.membership().find(node_.leader());
-  cluster::MemberClient* members = node_.environment().members;
+  const cluster::Member* leader = parts_.membership.find(parts_.consensus.leader());
+  cluster::MemberClient* members = parts_.environment.members;
   if (leader == nullptr || members == nullptr) return done(errors::no_leader());
   peer::Question question;
   question.method = "POST";
@@ -375,21 +358,21 @@ void Leases::renew_here(LeaseId id, Renewed done) {
     if (!leads.ok()) return done(leads);
     base::failpoint::Gate gate;  // this renewal's own
     const auto resume = [this, id, done] { checkpoint_and_finish(id, done); };
-    if (FAILPOINT_PASS(beforeCheckpointInLeaseRenew, gate, node_.environment().loop, resume)) resume();
+    if (FAILPOINT_PASS(beforeCheckpointInLeaseRenew, gate, loop_, resume)) resume();
   });
 }
 
 void Leases::checkpoint_and_finish(LeaseId id, const Renewed& done) {
   if (!lessor_.begin_clearing(id)) return finish_renewal(id, done);
   // Clear the last checkpoint first, or the followers would keep its shorter remaining TTL.
-  node_.propose_own(wire::Op::kLeaseCheckpoint, checkpoint_body({{id, 0}}),
-                std::make_unique<CheckpointWaiter>([this, id, done](const Status& cleared) {
-                  cleared.ok() ? finish_renewal(id, done) : done(errors::not_primary());  // The caller retries.
-                }));
+  const auto on_cleared = [this, id, done](const Status& cleared) {
+    cleared.ok() ? finish_renewal(id, done) : done(errors::not_primary());  // The caller retries.
+  };
+  parts_.consensus.propose_message(wire::Op::kLeaseCheckpoint, checkpoint_request({{id, 0}}), on_cleared);
 }
 
 void Leases::finish_renewal(LeaseId id, Renewed done) {
-  Result<int64_t> ttl = lessor_.renew(id, node_.environment().loop.clock().now());
+  Result<int64_t> ttl = lessor_.renew(id, loop_.clock().now());
   if (ttl.ok()) renewed();
   if (ttl.ok() || ttl.status().code() != Code::kAborted) return done(std::move(ttl));
   // The lease has expired. The renewal is answered once its keys are deleted.
@@ -399,7 +382,7 @@ void Leases::finish_renewal(LeaseId id, Renewed done) {
 }
 
 void Leases::find(LeaseId id, bool with_keys, FoundDone done) {
-  find_until(id, with_keys, node_.environment().loop.clock().now() + node_.request_timeout(), std::move(done));
+  find_until(id, with_keys, loop_.clock().now() + parts_.consensus.request_timeout(), std::move(done));
 }
 
 void Leases::find_until(LeaseId id, bool with_keys, Instant deadline, FoundDone done) {
@@ -410,7 +393,7 @@ void Leases::find_until(LeaseId id, bool with_keys, Instant deadline, FoundDone 
       ask_again(deadline, done, [this, id, with_keys, deadline, done] { find_until(id, with_keys, deadline, done); });
     });
   }
-  if (node_.leader() != base::kNoNode && node_.leader() != node_.id()) {
+  if (has_remote_leader()) {
     leasepb::LeaseInternalRequest request;
     request.mutable_leasetimetoliverequest()->set_id(id.value());
     request.mutable_leasetimetoliverequest()->set_keys(with_keys);
@@ -426,7 +409,7 @@ void Leases::find_until(LeaseId id, bool with_keys, Instant deadline, FoundDone 
                           found.keys.assign(inner.keys().begin(), inner.keys().end());
                           return done(std::move(found));
                         }
-                        if (!answer.ok() && (answer.status().code() == Code::kNotFound || node_.stopping())) {
+                        if (!answer.ok() && (answer.status().code() == Code::kNotFound || parts_.is_stopping())) {
                           return done(answer.status());
                         }
                         ask_again(deadline, done,
@@ -453,18 +436,18 @@ void Leases::find_here(LeaseId id, bool with_keys, FoundDone done) {
     };
     if (!more()) return done(std::move(*collected));
     // Keys that are attached or detached meanwhile may or may not be listed.
-    node_.turns().add_long(
+    parts_.turns.add_long(
         [more] {
           while (!base::Fiber::cancelled() && more()) base::Fiber::worked(kKeysStep / 4);
         },
-        [this] { return !node_.stopping(); },
-        [this, done, collected] { node_.stopping() ? done(errors::stopped()) : done(std::move(*collected)); });
+        [this] { return !parts_.is_stopping(); },
+        [this, done, collected] { parts_.is_stopping() ? done(errors::stopped()) : done(std::move(*collected)); });
   });
 }
 
 Result<Leases::Found> Leases::look_up(LeaseId id) const {
   FAILPOINT(beforeLookupWhenLeaseTimeToLive);
-  Result<lease::Info> info = lessor_.find(id, node_.environment().loop.clock().now());
+  Result<lease::Info> info = lessor_.find(id, loop_.clock().now());
   if (!info.ok()) return info.status();
   return Found{info->granted_ttl_s, std::chrono::duration_cast<std::chrono::seconds>(info->remaining).count(), {}};
 }
@@ -481,10 +464,10 @@ void Leases::arm() {
   if (!backlog_) next = std::max(next, last_scan_ + kScanSpacing);
   if (timer_ != base::kNoTimer) {
     if (timer_at_ <= next) return;
-    node_.environment().loop.cancel(timer_);
+    loop_.cancel(timer_);
   }
   timer_at_ = next;
-  timer_ = node_.environment().loop.at(next, [this] {
+  timer_ = loop_.at(next, [this] {
     timer_ = base::kNoTimer;
     scan();
   });
@@ -492,9 +475,9 @@ void Leases::arm() {
 
 void Leases::scan() {
   if (!may_work()) return;
-  last_scan_ = node_.environment().loop.clock().now();
+  last_scan_ = loop_.clock().now();
   // A checkpoint forwarded to another leader would be older than what that leader knows.
-  if (!checkpoint_in_flight_ && node_.driver().leads()) propose_checkpoints(last_scan_);
+  if (!checkpoint_in_flight_ && parts_.leads()) propose_checkpoints(last_scan_);
   if (last_scan_ >= paused_until_) revoke_expired(last_scan_);
   arm();
 }
@@ -502,7 +485,7 @@ void Leases::scan() {
 void Leases::revoke_expired(Instant now) {
   // A stalled leader may have been replaced without knowing it. Forwarded to the new leader, its revokes would end leases that
   // were renewed there (etcd's TestLeaseRevoke_IgnoreOldLeader).
-  if (!node_.driver().leads()) {
+  if (!parts_.leads()) {
     paused_until_ = now + kRevokePause;
     return;
   }
@@ -514,7 +497,7 @@ void Leases::revoke_expired(Instant now) {
     request.set_id(id.value());
     ++revokes_in_flight_;
     if (on_expiry_) expiring_.insert(id);
-    node_.propose_in_term(wire::Op::kLeaseRevoke, request.SerializeAsString(), std::make_unique<RevokeWaiter>(*this, id));
+    parts_.propose_in_term(wire::Op::kLeaseRevoke, request, [this, id](const Status& status) { revoke_done(id, status); });
   }
 }
 
@@ -522,11 +505,11 @@ void Leases::revoke_done(LeaseId id, const Status& status) {
   --revokes_in_flight_;
   expiring_.erase(id);
   if (status.ok()) {
-    node_.metrics().lease_expired.add();
-  } else if (!node_.stopping()) {
+    parts_.environment.metrics.lease_expired.add();
+  } else if (!parts_.is_stopping()) {
     base::log::warn("failed to revoke lease", {{"lease-id", id_text(id)}, {"error", status}});
     // A lease that a client revoked meanwhile is no reason to back off.
-    if (status.code() != Code::kNotFound) paused_until_ = node_.environment().loop.clock().now() + kRevokePause;
+    if (status.code() != Code::kNotFound) paused_until_ = loop_.clock().now() + kRevokePause;
   }
   arm();
 }
@@ -539,7 +522,7 @@ void Leases::propose_checkpoints(Instant now) {
     checkpoint_in_flight_ = false;
     arm();
   };
-  node_.propose_in_term(wire::Op::kLeaseCheckpoint, checkpoint_body(due), std::make_unique<CheckpointWaiter>(on_applied));
+  parts_.propose_in_term(wire::Op::kLeaseCheckpoint, checkpoint_request(due), on_applied);
   if (!checkpoint_in_flight_) lessor_.put_off(due, now + kRevokePause);  // Refused at once.
 }
 

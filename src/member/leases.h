@@ -20,12 +20,19 @@
 #include "base/loop.h"
 #include "base/status.h"
 #include "lease/lessor.h"
+#include "member/consensus.h"
+#include "member/environment.h"
 #include "member/waiters.h"
 #include "mvcc/store.h"
 
+namespace cluster {
+class Membership;
+struct Config;
+}  // namespace cluster
+
 namespace member {
 
-class Node;
+class Turns;
 
 class Leases final : public mvcc::LeaseHooks {
  public:
@@ -45,7 +52,24 @@ class Leases final : public mvcc::LeaseHooks {
   static constexpr base::Duration kAskLeaderPause = std::chrono::milliseconds(50);
   static constexpr base::Duration kAskLeaderTimeout = std::chrono::seconds(2);
 
-  explicit Leases(Node& node);
+  // What the leases use of their member. All of it outlives them.
+  struct Parts {
+    const cluster::Config& config;
+    const Environment& environment;
+    storage::Backend& backend;
+    mvcc::Store& store;
+    const cluster::Membership& membership;
+    Turns& turns;
+    Consensus& consensus;
+    std::function<base::Index()> committed_index, applied_index;
+    std::function<bool()> is_stopping;
+    std::function<bool()> leads;       // RaftDriver::leads()
+    std::function<bool()> hands_over;  // a leadership transfer is in progress
+    // Like Consensus::propose_message, but the request is never forwarded or queued: it is refused unless leads().
+    std::function<void(wire::Op, const google::protobuf::Message&, Consensus::Done)> propose_in_term;
+  };
+
+  explicit Leases(Parts parts);
   Leases(const Leases&) = delete;
   Leases& operator=(const Leases&) = delete;
 
@@ -98,7 +122,6 @@ class Leases final : public mvcc::LeaseHooks {
   const lease::Lessor& lessor() const { return lessor_; }
 
  private:
-  friend class RevokeWaiter;
   using Continuation = std::function<void(const base::Status&)>;
   struct Wait {
     base::Index applied;  // 0: for a leader
@@ -131,8 +154,10 @@ class Leases final : public mvcc::LeaseHooks {
   void revoke_done(base::LeaseId id, const base::Status& status);
   void propose_checkpoints(base::Instant now);
   bool may_work() const;
+  bool has_remote_leader() const;
 
-  Node& node_;
+  const Parts parts_;
+  base::Loop& loop_;
   lease::Lessor lessor_;
   const bool fast_keep_alive_;
 

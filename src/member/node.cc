@@ -132,6 +132,26 @@ AccessHost access_host(Node& node) {
           .lease_keys = [&node](base::LeaseId lease, const auto& visit) { node.leases().lessor().for_each_key(lease, visit); }};
 }
 
+// REQUIRES: the node's store is constructed.
+Leases::Parts lease_parts(Node& node) {
+  return {.config = node.config(),
+          .environment = node.environment(),
+          .backend = node.backend(),
+          .store = node.store(),
+          .membership = node.membership(),
+          .turns = node.turns(),
+          .consensus = node,
+          .committed_index = [&node] { return node.committed_index(); },
+          .applied_index = [&node] { return node.applied_index(); },
+          .is_stopping = [&node] { return node.stopping(); },
+          .leads = [&node] { return node.driver().leads(); },
+          .hands_over = [&node] { return node.driver().hands_over(); },
+          .propose_in_term =
+              [&node](wire::Op op, const google::protobuf::Message& request, Consensus::Done done) {
+                node.propose_in_term(op, request.SerializeAsString(), std::make_unique<CallbackWaiter>(std::move(done)));
+              }};
+}
+
 }  // namespace
 
 Node::Node(const cluster::Config& config, Environment environment, datadir::DataDir& data)
@@ -163,14 +183,14 @@ base::Result<std::unique_ptr<Node>> Node::open(const cluster::Config& config, En
   return node;
 }
 
-// All members of the cluster, each as what it is.
+// The voters and learners of the stored membership.
 raft::ConfState conf_state_of(const cluster::Membership& membership) {
   raft::ConfState state;
   for (const auto& [id, member] : membership.members()) (member.is_learner ? state.learners : state.voters).push_back(id);
   return state;
 }
 
-// Who is in the group as of the last applied entry.
+// Raft's configuration as of the last applied entry.
 base::Result<raft::ConfState> Node::recover_members(const datadir::DataDir& data) {
   base::Result<std::optional<std::string>> row = storage::read_row(backend_, Bucket::kMeta, "confState");
   if (!row.ok()) return row.status();
@@ -181,7 +201,7 @@ base::Result<raft::ConfState> Node::recover_members(const datadir::DataDir& data
     base::Result<raft::ConfState> parsed = cluster::parse_conf_state(**row);
     if (!parsed.ok()) return parsed.status();
     state = std::move(*parsed);
-    // A restore by real etcdutl writes the members anew, but not this row: it is of the cluster that the snapshot came from.
+    // Go's etcdutl rewrites the members during a restore, but not this row, which still describes the original cluster.
     const raft::ConfState members = conf_state_of(membership_);
     const auto ids = [](const raft::ConfState& of) {
       std::set<NodeId> all(of.voters.begin(), of.voters.end());
@@ -189,7 +209,7 @@ base::Result<raft::ConfState> Node::recover_members(const datadir::DataDir& data
       return all;
     };
     if (!membership_.members().empty() && ids(state) != ids(members)) {
-      base::log::warn("the store's confState is of another cluster; going by its members", {{"was", **row}});
+      base::log::warn("the store's confState is from another cluster; using the stored members instead", {{"was", **row}});
       state = members;
       storage::put_row(backend_, Bucket::kMeta, "confState", cluster::conf_state_json(state));
     }
@@ -199,17 +219,17 @@ base::Result<raft::ConfState> Node::recover_members(const datadir::DataDir& data
     state.learners = data.snapshot.conf_state.learners;
   }
   if (state.voters.empty() && commits_.index() > Index(0)) {
-    // A database of etcd 3.4 without a snapshot in its log: the rows of the members are of the same entry.
+    // An etcd 3.4 database without a snapshot in its log. Its member rows reflect the applied entry.
     state = conf_state_of(membership_);
   }
   return state;
 }
 
 Status Node::recover_store() {
-  leases_ = std::make_unique<Leases>(*this);
   mvcc::Options options;
   if (config_.compaction_batch_limit > 0) options.compaction_batch_rows = static_cast<size_t>(config_.compaction_batch_limit);
   store_ = std::make_unique<mvcc::Store>(backend_, options);
+  leases_ = std::make_unique<Leases>(lease_parts(*this));
   store_->set_leases(leases_.get());
   watchers_ = std::make_unique<Watchers>(environment_, config_, *store_, admission_->budget()->watch_bytes_max());
   checksums_.set_next(watchers_.get());

@@ -73,7 +73,7 @@ void Node::on_request_applied(AppliedEntry entry, std::unique_ptr<Waiter> waiter
     prefix_quotas_->on_applied(request.op, request.body);
     quota_->on_applied(request.op, request.body);
   }
-  if (entry.took > config_.warning_apply_duration || entry.failed) log_applied(*this, entry);
+  if (entry.took > config_.warning_apply_duration || entry.failed) log_applied(config_, metrics(), header(), entry);
   if (waiter == nullptr) return;
   if (entry.failed && entry.outcome.status == auth::errors::old_revision()) {
     // Another user's permissions changed in the meantime. Every member skipped the entry, so it is safe to propose it again.
@@ -83,7 +83,7 @@ void Node::on_request_applied(AppliedEntry entry, std::unique_ptr<Waiter> waiter
   }
   const base::Duration took = environment_.loop.clock().now() - (deadline - request_timeout());
   metrics().record_request(op_name(request.op), true, took);
-  if (took > kTraceFrom) log_slow_write(*this, entry, took);
+  if (took > kTraceFrom) log_slow_write(environment_.loop.clock(), entry, took);
   waiter->done(std::move(entry.outcome));
 }
 

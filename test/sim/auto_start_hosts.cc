@@ -10,6 +10,7 @@
 #include "base/debug/stop_hook.h"
 #include "datadir/data_dir.h"
 #include "datadir/small_files.h"
+#include "member/node_wiring.h"
 #include "mvcc/request.h"
 #include "rpc.pb.h"
 #include "sim/thresholds.h"
@@ -138,7 +139,7 @@ void Host::run_member() {
       process.metrics, process.client.get(), process.transport.get()};
   process.node = member::Node::open(config_, environment, std::move(*data)).value();
   wait_for_leveldb();
-  process.auto_member = std::make_unique<member::AutoMember>(*process.node);
+  process.auto_member = member::make_auto_member(*process.node);
   site_.apply_partitions();
   process.node->set_on_removed([this] { kill(); });
   process.node->start([&process] { process.is_ready = true; });

@@ -6,6 +6,7 @@
 #include "api/services.h"
 #include "base/verify.h"
 #include "member/leases.h"
+#include "member/node_wiring.h"
 #include "member/watch/watch_session.h"
 
 namespace sim {
@@ -699,7 +700,7 @@ void WatchClient::connect() {
   (void)world.after(200us, &machine.loop(), [this, connection, user, bytes = request.SerializeAsString()] {
     if (connection->closed) return;
     connection->stream = std::make_shared<Stream>(*this, connection, user);
-    connection->session = std::make_shared<member::WatchSession>(connection->machine->node(), connection->stream,
+    connection->session = member::make_watch_session(connection->machine->node(), connection->stream,
                                                                     member::Caller{&connection->stream->context(), {}});
     base::Result<std::string> answer = connection->session->handle(bytes);
     VERIFY(answer.ok());

@@ -6,6 +6,7 @@
 #include <string>
 #include <vector>
 
+#include "member/node_wiring.h"
 #include "member/watch/watch_session.h"
 #include "sim/three.h"
 
@@ -58,7 +59,7 @@ struct Crowd : sim::Three {
     at(leader, [&, bytes = request.SerializeAsString()](member::Node& node) {
       for (size_t i = 0; i < count; ++i) {
         const auto stream = std::make_shared<Unread>();
-        const auto session = std::make_shared<member::WatchSession>(node, stream, member::Caller{&stream->context(), {}});
+        const auto session = member::make_watch_session(node, stream, member::Caller{&stream->context(), {}});
         REQUIRE(session->handle(bytes).ok());
         all.push_back({stream, session});
       }

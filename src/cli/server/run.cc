@@ -43,6 +43,7 @@
 #include "member/maintenance/corruption_checker.h"
 #include "member/metrics.h"
 #include "member/node.h"
+#include "member/node_wiring.h"
 #include "member/observe/request_log.h"
 #include "member/observe/traffic.h"
 #include "member/repair/self_repair.h"
@@ -461,7 +462,7 @@ Status Process::open() {
   if (Status opened = open_backup(); !opened.ok()) return opened;
   const auto step = [this](raft::Message message) { return node_->driver().step_snapshot(std::move(message)); };
   receiver_ = std::make_unique<member::SnapshotReceiver>(home_, environment, config_.snap_dir(), *peers_, step);
-  if (datadir::auto_start::is_enabled(config_)) auto_member_ = std::make_unique<member::AutoMember>(*node_);
+  if (datadir::auto_start::is_enabled(config_)) auto_member_ = member::make_auto_member(*node_);
   peer_port_ = std::make_unique<web::PeerPort>(clock_, *peers_, receiver_.get(), auto_member_.get());
   pages_ = std::make_unique<web::Pages>(home_, *node_, config_);
   metrics_.registry.before_expose([this] {

@@ -6,10 +6,11 @@
 
 #include "base/bytes.h"
 #include "base/log.h"
+#include "cluster/config.h"
 #include "cluster/member_client.h"
 #include "datadir/auto_start/decision.h"
 #include "member/auto_start/admission.h"
-#include "member/node.h"
+#include "member/observe/health.h"
 #include "member/replication/raft_driver.h"
 #include "member/replication/reconfiguration.h"
 #include "peer/transport.h"
@@ -52,25 +53,25 @@ Status try_again(const std::string& what, const Status& cause) {
 
 }  // namespace
 
-AutoMember::AutoMember(Node& node) : node_(node) {
-  VERIFY(auto_start::is_enabled(node.config()) && node.environment().members != nullptr && node.environment().peers != nullptr);
-  next_quorum_warning_ = now() + kElectionsBeforeWarning * std::chrono::milliseconds(node_.config().election_ms);
-  node_.environment().loop.after(kAutoTick, [this] { tick(); });
+AutoMember::AutoMember(Parts parts) : parts_(std::move(parts)) {
+  VERIFY(auto_start::is_enabled(parts_.config) && parts_.environment.members != nullptr && parts_.environment.peers != nullptr);
+  next_quorum_warning_ = now() + kElectionsBeforeWarning * std::chrono::milliseconds(parts_.config.election_ms);
+  parts_.environment.loop.after(kAutoTick, [this] { tick(); });
 }
 
-base::Instant AutoMember::now() const { return node_.environment().loop.clock().now(); }
+base::Instant AutoMember::now() const { return parts_.environment.loop.clock().now(); }
 
 auto_start::Report AutoMember::report() const {
   auto_start::Report out;
   out.state = auto_start::Report::State::kRunning;
-  out.id = node_.id();
-  out.name = node_.config().name;
-  out.token_digest = auto_start::token_digest(node_.config().initial_cluster_token);
-  out.cluster_id = node_.membership().cluster_id();
-  out.leader = node_.leader();
-  for (const auto& [id, member] : node_.membership().members()) out.members.push_back(member);
-  out.removed = node_.membership().removed();
-  const raft::NodeStatus status = node_.driver().status();
+  out.id = self();
+  out.name = parts_.config.name;
+  out.token_digest = auto_start::token_digest(parts_.config.initial_cluster_token);
+  out.cluster_id = parts_.membership.cluster_id();
+  out.leader = parts_.consensus.leader();
+  for (const auto& [id, member] : parts_.membership.members()) out.members.push_back(member);
+  out.removed = parts_.membership.removed();
+  const raft::NodeStatus status = parts_.driver.status();
   out.term = status.hard_state.term;
   for (const auto& [id, progress] : status.progress) out.acknowledged[id] = progress.match;
   return out;
@@ -88,8 +89,8 @@ void AutoMember::admit(std::string_view body, Done done) {
   if (body.size() > auto_start::kJoinRequestBytesMax) return done(Status(Code::kInvalidArgument, "the request is too large"));
   Result<auto_start::JoinRequest> request = auto_start::parse_join_request(body);
   if (!request.ok()) return done(request.status());
-  if (request->cluster_id != node_.membership().cluster_id() ||
-      !equal_secrets(request->token_proof, auto_start::token_proof(node_.config().initial_cluster_token))) {
+  if (request->cluster_id != parts_.membership.cluster_id() ||
+      !equal_secrets(request->token_proof, auto_start::token_proof(parts_.config.initial_cluster_token))) {
     return done(Status(Code::kPermissionDenied, "the cluster id or --initial-cluster-token does not match"));
   }
   if (joins_ >= kJoinRequestsMax) return done(Status(Code::kResourceExhausted, "too many members are joining"));
@@ -107,7 +108,7 @@ void AutoMember::admit(std::string_view body, Done done) {
 void AutoMember::ask_report(const cluster::Member& member, std::function<void(const Result<peer::Answer>&)> done) {
   peer::Question question;
   question.target = auto_start::kReportPath;
-  node_.environment().members->ask(member, std::move(question), auto_start::kReportTimeout, std::move(done));
+  parts_.environment.members->ask(member, std::move(question), auto_start::kReportTimeout, std::move(done));
 }
 
 // The joiner must be the process behind its peer URLs. With TLS this also verifies its server certificate.
@@ -124,7 +125,7 @@ void AutoMember::check_joiner(const std::shared_ptr<Join>& join) {
 
 // The old self may be at another address, and may be starting or run without `auto`.
 void AutoMember::check_old_self(const std::shared_ptr<Join>& join) {
-  const cluster::Member* old = find_old_self(node_.membership().members(), join->joiner);
+  const cluster::Member* old = find_old_self(parts_.membership.members(), join->joiner);
   if (old == nullptr) return change_membership(join);
   ask_report(*old, [this, join, id = old->id](const Result<peer::Answer>& answer) {
     const Result<auto_start::Report> report = answer.ok() ? auto_start::parse_report(answer->body) : answer.status();
@@ -134,14 +135,14 @@ void AutoMember::check_old_self(const std::shared_ptr<Join>& join) {
 }
 
 void AutoMember::change_membership(const std::shared_ptr<Join>& join) {
-  node_.linearizable_barrier([this, join](const Status& confirmed) {
+  parts_.consensus.linearizable_barrier([this, join](const Status& confirmed) {
     if (!confirmed.ok()) return join->done(try_again("waiting for a quorum", confirmed));
-    const bool is_connected = join->silent == node_.id() || node_.environment().peers->active_since(join->silent).has_value();
-    const AdmissionFacts facts{node_.membership().members(), node_.membership().removed(),
-                               static_cast<size_t>(std::max<int64_t>(node_.config().max_learners, 0)),
+    const bool is_connected = join->silent == self() || parts_.environment.peers->active_since(join->silent).has_value();
+    const AdmissionFacts facts{parts_.membership.members(), parts_.membership.removed(),
+                               static_cast<size_t>(std::max<int64_t>(parts_.config.max_learners, 0)),
                                is_connected ? base::kNoNode : join->silent};
     const AdmissionStep step = next_admission_step(facts, join->joiner);
-    const auto is_late = [this, deadline = now() + node_.request_timeout()] { return now() >= deadline; };
+    const auto is_late = [this, deadline = now() + parts_.consensus.request_timeout()] { return now() >= deadline; };
     const auto log_and_answer = [join, step](const Status& changed) {
       if (changed.ok()) {
         const bool removed = step.kind == AdmissionStep::Kind::kRemove;
@@ -157,9 +158,9 @@ void AutoMember::change_membership(const std::shared_ptr<Join>& join) {
       case AdmissionStep::Kind::kRefuse:
         return join->done(Status(Code::kFailedPrecondition, step.refusal));
       case AdmissionStep::Kind::kRemove:
-        return node_.reconfiguration().remove(step.old_self, log_and_answer, is_late);
+        return parts_.reconfiguration.remove(step.old_self, log_and_answer, is_late);
       case AdmissionStep::Kind::kAddLearner:
-        return node_.reconfiguration().add(join->joiner, log_and_answer, is_late);
+        return parts_.reconfiguration.add(join->joiner, log_and_answer, is_late);
     }
   });
 }
@@ -167,21 +168,21 @@ void AutoMember::change_membership(const std::shared_ptr<Join>& join) {
 // --- promoting this member ---
 
 void AutoMember::tick() {
-  if (node_.stopping()) return;
-  node_.environment().loop.after(kAutoTick, [this] { tick(); });
+  if (parts_.is_stopping()) return;
+  parts_.environment.loop.after(kAutoTick, [this] { tick(); });
   warn_without_quorum();
-  if (node_.is_learner() && !promotion_step_running_) measure_catch_up();
+  if (is_learner() && !promotion_step_running_) measure_catch_up();
 }
 
 // A linearizable barrier proves that the leader has a quorum and that this member has applied all committed entries. Adding a
 // live voter to a live quorum keeps a quorum, so the promotion needs no other check.
 void AutoMember::measure_catch_up() {
   promotion_step_running_ = true;
-  node_.linearizable_barrier([this, began = now()](const Status& read) {
+  parts_.consensus.linearizable_barrier([this, began = now()](const Status& read) {
     promotion_step_running_ = false;
-    if (!read.ok() || now() - began > kCatchUpLagMax || !node_.health().failure().ok()) return caught_up_since_.reset();
+    if (!read.ok() || now() - began > kCatchUpLagMax || !parts_.health.failure().ok()) return caught_up_since_.reset();
     if (!caught_up_since_) caught_up_since_ = now();
-    if (node_.is_learner() && now() - *caught_up_since_ >= kCaughtUpBeforePromotion) propose_promotion();
+    if (is_learner() && now() - *caught_up_since_ >= kCaughtUpBeforePromotion) propose_promotion();
   });
 }
 
@@ -190,28 +191,29 @@ void AutoMember::propose_promotion() {
   promotion_step_running_ = true;
   const auto done = [this](const Status& promoted) {
     promotion_step_running_ = false;
-    const std::string self = base::hex(node_.id().value());
-    if (promoted.ok()) return base::log::info("promoted this member to a voter", {{"local-member-id", self}});
-    base::log::warn("failed to promote this member; will retry", {{"local-member-id", self}, {"error", promoted}});
+    const std::string id = base::hex(self().value());
+    if (promoted.ok()) return base::log::info("promoted this member to a voter", {{"local-member-id", id}});
+    base::log::warn("failed to promote this member; will retry", {{"local-member-id", id}, {"error", promoted}});
   };
-  const std::string context = "{\"id\":" + std::to_string(node_.id().value()) + ",\"peerURLs\":null,\"isPromote\":true}";
-  node_.propose_conf_change({0, raft::ConfChangeType::kAddNode, node_.id(), context},
-                            std::make_unique<PromotionWaiter>(node_.environment().loop.clock(), node_.request_timeout(), done));
+  const std::string context = "{\"id\":" + std::to_string(self().value()) + ",\"peerURLs\":null,\"isPromote\":true}";
+  parts_.propose_conf_change(
+      {0, raft::ConfChangeType::kAddNode, self(), context},
+      std::make_unique<PromotionWaiter>(parts_.environment.loop.clock(), parts_.consensus.request_timeout(), done));
 }
 
 void AutoMember::warn_without_quorum() {
-  if (node_.leader() != base::kNoNode) {
-    next_quorum_warning_ = now() + kElectionsBeforeWarning * std::chrono::milliseconds(node_.config().election_ms);
+  if (parts_.consensus.leader() != base::kNoNode) {
+    next_quorum_warning_ = now() + kElectionsBeforeWarning * std::chrono::milliseconds(parts_.config.election_ms);
   }
   if (now() < next_quorum_warning_) return;
   next_quorum_warning_ = now() + kQuorumWarningPause;
   std::vector<std::string> missing;
-  for (const auto& [id, member] : node_.membership().members()) {
-    if (id == node_.id() || member.is_learner || node_.environment().peers->active_since(id)) continue;
+  for (const auto& [id, member] : parts_.membership.members()) {
+    if (id == self() || member.is_learner || parts_.environment.peers->active_since(id)) continue;
     missing.push_back(member.name + " (" + base::hex(id.value()) + ")");
   }
-  base::log::warn("waiting for a quorum", {{"cluster-id", base::hex(node_.membership().cluster_id())},
-                                           {"voters", node_.membership().voter_count()},
+  base::log::warn("waiting for a quorum", {{"cluster-id", base::hex(parts_.membership.cluster_id())},
+                                           {"voters", parts_.membership.voter_count()},
                                            {"missing-voters", missing},
                                            {"remedy", auto_start::kQuorumRemedy}});
 }

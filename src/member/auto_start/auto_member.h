@@ -10,11 +10,22 @@
 
 #include "base/clock.h"
 #include "base/status.h"
+#include "cluster/membership.h"
 #include "datadir/auto_start/protocol.h"
+#include "member/consensus.h"
+#include "member/environment.h"
+#include "member/waiters.h"
+#include "raft/types.h"
+
+namespace cluster {
+struct Config;
+}
 
 namespace member {
 
-class Node;
+class Health;
+class RaftDriver;
+class Reconfiguration;
 
 // A learner is promoted once it has been caught up for this long.
 inline constexpr base::Duration kCaughtUpBeforePromotion = std::chrono::seconds(10);
@@ -24,8 +35,21 @@ class AutoMember {
  public:
   using Done = std::function<void(const base::Status&)>;
 
-  // The node's loop must not run after either of them is destroyed.
-  explicit AutoMember(Node& node);
+  struct Parts {
+    const cluster::Config& config;
+    const Environment& environment;
+    const cluster::Membership& membership;
+    const Health& health;
+    const RaftDriver& driver;
+    Reconfiguration& reconfiguration;
+    Consensus& consensus;
+    std::function<bool()> is_stopping;
+    // Bypasses the checks of Reconfiguration. Fills in the change's id.
+    std::function<void(raft::ConfChange, std::unique_ptr<Waiter>)> propose_conf_change;
+  };
+
+  // The core loop must not run after this or one of its parts is destroyed.
+  explicit AutoMember(Parts parts);
 
   datadir::auto_start::Report report() const;
   // Makes the next step for the member that sent `body`, a JoinRequest. Errors: kInvalidArgument, kPermissionDenied; others are
@@ -44,8 +68,10 @@ class AutoMember {
   void propose_promotion();
   void warn_without_quorum();
   base::Instant now() const;
+  base::NodeId self() const { return parts_.membership.self(); }
+  bool is_learner() const { return parts_.membership.is_learner(self()); }
 
-  Node& node_;
+  const Parts parts_;
   size_t joins_ = 0;
   bool promotion_step_running_ = false;
   std::optional<base::Instant> caught_up_since_;

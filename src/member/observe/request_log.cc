@@ -9,9 +9,9 @@
 
 #include "base/log.h"
 #include "base/log_time.h"
+#include "cluster/config.h"
 #include "member/errors.h"
 #include "member/metrics.h"
-#include "member/node.h"
 #include "member/observe/request_text.h"
 #include "rpc.pb.h"
 #include "wire/reader.h"
@@ -31,21 +31,17 @@ bool read(std::string_view bytes, Message* out) {
   return out->ParseFromCodedStream(&input) && input.ConsumedEntireMessage();
 }
 
-// Inside etcd, a response's header holds only the revision until the response is sent.
-size_t with_revision_size(int64_t revision, size_t fields_bytes) {
-  std::string header;
-  wire::append_range_head({0, 0, revision, 0}, header);
-  return header.size() + fields_bytes;
+size_t with_header_size(const wire::ResponseHeader& header, size_t fields_bytes) {
+  std::string encoded;
+  wire::append_range_head(header, encoded);
+  return encoded.size() + fields_bytes;
 }
 
-size_t with_header_size(const Node& node, int64_t revision, size_t fields_bytes) {
-  std::string header;
-  wire::append_range_head(node.header(revision), header);
-  return header.size() + fields_bytes;
-}
+// Inside etcd, a response's header holds only the revision until the response is sent.
+size_t with_revision_size(int64_t revision, size_t fields_bytes) { return with_header_size({0, 0, revision, 0}, fields_bytes); }
 
 // The size of the response that etcd's applier returns, as `size:N`; empty where it returns none.
-std::string applied_size(const Node& node, const AppliedEntry& entry) {
+std::string applied_size(wire::ResponseHeader header, const AppliedEntry& entry) {
   using wire::Op;
   const Outcome& outcome = entry.outcome;
   const bool answered = outcome.status.ok() || outcome.revision != 0;
@@ -60,12 +56,13 @@ std::string applied_size(const Node& node, const AppliedEntry& entry) {
       if (answered) size = with_revision_size(outcome.revision, outcome.fields.size());
       break;
     case Op::kLeaseGrant:
-      if (answered) size = with_header_size(node, outcome.revision, outcome.fields.size());
+      header.revision = outcome.revision;
+      if (answered) size = with_header_size(header, outcome.fields.size());
       else if (!refused) size = 0;
       break;
     case Op::kLeaseRevoke:
     case Op::kLeaseCheckpoint:
-      if (answered || !refused) size = with_header_size(node, node.store().current_revision(), outcome.fields.size());
+      if (answered || !refused) size = with_header_size(header, outcome.fields.size());
       break;
     case Op::kAlarm:
       if (answered) size = outcome.fields.size();
@@ -77,7 +74,7 @@ std::string applied_size(const Node& node, const AppliedEntry& entry) {
     case Op::kV2:
       break;
     default:  // users and roles
-      if (answered) size = with_header_size(node, node.store().current_revision(), outcome.fields.size());
+      if (answered) size = with_header_size(header, outcome.fields.size());
   }
   return size ? "size:" + std::to_string(*size) : std::string();
 }
@@ -86,14 +83,14 @@ void add_error(std::vector<Field>& fields, const Status& status) {
   if (!status.ok()) fields.emplace_back("error", internal_error_text(status));
 }
 
-void warn_slow(Node& node, Duration took, std::string_view prefix, const std::string& request, const std::string& response,
-               const Status& status) {
-  const Duration expected = node.config().warning_apply_duration;
+void warn_slow(const cluster::Config& config, Metrics& metrics, Duration took, std::string_view prefix,
+               const std::string& request, const std::string& response, const Status& status) {
+  const Duration expected = config.warning_apply_duration;
   std::vector<Field> fields{Field::duration("took", took.count()), Field::duration("expected-duration", expected.count()),
                             Field("prefix", prefix), Field("request", request), Field("response", response)};
   add_error(fields, status);
   base::log::write_fields(base::log::Level::kWarn, "apply request took too long", fields);
-  node.metrics().slow_apply.add();
+  metrics.slow_apply.add();
 }
 
 // --- traces ------------------------------------------------------------------------------------------------------------------
@@ -104,14 +101,15 @@ struct Step {
 };
 
 // Steps that took less than their share of kTraceFrom are left out.
-void log_trace(Node& node, const char* operation, const std::string& detail, Duration took, const std::vector<Step>& steps) {
+void log_trace(const base::Clock& clock, const char* operation, const std::string& detail, Duration took,
+               const std::vector<Step>& steps) {
   const Duration step_from = kTraceFrom / (steps.size() + 1);
   std::vector<std::string> shown;
   for (const Step& step : steps) {
     if (step.took <= step_from) continue;
     shown.push_back("'" + std::string(step.what) + "'  (duration: " + base::log::duration_text(step.took.count()) + ")");
   }
-  const int64_t end = node.environment().loop.clock().unix_ns();
+  const int64_t end = clock.unix_ns();
   const auto time = [](int64_t unix_ns) { return "\"" + base::log::timestamp(unix_ns) + "\""; };
   // As in etcd, the id only serves to distinguish lines.
   static uint64_t last = 0;
@@ -133,13 +131,16 @@ std::string detail(std::string_view name, int64_t value) { return detail(name, s
 
 }  // namespace
 
-bool is_slow(const Node& node, Duration took) { return took > std::min(node.config().warning_apply_duration, kTraceFrom); }
+bool is_slow(const cluster::Config& config, Duration took) {
+  return took > std::min(config.warning_apply_duration, kTraceFrom);
+}
 
-void log_applied(Node& node, const AppliedEntry& entry) {
-  const bool slow = entry.took > node.config().warning_apply_duration;
+void log_applied(const cluster::Config& config, Metrics& metrics, const wire::ResponseHeader& header,
+                 const AppliedEntry& entry) {
+  const bool slow = entry.took > config.warning_apply_duration;
   if (!slow && !entry.failed) return;
-  const std::string request = entry_text(entry.bytes), response = applied_size(node, entry);
-  if (slow) warn_slow(node, entry.took, "", request, response, entry.outcome.status);
+  const std::string request = entry_text(entry.bytes), response = applied_size(header, entry);
+  if (slow) warn_slow(config, metrics, entry.took, "", request, response, entry.outcome.status);
   if (!entry.failed) return;
   std::vector<Field> fields{Field::duration("took", entry.took.count()), Field("request", request),
                             Field("response", response)};
@@ -147,28 +148,28 @@ void log_applied(Node& node, const AppliedEntry& entry) {
   base::log::write_fields(base::log::Level::kWarn, "failed to apply request", fields);
 }
 
-void log_slow_write(Node& node, const AppliedEntry& entry, Duration took) {
+void log_slow_write(const base::Clock& clock, const AppliedEntry& entry, Duration took) {
   if (!entry.outcome.status.ok()) return;
   const std::vector<Step> steps{{"process raft request", took - entry.took}, {"apply the request", entry.took}};
   const int64_t revision = entry.outcome.revision;
   if (entry.request.op == wire::Op::kPut) {
     wire::PutRequest put;
     if (!wire::parse(entry.request.body, put)) return;
-    log_trace(node, "put",
+    log_trace(clock, "put",
               detail("key", put.key) + detail("req_size", static_cast<int64_t>(wire::encoded_size(put))) +
                   detail("response_revision", revision),
               took, steps);
   } else if (entry.request.op == wire::Op::kTxn) {
     etcdserverpb::TxnResponse response;
     if (!read(entry.outcome.fields, &response)) return;
-    log_trace(node, "transaction",
+    log_trace(clock, "transaction",
               detail("read_only", "false") + detail("number_of_response", response.responses_size()) +
                   detail("response_revision", revision),
               took, steps);
   }
 }
 
-void log_slow_range(Node& node, const FinishedRange& range) {
+void log_slow_range(const cluster::Config& config, const Environment& environment, const FinishedRange& range) {
   etcdserverpb::RangeRequest request;
   if (!read(range.request, &request)) return;
   uint64_t pairs = range.pairs, bytes = range.bytes;
@@ -178,28 +179,28 @@ void log_slow_range(Node& node, const FinishedRange& range) {
     pairs = static_cast<uint64_t>(response.kvs_size());
     bytes = range.fields.size();
   }
-  if (range.took > node.config().warning_apply_duration) {
+  if (range.took > config.warning_apply_duration) {
     std::string response;
     if (range.status.ok()) {
       response = "range_response_count:" + std::to_string(pairs) +
                  " size:" + std::to_string(with_revision_size(range.revision, bytes));
     }
-    warn_slow(node, range.took, "read-only range ", message_text(request), response, range.status);
+    warn_slow(config, environment.metrics, range.took, "read-only range ", message_text(request), response, range.status);
   }
   if (range.took <= kTraceFrom) return;
   std::string text = detail("range_begin", request.key()) + detail("range_end", request.range_end());
   if (range.status.ok()) {
     text += detail("response_count", static_cast<int64_t>(pairs)) + detail("response_revision", range.revision);
   }
-  log_trace(node, "range", text, range.took,
+  log_trace(environment.loop.clock(), "range", text, range.took,
             {{"agreement among raft nodes before linearized reading", range.waited},
              {"assemble the response", range.took - range.waited}});
 }
 
-void log_slow_read_txn(Node& node, const FinishedTxn& txn) {
+void log_slow_read_txn(const cluster::Config& config, const Environment& environment, const FinishedTxn& txn) {
   etcdserverpb::TxnResponse answer;
   if (txn.status.ok() && !read(txn.fields, &answer)) return;
-  if (txn.took > node.config().warning_apply_duration) {
+  if (txn.took > config.warning_apply_duration) {
     std::string response;
     if (txn.status.ok()) {
       for (const etcdserverpb::ResponseOp& op : answer.responses()) {
@@ -208,14 +209,14 @@ void log_slow_read_txn(Node& node, const FinishedTxn& txn) {
       response = "responses:<" + response +
                  "> size:" + std::to_string(with_revision_size(txn.revision, txn.fields.size()));
     }
-    warn_slow(node, txn.took, "read-only txn ", txn_text(txn.request), response, txn.status);
+    warn_slow(config, environment.metrics, txn.took, "read-only txn ", txn_text(txn.request), response, txn.status);
   }
   if (txn.took + txn.waited <= kTraceFrom) return;
   std::string text = detail("read_only", "true");
   if (txn.status.ok()) {
     text += detail("number_of_response", answer.responses_size()) + detail("response_revision", txn.revision);
   }
-  log_trace(node, "transaction", text, txn.took + txn.waited,
+  log_trace(environment.loop.clock(), "transaction", text, txn.took + txn.waited,
             {{"agreement among raft nodes before linearized reading", txn.waited}, {"assemble the response", txn.took}});
 }
 

@@ -10,35 +10,40 @@
 #include "base/clock.h"
 #include "base/status.h"
 #include "member/applier.h"
+#include "member/environment.h"
 #include "rpc/server.h"
 #include "wire/codec.h"
 
-namespace member {
+namespace cluster {
+struct Config;
+}
 
-class Node;
+namespace member {
 
 // A request that takes longer logs a "trace" line.
 inline constexpr base::Duration kTraceFrom = std::chrono::milliseconds(100);
 // Whether a read of this duration logs any line.
-bool is_slow(const Node& node, base::Duration took);
+bool is_slow(const cluster::Config& config, base::Duration took);
 
 // Logs `apply request took too long` above --warning-apply-duration, and `failed to apply request` if the entry failed.
-void log_applied(Node& node, const AppliedEntry& entry);
+// `header` is the member's response header after the entry.
+void log_applied(const cluster::Config& config, Metrics& metrics, const wire::ResponseHeader& header,
+                 const AppliedEntry& entry);
 
 // Logs the trace of a Put or Txn that this member proposed `took` ago. REQUIRES: `took` exceeds kTraceFrom.
-void log_slow_write(Node& node, const AppliedEntry& entry, base::Duration took);
+void log_slow_write(const base::Clock& clock, const AppliedEntry& entry, base::Duration took);
 
 // A Range that took longer than --warning-apply-duration or kTraceFrom.
 struct FinishedRange {
   std::string_view request;
   base::Status status;
-  std::string_view fields;       // the response without its header, unless it is streamed
+  std::string_view fields;        // the response without its header, unless it is streamed
   uint64_t pairs = 0, bytes = 0;  // of a streamed response
   int64_t revision = 0;
   base::Duration waited;  // for the ReadIndex round; 0 for a serializable read
   base::Duration took;    // including `waited`
 };
-void log_slow_range(Node& node, const FinishedRange& range);
+void log_slow_range(const cluster::Config& config, const Environment& environment, const FinishedRange& range);
 
 // A Txn that only reads.
 struct FinishedTxn {
@@ -49,7 +54,7 @@ struct FinishedTxn {
   base::Duration waited;
   base::Duration took;  // excluding `waited`
 };
-void log_slow_read_txn(Node& node, const FinishedTxn& txn);
+void log_slow_read_txn(const cluster::Config& config, const Environment& environment, const FinishedTxn& txn);
 
 // Logs `request stats` for a finished unary call, if it was slow or the level is debug.
 void log_call(const base::Clock& clock, const rpc::FinishedUnary& call);

@@ -4,9 +4,11 @@
 #include "base/failpoint/failpoint.h"
 #include "base/log.h"
 #include "client/client.h"
+#include "cluster/config.h"
 #include "member/errors.h"
 #include "member/metrics.h"
 #include "mvcc/request.h"
+#include "mvcc/store.h"
 #include "rpc.pb.h"
 #include "wire/watch.h"
 
@@ -30,34 +32,33 @@ std::string cancel_reason(const Status& refused) {
 // Produces the events of a long response as its stream drains, taking turns with other long reads.
 class PagedEvents final : public rpc::PartSource {
  public:
-  PagedEvents(Node& node, mvcc::PageReader reader) : node_(node), reader_(std::move(reader)) {}
+  PagedEvents(Turns& turns, mvcc::PageReader reader) : turns_(turns), reader_(std::move(reader)) {}
   uint64_t size() const override { return reader_.bytes(); }
   void next(Done done) override {
-    node_.turns().add([this, done = std::move(done)] { make(done); });
+    turns_.add([this, done = std::move(done)] { make(done); });
   }
 
  private:
   void make(const Done& done) {
     Result<mvcc::WatchBody> page = reader_.next();
-    if (page.ok() && *page == nullptr) return node_.turns().add([this, done] { make(done); });
+    if (page.ok() && *page == nullptr) return turns_.add([this, done] { make(done); });
     done(std::move(page));
   }
 
-  Node& node_;
+  Turns& turns_;
   mvcc::PageReader reader_;
 };
 
 }  // namespace
 
-WatchSession::WatchSession(Node& node, std::shared_ptr<rpc::ServerStream> stream, Caller caller)
-    : node_(node),
-      watchers_(node.watchers()),
+WatchSession::WatchSession(Parts parts, std::shared_ptr<rpc::ServerStream> stream, Caller caller)
+    : parts_(std::move(parts)),
       stream_(std::move(stream)),
       caller_(std::move(caller)),
-      permissions_checked_at_(node.access().changes()),
-      watch_stream_(watchers_.hub().open(*this)) {
-  number_ = watchers_.add(this);
-  on_change_ = node_.access().on_change([this] { return check_permissions(); });
+      permissions_checked_at_(parts_.access.changes()),
+      watch_stream_(parts_.watchers.hub().open(*this)) {
+  number_ = parts_.watchers.add(this);
+  on_change_ = parts_.access.on_change([this] { return check_permissions(); });
 }
 
 WatchSession::~WatchSession() { close(); }
@@ -65,8 +66,8 @@ WatchSession::~WatchSession() { close(); }
 void WatchSession::close() {
   if (watch_stream_ == nullptr) return;
   on_change_ = {};
-  watchers_.remove(number_);
-  watchers_.hub().close(std::exchange(watch_stream_, nullptr));
+  parts_.watchers.remove(number_);
+  parts_.watchers.hub().close(std::exchange(watch_stream_, nullptr));
 }
 
 // --- requests ---
@@ -80,19 +81,19 @@ Result<std::string> WatchSession::handle(std::string_view message) {
   if (watch_stream_ == nullptr) return errors::stopped();
   switch (request.request_union_case()) {
     case etcdserverpb::WatchRequest::kCreateRequest: {
-      const base::Clock& clock = node_.environment().loop.clock();
+      const base::Clock& clock = parts_.environment.loop.clock();
       const base::Instant before = clock.now();
       std::string answer = create(request.create_request());
-      node_.metrics().watch_control_duration.observe_ns((clock.now() - before).count());
+      parts_.environment.metrics.watch_control_duration.observe_ns((clock.now() - before).count());
       return answer;
     }
     case etcdserverpb::WatchRequest::kCancelRequest: {
       const int64_t id = request.cancel_request().watch_id();
-      if (!watchers_.hub().cancel(watch_stream_, id)) return std::string();
-      return head({.header = node_.header(), .watch_id = id, .canceled = true});
+      if (!parts_.watchers.hub().cancel(watch_stream_, id)) return std::string();
+      return head({.header = current_header(), .watch_id = id, .canceled = true});
     }
     case etcdserverpb::WatchRequest::kProgressRequest:
-      watchers_.hub().request_progress(watch_stream_);
+      parts_.watchers.hub().request_progress(watch_stream_);
       return std::string();
     case etcdserverpb::WatchRequest::REQUEST_UNION_NOT_SET:
       break;
@@ -106,9 +107,9 @@ std::string WatchSession::create(const etcdserverpb::WatchCreateRequest& request
   mvcc::WatchRequest watch;
   watch.range = {request.key().empty() ? kSmallestKey : std::string_view(request.key()), request.range_end()};
   if (request.start_revision() < 0) return refuse(mvcc::errors::compacted().text());
-  Status allowed = node_.access().check_token(caller_);
+  Status allowed = parts_.access.check_token(caller_);
   if (allowed.ok()) {
-    allowed = node_.access().check_keys(caller_, auth::Right::kRead, {watch.range.begin, watch.range.range_end});
+    allowed = parts_.access.check_keys(caller_, auth::Right::kRead, {watch.range.begin, watch.range.range_end});
   }
   if (!allowed.ok()) return refuse(cancel_reason(allowed));
   watch.start_revision = request.start_revision();
@@ -120,15 +121,17 @@ std::string WatchSession::create(const etcdserverpb::WatchCreateRequest& request
     watch.no_put = watch.no_put || filter == etcdserverpb::WatchCreateRequest::NOPUT;
     watch.no_delete = watch.no_delete || filter == etcdserverpb::WatchCreateRequest::NODELETE;
   }
-  const Result<int64_t> id = watchers_.hub().watch(watch_stream_, watch);
+  const Result<int64_t> id = parts_.watchers.hub().watch(watch_stream_, watch);
   if (!id.ok()) return refuse(id.status().text());
   if (watch.progress_notify) arm_progress();
-  return head({.header = node_.header(), .watch_id = *id, .created = true});
+  return head({.header = current_header(), .watch_id = *id, .created = true});
 }
 
 std::string WatchSession::refuse(std::string_view reason) const {
-  return head({.header = node_.header(), .watch_id = kNoWatcher, .created = true, .canceled = true, .cancel_reason = reason});
+  return head({.header = current_header(), .watch_id = kNoWatcher, .created = true, .canceled = true, .cancel_reason = reason});
 }
+
+wire::ResponseHeader WatchSession::current_header() const { return parts_.header(parts_.store.current_revision()); }
 
 std::string WatchSession::head(const wire::WatchHead& head) const {
   std::string bytes;
@@ -143,7 +146,7 @@ void WatchSession::send(std::string prefix, mvcc::WatchBody body, size_t count) 
   const size_t bytes = prefix.size() + (body ? body->size() : 0);
   count_queued(bytes, count);
   (void)stream_->try_write(std::move(prefix), std::move(body));  // A dead stream is noticed by its reader.
-  watchers_.queued(bytes);
+  parts_.watchers.queued(bytes);
 }
 
 void WatchSession::count_queued(size_t bytes, size_t count) {
@@ -154,23 +157,23 @@ void WatchSession::count_queued(size_t bytes, size_t count) {
 
 size_t WatchSession::check_permissions() {
   if (watch_stream_ == nullptr) return 0;
-  permissions_checked_at_ = node_.access().changes();
+  permissions_checked_at_ = parts_.access.changes();
   struct Ended {
     int64_t id;
     std::string reason;
   };
   std::vector<Ended> ended;
   size_t count = 0;
-  watchers_.hub().for_each(watch_stream_, [&](int64_t id, const mvcc::RangeKey& range) {
+  parts_.watchers.hub().for_each(watch_stream_, [&](int64_t id, const mvcc::RangeKey& range) {
     ++count;
-    Status allowed = node_.access().check_keys(caller_, auth::Right::kRead, {range.begin, range.range_end});
+    Status allowed = parts_.access.check_keys(caller_, auth::Right::kRead, {range.begin, range.range_end});
     if (allowed.ok() && has_missed(id)) allowed = auth::errors::denied();
     if (!allowed.ok()) ended.push_back({id, cancel_reason(allowed)});
   });
   denied_.clear();
   for (const Ended& one : ended) {
-    if (!watchers_.hub().cancel(watch_stream_, one.id)) continue;
-    send(head({.header = node_.header(), .watch_id = one.id, .canceled = true, .cancel_reason = one.reason}), nullptr, 0);
+    if (!parts_.watchers.hub().cancel(watch_stream_, one.id)) continue;
+    send(head({.header = current_header(), .watch_id = one.id, .canceled = true, .cancel_reason = one.reason}), nullptr, 0);
   }
   return count;
 }
@@ -178,22 +181,20 @@ size_t WatchSession::check_permissions() {
 // Between a permission change and check_permissions(), forbidden events are withheld, and so is everything after them.
 bool WatchSession::may_deliver(int64_t watch_id) {
   if (has_missed(watch_id)) return false;
-  const std::optional<mvcc::RangeKey> range = watchers_.hub().range_of(watch_stream_, watch_id);
-  if (!range || node_.access().check_keys(caller_, auth::Right::kRead, {range->begin, range->range_end}).ok()) return true;
+  const std::optional<mvcc::RangeKey> range = parts_.watchers.hub().range_of(watch_stream_, watch_id);
+  if (!range || parts_.access.check_keys(caller_, auth::Right::kRead, {range->begin, range->range_end}).ok()) return true;
   denied_.push_back(watch_id);
   return false;
 }
 
-bool WatchSession::has_missed(int64_t watch_id) const {
-  return std::ranges::find(denied_, watch_id) != denied_.end();
-}
+bool WatchSession::has_missed(int64_t watch_id) const { return std::ranges::find(denied_, watch_id) != denied_.end(); }
 
 void WatchSession::events(const mvcc::WatchEvents& events) {
-  if (permissions_checked_at_ != node_.access().changes() && !may_deliver(events.watch_id)) return;
-  const wire::WatchHead head{.header = node_.header(events.revision), .watch_id = events.watch_id};
+  if (permissions_checked_at_ != parts_.access.changes() && !may_deliver(events.watch_id)) return;
+  const wire::WatchHead head{.header = parts_.header(events.revision), .watch_id = events.watch_id};
   std::string prefix;
   wire::append(head, prefix);
-  const size_t bytes_max = node_.config().max_request_bytes + cluster::kRequestOverheadBytes;
+  const size_t bytes_max = parts_.config.max_request_bytes + cluster::kRequestOverheadBytes;
   if (events.fragment && events.count > 1 && prefix.size() + events.body->size() >= bytes_max) {
     return send_in_fragments(events, head);
   }
@@ -201,7 +202,7 @@ void WatchSession::events(const mvcc::WatchEvents& events) {
 }
 
 void WatchSession::send_in_fragments(const mvcc::WatchEvents& events, wire::WatchHead head) {
-  const size_t bytes_max = node_.config().max_request_bytes + cluster::kRequestOverheadBytes;
+  const size_t bytes_max = parts_.config.max_request_bytes + cluster::kRequestOverheadBytes;
   std::string prefix;
   head.fragment = true;
   wire::append(head, prefix);
@@ -225,11 +226,11 @@ void WatchSession::send_in_fragments(const mvcc::WatchEvents& events, wire::Watc
 }
 
 void WatchSession::long_events(const mvcc::LongWatchEvents& events) {
-  if (permissions_checked_at_ != node_.access().changes() && !may_deliver(events.watch_id)) return;
-  watchers_.arm_long_revision_timer();
-  wire::WatchHead head{.header = node_.header(events.revision), .watch_id = events.watch_id};
+  if (permissions_checked_at_ != parts_.access.changes() && !may_deliver(events.watch_id)) return;
+  parts_.watchers.arm_long_revision_timer();
+  wire::WatchHead head{.header = parts_.header(events.revision), .watch_id = events.watch_id};
   const mvcc::WatchPages& pages = *events.pages;
-  const size_t bytes_max = node_.config().max_request_bytes + cluster::kRequestOverheadBytes;
+  const size_t bytes_max = parts_.config.max_request_bytes + cluster::kRequestOverheadBytes;
   size_t begin = 0;
   if (events.fragment && pages.bytes() >= bytes_max) {
     head.fragment = true;
@@ -249,7 +250,7 @@ void WatchSession::send_pages(const wire::WatchHead& head, const std::shared_ptr
   FAILPOINT(beforeSendWatchResponse);
   std::string prefix;
   wire::append(head, prefix);
-  auto events = std::make_unique<PagedEvents>(node_, mvcc::PageReader(pages, begin, end));
+  auto events = std::make_unique<PagedEvents>(parts_.turns, mvcc::PageReader(pages, begin, end));
   count_queued(prefix.size() + events->size(), pages->count() * (end - begin) / pages->pages());
   (void)stream_->try_write_long(std::move(prefix), std::move(events));
 }
@@ -257,12 +258,12 @@ void WatchSession::send_pages(const wire::WatchHead& head, const std::shared_ptr
 void WatchSession::progress(int64_t watch_id, int64_t revision) {
   const bool is_for_all = watch_id == mvcc::WatchHub::kAllWatchers;
   if (is_for_all ? !denied_.empty() : has_missed(watch_id)) return;
-  send(head({.header = node_.header(revision), .watch_id = watch_id}), nullptr, 0);
+  send(head({.header = parts_.header(revision), .watch_id = watch_id}), nullptr, 0);
 }
 
 void WatchSession::compacted(int64_t watch_id, int64_t compact_revision) {
-  send(head({.header = node_.header(0), .watch_id = watch_id, .canceled = true, .compact_revision = compact_revision}), nullptr,
-       0);
+  send(head({.header = parts_.header(0), .watch_id = watch_id, .canceled = true, .compact_revision = compact_revision}),
+       nullptr, 0);
 }
 
 double WatchSession::pending_events() const {
@@ -272,7 +273,7 @@ double WatchSession::pending_events() const {
 }
 
 void WatchSession::drained() {
-  if (watch_stream_ != nullptr) watchers_.hub().drained(watch_stream_);
+  if (watch_stream_ != nullptr) parts_.watchers.hub().drained(watch_stream_);
 }
 
 // --- progress by time ---
@@ -280,7 +281,7 @@ void WatchSession::drained() {
 // The stream's progress timer runs while at least one watcher has asked for progress notifications.
 void WatchSession::arm_progress() {
   if (std::exchange(ticking_, true)) return;
-  node_.environment().loop.after(watchers_.next_progress_interval(), [weak = weak_from_this()] {
+  parts_.environment.loop.after(parts_.watchers.next_progress_interval(), [weak = weak_from_this()] {
     if (const auto self = weak.lock()) self->tick_progress();
   });
 }
@@ -288,11 +289,11 @@ void WatchSession::arm_progress() {
 void WatchSession::tick_progress() {
   ticking_ = false;
   if (watch_stream_ == nullptr) return;
-  const base::Clock& clock = node_.environment().loop.clock();
+  const base::Clock& clock = parts_.environment.loop.clock();
   const base::Instant before = clock.now();
-  watchers_.hub().tick_progress(watch_stream_);
-  node_.metrics().watch_progress_duration.observe_ns((clock.now() - before).count());
-  if (watchers_.hub().wants_ticks(watch_stream_)) arm_progress();
+  parts_.watchers.hub().tick_progress(watch_stream_);
+  parts_.environment.metrics.watch_progress_duration.observe_ns((clock.now() - before).count());
+  if (parts_.watchers.hub().wants_ticks(watch_stream_)) arm_progress();
 }
 
 }  // namespace member

@@ -2,13 +2,15 @@
 // stream's coroutine holds it. Source: etcd v3rpc/watch.go.
 #pragma once
 
+#include <functional>
 #include <memory>
 #include <string>
 #include <string_view>
 #include <vector>
 
 #include "member/access/access.h"
-#include "member/node.h"
+#include "member/environment.h"
+#include "member/turns.h"
 #include "member/watch/watchers.h"
 #include "mvcc/watch/watch_hub.h"
 #include "rpc/server.h"
@@ -22,8 +24,19 @@ namespace member {
 
 class WatchSession final : public mvcc::WatchSink, public std::enable_shared_from_this<WatchSession> {
  public:
+  // What a session uses of its member. All of it outlives the session.
+  struct Parts {
+    const cluster::Config& config;
+    const Environment& environment;
+    const mvcc::Store& store;
+    Watchers& watchers;
+    Access& access;
+    Turns& turns;
+    std::function<wire::ResponseHeader(int64_t revision)> header;
+  };
+
   // The permissions of `caller` are checked for each watcher throughout its lifetime.
-  WatchSession(Node& node, std::shared_ptr<rpc::ServerStream> stream, Caller caller);
+  WatchSession(Parts parts, std::shared_ptr<rpc::ServerStream> stream, Caller caller);
   ~WatchSession() override;
 
   // Handles a WatchRequest and returns the response, or "" if there is none. kInternal: the message does not parse.
@@ -31,7 +44,7 @@ class WatchSession final : public mvcc::WatchSink, public std::enable_shared_fro
   // Removes the session's watchers from the hub.
   void close();
 
-  bool full() const override { return queued_bytes() > watchers_.queue_limit(); }
+  bool full() const override { return queued_bytes() > parts_.watchers.queue_limit(); }
   void events(const mvcc::WatchEvents& events) override;
   void long_events(const mvcc::LongWatchEvents& events) override;
   void progress(int64_t watch_id, int64_t revision) override;
@@ -52,6 +65,7 @@ class WatchSession final : public mvcc::WatchSink, public std::enable_shared_fro
   bool may_deliver(int64_t watch_id);
   // An event was withheld from the watcher, so it must not get any later one.
   bool has_missed(int64_t watch_id) const;
+  wire::ResponseHeader current_header() const;
   std::string head(const wire::WatchHead& head) const;
   void send(std::string prefix, mvcc::WatchBody body, size_t count);
   void count_queued(size_t bytes, size_t count);
@@ -60,15 +74,14 @@ class WatchSession final : public mvcc::WatchSink, public std::enable_shared_fro
   void arm_progress();
   void tick_progress();
 
-  Node& node_;
-  Watchers& watchers_;
+  const Parts parts_;
   const std::shared_ptr<rpc::ServerStream> stream_;
   Caller caller_;
   uint64_t permissions_checked_at_ = 0;  // Access::changes() at the last check
   Access::Attention on_change_;
-  std::vector<int64_t> denied_;  // watchers that missed an event; cancelled even if permission returns
-  mvcc::WatchStream* watch_stream_;     // null: closed
-  uint64_t number_ = 0;                 // among the sessions
+  std::vector<int64_t> denied_;      // watchers that missed an event; cancelled even if permission returns
+  mvcc::WatchStream* watch_stream_;  // null: closed
+  uint64_t number_ = 0;              // among the sessions
   bool ticking_ = false;
   uint64_t queue_events_ = 0, queue_bytes_ = 0;  // put into the queue since it was last seen empty
 };

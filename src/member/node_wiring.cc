@@ -1,0 +1,34 @@
+#include "member/node_wiring.h"
+
+#include <functional>
+#include <utility>
+
+#include "member/node.h"
+
+namespace member {
+
+std::shared_ptr<WatchSession> make_watch_session(Node& node, std::shared_ptr<rpc::ServerStream> stream, Caller caller) {
+  WatchSession::Parts parts{.config = node.config(),
+                            .environment = node.environment(),
+                            .store = node.store(),
+                            .watchers = node.watchers(),
+                            .access = node.access(),
+                            .turns = node.turns(),
+                            .header = [&node](int64_t revision) { return node.header(revision); }};
+  return std::make_shared<WatchSession>(std::move(parts), std::move(stream), std::move(caller));
+}
+
+std::unique_ptr<AutoMember> make_auto_member(Node& node) {
+  AutoMember::Parts parts{.config = node.config(),
+                          .environment = node.environment(),
+                          .membership = node.membership(),
+                          .health = node.health(),
+                          .driver = node.driver(),
+                          .reconfiguration = node.reconfiguration(),
+                          .consensus = node,
+                          .is_stopping = [&node] { return node.stopping(); },
+                          .propose_conf_change = std::bind_front(&Node::propose_conf_change, &node)};
+  return std::make_unique<AutoMember>(std::move(parts));
+}
+
+}  // namespace member
