@@ -265,7 +265,7 @@ Status check_starts(const Header& copy, const Header& chunk) {
 
 Status check_copy(const Header& copy, Term term, const std::string& chunk) {
   if (copy.last_term == term) return {};
-  return damaged(file_name(copy), "is of another history than " + chunk);
+  return damaged(file_name(copy), "belongs to a different history than " + chunk);
 }
 
 }  // namespace backup

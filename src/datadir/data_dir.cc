@@ -229,7 +229,7 @@ Status set_purged_store_aside(const cluster::Config& config, io::Disk& disk, Fou
   if (seen.code() != Code::kCancelled) return seen;
   if (begin > base::Index(0)) {
     return Status(Code::kDataLoss,
-                  config.snap_dir() + " is gone, which requests a rebuild from the log, but the log only goes on from entry " +
+                  config.snap_dir() + " is gone, which requests a rebuild from the log, but the log starts only after entry " +
                       std::to_string(begin.value()) +
                       ": if the data are damaged, remove this member from the cluster and add it again with a new data "
                       "directory; if it was lost in a copy, create it again, empty, to continue with " +

@@ -228,8 +228,8 @@ void Raft::handle_append_rejection(const Message& m, Progress& progress) {
   const Index acknowledged = progress.match;
   if (!progress.maybe_decrease(m.index, probe)) return;
   if (progress.match < acknowledged) {
-    log_line(LogLevel::kWarn, id_, " sends ", m.from, " again what it had acknowledged up to ", acknowledged,
-             " and does not have: its disk went back in time");
+    log_line(LogLevel::kWarn, id_, " resends entries to ", m.from, ", which had acknowledged them up to ", acknowledged,
+             " and no longer has them: its disk lost synced writes");
   }
   log_line(LogLevel::kDebug, id_, " decreased progress of ", m.from, " to [", progress.to_string(), "]");
   if (progress.state == ProgressState::kReplicate) progress.become_probe();

@@ -182,7 +182,7 @@ class OneMember(unittest.TestCase):
             self.assertRegex(member.get("/metrics")[2].decode(),
                              r'handled_total{grpc_code="Unavailable",grpc_method="Watch".*} 1\n')
 
-    def test_keys_of_version_2_are_shown_to_nobody_who_waits_when_users_come(self):
+    def test_a_waiting_v2_watch_gets_no_key_once_auth_is_enabled(self):
         with Member(CHEAP, "--enable-v2") as member:
             member.get("/v2/keys/a", "PUT", "value=secret&ttl=3", {"Content-Type": "application/x-www-form-urlencoded"})
             connection = harness.http_connection(member.client_url, 20)

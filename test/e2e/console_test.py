@@ -54,7 +54,7 @@ class Console(unittest.TestCase):
         self.assertEqual(self.member.get("/ui/nothing.js")[0], 404)
         self.assertEqual(self.member.get("/ui")[0], 307)
 
-    def test_nobody_else_may_frame_script_or_use_it(self):
+    def test_other_origins_may_not_frame_script_or_use_it(self):
         headers = self.member.get("/ui/")[1]
         policy = headers["Content-Security-Policy"]
         for rule in ("default-src 'none'", "script-src 'self'", "frame-ancestors 'none'", "trusted-types 'none'"):

@@ -64,12 +64,12 @@ class ClearText(unittest.TestCase):
             member.ctl("put", "k", "1")
             return member.log.text()
 
-    def test_demands_that_nobody_meets(self):
+    def test_client_cert_auth_without_tls(self):
         log = self.warnings("--client-cert-auth", "--peer-client-cert-auth")
         self.assertIn("scheme is http or unix while --client-cert-auth is enabled; ignoring client cert auth for this URL", log)
         self.assertIn("scheme is HTTP while --peer-client-cert-auth is enabled; ignoring client cert auth for this URL", log)
 
-    def test_certificates_that_nobody_sees(self):
+    def test_certificates_that_are_never_used(self):
         unused = "scheme is http or unix while key and cert files are present; ignoring key and cert files"
         self.assertIn(unused, self.warnings("--cert-file=/nonexistent"))
         self.assertIn(unused, self.warnings("--auto-tls"))

@@ -27,7 +27,7 @@ class Mistakes(unittest.TestCase):
                 self.assertEqual(ended.returncode, 1, ended)
                 self.assertIn(hint, ended.stderr.splitlines())
 
-    def test_nobody_listens(self) -> None:
+    def test_no_server_listens(self) -> None:
         """In a pipe it is the last line; on a terminal it appears before the command times out."""
         endpoint = f"127.0.0.1:{harness.free_port()}"
         ended = harness.ctl("--command-timeout=2s", "get", "a", endpoint=endpoint, check=False)

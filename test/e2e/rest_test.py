@@ -249,7 +249,7 @@ class Rest(unittest.TestCase):
                 parameters = [p["name"] for p in described[method.lower()]["parameters"] if p["in"] == "query"]
                 self.assertIn(name, parameters)
 
-    def test_a_watch_nobody_reads_holds_nobody_up(self):
+    def test_an_unread_watch_does_not_block_other_clients(self):
         with socket.create_connection(("127.0.0.1", int(self.member.client_url.rsplit(":", 1)[1]))) as sleeper:
             sleeper.sendall(b"GET /kv/busy/?watch HTTP/1.1\r\nHost: x\r\n\r\n")
             self.assertIn(b"200 OK", sleeper.recv(4096))

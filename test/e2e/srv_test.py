@@ -66,7 +66,7 @@ class Srv(unittest.TestCase):
                                    **how.get("environment", {}))
                     self.assertEqual(done.returncode, code, done.stderr)
 
-    def test_etcdctl_asks_nobody_else(self):
+    def test_etcdctl_uses_no_other_endpoint(self):
         with dns_server.DnsServer() as dns:
             where = f"on {dns.address}: no such host"
             done = ctl(dns, "--discovery-srv=example.test", "put", "k", "v")
@@ -79,7 +79,7 @@ class Srv(unittest.TestCase):
             self.assertEqual(done.returncode, 1)
             self.assertIn('for ETCDCTL_ENDPOINTS: parse error on line 1', done.stderr)
 
-    def test_gateway_passes_clients_to_nobody_else(self):
+    def test_gateway_uses_no_other_endpoint(self):
         with dns_server.DnsServer({PLAIN: [(1, 1, 1, "host.test")]}, {"host.test": ["127.0.0.1"]}) as dns:
             done = harness.run_server("gateway", "start", "--discovery-srv=example.test",
                                       environment={"ETCD_DNS_SERVERS": dns.address})

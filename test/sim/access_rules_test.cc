@@ -1,5 +1,5 @@
-// What a member that lags, was away or starts anew knows of users: rights that ended elsewhere, tokens that it never saw, keys
-// on leases that it has not heard of.
+// Auth on a member that lags, was partitioned or restarts: permissions revoked elsewhere, tokens that it has not seen, and keys
+// attached to leases by entries that it has not applied.
 #include <doctest/doctest.h>
 
 #include <chrono>
@@ -89,19 +89,19 @@ struct Users : sim::Three {
     request.set_key("k");
     return call(machine, "KV/Range", request, with_token(token));
   }
-  // It hears nothing of what the others do from now on.
+  // Returns a follower that is cut off from the leader.
   Machine& leave_behind() {
     Machine& late = follower();
     cluster.network().cut(cluster.leader()->id(), late.id());
     return late;
   }
-  // Until a moment after it is asked.
+  // Calls the partitioned member, and heals the network 100 ms later.
   Answer call_late(Machine& late, const std::string& method, const google::protobuf::Message& request,
                    rpc::LocalCaller caller) {
     (void)cluster.world().after(std::chrono::milliseconds(100), [this] { cluster.network().heal(); });
     return call(late, method, request, std::move(caller));
   }
-  // The leader begins to serve it for ann, who has no role any more when it goes on.
+  // The leader starts serving ann's request, and her role is revoked before it continues.
   Answer serve_and_revoke(std::string path, std::string body) {
     Machine& leader = *cluster.leader();
     std::optional<Answer> answer;
@@ -132,7 +132,7 @@ struct Users : sim::Three {
 
 }  // namespace
 
-TEST_CASE("access rules: at a member that lags nobody is root who is it no more") {
+TEST_CASE("access rules: a lagging member refuses a user whose root role was revoked") {
   Users group;
   group.add_user("boss", "root");
   group.settle();
@@ -146,7 +146,7 @@ TEST_CASE("access rules: at a member that lags nobody is root who is it no more"
   CHECK(says(group.call_late(late, "Maintenance/HashKV", etcdserverpb::HashKVRequest(), named("boss")), kDenied));
 }
 
-TEST_CASE("access rules: a long read is refused when the right to it ends before its turn comes") {
+TEST_CASE("access rules: a long read is refused if its permission is revoked while it is queued") {
   Users group;
   for (int i = 0; i < 20; ++i) {
     etcdserverpb::TxnRequest puts;
@@ -167,7 +167,7 @@ TEST_CASE("access rules: a long read is refused when the right to it ends before
   SUBCASE("a sum") { CHECK(says(group.serve_and_revoke("/browsepb.Browse/Usage", usage_body), kDenied)); }
 }
 
-TEST_CASE("access rules: a member that lags knows a token whose login it has not seen, also of a user it has not heard of") {
+TEST_CASE("access rules: a lagging member accepts a token whose login or user it has not applied yet") {
   Users group;
   group.settle();
   Machine& late = group.leave_behind();
@@ -179,7 +179,7 @@ TEST_CASE("access rules: a member that lags knows a token whose login it has not
   CHECK(group.call_late(late, "KV/Range", request, with_token(token)).error.empty());
 }
 
-TEST_CASE("access rules: a member that lags tells no key on a lease and renews none that may not be seen") {
+TEST_CASE("access rules: a lagging member neither lists nor renews a lease with forbidden keys") {
   Users group;
   etcdserverpb::LeaseGrantRequest lease;
   lease.set_id(77);
@@ -199,12 +199,12 @@ TEST_CASE("access rules: a member that lags tells no key on a lease and renews n
   CHECK(group.call(late, "Lease/LeaseTimeToLive", question, named("ann")).error.empty());
 }
 
-TEST_CASE("access rules: what ended all tokens ends them at members that were away, and for ever") {
+TEST_CASE("access rules: invalidating all tokens is permanent, also on members that were partitioned") {
   Users group;
   const std::string token = group.log_in("ann");
   Machine& late = group.follower();
   CHECK(group.read(late, token).error.empty());
-  // It hears of it from the store of another member.
+  // The member learns of the change from a snapshot.
   group.cut_off(late);
   group.cluster.world().run_for(sim::kPatience);
   group.off_and_on();

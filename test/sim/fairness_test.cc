@@ -119,7 +119,7 @@ void run_flood(uint64_t seed) {
   CHECK(queued_max > in_flight / 2);
   CHECK(running_max <= in_flight / 2);
 
-  // The leader changes while the queue is full. Every request is answered, and none is told to be sent again.
+  // The leader changes while the queue is full. Every request gets a response, and the only error is a timeout.
   flood.repeats = false;
   sim::Machine& old_leader = *group.cluster.leader();
   group.cut_off(old_leader);

@@ -1,5 +1,4 @@
-// Changes of the members, and of who leads, that meet one another: what is asked for while nobody leads, while the leader hands
-// over, or while another change is under way.
+// Membership changes that overlap with other events: an election, a leadership transfer, or another membership change.
 #include <doctest/doctest.h>
 
 #include <algorithm>
@@ -21,8 +20,8 @@ using sim::Machine;
 using namespace std::chrono_literals;
 
 struct Changes : sim::Three {
-  Changes() { cluster.world().run_for(kPatience); }  // Connections count when they have lasted.
-  // "nothing" until it is told; "": it was done.
+  Changes() { cluster.world().run_for(kPatience); }  // A peer counts as healthy only after some time.
+  // The result is "nothing" until the change completes, then its error, or "" on success.
   std::shared_ptr<std::string> add(Machine& machine, uint64_t id, bool is_learner) {
     cluster::Member added;
     added.id = base::NodeId(id);
@@ -33,7 +32,7 @@ struct Changes : sim::Three {
     });
   }
   std::shared_ptr<std::string> add_learner(Machine& machine, uint64_t id) { return add(machine, id, true); }
-  // Changes nothing, but is a change to Raft.
+  // A conf change that leaves the membership as it is.
   std::shared_ptr<std::string> update(Machine& machine, const Machine& of) {
     return ask_for(machine, [&of](member::Reconfiguration& changes, const member::Reconfiguration::Done& done) {
       changes.update(of.id(), {of.url()}, done, nullptr);
@@ -64,7 +63,7 @@ etcdserverpb::PutRequest a_put() {
 
 }  // namespace
 
-TEST_CASE("membership rules: changes at once are made one after the other, wherever they were asked for") {
+TEST_CASE("membership rules: concurrent changes are serialized, whichever member receives them") {
   Changes group;
   Machine& leader = *group.cluster.leader();
   const std::vector<Machine*> others = group.others(leader);
@@ -76,7 +75,7 @@ TEST_CASE("membership rules: changes at once are made one after the other, where
   for (const auto& said : updated) CHECK(*said == "");
 }
 
-TEST_CASE("membership rules: members added at once leave a quorum of those that have started") {
+TEST_CASE("membership rules: concurrent additions keep a quorum of started members") {
   Changes group;
   Machine& leader = *group.cluster.leader();
   std::vector<std::shared_ptr<std::string>> said;
@@ -87,7 +86,7 @@ TEST_CASE("membership rules: members added at once leave a quorum of those that 
   CHECK(group.propose(wire::Op::kPut, a_put()) == "");
 }
 
-TEST_CASE("membership rules: a change that comes while nobody leads is made by the next leader, when it has applied its log") {
+TEST_CASE("membership rules: a change requested without a leader is made once the next leader has applied its log") {
   Changes group;
   Machine& dead = *group.cluster.leader();
   const std::vector<Machine*> others = group.others(dead);
@@ -106,7 +105,7 @@ TEST_CASE("membership rules: a change that comes while nobody leads is made by t
   CHECK(*said == "");
 }
 
-TEST_CASE("membership rules: a change that comes while the leadership is handed over is made by the next leader") {
+TEST_CASE("membership rules: a change requested during a leadership transfer is made by the next leader") {
   Changes group;
   Machine& leader = *group.cluster.leader();
   group.cluster.at_once(leader, [](member::Node& node) { node.reconfiguration().hand_over([](const Status&) {}); });
@@ -117,8 +116,8 @@ TEST_CASE("membership rules: a change that comes while the leadership is handed 
   CHECK(*also == "");
 }
 
-// One written in Go may not have applied yet what it found in its log when we have, and would lose the change.
-TEST_CASE("membership rules: a leader that is new gets changes from others when it has settled") {
+// A new Go leader may apply its inherited entries later than we do, and would drop a change that arrives before then.
+TEST_CASE("membership rules: changes are forwarded to a new leader only after a delay") {
   constexpr base::Duration kSettled = 250ms;
   Changes group;
   Machine& before = *group.cluster.leader();
@@ -160,7 +159,7 @@ TEST_CASE("membership rules: when the leader is removed no write is lost, and no
   CHECK(longest < 500ms);
 }
 
-TEST_CASE("membership rules: a leader that stops finds another successor than one that hangs") {
+TEST_CASE("membership rules: a stopping leader skips a successor that hangs") {
   for (const size_t hung : {0, 1}) {
     CAPTURE(hung);
     bool over = false;

@@ -1,5 +1,5 @@
-// Disks that take 150 ms for a write and more: who reads does not wait for them, and who is cut off from power in the middle of
-// such a write comes back.
+// Disks that take 150 ms or more for a write: reads do not wait for them, and a member that loses power during such a write
+// recovers.
 #include <doctest/doctest.h>
 
 #include <algorithm>
@@ -19,11 +19,11 @@ using base::Duration;
 using sim::Machine;
 using namespace std::chrono_literals;
 
-constexpr int64_t kSlowness = 300;  // of a millisecond at most: 150 in the mean
+constexpr int64_t kSlowness = 300;  // multiplies a latency of up to 1 ms, so the mean is 150 ms
 constexpr int kWriters = 50;
 constexpr Duration kReadMax = 4ms;  // four hops between members, two to the client, of at most 0.5 ms
 
-// Clients that put one after the other at each member, and one that reads there now and then.
+// At each member, clients that put sequentially and one that reads occasionally.
 class Load {
  public:
   explicit Load(sim::Cluster& cluster) : cluster_(cluster) {}
@@ -81,7 +81,7 @@ TEST_CASE("slow disk: a linearizable read waits for no write, alone, at the lead
       sim::Cluster cluster(seed, members);
       cluster.start_all();
       wait_until_served(cluster);
-      cluster.network().set_posts_in(UINT64_MAX);  // Those are late.
+      cluster.network().set_posts_in(UINT64_MAX);  // Messages sent by POST are delayed.
       for (const auto& machine : cluster.machines()) machine->set_slowness(kSlowness, kSlowness / 10);
       Load load(cluster);
       for (const auto& machine : cluster.machines()) {
@@ -101,8 +101,8 @@ TEST_CASE("slow disk: a linearizable read waits for no write, alone, at the lead
   }
 }
 
-// What a quorum has is applied before our own log has it. The engine must not know of it before, or the member could not start.
-TEST_CASE("slow disk: who loses power in the middle of a write comes back and has what was acknowledged") {
+// A committed entry is applied before the local WAL has it. If it reached the engine first, the member could not restart.
+TEST_CASE("slow disk: a member that loses power during a write recovers all acknowledged writes") {
   base::log::set_level(base::log::Level::kPanic);
   for (uint64_t seed = 1; seed <= 10; ++seed) {
     CAPTURE(seed);

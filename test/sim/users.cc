@@ -13,7 +13,7 @@ using namespace std::chrono_literals;
 
 namespace {
 
-constexpr std::string_view kBegin = "k", kEnd = "l";  // what the right is to
+constexpr std::string_view kBegin = "k", kEnd = "l";  // the range of the permission
 constexpr uint64_t kUserKeys = 8;
 
 std::string auth_path(std::string_view method) { return "/etcdserverpb.Auth/" + std::string(method); }
@@ -56,9 +56,9 @@ Step step(std::string method, const Request& request) {
   return {std::move(method), request.SerializeAsString()};
 }
 
-// --- who gives and takes ----------------------------------------------------------------------------------------------------
+// --- granting and revoking ---
 
-// A user and his role have names that were never used: what is still on its way from an earlier one cannot give him anything.
+// Each user and role gets a new name, so that a delayed request for an earlier one cannot grant it anything.
 class RightsClient final : public Client {
  public:
   using Client::Client;
@@ -77,7 +77,7 @@ class RightsClient final : public Client {
     give();
   }
 
-  // All steps, then he is there. Whatever is not certain may still happen, so that nothing could be said of him any more.
+  // Runs all steps, then publishes the user. A failed step may still be applied later, so the user is then abandoned.
   void give() {
     if (stopped_) return;
     if (steps_.empty()) {
@@ -120,7 +120,7 @@ class RightsClient final : public Client {
     until_taken(std::move(taking));
   }
 
-  // Not there: it was taken away by an attempt of which nothing was heard.
+  // "Not granted" and "not found" mean that an earlier attempt succeeded and its response was lost.
   void until_taken(Step taking) {
     ask(taking, [this, taking](const Answer& answer) {
       if (stopped_) return;
@@ -130,7 +130,7 @@ class RightsClient final : public Client {
     });
   }
 
-  // A revision of which all know that the right was gone before.
+  // Writes a revision that is known to come after the revocation.
   void mark() {
     etcdserverpb::PutRequest request;
     request.set_key("rights");
@@ -148,14 +148,14 @@ class RightsClient final : public Client {
     probe("a right was taken away");
     next_ = history_.user;
     if (how_ == How::kPermission || how_ == How::kRole) {
-      // States behind what is applied anywhere now may know of the new right.
+      // Revisions after the newest applied one may include the new grant.
       history_.denials.back().until = cluster_.oracle().revision();
       steps_ = {how_ == How::kPermission ? step("RoleGrantPermission", right_for(role_))
                                          : step("UserGrantRole", role_for(next_.name, role_))};
       return give();
     }
     if (how_ == How::kUserIsDeleted && !next_.password.empty()) {
-      // Another user of the same name: the first one's tokens stay without any right for ever.
+      // A new user with the same name. The tokens of the deleted one must stay invalid.
       probe("a user came back as another");
       next_.password += "'";
       next_.label += "'";
@@ -183,7 +183,7 @@ class RightsClient final : public Client {
   int number_of_names_ = 0;
 };
 
-// --- who uses it ------------------------------------------------------------------------------------------------------------
+// --- using the permission ---
 
 class UserClient final : public Client {
  public:
@@ -199,7 +199,7 @@ class UserClient final : public Client {
     const UserInPlay& now = history_.user;
     if (!now.name.empty() && (sessions_.empty() || sessions_.back().user.label != now.label)) return log_in(now);
     if (sessions_.empty()) return think();
-    // Old ones are tried too.
+    // Earlier sessions are tried too.
     const Session& session = rng().one_in(4) ? sessions_[rng().below(sessions_.size())] : sessions_.back();
     rpc::LocalCaller caller;
     if (session.token.empty()) {

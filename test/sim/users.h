@@ -1,5 +1,5 @@
-// Users of a simulated cluster: somebody who gives a right and takes it away again and again, users who read and write with it,
-// by a certificate's name or by a token, and tokens whose user is gone and has come back as another.
+// Auth workloads of a simulated cluster. One client repeatedly grants and revokes a permission. Others read and write with it,
+// by certificate or by token, including tokens of a user that was deleted and created again.
 #pragma once
 
 #include <memory>
@@ -9,13 +9,13 @@
 
 namespace sim {
 
-// Turns authentication on. Everybody but the users here goes on as root, by the name in his certificate. False: it did not
-// work within a minute; REQUIRES: no faults yet.
+// Enables authentication. All other clients continue as root, identified by certificate. Returns false if that takes more than
+// a minute. REQUIRES: no faults yet.
 bool enable_users(Cluster& cluster);
 
-// Notes in the history when the user of the moment certainly had no right, and who he is.
+// Grants and revokes. Records in the history the current user, and the revisions at which it certainly had no permission.
 std::unique_ptr<Client> make_rights_client(Cluster& cluster, History& history, int number, base::Duration pace);
-// What he does, and what those before him try.
+// Sends requests as the current user and as earlier ones.
 std::unique_ptr<Client> make_user_client(Cluster& cluster, History& history, int number, base::Duration pace);
 
 }  // namespace sim

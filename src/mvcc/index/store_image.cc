@@ -76,7 +76,7 @@ Status RowReader::add(std::string_view key, std::string_view value, size_t bytes
   KeyRecord& record = index.find_or_make(pair.key);
   const Version version = make_version(last_, bytes, parsed->tombstone, pair.lease != 0);
   if (goes_on_ && !record.empty() && !record.is_followed_by(version, pair.create_revision, pair.version)) {
-    return damaged(key, "it does not follow what the index has of its key");
+    return damaged(key, "it does not follow the previous version of its key in the index");
   }
   if (record.empty()) {
     // A tombstone that comes first is what a compaction left of its generation.

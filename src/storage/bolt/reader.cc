@@ -275,7 +275,7 @@ Result<Reader::Page> Reader::read_page(uint64_t id) {
   };
   if (Status done = read(page_bytes_); !done.ok()) return done;
   const Header header = parse_header(page.bytes);
-  if (header.id != id) return damaged(id, "it says it is page " + std::to_string(header.id));
+  if (header.id != id) return damaged(id, "its header has the page id " + std::to_string(header.id));
   if (header.flags != kLeafPage && header.flags != kBranchPage) {
     return damaged(id, "flags " + std::to_string(header.flags) + " indicate neither a leaf nor a branch");
   }

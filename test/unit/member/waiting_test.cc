@@ -188,7 +188,7 @@ TEST_CASE("stall detector: a long wait is reported once, and work between waits 
   HandLoop loop;
   int noticed = 0;
   const auto watch = member::StallDetector::watch(loop, [&noticed] { ++noticed; });
-  loop.run_until(kWaitStart + 100s);  // Nobody waits.
+  loop.run_until(kWaitStart + 100s);  // No request is waiting.
   watch->begin_wait();
   loop.run_until(kWaitStart + 129s);
   watch->end_wait();
