@@ -3,6 +3,7 @@
 #include <utility>
 
 #include "base/verify.h"
+#include "mvcc/damaged_row.h"
 #include "mvcc/read_cost.h"
 #include "mvcc/store.h"
 #include "storage/backend.h"
@@ -15,11 +16,6 @@ constexpr size_t kWholeBytesMax = 32u << 10;
 constexpr size_t kSeekUnits = 20;
 
 }  // namespace
-
-base::Status missing_row(const Version& version) {
-  return base::Status(base::Code::kDataLoss,
-                      "the store lacks the row of revision " + std::to_string(version.main) + " that its index refers to");
-}
 
 OutlineReader::OutlineReader(const Store& store, std::shared_ptr<const storage::View> view)
     : store_(store), view_(std::move(view)) {}
@@ -39,9 +35,9 @@ base::Result<std::string_view> OutlineReader::find(const KeyRecord* record, cons
   const RowKey key(version.revision(), false);
   if (rows_ == nullptr || !rows_->find(key.view())) {  // The row may be newer than the iterator.
     rows_ = (view_ != nullptr ? view_ : store_.backend().view())->iterate_outlines();
-    if (!rows_->find(key.view())) return rows_->status().ok() ? missing_row(version) : rows_->status();
+    if (!rows_->find(key.view())) return rows_->status().ok() ? report_damaged_row(store_, version.main) : rows_->status();
   }
-  if (rows_->value_bytes() != version.size) return missing_row(version);
+  if (rows_->value_bytes() != version.size) return report_damaged_row(store_, version.main);
   units_ += kSeekUnits + rows_->value().size() / kBytesPerUnit;
   return rows_->value();
 }
@@ -49,9 +45,8 @@ base::Result<std::string_view> OutlineReader::find(const KeyRecord* record, cons
 base::Result<wire::KeyValue> OutlineReader::read(const KeyRecord* record, const Version& version) {
   const base::Result<std::string_view> bytes = find(record, version);
   if (!bytes.ok()) return bytes.status();
-  wire::KeyValue pair;
-  VERIFY(wire::parse(*bytes, pair));
-  pair.value = {};
+  base::Result<wire::KeyValue> pair = parse_stored_pair(store_, version.main, *bytes);
+  if (pair.ok()) pair->value = {};
   return pair;
 }
 

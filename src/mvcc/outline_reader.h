@@ -19,9 +19,6 @@ namespace mvcc {
 
 class Store;
 
-// kDataLoss.
-base::Status missing_row(const Version& version);
-
 class OutlineReader {
  public:
   // A shorter pair is read whole, which is as fast.

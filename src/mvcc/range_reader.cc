@@ -5,6 +5,7 @@
 
 #include "base/fiber.h"
 #include "base/verify.h"
+#include "mvcc/damaged_row.h"
 #include "mvcc/pair_reader.h"
 #include "mvcc/store.h"
 #include "storage/backend.h"
@@ -49,10 +50,9 @@ bool needs_sort(const wire::RangeRequest& request) {
          request.sort_order >= SortOrder::kNone && request.sort_order <= SortOrder::kDescend;
 }
 
-wire::KeyValue without_value(const std::string& pair) {
-  wire::KeyValue parsed;
-  VERIFY(wire::parse(pair, parsed));
-  parsed.value = {};
+Result<wire::KeyValue> without_value(const Store& store, const Version& version, const std::string& pair) {
+  Result<wire::KeyValue> parsed = parse_stored_pair(store, version.main, pair);
+  if (parsed.ok()) parsed->value = {};
   return parsed;
 }
 
@@ -406,7 +406,11 @@ Status RangeReader::collect(const Pair& pair) {
   if (!whole.ok()) return whole.status();
   Result<size_t> bytes = pair_bytes(pair);
   if (!bytes.ok()) return bytes.status();
-  if (strip_value_) bytes = wire::encoded_size(without_value(**whole));
+  if (*whole != nullptr) {  // The sorter requires pairs that parse.
+    const Result<wire::KeyValue> outline = without_value(store_, pair.at.version, **whole);
+    if (!outline.ok()) return outline.status();
+    if (strip_value_) bytes = wire::encoded_size(*outline);
+  }
   sorter_->add(view_ == nullptr ? pair.record : nullptr, pair.at, *bytes, std::move(*whole));
   return {};
 }
@@ -436,7 +440,7 @@ Result<PairBytes> RangeReader::fetch(const KeyRecord* record, const Version& ver
   if (record != nullptr && (view_ == nullptr || store_.has_hot(*record, version))) return store_.load(*record, version);
   Result<PairBytes> bytes =
       view_ == nullptr ? PairBytes(store_.load_pair(version.revision())) : fetch_pinned(version.revision());
-  if (bytes.ok() && (*bytes == nullptr || (*bytes)->size() != version.size)) return missing_row(version);
+  if (bytes.ok() && (*bytes == nullptr || (*bytes)->size() != version.size)) return report_damaged_row(store_, version.main);
   return bytes;
 }
 
@@ -458,7 +462,9 @@ Result<PairBytes> RangeReader::fetch_key(const KeyRecord* record, const Version&
   if (version.size < OutlineReader::kPairBytesMin) {
     const Result<PairBytes> whole = fetch(record, version);
     if (!whole.ok()) return whole;
-    return PairBytes(std::make_shared<const std::string>(wire::encode(without_value(**whole))));
+    const Result<wire::KeyValue> outline = without_value(store_, version, **whole);
+    if (!outline.ok()) return outline.status();
+    return PairBytes(std::make_shared<const std::string>(wire::encode(*outline)));
   }
   if (outlines_ == nullptr) outlines_ = std::make_unique<OutlineReader>(store_, view_);
   const Result<wire::KeyValue> outline = outlines_->read(record, version);
@@ -577,7 +583,7 @@ Status RangeReader::read_stored(std::string* out) {
   PairReader& pairs = is_pinned ? stored() : own.emplace(*view);
   const Result<size_t> copied = pairs.copy(wanted_, out->data());
   if (!copied.ok()) return copied.status();
-  if (*copied < wanted_.size()) return missing_row(wanted_[*copied].version);
+  if (*copied < wanted_.size()) return report_damaged_row(store_, wanted_[*copied].version.main);
   if (size_ > kKeptAnswerBytesMax) return {};
   int64_t last = 0;
   for (const PairReader::Wanted& pair : wanted_) {

@@ -5,6 +5,7 @@
 #include "base/failpoint/failpoint.h"
 #include "base/fiber.h"
 #include "base/verify.h"
+#include "mvcc/damaged_row.h"
 #include "mvcc/range_reader.h"
 #include "mvcc/request.h"
 
@@ -133,9 +134,9 @@ Result<bool> RangeStream::next(wire::ResponseHeader header, std::string* out) {
   }
   sent_ += static_cast<int64_t>(pairs.size());
   if (has_more) {
-    wire::KeyValue last_pair;
-    VERIFY(wire::parse(response.kvs.back(), last_pair));
-    key_.assign(last_pair.key);
+    const base::Result<wire::KeyValue> last_pair = parse_stored_pair(store_, revision_, response.kvs.back());
+    if (!last_pair.ok()) return last_pair.status();
+    key_.assign(last_pair->key);
     key_ += '\0';
   }
 

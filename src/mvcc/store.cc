@@ -7,6 +7,7 @@
 #include "base/fiber.h"
 #include "base/verify.h"
 #include "mvcc/compaction_task.h"
+#include "mvcc/damaged_row.h"
 #include "mvcc/range_reader.h"
 #include "mvcc/request.h"
 #include "storage/backend.h"
@@ -87,8 +88,7 @@ PairBytes Store::load(const KeyRecord& record, const Version& version) const {
   ++statistics_.hot_misses;
   PairBytes pair = load_pair(version.revision());
   if (pair == nullptr || pair->size() != version.size) {
-    base::fatal("the store has no row for revision " + std::to_string(version.main) + "/" + std::to_string(version.sub) +
-                ", which its index lists");
+    base::fatal("cannot read the store: " + report_damaged_row(*this, version.main).to_string());
   }
   keep_hot(record, version, pair);
   return pair;

@@ -9,6 +9,7 @@
 
 #include "base/fiber.h"
 #include "base/verify.h"
+#include "mvcc/damaged_row.h"
 #include "mvcc/key_intervals.h"
 
 namespace mvcc {
@@ -58,9 +59,7 @@ class ComparedRows {
   std::string_view value(const KeyRecord& record, const Version& version) {
     units_ += read_units(version.size);
     pair_ = store_.load(record, version);
-    wire::KeyValue parsed;
-    VERIFY(wire::parse(*pair_, parsed));
-    return parsed.value;
+    return parse_stored_pair_or_stop(store_, version.main, *pair_).value;
   }
   size_t units() const { return units_; }
 
@@ -351,11 +350,11 @@ PutOutcome run_put(const Store& store, Store::WriteTxn& write, const wire::PutRe
     return outcome;
   }
   PairBytes old;
+  wire::KeyValue pair;
   if (const KeyRecord* record = store.index().find(request.key); record != nullptr && record->live()) {
     old = store.load(*record, record->newest);
+    pair = parse_stored_pair_or_stop(store, record->newest.main, *old);
   }
-  wire::KeyValue pair;
-  if (old != nullptr) VERIFY(wire::parse(*old, pair));
   VERIFY(!keep_old || old != nullptr);  // check() found it, and that nothing on the way takes it.
   write.put(request.key, request.ignore_value ? pair.value : request.value,
             LeaseId(request.ignore_lease ? pair.lease : request.lease));

@@ -128,6 +128,8 @@ class Engine {
   // Does one bounded step, some megabytes, towards that; false: there is nothing to do, or the disk has no room for it. From
   // the thread that writes. Errors as with write().
   virtual base::Result<bool> tidy(Tidiness /*how*/) { return false; }
+  // For damage that only the reader of a row can see. The engine treats it like a failed checksum. Any thread.
+  virtual void report_damage(const base::Status& /*damage*/) const {}
 };
 
 }  // namespace storage

@@ -4,6 +4,7 @@
 
 #include "base/log.h"
 #include "base/verify.h"
+#include "mvcc/damaged_row.h"
 #include "mvcc/pair_reader.h"
 #include "mvcc/watch/watch_hub.h"
 #include "mvcc/watch/watch_pages.h"
@@ -169,7 +170,7 @@ std::string_view WatchCatchUp::pair_for_watchers(const Revision& revision, bool 
 void WatchCatchUp::match_row(const Revision& revision, bool tombstone) {
   wire::KeyValue pair;
   if (!wire::parse(rows_->value(), pair)) {
-    read_status_ = base::Status(base::Code::kDataLoss, "the row of revision " + std::to_string(revision.main) + " is damaged");
+    read_status_ = report_damaged_row(hub_.store_, revision.main);
     return;
   }
   PrevEvent* with_prev = nullptr;

@@ -7,6 +7,7 @@
 
 #include "base/varint.h"
 #include "base/verify.h"
+#include "mvcc/damaged_row.h"
 #include "mvcc/pair_reader.h"
 #include "mvcc/store.h"
 #include "mvcc/watch/watcher.h"
@@ -30,8 +31,6 @@ constexpr size_t kWaitsMax = 64;
 constexpr size_t kRowsPerCall = 2048, kPrevsPerCall = 512, kPrevsAtOnce = 32;
 constexpr size_t kNotesForRow = 2;    // notes that are processed in the time of one row
 constexpr size_t kRoomBehind = 1024;  // spare capacity of a page, so that its buffer can be reused
-
-Status damaged(int64_t main) { return Status(Code::kDataLoss, "a row of revision " + std::to_string(main) + " is damaged"); }
 
 // The pair of a delete event. The row itself has only the key.
 wire::KeyValue tombstone_pair(std::string_view key, int64_t main) { return {key, 0, main, 0, {}, 0}; }
@@ -169,7 +168,7 @@ Result<bool> LongRevision::walk(size_t rows_max, const std::function<void(const 
     const std::optional<ParsedRowKey> parsed = parse_row_key(rows.key());
     wire::KeyValue pair;
     if (parsed) {
-      if (!wire::parse(rows.value(), pair)) return damaged(main_);
+      if (!wire::parse(rows.value(), pair)) return report_damaged_row(store_, main_);
       end_.sub = parsed->revision.sub;
       visit_row({end_, pair.key, parsed->tombstone, rows.value_bytes(), 0}, index.find(pair.key), visit);
     }
@@ -336,7 +335,7 @@ Status WatchPages::find_events(Window& window) const {
     }
     storage::EngineIterator& rows = revision.rows_at(window.place.sub);
     revision.rows_sub_ = -1;
-    if (!revision.at_row()) return rows.status().ok() ? damaged(revision.main()) : rows.status();
+    if (!revision.at_row()) return rows.status().ok() ? report_damaged_row(revision.store_, revision.main()) : rows.status();
     const std::optional<ParsedRowKey> parsed = parse_row_key(rows.key());
     if (!parsed) {
       rows.next();
@@ -344,7 +343,7 @@ Status WatchPages::find_events(Window& window) const {
       continue;
     }
     wire::KeyValue pair;
-    if (!wire::parse(rows.value(), pair)) return damaged(revision.main());
+    if (!wire::parse(rows.value(), pair)) return report_damaged_row(revision.store_, revision.main());
     const LongRevision::Prev prev = revision.take_note(&window.place);
     window.place.sub = parsed->revision.sub + 1;
     if (wants(pair.key, parsed->tombstone)) {
@@ -365,7 +364,7 @@ Status WatchPages::find_events(Window& window) const {
                                static_cast<uint32_t>(body.size() - prev_bytes), static_cast<uint32_t>(prev_bytes), 0});
       }
       if (++window.events == page.count) {
-        if (body.size() != page.bytes) return damaged(revision.main());
+        if (body.size() != page.bytes) return report_damaged_row(revision.store_, revision.main());
         ++window.page;
         window.events = 0;
       }
@@ -428,13 +427,13 @@ Status WatchPages::fill_gaps(Window& window) const {
     }
     const Result<size_t> copied = revision.prevs_->copy({places.data(), count});
     if (!copied.ok()) return copied.status();
-    if (*copied < count) return damaged(gaps[*copied]->main);
+    if (*copied < count) return report_damaged_row(revision.store_, gaps[*copied]->main);
     for (size_t i = 0; i < count; ++i) {
       const Gap& gap = *gaps[i];
       if (gap.deleted_key_bytes == 0) continue;
       // The key is the first field of a pair: tag, length, bytes.
       const size_t before_key = 1 + base::varint_size(gap.deleted_key_bytes);
-      if (gap.bytes < before_key + gap.deleted_key_bytes) return damaged(gap.main);
+      if (gap.bytes < before_key + gap.deleted_key_bytes) return report_damaged_row(revision.store_, gap.main);
       char* const prev = places[i].to;
       wire::put_deletion_before(prev, gap.bytes, {prev + before_key, gap.deleted_key_bytes}, revision.main());
     }

@@ -768,6 +768,8 @@ Status LevelDbEngine::check_value_files_exist() const {
   return {};
 }
 
+void LevelDbEngine::report_damage(const Status& damage) const { (void)parts_->reporter.read(damage); }
+
 void LevelDbEngine::set_damage_handler(std::function<void(const Status&)> handler) {
   parts_->reporter.handler = std::move(handler);
 }

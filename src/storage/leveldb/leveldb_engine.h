@@ -65,6 +65,7 @@ class LevelDbEngine final : public Engine {
   base::Status compact(std::string_view begin, std::string_view limit) override;
   uint64_t apart_bytes() const override;
   base::Result<bool> tidy(Tidiness how) override;
+  void report_damage(const base::Status& damage) const override;
 
   // Reads every record of every value file, live or dead, and describes the first damage in each file. tidy() then collects
   // these files first. From the thread that writes.
@@ -73,6 +74,7 @@ class LevelDbEngine final : public Engine {
   base::Status check_value_files_exist() const;
 
   // `handler` sees each error that means damage (storage/damage.h), in the thread that met it and before the caller does.
+  // It also sees those given to report_damage().
   // REQUIRES: no other thread uses the engine yet.
   void set_damage_handler(std::function<void(const base::Status&)> handler);
 
