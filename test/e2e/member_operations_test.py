@@ -104,6 +104,31 @@ class Operations(unittest.TestCase):
             at.ctl("member", "replace", old_id, *arguments[2:], ROOT)
             self.assertEqual(voters(at, ROOT), after)
 
+    def test_replace_a_running_member_with_tls_and_auth(self):
+        folder = self.enterContext(tempfile.TemporaryDirectory())
+        authority = certificates.Authority(folder)
+        pair = authority.sign("member", "member", "IP:127.0.0.1")
+        settings = [f"cert-file={pair[0]}", f"key-file={pair[1]}", f"trusted-ca-file={authority.file}", "client-cert-auth"]
+        flags = [f"--{side}{setting}" for side in ("", "peer-") for setting in settings]
+        with Cluster(*flags, "--bcrypt-cost=4", programs=self.programs, peer_scheme="https",
+                     credentials=harness.Credentials(authority.file, pair)) as cluster:
+            cluster.put("key", "value")
+            for command in ("user add root:root", "user grant-role root root", "auth enable"):
+                cluster.ctl(*command.split())
+            wait_until_healthy(cluster, ROOT)
+            old = cluster.leader()
+            new = newcomer(cluster, "new", old.program)
+            arguments = ["replace", old.name, new.name, f"--peer-urls={new.peer_url}"]
+            # The certificate names no user.
+            self.assertIn("user name not found", old.ctl("member", *arguments, check=False).stderr)
+            self.assertEqual(len(voters(old, ROOT)), 3)
+            operation = Operation(self, old, *arguments, ROOT)
+            cluster.forget(old)
+            operation.start(cluster, new)
+            operation.succeed()
+            old.wait()
+            self.assert_complete(cluster, new, ROOT)
+
     def test_replace_the_running_leader_through_its_own_endpoint(self):
         with Cluster(programs=self.programs) as cluster:
             cluster.put("key", "value")

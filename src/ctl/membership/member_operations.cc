@@ -55,7 +55,7 @@ void pause_between_steps() {
 
 bool is_permanent(const Status& error) {
   return error.code() == Code::kInvalidArgument || error.text().ends_with("permission denied") ||
-         error.text() == member::errors::too_many_learners().text();
+         error.text().ends_with("user name not found") || error.text() == member::errors::too_many_learners().text();
 }
 
 // Repeats "survey the cluster, take the next step" until the goal is reached. A change whose outcome is unknown needs no
