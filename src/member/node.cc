@@ -306,7 +306,11 @@ Status Node::recover(datadir::DataDir& data) {
   if (Status status = recover_store(); !status.ok()) return status;
   create_parts();
   if (Status status = prefix_quotas_->recover(); !status.ok()) return status;
-  repair_ = std::make_unique<SelfRepair>(config_, environment_, membership_, alarms_, health_, data.store);
+  SelfRepair::Hooks repair_hooks{.saved_index = [this] { return driver_->saved(); },
+                                 .rebuild_index = [this](uint32_t file, const Status& why) { index_->rebuild(file, why); },
+                                 .take_snapshot = [this](Index index) { driver_->force_snapshot(index); }};
+  repair_ =
+      std::make_unique<SelfRepair>(config_, environment_, membership_, alarms_, health_, data.store, std::move(repair_hooks));
   disk_liveness_ = std::make_unique<DiskLiveness>(config_, environment_);
 
   // 4. The log: entries after the applied index are applied again.

@@ -93,8 +93,7 @@ class IndexLoader {
  private:
   // Drops the file at `position` and all later ones.
   void drop_from(size_t position, const Status& why) {
-    const std::string path = index_file_path(dir_, result_.files[position].number);
-    result_.damage.emplace_back(why.code(), path + ": " + std::string(why.text()));
+    result_.damage.push_back(name_index_file(dir_, result_.files[position], why));
     result_.files.resize(position);
   }
 
@@ -211,6 +210,20 @@ Result<mvcc::IndexPieces> open_index_file(io::Disk& disk, const std::string& dir
   const std::shared_ptr<const io::File> shared = std::move(*opened);
   return mvcc::IndexPieces::open(
       [shared](uint64_t offset, char* into, size_t bytes) { return shared->read_at(offset, into, bytes); }, file.digest);
+}
+
+Status check_index_file(io::Disk& disk, const std::string& dir, const IndexFile& file) {
+  const Result<mvcc::IndexPieces> opened = open_index_file(disk, dir, file);
+  if (!opened.ok()) return name_index_file(dir, file, opened.status());
+  std::string body;
+  for (const mvcc::IndexPieces::Piece& piece : opened->pieces()) {
+    if (!opened->read(piece, &body)) return name_index_file(dir, file, Status(Code::kDataLoss, "corrupt index file"));
+  }
+  return {};
+}
+
+Status name_index_file(const std::string& dir, const IndexFile& file, const Status& error) {
+  return Status(error.code(), index_file_path(dir, file.number) + ": " + std::string(error.text()));
 }
 
 SavedIndex load_saved_index(const storage::View& view, io::Disk& disk, const std::string& dir, std::vector<IndexFile> files,

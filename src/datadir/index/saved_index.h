@@ -57,6 +57,10 @@ IndexSeal parse_index_seal(std::string_view seal);
 std::string index_file_path(const std::string& dir, uint32_t number);
 // Checks the piece headers against the seal. `disk` outlives the result.
 base::Result<mvcc::IndexPieces> open_index_file(io::Disk& disk, const std::string& dir, const IndexFile& file);
+// Reads the whole file and verifies its checksums. An error names the path.
+base::Status check_index_file(io::Disk& disk, const std::string& dir, const IndexFile& file);
+// `error`, with the file's path in front.
+base::Status name_index_file(const std::string& dir, const IndexFile& file, const base::Status& error);
 
 struct IndexLoadOptions {
   size_t piece_bytes = mvcc::kIndexPieceBytes;

@@ -15,11 +15,14 @@ namespace datadir {
 inline constexpr size_t kRepairsListedMax = 16;
 inline constexpr base::Duration kRepairBackoffMax = std::chrono::minutes(10);
 
+// The source of a repair that replaced only files which are derived from the store: the saved index or a .snap file.
+inline constexpr const char* kOwnStoreSource = "its own store";
+
 struct RepairRecord {
   int64_t unix_ms = 0;  // of its end
   int64_t took_ms = 0;
   std::string cause;
-  std::string source;        // "member NAME", or "its own log"
+  std::string source;        // "member NAME", "its own log", or kOwnStoreSource
   bool replays_log = false;  // the new store is older than the log's newest snapshot; see log_replay.h
 };
 

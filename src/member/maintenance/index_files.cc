@@ -5,6 +5,7 @@
 
 #include "base/log.h"
 #include "base/verify.h"
+#include "storage/damage.h"
 #include "storage/leveldb/seal.h"
 
 namespace member {
@@ -123,6 +124,7 @@ std::unique_ptr<mvcc::StoreImage> IndexFiles::load() {
   for (const Status& why : saved.damage) {
     base::log::warn("cannot use the index; reading keys from the store", {{"path", dir_}, {"error", why}});
   }
+  if (!saved.damage.empty()) damage_ = saved.damage.front();
   if (saved.is_outdated) {
     base::log::info("the saved index is older than the last compaction; reading keys from the store", {{"path", dir_}});
   }
@@ -169,6 +171,13 @@ void IndexFiles::forget() {
   renew_seal();
 }
 
+void IndexFiles::discard_damaged(uint32_t number, const Status& damage) {
+  if (std::ranges::count(files_, number, &IndexFile::number) == 0) return;
+  base::log::warn("the saved index is damaged; rebuilding it from the store", {{"error", damage}});
+  damage_ = damage;
+  forget();
+}
+
 void IndexFiles::give_up(const Status& why) {
   base::log::warn("cannot write the index; the next start reads all keys", {{"path", dir_}, {"error", why}});
   forget();
@@ -192,7 +201,11 @@ bool IndexFiles::begin_merge() {
   for (size_t i = first; i < files_.size(); ++i) {
     Result<mvcc::IndexPieces> opened = datadir::open_index_file(disk_, dir_, files_[i]);
     if (!opened.ok()) {
-      give_up(opened.status());
+      if (storage::is_unreadable(opened.status())) {
+        discard_damaged(files_[i].number, datadir::name_index_file(dir_, files_[i], opened.status()));
+      } else {
+        give_up(opened.status());
+      }
       return false;
     }
     merge->pieces.push_back(std::move(*opened));
@@ -232,6 +245,7 @@ Result<bool> IndexFiles::read_rows() {
     rows.reader = std::make_unique<mvcc::RowReader>(*rows.view, after, rows.image);
   }
   const Result<bool> more = rows.reader->read(std::min(options_.step_rows, options_.run_rows - rows.reader->rows()));
+  if (more.status().code() == base::Code::kDataLoss) backend_.engine().report_damage(more.status());
   if (!more.ok()) return more;
   rows.more = *more;
   if (rows.more && rows.reader->rows() < options_.run_rows && rows.reader->key_bytes() < options_.run_key_bytes) return true;
@@ -278,7 +292,9 @@ Result<bool> IndexFiles::step_merge() {
       continue;
     }
     if (const std::optional<size_t> damaged = merge.records->damaged()) {
-      return Status(base::Code::kDataLoss, path_of(files_[merge.first + *damaged].number) + ": corrupt index file");
+      const uint32_t number = files_[merge.first + *damaged].number;
+      discard_damaged(number, Status(base::Code::kDataLoss, path_of(number) + ": corrupt index file"));
+      return false;
     }
     if (Status done = merge.output->finish(); !done.ok()) return done;
     const IndexFile newest = files_.back();

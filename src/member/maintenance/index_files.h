@@ -10,6 +10,7 @@
 #include <memory>
 #include <optional>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "datadir/index/saved_index.h"
@@ -48,6 +49,10 @@ class IndexFiles {
   std::unique_ptr<mvcc::StoreImage> load();
   // Discards the chain, for example because a snapshot replaced the store. remove_unused() deletes its files.
   void forget();
+  // The same if the chain includes the file `number`, which is damaged.
+  void discard_damaged(uint32_t number, const base::Status& damage);
+  // Why damaged files were dropped from the chain since the last call; ok if none were.
+  base::Status take_damage() { return std::exchange(damage_, {}); }
   bool empty() const { return files_.empty(); }
   // The number of rows that load() read after the last file.
   size_t rows_behind() const { return rows_behind_; }
@@ -90,6 +95,7 @@ class IndexFiles {
   std::vector<uint32_t> unused_;
   uint32_t next_number_ = 1;
   size_t rows_behind_ = 0;
+  base::Status damage_;
   std::unique_ptr<Rows> rows_;
   std::unique_ptr<Merge> merge_;
 };

@@ -20,7 +20,7 @@ void set_index_options_for_test(const IndexOptions& options) { g_options = optio
 
 class IndexKeeper::Task final : public mvcc::Task {
  public:
-  // kRows leaves out the merge, because a compaction is waiting.
+  // kRows leaves out the merge, because a compaction is waiting. kRemoval also discards a chain with a reported file.
   enum class What : uint8_t { kRows, kRowsAndMerge, kRemoval };
   Task(IndexKeeper& keeper, What what) : keeper_(keeper), what_(what) { ++keeper_.tasks_; }
   ~Task() override { --keeper_.tasks_; }
@@ -29,6 +29,7 @@ class IndexKeeper::Task final : public mvcc::Task {
   void read() override {
     IndexFiles& files = keeper_.files_;
     files.remove_unused();
+    if (damaged_) files.discard_damaged(damaged_->number, damaged_->damage);
     more_ = files.step() || (what_ == What::kRowsAndMerge && files.begin_merge());
   }
   bool step() override {
@@ -40,7 +41,17 @@ class IndexKeeper::Task final : public mvcc::Task {
       keeper_.has_saved_ = true;
       keeper_.rows_ = rows_;
     }
-    if (keeper_.files_.has_unused()) keeper_.hooks_.request_commit();
+    const bool has_rebuilt = what_ != What::kRemoval && !keeper_.rebuilding_.ok() && !keeper_.files_.empty();
+    if (has_rebuilt) keeper_.hooks_.on_rebuilt(keeper_.rebuilding_);
+    // A rebuild that cannot write its files is not retried: the index is only a cache.
+    if (what_ != What::kRemoval) keeper_.rebuilding_ = {};
+    if (base::Status damage = keeper_.files_.take_damage(); !damage.ok()) {
+      keeper_.rebuilding_ = std::move(damage);
+      keeper_.has_saved_ = false;
+    }
+    // The commit writes the seal, and look() follows it.
+    const bool has_more_to_do = keeper_.reported_ || !keeper_.rebuilding_.ok() || keeper_.files_.has_unused();
+    if (has_rebuilt || has_more_to_do) keeper_.hooks_.request_commit();
     return true;
   }
   const base::Status& status() const override { return status_; }
@@ -50,12 +61,17 @@ class IndexKeeper::Task final : public mvcc::Task {
     begun_ = true;
     compact_revision_ = keeper_.store_.compact_revision();
     rows_ = keeper_.store_.statistics().rows;
-    if (what_ != What::kRemoval) keeper_.begin_rows();
+    if (what_ == What::kRemoval) {
+      damaged_ = std::exchange(keeper_.reported_, std::nullopt);
+    } else {
+      keeper_.begin_rows();
+    }
     return false;
   }
 
   IndexKeeper& keeper_;
   const What what_;
+  std::optional<DamagedFile> damaged_;
   int64_t compact_revision_ = -1;
   uint64_t rows_ = 0;
   bool begun_ = false, more_ = true;
@@ -71,6 +87,12 @@ IndexKeeper::IndexKeeper(const Environment& environment, const mvcc::Store& stor
 
 IndexKeeper::~IndexKeeper() { loop_.cancel(timer_); }
 
+std::unique_ptr<mvcc::StoreImage> IndexKeeper::load() {
+  std::unique_ptr<mvcc::StoreImage> image = files_.load();
+  found_at_load_ = files_.take_damage();
+  return image;
+}
+
 uint64_t IndexKeeper::unsaved_rows() const {
   if (!has_saved_ && files_.empty()) return store_.versions();
   return store_.statistics().rows - rows_ + (has_saved_ ? 0 : files_.rows_behind());
@@ -81,9 +103,11 @@ void IndexKeeper::begin_rows() {
 }
 
 void IndexKeeper::look() {
+  if (!found_at_load_.ok()) hooks_.on_rebuilt(std::exchange(found_at_load_, {}));
   if (tasks_ > 0 || hooks_.is_stopping()) return;
-  const bool writes =
-      files_.has_far_too_many() || (store_.versions() >= options_.rows_min && unsaved_rows() >= options_.run_rows);
+  if (reported_) return hooks_.run_task(std::make_unique<Task>(*this, Task::What::kRemoval));
+  const bool writes = !rebuilding_.ok() || files_.has_far_too_many() ||
+                      (store_.versions() >= options_.rows_min && unsaved_rows() >= options_.run_rows);
   if (!writes && !files_.has_unused()) return;
   // Watchers that are catching up on these rows have priority for a limited time.
   if (writes && postponed_ < kPostponedMax && hooks_.are_watchers_busy()) {
@@ -99,6 +123,11 @@ void IndexKeeper::look() {
   hooks_.run_task(std::make_unique<Task>(*this, writes ? Task::What::kRowsAndMerge : Task::What::kRemoval));
 }
 
+void IndexKeeper::rebuild(uint32_t number, const base::Status& damage) {
+  reported_ = DamagedFile{number, damage};
+  look();
+}
+
 std::unique_ptr<mvcc::Task> IndexKeeper::prepare_compaction() {
   if (files_.survives_compaction(store_.compact_revision())) return nullptr;
   return std::make_unique<Task>(*this, Task::What::kRows);
@@ -106,6 +135,8 @@ std::unique_ptr<mvcc::Task> IndexKeeper::prepare_compaction() {
 
 void IndexKeeper::forget() {
   files_.forget();
+  (void)files_.take_damage();
+  rebuilding_ = {};
   has_saved_ = false;
   rows_ = store_.statistics().rows;
 }

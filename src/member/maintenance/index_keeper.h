@@ -5,6 +5,7 @@
 #include <cstdint>
 #include <functional>
 #include <memory>
+#include <optional>
 #include <string>
 
 #include "base/loop.h"
@@ -29,6 +30,8 @@ class IndexKeeper {
     std::function<void()> request_commit;
     std::function<bool()> are_watchers_busy;
     std::function<bool()> is_stopping;
+    // Damaged files have been replaced from the store's rows.
+    std::function<void(const base::Status& damage)> on_rebuilt;
   };
 
   // `dir` holds the files. `environment` and `store` outlive this object.
@@ -39,9 +42,11 @@ class IndexKeeper {
   IndexKeeper& operator=(const IndexKeeper&) = delete;
 
   // Null: the caller must scan the rows.
-  std::unique_ptr<mvcc::StoreImage> load() { return files_.load(); }
+  std::unique_ptr<mvcc::StoreImage> load();
   // Starts a task if one is due. Call it at the start and after each commit.
   void look();
+  // Replaces the chain, unless the damaged file `number` is no longer part of it.
+  void rebuild(uint32_t number, const base::Status& damage);
   // Returns the task that must finish before a compaction erases rows, or null. REQUIRES: no task is running.
   std::unique_ptr<mvcc::Task> prepare_compaction();
   // A snapshot has replaced the store. REQUIRES: no task is running.
@@ -51,6 +56,10 @@ class IndexKeeper {
 
  private:
   class Task;
+  struct DamagedFile {
+    uint32_t number;
+    base::Status damage;
+  };
   uint64_t unsaved_rows() const;
   void begin_rows();
 
@@ -59,6 +68,9 @@ class IndexKeeper {
   const Hooks hooks_;
   const IndexOptions options_;
   IndexFiles files_;
+  std::optional<DamagedFile> reported_;   // by rebuild(), until a task takes it
+  base::Status rebuilding_;               // the damage for which the chain was discarded, until it is written again
+  base::Status found_at_load_;            // until look() reports it
   bool has_saved_ = false;                // rows were saved since load() or forget()
   uint64_t rows_ = 0;                     // the store's count of written rows at that time
   base::TimerId timer_ = base::kNoTimer;  // ends a postponement

@@ -4,6 +4,7 @@
 #include "member/maintenance/maintainer.h"
 #include "member/maintenance/value_log_gc.h"
 #include "member/node.h"
+#include "member/repair/self_repair.h"
 #include "member/watch/watchers.h"
 #include "mvcc/store.h"
 #include "mvcc/task.h"
@@ -15,7 +16,9 @@ IndexKeeper::IndexKeeper(Node& node)
                   {.run_task = [&node](std::unique_ptr<mvcc::Task> task) { node.maintainer().run(std::move(task)); },
                    .request_commit = [&node] { node.commits().renew(); },
                    .are_watchers_busy = [&node] { return node.watchers().is_busy(); },
-                   .is_stopping = [&node] { return node.stopping(); }}) {}
+                   .is_stopping = [&node] { return node.stopping(); },
+                   .on_rebuilt =
+                       [&node](const base::Status& damage) { node.repair().on_file_replaced("rebuilt the index", damage); }}) {}
 
 Defragmenter::Defragmenter(Node& node)
     : Defragmenter(node.environment(), node.config(), node.backend().engine(),

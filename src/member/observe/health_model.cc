@@ -8,6 +8,7 @@
 
 #include "base/bytes.h"
 #include "base/verify.h"
+#include "datadir/repair/repair_history.h"
 
 namespace member {
 namespace {
@@ -482,12 +483,14 @@ class Assessment {
     if (repair.total() == 0 || repair.last_age_ms() / 1000 > kRepairShownDays * kSecondsPerDay) return;
     const std::string last = count_text(repair.last_age_ms() / 60'000, "minute") + " ago from " + repair.last_source() + " (" +
                              count_text(static_cast<int64_t>(repair.total()), "repair") + " in all): " + repair.last_cause();
-    if (repair.in_last_day() < kRepeatedRepairsMin) {
+    if (repair.in_last_day() < kRepeatedRepairsMin && repair.last_source() == datadir::kOwnStoreSource) {
+      add("repaired", name, "replaced a damaged file " + last, "read the kernel log for disk errors");
+    } else if (repair.in_last_day() < kRepeatedRepairsMin) {
       add("repaired", name, "repaired its store " + last,
           "read the kernel log for disk errors; the old store is in member/store.set-aside-N and may be deleted");
     } else {
       add("repeated_repairs", name,
-          "repaired its store at least " + std::to_string(repair.in_last_day()) + " times in a day, last " + last,
+          "was repaired at least " + std::to_string(repair.in_last_day()) + " times in a day, last " + last,
           "its disk or memory is probably failing: check them, or move the member to another machine");
     }
   }

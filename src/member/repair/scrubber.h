@@ -1,7 +1,6 @@
 // Reads a running member's files in the background and verifies their checksums, so that damage in data that no client reads
-// is found while the peers still have a sound copy. A pass covers LevelDB's manifest, logs and tables, every live value in the
-// value files, and the WAL. It runs in steps on a low-priority worker, and pauses after each to keep to kScrubBytesPerSecond.
-// Owner: core loop.
+// is found while the peers still have a sound copy. A pass (scrub_pass.h) runs in steps on a low-priority worker, and pauses
+// after each to keep to kScrubBytesPerSecond. Owner: core loop.
 //
 // The files change while they are read, which can look like damage. So a step counts as failed only if it fails
 // kScrubConfirmations times in a row with the same error.
@@ -12,6 +11,7 @@
 
 #include "cluster/config.h"
 #include "member/environment.h"
+#include "member/repair/scrub_pass.h"
 #include "storage/leveldb/leveldb_engine.h"
 
 namespace member {
@@ -21,19 +21,15 @@ inline constexpr int kScrubConfirmations = 3;
 
 class Scrubber {
  public:
-  struct Outcome {
-    base::Status store, log;  // the damage found in each
-  };
-
-  // The arguments outlive this; with a null `store` nothing is scrubbed. `done` runs after each pass.
+  // The arguments outlive this; with a null `store` nothing is scrubbed. `saved_index` tells how far the log must reach.
+  // `done` runs after each pass.
   Scrubber(const cluster::Config& config, const Environment& environment, const storage::LevelDbEngine* store,
-           std::function<void(const Outcome&)> done);
+           std::function<base::Index()> saved_index, std::function<void(const ScrubOutcome&)> done);
 
   void start();
   void stop();
 
  private:
-  class Pass;
   void begin_pass();
   void step();
   void finish_step(const base::Result<uint64_t>& bytes);
@@ -43,11 +39,11 @@ class Scrubber {
   const cluster::Config& config_;
   const Environment& environment_;
   const storage::LevelDbEngine* const store_;
-  const std::function<void(const Outcome&)> done_;
+  const std::function<base::Index()> saved_index_;
+  const std::function<void(const ScrubOutcome&)> done_;
 
-  std::shared_ptr<Pass> pass_;  // the worker uses it during a step
+  std::shared_ptr<ScrubPass> pass_;  // the worker uses it during a step
   base::Instant began_{};
-  Outcome outcome_;
   base::Status suspected_;  // the last error of the current step
   int failures_ = 0;        // in a row with that error
   int tries_ = 0;           // of the current step

@@ -19,14 +19,15 @@ constexpr base::Duration kCorruptAlarmWait = std::chrono::seconds(10);
 }  // namespace
 
 SelfRepair::SelfRepair(const cluster::Config& config, const Environment& environment, const cluster::Membership& membership,
-                       const Alarms& alarms, Health& health, storage::LevelDbEngine* store)
+                       const Alarms& alarms, Health& health, storage::LevelDbEngine* store, Hooks hooks)
     : config_(config),
       environment_(environment),
       membership_(membership),
       alarms_(alarms),
       health_(health),
+      hooks_(std::move(hooks)),
       history_(datadir::load_repair_history(environment.files, config.member_dir())),
-      scrubber_(config, environment, store, [this](const Scrubber::Outcome& outcome) { on_scrubbed(outcome); }) {
+      scrubber_(config, environment, store, hooks_.saved_index, [this](const ScrubOutcome& outcome) { on_scrubbed(outcome); }) {
   if (store != nullptr) store->set_damage_handler([this](const base::Status& damage) { on_damage(damage); });
   environment.metrics.repairs.set_total(history_.total);
 }
@@ -110,8 +111,38 @@ void SelfRepair::on_diverged(base::Index index) {
   mark(std::string(kDivergedCause).append(" at log index ").append(std::to_string(index.value())));
 }
 
-void SelfRepair::on_scrubbed(const Scrubber::Outcome& outcome) {
+void SelfRepair::on_file_replaced(std::string_view message, const base::Status& damage) {
+  const std::string cause = datadir::cause_of(damage);
+  const int64_t unix_ms = environment_.loop.clock().unix_ns() / 1'000'000;
+  // A start looks for `replays_log` in the newest record, and this repair has not changed the store.
+  const bool replays_log = !history_.recent.empty() && history_.recent.back().replays_log;
+  history_.add({unix_ms, 0, cause, datadir::kOwnStoreSource, replays_log});
+  environment_.metrics.repairs.set_total(history_.total);
+  base::log::warn(message, {{"local-member-id", base::hex(membership_.self().value())}, {"cause", cause}});
+  if (const size_t count = history_.count_within(std::chrono::hours(24), unix_ms); count > 1) {
+    base::log::warn("the files need repeated repairs; check this member's disk and memory", {{"repairs-in-last-day", count}});
+  }
+  environment_.helper.submit(
+      [&disk = environment_.files, dir = config_.member_dir(), history = history_] {
+        const base::Status saved = datadir::save_repair_history(disk, dir, history);
+        if (!saved.ok()) base::log::warn("cannot record the repair", {{"error", saved}});
+      },
+      [] {});
+}
+
+// A start reads no .snap file. They name the peers for a repair of the store, and Go etcd needs them.
+void SelfRepair::replace_snap_file(const ScrubOutcome& outcome) {
+  // The new snapshot needs a new entry, so an idle member keeps lacking the file. That counts once.
+  if (snap_damaged_at_ == outcome.snapshot_index) return;
+  snap_damaged_at_ = outcome.snapshot_index;
+  hooks_.take_snapshot(outcome.snapshot_index + 1);
+  on_file_replaced("replacing a .snap file with the next snapshot", outcome.snap);
+}
+
+void SelfRepair::on_scrubbed(const ScrubOutcome& outcome) {
   if (!outcome.store.ok()) on_damage(outcome.store);
+  if (!outcome.index.ok()) hooks_.rebuild_index(outcome.index_file, outcome.index);
+  if (!outcome.snap.ok()) replace_snap_file(outcome);
   log_damage_ = datadir::cause_of(outcome.log);
   if (outcome.log.ok()) return;
   // The member keeps running: it still knows all that it acknowledged, and a restart could cost the cluster its quorum.

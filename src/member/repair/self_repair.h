@@ -12,7 +12,9 @@
 #include <atomic>
 #include <functional>
 #include <mutex>
+#include <optional>
 #include <string>
+#include <string_view>
 
 #include "cluster/config.h"
 #include "cluster/membership.h"
@@ -26,9 +28,15 @@ namespace member {
 
 class SelfRepair {
  public:
-  // All arguments outlive this. `store` is null if the engine has no files.
+  struct Hooks {
+    std::function<base::Index()> saved_index;  // the log is written up to here
+    std::function<void(uint32_t file, const base::Status& damage)> rebuild_index;
+    std::function<void(base::Index)> take_snapshot;  // once that entry is durable
+  };
+
+  // All references outlive this. `store` is null if the engine has no files.
   SelfRepair(const cluster::Config& config, const Environment& environment, const cluster::Membership& membership,
-             const Alarms& alarms, Health& health, storage::LevelDbEngine* store);
+             const Alarms& alarms, Health& health, storage::LevelDbEngine* store, Hooks hooks);
 
   // `restart` is called once, for step 3. Without it, damage is only reported.
   void set_restart(std::function<void()> restart);
@@ -40,6 +48,8 @@ class SelfRepair {
   // Any thread. Only the first report counts.
   void on_damage(const base::Status& damage);
   void on_diverged(base::Index index);
+  // Logs and records a repair that needed no peer: a file that is derived from the store was replaced.
+  void on_file_replaced(std::string_view message, const base::Status& damage);
   // The verdict is durable, and the next start will repair the store. Any thread.
   bool is_due() const { return is_marked_ && can_repair_; }
 
@@ -51,7 +61,8 @@ class SelfRepair {
  private:
   void mark(const std::string& cause);
   void handle_damage(const base::Status& damage);
-  void on_scrubbed(const Scrubber::Outcome& outcome);
+  void on_scrubbed(const ScrubOutcome& outcome);
+  void replace_snap_file(const ScrubOutcome& outcome);
   void restart_if_due(base::Instant now);
 
   const cluster::Config& config_;
@@ -59,7 +70,8 @@ class SelfRepair {
   const cluster::Membership& membership_;
   const Alarms& alarms_;
   Health& health_;
-  const datadir::RepairHistory history_;
+  const Hooks hooks_;
+  datadir::RepairHistory history_;
   Scrubber scrubber_;
 
   std::function<void()> restart_;
@@ -71,6 +83,7 @@ class SelfRepair {
   bool has_diverged_ = false;
   bool is_ending_ = false;  // restarting or stopping
   base::Instant restart_from_{};
+  std::optional<base::Index> snap_damaged_at_;  // the log's newest snapshot when a .snap file was last found damaged
   std::string store_damage_, log_damage_;
 };
 

@@ -5,6 +5,7 @@
 // Invariant: a snapshot is never ahead of what the engine holds durably.
 #pragma once
 
+#include <algorithm>
 #include <cstdint>
 #include <memory>
 
@@ -54,7 +55,7 @@ class LogSnapshots {
   void on_applied(size_t bytes) { bytes_applied_ += bytes; }
   void take_if_due();
   // Makes the next snapshot due as soon as `index` is durable.
-  void force(base::Index index) { forced_ = index; }
+  void force(base::Index index) { forced_ = std::max(forced_, index); }
   // A snapshot is due for what is applied, and waits for the engine's next commit.
   bool awaits_commit(base::Index applied) const { return !is_saving_ && postponed_ == nullptr && is_due(applied); }
 
