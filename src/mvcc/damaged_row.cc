@@ -10,8 +10,8 @@
 namespace mvcc {
 
 base::Status report_damaged_row(const Store& store, int64_t main) {
-  const base::Status damage(base::Code::kDataLoss, "a row needed for revision " + std::to_string(main) +
-                                                       " is missing or malformed; " + std::string(storage::kWayOut));
+  base::Status damage(base::Code::kDataLoss, "a row needed for revision " + std::to_string(main) +
+                                                 " is missing or malformed; " + std::string(storage::kWayOut));
   store.backend().engine().report_damage(damage);
   return damage;
 }

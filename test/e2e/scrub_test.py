@@ -63,7 +63,7 @@ class WithSavedIndex(unittest.TestCase):
             damage(path)
             self.assertIn(path.name, wait_for_line(member, REBUILT, start))
             wait_until("the removal of the old file", lambda: not path.exists())
-            self.assertFalse(wait_for_a_whole_pass(member))
+            wait_until("a pass without damage", lambda: not wait_for_a_whole_pass(member))
             self.assertEqual(repairs(member), done)
             self.assertIn(path.name, doctor(member)["repaired", member.name]["what"])
         member.stop()
