@@ -24,7 +24,6 @@ ProgressLine::ProgressLine(std::ostream& err, std::string doing)
     : err_(err), doing_(std::move(doing)), watched_(::isatty(STDERR_FILENO) != 0), next_(began_ + kSilence) {}
 
 ProgressLine::~ProgressLine() {
-  *alive_ = false;
   if (drawn_) err_ << kEraseLine << std::flush;
 }
 
@@ -45,11 +44,11 @@ void ProgressLine::count(uint64_t done, std::string_view what) {
 void ProgressLine::count_seconds(asio::io_context& loop) {
   if (!watched_) return;
   timer_ = std::make_unique<asio::steady_timer>(loop, kSilence);
-  timer_->async_wait([this, &loop, alive = alive_](const asio::error_code& error) {
-    if (error || !*alive) return;
+  timer_->async_wait(lifetime_.guard([this, &loop](const asio::error_code& error) {
+    if (error) return;
     draw(std::to_string(std::chrono::duration_cast<std::chrono::seconds>(Clock::now() - began_).count()) + " s");
     count_seconds(loop);
-  });
+  }));
 }
 
 bool ProgressLine::due() {

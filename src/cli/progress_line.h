@@ -9,6 +9,7 @@
 #include <string_view>
 
 #include "datadir/progress.h"
+#include "net/lifetime.h"
 
 namespace cli {
 
@@ -44,7 +45,7 @@ class ProgressLine {
   bool drawn_ = false;
   uint64_t percent_ = UINT64_MAX;
   std::unique_ptr<asio::steady_timer> timer_;
-  std::shared_ptr<bool> alive_ = std::make_shared<bool>(true);
+  net::Lifetime lifetime_;
 };
 
 }  // namespace cli

@@ -36,9 +36,9 @@ void LeaseKeeper::look() {
   if (now > deadline_) over_ = true;
   if (!over_ && stream_ != nullptr && now >= next_) write();
   timer_.expires_after(kLookInterval);
-  timer_.async_wait([this](const std::error_code& error) {
+  timer_.async_wait(lifetime_.guard([this](const std::error_code& error) {
     if (!error && !over_) look();
-  });
+  }));
 }
 
 void LeaseKeeper::write() {

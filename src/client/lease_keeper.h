@@ -9,6 +9,7 @@
 
 #include "base/clock.h"
 #include "base/status.h"
+#include "net/lifetime.h"
 #include "rpc.pb.h"
 
 namespace rpc {
@@ -51,6 +52,7 @@ class LeaseKeeper {
   base::Instant next_{}, deadline_{};
   std::shared_ptr<rpc::ClientStream> stream_;
   asio::steady_timer timer_;
+  net::Lifetime lifetime_;
   bool writing_ = false, over_ = false;
 };
 

@@ -12,12 +12,12 @@ using base::Result;
 using base::Status;
 
 void Interrupts::wait() {
-  signals_.async_wait([this](const std::error_code& error, int number) {
+  signals_.async_wait(lifetime_.guard([this](const std::error_code& error, int number) {
     if (error) return;
     came_ = true;
     if (callback_) callback_(number);
     wait();
-  });
+  }));
 }
 
 void run_loop(asio::io_context& loop, const std::function<bool()>& done) {

@@ -7,6 +7,7 @@
 #include <string_view>
 
 #include "ctl/session.h"
+#include "net/lifetime.h"
 
 namespace ctl {
 
@@ -20,6 +21,7 @@ class Interrupts {
  private:
   void wait();
   asio::signal_set signals_;
+  net::Lifetime lifetime_;
   std::function<void(int)> callback_;
   bool came_ = false;
 };

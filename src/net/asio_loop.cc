@@ -31,9 +31,9 @@ void AsioLoop::arm() {
   armed_for_ = due_.empty() ? base::Instant::max() : due_.begin()->first.first;
   if (due_.empty()) return;
   timer_.expires_at(armed_for_);
-  timer_.async_wait([this](const asio::error_code& error) {
+  timer_.async_wait(lifetime_.guard([this](const asio::error_code& error) {
     if (!error) fire();  // A cancelled wait was replaced by an earlier one.
-  });
+  }));
 }
 
 void AsioLoop::fire() {

@@ -12,6 +12,7 @@
 #include <thread>
 
 #include "base/loop.h"
+#include "net/lifetime.h"
 
 namespace net {
 
@@ -31,6 +32,7 @@ class AsioLoop final : public base::Loop {
   asio::io_context& context_;
   const base::Clock& clock_;
   asio::steady_timer timer_;
+  Lifetime lifetime_;
   base::Instant armed_for_ = base::Instant::max();
   base::TimerId last_id_ = 0;
   std::map<std::pair<base::Instant, base::TimerId>, std::function<void()>> due_;

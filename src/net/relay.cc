@@ -82,11 +82,11 @@ Status Relay::join(Socket client, Socket backend) {
 }
 
 void Relay::wait() {
-  events_.async_wait(asio::posix::descriptor_base::wait_read, [this](const asio::error_code& error) {
+  events_.async_wait(asio::posix::descriptor_base::wait_read, lifetime_.guard([this](const asio::error_code& error) {
     if (error) return;  // This relay is gone.
     take_events();
     wait();
-  });
+  }));
 }
 
 void Relay::take_events() {
@@ -294,9 +294,9 @@ void Relay::sweep() {
   }
   ended_.clear();
   sweeper_.expires_after(kSweepInterval);
-  sweeper_.async_wait([this](const asio::error_code& error) {
+  sweeper_.async_wait(lifetime_.guard([this](const asio::error_code& error) {
     if (!error) sweep();
-  });
+  }));
 }
 
 }  // namespace net

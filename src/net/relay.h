@@ -18,6 +18,7 @@
 
 #include "base/clock.h"
 #include "base/status.h"
+#include "net/lifetime.h"
 #include "net/socket.h"
 
 namespace net {
@@ -75,6 +76,7 @@ class Relay {
   const base::Clock& clock_;
   asio::posix::basic_stream_descriptor<asio::io_context::executor_type> events_;
   asio::steady_timer sweeper_;
+  Lifetime lifetime_;
   std::vector<std::unique_ptr<Pair>> pairs_;  // each knows its place
   std::vector<std::unique_ptr<Pair>> ended_;  // until the events that may name them are done
   std::vector<Flow*> pumped_;                 // have more to move than their share of a turn

@@ -71,11 +71,11 @@ void TimerQueue::disarm(Timer& timer) {
 void TimerQueue::schedule() {
   scheduled_for_ = heap_.front()->when_;
   wait_.expires_at(scheduled_for_);
-  wait_.async_wait([this](const asio::error_code& error) {
+  wait_.async_wait(lifetime_.guard([this](const asio::error_code& error) {
     if (error) return;  // Replaced by an earlier wait, or stopped.
     scheduled_for_ = base::Instant::max();
     run_due();
-  });
+  }));
 }
 
 void TimerQueue::run_due() {

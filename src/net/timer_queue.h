@@ -7,6 +7,7 @@
 #include <vector>
 
 #include "base/clock.h"
+#include "net/lifetime.h"
 
 namespace net {
 
@@ -54,6 +55,7 @@ class TimerQueue {
 
   const base::Clock& clock_;
   asio::steady_timer wait_;
+  Lifetime lifetime_;
   base::Instant scheduled_for_ = base::Instant::max();
   std::vector<Timer*> heap_;
 };

@@ -5,6 +5,7 @@
 
 #include "base/log.h"
 #include "base/verify.h"
+#include "net/lifetime.h"
 #include "net/listener.h"
 #include "net/spawn.h"
 #include "net/tls/tls.h"
@@ -104,11 +105,12 @@ class Server::Impl {
     tell_all(&Connection::drain);
     asio::steady_timer timer(home);
     timer.expires_after(patience);
-    timer.async_wait([this](const asio::error_code& error) {
+    const net::Lifetime stopping;
+    timer.async_wait(stopping.guard([this](const asio::error_code& error) {
       if (error) return;
       out_of_patience = true;
       changed.notify();
-    });
+    }));
     while (connections > 0 && !out_of_patience) co_await changed.wait();
     timer.cancel();
     if (connections > 0) tell_all(&Connection::abort);

@@ -212,7 +212,7 @@ void Profiles::serve_cpu(std::shared_ptr<HttpCall> call, const Target& target, c
   cpu_busy_ = true;
   const auto timer = std::make_shared<asio::steady_timer>(home_, std::chrono::seconds(seconds));
   call->on_closed([timer] { timer->cancel(); });
-  timer->async_wait([this, timer, call, cors, file = std::string(path)](const asio::error_code&) {
+  timer->async_wait(lifetime_.guard([this, timer, call, cors, file = std::string(path)](const asio::error_code&) {
     cpu_profiler().stop();
     cpu_busy_ = false;
     HttpResponse response = with_body("application/octet-stream", read_file(file.c_str()));
@@ -220,7 +220,7 @@ void Profiles::serve_cpu(std::shared_ptr<HttpCall> call, const Target& target, c
     response.headers.add("Content-Disposition", "attachment; filename=\"profile\"");
     response.headers.add("X-Content-Type-Options", "nosniff");
     finish_with(*call, cors, std::move(response));
-  });
+  }));
 }
 
 std::string variables_json(const std::string& raft_status) {

@@ -8,6 +8,7 @@
 #include <string>
 
 #include "cluster/config.h"
+#include "net/lifetime.h"
 #include "rpc/server.h"
 #include "web/http_access.h"
 
@@ -31,6 +32,7 @@ class Profiles {
 
   asio::io_context& home_;
   bool cpu_busy_ = false;
+  net::Lifetime lifetime_;
 };
 
 // The page /debug/vars; `raft_status` is JSON.

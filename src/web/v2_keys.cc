@@ -426,7 +426,7 @@ void V2Keys::notify_all() {
 // Expires keys and ends old waits. The leader proposes the expiry; a follower steps in if the leader does not serve v2.
 void V2Keys::tick() {
   timer_.expires_after(kTick);
-  timer_.async_wait([this](const asio::error_code& error) {
+  timer_.async_wait(lifetime_.guard([this](const asio::error_code& error) {
     if (error || node_.stopping()) return;
     const base::Clock& clock = node_.environment().loop.clock();
     std::erase_if(waiting_, [now = clock.now()](const Waiting& waiting) {
@@ -444,7 +444,7 @@ void V2Keys::tick() {
       node_.propose_message(wire::Op::kV2, sync, [](const base::Status&) {});
     }
     tick();
-  });
+  }));
 }
 
 }  // namespace web

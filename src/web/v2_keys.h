@@ -12,6 +12,7 @@
 #include "cluster/v2_store.h"
 #include "etcdserver.pb.h"
 #include "member/admission/admission.h"
+#include "net/lifetime.h"
 #include "rpc/server.h"
 #include "web/http_access.h"
 #include "web/v2_stats.h"
@@ -77,6 +78,7 @@ class V2Keys {
   cluster::V2Store& store_;
   std::list<Waiting> waiting_;
   asio::steady_timer timer_;
+  net::Lifetime lifetime_;
   V2Stats stats_;
 };
 

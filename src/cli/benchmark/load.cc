@@ -194,7 +194,7 @@ void Load::wait_for_slot(uint32_t client) {
 
 void Load::arm_slot_timer() {
   slot_timer_.expires_at(waiting_.front().when);
-  slot_timer_.async_wait([this](const std::error_code& error) {
+  slot_timer_.async_wait(lifetime_.guard([this](const std::error_code& error) {
     if (error) return;
     const base::Instant now = clock_.now();
     while (!waiting_.empty() && waiting_.front().when <= now) {
@@ -203,22 +203,22 @@ void Load::arm_slot_timer() {
       send(client);
     }
     if (!waiting_.empty()) arm_slot_timer();
-  });
+  }));
 }
 
 void Load::redraw() {
   if (!has_bar_) return;
   bar_.draw(done_, clock_.now() - run_began_);
   redraw_timer_.expires_after(kRedrawInterval);
-  redraw_timer_.async_wait([this](const std::error_code& error) {
+  redraw_timer_.async_wait(lifetime_.guard([this](const std::error_code& error) {
     if (!error && !over()) redraw();
-  });
+  }));
 }
 
 // Asks the cluster where its members listen and tells the connections.
 void Load::sync_endpoints() {
   sync_timer_.expires_after(flags_.auto_sync_interval);
-  sync_timer_.async_wait([this](const std::error_code& error) {
+  sync_timer_.async_wait(lifetime_.guard([this](const std::error_code& error) {
     if (error || over()) return;
     etcdserverpb::MemberListRequest request;
     request.set_linearizable(true);
@@ -227,7 +227,7 @@ void Load::sync_endpoints() {
                            if (answer.ok()) take_endpoints(*answer);
                            if (!over()) sync_endpoints();
                          });
-  });
+  }));
 }
 
 void Load::take_endpoints(const std::string& answer) {

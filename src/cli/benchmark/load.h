@@ -13,6 +13,7 @@
 #include "cli/benchmark/report.h"
 #include "cli/command.h"
 #include "client/client.h"
+#include "net/lifetime.h"
 
 namespace rpc {
 class Channel;
@@ -115,6 +116,7 @@ class Load {
   };
   std::deque<Slot> waiting_;  // earliest first; at most all clients
   asio::steady_timer slot_timer_{loop_}, redraw_timer_{loop_}, sync_timer_{loop_};
+  net::Lifetime lifetime_;
   ProgressBar bar_;
   bool in_send_ = false;
 };

@@ -12,9 +12,9 @@ Phase::Phase(asio::io_context& loop, const base::Clock& clock, Terminal& termina
 void Phase::redraw() {
   bar_.draw(std::min(done_, total_), clock_.now() - began_);
   timer_.expires_after(kRedrawInterval);
-  timer_.async_wait([this](const std::error_code& error) {
+  timer_.async_wait(lifetime_.guard([this](const std::error_code& error) {
     if (!error) redraw();
-  });
+  }));
 }
 
 base::Status Phase::run() {

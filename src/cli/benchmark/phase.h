@@ -8,6 +8,7 @@
 #include "base/status.h"
 #include "cli/benchmark/progress_bar.h"
 #include "cli/command.h"
+#include "net/lifetime.h"
 
 namespace cli::benchmark {
 
@@ -43,6 +44,7 @@ class Phase {
   base::Duration elapsed_{0};
   base::Status failure_;
   asio::steady_timer timer_;
+  net::Lifetime lifetime_;
   ProgressBar bar_;
 };
 

@@ -5,6 +5,7 @@
 #include "cli/benchmark/key_maker.h"
 #include "cli/benchmark/load.h"
 #include "cli/text.h"
+#include "net/lifetime.h"
 #include "rpc.pb.h"
 #include "rpc/client/channel.h"
 
@@ -45,9 +46,9 @@ class Compactor {
  private:
   void wait() {
     timer_.expires_after(interval_);
-    timer_.async_wait([this](const std::error_code& error) {
+    timer_.async_wait(lifetime_.guard([this](const std::error_code& error) {
       if (!error && !load_.over()) ask_revision();
-    });
+    }));
   }
 
   void ask_revision() {
@@ -73,6 +74,7 @@ class Compactor {
   base::Duration interval_;
   int64_t delta_;
   asio::steady_timer timer_{load_.loop()};
+  net::Lifetime lifetime_;
 };
 
 Exit print_hash(const Invocation& invocation, Load& load) {

@@ -15,6 +15,7 @@
 #include "ctl/commands/commands.h"
 #include "ctl/interrupts.h"
 #include "ctl/session.h"
+#include "net/lifetime.h"
 
 namespace ctl {
 namespace {
@@ -98,12 +99,13 @@ class Writers {
     left_ = puts;
     on_answer_ = std::move(on_answer);
     asio::signal_set interrupts(loop_, SIGINT, SIGTERM);
-    interrupts.async_wait([this, &interrupts](const std::error_code& error, int) {
+    const net::Lifetime running;
+    interrupts.async_wait(running.guard([this, &interrupts](const std::error_code& error, int) {
       if (error) return;
       interrupted_ = true;
       interrupts.clear();
       stop();
-    });
+    }));
     began_ = next_slot_ = clock_.now();
     refill();
     run_loop(loop_, [this] { return stopped_ && idle_.size() >= clients_.size(); });
@@ -141,9 +143,9 @@ class Writers {
 
   void wait_for_slot() {
     slot_timer_.expires_at(next_slot_);
-    slot_timer_.async_wait([this](const std::error_code& error) {
+    slot_timer_.async_wait(lifetime_.guard([this](const std::error_code& error) {
       if (!error) refill();
-    });
+    }));
   }
 
   void put(size_t client) {
@@ -176,6 +178,7 @@ class Writers {
   base::Duration slot_{0}, elapsed_{0};
   base::Instant began_{}, next_slot_{};
   asio::steady_timer slot_timer_{loop_};
+  net::Lifetime lifetime_;
   std::optional<uint64_t> left_;
   bool stopped_ = false, interrupted_ = false;
   std::function<void()> on_answer_;
@@ -279,16 +282,17 @@ class Countdown {
   void tick() {
     bar_.draw(seconds_, std::chrono::seconds(seconds_));
     timer_.expires_after(std::chrono::seconds(1));
-    timer_.async_wait([this](const std::error_code& error) {
+    timer_.async_wait(lifetime_.guard([this](const std::error_code& error) {
       if (error) return;
       if (++seconds_ >= static_cast<uint64_t>(kPerfTime.count())) return writers_.stop();
       tick();
-    });
+    }));
   }
 
   Writers& writers_;
   cli::benchmark::ProgressBar bar_;
   asio::steady_timer timer_;
+  net::Lifetime lifetime_;
   uint64_t seconds_ = 0;
 };
 

@@ -577,9 +577,9 @@ Status Mirror::send() {
 
 void Mirror::report_later() {
   report_timer_.expires_after(kReportInterval - kReportPatience);
-  report_timer_.async_wait([this](const std::error_code& error) {
+  report_timer_.async_wait(lifetime_.guard([this](const std::error_code& error) {
     if (!error) net::spawn(loop_.get_executor(), "mirror report", report());
-  });
+  }));
 }
 
 // Standard output gets the count that etcdctl prints. The lag compares the source a moment ago with the destination now.

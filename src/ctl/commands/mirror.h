@@ -22,6 +22,7 @@
 
 #include "client/watch_client.h"
 #include "ctl/interrupts.h"
+#include "net/lifetime.h"
 
 namespace ctl {
 
@@ -133,6 +134,7 @@ class Mirror {
   client::WatchClient watcher_;
   MirrorBatch batch_;
   asio::steady_timer report_timer_;
+  net::Lifetime lifetime_;
   net::Wake taken_;
 
   absl::flat_hash_set<uint64_t> copied_;          // hashes of the source keys that we have copied

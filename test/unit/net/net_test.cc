@@ -501,6 +501,26 @@ TEST_CASE("net: timers fire in order, can be moved and taken back") {
   CHECK(queue.size() == 0);
 }
 
+TEST_CASE("net: a timer queue may be destroyed while its completed wait is queued") {
+  asio::io_context io;
+  const base::RealClock clock;
+  // The second queue takes the place of the first, so that a stale handler shows without a sanitizer too.
+  std::optional<net::TimerQueue> queue(std::in_place, io, clock);
+  int fired = 0;
+  net::Timer timer([](void* count) { ++*static_cast<int*>(count); }, &fired);
+  asio::io_context idle_io;
+  // Both waits are overdue, so they complete together, and this one is called first.
+  asio::steady_timer earlier(io, clock.now() - std::chrono::seconds(2));
+  earlier.async_wait([&](const asio::error_code&) {
+    queue.emplace(idle_io, clock);
+    queue->arm(timer, clock.now());
+  });
+  queue->arm(timer, clock.now() - std::chrono::seconds(1));
+  io.run();
+  CHECK(fired == 0);
+  queue.reset();
+}
+
 TEST_CASE("net: a wake-up before the wait is remembered, and a gate waits for all inside") {
   asio::io_context io;
   net::Wake wake(io);

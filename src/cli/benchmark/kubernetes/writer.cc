@@ -51,11 +51,11 @@ void Writer::send_due() {
     if (due > now) {
       if (std::exchange(timer_armed_, true)) return;  // for this write or an earlier one
       timer_.expires_at(due);
-      return timer_.async_wait([this](const std::error_code& error) {
+      return timer_.async_wait(lifetime_.guard([this](const std::error_code& error) {
         if (error) return;
         timer_armed_ = false;
         send_due();
-      });
+      }));
     }
     if (object != nullptr) object->busy = true;
     ++in_flight_;

@@ -13,6 +13,7 @@
 #include "base/status.h"
 #include "cli/benchmark/kubernetes/run.h"
 #include "client/client.h"
+#include "net/lifetime.h"
 
 namespace cli::benchmark::kubernetes {
 
@@ -56,6 +57,7 @@ class Writer {
   const Resource resource_;
   client::Client& client_;
   asio::steady_timer timer_;
+  net::Lifetime lifetime_;
   base::Rng random_;
   std::string random_bytes_, value_;
   std::vector<Object> objects_;
