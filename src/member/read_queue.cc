@@ -45,20 +45,17 @@ void ReadQueue::confirm(std::string_view context, base::Index index) {
     ++slow_;
     return;
   }
-  confirmed_index_ = std::max(confirmed_index_, index);
+  for (Waiting& waiting : current_) waiting.index = index;
   std::move(current_.begin(), current_.end(), std::back_inserter(confirmed_));
   current_.clear();
 }
 
+// A read waits for its own round only. A member that is always a little behind never reaches the index of the latest one.
 void ReadQueue::run(base::Index applied) {
-  if (confirmed_.empty() || applied < confirmed_index_) return;
-  std::vector<Waiting> ready;
-  ready.swap(confirmed_);
-  for (Waiting& waiting : ready) waiting.reader->read(base::Status());
-  if (confirmed_.empty()) {  // Keep the memory for the next round.
-    ready.clear();
-    confirmed_.swap(ready);
-  }
+  const auto end = std::ranges::find_if(confirmed_, [applied](const Waiting& waiting) { return waiting.index > applied; });
+  const std::vector<Waiting> ready(std::make_move_iterator(confirmed_.begin()), std::make_move_iterator(end));
+  confirmed_.erase(confirmed_.begin(), end);
+  for (const Waiting& waiting : ready) waiting.reader->read(base::Status());
 }
 
 void ReadQueue::fail(std::vector<Waiting> all, const base::Status& status) {

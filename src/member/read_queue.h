@@ -51,6 +51,7 @@ class ReadQueue {
   struct Waiting {
     std::unique_ptr<Reader> reader;
     base::Instant deadline;
+    base::Index index = base::Index(0);  // of its round, once that is confirmed
   };
   static void fail(std::vector<Waiting> all, const base::Status& status);
   // Returns the number that expired.
@@ -59,8 +60,7 @@ class ReadQueue {
   RequestIds& ids_;
   std::vector<Waiting> next_;       // for the next round
   std::vector<Waiting> current_;    // requested, not confirmed
-  std::vector<Waiting> confirmed_;  // waiting for `confirmed_index_`
-  base::Index confirmed_index_;
+  std::vector<Waiting> confirmed_;  // waiting for their index, in the order of their rounds
   uint64_t first_id_ = 0, current_id_ = 0;  // of the attempts of the round under way, or of the last one
   uint64_t slow_ = 0, failed_ = 0;
   base::Instant asked_at_{};

@@ -90,6 +90,19 @@ TEST_CASE("reads: waiting reads share one round, and later reads wait for the ne
   CHECK(reads.slow() == 0);
 }
 
+TEST_CASE("reads: a member that stays behind the latest round still answers the earlier ones") {
+  Log log;
+  member::RequestIds ids(1000);
+  member::ReadQueue reads(ids);
+  for (uint64_t round = 1; round <= 10; ++round) {
+    reads.add(std::make_unique<LoggingReader>(log, "a"), kWaitStart + 7s);
+    reads.confirm(reads.take_request(kWaitStart), Index(100 * round));
+    reads.run(Index(100 * round - 1));
+    CHECK(log.lines.size() == round - 1);
+  }
+  CHECK(reads.size() == 1);
+}
+
 TEST_CASE("reads: responses to earlier rounds are ignored and counted") {
   Log log;
   member::RequestIds ids(1000);
