@@ -91,8 +91,12 @@ bool is_about_members(wire::Op op) {
 }
 
 // Clients' writes are delayed well before propose() would refuse them, which leaves room for revokes and compactions.
-bool has_room_for_writes(const RaftDriver& driver) {
-  return driver.committed() - driver.applied() <= kCommitApplyGapMax / 2 && !driver.full();
+Admission::Owner admission_owner(Node& node) {
+  const auto backlog = [&node]() -> uint64_t { return node.committed_index() - node.applied_index(); };
+  return {.has_leader = [&node] { return node.leader() != base::kNoNode; },
+          .has_room_for_writes = [&node, backlog] { return backlog() <= kCommitApplyGapMax / 2 && !node.driver().full(); },
+          .apply_backlog = backlog,
+          .store_room_bytes = [&node] { return node.backend().room_bytes(); }};
 }
 
 // A start reads no separately stored values, and no rows if there is a saved index. This finds corruption afterwards.
@@ -157,10 +161,8 @@ Leases::Parts lease_parts(Node& node) {
 Node::Node(const cluster::Config& config, Environment environment, datadir::DataDir& data)
     : config_(config),
       environment_(environment),
-      admission_(std::make_unique<Admission>(
-          environment.loop, environment.metrics,
-          Admission::Owner{[this] { return leader() != base::kNoNode; }, [this] { return has_room_for_writes(*driver_); }},
-          config.memory_budget_bytes, request_timeout())),
+      admission_(std::make_unique<Admission>(environment.loop, environment.metrics, admission_owner(*this),
+                                             config.memory_budget_bytes, request_timeout())),
       engine_(std::move(data.engine)),
       backend_(*engine_, backend_options(config)),
       membership_(backend_, data.self, data.cluster_id, static_cast<size_t>(std::max<int64_t>(config.max_learners, 0))),

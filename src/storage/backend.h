@@ -128,6 +128,8 @@ class Backend {
   // Bytes not yet durable. At or above the bound: stop proposing until a commit is finished.
   size_t pending_bytes() const;
   bool must_wait() const { return pending_bytes() >= options_.pending_bytes_max; }
+  // What may be added until must_wait().
+  size_t room_bytes() const { return must_wait() ? 0 : options_.pending_bytes_max - pending_bytes(); }
   uint64_t pending_changes() const { return changes_; }
 
   Engine& engine() { return engine_; }

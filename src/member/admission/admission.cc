@@ -211,11 +211,15 @@ bool Admission::has_room(const LaneState& state) const {
   if (state.batch.requests >= limits.batch_requests || state.batch.bytes >= limits.batch_bytes) return false;
   if (limits.running_per_flow > 0) return true;  // flow_may_run() decides.
   if (state.running.requests >= limits.running_requests || state.running.bytes >= limits.running_bytes) return false;
-  return state.lane != Lane::kWrite || owner_.has_room_for_writes();
+  if (state.lane != Lane::kWrite) return true;
+  if (state.running.requests >= kWritesBesideBacklog && owner_.apply_backlog() >= kApplyBacklogMax) return false;
+  return owner_.has_room_for_writes();
 }
 
 bool Admission::flow_may_run(const LaneState& state, const Demand& demand) const {
   if (state.lane != Lane::kRevoke && demand.connection != nullptr && demand.connection->must_read_first()) return false;
+  const bool is_large_write = state.lane == Lane::kWrite && demand.bytes > kSmallWriteBytes;
+  if (is_large_write && owner_.store_room_bytes() < state.running.bytes + kStoreReserveBytes) return false;
   if (state.lane == Lane::kWrite && !deferred_by_flow_.empty()) {
     const auto deferred = deferred_by_flow_.find(flow_of(demand));
     if (deferred != deferred_by_flow_.end() && deferred->second >= kDeferredPerFlowMax) return false;

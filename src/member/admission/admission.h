@@ -51,6 +51,14 @@ inline constexpr std::array<LaneLimits, kLanes> kLaneLimits = {{
 inline constexpr size_t kQueuedRequestsMax = 100'000;
 // With this many applied writes whose responses are deferred, a connection and key prefix gets no further write started.
 inline constexpr size_t kDeferredPerFlowMax = 32;
+// When applying is the bottleneck, more writes in progress only lengthen the line that no client can overtake. So while this
+// many entries wait to be applied, only kWritesBesideBacklog writes are in progress.
+inline constexpr uint64_t kApplyBacklogMax = 128;
+inline constexpr size_t kWritesBesideBacklog = 64;
+// A full store stops the applying of all writes until its next commit. Writes above kSmallWriteBytes therefore wait in the
+// queue unless the store has room for those in progress and for this reserve.
+inline constexpr size_t kSmallWriteBytes = 4096;
+inline constexpr size_t kStoreReserveBytes = 4u << 20;
 
 class Admission {
  public:
@@ -58,6 +66,8 @@ class Admission {
   struct Owner {
     std::function<bool()> has_leader;
     std::function<bool()> has_room_for_writes;
+    std::function<uint64_t()> apply_backlog;   // committed entries that are not applied yet
+    std::function<size_t()> store_room_bytes;  // what can be applied before the store is full
   };
 
   // The right to run one request, until it is destroyed.

@@ -63,7 +63,11 @@ struct AdmissionRig {
   cluster::Config config;
   member::Metrics metrics{config};
   bool has_leader = true, has_room = true;
-  Admission admission{loop, metrics, {[this] { return has_leader; }, [this] { return has_room; }}, 0, kPatience};
+  uint64_t backlog = 0;
+  size_t store_room = SIZE_MAX;
+  const Admission::Owner owner = {[this] { return has_leader; }, [this] { return has_room; }, [this] { return backlog; },
+                                  [this] { return store_room; }};
+  Admission admission{loop, metrics, owner, 0, kPatience};
   std::map<std::string_view, Client> clients;
 };
 
@@ -109,6 +113,33 @@ TEST_CASE("admission: while no write finishes, further batches start up to a bou
   const AdmissionRig::Client& flood = rig.send("a:1", Lane::kWrite, 10'000);
   rig.run_for(std::chrono::seconds(1));
   CHECK(flood.running.size() == kWriteLimits.running_requests);
+}
+
+TEST_CASE("admission: few writes are in progress while applying is behind") {
+  AdmissionRig rig;
+  rig.backlog = member::kApplyBacklogMax;
+  const AdmissionRig::Client& flood = rig.send("a:1", Lane::kWrite, 10'000);
+  rig.run_for(std::chrono::seconds(1));
+  CHECK(flood.running.size() == member::kWritesBesideBacklog);
+  --rig.backlog;
+  rig.run_for(std::chrono::seconds(1));
+  CHECK(flood.running.size() == kWriteLimits.running_requests);
+}
+
+TEST_CASE("admission: large writes wait for room in the store, and small ones pass them") {
+  constexpr size_t kLarge = size_t{1} << 20;
+  AdmissionRig rig;
+  rig.store_room = member::kStoreReserveBytes + kLarge;
+  const AdmissionRig::Client& flood = rig.send("a:1", Lane::kWrite, 3, kLarge);
+  const AdmissionRig::Client& polite = rig.send("a:2", Lane::kWrite, 1, member::kSmallWriteBytes);
+  rig.run_for(std::chrono::seconds(10));
+  rig.admission.tick();
+  CHECK(flood.running.size() == 2);
+  CHECK(polite.running.size() == 1);
+  rig.store_room += 2 * kLarge;
+  rig.run_for(std::chrono::seconds(1));
+  CHECK(flood.running.size() == 3);
+  CHECK(flood.refused.empty());
 }
 
 TEST_CASE("admission: range reads that never finish do not block those of others") {
