@@ -189,8 +189,7 @@ void range(member::Node& node, member::Caller caller, rpc::UnaryCall call) {
   mvcc::Checked checked;
   if (!check(node, call, Op::kRange, &checked)) return;
   trace_read(call.context(), Op::kRange, call.request());
-  if (checked.serializable)
-    return answer_range(node, std::move(caller), std::move(call), node.environment().loop.clock().now());
+  if (checked.serializable) return answer_range(node, std::move(caller), std::move(call), std::nullopt);
   if (node.is_learner()) return call.finish(member::errors::learner_unsupported());
   node.linearizable_read(std::make_unique<KvReader>(node, Op::kRange, std::move(caller), std::move(call)));
 }

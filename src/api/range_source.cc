@@ -138,7 +138,7 @@ struct Timing {
     finished.waited = range - request;
     finished.took = now - request;
     if (status.ok()) {
-      finished.fields = answer->reply.fields;
+      finished.fields = std::string_view(answer->reply.fields).substr(answer->header_bytes);
       finished.revision = answer->reply.revision;
       if (answer->reader != nullptr) finished.pairs = answer->reader->pairs(), finished.bytes = answer->reader->size();
     }
@@ -149,18 +149,21 @@ struct Timing {
 // The request is parsed once, for both the permission check and the read.
 Result<mvcc::RangeAnswer> open_range(member::Node& node, member::Caller& caller, std::string_view bytes) {
   wire::RangeRequest request;
-  if (!node.access().enabled() || !wire::parse(bytes, request)) return mvcc::open_range(node.store(), bytes);
-  Status allowed = node.access().check_keys(caller, auth::Right::kRead, {request.key, request.range_end});
-  if (!allowed.ok()) return allowed;
-  return mvcc::open_range(node.store(), request);
+  if (!wire::parse(bytes, request)) return mvcc::errors::malformed();
+  if (node.access().enabled()) {
+    Status allowed = node.access().check_keys(caller, auth::Right::kRead, {request.key, request.range_end});
+    if (!allowed.ok()) return allowed;
+  }
+  const wire::ResponseHeader header = node.header();
+  return mvcc::open_range(node.store(), request, &header);
 }
 
 // Returns false, without answering, if the response needs a reader.
-bool answer_at_once(member::Node& node, rpc::UnaryCall& call, const Timing& timing, const Result<mvcc::RangeAnswer>& answer) {
+bool answer_at_once(member::Node& node, rpc::UnaryCall& call, const Timing& timing, Result<mvcc::RangeAnswer>& answer) {
   if (answer.ok() && answer->reader != nullptr) return false;
   timing.record(node, call, answer.status(), answer.ok() ? &*answer : nullptr);
   if (answer.ok()) {
-    call.finish(with_header(node.header(answer->reply.revision), answer->reply.fields));
+    call.finish(std::move(answer->reply.fields));
   } else {
     call.finish(answer.status());
   }
@@ -332,8 +335,9 @@ std::string with_header(const wire::ResponseHeader& header, std::string_view fie
   return out;
 }
 
-void answer_range(member::Node& node, member::Caller caller, rpc::UnaryCall call, base::Instant began) {
-  const Timing timing{began, node.environment().loop.clock().now()};
+void answer_range(member::Node& node, member::Caller caller, rpc::UnaryCall call, std::optional<base::Instant> began) {
+  const base::Instant now = node.environment().loop.clock().now();
+  const Timing timing{began.value_or(now), now};
   Result<mvcc::RangeAnswer> answer = open_range(node, caller, call.request());
   if (answer_at_once(node, call, timing, answer)) return;
   std::make_shared<LongRange>(node, std::move(caller), std::move(call), timing)->start(std::move(*answer));

@@ -4,7 +4,7 @@
 #include <absl/container/btree_map.h>
 
 #include <cstddef>
-#include <deque>
+#include <list>
 #include <string>
 #include <string_view>
 
@@ -13,7 +13,7 @@ namespace mvcc {
 class KeyIntervals {
  public:
   // `ends` holds the ends that no request holds; it outlives the set and may be shared.
-  explicit KeyIntervals(std::deque<std::string>* ends) : made_(ends) {}
+  explicit KeyIntervals(std::list<std::string>* ends) : made_(ends) {}
 
   // [begin, end); an empty `end` is no end. Nothing if end <= begin. O(log n) and what it swallows.
   void add(std::string_view begin, std::string_view end);
@@ -33,7 +33,7 @@ class KeyIntervals {
 
  private:
   absl::btree_map<std::string_view, std::string_view> ends_;
-  std::deque<std::string>* made_;
+  std::list<std::string>* made_;
 };
 
 }  // namespace mvcc

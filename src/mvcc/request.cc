@@ -133,20 +133,30 @@ bool is_get(const wire::RangeRequest& request) {
          request.max_create_revision == 0;
 }
 
+// Makes room for `field_bytes` more.
+void begin_reply(const wire::ResponseHeader* header, size_t field_bytes, RangeAnswer& answer) {
+  constexpr size_t kHeaderBytesMax = 46;  // a tag, a length, and four varints with their tags
+  answer.reply.fields.reserve(kHeaderBytesMax + field_bytes);
+  if (header != nullptr) wire::append_range_head(*header, answer.reply.fields);
+  answer.header_bytes = answer.reply.fields.size();
+}
+
 }  // namespace
 
-Result<RangeAnswer> open_range(Store& store, const wire::RangeRequest& request) {
+Result<RangeAnswer> open_range(Store& store, const wire::RangeRequest& request, const wire::ResponseHeader* header) {
   ++store.counters().ranges;
   RangeAnswer answer;
   answer.reply.revision = store.current_revision();
   if (is_get(request)) {
     const KeyRecord* record = store.index().find(request.key);
-    if (record == nullptr) return answer;
-    const std::optional<Located> found = record->find(answer.reply.revision);
-    if (!found) return answer;
+    const std::optional<Located> found = record == nullptr ? std::nullopt : record->find(answer.reply.revision);
+    if (!found) {
+      begin_reply(header, 0, answer);
+      return answer;
+    }
     const PairBytes pair = store.load(*record, found->version);
+    begin_reply(header, pair->size() + wire::kKvPrefixBytesMax + 2, answer);
     std::string& out = answer.reply.fields;
-    out.reserve(pair->size() + wire::kKvPrefixBytesMax + 2);
     wire::append_kv_prefix(pair->size(), out);
     out += *pair;
     wire::append_range_tail(false, 1, out);
@@ -158,6 +168,7 @@ Result<RangeAnswer> open_range(Store& store, const wire::RangeRequest& request) 
   const Result<bool> known = reader->measure_briefly();
   if (!known.ok()) return known.status();
   if (*known && reader->size() <= kInlineAnswerBytesMax) {
+    begin_reply(header, reader->size(), answer);
     Status status = read_inline(*reader, &answer.reply.fields);
     if (!status.ok()) return status;
     return answer;

@@ -68,10 +68,13 @@ base::Result<Reply> execute_read(const Store& store, wire::Op op, std::string_vi
 struct RangeAnswer {
   Reply reply;                          // complete if `reader` is null
   std::unique_ptr<RangeReader> reader;  // else: reply.revision is set; fields come from here, reader->measure() first
+  size_t header_bytes = 0;              // at the start of a complete reply's fields
 };
 // Answers up to this size come at once.
 inline constexpr size_t kInlineAnswerBytesMax = 64u << 10;
-base::Result<RangeAnswer> open_range(Store& store, const wire::RangeRequest& request);
+// With `header`, a complete reply begins with it, so that it is the whole response and needs no further copy.
+base::Result<RangeAnswer> open_range(Store& store, const wire::RangeRequest& request,
+                                     const wire::ResponseHeader* header = nullptr);
 base::Result<RangeAnswer> open_range(Store& store, std::string_view body);
 
 namespace errors {

@@ -3,7 +3,7 @@
 
 #include <algorithm>
 #include <cstdint>
-#include <deque>
+#include <list>
 #include <optional>
 #include <string>
 #include <utility>
@@ -107,12 +107,12 @@ bool nests_too_deep(std::string_view txn) {
 // What a list of operations puts and deletes, nested ones included.
 class Touched {
  public:
-  explicit Touched(std::deque<std::string>* ends) : deletes_(ends) {}
+  explicit Touched(std::list<std::string>* ends) : deletes_(ends) {}
 
   // False: a key is put twice, or put and deleted (R3.43). Two branches of one transaction may put the same; deletes may
   // overlap. etcd misses a put that a later nested transaction deletes: both events have one revision, and a compaction there
   // takes the put from a watch that begins at it.
-  bool add(const std::vector<RequestOp>& ops, std::deque<std::string>* ends) {
+  bool add(const std::vector<RequestOp>& ops, std::list<std::string>* ends) {
     for (const RequestOp& op : ops) {
       const auto* remove = std::get_if<DeleteRangeRequest>(&op);
       if (remove == nullptr) continue;
@@ -194,7 +194,7 @@ bool deleted_then_read(const std::vector<RequestOp>& ops, std::optional<std::str
 Status check_overlaps(const TxnRequest& request) {
   for (const auto* branch : {&request.success, &request.failure}) {
     if (branch->empty() || (branch->size() == 1 && !std::holds_alternative<Nested>(branch->front()))) continue;
-    std::deque<std::string> ends;
+    std::list<std::string> ends;
     if (!Touched(&ends).add(*branch, &ends)) return errors::duplicate_key();
   }
   for (const auto* branch : {&request.success, &request.failure}) {

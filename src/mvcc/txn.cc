@@ -2,7 +2,7 @@
 
 #include <absl/container/btree_set.h>
 
-#include <deque>
+#include <list>
 #include <string>
 #include <utility>
 #include <variant>
@@ -125,7 +125,7 @@ class Deleted {
   bool contains(std::string_view key) const { return gone_.contains(key) && !back_.contains(key); }
 
  private:
-  std::deque<std::string> ends_;
+  std::list<std::string> ends_;
   KeyIntervals gone_{&ends_};
   absl::btree_set<std::string_view> back_;  // put again since
 };
