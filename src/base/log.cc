@@ -114,16 +114,27 @@ void append_spaced(std::string& out, std::string_view json) {
 class Sampler {
  public:
   bool passes(Level level, std::string_view msg, int64_t unix_ns) {
+    return is_sampled(counter(level, msg, unix_ns).fetch_add(1, std::memory_order_relaxed) + 1);
+  }
+  // Counts the next line only if it would not pass.
+  bool skips(Level level, std::string_view msg, int64_t unix_ns) {
+    std::atomic<uint64_t>& count = counter(level, msg, unix_ns);
+    if (is_sampled(count.load(std::memory_order_relaxed) + 1)) return false;
+    count.fetch_add(1, std::memory_order_relaxed);
+    return true;
+  }
+
+ private:
+  static bool is_sampled(uint64_t n) { return n <= kSampleFirst || (n - kSampleFirst) % kSampleThen == 0; }
+  std::atomic<uint64_t>& counter(Level level, std::string_view msg, int64_t unix_ns) {
     uint32_t hash = 2166136261u ^ static_cast<uint32_t>(static_cast<int>(level) + 2);
     for (const char c : msg) hash = (hash ^ static_cast<uint8_t>(c)) * 16777619u;
     Slot& slot = slots_[hash % kSampleSlots];
     const int64_t second = unix_ns / 1000000000;
     if (slot.second.exchange(second, std::memory_order_relaxed) != second) slot.count.store(0, std::memory_order_relaxed);
-    const uint64_t n = slot.count.fetch_add(1, std::memory_order_relaxed) + 1;
-    return n <= kSampleFirst || (n - kSampleFirst) % kSampleThen == 0;
+    return slot.count;
   }
 
- private:
   struct Slot {
     std::atomic<int64_t> second{0};
     std::atomic<uint64_t> count{0};
@@ -459,6 +470,8 @@ std::string timestamp(int64_t unix_ns) {
 bool enabled(Level level) { return level >= g_level.load(std::memory_order_relaxed); }
 void set_level(Level level) { g_level.store(level); }
 Level level() { return g_level.load(); }
+
+bool skips(Level level, std::string_view msg) { return !enabled(level) || sampler().skips(level, msg, now_ns()); }
 
 void write(Level level, std::string_view msg, Fields fields, std::source_location where) {
   write_line(level, {}, msg, fields.begin(), fields.size(), where);

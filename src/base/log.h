@@ -55,6 +55,8 @@ class Field {
 using Fields = std::initializer_list<Field>;
 
 bool enabled(Level level);
+// Whether the next such line is dropped, by its level or by sampling. If so, it has been counted and need not be built.
+bool skips(Level level, std::string_view msg);
 void write(Level level, std::string_view msg, Fields fields = {},
            std::source_location where = std::source_location::current());
 // The same with `"logger":name`, as the lines of "raft" have it.

@@ -188,6 +188,25 @@ TEST_CASE("log: the same line over and over is sampled") {
   CHECK(count <= 206);
 }
 
+TEST_CASE("log: a line that sampling would drop need not be built") {
+  using base::log::Level;
+  const Folder folder;
+  base::log::Options options;
+  options.outputs = {folder.path + "/a.log"};
+  const LogToFile log(options);
+  CHECK(base::log::skips(Level::kDebug, "costly"));
+  int built = 0;
+  for (int i = 0; i < 450; ++i) {
+    if (base::log::skips(Level::kInfo, "costly")) continue;
+    ++built;
+    base::log::info("costly");
+  }
+  base::log::flush();
+  CHECK(std::ranges::count(content(options.outputs[0]), '\n') == built);
+  CHECK(built >= 103);
+  CHECK(built <= 206);
+}
+
 TEST_CASE("log: an output that takes nothing holds nobody up and loses the oldest") {
   int pipe_ends[2];
   REQUIRE(::pipe(pipe_ends) == 0);
