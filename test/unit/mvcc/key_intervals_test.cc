@@ -2,6 +2,7 @@
 
 #include <doctest/doctest.h>
 
+#include <deque>
 #include <algorithm>
 #include <optional>
 #include <string>
@@ -16,7 +17,8 @@ TEST_CASE("key intervals: the same keys as a list of all that was added; neighbo
   for (uint64_t seed = 1; seed <= 50; ++seed) {
     CAPTURE(seed);
     base::Rng rng(seed);
-    std::deque<std::string> texts, ends;
+    std::deque<std::string> texts;
+    std::list<std::string> ends;
     const auto random_key = [&]() -> const std::string& {
       std::string key;
       for (uint64_t n = rng.below(3) + 1; n > 0; --n) key += static_cast<char>('a' + rng.below(4));
