@@ -2,6 +2,7 @@
 // tracer.
 #include <utility>
 
+#include "api/prepared_request.h"
 #include "api/services.h"
 #include "api/signal.h"
 #include "base/text/utf8.h"
@@ -125,7 +126,9 @@ class QueuedCall final : public Admission::Job {
 
 void serve_in_turn(member::Node& node, const Method& method, member::RequestForm form, AuditLog* audit, rpc::UnaryCall call) {
   Admission& admission = node.admission();
-  const member::Demand demand = member::demand_of(form, call.context(), call.request());
+  const PreparedRequest* prepared = prepared_request(call.context());
+  const member::Demand demand =
+      prepared != nullptr ? prepared->demand : member::demand_of(form, call.context(), call.request());
   const auto start = [&](Admission::Slot slot) {
     serve_unary(node, method, audit, admission.attach(std::move(call), std::move(slot)));
   };
@@ -300,7 +303,8 @@ Services::Services(rpc::Server& server, member::Node& node, AuditLog* audit, rpc
   server_.set_memory_budget(node_.admission().budget());
 }
 
-void Services::unary(std::string path, Needs needs, UnaryHandler handler, OnLearner on_learner, rpc::Pace pace) {
+void Services::unary(std::string path, Needs needs, UnaryHandler handler, OnLearner on_learner, rpc::Pace pace,
+                     wire::Op kv_op) {
   const auto method = std::make_shared<const Method>(Method{std::move(path), needs, on_learner, handler, nullptr});
   methods_.push_back(method);
   const std::optional<member::RequestForm> form = member::request_form(method->path);
@@ -309,7 +313,7 @@ void Services::unary(std::string path, Needs needs, UnaryHandler handler, OnLear
     if (form) return serve_in_turn(node, *method, *form, audit, std::move(call));
     serve_unary(node, *method, audit, std::move(call));
   };
-  server_.add_unary(method->path, serve, pace);
+  server_.add_unary(method->path, serve, pace, form ? make_preparer(*form, kv_op, node_.config().max_txn_ops) : nullptr);
 }
 
 void Services::stream(std::string path, Needs needs, StreamHandler handler, OnLearner on_learner) {

@@ -4,6 +4,7 @@
 #include <optional>
 
 #include "api/long_read.h"
+#include "api/prepared_request.h"
 #include "api/proto_call.h"
 #include "api/range_source.h"
 #include "api/request_spans.h"
@@ -177,27 +178,30 @@ class CompactWaiter final : public member::Waiter {
   rpc::UnaryCall call_;
 };
 
-// Validates the request. False: the call has been answered with the error.
-bool check(const member::Node& node, rpc::UnaryCall& call, Op op, mvcc::Checked* checked) {
-  Status status = mvcc::check_request(op, call.request(), node.config().max_txn_ops, checked);
-  if (status.ok()) return true;
-  call.finish(std::move(status));
-  return false;
+// What a network thread has found out about the request, or else `here`, filled in now.
+const KvRequest& kv_request(const member::Node& node, const rpc::UnaryCall& call, Op op, KvRequest& here) {
+  const PreparedRequest* prepared = prepared_request(call.context());
+  if (prepared != nullptr && prepared->kv) return *prepared->kv;
+  here = read_kv_request(op, call.request(), node.config().max_txn_ops);
+  return here;
 }
 
 void range(member::Node& node, member::Caller caller, rpc::UnaryCall call) {
-  mvcc::Checked checked;
-  if (!check(node, call, Op::kRange, &checked)) return;
+  KvRequest here;
+  const KvRequest& request = kv_request(node, call, Op::kRange, here);
+  if (!request.status.ok()) return call.finish(request.status);
   trace_read(call.context(), Op::kRange, call.request());
-  if (checked.serializable) return answer_range(node, std::move(caller), std::move(call), std::nullopt);
+  if (request.checked.serializable) return answer_range(node, std::move(caller), std::move(call), std::nullopt);
   if (node.is_learner()) return call.finish(member::errors::learner_unsupported());
   node.linearizable_read(std::make_unique<KvReader>(node, Op::kRange, std::move(caller), std::move(call)));
 }
 
 template <Op op>
 void write(member::Node& node, member::Caller caller, rpc::UnaryCall call) {
-  mvcc::Checked checked;
-  if (!check(node, call, op, &checked)) return;
+  KvRequest here;
+  const KvRequest& request = kv_request(node, call, op, here);
+  if (!request.status.ok()) return call.finish(request.status);
+  const mvcc::Checked checked = request.checked;
   if (op == Op::kTxn && checked.read_only) {
     trace_read(call.context(), op, call.request());
     auto reader = std::make_unique<KvReader>(node, op, std::move(caller), std::move(call));
@@ -215,20 +219,22 @@ void write(member::Node& node, member::Caller caller, rpc::UnaryCall call) {
     waiter = std::make_unique<WriteWaiter>(node, op == Op::kPut ? member::kNoClient : client_of(caller), std::move(call));
   }
   if (is_traced(caller)) return propose_traced(node, caller, op, body, std::move(waiter));
-  node.propose(caller.who, op, body, std::move(waiter));
+  if (!request.is_encoded) return node.propose(caller.who, op, body, std::move(waiter));
+  const std::string_view encoded = request.reencoded.empty() ? body : std::string_view(request.reencoded);
+  node.propose_encoded(caller.who, op, encoded, checked.cost, std::move(waiter));
 }
 
 }  // namespace
 
 void add_kv_service(Services& services) {
-  services.unary("/etcdserverpb.KV/Range", Needs::kRights, range, OnLearner::kServed);
+  services.unary("/etcdserverpb.KV/Range", Needs::kRights, range, OnLearner::kServed, rpc::Pace::kPrompt, Op::kRange);
   services.stream("/etcdserverpb.KV/RangeStream", Needs::kRights, serve_range_stream);
-  const auto add_write = [&services](const char* path, UnaryHandler handler) {
-    services.unary(path, Needs::kRights, handler, OnLearner::kRefused, rpc::Pace::kPatient);
+  const auto add_write = [&services](const char* path, Op op, UnaryHandler handler) {
+    services.unary(path, Needs::kRights, handler, OnLearner::kRefused, rpc::Pace::kPatient, op);
   };
-  add_write("/etcdserverpb.KV/Put", write<Op::kPut>);
-  add_write("/etcdserverpb.KV/DeleteRange", write<Op::kDeleteRange>);
-  add_write("/etcdserverpb.KV/Txn", write<Op::kTxn>);
+  add_write("/etcdserverpb.KV/Put", Op::kPut, write<Op::kPut>);
+  add_write("/etcdserverpb.KV/DeleteRange", Op::kDeleteRange, write<Op::kDeleteRange>);
+  add_write("/etcdserverpb.KV/Txn", Op::kTxn, write<Op::kTxn>);
   services.unary("/etcdserverpb.KV/Compact", Needs::kRoot, write<Op::kCompaction>);
 }
 

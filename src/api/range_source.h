@@ -29,7 +29,7 @@ class BigRead {
 
 // A response message: the header in front of the fields.
 std::string with_header(const wire::ResponseHeader& header, std::string_view fields);
-// Executes the call's RangeRequest now and responds, at once or in chunks. `began`: its arrival, for the metrics.
+// Executes the call's RangeRequest now and responds, at once or in chunks. `began`: its arrival, if that was earlier.
 void answer_range(member::Node& node, member::Caller caller, rpc::UnaryCall call, std::optional<base::Instant> began);
 // Completes the response to an applied write off the apply path, and sends it.
 void answer_deferred_write(member::Node& node, member::ClientKey client, rpc::UnaryCall call, int64_t revision,

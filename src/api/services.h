@@ -52,8 +52,9 @@ class Services {
   // The arguments outlive this and its handlers. `audit` and `tracer` may be null.
   Services(rpc::Server& server, member::Node& node, AuditLog* audit = nullptr, rpc::Tracer* tracer = nullptr);
 
+  // `kv_op`: the request of a KV method, so that a network thread can check it (prepared_request.h).
   void unary(std::string path, Needs needs, UnaryHandler handler, OnLearner on_learner = OnLearner::kRefused,
-             rpc::Pace pace = rpc::Pace::kPrompt);
+             rpc::Pace pace = rpc::Pace::kPrompt, wire::Op kv_op = wire::Op::kNone);
   // The stream ends when its caller loses what it needs; with kRights, the handler is responsible for that.
   void stream(std::string path, Needs needs, StreamHandler handler, OnLearner on_learner = OnLearner::kRefused);
 

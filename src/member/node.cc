@@ -436,20 +436,20 @@ void Node::propose_own(wire::Op op, std::string_view body, std::unique_ptr<Waite
 }
 
 void Node::propose(const auth::Identity& who, wire::Op op, std::string_view body, std::unique_ptr<Waiter> waiter) {
-  propose(who, op, body, std::move(waiter), [this](uint64_t id, std::shared_ptr<const std::string> data) {
-    driver_->propose_or_hold(id, std::move(data), [this, id] { return waiters_.contains(id); });
-    return Status();
-  });
+  submit({.who = who, .op = op, .body = body}, std::move(waiter));
+}
+
+void Node::propose_encoded(const auth::Identity& who, wire::Op op, std::string_view body, int64_t cost,
+                           std::unique_ptr<Waiter> waiter) {
+  submit({.who = who, .op = op, .body = body, .cost = cost}, std::move(waiter));
 }
 
 void Node::propose_in_term(wire::Op op, std::string_view body, std::unique_ptr<Waiter> waiter) {
-  propose(access_->ourselves(), op, body, std::move(waiter), [this](uint64_t, std::shared_ptr<const std::string> data) {
-    return driver_->leads() ? driver_->propose(std::move(data)) : errors::not_leader();
-  });
+  submit({.who = access_->ourselves(), .op = op, .body = body, .is_for_this_term = true}, std::move(waiter));
 }
 
-void Node::propose(const auth::Identity& who, wire::Op op, std::string_view body, std::unique_ptr<Waiter> waiter,
-                   const std::function<Status(uint64_t id, std::shared_ptr<const std::string> data)>& submit) {
+void Node::submit(const Proposal& proposal, std::unique_ptr<Waiter> waiter) {
+  const wire::Op op = proposal.op;
   const auto refuse = [&waiter](Status status) { waiter->done({std::move(status), 0, {}}); };
   if (stopping_) return refuse(errors::stopped());
   const bool priority = op == wire::Op::kLeaseRevoke && config_.feature_gates.enabled(cluster::Feature::kPriorityRequest);
@@ -459,18 +459,18 @@ void Node::propose(const auth::Identity& who, wire::Op op, std::string_view body
   }
   wire::InternalRequest request;
   request.op = op;
-  request.body = body;
+  request.body = proposal.body;
   request.header.id = request_ids_.next();
   if (op != wire::Op::kAuthenticate) {  // etcd logs a login without an identity.
-    request.header.username = who.user;
-    request.header.auth_revision = who.revision;
+    request.header.username = proposal.who.user;
+    request.header.auth_revision = proposal.who.revision;
   }
   if (!base::valid_utf8(request.header.username)) return refuse(errors::unmarshal());
 
   // Every decoder in the cluster must read the entry alike, so a client's encoding never enters the log.
   std::optional<std::string> canonical;
-  if (!is_about_members(op) && op != wire::Op::kV2 && !wire::is_canonical_request(op, body)) {
-    canonical = wire::canonical_request(op, body, loggable_unknown_fields());
+  if (!proposal.cost && !is_about_members(op) && op != wire::Op::kV2 && !wire::is_canonical_request(op, request.body)) {
+    canonical = wire::canonical_request(op, request.body, loggable_unknown_fields());
     if (!canonical) return refuse(errors::unmarshal());
     request.body = *canonical;
   }
@@ -488,14 +488,19 @@ void Node::propose(const auth::Identity& who, wire::Op op, std::string_view body
   }
 
   // The writes in flight count against the quota too. One without permission will fail at apply, and must not raise the alarm.
-  const auto cost = static_cast<uint64_t>(mvcc::request_cost(op, request.body));
+  const auto cost = static_cast<uint64_t>(proposal.cost ? *proposal.cost : mvcc::request_cost(op, request.body));
   if (cost > 0 && !quota_->has_room_for(waiters_.total_cost() + cost) && check_permissions(request).ok()) {
     return quota_->refuse(cost, std::move(waiter));
   }
 
   auto data = std::make_shared<const std::string>(wire::encode_internal_request(request.header, op, request.body));
-  if (Status status = submit(request.header.id, std::move(data)); !status.ok()) return refuse(std::move(status));
-  waiters_.add(request.header.id, std::move(waiter), environment_.loop.clock().now() + request_timeout(), cost);
+  const uint64_t id = request.header.id;
+  if (!proposal.is_for_this_term) {
+    driver_->propose_or_hold(id, std::move(data), [this, id] { return waiters_.contains(id); });
+  } else if (Status status = driver_->leads() ? driver_->propose(std::move(data)) : errors::not_leader(); !status.ok()) {
+    return refuse(std::move(status));
+  }
+  waiters_.add(id, std::move(waiter), environment_.loop.clock().now() + request_timeout(), cost);
   environment_.metrics.proposals_pending.set(static_cast<double>(waiters_.size()));
 }
 

@@ -104,6 +104,9 @@ class Node final : public Consensus,
   // outcome, or the reason why that will remain unknown. A refusal (size, quota, backpressure, shutdown) means that nothing was
   // proposed; it may reach the waiter before this returns.
   void propose(const auth::Identity& who, wire::Op op, std::string_view body, std::unique_ptr<Waiter> waiter);
+  // The same without parsing. REQUIRES: wire::is_canonical_request(op, body); `cost` is its mvcc::request_cost().
+  void propose_encoded(const auth::Identity& who, wire::Op op, std::string_view body, int64_t cost,
+                       std::unique_ptr<Waiter> waiter);
   // The same for a request of this member's own, which has root's permissions.
   void propose_own(wire::Op op, std::string_view body, std::unique_ptr<Waiter> waiter);
   // For a request that is valid only in the leader's current term: it is never forwarded or queued. It is refused at once
@@ -243,9 +246,14 @@ class Node final : public Consensus,
   void report_if_ready();
   base::Status timeout_reason(base::Instant deadline) const;
   void fail_lost(const std::vector<uint64_t>& lost);
-  // `submit` passes the entry to Raft or queues it; an error refuses it.
-  void propose(const auth::Identity& who, wire::Op op, std::string_view body, std::unique_ptr<Waiter> waiter,
-               const std::function<base::Status(uint64_t id, std::shared_ptr<const std::string> data)>& submit);
+  struct Proposal {
+    const auth::Identity& who;
+    wire::Op op;
+    std::string_view body;
+    std::optional<int64_t> cost = std::nullopt;  // set only for a body in the canonical encoding
+    bool is_for_this_term = false;
+  };
+  void submit(const Proposal& proposal, std::unique_ptr<Waiter> waiter);
 
   const cluster::Config config_;
   Environment environment_;

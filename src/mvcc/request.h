@@ -32,6 +32,7 @@ struct Checked {
   bool serializable = false;  // Range: as asked; read-only Txn: every range in it
   bool read_only = false;     // Range; Txn of ranges alone: not logged
   bool physical = false;      // Compaction
+  int64_t cost = 0;           // request_cost()
 };
 
 // The checks before a request is proposed or read: `body` is a message of `op` (kRange, kPut, kDeleteRange, kTxn, kCompaction).

@@ -268,7 +268,9 @@ Status check_request(wire::Op op, std::string_view body, size_t txn_ops_max, Che
     }
     case wire::Op::kPut: {
       PutRequest request;
-      return wire::parse(body, request) ? check(request) : errors::malformed();
+      if (!wire::parse(body, request)) return errors::malformed();
+      out.cost = cost(request);
+      return check(request);
     }
     case wire::Op::kDeleteRange: {
       DeleteRangeRequest request;
@@ -278,6 +280,7 @@ Status check_request(wire::Op op, std::string_view body, size_t txn_ops_max, Che
       TxnRequest request;
       if (!wire::parse(body, request)) return nests_too_deep(body) ? errors::too_many_ops() : errors::malformed();
       classify(request, &out);
+      out.cost = cost(request);
       int64_t ops_left = static_cast<int64_t>(std::min<size_t>(txn_ops_max, INT64_MAX));
       Status status = check(request, &ops_left);
       return status.ok() ? check_overlaps(request) : status;

@@ -68,6 +68,7 @@ void Call::clear() {
   source_left_ = 0;
   http_.reset();
   context_ = CallContext();
+  prepared_.reset();
   metadata_.clear();
   cancelled_.store(false, std::memory_order_relaxed);
   inbox_bytes_.store(0, std::memory_order_relaxed);
@@ -405,6 +406,10 @@ void Call::dispatch_unary() {
   connection_->add_unanswered(unanswered_bytes_);
   phase_ = Phase::kAnswered;
   home_active_ = true;
+  if (method_->preparer != nullptr && !loop_->is_home()) {
+    prepared_ = method_->preparer(context_, request_);
+    context_.prepared = prepared_.get();
+  }
   tell_home(CallMessage::Kind::kUnary);
 }
 

@@ -72,6 +72,13 @@ class Call final : public detail::UnaryState, public http2::Body {
 
   // --- home half ------------------------------------------------------------------------------------------------------
   void receive_at_home(CallMessage message);
+  // Starts to load what the home half reads first. The owner wrote it, so it is in another CPU's cache.
+  void prefetch() const {
+    for (const void* field :
+         std::initializer_list<const void*>{this, &method_, &context_, &context_.prepared, &request_, &began_}) {
+      __builtin_prefetch(field);
+    }
+  }
   void send_to_owner(CallMessage::Kind kind, uint64_t number = 0) {
     CallMessage message;
     message.call = this;
@@ -191,6 +198,7 @@ class Call final : public detail::UnaryState, public http2::Body {
   CallContext context_;
   Metadata metadata_;
   std::string request_;
+  std::unique_ptr<const Prepared> prepared_;
   std::shared_ptr<ServerCore> core_;  // set once
 
   // --- home's fields

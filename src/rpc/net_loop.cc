@@ -31,9 +31,11 @@ void NetLoop::to_home(CallMessage message) {
     self->home_posted_ = false;
     asio::post(self->home_, [batch = std::make_shared<std::vector<CallMessage>>(std::exchange(self->home_batch_, {})), self] {
       net::note_work();
-      for (CallMessage& m : *batch) {
-        Call* call = m.call;
-        call->receive_at_home(std::move(m));
+      for (size_t i = 0; i < batch->size(); ++i) {
+        // Only a call that begins is certain to exist until its message is delivered.
+        if (i + 1 < batch->size() && (*batch)[i + 1].kind == CallMessage::Kind::kUnary) (*batch)[i + 1].call->prefetch();
+        Call* call = (*batch)[i].call;
+        call->receive_at_home(std::move((*batch)[i]));
       }
     });
   });
@@ -49,7 +51,9 @@ void NetLoop::to_owner(CallMessage message) {
   owner_posted_ = true;
   asio::post(home_, [self = shared_from_this()] {
     self->owner_posted_ = false;
-    asio::post(self->io_, [batch = std::make_shared<std::vector<CallMessage>>(std::exchange(self->owner_batch_, {})), self] {
+    auto full = std::make_shared<std::vector<CallMessage>>(std::exchange(self->owner_batch_, {}));
+    self->owner_batch_.reserve(full->size());  // The next batch is likely to be as long.
+    asio::post(self->io_, [batch = std::move(full), self] {
       for (CallMessage& m : *batch) {
         Call* call = m.call;
         call->receive_at_owner(std::move(m));

@@ -24,6 +24,7 @@ class Call;
 class Connection;
 struct ServerCore;
 
+inline constexpr size_t kCacheLineBytes = 64;
 inline constexpr size_t kReadBufferBytes = 64 * 1024;
 inline constexpr size_t kCallsPooledMax = 1024;  // idle call objects kept for reuse, a loop
 // Patient connections have so much time between two looks at all sockets: more while nobody else wants something.
@@ -128,7 +129,7 @@ class NetLoop : public std::enable_shared_from_this<NetLoop> {
   struct Counters {
     std::atomic<uint64_t> streams{0}, bytes_received{0}, bytes_sent{0};
   };
-  Counters counters;
+  alignas(kCacheLineBytes) Counters counters;
 
  private:
   void flush_dirty();
@@ -136,11 +137,12 @@ class NetLoop : public std::enable_shared_from_this<NetLoop> {
   void serve_one_patient();
   void serve_patient();
 
-  asio::io_context& io_;
+  // Fields that one thread writes do not share a cache line with those that the other reads.
+  alignas(kCacheLineBytes) asio::io_context& io_;
   asio::io_context& home_;
   const base::Clock& clock_;
   const std::shared_ptr<ServerCore> core_;
-  net::TimerQueue timers_;
+  alignas(kCacheLineBytes) net::TimerQueue timers_;
   Reservations reservations_{timers_};
   net::ReadinessProbe& others_;
   std::unique_ptr<char[]> read_buffer_;
@@ -150,13 +152,13 @@ class NetLoop : public std::enable_shared_from_this<NetLoop> {
   std::vector<std::shared_ptr<Connection>> dirty_;
   std::deque<std::shared_ptr<Connection>> dirty_patient_, standing_back_;
   std::vector<std::unique_ptr<Call>> idle_calls_;
-  std::vector<CallMessage> home_batch_;   // owner's: collected for home
-  std::vector<CallMessage> owner_batch_;  // home's: collected for the owner
+  std::vector<CallMessage> home_batch_;  // owner's: collected for home
   bool flush_posted_ = false;
   bool patient_posted_ = false;
   bool home_posted_ = false;
-  bool owner_posted_ = false;
   bool stopped_ = false;
+  alignas(kCacheLineBytes) std::vector<CallMessage> owner_batch_;  // home's: collected for the owner
+  bool owner_posted_ = false;
 };
 
 }  // namespace rpc

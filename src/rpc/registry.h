@@ -16,6 +16,7 @@ struct Method {
   UnaryHandler unary;  // one of the two is set
   StreamHandler stream;
   Pace pace = Pace::kPrompt;
+  Preparer preparer = nullptr;
 };
 
 class Registry {

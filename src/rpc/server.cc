@@ -148,12 +148,13 @@ Server::~Server() {
   for (const std::shared_ptr<NetLoop>& loop : impl_->loops) loop->stop();
 }
 
-void Server::add_unary(std::string path, UnaryHandler handler, Pace pace) {
+void Server::add_unary(std::string path, UnaryHandler handler, Pace pace, Preparer preparer) {
   VERIFY(impl_->listeners.empty());
   Method method;
   method.path = std::move(path);
   method.unary = std::move(handler);
   method.pace = pace;
+  method.preparer = std::move(preparer);
   impl_->core->registry.add(std::move(method));
 }
 

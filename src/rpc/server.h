@@ -52,6 +52,11 @@ class PartSource {
   virtual void next(Done done) = 0;
 };
 
+// The result of a method's Preparer.
+struct Prepared {
+  virtual ~Prepared() = default;
+};
+
 // What a handler may know of a call. Valid as long as the call.
 struct CallContext {
   std::string_view path;  // "/etcdserverpb.KV/Range"
@@ -60,6 +65,7 @@ struct CallContext {
   std::string_view peer;                  // "127.0.0.1:39412", "unix:@"
   std::string_view tls_common_name;       // of the verified client certificate; empty without
   const MemoryAccount* connection = nullptr;  // of the HTTP/2 connection; null without one
+  const Prepared* prepared = nullptr;         // null unless the call came through a net loop
 };
 
 // A unary call at the moment its answer is known; the views end with the observer's call.
@@ -157,6 +163,8 @@ enum class Pace : uint8_t {
 };
 
 using UnaryHandler = std::function<void(UnaryCall)>;
+// Takes work off the home loop: a net loop calls it before it hands over a unary call. It may read nothing but its arguments.
+using Preparer = std::function<std::unique_ptr<const Prepared>(const CallContext& context, std::string_view request)>;
 // The status it returns goes into the trailers after all queued messages.
 using StreamHandler = std::function<asio::awaitable<base::Status>(std::shared_ptr<ServerStream>)>;
 
@@ -238,7 +246,7 @@ class Server {
   Server& operator=(const Server&) = delete;
 
   // REQUIRES: before the first listen(). Unknown methods answer kUnimplemented as grpc-go does.
-  void add_unary(std::string path, UnaryHandler handler, Pace pace = Pace::kPrompt);
+  void add_unary(std::string path, UnaryHandler handler, Pace pace = Pace::kPrompt, Preparer preparer = nullptr);
   void add_stream(std::string path, StreamHandler handler);
   void set_http_handler(HttpHandler handler);
   // Replaces the server's own budget by one that others share. REQUIRES: before the first connection.

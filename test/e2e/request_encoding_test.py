@@ -25,6 +25,7 @@ class Encodings(unittest.TestCase):
             (KV + "Put", unknown + field(2, b"v") + field(1, b"x") + field(3, 0) + field(1, b"a"),
              PUT, ONE_KEY + field(2, b"v") + unknown),
             (KV + "Put", padded(0x0A, 10) + padded(1, 10) + b"b" + b"\x20" + padded(5, 4), PUT, field(1, b"b") + field(4, 1)),
+            (KV + "Put", field(2, b"v" * 5000) + field(1, b"b"), PUT, field(1, b"b") + field(2, b"v" * 5000)),
             (KV + "DeleteRange", EMPTY_END, DELETE_RANGE, ONE_KEY),
             (KV + "Txn", nested(field(3, EMPTY_END), 60), TXN, nested(field(3, ONE_KEY), 60)),
             (KV + "Txn", field(1, field(4, 0) + field(64, b"c") + field(3, b"a") + field(1, 0)) + nested(field(3, ONE_KEY), 0),
@@ -35,10 +36,12 @@ class Encodings(unittest.TestCase):
             (LEASE + "LeaseRevoke", field(1, 8) + field(1, 9), LEASE_REVOKE, field(1, 9)),
             ("/etcdserverpb.Maintenance/Alarm", field(1, 0) + field(3, 1), ALARM, field(3, 1)),
         ]
-        with harness.Member() as member:
-            send_all(member, [row[:2] for row in rows])
-            self.assertEqual(logged_requests(member), [row[2:] for row in rows])
-            self.assertEqual(member.ctl("get", "", "--prefix", "--keys-only").stdout.split(), ["b"])
+        # A network thread encodes small requests, and the core loop the others.
+        for threads in (0, 1):
+            with self.subTest(threads=threads), harness.Member(environment={"ETCD_NET_THREADS": str(threads)}) as member:
+                send_all(member, [row[:2] for row in rows])
+                self.assertEqual(logged_requests(member), [row[2:] for row in rows])
+                self.assertEqual(member.ctl("get", "", "--prefix", "--keys-only").stdout.split(), ["b"])
 
     def test_json_requests(self):
         with harness.Member() as member:
