@@ -83,14 +83,24 @@ void add_error(std::vector<Field>& fields, const Status& status) {
   if (!status.ok()) fields.emplace_back("error", internal_error_text(status));
 }
 
-void warn_slow(const cluster::Config& config, Metrics& metrics, Duration took, std::string_view prefix,
-               const std::string& request, const std::string& response, const Status& status) {
+constexpr std::string_view kSlowMessage = "apply request took too long", kTraceMessage = "trace";
+
+// Counts a slow request, and returns whether its line is written. Under overload, sampling drops most of them.
+bool count_slow(const cluster::Config& config, Metrics& metrics, Duration took) {
+  if (took <= config.warning_apply_duration) return false;
+  metrics.slow_apply.add();
+  return !base::log::skips(base::log::Level::kWarn, kSlowMessage);
+}
+
+bool wants_trace(Duration took) { return took > kTraceFrom && !base::log::skips(base::log::Level::kInfo, kTraceMessage); }
+
+void warn_slow(const cluster::Config& config, Duration took, std::string_view prefix, const std::string& request,
+               const std::string& response, const Status& status) {
   const Duration expected = config.warning_apply_duration;
   std::vector<Field> fields{Field::duration("took", took.count()), Field::duration("expected-duration", expected.count()),
                             Field("prefix", prefix), Field("request", request), Field("response", response)};
   add_error(fields, status);
-  base::log::write_fields(base::log::Level::kWarn, "apply request took too long", fields);
-  metrics.slow_apply.add();
+  base::log::write_fields(base::log::Level::kWarn, kSlowMessage, fields);
 }
 
 // --- traces ------------------------------------------------------------------------------------------------------------------
@@ -114,14 +124,14 @@ void log_trace(const base::Clock& clock, const char* operation, const std::strin
   // As in etcd, the id only serves to distinguish lines.
   static uint64_t last = 0;
   last = last * 6364136223846793005u + 1442695040888963407u + static_cast<uint64_t>(end);
-  base::log::info("trace", {{"trace_id", static_cast<int64_t>(last >> 33)},
-                            {"operation", operation},
-                            {"detail", "{" + detail + "}"},
-                            Field::duration("duration", took.count()),
-                            Field::json("start", time(end - took.count())),
-                            Field::json("end", time(end)),
-                            {"steps", shown},
-                            {"step_count", shown.size()}});
+  base::log::info(kTraceMessage, {{"trace_id", static_cast<int64_t>(last >> 33)},
+                                  {"operation", operation},
+                                  {"detail", "{" + detail + "}"},
+                                  Field::duration("duration", took.count()),
+                                  Field::json("start", time(end - took.count())),
+                                  Field::json("end", time(end)),
+                                  {"steps", shown},
+                                  {"step_count", shown.size()}});
 }
 
 std::string detail(std::string_view name, std::string_view value) {
@@ -137,10 +147,10 @@ bool is_slow(const cluster::Config& config, Duration took) {
 
 void log_applied(const cluster::Config& config, Metrics& metrics, const wire::ResponseHeader& header,
                  const AppliedEntry& entry) {
-  const bool slow = entry.took > config.warning_apply_duration;
+  const bool slow = count_slow(config, metrics, entry.took);
   if (!slow && !entry.failed) return;
   const std::string request = entry_text(entry.bytes), response = applied_size(header, entry);
-  if (slow) warn_slow(config, metrics, entry.took, "", request, response, entry.outcome.status);
+  if (slow) warn_slow(config, entry.took, "", request, response, entry.outcome.status);
   if (!entry.failed) return;
   std::vector<Field> fields{Field::duration("took", entry.took.count()), Field("request", request),
                             Field("response", response)};
@@ -149,7 +159,8 @@ void log_applied(const cluster::Config& config, Metrics& metrics, const wire::Re
 }
 
 void log_slow_write(const base::Clock& clock, const AppliedEntry& entry, Duration took) {
-  if (!entry.outcome.status.ok()) return;
+  const bool is_traced = entry.request.op == wire::Op::kPut || entry.request.op == wire::Op::kTxn;
+  if (!entry.outcome.status.ok() || !is_traced || !wants_trace(took)) return;
   const std::vector<Step> steps{{"process raft request", took - entry.took}, {"apply the request", entry.took}};
   const int64_t revision = entry.outcome.revision;
   if (entry.request.op == wire::Op::kPut) {
@@ -159,7 +170,7 @@ void log_slow_write(const base::Clock& clock, const AppliedEntry& entry, Duratio
               detail("key", put.key) + detail("req_size", static_cast<int64_t>(wire::encoded_size(put))) +
                   detail("response_revision", revision),
               took, steps);
-  } else if (entry.request.op == wire::Op::kTxn) {
+  } else {
     etcdserverpb::TxnResponse response;
     if (!read(entry.outcome.fields, &response)) return;
     log_trace(clock, "transaction",
@@ -170,6 +181,8 @@ void log_slow_write(const base::Clock& clock, const AppliedEntry& entry, Duratio
 }
 
 void log_slow_range(const cluster::Config& config, const Environment& environment, const FinishedRange& range) {
+  const bool warns = count_slow(config, environment.metrics, range.took), traces = wants_trace(range.took);
+  if (!warns && !traces) return;
   etcdserverpb::RangeRequest request;
   if (!read(range.request, &request)) return;
   uint64_t pairs = range.pairs, bytes = range.bytes;
@@ -179,15 +192,15 @@ void log_slow_range(const cluster::Config& config, const Environment& environmen
     pairs = static_cast<uint64_t>(response.kvs_size());
     bytes = range.fields.size();
   }
-  if (range.took > config.warning_apply_duration) {
+  if (warns) {
     std::string response;
     if (range.status.ok()) {
       response = "range_response_count:" + std::to_string(pairs) +
                  " size:" + std::to_string(with_revision_size(range.revision, bytes));
     }
-    warn_slow(config, environment.metrics, range.took, "read-only range ", message_text(request), response, range.status);
+    warn_slow(config, range.took, "read-only range ", message_text(request), response, range.status);
   }
-  if (range.took <= kTraceFrom) return;
+  if (!traces) return;
   std::string text = detail("range_begin", request.key()) + detail("range_end", request.range_end());
   if (range.status.ok()) {
     text += detail("response_count", static_cast<int64_t>(pairs)) + detail("response_revision", range.revision);
@@ -198,9 +211,11 @@ void log_slow_range(const cluster::Config& config, const Environment& environmen
 }
 
 void log_slow_read_txn(const cluster::Config& config, const Environment& environment, const FinishedTxn& txn) {
+  const bool warns = count_slow(config, environment.metrics, txn.took), traces = wants_trace(txn.took + txn.waited);
+  if (!warns && !traces) return;
   etcdserverpb::TxnResponse answer;
   if (txn.status.ok() && !read(txn.fields, &answer)) return;
-  if (txn.took > config.warning_apply_duration) {
+  if (warns) {
     std::string response;
     if (txn.status.ok()) {
       for (const etcdserverpb::ResponseOp& op : answer.responses()) {
@@ -209,9 +224,9 @@ void log_slow_read_txn(const cluster::Config& config, const Environment& environ
       response = "responses:<" + response +
                  "> size:" + std::to_string(with_revision_size(txn.revision, txn.fields.size()));
     }
-    warn_slow(config, environment.metrics, txn.took, "read-only txn ", txn_text(txn.request), response, txn.status);
+    warn_slow(config, txn.took, "read-only txn ", txn_text(txn.request), response, txn.status);
   }
-  if (txn.took + txn.waited <= kTraceFrom) return;
+  if (!traces) return;
   std::string text = detail("read_only", "true");
   if (txn.status.ok()) {
     text += detail("number_of_response", answer.responses_size()) + detail("response_revision", txn.revision);
@@ -299,9 +314,11 @@ std::string request_content(const rpc::FinishedUnary& call) { return stats_of(ca
 
 void log_call(const base::Clock& clock, const rpc::FinishedUnary& call) {
   if (call.status == errors::unmarshal()) return;
-  const bool debug = base::log::enabled(base::log::Level::kDebug);
+  constexpr std::string_view kMessage = "request stats";
+  const auto level = base::log::enabled(base::log::Level::kDebug) ? base::log::Level::kDebug : base::log::Level::kWarn;
+  if (base::log::skips(level, kMessage)) return;
   const Stats stats = stats_of(call);
-  base::log::write(debug ? base::log::Level::kDebug : base::log::Level::kWarn, "request stats",
+  base::log::write(level, kMessage,
                    {Field::json("start time", "\"" + base::log::timestamp(clock.unix_ns() - call.took.count()) + "\""),
                     Field::duration("time spent", call.took.count()),
                     {"remote", call.context.peer},
