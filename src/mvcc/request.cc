@@ -25,7 +25,7 @@ Result<Reply> run_put(Store& store, std::string_view body, Answer answer) {
   wire::PutRequest request;
   if (!wire::parse(body, request)) return errors::malformed();
   Status status = Txn::check_put(store, request);
-  if (status == errors::key_not_found()) ++store.counters().ranges;  // It looked.
+  if (!status.ok() && status == errors::key_not_found()) ++store.counters().ranges;  // It looked.
   if (!status.ok()) return status;
   Store::WriteTxn write(store);
   const PutOutcome outcome = run_put(store, write, request, answer);
