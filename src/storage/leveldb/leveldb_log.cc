@@ -54,6 +54,7 @@ class Checker {
     if (Status done = read_manifest(); !done.ok()) return done;
     if (Status done = check_tables(); !done.ok()) return done;
     if (Status done = read_logs(); !done.ok()) return done;
+    if (Status done = truncate_torn_records(); !done.ok()) return done;
     if (Status done = make_room(); !done.ok()) return done;
     const Result<uint64_t> bytes = sum_sizes();
     if (!bytes.ok()) return bytes.status();
@@ -63,6 +64,11 @@ class Checker {
   }
 
  private:
+  struct TornRecord {
+    std::string path;
+    uint64_t offset = 0, bytes = 0;
+  };
+
   std::string path(const std::string& name) const { return io::join(dir_, name); }
   std::string table_name(uint64_t number) const {
     const std::string old_name = leveldb_file_name(number, ".sst"), name = leveldb_file_name(number, ".ldb");
@@ -79,19 +85,29 @@ class Checker {
     return LevelDbFiles();
   }
 
-  // Truncates a torn record. If valid records follow it, the file is corrupt instead.
-  Status cut_or_report(const RecordReader& reader, const std::string& name, uint64_t file_bytes,
-                       const std::function<bool(std::string_view)>& plausible) {
+  // Notes a torn record for truncate_torn_records(). If valid records follow it, the file is corrupt instead.
+  Status note_or_report(const RecordReader& reader, const std::string& name, uint64_t file_bytes,
+                        const std::function<bool(std::string_view)>& plausible) {
     const std::string where = path(name) + " at offset " + std::to_string(reader.start());
     if (reader.more_behind(plausible)) {
       return corrupt_log("damaged record in " + where + ", although later records were synced");
     }
-    base::log::warn("cut off a torn record at the end of a database log",
-                    {{"path", path(name)}, {"offset", reader.start()}, {"bytes", file_bytes - reader.start()}});
-    Result<std::unique_ptr<io::File>> file = disk_.open(path(name), io::OpenMode::kReadWrite);
-    if (!file.ok()) return file.status();
-    if (Status done = (*file)->truncate(reader.start()); !done.ok()) return done;
-    return (*file)->sync();
+    torn_records_.push_back({path(name), reader.start(), file_bytes - reader.start()});
+    return {};
+  }
+
+  // Runs only after all checks have passed. A later check may show that the record was synced and is corrupt, and then the next
+  // start and salvage must still find it.
+  Status truncate_torn_records() {
+    for (const TornRecord& torn : torn_records_) {
+      base::log::warn("cut off a torn record at the end of a database log",
+                      {{"path", torn.path}, {"offset", torn.offset}, {"bytes", torn.bytes}});
+      Result<std::unique_ptr<io::File>> file = disk_.open(torn.path, io::OpenMode::kReadWrite);
+      if (!file.ok()) return file.status();
+      if (Status done = (*file)->truncate(torn.offset); !done.ok()) return done;
+      if (Status done = (*file)->sync(); !done.ok()) return done;
+    }
+    return {};
   }
 
   Status read_manifest() {
@@ -114,7 +130,7 @@ class Checker {
     // The first record was synced before CURRENT named the file.
     if (!any) return corrupt_log("damaged record in " + path(name) + " at offset 0");
     if (!reader.broken()) return {};
-    return cut_or_report(reader, name, bytes->size(), [](std::string_view data) { return !data.empty(); });
+    return note_or_report(reader, name, bytes->size(), [](std::string_view data) { return !data.empty(); });
   }
 
   Status check_tables() const {
@@ -186,7 +202,7 @@ class Checker {
     if (!reader.broken()) return {};
     torn_log_ = name;
     const uint64_t lowest = next_sequence_.value_or(0);
-    return cut_or_report(reader, name, bytes->size(), [lowest](std::string_view data) {
+    return note_or_report(reader, name, bytes->size(), [lowest](std::string_view data) {
       if (data.size() < kBatchHeadBytes) return false;
       const uint64_t sequence = base::load_le64(data.data());
       return sequence >= lowest && sequence - lowest < kSequenceStepMax;
@@ -210,6 +226,7 @@ class Checker {
   Manifest manifest_;
   std::optional<uint64_t> next_sequence_;
   std::string torn_log_;
+  std::vector<TornRecord> torn_records_;
 };
 
 }  // namespace
