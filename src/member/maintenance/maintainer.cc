@@ -1,6 +1,7 @@
 #include "member/maintenance/maintainer.h"
 
 #include <algorithm>
+#include <utility>
 
 #include "base/failpoint/failpoint.h"
 #include "base/log.h"
@@ -283,7 +284,8 @@ void Maintainer::stop() {
     if (work->done) work->done(errors::stopped());
   }
   queue_.clear();
-  if (running_ != nullptr && running_->done) running_->done(errors::stopped());
+  // The helper thread may still use the task, so it stays. Its completion goes, or give_up() would run it again.
+  if (running_ != nullptr && running_->done) std::exchange(running_->done, nullptr)(errors::stopped());
 }
 
 }  // namespace member

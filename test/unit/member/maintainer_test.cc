@@ -1,0 +1,237 @@
+// Background work on a store while something interrupts it: a long entry, a long read, a snapshot, a stop or a power cut.
+#include "member/maintenance/maintainer.h"
+
+#include <doctest/doctest.h>
+
+#include <optional>
+
+#include "member/engine_commits.h"
+#include "member/errors.h"
+#include "member/maintenance/database_export.h"
+#include "member/maintenance/defragmenter.h"
+#include "storage/leveldb/leveldb_engine.h"
+#include "unit/member/replication_world.h"
+#include "unit/mvcc/fixture.h"
+#include "unit/quiet_log.h"
+
+namespace maintainer_test {
+namespace {
+
+using base::Result;
+using base::Status;
+using namespace std::chrono_literals;
+
+struct MaintainedStore final : member::EngineCommits::Owner, member::Maintainer::Owner {
+  MaintainedStore() { open(); }
+  void open() {
+    auto opened = storage::LevelDbEngine::open(machine.disk, "/data/store");
+    REQUIRE(opened.ok());
+    engine = std::move(*opened);
+    db.store.reset();
+    db.backend = std::make_unique<storage::Backend>(*engine, storage::BackendOptions{.commit_bytes_max = 4096});
+    db.open();
+    commits.emplace(*db.backend, machine.environment, *this);
+    maintainer.emplace(machine.config, machine.environment, *db.store, *commits, *this);
+  }
+  void cut_power_and_open() {
+    time.loop.clear();
+    maintainer.reset();
+    db.store.reset();
+    db.backend.reset();
+    machine.disk.lose_power_after(0);
+    engine.reset();
+    machine.disk.power_cut(time.rng);
+    open();
+  }
+  // Writes revisions 2 to 6.
+  void write_history() {
+    for (int i = 2; i <= 6; ++i) db.put("key", std::to_string(i));
+  }
+  void request_hash() {
+    maintainer->hash_kv(0, [this](const Result<member::HashAnswer>& answer) { hashes.push_back(answer); });
+  }
+
+  bool may_commit() const override { return !mid_entry; }
+  bool may_go_ahead() const override { return mid_entry; }
+  bool awaits_commit() const override { return false; }
+  base::Index saved_index() const override { return commits->index(); }
+  void on_committed(base::Index, base::Term) override { maintainer->on_commit(); }
+  void on_went_ahead() override { ++writes_ahead; }
+  bool is_mid_entry() const override { return mid_entry; }
+  std::unique_ptr<mvcc::Task> prepare_compaction() override { return nullptr; }
+  void on_compacted() override {}
+  uint64_t db_size_bytes() const override { return 0; }
+  uint64_t db_size_in_use_bytes() const override { return 0; }
+
+  const QuietLog quiet;
+  replication_test::Time time;
+  replication_test::Machine machine{time};
+  std::unique_ptr<storage::LevelDbEngine> engine;
+  mvcc_test::Fixture db;
+  std::optional<member::EngineCommits> commits;
+  std::optional<member::Maintainer> maintainer;
+  std::vector<Result<member::HashAnswer>> hashes;
+  bool mid_entry = false;
+  int writes_ahead = 0;
+};
+
+TEST_CASE("maintainer: a snapshot waits for the running read, fails the hashes, and later hashes are of the new store") {
+  MaintainedStore world;
+  world.write_history();
+  Status running;
+  world.maintainer->hash_database([&running](const Result<member::DatabaseHashAnswer>& answer) { running = answer.status(); });
+  world.request_hash();
+  world.request_hash();
+  bool held = false;
+  world.maintainer->hold([&held] { held = true; });
+  CHECK_FALSE(held);
+  REQUIRE(world.time.run_until([&held] { return held; }));
+  world.maintainer->give_up();
+  CHECK(running.text() == member::errors::leader_changed().text());
+  REQUIRE(world.hashes.size() == 2);
+  for (const auto& hash : world.hashes) CHECK(hash.status().text() == member::errors::leader_changed().text());
+  world.db.put("key", "from the snapshot");
+  world.maintainer->resume();
+  world.request_hash();
+  REQUIRE(world.time.run_until([&world] { return world.hashes.size() == 3; }));
+  REQUIRE(world.hashes.back().ok());
+  CHECK(world.hashes.back()->hash == world.db.hash(0)->hash);
+}
+
+TEST_CASE("maintainer: a stop during the installation of a snapshot answers each hash once") {
+  MaintainedStore world;
+  world.write_history();
+  world.request_hash();
+  world.request_hash();
+  bool held = false;
+  world.maintainer->hold([&held] { held = true; });
+  world.maintainer->stop();
+  REQUIRE(world.time.run_until([&held] { return held; }));
+  world.maintainer->give_up();
+  world.maintainer->resume();
+  world.time.run_for(1s);
+  CHECK(world.hashes.size() == 2);
+  for (const auto& hash : world.hashes) CHECK(hash.status().text() == member::errors::stopped().text());
+}
+
+TEST_CASE("maintainer: a compaction erases nothing while a read holds an older revision") {
+  MaintainedStore world;
+  world.write_history();
+  const std::vector<std::string> rows = world.db.rows();
+  bool compacted = false;
+  {
+    const mvcc::Store::Hold hold(*world.db.store, 3);
+    REQUIRE(world.db.store->compact(6).ok());
+    world.maintainer->on_compaction();
+    world.maintainer->when_compacted([&compacted](const Status& status) { compacted = status.ok(); });
+    world.time.run_for(1s);
+    CHECK_FALSE(compacted);
+    CHECK(world.db.store->versions() == rows.size());
+    CHECK(world.db.rows() == rows);
+  }
+  REQUIRE(world.time.run_until([&compacted] { return compacted; }));
+  world.cut_power_and_open();
+  CHECK(world.db.rows() == std::vector{rows.back()});
+}
+
+TEST_CASE("maintainer: a hash of the database waits for the end of a partly applied entry") {
+  MaintainedStore world;
+  std::vector<uint32_t> sums;
+  const auto note = [&sums](const Result<member::DatabaseHashAnswer>& answer) {
+    REQUIRE(answer.ok());
+    CHECK(answer->current_revision == 2);
+    sums.push_back(answer->hash);
+  };
+  mvcc::Store::WriteTxn write(*world.db.store);
+  write.put("a", "1", base::LeaseId());
+  world.mid_entry = true;
+  world.maintainer->hash_database(note);
+  world.time.run_for(1s);
+  CHECK(sums.empty());
+  write.put("b", "2", base::LeaseId());
+  write.commit();
+  world.mid_entry = false;
+  world.maintainer->hash_database(note);
+  REQUIRE(world.time.run_until([&sums] { return sums.size() == 2; }));
+  CHECK(sums[0] == sums[1]);
+}
+
+TEST_CASE("maintainer: an export that outlives the store fails and yields no more bytes") {
+  MaintainedStore world;
+  world.write_history();
+  const auto database = world.maintainer->open_export();
+  REQUIRE(database.ok());
+  (*database)->step();
+  world.cut_power_and_open();
+  (*database)->step();
+  CHECK((*database)->status().code() == base::Code::kUnavailable);
+  CHECK((*database)->buffer().empty());
+}
+
+TEST_CASE("engine commits: rows written ahead of a long entry survive a power cut only with its commit") {
+  for (const bool finishes : {false, true}) {
+    CAPTURE(finishes);
+    MaintainedStore world;
+    world.write_history();
+    REQUIRE(world.db.backend->commit_now().ok());
+    const std::vector<std::string> before = world.db.rows();
+    {
+      mvcc::Store::WriteTxn write(*world.db.store);
+      world.mid_entry = true;
+      for (int i = 0; i < 50; ++i) write.put("key" + std::to_string(i), std::string(200, 'v'), base::LeaseId());
+      world.commits->schedule();
+      REQUIRE(world.time.run_until([&world] { return world.writes_ahead == 1; }));
+      REQUIRE(world.engine->compact("", "").ok());  // They are on disk now.
+      write.put("last", "v", base::LeaseId());
+      write.commit();
+      world.mid_entry = false;
+    }
+    const std::vector<std::string> after = world.db.rows();
+    REQUIRE(after.size() == before.size() + 51);
+    if (finishes) {
+      world.commits->set_applied(base::Index(9), base::Term(1));
+      world.commits->schedule();
+      world.time.run_for(1s);
+    }
+    world.cut_power_and_open();
+    CHECK(world.db.rows() == (finishes ? after : before));
+    REQUIRE(world.commits->recover().ok());
+    CHECK(world.commits->index() == base::Index(finishes ? 9 : 0));
+  }
+}
+
+TEST_CASE("defragmenter: it starts by itself only above its thresholds, and keeps the live rows") {
+  for (const bool at_start : {false, true}) {
+    CAPTURE(at_start);
+    MaintainedStore world;
+    for (int i = 0; i < 200; ++i) world.db.put("key", std::string(500, 'v'));
+    REQUIRE(world.db.backend->commit_now().ok());
+    REQUIRE(world.engine->compact("", "").ok());
+    world.db.compact(world.db.store->current_revision());
+    REQUIRE(world.db.backend->commit_now().ok());
+    const std::vector<std::string> rows = world.db.rows();
+    const auto stored_bytes = [&world] { return world.engine->range_bytes("f", "g"); };
+    const uint64_t before = stored_bytes();
+
+    world.machine.config.bootstrap_defrag_threshold_megabytes = 2;
+    uint64_t dead_bytes = (at_start ? uint64_t{2} << 20 : member::kDeadBytesMax) - 1;
+    member::Defragmenter defragmenter(world.machine.environment, world.machine.config, *world.engine,
+                                      {.size_bytes = [&dead_bytes] { return dead_bytes; },
+                                       .in_use_bytes = [] { return uint64_t{0}; },
+                                       .when_compacted = [](const member::Defragmenter::Done& done) { done(Status()); }});
+    const auto run = [&] {
+      at_start ? defragmenter.run_at_start() : defragmenter.run_if_worth();
+      world.time.run_for(10s);
+    };
+    run();
+    CHECK(stored_bytes() == before);
+    ++dead_bytes;
+    run();
+    CHECK(stored_bytes() < before / 10);
+    world.cut_power_and_open();
+    CHECK(world.db.rows() == rows);
+  }
+}
+
+}  // namespace
+}  // namespace maintainer_test
