@@ -436,12 +436,18 @@ void Leases::find_here(LeaseId id, bool with_keys, FoundDone done) {
     };
     if (!more()) return done(std::move(*collected));
     // Keys that are attached or detached meanwhile may or may not be listed.
+    const auto is_complete = std::make_shared<bool>(false);
     parts_.turns.add_long(
-        [more] {
+        [more, is_complete] {
           while (!base::Fiber::cancelled() && more()) base::Fiber::worked(kKeysStep / 4);
+          *is_complete = !base::Fiber::cancelled();
         },
         [this] { return !parts_.is_stopping(); },
-        [this, done, collected] { parts_.is_stopping() ? done(errors::stopped()) : done(std::move(*collected)); });
+        [this, done, collected, is_complete] {
+          if (parts_.is_stopping()) return done(errors::stopped());
+          // A received snapshot cancels the listing. The caller then retries.
+          *is_complete ? done(std::move(*collected)) : done(errors::not_primary());
+        });
   });
 }
 
