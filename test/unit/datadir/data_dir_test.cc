@@ -172,7 +172,7 @@ TEST_CASE("data dir: without the snap directory the store is rebuilt from a comp
   REQUIRE(io::remove_tree(restored, folder).ok());
   const auto files = files_of(restored, kDataDir);
   const Status refused = start(restored).status();
-  CHECK(refused.text().find("goes on from entry 3") != std::string_view::npos);
+  CHECK(refused.text().find("starts only after entry 3") != std::string_view::npos);
   CHECK(files_of(restored, kDataDir) == files);
   REQUIRE(restored.make_dir(folder).ok());
   CHECK(start(restored).ok());
