@@ -209,7 +209,11 @@ class Gateway(unittest.TestCase):
             with socket.create_connection(endpoint(self.url), timeout=10) as client:
                 body = json.dumps({"create_request": {"key": b64("gone")}}).encode()
                 client.sendall(b"POST /v3/watch HTTP/1.1\r\nHost: x\r\nContent-Length: %d\r\n\r\n%s" % (len(body), body))
-                self.assertIn(b"created", client.recv(65536))
+                received = b""
+                while b"created" not in received:  # The headers may arrive alone.
+                    more = client.recv(65536)
+                    self.assertTrue(more, received)
+                    received += more
         deadline = time.monotonic() + harness.COMMAND_SECONDS_MAX
         while True:
             watchers = [line for line in self.member.get("/metrics")[2].decode().splitlines()
