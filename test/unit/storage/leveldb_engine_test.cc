@@ -11,7 +11,6 @@
 #include <cstdlib>
 #include <filesystem>
 #include <functional>
-#include <future>
 #include <map>
 #include <span>
 #include <string>
@@ -29,8 +28,9 @@
 #include "storage/leveldb/leveldb_rows.h"
 #include "storage/memory_engine.h"
 #include "storage/salvage/overlay_engine.h"
-#include "wire/codec.h"
 #include "unit/quiet_log.h"
+#include "unit/storage/wait_for_merges.h"
+#include "wire/codec.h"
 
 using base::Code;
 using base::Rng;
@@ -296,22 +296,6 @@ TEST_CASE("leveldb: what a merge left that found no room is in the way of no sta
   WriteBatch more;
   more.put("one", "more");
   CHECK(engine->write(more, true).ok());
-}
-
-// LevelDB works in the background on one thread of its own, a step at a time: what is asked for here comes behind a step.
-void wait_for_merges() {
-  constexpr int kStepsMax = 20;
-  for (int step = 0; step < kStepsMax; ++step) {
-    auto* const reached = new std::promise<void>;
-    const std::future<void> behind = reached->get_future();
-    leveldb::Env::Default()->Schedule(
-        [](void* argument) {
-          const std::unique_ptr<std::promise<void>> here(static_cast<std::promise<void>*>(argument));
-          here->set_value();
-        },
-        reached);
-    behind.wait();
-  }
 }
 
 // LevelDB alone would merge most of what it has at once, and write all of that before it removes any.

@@ -16,6 +16,7 @@
 #include "storage/wal/remains.h"
 #include "storage/wal/wal.h"
 #include "unit/quiet_log.h"
+#include "unit/storage/wait_for_merges.h"
 
 using base::Index;
 using base::Rng;
@@ -57,6 +58,8 @@ void fill(io::Disk& disk, Rng& rng, std::vector<Model>& models, int writes = 60)
       }
     }
     REQUIRE((*engine)->write(batch, true).ok());
+    // A compaction that the close interrupts would leave half a table. One write starts at most a flush and two compactions.
+    wait_for_merges(/*steps_max=*/3);
     models.push_back(model);
     if (i == writes / 2) REQUIRE((*engine)->compact("", "").ok());
     if (i == writes / 3) REQUIRE((*engine)->compact("f", "g").ok());
