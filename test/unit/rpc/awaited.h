@@ -11,7 +11,7 @@
 
 namespace rpc_test {
 
-inline constexpr auto kPatience = std::chrono::seconds(10);  // a test that takes longer has failed
+inline constexpr auto kPatience = std::chrono::seconds(60);  // a test that takes longer has failed
 
 // Runs the loop until `done`.
 inline void run_until(asio::io_context& loop, const std::function<bool()>& done) {

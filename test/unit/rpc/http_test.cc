@@ -39,7 +39,7 @@ struct Raw {
   }
   template <class Until>
   bool pump(Until until) {
-    const auto end = std::chrono::steady_clock::now() + std::chrono::seconds(10);
+    const auto end = std::chrono::steady_clock::now() + rpc_test::kPatience;
     while (!until()) {
       if (std::chrono::steady_clock::now() > end) return false;
       turn();

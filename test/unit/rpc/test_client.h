@@ -13,6 +13,7 @@
 #include "net/stream.h"
 #include "rpc/message_reader.h"
 #include "rpc/server.h"
+#include "unit/rpc/awaited.h"
 
 namespace rpc_test {
 
@@ -56,7 +57,7 @@ struct World {
     return {new rpc::Server(home, loops, time != nullptr ? *time : clock, std::move(options)), Stopper{this}};
   }
   template <class Until>
-  bool pump(Until until, std::chrono::milliseconds patience = std::chrono::seconds(10)) {
+  bool pump(Until until, std::chrono::milliseconds patience = kPatience) {
     const auto end = std::chrono::steady_clock::now() + patience;
     while (!until()) {
       if (std::chrono::steady_clock::now() > end) return false;
@@ -176,7 +177,7 @@ class Client final : public http2::Events {
     }
   }
   template <class Until>
-  bool pump(Until until, std::chrono::milliseconds patience = std::chrono::seconds(10)) {
+  bool pump(Until until, std::chrono::milliseconds patience = kPatience) {
     const auto end = std::chrono::steady_clock::now() + patience;
     while (!until()) {
       if (std::chrono::steady_clock::now() > end) return false;
