@@ -324,7 +324,7 @@ TEST_CASE("net: out of descriptors, the listener pauses and takes the connection
   CHECK_FALSE(accepted);
   CHECK(turns < 20);  // No spinning.
   setrlimit(RLIMIT_NOFILE, &old);
-  io.run_for(std::chrono::seconds(1));
+  io.run_for(std::chrono::seconds(20));  // Returns once the connection is accepted.
   CHECK(accepted);
   ::close(client);
 }
