@@ -29,9 +29,10 @@ TEST_CASE("member client: an unreachable URL leaves time for the next") {
   const base::RealClock clock;
   cluster::HttpMemberClient client(loop, clock);
   cluster::Member member;
-  member.peer_urls = {url_of(silent), url_of(there)};
+  member.peer_urls.assign(60, url_of(there));  // The first one's share of the timeout is a second.
+  member.peer_urls.front() = url_of(silent);
   std::optional<base::Result<peer::Answer>> answer;
-  client.ask(member, {}, std::chrono::seconds(3), [&](base::Result<peer::Answer> got) {
+  client.ask(member, {}, std::chrono::seconds(60), [&](base::Result<peer::Answer> got) {
     answer = std::move(got);
     loop.stop();
   });
