@@ -93,7 +93,7 @@ class Leases(unittest.TestCase):
         self.assertEqual(first[3], [100])
         self.assertEqual(self.grant(-7, 5)[3], [LEAST])
         self.assertEqual(self.grant(0, -9)[2], [-9])
-        self.assertIsNone(self.grant(10, 5), "the id is in use")
+        self.assertIsNone(self.grant(10, lease), "the id is in use")
         self.assertIsNone(self.grant(9_000_000_001))
         self.assertEqual(self.grant(9_000_000_000, 6)[3], [9_000_000_000])
         for key in (b"b", b"a", b"c"):
