@@ -111,11 +111,11 @@ class Semantics(WatchStreams):
         self.assertEqual([watch.next().id, watch.next().id], [1, 1])
 
     def test_progress_by_time_only_to_the_silent(self):
-        watch = self.watch(create(b"quiet", progress=True), create(b"quiet"))
+        watch = self.watch(create(b"quiet"), create(b"quiet", progress=True))  # no progress before both are created
         self.assertTrue(watch.next().created and watch.next().created)
         for _ in range(2):
             response = watch.next()
-            self.assertEqual((response.id, response.events, response.created), (0, [], False))
+            self.assertEqual((response.id, response.events, response.created), (1, [], False))
             self.assertGreater(response.revision, 0)
 
     def test_a_closed_half_still_hears(self):
