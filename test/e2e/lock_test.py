@@ -217,14 +217,15 @@ class Locks(unittest.TestCase):
 
 class Elsewhere(unittest.TestCase):
     def test_a_lock_outlives_the_leader(self):
-        with harness.Cluster(*FAST) as cluster:
+        # A stall must not cause an election. The one after the kill starts without waiting for the timeout.
+        with harness.Cluster("--election-timeout=4000") as cluster:
             def ask(member, path, body):
                 return json.loads(member.get("/v3/" + path, "POST", json.dumps(body))[2])
 
             def keys():
                 return cluster.ctl("get", "--prefix", "l/", "--keys-only").stdout.split()
             leader = cluster.leader()
-            held_at, waits_at = cluster.followers()
+            held_at, waits_at = (member for member in cluster.members if member is not leader)
             leases = [ask(held_at, "lease/grant", {"TTL": 100})["ID"] for _ in range(2)]
             held = ask(held_at, "lock/lock", {"name": text("l"), "lease": leases[0]})
             waiting = Call(waits_at, "lock/lock", {"name": text("l"), "lease": leases[1]})

@@ -40,7 +40,7 @@ class OldManual(unittest.TestCase):
             self.assertIn("http://127.0.0.1:2", member.ctl("member", "list").stdout)
 
     def test_load_on_the_leader(self):
-        with harness.Cluster() as cluster:
+        with harness.Cluster("--election-timeout=5000") as cluster:  # the leader outlasts a stall
             leader = cluster.leader()
             command = [harness.BIN / "benchmark", f"--endpoints={cluster.endpoints()}", "--target-leader", "--conns=1",
                        "--clients=1", "put", "--key-size=8", "--sequential-keys", "--total=50", "--val-size=256"]
