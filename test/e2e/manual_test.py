@@ -184,6 +184,7 @@ class Manual(unittest.TestCase):
         self.values[EXAMPLE_ID] = self.member_id(self.shell("etcdctl member list"), self.hosts[4].peer)
         self.once_accepted(*block("promote"))
         self.assertNotIn("true", self.shell("etcdctl member list"))
+        self.once_accepted("etcdctl --endpoints http://10.0.0.4:2379 get first")  # refused until m4 has applied its promotion
         self.assertEqual(self.get("first", 4), "value")
 
     def test_migration(self):
