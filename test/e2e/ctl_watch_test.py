@@ -70,8 +70,10 @@ class Watch(unittest.TestCase):
     def test_from_now_means_nothing_from_before_whatever_restarts(self):
         with harness.Member() as member:
             member.ctl("put", "k", "before")
-            with Running(member, "watch", "k") as watch:
-                harness.wait_until("the watch is there", lambda: "etcd_debugging_mvcc_watcher_total 1\n" in
+            with Running(member, "watch", "-i") as watch:
+                watch.type("watch k")
+                watch.type("watch other")  # The client sends it once it has the response to the first.
+                harness.wait_until("the watches are there", lambda: "etcd_debugging_mvcc_watcher_total 2\n" in
                                    member.get("/metrics")[2].decode())
                 member.restart()
                 member.ctl("put", "k", "after")
