@@ -61,7 +61,7 @@ class Scripts(unittest.TestCase):
 
 class OwnMember(unittest.TestCase):
     def test_passwords_on_standard_input(self):
-        with harness.Member() as member:
+        with harness.Member("--bcrypt-cost=4") as member:
             def user(command, name, text):
                 return member.ctl("user", command, name, "--interactive=false", stdin=text, check=False)
             self.assertEqual(user("add", "ann", "correct horse battery\r\n").returncode, 0)

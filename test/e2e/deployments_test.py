@@ -103,7 +103,7 @@ class Deployments(unittest.TestCase):
 
     def test_bitnami(self):
         """The client commands that its scripts run, and the output that they expect."""
-        with harness.Member(environment={"ETCD_ON_K8S": "no", "ALLOW_NONE_AUTHENTICATION": "no"}) as member:
+        with harness.Member("--bcrypt-cost=4", environment={"ETCD_ON_K8S": "no", "ALLOW_NONE_AUTHENTICATION": "no"}) as member:
             self.assertIn("Authentication Status: false", member.ctl("auth", "status").stdout)
             member.ctl("user", "add", "root", "--interactive=false", stdin="secret\n")
             member.ctl("user", "grant-role", "root", "root")

@@ -248,7 +248,7 @@ class Manual(unittest.TestCase):
         self.assertEqual((done.stdout + done.stderr).count(" is healthy"), 3, done.stderr)
 
     def test_users_and_audit_log(self):
-        self.start_alone(block("audit-settings"))
+        self.start_alone([*block("audit-settings"), "ETCD_BCRYPT_COST=4"])
         for command in block("users"):
             self.shell(command, stdin="secret\nsecret\n")
         self.shell("etcdctl --user app:secret put /app/a value")

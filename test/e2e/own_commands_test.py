@@ -239,7 +239,7 @@ class OwnCommands(unittest.TestCase):
                          (1, "Error: etcdserver: mvcc: required revision has been compacted"))
 
     def test_diff_of_what_a_user_may_read(self):
-        with harness.Member(*FAST) as member:
+        with harness.Member("--bcrypt-cost=4", *FAST) as member:
             member.ctl("put", "/app/x", "1")
             for words in (["user", "add", "root:r"], ["user", "add", "ann:a"], ["role", "add", "app"],
                           ["role", "grant-permission", "app", "read", "/app/", "--prefix"],
