@@ -346,10 +346,11 @@ class Tls(unittest.TestCase):
             install(pairs[1], second.file)
             self.assertEqual(version_page(member.client_url, new), 200)
             self.refused(member, old, "signed by unknown authority")
+            seen = len(member.log.lines)
             with open(live["crt"], "w", encoding="ascii") as file:
                 file.write("half a fi")
             self.assertEqual(version_page(member.client_url, new), 200)
-            self.assertIn("keeping the previous ones", member.log.text())
+            self.assertIsNotNone(member.log.wait_for("keeping the previous ones", REQUEST_SECONDS_MAX, seen))
 
     def test_who_says_nothing(self):
         with TlsMember(*self.flags()) as member:
