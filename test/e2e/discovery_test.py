@@ -14,7 +14,7 @@ import urllib.parse
 import certificates
 import dns_server
 import harness
-from harness import free_port, wait_until
+from harness import wait_until
 
 SIZE = "/_etcd/registry/{}/_config/size"
 FORM = {"Content-Type": "application/x-www-form-urlencoded"}
@@ -190,12 +190,13 @@ class Discovery(unittest.TestCase):
             self.assertIn(f"http://infra0.example.test:{port}", member.ctl("member", "list").stdout)
 
     def test_a_service_that_is_away_is_asked_again(self):
-        port = free_port()
-        waiting, = self.made(founder("a", f"--discovery=http://127.0.0.1:{port}/v2/keys/t"))
-        waiting.launch()
-        self.assertTrue(waiting.log.wait_for("retry connecting to discovery service", harness.START_SECONDS_MAX))
-        with harness.Member("--enable-v2", client_url=f"http://127.0.0.1:{port}") as service:
-            service.get("/v2/keys/t/_config/size", "PUT", "value=1", FORM)
+        with harness.Member("--enable-v2") as service:
+            service.get("/v2/keys/t/_config/size", "PUT", "value=1", FORM)  # first, because a missing size is a final error
+            service.stop()
+            waiting, = self.made(founder("a", f"--discovery={service.client_url}/v2/keys/t"))
+            waiting.launch()
+            self.assertTrue(waiting.log.wait_for("retry connecting to discovery service", harness.START_SECONDS_MAX))
+            service.start()
             self.assertTrue(waiting.log.wait_for(harness.READY, harness.START_SECONDS_MAX), waiting.log.text())
 
 
