@@ -174,8 +174,9 @@ class Discovery(unittest.TestCase):
                         start_all(members)
                         self.assertEqual(members[0].ctl("member", "list").stdout.count("https://localhost"), 2)
                         continue
+                    # Failed probes are logged once in 30 s, so the first one must reach the peer.
+                    self.assertTrue(members[1].launch().log.wait_for("serving peer traffic", harness.START_SECONDS_MAX))
                     members[0].launch()
-                    members[1].launch()
                     self.assertTrue(members[0].log.wait_for("not example.test", harness.START_SECONDS_MAX),
                                     members[0].log.text())
 
