@@ -248,7 +248,7 @@ class OneMember(unittest.TestCase):
 
 class ThreeMembers(unittest.TestCase):
     def test_tokens_and_their_ends_are_known_everywhere(self):
-        with Cluster(CHEAP) as cluster:
+        with Cluster(CHEAP, "--election-timeout=5000") as cluster:  # a short stall causes no election
             root = enable(cluster.members[0])
             ann = with_reader(root)
             root.put("b", "1")

@@ -40,7 +40,7 @@ class PeerTls(unittest.TestCase):
         client = self.ca.sign("client", "client", usage="clientAuth")
         flags = self.flags(server, None, f"--peer-client-cert-file={client[0]}", f"--peer-client-key-file={client[1]}",
                            "--peer-cert-allowed-cn=server,client", "--snapshot-count=20", "--snapshot-catchup-entries=5",
-                           "--strict-reconfig-check=false")
+                           "--strict-reconfig-check=false", "--election-timeout=5000")  # a short stall causes no election
         with Cluster(*flags, peer_scheme="https") as cluster:
             for i, member in enumerate(cluster.members):
                 cluster.put(f"key{i}", f"value{i}", at=member)
