@@ -155,7 +155,7 @@ class OneMember(unittest.TestCase):
         self.addCleanup(member.remove)
         key = member.root / "key"
         key.write_text("a secret for tokens")
-        member.flags += [f"--auth-token=jwt,sign-method=HS256,priv-key={key},ttl=2s"]
+        member.flags += [f"--auth-token=jwt,sign-method=HS256,priv-key={key},ttl=4s"]
         root = enable(member.start())
         root.ask("lease/grant", TTL=100, ID=7)
         extra = [(b"token", root.token.encode())]
