@@ -10,7 +10,7 @@ import termios
 import unittest
 
 import harness
-from auth_client import User, enable
+from auth_client import User, enable, text
 from ctl_watch_test import Running
 
 CHEAP = "--bcrypt-cost=4"
@@ -86,19 +86,19 @@ class Tokens(unittest.TestCase):
         enable(member.start())
         user = ["--user=root:root"]
         with Running(member, *user, "watch", "-i") as watch:
-            watch.type("watch a")
             root = User(member, "root", "root")
+
+            def seen(key, value):
+                root.log_in()
+                refusal = root.refusal("kv/put", key=text(key), value=text(value))
+                self.assertIn(refusal, (None, TOKEN_ENDS))  # a token may last only one second
+                return watch.output.wait_for(value, 0.1)
+            watch.type("watch a")
+            harness.wait_until("the first watch", lambda: seen("a", "early"))
             harness.wait_until("a token ends", lambda: root.refusal("kv/put", key="YQ==") == TOKEN_ENDS)
             watch.type("watch b")  # on the stream that began with the old one
-            root.log_in()
-            root.put("a")
-            watch.expect("PUT")
-
-            def seen():
-                root.log_in()
-                root.put("b", "late")
-                return watch.output.wait_for("late", 0.1)
-            harness.wait_until("the second watch", seen)
+            harness.wait_until("the first watch goes on", lambda: seen("a", "still"))
+            harness.wait_until("the second watch", lambda: seen("b", "late"))
         benchmark = harness.CTL.removesuffix("etcdctl") + "benchmark"
         done = subprocess.run([benchmark, f"--endpoints={member.client_url}", *user, "--clients=4", "put", "--total=150",
                                "--rate=50"], capture_output=True, text=True, env=harness.clean_environment(), check=True)
