@@ -6,6 +6,7 @@ import base64
 import hashlib
 import hmac
 import json
+import statistics
 import subprocess
 import time
 import unittest
@@ -127,13 +128,14 @@ class Strangers(unittest.TestCase):
                 return sum(int(thread.read_text().split()[0])
                            for thread in Path(f"/proc/{member.process.pid}/task").glob("*/schedstat"))
 
-            def cost(name):  # its cost, independent of machine load
+            def cost(name, number):
                 before = cpu_ns()
-                for number in range(4):
-                    with self.assertRaisesRegex(Refused, FAILED):
-                        User(member, name, f"wrong {number}")
+                with self.assertRaisesRegex(Refused, FAILED):
+                    User(member, name, f"wrong {number}")
                 return cpu_ns() - before
-            known, unknown = cost("root"), cost("nobody")
+            # In turns, because CPU time also varies with the load on a shared core.
+            costs = [(cost("root", number), cost("nobody", number)) for number in range(4)]
+            known, unknown = map(statistics.median, zip(*costs))
             self.assertLess(max(known, unknown), 2 * min(known, unknown))  # without a hash it would be one to fifty
 
     def test_a_crowd_of_wrong_logins(self):
