@@ -36,6 +36,7 @@
 #include "member/watch/leader_guard.h"
 #include "member/watch/watchers.h"
 #include "membership.pb.h"
+#include "mvcc/task.h"
 #include "storage/keyspace.h"
 #include "storage/leveldb/seal.h"
 #include "storage/recovery_advice.h"
@@ -156,6 +157,20 @@ Leases::Parts lease_parts(Node& node) {
               }};
 }
 
+IndexKeeper::Hooks index_hooks(Node& node) {
+  return {.run_task = [&node](std::unique_ptr<mvcc::Task> task) { node.maintainer().run(std::move(task)); },
+          .request_commit = [&node] { node.commits().renew(); },
+          .are_watchers_busy = [&node] { return node.watchers().is_busy(); },
+          .is_stopping = [&node] { return node.stopping(); },
+          .on_rebuilt = [&node](const Status& damage) { node.repair().on_file_replaced("rebuilt the index", damage); }};
+}
+
+Defragmenter::Hooks defragmenter_hooks(Node& node) {
+  return {.size_bytes = [&node] { return node.db_size_bytes(); },
+          .in_use_bytes = [&node] { return node.db_size_in_use_bytes(); },
+          .when_compacted = [&node](Defragmenter::Done done) { node.maintainer().when_compacted(std::move(done)); }};
+}
+
 }  // namespace
 
 Node::Node(const cluster::Config& config, Environment environment, datadir::DataDir& data)
@@ -236,7 +251,7 @@ Status Node::recover_store() {
   watchers_ = std::make_unique<Watchers>(environment_, config_, *store_, admission_->budget()->watch_bytes_max());
   checksums_.set_next(watchers_.get());
   store_->set_observer(&checksums_);
-  index_ = std::make_unique<IndexKeeper>(*this);
+  index_ = std::make_unique<IndexKeeper>(environment_, *store_, config_.member_dir(), index_hooks(*this));
   base::Result<std::unique_ptr<lease::LessorImage>> leases = Status(base::Code::kInternal, "not read");
   std::unique_ptr<mvcc::StoreImage> image;
   {
@@ -267,7 +282,7 @@ void Node::create_parts() {
       backend_, *store_, alarms_, membership_, *v2_store_, checksums_, waiters_, metrics(), environment_.loop.clock()};
   applier_ = std::make_unique<Applier>(parts, static_cast<Applier::Owner&>(*this));
   maintainer_ = std::make_unique<Maintainer>(config_, environment_, *store_, commits_, static_cast<Maintainer::Owner&>(*this));
-  defragmenter_ = std::make_unique<Defragmenter>(*this);
+  defragmenter_ = std::make_unique<Defragmenter>(environment_, config_, *engine_, defragmenter_hooks(*this));
   auto_compactor_ = std::make_unique<AutoCompactor>(config_, environment_.loop, *store_, *this);
   corruption_checker_ = std::make_unique<CorruptionChecker>(config_, environment_, membership_, *store_, *maintainer_, *this);
   quota_ =

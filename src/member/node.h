@@ -277,7 +277,7 @@ class Node final : public Consensus,
   std::unique_ptr<IndexKeeper> index_;
   std::unique_ptr<Maintainer> maintainer_;
   std::unique_ptr<Defragmenter> defragmenter_;
-  ValueLogGc value_log_gc_{*this};
+  ValueLogGc value_log_gc_{environment_, *engine_, [this] { return store_->statistics().put_bytes; }};
   Health health_;
   std::unique_ptr<SelfRepair> repair_;
   std::unique_ptr<DiskLiveness> disk_liveness_;

@@ -15,8 +15,6 @@
 
 namespace member {
 
-class Node;
-
 inline constexpr uint64_t kDefragmentSliceBytes = 8u << 20;
 // Less dead space than this plus a sixteenth of the space in use is not worth a rewrite.
 inline constexpr uint64_t kDeadBytesKept = 1u << 20;
@@ -41,7 +39,6 @@ class Defragmenter {
 
   // `environment`, `config` and `engine` outlive this object.
   Defragmenter(const Environment& environment, const cluster::Config& config, storage::Engine& engine, Hooks hooks);
-  explicit Defragmenter(Node& node);
   ~Defragmenter();
   Defragmenter(const Defragmenter&) = delete;
   Defragmenter& operator=(const Defragmenter&) = delete;

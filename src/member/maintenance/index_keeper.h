@@ -19,8 +19,6 @@ class Task;
 
 namespace member {
 
-class Node;
-
 class IndexKeeper {
  public:
   struct Hooks {
@@ -36,7 +34,6 @@ class IndexKeeper {
 
   // `dir` holds the files. `environment` and `store` outlive this object.
   IndexKeeper(const Environment& environment, const mvcc::Store& store, std::string dir, Hooks hooks);
-  explicit IndexKeeper(Node& node);
   ~IndexKeeper();
   IndexKeeper(const IndexKeeper&) = delete;
   IndexKeeper& operator=(const IndexKeeper&) = delete;

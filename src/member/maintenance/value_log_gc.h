@@ -12,13 +12,10 @@
 
 namespace member {
 
-class Node;
-
 class ValueLogGc {
  public:
   // `put_bytes` returns the total size of all puts so far. `environment` and `engine` outlive this object.
   ValueLogGc(const Environment& environment, storage::Engine& engine, std::function<uint64_t()> put_bytes);
-  explicit ValueLogGc(Node& node);
 
   // Starts a collection unless one is running. Call it after rows were erased.
   void look();
