@@ -29,7 +29,9 @@ class NodeDriverHost final : public RaftDriver::Host {
     return backend.commit_running() && backend.pending_bytes() >= 2 * storage::BackendOptions().commit_bytes_max;
   }
 
-  base::Result<std::unique_ptr<peer::SnapshotBody>> open_snapshot() override { return open_snapshot_body(node_); }
+  base::Result<std::unique_ptr<peer::SnapshotBody>> open_snapshot() override {
+    return open_snapshot_body(node_.maintainer(), node_.divergence(), node_.environment().helper);
+  }
   void install_snapshot(const raft::Snapshot& snapshot, std::string path, std::function<void()> done) override {
     node_.install_snapshot(snapshot.index, snapshot.term, std::move(path), std::move(done));
   }

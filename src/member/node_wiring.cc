@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "member/node.h"
+#include "member/repair/snapshot_donor.h"
 
 namespace member {
 
@@ -29,6 +30,20 @@ std::unique_ptr<AutoMember> make_auto_member(Node& node) {
                           .is_stopping = [&node] { return node.stopping(); },
                           .propose_conf_change = std::bind_front(&Node::propose_conf_change, &node)};
   return std::make_unique<AutoMember>(std::move(parts));
+}
+
+bool serve_repair_snapshot(asio::io_context& loop, Node& node, const std::shared_ptr<rpc::HttpCall>& call) {
+  const DonorParts parts{
+      .environment = node.environment(),
+      .membership = node.membership(),
+      .alarms = node.alarms(),
+      .health = node.health(),
+      .divergence = node.divergence(),
+      .maintainer = node.maintainer(),
+      .must_wait = [&node] { return node.is_mid_entry() && !node.stopping(); },
+      .has_applied = [&node](base::Index index) { return !node.installing() && node.applied_index() >= index; },
+      .term = [&node] { return node.term(); }};
+  return donate_snapshot(loop, parts, call);
 }
 
 }  // namespace member

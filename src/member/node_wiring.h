@@ -1,10 +1,12 @@
 // Creates the parts of a member that the Node does not own. Each receives only what it uses. Owner: core loop.
 #pragma once
 
+#include <asio.hpp>
 #include <memory>
 
 #include "member/auto_start/auto_member.h"
 #include "member/watch/watch_session.h"
+#include "rpc/server.h"
 
 namespace member {
 
@@ -12,5 +14,7 @@ class Node;
 
 std::shared_ptr<WatchSession> make_watch_session(Node& node, std::shared_ptr<rpc::ServerStream> stream, Caller caller);
 std::unique_ptr<AutoMember> make_auto_member(Node& node);
+// donate_snapshot() for this node, which must live as long as `loop` runs.
+bool serve_repair_snapshot(asio::io_context& loop, Node& node, const std::shared_ptr<rpc::HttpCall>& call);
 
 }  // namespace member

@@ -9,7 +9,7 @@
 #include "datadir/repair/damage_mark.h"
 #include "datadir/repair/snapshot_fetch.h"
 #include "member/leases.h"
-#include "member/repair/snapshot_donor.h"
+#include "member/node_wiring.h"
 #include "member/replication/raft_driver.h"
 #include "sim/files.h"
 #include "sim/sim_member.h"

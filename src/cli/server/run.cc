@@ -47,7 +47,6 @@
 #include "member/observe/request_log.h"
 #include "member/observe/traffic.h"
 #include "member/repair/self_repair.h"
-#include "member/repair/snapshot_donor.h"
 #include "member/replication/raft_driver.h"
 #include "member/replication/reconfiguration.h"
 #include "member/replication/snapshot_receiver.h"

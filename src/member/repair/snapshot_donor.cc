@@ -9,7 +9,6 @@
 #include "datadir/repair/snapshot_fetch.h"
 #include "member/await_worker.h"
 #include "member/maintenance/database_export.h"
-#include "member/node.h"
 #include "member/stall_detector.h"
 #include "net/spawn.h"
 #include "peer/transport.h"
@@ -37,30 +36,32 @@ void refuse_donation(rpc::HttpCall& call, int status, std::string_view why) {
 }
 
 // A copy of disputed data would create a majority for it.
-Status check_own_data(const Node& node) {
-  if (!node.health().failure().ok()) return node.health().failure();
-  const std::string doubt = node.divergence().state().text();
+Status check_own_data(const DonorParts& parts) {
+  if (!parts.health.failure().ok()) return parts.health.failure();
+  const std::string doubt = parts.divergence.state().text();
   if (!doubt.empty()) return Status(base::Code::kUnavailable, doubt);
-  for (const Alarm& alarm : node.alarms().all()) {
-    if (alarm.type == AlarmType::kCorrupt && alarm.member == node.id()) {
+  for (const Alarm& alarm : parts.alarms.all()) {
+    if (alarm.type == AlarmType::kCorrupt && alarm.member == parts.membership.self()) {
       return Status(base::Code::kUnavailable, "a CORRUPT alarm names this member");
     }
   }
   return {};
 }
 
-asio::awaitable<Status> stream_database(Node& node, std::shared_ptr<Donation> donation, std::shared_ptr<StallDetector> stall) {
+// `parts` lives in the frame of donate(), which awaits this.
+asio::awaitable<Status> stream_database(const DonorParts& parts, std::shared_ptr<Donation> donation,
+                                        std::shared_ptr<StallDetector> stall) {
   const Status abandoned(base::Code::kCancelled, "the receiver has stopped reading");
   for (bool more = true; more;) {
     if (donation->database == nullptr || donation->call->closed()) co_return abandoned;
     std::function<void()> step = [database = donation->database] { database->step(); };
-    co_await await_worker(node.environment().helper, std::move(step));
+    co_await await_worker(parts.environment.helper, std::move(step));
     DatabaseExport& database = *donation->database;
     if (!database.status().ok()) co_return database.status();
     more = database.more();
     std::string piece = std::exchange(database.buffer(), std::string());
     if (!more) {
-      if (Status sound = check_own_data(node); !sound.ok()) co_return sound;
+      if (Status sound = check_own_data(parts); !sound.ok()) co_return sound;
       piece += database.digest();
     }
     if (piece.empty()) continue;
@@ -73,12 +74,12 @@ asio::awaitable<Status> stream_database(Node& node, std::shared_ptr<Donation> do
 }
 
 // After an error the call is released without end(), which aborts the response.
-asio::awaitable<void> donate(Node& node, std::shared_ptr<Donation> donation) {
+asio::awaitable<void> donate(DonorParts parts, std::shared_ptr<Donation> donation) {
   const auto release_view = [weak = std::weak_ptr<Donation>(donation)] {
     if (const std::shared_ptr<Donation> stalled = weak.lock()) stalled->database.reset();
   };
-  const std::shared_ptr<StallDetector> stall = StallDetector::watch(node.environment().loop, release_view);
-  const Status sent = co_await stream_database(node, donation, stall);
+  const std::shared_ptr<StallDetector> stall = StallDetector::watch(parts.environment.loop, release_view);
+  const Status sent = co_await stream_database(parts, donation, stall);
   stall->stop();
   if (sent.ok()) {
     donation->call->end();
@@ -88,59 +89,59 @@ asio::awaitable<void> donate(Node& node, std::shared_ptr<Donation> donation) {
   }
 }
 
-void begin_donation(asio::io_context& loop, Node& node, const std::shared_ptr<rpc::HttpCall>& call, base::NodeId to,
-                    base::Index applied_min) {
-  if (node.is_mid_entry() && !node.stopping()) {
-    node.environment().loop.after(kMidEntryRetry, [&loop, &node, call, to, applied_min] {
-      if (!call->closed()) begin_donation(loop, node, call, to, applied_min);
+void begin_donation(asio::io_context& loop, const DonorParts& parts, const std::shared_ptr<rpc::HttpCall>& call,
+                    base::NodeId to, base::Index applied_min) {
+  if (parts.must_wait()) {
+    parts.environment.loop.after(kMidEntryRetry, [&loop, parts, call, to, applied_min] {
+      if (!call->closed()) begin_donation(loop, parts, call, to, applied_min);
     });
     return;
   }
-  if (node.membership().is_removed(to)) return refuse_donation(*call, 410, "this member was removed from the cluster");
-  if (node.membership().find(to) == nullptr) return refuse_donation(*call, 403, "it does not know this member");
-  if (const Status sound = check_own_data(node); !sound.ok()) return refuse_donation(*call, 503, sound.text());
-  if (node.installing() || node.applied_index() < applied_min) return refuse_donation(*call, 503, "it is still catching up");
-  base::Result<std::shared_ptr<DatabaseExport>> database = node.maintainer().open_export();
+  if (parts.membership.is_removed(to)) return refuse_donation(*call, 410, "this member was removed from the cluster");
+  if (parts.membership.find(to) == nullptr) return refuse_donation(*call, 403, "it does not know this member");
+  if (const Status sound = check_own_data(parts); !sound.ok()) return refuse_donation(*call, 503, sound.text());
+  if (!parts.has_applied(applied_min)) return refuse_donation(*call, 503, "it is still catching up");
+  base::Result<std::shared_ptr<DatabaseExport>> database = parts.maintainer.open_export();
   if (!database.ok()) return refuse_donation(*call, 503, database.status().text());
   rpc::Metadata headers;
   headers.add("Content-Type", "application/octet-stream");
-  headers.add(std::string(datadir::kRepairTermHeader), base::hex(node.term().value()));
+  headers.add(std::string(datadir::kRepairTermHeader), base::hex(parts.term().value()));
   call->begin(200, std::move(headers));
   const auto donation = std::make_shared<Donation>(Donation{call, base::hex(to.value()), std::move(*database)});
-  net::spawn(loop.get_executor(), "repair snapshot", donate(node, donation));
+  net::spawn(loop.get_executor(), "repair snapshot", donate(parts, donation));
 }
 
 // Member ids are public, so without peer certificates any host can use one. A request in the name of a running member is
 // refused. A member under repair is disconnected, or, while it waits for the leader's snapshot, answers other pages with 503.
-void check_requester(asio::io_context& loop, Node& node, const std::shared_ptr<rpc::HttpCall>& call, base::NodeId to,
-                     base::Index applied_min) {
+void check_requester(asio::io_context& loop, const DonorParts& parts, const std::shared_ptr<rpc::HttpCall>& call,
+                     base::NodeId to, base::Index applied_min) {
   static constexpr std::string_view kRunning = "it is still connected to a running member with this id";
-  if (to == node.id()) return refuse_donation(*call, 403, kRunning);
-  const cluster::Member* const member = node.membership().find(to);
-  if (member == nullptr || !node.environment().peers->active_since(to))
-    return begin_donation(loop, node, call, to, applied_min);
+  if (to == parts.membership.self()) return refuse_donation(*call, 403, kRunning);
+  const cluster::Member* const member = parts.membership.find(to);
+  if (member == nullptr || !parts.environment.peers->active_since(to))
+    return begin_donation(loop, parts, call, to, applied_min);
   peer::Question question;
   question.target = "/version";
-  node.environment().members->ask(*member, question, kRequesterCheckTimeout, [=, &loop, &node](const auto& answer) {
+  parts.environment.members->ask(*member, question, kRequesterCheckTimeout, [=, &loop](const auto& answer) {
     if (call->closed()) return;
     if (!answer.ok() || answer->status != 503) return refuse_donation(*call, 403, kRunning);
-    begin_donation(loop, node, call, to, applied_min);
+    begin_donation(loop, parts, call, to, applied_min);
   });
 }
 
 }  // namespace
 
-bool serve_repair_snapshot(asio::io_context& loop, Node& node, const std::shared_ptr<rpc::HttpCall>& call) {
+bool donate_snapshot(asio::io_context& loop, const DonorParts& parts, const std::shared_ptr<rpc::HttpCall>& call) {
   const rpc::HttpRequest& request = call->request();
   if (!request.target.starts_with(datadir::kRepairSnapshotPage)) return false;
   const std::optional<uint64_t> applied_min = base::parse_hex(request.target.substr(datadir::kRepairSnapshotPage.size()));
   const std::optional<uint64_t> to = base::parse_hex(request.headers.find("x-server-from"));
   if (request.method != "GET" || !applied_min || !to) {
     refuse_donation(*call, 400, "malformed request");
-  } else if (request.headers.find("x-etcd-cluster-id") != base::hex(node.membership().cluster_id())) {
+  } else if (request.headers.find("x-etcd-cluster-id") != base::hex(parts.membership.cluster_id())) {
     refuse_donation(*call, 412, "it belongs to another cluster");
   } else {
-    check_requester(loop, node, call, base::NodeId(*to), base::Index(*applied_min));
+    check_requester(loop, parts, call, base::NodeId(*to), base::Index(*applied_min));
   }
   return true;
 }

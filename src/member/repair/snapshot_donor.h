@@ -3,15 +3,32 @@
 #pragma once
 
 #include <asio.hpp>
+#include <functional>
 #include <memory>
 
+#include "cluster/membership.h"
+#include "member/alarms.h"
+#include "member/environment.h"
+#include "member/maintenance/divergence_monitor.h"
+#include "member/maintenance/maintainer.h"
+#include "member/observe/health.h"
 #include "rpc/server.h"
 
 namespace member {
 
-class Node;
+struct DonorParts {
+  const Environment& environment;
+  const cluster::Membership& membership;
+  const Alarms& alarms;
+  const Health& health;
+  const DivergenceMonitor& divergence;
+  Maintainer& maintainer;
+  std::function<bool()> must_wait;               // an entry is partly applied, and will be completed
+  std::function<bool(base::Index)> has_applied;  // false while a snapshot is being installed
+  std::function<base::Term()> term;
+};
 
-// Returns false, without responding, for any other path. `node` must live as long as `loop` runs.
-bool serve_repair_snapshot(asio::io_context& loop, Node& node, const std::shared_ptr<rpc::HttpCall>& call);
+// Returns false, without responding, for any other path. What `parts` refers to must live as long as `loop` runs.
+bool donate_snapshot(asio::io_context& loop, const DonorParts& parts, const std::shared_ptr<rpc::HttpCall>& call);
 
 }  // namespace member

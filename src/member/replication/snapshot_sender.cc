@@ -5,8 +5,8 @@
 
 #include "member/errors.h"
 #include "member/maintenance/database_export.h"
+#include "member/maintenance/divergence_monitor.h"
 #include "member/maintenance/maintainer.h"
-#include "member/node.h"
 
 namespace member {
 namespace {
@@ -49,14 +49,11 @@ class ExportBody final : public peer::SnapshotBody {
 
 }  // namespace
 
-Result<std::unique_ptr<peer::SnapshotBody>> open_snapshot_body(Node& node) {
-  return open_snapshot_body(node, node.environment().helper);
-}
-
-Result<std::unique_ptr<peer::SnapshotBody>> open_snapshot_body(Node& node, base::Worker& worker) {
+Result<std::unique_ptr<peer::SnapshotBody>> open_snapshot_body(Maintainer& maintainer, const DivergenceMonitor& divergence,
+                                                               base::Worker& worker) {
   // Neither a follower nor the backup may receive data that the majority contradicts.
-  if (node.divergence().has_diverged()) return errors::diverged();
-  Result<std::shared_ptr<DatabaseExport>> database = node.maintainer().open_export();
+  if (divergence.has_diverged()) return errors::diverged();
+  Result<std::shared_ptr<DatabaseExport>> database = maintainer.open_export();
   if (!database.ok()) return database.status();
   return std::unique_ptr<peer::SnapshotBody>(std::make_unique<ExportBody>(worker, std::move(*database)));
 }

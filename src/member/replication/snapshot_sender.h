@@ -1,4 +1,4 @@
-// The current store as the bbolt database that is sent in a snapshot. It is read from a pinned view on the helper thread, piece
+// The current store as the bbolt database that is sent in a snapshot. It is read from a pinned view on a worker thread, piece
 // by piece as the socket drains. Owner: core loop.
 #pragma once
 
@@ -10,11 +10,11 @@
 
 namespace member {
 
-class Node;
+class DivergenceMonitor;
+class Maintainer;
 
-// Errors: too many exports are open; the server has stopped; this member has diverged. The body may outlive the node.
-base::Result<std::unique_ptr<peer::SnapshotBody>> open_snapshot_body(Node& node);
-// The same, read on `worker` instead of the helper thread.
-base::Result<std::unique_ptr<peer::SnapshotBody>> open_snapshot_body(Node& node, base::Worker& worker);
+// Errors: too many exports are open; the server has stopped; this member has diverged. The body may outlive `maintainer`.
+base::Result<std::unique_ptr<peer::SnapshotBody>> open_snapshot_body(Maintainer& maintainer,
+                                                                     const DivergenceMonitor& divergence, base::Worker& worker);
 
 }  // namespace member
