@@ -38,6 +38,8 @@ inline void append_be64(std::string& out, uint64_t v) {
 
 // Lower case, no leading zeros, no prefix: "0", "8e9e05c52164694d". etcd's text form of ids.
 std::string hex(uint64_t value);
+// The value of one digit in either case; -1 for any other character.
+int hex_digit(char c);
 // Lower or upper case, 1 to 16 digits, nothing else; nullopt otherwise.
 std::optional<uint64_t> parse_hex(std::string_view text);
 // Two lower-case digits a byte.

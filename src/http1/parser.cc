@@ -10,6 +10,7 @@
 
 #include <algorithm>
 
+#include "base/bytes.h"
 #include "base/text/trimmed.h"
 #include "base/verify.h"
 
@@ -44,20 +45,14 @@ std::optional<uint64_t> parse_length(std::string_view text) {
   return value;
 }
 
-int hex_digit(char c) {
-  if (c >= '0' && c <= '9') return c - '0';
-  c = lower(c);
-  return c >= 'a' && c <= 'f' ? c - 'a' + 10 : -1;
-}
-
 // A chunk's size: one to fifteen hexadecimal digits, then the end or extensions.
 std::optional<uint64_t> parse_chunk_size(std::string_view line) {
   constexpr size_t kDigitsMax = 15;
   uint64_t value = 0;
   size_t digits = 0;
-  while (digits < line.size() && hex_digit(line[digits]) >= 0) {
+  while (digits < line.size() && base::hex_digit(line[digits]) >= 0) {
     if (digits == kDigitsMax) return std::nullopt;
-    value = value << 4 | static_cast<uint64_t>(hex_digit(line[digits++]));
+    value = value << 4 | static_cast<uint64_t>(base::hex_digit(line[digits++]));
   }
   if (digits == 0) return std::nullopt;
   const std::string_view rest = line.substr(digits);

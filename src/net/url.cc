@@ -4,6 +4,7 @@
 
 #include <algorithm>
 
+#include "base/bytes.h"
 #include "base/flags.h"
 #include "base/text/trimmed.h"
 
@@ -36,13 +37,6 @@ bool must_escape(char c, Part part) {
   return true;
 }
 
-int hex_value(char c) {
-  if (c >= '0' && c <= '9') return c - '0';
-  if (c >= 'a' && c <= 'f') return c - 'a' + 10;
-  if (c >= 'A' && c <= 'F') return c - 'A' + 10;
-  return -1;
-}
-
 Result<std::string> unescape(std::string_view text, Part part) {
   std::string out;
   for (size_t i = 0; i < text.size(); ++i) {
@@ -57,10 +51,10 @@ Result<std::string> unescape(std::string_view text, Part part) {
     }
     const std::string_view escape = text.substr(i, 3);
     const Status bad = invalid("invalid URL escape " + quote(escape));
-    if (escape.size() < 3 || hex_value(escape[1]) < 0 || hex_value(escape[2]) < 0) return bad;
-    const char value = static_cast<char>(hex_value(escape[1]) << 4 | hex_value(escape[2]));
+    if (escape.size() < 3 || base::hex_digit(escape[1]) < 0 || base::hex_digit(escape[2]) < 0) return bad;
+    const char value = static_cast<char>(base::hex_digit(escape[1]) << 4 | base::hex_digit(escape[2]));
     // In a host only bytes that are not ASCII may be escaped; %25 stands before a zone (RFC 6874).
-    if (part == Part::kHost && hex_value(escape[1]) < 8 && escape != "%25") return bad;
+    if (part == Part::kHost && base::hex_digit(escape[1]) < 8 && escape != "%25") return bad;
     if (part == Part::kZone && escape != "%25" && value != ' ' && must_escape(value, Part::kHost)) return bad;
     out += value;
     i += 2;
