@@ -22,7 +22,7 @@ namespace base {
 struct Fiber::Context {
   std::function<void()> work;
   ucontext_t own{}, caller{};
-  char* stack = nullptr;  // its lowest page is a guard
+  char* stack = nullptr;  // its lowest kGuardBytes are inaccessible
   size_t units_left = 0;
   bool hurries = false, is_cancelled = false, ended = false;
   std::exception_ptr thrown;
@@ -44,7 +44,7 @@ struct Fiber::Context {
 namespace {
 
 thread_local Fiber::Context* t_current = nullptr;
-constexpr size_t kGuardBytes = 4096;
+constexpr size_t kGuardBytes = 64u << 10;  // the largest page size of ARM64
 
 }  // namespace
 
