@@ -23,6 +23,10 @@ def restart_with_other_value(member, key, value):
     member.start()
 
 
+def saved_snapshot_index(member):
+    return max((line["snapshot-index"] for line in member.log_objects() if line["msg"] == "saved snapshot to disk"), default=0)
+
+
 def errors_of(member):
     return " ".join(member.status().get("errors", []))
 
@@ -105,8 +109,18 @@ class Divergence(unittest.TestCase):
             leader.ctl("user", "add", "reader", "--no-password")
             leader.ctl("del", "key0")
             leader.ctl("compact", leader.status()["header"]["revision"])
+            # A member that has the missing entries, in memory or in its WAL, would send those instead of a snapshot.
+            # After a restart, each has only the entries after its own last snapshot.
+            last = int(leader.status()["raftIndex"])
+            for member in cluster.alive():
+                wait_until("a recent snapshot", lambda: saved_snapshot_index(member) >= last - 5)
+            for member in cluster.alive():
+                member.stop()
+                member.launch()
+            leader = cluster.leader()
             late.flags += ["--election-timeout=3000", "--max-learners=3"]  # The first raises its minimum lease TTL.
             late.start()
+            self.assertTrue(late.log.wait_for("applied snapshot", 30 * harness.PATIENCE), late.log.text())
             self.assertTrue(late.log.wait_for(VERIFIED, 30 * harness.PATIENCE), late.log.text())
             leader.ctl("lease", "grant", "1")
             leader.restart()
