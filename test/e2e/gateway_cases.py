@@ -16,6 +16,7 @@ KEPT_HEADERS = ("content-type", "grpc-metadata-content-type", "access-control-al
 CORS = {"access-control-allow-headers": "accept, content-type, authorization",
         "access-control-allow-methods": "POST, GET, OPTIONS, PUT, DELETE", "access-control-allow-origin": "*"}
 STREAM_SECONDS = 0.5  # a stream that stays open is read so long
+STREAMS = ("/v3/watch", "/v3/lease/keepalive")
 ANSWER_SECONDS = 10
 
 
@@ -233,8 +234,9 @@ def reduce(status, headers, body):
     return reduced
 
 
-def ask(url, case):
-    """Sends one request on a connection of its own; what comes of an open stream within STREAM_SECONDS counts."""
+def ask(url, case, lines=0):
+    """Sends one request on a connection of its own. A stream is read until it has sent `lines` lines and then is silent for
+    STREAM_SECONDS; any other response is read to its end."""
     method, path, body, headers = case
     address = url.split("//")[1]
     silent = path == "/v3/watch" and ("create" not in body or "cancel" in body)  # nothing will ever be answered
@@ -248,10 +250,11 @@ def ask(url, case):
             connection.putheader("Content-Length", str(len(data)))
         connection.endheaders(data)
         answer = connection.getresponse()
-        connection.sock and connection.sock.settimeout(STREAM_SECONDS)
         received = b""
         try:
             while True:
+                if path in STREAMS and received.count(b"\n") >= lines and connection.sock:
+                    connection.sock.settimeout(STREAM_SECONDS)
                 piece = answer.read1(65536)
                 if not piece:
                     break
