@@ -191,7 +191,8 @@ class Bytes(unittest.TestCase):
                     self.assertTrue(piece)
                     digest.update(piece)
                     total += len(piece)
-                self.assertEqual(json.loads(connection.recv(1000)), [digest.hexdigest(), BIG])
+                with connection.makefile("rb") as rest:
+                    self.assertEqual(json.loads(rest.read()), [digest.hexdigest(), BIG])
             for connection in slow:
                 connection.close()
 
