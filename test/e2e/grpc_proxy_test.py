@@ -72,6 +72,7 @@ class Watch:
         headers = call_headers(WATCH, ((b"token", token.encode()),) if token else ())
         self.connection.send(frame(HEADERS, END_HEADERS, 1, headers), frame(DATA, 0, 1, grpc(request)))
         self.data = b""
+        self.events = []  # received, and not yet returned by value()
         self.created = self.next()
 
     def __enter__(self):
@@ -82,6 +83,9 @@ class Watch:
 
     def next(self):
         """The next response as {field: last value}."""
+        return dict(fields(self.message()))
+
+    def message(self):
         while len(self.data) < 5 or len(self.data) < 5 + int.from_bytes(self.data[1:5], "big"):
             got = self.connection.read_frame()
             if got is None:
@@ -90,10 +94,13 @@ class Watch:
                 self.data += got[3]
         end = 5 + int.from_bytes(self.data[1:5], "big")
         message, self.data = self.data[5:end], self.data[end:]
-        return dict(fields(message))
+        return message
 
     def value(self):
-        event = dict(fields(self.next()[11]))
+        """The value of the next event. A watch that catches up gets several events in one response."""
+        if not self.events:
+            self.events = [value for number, value in fields(self.message()) if number == 11]
+        event = dict(fields(self.events.pop(0)))
         return dict(fields(event[2]))[5]
 
 
