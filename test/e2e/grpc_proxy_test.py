@@ -394,7 +394,7 @@ class GrpcProxyTest(unittest.TestCase):
                     install(new, new.sign("root", "root"))
                     member.restart()
                     wait_until("the one before it", lambda: proxy.ctl("put", "a", "3", check=False).returncode == 0)
-                    self.assertIn("cert has non empty Common Name (root)", proxy.log.text())
+                    self.assertIsNotNone(proxy.log.wait_for("cert has non empty Common Name (root)", SECONDS_MAX))
 
     def test_flags_that_do_not_fit(self):
         for flags, text in ((("--resolver-prefix=a",), "invalid resolver-ttl 0"),
