@@ -57,6 +57,15 @@ class Maintenance(unittest.TestCase):
 
 
 class Snapshots(Maintenance):
+    def snapshot_after_abandoned_ones(self):
+        """An abandoned snapshot counts against the limit until the helper thread has finished its current step."""
+        deadline = time.monotonic() + harness.COMMAND_SECONDS_MAX
+        while True:
+            try:
+                return self.snapshot()
+            except (AssertionError, ValueError, IndexError):
+                self.assertLess(time.monotonic(), deadline)
+
     def test_chunks_count_down_and_end_with_the_digest(self):
         self.put_many("chunks/", 100, 3000)
         chunks, digest = self.snapshot()
@@ -84,13 +93,7 @@ class Snapshots(Maintenance):
                 while connection.read_frame()[0] != raw_grpc.DATA:
                     pass
         self.member.ctl("put", "away", "still here")
-        deadline = time.monotonic() + harness.COMMAND_SECONDS_MAX
-        while True:  # The server hears of the last of them a little later.
-            try:
-                chunks, _ = self.snapshot()
-                break
-            except (AssertionError, ValueError, IndexError):
-                self.assertLess(time.monotonic(), deadline)
+        chunks, _ = self.snapshot_after_abandoned_ones()
         self.assertGreater(len(chunks), 50)
 
     @unittest.skipUnless(harness.is_ours(), "real etcd has no bound")
@@ -105,6 +108,7 @@ class Snapshots(Maintenance):
                     refused.add(stream)
             self.assertTrue(refused <= set(streams))
         self.member.ctl("put", "bound", "still here")
+        self.snapshot_after_abandoned_ones()  # The next test shares the member.
 
 
 class Defragmentation(Maintenance):
