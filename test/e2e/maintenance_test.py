@@ -127,6 +127,7 @@ class Defragmentation(Maintenance):
         self.assertEqual(self.status()["dbSize"], after["dbSize"])
         self.assertLessEqual(after["dbSizeInUse"], after["dbSize"])
         self.assertEqual(self.call(MAINTENANCE + "HashKV"), hash_before)
+        harness.wait_until("the last log line", lambda: self.member.log.text().count('"finished defragment"') >= 2)
         lines = [line["msg"] for line in self.member.log_objects()]
         wanted = ["starting defragment", "defragmenting", "finished defragmenting directory", "finished defragment"]
         self.assertEqual([line for line in lines if "defragment" in line], 2 * wanted)
