@@ -136,7 +136,8 @@ class Health(HealthCase):
     def test_a_member_cut_off_from_its_peers(self):
         with partitionable_cluster() as (cluster, cut_off):
             self.expect(lambda: doctor(cluster), set(), 1)
-            victim, other = cluster.leader(), cluster.followers()[0]
+            victim = cluster.leader()
+            other = next(member for member in cluster.members if member is not victim)
             cut_off(victim)
             for asked in (other, victim):
                 self.expect(lambda: doctor(asked), {("member_isolated", victim.name)}, 0)
@@ -146,7 +147,8 @@ class Health(HealthCase):
         with Cluster() as cluster:
             hidden, asked = cluster.followers()
             wrong = f"http://127.0.0.1:{harness.free_port()}"
-            cluster.ctl("member", "update", cluster.id_of(hidden), f"--peer-urls={wrong}")
+            update = ("member", "update", f"{int(hidden.status()['header']['member_id']):x}", f"--peer-urls={wrong}")
+            wait_until("the update", lambda: cluster.ctl(*update, check=False).returncode == 0)
             wait_until("the peer URL to be named", lambda: any(
                 one["where"] == hidden.name and wrong in one["what"] for one in doctor(asked)["findings"]))
 
@@ -231,13 +233,20 @@ class Health(HealthCase):
     def test_authentication_without_a_quorum(self):
         with Cluster("--bcrypt-cost=4") as cluster:
             survivor = cluster.members[0]
+
+            def is_applied(command):
+                """An election may fail a call that still takes effect; the next call is then refused."""
+                done = survivor.ctl(*command.split(), check=False)
+                return done.returncode == 0 or re.search("user name (already exists|is empty)", done.stderr)
             for command in ("user add root:pw", "user grant-role root root", "user add plain:pw", "auth enable"):
-                survivor.ctl(*command.split())
+                wait_until(command, lambda: is_applied(command))
             self.expect(lambda: doctor(survivor, "--user=root:pw"), set(), 1)
             limited = self.expect(lambda: doctor(survivor, "--user=plain:pw"), set(), 1)
             self.assertEqual((limited["members_compared"], {note["check"] for note in limited["notes"]}), (0, {"unchecked"}))
-            self.assertIn("authentication failed", survivor.ctl("doctor", "--user=root:wrong", check=False).stderr)
-            self.assertEqual(survivor.get("/health/report")[0], 401)
+            # Both refusals need a leader.
+            wait_until("a refused login",
+                       lambda: "authentication failed" in survivor.ctl("doctor", "--user=root:wrong", check=False).stderr)
+            wait_until("a refused report", lambda: survivor.get("/health/report")[0] == 401)
             for member in cluster.members[1:]:
                 member.kill()
             expected = {("no_quorum", "cluster"), ("member_down", "m1"), ("member_down", "m2")}
