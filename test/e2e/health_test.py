@@ -161,16 +161,23 @@ class Health(HealthCase):
             subprocess.run([harness.PROGRAMS / "alter_store_client", altered.data_dir / "member/store", "key", "other"],
                            check=True, capture_output=True)
             altered.start()
+
+            def blames_only_altered(report):
+                """Until the restarted member has all its connections, a peer_link_down may name another member."""
+                found = troubles(report)
+                return ("data_mismatch", altered.name) in found and {where for _, where in found} == {altered.name}
             for ask in (lambda: doctor(asked), lambda: console(asked, compare_data=True)):
-                wait_until("the mismatch", lambda: ("data_mismatch", altered.name) in troubles(ask()))
-                self.assertEqual({where for _, where in troubles(ask())}, {altered.name})
+                wait_until("a mismatch of the altered member alone", lambda: blames_only_altered(ask()))
             self.assertEqual(doctor(asked, "--skip-hash")["members_compared"], 0)
 
     def test_a_mapped_port_is_healthy(self):
         with Member(f"--advertise-client-urls=http://127.0.0.1:{harness.free_port()}") as member:
             with Forwarder(member.client_url) as mapped:
-                done = harness.ctl("doctor", "-w", "json", endpoint=mapped.url, check=False)
-        report = json.loads(done.stdout)
+                def complete_report():
+                    """A member in a slow sync cannot read its files in time, and says so in a note."""
+                    done = harness.ctl("doctor", "-w", "json", endpoint=mapped.url, check=False)
+                    return "were not read in time" not in done.stdout and json.loads(done.stdout)
+                report = wait_until("a complete report", complete_report)
         self.assertEqual((troubles(report), [note["check"] for note in report["notes"]]), (set(), ["advertised_url"]))
 
     def test_endpoints_of_two_clusters(self):
@@ -189,7 +196,7 @@ class Health(HealthCase):
                 self.assertRegex(str(report["findings"]),
                                  r'peer certificate ends in \d day.*peer CA certificate "ca" ends in \d')
                 pair[0].unlink()
-                self.assertIn(("certificate_unreadable", "default"), troubles(doctor(member)))
+                wait_until("the finding", lambda: ("certificate_unreadable", "default") in troubles(doctor(member)))
 
     def test_a_full_store(self):
         with Member("--quota-backend-bytes=500000") as member:
