@@ -260,7 +260,7 @@ class Health(HealthCase):
             self.expect(lambda: doctor(survivor, "--user=root:pw"), expected, -1)
             public = survivor.get("/health/report")[2].decode()
             self.assertEqual(troubles(json.loads(public)["health"]), expected)
-            self.assertNotRegex(public, "127.0.0.1|dbSize|revision")
+            self.assertNotRegex(public, r"127\.0\.0\.1|dbSize|revision")
 
     def test_every_check_in_the_metrics_has_an_alert_rule(self):
         table = re.findall(r'\{"(\w+)", Severity::k(?:Critical|Warning)\}',
