@@ -79,7 +79,7 @@ class Mirrors(unittest.TestCase):
         expected["b/4"] = "late"
         del expected["b/2"]
         self.wait_for(expected)
-        self.assertIn("compacted", mirror[1].text())
+        self.assertIsNotNone(mirror[1].wait_for("compacted", 20))
         self.assertGreater(self.stop(mirror), int(revision))
 
     def test_to_the_root_and_from_a_revision(self):
@@ -105,7 +105,7 @@ class Mirrors(unittest.TestCase):
         self.source.ctl("put", "new", "n")
         mirror = self.mirror(f"--resume-file={state}")
         self.wait_for({"old": "o", "new": "n"})
-        self.assertIn("copying all keys again", mirror[1].text())
+        self.assertIsNotNone(mirror[1].wait_for("copying all keys again", 20))
         self.stop(mirror)
 
     def test_the_source_is_no_destination(self):
