@@ -41,6 +41,12 @@ class Mirrors(unittest.TestCase):
     def wait_for(self, expected):
         harness.wait_until(f"{expected} at the destination", lambda: self.pairs() == expected)
 
+    def wait_until_following(self, key="later", copy=None):
+        """The destination shows a full copy before the mirror has the last response, and a signal in between leaves the copy
+        unrecorded. A later change is copied only after that."""
+        self.source.ctl("put", key, "x")
+        harness.wait_until("a later change", lambda: (copy or key) in self.pairs())
+
     def test_copies_follows_resumes(self):
         self.source.ctl("txn", stdin="\n" + "".join(f"put a/{i} v{i}\n" for i in range(40)) + "\n\n")
         self.source.ctl("put", "beside", "x")
@@ -80,6 +86,7 @@ class Mirrors(unittest.TestCase):
         del expected["b/2"]
         self.wait_for(expected)
         self.assertIsNotNone(mirror[1].wait_for("compacted", 20))
+        self.wait_until_following("a/later", "b/later")
         self.assertGreater(self.stop(mirror), int(revision))
 
     def test_to_the_root_and_from_a_revision(self):
@@ -98,14 +105,16 @@ class Mirrors(unittest.TestCase):
         state = self.source.root / "resume"
         mirror = self.mirror(f"--resume-file={state}")
         self.wait_for({"old": "o"})
+        self.wait_until_following("followed")
         self.stop(mirror)
         self.destination.stop()
         shutil.rmtree(self.destination.data_dir)
         self.destination.start()
         self.source.ctl("put", "new", "n")
         mirror = self.mirror(f"--resume-file={state}")
-        self.wait_for({"old": "o", "new": "n"})
+        self.wait_for({"old": "o", "followed": "x", "new": "n"})
         self.assertIsNotNone(mirror[1].wait_for("copying all keys again", 20))
+        self.wait_until_following()
         self.stop(mirror)
 
     def test_the_source_is_no_destination(self):
@@ -119,6 +128,7 @@ class Mirrors(unittest.TestCase):
         self.destination = self.source
         mirror = self.mirror("--prefix=a/", "--dest-prefix=b/")
         self.wait_for({"a/x": "1", "b/x": "1"})
+        self.wait_until_following("a/later", "b/later")
         self.stop(mirror)
 
     def test_says_that_a_cluster_is_away_and_which_key_is_too_large(self):
@@ -176,6 +186,7 @@ class Mirrors(unittest.TestCase):
         resume.unlink()
         mirror = self.mirror(f"--resume-file={resume}")
         self.wait_for({"a": "other", "b": "1"})
+        self.wait_until_following()
         self.stop(mirror)
 
     def test_stops_when_the_destination_is_restored(self):
@@ -190,6 +201,7 @@ class Mirrors(unittest.TestCase):
         self.check_stops(mirror, "revision has gone backwards")
         mirror = self.mirror(f"--resume-file={resume}")
         self.wait_for(expected | {"e": "1"})
+        self.wait_until_following()
         self.stop(mirror)
 
     def test_a_user_that_may_only_write(self):
