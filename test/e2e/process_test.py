@@ -72,7 +72,8 @@ class Life(unittest.TestCase):
             self.assertEqual(member.wait(), 2)
             self.assertIn("SIGQUIT: quit", member.log.text())
             if harness.is_ours():
-                self.assertRegex(member.log.text(), r"(?m)^thread \d+ etcd-disk\n.*\[0x")
+                # A thread that does no I/O: one that is inside a slow fsync cannot tell its stack in time.
+                self.assertRegex(member.log.text(), r"(?m)^thread \d+ etcd-side\n.*\[0x")
 
     def test_log_lines_are_json_in_the_order_tools_wait_for(self):
         with harness.Member() as member:
