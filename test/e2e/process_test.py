@@ -22,7 +22,7 @@ class Life(unittest.TestCase):
             try:
                 second.launch()
                 # etcd waits for the lock of its database for ever and says so after ten seconds; whoever gives up exits 1.
-                told = second.log.wait_for("lock", 15)
+                told = second.log.wait_for("lock", 10 + harness.START_SECONDS_MAX)
                 self.assertIsNotNone(told, second.log.text())
                 self.assertIsNone(second.log.wait_for(harness.READY, 0))
                 self.assertIn(second.process.poll(), (None, 1))
