@@ -38,7 +38,8 @@ class Restart(unittest.TestCase):
     def test_after_a_kill(self):
         self.fill(ROWS)
         harness.wait_until("an index", self.files)
-        self.member.ctl("compaction", "2", "--physical")  # is ordered after it, and is answered once it is on disk
+        # It is ordered after the writing of the index, and is answered once that is on disk.
+        self.member.ctl("compaction", "2", "--physical", f"--command-timeout={harness.COMMAND_SECONDS_MAX}s")
         before = self.held()
         self.member.restart()
         self.assertEqual(self.held(), before)
