@@ -122,7 +122,7 @@ class Shutdown(unittest.TestCase):
         with harness.Member() as member:
             with contextlib.ExitStack() as stack:
                 start_calls(stack, member.client_url, [("/v3electionpb.Election/Observe", field(1, b"election"))] * 20)
-                self.assertGreater(goroutines(), 20)
+                harness.wait_until("the calls are counted", lambda: goroutines() > 20)
             harness.wait_until("the calls are no longer counted", lambda: goroutines() < 20)
 
 
