@@ -256,7 +256,8 @@ class OwnMembers(unittest.TestCase):
                 self.check_full(restored.start(), expected)
 
     def test_a_member_learns_quotas_from_the_log_and_from_a_snapshot(self):
-        with Cluster("--snapshot-count=20", "--snapshot-catchup-entries=5") as cluster:
+        # The leader must not change: a follower keeps its whole log, so it would send no snapshot.
+        with Cluster("--snapshot-count=20", "--snapshot-catchup-entries=5", "--election-timeout=10000") as cluster:
             first = cluster.leader()
             away, other = cluster.followers()
             other.ctl("quota", "set", "gone/", "--bytes=1")
