@@ -153,7 +153,8 @@ class LongReads(unittest.TestCase):
         self.assertIn(b"k%05d" % (KEYS - 1), slow.finish(stream))
 
     def test_an_applied_write_whose_response_is_lost_gets_no_error_that_invites_a_retry(self):
-        with harness.Cluster(*FLAGS) as cluster:
+        # While a follower is paused, a stall of the other one must not cost the leader its quorum.
+        with harness.Cluster(*FLAGS, "--election-timeout=10000") as cluster:
             writer, away = Writer(cluster.leader()), cluster.followers()[0]
             for key in (b"k1", b"k2", b"k3"):
                 writer.put(key, b"v" * (1 << 20))
