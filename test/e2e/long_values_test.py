@@ -48,7 +48,8 @@ class LongValues(unittest.TestCase):
         done = self.utl("check", self.member.data_dir)
         self.assertEqual(done.returncode, 1)
         self.assertIn(f"damaged value in {newest} at offset ", done.stdout)
-        self.member.start()
+        # It reads all values half a second after its start. With a slow disk it ends of the damage before it is ready.
+        self.member.launch().log.wait_for(harness.READY, harness.START_SECONDS_MAX)
         self.assertNotIn("altered", self.member.ctl("get", "", "--from-key", check=False).stdout)
         self.assertNotEqual(self.member.wait(), 0)
         self.assertIn(f"damaged value in {newest} at offset ", self.member.log.text())
