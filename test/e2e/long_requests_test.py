@@ -76,7 +76,8 @@ class LongRequests(unittest.TestCase):
             begin = time.monotonic()
             answer = message(connection.call(path, request))
             end = time.monotonic()
-            harness.wait_until("the reader goes on", lambda: reader.answers[-1] > end)
+            # The first of these may answer a read that was served before the end.
+            harness.wait_until("two more reads are answered", lambda: sum(at > end for at in reader.answers) >= 2)
         times = [begin, *(at for at in reader.answers if begin < at < end), end]
         longest = max(later - earlier for earlier, later in zip(times, times[1:]))
         print(f"{path}: {1000 * (end - begin):.0f} ms, {len(times) - 2} reads meanwhile, longest gap {1000 * longest:.0f} ms")
