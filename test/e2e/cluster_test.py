@@ -11,6 +11,7 @@ import harness
 from harness import Cluster
 from raw_grpc import field
 from retrying_client import RetryingClient
+from snapshot_install_test import compacted_to
 
 
 class ClusterTest(unittest.TestCase):
@@ -115,9 +116,11 @@ class ClusterTest(unittest.TestCase):
             leader, away = cluster.leader(), cluster.followers()[0]
             cluster.put("gone", "soon")
             away.kill()
+            last = int(leader.status()["raftIndex"])
             cluster.ctl("del", "gone")
             for i in range(130):
                 leader.ctl("put", f"key{i % 7}", f"value{i}")
+            harness.wait_until("a log that begins after what the member has", lambda: compacted_to(leader) > last)
             away.start()
             self.assertTrue(away.log.wait_for("applied snapshot", 20), away.log.text())
             self.assertEqual(self.value_at(away, "key4"), leader.ctl("get", "key4", "--print-value-only").stdout.strip())
