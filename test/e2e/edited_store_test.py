@@ -10,9 +10,9 @@ from restore_test import utl
 
 
 class EditedStore(unittest.TestCase):
-    def exchange(self, member, part, writes, *flags):
-        """Combines an old copy of `part` with the rest after some more writes; starts the member and returns its log
-        output."""
+    def exchange(self, member, part, writes, *flags, logged=None):
+        """Combines an old copy of `part` with the rest after some more writes, and after the line `logged` if one is given;
+        starts the member and returns its log output."""
         member.ctl("put", "key", "before")
         member.stop()
         old = member.root / "old"
@@ -20,6 +20,8 @@ class EditedStore(unittest.TestCase):
         member.start()
         for i in range(writes):
             member.ctl("put", "key", str(i))
+        if logged:
+            self.assertTrue(member.log.wait_for(logged, harness.COMMAND_SECONDS_MAX), member.log.text())
         member.stop()
         shutil.rmtree(member.data_dir / "member" / part)
         old.rename(member.data_dir / "member" / part)
@@ -35,7 +37,7 @@ class EditedStore(unittest.TestCase):
 
     def test_a_store_from_before_the_snapshot_of_the_log(self):
         with harness.Member("--snapshot-count=10", "--snapshot-catchup-entries=5") as member:
-            said = self.exchange(member, "store", 40)
+            said = self.exchange(member, "store", 40, logged="saved snapshot to disk")
             self.assertIn("before the snapshot of the log at", said)
 
     def test_a_forced_cluster_has_one_member_in_its_files(self):
