@@ -194,7 +194,8 @@ class PeerPortTest(unittest.TestCase):
             gone.kill()
             member = cluster.members[0]
             for _ in range(2):
-                _, headers, listed = harness.http_request(member.peer_url, "/members")
+                _, headers, listed = harness.wait_until(
+                    "a confirmed list", lambda: (got := harness.http_request(member.peer_url, "/members"))[0] == 200 and got)
                 number = next(one["id"] for one in json.loads(listed) if one["name"] == member.name)
                 given = {"X-Server-From": f"{sender:x}", "X-Server-Version": "3.7.5", "X-Min-Cluster-Version": "3.0.0",
                          "X-Etcd-Cluster-ID": headers["X-Etcd-Cluster-ID"], "X-Raft-To": f"{number:x}"}
