@@ -44,6 +44,7 @@ class CorruptionTest(unittest.TestCase):
             self.assertIn(text, cluster.ctl(*arguments, check=False).stderr)
         self.assertIn("value", cluster.leader().ctl("get", "key").stdout)
         for member in cluster.alive():
+            wait_until(f"the alarm at {member.name}", lambda: b"ALARM" in member.get("/health")[2])
             status, _, body = member.get("/health")
             self.assertEqual((status, body), (503, b'{"health":"false","reason":"ALARM CORRUPT"}\n'))
             self.assertEqual(member.get("/livez")[0], 200)
