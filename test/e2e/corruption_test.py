@@ -97,14 +97,11 @@ class CorruptionTest(unittest.TestCase):
             healthy = next(member for member in cluster.members if member is not away)  # `away` soon refuses clients.
             for i in range(5):
                 cluster.put("other", str(i), at=healthy)
-            # A check that comes before a follower has compacted cannot tell who is wrong and blames member 0, as etcd's.
-            for compacted in range(4, 9):
-                healthy.ctl("put", "other", "more")
-                healthy.ctl("compact", str(compacted))
-                wait_until("an alarm", lambda: "CORRUPT" in cluster.ctl("alarm", "list").stdout)
-                if "memberID" in cluster.ctl("alarm", "list").stdout:
-                    break
-                cluster.ctl("alarm", "disarm")
+            healthy.ctl("compact", "4")
+            wait_until("an alarm", lambda: f"memberID:{int(blamed, 16)} " in cluster.ctl("alarm", "list").stdout)
+            # An earlier check, before a follower had compacted, cannot tell who is wrong and blames member 0, as etcd's.
+            about_nobody = json.dumps({"action": "DEACTIVATE", "memberID": "0", "alarm": "CORRUPT"})
+            self.assertEqual(healthy.get("/v3/maintenance/alarm", "POST", about_nobody)[0], 200)
             self.check_refusals(cluster, blamed)
             self.assertTrue(any("Detected compaction hash mismatch" in member.log.text() for member in cluster.members))
 
