@@ -33,7 +33,9 @@ class AutoCompaction(unittest.TestCase):
             self.assertIn(b"\netcd_debugging_mvcc_compact_revision 4\n", member.get("/metrics")[2])
             # A client that was there first is no failure.
             member.ctl("put", "k", "4")
-            member.ctl("compaction", "5")
+            asked = member.ctl("compaction", "5", check=False)
+            if asked.returncode != 0:  # It took longer than the period.
+                self.assertIn("required revision has been compacted", asked.stderr)
             self.assertIsNotNone(member.log.wait_for(f'{COMPLETED}","revision":5', SECONDS_MAX))
             self.assertNotIn("failed auto", member.log.text())
 
