@@ -2,6 +2,7 @@
 """A member that gets a database from another: its watchers hear each event once and in order, and a crash in it is harmless."""
 
 import base64
+import itertools
 import json
 import signal
 import struct
@@ -173,8 +174,10 @@ class SnapshotInstallTest(unittest.TestCase):
                     continue
                 said = member.log_objects()
                 snapshots = [line["snapshot-index"] for line in said if line["msg"] == "saved snapshot to disk"]
-                kept = [snapshot - line["compact-index"] for snapshot, line in
-                        zip(snapshots, [line for line in said if line["msg"] == "compacted Raft logs"])]
+                # A compaction that drops nothing logs the index that it aimed at, which may be before the log's start.
+                starts = itertools.accumulate((line["compact-index"] for line in said if line["msg"] == "compacted Raft logs"),
+                                              max)
+                kept = [snapshot - start for snapshot, start in zip(snapshots, starts)]
                 self.assertGreater(len(kept), 1)
                 self.assertLessEqual(max(kept) * HEAVY_BYTES, LOG_BYTES_KEPT_MAX)
                 files = [path.name for path in Path(member.data_dir, "member", "wal").glob("*.wal")]
