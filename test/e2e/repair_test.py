@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 """A member with a damaged store repairs it from a peer, without an operator or a supervisor. ROUNDS=200 lengthens the test of
-random damage."""
+random damage and gives it a random seed."""
 
 import json
 import os
@@ -18,6 +18,7 @@ from store_damage import (DAMAGES, REPAIRED, SMALL_LOG, WAITING, contents, damag
                           set_aside, stop, store_of, wait_for_line, wait_until_repaired)
 
 SNAPSHOT_PAGE = "/members/snapshot/v1/0"
+DEFAULT_SEED = 56  # three rounds with every kind of damage and a kill at every step
 
 
 def doctor(member):
@@ -215,7 +216,7 @@ class Repair(unittest.TestCase):
                 self.assertIn(reason, member.log.lines[-1])
 
     def test_rounds_of_random_damage_and_kills_under_load(self):
-        seed = int(os.environ.get("SEED", random.getrandbits(32)))
+        seed = int(os.environ.get("SEED", random.getrandbits(32) if "ROUNDS" in os.environ else DEFAULT_SEED))
         chance = random.Random(seed)
         with Cluster("--snapshot-count=50", "--snapshot-catchup-entries=10") as cluster:
             acknowledged, ended = fill(cluster), threading.Event()
