@@ -67,7 +67,7 @@ def leave_behind(cluster, leader, away):
 
 class CatchUp(unittest.TestCase):
     def test_one_snapshot_although_much_is_written_during_the_transfer(self):
-        cluster = Cluster(*FLAGS, "--max-wals=1", "--election-timeout=3000")
+        cluster = Cluster(*FLAGS, "--max-wals=1")
         leader, _, away = cluster.members
         gate = SnapshotGate(away)
         with cluster:

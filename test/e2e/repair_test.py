@@ -18,6 +18,7 @@ from store_damage import (DAMAGES, REPAIRED, SMALL_LOG, WAITING, contents, damag
                           set_aside, stop, store_of, wait_for_line, wait_until_repaired)
 
 SNAPSHOT_PAGE = "/members/snapshot/v1/0"
+STEADY = "--election-timeout=3000"  # a member that stalls for a second or two causes no election
 DEFAULT_SEED = 56  # three rounds with every kind of damage and a kill at every step
 
 
@@ -83,7 +84,7 @@ class Repair(unittest.TestCase):
             self.check_data(cluster, data)
 
     def test_damage_that_an_entry_meets(self):
-        with Cluster() as cluster:
+        with Cluster(STEADY) as cluster:
             data = fill(cluster)
             member, other = cluster.followers()
             stop(member)
