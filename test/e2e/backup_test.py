@@ -305,7 +305,7 @@ class Backup(AnyPlace):
             member.pause()  # it would repair the damage
             self.assertIn("--backup-key-file", self.restore(code=1))
             whole = files[1].read_bytes()
-            files[1].write_bytes(whole[:-50] + b"?" + whole[-49:])
+            files[1].write_bytes(whole[:-50] + bytes([whole[-50] ^ 1]) + whole[-49:])
             self.assertIn(files[1].name, self.restore("--backup-key-file", key, code=1))
             files[1].write_bytes(whole)
             files[0].unlink()
