@@ -296,6 +296,8 @@ class Backup(AnyPlace):
         key = self.dir / "key"
         key.write_text("5e" * 32 + "\n")
         with harness.Member(f"--backup-url={self.url}", f"--backup-key-file={key}") as member:
+            # A put before the full copy would leave a first chunk that no restore needs.
+            harness.wait_until("the backup has begun", lambda: behind(member) == 0)
             for i in range(3):
                 member.ctl("put", f"secret{i}", "words")
                 harness.wait_until("it is in the backup", lambda: behind(member) == 0)
