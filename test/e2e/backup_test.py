@@ -23,6 +23,7 @@ SEED = int(os.environ.get("SEED", "0")) or random.SystemRandom().randrange(1, 1 
 KILLS = int(os.environ.get("KILLS", "1"))
 RESTORES = max(4, KILLS // 5)
 TIME_SECONDS = 1.5 * harness.PATIENCE  # time tolerance on a busy machine
+PRECISION_SECONDS = 0.1  # of --at
 
 
 def behind(member):
@@ -37,7 +38,7 @@ class Writers:
 
     def __init__(self, cluster, count=3):
         self.cluster, self.history, self.stopped = cluster, {}, threading.Event()
-        self.times = []  # (when it was acknowledged, revision)
+        self.times = []  # (when it was acknowledged, when it was sent, revision)
         self.threads = [threading.Thread(target=self.run, args=(number,)) for number in range(count)]
         for thread in self.threads:
             thread.start()
@@ -49,6 +50,7 @@ class Writers:
             key, value = f"k{number}-{choose.randrange(20)}", f"{number}.{i}"
             encoded = [base64.b64encode(text.encode()).decode() for text in (key, value)]
             body = json.dumps({"key": encoded[0], "value": encoded[1]})
+            sent = time.time()
             try:
                 code, _, answer = choose.choice(self.cluster.members).get("/v3/kv/put", "POST", body, seconds=5)
             except (OSError, http.client.HTTPException):
@@ -56,7 +58,7 @@ class Writers:
             if code == 200:
                 revision = int(json.loads(answer)["header"]["revision"])
                 self.history[revision] = (key, value)
-                self.times.append((time.time(), revision))
+                self.times.append((time.time(), sent, revision))
 
     def wait_for_more(self, count):
         enough = len(self.history) + count
@@ -106,9 +108,9 @@ class AnyPlace(unittest.TestCase):
         revision = hashed["hashRevision"]
         self.assertEqual(hashed["hash"], member.hash(revision)[0])
         if self.exact_times:
-            earlier = [seen for when, seen in writers.times if when < at - TIME_SECONDS]
+            earlier = [seen for when, _, seen in writers.times if when < at - TIME_SECONDS]
             self.assertGreaterEqual(revision, max(earlier, default=0))
-        later = [seen for when, seen in writers.times if when > at + TIME_SECONDS]
+        later = [seen for _, sent, seen in writers.times if sent > at + PRECISION_SECONDS]
         self.assertLess(revision, min(later, default=revision + 1))
 
     def check_kills(self, faults):
