@@ -24,6 +24,7 @@ KILLS = int(os.environ.get("KILLS", "1"))
 RESTORES = max(4, KILLS // 5)
 TIME_SECONDS = 1.5 * harness.PATIENCE  # time tolerance on a busy machine
 PRECISION_SECONDS = 0.1  # of --at
+STEADY = "--election-timeout=5000"  # the leader stays the same, even if a member stalls
 
 
 def behind(member):
@@ -194,7 +195,7 @@ class Backup(AnyPlace):
                 self.assertEqual(restored["hash"], member.hash()[0] if not moment else hashed_then)
 
     def test_a_follower_writes_the_full_copies_and_every_member_reports(self):
-        with harness.Cluster(f"--backup-url={self.url}") as cluster:
+        with harness.Cluster(f"--backup-url={self.url}", STEADY) as cluster:
             leader = cluster.leader()
             harness.wait_until("it is in the backup", lambda: behind(leader) == 0)
             wrote = [member for member in cluster.members if "wrote a full copy of the backup" in member.log.text()]

@@ -9,6 +9,7 @@ from harness import wait_until
 from raw_grpc import call_at_once, field
 
 QUOTA = "--quota-backend-bytes=500000"
+STEADY = "--election-timeout=5000"  # the leader stays the same, even if a member stalls
 
 
 def put_at_once(member, keys):
@@ -43,7 +44,7 @@ class Quota(unittest.TestCase):
             self.assertLess(int(member.status()["dbSizeInUse"]), 500000)
 
     def test_the_alarm_of_a_dead_member_ends(self):
-        with harness.Cluster(QUOTA) as cluster:
+        with harness.Cluster(QUOTA, STEADY) as cluster:
             raiser = cluster.followers()[0]
             wait_for_streams(raiser, 2)
             put_at_once(raiser, [f"key{i}" for i in range(150)])

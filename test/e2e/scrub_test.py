@@ -16,6 +16,7 @@ from store_damage import SMALL_LOG, contents, fill, metric, stop, store_of, wait
 REBUILT = '"rebuilt the index"'
 OFTEN = "--scrub-interval=300ms"
 LARGE_TXNS = "--max-txn-ops=1000"
+STEADY = "--election-timeout=5000"  # the leader stays the same, even if a member stalls
 
 
 def fill_for_an_index(member):
@@ -98,7 +99,7 @@ class WithSavedIndex(unittest.TestCase):
 
 class Others(unittest.TestCase):
     def test_a_wrong_row_in_a_cluster_is_repaired(self):
-        with Cluster(LARGE_TXNS) as cluster:
+        with Cluster(LARGE_TXNS, STEADY) as cluster:
             member, other = cluster.followers()
             fill_for_an_index(other)
             cluster.wait_for_equal_hashes()
