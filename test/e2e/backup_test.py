@@ -198,9 +198,13 @@ class Backup(AnyPlace):
         with harness.Cluster(f"--backup-url={self.url}", STEADY) as cluster:
             leader = cluster.leader()
             harness.wait_until("it is in the backup", lambda: behind(leader) == 0)
-            wrote = [member for member in cluster.members if "wrote a full copy of the backup" in member.log.text()]
+            wrote = harness.wait_until("the log line of the copy", lambda: [
+                member for member in cluster.members if "wrote a full copy of the backup" in member.log.text()])
             self.assertEqual(len(wrote), 1)
             self.assertIsNot(wrote[0], leader)
+            # A cluster that began without its last member raises its version later, and that write makes the backup lag.
+            harness.wait_until("the cluster version", lambda: json.loads(leader.get("/version")[2])["etcdcluster"] != "3.0.0")
+            harness.wait_until("it is in the backup", lambda: behind(leader) == 0)
             told = {status["Endpoint"]: status["Status"].get("backup")
                     for status in json.loads(cluster.ctl("endpoint", "status", "-w", "json").stdout)}
             self.assertEqual([url for url, backup in told.items() if backup], [member.client_url for member in cluster.members])
