@@ -9,7 +9,7 @@ import subprocess
 import tempfile
 import time
 import unittest
-from datetime import datetime, timedelta, timezone
+from datetime import datetime, timezone
 from pathlib import Path
 
 import harness
@@ -134,8 +134,8 @@ class S3(unittest.TestCase):
         member = self.member()
         self.bucket.mood = "busy"
         member.ctl("put", "a", "1")
-        then = datetime.now(timezone.utc)
         harness.wait_until("a while is over", lambda: (behind(member) or 0) > 2.5)
+        then = datetime.now(timezone.utc)
         # More than the log in memory keeps for the backup.
         done = subprocess.run([harness.BIN / "etcd", "benchmark", f"--endpoints={member.client_url}", "--clients=64", "put",
                                "--val-size=30000", "--total=10000"], capture_output=True, text=True, check=False)
@@ -149,8 +149,7 @@ class S3(unittest.TestCase):
         self.assertEqual(self.restored_hash(), member.hash()[0])
         # Write times are known even though the member has restarted since.
         file = self.dir / "then.db"
-        done = self.utl("snapshot", "restore", "--from", self.bucket.url, "--output", file, "--at",
-                        (then + timedelta(seconds=1.5)).isoformat())
+        done = self.utl("snapshot", "restore", "--from", self.bucket.url, "--output", file, "--at", then.isoformat())
         self.assertEqual(done.returncode, 0, done.stderr)
         revision = json.loads(member.ctl("get", "a", "--rev=2", "-w", "json").stdout)["kvs"][0]["mod_revision"]
         self.assertEqual(json.loads(utl("hashkv", file, "-w", "json").stdout)["hashRevision"], revision)
