@@ -224,10 +224,11 @@ class S3(unittest.TestCase):
         wanted = member.hash()[0]
         self.assertEqual(self.restored_hash(), wanted)
         # With everything deleted it starts a new backup, whose full copy has several parts.
+        member.kill()
         with self.bucket.lock:
             self.bucket.objects.clear()
-        member.restart()
-        harness.wait_until("a full copy", lambda: any(name.endswith(".base") for name in self.bucket.objects))
+        member.start()
+        harness.wait_until("a full copy", lambda: any(name.endswith(".base") for name in list(self.bucket.objects)))
         self.assertGreater(self.bucket.parts, 1)
         self.assertEqual(self.restored_hash(), wanted)
         listed = self.utl("backup", "list", self.bucket.url)
