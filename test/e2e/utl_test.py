@@ -19,6 +19,16 @@ def contents(folder):
     return {path: hashlib.sha256(path.read_bytes()).hexdigest() for path in Path(folder).rglob("*") if path.is_file()}
 
 
+def read_to_end(terminal):
+    shown = b""
+    try:
+        while piece := os.read(terminal, 1 << 16):
+            shown += piece
+    except OSError:  # how a terminal ends on Linux
+        pass
+    return shown
+
+
 class StoppedMember(unittest.TestCase):
     @classmethod
     def setUpClass(cls):
@@ -203,7 +213,7 @@ class StoppedMember(unittest.TestCase):
             done = subprocess.run([UTL, *command], stdout=subprocess.DEVNULL, stderr=theirs, cwd=self.dir, timeout=60,
                                   env=harness.clean_environment())
             os.close(theirs)
-            shown = os.read(terminal, 1 << 16).decode()
+            shown = read_to_end(terminal).decode()
             os.close(terminal)
             self.assertEqual(done.returncode, 0, shown)
             self.assertRegex(shown, rf"{doing} \d+ %")
