@@ -16,12 +16,19 @@ def check(member):
     return done.returncode, done.stdout + done.stderr
 
 
+def compact_once_written(member, value_bytes):
+    """A value that is compacted before the store's next commit never reaches a file."""
+    harness.wait_until("the values are in the file", lambda: value_bytes <= sum(
+        path.stat().st_size for path in (member.data_dir / "member/store").glob("*.values")))
+    member.ctl("compaction", member.status()["header"]["revision"], "--physical")
+
+
 class DeadRecords(unittest.TestCase):
     def corrupt_a_dead_record(self, member, garbage_bytes):
         member.ctl("put", "garbage", stdin="x" * garbage_bytes)
         member.ctl("put", "garbage", "short")
         member.ctl("put", "kept", stdin="k" * VALUE_BYTES)
-        member.ctl("compaction", member.status()["header"]["revision"], "--physical")
+        compact_once_written(member, garbage_bytes + VALUE_BYTES)
         member.stop()
         (path,) = (member.data_dir / "member/store").glob("*.values")
         data = bytearray(path.read_bytes())
@@ -47,7 +54,7 @@ class DeadRecords(unittest.TestCase):
             member.start()
             for _ in range(VALUES):
                 member.ctl("put", "garbage", stdin="x" * VALUE_BYTES)
-            member.ctl("compaction", member.status()["header"]["revision"], "--physical")
+            compact_once_written(member, (2 + VALUES) * VALUE_BYTES)
             harness.wait_until("the file is collected", lambda: not path.exists() or not member.runs())
             member.restart()
             self.assertEqual(member.ctl("get", "kept", "--print-value-only").stdout, "k" * VALUE_BYTES + "\n")
