@@ -751,20 +751,11 @@ TEST_CASE("rpc: the deadline of a call that was reset is nobody else's") {
 }
 
 TEST_CASE("rpc: a stream learns that its deadline has passed, also while its client may still send") {
-  // Time stands still until the message is sent: a deadline that passes before that resets the stream instead.
-  struct HeldClock final : base::Clock {
-    base::Instant now() const override { return held.value_or(base::RealClock().now()); }
-    int64_t unix_ns() const override { return 0; }
-    std::optional<base::Instant> held = base::RealClock().now();
-  };
-  HeldClock clock;
   World world;
-  auto server = world.make_server(rpc::ServerOptions(), &clock);
+  auto server = world.make_server();
   base::Status end;
   server->add_stream("/t.T/Listen", [&](std::shared_ptr<rpc::ServerStream> s) -> asio::awaitable<base::Status> {
     (void)co_await s->write("hello");
-    while (s->queued_bytes() > 0 && !s->closed()) co_await asio::post(world.home, asio::use_awaitable);
-    clock.held.reset();
     const auto message = co_await s->read();
     end = message.status();
     co_return end;
