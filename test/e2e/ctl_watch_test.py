@@ -193,7 +193,7 @@ class Benchmark(unittest.TestCase):
         program = harness.CTL.removesuffix("etcdctl") + "benchmark"
         with harness.Member() as member:
             for command, reports in (("watch --streams=3 --watch-per-stream=5 --put-total=20", 2),
-                                     ("watch-get --watchers=2000 --events=3", 1),  # so many that a get finishes meanwhile
+                                     ("watch-get --watchers=20 --events=3", 1),
                                      ("watch-latency --put-total=20 --put-rate=200", 2), ("lease-keepalive --total=100", 1),
                                      ("stm --total=50 --keys=5 --keys-per-txn=3", 1),
                                      ("stm --total=50 --keys=5 --keys-per-txn=3 --isolation=ss", 1),

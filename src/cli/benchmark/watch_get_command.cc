@@ -29,6 +29,13 @@ class Getter {
   void start() {
     if (!std::exchange(started_, true)) get();
   }
+  // Otherwise the report would be empty when the watchers are faster than one read.
+  void await_first_response() {
+    while (started_ && !answered_) {
+      if (load_.loop().stopped()) load_.loop().restart();
+      load_.loop().run_one();
+    }
+  }
   void stop() { stopped_ = true; }
 
  private:
@@ -36,6 +43,7 @@ class Getter {
     began_ = load_.clock().now();
     client_.channel().unary("/etcdserverpb.KV/Range", request_, load_.call_options(), [this](base::Result<std::string> answer) {
       if (stopped_) return;
+      answered_ = true;
       const base::Duration took = load_.clock().now() - began_;
       if (answer.ok()) {
         report_.add(load_.clock().unix_ns() - took.count(), took);
@@ -53,7 +61,7 @@ class Getter {
   Report& report_;
   std::string request_;
   base::Instant began_{};
-  bool started_ = false, stopped_ = false;
+  bool started_ = false, answered_ = false, stopped_ = false;
 };
 
 // Writes the history that the watchers have to catch up with; `revision`: where it begins.
@@ -104,6 +112,7 @@ Exit run_watch_get(const Invocation& invocation, const WatchGetOptions& options)
   listener.on_failure = [&](base::Status why) { phase.give_up(std::move(why)); };
   WatchFleet fleet(load, std::move(plan), std::move(listener));
   const base::Status status = phase.run();
+  if (status.ok()) getter.await_first_response();
   getter.stop();
   if (!status.ok()) return fail(kExitError, std::string(status.text()));
   print_report(invocation, load, report, "watch-get", phase.elapsed(), "Get during watch summary:\n");
