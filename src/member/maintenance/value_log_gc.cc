@@ -12,6 +12,7 @@ using storage::Engine;
 
 constexpr base::Duration kStepPause = std::chrono::milliseconds(2);  // leaves the helper thread to commits
 constexpr base::Duration kSampleInterval = std::chrono::seconds(1);
+constexpr base::Duration kCommitWait = std::chrono::seconds(1);  // erased rows are committed by then
 
 uint64_t g_value_gc_idle_bytes = kValueGcIdleBytes;
 
@@ -23,7 +24,8 @@ ValueLogGc::ValueLogGc(const Environment& environment, Engine& engine, std::func
     : environment_(environment), engine_(engine), put_bytes_(std::move(put_bytes)) {}
 
 void ValueLogGc::look() {
-  if (!std::exchange(running_, true)) step_after(kSampleInterval);  // the erasures are committed by then
+  erased_at_ = environment_.loop.clock().now();
+  if (!std::exchange(running_, true)) step_after(kCommitWait);
 }
 
 void ValueLogGc::step_after(base::Duration pause) {
@@ -44,14 +46,16 @@ bool ValueLogGc::is_idle() {
 void ValueLogGc::step() {
   VERIFY(running_);
   const bool idle = is_idle();
+  const base::Instant began = environment_.loop.clock().now();
   const auto more = std::make_shared<base::Result<bool>>(false);
   environment_.helper.submit(
       [engine = &engine_, more, idle] { *more = engine->tidy(idle ? Engine::Tidiness::kAtRest : Engine::Tidiness::kBusy); },
-      [this, more, idle] {
+      [this, more, idle, began] {
         if (!more->ok()) base::fatal("store: cannot move values: " + more->status().to_string());
         if (stopped_) return;
         if (**more) return step_after(kStepPause);
         if (!idle) return step_after(kSampleInterval);
+        if (began < erased_at_ + kCommitWait) return step_after(kCommitWait);
         running_ = false;
       });
 }

@@ -17,7 +17,7 @@ class ValueLogGc {
   // `put_bytes` returns the total size of all puts so far. `environment` and `engine` outlive this object.
   ValueLogGc(const Environment& environment, storage::Engine& engine, std::function<uint64_t()> put_bytes);
 
-  // Starts a collection unless one is running. Call it after rows were erased.
+  // Starts a collection, or extends the running one. Call it after rows were erased.
   void look();
   void stop() { stopped_ = true; }
 
@@ -29,6 +29,7 @@ class ValueLogGc {
   const Environment& environment_;
   storage::Engine& engine_;
   const std::function<uint64_t()> put_bytes_;
+  base::Instant erased_at_{};  // the last look()
   base::Instant sampled_at_{};
   uint64_t sampled_put_bytes_ = 0;
   bool idle_ = false;
