@@ -306,6 +306,38 @@ class GrpcProxyTest(unittest.TestCase):
             member.ctl("lease", "revoke", lease)
             self.assertEqual(read(first), "")
 
+    def test_leasing_covers_writes_of_a_proxy_that_has_not_heard_from_a_member(self):
+        flags = ("--experimental-leasing-prefix=own/",)
+        with harness.Member() as member, Proxy(member, *flags) as owner:
+            def own(value):
+                wait_until("the proxy owns the key", lambda: owner.ctl("get", "k", "--print-value-only").stdout == value and
+                           member.ctl("get", "own/k", "--keys-only").stdout)
+
+            def put(connection, value, *metadata):
+                return connection.start("/etcdserverpb.KV/Put", field(1, b"k") + field(2, value), metadata)
+            member.ctl("put", "k", "1")
+            own("1\n")
+            member.pause()
+            with Proxy(member, *flags) as writer, Connection(writer.url) as connection:
+                stream = put(connection, b"2")
+                writer.get("/version")  # The proxy has one thread, so it has begun the put.
+                member.resume()
+                self.assertTrue(connection.finish(stream))
+                self.assertEqual(owner.ctl("get", "k", "--print-value-only").stdout, "2\n")
+                # Members ignore a token while authentication is off.
+                own("2\n")
+                self.assertTrue(connection.finish(put(connection, b"3", (b"token", b"left.1"))))
+                self.assertEqual(owner.ctl("get", "k", "--print-value-only").stdout, "3\n")
+
+    def test_leasing_leaves_writes_to_the_members_when_authentication_is_enabled(self):
+        with harness.Member("--bcrypt-cost=4") as member, Proxy(member, "--experimental-leasing-prefix=own/") as proxy:
+            for command in ("user add root:secret", "user grant-role root root", "user add app:secret", "role add app",
+                            "role grant-permission app readwrite k", "user grant-role app app", "auth enable"):
+                member.ctl(*command.split())
+            proxy.ctl("--user=app:secret", "put", "k", "1")  # It may not read own/k.
+            self.assertEqual(member.ctl("--user=app:secret", "get", "k", "--print-value-only").stdout, "1\n")
+            self.assertIn("permission denied", proxy.ctl("--user=app:secret", "put", "other", "1", check=False).stderr)
+
     def test_leasing_more_keys_than_fit(self):
         with harness.Member() as member, Proxy(member, "--experimental-leasing-prefix=own/") as proxy:
             wait_until("the proxy owns what it reads", lambda: proxy.ctl("get", "x").returncode == 0 and

@@ -71,8 +71,9 @@ void Forwarder::forget_written(std::string_view method, std::string_view request
 // Returns false, and leaves the call untouched, if leasing does not apply to it.
 bool Forwarder::lease(rpc::UnaryCall& call) {
   const std::string_view method = call.context().path;
-  const bool reads_or_writes = method == kRange || method == kPut || method == kDeleteRange || method == kTxn;
-  if (config_.leasing_prefix.empty() || !reads_or_writes || !access_.covers(call.context())) return false;
+  const bool writes = method == kPut || method == kDeleteRange || method == kTxn;
+  const bool applies = writes ? !access_.is_known_closed() : method == kRange && access_.covers(call.context());
+  if (config_.leasing_prefix.empty() || !applies) return false;
   net::spawn(loop_.get_executor(), "leasing", answer_by_leasing(std::make_shared<rpc::UnaryCall>(std::move(call))));
   return true;
 }
@@ -90,7 +91,8 @@ asio::awaitable<void> Forwarder::answer_by_leasing(std::shared_ptr<rpc::UnaryCal
   } else {
     answer = co_await leasing_.txn(request, context);
   }
-  if (!answer.pass) {
+  // If authentication is on after all, the client may lack the permission for the leasing keys only. Nothing was written.
+  if (!answer.pass && answer.status.code() != Code::kPermissionDenied) {
     forget_written(context.path, request);
     co_return answer.status.ok() ? call->finish(std::move(answer.message)) : call->finish(answer.status);
   }

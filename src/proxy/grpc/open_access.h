@@ -15,6 +15,8 @@ class OpenAccess {
   explicit OpenAccess(Members& members) : members_(members) {}
 
   bool covers(const rpc::CallContext& client) const;
+  // The members' last answer was that authentication is on. Before any answer, this and covers() are both false.
+  bool is_known_closed() const { return known_closed_; }
   // `forget` runs when authentication is or may have been enabled.
   void on_close(std::function<void()> forget) { forgets_.push_back(std::move(forget)); }
   void close();
@@ -25,6 +27,7 @@ class OpenAccess {
   Members& members_;
   std::vector<std::function<void()>> forgets_;
   bool open_ = false;
+  bool known_closed_ = false;
 };
 
 }  // namespace proxy::grpc
