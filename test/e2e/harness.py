@@ -191,6 +191,8 @@ class Member:
     def pause(self):
         """It holds its ports and connections and does nothing until resume()."""
         self.process.send_signal(signal.SIGSTOP)
+        if self.runs():  # The signal stops the threads one by one.
+            os.waitid(os.P_PID, self.process.pid, os.WSTOPPED | os.WEXITED | os.WNOWAIT)
 
     def resume(self):
         self.process.send_signal(signal.SIGCONT)
@@ -227,7 +229,7 @@ class Member:
     def status(self):
         """The Status answer through the gateway (64-bit numbers are texts); None if it does not answer."""
         try:
-            code, _, body = self.get("/v3/maintenance/status", "POST", "{}", seconds=5)
+            code, _, body = self.get("/v3/maintenance/status", "POST", "{}", seconds=5 * PATIENCE)
         except (OSError, http.client.HTTPException):
             return None
         return json.loads(body) if code == 200 else None
@@ -236,7 +238,7 @@ class Member:
         """(hash, revision) of what it holds up to `revision` (0: everything); None if it does not answer."""
         try:
             asked = json.dumps({"revision": revision})
-            code, _, body = self.get("/v3/maintenance/hashkv", "POST", asked, seconds=10)
+            code, _, body = self.get("/v3/maintenance/hashkv", "POST", asked, seconds=10 * PATIENCE)
         except (OSError, http.client.HTTPException):
             return None
         answer = json.loads(body)
