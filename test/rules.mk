@@ -4,7 +4,7 @@
 
 # --- programs ---
 # The code of a test needs less optimization than the modules. At -O1, g++ 12 misjudges the bounds of copies in std::string.
-O1_FALSE_ALARMS := -Wno-array-bounds -Wno-stringop-overflow -Wno-stringop-overread
+O1_FALSE_ALARMS := $(if $(USE_CLANG),,-Wno-array-bounds -Wno-stringop-overflow -Wno-stringop-overread)
 $(OUT)/obj/test/%.o $(OUT)/obj/unity/test/%.o: private CXXFLAGS += -Itest $(if $(DEV),,-O1 $(O1_FALSE_ALARMS))
 DOCTEST_MAIN := $(OUT)/obj/test/unit/main.o
 
