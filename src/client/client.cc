@@ -153,7 +153,13 @@ class Client::Impl : public std::enable_shared_from_this<Client::Impl> {
     target_ = std::string("etcd-endpoints://") + address + "/" + std::string(authority_of(config_.endpoints[0]));
     token_ = config_.token;
   }
-  ~Impl() { channel_.close(); }
+
+  // Calls in flight share this object, and the channel holds them, so they must be dropped before it can be destroyed.
+  void abandon() {
+    abandoned_ = true;
+    renewing_.clear();
+    channel_.close();
+  }
 
   void start(std::string_view method, std::string request, Retry retry, Deadline deadline, Done done) {
     auto call = std::make_shared<Call>(Call{std::string(method), std::move(request), retry, deadline, std::move(done)});
@@ -236,6 +242,7 @@ class Client::Impl : public std::enable_shared_from_this<Client::Impl> {
   }
 
   void answered(const std::shared_ptr<Call>& call, Result<std::string> answer) {
+    if (abandoned_) return;
     if (answer.ok()) return call->done(std::move(answer));
     const Status failure = answer.status();
     if (!config_.quiet) log_failure(*call, failure);
@@ -282,6 +289,7 @@ class Client::Impl : public std::enable_shared_from_this<Client::Impl> {
     if (call->deadline && clock_.now() + pause >= *call->deadline) pause = std::max(*call->deadline - clock_.now(), pause * 0);
     auto timer = std::make_shared<asio::steady_timer>(loop_, pause);
     timer->async_wait([self = shared_from_this(), call, timer](const std::error_code&) {
+      if (self->abandoned_) return;
       if (self->passed(call->deadline)) {
         return call->done(Status(Code::kDeadlineExceeded, "context deadline exceeded"));
       }
@@ -295,12 +303,13 @@ class Client::Impl : public std::enable_shared_from_this<Client::Impl> {
   rpc::Channel channel_;
   std::string target_, token_;
   uint64_t logins_ = 0;  // that succeeded
+  bool abandoned_ = false;  // the Client is destroyed; its callers get no callbacks
   std::vector<Done> renewing_;
   base::Rng random_;
 };
 
 Client::Client(std::shared_ptr<Impl> impl) : impl_(std::move(impl)) {}
-Client::~Client() = default;
+Client::~Client() { impl_->abandon(); }
 
 rpc::CallOptions Client::stream_options(bool need_leader) const {
   rpc::CallOptions options = impl_->call_options(std::nullopt);
