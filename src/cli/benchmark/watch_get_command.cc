@@ -4,6 +4,7 @@
 #include "cli/benchmark/load.h"
 #include "cli/benchmark/phase.h"
 #include "cli/benchmark/watch_fleet.h"
+#include "net/lifetime.h"
 #include "rpc.pb.h"
 #include "rpc/client/channel.h"
 
@@ -41,19 +42,20 @@ class Getter {
  private:
   void get() {
     began_ = load_.clock().now();
-    client_.channel().unary("/etcdserverpb.KV/Range", request_, load_.call_options(), [this](base::Result<std::string> answer) {
-      if (stopped_) return;
-      answered_ = true;
-      const base::Duration took = load_.clock().now() - began_;
-      if (answer.ok()) {
-        report_.add(load_.clock().unix_ns() - took.count(), took);
-      } else {
-        report_.add_error(std::string(client::in_words(answer.status(), false).text()));
-      }
-      asio::post(load_.loop(), [this] {
-        if (!stopped_) get();
-      });
-    });
+    client_.channel().unary("/etcdserverpb.KV/Range", request_, load_.call_options(),
+                            lifetime_.guard([this](const base::Result<std::string>& answer) {
+                              if (stopped_) return;
+                              answered_ = true;
+                              const base::Duration took = load_.clock().now() - began_;
+                              if (answer.ok()) {
+                                report_.add(load_.clock().unix_ns() - took.count(), took);
+                              } else {
+                                report_.add_error(std::string(client::in_words(answer.status(), false).text()));
+                              }
+                              asio::post(load_.loop(), lifetime_.guard([this] {
+                                if (!stopped_) get();
+                              }));
+                            }));
   }
 
   Load& load_;
@@ -62,6 +64,7 @@ class Getter {
   std::string request_;
   base::Instant began_{};
   bool started_ = false, answered_ = false, stopped_ = false;
+  net::Lifetime lifetime_;  // The client outlives this, and ends the last read when it is closed.
 };
 
 // Writes the history that the watchers have to catch up with; `revision`: where it begins.
