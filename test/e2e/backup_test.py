@@ -3,12 +3,14 @@
 
 import base64
 import http.client
+import fcntl
 import json
 import os
 import random
 import re
 import resource
 import shutil
+import signal
 import tempfile
 import threading
 import time
@@ -264,26 +266,36 @@ class Backup(AnyPlace):
                 said = "another cluster of the same id writes its backup there"
                 harness.wait_until(said, lambda: first.ctl("put", "a", "1") and said in twin.log.text())
 
+    def block_writers(self, path):
+        """Creates a file and takes a lease on it, so that the kernel holds up an open for writing for 45 s. While it does,
+        F_GETLEASE on the returned descriptor gives F_UNLCK."""
+        lease = os.open(path, os.O_RDONLY | os.O_CREAT, 0o600)
+        self.addCleanup(os.close, lease)
+        fcntl.fcntl(lease, fcntl.F_SETSIG, signal.SIGURG)  # The default, SIGIO, would end this process.
+        fcntl.fcntl(lease, fcntl.F_SETLEASE, fcntl.F_RDLCK)
+        return lease
+
     def test_a_folder_that_hangs_holds_up_no_stop(self):
         with harness.Member(f"--backup-url={self.url}") as member:
             harness.wait_until("it is in the backup", lambda: behind(member) == 0)
-            # Opening a pipe for writing blocks until it has a reader.
             folder = next((self.dir / "kept").rglob("*.base")).parent
             member_id = f"{int(member.status()['header']['member_id']):x}"
             applied = int(member.status()["raftAppliedIndex"])
-            for index in range(applied + 1, applied + 10):  # the cluster may do internal writes in between
-                os.mkfifo(folder / f"{index:016x}.piece.{member_id}.part")
+            # The cluster may do internal writes in between.
+            leases = [self.block_writers(folder / f"{index:016x}.piece.{member_id}.part")
+                      for index in range(applied + 1, applied + 10)]
 
             def hangs():
-                age = behind(member) or 0
-                if age == 0:  # the first one may go into a chunk with what the cluster wrote just before
+                if behind(member) == 0:  # the first one may go into a chunk with what the cluster wrote just before
                     member.ctl("put", "a", "1")
-                return age > 1.5
+                return any(fcntl.fcntl(lease, fcntl.F_GETLEASE) == fcntl.F_UNLCK for lease in leases)
             harness.wait_until("it hangs", hangs)
-            self.assertEqual(member.ctl("get", "a", "--print-value-only").stdout, "1\n")
+            member.ctl("put", "a", "2")
+            harness.wait_until("it reports the lag", lambda: behind(member) > 1.5)
+            self.assertEqual(member.ctl("get", "a", "--print-value-only").stdout, "2\n")
             started = time.monotonic()
             member.stop()
-            self.assertLess(time.monotonic() - started, 6 * harness.PATIENCE)
+            self.assertLess(time.monotonic() - started, 15)  # a third of the hang
 
     def test_a_disk_too_small_for_a_restore(self):
         with harness.Member(f"--backup-url={self.url}") as member:
