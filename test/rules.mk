@@ -47,7 +47,8 @@ REFERENCE ?= build/reference
 TEXT_TESTS := test/tidy/tidy test/tidy/canary test/torture/history_test.py
 MODULE_TESTS := $(UNIT_MODULES:%=$(OUT)/test/unit_%) $(SCRIPT_MODULES:%=$(OUT)/test/script_%)
 UNIT_PROGRAMS := $(SIM) $(MODULE_TESTS) $(DAMAGE)
-E2E_TESTS := $(sort $(wildcard test/e2e/*_test.py))
+# The stalled disk is a preloaded library, which a sanitizer does not allow.
+E2E_TESTS := $(filter-out $(if $(SAN),%/stalled_disk_test.py),$(sort $(wildcard test/e2e/*_test.py)))
 # Options of the sanitizers. test/run adds a folder for their reports and counts each report as a failure.
 SAN_ENV = $(if $(SAN),SANITIZER=$(SAN) UBSAN_OPTIONS=print_stacktrace=1 \
   ASAN_OPTIONS=detect_stack_use_after_return=1:strict_string_checks=1:check_initialization_order=1 \
