@@ -6,6 +6,7 @@
 #   SAN=address,undefined | thread     with sanitizers (build/asan, build/tsan); a report fails the tests
 #   FAILPOINTS=1   with etcd's failpoints (build/failpoints)
 #   CLANG=1        clang++-19 instead of g++ (build/clang)
+#   CROSS=triplet  for another machine, such as aarch64-linux-gnu, with its libraries below SYSROOT=dir; see make arm64
 #   WERROR=1       a warning is an error; the default when CI is set
 #   OUT=dir        where the results go
 #   V=1            print the commands
@@ -21,9 +22,9 @@ VERSION := 3.7.5
 KIND := $(if $(DEV),/dev)$(if $(COVERAGE),/coverage)$(if $(SAN),$(if $(findstring thread,$(SAN)),/tsan,/asan))
 OUT ?= build$(KIND)$(if $(FAILPOINTS),/failpoints)$(if $(CLANG),/clang)
 USE_CLANG := $(CLANG)$(DEV)
-CXX := $(if $(USE_CLANG),clang++-19,g++)
-CC := $(if $(USE_CLANG),clang-19,gcc)
-MACHINE := $(shell cc -print-multiarch 2>/dev/null)
+CXX := $(if $(USE_CLANG),clang++-19,$(CROSS:%=%-)g++)
+CC := $(if $(USE_CLANG),clang-19,$(CROSS:%=%-)gcc)
+MACHINE := $(or $(CROSS),$(shell cc -print-multiarch 2>/dev/null))
 CCACHE := $(shell command -v ccache)
 export CCACHE_SLOPPINESS = pch_defines,time_macros,include_file_mtime,include_file_ctime
 export CCACHE_PCH_EXTSUM = true
@@ -45,14 +46,14 @@ INSTRUMENT := $(if $(SAN),-fsanitize=$(SAN) -fno-sanitize-recover=all) \
 DEFINES := -DASIO_STANDALONE -DASIO_NO_DEPRECATED -DSPDLOG_COMPILED_LIB -DSPDLOG_FMT_EXTERNAL -D_FILE_OFFSET_BITS=64 \
   $(if $(USE_CLANG),-DASIO_HAS_CO_AWAIT) $(if $(SAN),-DETCD_DVERIFY) $(if $(FAILPOINTS),-DETCD_FAILPOINTS)
 GEN := build/gen
-CFLAGS = $(OPT) -g1 -fno-omit-frame-pointer $(HARDEN) $(INSTRUMENT) -isystem /usr/share/include
+CFLAGS = $(OPT) -g1 -fno-omit-frame-pointer $(HARDEN) $(INSTRUMENT) $(SYSROOT:%=--sysroot=%) -isystem /usr/share/include
 CXXFLAGS = -std=c++20 $(CFLAGS) $(WARN) $(DEFINES) -Isrc -I$(GEN)
-LDFLAGS := $(INSTRUMENT) -pthread -pie -Wl,-z,relro,-z,now,-z,noexecstack $(if $(DEV),-fuse-ld=mold)
+LDFLAGS := $(INSTRUMENT) $(SYSROOT:%=--sysroot=%) -pthread -pie -Wl,-z,relro,-z,now,-z,noexecstack $(if $(DEV),-fuse-ld=mold)
 
 # Debian 12 ships llhttp as sources, Debian 13 as a library. Later releases of Abseil merge some of these libraries.
 LLHTTP_SRC := $(wildcard /usr/share/llhttp)
 ABSL := $(foreach name,raw_hash_set hash city low_level_hash throw_delegate strings raw_logging_internal time time_zone, \
-  $(if $(wildcard /usr/lib/$(MACHINE)/libabsl_$(name).*),-labsl_$(name)))
+  $(if $(wildcard $(SYSROOT)/usr/lib/$(MACHINE)/libabsl_$(name).*),-labsl_$(name)))
 LDLIBS := $(if $(SAN),,-lmimalloc) -lleveldb -lsnappy -lnghttp2 $(if $(LLHTTP_SRC),,-lllhttp) \
   -lprotobuf -lspdlog -lfmt -lyaml -lcares -ledit -lssl -lcrypto -lcrypt -lz -ldeflate -lpugixml $(ABSL)
 

@@ -3,14 +3,15 @@
 # --- dependencies ---
 # Nothing else in the tree installs anything. A | separates the names that a package has in different Debian releases.
 LLHTTP_DEV := $(if $(LLHTTP_SRC),node-llhttp,$(if $(wildcard /usr/include/llhttp.h),libllhttp-dev,libllhttp-dev|node-llhttp))
-DEPS_BUILD := ca-certificates g++ protobuf-compiler libprotobuf-dev libasio-dev libssl-dev libnghttp2-dev \
-  libmimalloc-dev $(LLHTTP_DEV) libleveldb-dev libsnappy-dev libabsl-dev libcli11-dev nlohmann-json3-dev libyaml-dev \
-  libspdlog-dev libgoogle-perftools4t64|libgoogle-perftools4 libc-ares-dev libcrypt-dev libedit-dev zlib1g-dev \
+DEPS_LIBRARIES := libprotobuf-dev libasio-dev libssl-dev libnghttp2-dev libmimalloc-dev libleveldb-dev libsnappy-dev \
+  libabsl-dev libcli11-dev nlohmann-json3-dev libyaml-dev libspdlog-dev libc-ares-dev libcrypt-dev libedit-dev zlib1g-dev \
   libdeflate-dev libpugixml-dev
+DEPS_BUILD := ca-certificates g++ protobuf-compiler $(DEPS_LIBRARIES) $(LLHTTP_DEV) libgoogle-perftools4t64|libgoogle-perftools4
 DEPS_TEST := $(DEPS_BUILD) doctest-dev python3 git procps openssl curl clang-format-19 shellcheck flake8 mypy
 DEPS_BENCH := $(DEPS_TEST) nghttp2-client valgrind
 DEPS_CLANG := $(DEPS_TEST) clang-19 libclang-rt-19-dev llvm-19 mold clang-tidy-22
 DEPS_CHART := $(DEPS_TEST) python3-yaml iproute2
+DEPS_ARM64 := $(DEPS_TEST) g++-aarch64-linux-gnu qemu-user
 DEPS_INTEROP := $(DEPS_TEST) python3-etcd3 python3-etcd3gw python3-prometheus-client sslscan debootstrap systemd-container
 
 # $(call install,PACKAGES) installs the missing ones. Of alternative names it takes the first that apt knows, or else the last.
@@ -26,7 +27,7 @@ install = @is_there() { [ "$$(dpkg-query -W -f '$${db:Status-Status}' "$$1" 2>/d
   echo "  DEPS  installing:" $$missing; \
   $$get $$(names) || { $$root apt-get update && $$get $$(names); }
 
-.PHONY: deps deps-test deps-bench deps-clang deps-fuzz deps-chart deps-interop
+.PHONY: deps deps-test deps-bench deps-clang deps-fuzz deps-chart deps-arm64 deps-interop
 deps:  ## install what the build needs and is missing (Debian packages; sudo only if needed)
 	$(call install,$(DEPS_BUILD))
 deps-test:  ## ... and what the tests need
@@ -38,6 +39,8 @@ deps-clang:  ## ... and what DEV=1, lint, sanitize and fuzz need
 deps-fuzz: deps-clang
 deps-chart:  ## ... and what test-chart needs (Helm, Compose and Kubernetes are not installed)
 	$(call install,$(DEPS_CHART))
+deps-arm64:  ## ... and what arm64 needs
+	$(call install,$(DEPS_ARM64))
 deps-interop:  ## ... and what interop needs (Go itself is not installed)
 	$(call install,$(DEPS_INTEROP))
 

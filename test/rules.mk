@@ -81,6 +81,17 @@ sanitize: deps-clang  ## unit and script tests, a short simulation, starts, stop
 sanitized-tests: all $(SIM) $(MODULE_TESTS) $(CLIENTS)
 	@$(E2E_ENV) SEEDS=3 test/run "$(SIM) '-tc=cluster: every promise*'" $(MODULE_TESTS) $(SANITIZED_E2E)
 
+ARM64_ROOT := build/arm64/sysroot
+$(ARM64_ROOT)/complete: packaging/sysroot packaging/rules.mk
+	packaging/sysroot $(@D) arm64 $(DEPS_LIBRARIES) $(if $(LLHTTP_SRC),,libllhttp-dev) doctest-dev && touch $@
+.PHONY: arm64 emulated-tests
+arm64: deps-arm64  ## cross-compile for ARM64 into build/arm64; run the unit and script tests and a member under qemu-user; slow
+	@$(MAKE) --no-print-directory $(ARM64_ROOT)/complete
+	@$(MAKE) --no-print-directory CROSS=aarch64-linux-gnu SYSROOT=$(abspath $(ARM64_ROOT)) OUT=build/arm64 emulated-tests
+EMULATOR = qemu-$(firstword $(subst -, ,$(CROSS))) -L $(SYSROOT)
+emulated-tests: all $(MODULE_TESTS)
+	@$(E2E_ENV) ETCD_EMULATOR='$(EMULATOR)' test/run -t 3600 $(MODULE_TESTS:%='$(EMULATOR) %') test/e2e/emulated.py
+
 PROFILES := $(abspath $(OUT)/profiles)
 .PHONY: coverage coverage-report
 coverage: deps-clang  ## line coverage of each folder, for the simulator and for all tests; slow
