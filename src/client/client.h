@@ -48,6 +48,7 @@ class Client {
  public:
   // Logs in if the configuration says so. kInvalidArgument: the configuration itself is wrong (certificates).
   static base::Result<std::unique_ptr<Client>> open(asio::io_context& loop, const base::Clock& clock, ClientConfig config);
+  // Drops the calls in flight without running their `done`.
   ~Client();
   Client(const Client&) = delete;
   Client& operator=(const Client&) = delete;
