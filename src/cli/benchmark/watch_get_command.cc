@@ -43,19 +43,22 @@ class Getter {
   void get() {
     began_ = load_.clock().now();
     client_.channel().unary("/etcdserverpb.KV/Range", request_, load_.call_options(),
-                            lifetime_.guard([this](const base::Result<std::string>& answer) {
-                              if (stopped_) return;
-                              answered_ = true;
-                              const base::Duration took = load_.clock().now() - began_;
-                              if (answer.ok()) {
-                                report_.add(load_.clock().unix_ns() - took.count(), took);
-                              } else {
-                                report_.add_error(std::string(client::in_words(answer.status(), false).text()));
-                              }
-                              asio::post(load_.loop(), lifetime_.guard([this] {
-                                if (!stopped_) get();
-                              }));
-                            }));
+                            lifetime_.guard([this](const base::Result<std::string>& answer) { on_response(answer); }));
+  }
+
+  void on_response(const base::Result<std::string>& answer) {
+    if (stopped_) return;
+    answered_ = true;
+    const base::Duration took = load_.clock().now() - began_;
+    if (answer.ok()) {
+      report_.add(load_.clock().unix_ns() - took.count(), took);
+    } else {
+      report_.add_error(std::string(client::in_words(answer.status(), false).text()));
+    }
+    const auto next = [this] {
+      if (!stopped_) get();
+    };
+    asio::post(load_.loop(), lifetime_.guard(next));
   }
 
   Load& load_;
