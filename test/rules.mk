@@ -129,10 +129,11 @@ fuzz: deps-fuzz  ## search with libFuzzer, FUZZ_SECONDS=60 for each target; for 
 	@$(MAKE) --no-print-directory CLANG=1 SAN=address,undefined,fuzzer-no-link OUT=build/fuzz fuzz-search
 fuzz-all:  ## the same as fuzz with SECONDS=n for each target
 	@$(MAKE) --no-print-directory fuzz FUZZ_SECONDS=$(SECONDS)
+# Without -len_control=0, a slow target spends minutes on inputs of a few bytes.
 fuzz-search: $(FUZZERS:%=$(OUT)/test/fuzz_%)
 	@failed=0; for f in $(FUZZERS); do mkdir -p $(OUT)/corpus/$$f test/fuzz/corpus/$$f; echo "== $$f"; \
 	  $(OUT)/test/fuzz_$$f -max_total_time=$(FUZZ_SECONDS) -rss_limit_mb=1024 -timeout=10 -print_final_stats=1 -verbosity=0 \
-	    -artifact_prefix=$(OUT)/corpus/$$f- $(OUT)/corpus/$$f test/fuzz/corpus/$$f || failed=$$((failed + 1)); \
+	    -len_control=0 -artifact_prefix=$(OUT)/corpus/$$f- $(OUT)/corpus/$$f test/fuzz/corpus/$$f || failed=$$((failed + 1)); \
 	done; echo "$$(($(words $(FUZZERS)) - failed)) passed, $$failed failed"; [ $$failed = 0 ]
 damage: $(DAMAGE)  ## flip FLIPS=20000 bits of members' files, one per start: SEED=n, VERBOSE=1
 	@FLIPS=$(FLIPS) $<
