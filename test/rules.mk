@@ -89,8 +89,11 @@ arm64: deps-arm64  ## cross-compile for ARM64 into build/arm64; run the unit and
 	@$(MAKE) --no-print-directory $(ARM64_ROOT)/complete
 	@$(MAKE) --no-print-directory CROSS=aarch64-linux-gnu SYSROOT=$(abspath $(ARM64_ROOT)) OUT=build/arm64 emulated-tests
 EMULATOR = qemu-$(firstword $(subst -, ,$(CROSS))) -L $(SYSROOT)
+# qemu-user fills /proc/self/stat with zeros, so the test of the process metrics cannot pass under it.
+NOT_EMULATED := --test-case-exclude=metrics:*own?figures
 emulated-tests: all $(MODULE_TESTS)
-	@$(E2E_ENV) ETCD_EMULATOR='$(EMULATOR)' test/run -t 3600 $(MODULE_TESTS:%='$(EMULATOR) %') test/e2e/emulated.py
+	@$(E2E_ENV) ETCD_EMULATOR='$(EMULATOR)' test/run -t 3600 $(MODULE_TESTS:%='$(EMULATOR) % $(NOT_EMULATED)') \
+	  test/e2e/emulated.py
 
 PROFILES := $(abspath $(OUT)/profiles)
 .PHONY: coverage coverage-report
