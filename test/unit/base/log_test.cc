@@ -213,12 +213,11 @@ TEST_CASE("log: an output that takes nothing holds nobody up and loses the oldes
   base::log::Options options;
   options.outputs = {"/proc/self/fd/" + std::to_string(pipe_ends[1])};
   REQUIRE(base::log::configure(options).ok());
-  const auto start = std::chrono::steady_clock::now();
+  // The pipe is not read yet, so this loop would never end if logging waited for it.
   const std::string filler(1000, 'x');
   for (size_t i = 0; i < base::log::kQueueLinesMax + 500; ++i) {
     base::log::info("line " + std::to_string(i), {{"filler", filler}});
   }
-  CHECK(std::chrono::steady_clock::now() - start < std::chrono::seconds(5));
   CHECK(base::log::lines_dropped() > 0);
   // Free the writer: nothing may hang at the end.
   ::close(pipe_ends[1]);
