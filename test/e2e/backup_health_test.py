@@ -16,7 +16,7 @@ from datetime import datetime, timedelta, timezone
 from pathlib import Path
 
 import harness
-from backup_test import STEADY, Writers, behind
+from backup_test import Writers, behind
 from restore_test import utl
 
 SEED = int(os.environ.get("SEED", "1"))
@@ -101,7 +101,7 @@ class Health(Case):
             self.assertGreaterEqual(revision_of(cluster.leader()), max(writers.history))
 
     def test_members_with_different_urls(self):
-        cluster = harness.Cluster(STEADY)
+        cluster = harness.Cluster(harness.STEADY_5S)
         for member in cluster.members:
             member.flags.append(f"--backup-url=file://{self.dir}/{member.name}")
         with cluster:
@@ -121,7 +121,7 @@ class Health(Case):
     def test_a_follower_writes_while_the_leader_has_no_flag_and_only_it_has_the_key(self):
         key = self.dir / "key"
         key.write_text("5e" * 32 + "\n")
-        cluster = harness.Cluster(STEADY)
+        cluster = harness.Cluster(harness.STEADY_5S)
         plain, keyless, keyed = cluster.members
         keyless.flags.append(self.flag)
         keyed.flags += [self.flag, f"--backup-key-file={key}"]

@@ -2,8 +2,8 @@
 """Continuous backup: kill -9 of the leader under load, then the cluster as it was at random revisions and times."""
 
 import base64
-import http.client
 import fcntl
+import http.client
 import json
 import os
 import random
@@ -26,7 +26,6 @@ KILLS = int(os.environ.get("KILLS", "1"))
 RESTORES = max(4, KILLS // 5)
 TIME_SECONDS = 1.5 * harness.PATIENCE  # time tolerance on a busy machine
 PRECISION_SECONDS = 0.1  # of --at
-STEADY = "--election-timeout=5000"  # the leader stays the same, even if a member stalls
 
 
 def behind(member):
@@ -197,7 +196,7 @@ class Backup(AnyPlace):
                 self.assertEqual(restored["hash"], member.hash()[0] if not moment else hashed_then)
 
     def test_a_follower_writes_the_full_copies_and_every_member_reports(self):
-        with harness.Cluster(f"--backup-url={self.url}", STEADY) as cluster:
+        with harness.Cluster(f"--backup-url={self.url}", harness.STEADY_5S) as cluster:
             leader = cluster.leader()
             harness.wait_until("it is in the backup", lambda: behind(leader) == 0)
             wrote = harness.wait_until("the log line of the copy", lambda: [

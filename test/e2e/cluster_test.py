@@ -8,10 +8,10 @@ import unittest
 from pathlib import Path
 
 import harness
-from harness import Cluster
+from harness import STEADY_3S, Cluster
 from raw_grpc import field
 from retrying_client import RetryingClient
-from snapshot_install_test import STEADY, compacted_to
+from snapshot_install_test import compacted_to
 
 
 class ClusterTest(unittest.TestCase):
@@ -19,7 +19,7 @@ class ClusterTest(unittest.TestCase):
         return member.ctl("get", key, "--print-value-only").stdout.strip()
 
     def test_every_member_takes_writes_and_reads_what_was_written(self):
-        with Cluster(STEADY) as cluster:
+        with Cluster(STEADY_3S) as cluster:
             for i, member in enumerate(cluster.members):
                 member.ctl("put", f"key{i}", f"value{i}")
                 for other in cluster.members:  # Linearizable: at once.
@@ -33,7 +33,7 @@ class ClusterTest(unittest.TestCase):
             self.assertRegex(page, r'etcd_network_peer_sent_bytes_total\{To="[0-9a-f]+"\} [1-9]')
 
     def test_leases_are_renewed_and_looked_at_at_any_member(self):
-        with Cluster(STEADY) as cluster:
+        with Cluster(STEADY_3S) as cluster:
             lease = cluster.members[0].ctl("lease", "grant", "300").stdout.split()[1]
             cluster.members[1].ctl("put", "leased", "1", f"--lease={lease}")
             for member in cluster.members:
@@ -112,7 +112,7 @@ class ClusterTest(unittest.TestCase):
             self.assertEqual(ask("/v3/cluster/member/update", update), 400)
 
     def test_a_member_that_was_away_gets_a_snapshot_and_its_watchers_miss_nothing(self):
-        with Cluster(STEADY, "--snapshot-count=50", "--snapshot-catchup-entries=10") as cluster:
+        with Cluster(STEADY_3S, "--snapshot-count=50", "--snapshot-catchup-entries=10") as cluster:
             leader, away = cluster.leader(), cluster.followers()[0]
             cluster.put("gone", "soon")
             away.kill()

@@ -7,9 +7,7 @@ import subprocess
 import unittest
 
 import harness
-from harness import Cluster, wait_until
-
-STEADY = "--election-timeout=3000"  # a member that stalls for a second or two causes no election
+from harness import STEADY_3S, Cluster, wait_until
 
 
 def alter(member, key):
@@ -57,7 +55,7 @@ class CorruptionTest(unittest.TestCase):
                           member.get("/metrics")[2].decode())
 
     def test_a_member_with_other_data_does_not_start_where_it_is_asked_to_look(self):
-        with Cluster(STEADY) as cluster:
+        with Cluster(STEADY_3S) as cluster:
             away = self.follower_with_other_data(cluster)
             flags(away, "--feature-gates=InitialCorruptCheck=true")
             away.launch()
@@ -68,7 +66,7 @@ class CorruptionTest(unittest.TestCase):
             cluster.ctl("put", "still", "here")  # Nobody else takes harm.
 
     def test_the_periodic_check_blames_who_differs_from_the_leader(self):
-        with Cluster(STEADY, "--corrupt-check-time=500ms", "--self-repair=false") as cluster:
+        with Cluster(STEADY_3S, "--corrupt-check-time=500ms", "--self-repair=false") as cluster:
             away = self.follower_with_other_data(cluster)
             away.start()
             blamed = member_id(away)
@@ -83,7 +81,7 @@ class CorruptionTest(unittest.TestCase):
 
     def test_without_its_folder_of_snapshots_a_member_makes_its_data_anew(self):
         """The way of etcd's manual for a member whose data are damaged."""
-        with Cluster(STEADY) as cluster:
+        with Cluster(STEADY_3S) as cluster:
             away = self.follower_with_other_data(cluster)
             shutil.rmtree(away.data_dir / "member" / "snap")
             flags(away, "--initial-cluster-state=existing")
@@ -91,7 +89,7 @@ class CorruptionTest(unittest.TestCase):
             cluster.wait_for_equal_hashes()
 
     def test_compaction_hashes_tell_the_minority(self):
-        with Cluster(STEADY, "--feature-gates=CompactHashCheck=true", "--compact-hash-check-time=500ms",
+        with Cluster(STEADY_3S, "--feature-gates=CompactHashCheck=true", "--compact-hash-check-time=500ms",
                      "--self-repair=false") as cluster:
             away = self.follower_with_other_data(cluster)
             away.start()
@@ -108,7 +106,7 @@ class CorruptionTest(unittest.TestCase):
             self.assertTrue(any("Detected compaction hash mismatch" in member.log.text() for member in cluster.members))
 
     def test_equal_members_are_left_alone(self):
-        with Cluster(STEADY, "--feature-gates=CompactHashCheck=true,InitialCorruptCheck=true",
+        with Cluster(STEADY_3S, "--feature-gates=CompactHashCheck=true,InitialCorruptCheck=true",
                      "--compact-hash-check-time=200ms", "--corrupt-check-time=200ms") as cluster:
             for i in range(5):
                 cluster.ctl("put", "key", str(i))

@@ -14,15 +14,14 @@ import urllib.parse
 import certificates
 import dns_server
 import harness
-from harness import wait_until
+from harness import STEADY_5S, wait_until
 
 SIZE = "/_etcd/registry/{}/_config/size"
 FORM = {"Content-Type": "application/x-www-form-urlencoded"}
-STEADY = "--election-timeout=5000"  # a short stall causes no election
 
 
 def founder(name, *flags, **options):
-    return harness.Member("--initial-cluster=", STEADY, *flags, name=name, **options)
+    return harness.Member("--initial-cluster=", STEADY_5S, *flags, name=name, **options)
 
 
 def start_all(members):
@@ -277,7 +276,7 @@ class KeysOfVersion2(unittest.TestCase):
         return code, headers, json.loads(answer)
 
     def test_keys_are_replicated_and_outlive_restarts(self):
-        with harness.Cluster("--enable-v2", STEADY) as cluster:
+        with harness.Cluster("--enable-v2", STEADY_5S) as cluster:
             first, second, _ = cluster.members
             code, headers, answer = self.ask(first, "PUT", "/foo", value="bar")
             node = {"key": "/foo", "value": "bar", "modifiedIndex": 1, "createdIndex": 1}

@@ -6,9 +6,7 @@ import shutil
 import unittest
 
 import harness
-from harness import Cluster, wait_until
-
-STEADY = "--election-timeout=3000"  # a member that stalls for a second or two causes no election
+from harness import STEADY_3S, Cluster, wait_until
 
 
 def members(member):
@@ -37,7 +35,7 @@ def join(member, newcomer, *options):
 class ForceNewClusterTest(unittest.TestCase):
     def test_one_of_three_goes_on_alone_and_others_join(self):
         newcomer = harness.Member(name="new")
-        with Cluster(STEADY) as cluster:
+        with Cluster(STEADY_3S) as cluster:
             try:
                 cluster.ctl("put", "kept", "1")
                 leader = cluster.leader()
@@ -93,7 +91,7 @@ class ForceNewClusterTest(unittest.TestCase):
 
     def test_a_log_that_ends_before_the_store_is_left_as_it_is(self):
         """As after a log was put back from a backup: real etcd refuses it in the same words."""
-        with Cluster(STEADY) as cluster:
+        with Cluster(STEADY_3S) as cluster:
             member = cluster.followers()[0]
             cluster.ctl("put", "key", "1")
             member.stop()

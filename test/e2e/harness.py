@@ -43,6 +43,9 @@ START_SECONDS_MAX = 20 * PATIENCE
 STOP_SECONDS_MAX = 20 * PATIENCE
 COMMAND_SECONDS_MAX = 60 * PATIENCE
 READY = "ready to serve client requests"
+# For tests that depend on one leader: a member that stalls for less than that time causes no election.
+STEADY_3S = "--election-timeout=3000"
+STEADY_5S = "--election-timeout=5000"
 
 
 def is_ours():

@@ -8,11 +8,10 @@ import unittest
 
 import certificates
 import harness
-from harness import Cluster, wait_until
+from harness import STEADY_3S, Cluster, wait_until
 
 # Changes may follow each other at once; test_strict... is about the check that this turns off.
 LOOSE = "--strict-reconfig-check=false"
-STEADY = "--election-timeout=3000"  # a member that stalls for a second or two causes no election
 
 
 def value_at(member, key):
@@ -26,7 +25,7 @@ class MembersTest(unittest.TestCase):
         return done.stderr
 
     def test_a_learner_catches_up_is_promoted_and_leads(self):
-        with Cluster(STEADY, LOOSE) as cluster:
+        with Cluster(STEADY_3S, LOOSE) as cluster:
             cluster.put("before", "1")
             learner = cluster.add(learner=True)
             number = cluster.id_of(learner)
@@ -55,7 +54,7 @@ class MembersTest(unittest.TestCase):
             cluster.wait_for_equal_hashes()
 
     def test_a_voter_is_added_removed_and_ends_by_itself(self):
-        with Cluster(STEADY, LOOSE) as cluster:
+        with Cluster(STEADY_3S, LOOSE) as cluster:
             fourth = cluster.add()
             fourth.start()
             self.assertEqual({member["name"] for member in cluster.listed().values()}, {"m0", "m1", "m2", "m3"})
@@ -95,7 +94,7 @@ class MembersTest(unittest.TestCase):
             self.assertEqual(len(cluster.listed()), 3)
 
     def test_a_member_moves_to_another_address(self):
-        with Cluster(STEADY, LOOSE) as cluster:
+        with Cluster(STEADY_3S, LOOSE) as cluster:
             mover = cluster.followers()[0]
             number, old = cluster.id_of(mover), mover.peer_url
             other = next(member for member in cluster.members if member is not mover)
@@ -112,7 +111,7 @@ class MembersTest(unittest.TestCase):
             cluster.wait_for_equal_hashes()
 
     def test_leadership_is_moved_and_a_wrong_move_is_refused(self):
-        with Cluster(STEADY) as cluster:
+        with Cluster(STEADY_3S) as cluster:
             for _ in range(3):
                 heir = cluster.followers()[0]
                 number = cluster.id_of(heir)
@@ -127,7 +126,7 @@ class MembersTest(unittest.TestCase):
             self.assertIn("bad leader transferee", self.refused(cluster, "move-leader", "1234"))
 
     def test_strict_checks_keep_the_quorum(self):
-        with Cluster(STEADY) as cluster:
+        with Cluster(STEADY_3S) as cluster:
             # Not before the member asked has been connected to the others for a while.
             leader = cluster.leader()
             added = harness.Member(name="m9")

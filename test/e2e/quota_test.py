@@ -5,11 +5,10 @@ import json
 import unittest
 
 import harness
-from harness import wait_until
+from harness import STEADY_5S, wait_until
 from raw_grpc import call_at_once, field
 
 QUOTA = "--quota-backend-bytes=500000"
-STEADY = "--election-timeout=5000"  # the leader stays the same, even if a member stalls
 
 
 def put_at_once(member, keys):
@@ -44,7 +43,7 @@ class Quota(unittest.TestCase):
             self.assertLess(int(member.status()["dbSizeInUse"]), 500000)
 
     def test_the_alarm_of_a_dead_member_ends(self):
-        with harness.Cluster(QUOTA, STEADY) as cluster:
+        with harness.Cluster(QUOTA, STEADY_5S) as cluster:
             raiser = cluster.followers()[0]
             wait_for_streams(raiser, 2)
             put_at_once(raiser, [f"key{i}" for i in range(150)])

@@ -13,12 +13,11 @@ from datetime import datetime, timedelta
 
 import certificates
 import harness
-from harness import Cluster, Member, wait_until
+from harness import STEADY_3S, Cluster, Member, wait_until
 from store_damage import (DAMAGES, REPAIRED, SMALL_LOG, WAITING, contents, damage_value, fill, metric, overwrite, put,
                           set_aside, stop, store_of, wait_for_line, wait_until_repaired)
 
 SNAPSHOT_PAGE = "/members/snapshot/v1/0"
-STEADY = "--election-timeout=3000"  # a member that stalls for a second or two causes no election
 DEFAULT_SEED = 56  # three rounds with every kind of damage and a kill at every step
 
 
@@ -84,7 +83,7 @@ class Repair(unittest.TestCase):
             self.check_data(cluster, data)
 
     def test_damage_that_an_entry_meets(self):
-        with Cluster(STEADY) as cluster:
+        with Cluster(STEADY_3S) as cluster:
             data = fill(cluster)
             member, other = cluster.followers()
             stop(member)

@@ -8,7 +8,7 @@ import subprocess
 import unittest
 
 import harness
-from harness import Cluster, Member, wait_until
+from harness import STEADY_5S, Cluster, Member, wait_until
 from repair_test import doctor
 from saved_index_test import KEYS, count, flip_a_byte, index_files, put, transact
 from store_damage import SMALL_LOG, contents, fill, metric, stop, store_of, wait_for_line, wait_until_repaired
@@ -16,7 +16,6 @@ from store_damage import SMALL_LOG, contents, fill, metric, stop, store_of, wait
 REBUILT = '"rebuilt the index"'
 OFTEN = "--scrub-interval=300ms"
 LARGE_TXNS = "--max-txn-ops=1000"
-STEADY = "--election-timeout=5000"  # the leader stays the same, even if a member stalls
 
 
 def fill_for_an_index(member):
@@ -99,7 +98,7 @@ class WithSavedIndex(unittest.TestCase):
 
 class Others(unittest.TestCase):
     def test_a_wrong_row_in_a_cluster_is_repaired(self):
-        with Cluster(LARGE_TXNS, STEADY) as cluster:
+        with Cluster(LARGE_TXNS, STEADY_5S) as cluster:
             member, other = cluster.followers()
             fill_for_an_index(other)
             cluster.wait_for_equal_hashes()

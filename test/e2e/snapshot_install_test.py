@@ -10,12 +10,11 @@ import unittest
 from pathlib import Path
 
 import harness
-from harness import Cluster, wait_until
+from harness import STEADY_3S, Cluster, wait_until
 from raw_grpc import WINDOW_UPDATE, frame
 from watch_client import Watch, create
 
-STEADY = "--election-timeout=3000"  # a member that stalls for a second or two causes no election
-FLAGS = ["--snapshot-count=50", "--snapshot-catchup-entries=10", STEADY]
+FLAGS = ["--snapshot-count=50", "--snapshot-catchup-entries=10", STEADY_3S]
 BULK_BYTES, BULK_PUTS = 700_000, 80
 # What the leader sends ahead to a member that does not answer: it may be in the kernel's buffers and be read later.
 SENT_AHEAD_BYTES_MAX = 32 << 20
@@ -158,7 +157,7 @@ class SnapshotInstallTest(unittest.TestCase):
     def test_a_log_that_waits_for_nobody(self):
         """One member is away: the others keep a bounded part of the log for it, however few and large its entries, in memory
         and on disk. Back, it gets a database."""
-        with Cluster(STEADY, "--max-wals=1") as cluster:
+        with Cluster(STEADY_3S, "--max-wals=1") as cluster:
             leader = cluster.leader()
             writer = Writer(leader)
             heavy = b"x" * HEAVY_BYTES

@@ -9,12 +9,11 @@ import unittest
 
 import harness
 import legacy_log
-from harness import wait_until
+from harness import STEADY_5S, wait_until
 from legacy_log import request
 from restore_test import utl
 
 FORM = {"Content-Type": "application/x-www-form-urlencoded"}
-STEADY = "--election-timeout=5000"  # the leader stays the same, even if a member stalls
 
 
 def v2_node(member, path):
@@ -86,7 +85,7 @@ class Takeover(unittest.TestCase):
             self.assertIn("needs a number of revisions", member.log.text())
 
     def test_v2_statistics_name_the_leader(self):
-        with harness.Cluster("--enable-v2", STEADY, size=2) as cluster:
+        with harness.Cluster("--enable-v2", STEADY_5S, size=2) as cluster:
             leader, follower = cluster.leader(), cluster.followers()[0]
             own = json.loads(follower.get("/v2/stats/self")[2])
             self.assertEqual((own["name"], own["state"], own["leaderInfo"]["leader"]),
