@@ -3,6 +3,7 @@
 
 import concurrent.futures
 import json
+import os
 import random
 import re
 import signal
@@ -329,14 +330,40 @@ class GrpcProxyTest(unittest.TestCase):
                 self.assertTrue(connection.finish(put(connection, b"3", (b"token", b"left.1"))))
                 self.assertEqual(owner.ctl("get", "k", "--print-value-only").stdout, "3\n")
 
+    def test_leasing_covers_writes_right_after_authentication_is_disabled(self):
+        flags = ("--experimental-leasing-prefix=own/",)
+        with harness.Member("--bcrypt-cost=4") as member:
+            for command in ("put k 1", "user add root:secret", "user grant-role root root", "auth enable"):
+                member.ctl(*command.split())
+            with Proxy(member, *flags) as owner, Proxy(member, *flags) as writer, Connection(writer.url) as connection:
+                writer.ctl("--user=root:secret", "put", "other", "1")  # It follows the proxy's first poll.
+                writer.process.send_signal(signal.SIGSTOP)
+                os.waitid(os.P_PID, writer.process.pid, os.WSTOPPED | os.WEXITED | os.WNOWAIT)
+                member.ctl("--user=root:secret", "auth", "disable")
+                wait_until("the proxy owns the key", lambda: owner.ctl("get", "k", "--print-value-only").stdout == "1\n" and
+                           member.ctl("get", "own/k", "--keys-only").stdout)
+                stream = connection.start("/etcdserverpb.KV/Put", field(1, b"k") + field(2, b"2"))
+                writer.process.send_signal(signal.SIGCONT)
+                self.assertTrue(connection.finish(stream))
+                self.assertEqual(owner.ctl("get", "k", "--print-value-only").stdout, "2\n")
+
     def test_leasing_leaves_writes_to_the_members_when_authentication_is_enabled(self):
-        with harness.Member("--bcrypt-cost=4") as member, Proxy(member, "--experimental-leasing-prefix=own/") as proxy:
+        with harness.Member("--bcrypt-cost=4") as member:
             for command in ("user add root:secret", "user grant-role root root", "user add app:secret", "role add app",
                             "role grant-permission app readwrite k", "user grant-role app app", "auth enable"):
                 member.ctl(*command.split())
-            proxy.ctl("--user=app:secret", "put", "k", "1")  # It may not read own/k.
-            self.assertEqual(member.ctl("--user=app:secret", "get", "k", "--print-value-only").stdout, "1\n")
-            self.assertIn("permission denied", proxy.ctl("--user=app:secret", "put", "other", "1", check=False).stderr)
+            token = User(member, "app", "secret").token.encode()
+            member.pause()
+            with Proxy(member, "--experimental-leasing-prefix=own/") as proxy, Connection(proxy.url) as connection:
+                # The proxy has no answer about authentication yet, so it tries own/k first, which this user may not read.
+                stream = connection.start("/etcdserverpb.KV/Put", field(1, b"k") + field(2, b"1"), [(b"token", token)])
+                proxy.get("/version")  # The proxy has one thread, so it has begun the put.
+                member.resume()
+                self.assertTrue(connection.finish(stream))
+                self.assertEqual(member.ctl("--user=app:secret", "get", "k", "--print-value-only").stdout, "1\n")
+                proxy.ctl("--user=app:secret", "put", "k", "2")
+                self.assertEqual(member.ctl("--user=app:secret", "get", "k", "--print-value-only").stdout, "2\n")
+                self.assertIn("permission denied", proxy.ctl("--user=app:secret", "put", "other", "1", check=False).stderr)
 
     def test_leasing_more_keys_than_fit(self):
         with harness.Member() as member, Proxy(member, "--experimental-leasing-prefix=own/") as proxy:

@@ -72,7 +72,7 @@ void Forwarder::forget_written(std::string_view method, std::string_view request
 bool Forwarder::lease(rpc::UnaryCall& call) {
   const std::string_view method = call.context().path;
   const bool writes = method == kPut || method == kDeleteRange || method == kTxn;
-  const bool applies = writes ? !access_.is_known_closed() : method == kRange && access_.covers(call.context());
+  const bool applies = writes || (method == kRange && access_.covers(call.context()));
   if (config_.leasing_prefix.empty() || !applies) return false;
   net::spawn(loop_.get_executor(), "leasing", answer_by_leasing(std::make_shared<rpc::UnaryCall>(std::move(call))));
   return true;
@@ -81,8 +81,11 @@ bool Forwarder::lease(rpc::UnaryCall& call) {
 asio::awaitable<void> Forwarder::answer_by_leasing(std::shared_ptr<rpc::UnaryCall> call) {
   const rpc::CallContext& context = call->context();
   std::string request(call->request());
+  const bool has_auth = co_await access_.confirm_enabled();
   Leasing::Answer answer;
-  if (context.path == kRange) {
+  if (has_auth) {
+    answer.pass = true;
+  } else if (context.path == kRange) {
     answer = co_await leasing_.range(request, context);
   } else if (context.path == kPut) {
     answer = co_await leasing_.put(request, context);

@@ -7,7 +7,7 @@
 // - A pair is served locally only while our lease cannot have expired: its last renewal was sent less than a TTL ago.
 // - While a write of an owned key is in flight, this proxy neither reads nor writes that key.
 // - Only clients that OpenAccess covers read owned keys. The others need a permission check, which only members can make.
-// - Every write takes part unless authentication is known to be on: another proxy may own keys while this one is unsure.
+// - Every write takes part unless the members confirm that authentication is on: otherwise another proxy may own the key.
 #pragma once
 
 #include <map>

@@ -17,26 +17,33 @@ bool is_auth_refusal(const base::Status& status) {
 
 bool OpenAccess::covers(const rpc::CallContext& client) const {
   const auto shows = [&client](std::string_view name) { return client.metadata->find(name).data() != nullptr; };
-  return open_ && !shows("token") && !shows("authorization");
+  return state_ == AuthState::kDisabled && !shows("token") && !shows("authorization");
 }
 
 void OpenAccess::close() {
-  open_ = false;
+  state_ = AuthState::kUnknown;
   for (const auto& forget : forgets_) forget();
+}
+
+asio::awaitable<OpenAccess::AuthState> OpenAccess::ask_members() {
+  const etcdserverpb::AuthStatusRequest request;
+  etcdserverpb::AuthStatusResponse response;
+  const base::Status status = co_await members_.ask("/etcdserverpb.Auth/AuthStatus", request, response, kAuthStatusTimeout);
+  if (status.ok()) co_return response.enabled() ? AuthState::kEnabled : AuthState::kDisabled;
+  co_return is_auth_refusal(status) ? AuthState::kEnabled : AuthState::kUnknown;
+}
+
+asio::awaitable<bool> OpenAccess::confirm_enabled() {
+  if (state_ != AuthState::kEnabled) co_return false;
+  const AuthState current = co_await ask_members();
+  co_return current == AuthState::kEnabled;
 }
 
 asio::awaitable<void> OpenAccess::follow() {
   do {
-    const etcdserverpb::AuthStatusRequest request;
-    etcdserverpb::AuthStatusResponse response;
-    const base::Status asked = co_await members_.ask("/etcdserverpb.Auth/AuthStatus", request, response, kAuthStatusTimeout);
-    if (asked.ok() ? response.enabled() : is_auth_refusal(asked)) known_closed_ = true;
-    if (asked.ok() && !response.enabled()) {
-      open_ = true;
-      known_closed_ = false;
-    } else if (open_) {
-      close();
-    }
+    const AuthState current = co_await ask_members();
+    if (state_ == AuthState::kDisabled && current != AuthState::kDisabled) close();
+    state_ = current;
   } while (co_await members_.pause(kAskInterval));
 }
 

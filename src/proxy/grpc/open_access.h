@@ -15,8 +15,9 @@ class OpenAccess {
   explicit OpenAccess(Members& members) : members_(members) {}
 
   bool covers(const rpc::CallContext& client) const;
-  // The members' last answer was that authentication is on. Before any answer, this and covers() are both false.
-  bool is_known_closed() const { return known_closed_; }
+  // Whether authentication is certainly on. If the last poll said so, the members are asked again, because it may have been
+  // disabled since.
+  asio::awaitable<bool> confirm_enabled();
   // `forget` runs when authentication is or may have been enabled.
   void on_close(std::function<void()> forget) { forgets_.push_back(std::move(forget)); }
   void close();
@@ -24,10 +25,12 @@ class OpenAccess {
   asio::awaitable<void> follow();
 
  private:
+  enum class AuthState { kUnknown, kDisabled, kEnabled };
+  asio::awaitable<AuthState> ask_members();
+
   Members& members_;
   std::vector<std::function<void()>> forgets_;
-  bool open_ = false;
-  bool known_closed_ = false;
+  AuthState state_ = AuthState::kUnknown;  // as of the last poll
 };
 
 }  // namespace proxy::grpc
