@@ -8,6 +8,7 @@
 #include "base/log.h"
 #include "base/rng.h"
 #include "base/verify.h"
+#include "net/run_until.h"
 #include "net/spawn.h"
 #include "net/wake.h"
 #include "rpc.pb.h"
@@ -338,18 +339,6 @@ asio::awaitable<Status> Client::renew_token() {
 rpc::Channel& Client::channel() { return impl_->channel(); }
 const std::string& Client::token() const { return impl_->token(); }
 
-namespace {
-
-// Runs the loop until `done` is set.
-void run_until(asio::io_context& loop, const bool& done) {
-  while (!done) {
-    if (loop.stopped()) loop.restart();
-    loop.run_one();
-  }
-}
-
-}  // namespace
-
 Result<std::unique_ptr<Client>> Client::open(asio::io_context& loop, const base::Clock& clock, ClientConfig config) {
   VERIFY(!config.endpoints.empty());
   Result<std::shared_ptr<net::TlsPolicy>> tls = open_tls(config.tls, config.endpoints[0]);
@@ -362,7 +351,7 @@ Result<std::unique_ptr<Client>> Client::open(asio::io_context& loop, const base:
       answered = true;
       login = answer.status();
     });
-    run_until(loop, answered);
+    net::run_until(loop, [&] { return answered; });
     // Codes other than kInvalidArgument tell the caller that the files were right.
     if (!login.ok()) return Status(Code::kUnavailable, std::string(login.text()));
   }
@@ -380,7 +369,7 @@ Result<std::string> Client::call(std::string_view method, std::string request, R
     answered = true;
     result = std::move(answer);
   });
-  run_until(impl_->loop(), answered);
+  net::run_until(impl_->loop(), [&] { return answered; });
   return result;
 }
 

@@ -10,6 +10,7 @@
 #include "base/text/trimmed.h"
 #include "cli/password.h"
 #include "cli/text.h"
+#include "net/run_until.h"
 #include "net/spawn.h"
 #include "rpc.pb.h"
 #include "rpc/client/channel.h"
@@ -123,10 +124,7 @@ void Load::run(Workload& workload, std::vector<Report*> reports) {
   redraw();
   if (flags_.auto_sync_interval.count() > 0) sync_endpoints();
   for (uint64_t client = 0; client < flags_.clients && client < total_; ++client) launch(static_cast<uint32_t>(client));
-  while (done_ < total_) {
-    if (loop_.stopped()) loop_.restart();
-    loop_.run_one();
-  }
+  net::run_until(loop_, [this] { return done_ >= total_; });
   elapsed_ = clock_.now() - run_began_;
   redraw_timer_.cancel();
   sync_timer_.cancel();

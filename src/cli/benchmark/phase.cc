@@ -2,6 +2,8 @@
 
 #include <algorithm>
 
+#include "net/run_until.h"
+
 namespace cli::benchmark {
 
 Phase::Phase(asio::io_context& loop, const base::Clock& clock, Terminal& terminal, uint64_t total)
@@ -18,10 +20,7 @@ void Phase::redraw() {
 }
 
 base::Status Phase::run() {
-  while (!reached() && failure_.ok()) {
-    if (loop_.stopped()) loop_.restart();
-    loop_.run_one();
-  }
+  net::run_until(loop_, [this] { return reached() || !failure_.ok(); });
   elapsed_ = clock_.now() - began_;
   timer_.cancel();
   bar_.finish(std::min(done_, total_), elapsed_);

@@ -9,6 +9,7 @@
 #include "cli/benchmark/load.h"
 #include "cli/benchmark/lockers.h"
 #include "cli/benchmark/stm.h"
+#include "net/run_until.h"
 #include "net/spawn.h"
 #include "rpc.pb.h"
 #include "rpc/client/channel.h"
@@ -42,10 +43,7 @@ class Transactions final : public Workload {
     size_t open = 0;
     base::Status status;
     for (auto& locker : lockers_) net::spawn(load.loop().get_executor(), "locker", open_one(*locker, open, status));
-    while (open < lockers_.size()) {
-      if (load.loop().stopped()) load.loop().restart();
-      load.loop().run_one();
-    }
+    net::run_until(load.loop(), [&] { return open >= lockers_.size(); });
     return status;
   }
 

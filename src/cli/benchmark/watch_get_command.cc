@@ -5,6 +5,7 @@
 #include "cli/benchmark/phase.h"
 #include "cli/benchmark/watch_fleet.h"
 #include "net/lifetime.h"
+#include "net/run_until.h"
 #include "rpc.pb.h"
 #include "rpc/client/channel.h"
 
@@ -32,10 +33,7 @@ class Getter {
   }
   // Otherwise the report would be empty when the watchers are faster than one read.
   void await_first_response() {
-    while (started_ && !answered_) {
-      if (load_.loop().stopped()) load_.loop().restart();
-      load_.loop().run_one();
-    }
+    net::run_until(load_.loop(), [this] { return !started_ || answered_; });
   }
   void stop() { stopped_ = true; }
 

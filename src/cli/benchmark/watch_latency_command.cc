@@ -6,6 +6,7 @@
 #include "cli/benchmark/load.h"
 #include "cli/benchmark/phase.h"
 #include "cli/benchmark/watch_fleet.h"
+#include "net/run_until.h"
 #include "net/spawn.h"
 #include "rpc.pb.h"
 #include "rpc/client/channel.h"
@@ -119,10 +120,7 @@ Exit run_watch_latency(const Invocation& invocation, const LatencyOptions& optio
     if (phase != nullptr) phase->give_up(std::move(why));
   };
   WatchFleet fleet(load, std::move(plan), std::move(listener));
-  while (made < streams * per_stream && failure.ok()) {
-    if (load.loop().stopped()) load.loop().restart();
-    load.loop().run_one();
-  }
+  net::run_until(load.loop(), [&] { return made >= streams * per_stream || !failure.ok(); });
   if (!failure.ok()) return fail(kExitError, std::string(failure.text()));
 
   Phase receiving(load.loop(), load.clock(), invocation.terminal, puts * streams * per_stream);
