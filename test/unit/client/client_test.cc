@@ -2,6 +2,8 @@
 
 #include <doctest/doctest.h>
 
+#include <asio/io_context.hpp>
+
 namespace client {
 namespace {
 
@@ -48,6 +50,25 @@ TEST_CASE("client: files that are missing or alone, in Go's words") {
   CHECK(client::open_tls(files, "a:1").status().text() == "KeyFile and CertFile must both be present[key: , cert: /x]");
   files.key = "/y";
   CHECK(client::open_tls(files, "a:1").status().text() == "open /x: no such file or directory");
+}
+
+TEST_CASE("client: destroying it releases the calls in flight and runs none of their callbacks") {
+  asio::io_context loop;
+  const base::RealClock clock;
+  ClientConfig config;
+  config.endpoints = {"unix:///nonexistent/etcd.sock"};
+  config.quiet = true;
+  auto client = Client::open(loop, clock, config);
+  REQUIRE(client.ok());
+  const auto callbacks = std::make_shared<int>(0);
+  (*client)->unary("/etcdserverpb.KV/Range", "", Retry::kRead, std::nullopt, [callbacks](const auto&) { ++*callbacks; });
+  loop.poll();
+  REQUIRE(callbacks.use_count() > 1);  // The call waits for a connection.
+  client->reset();
+  loop.restart();
+  loop.poll();
+  CHECK(*callbacks == 0);
+  CHECK(callbacks.use_count() == 1);
 }
 
 }  // namespace
