@@ -1,6 +1,7 @@
 #include "backup/s3/aws_config.h"
 
 #include <absl/strings/ascii.h>
+#include <absl/strings/str_replace.h>
 
 #include <cstdlib>
 
@@ -41,7 +42,9 @@ IniFile parse_ini(std::string_view text) {
   IniSection* section = nullptr;
   std::string parent;  // the last key without a value, with a dot appended
   size_t parent_indent = 0;
-  for (const std::string& raw : base::split(text, '\n')) {
+  // A lone CR ends a line, and text that was pasted from a web page has no-break spaces.
+  const std::string plain = absl::StrReplaceAll(std::string(text), {{"\r\n", "\n"}, {"\r", "\n"}, {"\xc2\xa0", " "}});
+  for (const std::string& raw : base::split(plain, '\n')) {
     const std::string_view line = base::trimmed(raw);
     if (line.starts_with('#') || line.starts_with(';')) continue;
     if (line.starts_with('[')) {

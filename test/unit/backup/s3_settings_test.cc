@@ -147,6 +147,16 @@ TEST_CASE("s3: a config file in UTF-16, as Windows PowerShell writes it, is read
   CHECK(read_s3_settings("s3://b", from({{"AWS_CONFIG_FILE", config.path}}))->host == "objects");
 }
 
+TEST_CASE("s3: a config file with lone CRs or no-break spaces is read") {
+  const File with_cr("[default]\rregion = eu-west-1\rendpoint_url = http://objects\r");
+  const File with_nbsp("[default]\nendpoint_url\xc2\xa0=\xc2\xa0http://objects\xc2\xa0\n");
+  for (const File* config : {&with_cr, &with_nbsp}) {
+    const auto settings = read_s3_settings("s3://b", from({{"AWS_CONFIG_FILE", config->path}}));
+    REQUIRE(settings.ok());
+    CHECK(settings->host == "objects");
+  }
+}
+
 TEST_CASE("s3: instance metadata is a source only when it is enabled") {
   Variables variables{{"AWS_EC2_METADATA_SERVICE_ENDPOINT", "http://127.0.0.1:1"}};
   CHECK(!source_of(variables).ok());
