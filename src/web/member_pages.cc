@@ -33,7 +33,7 @@ constexpr std::string_view kPromotePrefix = "/members/promote/";
 constexpr base::Duration kMembersWaitMax = std::chrono::milliseconds(700);
 
 // Every response carries the cluster id, except for a rejected method or hash request.
-void answer(member::Node& node, rpc::HttpCall& call, int status, std::string_view type, std::string body) {
+void send_response(member::Node& node, rpc::HttpCall& call, int status, std::string_view type, std::string body) {
   rpc::HttpResponse response;
   response.status = status;
   response.headers.add("Content-Type", std::string(type));
@@ -43,18 +43,18 @@ void answer(member::Node& node, rpc::HttpCall& call, int status, std::string_vie
   call.finish(std::move(response));
 }
 
-void refuse(member::Node& node, rpc::HttpCall& call, int status, std::string_view text) {
-  answer(node, call, status, "text/plain; charset=utf-8", std::string(text) + "\n");
+void send_error(member::Node& node, rpc::HttpCall& call, int status, std::string_view text) {
+  send_response(node, call, status, "text/plain; charset=utf-8", std::string(text) + "\n");
 }
 
-void refuse_plainly(rpc::HttpCall& call, int status, std::string_view text) {
+void send_error_without_cluster_id(rpc::HttpCall& call, int status, std::string_view text) {
   call.finish(plain_error(status, std::string(text)));
 }
 
-// As in Go etcd, the method is checked first.
-bool allow_only(const rpc::HttpCall& call, std::string_view method, rpc::HttpCall& answered) {
+// Responds with 405 and returns false for any other method. As in Go etcd, the method is checked first.
+bool require_method(rpc::HttpCall& call, std::string_view method) {
   if (call.request().method == method) return true;
-  answered.finish(method_not_allowed(std::string(method)));
+  call.finish(method_not_allowed(std::string(method)));
   return false;
 }
 
@@ -84,65 +84,65 @@ bool needs_no_confirmation(const member::Node& node) {
 // and the joiner asks the next member. The error carries the last known list in a form that etcd does not accept as one: our
 // own members use it to find out that they have run before and lost their data.
 void serve_members(member::Node& node, const Call& call) {
-  if (!allow_only(*call, "GET", *call)) return;
-  const auto respond = [&node, call, answered = std::make_shared<bool>(false)](bool confirmed) {
+  if (!require_method(*call, "GET")) return;
+  const auto reply = [&node, call, answered = std::make_shared<bool>(false)](bool confirmed) {
     if (std::exchange(*answered, true)) return;
     const std::string list = members_json(node);
-    if (confirmed || needs_no_confirmation(node)) return answer(node, *call, 200, "application/json", list + "\n");
-    answer(node, *call, 503, "application/json",
-           R"({"error":"etcdserver: no leader has confirmed the member list","lastKnownMembers":)" + list + "}\n");
+    if (confirmed || needs_no_confirmation(node)) return send_response(node, *call, 200, "application/json", list + "\n");
+    send_response(node, *call, 503, "application/json",
+                  R"({"error":"etcdserver: no leader has confirmed the member list","lastKnownMembers":)" + list + "}\n");
   };
-  if (node.leader() == base::kNoNode && needs_no_confirmation(node)) return respond(false);
-  node.environment().loop.after(kMembersWaitMax, [respond] { respond(false); });
-  node.linearizable_barrier([respond](const Status& read) { respond(read.ok()); });
+  if (node.leader() == base::kNoNode && needs_no_confirmation(node)) return reply(false);
+  node.environment().loop.after(kMembersWaitMax, [reply] { reply(false); });
+  node.linearizable_barrier([reply](const Status& read) { reply(read.ok()); });
 }
 
 // A former leader forwards the request to the current one, as it does for its own clients.
 void promote(member::Node& node, const Call& call, uint64_t id, const std::string& token) {
-  node.reconfiguration().promote(base::NodeId(id), token, [&node, call, id](const Status& done) {
-    if (done.ok()) return answer(node, *call, 200, "application/json", members_json(node) + "\n");
-    base::log::warn("failed to promote a member", {{"member-id", base::hex(id)}, {"error", done}});
-    if (done == member::errors::member_not_found()) return refuse(node, *call, 404, "membership: ID not found");
-    if (done == member::errors::member_not_learner())
-      return refuse(node, *call, 412, member::errors::member_not_learner_inside().text());
-    if (done == member::errors::learner_not_ready()) return refuse(node, *call, 412, done.text());
-    if (done == member::errors::timeout()) return refuse(node, *call, 408, done.text());
-    answer(node, *call, 500, "application/json", "{\"message\":\"Internal Server Error\"}");
+  node.reconfiguration().promote(base::NodeId(id), token, [&node, call, id](const Status& result) {
+    if (result.ok()) return send_response(node, *call, 200, "application/json", members_json(node) + "\n");
+    base::log::warn("failed to promote a member", {{"member-id", base::hex(id)}, {"error", result}});
+    if (result == member::errors::member_not_found()) return send_error(node, *call, 404, "membership: ID not found");
+    if (result == member::errors::member_not_learner())
+      return send_error(node, *call, 412, member::errors::member_not_learner_inside().text());
+    if (result == member::errors::learner_not_ready()) return send_error(node, *call, 412, result.text());
+    if (result == member::errors::timeout()) return send_error(node, *call, 408, result.text());
+    send_response(node, *call, 500, "application/json", "{\"message\":\"Internal Server Error\"}");
   });
 }
 
 void serve_promotion(member::Node& node, const Call& call, std::string_view id_text) {
-  if (!allow_only(*call, "POST", *call)) return;
+  if (!require_method(*call, "POST")) return;
   uint64_t id = 0;
   const auto [end, error] = std::from_chars(id_text.data(), id_text.data() + id_text.size(), id);
   if (error != std::errc() || end != id_text.data() + id_text.size() || id_text.empty()) {
-    return refuse(node, *call, 404, "member " + std::string(id_text) + " not found in cluster");
+    return send_error(node, *call, 404, "member " + std::string(id_text) + " not found in cluster");
   }
   // A follower forwards its client's token.
-  struct Asked {
-    explicit Asked(std::string_view text) {
+  struct ForwardedCaller {
+    explicit ForwardedCaller(std::string_view text) {
       if (text.data() != nullptr) metadata.add("token", std::string(text));
       context.metadata = &metadata;
     }
     rpc::Metadata metadata;
     rpc::CallContext context;
   };
-  const auto asked = std::make_shared<Asked>(call->request().headers.find("authorization"));
-  node.access().when_admin(asked->context, [&node, call, id, asked](const Status& allowed) {
+  const auto caller = std::make_shared<ForwardedCaller>(call->request().headers.find("authorization"));
+  node.access().when_admin(caller->context, [&node, call, id, caller](const Status& allowed) {
     if (!allowed.ok()) {
       base::log::warn("refused to promote a member", {{"member-id", base::hex(id)}, {"error", allowed}});
-      return answer(node, *call, 500, "application/json", "{\"message\":\"Internal Server Error\"}");
+      return send_response(node, *call, 500, "application/json", "{\"message\":\"Internal Server Error\"}");
     }
-    promote(node, call, id, std::string(member::token_of(asked->context)));
+    promote(node, call, id, std::string(member::token_of(caller->context)));
   });
 }
 
 // Parses {"revision": n} as Go's encoding/json does: a missing or null value is 0, and names ignore case. nullopt: invalid.
-std::optional<int64_t> asked_revision(const nlohmann::json& asked) {
-  if (asked.is_null()) return 0;
-  if (!asked.is_object()) return std::nullopt;
+std::optional<int64_t> parse_revision(const nlohmann::json& body) {
+  if (body.is_null()) return 0;
+  if (!body.is_object()) return std::nullopt;
   int64_t revision = 0;
-  for (const auto& [name, value] : asked.items()) {
+  for (const auto& [name, value] : body.items()) {
     if (strcasecmp(name.c_str(), "revision") != 0 || value.is_null()) continue;
     if (!value.is_number_integer()) return std::nullopt;
     if (value.is_number_unsigned() && value.get<uint64_t>() > std::numeric_limits<int64_t>::max()) return std::nullopt;
@@ -152,64 +152,64 @@ std::optional<int64_t> asked_revision(const nlohmann::json& asked) {
 }
 
 void serve_hash(member::Node& node, const Call& call) {
-  if (!allow_only(*call, "GET", *call)) return;
+  if (!require_method(*call, "GET")) return;
   const rpc::HttpRequest& request = call->request();
   const std::string_view cluster = request.headers.find("x-etcd-cluster-id");
   if (!cluster.empty() && cluster != base::hex(node.membership().cluster_id())) {
-    return refuse_plainly(*call, 412, "cluster ID mismatch");
+    return send_error_without_cluster_id(*call, 412, "cluster ID mismatch");
   }
-  const nlohmann::json asked = nlohmann::json::parse(request.body, nullptr, false);
-  const std::optional<int64_t> revision = asked_revision(asked);
-  if (!revision) return refuse_plainly(*call, 400, "error unmarshalling request");
+  const nlohmann::json body = nlohmann::json::parse(request.body, nullptr, false);
+  const std::optional<int64_t> revision = parse_revision(body);
+  if (!revision) return send_error_without_cluster_id(*call, 400, "error unmarshalling request");
   node.maintainer().hash_kv(*revision, [&node, call](const base::Result<member::HashAnswer>& hash) {
     if (!hash.ok()) {
       // Peers expect the text without the prefix that clients see.
       std::string text(hash.status().text());
       if (text.starts_with("etcdserver: mvcc:")) text = text.substr(std::string_view("etcdserver: ").size());
       base::log::warn("failed to get hashKV", {{"error", text}});
-      return refuse_plainly(*call, 400, text);
+      return send_error_without_cluster_id(*call, 400, text);
     }
     nlohmann::ordered_json json;
     json["header"] = {{"revision", hash->current_revision}};
     if (hash->hash != 0) json["hash"] = hash->hash;
     if (hash->compact_revision != 0) json["compact_revision"] = hash->compact_revision;
     if (hash->revision != 0) json["hash_revision"] = hash->revision;
-    answer(node, *call, 200, "application/json", json.dump());
+    send_response(node, *call, 200, "application/json", json.dump());
   });
 }
 
 void serve_checksums(member::Node& node, const Call& call, std::string_view from_text) {
-  if (!allow_only(*call, "GET", *call)) return;
+  if (!require_method(*call, "GET")) return;
   const std::optional<uint64_t> from = base::parse_hex(from_text);
-  if (!from) return refuse(node, *call, 400, "the index is not a hexadecimal number");
+  if (!from) return send_error(node, *call, 400, "the index is not a hexadecimal number");
   const member::ChecksumRun run = node.checksums().since(base::Index(*from));
-  answer(node, *call, 200, "application/octet-stream",
-         member::encode_checksums(node.membership().cluster_id(), node.id(), run));
+  send_response(node, *call, 200, "application/octet-stream",
+                member::encode_checksums(node.membership().cluster_id(), node.id(), run));
 }
 
 void serve_fitness(member::Node& node, const Call& call, bool uses_priorities) {
-  if (!allow_only(*call, "GET", *call)) return;
+  if (!require_method(*call, "GET")) return;
   if (uses_priorities) node.leader_priority().on_priorities_in_use();
   node.fitness().check_self([&node, call](const browsepb::MemberFitness& fitness) {
-    answer(node, *call, 200, "application/protobuf", fitness.SerializeAsString());
+    send_response(node, *call, 200, "application/protobuf", fitness.SerializeAsString());
   });
 }
 
 void serve_downgrade(member::Node& node, const Call& call) {
-  if (!allow_only(*call, "GET", *call)) return;
+  if (!require_method(*call, "GET")) return;
   node.linearizable_barrier([&node, call](const Status& read) {
-    if (!read.ok()) return refuse(node, *call, 500, "failed linearized read: " + std::string(read.text()));
-    answer(node, *call, 200, "text/plain", node.membership().downgrade_target().empty() ? "false" : "true");
+    if (!read.ok()) return send_error(node, *call, 500, "failed linearized read: " + std::string(read.text()));
+    send_response(node, *call, 200, "text/plain", node.membership().downgrade_target().empty() ? "false" : "true");
   });
 }
 
 void serve_backup(member::Node& node, const Call& call) {
-  if (!allow_only(*call, "POST", *call)) return;
+  if (!require_method(*call, "POST")) return;
   member::BackupDuty* backup = node.maintainer().backup();
-  if (backup == nullptr) return refuse(node, *call, 404, "this member keeps no backup");
-  const base::Result<std::string> told = backup->answer(call->request().body);
-  if (!told.ok()) return refuse(node, *call, 400, told.status().text());
-  answer(node, *call, 200, "application/json", *told);
+  if (backup == nullptr) return send_error(node, *call, 404, "this member keeps no backup");
+  const base::Result<std::string> response = backup->answer(call->request().body);
+  if (!response.ok()) return send_error(node, *call, 400, response.status().text());
+  send_response(node, *call, 200, "application/json", *response);
 }
 
 }  // namespace
@@ -226,9 +226,9 @@ bool serve_member_page(member::Node& node, const Call& call, const std::string& 
   } else if (path == member::kFitnessPage || path == member::kPriorityPage) {
     serve_fitness(node, call, path == member::kPriorityPage);
   } else if (path == member::kStatePage) {
-    if (allow_only(*call, "GET", *call)) {
+    if (require_method(*call, "GET")) {
       member::read_state(node, [&node, call](const browsepb::MemberState& state) {
-        answer(node, *call, 200, "application/protobuf", state.SerializeAsString());
+        send_response(node, *call, 200, "application/protobuf", state.SerializeAsString());
       });
     }
   } else if (path == member::kBackupPage) {

@@ -40,7 +40,7 @@ class Pages {
   ~Pages();
   // `site` belongs to the port that received the call.
   void serve(Port port, const ClientSite& site, std::shared_ptr<rpc::HttpCall> call);
-  // For the observer of finished calls to fill.
+  // The observer of finished calls records them here.
   RecentRequests& recent_requests() { return recent_requests_; }
 
  private:

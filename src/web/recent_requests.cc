@@ -24,7 +24,7 @@ std::string family_of(std::string_view path) {
   return "grpc.Recv." + std::string(path.substr(1, end - 1));
 }
 
-bool is_this_machine(std::string_view peer) { return peer.starts_with("127.") || peer.starts_with("[::1]"); }
+bool is_loopback(std::string_view peer) { return peer.starts_with("127.") || peer.starts_with("[::1]"); }
 
 std::string row(const std::string& when, const std::string& elapsed, const std::string& what) {
   return "<tr><td>" + when + "</td><td>" + elapsed + "</td><td>" + html_escape(what) + "</td></tr>\n";
@@ -36,14 +36,14 @@ std::string link(const std::string& query, const std::string& text) { return "<a
 
 void RecentRequests::add(const rpc::FinishedUnary& call, std::string content, int64_t now_unix_ns) {
   if (content.size() > kTextBytesMax) content.replace(kTextBytesMax, content.npos, "...");
-  const auto kept = std::make_shared<const Call>(
+  const auto record = std::make_shared<const Call>(
       Call{std::string(call.context.path), std::string(call.context.peer), std::move(content),
            call.status.ok() ? "" : std::string(call.status.text()), now_unix_ns - call.took.count(), call.took});
   Columns& columns = families_[family_of(call.context.path)];
   for (size_t i = 0; i < columns.size(); ++i) {
     if (i == kErrors ? call.status.ok() : call.took < kColumns[i].from) continue;
-    columns[i].push_front(kept);
-    if (columns[i].size() > kKept) columns[i].pop_back();
+    columns[i].push_front(record);
+    if (columns[i].size() > kCallsPerColumnMax) columns[i].pop_back();
   }
 }
 
@@ -68,7 +68,7 @@ std::string RecentRequests::rows(const Call& call, bool expanded) {
 }
 
 rpc::HttpResponse RecentRequests::page(const rpc::HttpRequest& request, const Target& target) const {
-  if (!is_this_machine(request.peer)) return plain_error(401, "not allowed");
+  if (!is_loopback(request.peer)) return plain_error(401, "not allowed");
   std::string out = "<html>\n<head><title>/debug/requests</title></head>\n<body>\n<h1>/debug/requests</h1>\n<table>\n";
   for (const auto& [family, columns] : families_) out += table_row(family, columns);
   out += "</table>\n";

@@ -16,7 +16,7 @@ namespace web {
 
 class RecentRequests {
  public:
-  static constexpr size_t kKept = 10;  // per service and latency column
+  static constexpr size_t kCallsPerColumnMax = 10;
   static constexpr size_t kTextBytesMax = 1024;
 
   // `content`: the request as text, without values.

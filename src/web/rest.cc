@@ -59,12 +59,12 @@ Status check_parameters(const RestRequest& request) {
   for (const std::string& pair : base::split(request.target.raw_query, '&')) {
     if (pair.empty()) continue;
     const auto [name, value] = parse_target("?" + pair).query.at(0);
-    const auto known = std::ranges::find(kParameters, name, &Parameter::name);
-    if (known == std::end(kParameters) || known->methods.find(method) == std::string_view::npos) {
+    const auto parameter = std::ranges::find(kParameters, name, &Parameter::name);
+    if (parameter == std::end(kParameters) || parameter->methods.find(method) == std::string_view::npos) {
       return bad_query(method + " has no parameter " + base::flags::quote(name));
     }
     if (!seen.insert(name).second) return bad_query(name + " is given more than once");
-    if (known->is_boolean && pair.find('=') != std::string::npos && !base::flags::parse_bool(value).ok()) {
+    if (parameter->is_boolean && pair.find('=') != std::string::npos && !base::flags::parse_bool(value).ok()) {
       return bad_query(name + " takes true or false, not " + base::flags::quote(value));
     }
   }
@@ -109,29 +109,30 @@ bool first_pair(std::string_view message, wire::ResponseHeader* header, wire::Ke
 }
 
 // Browsers display text, and offer to download anything else.
-std::string_view type_of(std::string_view value) {
+std::string_view content_type_of(std::string_view value) {
   const bool text = value.find('\0') == std::string_view::npos && base::valid_utf8(value);
   return text ? "text/plain; charset=utf-8" : "application/octet-stream";
 }
 
-void answer_value(const RestRequest& request, const Precondition& precondition, std::string_view message) {
+void send_value(const RestRequest& request, const Precondition& precondition, std::string_view message) {
   wire::ResponseHeader header;
   wire::KeyValue pair;
   const bool found = first_pair(message, &header, &pair);
   const int64_t revision = found ? pair.mod_revision : 0;
   if (!found) {
-    const bool refused = precondition.kind == Precondition::Kind::kExists || precondition.kind == Precondition::Kind::kIs;
+    const bool refused =
+        precondition.kind == Precondition::Kind::kExists || precondition.kind == Precondition::Kind::kRevisionEquals;
     return request.fail(refused ? 412 : 404, Status(Code::kNotFound, "etcdserver: key not found"));
   }
   HttpResponse response;
   if (!precondition.holds_for(revision)) {
-    if (precondition.kind == Precondition::Kind::kIs) {
+    if (precondition.kind == Precondition::Kind::kRevisionEquals) {
       const std::string text = "the key is at revision " + std::to_string(revision);
       return request.fail(412, Status(Code::kFailedPrecondition, text), revision);
     }
     response.status = 304;
   } else {
-    response.headers.append("Content-Type", type_of(pair.value));
+    response.headers.append("Content-Type", content_type_of(pair.value));
     response.body = pair.value;
   }
   response.headers.append("ETag", etag(revision));
@@ -143,8 +144,8 @@ void answer_value(const RestRequest& request, const Precondition& precondition, 
 }
 
 asio::awaitable<void> collect_value(RestRequestPtr request, Precondition precondition, std::shared_ptr<SourceReader> source) {
-  const Result<std::string> message = co_await read_whole(std::move(source));
-  message.ok() ? answer_value(*request, precondition, *message) : request->fail(message.status());
+  const Result<std::string> message = co_await read_all_chunks(std::move(source));
+  message.ok() ? send_value(*request, precondition, *message) : request->fail(message.status());
 }
 
 void get_value(const SitePtr& site, const RestRequestPtr& request, int64_t revision) {
@@ -157,26 +158,26 @@ void get_value(const SitePtr& site, const RestRequestPtr& request, int64_t revis
   call(site, request, "/etcdserverpb.KV/Range", wire::encode(range),
        [site, request, precondition = *precondition](LocalAnswer answer) {
          if (!answer.status.ok()) return request->fail(answer.status);
-         if (!answer.source) return answer_value(*request, precondition, answer.message);
+         if (!answer.source) return send_value(*request, precondition, answer.message);
          auto source = std::make_shared<SourceReader>(site->home.get_executor(), std::move(answer.source));
          net::spawn(site->home.get_executor(), "rest value", collect_value(request, precondition, std::move(source)));
        });
 }
 
-// --- many keys ---
+// --- lists ---
 
 // Prints a RangeResponse that arrives in chunks, as JSON with one line per key, or as lines of names.
 class PairPrinter {
  public:
   PairPrinter(bool as_text, bool with_values) : as_text_(as_text), with_values_(with_values) {}
 
-  // False: no RangeResponse.
-  bool write(std::string_view piece, std::string* out) {
-    rest_ += piece;
-    const size_t whole = wire::whole_fields(rest_);
-    const bool is_good = print(std::string_view(rest_).substr(0, whole), out);
-    rest_.erase(0, whole);
-    return is_good;
+  // Returns false if the bytes are not a RangeResponse.
+  bool write(std::string_view chunk, std::string* out) {
+    unparsed_ += chunk;
+    const size_t complete_bytes = wire::whole_fields(unparsed_);
+    const bool is_valid = print(std::string_view(unparsed_).substr(0, complete_bytes), out);
+    unparsed_.erase(0, complete_bytes);
+    return is_valid;
   }
   void finish(std::string* out) {
     if (as_text_) return;
@@ -218,28 +219,28 @@ class PairPrinter {
     out->push_back('}');
   }
   void begin(std::string* out) {
-    if (std::exchange(begun_, true)) return;
+    if (std::exchange(header_written_, true)) return;
     out->append("{\"revision\":").append(std::to_string(header_.revision)).append(",\"entries\":[");
   }
 
   const bool as_text_, with_values_;
-  std::string rest_;
+  std::string unparsed_;
   wire::ResponseHeader header_;
-  bool begun_ = false, first_ = true, more_ = false;
+  bool header_written_ = false, first_ = true, more_ = false;
   int64_t count_ = 0;
 };
 
-std::string_view list_type(const RestRequest& request) {
+std::string_view list_content_type(const RestRequest& request) {
   return wants_text(request) ? "text/plain; charset=utf-8" : "application/json";
 }
 
 // After a failure the connection is aborted, so that the list does not look complete.
 asio::awaitable<void> send_pairs(RestRequestPtr request, std::shared_ptr<SourceReader> source, PairPrinter printer) {
-  request->call->begin(200, request->first_headers(list_type(*request)));
+  request->call->begin(200, request->stream_headers(list_content_type(*request)));
   while (source->left() > 0) {
-    const Result<std::string> piece = co_await SourceReader::read(source);
+    const Result<std::string> chunk = co_await SourceReader::read(source);
     std::string out;
-    if (!piece.ok() || !printer.write(*piece, &out)) co_return;
+    if (!chunk.ok() || !printer.write(*chunk, &out)) co_return;
     const Status written = co_await request->call->write(std::move(out));
     if (!written.ok()) co_return;
   }
@@ -273,7 +274,7 @@ void list_pairs(const SitePtr& site, const RestRequestPtr& request, int64_t revi
     HttpResponse response;
     if (!printer.write(answer.message, &response.body)) return request->fail(mvcc::errors::malformed());
     printer.finish(&response.body);
-    response.headers.append("Content-Type", list_type(*request));
+    response.headers.append("Content-Type", list_content_type(*request));
     request->finish(std::move(response));
   });
 }
@@ -328,27 +329,27 @@ std::string next_page_query(const RestRequest& request, const browsepb::ListResp
 }
 
 // Plain text has no place for "more", so without a limit it lists the whole folder, page by page. Each page is read at the
-// revision of its moment. A failure after the first page aborts the connection, so that the list does not look complete.
+// revision that is then current. A failure after the first page aborts the connection, so that the list does not look complete.
 asio::awaitable<void> list_folder(SitePtr site, RestRequestPtr request, int64_t limit) {
   const bool as_text = wants_text(*request), lists_all = as_text && limit == 0 && request->http().method == "GET";
   browsepb::ListRequest list = folder_request(*request, lists_all ? kFolderPageEntries : limit);
-  for (bool begun = false;; begun = true) {
+  for (bool streaming = false;; streaming = true) {
     const LocalAnswer answer = co_await call_service(site, request, "/browsepb.Browse/List", list.SerializeAsString());
     browsepb::ListResponse page;
     const Status read = answer.status.ok() && !page.ParseFromString(answer.message) ? mvcc::errors::malformed() : answer.status;
-    if (!read.ok() && !begun) request->fail(read);
+    if (!read.ok() && !streaming) request->fail(read);
     if (!read.ok()) co_return;
     const bool more = page.more() && !page.entries().empty();
     std::string body = print_folder(page, as_text);
-    if (!begun && !(more && lists_all)) {
-      HttpResponse response = with_body(std::string(list_type(*request)), std::move(body));
+    if (!streaming && !(more && lists_all)) {
+      HttpResponse response = with_body(std::string(list_content_type(*request)), std::move(body));
       if (more) {
         response.headers.add("Link", "<" + std::string(kRestRoot) + base::percent_encoded(request->key, "/") +
                                          next_page_query(*request, page) + ">; rel=\"next\"");
       }
       co_return request->finish(std::move(response));
     }
-    if (!begun) request->call->begin(200, request->first_headers(list_type(*request)));
+    if (!streaming) request->call->begin(200, request->stream_headers(list_content_type(*request)));
     const Status written = co_await request->call->write(std::move(body));
     if (!written.ok()) co_return;
     if (!more) co_return request->call->end();
@@ -394,7 +395,7 @@ void put(const SitePtr& site, const RestRequestPtr& request) {
                 [request](const LocalAnswer& answer) {
                   if (!answer.status.ok()) return request->fail(answer.status);
                   int64_t revision = 0;
-                  if (take_condition(*request, answer.message, &revision)) answer_put(*request, revision);
+                  if (check_condition_result(*request, answer.message, &revision)) send_put_response(*request, revision);
                 });
   }
   wire::PutRequest message;
@@ -402,11 +403,11 @@ void put(const SitePtr& site, const RestRequestPtr& request) {
   message.value = http.body;
   call(site, request, "/etcdserverpb.KV/Put", wire::encode(message), [request](const LocalAnswer& answer) {
     if (!answer.status.ok()) return request->fail(answer.status);
-    answer_put(*request, revision_of(answer.message));
+    send_put_response(*request, revision_of(answer.message));
   });
 }
 
-void answer_deleted(const RestRequest& request, int64_t deleted, int64_t revision) {
+void send_delete_response(const RestRequest& request, int64_t deleted, int64_t revision) {
   if (deleted == 0 && !request.flag("prefix")) {
     return request.fail(404, Status(Code::kNotFound, "etcdserver: key not found"));
   }
@@ -424,7 +425,7 @@ void remove(const SitePtr& site, const RestRequestPtr& request) {
                 [request](const LocalAnswer& answer) {
                   if (!answer.status.ok()) return request->fail(answer.status);
                   int64_t revision = 0;
-                  if (take_condition(*request, answer.message, &revision)) answer_deleted(*request, 1, revision);
+                  if (check_condition_result(*request, answer.message, &revision)) send_delete_response(*request, 1, revision);
                 });
   }
   const KeySpan span = span_of_prefix(request->key);
@@ -437,11 +438,11 @@ void remove(const SitePtr& site, const RestRequestPtr& request) {
     uint32_t tag = 0;
     int64_t deleted = 0;
     while (reader.next(&tag)) tag == wire::varint_tag(2) ? void(deleted = reader.take_int64()) : reader.skip(tag);
-    answer_deleted(*request, deleted, revision_of(answer.message));
+    send_delete_response(*request, deleted, revision_of(answer.message));
   });
 }
 
-void serve_known(const SitePtr& site, const RestRequestPtr& request) {
+void dispatch_by_method(const SitePtr& site, const RestRequestPtr& request) {
   const std::string& method = request->http().method;
   method == "PUT" ? put(site, request) : method == "DELETE" ? remove(site, request) : get(site, request);
 }
@@ -467,13 +468,13 @@ void Rest::serve(std::shared_ptr<rpc::HttpCall> call, Target target, rpc::Metada
     request->headers.add("Allow", std::string(kMethods));
     return request->fail(405, Status(Code::kUnimplemented, "Method Not Allowed"));
   }
-  if (Status known = check_parameters(*request); !known.ok()) return request->fail(known);
+  if (Status valid = check_parameters(*request); !valid.ok()) return request->fail(valid);
   const std::string_view authorization = request->http().headers.find("authorization");
-  if (!BasicLogins::is_basic(authorization) || !site_->node.access().enabled()) return serve_known(site_, request);
+  if (!BasicLogins::is_basic(authorization) || !site_->node.access().enabled()) return dispatch_by_method(site_, request);
   const auto logged_in = [site = site_, request](Result<std::string> token) {
     if (!token.ok()) return request->fail(token.status());
     request->token = std::move(*token);
-    serve_known(site, request);
+    dispatch_by_method(site, request);
   };
   site_->logins.log_in(site_->calls, site_->node.environment().loop.clock(), request->http(), logged_in);
 }

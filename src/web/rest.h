@@ -25,13 +25,13 @@ class Node;
 namespace web {
 
 inline constexpr std::string_view kRestRoot = "/kv/";
-inline constexpr size_t kEventStreamsMax = 4096;  // of one port; more are refused
+inline constexpr size_t kEventStreamsMax = 4096;  // per port; more are refused
 
 // The condition that If-Match or If-None-Match puts on the key.
 struct Precondition {
-  enum class Kind { kNone, kExists, kAbsent, kIs, kIsNot };
+  enum class Kind { kNone, kExists, kAbsent, kRevisionEquals, kRevisionDiffers };
   Kind kind = Kind::kNone;
-  int64_t revision = 0;                        // kIs, kIsNot: of the last change
+  int64_t revision = 0;                        // the mod revision to compare with
   bool holds_for(int64_t mod_revision) const;  // 0: there is no such key
 };
 // From If-Match and If-None-Match: `*`, or one revision as in an ETag. kInvalidArgument: something else, or both.
@@ -52,7 +52,7 @@ class Rest {
   Rest(asio::io_context& home, rpc::LocalCalls& calls, member::Node& node);
   ~Rest();
 
-  // Answers a request for a path below /kv/; `headers` go on every answer.
+  // Answers a request for a path below /kv/; `headers` are added to every response.
   void serve(std::shared_ptr<rpc::HttpCall> call, Target target, rpc::Metadata headers);
 
  private:

@@ -18,16 +18,16 @@ using SitePtr = std::shared_ptr<RestSite>;
 
 namespace {
 
-constexpr auto kProgressInterval = std::chrono::seconds(15);  // proxies and browsers give up on silence after 30 to 60
+constexpr auto kProgressInterval = std::chrono::seconds(15);  // proxies and browsers close idle streams after 30 to 60 s
 
-struct Feed {
-  Feed(SitePtr s, RestRequestPtr r, int64_t start)
+struct EventFeed {
+  EventFeed(SitePtr s, RestRequestPtr r, int64_t start)
       : site(std::move(s)), request(std::move(r)), start_revision(start), progress_timer(site->home) {
     ++site->event_streams;
   }
-  ~Feed() { --site->event_streams; }
-  Feed(const Feed&) = delete;
-  Feed& operator=(const Feed&) = delete;
+  ~EventFeed() { --site->event_streams; }
+  EventFeed(const EventFeed&) = delete;
+  EventFeed& operator=(const EventFeed&) = delete;
 
   const SitePtr site;
   const RestRequestPtr request;
@@ -37,10 +37,10 @@ struct Feed {
 };
 
 // Turns "rpc error: code = PermissionDenied desc = etcdserver: permission denied" back into a Status.
-Status reason_of(const std::string& text) {
-  constexpr std::string_view kBefore = " desc = ";
-  const size_t at = text.find(kBefore);
-  const std::string reason = at == std::string::npos ? text : text.substr(at + kBefore.size());
+Status parse_cancel_reason(const std::string& text) {
+  constexpr std::string_view kDescriptionMarker = " desc = ";
+  const size_t at = text.find(kDescriptionMarker);
+  const std::string reason = at == std::string::npos ? text : text.substr(at + kDescriptionMarker.size());
   const bool denied = text.find("PermissionDenied") != std::string::npos;
   return Status(denied                    ? Code::kPermissionDenied
                 : at == std::string::npos ? Code::kInvalidArgument
@@ -102,7 +102,7 @@ std::string progress_request() {
 }
 
 // Requests progress periodically; each response is sent as a bare id.
-asio::awaitable<void> keep_alive(std::shared_ptr<Feed> feed) {
+asio::awaitable<void> keep_alive(std::shared_ptr<EventFeed> feed) {
   while (!feed->stream->closed()) {
     asio::error_code ignored;
     feed->progress_timer.expires_after(kProgressInterval);
@@ -113,8 +113,8 @@ asio::awaitable<void> keep_alive(std::shared_ptr<Feed> feed) {
   }
 }
 
-// False: the watch is over.
-bool take_response(const std::string& bytes, std::string* out) {
+// Appends the events of a WatchResponse to `out`. Returns false if the watch has ended.
+bool append_watch_response(const std::string& bytes, std::string* out) {
   etcdserverpb::WatchResponse response;
   if (!response.ParseFromString(bytes)) return false;
   if (!response.canceled()) {
@@ -123,12 +123,12 @@ bool take_response(const std::string& bytes, std::string* out) {
   }
   const int64_t compacted = response.compact_revision();
   *out += compacted != 0 ? status_event("compacted", mvcc::errors::compacted(), compacted)
-                         : status_event("error", reason_of(response.cancel_reason()), 0);
+                         : status_event("error", parse_cancel_reason(response.cancel_reason()), 0);
   return false;
 }
 
-// The first response says whether there is a watch at all.
-asio::awaitable<bool> begin(std::shared_ptr<Feed> feed) {
+// Waits until the watch is created and sends the HTTP headers. Returns false if it sent an error, or the client is gone.
+asio::awaitable<bool> start_response(std::shared_ptr<EventFeed> feed) {
   const std::optional<std::string> first = co_await feed->stream->receive();
   const RestRequest& request = *feed->request;
   etcdserverpb::WatchResponse created;
@@ -137,41 +137,41 @@ asio::awaitable<bool> begin(std::shared_ptr<Feed> feed) {
     co_return false;
   }
   if (created.canceled()) {
-    request.fail(reason_of(created.cancel_reason()));
+    request.fail(parse_cancel_reason(created.cancel_reason()));
     co_return false;
   }
   if (feed->start_revision > 0 && feed->start_revision < feed->site->node.store().compact_revision()) {
     request.fail(mvcc::errors::compacted());
     co_return false;
   }
-  rpc::Metadata headers = request.first_headers("text/event-stream");
+  rpc::Metadata headers = request.stream_headers("text/event-stream");
   headers.add("X-Accel-Buffering", "no");
   request.call->begin(200, std::move(headers));
-  std::string hello = feed->start_revision == 0 ? id_line(created.header().revision()) + "\n" : ":\n\n";
-  const Status written = co_await request.call->write(std::move(hello));
+  std::string preamble = feed->start_revision == 0 ? id_line(created.header().revision()) + "\n" : ":\n\n";
+  const Status written = co_await request.call->write(std::move(preamble));
   co_return written.ok();
 }
 
-asio::awaitable<void> send_events(std::shared_ptr<Feed> feed) {
+asio::awaitable<void> send_events(std::shared_ptr<EventFeed> feed) {
   std::string create = create_request(*feed->request, feed->start_revision);
   (void)co_await feed->stream->send(std::move(create));
-  const bool begun = co_await begin(feed);
-  if (begun) net::spawn(feed->site->home.get_executor(), "rest events keepalive", keep_alive(feed));
-  for (bool more = begun; more;) {
+  const bool started = co_await start_response(feed);
+  if (started) net::spawn(feed->site->home.get_executor(), "rest events keepalive", keep_alive(feed));
+  for (bool more = started; more;) {
     const std::optional<std::string> message = co_await feed->stream->receive();
     std::string out;
-    more = message && take_response(*message, &out);
+    more = message && append_watch_response(*message, &out);
     if (!message) out = status_event("error", feed->stream->status(), 0);
     const Status written = co_await feed->request->call->write(std::move(out));
     more = more && written.ok();
   }
-  if (begun) feed->request->call->end();
+  if (started) feed->request->call->end();
   feed->stream->cancel(Status(Code::kCancelled, "context canceled"));
   feed->progress_timer.cancel();
 }
 
 // The revision to begin with; 0: now.
-Result<int64_t> read_start(const RestRequest& request) {
+Result<int64_t> read_start_revision(const RestRequest& request) {
   const std::string_view last = request.http().headers.find("last-event-id");
   if (last.empty()) return read_number(request.target, "rev", 0);
   Target header;
@@ -185,10 +185,10 @@ Result<int64_t> read_start(const RestRequest& request) {
 }  // namespace
 
 void serve_events(SitePtr site, RestRequestPtr request) {
-  const Result<int64_t> start = read_start(*request);
+  const Result<int64_t> start = read_start_revision(*request);
   if (!start.ok()) return request->fail(start.status());
   if (site->event_streams >= kEventStreamsMax) return request->fail(member::errors::too_many_requests());
-  const auto feed = std::make_shared<Feed>(site, request, *start);
+  const auto feed = std::make_shared<EventFeed>(site, request, *start);
   feed->stream = site->calls.open("/etcdserverpb.Watch/Watch", rest_caller(*request));
   request->call->on_closed([stream = feed->stream] { stream->cancel(Status(Code::kCancelled, "context canceled")); });
   net::spawn(site->home.get_executor(), "rest events", send_events(feed));

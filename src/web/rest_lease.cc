@@ -83,7 +83,7 @@ asio::awaitable<void> put_with_ttl(SitePtr site, RestRequestPtr request, Precond
   if (!is_reused) lease = fresh_lease_id(site->node, request->key, ttl_s);
   // Leases are granted for at least 1.5 election timeouts.
   const int64_t granted_s_max = std::max(ttl_s, static_cast<int64_t>(site->node.config().election_ms) * 3 / 2000 + 1);
-  int64_t written = 0;  // the revision of an earlier round's write, whose lease turned out to be unusable
+  int64_t written_revision = 0;  // the revision of an earlier round's write, whose lease turned out to be unusable
   for (int round = 0; round < kRoundsMax; ++round) {
     std::string message;
     const bool conditional = precondition.kind != Precondition::Kind::kNone;
@@ -111,22 +111,22 @@ asio::awaitable<void> put_with_ttl(SitePtr site, RestRequestPtr request, Precond
     if (conditional) {
       etcdserverpb::TxnResponse response;
       // Another client has written since our earlier round, which did succeed.
-      if (written != 0 && response.ParseFromString(answer.message) && !response.succeeded()) {
-        co_return answer_put(*request, written);
+      if (written_revision != 0 && response.ParseFromString(answer.message) && !response.succeeded()) {
+        co_return send_put_response(*request, written_revision);
       }
-      if (!take_condition(*request, answer.message, &revision)) co_return;
+      if (!check_condition_result(*request, answer.message, &revision)) co_return;
     } else {
       etcdserverpb::PutResponse response;
       if (!response.ParseFromString(answer.message)) co_return request->fail(mvcc::errors::malformed());
       revision = response.header().revision();
     }
-    const Result<int64_t> left = co_await renew(site, request, lease);
-    if (!left.ok()) co_return request->fail(left.status());
+    const Result<int64_t> renewed_ttl_s = co_await renew(site, request, lease);
+    if (!renewed_ttl_s.ok()) co_return request->fail(renewed_ttl_s.status());
     // A reused lease may have expired after we read its id, and another user may have granted that id for longer.
-    const bool is_foreign = is_reused && *left > granted_s_max;
-    if (*left > 0 && !is_foreign) co_return answer_put(*request, revision);
-    written = revision;
-    precondition.kind = is_foreign ? Precondition::Kind::kIs : Precondition::Kind::kAbsent;
+    const bool is_foreign = is_reused && *renewed_ttl_s > granted_s_max;
+    if (*renewed_ttl_s > 0 && !is_foreign) co_return send_put_response(*request, revision);
+    written_revision = revision;
+    precondition.kind = is_foreign ? Precondition::Kind::kRevisionEquals : Precondition::Kind::kAbsent;
     precondition.revision = revision;
     lease = fresh_lease_id(site->node, request->key, ttl_s);
     is_reused = false;

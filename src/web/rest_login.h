@@ -16,10 +16,10 @@ namespace web {
 
 class BasicLogins {
  public:
-  static constexpr size_t kKnownMax = 1000;
+  static constexpr size_t kCachedTokensMax = 1000;
 
   // `secret`: random bytes of this process, so that only digests of passwords are kept. `token_life`: the lifetime of a token.
-  BasicLogins(std::string secret, base::Duration token_life) : secret_(std::move(secret)), keep_for_(token_life / 2) {}
+  BasicLogins(std::string secret, base::Duration token_life) : secret_(std::move(secret)), cache_ttl_(token_life / 2) {}
 
   static bool is_basic(std::string_view authorization) { return authorization.starts_with("Basic "); }
   // Runs `done` with a token, perhaps at once. REQUIRES: is_basic of the request; this object lives until then.
@@ -29,13 +29,13 @@ class BasicLogins {
   void forget(std::string_view token);
 
  private:
-  struct Known {
+  struct CachedToken {
     std::string token;
-    base::Instant until;
+    base::Instant expires_at;
   };
   const std::string secret_;
-  const base::Duration keep_for_;
-  absl::flat_hash_map<std::string, Known> known_;  // by a digest of what was sent
+  const base::Duration cache_ttl_;
+  absl::flat_hash_map<std::string, CachedToken> cache_;  // by a digest of the Authorization header
 };
 
 }  // namespace web

@@ -49,7 +49,7 @@ struct PendingCall {
 
 }  // namespace
 
-// --- what is asked ---
+// --- requests ---
 
 bool Precondition::holds_for(int64_t mod_revision) const {
   switch (kind) {
@@ -59,9 +59,9 @@ bool Precondition::holds_for(int64_t mod_revision) const {
       return mod_revision != 0;
     case Kind::kAbsent:
       return mod_revision == 0;
-    case Kind::kIs:
+    case Kind::kRevisionEquals:
       return mod_revision == revision;
-    case Kind::kIsNot:
+    case Kind::kRevisionDiffers:
       return mod_revision != revision;
   }
   return false;
@@ -71,18 +71,19 @@ Result<Precondition> read_precondition(const rpc::Metadata& headers) {
   const std::string_view match = headers.find("if-match"), none_match = headers.find("if-none-match");
   if (match.data() == nullptr && none_match.data() == nullptr) return Precondition();
   if (match.data() != nullptr && none_match.data() != nullptr) return invalid("If-Match and If-None-Match exclude each other");
-  const bool wanted = match.data() != nullptr;
-  const std::string_view tag = wanted ? match : none_match;
+  const bool is_if_match = match.data() != nullptr;
+  const std::string_view tag = is_if_match ? match : none_match;
   Precondition out;
   if (tag == "*") {
-    out.kind = wanted ? Precondition::Kind::kExists : Precondition::Kind::kAbsent;
+    out.kind = is_if_match ? Precondition::Kind::kExists : Precondition::Kind::kAbsent;
     return out;
   }
   const std::optional<int64_t> revision = parse_etag(tag);
   if (!revision) {
-    return invalid(std::string(wanted ? "If-Match" : "If-None-Match") + " takes one ETag of this server, such as \"7\", or *");
+    return invalid(std::string(is_if_match ? "If-Match" : "If-None-Match") +
+                   " takes one ETag of this server, such as \"7\", or *");
   }
-  out.kind = wanted ? Precondition::Kind::kIs : Precondition::Kind::kIsNot;
+  out.kind = is_if_match ? Precondition::Kind::kRevisionEquals : Precondition::Kind::kRevisionDiffers;
   out.revision = *revision;
   return out;
 }
@@ -96,8 +97,8 @@ Result<int64_t> read_ttl(std::string_view text) {
   return invalid("ttl takes a positive duration, such as 30s or 5m");
 }
 
-Result<int64_t> read_number(const Target& target, std::string_view name, int64_t otherwise) {
-  if (!target.has(name)) return otherwise;
+Result<int64_t> read_number(const Target& target, std::string_view name, int64_t fallback) {
+  if (!target.has(name)) return fallback;
   const std::optional<int64_t> number = parse_number(target.value(name));
   if (!number) return invalid(std::string(name) + " takes a number");
   return *number;
@@ -137,12 +138,12 @@ rpc::LocalCaller rest_caller(const RestRequest& request) {
   return caller;
 }
 
-asio::awaitable<Result<std::string>> read_whole(std::shared_ptr<SourceReader> source) {
+asio::awaitable<Result<std::string>> read_all_chunks(std::shared_ptr<SourceReader> source) {
   std::string message;
   while (source->left() > 0) {
-    const Result<std::string> piece = co_await SourceReader::read(source);
-    if (!piece.ok()) co_return piece.status();
-    message += *piece;
+    const Result<std::string> chunk = co_await SourceReader::read(source);
+    if (!chunk.ok()) co_return chunk.status();
+    message += *chunk;
   }
   co_return message;
 }
@@ -159,13 +160,13 @@ asio::awaitable<rpc::LocalAnswer> call_service(std::shared_ptr<RestSite> site, R
   rpc::LocalAnswer answer = std::move(*pending->answer);
   if (!answer.status.ok() || !answer.source) co_return answer;
   auto source = std::make_shared<SourceReader>(site->home.get_executor(), std::move(answer.source));
-  Result<std::string> whole = co_await read_whole(std::move(source));
-  answer.status = whole.status();
-  if (whole.ok()) answer.message = std::move(*whole);
+  Result<std::string> collected = co_await read_all_chunks(std::move(source));
+  answer.status = collected.status();
+  if (collected.ok()) answer.message = std::move(*collected);
   co_return answer;
 }
 
-// --- what is answered ---
+// --- responses ---
 
 int rest_status(const Status& status) {
   if (status == mvcc::errors::compacted()) return 410;
@@ -186,7 +187,7 @@ std::string rest_refusal_json(std::string_view target, int http_status, const st
 namespace {
 
 // Values are user data: browsers must not run them as scripts or pages, and other origins must not embed them.
-void add_guards(rpc::Metadata& headers) {
+void add_security_headers(rpc::Metadata& headers) {
   headers.append("Cache-Control", "no-cache");
   headers.append("Cross-Origin-Resource-Policy", "same-origin");
   headers.append("X-Content-Type-Options", "nosniff");
@@ -195,14 +196,14 @@ void add_guards(rpc::Metadata& headers) {
 }  // namespace
 
 void RestRequest::finish(rpc::HttpResponse response) const {
-  add_guards(response.headers);
+  add_security_headers(response.headers);
   finish_with(*call, headers, std::move(response));
 }
 
-rpc::Metadata RestRequest::first_headers(std::string_view type) const {
+rpc::Metadata RestRequest::stream_headers(std::string_view type) const {
   rpc::Metadata out = headers;
   out.append("Content-Type", type);
-  add_guards(out);
+  add_security_headers(out);
   return out;
 }
 
@@ -248,7 +249,7 @@ void append_pair_fields(const wire::KeyValue& pair, bool with_value, std::string
   if (pair.lease != 0) json->append(",\"lease\":\"" + base::hex(static_cast<uint64_t>(pair.lease)) + "\"");
 }
 
-// --- writes under a condition ---
+// --- conditional writes ---
 
 std::string conditional_write(const RestRequest& request, const Precondition& precondition, int64_t lease) {
   using Kind = Precondition::Kind;
@@ -263,7 +264,7 @@ std::string conditional_write(const RestRequest& request, const Precondition& pr
     compare.target = wire::CompareTarget::kMod;
     compare.given = wire::Compare::Given::kModRevision;
     compare.number = precondition.revision;
-    compare.result = precondition.kind == Kind::kIs ? wire::CompareResult::kEqual : wire::CompareResult::kNotEqual;
+    compare.result = precondition.kind == Kind::kRevisionEquals ? wire::CompareResult::kEqual : wire::CompareResult::kNotEqual;
   }
   txn.compare.push_back(compare);
   if (request.http().method == "DELETE") {
@@ -277,14 +278,14 @@ std::string conditional_write(const RestRequest& request, const Precondition& pr
     put.lease = lease;
     txn.success.emplace_back(put);
   }
-  wire::RangeRequest look;
-  look.key = request.key;
-  look.keys_only = true;
-  txn.failure.emplace_back(look);
+  wire::RangeRequest read_key;
+  read_key.key = request.key;
+  read_key.keys_only = true;
+  txn.failure.emplace_back(read_key);
   return wire::encode(txn);
 }
 
-bool take_condition(const RestRequest& request, std::string_view txn_response, int64_t* revision) {
+bool check_condition_result(const RestRequest& request, std::string_view txn_response, int64_t* revision) {
   etcdserverpb::TxnResponse response;
   if (!response.ParseFromArray(txn_response.data(), static_cast<int>(txn_response.size()))) {
     request.fail(mvcc::errors::malformed());
@@ -301,7 +302,7 @@ bool take_condition(const RestRequest& request, std::string_view txn_response, i
   return false;
 }
 
-void answer_put(const RestRequest& request, int64_t revision) {
+void send_put_response(const RestRequest& request, int64_t revision) {
   rpc::HttpResponse response = with_body("application/json", "{\"revision\":" + std::to_string(revision) + "}\n");
   response.headers.add("ETag", etag(revision));
   request.finish(std::move(response));

@@ -29,7 +29,7 @@ struct RestSite {
 struct RestRequest {
   std::shared_ptr<rpc::HttpCall> call;
   Target target;
-  rpc::Metadata headers;  // on every answer
+  rpc::Metadata headers;  // added to every response
   std::string key;
   std::string token;  // from a Basic login; "": the headers identify the client
   std::shared_ptr<RestSite> site;
@@ -41,22 +41,22 @@ struct RestRequest {
   bool is_range() const { return flag("prefix") || (!flag("key") && (key.empty() || key.ends_with('/'))); }
   void finish(rpc::HttpResponse response) const;
   // The headers of a streamed response.
-  rpc::Metadata first_headers(std::string_view type) const;
+  rpc::Metadata stream_headers(std::string_view type) const;
   void fail(const base::Status& status) const;
   void fail(int http_status, const base::Status& status, int64_t revision = 0) const;
 };
 using RestRequestPtr = std::shared_ptr<const RestRequest>;
 
-// The identity of the client.
+// The client's identity, for in-process calls.
 rpc::LocalCaller rest_caller(const RestRequest& request);
 // Makes a unary call as that client. A large response is collected into `message`.
 asio::awaitable<rpc::LocalAnswer> call_service(std::shared_ptr<RestSite> site, RestRequestPtr request, std::string method,
                                                std::string message);
-asio::awaitable<base::Result<std::string>> read_whole(std::shared_ptr<SourceReader> source);
-// kInvalidArgument names a pair of a query or form that parse_target() would skip.
+asio::awaitable<base::Result<std::string>> read_all_chunks(std::shared_ptr<SourceReader> source);
+// Fails with kInvalidArgument if a query or form has a pair that parse_target() would skip.
 base::Status check_query_decodes(std::string_view raw_query);
-// A numeric query parameter, or `otherwise` if it is absent. kInvalidArgument: not a number, or negative.
-base::Result<int64_t> read_number(const Target& target, std::string_view name, int64_t otherwise);
+// A numeric query parameter, or `fallback` if it is absent. kInvalidArgument: not a number, or negative.
+base::Result<int64_t> read_number(const Target& target, std::string_view name, int64_t fallback);
 // The key and range_end of a prefix, as in requests.
 struct KeySpan {
   std::string begin, end;
@@ -78,7 +78,7 @@ asio::awaitable<void> put_with_ttl(std::shared_ptr<RestSite> site, RestRequestPt
 std::string conditional_write(const RestRequest& request, const Precondition& precondition, int64_t lease);
 // Handles that transaction's response. True: it succeeded at `revision`, and the caller must respond. False: the error was
 // sent.
-bool take_condition(const RestRequest& request, std::string_view txn_response, int64_t* revision);
-void answer_put(const RestRequest& request, int64_t revision);
+bool check_condition_result(const RestRequest& request, std::string_view txn_response, int64_t* revision);
+void send_put_response(const RestRequest& request, int64_t revision);
 
 }  // namespace web

@@ -13,33 +13,33 @@
 
 namespace web {
 
-inline constexpr size_t kSourcePieceBytes = 64 * 1024;
+inline constexpr size_t kSourceChunkBytes = 64 * 1024;
 
 class SourceReader {
  public:
   SourceReader(const asio::any_io_executor& executor, std::unique_ptr<rpc::ChunkSource> source)
       : timer_(executor, asio::steady_timer::time_point::max()), source_(std::move(source)), left_(source_->size()) {}
   uint64_t left() const { return left_; }
-  // The next 1..kSourcePieceBytes bytes. REQUIRES: left() > 0; `self` is this object, kept alive for a late callback.
+  // The next 1..kSourceChunkBytes bytes. REQUIRES: left() > 0; `self` is this object, kept alive for a late callback.
   static asio::awaitable<base::Result<std::string>> read(std::shared_ptr<SourceReader> self) {
-    self->piece_.reset();
-    self->source_->next(std::min<uint64_t>(kSourcePieceBytes, self->left_), [self](base::Result<std::string> piece) {
-      self->piece_ = std::move(piece);
+    self->chunk_.reset();
+    self->source_->next(std::min<uint64_t>(kSourceChunkBytes, self->left_), [self](base::Result<std::string> chunk) {
+      self->chunk_ = std::move(chunk);
       self->timer_.cancel();
     });
-    while (!self->piece_) {
+    while (!self->chunk_) {
       asio::error_code ignored;
       co_await self->timer_.async_wait(asio::redirect_error(asio::use_awaitable, ignored));
     }
-    if (self->piece_->ok()) self->left_ -= (**self->piece_).size();
-    co_return std::move(*self->piece_);
+    if (self->chunk_->ok()) self->left_ -= (**self->chunk_).size();
+    co_return std::move(*self->chunk_);
   }
 
  private:
   asio::steady_timer timer_;
   std::unique_ptr<rpc::ChunkSource> source_;
   uint64_t left_;
-  std::optional<base::Result<std::string>> piece_;
+  std::optional<base::Result<std::string>> chunk_;
 };
 
 }  // namespace web

@@ -25,7 +25,7 @@ std::string type_name(const std::string& full_name) {
 
 json reference(const std::string& full_name) { return {{"$ref", "#/definitions/" + type_name(full_name)}}; }
 
-class Document {
+class SchemaRegistry {
  public:
   json schema_of(const Descriptor& message) {
     add(message);
@@ -87,41 +87,41 @@ class Document {
 }  // namespace
 
 std::string swagger_document(const std::vector<SwaggerPath>& paths, const std::string& version) {
-  Document document;
-  json listed = json::object();
+  SchemaRegistry schemas;
+  json path_items = json::object();
   std::map<std::string, int> ids;
   for (const SwaggerPath& path : paths) {
     const MethodDescriptor& method = *path.method;
-    json answer = document.schema_of(*method.output_type());
+    json response = schemas.schema_of(*method.output_type());
     if (method.server_streaming()) {
-      answer = {{"type", "object"},
-                {"title", "Stream result of " + type_name(method.output_type()->full_name())},
-                {"properties", {{"result", answer}, {"error", reference("rpcStatus")}}}};
+      response = {{"type", "object"},
+                  {"title", "Stream result of " + type_name(method.output_type()->full_name())},
+                  {"properties", {{"result", response}, {"error", reference("rpcStatus")}}}};
     }
     const json request = {
-        {"name", "body"}, {"in", "body"}, {"required", true}, {"schema", document.schema_of(*method.input_type())}};
-    const json responses = {{"200", {{"description", "A successful response."}, {"schema", answer}}},
+        {"name", "body"}, {"in", "body"}, {"required", true}, {"schema", schemas.schema_of(*method.input_type())}};
+    const json responses = {{"200", {{"description", "A successful response."}, {"schema", response}}},
                             {"default", {{"description", "An error."}, {"schema", reference("rpcStatus")}}}};
     std::string id = method.service()->name() + "_" + method.name();
     const int uses = ++ids[id];
     if (uses > 1) id += std::to_string(uses);  // a method may have more than one path
-    listed[path.path] = {{"post",
-                          {{"tags", json::array({method.service()->name()})},
-                           {"operationId", id},
-                           {"parameters", json::array({request})},
-                           {"responses", responses}}}};
+    path_items[path.path] = {{"post",
+                              {{"tags", json::array({method.service()->name()})},
+                               {"operationId", id},
+                               {"parameters", json::array({request})},
+                               {"responses", responses}}}};
   }
-  json definitions = document.take_definitions();
+  json definitions = schemas.take_definitions();
   definitions["rpcStatus"] = {
       {"type", "object"},
       {"properties", {{"code", {{"type", "integer"}, {"format", "int32"}}}, {"message", {{"type", "string"}}}}}};
-  const json all = {{"swagger", "2.0"},
-                    {"info", {{"title", "etcd"}, {"version", version}}},
-                    {"consumes", json::array({"application/json"})},
-                    {"produces", json::array({"application/json"})},
-                    {"paths", listed},
-                    {"definitions", definitions}};
-  return all.dump(2) + "\n";
+  const json document = {{"swagger", "2.0"},
+                         {"info", {{"title", "etcd"}, {"version", version}}},
+                         {"consumes", json::array({"application/json"})},
+                         {"produces", json::array({"application/json"})},
+                         {"paths", path_items},
+                         {"definitions", definitions}};
+  return document.dump(2) + "\n";
 }
 
 }  // namespace web

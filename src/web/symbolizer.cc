@@ -14,9 +14,9 @@
 namespace web {
 namespace {
 
-const int kOfThisProgram = 0;
+const int kExecutableMarker = 0;  // its address tells dladdr() which object is the executable
 
-std::string as_written(std::string_view mangled) {
+std::string demangle(std::string_view mangled) {
   const std::string text(mangled);
   int status = 0;
   char* demangled = abi::__cxa_demangle(text.c_str(), nullptr, nullptr, &status);
@@ -37,33 +37,33 @@ Symbolizer::Symbolizer() {
     if (at != MAP_FAILED) file_ = {static_cast<const char*>(at), size};
   }
   close(file);
-  read_table();
+  read_symbol_table();
 }
 
 Symbolizer::~Symbolizer() {
   if (!file_.empty()) munmap(const_cast<char*>(file_.data()), file_.size());
 }
 
-template <class Piece>
-const Piece* Symbolizer::pieces(uint64_t offset, uint64_t count) const {
-  if (offset > file_.size() || offset % alignof(Piece) != 0 || count > (file_.size() - offset) / sizeof(Piece)) return nullptr;
-  return reinterpret_cast<const Piece*>(file_.data() + offset);
+template <class T>
+const T* Symbolizer::array_at(uint64_t offset, uint64_t count) const {
+  if (offset > file_.size() || offset % alignof(T) != 0 || count > (file_.size() - offset) / sizeof(T)) return nullptr;
+  return reinterpret_cast<const T*>(file_.data() + offset);
 }
 
-void Symbolizer::read_table() {
-  const auto* header = pieces<Elf64_Ehdr>(0, 1);
+void Symbolizer::read_symbol_table() {
+  const auto* header = array_at<Elf64_Ehdr>(0, 1);
   if (header == nullptr || !file_.starts_with(ELFMAG) || header->e_ident[EI_CLASS] != ELFCLASS64) return;
-  moves_ = header->e_type == ET_DYN;
-  const auto* sections = pieces<Elf64_Shdr>(header->e_shoff, header->e_shnum);
+  is_pie_ = header->e_type == ET_DYN;
+  const auto* sections = array_at<Elf64_Shdr>(header->e_shoff, header->e_shnum);
   if (sections == nullptr) return;
   for (const Elf64_Shdr* table = sections; table != sections + header->e_shnum; ++table) {
     if (table->sh_type != SHT_SYMTAB || table->sh_link >= header->e_shnum) continue;
     const uint64_t count = table->sh_size / sizeof(Elf64_Sym);
-    const auto* symbols = pieces<Elf64_Sym>(table->sh_offset, count);
-    const Elf64_Shdr& texts = sections[table->sh_link];
-    const char* text = pieces<char>(texts.sh_offset, texts.sh_size);
+    const auto* symbols = array_at<Elf64_Sym>(table->sh_offset, count);
+    const Elf64_Shdr& string_section = sections[table->sh_link];
+    const char* text = array_at<char>(string_section.sh_offset, string_section.sh_size);
     if (symbols == nullptr || text == nullptr) continue;
-    texts_ = {text, texts.sh_size};
+    string_table_ = {text, string_section.sh_size};
     for (const Elf64_Sym* symbol = symbols; symbol != symbols + count; ++symbol) {
       if (ELF64_ST_TYPE(symbol->st_info) == STT_FUNC && symbol->st_size > 0) functions_.push_back(symbol);
     }
@@ -72,27 +72,27 @@ void Symbolizer::read_table() {
             [](const Elf64_Sym* a, const Elf64_Sym* b) { return a->st_value < b->st_value; });
 }
 
-std::string_view Symbolizer::own_name(uint64_t place) const {
-  const auto behind = std::upper_bound(functions_.begin(), functions_.end(), place,
-                                       [](uint64_t at, const Elf64_Sym* symbol) { return at < symbol->st_value; });
-  if (behind == functions_.begin()) return {};
-  const Elf64_Sym& symbol = **(behind - 1);
-  if (place - symbol.st_value >= symbol.st_size || symbol.st_name >= texts_.size()) return {};
-  const std::string_view rest = texts_.substr(symbol.st_name);
+std::string_view Symbolizer::find_in_executable(uint64_t symbol_address) const {
+  const auto next = std::upper_bound(functions_.begin(), functions_.end(), symbol_address,
+                                     [](uint64_t at, const Elf64_Sym* symbol) { return at < symbol->st_value; });
+  if (next == functions_.begin()) return {};
+  const Elf64_Sym& symbol = **(next - 1);
+  if (symbol_address - symbol.st_value >= symbol.st_size || symbol.st_name >= string_table_.size()) return {};
+  const std::string_view rest = string_table_.substr(symbol.st_name);
   return rest.substr(0, rest.find('\0'));
 }
 
 std::string Symbolizer::find(const void* address) const {
-  Dl_info info, own;
+  Dl_info info, executable;
   if (dladdr(address, &info) == 0) return {};
-  const uint64_t place = static_cast<const char*>(address) - static_cast<const char*>(info.dli_fbase);
-  if (dladdr(&kOfThisProgram, &own) != 0 && own.dli_fbase == info.dli_fbase) {
-    const std::string_view name = own_name(moves_ ? place : reinterpret_cast<uint64_t>(address));
-    if (!name.empty()) return as_written(name);
+  const uint64_t offset = static_cast<const char*>(address) - static_cast<const char*>(info.dli_fbase);
+  if (dladdr(&kExecutableMarker, &executable) != 0 && executable.dli_fbase == info.dli_fbase) {
+    const std::string_view name = find_in_executable(is_pie_ ? offset : reinterpret_cast<uint64_t>(address));
+    if (!name.empty()) return demangle(name);
   }
-  if (info.dli_sname != nullptr) return as_written(info.dli_sname);
+  if (info.dli_sname != nullptr) return demangle(info.dli_sname);
   std::ostringstream out;
-  out << (info.dli_fname == nullptr ? "?" : info.dli_fname) << "+0x" << std::hex << place;
+  out << (info.dli_fname == nullptr ? "?" : info.dli_fname) << "+0x" << std::hex << offset;
   return std::move(out).str();
 }
 

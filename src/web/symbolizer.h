@@ -23,16 +23,16 @@ class Symbolizer {
 
  private:
   // `count` objects at a file offset; null if they extend past the end of the file.
-  template <class Piece>
-  const Piece* pieces(uint64_t offset, uint64_t count) const;
-  void read_table();
-  // Mangled, and empty if there is none.
-  std::string_view own_name(uint64_t place) const;
+  template <class T>
+  const T* array_at(uint64_t offset, uint64_t count) const;
+  void read_symbol_table();
+  // The mangled name of the executable's function at this address; empty if there is none.
+  std::string_view find_in_executable(uint64_t symbol_address) const;
 
   std::string_view file_;
-  bool moves_ = false;                       // symbol addresses are relative to the load address
+  bool is_pie_ = false;                      // symbol addresses are relative to the load address
   std::vector<const Elf64_Sym*> functions_;  // by address
-  std::string_view texts_;
+  std::string_view string_table_;
 };
 
 }  // namespace web

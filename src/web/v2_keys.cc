@@ -165,9 +165,9 @@ class V2Keys::Waiter final : public member::Waiter {
   const V2Call call_;
 };
 
-class V2Keys::Queued final : public member::Admission::Job {
+class V2Keys::QueuedCall final : public member::Admission::Job {
  public:
-  Queued(V2Keys& keys, V2Call v2_call, bool writes) : keys_(keys), call_(std::move(v2_call)), writes_(writes) {}
+  QueuedCall(V2Keys& keys, V2Call v2_call, bool writes) : keys_(keys), call_(std::move(v2_call)), writes_(writes) {}
 
   void start(member::Admission::Slot slot) override { keys_.run(std::move(call_), writes_, std::move(slot)); }
   void refuse(base::Status why) override {
@@ -217,8 +217,8 @@ void V2Keys::serve(const std::shared_ptr<HttpCall>& call, const Target& target, 
   if (path == kKeys || path.starts_with(std::string(kKeys) + "/")) return serve_keys(std::move(v2_call), target);
   if (path.starts_with(kStats)) return serve_stats(v2_call, std::string_view(path).substr(kStats.size()));
   if (path == "/new") return serve_new(v2_call, target);
-  const bool of_members = path == kMembers || path.starts_with(std::string(kMembers) + "/");
-  if (of_members) return serve_members(v2_call, std::string_view(path).substr(kMembers.size()));
+  const bool is_members_path = path == kMembers || path.starts_with(std::string(kMembers) + "/");
+  if (is_members_path) return serve_members(v2_call, std::string_view(path).substr(kMembers.size()));
   if (path != kMachines) return finish_with(*call, cors, not_found());
   if (method != "GET" && method != "HEAD") return finish_with(*call, cors, method_not_allowed("GET"));
   std::string urls;
@@ -229,20 +229,20 @@ void V2Keys::serve(const std::shared_ptr<HttpCall>& call, const Target& target, 
 }
 
 void V2Keys::serve_new(const V2Call& v2_call, const Target& target) {
-  const rpc::HttpRequest& asked = v2_call.call->request();
-  if (asked.method != "GET") return finish_with(*v2_call.call, v2_call.cors, method_not_allowed("GET"));
+  const rpc::HttpRequest& http = v2_call.call->request();
+  if (http.method != "GET") return finish_with(*v2_call.call, v2_call.cors, method_not_allowed("GET"));
   const bool only_size = target.query.size() == (target.has("size") ? 1U : 0U) && check_query_decodes(target.raw_query).ok();
   if (!only_size) return finish_with(*v2_call.call, v2_call.cors, plain_error(400, "size is the only parameter"));
   const std::string_view size = target.has("size") ? target.value("size") : "3";
-  const bool good = !size.empty() && size.size() <= 2 && size != "0" && size.find_first_not_of("0123456789") == size.npos;
-  if (!good) return finish_with(*v2_call.call, v2_call.cors, plain_error(400, "size must be a number from 1 to 99"));
-  const auto draw = [this] { return base::hex(static_cast<uint64_t>(node_.new_lease_id().value())); };
-  const std::string path = "/discovery/" + draw() + draw();
+  const bool is_valid = !size.empty() && size.size() <= 2 && size != "0" && size.find_first_not_of("0123456789") == size.npos;
+  if (!is_valid) return finish_with(*v2_call.call, v2_call.cors, plain_error(400, "size must be a number from 1 to 99"));
+  const auto random_hex = [this] { return base::hex(static_cast<uint64_t>(node_.new_lease_id().value())); };
+  const std::string path = "/discovery/" + random_hex() + random_hex();
   Request request;
   request.set_method("PUT");
   request.set_path("/1" + path + "/_config/size");
   request.set_val(std::string(size));
-  const std::string url = (asked.secure ? "https://" : "http://") + std::string(asked.headers.find("host")) + "/v2/keys" + path;
+  const std::string url = (http.secure ? "https://" : "http://") + std::string(http.headers.find("host")) + "/v2/keys" + path;
   node_.propose_message(wire::Op::kV2, request, [v2_call, url](const base::Status& done) {
     HttpResponse response =
         done.ok() ? with_body("text/plain; charset=utf-8", url) : plain_error(503, std::string(done.text()));
@@ -258,50 +258,50 @@ void V2Keys::respond_members(const V2Call& v2_call, int status, std::string body
 }
 
 // GET lists the members and POST adds one. PUT /v2/members/ID changes the peer URLs and DELETE removes the member.
-void V2Keys::serve_members(const V2Call& v2_call, std::string_view below) {
-  const rpc::HttpRequest& asked = v2_call.call->request();
-  const bool adds = asked.method == "POST", moves = asked.method == "PUT", removes = asked.method == "DELETE";
-  if (asked.method == "GET" || asked.method == "HEAD") return list_members(v2_call, below);
-  if (!adds && !moves && !removes) {
+void V2Keys::serve_members(const V2Call& v2_call, std::string_view subpath) {
+  const rpc::HttpRequest& http = v2_call.call->request();
+  const bool adds = http.method == "POST", updates = http.method == "PUT", removes = http.method == "DELETE";
+  if (http.method == "GET" || http.method == "HEAD") return list_members(v2_call, subpath);
+  if (!adds && !updates && !removes) {
     return finish_with(*v2_call.call, v2_call.cors, method_not_allowed("GET,POST,DELETE,PUT"));
   }
   std::optional<uint64_t> id;
-  if (below.starts_with('/')) id = base::parse_hex(below.substr(1));
-  if (adds ? below.size() > 1 : !id)
-    return respond_members(v2_call, 404, message_json("No such member: " + std::string(below)));
+  if (subpath.starts_with('/')) id = base::parse_hex(subpath.substr(1));
+  if (adds ? subpath.size() > 1 : !id)
+    return respond_members(v2_call, 404, message_json("No such member: " + std::string(subpath)));
   // Pages of other origins cannot send this type unless --cors lets them.
-  if (!removes && !asked.headers.find("content-type").starts_with("application/json")) {
+  if (!removes && !http.headers.find("content-type").starts_with("application/json")) {
     return respond_members(v2_call, 415, message_json("Bad Content-Type, accept application/json"));
   }
   cluster::Member member;
-  if (!removes) member.peer_urls = read_peer_urls(asked.body);
+  if (!removes) member.peer_urls = read_peer_urls(http.body);
   if (!removes && member.peer_urls.empty()) {
     return respond_members(v2_call, 400, message_json("the body has no valid peerURLs"));
   }
-  const auto gone = [call = v2_call.call] { return call->closed(); };
-  const auto answered = [this, v2_call](int good, const std::string& body) {
-    return [this, v2_call, good, body](const base::Status& done) {
-      done.ok() ? respond_members(v2_call, good, body)
+  const auto is_abandoned = [call = v2_call.call] { return call->closed(); };
+  const auto responder = [this, v2_call](int success_status, const std::string& body) {
+    return [this, v2_call, success_status, body](const base::Status& done) {
+      done.ok() ? respond_members(v2_call, success_status, body)
                 : respond_members(v2_call, http_status_of(done), message_json(done.text()));
     };
   };
   const base::NodeId target(id.value_or(0));
-  if (removes) return node_.reconfiguration().remove(target, answered(204, ""), gone);
-  if (moves) return node_.reconfiguration().update(target, member.peer_urls, answered(204, ""), gone);
+  if (removes) return node_.reconfiguration().remove(target, responder(204, ""), is_abandoned);
+  if (updates) return node_.reconfiguration().update(target, member.peer_urls, responder(204, ""), is_abandoned);
   member.id = cluster::member_id(member.peer_urls, "", node_.environment().loop.clock().unix_ns() / kSecond);
-  node_.reconfiguration().add(member, answered(201, v2_member(member).dump() + "\n"), gone);
+  node_.reconfiguration().add(member, responder(201, v2_member(member).dump() + "\n"), is_abandoned);
 }
 
-void V2Keys::list_members(const V2Call& v2_call, std::string_view below) const {
+void V2Keys::list_members(const V2Call& v2_call, std::string_view subpath) const {
   const auto respond = [&](int status, const nlohmann::ordered_json& json) {
     respond_members(v2_call, status, json.dump() + "\n");
   };
-  if (below.empty() || below == "/") {
+  if (subpath.empty() || subpath == "/") {
     nlohmann::ordered_json list = nlohmann::ordered_json::array();
     for (const auto& [id, member] : node_.membership().members()) list.push_back(v2_member(member));
     return respond(200, {{"members", std::move(list)}});
   }
-  if (below != "/leader") return respond(404, {{"message", "Not found"}});
+  if (subpath != "/leader") return respond(404, {{"message", "Not found"}});
   const cluster::Member* leader = node_.membership().find(node_.leader());
   if (leader == nullptr) return respond(503, {{"message", "During election"}});
   respond(200, v2_member(*leader));
@@ -316,36 +316,36 @@ void V2Keys::serve_stats(const V2Call& v2_call, std::string_view which) {
   if (which == "leader" && !node_.is_leader()) return respond_members(v2_call, 403, message_json("not current leader"));
   respond(with_body("application/json", which == "self"     ? stats_.self_json(node_.membership(), node_.config().name, now_ns)
                                         : which == "leader" ? V2Stats::leader_json(node_.membership())
-                                                            : stats_.store_json(store_.expired_count(), waiting_.size())));
+                                                            : stats_.store_json(store_.expired_count(), watches_.size())));
 }
 
 void V2Keys::serve_keys(V2Call v2_call, const Target& target) {
-  const rpc::HttpRequest& asked = v2_call.call->request();
+  const rpc::HttpRequest& http = v2_call.call->request();
   constexpr std::string_view kV2Methods[] = {"HEAD", "GET", "PUT", "POST", "DELETE"};
-  if (std::ranges::find(kV2Methods, asked.method) == std::end(kV2Methods)) {
+  if (std::ranges::find(kV2Methods, http.method) == std::end(kV2Methods)) {
     return finish_with(*v2_call.call, v2_call.cors, method_not_allowed("HEAD,GET,PUT,POST,DELETE"));
   }
   Request& request = v2_call.request;
-  request.set_method(asked.method);
+  request.set_method(http.method);
   request.set_path(base::clean_path(std::string_view(target.path).substr(kKeys.size())));
-  Form form(asked, target);
+  Form form(http, target);
   read_form(form, node_.environment().loop.clock().unix_ns(), &request);
   v2_call.no_value = form.flag("noValueOnSuccess");
   if (form.error() != 0) return answer(v2_call, v2_error(form.error(), form.cause(), 0));
-  const bool writes = asked.method != "GET" && asked.method != "HEAD";
+  const bool writes = http.method != "GET" && http.method != "HEAD";
   if (!writes && request.wait()) return wait(v2_call);
   admit(std::move(v2_call), writes);
 }
 
 void V2Keys::admit(V2Call v2_call, bool writes) {
   const std::shared_ptr<HttpCall> call = v2_call.call;
-  const rpc::HttpRequest& asked = call->request();
+  const rpc::HttpRequest& http = call->request();
   const member::Lane read_lane = v2_call.request.recursive() ? member::Lane::kScan : member::Lane::kGet;
-  auto job = std::make_unique<Queued>(*this, std::move(v2_call), writes);
-  const member::Demand demand{writes ? member::Lane::kWrite : read_lane, asked.target.size() + asked.body.size(), job->path(),
-                              asked.peer, asked.connection.get()};
+  auto job = std::make_unique<QueuedCall>(*this, std::move(v2_call), writes);
+  const member::Demand demand{writes ? member::Lane::kWrite : read_lane, http.target.size() + http.body.size(), job->path(),
+                              http.peer, http.connection.get()};
   if (node_.admission().try_start(demand, [&job](member::Admission::Slot slot) { job->start(std::move(slot)); })) return;
-  node_.admission().enqueue(demand, asked.tls_common_name, std::move(job));
+  node_.admission().enqueue(demand, http.tls_common_name, std::move(job));
 }
 
 void V2Keys::run(V2Call v2_call, bool writes, member::Admission::Slot slot) {
@@ -353,9 +353,9 @@ void V2Keys::run(V2Call v2_call, bool writes, member::Admission::Slot slot) {
   v2_call.slot = std::make_shared<member::Admission::Slot>(std::move(slot));
   if (writes) return propose(std::move(v2_call));
   if (!v2_call.request.quorum()) return read(v2_call);
-  node_.linearizable_barrier([this, v2_call = std::move(v2_call)](const base::Status& current) {
-    if (current.ok()) return read(v2_call);
-    answer(v2_call, v2_error(cluster::v2::kRaftInternal, std::string(current.text()), 0));
+  node_.linearizable_barrier([this, v2_call = std::move(v2_call)](const base::Status& barrier) {
+    if (barrier.ok()) return read(v2_call);
+    answer(v2_call, v2_error(cluster::v2::kRaftInternal, std::string(barrier.text()), 0));
   });
 }
 
@@ -369,7 +369,7 @@ void V2Keys::read(const V2Call& v2_call) {
 
 void V2Keys::propose(V2Call v2_call) {
   Request request = v2_call.request;
-  request.set_path("/1" + request.path());  // where members up to 3.5 keep them
+  request.set_path("/1" + request.path());  // the prefix under which etcd up to 3.5 stores v2 keys
   node_.propose_own(wire::Op::kV2, request.SerializeAsString(), std::make_unique<Waiter>(*this, std::move(v2_call)));
 }
 
@@ -377,50 +377,50 @@ void V2Keys::propose(V2Call v2_call) {
 
 void V2Keys::wait(const V2Call& v2_call) {
   const Request& request = v2_call.request;
-  Waiting waiting;
-  waiting.call = v2_call.call;
-  waiting.wait.path = request.path();
-  waiting.wait.recursive = request.recursive();
-  waiting.wait.since = request.since() == 0 ? store_.index() + 1 : request.since();
-  waiting.stream = request.stream();
-  waiting.until = node_.environment().loop.clock().now() + kV2WaitTime;
-  const auto found = store_.find_event(waiting.wait);
+  PendingWatch watch;
+  watch.call = v2_call.call;
+  watch.wait.path = request.path();
+  watch.wait.recursive = request.recursive();
+  watch.wait.since = request.since() == 0 ? store_.index() + 1 : request.since();
+  watch.stream = request.stream();
+  watch.deadline = node_.environment().loop.clock().now() + kV2WaitTime;
+  const auto found = store_.find_event(watch.wait);
   if (!found.ok()) {
     return answer(v2_call, v2_error(cluster::v2::kEventIndexCleared, std::string(found.status().text()), store_.index()));
   }
-  if (waiting_.size() >= kV2WaitsMax) {
+  if (watches_.size() >= kV2WaitsMax) {
     return answer(v2_call, v2_error(cluster::v2::kRaftInternal, "etcdserver: too many requests", store_.index()));
   }
   rpc::Metadata headers;
   add_headers(v2_call, store_.index(), &headers);
   v2_call.call->begin(200, std::move(headers));  // sent now, so that the client knows its wait is registered
-  if (notify(waiting)) return;
-  waiting_.push_back(std::move(waiting));
+  if (notify(watch)) return;
+  watches_.push_back(std::move(watch));
   v2_call.call->on_closed([this, call = v2_call.call.get()] {
-    std::erase_if(waiting_, [call](const Waiting& one) { return one.call.get() == call; });
+    std::erase_if(watches_, [call](const PendingWatch& other) { return other.call.get() == call; });
   });
 }
 
-bool V2Keys::notify(Waiting& waiting) const {
+bool V2Keys::notify(PendingWatch& watch) const {
   if (node_.access().enabled()) {  // enabled since the wait began
-    waiting.call->end();
+    watch.call->end();
     return true;
   }
   for (;;) {
-    const auto found = store_.find_event(waiting.wait);
+    const auto found = store_.find_event(watch.wait);
     if (found.ok() && *found == nullptr) return false;
     const int64_t now_ns = node_.environment().loop.clock().unix_ns();
-    const bool sent = found.ok() && waiting.call->try_write(cluster::V2Store::event_json(**found, now_ns));
-    if (!sent || !waiting.stream) {
-      waiting.call->end();
+    const bool sent = found.ok() && watch.call->try_write(cluster::V2Store::event_json(**found, now_ns));
+    if (!sent || !watch.stream) {
+      watch.call->end();
       return true;
     }
-    waiting.wait.since = (*found)->node().modified_index() + 1;
+    watch.wait.since = (*found)->node().modified_index() + 1;
   }
 }
 
 void V2Keys::notify_all() {
-  std::erase_if(waiting_, [this](Waiting& waiting) { return notify(waiting); });
+  std::erase_if(watches_, [this](PendingWatch& watch) { return notify(watch); });
 }
 
 // Expires keys and ends old waits. The leader proposes the expiry; a follower steps in if the leader does not serve v2.
@@ -429,9 +429,9 @@ void V2Keys::tick() {
   timer_.async_wait(lifetime_.guard([this](const asio::error_code& error) {
     if (error || node_.stopping()) return;
     const base::Clock& clock = node_.environment().loop.clock();
-    std::erase_if(waiting_, [now = clock.now()](const Waiting& waiting) {
-      if (waiting.until > now) return false;
-      waiting.call->end();
+    std::erase_if(watches_, [now = clock.now()](const PendingWatch& watch) {
+      if (watch.deadline > now) return false;
+      watch.call->end();
       return true;
     });
     const int64_t next_ns = store_.next_expiration(), now_ns = clock.unix_ns();

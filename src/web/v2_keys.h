@@ -33,7 +33,7 @@ class V2Keys {
   V2Keys(const V2Keys&) = delete;
   V2Keys& operator=(const V2Keys&) = delete;
 
-  // Whether the path is one of ours.
+  // Whether the path belongs to the v2 API.
   static bool owns(std::string_view path) { return path.starts_with("/v2/") || path == "/new"; }
   void serve(const std::shared_ptr<rpc::HttpCall>& call, const Target& target, const rpc::Metadata& cors);
 
@@ -45,23 +45,23 @@ class V2Keys {
     bool no_value = false;                                    // the response to a write has only the action
     std::shared_ptr<member::Admission::Slot> slot = nullptr;  // held by a read or write that has started
   };
-  struct Waiting {
+  struct PendingWatch {
     std::shared_ptr<rpc::HttpCall> call;
     cluster::V2Store::Wait wait;
     bool stream = false;
-    base::Instant until;
+    base::Instant deadline;
   };
   class Waiter;
-  class Queued;
+  class QueuedCall;
 
   void serve_keys(V2Call v2_call, const Target& target);
   // As discovery.etcd.io: a new token for `size` founders, as the URL for --discovery.
   void serve_new(const V2Call& v2_call, const Target& target);
   void serve_stats(const V2Call& v2_call, std::string_view which);
-  void serve_members(const V2Call& v2_call, std::string_view below);
-  void list_members(const V2Call& v2_call, std::string_view below) const;
+  void serve_members(const V2Call& v2_call, std::string_view subpath);
+  void list_members(const V2Call& v2_call, std::string_view subpath) const;
   void respond_members(const V2Call& v2_call, int status, std::string body) const;
-  // Waits for the turn of a read or write, and runs it.
+  // Passes a read or write through admission control, then runs it.
   void admit(V2Call v2_call, bool writes);
   void run(V2Call v2_call, bool writes, member::Admission::Slot slot);
   void read(const V2Call& v2_call);
@@ -70,13 +70,13 @@ class V2Keys {
   void answer(const V2Call& v2_call, cluster::V2Answer answer) const;
   void add_headers(const V2Call& v2_call, uint64_t index, rpc::Metadata* headers) const;
   // Sends the events that are due. False: the wait continues.
-  bool notify(Waiting& waiting) const;
+  bool notify(PendingWatch& watch) const;
   void notify_all();
   void tick();
 
   member::Node& node_;
   cluster::V2Store& store_;
-  std::list<Waiting> waiting_;
+  std::list<PendingWatch> watches_;
   asio::steady_timer timer_;
   net::Lifetime lifetime_;
   V2Stats stats_;

@@ -17,15 +17,15 @@ const card = (title, ...body) => el('article', 'card', el('h3', '', title), body
 const name_field = () => field('Name', 'name', { required: true });
 const password_field = () => field('Password', 'password', { type: 'password', required: true, autocomplete: 'new-password' });
 
-const place = el('div');
+const panel = el('div');
 
 // A button that opens a dialog with `fields()`, sends `request(data)` to auth/`path` and redraws the page.
 function change(label, title, fields, path, request) {
   const is_destructive = /revoke|delete/.test(path);
   return button(label, async () => {
-    const given = await ask(title, fields(), label, is_destructive);
-    if (!given) return;
-    await call('auth/' + path, request(given));
+    const data = await ask(title, fields(), label, is_destructive);
+    if (!data) return;
+    await call('auth/' + path, request(data));
     if (path === 'enable') return location.reload();
     notify('Done.');
     await draw();
@@ -42,7 +42,7 @@ async function user_card(name, roles) {
     buttons(
       free.length > 0 && change('Grant role', `Grant a role to ${name}`, () => select('Role', 'role', free), 'user/grant',
         ({ role }) => ({ user: name, role })),
-      change('Change password', `New password for ${name}`, password_field, 'user/changepw', (given) => ({ name, ...given })),
+      change('Change password', `New password for ${name}`, password_field, 'user/changepw', (data) => ({ name, ...data })),
       change('Delete', `Delete user ${name}?`, no_fields, 'user/delete', () => ({ name }))));
 }
 
@@ -56,9 +56,9 @@ async function role_card(role) {
   const fields = () => [select('Access', 'type', Object.entries(kRights)),
     field('Key', 'key', { class: 'code', placeholder: 'empty: all keys' }),
     el('label', 'check', h('input', { type: 'checkbox', name: 'prefix', checked: true }), 'As a prefix')];
-  const request = (given) => {
-    const key = from_text(given.key), end = key === '' || given.prefix ? end_of(key) : '';
-    return { name: role, perm: { permType: given.type, key: btoa(key || '\0'), range_end: btoa(end) } };
+  const request = (data) => {
+    const key = from_text(data.key), end = key === '' || data.prefix ? end_of(key) : '';
+    return { name: role, perm: { permType: data.type, key: btoa(key || '\0'), range_end: btoa(end) } };
   };
   return card(role, items(granted, 'No permissions.'), buttons(
     change('Grant permission', `Grant a permission to ${role}`, fields, 'role/grant', request),
@@ -71,21 +71,21 @@ async function draw() {
   const roles = all.filter((role) => !role.startsWith('etcd-quota:'));
   const group = (title, add, cards) =>
     [el('div', 'title', el('h2', '', title), add), cards.length ? el('div', 'cards', cards) : quiet('None yet.')];
-  fill(place,
+  fill(panel,
     enabled ? quiet('Authentication is on.') :
       warning('Authentication is off: every client has full access. Enabling it needs a user root with the role root.'),
     !enabled && users.includes('root') && change('Enable authentication', 'Enable authentication?',
       () => el('p', '', 'All clients will have to log in, including this page.'), 'enable', () => ({})),
-    group('Users', change('Add user', 'New user', () => [name_field(), password_field()], 'user/add', (given) => given),
+    group('Users', change('Add user', 'New user', () => [name_field(), password_field()], 'user/add', (data) => data),
       await Promise.all(users.map((name) => user_card(name, roles)))),
-    group('Roles', change('Add role', 'New role', name_field, 'role/add', (given) => given),
+    group('Roles', change('Add role', 'New role', name_field, 'role/add', (data) => data),
       await Promise.all(roles.map(role_card))));
 }
 
 export function show_access() {
   const own = session.rights.map((one) => [permission(one.type, one.key, one.end),
     el('span', 'about', `from role ${one.role}`)]);
-  fill(place, session.root ? quiet('Loading…') : card('Your permissions', items(own, 'None.')));
-  if (session.root) draw().catch((error) => fill(place, warning(error.message)));
-  return el('div', 'page', el('h1', '', 'Users and roles'), place);
+  fill(panel, session.root ? quiet('Loading…') : card('Your permissions', items(own, 'None.')));
+  if (session.root) draw().catch((error) => fill(panel, warning(error.message)));
+  return el('div', 'page', el('h1', '', 'Users and roles'), panel);
 }

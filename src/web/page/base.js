@@ -34,10 +34,10 @@ export const select = (label, name, options) =>
   labeled(label, h('select', { name }, options.map(([value, text]) => h('option', { value }, text))));
 
 // A placeholder that `show(module)` replaces once the module has loaded.
-export function later(module, show) {
-  const place = el('div', 'page');
-  module.then((loaded) => place.isConnected && place.replaceWith(...[show(loaded)].flat()), () => report(unreachable()));
-  return place;
+export function lazy(module, show) {
+  const stub = el('div', 'page');
+  module.then((loaded) => stub.isConnected && stub.replaceWith(...[show(loaded)].flat()), () => report(unreachable()));
+  return stub;
 }
 
 // Errors stay until they are dismissed.
@@ -140,8 +140,8 @@ export function show(bytes) {
 }
 // The range end of a prefix; "\0" is the end of all keys.
 export function end_of(prefix) {
-  const kept = prefix.replace(/\xff+$/, '');
-  return kept === '' ? '\0' : kept.slice(0, -1) + String.fromCharCode(kept.charCodeAt(kept.length - 1) + 1);
+  const stem = prefix.replace(/\xff+$/, '');
+  return stem === '' ? '\0' : stem.slice(0, -1) + String.fromCharCode(stem.charCodeAt(stem.length - 1) + 1);
 }
 export const range_of = (prefix) => ({ key: btoa(prefix || '\0'), range_end: btoa(end_of(prefix)) });
 export const folder_of = (key) => key.slice(0, key.lastIndexOf('/', key.length - 2) + 1);
@@ -174,7 +174,7 @@ export const session = { token: sessionStorage.getItem('token'), user: '', auth:
 
 const unreachable = () => new Error('The member does not answer.');
 
-function refusal(answer, status) {
+function api_error(answer, status) {
   const error = new Error(answer.message || `The member answered with HTTP status ${status}.`);
   error.status = status;
   error.reported = /^etcdserver: (user name is empty|invalid auth token)$/.test(answer.message);
@@ -196,7 +196,7 @@ export async function call(path, body = {}, signal) {
   const is_local = body.serializable || /^browse\/(members|traffic)/.test(path);
   const response = await post(path, body, signal, !is_local);
   const answer = await response.json().catch(() => null);
-  if (!response.ok || !answer) throw refusal(answer || {}, response.status);
+  if (!response.ok || !answer) throw api_error(answer || {}, response.status);
   return answer;
 }
 
@@ -220,13 +220,13 @@ export async function* stream(path, body, signal) {
   const response = await post(path, body, signal);
   const reader = response.body.pipeThrough(new TextDecoderStream()).getReader();
   for (let rest = '', done = false; !done;) {
-    const piece = await reader.read();
-    done = piece.done;
-    const lines = (rest + (piece.value ?? '\n')).split('\n');
+    const chunk = await reader.read();
+    done = chunk.done;
+    const lines = (rest + (chunk.value ?? '\n')).split('\n');
     rest = lines.pop();
     for (const line of lines.filter(Boolean)) {
       const answer = JSON.parse(line);
-      if (!answer.result) throw refusal(answer.error || answer, response.status);
+      if (!answer.result) throw api_error(answer.error || answer, response.status);
       yield answer.result;
     }
   }
@@ -245,7 +245,7 @@ export async function* watch(range, signal, next = 0) {
       const create_request = { ...range, start_revision: String(next) };
       for await (const answer of stream('watch', { create_request }, pause.signal)) {
         const message = (answer.cancel_reason || 'history was compacted').replace(/^.* desc = /, '');
-        if (answer.canceled) throw refusal({ message });
+        if (answer.canceled) throw api_error({ message });
         next ||= Number(answer.header.revision) + 1;
         if (!answer.events) continue;
         next = Number(answer.events.at(-1).kv.mod_revision) + 1;
@@ -262,17 +262,17 @@ export async function* watch(range, signal, next = 0) {
 
 // --- permissions: they only decide which buttons are offered; the member enforces them ---
 
-const granted = (right) => session.rights.filter((given) => given.type === 'READWRITE' || given.type === right);
+const granted = (right) => session.rights.filter((grant) => grant.type === 'READWRITE' || grant.type === right);
 
 // Whether the user has `right` on all of [key, end); an empty `end` means the key alone.
-export const may = (right, key, end = '') => session.root || granted(right).some((given) => {
-  if (given.end === '') return end === '' && key === given.key;
-  return key >= given.key && (given.end === '\0' || (end === '' ? key < given.end : end !== '\0' && end <= given.end));
+export const may = (right, key, end = '') => session.root || granted(right).some((grant) => {
+  if (grant.end === '') return end === '' && key === grant.key;
+  return key >= grant.key && (grant.end === '\0' || (end === '' ? key < grant.end : end !== '\0' && end <= grant.end));
 });
 
 // Whether the user has `right` on any key in [key, end).
-export const may_some = (right, key, end) => session.root || granted(right).some((given) =>
-  (end === '\0' || given.key < end) && (given.end === '' ? given.key >= key : given.end === '\0' || given.end > key));
+export const may_some = (right, key, end) => session.root || granted(right).some((grant) =>
+  (end === '\0' || grant.key < end) && (grant.end === '' ? grant.key >= key : grant.end === '\0' || grant.end > key));
 
 export async function load_rights() {
   const state = await call('browse/members', { caller_only: true });
@@ -281,8 +281,8 @@ export async function load_rights() {
   if (session.root) return;
   // Roles cannot be read without a quorum; the console is read-only then.
   for (const role of (await call('auth/user/get', { name: session.user }).catch(() => ({}))).roles || []) {
-    for (const given of (await call('auth/role/get', { role })).perm || []) {
-      session.rights.push({ role, type: given.permType || 'READ', key: bytes_of(given.key), end: bytes_of(given.range_end) });
+    for (const grant of (await call('auth/role/get', { role })).perm || []) {
+      session.rights.push({ role, type: grant.permType || 'READ', key: bytes_of(grant.key), end: bytes_of(grant.range_end) });
     }
   }
 }

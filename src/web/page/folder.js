@@ -61,10 +61,10 @@ async function parse(file, folder) {
 }
 
 export async function import_folder(folder) {
-  const given = await ask(`Import into ${title(folder)}`, field('Exported file', 'file', { type: 'file', required: true }),
+  const input = await ask(`Import into ${title(folder)}`, field('Exported file', 'file', { type: 'file', required: true }),
     'Next');
-  if (!given) return;
-  const [pairs, skipped] = await parse(given.file, folder);
+  if (!input) return;
+  const [pairs, skipped] = await parse(input.file, folder);
   const text = el('p', '', 'Existing keys with the same names are overwritten.',
     skipped > 0 && ` Skipped, because outside this folder or attached to a lease: ${count(skipped, 'key')}.`);
   if (!(await ask(`Import ${count(pairs.length, 'key')}?`, text, 'Import', true))) return;

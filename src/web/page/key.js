@@ -59,9 +59,9 @@ function show_value(key, pair) {
       const before = await read_pair(key, pair.mod - 1).catch(() => null);
       return fill(body, before ? difference(before.value, pair.value) : quiet('The previous version was compacted.'));
     }
-    const whole = text(), pre = (shown) => h('pre', { class: 'code', tabindex: '0', 'aria-label': 'Value' },
+    const full = text(), pre = (shown) => h('pre', { class: 'code', tabindex: '0', 'aria-label': 'Value' },
       shown || '(empty)');
-    fill(body, pre(whole.slice(0, kShownMax)), whole.length > kShownMax && button('Show all', () => fill(body, pre(whole))));
+    fill(body, pre(full.slice(0, kShownMax)), full.length > kShownMax && button('Show all', () => fill(body, pre(full))));
   }
   const first = forms.find(([name]) => name === preferred) || forms[0];
   const option = (form) => el('label', '',
@@ -210,9 +210,9 @@ function editor(key, base, initial, done) {
 }
 
 export function show_new_key(folder) {
-  const name = to_text(folder) ?? '', given = () => Object.fromEntries(new FormData(form));
+  const name = to_text(folder) ?? '', entered = () => Object.fromEntries(new FormData(form));
   async function create() {
-    const { key, value, ttl } = given(), lease = ttl ? (await call('lease/grant', { TTL: ttl })).ID : undefined;
+    const { key, value, ttl } = entered(), lease = ttl ? (await call('lease/grant', { TTL: ttl })).ID : undefined;
     try {
       const existing = await save(from_text(key), from_text(value.replaceAll('\r\n', '\n')), 0, { lease });
       if (existing) throw new Error('The key already exists.');
@@ -226,6 +226,6 @@ export function show_new_key(folder) {
     field('Key', 'key', { value: name, required: true, class: 'code', autocapitalize: 'off' }),
     labeled('Value', h('textarea', { name: 'value', class: 'code', rows: 12, spellcheck: 'false' })),
     field('TTL in seconds (optional)', 'ttl', { type: 'number', min: 1 }), buttons(el('button', 'primary', 'Save')));
-  draft.changed = () => given().key !== name || given().value !== '';
+  draft.changed = () => entered().key !== name || entered().value !== '';
   return [el('h1', '', 'New key'), form];
 }

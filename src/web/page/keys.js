@@ -1,6 +1,6 @@
 // The keys as a tree: one folder or search at a time, loaded in pages while scrolling, with a detail pane beside it.
 import { button, buttons, bytes_of, count, el, end_of, fact, fill, folder_of, from_address, from_text, h, href, is_secret,
-  later, may, may_some, quiet, range_of, read, repeat, show, size, warning, watch } from './base.js';
+  lazy, may, may_some, quiet, range_of, read, repeat, show, size, warning, watch } from './base.js';
 
 const kPage = 200;
 const kRefreshMs = 1500;
@@ -188,7 +188,7 @@ export function show_keys(view, address, signal) {
     list = make_list(folder);
   }
   const pane = view === 'keys' ? show_hint(folder) : view === 'watch' ? show_watch(folder, signal) :
-    later(import('./key.js'), (module) => (view === 'new' ? module.show_new_key(folder) : module.show_key(bytes, signal)));
+    lazy(import('./key.js'), (module) => (view === 'new' ? module.show_new_key(folder) : module.show_key(bytes, signal)));
   const back = h('a', { class: 'back', href: href('keys', list.folder) }, '‹ ', show(list.folder) || 'All keys');
   mark(view === 'key' ? href('key', bytes) : '');
   return el('div', 'split ' + (view === 'keys' ? 'on-list' : 'on-detail'), list.element,

@@ -1,6 +1,6 @@
 // The frame of the console: navigation and login. Addresses have the form #/view/argument.
 // The overview and the key list load with the page; the other modules load on first use.
-import { action, ask, button, buttons, call, draft, el, field, fill, h, later, load_rights, may_discard, report, session,
+import { action, ask, button, buttons, call, draft, el, field, fill, h, lazy, load_rights, may_discard, report, session,
   warning } from './base.js';
 import { leave_keys, show_keys } from './keys.js';
 import { show_health, show_overview } from './overview.js';
@@ -24,9 +24,9 @@ function leave(section) {
 function make_page(section, view, argument, signal) {
   if (section === 'overview') return show_overview(signal);
   if (section === 'keys') return show_keys(view, argument, signal);
-  if (section === 'cluster') return later(import('./cluster.js'), (module) => module.show_cluster(signal));
-  if (section === 'leases') return later(import('./leases.js'), (module) => module.show_leases(signal));
-  if (section === 'access') return later(import('./access.js'), (module) => module.show_access());
+  if (section === 'cluster') return lazy(import('./cluster.js'), (module) => module.show_cluster(signal));
+  if (section === 'leases') return lazy(import('./leases.js'), (module) => module.show_leases(signal));
+  if (section === 'access') return lazy(import('./access.js'), (module) => module.show_access());
   throw new Error('unknown view ' + view);
 }
 

@@ -78,12 +78,12 @@ function show_load({ folders = [], slowest = [], window_ms }) {
 // --- actions ---
 
 async function compact({ header }) {
-  const given = await ask('Compact the history?', [
+  const input = await ask('Compact the history?', [
     el('p', '', 'Versions before this revision are deleted for good. Watchers that are behind it must start over.'),
     field('Revision', 'revision', { type: 'number', min: 1, value: header.revision, required: true })], 'Compact', true);
-  if (!given) return;
-  await call('kv/compaction', { revision: given.revision, physical: true });
-  notify(`Compacted up to revision ${number(given.revision)}.`);
+  if (!input) return;
+  await call('kv/compaction', { revision: input.revision, physical: true });
+  notify(`Compacted up to revision ${number(input.revision)}.`);
 }
 
 async function disarm() {
@@ -120,9 +120,9 @@ async function move_leader({ members, header }) {
   const voters = members.filter((state) => state.status && state.member !== leader && !state.member.isLearner);
   if (!voters.length) throw new Error('No other voter is running.');
   const options = voters.map(({ member }) => [member.ID, member.name]);
-  const given = await ask('Move the leader', select('New leader', 'targetID', options), 'Move');
-  if (!given) return;
-  await call('maintenance/transfer-leadership', given);
+  const input = await ask('Move the leader', select('New leader', 'targetID', options), 'Move');
+  if (!input) return;
+  await call('maintenance/transfer-leadership', input);
   notify('Leader moved.');
 }
 
