@@ -20,7 +20,7 @@ using sim::Machine;
 
 constexpr std::string_view kDenied = "etcdserver: permission denied", kBadToken = "etcdserver: invalid auth token";
 
-rpc::LocalCaller named(const std::string& user) {
+rpc::LocalCaller with_certificate(const std::string& user) {
   rpc::LocalCaller caller;
   caller.tls_common_name = user;
   return caller;
@@ -32,21 +32,21 @@ rpc::LocalCaller with_token(const std::string& token) {
   return caller;
 }
 
-bool says(const Answer& answer, std::string_view text) { return answer.error.find(text) != std::string::npos; }
+bool error_contains(const Answer& answer, std::string_view text) { return answer.error.find(text) != std::string::npos; }
 
 // Authentication is on; user ann, with a password, may read and write keys from "k" to "l".
-struct Users : sim::Three {
-  Users() {
+struct AuthGroup : sim::Three {
+  AuthGroup() {
     REQUIRE(sim::enable_users(cluster));
     etcdserverpb::AuthRoleAddRequest role;
     role.set_name("r");
     as_root("Auth/RoleAdd", role);
-    etcdserverpb::AuthRoleGrantPermissionRequest right;
-    right.set_name("r");
-    right.mutable_perm()->set_permtype(authpb::Permission::READWRITE);
-    right.mutable_perm()->set_key("k");
-    right.mutable_perm()->set_range_end("l");
-    as_root("Auth/RoleGrantPermission", right);
+    etcdserverpb::AuthRoleGrantPermissionRequest permission;
+    permission.set_name("r");
+    permission.mutable_perm()->set_permtype(authpb::Permission::READWRITE);
+    permission.mutable_perm()->set_key("k");
+    permission.mutable_perm()->set_range_end("l");
+    as_root("Auth/RoleGrantPermission", permission);
     add_user("ann", "r");
   }
   void add_user(const std::string& name, const std::string& role) {
@@ -90,16 +90,16 @@ struct Users : sim::Three {
     return call(machine, "KV/Range", request, with_token(token));
   }
   // Returns a follower that is cut off from the leader.
-  Machine& leave_behind() {
-    Machine& late = follower();
-    cluster.network().cut(cluster.leader()->id(), late.id());
-    return late;
+  Machine& partition_follower() {
+    Machine& lagging = follower();
+    cluster.network().cut(cluster.leader()->id(), lagging.id());
+    return lagging;
   }
   // Calls the partitioned member, and heals the network 100 ms later.
-  Answer call_late(Machine& late, const std::string& method, const google::protobuf::Message& request,
-                   rpc::LocalCaller caller) {
+  Answer call_lagging(Machine& lagging, const std::string& method, const google::protobuf::Message& request,
+                      rpc::LocalCaller caller) {
     (void)cluster.world().after(std::chrono::milliseconds(100), [this] { cluster.network().heal(); });
-    return call(late, method, request, std::move(caller));
+    return call(lagging, method, request, std::move(caller));
   }
   // The leader starts serving ann's request, and her role is revoked before it continues.
   Answer serve_and_revoke(std::string path, std::string body) {
@@ -108,7 +108,7 @@ struct Users : sim::Three {
     cluster.call(
         leader,
         [&leader, path = std::move(path), body = std::move(body)](member::Node& node, sim::Cluster::Reply reply) {
-          leader.serve(path, body, named("ann"), std::move(reply));
+          leader.serve(path, body, with_certificate("ann"), std::move(reply));
           etcdserverpb::AuthUserRevokeRoleRequest revoke;
           revoke.set_name("ann");
           revoke.set_role("r");
@@ -124,7 +124,7 @@ struct Users : sim::Three {
     REQUIRE(cluster.world().run_while_not(2 * sim::kPatience, [&answer] { return answer.has_value(); }));
     return *answer;
   }
-  void off_and_on() {
+  void disable_and_enable_auth() {
     as_root("Auth/AuthDisable", etcdserverpb::AuthDisableRequest());
     as_root("Auth/AuthEnable", etcdserverpb::AuthEnableRequest());
   }
@@ -133,21 +133,22 @@ struct Users : sim::Three {
 }  // namespace
 
 TEST_CASE("access rules: a lagging member refuses a user whose root role was revoked") {
-  Users group;
+  AuthGroup group;
   group.add_user("boss", "root");
   group.settle();
-  Machine& late = group.leave_behind();
+  Machine& lagging = group.partition_follower();
   etcdserverpb::AuthUserRevokeRoleRequest revoke;
   revoke.set_name("boss");
   revoke.set_role("root");
   group.as_root("Auth/UserRevokeRole", revoke);
-  const auth::Store& store = late.node().access().store();
+  const auth::Store& store = lagging.node().access().store();
   REQUIRE(store.check_admin({"boss", store.revision()}).ok());
-  CHECK(says(group.call_late(late, "Maintenance/HashKV", etcdserverpb::HashKVRequest(), named("boss")), kDenied));
+  CHECK(error_contains(
+      group.call_lagging(lagging, "Maintenance/HashKV", etcdserverpb::HashKVRequest(), with_certificate("boss")), kDenied));
 }
 
 TEST_CASE("access rules: a long read is refused if its permission is revoked while it is queued") {
-  Users group;
+  AuthGroup group;
   for (int i = 0; i < 20; ++i) {
     etcdserverpb::TxnRequest puts;
     for (int k = 0; k < 128; ++k) puts.add_success()->mutable_request_put()->set_key("k" + std::to_string(1000 * i + k));
@@ -163,60 +164,60 @@ TEST_CASE("access rules: a long read is refused if its permission is revoked whi
   usage.set_prefix("k");
   usage.set_serializable(true);
   const std::string body = txn.SerializeAsString(), usage_body = usage.SerializeAsString();
-  SUBCASE("a transaction") { CHECK(says(group.serve_and_revoke("/etcdserverpb.KV/Txn", body), kDenied)); }
-  SUBCASE("a sum") { CHECK(says(group.serve_and_revoke("/browsepb.Browse/Usage", usage_body), kDenied)); }
+  SUBCASE("a transaction") { CHECK(error_contains(group.serve_and_revoke("/etcdserverpb.KV/Txn", body), kDenied)); }
+  SUBCASE("a usage report") { CHECK(error_contains(group.serve_and_revoke("/browsepb.Browse/Usage", usage_body), kDenied)); }
 }
 
 TEST_CASE("access rules: a lagging member accepts a token whose login or user it has not applied yet") {
-  Users group;
+  AuthGroup group;
   group.settle();
-  Machine& late = group.leave_behind();
+  Machine& lagging = group.partition_follower();
   group.add_user("bob", "r");
   const std::string token = group.log_in("bob");
-  REQUIRE_FALSE(late.node().access().store().credentials("bob").has_value());
+  REQUIRE_FALSE(lagging.node().access().store().credentials("bob").has_value());
   etcdserverpb::RangeRequest request;
   request.set_key("k");
-  CHECK(group.call_late(late, "KV/Range", request, with_token(token)).error.empty());
+  CHECK(group.call_lagging(lagging, "KV/Range", request, with_token(token)).error.empty());
 }
 
 TEST_CASE("access rules: a lagging member neither lists nor renews a lease with forbidden keys") {
-  Users group;
+  AuthGroup group;
   etcdserverpb::LeaseGrantRequest lease;
   lease.set_id(77);
   lease.set_ttl(600);
   group.as_root("Lease/LeaseGrant", lease);
   group.settle();
-  Machine& late = group.leave_behind();
+  Machine& lagging = group.partition_follower();
   etcdserverpb::PutRequest put;
   put.set_key("secret");
   put.set_lease(77);
   group.as_root("KV/Put", put);
-  etcdserverpb::LeaseTimeToLiveRequest question;
-  question.set_id(77);
-  question.set_keys(true);
-  CHECK(says(group.call_late(late, "Lease/LeaseTimeToLive", question, named("ann")), kDenied));
-  question.set_keys(false);
-  CHECK(group.call(late, "Lease/LeaseTimeToLive", question, named("ann")).error.empty());
+  etcdserverpb::LeaseTimeToLiveRequest lookup;
+  lookup.set_id(77);
+  lookup.set_keys(true);
+  CHECK(error_contains(group.call_lagging(lagging, "Lease/LeaseTimeToLive", lookup, with_certificate("ann")), kDenied));
+  lookup.set_keys(false);
+  CHECK(group.call(lagging, "Lease/LeaseTimeToLive", lookup, with_certificate("ann")).error.empty());
 }
 
 TEST_CASE("access rules: invalidating all tokens is permanent, also on members that were partitioned") {
-  Users group;
+  AuthGroup group;
   const std::string token = group.log_in("ann");
-  Machine& late = group.follower();
-  CHECK(group.read(late, token).error.empty());
+  Machine& lagging = group.follower();
+  CHECK(group.read(lagging, token).error.empty());
   // The member learns of the change from a snapshot.
-  group.cut_off(late);
+  group.cut_off(lagging);
   group.cluster.world().run_for(sim::kPatience);
-  group.off_and_on();
+  group.disable_and_enable_auth();
   group.write_a_lot();
   group.cluster.network().heal();
   group.settle();
-  const std::string good = group.log_in("ann");
+  const std::string fresh_token = group.log_in("ann");
   for (int starts = 0; starts < 2; ++starts) {
     for (const auto& machine : group.cluster.machines()) {
       CAPTURE(machine->number());
-      CHECK(says(group.read(*machine, token), kBadToken));
-      CHECK(group.read(*machine, good).error.empty());
+      CHECK(error_contains(group.read(*machine, token), kBadToken));
+      CHECK(group.read(*machine, fresh_token).error.empty());
     }
     for (const auto& machine : group.cluster.machines()) machine->kill();
     group.bring_back();

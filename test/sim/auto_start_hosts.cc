@@ -61,15 +61,15 @@ class Host::Client final : public cluster::MemberClient {
     if (other == nullptr || !other->is_up()) {
       return host_.loop().post([finish] { finish(Status(Code::kUnavailable, "connection refused")); });
     }
-    const auto respond = [&site, &asker = host_, other, finish, alive = alive_](peer::Answer answer) {
-      if (!*alive || other->partition != asker.partition) return;
-      asker.loop().after(delay(site), [finish, answer = std::move(answer)] { finish(answer); });
+    const auto respond = [&site, &sender = host_, other, finish, alive = alive_](peer::Answer answer) {
+      if (!*alive || other->partition != sender.partition) return;
+      sender.loop().after(delay(site), [finish, answer = std::move(answer)] { finish(answer); });
     };
     other->loop().after(delay(site), [other, question = std::move(question), respond] { other->answer(question, respond); });
   }
 
  private:
-  // Some answers are old when they arrive.
+  // One message in ten may be slow, so some responses are stale when they arrive.
   static base::Duration delay(Site& site) { return site.world_.random(site.world_.rng().one_in(10) ? 700ms : 2ms); }
 
   Host& host_;
@@ -95,7 +95,8 @@ void Host::answer(const peer::Question& question, const std::function<void(peer:
   }
   if (running == nullptr) return done({503, {}, "not started"});
   if (question.target != auto_start::kJoinPath) return done({404, {}, "not simulated"});
-  running->admit(question.body, [done](const Status& made) { done({made.ok() ? 200 : 503, {}, std::string(made.text())}); });
+  running->admit(question.body,
+                 [done](const Status& admitted) { done({admitted.ok() ? 200 : 503, {}, std::string(admitted.text())}); });
 }
 
 void Host::start(uint64_t changes_until_power_cut) {
@@ -107,16 +108,16 @@ void Host::start(uint64_t changes_until_power_cut) {
   volume_.disk->lose_power_after(changes_until_power_cut);
   const Status opened = starter().open(nullptr);
   wait_for_leveldb();
-  if (!opened.ok()) return on_waited(opened);
-  starter().start([this](const Status& waited) { loop().post([this, waited] { on_waited(waited); }); });
+  if (!opened.ok()) return on_starter_done(opened);
+  starter().start([this](const Status& status) { loop().post([this, status] { on_starter_done(status); }); });
 }
 
-void Host::on_waited(const Status& waited) {
+void Host::on_starter_done(const Status& status) {
   if (volume_.disk->lost_power()) return cut_power();
   volume_.disk->lose_power_after(io::MemDisk::kNever);
-  if (waited.ok()) return run_member();
-  // A member that knows no other stops at a damaged log.
-  if (!volume_.log_is_lost) site_.fail(config_.name + " did not start: " + waited.to_string());
+  if (status.ok()) return run_member();
+  // A failed start is expected only with a damaged log, when the member knows no peer to rejoin.
+  if (!volume_.log_is_lost) site_.fail(config_.name + " did not start: " + status.to_string());
   kill();
 }
 

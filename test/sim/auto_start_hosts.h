@@ -30,7 +30,7 @@ class Host {
   Host(Site& site, cluster::Config config) : site_(site), config_(std::move(config)) {}
   ~Host() { stop(); }
 
-  // `changes_until_power_cut`: the power fails in that disk operation, unless the wait has ended before.
+  // `changes_until_power_cut`: the power fails in that disk operation, unless the Starter has finished by then.
   void start(uint64_t changes_until_power_cut = io::MemDisk::kNever);
   void kill();
   void cut_power();
@@ -66,7 +66,7 @@ class Host {
     bool is_ready = false;
   };
 
-  void on_waited(const base::Status& waited);
+  void on_starter_done(const base::Status& status);
   void run_member();
   void answer(const peer::Question& question, const std::function<void(peer::Answer)>& done);
   void stop();

@@ -16,9 +16,9 @@ using namespace std::chrono_literals;
 constexpr uint64_t kAutoStartSeeds = 48;
 constexpr base::Duration kRecoveryMax = 180s;
 
-uint64_t setting(const char* name, uint64_t otherwise) {
+uint64_t env_number(const char* name, uint64_t fallback) {
   const char* text = std::getenv(name);
-  return text != nullptr ? std::strtoull(text, nullptr, 10) : otherwise;
+  return text != nullptr ? std::strtoull(text, nullptr, 10) : fallback;
 }
 
 void end_partitions(Site& site) {
@@ -27,7 +27,7 @@ void end_partitions(Site& site) {
 }
 
 // Kills, power cuts and partitions at random moments.
-void disturb(Site& site, base::Duration span) {
+void inject_faults(Site& site, base::Duration span) {
   World& world = site.world();
   for (const base::Instant end = world.now() + span; world.now() < end && site.failure().empty();) {
     world.run_for(world.random(3s));
@@ -86,7 +86,7 @@ void lose_data(Site& site, Host& host) {
 
 // No fault may make these hosts start, and each must say why.
 void expect_waiting(Site& site, size_t first_host, std::string_view reason) {
-  disturb(site, 20s);
+  inject_faults(site, 20s);
   const auto all_wait = [&] {
     return std::all_of(site.hosts().begin() + static_cast<ptrdiff_t>(first_host), site.hosts().end(), [&](const auto& host) {
       return host->is_waiting() && host->starter().reason().find(reason) != std::string::npos;
@@ -99,9 +99,9 @@ void expect_waiting(Site& site, size_t first_host, std::string_view reason) {
 
 // A founder loses its volume before, during or just after the founding.
 void found_under_faults(Site& site) {
-  disturb(site, site.world().random(8s));
+  inject_faults(site, site.world().random(8s));
   (void)site.random_host().replace_volume();
-  disturb(site, 10s);
+  inject_faults(site, 10s);
   expect_all_data(site);
 }
 
@@ -109,7 +109,7 @@ void lose_minority(Site& site) {
   for (int round = 0; round < 2 && settle(site); ++round) {
     const size_t size = site.hosts().size(), first = site.world().rng().below(size);
     for (size_t i = 0; i < size / 2; ++i) lose_data(site, *site.hosts()[(first + i) % size]);
-    disturb(site, site.world().random(15s));
+    inject_faults(site, site.world().random(15s));
   }
   expect_all_data(site);
 }
@@ -148,7 +148,7 @@ void grow_from_one(Site& site) {
     site.hosts()[0]->kill();
     for (const auto& host : site.hosts()) host->config().initial_cluster = site.all_hosts();
   }
-  disturb(site, site.world().random(20s));
+  inject_faults(site, site.world().random(20s));
   if (!settle(site)) return;
   (void)site.hosts()[0]->replace_volume();
   expect_all_data(site);
@@ -159,9 +159,9 @@ void return_old_volume(Site& site) {
   if (!settle(site)) return;
   Host& host = site.random_host();
   Volume old = host.replace_volume();
-  disturb(site, site.world().random(20s));
+  inject_faults(site, site.world().random(20s));
   (void)host.replace_volume(std::move(old));
-  disturb(site, 5s);
+  inject_faults(site, 5s);
   expect_all_data(site);
 }
 
@@ -174,8 +174,8 @@ void start_twin(Site& site) {
   if (!original.is_voter() || original.volume().id != id || twin.node() != nullptr) {
     return site.fail("a live member was replaced" + describe(site));
   }
-  // Now they may change places, but it must end with one of them.
-  disturb(site, 15s);
+  // Under faults either may replace the other, but exactly one must end up as the voter.
+  inject_faults(site, 15s);
   const auto one_runs = [&] {
     return (original.is_voter() && twin.is_waiting()) || (twin.is_voter() && original.is_waiting());
   };
@@ -205,9 +205,10 @@ constexpr std::array<Scenario, 8> kScenarios = {{{"founding under faults", found
 }  // namespace
 
 TEST_CASE("cluster: every automatic start ends in one cluster with all writes, or in members that wait") {
-  const uint64_t one = setting("SEED", 0);
-  base::log::set_level(one != 0 && std::getenv("LOG") != nullptr ? base::log::Level::kInfo : base::log::Level::kPanic);
-  const uint64_t first = one != 0 ? one : setting("FROM", 1), count = one != 0 ? 1 : setting("SEEDS", kAutoStartSeeds);
+  const uint64_t only_seed = env_number("SEED", 0);
+  base::log::set_level(only_seed != 0 && std::getenv("LOG") != nullptr ? base::log::Level::kInfo : base::log::Level::kPanic);
+  const uint64_t first = only_seed != 0 ? only_seed : env_number("FROM", 1),
+                 count = only_seed != 0 ? 1 : env_number("SEEDS", kAutoStartSeeds);
   for (uint64_t seed = first; seed < first + count; ++seed) {
     const Scenario& scenario = kScenarios[seed % kScenarios.size()];
     base::Rng rng(seed);

@@ -18,7 +18,7 @@ struct LoadClient {
   }
   void send(size_t connection) {
     const std::string key = prefix + std::to_string(sent++);
-    ++open;
+    ++outstanding;
     etcdserverpb::PutRequest put;
     put.set_key(key);
     put.set_value(key + std::string(kind == Kind::kLargePut ? 40'000 : 0, '.'));  // The oracle needs unique values.
@@ -40,7 +40,7 @@ struct LoadClient {
       machine->serve("/etcdserverpb.KV/Put", put.SerializeAsString(), caller, reply);
     };
     cluster->call(*machine, call, 6 * sim::kPatience, [=, this](const sim::Answer& answer) {
-      --open;
+      --outstanding;
       outcomes[key] = answer.kind;
       if (answer.kind == sim::Answer::kOk) ++served;
       if (answer.kind != sim::Answer::kOk) errors.insert(answer.error);
@@ -57,7 +57,7 @@ struct LoadClient {
   const LoadClient* neighbour = nullptr;
   size_t finished = 0;      // as the member counts them, without the network's delay
   size_t overtaken_by = 0;  // the neighbour's requests that finished while the member had our last one
-  size_t sent = 0, open = 0, served = 0;
+  size_t sent = 0, outstanding = 0, served = 0;
   std::map<std::string, sim::Answer::Kind> outcomes;
   std::set<std::string> errors;
 };
@@ -111,7 +111,7 @@ void run_flood(uint64_t seed) {
   // Without the queue, a polite request would wait for all that the flood has in flight.
   for (size_t round = 1; round <= 3; ++round) {
     polite.begin(1);
-    run_until([&] { return polite.open == 0; });
+    run_until([&] { return polite.outstanding == 0; });
     CHECK(polite.served == round);
     CHECK(polite.overtaken_by <= in_flight / 2);
   }
@@ -125,7 +125,7 @@ void run_flood(uint64_t seed) {
   group.cut_off(old_leader);
   run_until([&] { return group.cluster.leader() != nullptr && group.cluster.leader() != &old_leader; });
   group.cluster.network().heal();
-  run_until([&] { return flood.open == 0; });
+  run_until([&] { return flood.outstanding == 0; });
   group.settle();
   CHECK(queued_max <= in_flight + 1);
   CHECK(running_max <= limits.running_requests);

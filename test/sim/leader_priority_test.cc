@@ -17,8 +17,8 @@ using namespace std::chrono_literals;
 using member::LeaderPriority;
 
 // Three members with the given priorities. It records each transfer of the leadership.
-struct Prioritized : Three {
-  explicit Prioritized(std::array<uint32_t, 3> priorities, uint64_t seed = 7) : Three(seed) {
+struct PriorityGroup : Three {
+  explicit PriorityGroup(std::array<uint32_t, 3> priorities, uint64_t seed = 7) : Three(seed) {
     for (size_t i = 0; i < priorities.size(); ++i) {
       (*this)[i].kill();
       (*this)[i].next_config().leader_priority = priorities[i];
@@ -59,7 +59,7 @@ struct Prioritized : Three {
 TEST_CASE("leader priority: the highest priority leads, whichever member was elected") {
   for (uint64_t seed = 1; seed <= 3; ++seed) {
     CAPTURE(seed);
-    Prioritized group({1, 9, 5}, seed);
+    PriorityGroup group({1, 9, 5}, seed);
     REQUIRE(group.leads_within(1, 10s));
     group.transfers.clear();
     group.run_for(20s);
@@ -76,7 +76,7 @@ TEST_CASE("leader priority: the highest priority leads, whichever member was ele
 TEST_CASE("leader priority: move-leader sticks among equal priorities") {
   for (const auto& priorities : {std::array<uint32_t, 3>{1, 1, 1}, {0, 0, 0}, {5, 5, 0}, {1, 1, 0}}) {
     CAPTURE(priorities[0]);
-    Prioritized group(priorities);
+    PriorityGroup group(priorities);
     group.run_for(1s);
     for (const size_t number : {0, 1}) {
       group.move_to(number);
@@ -87,7 +87,7 @@ TEST_CASE("leader priority: move-leader sticks among equal priorities") {
 }
 
 TEST_CASE("leader priority: a cluster without the flag sends no checks") {
-  Prioritized group({1, 1, 1});
+  PriorityGroup group({1, 1, 1});
   int reports = 0;
   group.cluster.set_on_answer(
       [&reports](peer::Answer& answer) { reports += answer.find("content-type") == "application/protobuf"; });
@@ -101,7 +101,7 @@ TEST_CASE("leader priority: a cluster without the flag sends no checks") {
 }
 
 TEST_CASE("leader priority: 0 hands the leadership on at once, but leads if no other member can") {
-  Prioritized group({0, 1, 3});
+  PriorityGroup group({0, 1, 3});
   REQUIRE(group.leads_within(2, 10s));
   for (int round = 0; round < 3; ++round) {
     group.move_to(0);
@@ -120,7 +120,7 @@ TEST_CASE("leader priority: 0 hands the leadership on at once, but leads if no o
 }
 
 TEST_CASE("leader priority: an unfit member does not get the leadership") {
-  Prioritized group({2, 9, 1});
+  PriorityGroup group({2, 9, 1});
   REQUIRE(group.leads_within(1, 10s));
   group.move_to(0);
   SUBCASE("damaged or diverged") { group.fail_store(1); }
@@ -141,7 +141,7 @@ TEST_CASE("leader priority: an unfit member does not get the leadership") {
 }
 
 TEST_CASE("leader priority: a member that keeps crashing gets the leadership less and less often") {
-  Prioritized group({5, 9, 1});
+  PriorityGroup group({5, 9, 1});
   REQUIRE(group.leads_within(1, 10s));
   std::vector<base::Duration> waits;
   for (int crash = 0; crash < 3; ++crash) {
@@ -161,7 +161,7 @@ TEST_CASE("leader priority: a leader that stops chooses the next highest priorit
     CAPTURE(second);
     std::array<uint32_t, 3> priorities{1, 0, 0};
     priorities[second] = 1;
-    Prioritized group(priorities);
+    PriorityGroup group(priorities);
     group.run_for(2s);
     group.move_to(0);
     group.begin_shutdown(0);
@@ -172,7 +172,7 @@ TEST_CASE("leader priority: a leader that stops chooses the next highest priorit
 }
 
 TEST_CASE("leader priority: the best follower asks a leader that knows no priorities") {
-  Prioritized group({1, 5, 9});
+  PriorityGroup group({1, 5, 9});
   REQUIRE(group.leads_within(2, 10s));
   // Member 0 now acts like Go etcd: it checks no other member, and has no fitness page.
   group.at(group[0], [](member::Node& node) { node.fitness().stop(); });
@@ -197,10 +197,10 @@ TEST_CASE("successor: a follower that lags is never preferred to one with the wh
   CHECK_FALSE(group.cluster.world().run_while_not(20s, [&] { return leader.node().driver().successor() != complete.id(); }));
 }
 
-// What /health/can-stop at `asked` says about `subject`.
-bool may_stop(Prioritized& group, size_t asked, size_t subject) {
+// What /health/can-stop at `queried` says about `subject`.
+bool may_stop(PriorityGroup& group, size_t queried, size_t subject) {
   std::optional<bool> verdict;
-  group.cluster.at_once(group[asked], [&verdict, id = group[subject].id()](member::Node& node) {
+  group.cluster.at_once(group[queried], [&verdict, id = group[subject].id()](member::Node& node) {
     node.fitness().survey([&verdict, id](const base::Result<browsepb::FitnessResponse>& cluster) {
       verdict = cluster.ok() && member::judge_stop(*cluster, id.value()).safe();
     });
@@ -210,7 +210,7 @@ bool may_stop(Prioritized& group, size_t asked, size_t subject) {
 }
 
 TEST_CASE("can-stop: a voter that has just become unfit does not count") {
-  Prioritized group({1, 1, 1});
+  PriorityGroup group({1, 1, 1});
   group.move_to(0);
   group.settle();
   for (const size_t subject : {0, 1, 2}) CHECK(may_stop(group, 1, subject));
@@ -229,7 +229,7 @@ TEST_CASE("can-stop: a voter that has just become unfit does not count") {
 }
 
 TEST_CASE("can-stop: a leader that has just been cut off says no") {
-  Prioritized group({1, 1, 1});
+  PriorityGroup group({1, 1, 1});
   group.move_to(0);
   group.cut_off(group[0]);
   CHECK_FALSE(may_stop(group, 0, 0));

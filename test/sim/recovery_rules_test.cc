@@ -97,7 +97,7 @@ class Download final : public rpc::HttpCall {
     status = response.status;
     body = std::move(response.body);
   }
-  void begin(int given, rpc::Metadata) override { status = given; }
+  void begin(int http_status, rpc::Metadata) override { status = http_status; }
   asio::awaitable<Status> write(std::string chunk) override {
     if (breaks) co_return Status(base::Code::kUnavailable, "broken pipe");
     body += chunk;
@@ -130,12 +130,12 @@ TEST_CASE("recovery: a store or a log from an earlier time is refused, and the r
     REQUIRE(lone.boot().ok());
     lone.put_keys(70);  // enough for a snapshot of the log
     lone.power_cut();
-    const FileContents right = lone.read_folder(dir);
+    const FileContents current = lone.read_folder(dir);
     lone.replace_folder(dir, earlier);
     const Status refused = lone.boot();
     CHECK(refused.code() == base::Code::kDataLoss);
     CHECK_MESSAGE(refused.text().find(reason) != std::string_view::npos, refused.to_string());
-    lone.replace_folder(dir, right);
+    lone.replace_folder(dir, current);
     REQUIRE(lone.boot().ok());
     lone.check_keys();
   }
@@ -205,10 +205,10 @@ TEST_CASE("repair: a donor refuses while an alarm names it, survives a broken tr
   const auto broken = download(true);
   CHECK(broken->status == 200);
   CHECK_FALSE(broken->has_ended);
-  const auto whole = download(false);
-  REQUIRE(whole->has_ended);
+  const auto complete = download(false);
+  REQUIRE(complete->has_ended);
   io::MemDisk disk;
-  REQUIRE(io::write_file_durably(disk, "/db", whole->body).ok());
+  REQUIRE(io::write_file_durably(disk, "/db", complete->body).ok());
   const auto database = storage::bolt::DatabaseEngine::open(disk, "/db");
   REQUIRE(database.ok());
   const storage::Backend rows(**database);
@@ -257,10 +257,10 @@ TEST_CASE("lease rules: a lookup waits for a long entry, and lists all keys even
 TEST_CASE("lease rules: a lookup while there is no leader is answered by the next one") {
   Three group;
   REQUIRE(group.propose(wire::Op::kLeaseGrant, grant_request()).empty());
-  Machine& asked = group.follower();
-  group.leave_alone(asked);
+  Machine& queried = group.follower();
+  group.leave_alone(queried);
   FoundLease found;
-  group.at(asked, [&found](member::Node& node) {
+  group.at(queried, [&found](member::Node& node) {
     node.leases().find(kHeldLease, false, [&found](Result<member::Leases::Found> answer) { found = std::move(answer); });
   });
   CHECK_FALSE(found.has_value());

@@ -30,28 +30,28 @@ class Load {
   void write(Machine& machine) {
     etcdserverpb::PutRequest request;
     request.set_key("key");
-    request.set_value(std::to_string(++asked_));
-    ask(machine, wire::Op::kPut, request, [this, &machine](const sim::Answer& answer) {
+    request.set_value(std::to_string(++writes_sent_));
+    send(machine, wire::Op::kPut, request, [this, &machine](const sim::Answer& answer) {
       written += answer.kind == sim::Answer::kOk ? 1 : 0;
-      if (!over) write(machine);
+      if (!stopped) write(machine);
     });
   }
   void read(Machine& machine) {
     etcdserverpb::RangeRequest request;
     request.set_key("key");
-    const base::Instant asked = cluster_.world().now();
-    ask(machine, wire::Op::kRange, request, [this, asked](const sim::Answer& answer) {
+    const base::Instant sent_at = cluster_.world().now();
+    send(machine, wire::Op::kRange, request, [this, sent_at](const sim::Answer& answer) {
       CHECK(answer.kind == sim::Answer::kOk);
-      reads.push_back(cluster_.world().now() - asked);
+      reads.push_back(cluster_.world().now() - sent_at);
     });
   }
 
-  bool over = false;
+  bool stopped = false;
   int written = 0;
   std::vector<Duration> reads;
 
  private:
-  void ask(Machine& machine, wire::Op op, const google::protobuf::Message& request, sim::Cluster::Done done) {
+  void send(Machine& machine, wire::Op op, const google::protobuf::Message& request, sim::Cluster::Done done) {
     cluster_.call(
         machine,
         [&machine, op, bytes = request.SerializeAsString()](member::Node&, sim::Cluster::Reply reply) {
@@ -60,7 +60,7 @@ class Load {
         sim::kPatience, std::move(done));
   }
   sim::Cluster& cluster_;
-  int asked_ = 0;
+  int writes_sent_ = 0;
 };
 
 void wait_until_served(sim::Cluster& cluster) {
@@ -91,7 +91,7 @@ TEST_CASE("slow disk: a linearizable read waits for no write, alone, at the lead
         for (const auto& machine : cluster.machines()) load.read(*machine);
         cluster.world().run_for(3ms);
       }
-      load.over = true;
+      load.stopped = true;
       cluster.world().run_for(sim::kPatience);
       CHECK(load.written > 300);
       CHECK(load.reads.size() == 1000 * members);
@@ -117,7 +117,7 @@ TEST_CASE("slow disk: a member that loses power during a write recovers all ackn
     REQUIRE(slow.up());
     slow.cut_power();
     slow.set_slowness(1, 1);
-    load.over = true;
+    load.stopped = true;
     std::string why;
     REQUIRE_MESSAGE(slow.start(&why), why);
     wait_until_served(cluster);

@@ -20,8 +20,8 @@ namespace sim {
 namespace {
 
 // Every power of two in the range is about equally likely.
-uint64_t draw_size(base::Rng& rng, uint64_t least, int doublings) {
-  const uint64_t low = least << rng.below(static_cast<uint64_t>(doublings));
+uint64_t draw_size(base::Rng& rng, uint64_t smallest, int doublings) {
+  const uint64_t low = smallest << rng.below(static_cast<uint64_t>(doublings));
   return low + rng.below(low);
 }
 

@@ -32,14 +32,14 @@ etcdserverpb::AuthRoleAddRequest new_role(const std::string& name) {
   return request;
 }
 
-etcdserverpb::AuthUserGrantRoleRequest role_for(const std::string& user, const std::string& role) {
+etcdserverpb::AuthUserGrantRoleRequest grant_role_request(const std::string& user, const std::string& role) {
   etcdserverpb::AuthUserGrantRoleRequest request;
   request.set_user(user);
   request.set_role(role);
   return request;
 }
 
-etcdserverpb::AuthRoleGrantPermissionRequest right_for(const std::string& role) {
+etcdserverpb::AuthRoleGrantPermissionRequest grant_permission_request(const std::string& role) {
   etcdserverpb::AuthRoleGrantPermissionRequest request;
   request.set_name(role);
   request.mutable_perm()->set_permtype(authpb::Permission::READWRITE);
@@ -64,114 +64,117 @@ class RightsClient final : public Client {
   using Client::Client;
 
  private:
-  enum class How { kPermission, kRole, kRoleIsDeleted, kUserIsDeleted };
+  enum class Revocation { kPermission, kRole, kRoleIsDeleted, kUserIsDeleted };
 
-  void act() override { history_.user.name.empty() ? begin() : take_away(); }
+  void act() override { history_.user.name.empty() ? create_user() : revoke(); }
 
-  void begin() {
-    const std::string number = std::to_string(++number_of_names_);
+  void create_user() {
+    const std::string number = std::to_string(++users_created_);
     role_ = "r" + number;
     next_ = {"u" + number, "u" + number, rng().one_in(2) ? "secret " + number : ""};
-    steps_ = {step("RoleAdd", new_role(role_)), step("RoleGrantPermission", right_for(role_)),
-              step("UserAdd", new_user(next_.name, next_.password)), step("UserGrantRole", role_for(next_.name, role_))};
-    give();
+    steps_ = {step("RoleAdd", new_role(role_)), step("RoleGrantPermission", grant_permission_request(role_)),
+              step("UserAdd", new_user(next_.name, next_.password)),
+              step("UserGrantRole", grant_role_request(next_.name, role_))};
+    run_grant_steps();
   }
 
   // Runs all steps, then publishes the user. A failed step may still be applied later, so the user is then abandoned.
-  void give() {
+  void run_grant_steps() {
     if (stopped_) return;
     if (steps_.empty()) {
       history_.user = next_;
       return think();
     }
-    const Step now = std::move(steps_.front());
+    const Step first = std::move(steps_.front());
     steps_.erase(steps_.begin());
-    ask(now, [this](const Answer& answer) {
-      if (answer.kind == Answer::kOk) return give();
+    send_as_root(first, [this](const Answer& answer) {
+      if (answer.kind == Answer::kOk) return run_grant_steps();
       history_.user = {};
       think();
     });
   }
 
-  void take_away() {
+  void revoke() {
     if (stopped_) return;
-    how_ = static_cast<How>(rng().below(4));
-    Step taking;
-    if (how_ == How::kPermission) {
+    revocation_ = static_cast<Revocation>(rng().below(4));
+    Step revoke_step;
+    if (revocation_ == Revocation::kPermission) {
       etcdserverpb::AuthRoleRevokePermissionRequest request;
       request.set_role(role_);
       request.set_key(std::string(kBegin));
       request.set_range_end(std::string(kEnd));
-      taking = step("RoleRevokePermission", request);
-    } else if (how_ == How::kRole) {
+      revoke_step = step("RoleRevokePermission", request);
+    } else if (revocation_ == Revocation::kRole) {
       etcdserverpb::AuthUserRevokeRoleRequest request;
       request.set_name(history_.user.name);
       request.set_role(role_);
-      taking = step("UserRevokeRole", request);
-    } else if (how_ == How::kRoleIsDeleted) {
+      revoke_step = step("UserRevokeRole", request);
+    } else if (revocation_ == Revocation::kRoleIsDeleted) {
       etcdserverpb::AuthRoleDeleteRequest request;
       request.set_role(role_);
-      taking = step("RoleDelete", request);
+      revoke_step = step("RoleDelete", request);
     } else {
       etcdserverpb::AuthUserDeleteRequest request;
       request.set_name(history_.user.name);
-      taking = step("UserDelete", request);
+      revoke_step = step("UserDelete", request);
     }
-    until_taken(std::move(taking));
+    retry_until_revoked(std::move(revoke_step));
   }
 
   // "Not granted" and "not found" mean that an earlier attempt succeeded and its response was lost.
-  void until_taken(Step taking) {
-    ask(taking, [this, taking](const Answer& answer) {
+  void retry_until_revoked(Step revoke_step) {
+    send_as_root(revoke_step, [this, revoke_step](const Answer& answer) {
       if (stopped_) return;
-      const auto says = [&answer](std::string_view text) { return answer.error.find(text) != std::string::npos; };
-      if (answer.kind == Answer::kOk || says("not granted") || says("name not found")) return mark();
-      until_taken(taking);
+      const auto error_contains = [&answer](std::string_view text) { return answer.error.find(text) != std::string::npos; };
+      if (answer.kind == Answer::kOk || error_contains("not granted") || error_contains("name not found"))
+        return record_denial();
+      retry_until_revoked(revoke_step);
     });
   }
 
   // Writes a revision that is known to come after the revocation.
-  void mark() {
+  void record_denial() {
     etcdserverpb::PutRequest request;
     request.set_key("rights");
     request.set_value(history_.value());
     run(Op::kPut, request.SerializeAsString(), false, [this](const Operation& put) {
       if (stopped_) return;
-      if (put.outcome != Operation::kOk) return mark();
+      if (put.outcome != Operation::kOk) return record_denial();
       history_.denials.push_back({history_.user.label, put.revision});
-      (void)cluster_.world().after(cluster_.world().random(2s), [this] { give_back(); });
+      (void)cluster_.world().after(cluster_.world().random(2s), [this] { grant_again(); });
     });
   }
 
-  void give_back() {
+  void grant_again() {
     if (stopped_) return;
     probe("a right was taken away");
     next_ = history_.user;
-    if (how_ == How::kPermission || how_ == How::kRole) {
+    if (revocation_ == Revocation::kPermission || revocation_ == Revocation::kRole) {
       // Revisions after the newest applied one may include the new grant.
       history_.denials.back().until = cluster_.oracle().revision();
-      steps_ = {how_ == How::kPermission ? step("RoleGrantPermission", right_for(role_))
-                                         : step("UserGrantRole", role_for(next_.name, role_))};
-      return give();
+      steps_ = {revocation_ == Revocation::kPermission ? step("RoleGrantPermission", grant_permission_request(role_))
+                                                       : step("UserGrantRole", grant_role_request(next_.name, role_))};
+      return run_grant_steps();
     }
-    if (how_ == How::kUserIsDeleted && !next_.password.empty()) {
+    if (revocation_ == Revocation::kUserIsDeleted && !next_.password.empty()) {
       // A new user with the same name. The tokens of the deleted one must stay invalid.
       probe("a user came back as another");
       next_.password += "'";
       next_.label += "'";
-      steps_ = {step("UserAdd", new_user(next_.name, next_.password)), step("UserGrantRole", role_for(next_.name, role_))};
-      return give();
+      steps_ = {step("UserAdd", new_user(next_.name, next_.password)),
+                step("UserGrantRole", grant_role_request(next_.name, role_))};
+      return run_grant_steps();
     }
     history_.user = {};
     think();
   }
 
-  void ask(const Step& what, Cluster::Done done) {
+  void send_as_root(const Step& auth_step, Cluster::Done done) {
     Machine& machine = some_machine();
     call(
         machine,
-        [&machine, what](member::Node&, Cluster::Reply reply) {
-          machine.serve(auth_path(what.method), what.request, as_root(), std::move(reply));
+        [&machine, auth_step](member::Node&, Cluster::Reply reply) {
+          machine.serve(auth_path(auth_step.method), auth_step.request, as_root(), std::move(reply));
         },
         std::move(done));
   }
@@ -179,8 +182,8 @@ class RightsClient final : public Client {
   UserInPlay next_;
   std::string role_;
   std::vector<Step> steps_;
-  How how_ = How::kPermission;
-  int number_of_names_ = 0;
+  Revocation revocation_ = Revocation::kPermission;
+  int users_created_ = 0;
 };
 
 // --- using the permission ---
@@ -196,8 +199,8 @@ class UserClient final : public Client {
   };
 
   void act() override {
-    const UserInPlay& now = history_.user;
-    if (!now.name.empty() && (sessions_.empty() || sessions_.back().user.label != now.label)) return log_in(now);
+    const UserInPlay& current = history_.user;
+    if (!current.name.empty() && (sessions_.empty() || sessions_.back().user.label != current.label)) return log_in(current);
     if (sessions_.empty()) return think();
     // Earlier sessions are tried too.
     const Session& session = rng().one_in(4) ? sessions_[rng().below(sessions_.size())] : sessions_.back();
@@ -257,16 +260,16 @@ class UserClient final : public Client {
 }  // namespace
 
 bool enable_users(Cluster& cluster) {
-  for (const Step& what :
+  for (const Step& auth_step :
        {step("UserAdd", new_user("root", "")), step("RoleAdd", new_role("root")),
-        step("UserGrantRole", role_for("root", "root")), step("AuthEnable", etcdserverpb::AuthEnableRequest())}) {
+        step("UserGrantRole", grant_role_request("root", "root")), step("AuthEnable", etcdserverpb::AuthEnableRequest())}) {
     std::optional<Answer> answer;
     Machine* leader = cluster.leader();
     if (leader == nullptr) return false;
     cluster.call(
         *leader,
-        [leader, &what](member::Node&, Cluster::Reply reply) {
-          leader->serve(auth_path(what.method), what.request, as_root(), std::move(reply));
+        [leader, &auth_step](member::Node&, Cluster::Reply reply) {
+          leader->serve(auth_path(auth_step.method), auth_step.request, as_root(), std::move(reply));
         },
         kClientPatience, [&answer](Answer got) { answer = std::move(got); });
     if (!cluster.world().run_while_not(60s, [&answer] { return answer.has_value(); }) || answer->kind != Answer::kOk)
