@@ -26,7 +26,7 @@ def median_us(servers, load, options, path, message):
             before = core_ns(server)
             load.run(server, path, message, CONNECTIONS, STREAMS, count)
             samples[server.name].append((core_ns(server) - before) / count / 1000)
-    return {name: statistics.median(taken) for name, taken in samples.items()}
+    return {name: statistics.median(values) for name, values in samples.items()}
 
 
 def run(programs, load, options, requests):

@@ -16,7 +16,7 @@ class LoopTurns:
     """Measures a bench.Server during the `with` blocks, as one step until figures() is called."""
 
     def __init__(self, server):
-        self.server, self.taken, self.seconds = server, [Counter() for _ in HISTOGRAMS], 0
+        self.server, self.counts, self.seconds = server, [Counter() for _ in HISTOGRAMS], 0
         self.began = self.pid = self.before = None
 
     def read(self):
@@ -34,14 +34,14 @@ class LoopTurns:
     def __exit__(self, *_):
         self.seconds += time.monotonic() - self.began
         same = self.server.member.runs() and self.pid == self.server.pid  # A restarted member counts from zero.
-        for taken, before, now in zip(self.taken, self.before, self.read()):
-            taken.update({bound: count - (before[bound] if same else 0) for bound, count in now.items()})
+        for counts, before, now in zip(self.counts, self.before, self.read()):
+            counts.update({bound: count - (before[bound] if same else 0) for bound, count in now.items()})
 
     def figures(self):
         """Returns the current step's figure for each of TITLES, and starts the next step."""
-        taken, seconds = self.taken, self.seconds
-        self.taken, self.seconds = [Counter() for _ in HISTOGRAMS], 0
-        return [figure(turns, seconds) for turns in taken]
+        counts, seconds = self.counts, self.seconds
+        self.counts, self.seconds = [Counter() for _ in HISTOGRAMS], 0
+        return [figure(turns, seconds) for turns in counts]
 
 
 def figure(turns, seconds):

@@ -131,9 +131,9 @@ class PoliteClient:
             received = self.connection.read_frame()
             if received is None or received[0] == GOAWAY:
                 raise ConnectionError("the member closed the polite client's connection")
-            self.take(*received)
+            self.on_frame(*received)
 
-    def take(self, kind, flags, stream, payload):
+    def on_frame(self, kind, flags, stream, payload):
         if kind in (PING, SETTINGS) and not flags & ACK:
             self.connection.send(frame(kind, ACK, 0, payload if kind == PING else b""))
         if kind == DATA and payload:

@@ -18,8 +18,8 @@ def require(program, package):
 
 
 def helm(*arguments, values=None, check=True):
-    given = [] if values is None else ["--values=-"]
-    done = subprocess.run(["helm", *map(str, arguments), *given], input=json.dumps(values), capture_output=True, text=True)
+    flags = [] if values is None else ["--values=-"]
+    done = subprocess.run(["helm", *map(str, arguments), *flags], input=json.dumps(values), capture_output=True, text=True)
     if check and done.returncode != 0:
         raise AssertionError(f"helm {arguments}: {done.stdout}{done.stderr}")
     return done

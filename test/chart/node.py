@@ -94,8 +94,8 @@ class Pod(threading.Thread):
             self.report("Succeeded" if self.run_container(container) else "Failed", ready=False)
             self.deleted.wait()
             run("ip", "link", "delete", self.netns)
-            self.node.ask_until_answered("DELETE", f"{self.objects}/pods/{self.name}",
-                                         {"gracePeriodSeconds": 0, "preconditions": {"uid": self.metadata["uid"]}})
+            self.node.request_with_retries("DELETE", f"{self.objects}/pods/{self.name}",
+                                           {"gracePeriodSeconds": 0, "preconditions": {"uid": self.metadata["uid"]}})
         except Exception:
             self.node.errors.append(traceback.format_exc())
 
@@ -109,8 +109,8 @@ class Pod(threading.Thread):
         self.reported = (phase, ready)
         changed = time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime())
         status = {"phase": phase, "conditions": [{"type": "Ready", "status": str(ready), "lastTransitionTime": changed}]}
-        self.node.ask_until_answered("PATCH", f"{self.objects}/pods/{self.name}/status",
-                                     {"metadata": {"uid": self.metadata["uid"]}, "status": status}, MERGE)
+        self.node.request_with_retries("PATCH", f"{self.objects}/pods/{self.name}/status",
+                                       {"metadata": {"uid": self.metadata["uid"]}, "status": status}, MERGE)
 
     # --- the sandbox ---
 
@@ -295,15 +295,15 @@ class Node(threading.Thread):
         self.dns = DnsServer(listen=(GATEWAY, 53))
         self.start()
 
-    def ask_until_answered(self, *request):
+    def request_with_retries(self, *request):
         """(status, response). The API server may time out on a busy machine."""
-        def ask():
+        def attempt():
             status, response = self.api.ask(*request)
             return 0 < status < 500 and status != 429 and (status, response)
-        return harness.wait_until("an answer of the API server", ask, 120)
+        return harness.wait_until("an answer of the API server", attempt, 120)
 
     def get(self, path):
-        status, response = self.ask_until_answered("GET", path)
+        status, response = self.request_with_retries("GET", path)
         return response if status == 200 else None
 
     def run(self):

@@ -57,13 +57,13 @@ class Writer(threading.Thread):
 
     def __init__(self, test):
         super().__init__(daemon=True)
-        self.test, self.acknowledged, self.over = test, [], threading.Event()
-        test.addCleanup(self.over.set)
+        self.test, self.acknowledged, self.stopping = test, [], threading.Event()
+        test.addCleanup(self.stopping.set)
         self.start()
 
     def run(self):
         numbers = itertools.count()
-        while not self.over.wait(0.3):
+        while not self.stopping.wait(0.3):
             for pod in [pod for pod in self.test.members() if pod.is_ready]:
                 key, gateway = f"key{next(numbers)}", Gateway(pod.address, 2379, 10)
                 try:
@@ -77,10 +77,10 @@ class Writer(threading.Thread):
         """Writes still succeed, and every member has all that were acknowledged."""
         before = len(self.acknowledged)
         self.test.wait("another write", lambda: len(self.acknowledged) > before)
-        wanted = set(self.acknowledged)
+        expected = set(self.acknowledged)
         for pod in self.test.members():
             pairs = json.loads(self.test.ctl("get", "key", "--prefix", "-w", "json", pod=pod))["kvs"]
-            self.test.assertEqual(wanted - {decode(pair["value"]) for pair in pairs}, set())
+            self.test.assertEqual(expected - {decode(pair["value"]) for pair in pairs}, set())
 
 
 class Release(unittest.TestCase):
@@ -100,7 +100,8 @@ class Release(unittest.TestCase):
         self.node.missing_in_dns.clear()
         self.node.unable_to_start.clear()
         helm("uninstall", "etcd", f"--namespace={self.namespace}", check=False)
-        self.node.ask_until_answered("DELETE", f"/apis/batch/v1/namespaces/{self.namespace}/jobs?propagationPolicy=Background")
+        jobs = f"/apis/batch/v1/namespaces/{self.namespace}/jobs"
+        self.node.request_with_retries("DELETE", f"{jobs}?propagationPolicy=Background")
         self.wait("all pods have stopped", lambda: not any(pod.is_alive() for pod in self.node.pods_in(self.namespace)))
 
     def logs(self):
@@ -119,7 +120,7 @@ class Release(unittest.TestCase):
     # --- Kubernetes and Helm ---
 
     def create(self, path, manifest):
-        status, response = self.node.ask_until_answered("POST", path, manifest)
+        status, response = self.node.request_with_retries("POST", path, manifest)
         self.assertEqual(status, 201, response)
 
     def create_secret(self, name, entries):
@@ -137,14 +138,14 @@ class Release(unittest.TestCase):
         self.helm("upgrade", "--install", "etcd", CHART, values=self.values)
 
     def delete_pod(self, pod):
-        self.node.ask_until_answered("DELETE", f"{self.objects}/pods/{pod.name}")
+        self.node.request_with_retries("DELETE", f"{self.objects}/pods/{pod.name}")
         self.wait(f"{pod.name} has stopped", lambda: not pod.is_alive())
 
     def lose_volumes(self, *pods):
         """No pod starts again before all have stopped."""
         self.node.unable_to_start |= {pod.name for pod in pods}
         for pod in pods:
-            self.node.ask_until_answered("DELETE", f"{self.objects}/persistentvolumeclaims/data-{pod.name}")
+            self.node.request_with_retries("DELETE", f"{self.objects}/persistentvolumeclaims/data-{pod.name}")
             self.delete_pod(pod)
         self.node.unable_to_start.clear()
 
@@ -168,7 +169,7 @@ class Release(unittest.TestCase):
 
     def wait_for_cluster(self, size):
         """Waits until exactly `size` pods run, and all are ready and voters. Returns (cluster ID, {name: member ID})."""
-        def look():
+        def poll():
             pods = self.members()
             if [pod.name for pod in pods] != [f"etcd-{i}" for i in range(size)] or not all(pod.is_ready for pod in pods):
                 return None
@@ -177,14 +178,14 @@ class Release(unittest.TestCase):
             if len(listed["members"]) != size or sorted(ids) != [pod.name for pod in pods]:
                 return None
             return listed["header"]["cluster_id"], ids
-        return self.wait(f"a cluster of {size}", look)
+        return self.wait(f"a cluster of {size}", poll)
 
     def wait_until_waiting(self, names):
         """These pods pass their startup probe, say that they wait, and are not ready."""
-        def look():
+        def poll():
             pods = [pod for pod in self.members() if pod.name in names and pod.has_started and WAITING in pod.log()]
             return len(pods) == len(names) and pods
-        for pod in self.wait(f"{names} are waiting", look):
+        for pod in self.wait(f"{names} are waiting", poll):
             self.assertEqual((pod.is_ready, pod.restarts), (False, 0))
 
 
@@ -262,9 +263,9 @@ class Secure(Release):
     def issue_certificates(self):
         """Signs what the chart would ask of cert-manager, and returns the values that use the results as existing secrets."""
         self.authority = Authority(tempfile.mkdtemp())
-        asking = {"tls": {port: {"issuerRef": {"name": "ca"}} for port in ("client", "peer")}}
+        issuer_values = {"tls": {port: {"issuerRef": {"name": "ca"}} for port in ("client", "peer")}}
         tls = {}
-        for port, request in zip(("client", "peer"), of_kind("Certificate", render(asking, namespace=self.namespace))):
+        for port, request in zip(("client", "peer"), of_kind("Certificate", render(issuer_values, namespace=self.namespace))):
             spec = request["spec"]
             self.assertEqual(spec["secretName"], f"etcd-{port}-tls")
             usage = ",".join(usage.replace(" auth", "Auth") for usage in spec["usages"] if usage.endswith(" auth"))

@@ -64,8 +64,8 @@ class Chart(unittest.TestCase):
     def test_flags_cannot_override_those_of_the_chart(self):
         command = member_pod(render(EVERYTHING | {"flags": {}}))["spec"]["containers"][0]["command"]
         flags = [word[2:].split("=")[0] for word in command[1:]] + ["initial-cluster"]
-        said = helm("template", "etcd", CHART, values={"flags": dict.fromkeys(flags, "x")}, check=False).stderr
-        self.assertEqual([flag for flag in flags if not re.search(f"""['"]{flag}['"]""", said)], [])
+        errors = helm("template", "etcd", CHART, values={"flags": dict.fromkeys(flags, "x")}, check=False).stderr
+        self.assertEqual([flag for flag in flags if not re.search(f"""['"]{flag}['"]""", errors)], [])
 
     def test_flags_keep_their_values(self):
         command = member_pod(render(EVERYTHING))["spec"]["containers"][0]["command"]
@@ -85,10 +85,10 @@ class Chart(unittest.TestCase):
             selectors = [rule["labelSelector"], policy["spec"]["podSelector"], *(peer["podSelector"] for peer in peers),
                          *(of_kind(kind, objects)[0]["spec"]["selector"] for kind in ("PodDisruptionBudget", "PodMonitor"))]
             services = [service["spec"]["selector"] for service in of_kind("Service", objects)]
-            strangers = [member_pod(render({}, release="other")), *(job["spec"]["template"] for job in of_kind("Job", objects))]
+            others = [member_pod(render({}, release="other")), *(job["spec"]["template"] for job in of_kind("Job", objects))]
             for selector in [one["matchLabels"] for one in selectors] + services:
                 self.assertTrue(selects(selector, pod["metadata"]["labels"]))
-                self.assertFalse(any(selects(selector, stranger["metadata"]["labels"]) for stranger in strangers))
+                self.assertFalse(any(selects(selector, other["metadata"]["labels"]) for other in others))
 
     def test_scaling_leaves_the_pods_unchanged(self):
         self.assertEqual(member_pod(render(EVERYTHING | {"replicas": 1})), member_pod(render(EVERYTHING | {"replicas": 7})))

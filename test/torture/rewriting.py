@@ -61,10 +61,10 @@ class Run:
         self.puts = 0
         self.times = []
         self.connections = [None] * CLIENTS
-        self.serves = threading.Event()
-        self.over = threading.Event()
+        self.serving = threading.Event()
+        self.finished = threading.Event()
         self.began = time.monotonic()
-        self.wrong = 0
+        self.failures = 0
         self.written_before = disk_figures.written_bytes()
         self.member = harness.Member("--quota-backend-bytes=8000000000", program=options.server)
 
@@ -74,12 +74,12 @@ class Run:
 
     def write(self, client):
         """Puts this client's share of the keys, every CLIENTS-th one, in random order."""
-        choose = random.Random(self.options.seed * CLIENTS + client)
+        rng = random.Random(self.options.seed * CLIENTS + client)
         for done in range(client, self.total, CLIENTS):
             due = self.began + self.options.seconds * done / self.total
-            if self.over.wait(max(0, due - time.monotonic())):
+            if self.finished.wait(max(0, due - time.monotonic())):
                 return
-            key = choose.randrange(client, self.options.keys, CLIENTS)
+            key = rng.randrange(client, self.options.keys, CLIENTS)
             self.sent[key] += 1
             request = field(1, self.key(key)) + field(2, self.values.make(self.sent[key]))
             if not self.put(client, request):
@@ -88,8 +88,8 @@ class Run:
 
     def put(self, client, request):
         """Retries until it is acknowledged; False if the run ends first."""
-        while not self.over.is_set():
-            self.serves.wait(1)
+        while not self.finished.is_set():
+            self.serving.wait(1)
             began = time.monotonic()
             try:
                 if self.connections[client] is None:
@@ -106,16 +106,16 @@ class Run:
         return False
 
     def compact(self):
-        while not self.over.wait(COMPACTION_SECONDS):
+        while not self.finished.wait(COMPACTION_SECONDS):
             try:
                 with Connection(self.member.client_url) as connection:
                     connection.call(KV + "Compact", field(1, self.revision))
             except (OSError, AssertionError):
-                pass  # it is dead just now
+                pass  # The member is down.
 
-    def tell(self, finding):
-        self.wrong += 1
-        if self.wrong <= FINDINGS_MAX:
+    def record_failure(self, finding):
+        self.failures += 1
+        if self.failures <= FINDINGS_MAX:
             print(f"WRONG: {finding}", flush=True)
 
     def check(self):
@@ -125,17 +125,17 @@ class Run:
         with Connection(self.member.client_url, window=1 << 30, seconds=120) as connection:
             for first in range(0, self.options.keys, PAGE):
                 numbers = range(first, min(first + PAGE, self.options.keys))
-                least = self.acknowledged[first:first + PAGE]
+                acknowledged_before = self.acknowledged[first:first + PAGE]
                 answer = connection.call(KV + "Range", field(1, self.key(first)) + field(2, self.key(first + PAGE)))
                 rows = [dict(fields(value)) for number, value in fields(answer[5:]) if number == 2]
                 found = {row[1]: self.values.number_of(row[5]) for row in rows}
                 seen += len(found)
-                for number, acknowledged in zip(numbers, least):
+                for number, acknowledged in zip(numbers, acknowledged_before):
                     got = found.get(self.key(number), 0)
                     if got is None:
-                        self.tell(f"{self.key(number).decode()} has a value that nobody put")
+                        self.record_failure(f"{self.key(number).decode()} has a value that nobody put")
                     elif not acknowledged <= got <= self.sent[number]:
-                        self.tell(f"{self.key(number).decode()} has value {got}, acknowledged was {acknowledged}")
+                        self.record_failure(f"{self.key(number).decode()} has value {got}, acknowledged was {acknowledged}")
         return seen
 
     def report(self, what):
@@ -151,29 +151,29 @@ class Run:
         began = time.monotonic()
         self.member.start()
         took = time.monotonic() - began
-        self.serves.set()
+        self.serving.set()
         print(f"        serves after {took:.2f} s; {self.check()} keys looked at", flush=True)
 
-    def live(self):
+    def write_and_kill(self):
         """Starts and kills the member until all data is written."""
         writers = [threading.Thread(target=self.write, args=(client,)) for client in range(CLIENTS)]
         for thread in (*writers, threading.Thread(target=self.compact)):
             thread.start()
-        choose = random.Random(self.options.seed)
+        rng = random.Random(self.options.seed)
         for kill in range(1, self.options.kills + 1):
-            until = self.total * (kill - choose.random() / 2) / (self.options.kills + 1)
+            until = self.total * (kill - rng.random() / 2) / (self.options.kills + 1)
             while self.puts < until:
                 time.sleep(0.01)
             self.report("killed")
-            self.serves.clear()
+            self.serving.clear()
             self.member.kill()
             self.start()
         for thread in writers:
             thread.join()
-        self.over.set()
+        self.finished.set()
 
-    def end(self):
-        """Everything is compacted; the space must be reclaimed automatically."""
+    def compact_and_measure(self):
+        """Compacts everything and prints the disk usage, which must shrink without a defragmentation."""
         began = time.monotonic()
         self.member.ctl("compact", str(self.revision), "--physical", "--command-timeout=600s", seconds=600)
         took = time.monotonic() - began
@@ -184,7 +184,7 @@ class Run:
         written = disk_figures.written_bytes() - self.written_before
         live = sum(1 for number in self.acknowledged if number) * self.options.size
         print(f"{live / 1e9:.2f} GB live; {written / max(1, self.puts) / self.options.size:.2f} bytes written to the disks "
-              f"for each byte put; {self.wrong} wrong", flush=True)
+              f"for each byte put; {self.failures} wrong", flush=True)
 
 
 def main():
@@ -199,12 +199,12 @@ def main():
     run = Run(parser.parse_args())
     try:
         run.start()
-        run.live()
-        run.end()
+        run.write_and_kill()
+        run.compact_and_measure()
     finally:
-        run.over.set()
+        run.finished.set()
         run.member.remove()
-    sys.exit(run.wrong > 0)
+    sys.exit(run.failures > 0)
 
 
 if __name__ == "__main__":

@@ -89,15 +89,15 @@ class Run(torture.Run):
 
     def supervise(self, what, condition):
         """Restarts members that exit, until the condition holds."""
-        def look():
+        def poll():
             for member in self.members:
                 if not member.alive():
                     self.ended(member)
                     member.start(self.members)
             return condition() or time.sleep(0.2)
-        return harness.wait_until(what, look, RECOVERY_SECONDS_MAX * self.options.patience)
+        return harness.wait_until(what, poll, RECOVERY_SECONDS_MAX * self.options.patience)
 
-    def whole_cluster(self):
+    def healthy_cluster(self):
         """(cluster ID, {name: member ID}) if all members are ready voters with equal data, otherwise None."""
         if not all(map(is_ready, self.members)):
             return None
@@ -115,15 +115,15 @@ class Run(torture.Run):
         for _ in range(DAMAGE_ATTEMPTS_MAX):
             paths = sorted((member.folder / "data/member").glob(self.choose.choice(FILES[self.choose.choice(kinds)])))
             self.choose.shuffle(paths)
-            how = getattr(self.damage, self.choose.choice(damage_files.KINDS))
+            damage = getattr(self.damage, self.choose.choice(damage_files.KINDS))
             try:
-                if paths and (done := how(paths[0], paths[1] if len(paths) > 1 else None)):
+                if paths and (done := damage(paths[0], paths[1] if len(paths) > 1 else None)):
                     return f"{member.name}: {paths[0].name} {done}"
             except FileNotFoundError:
                 pass
         return None
 
-    def play(self, name):
+    def inject_damage(self, name):
         """Does the damage of one round, and returns its victims and a description."""
         victims = self.choose.sample(self.members, 2 if name == "two_stores" else 1)
         state = self.choose.choice(["killed", "stopped"] if name == "wipe" else ["running", "running", "killed", "stopped"])
@@ -147,7 +147,7 @@ class Run(torture.Run):
             self.outcomes[f"{name}: no such file"] += 1
         return victims, f"{state}, {done}"
 
-    def uncover(self, victims, name):
+    def expose_damage(self, victims, name):
         """Makes the victims read their files. Damage that stayed hidden would add up until no member had a sound copy."""
         def passes(member):
             return member.log_path.read_bytes().count(SCRUBBED)
@@ -158,15 +158,15 @@ class Run(torture.Run):
                 victim.kill()
 
     def hurt(self):
-        cluster, ids = self.supervise("the cluster is whole", self.whole_cluster)
+        cluster, ids = self.supervise("the cluster is whole", self.healthy_cluster)
         names = self.options.only.split(",") if self.options.only else list(ROUNDS)
         for number in range(1, self.options.rounds + 1):
             name = self.choose.choices(names, [ROUNDS[one] for one in names])[0]
             began, copies = time.monotonic(), self.set_aside_stores()
-            victims, description = self.play(name)
+            victims, description = self.inject_damage(name)
             print(f"round {number}: {name}, {description}", end="", flush=True)
-            self.uncover(victims, name)
-            same_cluster, new_ids = self.supervise(f"the cluster is whole after round {number}", self.whole_cluster)
+            self.expose_damage(victims, name)
+            same_cluster, new_ids = self.supervise(f"the cluster is whole after round {number}", self.healthy_cluster)
             replaced = {member for member in ids if new_ids.get(member) != ids[member]}
             if same_cluster != cluster:
                 raise AssertionError(f"cluster: its ID changed in round {number}")
@@ -178,10 +178,10 @@ class Run(torture.Run):
             print(f": {outcome}, {time.monotonic() - began:.0f} s", flush=True)
             self.outcomes[f"{name}: {outcome}"] += 1
             self.count[name] += 1
-            ids, wanted = new_ids, sum(self.acknowledged) + torture.WRITES_BETWEEN_FAULTS
+            ids, writes_min = new_ids, sum(self.acknowledged) + torture.WRITES_BETWEEN_FAULTS
             if self.choose.random() < 0.3:
                 self.compact()
-            self.supervise(f"writes after round {number}", lambda: sum(self.acknowledged) >= wanted)
+            self.supervise(f"writes after round {number}", lambda: sum(self.acknowledged) >= writes_min)
 
     def set_aside_stores(self):
         return {path for member in self.members for path in member.folder.glob("data/member/store.set-aside-*")}
