@@ -31,9 +31,9 @@ template <class Token>
 auto work_in_turns_and_wait(Turns& turns, ClientKey client, std::function<void()> work, std::function<bool()> wanted,
                             Token&& token) {
   return asio::async_initiate<Token, void()>(
-      [&turns, client](auto handler, std::function<void()> job, std::function<bool()> still) {
+      [&turns, client](auto handler, std::function<void()> job, std::function<bool()> is_wanted) {
         auto shared = std::make_shared<decltype(handler)>(std::move(handler));
-        turns.add_long(std::move(job), std::move(still), [shared] { std::move (*shared)(); }, client);
+        turns.add_long(std::move(job), std::move(is_wanted), [shared] { std::move (*shared)(); }, client);
       },
       token, std::move(work), std::move(wanted));
 }

@@ -25,9 +25,9 @@ Result<uint64_t> read_meta_number(const storage::Backend& backend, std::string_v
   return base::load_be64((*row)->data());
 }
 
-// One commit on the helper thread.
-struct Run {
-  Status done;
+// The result of one commit on the helper thread.
+struct CommitResult {
+  Status status;
   base::Duration took{0};
 };
 
@@ -46,12 +46,12 @@ Status EngineCommits::recover() {
 void EngineCommits::set_applied(Index index, base::Term term) {
   index_ = index;
   term_ = term;
-  moved_ = true;
+  index_dirty_ = true;
 }
 
 void EngineCommits::schedule() {
   if (backend_.commit_running() || !has_uncommitted()) return;
-  if (owner_.may_go_ahead()) return go_ahead();
+  if (owner_.may_go_ahead()) return write_ahead();
   if (!owner_.may_commit()) return;
   const base::Instant now = environment_.loop.clock().now();
   if (backend_.commit_due(now) || backend_.must_wait() || owner_.awaits_commit()) {
@@ -67,34 +67,34 @@ void EngineCommits::schedule() {
   });
 }
 
-void EngineCommits::go_ahead() {
+void EngineCommits::write_ahead() {
   const std::shared_ptr<storage::Commit> part = backend_.begin_ahead();
   if (part == nullptr) return;
-  auto done = std::make_shared<Status>();
+  auto status = std::make_shared<Status>();
   environment_.helper.submit(
-      [this, part, done] { *done = backend_.run(*part); },
-      [this, part, done] {
-        if (!done->ok()) {
-          base::fatal("store: the state of the disk is unknown after a failed write: " + done->to_string());
+      [this, part, status] { *status = backend_.run(*part); },
+      [this, part, status] {
+        if (!status->ok()) {
+          base::fatal("store: the state of the disk is unknown after a failed write: " + status->to_string());
         }
-        backend_.finish_commit(part, *done);
+        backend_.finish_commit(part, *status);
         owner_.on_went_ahead();
       });
 }
 
 void EngineCommits::put_index() {
-  if (!moved_) return;
+  if (!index_dirty_) return;
   std::string number;
   base::append_be64(number, index_.value());
   storage::put_row(backend_, Bucket::kMeta, "consistent_index", number);
   number.clear();
   base::append_be64(number, term_.value());
   storage::put_row(backend_, Bucket::kMeta, "term", number);
-  moved_ = false;
+  index_dirty_ = false;
 }
 
-void EngineCommits::renew() {
-  moved_ = true;
+void EngineCommits::request_commit() {
+  index_dirty_ = true;
   schedule();
 }
 
@@ -117,30 +117,30 @@ bool EngineCommits::begin() {
 }
 
 void EngineCommits::on_saved() {
-  if (held_ == nullptr || (waits_for_log_ && Index(held_->tag()) > owner_.saved_index())) return;
+  if (held_ == nullptr || (waits_for_wal_ && Index(held_->tag()) > owner_.saved_index())) return;
   run(std::exchange(held_, nullptr), held_term_);
 }
 
 void EngineCommits::run(std::shared_ptr<storage::Commit> commit, base::Term term) {
-  auto run = std::make_shared<Run>();
+  auto result = std::make_shared<CommitResult>();
   const base::Clock& clock = environment_.loop.clock();
   environment_.helper.submit(
-      [this, commit, run, &clock] {
+      [this, commit, result, &clock] {
         const base::Instant before = clock.now();
-        run->done = backend_.run(*commit);
-        run->took = clock.now() - before;
+        result->status = backend_.run(*commit);
+        result->took = clock.now() - before;
       },
-      [this, commit, run, term] {
+      [this, commit, result, term] {
         Metrics& metrics = environment_.metrics;
-        metrics.backend_commit_duration.observe_ns(run->took.count());
-        metrics.backend_commit_write_duration.observe_ns(run->took.count());
+        metrics.backend_commit_duration.observe_ns(result->took.count());
+        metrics.backend_commit_write_duration.observe_ns(result->took.count());
         metrics.backend_rebalance_duration.observe(0);
         metrics.backend_spill_duration.observe(0);
-        if (!run->done.ok()) {
-          base::fatal("store: the state of the disk is unknown after a failed write: " + run->done.to_string());
+        if (!result->status.ok()) {
+          base::fatal("store: the state of the disk is unknown after a failed write: " + result->status.to_string());
         }
         const Index durable(commit->tag());
-        backend_.finish_commit(commit, run->done);
+        backend_.finish_commit(commit, result->status);
         owner_.on_committed(durable, term);
       });
 }

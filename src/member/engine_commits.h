@@ -57,18 +57,18 @@ class EngineCommits {
   // The WAL has grown, which may release a commit that waits for it.
   void on_saved();
   // For entries that do not come from the local WAL, as when a backup is replayed: commits do not wait for it.
-  void wait_for_no_log() { waits_for_log_ = false; }
+  void wait_for_no_log() { waits_for_wal_ = false; }
   // Schedules a commit even if nothing has changed, so that the rows that every commit writes are updated.
-  void renew();
+  void request_commit();
   // Everything as of the last applied entry, with its index and term.
   std::shared_ptr<const storage::View> whole_view();
   // A snapshot has replaced the store, including the rows of the applied index and term.
-  void forget_applied() { moved_ = false; }
+  void on_store_replaced() { index_dirty_ = false; }
   void stop();
 
  private:
-  bool has_uncommitted() const { return moved_ || backend_.pending_changes() > 0; }
-  void go_ahead();
+  bool has_uncommitted() const { return index_dirty_ || backend_.pending_changes() > 0; }
+  void write_ahead();
   void put_index();
   void run(std::shared_ptr<storage::Commit> commit, base::Term term);
 
@@ -77,10 +77,10 @@ class EngineCommits {
   Owner& owner_;
   base::Index index_;
   base::Term term_;
-  bool moved_ = false;                     // the stored index and term are out of date
+  bool index_dirty_ = false;               // the stored index and term are out of date
   std::shared_ptr<storage::Commit> held_;  // begun, but its last entry is not in the WAL yet
   base::Term held_term_;
-  bool waits_for_log_ = true;
+  bool waits_for_wal_ = true;
   base::TimerId timer_ = base::kNoTimer;
 };
 

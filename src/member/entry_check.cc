@@ -108,8 +108,8 @@ bool can_apply(const raft::Entry& entry) {
     case Op::kAuthUserAdd:
     case Op::kAuthRoleAdd: {
       etcdserverpb::AuthRoleAddRequest named;  // Both have the name as field 1.
-      const bool good = named.ParseFromArray(request.body.data(), static_cast<int>(request.body.size()));
-      return good && named.name().size() <= auth::kNameBytesMax && is_well_formed(data);
+      const bool parsed = named.ParseFromArray(request.body.data(), static_cast<int>(request.body.size()));
+      return parsed && named.name().size() <= auth::kNameBytesMax && is_well_formed(data);
     }
     default:
       return auth::Store::owns(request.op) && is_well_formed(data);
@@ -139,8 +139,8 @@ std::optional<OldRequest> read_old_request(std::string_view data) {
 }
 
 bool OldRequest::is_metadata() const {
-  const bool of_member = path.find(kMembers) != std::string::npos;
-  return method == "PUT" && std::string_view(path).ends_with(of_member ? kAttributes : kVersion);
+  const bool is_member_path = path.find(kMembers) != std::string::npos;
+  return method == "PUT" && std::string_view(path).ends_with(is_member_path ? kAttributes : kVersion);
 }
 
 std::optional<base::NodeId> OldRequest::member() const {

@@ -58,7 +58,7 @@ constexpr uint64_t kEngineBytesPerLease = 9 + 14 + 8 + 4 + 2;  // the same with 
 constexpr uint64_t kSmallBucketsBytes = 4096;          // members, versions, the applied index: used even by an empty store
 constexpr uint64_t kLeaseBytesParallelMin = 1u << 20;  // above this, reading leases on a second thread is faster
 constexpr base::Duration kPublishRetry = std::chrono::seconds(1);
-constexpr base::Duration kReadAllPause = std::chrono::milliseconds(500);  // so that the start itself is not delayed
+constexpr base::Duration kVerifyStoreDelay = std::chrono::milliseconds(500);  // so that the start itself is not delayed
 
 storage::BackendOptions backend_options(const cluster::Config& config) {
   storage::BackendOptions options;
@@ -87,7 +87,7 @@ class CallbackReader final : public Reader {
 };
 
 // Requests that members make about themselves. They are exempt from the size limit, or a member could never become ready.
-bool is_about_members(wire::Op op) {
+bool is_cluster_metadata(wire::Op op) {
   return op == wire::Op::kClusterMemberAttrSet || op == wire::Op::kClusterVersionSet || op == wire::Op::kDowngradeInfoSet;
 }
 
@@ -100,8 +100,8 @@ Admission::Owner admission_owner(Node& node) {
           .store_room_bytes = [&node] { return node.backend().room_bytes(); }};
 }
 
-// A start reads no separately stored values, and no rows if there is a saved index. This finds corruption afterwards.
-void read_all_once(Maintainer& maintainer, SelfRepair& repair) {
+// Startup reads no value files, and no rows if there is a saved index. This reads them all afterwards, to detect corruption.
+void verify_store_once(Maintainer& maintainer, SelfRepair& repair) {
   maintainer.hash_kv(0, [&repair](const base::Result<HashAnswer>& read) {
     if (read.status().code() != base::Code::kDataLoss) return;
     repair.on_damage(read.status());
@@ -159,7 +159,7 @@ Leases::Parts lease_parts(Node& node) {
 
 IndexKeeper::Hooks index_hooks(Node& node) {
   return {.run_task = [&node](std::unique_ptr<mvcc::Task> task) { node.maintainer().run(std::move(task)); },
-          .request_commit = [&node] { node.commits().renew(); },
+          .request_commit = [&node] { node.commits().request_commit(); },
           .are_watchers_busy = [&node] { return node.watchers().is_busy(); },
           .is_stopping = [&node] { return node.stopping(); },
           .on_rebuilt = [&node](const Status& damage) { node.repair().on_file_replaced("rebuilt the index", damage); }};
@@ -357,8 +357,8 @@ void Node::start(std::function<void()> on_ready) {
   std::string seal;
   const base::Result<bool> is_sealed = engine_->get(storage::kSealKey, &seal);
   if (engine_->apart_bytes() > 0 || !is_sealed.ok() || *is_sealed) {
-    environment_.loop.after(kReadAllPause, [this] {
-      if (!stopping_) read_all_once(*maintainer_, *repair_);
+    environment_.loop.after(kVerifyStoreDelay, [this] {
+      if (!stopping_) verify_store_once(*maintainer_, *repair_);
     });
   }
   defragmenter_->run_at_start();
@@ -424,7 +424,7 @@ Status Node::timeout_reason(base::Instant deadline) const {
 
 // Fails lost proposals without waiting for their timeout. Kubernetes controllers, for example, lose their own leader elections
 // when a request takes that long.
-void Node::fail_lost(const std::vector<uint64_t>& lost) {
+void Node::fail_lost_proposals(const std::vector<uint64_t>& lost) {
   for (const uint64_t id : lost) {
     std::unique_ptr<Waiter> waiter = waiters_.take(id);
     if (waiter == nullptr) waiter = conf_change_waiters_.take(id);
@@ -443,7 +443,7 @@ void Node::expire_waits(base::Instant now) {
   conf_change_waiters_.expire(now, reason);
   conf_change_waiters_.drop_abandoned(errors::timeout());
   reads_.expire(now, errors::timeout());
-  driver_->drop_late_proposals();
+  driver_->drop_expired_proposals();
 }
 
 void Node::propose_own(wire::Op op, std::string_view body, std::unique_ptr<Waiter> waiter) {
@@ -484,12 +484,12 @@ void Node::submit(const Proposal& proposal, std::unique_ptr<Waiter> waiter) {
 
   // Every decoder in the cluster must read the entry alike, so a client's encoding never enters the log.
   std::optional<std::string> canonical;
-  if (!proposal.cost && !is_about_members(op) && op != wire::Op::kV2 && !wire::is_canonical_request(op, request.body)) {
+  if (!proposal.cost && !is_cluster_metadata(op) && op != wire::Op::kV2 && !wire::is_canonical_request(op, request.body)) {
     canonical = wire::canonical_request(op, request.body, loggable_unknown_fields());
     if (!canonical) return refuse(errors::unmarshal());
     request.body = *canonical;
   }
-  if (!is_about_members(op) &&
+  if (!is_cluster_metadata(op) &&
       wire::internal_request_size(request.header, op, request.body.size()) > config_.max_request_bytes) {
     environment_.metrics.record_request(op_name(op), true, base::Duration(0));  // As etcd counts it.
     return refuse(errors::request_too_large());
@@ -541,7 +541,7 @@ void Node::on_removed(base::Duration delay) {
 }
 
 void Node::linearizable_read(std::unique_ptr<Reader> reader) {
-  read_when_confirmed(std::move(reader), driver_->knows_all_writes());
+  read_when_confirmed(std::move(reader), driver_->can_skip_read_index());
 }
 
 // Never completes inline unless it fails, so callers need not be reentrant.
@@ -572,7 +572,7 @@ void Node::after_turn() {
   std::string context = reads_.take_request(environment_.loop.clock().now());
   if (!context.empty()) driver_->request_read_index(std::move(context));
   commits_.schedule();
-  if (stopping_ && driver_->idle() && !backend_.commit_running() && !installing()) commit_or_end();
+  if (stopping_ && driver_->idle() && !backend_.commit_running() && !installing()) continue_shutdown();
 }
 
 wire::ResponseHeader Node::header(int64_t revision) const {
@@ -602,20 +602,20 @@ void Node::on_committed(Index index, Term term) {
   ++engine_writes_;
   maintainer_->on_commit();
   index_->look();
-  if (installing()) return installation_.go_on();
+  if (installing()) return installation_.on_commit_finished();
   driver_->on_durable(index, term);
-  stopping_ ? commit_or_end() : commits_.schedule();
+  stopping_ ? continue_shutdown() : commits_.schedule();
 }
 
 void Node::on_went_ahead() {
   ++engine_writes_;
-  if (installing()) return installation_.go_on();
+  if (installing()) return installation_.on_commit_finished();
   driver_->wake();
-  stopping_ ? commit_or_end() : commits_.schedule();
+  stopping_ ? continue_shutdown() : commits_.schedule();
 }
 
 // Shutdown completes once everything applied is durable.
-void Node::commit_or_end() {
+void Node::continue_shutdown() {
   if (is_mid_entry()) return;  // The driver's next turn calls this again.
   if (commits_.begin() || !on_stopped_) return;
   // Nothing is applied any more: peers have been stopped, and so have proposals.
@@ -635,10 +635,10 @@ void Node::install_snapshot(Index index, Term term, std::string path, std::funct
   installation_.start(index, term, std::move(path), std::move(done));
 }
 
-void Node::hold_tasks(std::function<void()> held) { maintainer_->hold(std::move(held)); }
+void Node::pause_tasks(std::function<void()> on_paused) { maintainer_->hold(std::move(on_paused)); }
 int64_t Node::lease_ttl_min_s() const { return leases_->lessor().ttl_seconds_min(); }
 
-base::Result<Exchanged> Node::exchange(Images& images) {
+base::Result<StorePosition> Node::swap_images(Images& images) {
   const int64_t revision_before = store_->current_revision();
   maintainer_->give_up();
   index_->forget();
@@ -661,9 +661,9 @@ base::Result<Exchanged> Node::exchange(Images& images) {
     leases_->on_cluster_version();
     report_if_ready();
   }
-  commits_.forget_applied();
+  commits_.on_store_replaced();
   watchers_->on_restart(revision_before);
-  return Exchanged{commits_.index(), store_->current_revision()};
+  return StorePosition{commits_.index(), store_->current_revision()};
 }
 
 void Node::on_installed() {
@@ -810,7 +810,7 @@ std::string Node::metrics_text() {
   metrics.db_total_size.set(static_cast<double>(db_size_bytes()));
   metrics.db_total_size_in_use.set(static_cast<double>(db_size_in_use_bytes()));
   const size_t long_reads = big_reads + read_slots_.responses.used();
-  metrics.db_open_read_transactions.set(static_cast<double>(1 + long_reads));  // One always reads the present.
+  metrics.db_open_read_transactions.set(static_cast<double>(1 + long_reads));  // As in etcd, one is always open.
   watchers_->refresh_metrics();
   admission_->refresh_metrics();
   metrics.known_peers.clear();

@@ -124,7 +124,7 @@ class Node final : public Consensus,
   // Which unknown fields of a request may enter the log at the cluster's version.
   wire::UnknownFields loggable_unknown_fields() const;
 
-  // --- answers ---
+  // --- response headers ---
   wire::ResponseHeader header(int64_t revision) const;
   wire::ResponseHeader header() const { return header(store().current_revision()); }
 
@@ -227,13 +227,13 @@ class Node final : public Consensus,
   base::Index saved_index() const override;
   void on_committed(base::Index index, base::Term term) override;
   void on_went_ahead() override;
-  void commit_or_end();  // while stopping
+  void continue_shutdown();
   void read_when_confirmed(std::unique_ptr<Reader> reader, bool is_confirmed);
 
   // SnapshotInstallation::Owner
-  void hold_tasks(std::function<void()> held) override;
+  void pause_tasks(std::function<void()> on_paused) override;
   int64_t lease_ttl_min_s() const override;
-  base::Result<Exchanged> exchange(Images& images) override;
+  base::Result<StorePosition> swap_images(Images& images) override;
   void on_installed() override;
 
   base::Status recover(datadir::DataDir& data);
@@ -245,7 +245,7 @@ class Node final : public Consensus,
   void publish();
   void report_if_ready();
   base::Status timeout_reason(base::Instant deadline) const;
-  void fail_lost(const std::vector<uint64_t>& lost);
+  void fail_lost_proposals(const std::vector<uint64_t>& lost);
   struct Proposal {
     const auth::Identity& who;
     wire::Op op;
@@ -302,7 +302,7 @@ class Node final : public Consensus,
 
   base::TimerId tick_timer_ = base::kNoTimer;
   base::Instant next_tick_{};
-  base::Instant next_transfer_at_{};                 // of the leadership, while diverged
+  base::Instant next_transfer_at_{};                 // of the leadership, while health_ reports a failure
   base::Instant lost_leader_at_{}, leader_since_{};  // the most recent of each
   std::function<void()> on_ready_;
   bool publishing_ = false;

@@ -57,7 +57,7 @@ void Node::on_empty_entry(base::Term term) {
   if (term == this->term() && !sent_to_old_leader_.empty()) {
     // Whatever an earlier leader left in the log is applied by now. The rest is lost, unless another member still forwards it.
     environment_.loop.after(std::chrono::milliseconds(config_.election_ms),
-                            [this, lost = std::exchange(sent_to_old_leader_, {})] { fail_lost(lost); });
+                            [this, lost = std::exchange(sent_to_old_leader_, {})] { fail_lost_proposals(lost); });
   }
   reads_.ask_again();
   versions_->check();
@@ -77,7 +77,7 @@ void Node::on_request_applied(AppliedEntry entry, std::unique_ptr<Waiter> waiter
   if (waiter == nullptr) return;
   if (entry.failed && entry.outcome.status == auth::errors::old_revision()) {
     // Another user's permissions changed in the meantime. Every member skipped the entry, so it is safe to propose it again.
-    if (const std::optional<auth::Identity> who = access_->renewed(request.header)) {
+    if (const std::optional<auth::Identity> who = access_->identity_for_retry(request.header)) {
       return propose(*who, request.op, request.body, std::move(waiter));
     }
   }

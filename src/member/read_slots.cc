@@ -7,13 +7,13 @@
 
 namespace member {
 
-struct SlotPool::Held {
-  Held(SlotPool& p, ClientKey k) : pool(p), alive(p.alive_), key(k) {}
-  ~Held() {
+struct SlotPool::SlotGuard {
+  SlotGuard(SlotPool& p, ClientKey k) : pool(p), alive(p.alive_), key(k) {}
+  ~SlotGuard() {
     if (*alive) pool.release(key);
   }
-  Held(const Held&) = delete;
-  Held& operator=(const Held&) = delete;
+  SlotGuard(const SlotGuard&) = delete;
+  SlotGuard& operator=(const SlotGuard&) = delete;
 
   SlotPool& pool;
   const std::shared_ptr<bool> alive;
@@ -37,7 +37,7 @@ void SlotPool::take(ClientKey client, std::function<bool()> wanted, std::functio
 SlotPool::Slot SlotPool::occupy(ClientKey key) {
   ++used_;
   ++clients_.at(key).used;
-  return std::make_shared<const Held>(*this, key);
+  return std::make_shared<const SlotGuard>(*this, key);
 }
 
 void SlotPool::release(ClientKey key) {
@@ -62,13 +62,13 @@ void SlotPool::grant() {
     rotation_.pop_front();
     Client& client = clients_.at(key);
     client.in_rotation = false;
-    answer(key, std::move(client.requests.front()), occupy(key));
+    complete(key, std::move(client.requests.front()), occupy(key));
     client.requests.pop_front();
     enter_rotation(key);
   }
 }
 
-void SlotPool::answer(ClientKey key, Request request, Slot slot) {
+void SlotPool::complete(ClientKey key, Request request, Slot slot) {
   --waiting_;
   turns_.add(key, [granted = std::move(request.granted), held = std::move(slot)] { granted(held); });
 }
@@ -76,7 +76,7 @@ void SlotPool::answer(ClientKey key, Request request, Slot slot) {
 void SlotPool::sweep() {
   for (auto& [key, client] : clients_) {
     for (Request& request : std::exchange(client.requests, {})) {
-      request.wanted() ? client.requests.push_back(std::move(request)) : answer(key, std::move(request), nullptr);
+      request.wanted() ? client.requests.push_back(std::move(request)) : complete(key, std::move(request), nullptr);
     }
     if (client.requests.empty()) client.in_rotation = false;
   }

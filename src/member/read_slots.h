@@ -46,13 +46,13 @@ class SlotPool {
     std::deque<Request> requests;
     bool in_rotation = false;
   };
-  struct Held;
+  struct SlotGuard;
 
   Slot occupy(ClientKey key);
   void release(ClientKey key);
   void enter_rotation(ClientKey key);
   void grant();
-  void answer(ClientKey key, Request request, Slot slot);
+  void complete(ClientKey key, Request request, Slot slot);
   void sweep();
 
   Turns& turns_;

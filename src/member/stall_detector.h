@@ -14,37 +14,37 @@ inline constexpr base::Duration kStallMax = std::chrono::seconds(30);
 
 class StallDetector : public std::enable_shared_from_this<StallDetector> {
  public:
-  // `noticed` runs once, when a wait has lasted kStallMax. It may outlive its creator, so it must hold only weak pointers.
-  static std::shared_ptr<StallDetector> watch(base::Loop& loop, std::function<void()> noticed) {
-    const std::shared_ptr<StallDetector> made(new StallDetector(loop, std::move(noticed)));
-    made->look_at(loop.clock().now() + kStallMax);
-    return made;
+  // `on_stall` runs once, when a wait has lasted kStallMax. It may outlive its creator, so it must hold only weak pointers.
+  static std::shared_ptr<StallDetector> watch(base::Loop& loop, std::function<void()> on_stall) {
+    const std::shared_ptr<StallDetector> detector(new StallDetector(loop, std::move(on_stall)));
+    detector->check_at(loop.clock().now() + kStallMax);
+    return detector;
   }
   // Bracket each wait for the receiver.
-  void begin_wait() { since_ = loop_.clock().now(); }
-  void end_wait() { since_ = base::Instant::max(); }
+  void begin_wait() { waiting_since_ = loop_.clock().now(); }
+  void end_wait() { waiting_since_ = base::Instant::max(); }
   // Must be called when the transfer ends, however it ends.
   void stop() {
     loop_.cancel(timer_);
-    noticed_ = nullptr;
+    on_stall_ = nullptr;
   }
 
  private:
-  StallDetector(base::Loop& loop, std::function<void()> noticed) : loop_(loop), noticed_(std::move(noticed)) {}
-  void look_at(base::Instant when) {
-    timer_ = loop_.at(when, [self = shared_from_this()] { self->look(); });
+  StallDetector(base::Loop& loop, std::function<void()> on_stall) : loop_(loop), on_stall_(std::move(on_stall)) {}
+  void check_at(base::Instant when) {
+    timer_ = loop_.at(when, [self = shared_from_this()] { self->check(); });
   }
-  void look() {
-    if (noticed_ == nullptr) return;
+  void check() {
+    if (on_stall_ == nullptr) return;
     const base::Instant now = loop_.clock().now();
-    if (since_ == base::Instant::max()) return look_at(now + kStallMax);
-    if (now - since_ < kStallMax) return look_at(since_ + kStallMax);
-    std::exchange(noticed_, nullptr)();
+    if (waiting_since_ == base::Instant::max()) return check_at(now + kStallMax);
+    if (now - waiting_since_ < kStallMax) return check_at(waiting_since_ + kStallMax);
+    std::exchange(on_stall_, nullptr)();
   }
 
   base::Loop& loop_;
-  std::function<void()> noticed_;
-  base::Instant since_ = base::Instant::max();  // max: not waiting
+  std::function<void()> on_stall_;
+  base::Instant waiting_since_ = base::Instant::max();  // max: not waiting
   base::TimerId timer_ = base::kNoTimer;
 };
 

@@ -5,11 +5,11 @@
 
 namespace member {
 
-void Turns::add(ClientKey client, std::function<void()> piece) {
+void Turns::add(ClientKey client, std::function<void()> task) {
   std::deque<std::function<void()>>& queue = queues_[client];
   if (queue.empty()) rotation_.push_back(client);
-  queue.push_back(std::move(piece));
-  ++pieces_;
+  queue.push_back(std::move(task));
+  ++queued_;
   schedule();
 }
 
@@ -23,54 +23,54 @@ void Turns::schedule() {
 std::function<void()> Turns::take_next() {
   const auto queue = queues_.find(rotation_.front());
   rotation_.pop_front();
-  std::function<void()> piece = std::move(queue->second.front());
+  std::function<void()> task = std::move(queue->second.front());
   queue->second.pop_front();
-  --pieces_;
+  --queued_;
   if (queue->second.empty()) {
     queues_.erase(queue);
   } else {
     rotation_.push_back(queue->first);
   }
-  return piece;
+  return task;
 }
 
 void Turns::turn() {
   scheduled_ = false;
-  if (pieces_ == 0) return;
+  if (queued_ == 0) return;
   const base::Instant end = loop_.clock().now() + kTurnMax;
-  // Pieces that are added during this turn do not lengthen it.
-  size_t left = std::min(pieces_, kPiecesMax);
+  // Tasks that are added during this turn do not lengthen it.
+  size_t left = std::min(queued_, kTasksPerTurnMax);
   do {
     take_next()();
   } while (--left > 0 && loop_.clock().now() < end);
-  if (pieces_ > 0) schedule();
+  if (queued_ > 0) schedule();
 }
 
 void Turns::add_long(std::function<void()> work, std::function<bool()> wanted, std::function<void()> done, ClientKey client) {
-  resume_later(client, long_.emplace(long_.end(), std::move(work), std::move(wanted), std::move(done)));
+  resume_later(client, long_tasks_.emplace(long_tasks_.end(), std::move(work), std::move(wanted), std::move(done)));
 }
 
-void Turns::resume_later(ClientKey client, Position at) {
-  add(client, [this, client, at, generation = generation_] {
+void Turns::resume_later(ClientKey client, LongTaskIterator task_it) {
+  add(client, [this, client, task_it, generation = generation_] {
     if (generation != generation_) return;
-    if (!at->wanted()) at->fiber.cancel();
-    at->fiber.resume() ? finish(at) : resume_later(client, at);
+    if (!task_it->wanted()) task_it->fiber.cancel();
+    task_it->fiber.resume() ? finish(task_it) : resume_later(client, task_it);
   });
 }
 
-void Turns::finish(Position at) {
-  const std::function<void()> done = std::move(at->done);
-  long_.erase(at);
+void Turns::finish(LongTaskIterator task_it) {
+  const std::function<void()> done = std::move(task_it->done);
+  long_tasks_.erase(task_it);
   done();
 }
 
 void Turns::end_long() {
-  while (!long_.empty()) {
-    const Position at = long_.begin();
-    at->fiber.cancel();
-    while (!at->fiber.hurry()) {
+  while (!long_tasks_.empty()) {
+    const LongTaskIterator task_it = long_tasks_.begin();
+    task_it->fiber.cancel();
+    while (!task_it->fiber.hurry()) {
     }
-    finish(at);
+    finish(task_it);
   }
   ++generation_;  // Last, because a `done` callback may have added work, which was ended too.
 }

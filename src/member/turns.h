@@ -1,5 +1,5 @@
-// Time slicing of long reads on the core loop. Each client has a FIFO queue of short pieces, and the queues are served
-// round-robin, so a client's share does not depend on how many reads it has. Each pass of the loop runs pieces for at most
+// Time slicing of long reads on the core loop. Each client has a FIFO queue of short tasks, and the queues are served
+// round-robin, so a client's share does not depend on how many reads it has. Each pass of the loop runs tasks for at most
 // kTurnMax, which bounds the delay of other work however many reads there are. Owner: core loop.
 #pragma once
 
@@ -23,16 +23,16 @@ inline constexpr ClientKey kNoClient = 0;
 class Turns {
  public:
   static constexpr base::Duration kTurnMax = std::chrono::milliseconds(1);
-  static constexpr size_t kPiecesMax = 8;  // per turn: their output is encoded and sent afterwards
+  static constexpr size_t kTasksPerTurnMax = 8;  // per turn: their output is encoded and sent afterwards
 
   explicit Turns(base::Loop& loop) : loop_(loop), alive_(std::make_shared<bool>(true)) {}
   ~Turns() { *alive_ = false; }
   Turns(const Turns&) = delete;
   Turns& operator=(const Turns&) = delete;
 
-  // Runs `piece`, which is short, in one of the next turns.
-  void add(ClientKey client, std::function<void()> piece);
-  void add(std::function<void()> piece) { add(kNoClient, std::move(piece)); }
+  // Runs `task`, which is short, in one of the next turns.
+  void add(ClientKey client, std::function<void()> task);
+  void add(std::function<void()> task) { add(kNoClient, std::move(task)); }
 
   // Runs `work` on a fiber, which yields at base::Fiber::worked(). `wanted` is checked before each slice; once it returns
   // false, the fiber is cancelled. `done` runs afterwards, outside the fiber.
@@ -42,27 +42,27 @@ class Turns {
   void end_long();
 
  private:
-  struct Long {
-    Long(std::function<void()> work, std::function<bool()> w, std::function<void()> d)
+  struct LongTask {
+    LongTask(std::function<void()> work, std::function<bool()> w, std::function<void()> d)
         : fiber(std::move(work)), wanted(std::move(w)), done(std::move(d)) {}
     base::Fiber fiber;
     std::function<bool()> wanted;
     std::function<void()> done;
   };
-  using Position = std::list<Long>::iterator;
+  using LongTaskIterator = std::list<LongTask>::iterator;
   void schedule();
   void turn();
   std::function<void()> take_next();
-  void resume_later(ClientKey client, Position at);
-  void finish(Position at);
+  void resume_later(ClientKey client, LongTaskIterator task_it);
+  void finish(LongTaskIterator task_it);
 
   base::Loop& loop_;
   const std::shared_ptr<bool> alive_;
   std::map<ClientKey, std::deque<std::function<void()>>> queues_;  // none is empty
   std::deque<ClientKey> rotation_;                                 // the keys of queues_, in the order of service
-  size_t pieces_ = 0;
-  std::list<Long> long_;
-  uint64_t generation_ = 0;  // of long_: invalidates the queued pieces of work that end_long() ended
+  size_t queued_ = 0;
+  std::list<LongTask> long_tasks_;
+  uint64_t generation_ = 0;  // of long_tasks_: invalidates the queued slices of work that end_long() ended
   bool scheduled_ = false;
 };
 

@@ -66,8 +66,8 @@ Status Access::recover(base::Index applied) {
 base::Result<std::unique_ptr<auth::Image>> Access::restart(std::unique_ptr<auth::Image> image, base::Index index) {
   const bool was_enabled = enabled();
   std::unique_ptr<auth::Image> old = store_.restart(std::move(image));
-  if (Status known = tokens_.on_snapshot(was_enabled, index); !known.ok()) return known;
-  changed();
+  if (Status status = tokens_.on_snapshot(was_enabled, index); !status.ok()) return status;
+  schedule_rechecks();
   return old;
 }
 
@@ -87,13 +87,13 @@ std::optional<Status> Access::identify(const rpc::CallContext& context, Identity
   if (!enabled()) return Status();
   const std::string_view token = token_of(context);
   if (token.data() != nullptr) {
-    std::optional<Status> known = tokens_.find(token, who);
-    if (known && !known->ok()) base::log::warn("invalid auth token", {{"token-fingerprint", fingerprint(token)}});
-    return known;
+    std::optional<Status> status = tokens_.find(token, who);
+    if (status && !status->ok()) base::log::warn("invalid auth token", {{"token-fingerprint", fingerprint(token)}});
+    return status;
   }
-  const bool by_name = host_.config.client_tls.client_cert_auth && !context.tls_common_name.empty() &&
-                       (context.metadata == nullptr || context.metadata->find(kGatewayField).data() == nullptr);
-  if (!by_name) return Status();
+  const bool by_certificate = host_.config.client_tls.client_cert_auth && !context.tls_common_name.empty() &&
+                              (context.metadata == nullptr || context.metadata->find(kGatewayField).data() == nullptr);
+  if (!by_certificate) return Status();
   // As in etcd, a certificate without a name is a login without permissions. It gets `permission denied`, which
   // `etcdctl endpoint health` accepts. An invalid name must not get into an entry, where it would stop Go members.
   if (context.tls_common_name == rpc::kUnnamedCertificate) {
@@ -124,94 +124,94 @@ Status Access::refresh(Caller& caller) {
     }
   }
   // Auth was enabled after the call began, or the user's credentials have changed.
-  Identity again;
-  const std::optional<Status> known = identify(*caller.context, &again);
-  if (!known) return who.revision == 0 ? auth::errors::bad_token() : auth::errors::old_revision();
-  if (known->ok()) who = std::move(again);
-  return *known;
+  Identity current;
+  const std::optional<Status> status = identify(*caller.context, &current);
+  if (!status) return who.revision == 0 ? auth::errors::bad_token() : auth::errors::old_revision();
+  if (status->ok()) who = std::move(current);
+  return *status;
 }
 
 Status Access::check_login(Caller& caller) {
-  if (Status known = refresh(caller); !known.ok()) return known;
+  if (Status status = refresh(caller); !status.ok()) return status;
   return store_.check_login(caller.who);
 }
 
 Status Access::check_token(const Caller& caller) const {
   constexpr int64_t kNsPerSecond = 1'000'000'000;
-  const bool over = enabled() && host_.environment.loop.clock().unix_ns() / kNsPerSecond >= caller.who.ends_s;
-  return over ? auth::errors::bad_token() : Status();
+  const bool expired = enabled() && host_.environment.loop.clock().unix_ns() / kNsPerSecond >= caller.who.ends_s;
+  return expired ? auth::errors::bad_token() : Status();
 }
 
 Status Access::check_admin(Caller& caller) {
-  if (Status known = refresh(caller); !known.ok()) return known;
+  if (Status status = refresh(caller); !status.ok()) return status;
   return store_.check_admin(caller.who);
 }
 
 Status Access::check_keys(Caller& caller, Right right, const auth::KeyRange& range) {
   if (!enabled()) return {};
   if (caller.who.revision != store_.revision()) {
-    if (Status known = refresh(caller); !known.ok()) return known;
+    if (Status status = refresh(caller); !status.ok()) return status;
   }
   return store_.check_keys(caller.who, right, range);
 }
 
 base::Result<std::optional<auth::KeyRanges::Part>> Access::readable_from(Caller& caller, std::string_view key) {
-  if (Status known = refresh(caller); !known.ok()) return known;
+  if (Status status = refresh(caller); !status.ok()) return status;
   return store_.readable_from(caller.who, key);
 }
 
 Status Access::check_request(Caller& caller, Op op, std::string_view body) {
   if (!enabled()) return {};
-  if (Status known = refresh(caller); !known.ok()) return known;
+  if (Status status = refresh(caller); !status.ok()) return status;
   return auth::check_request(store_, caller.who, op, body, host_.lease_keys);
 }
 
-Outcome Access::answer(Caller& caller, Op question, std::string_view body) {
-  if (question != Op::kAuthStatus) {
-    if (Status known = refresh(caller); !known.ok()) return {known, 0, {}};
+Outcome Access::answer(Caller& caller, Op op, std::string_view body) {
+  if (op != Op::kAuthStatus) {
+    if (Status status = refresh(caller); !status.ok()) return {status, 0, {}};
   }
-  base::Result<std::string> fields = store_.apply(caller.who, question, body);
+  base::Result<std::string> fields = store_.apply(caller.who, op, body);
   if (!fields.ok()) return {fields.status(), 0, {}};
   return {Status(), host_.current_revision(), std::move(*fields)};
 }
 
-bool Access::reaches_all(const Identity& who, Right right) const {
+bool Access::has_right_on_all_keys(const Identity& who, Right right) const {
   static constexpr std::string_view kZero("\0", 1);
   return store_.check_keys(who, right, {kZero, kZero}).ok();
 }
 
 Status Access::check_lease(Caller& caller, Right right, base::LeaseId lease) {
   if (!enabled()) return {};
-  if (Status known = check_login(caller); !known.ok()) return known;
-  if (reaches_all(caller.who, right)) return {};
+  if (Status status = check_login(caller); !status.ok()) return status;
+  if (has_right_on_all_keys(caller.who, right)) return {};
   return auth::check_lease(store_, caller.who, right, lease, host_.lease_keys);
 }
 
 void Access::when_admin(std::shared_ptr<Caller> caller, std::function<void(const Status&)> done) {
   if (!enabled()) return done(Status());
   // A caller that is refused locally does not wait for a barrier.
-  if (Status here = check_admin(*caller); !here.ok() || host_.consensus.leader() == base::kNoNode) return done(here);
+  if (Status local = check_admin(*caller); !local.ok() || host_.consensus.leader() == base::kNoNode) return done(local);
   host_.consensus.linearizable_barrier([this, caller = std::move(caller), done = std::move(done)](const Status& read) {
-    const bool alone = !read.ok() && !host_.is_stopping() && host_.consensus.leader() == base::kNoNode;
-    done(read.ok() || alone ? check_admin(*caller) : read);
+    const bool leaderless = !read.ok() && !host_.is_stopping() && host_.consensus.leader() == base::kNoNode;
+    done(read.ok() || leaderless ? check_admin(*caller) : read);
   });
 }
 
 void Access::when_admin(const rpc::CallContext& context, std::function<void(const Status&)> done) {
   if (!enabled()) return done(Status());
-  auto go_on = [this, &context, done = std::move(done)](Who who) {
+  auto on_identified = [this, &context, done = std::move(done)](Who who) {
     if (!who.ok()) return done(who.status());
     when_admin(std::make_shared<Caller>(Caller{&context, std::move(*who)}), done);
   };
   Identity who;
-  const std::optional<Status> known = identify(context, &who);
-  if (!known) return identify_later(context, std::move(go_on));
-  go_on(known->ok() ? Who(std::move(who)) : Who(*known));
+  const std::optional<Status> status = identify(context, &who);
+  if (!status) return identify_later(context, std::move(on_identified));
+  on_identified(status->ok() ? Who(std::move(who)) : Who(*status));
 }
 
 void Access::token_for_members(const Caller& caller, std::function<void(const base::Result<std::string>&)> done) {
-  const std::string_view brought = token_of(*caller.context);
-  if (!enabled() || !brought.empty()) return done(std::string(brought));
+  const std::string_view own_token = token_of(*caller.context);
+  if (!enabled() || !own_token.empty()) return done(std::string(own_token));
   tokens_.issue(caller.who.user, [done = std::move(done)](const Outcome& issued) {
     etcdserverpb::AuthenticateResponse response;
     if (!issued.status.ok()) return done(issued.status);
@@ -222,12 +222,12 @@ void Access::token_for_members(const Caller& caller, std::function<void(const ba
 
 // --- open streams ---
 
-Access::Attention Access::on_change(Look look) {
-  rechecks_.emplace(++last_recheck_id_, std::move(look));
+Access::Attention Access::on_change(Recheck recheck) {
+  rechecks_.emplace(++last_recheck_id_, std::move(recheck));
   return Attention(*this, last_recheck_id_);
 }
 
-void Access::changed() {
+void Access::schedule_rechecks() {
   ++changes_;
   const bool idle = rechecks_left_ == 0;
   rechecks_left_ = rechecks_.size();
@@ -243,8 +243,8 @@ void Access::run_rechecks() {
     if (next == rechecks_.end()) next = rechecks_.begin();
     --rechecks_left_;
     rechecked_id_ = next->first;
-    const Look look = next->second;  // a copy, because it may unregister itself
-    checks += 1 + look();
+    const Recheck recheck = next->second;  // a copy, because it may unregister itself
+    checks += 1 + recheck();
   }
   if (rechecks_left_ > 0) host_.environment.loop.post([this] { run_rechecks(); });
 }
@@ -272,11 +272,11 @@ Outcome Access::apply(base::Index index, const wire::InternalRequest& request) {
   }
   if (enabled() && !was_enabled) tokens_.on_enable(index);
   if (!enabled() && was_enabled) tokens_.on_disable();
-  if (enabled() != was_enabled || store_.revision() != revision) changed();
+  if (enabled() != was_enabled || store_.revision() != revision) schedule_rechecks();
   return {Status(), host_.current_revision(), std::move(*answer)};
 }
 
-std::optional<Identity> Access::renewed(const wire::RequestHeader& header) const {
+std::optional<Identity> Access::identity_for_retry(const wire::RequestHeader& header) const {
   if (!enabled() || header.auth_revision == 0) return std::nullopt;
   const std::optional<auth::Store::Credentials> credentials = store_.credentials(header.username);
   if (!credentials || credentials->since > header.auth_revision) return std::nullopt;

@@ -84,7 +84,7 @@ class Access {
   // Checks everything that a request of type `op` reads and writes.
   base::Status check_request(Caller& caller, wire::Op op, std::string_view body);
   // Answers kAuthStatus and the user and role queries, as a log entry would be answered.
-  Outcome answer(Caller& caller, wire::Op question, std::string_view body);
+  Outcome answer(Caller& caller, wire::Op op, std::string_view body);
   // Requires `right` on every key of the lease. O(keys) unless the caller has it on all keys.
   base::Status check_lease(Caller& caller, auth::Right right, base::LeaseId lease);
   // Checks for the root role after a read barrier, because a lagging member may have missed its revocation. Without a leader
@@ -98,7 +98,7 @@ class Access {
   uint64_t changes() const { return changes_; }
   // on_change() runs its callback soon after each such change, while the returned handle lives. The callback returns how many
   // checks it made.
-  using Look = std::function<size_t()>;
+  using Recheck = std::function<size_t()>;
   class Attention {
    public:
     Attention() = default;
@@ -117,7 +117,7 @@ class Access {
     Access* access_ = nullptr;
     uint64_t id_ = 0;
   };
-  [[nodiscard]] Attention on_change(Look look);
+  [[nodiscard]] Attention on_change(Recheck recheck);
 
   // --- log entries ---
   // Checks the key and lease permissions of the user in the entry's header.
@@ -125,13 +125,13 @@ class Access {
   // REQUIRES: auth::Store::owns(request.op).
   Outcome apply(base::Index index, const wire::InternalRequest& request);
   // If the auth store changed between proposal and apply without affecting the entry's user, returns the identity for a retry.
-  std::optional<auth::Identity> renewed(const wire::RequestHeader& header) const;
+  std::optional<auth::Identity> identity_for_retry(const wire::RequestHeader& header) const;
 
  private:
   base::Status refresh(Caller& caller);
-  void changed();
+  void schedule_rechecks();
   void run_rechecks();
-  bool reaches_all(const auth::Identity& who, auth::Right right) const;
+  bool has_right_on_all_keys(const auth::Identity& who, auth::Right right) const;
 
   const AccessHost host_;
   SideWork side_work_;
@@ -139,8 +139,8 @@ class Access {
   auth::Store store_;
   Tokens tokens_;
   uint64_t changes_ = 0;
-  std::map<uint64_t, Look> rechecks_;
-  uint64_t last_recheck_id_ = 0;  // id
+  std::map<uint64_t, Recheck> rechecks_;
+  uint64_t last_recheck_id_ = 0;  // the newest id in rechecks_
   uint64_t rechecked_id_ = 0;     // id of the last one that ran
   size_t rechecks_left_ = 0;      // until all have run since the last change
 };

@@ -48,21 +48,21 @@ Result<std::string> Logins::hash_now(std::string_view password) {
 }
 
 void Logins::hash(std::string password, std::function<void(Result<std::string>)> done) {
-  if (Status good = auth::check_password(password); !good.ok()) return done(good);
+  if (Status valid = auth::check_password(password); !valid.ok()) return done(valid);
   auto hashed = std::make_shared<Result<std::string>>(std::string());
   side_work_.run(
       SideWork::Kind::kLong, {}, host_.environment.loop.clock().now() + host_.consensus.request_timeout(),
       [hashed, password = std::move(password), cost = cost_, salt = new_salt()] {
         *hashed = auth::hash_password(password, cost, salt);
       },
-      [hashed, done = std::move(done)](const Status& ran) {
-        if (!ran.ok()) return done(ran);
+      [hashed, done = std::move(done)](const Status& status) {
+        if (!status.ok()) return done(status);
         if (!hashed->ok()) return done(hashed->status());
         done(base::base64_encode(**hashed));
       });
 }
 
-// --- logins -----------------------------------------------------------------------------------------------------------------
+// --- logins ---
 
 void Logins::log_in(std::string user, std::string password, std::string_view peer, Done done) {
   auto login = std::make_shared<Login>(Login{std::move(user), std::move(password), std::string(peer), std::move(done)});
@@ -85,28 +85,28 @@ void Logins::check(const LoginPtr& login) {
 void Logins::compare(const LoginPtr& login, std::string hashed) {
   if (waiting_ >= kWaitingMax) return login->done({errors::too_many_requests(), 0, {}});
   const std::string key = auth::mac(secret_, {login->user, login->password, hashed});
-  std::vector<LoginPtr>& same = comparing_[key];
-  same.push_back(login);
+  std::vector<LoginPtr>& identical = comparing_[key];
+  identical.push_back(login);
   ++waiting_;
-  if (same.size() > 1) return;
+  if (identical.size() > 1) return;
   auto matches = std::make_shared<bool>(false);
   side_work_.run(
       SideWork::Kind::kLong, login->peer, host_.environment.loop.clock().now() + host_.consensus.request_timeout(),
       [matches, password = login->password, hashed, cost = cost_] { *matches = auth::matches(password, hashed, cost); },
-      [this, key, hashed, matches](const Status& ran) {
-        compared(key, hashed, ran.ok() ? Result<bool>(*matches) : Result<bool>(ran));
+      [this, key, hashed, matches](const Status& status) {
+        on_compared(key, hashed, status.ok() ? Result<bool>(*matches) : Result<bool>(status));
       });
 }
 
-void Logins::compared(const std::string& key, const std::string& hashed, const Result<bool>& same) {
+void Logins::on_compared(const std::string& key, const std::string& hashed, const Result<bool>& matched) {
   const auto found = comparing_.find(key);
-  const std::vector<LoginPtr> all = std::move(found->second);
+  const std::vector<LoginPtr> logins = std::move(found->second);
   comparing_.erase(found);
-  waiting_ -= all.size();
-  for (const LoginPtr& login : all) {
-    if (!same.ok()) {
-      login->done({same.status(), 0, {}});
-    } else if (!*same) {
+  waiting_ -= logins.size();
+  for (const LoginPtr& login : logins) {
+    if (!matched.ok()) {
+      login->done({matched.status(), 0, {}});
+    } else if (!*matched) {
       if (!hashed.empty()) base::log::info("invalid password", {{"user-name", login->user}});
       refuse(login, auth::errors::login_failed());
     } else {
@@ -118,9 +118,9 @@ void Logins::compared(const std::string& key, const std::string& hashed, const R
 
 void Logins::issue(const LoginPtr& login, std::string hashed) {
   tokens_.issue(login->user, [this, login, hashed = std::move(hashed)](Outcome outcome) {
-    const std::optional<auth::Store::Credentials> now = store_.credentials(login->user);
+    const std::optional<auth::Store::Credentials> current = store_.credentials(login->user);
     // The password changed meanwhile, and the token would be valid for the new one.
-    if (outcome.status.ok() && (!now || now->password != hashed)) return check(login);
+    if (outcome.status.ok() && (!current || current->password != hashed)) return check(login);
     login->done(std::move(outcome));
   });
 }

@@ -45,7 +45,7 @@ class Logins {
   using LoginPtr = std::shared_ptr<Login>;
   void check(const LoginPtr& login);
   void compare(const LoginPtr& login, std::string hashed);
-  void compared(const std::string& key, const std::string& hashed, const base::Result<bool>& same);
+  void on_compared(const std::string& key, const std::string& hashed, const base::Result<bool>& matched);
   void issue(const LoginPtr& login, std::string hashed);
   void refuse(const LoginPtr& login, const base::Status& why) const;
   std::string new_salt();

@@ -20,34 +20,34 @@ void SideWork::run(Kind kind, std::string_view peer, base::Instant deadline, std
   const std::string_view address = peer.substr(0, peer.rfind(':'));
   if (!queue.has_room(address)) return done(errors::too_many_requests());
   queue.add(address, {deadline, std::move(work), std::move(done)});
-  start_some();
+  start_queued();
 }
 
 bool SideWork::Queue::has_room(std::string_view source) const {
   if (size >= kWaitingMax) return false;
-  const auto found = of_source.find(source);
-  return found == of_source.end() || found->second.size() < kOfOneSourceMax;
+  const auto found = by_source.find(source);
+  return found == by_source.end() || found->second.size() < kOfOneSourceMax;
 }
 
 void SideWork::Queue::add(std::string_view source, Job job) {
-  auto found = of_source.find(source);
-  if (found == of_source.end()) found = of_source.emplace(source, std::deque<Job>()).first;
+  auto found = by_source.find(source);
+  if (found == by_source.end()) found = by_source.emplace(source, std::deque<Job>()).first;
   found->second.push_back(std::move(job));
   ++size;
 }
 
 SideWork::Job SideWork::Queue::take() {
-  auto next = of_source.upper_bound(last);
-  if (next == of_source.end()) next = of_source.begin();
-  last = next->first;
+  auto next = by_source.upper_bound(last_source);
+  if (next == by_source.end()) next = by_source.begin();
+  last_source = next->first;
   Job job = std::move(next->second.front());
   next->second.pop_front();
-  if (next->second.empty()) of_source.erase(next);
+  if (next->second.empty()) by_source.erase(next);
   --size;
   return job;
 }
 
-void SideWork::start_some() {
+void SideWork::start_queued() {
   while (!free_.empty() && short_.size > 0) start(Kind::kShort);
   while (!free_.empty() && long_.size > 0 && long_running_ < long_max_) start(Kind::kLong);
 }
@@ -59,22 +59,22 @@ void SideWork::start(Kind kind) {
   workers_[worker]->submit(std::move(job.work), [this, kind, worker, done = std::move(job.done)] {
     free_.insert(worker);
     if (kind == Kind::kLong) --long_running_;
-    if (!stopped_) start_some();
+    if (!stopped_) start_queued();
     done(stopped_ ? errors::stopped() : base::Status());
   });
 }
 
 // A callback may queue a new job at once.
 void SideWork::fail(Queue& queue, base::Instant until, const base::Status& why) {
-  std::vector<Done> over;
-  for (auto source = queue.of_source.begin(); source != queue.of_source.end();) {
+  std::vector<Done> callbacks;
+  for (auto source = queue.by_source.begin(); source != queue.by_source.end();) {
     std::deque<Job>& jobs = source->second;
     for (; !jobs.empty() && jobs.front().deadline <= until; jobs.pop_front(), --queue.size) {
-      over.push_back(std::move(jobs.front().done));
+      callbacks.push_back(std::move(jobs.front().done));
     }
-    source = jobs.empty() ? queue.of_source.erase(source) : std::next(source);
+    source = jobs.empty() ? queue.by_source.erase(source) : std::next(source);
   }
-  for (const Done& done : over) done(why);
+  for (const Done& done : callbacks) done(why);
 }
 
 void SideWork::expire(base::Instant now) {

@@ -46,14 +46,14 @@ class SideWork {
     Done done;
   };
   struct Queue {
-    std::map<std::string, std::deque<Job>, std::less<>> of_source;  // none is empty
-    std::string last;                                               // the source that was served last
+    std::map<std::string, std::deque<Job>, std::less<>> by_source;  // none is empty
+    std::string last_source;                                        // the source that was served last
     size_t size = 0;
     bool has_room(std::string_view source) const;
     void add(std::string_view source, Job job);
     Job take();  // REQUIRES: size > 0
   };
-  void start_some();
+  void start_queued();
   void start(Kind kind);
   static void fail(Queue& queue, base::Instant until, const base::Status& why);
 

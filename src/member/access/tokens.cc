@@ -29,19 +29,19 @@ Result<Index> read_enabled_at(const storage::Backend& backend) {
   return Index(row->has_value() && (*row)->size() == sizeof(uint64_t) ? base::load_be64((*row)->data()) : 0);
 }
 
-Outcome answer_token(const AccessHost& host, const std::string& token) {
+Outcome token_outcome(const AccessHost& host, const std::string& token) {
   etcdserverpb::AuthenticateResponse response;
   response.set_token(token);
   return {Status(), host.current_revision(), response.SerializeAsString()};
 }
 
-std::chrono::seconds simple_life(const cluster::Config& config) {
+std::chrono::seconds simple_token_ttl(const cluster::Config& config) {
   return std::chrono::seconds(std::min<uint64_t>(config.auth_token_ttl_s, uint64_t{1} << 30));
 }
 
-class Issue final : public Waiter {
+class IssueWaiter final : public Waiter {
  public:
-  explicit Issue(std::function<void(Outcome)> done) : done_(std::move(done)) {}
+  explicit IssueWaiter(std::function<void(Outcome)> done) : done_(std::move(done)) {}
   void done(Outcome outcome) override { done_(std::move(outcome)); }
 
  private:
@@ -51,9 +51,9 @@ class Issue final : public Waiter {
 }  // namespace
 
 Tokens::Tokens(const AccessHost& host, const auth::Store& store, SideWork& side_work)
-    : host_(host), store_(store), side_work_(side_work), simple_(store, host.cluster_id, simple_life(host.config)) {}
+    : host_(host), store_(store), side_work_(side_work), simple_(store, host.cluster_id, simple_token_ttl(host.config)) {}
 
-base::Duration Tokens::life() const { return kind_ == Kind::kJwt ? jwt_options_.ttl : simple_life(host_.config); }
+base::Duration Tokens::life() const { return kind_ == Kind::kJwt ? jwt_options_.ttl : simple_token_ttl(host_.config); }
 
 Result<Tokens::Keys> Tokens::read_keys(const auth::JwtOptions& options) {
   Keys keys;
@@ -100,7 +100,7 @@ Status Tokens::on_recover(Index applied) {
   return {};
 }
 
-void Tokens::enabled_at(Index index) {
+void Tokens::set_enabled_at(Index index) {
   oldest_revision_ = store_.revision();
   simple_.set_enabled_at(index);
 }
@@ -109,7 +109,7 @@ void Tokens::on_enable(Index index) {
   std::string row;
   base::append_be64(row, index.value());
   storage::put_row(host_.backend, storage::Bucket::kMeta, kEnabledAtRow, row);
-  enabled_at(index);
+  set_enabled_at(index);
 }
 
 // Auth may have been disabled and enabled again in the entries that this member missed.
@@ -119,9 +119,9 @@ Status Tokens::on_snapshot(bool was_enabled, Index index) {
   if (!store_.enabled()) {
     simple_.clear();
   } else if (*stored > Index(0) && *stored != simple_.enabled_at()) {
-    enabled_at(*stored);
+    set_enabled_at(*stored);
   } else if (*stored == Index(0) && !was_enabled) {  // A Go member sent the snapshot.
-    enabled_at(index);
+    set_enabled_at(index);
   }
   return {};
 }
@@ -143,19 +143,19 @@ void Tokens::reload_keys() {
   reloading_keys_ = true;
   side_work_.run(
       SideWork::Kind::kShort, {}, deadline(),
-      [reload, options = jwt_options_, known = keys_] {
+      [reload, options = jwt_options_, current = keys_] {
         Result<Keys> keys = read_keys(options);
         reload->status = keys.status();
-        if (!keys.ok() || *keys == known) return;
+        if (!keys.ok() || *keys == current) return;
         Result<std::shared_ptr<const auth::Jwt>> jwt = auth::Jwt::make(options, keys->public_key, keys->private_key);
         reload->status = jwt.status();
         if (!jwt.ok()) return;
         reload->keys = std::move(*keys);
         reload->jwt = std::move(*jwt);
       },
-      [this, reload](const Status& ran) {
+      [this, reload](const Status& job_status) {
         reloading_keys_ = false;
-        if (!ran.ok()) return;
+        if (!job_status.ok()) return;
         if (!reload->status.ok()) {
           return base::log::warn("failed to reload the JWT keys; the previous keys stay in use", {{"error", reload->status}});
         }
@@ -163,7 +163,7 @@ void Tokens::reload_keys() {
         base::log::info("reloaded the JWT keys");
         jwt_ = reload->jwt;
         keys_ = std::move(reload->keys);
-        remembered_.clear();
+        jwt_cache_.clear();
       });
 }
 
@@ -179,14 +179,14 @@ base::Instant Tokens::deadline() const { return host_.environment.loop.clock().n
 std::optional<Status> Tokens::find(std::string_view token, auth::Identity* who) {
   if (kind_ == Kind::kNone) return auth::errors::bad_token();
   if (kind_ == Kind::kJwt) {
-    const auto known = remembered_.find(token);
-    if (known == remembered_.end()) return std::nullopt;
-    if (time_.unix_s < known->second.expires_s) {
-      Who found = find_claims(known->second);
+    const auto cached = jwt_cache_.find(token);
+    if (cached == jwt_cache_.end()) return std::nullopt;
+    if (time_.unix_s < cached->second.expires_s) {
+      Who found = identity_from_claims(cached->second);
       if (found.ok()) *who = std::move(*found);
       return found.status();
     }
-    remembered_.erase(known);
+    jwt_cache_.erase(cached);
     return auth::errors::bad_token();
   }
   if (const std::string* user = simple_.find_again(token, time_.now)) {
@@ -203,7 +203,7 @@ std::optional<Status> Tokens::find(std::string_view token, auth::Identity* who) 
 }
 
 // etcd refuses a JWT once any user or role has changed. Here it is valid until its own user changes.
-Tokens::Who Tokens::find_claims(const auth::JwtClaims& claims) const {
+Tokens::Who Tokens::identity_from_claims(const auth::JwtClaims& claims) const {
   const std::optional<auth::Store::Credentials> credentials = store_.credentials(claims.user);
   if (!credentials) return auth::errors::bad_token();
   if (claims.revision < credentials->since) return auth::errors::old_revision();
@@ -216,8 +216,8 @@ void Tokens::find_later(std::string token, std::string_view peer, std::function<
     // If the token is real, its entry is committed, and the barrier waits until it is applied.
     return host_.consensus.linearizable_barrier([this, token = std::move(token), done = std::move(done)](const Status& read) {
       auth::Identity who;
-      const Status known = read.ok() ? find(token, &who).value_or(auth::errors::bad_token()) : read;
-      done(known.ok() ? Who(std::move(who)) : Who(known));
+      const Status status = read.ok() ? find(token, &who).value_or(auth::errors::bad_token()) : read;
+      done(status.ok() ? Who(std::move(who)) : Who(status));
     });
   }
   auto claims = std::make_shared<Result<auth::JwtClaims>>(auth::errors::bad_token());
@@ -225,17 +225,17 @@ void Tokens::find_later(std::string token, std::string_view peer, std::function<
   side_work_.run(
       SideWork::Kind::kShort, peer, deadline(),
       [claims, text, jwt = jwt_, unix_s = time().unix_s] { *claims = jwt->read(*text, unix_s); },
-      [this, claims, text, jwt = jwt_, done = std::move(done)](const Status& ran) {
-        if (!ran.ok()) return done(ran);
+      [this, claims, text, jwt = jwt_, done = std::move(done)](const Status& job_status) {
+        if (!job_status.ok()) return done(job_status);
         if (!claims->ok()) {
           base::log::debug("rejected a JWT", {{"error", claims->status()}});
           return done(auth::errors::bad_token());
         }
         if (jwt == jwt_) {
-          if (remembered_.size() >= kRememberedMax) remembered_.erase(remembered_.begin());
-          remembered_.insert_or_assign(*text, **claims);
+          if (jwt_cache_.size() >= kCachedJwtsMax) jwt_cache_.erase(jwt_cache_.begin());
+          jwt_cache_.insert_or_assign(*text, **claims);
         }
-        done(find_claims(**claims));
+        done(identity_from_claims(**claims));
       });
 }
 
@@ -247,22 +247,23 @@ void Tokens::issue(const std::string& user, std::function<void(Outcome)> done) {
     etcdserverpb::InternalAuthenticateRequest request;
     request.set_name(user);
     request.set_simple_token(simple_.letters(user, time().unix_s));
-    return host_.propose_own(wire::Op::kAuthenticate, request.SerializeAsString(), std::make_unique<Issue>(std::move(done)));
+    return host_.propose_own(wire::Op::kAuthenticate, request.SerializeAsString(),
+                             std::make_unique<IssueWaiter>(std::move(done)));
   }
   const std::chrono::seconds ttl = std::chrono::duration_cast<std::chrono::seconds>(jwt_options_.ttl);
   const auth::JwtClaims claims{user, store_.revision(), time().unix_s + ttl.count()};
   auto token = std::make_shared<Result<std::string>>(std::string());
   side_work_.run(
       SideWork::Kind::kShort, {}, deadline(), [claims, token, jwt = jwt_] { *token = jwt->sign(claims); },
-      [this, token, done = std::move(done)](const Status& ran) {
-        const Status failed = ran.ok() ? token->status() : ran;
-        if (!failed.ok()) return done({failed, 0, {}});
-        done(answer_token(host_, **token));
+      [this, token, done = std::move(done)](const Status& job_status) {
+        const Status result = job_status.ok() ? token->status() : job_status;
+        if (!result.ok()) return done({result, 0, {}});
+        done(token_outcome(host_, **token));
       });
 }
 
-std::string Tokens::on_login(std::string_view user, std::string_view letters, Index index) {
-  return kind_ == Kind::kSimple ? simple_.issue(user, letters, index, time()) : std::string();
+std::string Tokens::on_login(std::string_view user, std::string_view token_prefix, Index index) {
+  return kind_ == Kind::kSimple ? simple_.issue(user, token_prefix, index, time()) : std::string();
 }
 
 }  // namespace member

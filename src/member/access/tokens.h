@@ -22,7 +22,7 @@ class SideWork;
 
 class Tokens {
  public:
-  static constexpr size_t kRememberedMax = 20'000;  // cached JWTs, up to 8 KiB each
+  static constexpr size_t kCachedJwtsMax = 20'000;  // up to 8 KiB each
   static constexpr base::Duration kKeyReloadInterval = std::chrono::seconds(5);
 
   using Who = base::Result<auth::Identity>;
@@ -53,7 +53,7 @@ class Tokens {
   void on_enable(base::Index index);
   void on_disable() { simple_.clear(); }
   // The token that an `authenticate` entry issues; empty unless tokens are simple.
-  std::string on_login(std::string_view user, std::string_view letters, base::Index index);
+  std::string on_login(std::string_view user, std::string_view token_prefix, base::Index index);
 
  private:
   enum class Kind : uint8_t { kNone, kSimple, kJwt };
@@ -62,8 +62,8 @@ class Tokens {
     bool operator==(const Keys&) const = default;
   };
   static base::Result<Keys> read_keys(const auth::JwtOptions& options);
-  Who find_claims(const auth::JwtClaims& claims) const;
-  void enabled_at(base::Index index);
+  Who identity_from_claims(const auth::JwtClaims& claims) const;
+  void set_enabled_at(base::Index index);
   void reload_keys();
   auth::SimpleTokens::Time time() const;
   base::Instant deadline() const;
@@ -80,7 +80,7 @@ class Tokens {
   uint64_t oldest_revision_ = 0;  // at startup or when auth was enabled; older JWTs are refused
   bool reloading_keys_ = false;
   base::Instant reload_keys_at_{};
-  auth::TextMap<auth::JwtClaims> remembered_;
+  auth::TextMap<auth::JwtClaims> jwt_cache_;
 };
 
 }  // namespace member

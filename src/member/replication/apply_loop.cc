@@ -48,7 +48,7 @@ void ApplyLoop::run_fiber() {
   }
 }
 
-// False: a failpoint holds up the next entry.
+// False: a failpoint delays the next entry.
 bool ApplyLoop::apply_batch() {
   const base::Clock& clock = loop_.clock();
   const base::Instant end = clock.now() + kApplyTurn;

@@ -52,7 +52,7 @@ class ApplyLoop {
   base::Index index() const { return index_; }
   base::Term term() const { return term_; }
   // A failpoint is delaying the next entry.
-  bool held_up() const { return before_entry_.closed() || before_conf_change_.closed(); }
+  bool paused_by_failpoint() const { return before_entry_.closed() || before_conf_change_.closed(); }
 
  private:
   struct Request {

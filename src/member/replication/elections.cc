@@ -25,7 +25,7 @@ void Elections::start(bool founding) {
   if (!config_.initial_election_tick_advance) return;
   const base::Instant deadline = environment_.loop.clock().now() + kFastStartWait;
   fast_start(deadline);
-  if (founding) elect_first(deadline, std::nullopt);
+  if (founding) start_first_election(deadline, std::nullopt);
 }
 
 // etcd's tick advance: a member that is connected to a peer need not wait a whole election timeout for a leader.
@@ -47,24 +47,24 @@ void Elections::fast_start(base::Instant deadline) {
 
 // A new cluster has no leader to wait for. A member campaigns as soon as it is connected to a quorum. Lower ids go first, so
 // that the votes are not split.
-void Elections::elect_first(base::Instant deadline, std::optional<base::Instant> quorum_since) {
+void Elections::start_first_election(base::Instant deadline, std::optional<base::Instant> quorum_since) {
   const base::Instant now = environment_.loop.clock().now();
   const std::vector<NodeId>& voters = owner_.conf_state().voters;
   const bool alone = voters.size() == 1 && voters[0] == self_;  // The driver campaigns at once in that case.
   if (owner_.leader() != base::kNoNode || alone || now >= deadline || owner_.stopping()) return;
-  const auto before_us = std::count_if(voters.begin(), voters.end(), [this](NodeId voter) { return voter < self_; });
+  const auto lower_ids = std::count_if(voters.begin(), voters.end(), [this](NodeId voter) { return voter < self_; });
   base::Duration wait = kFirstElectionPoll;
   if (voters.empty() || environment_.peers->active_peers() + 1 <= voters.size() / 2) {
     quorum_since.reset();
   } else if (!quorum_since) {
-    quorum_since = now + before_us * kFirstElectionStep;
+    quorum_since = now + lower_ids * kFirstElectionStagger;
   }
   if (quorum_since && now >= *quorum_since) {
     raft_.campaign();
     owner_.wake();
-    wait = kFirstElectionRetry + before_us * kFirstElectionStep;
+    wait = kFirstElectionRetry + lower_ids * kFirstElectionStagger;
   }
-  environment_.loop.after(wait, [this, deadline, quorum_since] { elect_first(deadline, quorum_since); });
+  environment_.loop.after(wait, [this, deadline, quorum_since] { start_first_election(deadline, quorum_since); });
 }
 
 // The leader lease protects a slow leader from elections; a dead one needs no protection. A mistake is harmless, because
@@ -73,16 +73,16 @@ void Elections::on_gone(NodeId id) {
   if (id != owner_.leader() || !config_.pre_vote || raft_.raft().role() != raft::Role::kFollower) return;
   if (!raft_.forget_leader().ok()) return;
   owner_.wake();
-  const auto range = static_cast<uint64_t>(base::Duration(kGoneLeaderWaitMax - kGoneLeaderWaitMin).count());
-  const base::Duration wait = kGoneLeaderWaitMin + base::Duration(rng_.below(range));
-  environment_.loop.after(wait, [this, id, at = raft_.raft().term()] { campaign_for_gone_leader(id, at); });
+  const auto range = static_cast<uint64_t>(base::Duration(kDeadLeaderWaitMax - kDeadLeaderWaitMin).count());
+  const base::Duration wait = kDeadLeaderWaitMin + base::Duration(rng_.below(range));
+  environment_.loop.after(wait, [this, id, term = raft_.raft().term()] { campaign_after_leader_exit(id, term); });
 }
 
-void Elections::campaign_for_gone_leader(NodeId gone, Term at) {
+void Elections::campaign_after_leader_exit(NodeId dead_leader, Term term) {
   const raft::Raft& raft = raft_.raft();
-  if (raft.leader() != base::kNoNode || raft.role() != raft::Role::kFollower || raft.term() != at) return;
+  if (raft.leader() != base::kNoNode || raft.role() != raft::Role::kFollower || raft.term() != term) return;
   base::log::info("the leader's process has exited; starting a pre-vote immediately",
-                  {{"local-member-id", base::hex(self_.value())}, {"leader", base::hex(gone.value())}});
+                  {{"local-member-id", base::hex(self_.value())}, {"leader", base::hex(dead_leader.value())}});
   raft_.campaign();
   owner_.wake();
 }

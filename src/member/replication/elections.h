@@ -19,12 +19,12 @@ class RawNode;
 namespace member {
 
 // A follower that sees its leader's process die starts a pre-vote after a random wait in this range, to avoid split votes.
-inline constexpr auto kGoneLeaderWaitMin = std::chrono::milliseconds(5), kGoneLeaderWaitMax = std::chrono::milliseconds(60);
+inline constexpr auto kDeadLeaderWaitMin = std::chrono::milliseconds(5), kDeadLeaderWaitMax = std::chrono::milliseconds(60);
 // A starting member waits this long for a peer connection. It then advances its election timer until this many ticks are left.
 inline constexpr auto kFastStartWait = std::chrono::seconds(5);
 inline constexpr uint32_t kFastStartTicksLeft = 2;
 // The first election of a new cluster: how often a member polls for a quorum, the stagger between members, the retry interval.
-inline constexpr auto kFirstElectionPoll = std::chrono::milliseconds(5), kFirstElectionStep = std::chrono::milliseconds(100);
+inline constexpr auto kFirstElectionPoll = std::chrono::milliseconds(5), kFirstElectionStagger = std::chrono::milliseconds(100);
 inline constexpr auto kFirstElectionRetry = std::chrono::milliseconds(400);
 
 class Elections {
@@ -50,8 +50,8 @@ class Elections {
 
  private:
   void fast_start(base::Instant deadline);
-  void elect_first(base::Instant deadline, std::optional<base::Instant> quorum_since);
-  void campaign_for_gone_leader(base::NodeId gone, base::Term term);
+  void start_first_election(base::Instant deadline, std::optional<base::Instant> quorum_since);
+  void campaign_after_leader_exit(base::NodeId dead_leader, base::Term term);
 
   const cluster::Config& config_;
   const Environment& environment_;

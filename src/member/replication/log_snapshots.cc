@@ -51,20 +51,20 @@ bool LogSnapshots::is_due(Index index) const {
 
 void LogSnapshots::take_if_due() {
   if (is_saving_ || owner_.installing()) return;
-  const bool big = durable_ > index_ && bytes_applied_ > limits_.snapshot_after_bytes;
+  const bool due_by_size = durable_ > index_ && bytes_applied_ > limits_.snapshot_after_bytes;
   const bool forced = forced_ > index_ && durable_ >= forced_;
-  const bool must = forced || log_.size_bytes() > limits_.held_bytes_max;
-  if (postponed_ != nullptr && (must || postponed_->index <= index_)) postponed_.reset();
+  const bool urgent = forced || log_.size_bytes() > limits_.held_bytes_max;
+  if (postponed_ != nullptr && (urgent || postponed_->index <= index_)) postponed_.reset();
   if (postponed_ == nullptr) {
-    if (!is_due(durable_) && !big) return;
+    if (!is_due(durable_) && !due_by_size) return;
     bytes_applied_ = 0;
-    postponed_ = make();
+    postponed_ = make_snap_file();
   }
   // A restart loads only the entries after the last snapshot, so the snapshot waits for the backup.
-  if (postponed_->index <= read_to_ || must) save(std::exchange(postponed_, nullptr));
+  if (postponed_->index <= retained_after_ || urgent) save(std::exchange(postponed_, nullptr));
 }
 
-std::shared_ptr<storage::SnapFile> LogSnapshots::make() const {
+std::shared_ptr<storage::SnapFile> LogSnapshots::make_snap_file() const {
   base::log::info("triggering snapshot", {{"local-member-id", base::hex(raft_.id().value())},
                                           {"local-member-applied-index", durable_.value()},
                                           {"local-member-snapshot-index", index_.value()},
@@ -119,10 +119,10 @@ void LogSnapshots::purge_later() {
 //   |  may be dropped  |                   must stay                                 |
 void LogSnapshots::compact_log(Index snapshot_index) {
   snapshot_index = std::min(snapshot_index, raft_.log().applied());
-  if (log_.size_bytes() <= limits_.held_bytes_max) snapshot_index = std::min(snapshot_index, read_to_);
+  if (log_.size_bytes() <= limits_.held_bytes_max) snapshot_index = std::min(snapshot_index, retained_after_);
   const bool alone = membership_.members().size() <= 1;
   const uint64_t keep =
-      alone ? std::min(kLogEntriesKeptAlone, config_.snapshot_catchup_entries) : config_.snapshot_catchup_entries;
+      alone ? std::min(kSingleMemberEntriesKept, config_.snapshot_catchup_entries) : config_.snapshot_catchup_entries;
   Index to = snapshot_index.value() > keep ? Index(snapshot_index.value() - keep) : Index(0);
   if (environment_.peers != nullptr && !alone) {
     const bool leads = raft_.role() == raft::Role::kLeader;

@@ -24,7 +24,7 @@ class Raft;
 namespace member {
 
 // A single member has no follower to keep entries for.
-inline constexpr uint64_t kLogEntriesKeptAlone = 128;
+inline constexpr uint64_t kSingleMemberEntriesKept = 128;
 inline constexpr uint64_t kEntriesDroppedPerTurn = 1000;
 
 class LogSnapshots {
@@ -60,12 +60,12 @@ class LogSnapshots {
   bool awaits_commit(base::Index applied) const { return !is_saving_ && postponed_ == nullptr && is_due(applied); }
 
   // The backup has read the log up to `index`. Later entries are kept, up to LogLimits::held_bytes_max.
-  void keep_behind(base::Index index) { read_to_ = index; }
-  base::Index read_to() const { return read_to_; }
+  void retain_after(base::Index index) { retained_after_ = index; }
+  base::Index retained_after() const { return retained_after_; }
 
  private:
   bool is_due(base::Index index) const;
-  std::shared_ptr<storage::SnapFile> make() const;
+  std::shared_ptr<storage::SnapFile> make_snap_file() const;
   void save(std::shared_ptr<storage::SnapFile> snap);
   void purge_later();
   void compact_log(base::Index snapshot_index);
@@ -83,7 +83,7 @@ class LogSnapshots {
   base::Index durable_;
   base::Term durable_term_;
   base::Index forced_;  // pending while it is above index_
-  base::Index read_to_{UINT64_MAX};
+  base::Index retained_after_{UINT64_MAX};
   uint64_t bytes_applied_ = 0;                    // since the last snapshot
   std::shared_ptr<storage::SnapFile> postponed_;  // due, but the backup has not read the log up to it; or null
   bool is_saving_ = false;

@@ -30,19 +30,19 @@ std::optional<raft::Message> EarlyAppends::take(base::Index last) {
 }
 
 void put_appends_in_order(std::vector<raft::Message>& messages) {
-  std::vector<raft::Message*> places;
+  std::vector<raft::Message*> slots;
   for (raft::Message& message : messages) {
-    if (message.type == raft::MessageType::kApp) places.push_back(&message);
+    if (message.type == raft::MessageType::kApp) slots.push_back(&message);
   }
   const auto before = [](const raft::Message& a, const raft::Message& b) {
     return std::tie(a.from, a.term, a.index) < std::tie(b.from, b.term, b.index);
   };
-  if (std::is_sorted(places.begin(), places.end(), [&](const auto* a, const auto* b) { return before(*a, *b); })) return;
+  if (std::is_sorted(slots.begin(), slots.end(), [&](const auto* a, const auto* b) { return before(*a, *b); })) return;
   std::vector<raft::Message> appends;
-  appends.reserve(places.size());
-  for (raft::Message* place : places) appends.push_back(std::move(*place));
+  appends.reserve(slots.size());
+  for (raft::Message* slot : slots) appends.push_back(std::move(*slot));
   std::stable_sort(appends.begin(), appends.end(), before);
-  for (size_t i = 0; i < places.size(); ++i) *places[i] = std::move(appends[i]);
+  for (size_t i = 0; i < slots.size(); ++i) *slots[i] = std::move(appends[i]);
 }
 
 }  // namespace member

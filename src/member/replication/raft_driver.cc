@@ -33,18 +33,18 @@ constexpr uint64_t kInflightBytesMax = 32u << 20;
 // In election timeouts: when a leader with a stalled disk first transfers the leadership, and how often it retries.
 constexpr uint64_t kElectionsBeforeTransfer = 2, kElectionsBetweenTransfers = 10;
 // Followers wait this many heartbeat intervals before they forward membership changes to a new leader.
-constexpr int kBeatsToSettle = 3;
+constexpr int kConfChangeDelayHeartbeats = 3;
 // A successor's priority counts only if it lacks at most this many committed entries.
 constexpr uint64_t kSuccessorLagMax = 1000;
 
 // Writes Raft's log lines with the logger name "raft", as etcd does.
-class RaftLog final : public raft::Logger {
+class RaftLogger final : public raft::Logger {
  public:
   bool enabled(raft::LogLevel level) const override { return base::log::enabled(level_of(level)); }
   void write(raft::LogLevel level, std::string_view text) override {
     // With several writes in flight, it is normal that a response names entries which are already stable.
-    const bool usual = text.ends_with(" missing from unstable log; ignoring");
-    base::log::write_named("raft", usual ? base::log::Level::kDebug : level_of(level), text);
+    const bool expected = text.ends_with(" missing from unstable log; ignoring");
+    base::log::write_named("raft", expected ? base::log::Level::kDebug : level_of(level), text);
   }
 
  private:
@@ -66,7 +66,7 @@ class RaftLog final : public raft::Logger {
 };
 
 // The first membership change among the entries. Raft accepts one at a time.
-std::optional<raft::ConfChange> change_among(const std::vector<raft::Entry>& entries) {
+std::optional<raft::ConfChange> first_conf_change(const std::vector<raft::Entry>& entries) {
   for (const raft::Entry& entry : entries) {
     if (entry.type == raft::EntryType::kNormal) continue;
     base::Result<raft::ConfChange> change = raft::decode_conf_change(entry.payload());
@@ -93,7 +93,7 @@ RaftDriver::RaftDriver(const cluster::Config& config, Environment environment, c
       environment_(std::move(environment)),
       membership_(membership),
       host_(std::move(host)),
-      logger_(std::make_unique<RaftLog>()),
+      logger_(std::make_unique<RaftLogger>()),
       catch_up_(environment_, config.effective_wal_dir(), log_limits().catch_up_read_bytes, log_,
                 [this](NodeId follower) {
                   raft_->resume_appends(follower);
@@ -195,7 +195,7 @@ void RaftDriver::start_peers() {
 // --- ticks and leadership ---
 
 Term RaftDriver::term() const { return raft_->raft().term(); }
-bool RaftDriver::knows_all_writes() const {
+bool RaftDriver::can_skip_read_index() const {
   const raft::Raft& raft = raft_->raft();
   const bool is_alone = raft.group().progress().size() == 1 && raft.group().find(raft.id()) != nullptr;
   return raft.role() == raft::Role::kLeader && is_alone && applied_term() == raft.term() && applied() >= commit_at_conf_change_;
@@ -204,7 +204,7 @@ bool RaftDriver::knows_all_writes() const {
 std::string RaftDriver::status_json() const { return raft::to_json(raft_->status()); }
 
 void RaftDriver::tick() {
-  if (held_up()) return;
+  if (paused_by_failpoint()) return;
   ++ticks_;
   raft_->tick();
   wal_->save_commit_soon();
@@ -220,11 +220,11 @@ void RaftDriver::check_for_stalled_disk() {
   stalled_ticks_ = is_behind ? stalled_ticks_ + 1 : 0;
   const uint64_t election = config_.election_ticks();
   if (stalled_ticks_ % (kElectionsBetweenTransfers * election) == kElectionsBeforeTransfer * election) {
-    hand_over("WAL writes have stalled; transferring the leadership");
+    transfer_to_successor("WAL writes have stalled; transferring the leadership");
   }
 }
 
-void RaftDriver::hand_over(const char* reason) {
+void RaftDriver::transfer_to_successor(const char* reason) {
   const NodeId next = leads() ? successor() : base::kNoNode;
   if (next == base::kNoNode) return;
   base::log::warn(
@@ -300,7 +300,7 @@ bool RaftDriver::full() const {
   return raft.role() == raft::Role::kLeader && raft.uncommitted_bytes() >= kUncommittedBytesMax;
 }
 
-bool RaftDriver::takes_proposals() const { return raft_->raft().leader() != base::kNoNode && !hands_over() && !full(); }
+bool RaftDriver::accepts_proposals() const { return raft_->raft().leader() != base::kNoNode && !hands_over() && !full(); }
 
 bool RaftDriver::hands_over() const { return raft_->raft().lead_transferee() != base::kNoNode; }
 bool RaftDriver::leads() const { return raft_->raft().role() == raft::Role::kLeader && !hands_over(); }
@@ -320,16 +320,16 @@ void RaftDriver::propose_or_hold(const raft::ConfChange& change, std::function<b
 // Raft accepts one membership change at a time, and a new leader accepts none until it has applied its whole log. Raft replaces
 // a change that comes too early by an empty entry, and the client times out. Our leader is ready once the first entry of its
 // term is applied. A Go leader counts that entry as applied only after its next disk write, so followers wait a little longer.
-bool RaftDriver::takes_changes() const {
-  if (!takes_proposals() || applied_term() != term() || raft_->raft().awaits_conf_change()) return false;
-  const base::Duration settling = kBeatsToSettle * std::chrono::milliseconds(config_.heartbeat_ms);
-  return leads() || environment_.loop.clock().now() - leader_since_ >= settling;
+bool RaftDriver::accepts_conf_changes() const {
+  if (!accepts_proposals() || applied_term() != term() || raft_->raft().awaits_conf_change()) return false;
+  const base::Duration delay = kConfChangeDelayHeartbeats * std::chrono::milliseconds(config_.heartbeat_ms);
+  return leads() || environment_.loop.clock().now() - leader_since_ >= delay;
 }
 
 void RaftDriver::propose_or_hold_change(HeldProposals::Held held, const raft::ConfChange& change) {
   bool removes_us = change.type == raft::ConfChangeType::kRemoveNode && change.node_id == membership_.self();
   held.propose = [this, change, removes_us, waited = !held_changes_.empty(), propose = std::move(held.propose)]() mutable {
-    if (!takes_changes()) {
+    if (!accepts_conf_changes()) {
       waited = true;
       return false;
     }
@@ -350,7 +350,7 @@ HeldProposals::Held RaftDriver::hold_forwarded(raft::Message message) {
   const base::Clock& clock = environment_.loop.clock();
   const auto awaited = [&clock, deadline = clock.now() + host_->request_timeout()] { return clock.now() < deadline; };
   return {bytes, awaited, [this, message = std::move(message)] {
-            if (!takes_proposals()) return false;
+            if (!accepts_proposals()) return false;
             (void)raft_->step(raft::Message(message));
             wake();
             return true;
@@ -369,7 +369,7 @@ std::unordered_set<uint64_t> RaftDriver::held_requests() const {
   return ids;
 }
 
-void RaftDriver::drop_late_proposals() {
+void RaftDriver::drop_expired_proposals() {
   held_proposals_.drop_late();
   held_changes_.drop_late();
 }
@@ -384,7 +384,7 @@ void RaftDriver::request_read_index(std::string context) {
 
 // Handles everything that arrived since the last turn as one batch.
 void RaftDriver::turn() {
-  if (held_up()) return;
+  if (paused_by_failpoint()) return;
   // 1. Raft's output: messages leave, new entries are queued for the WAL and committed ones for the store.
   const bool any = handle_ready() || before_save_.reopened();
   if (any && !FAILPOINT_PASS(raftBeforeSave, before_save_, environment_.loop, [this] { wake(); })) return;
@@ -497,12 +497,12 @@ void RaftDriver::on_snapshot_taken(storage::WalSnapshot record) {
   wake();
 }
 
-Index RaftDriver::wal_needed_from() const { return std::min(snapshots_->read_to(), catch_up_.needed_from()); }
+Index RaftDriver::wal_needed_from() const { return std::min(snapshots_->retained_after(), catch_up_.needed_from()); }
 
 // --- applying ---
 
 void RaftDriver::apply_some() {
-  if (installing() || apply_.held_up() || (apply_.mid_entry() && host_->must_pause_entry())) return;
+  if (installing() || apply_.paused_by_failpoint() || (apply_.mid_entry() && host_->must_pause_entry())) return;
   if (!apply_.run_turn()) {
     if (apply_.mid_entry()) wake();
     return;
@@ -543,7 +543,8 @@ void RaftDriver::apply_conf_change(const raft::Entry& entry) {
 // Raft's message only says that the log does not reach back far enough. The current store is sent, with its own index.
 void RaftDriver::send_snapshot(raft::Message message) {
   Status ready = outgoing_.check_ready();
-  if (installing() || apply_.mid_entry()) ready = Status(base::Code::kUnavailable, "the store is between two entries");
+  if (installing() || apply_.mid_entry())
+    ready = Status(base::Code::kUnavailable, "an entry or a snapshot is only partly applied");
   base::Result<std::unique_ptr<peer::SnapshotBody>> body = ready.ok() ? host_->open_snapshot() : ready;
   if (!body.ok()) return outgoing_.refuse(message, body.status());
   auto snapshot = std::make_shared<raft::Snapshot>();
@@ -575,7 +576,7 @@ void RaftDriver::on_store_unreadable(const Status& error) {
   base::log::error("cannot read the local store for a snapshot",
                    {{"local-member-id", base::hex(membership_.self().value())}, {"error", error}});
   if (error.code() == base::Code::kDataLoss) host_->on_store_corrupt(error);
-  hand_over("the local store is unreadable; transferring the leadership");
+  transfer_to_successor("the local store is unreadable; transferring the leadership");
 }
 
 // --- installing a snapshot ---
@@ -655,49 +656,49 @@ void RaftDriver::on_messages(std::vector<raft::Message> messages) {
       base::log::warn("dropped a forwarded proposal that cannot be applied", {{"from", base::hex(message.from.value())}});
       continue;
     }
-    if (const auto change = is_proposal ? change_among(message.entries) : std::nullopt) {
+    if (const auto change = is_proposal ? first_conf_change(message.entries) : std::nullopt) {
       propose_or_hold_change(hold_forwarded(std::move(message)), *change);
       continue;
     }
-    if (is_proposal && !takes_proposals()) {
+    if (is_proposal && !accepts_proposals()) {
       held_proposals_.add(hold_forwarded(std::move(message)));
       continue;
     }
-    if (comes_early(message)) {
-      hold_early(std::move(message));
+    if (is_early_append(message)) {
+      hold_early_append(std::move(message));
       continue;
     }
     // A rejected message, such as the response of a non-member, needs no reply.
     (void)raft_->step(std::move(message));
-    step_early(raft_->raft().log().last_index());
+    step_early_appends(raft_->raft().log().last_index());
   }
   // Responses that arrive after a quorum change nothing.
   if (raft_->has_ready()) wake();
 }
 
-bool RaftDriver::comes_early(const raft::Message& message) const {
+bool RaftDriver::is_early_append(const raft::Message& message) const {
   const raft::Raft& raft = raft_->raft();
   return message.type == raft::MessageType::kApp && message.from == raft.leader() && message.term == raft.term() &&
          message.index > raft.log().last_index() && !early_appends_.full();
 }
 
-void RaftDriver::hold_early(raft::Message message) {
+void RaftDriver::hold_early_append(raft::Message message) {
   if (early_appends_.empty()) {
-    early_appends_end_ = environment_.loop.after(kEarlyAppendWait, [this] {
-      step_early(Index(UINT64_MAX));  // Raft rejects them, and the leader sends the missing entries.
+    early_appends_timer_ = environment_.loop.after(kEarlyAppendWait, [this] {
+      step_early_appends(Index(UINT64_MAX));  // Raft rejects them, and the leader sends the missing entries.
       wake();
     });
   }
   early_appends_.hold(std::move(message));
 }
 
-void RaftDriver::step_early(Index last) {
+void RaftDriver::step_early_appends(Index last) {
   if (early_appends_.empty()) return;
   while (std::optional<raft::Message> append = early_appends_.take(last)) {
     (void)raft_->step(std::move(*append));
     last = std::max(last, raft_->raft().log().last_index());
   }
-  if (early_appends_.empty()) environment_.loop.cancel(early_appends_end_);
+  if (early_appends_.empty()) environment_.loop.cancel(early_appends_timer_);
 }
 
 void RaftDriver::on_unreachable(NodeId id) {

@@ -115,7 +115,7 @@ class RaftDriver final : public peer::Events,
   void propose_or_hold(const raft::ConfChange& change, std::function<bool()> awaited);
   void release_proposals();
   std::unordered_set<uint64_t> held_requests() const;
-  void drop_late_proposals();
+  void drop_expired_proposals();
   void request_read_index(std::string context);
 
   // --- leadership ---
@@ -164,7 +164,7 @@ class RaftDriver final : public peer::Events,
   // The last entry in the local WAL. applied() may be ahead of it, because a quorum can commit without this member.
   base::Index saved() const { return wal_->saved(); }
   // This member leads a group of one and has applied every acknowledged write, so a read needs no ReadIndex round.
-  bool knows_all_writes() const;
+  bool can_skip_read_index() const;
   const raft::ConfState& conf_state() const override { return conf_state_; }
   // This member is the only voter.
   bool alone() const { return conf_state_.voters.size() == 1 && conf_state_.voters[0] == membership_.self(); }
@@ -176,7 +176,7 @@ class RaftDriver final : public peer::Events,
   const raft::MemoryLog& log() const { return log_; }
   // Keeps the entries after `index` for the backup: in memory up to LogLimits::held_bytes_max, and in the WAL up to
   // storage::kWalSegmentsHeldMax.
-  void keep_log_behind(base::Index index) { snapshots_->keep_behind(index); }
+  void keep_log_behind(base::Index index) { snapshots_->retain_after(index); }
   // The engine durably holds everything up to `index`, so a snapshot may be due.
   void on_durable(base::Index index, base::Term term);
   // Takes a snapshot as soon as `index` is durable. After a downgrade, the older etcd cannot replay that entry.
@@ -205,7 +205,7 @@ class RaftDriver final : public peer::Events,
   base::Status restore_log(datadir::DataDir& data);
   raft::Config raft_config() const;
   void check_for_stalled_disk();
-  void hand_over(const char* reason);
+  void transfer_to_successor(const char* reason);
 
   void turn();
   bool handle_ready();  // whether Raft had any output
@@ -215,19 +215,19 @@ class RaftDriver final : public peer::Events,
   void send_snapshot(raft::Message message);
   void finish_install(std::vector<raft::Message> responses);
 
-  bool takes_proposals() const;
-  bool takes_changes() const;
+  bool accepts_proposals() const;
+  bool accepts_conf_changes() const;
   HeldProposals::Held hold_forwarded(raft::Message message);
   void propose_or_hold_change(HeldProposals::Held held, const raft::ConfChange& change);
-  bool comes_early(const raft::Message& message) const;
-  void hold_early(raft::Message message);
-  void step_early(base::Index last);
+  bool is_early_append(const raft::Message& message) const;
+  void hold_early_append(raft::Message message);
+  void step_early_appends(base::Index last);
   void send(raft::Message message);
   void flush_outbox();
   void observe_heartbeat(base::NodeId to);
   void log_leader(base::NodeId from, base::NodeId to);
   // A sleeping failpoint stops the whole Raft loop.
-  bool held_up() const { return before_save_.closed() || wal_->held_up(); }
+  bool paused_by_failpoint() const { return before_save_.closed() || wal_->paused_by_failpoint(); }
 
   const cluster::Config& config_;
   const Environment environment_;
@@ -238,7 +238,7 @@ class RaftDriver final : public peer::Events,
   WalCatchUp catch_up_;
   ApplyLoop apply_;
   OutgoingSnapshots outgoing_;
-  // These are made by start().
+  // start() creates these.
   std::unique_ptr<WalWriter> wal_;
   std::unique_ptr<raft::RawNode> raft_;
   std::unique_ptr<LogSnapshots> snapshots_;
@@ -260,7 +260,7 @@ class RaftDriver final : public peer::Events,
 
   HeldProposals held_proposals_, held_changes_;  // requests; membership changes
   EarlyAppends early_appends_;
-  base::TimerId early_appends_end_ = base::kNoTimer;
+  base::TimerId early_appends_timer_ = base::kNoTimer;
   std::vector<raft::Message> outbox_;                 // of this turn
   std::map<base::NodeId, base::Instant> heartbeats_;  // leader: when each member was last sent one
   [[no_unique_address]] base::failpoint::Gate before_save_;

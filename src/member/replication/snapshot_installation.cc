@@ -19,10 +19,10 @@ struct SnapshotInstallation::Job {
   base::Term term;
   std::string path;
   std::function<void()> done;
-  bool held = false;  // no background task uses the store
+  bool tasks_paused = false;  // no background task uses the store
   std::unique_ptr<datadir::SnapshotInstaller> installer;
   Result<bool> stepped = false;
-  Status read;
+  Status read_status;
   Images images;
 
   void read_images(const storage::Engine& engine, int64_t lease_ttl_min_s);
@@ -36,7 +36,7 @@ void SnapshotInstallation::Job::read_images(const storage::Engine& engine, int64
   Result<std::unique_ptr<auth::Image>> access = auth::Image::read(view);
   for (const Status& status : {store.status(), leases.status(), access.status()}) {
     if (!status.ok()) {
-      read = status;
+      read_status = status;
       return;
     }
   }
@@ -55,14 +55,14 @@ void SnapshotInstallation::start(Index index, base::Term term, std::string path,
   job_->term = term;
   job_->path = std::move(path);
   job_->done = std::move(done);
-  owner_.hold_tasks([this] {
-    job_->held = true;
-    go_on();
+  owner_.pause_tasks([this] {
+    job_->tasks_paused = true;
+    start_if_idle();
   });
 }
 
-void SnapshotInstallation::go_on() {
-  if (!job_->held || backend_.commit_running() || job_->installer != nullptr) return;
+void SnapshotInstallation::start_if_idle() {
+  if (!job_->tasks_paused || backend_.commit_running() || job_->installer != nullptr) return;
   backend_.freeze();
   job_->installer = std::make_unique<datadir::SnapshotInstaller>(engine_, environment_.files, job_->path, job_->index);
   write_rows();
@@ -70,7 +70,7 @@ void SnapshotInstallation::go_on() {
 
 // One slice per job, so that other work on the helper thread is not starved.
 void SnapshotInstallation::write_rows() {
-  VERIFY(job_->held && !backend_.commit_running());
+  VERIFY(job_->tasks_paused && !backend_.commit_running());
   environment_.helper.submit(
       [job = job_] { job->stepped = job->installer->step(); },
       [this] {
@@ -86,7 +86,7 @@ void SnapshotInstallation::read_images() {
   environment_.helper.submit(
       [job = job_, engine = &engine_, ttl_min = owner_.lease_ttl_min_s()] { job->read_images(*engine, ttl_min); },
       [this] {
-        if (!job_->read.ok()) base::fatal("store: a received snapshot cannot be read: " + job_->read.to_string());
+        if (!job_->read_status.ok()) base::fatal("store: a received snapshot cannot be read: " + job_->read_status.to_string());
         finish();
       });
 }
@@ -94,17 +94,17 @@ void SnapshotInstallation::read_images() {
 void SnapshotInstallation::finish() {
   VERIFY(!backend_.commit_running());
   const base::Instant before = environment_.loop.clock().now();
-  const Result<Exchanged> now = owner_.exchange(job_->images);
-  if (!now.ok()) base::fatal("store: a received snapshot cannot be read: " + now.status().to_string());
-  VERIFY(now->applied >= job_->index);
+  const Result<StorePosition> position = owner_.swap_images(job_->images);
+  if (!position.ok()) base::fatal("store: a received snapshot cannot be read: " + position.status().to_string());
+  VERIFY(position->applied >= job_->index);
   const std::shared_ptr<Job> job = std::exchange(job_, nullptr);
   base::log::info("applied snapshot", {{"current-snapshot-index", job->index.value()},
-                                       {"current-applied-index", now->applied.value()},
+                                       {"current-applied-index", position->applied.value()},
                                        {"incoming-leader-snapshot-index", job->index.value()},
                                        {"incoming-leader-snapshot-term", job->term.value()},
                                        {"rows-written", job->installer->rows_written()},
                                        base::log::Field::duration("pause", (environment_.loop.clock().now() - before).count()),
-                                       {"current-rev", now->revision}});
+                                       {"current-rev", position->revision}});
   environment_.helper.submit(
       [&files = environment_.files, job] {
         (void)files.unlink(job->path);

@@ -38,7 +38,7 @@ struct Images {
 };
 
 // The position of the store after the swap.
-struct Exchanged {
+struct StorePosition {
   base::Index applied;
   int64_t revision = 0;
 };
@@ -47,11 +47,11 @@ class SnapshotInstallation {
  public:
   class Owner {
    public:
-    // Runs `held` once no background task uses the store. No new task starts until on_installed().
-    virtual void hold_tasks(std::function<void()> held) = 0;
+    // Runs `on_paused` once no background task uses the store. No new task starts until on_installed().
+    virtual void pause_tasks(std::function<void()> on_paused) = 0;
     virtual int64_t lease_ttl_min_s() const = 0;
     // Step 5: swaps the new images in and leaves the old ones in `images`. Fails if rows cannot be read.
-    virtual base::Result<Exchanged> exchange(Images& images) = 0;
+    virtual base::Result<StorePosition> swap_images(Images& images) = 0;
     // Background tasks may run again.
     virtual void on_installed() = 0;
 
@@ -67,10 +67,11 @@ class SnapshotInstallation {
   void start(base::Index index, base::Term term, std::string path, std::function<void()> done);
   bool running() const { return job_ != nullptr; }
   // A commit has finished; step 2 may have been waiting for it.
-  void go_on();
+  void on_commit_finished() { start_if_idle(); }
 
  private:
   struct Job;
+  void start_if_idle();
   void write_rows();
   void read_images();
   void finish();

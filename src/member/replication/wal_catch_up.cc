@@ -24,7 +24,7 @@ struct WalCatchUp::Follower {
   raft::EntryId snapshot;
   Index acknowledged;  // the snapshot's index at first
   Index commit_at_last_tick{UINT64_MAX};
-  base::Instant heard_at;
+  base::Instant last_active_at;
   std::unique_ptr<raft::MemoryLog> chunk;  // the result of the last read, or null
   storage::WalCursor cursor;               // where that read ended
   bool reading = false;
@@ -69,25 +69,25 @@ void WalCatchUp::track(NodeId id, const raft::Snapshot& snapshot, Term leader_te
   follower->leader_term = leader_term;
   follower->snapshot = {snapshot.term, snapshot.index};
   follower->acknowledged = snapshot.index;
-  follower->heard_at = environment_.loop.clock().now();
+  follower->last_active_at = environment_.loop.clock().now();
   followers_[id] = std::move(follower);
 }
 
 bool WalCatchUp::tick(const raft::Raft& raft) {
-  return std::erase_if(followers_, [&](const auto& pair) { return is_over(pair.first, *pair.second, raft); }) > 0;
+  return std::erase_if(followers_, [&](const auto& pair) { return update_and_check_done(pair.first, *pair.second, raft); }) > 0;
 }
 
-// Also updates what is known of the follower.
-bool WalCatchUp::is_over(NodeId id, Follower& follower, const raft::Raft& raft) const {
+// Copies the follower's progress from Raft. True: it need not be tracked any longer.
+bool WalCatchUp::update_and_check_done(NodeId id, Follower& follower, const raft::Raft& raft) const {
   const raft::Progress* progress = raft.group().find(id);
   if (follower.failed || progress == nullptr) return true;
   if (raft.role() != raft::Role::kLeader || raft.term() != follower.leader_term) return true;
   const base::Instant now = environment_.loop.clock().now();
   // Heartbeat responses may queue behind the snapshot on a slow link. A transfer that stalls ends by its own timeout.
-  if (progress->recent_active || progress->state == raft::ProgressState::kSnapshot) follower.heard_at = now;
+  if (progress->recent_active || progress->state == raft::ProgressState::kSnapshot) follower.last_active_at = now;
   follower.acknowledged = std::max(follower.snapshot.index, progress->match);
   const bool caught_up = progress->match >= std::exchange(follower.commit_at_last_tick, raft.log().committed());
-  return (caught_up && progress->match + 1 >= memory_.first_index()) || now - follower.heard_at > kCatchUpSilenceMax;
+  return (caught_up && progress->match + 1 >= memory_.first_index()) || now - follower.last_active_at > kCatchUpSilenceMax;
 }
 
 Index WalCatchUp::needed_from() const {

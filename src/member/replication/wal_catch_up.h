@@ -50,7 +50,7 @@ class WalCatchUp final : public raft::LogArchive {
   struct Read;
   void start_read(base::NodeId id, const std::shared_ptr<Follower>& follower, base::Index prev);
   void finish_read(base::NodeId id, Follower& follower, Read& read);
-  bool is_over(base::NodeId id, Follower& follower, const raft::Raft& raft) const;
+  bool update_and_check_done(base::NodeId id, Follower& follower, const raft::Raft& raft) const;
 
   const Environment& environment_;
   const std::string wal_dir_;

@@ -60,7 +60,7 @@ class WalWriter {
   base::Index saved() const { return saved_; }
   bool idle() const { return !busy_ && queue_.empty() && !state_unsaved_; }
   // A failpoint is delaying the completion of a batch.
-  bool held_up() const { return after_save_.closed(); }
+  bool paused_by_failpoint() const { return after_save_.closed(); }
 
  private:
   struct Job;

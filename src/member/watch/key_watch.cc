@@ -8,8 +8,10 @@
 
 namespace member {
 
-KeyWatch::KeyWatch(Watchers& watchers, std::function<void()> changed)
-    : watchers_(watchers), changed_(std::move(changed)), stream_(watchers.stopped() ? nullptr : watchers.hub().open(*this)) {
+KeyWatch::KeyWatch(Watchers& watchers, std::function<void()> on_events)
+    : watchers_(watchers),
+      on_events_(std::move(on_events)),
+      stream_(watchers.stopped() ? nullptr : watchers.hub().open(*this)) {
   if (stream_ != nullptr) watchers_.add(this);
 }
 
@@ -40,13 +42,13 @@ std::optional<KeyWatch::Events> KeyWatch::take() {
   return first;
 }
 
-void KeyWatch::events(const mvcc::WatchEvents& events) { keep({events.watch_id, events.revision, events.body}); }
+void KeyWatch::events(const mvcc::WatchEvents& events) { enqueue({events.watch_id, events.revision, events.body}); }
 
-void KeyWatch::compacted(int64_t watch_id, int64_t) { keep({watch_id, 0, nullptr}); }
+void KeyWatch::compacted(int64_t watch_id, int64_t) { enqueue({watch_id, 0, nullptr}); }
 
-void KeyWatch::keep(Events events) {
+void KeyWatch::enqueue(Events events) {
   events_.push_back(std::move(events));
-  changed_();
+  on_events_();
 }
 
 }  // namespace member

@@ -16,7 +16,7 @@ class Watchers;
 class KeyWatch final : public mvcc::WatchSink {
  public:
   // Bound on events that wait for take(). Beyond it the hub remembers the position and resumes later.
-  static constexpr size_t kEventsKeptMax = 64;
+  static constexpr size_t kQueuedEventsMax = 64;
 
   struct Events {
     int64_t watch_id;
@@ -24,8 +24,8 @@ class KeyWatch final : public mvcc::WatchSink {
     mvcc::WatchBody body;  // null: the watch has ended because its next events were compacted
   };
 
-  // `changed` runs from inside the store's commit: it may only set a flag or wake a coroutine.
-  KeyWatch(Watchers& watchers, std::function<void()> changed);
+  // `on_events` runs from inside the store's commit: it may only set a flag or wake a coroutine.
+  KeyWatch(Watchers& watchers, std::function<void()> on_events);
   ~KeyWatch() override;
   KeyWatch(const KeyWatch&) = delete;
   KeyWatch& operator=(const KeyWatch&) = delete;
@@ -35,19 +35,19 @@ class KeyWatch final : public mvcc::WatchSink {
   void remove(int64_t watch_id);
   // The oldest pending events, or nullopt.
   std::optional<Events> take();
-  // Ends all events. Watchers calls it when the member stops.
+  // Cancels all watches. Watchers calls it when the member stops.
   void close();
 
-  bool full() const override { return events_.size() >= kEventsKeptMax; }
+  bool full() const override { return events_.size() >= kQueuedEventsMax; }
   void events(const mvcc::WatchEvents& events) override;
   void progress(int64_t, int64_t) override {}
   void compacted(int64_t watch_id, int64_t compact_revision) override;
 
  private:
-  void keep(Events events);
+  void enqueue(Events events);
 
   Watchers& watchers_;
-  const std::function<void()> changed_;
+  const std::function<void()> on_events_;
   mvcc::WatchStream* stream_;  // null: closed
   std::deque<Events> events_;
 };

@@ -23,9 +23,9 @@ constexpr int64_t kNoWatcher = -1;  // the id in responses that belong to no wat
 
 // The text that etcd's clients recognize; they authenticate again and retry if that can help.
 std::string cancel_reason(const Status& refused) {
-  const bool known = refused.code() == Code::kUnauthenticated || refused == auth::errors::old_revision() ||
-                     refused == auth::errors::user_empty();
-  const Status shown = known ? refused : auth::errors::denied();
+  const bool recognized = refused.code() == Code::kUnauthenticated || refused == auth::errors::old_revision() ||
+                          refused == auth::errors::user_empty();
+  const Status shown = recognized ? refused : auth::errors::denied();
   return client::rpc_error_text(shown);
 }
 
@@ -35,13 +35,13 @@ class PagedEvents final : public rpc::PartSource {
   PagedEvents(Turns& turns, mvcc::PageReader reader) : turns_(turns), reader_(std::move(reader)) {}
   uint64_t size() const override { return reader_.bytes(); }
   void next(Done done) override {
-    turns_.add([this, done = std::move(done)] { make(done); });
+    turns_.add([this, done = std::move(done)] { read_page(done); });
   }
 
  private:
-  void make(const Done& done) {
+  void read_page(const Done& done) {
     Result<mvcc::WatchBody> page = reader_.next();
-    if (page.ok() && *page == nullptr) return turns_.add([this, done] { make(done); });
+    if (page.ok() && *page == nullptr) return turns_.add([this, done] { read_page(done); });
     done(std::move(page));
   }
 
@@ -83,9 +83,9 @@ Result<std::string> WatchSession::handle(std::string_view message) {
     case etcdserverpb::WatchRequest::kCreateRequest: {
       const base::Clock& clock = parts_.environment.loop.clock();
       const base::Instant before = clock.now();
-      std::string answer = create(request.create_request());
+      std::string response = create(request.create_request());
       parts_.environment.metrics.watch_control_duration.observe_ns((clock.now() - before).count());
-      return answer;
+      return response;
     }
     case etcdserverpb::WatchRequest::kCancelRequest: {
       const int64_t id = request.cancel_request().watch_id();
@@ -171,9 +171,10 @@ size_t WatchSession::check_permissions() {
     if (!allowed.ok()) ended.push_back({id, cancel_reason(allowed)});
   });
   denied_.clear();
-  for (const Ended& one : ended) {
-    if (!parts_.watchers.hub().cancel(watch_stream_, one.id)) continue;
-    send(head({.header = current_header(), .watch_id = one.id, .canceled = true, .cancel_reason = one.reason}), nullptr, 0);
+  for (const Ended& watcher : ended) {
+    if (!parts_.watchers.hub().cancel(watch_stream_, watcher.id)) continue;
+    send(head({.header = current_header(), .watch_id = watcher.id, .canceled = true, .cancel_reason = watcher.reason}), nullptr,
+         0);
   }
   return count;
 }
