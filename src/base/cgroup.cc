@@ -16,7 +16,7 @@
 namespace base {
 namespace {
 
-// cgroup v1 has no word for "unlimited" and shows the largest signed number, rounded down to a page.
+// cgroup v1 has no keyword for "unlimited" and shows the largest signed number, rounded down to a page.
 constexpr uint64_t kUnlimitedMemoryBytes = uint64_t{1} << 62;
 
 std::vector<std::string> file_lines(const std::string& path) {
@@ -26,14 +26,14 @@ std::vector<std::string> file_lines(const std::string& path) {
   return lines;
 }
 
-// Word number `index` of a one-line file, if it is a positive number. "max" and "-1" mean that there is no limit.
+// Field number `index` of a one-line file, if it is a positive number. "max" and "-1" mean that there is no limit.
 std::optional<uint64_t> limit_in_file(const std::string& path, size_t index = 0) {
   const std::vector<std::string> lines = file_lines(path);
-  const std::vector<std::string> words = split(lines.empty() ? "" : lines.front(), ' ');
-  if (index >= words.size()) return std::nullopt;
-  const char* const end = words[index].data() + words[index].size();
+  const std::vector<std::string> fields = split(lines.empty() ? "" : lines.front(), ' ');
+  if (index >= fields.size()) return std::nullopt;
+  const char* const end = fields[index].data() + fields[index].size();
   uint64_t value = 0;
-  const auto parsed = std::from_chars(words[index].data(), end, value);
+  const auto parsed = std::from_chars(fields[index].data(), end, value);
   if (parsed.ec != std::errc() || parsed.ptr != end || value == 0) return std::nullopt;
   return value;
 }

@@ -24,13 +24,13 @@ struct Fiber::Context {
   ucontext_t own{}, caller{};
   char* stack = nullptr;  // its lowest kGuardBytes are inaccessible
   size_t units_left = 0;
-  bool hurries = false, is_cancelled = false, ended = false;
-  std::exception_ptr thrown;
+  bool ignores_budget = false, is_cancelled = false, ended = false;
+  std::exception_ptr exception;
 #if defined(ETCD_ASAN)
-  void* own_fake = nullptr;
-  void* caller_fake = nullptr;
+  void* own_fake_stack = nullptr;
+  void* caller_fake_stack = nullptr;
   const void* caller_stack = nullptr;
-  size_t caller_size = 0;
+  size_t caller_stack_bytes = 0;
 #elif defined(ETCD_TSAN)
   void* own_tsan = nullptr;
   void* caller_tsan = nullptr;
@@ -52,27 +52,27 @@ void Fiber::Context::enter() {
   VERIFY(t_current == nullptr && !ended);
   t_current = this;
 #if defined(ETCD_ASAN)
-  __sanitizer_start_switch_fiber(&caller_fake, stack + kGuardBytes, kStackBytes);
+  __sanitizer_start_switch_fiber(&caller_fake_stack, stack + kGuardBytes, kStackBytes);
 #elif defined(ETCD_TSAN)
   caller_tsan = __tsan_get_current_fiber();
   __tsan_switch_to_fiber(own_tsan, 0);
 #endif
   VERIFY(::swapcontext(&caller, &own) == 0);
 #if defined(ETCD_ASAN)
-  __sanitizer_finish_switch_fiber(caller_fake, nullptr, nullptr);
+  __sanitizer_finish_switch_fiber(caller_fake_stack, nullptr, nullptr);
 #endif
   t_current = nullptr;
 }
 
 void Fiber::Context::leave() {
 #if defined(ETCD_ASAN)
-  __sanitizer_start_switch_fiber(ended ? nullptr : &own_fake, caller_stack, caller_size);
+  __sanitizer_start_switch_fiber(ended ? nullptr : &own_fake_stack, caller_stack, caller_stack_bytes);
 #elif defined(ETCD_TSAN)
   __tsan_switch_to_fiber(caller_tsan, 0);
 #endif
   VERIFY(::swapcontext(&own, &caller) == 0);
 #if defined(ETCD_ASAN)
-  __sanitizer_finish_switch_fiber(own_fake, &caller_stack, &caller_size);
+  __sanitizer_finish_switch_fiber(own_fake_stack, &caller_stack, &caller_stack_bytes);
 #endif
 }
 
@@ -80,37 +80,37 @@ void Fiber::Context::leave() {
 void Fiber::Context::run(unsigned high, unsigned low) {
   auto* self = reinterpret_cast<Context*>(static_cast<uintptr_t>(high) << 32 | low);
 #if defined(ETCD_ASAN)
-  __sanitizer_finish_switch_fiber(nullptr, &self->caller_stack, &self->caller_size);
+  __sanitizer_finish_switch_fiber(nullptr, &self->caller_stack, &self->caller_stack_bytes);
 #endif
   // An exception cannot unwind past this stack, so resume() rethrows it. Tests throw where a real process would abort.
   try {
     self->work();
   } catch (...) {
-    self->thrown = std::current_exception();
+    self->exception = std::current_exception();
   }
   self->work = nullptr;
   self->ended = true;
   self->leave();
-  VERIFY(false && "an ended fiber goes on");
+  VERIFY(false && "a finished fiber was resumed");
 }
 
 Fiber::Fiber(std::function<void()> work) : context_(std::make_unique<Context>()) {
-  Context& it = *context_;
-  it.work = std::move(work);
+  Context& context = *context_;
+  context.work = std::move(work);
   void* memory = ::mmap(nullptr, kStackBytes + kGuardBytes, PROT_READ | PROT_WRITE,
                         MAP_PRIVATE | MAP_ANONYMOUS | MAP_NORESERVE | MAP_STACK, -1, 0);
   VERIFY(memory != MAP_FAILED);
-  it.stack = static_cast<char*>(memory);
-  VERIFY(::mprotect(it.stack, kGuardBytes, PROT_NONE) == 0);
-  VERIFY(::getcontext(&it.own) == 0);
-  it.own.uc_stack.ss_sp = it.stack + kGuardBytes;
-  it.own.uc_stack.ss_size = kStackBytes;
-  it.own.uc_link = nullptr;
-  const auto address = reinterpret_cast<uintptr_t>(&it);
-  ::makecontext(&it.own, reinterpret_cast<void (*)()>(&Context::run), 2, static_cast<unsigned>(address >> 32),
+  context.stack = static_cast<char*>(memory);
+  VERIFY(::mprotect(context.stack, kGuardBytes, PROT_NONE) == 0);
+  VERIFY(::getcontext(&context.own) == 0);
+  context.own.uc_stack.ss_sp = context.stack + kGuardBytes;
+  context.own.uc_stack.ss_size = kStackBytes;
+  context.own.uc_link = nullptr;
+  const auto address = reinterpret_cast<uintptr_t>(&context);
+  ::makecontext(&context.own, reinterpret_cast<void (*)()>(&Context::run), 2, static_cast<unsigned>(address >> 32),
                 static_cast<unsigned>(address));
 #if defined(ETCD_TSAN)
-  it.own_tsan = __tsan_create_fiber(0);
+  context.own_tsan = __tsan_create_fiber(0);
 #endif
 }
 
@@ -125,14 +125,14 @@ Fiber::~Fiber() {
 bool Fiber::resume() {
   context_->units_left = kUnitsPerTurn;
   context_->enter();
-  if (context_->thrown != nullptr) std::rethrow_exception(std::exchange(context_->thrown, nullptr));
+  if (context_->exception != nullptr) std::rethrow_exception(std::exchange(context_->exception, nullptr));
   return context_->ended;
 }
 
 bool Fiber::hurry() {
-  context_->hurries = true;
+  context_->ignores_budget = true;
   const bool ended = resume();
-  context_->hurries = false;
+  context_->ignores_budget = false;
   return ended;
 }
 
@@ -141,12 +141,12 @@ void Fiber::cancel() { context_->is_cancelled = true; }
 bool Fiber::inside() { return t_current != nullptr; }
 
 void Fiber::worked(size_t units) {
-  Context* it = t_current;
-  if (it == nullptr || it->hurries) return;
-  if (units < it->units_left) {
-    it->units_left -= units;
+  Context* context = t_current;
+  if (context == nullptr || context->ignores_budget) return;
+  if (units < context->units_left) {
+    context->units_left -= units;
   } else {
-    it->leave();
+    context->leave();
   }
 }
 

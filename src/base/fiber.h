@@ -30,7 +30,7 @@ class Fiber {
   // Makes cancelled() true inside the fiber: the result is no longer needed.
   void cancel();
 
-  // --- from inside
+  // --- for the code that runs on a fiber ---
   static bool inside();
   // Counts `units` of work, and pauses when the turn is used up.
   static void worked(size_t units);

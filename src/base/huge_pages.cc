@@ -14,20 +14,20 @@ namespace base {
 namespace {
 
 // Reserved huge pages are meant for other programs, but the allocator would take them first.
-bool are_any_reserved() {
+bool has_reserved_huge_pages() {
   std::ifstream file("/proc/sys/vm/nr_hugepages");
   long count = 0;
   return !(file >> count) || count > 0;
 }
 
-void enable(bool enabled) {
+void enable_huge_pages(bool enabled) {
   if (mi_option_set_enabled != nullptr) mi_option_set_enabled(mi_option_large_os_pages, enabled);
 }
 
 }  // namespace
 
-HugePages::HugePages() { enable(!are_any_reserved()); }
-HugePages::~HugePages() { enable(false); }
+HugePages::HugePages() { enable_huge_pages(!has_reserved_huge_pages()); }
+HugePages::~HugePages() { enable_huge_pages(false); }
 
 void give_back_memory() {
   if (mi_collect != nullptr) mi_collect(/*force=*/false);

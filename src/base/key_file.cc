@@ -14,9 +14,9 @@ namespace base {
 namespace {
 
 Status key_file_error(std::string_view call, const std::string& path, int number) {
-  std::string why = std::generic_category().message(number);
-  why[0] = static_cast<char>(std::tolower(static_cast<unsigned char>(why[0])));
-  return Status(Code::kInvalidArgument, std::string(call) + " " + path + ": " + why);
+  std::string reason = std::generic_category().message(number);
+  reason[0] = static_cast<char>(std::tolower(static_cast<unsigned char>(reason[0])));
+  return Status(Code::kInvalidArgument, std::string(call) + " " + path + ": " + reason);
 }
 
 // Does not ask for the size, because pipes and the files of /proc report none.
@@ -25,9 +25,9 @@ Result<std::string> read_until_end(const std::string& path) {
   if (fd < 0) return key_file_error("open", path, errno);
   std::string bytes;
   int error = 0;
-  char piece[4096];
-  for (ssize_t got = 0; error == 0 && (got = ::read(fd, piece, sizeof piece)) != 0;) {
-    if (got > 0) bytes.append(piece, static_cast<size_t>(got));
+  char buffer[4096];
+  for (ssize_t got = 0; error == 0 && (got = ::read(fd, buffer, sizeof buffer)) != 0;) {
+    if (got > 0) bytes.append(buffer, static_cast<size_t>(got));
     if (got < 0 && errno != EINTR) error = errno;
     if (bytes.size() > kKeyFileBytesMax) error = EFBIG;
   }
@@ -41,8 +41,8 @@ std::string narrow_utf16(std::string_view units, bool little_endian) {
   std::string text;
   for (size_t i = 0; i + 1 < units.size(); i += 2) {
     const char low = units[little_endian ? i : i + 1], high = units[little_endian ? i + 1 : i];
-    const bool is_mark = high == '\xfe' && low == '\xff';
-    if (!is_mark) text += high == 0 && static_cast<unsigned char>(low) < 0x80 ? low : '?';
+    const bool is_bom = high == '\xfe' && low == '\xff';
+    if (!is_bom) text += high == 0 && static_cast<unsigned char>(low) < 0x80 ? low : '?';
   }
   return text;
 }
@@ -57,7 +57,7 @@ Result<std::string> read_key_bytes(const std::string& path) {
   static std::mutex mutex;
   static auto& pipes = *new std::map<std::string, std::string>;
   const std::lock_guard lock(mutex);
-  if (const auto known = pipes.find(path); known != pipes.end()) return known->second;
+  if (const auto cached = pipes.find(path); cached != pipes.end()) return cached->second;
   Result<std::string> bytes = read_until_end(path);
   if (bytes.ok() && exists) pipes.emplace(path, *bytes);
   return bytes;
@@ -65,10 +65,10 @@ Result<std::string> read_key_bytes(const std::string& path) {
 
 std::string decode_key_text(std::string_view bytes) {
   if (bytes.starts_with("\xff\xfe") || bytes.starts_with("\xfe\xff")) return narrow_utf16(bytes, bytes[0] == '\xff');
-  constexpr std::string_view kUtf8Mark = "\xef\xbb\xbf";
+  constexpr std::string_view kUtf8Bom = "\xef\xbb\xbf";
   std::string text;
   while (!bytes.empty()) {
-    if (bytes.starts_with(kUtf8Mark)) bytes.remove_prefix(kUtf8Mark.size());
+    if (bytes.starts_with(kUtf8Bom)) bytes.remove_prefix(kUtf8Bom.size());
     const size_t end = bytes.find('\n');
     const std::string_view line = end == std::string_view::npos ? bytes : bytes.substr(0, end + 1);
     text += line;

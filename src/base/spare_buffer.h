@@ -13,27 +13,27 @@ class SpareBuffer {
   static constexpr size_t kBytesMax = 512 << 10;
 
   // Returns an empty string, which may have capacity.
-  static std::string take() { return std::exchange(kept(), {}); }
+  static std::string take() { return std::exchange(thread_buffer(), {}); }
   static void keep(std::string buffer) {
-    if (buffer.capacity() > kBytesMax || buffer.capacity() <= kept().capacity()) return;
+    if (buffer.capacity() > kBytesMax || buffer.capacity() <= thread_buffer().capacity()) return;
     buffer.clear();
-    kept() = std::move(buffer);
+    thread_buffer() = std::move(buffer);
   }
-  // Shares `bytes`. When the last reference is dropped, the buffer is kept for reuse.
+  // Shares `buffer`. When the last reference is dropped, the buffer is kept for reuse.
   static std::shared_ptr<const std::string> lend(std::string buffer) {
-    const auto lent = std::make_shared<Lent>(std::move(buffer));
-    return {lent, &lent->bytes};
+    const auto shared = std::make_shared<SharedBuffer>(std::move(buffer));
+    return {shared, &shared->bytes};
   }
 
  private:
-  struct Lent {
-    explicit Lent(std::string buffer) : bytes(std::move(buffer)) {}
-    ~Lent() { keep(std::move(bytes)); }
-    Lent(const Lent&) = delete;
-    Lent& operator=(const Lent&) = delete;
+  struct SharedBuffer {
+    explicit SharedBuffer(std::string buffer) : bytes(std::move(buffer)) {}
+    ~SharedBuffer() { keep(std::move(bytes)); }
+    SharedBuffer(const SharedBuffer&) = delete;
+    SharedBuffer& operator=(const SharedBuffer&) = delete;
     std::string bytes;
   };
-  static std::string& kept() {
+  static std::string& thread_buffer() {
     thread_local std::string buffer;
     return buffer;
   }

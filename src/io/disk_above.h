@@ -13,42 +13,42 @@ namespace io {
 
 class FileAbove : public File {
  public:
-  explicit FileAbove(std::unique_ptr<File> below) : below_(std::move(below)) {}
+  explicit FileAbove(std::unique_ptr<File> inner) : inner_(std::move(inner)) {}
   base::Result<size_t> read_at(uint64_t offset, char* into, size_t n) const override {
-    return below_->read_at(offset, into, n);
+    return inner_->read_at(offset, into, n);
   }
-  base::Status write_at(uint64_t offset, std::string_view bytes) override { return below_->write_at(offset, bytes); }
-  base::Status sync() override { return below_->sync(); }
-  base::Result<uint64_t> size() const override { return below_->size(); }
-  base::Status truncate(uint64_t size_bytes) override { return below_->truncate(size_bytes); }
-  base::Status allocate(uint64_t size_bytes) override { return below_->allocate(size_bytes); }
-  base::Status lock() override { return below_->lock(); }
+  base::Status write_at(uint64_t offset, std::string_view bytes) override { return inner_->write_at(offset, bytes); }
+  base::Status sync() override { return inner_->sync(); }
+  base::Result<uint64_t> size() const override { return inner_->size(); }
+  base::Status truncate(uint64_t size_bytes) override { return inner_->truncate(size_bytes); }
+  base::Status allocate(uint64_t size_bytes) override { return inner_->allocate(size_bytes); }
+  base::Status lock() override { return inner_->lock(); }
 
  private:
-  const std::unique_ptr<File> below_;
+  const std::unique_ptr<File> inner_;
 };
 
 class DiskAbove : public Disk {
  public:
-  explicit DiskAbove(Disk& below) : below_(below) {}
+  explicit DiskAbove(Disk& inner) : inner_(inner) {}
   base::Result<std::unique_ptr<File>> open(const std::string& path, OpenMode how, uint32_t mode = kPrivateFileMode) override {
-    base::Result<std::unique_ptr<File>> file = below_.open(path, how, mode);
+    base::Result<std::unique_ptr<File>> file = inner_.open(path, how, mode);
     return file.ok() ? wrap(std::move(*file)) : std::move(file);
   }
-  base::Result<FileInfo> stat(const std::string& path) override { return below_.stat(path); }
-  base::Result<std::vector<std::string>> list(const std::string& dir) override { return below_.list(dir); }
-  base::Status make_dir(const std::string& dir, uint32_t mode = kPrivateDirMode) override { return below_.make_dir(dir, mode); }
-  base::Status remove_dir(const std::string& dir) override { return below_.remove_dir(dir); }
-  base::Status rename(const std::string& from, const std::string& to) override { return below_.rename(from, to); }
-  base::Status unlink(const std::string& path) override { return below_.unlink(path); }
-  base::Status sync_dir(const std::string& dir) override { return below_.sync_dir(dir); }
-  base::Result<uint64_t> free_bytes(const std::string& path) override { return below_.free_bytes(path); }
+  base::Result<FileInfo> stat(const std::string& path) override { return inner_.stat(path); }
+  base::Result<std::vector<std::string>> list(const std::string& dir) override { return inner_.list(dir); }
+  base::Status make_dir(const std::string& dir, uint32_t mode = kPrivateDirMode) override { return inner_.make_dir(dir, mode); }
+  base::Status remove_dir(const std::string& dir) override { return inner_.remove_dir(dir); }
+  base::Status rename(const std::string& from, const std::string& to) override { return inner_.rename(from, to); }
+  base::Status unlink(const std::string& path) override { return inner_.unlink(path); }
+  base::Status sync_dir(const std::string& dir) override { return inner_.sync_dir(dir); }
+  base::Result<uint64_t> free_bytes(const std::string& path) override { return inner_.free_bytes(path); }
 
  protected:
   virtual std::unique_ptr<File> wrap(std::unique_ptr<File> file) = 0;
 
  private:
-  Disk& below_;
+  Disk& inner_;
 };
 
 // After stop(), reads and writes fail with kCancelled. The running operation then ends as on a disk error and cleans up.
