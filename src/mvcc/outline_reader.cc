@@ -12,7 +12,7 @@ namespace mvcc {
 namespace {
 
 // Opening a view costs about as much as reading this many bytes.
-constexpr size_t kWholeBytesMax = 32u << 10;
+constexpr size_t kFullReadBytesMax = 32u << 10;
 constexpr size_t kSeekUnits = 20;
 
 }  // namespace
@@ -26,11 +26,11 @@ OutlineReader::~OutlineReader() = default;
 base::Result<std::string_view> OutlineReader::find(const KeyRecord* record, const Version& version) {
   if (record != nullptr && store_.has_hot(*record, version)) return std::string_view(store_.hot(*record));
   const bool is_short = version.size < kPairBytesMin;
-  if (view_ == nullptr && record != nullptr && (is_short || whole_bytes_ + version.size <= kWholeBytesMax)) {
-    if (!is_short) whole_bytes_ += version.size;
+  if (view_ == nullptr && record != nullptr && (is_short || full_read_bytes_ + version.size <= kFullReadBytesMax)) {
+    if (!is_short) full_read_bytes_ += version.size;
     units_ += read_units(version.size);
-    whole_ = store_.load(*record, version);
-    return std::string_view(*whole_);
+    full_pair_ = store_.load(*record, version);
+    return std::string_view(*full_pair_);
   }
   const RowKey key(version.revision(), false);
   if (rows_ == nullptr || !rows_->find(key.view())) {  // The row may be newer than the iterator.
@@ -61,8 +61,8 @@ size_t OutlineReader::take_units() { return std::exchange(units_, 0); }
 
 void OutlineReader::rest() {
   rows_.reset();
-  whole_.reset();
-  whole_bytes_ = 0;
+  full_pair_.reset();
+  full_read_bytes_ = 0;
 }
 
 }  // namespace mvcc

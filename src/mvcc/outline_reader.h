@@ -45,8 +45,8 @@ class OutlineReader {
   const Store& store_;
   const std::shared_ptr<const storage::View> view_;
   std::unique_ptr<storage::EngineIterator> rows_;
-  std::shared_ptr<const std::string> whole_;  // the last pair, if it was read whole
-  size_t whole_bytes_ = 0;                    // of long pairs that were read whole since rest()
+  std::shared_ptr<const std::string> full_pair_;  // the last pair, if it was read whole
+  size_t full_read_bytes_ = 0;                    // of long pairs that were read whole since rest()
   size_t units_ = 0;
 };
 

@@ -15,8 +15,9 @@ using base::Status;
 
 namespace {
 constexpr int64_t kSameTableRevisions = 64;  // rows this close are likely to be in one table of the engine
-constexpr size_t kFirstRunPairs = 2;         // twice as many are asked for at first,
-constexpr size_t kRunPairs = 32;             // and so many at most
+// copy_run() doubles its batch with each request, from twice kFirstRunPairs up to kRunPairs.
+constexpr size_t kFirstRunPairs = 2;
+constexpr size_t kRunPairs = 32;
 }  // namespace
 
 PairReader::PairReader(const storage::View& view) : view_(view) {}
@@ -25,20 +26,20 @@ PairReader::~PairReader() = default;
 Result<bool> PairReader::find(Revision revision) {
   const RowKey key(revision, false);
   const int64_t last = std::exchange(last_, revision).main;
-  is_alone_ = std::abs(revision.main - last) > kSameTableRevisions;
-  if (is_alone_) return view_.get(key.view(), &alone_);
-  if (rows_ == nullptr) rows_ = view_.iterate_outlines();  // of rows that are passed over no value is needed
+  is_point_read_ = std::abs(revision.main - last) > kSameTableRevisions;
+  if (is_point_read_) return view_.get(key.view(), &point_read_);
+  if (rows_ == nullptr) rows_ = view_.iterate_outlines();  // Skipped rows need no value.
   if (rows_->find(key.view())) return true;
   return rows_->status().ok() ? Result<bool>(false) : rows_->status();
 }
 
-size_t PairReader::size() const { return is_alone_ ? alone_.size() : rows_->value_bytes(); }
+size_t PairReader::size() const { return is_point_read_ ? point_read_.size() : rows_->value_bytes(); }
 
-std::string_view PairReader::outline() const { return is_alone_ ? std::string_view(alone_) : rows_->value(); }
+std::string_view PairReader::outline() const { return is_point_read_ ? std::string_view(point_read_) : rows_->value(); }
 
 Status PairReader::copy(char* to) const {
-  if (!is_alone_) return rows_->copy_value(to);
-  alone_.copy(to, std::string::npos);
+  if (!is_point_read_) return rows_->copy_value(to);
+  point_read_.copy(to, std::string::npos);
   return {};
 }
 
@@ -55,34 +56,34 @@ Result<bool> PairReader::read(Revision revision, std::string* out) {
   return true;
 }
 
-// As many as the engine has at hand; returns up to which.
-template <class PlaceOf>
-size_t PairReader::copy_run(size_t from, size_t count, const PlaceOf& place_of) {
+// Copies pairs from position `from` on while the engine can do so without a seek. Returns the first position not copied.
+template <class TargetOf>
+size_t PairReader::copy_run(size_t from, size_t count, const TargetOf& target_of) {
   std::array<char, kRunPairs * RowKey::kPutBytes> keys;
   std::array<storage::KnownRow, kRunPairs> rows;
   for (size_t run = kFirstRunPairs; from < count; from += run) {
-    const size_t asked = std::min({count - from, 2 * run, kRunPairs});
-    for (size_t i = 0; i < asked; ++i) {
-      const Place pair = place_of(from + i);
+    const size_t requested = std::min({count - from, 2 * run, kRunPairs});
+    for (size_t i = 0; i < requested; ++i) {
+      const Place pair = target_of(from + i);
       char* const key = keys.data() + i * RowKey::kPutBytes;
       RowKey::write(pair.revision, key);
       rows[i] = {{key, RowKey::kPutBytes}, pair.bytes, pair.to};
     }
-    run = rows_->copy_next({rows.data(), asked});
-    if (run < asked) return from + run;
+    run = rows_->copy_next({rows.data(), requested});
+    if (run < requested) return from + run;
   }
   return from;
 }
 
-template <class PlaceOf>
-Result<size_t> PairReader::copy_all(size_t count, const PlaceOf& place_of) {
+template <class TargetOf>
+Result<size_t> PairReader::copy_all(size_t count, const TargetOf& target_of) {
   for (size_t copied = 0;;) {
-    if (rows_ != nullptr && !is_alone_) {
-      const size_t before = std::exchange(copied, copy_run(copied, count, place_of));
-      if (copied > before) last_ = place_of(copied - 1).revision;
+    if (rows_ != nullptr && !is_point_read_) {
+      const size_t before = std::exchange(copied, copy_run(copied, count, target_of));
+      if (copied > before) last_ = target_of(copied - 1).revision;
     }
     if (copied == count) return copied;
-    const Place pair = place_of(copied);
+    const Place pair = target_of(copied);
     const Result<bool> found = find(pair.revision);
     if (!found.ok()) return found.status();
     if (!*found || size() != pair.bytes) return copied;

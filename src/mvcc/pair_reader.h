@@ -37,7 +37,7 @@ class PairReader {
   // Finds the pair and appends it to `out`.
   base::Result<bool> read(Revision revision, std::string* out);
   // Copies pairs, in the given order, to their slots in `to`, which are sized according to their versions. Stops early at a
-  // pair that is missing or has a different size.
+  // pair that is missing or has a different size. Returns the number of pairs copied.
   struct Wanted {
     const KeyRecord* record;  // for the caller's use
     Version version;
@@ -53,16 +53,16 @@ class PairReader {
   base::Result<size_t> copy(std::span<const Place> pairs);
 
  private:
-  template <class PlaceOf>
-  base::Result<size_t> copy_all(size_t count, const PlaceOf& place_of);
-  template <class PlaceOf>
-  size_t copy_run(size_t from, size_t count, const PlaceOf& place_of);
+  template <class TargetOf>
+  base::Result<size_t> copy_all(size_t count, const TargetOf& target_of);
+  template <class TargetOf>
+  size_t copy_run(size_t from, size_t count, const TargetOf& target_of);
 
   const storage::View& view_;
   std::unique_ptr<storage::EngineIterator> rows_;
   Revision last_;
-  bool is_alone_ = false;  // the current pair is in alone_
-  std::string alone_;
+  bool is_point_read_ = false;  // the current pair is in point_read_
+  std::string point_read_;
 };
 
 }  // namespace mvcc

@@ -31,16 +31,16 @@ RangeSorter::RangeSorter(const wire::RangeRequest& request, uint64_t pairs_expec
       load_(std::move(load)),
       keeps_all_(request.limit <= 0) {}
 
-void RangeSorter::add(const KeyRecord* record, const Located& at, size_t response_bytes, Bytes whole) {
+void RangeSorter::add(const KeyRecord* record, const Located& at, size_t response_bytes, Bytes encoded) {
   Item item{{at.version, record}, static_cast<uint32_t>(response_bytes), 0, 0, 0, nullptr};
   if (target_ == wire::SortTarget::kValue) {
-    const std::string_view value = value_in(*whole);
+    const std::string_view value = value_in(*encoded);
     char prefix[kSortPrefixBytes] = {};
     value.copy(prefix, kSortPrefixBytes);
     item.first = base::load_be64(prefix);
     item.second = base::load_be64(prefix + 8);
     item.value_bytes = static_cast<uint32_t>(value.size());
-    if (value.size() > kSortPrefixBytes) item.whole = std::move(whole);
+    if (value.size() > kSortPrefixBytes) item.encoded = std::move(encoded);
   } else if (target_ == wire::SortTarget::kVersion) {
     item.first = static_cast<uint64_t>(at.key_version);
   } else {
@@ -58,14 +58,14 @@ void RangeSorter::forget_records() {
 // --- comparing ---
 
 std::string_view RangeSorter::value_of(const Item& item, Bytes* holder) {
-  if (item.whole != nullptr) return value_in(*item.whole);
+  if (item.encoded != nullptr) return value_in(*item.encoded);
   base::Fiber::worked(read_units(item.pair.version.size));
-  base::Result<Bytes> whole = load_(item.pair);
-  if (!whole.ok()) {
-    status_ = whole.status();
+  base::Result<Bytes> encoded = load_(item.pair);
+  if (!encoded.ok()) {
+    status_ = encoded.status();
     return {};
   }
-  *holder = std::move(*whole);
+  *holder = std::move(*encoded);
   return value_in(**holder);
 }
 
@@ -87,8 +87,8 @@ bool RangeSorter::is_lower(const Item& a, const Item& b) {
 // --- selecting ---
 
 void RangeSorter::keep(Item item) {
-  if (item.whole != nullptr && kept_bytes_ + item.whole->size() > kKeptBytesMax) item.whole.reset();
-  if (item.whole != nullptr) kept_bytes_ += item.whole->size();
+  if (item.encoded != nullptr && cached_bytes_ + item.encoded->size() > kKeptBytesMax) item.encoded.reset();
+  if (item.encoded != nullptr) cached_bytes_ += item.encoded->size();
   items_.push_back(std::move(item));
 }
 
@@ -103,7 +103,7 @@ void RangeSorter::offer(Item item) {
   if (!std::exchange(is_heap_, true)) std::make_heap(items_.begin(), items_.end(), order());
   if (!precedes(item, items_.front())) return;
   std::pop_heap(items_.begin(), items_.end(), order());
-  if (items_.back().whole != nullptr) kept_bytes_ -= items_.back().whole->size();
+  if (items_.back().encoded != nullptr) cached_bytes_ -= items_.back().encoded->size();
   items_.pop_back();
   keep(std::move(item));
   std::push_heap(items_.begin(), items_.end(), order());
@@ -135,7 +135,7 @@ base::Result<bool> RangeSorter::finish() {
   keeps_all_ = true;
   is_heap_ = false;
   items_.clear();
-  kept_bytes_ = 0;
+  cached_bytes_ = 0;
   return false;
 }
 

@@ -38,8 +38,8 @@ class RangeSorter {
   // `pairs_expected`: a hint for the size of the input. REQUIRES: the target is not the key.
   RangeSorter(const wire::RangeRequest& request, uint64_t pairs_expected, Load load);
 
-  // Never pauses. `response_bytes`: the size of the pair in the response. `whole`: the pair, for a sort by value.
-  void add(const KeyRecord* record, const Located& at, size_t response_bytes, Bytes whole);
+  // Never pauses. `response_bytes`: the size of the pair in the response. `encoded`: the pair, for a sort by value.
+  void add(const KeyRecord* record, const Located& at, size_t response_bytes, Bytes encoded);
   // Compares what was added. This and finish() pause on a fiber, and fail with Load's errors or kCancelled.
   base::Status digest();
   // Ends the input. False: the same input must be added again.
@@ -63,7 +63,7 @@ class RangeSorter {
     uint32_t response_bytes;
     uint32_t value_bytes;
     uint64_t first, second;  // the number to sort by, or the first 16 bytes of the value
-    Bytes whole;             // null: not needed or not kept
+    Bytes encoded;           // null: not needed or not kept
   };
 
   std::string_view value_of(const Item& item, Bytes* holder);
@@ -87,7 +87,7 @@ class RangeSorter {
   bool is_heap_ = false;      // items_ is a heap with the worst pair on top; otherwise it is in input order
   std::optional<Item> last_;  // while in_order_
   std::vector<Item> added_, items_;
-  size_t kept_bytes_ = 0;
+  size_t cached_bytes_ = 0;
 };
 
 }  // namespace mvcc

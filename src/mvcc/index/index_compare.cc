@@ -14,7 +14,7 @@ namespace {
 
 constexpr size_t kKeyBytesShown = 64;
 
-base::Status differs(const std::string& what, const std::string& in_index, const std::string& in_rows) {
+base::Status mismatch_error(const std::string& what, const std::string& in_index, const std::string& in_rows) {
   return base::Status(base::Code::kDataLoss, what + ": the index has " + in_index + ", the rows have " + in_rows);
 }
 
@@ -25,9 +25,9 @@ std::string describe_key(std::string_view key) {
 }
 
 // Walks over all versions of an index in key order, except those that a compaction at `compacted` erases.
-class VersionWalk {
+class VersionIterator {
  public:
-  VersionWalk(const KeyIndex& index, int64_t compacted) : at_(index.begin()), compacted_(compacted) { enter_record(); }
+  VersionIterator(const KeyIndex& index, int64_t compacted) : at_(index.begin()), compacted_(compacted) { enter_record(); }
 
   bool valid() const { return at_.valid(); }
   std::string_view key() const { return at_.record().key(); }
@@ -81,25 +81,26 @@ struct Revisions {
 
 base::Status compare_index(const KeyIndex& index, const Revisions& revisions, const StoreImage& from_rows) {
   const Revisions expected = Revisions::of(from_rows);
-  if (revisions != expected) return differs("revisions", revisions.describe(), expected.describe());
+  if (revisions != expected) return mismatch_error("revisions", revisions.describe(), expected.describe());
   const int64_t unfinished = expected.compacted > expected.finished ? expected.compacted : -1;
-  VersionWalk ours(index, unfinished), theirs(from_rows.index, unfinished);
-  for (; ours.valid() || theirs.valid(); ours.next(), theirs.next()) {
-    if (!theirs.valid() || (ours.valid() && ours.key() < theirs.key())) {
-      return differs(describe_key(ours.key()), describe_version(ours.version()), "none");
+  VersionIterator actual(index, unfinished), rebuilt(from_rows.index, unfinished);
+  for (; actual.valid() || rebuilt.valid(); actual.next(), rebuilt.next()) {
+    if (!rebuilt.valid() || (actual.valid() && actual.key() < rebuilt.key())) {
+      return mismatch_error(describe_key(actual.key()), describe_version(actual.version()), "none");
     }
-    if (!ours.valid() || theirs.key() < ours.key()) {
-      return differs(describe_key(theirs.key()), "none", describe_version(theirs.version()));
+    if (!actual.valid() || rebuilt.key() < actual.key()) {
+      return mismatch_error(describe_key(rebuilt.key()), "none", describe_version(rebuilt.version()));
     }
-    if (!is_same_version(ours.version(), theirs.version())) {
-      return differs(describe_key(ours.key()), describe_version(ours.version()), describe_version(theirs.version()));
+    if (!is_same_version(actual.version(), rebuilt.version())) {
+      return mismatch_error(describe_key(actual.key()), describe_version(actual.version()),
+                            describe_version(rebuilt.version()));
     }
   }
   if (index.totals() == from_rows.index.totals()) return {};
   const auto describe = [](const KeyIndex::Totals& totals) {
     return std::to_string(totals.live) + " with " + std::to_string(totals.bytes) + " bytes";
   };
-  return differs("live keys", describe(index.totals()), describe(from_rows.index.totals()));
+  return mismatch_error("live keys", describe(index.totals()), describe(from_rows.index.totals()));
 }
 
 int64_t find_lease(const StoreImage& image, std::string_view key) {
@@ -114,7 +115,7 @@ base::Status compare_leases(const LeaseOfKey& lease_of, const StoreImage& from_r
     const std::string_view key = at.record().key();
     const int64_t found = lease_of(key), expected = find_lease(from_rows, key);
     if (found != expected) {
-      return differs(describe_key(key), "lease " + std::to_string(found), "lease " + std::to_string(expected));
+      return mismatch_error(describe_key(key), "lease " + std::to_string(found), "lease " + std::to_string(expected));
     }
   }
   return {};

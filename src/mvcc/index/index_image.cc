@@ -20,55 +20,55 @@ using base::Result;
 using base::Status;
 
 constexpr size_t kPieceBytesMax = 64u << 20;  // a key may be long
-constexpr size_t kHeadBytes = 8;
-constexpr uint32_t kPacked = 1u << 31;  // flag in the length of a piece
-constexpr size_t kPlainBytes = 512;     // stay uncompressed, so that open() can read the first key
+constexpr size_t kHeaderBytes = 8;
+constexpr uint32_t kCompressedFlag = 1u << 31;  // flag in the length of a piece
+constexpr size_t kPlainBytes = 512;             // stay uncompressed, so that open() can read the first key
 constexpr uint64_t kTombstone = 1, kHasLease = 2;
 constexpr int kFlagBits = 2;
 
 void append_varint(std::string& out, int64_t value) { append_varint(out, static_cast<uint64_t>(value)); }
 
 size_t shared_bytes(std::string_view a, std::string_view b) {
-  const size_t most = std::min(a.size(), b.size());
-  return static_cast<size_t>(std::mismatch(a.begin(), a.begin() + static_cast<ptrdiff_t>(most), b.begin()).first - a.begin());
+  const size_t common = std::min(a.size(), b.size());
+  return static_cast<size_t>(std::mismatch(a.begin(), a.begin() + static_cast<ptrdiff_t>(common), b.begin()).first - a.begin());
 }
 
 // Compresses a piece, header included, unless that does not make it shorter.
 std::string compress_piece(std::string piece) {
-  const size_t plain = kHeadBytes + kPlainBytes;
+  const size_t plain = kHeaderBytes + kPlainBytes;
   if (piece.size() <= plain) return piece;
   std::string out(plain + snappy::MaxCompressedLength(piece.size() - plain), '\0');
   piece.copy(out.data(), plain);
-  size_t packed = 0;
-  snappy::RawCompress(piece.data() + plain, piece.size() - plain, out.data() + plain, &packed);
-  out.resize(plain + packed);
+  size_t compressed_bytes = 0;
+  snappy::RawCompress(piece.data() + plain, piece.size() - plain, out.data() + plain, &compressed_bytes);
+  out.resize(plain + compressed_bytes);
   return out.size() < piece.size() ? out : piece;
 }
 
 // False: the bytes are malformed.
 bool decompress_piece(std::string_view bytes, std::string* body) {
-  const std::string_view packed = bytes.substr(std::min(kPlainBytes, bytes.size()));
+  const std::string_view compressed = bytes.substr(std::min(kPlainBytes, bytes.size()));
   size_t size = 0;
-  if (!snappy::GetUncompressedLength(packed.data(), packed.size(), &size) || size > kPieceBytesMax) return false;
+  if (!snappy::GetUncompressedLength(compressed.data(), compressed.size(), &size) || size > kPieceBytesMax) return false;
   body->resize(kPlainBytes + size);
   bytes.copy(body->data(), kPlainBytes);
-  return snappy::RawUncompress(packed.data(), packed.size(), body->data() + kPlainBytes);
+  return snappy::RawUncompress(compressed.data(), compressed.size(), body->data() + kPlainBytes);
 }
 
 // Reads the body of a piece. Like wire::Reader, but faster for multi-byte varints, of which each key has several.
-class Body {
+class BodyReader {
  public:
-  explicit Body(std::string_view bytes) : at_(bytes.data()), end_(bytes.data() + bytes.size()) {}
+  explicit BodyReader(std::string_view bytes) : at_(bytes.data()), end_(bytes.data() + bytes.size()) {}
   bool ok() const { return ok_; }
   bool more() const { return at_ != end_; }
 
   uint64_t take_varint() {
     // One-byte fast path, which the branch predictor handles well. The cast is needed where char is unsigned.
     if (at_ != end_ && static_cast<signed char>(*at_) >= 0) return static_cast<uint64_t>(*at_++);
-    if (end_ - at_ < 8) return take_any_varint();
+    if (end_ - at_ < 8) return take_varint_slow();
     const uint64_t bytes = base::load_le64(at_);
     const uint64_t ends = ~bytes & 0x8080808080808080;  // the top bit of each byte that ends a number
-    if (ends == 0) return take_any_varint();
+    if (ends == 0) return take_varint_slow();
     // Keep the bytes of the first varint, then close the gaps between their 7-bit groups in three steps.
     uint64_t bits = bytes & (ends ^ (ends - 1)) & 0x7f7f7f7f7f7f7f7f;
     bits = (bits & 0x007f007f007f007f) | (bits & 0x7f007f007f007f00) >> 1;
@@ -87,7 +87,7 @@ class Body {
   }
 
  private:
-  uint64_t take_any_varint() {
+  uint64_t take_varint_slow() {
     uint64_t value;
     if (base::take_varint(&at_, end_, &value)) return value;
     at_ = end_;
@@ -100,7 +100,7 @@ class Body {
   bool ok_ = true;
 };
 
-std::optional<Version> take_version(Body& in) {
+std::optional<Version> take_version(BodyReader& in) {
   const int64_t main = in.take_int64(), sub = in.take_int64();
   const uint64_t size = in.take_varint();
   if (!in.ok() || main <= 0 || sub < 0 || sub > kSubMax || size >> kFlagBits > UINT32_MAX) return std::nullopt;
@@ -113,7 +113,7 @@ std::optional<Version> take_version(Body& in) {
 
 Status IndexWriter::add(const KeyRecord& record, int64_t lease) {
   if (piece_.empty()) {
-    piece_.assign(kHeadBytes, '\0');
+    piece_.assign(kHeaderBytes, '\0');
     last_key_.clear();
   }
   const std::string_view key = record.key();
@@ -142,10 +142,10 @@ Status IndexWriter::finish() {
   if (piece_.empty()) return {};
   const size_t plain_bytes = piece_.size();
   if (compress_) piece_ = compress_piece(std::move(piece_));
-  const std::string_view bytes = std::string_view(piece_).substr(kHeadBytes);
-  base::store_le32(piece_.data(), static_cast<uint32_t>(bytes.size()) | (piece_.size() < plain_bytes ? kPacked : 0));
+  const std::string_view bytes = std::string_view(piece_).substr(kHeaderBytes);
+  base::store_le32(piece_.data(), static_cast<uint32_t>(bytes.size()) | (piece_.size() < plain_bytes ? kCompressedFlag : 0));
   base::store_le32(piece_.data() + 4, base::crc32c(bytes));
-  digest_.crc = base::crc32c_extend(digest_.crc, std::string_view(piece_).substr(0, kHeadBytes));
+  digest_.crc = base::crc32c_extend(digest_.crc, std::string_view(piece_).substr(0, kHeaderBytes));
   digest_.bytes += piece_.size();
   const Status written = write_(piece_);
   piece_.clear();
@@ -168,19 +168,20 @@ Status ImageCursor::add_to(IndexWriter& writer, size_t count) {
 Result<IndexPieces> IndexPieces::open(Read read, const IndexDigest& digest) {
   IndexPieces file(std::move(read));
   IndexDigest found;
-  char bytes[kHeadBytes + kPlainBytes];
+  char bytes[kHeaderBytes + kPlainBytes];
   while (found.bytes < digest.bytes) {
     const Result<size_t> got = file.read_(found.bytes, bytes, sizeof bytes);
     if (!got.ok()) return got.status();
-    if (*got < kHeadBytes) break;
+    if (*got < kHeaderBytes) break;
     const uint32_t size = base::load_le32(bytes);
-    Piece piece{found.bytes + kHeadBytes, size & ~kPacked, (size & kPacked) != 0, base::load_le32(bytes + 4), {}};
+    Piece piece{
+        found.bytes + kHeaderBytes, size & ~kCompressedFlag, (size & kCompressedFlag) != 0, base::load_le32(bytes + 4), {}};
     if (piece.bytes > kPieceBytesMax) break;
-    wire::Reader body({bytes + kHeadBytes, std::min<size_t>(*got - kHeadBytes, piece.bytes)}, 0);
+    wire::Reader body({bytes + kHeaderBytes, std::min<size_t>(*got - kHeaderBytes, piece.bytes)}, 0);
     const uint64_t shared = body.take_varint();
     const std::string_view key = body.take_bytes();
     if (body.ok() && shared == 0) piece.first_key = key;
-    found.crc = base::crc32c_extend(found.crc, {bytes, kHeadBytes});
+    found.crc = base::crc32c_extend(found.crc, {bytes, kHeaderBytes});
     found.bytes = piece.offset + piece.bytes;
     file.pieces_.push_back(std::move(piece));
   }
@@ -189,12 +190,12 @@ Result<IndexPieces> IndexPieces::open(Read read, const IndexDigest& digest) {
 }
 
 bool IndexPieces::read(const Piece& piece, std::string* body) const {
-  std::string packed;
-  std::string& bytes = piece.compressed ? packed : *body;
+  std::string compressed;
+  std::string& bytes = piece.compressed ? compressed : *body;
   bytes.resize(piece.bytes);
   const Result<size_t> got = read_(piece.offset, bytes.data(), piece.bytes);
   const bool is_intact = got.ok() && *got == piece.bytes && base::crc32c(bytes) == piece.crc;
-  return is_intact && (!piece.compressed || decompress_piece(packed, body));
+  return is_intact && (!piece.compressed || decompress_piece(compressed, body));
 }
 
 // --- merging ---
@@ -215,7 +216,7 @@ class IndexMerge::Source {
     while (!in_.more()) {
       if (!in_.ok() || next_piece_ == file_.pieces().size()) return false;
       if (!file_.read(file_.pieces()[next_piece_++], &body_)) return fail();
-      in_ = Body(body_);
+      in_ = BodyReader(body_);
       key_.clear();
       is_first_ = true;
     }
@@ -268,7 +269,7 @@ class IndexMerge::Source {
   const size_t age_;
   size_t next_piece_ = 0;
   std::string body_;
-  Body in_{{}};
+  BodyReader in_{{}};
   bool is_first_ = true;
   bool damaged_ = false;
   std::string key_;
@@ -285,13 +286,13 @@ IndexMerge::IndexMerge(const std::vector<IndexPieces>& files, int64_t finished_c
     if (source->damaged()) damaged_ = i - 1;
     if (!has_key) continue;
     sources_.insert(sources_.begin(), std::move(source));
-    sort_in_first();
+    reposition_first_source();
   }
 }
 
 IndexMerge::~IndexMerge() = default;
 
-void IndexMerge::sort_in_first() {
+void IndexMerge::reposition_first_source() {
   const auto is_before = [](const Source& a, const Source& b) {
     const int order = a.key().compare(b.key());
     return order != 0 ? order < 0 : a.age() < b.age();
@@ -304,7 +305,7 @@ void IndexMerge::sort_in_first() {
 // Moves the first source to its next key.
 void IndexMerge::advance() {
   const Source& first = *sources_.front();
-  if (sources_.front()->next()) return sort_in_first();
+  if (sources_.front()->next()) return reposition_first_source();
   if (first.damaged()) damaged_ = first.age();
   sources_.erase(sources_.begin());
 }

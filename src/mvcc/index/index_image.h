@@ -111,7 +111,7 @@ class IndexMerge {
 
  private:
   class Source;
-  void sort_in_first();
+  void reposition_first_source();
   void advance();
 
   const int64_t finished_compact_;

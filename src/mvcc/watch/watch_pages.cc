@@ -23,14 +23,14 @@ using base::Status;
 
 namespace {
 
-constexpr size_t kCallsPerView = 64;    // views are renewed, since each pins the pending batch of its moment
-constexpr size_t kWindowGrowth = 1024;  // the first window has one page
-constexpr size_t kWindowsAtLeast = 16;  // a window may always use this fraction of the budget
-constexpr size_t kIdleWindows = 2;      // see Window::since
+constexpr size_t kCallsPerView = 64;         // views are renewed, since each pins the pending batch of its moment
+constexpr size_t kWindowGrowth = 1024;       // the first window has one page
+constexpr size_t kWindowBudgetDivisor = 16;  // a window may always use this fraction of the budget
+constexpr size_t kIdleWindows = 2;           // see Window::idle_windows
 constexpr size_t kWaitsMax = 64;
-constexpr size_t kRowsPerCall = 2048, kPrevsPerCall = 512, kPrevsAtOnce = 32;
-constexpr size_t kNotesForRow = 2;    // notes that are processed in the time of one row
-constexpr size_t kRoomBehind = 1024;  // spare capacity of a page, so that its buffer can be reused
+constexpr size_t kRowsPerCall = 2048, kPrevsPerCall = 512, kPrevsPerBatch = 32;
+constexpr size_t kNotesPerRow = 2;        // notes that are processed in the time of one row
+constexpr size_t kPageSlackBytes = 1024;  // spare capacity of a page, so that its buffer can be reused
 
 // The pair of a delete event. The row itself has only the key.
 wire::KeyValue tombstone_pair(std::string_view key, int64_t main) { return {key, 0, main, 0, {}, 0}; }
@@ -45,8 +45,10 @@ uint64_t take_varint(const std::string& bytes, size_t* at) {
 }
 
 // Zigzag encoding: small numbers of either sign stay small.
-uint64_t fold(int64_t distance) { return static_cast<uint64_t>(distance) << 1 ^ static_cast<uint64_t>(distance >> 63); }
-int64_t unfold(uint64_t folded) { return static_cast<int64_t>(folded >> 1) ^ -static_cast<int64_t>(folded & 1); }
+uint64_t zigzag_encode(int64_t distance) {
+  return static_cast<uint64_t>(distance) << 1 ^ static_cast<uint64_t>(distance >> 63);
+}
+int64_t zigzag_decode(uint64_t encoded) { return static_cast<int64_t>(encoded >> 1) ^ -static_cast<int64_t>(encoded & 1); }
 
 // Null: no such version.
 const Version* find_version(const KeyRecord& record, Revision revision) {
@@ -57,9 +59,9 @@ const Version* find_version(const KeyRecord& record, Revision revision) {
 }
 
 // Looks up keys that mostly ascend. Valid until the index changes.
-class NearIndex {
+class SequentialLookup {
  public:
-  explicit NearIndex(const KeyIndex& index) : index_(index) {}
+  explicit SequentialLookup(const KeyIndex& index) : index_(index) {}
   const KeyRecord* find(std::string_view key) {
     if (at_.has_value() && at_->valid()) at_->next();
     if (!at_.has_value() || !at_->valid() || at_->record().key() != key) at_ = index_.lower_bound(key);
@@ -89,15 +91,15 @@ class NearIndex {
 // --- LongRevision -----------------------------------------------------------------------------------------------------------
 
 LongRevision::LongRevision(const Store& store, std::shared_ptr<const storage::View> view, int64_t main, bool with_prevs,
-                           std::shared_ptr<PageRoom> room)
-    : store_(store), main_(main), with_prevs_(with_prevs), room_(std::move(room)), view_(std::move(view)) {}
+                           std::shared_ptr<PageRoom> budget)
+    : store_(store), main_(main), with_prevs_(with_prevs), budget_(std::move(budget)), view_(std::move(view)) {}
 
-LongRevision::~LongRevision() { room_->spare = {}; }
+LongRevision::~LongRevision() { budget_->spare = {}; }
 
 // Any view has the rows until a compaction reaches the revision. From then on, the last view is kept.
 Status LongRevision::open() {
   const bool renewable = store_.compact_revision() < main_;
-  if (view_ != nullptr && (++opened_ % kCallsPerView != 0 || !renewable)) return {};
+  if (view_ != nullptr && (++open_calls_ % kCallsPerView != 0 || !renewable)) return {};
   if (!renewable) return Status(Code::kUnavailable, "etcdserver: the events were compacted before the client read them");
   rows_.reset();
   prevs_.reset();
@@ -108,9 +110,9 @@ Status LongRevision::open() {
 void LongRevision::rest() {
   if (std::exchange(used_, false)) return;
   for (const WatchPages* pages : pages_) {
-    while (!pages->windows_.empty()) pages->give_up(pages->windows_.back().get());
+    while (!pages->windows_.empty()) pages->release(pages->windows_.back().get());
   }
-  room_->spare = {};
+  budget_->spare = {};
   rows_.reset();
   prevs_.reset();
   view_.reset();
@@ -127,31 +129,31 @@ storage::EngineIterator& LongRevision::rows_at(int64_t sub) {
 
 bool LongRevision::at_row() const { return rows_->valid() && rows_->key() < RowKey({main_ + 1, 0}, false).view(); }
 
-void LongRevision::note(const Prev& prev) {
+void LongRevision::append_note(const Prev& prev) {
   if (prev.revision.main == 0) {
     notes_ += '\0';
     return;
   }
-  base::append_varint(notes_, fold(prev.revision.main - end_.prev_main) + 1);
+  base::append_varint(notes_, zigzag_encode(prev.revision.main - end_.prev_main) + 1);
   base::append_varint(notes_, static_cast<uint64_t>(prev.revision.sub));
   base::append_varint(notes_, prev.bytes);
   base::append_varint(notes_, prev.deleted_key_bytes);
   end_.prev_main = prev.revision.main;
 }
 
-LongRevision::Prev LongRevision::take_note(Place* place) const {
+LongRevision::Prev LongRevision::take_note(Position* position) const {
   if (!with_prevs_) return {};
-  const uint64_t distance = take_varint(notes_, &place->note);
+  const uint64_t distance = take_varint(notes_, &position->note);
   if (distance == 0) return {};
-  place->prev_main += unfold(distance - 1);
-  const auto sub = static_cast<int64_t>(take_varint(notes_, &place->note));
-  const size_t bytes = take_varint(notes_, &place->note);
-  return {{place->prev_main, sub}, bytes, take_varint(notes_, &place->note)};
+  position->prev_main += zigzag_decode(distance - 1);
+  const auto sub = static_cast<int64_t>(take_varint(notes_, &position->note));
+  const size_t bytes = take_varint(notes_, &position->note);
+  return {{position->prev_main, sub}, bytes, take_varint(notes_, &position->note)};
 }
 
 // The rows usually belong to consecutive keys. Then they are taken from the index instead of the engine.
 Result<bool> LongRevision::walk(size_t rows_max, const std::function<void(const Row&)>& visit) {
-  NearIndex index(store_.index());
+  SequentialLookup index(store_.index());
   if (!last_key_.empty()) (void)index.find(last_key_);
   for (; rows_max > 0; --rows_max) {
     if (const KeyRecord* record = index.find_next({main_, end_.sub})) {
@@ -189,7 +191,7 @@ void LongRevision::visit_row(Row row, const KeyRecord* record, const std::functi
       prev = {before->version.revision(), before->version.size, row.is_delete ? row.key.size() : 0};
       row.prev_bytes = prev.bytes;
     }
-    note(prev);
+    append_note(prev);
   }
   visit(row);
   last_key_ = row.key;
@@ -209,20 +211,20 @@ WatchPages::WatchPages(std::shared_ptr<LongRevision> revision, const RangeKey& r
 }
 
 WatchPages::~WatchPages() {
-  while (!windows_.empty()) give_up(windows_.back().get());
+  while (!windows_.empty()) release(windows_.back().get());
   std::erase(revision_->pages_, this);
 }
 
-bool WatchPages::wants(std::string_view key, bool is_delete) const {
+bool WatchPages::matches(std::string_view key, bool is_delete) const {
   return (variant_ & (is_delete ? Watcher::kNoDelete : Watcher::kNoPut)) == 0 && RangeKey{begin_, range_end_}.contains(key);
 }
 
 void WatchPages::add(const LongRevision::Row& row) {
-  if (pages_.empty() || pages_.back().bytes >= page_bytes_) pages_.push_back({row.place});
+  if (pages_.empty() || pages_.back().bytes >= page_bytes_) pages_.push_back({row.position});
   const size_t prev_bytes = (variant_ & Watcher::kPrevKv) != 0 ? row.prev_bytes : 0;
   const size_t bytes = wire::watch_event_size(row.is_delete, row.pair_bytes, prev_bytes);
   Page& page = pages_.back();
-  if (!row.is_delete || prev_bytes == 0 || row.place.sub != page.begin.sub + static_cast<int64_t>(page.count)) {
+  if (!row.is_delete || prev_bytes == 0 || row.position.sub != page.begin.sub + static_cast<int64_t>(page.count)) {
     page.needs_no_rows = false;
   }
   page.bytes += bytes;
@@ -237,40 +239,40 @@ void WatchPages::add(const LongRevision::Row& row) {
 WatchPages::Window* WatchPages::window_of(size_t page) const {
   for (const std::unique_ptr<Window>& window : windows_) {
     const bool has = window->begin <= page && page < window->end;
-    if (has && (!window->made || window->bodies[page - window->begin] != nullptr)) return window.get();
+    if (has && (!window->is_encoded || window->bodies[page - window->begin] != nullptr)) return window.get();
   }
   return nullptr;
 }
 
-void WatchPages::give_up(Window& window, size_t page) const {
+void WatchPages::release(Window& window, size_t page) const {
   if (window.bodies[page - window.begin] == nullptr) return;
-  revision_->room_->spare.push_back(std::move(window.bodies[page - window.begin]));
-  revision_->room_->used -= pages_[page].bytes;
+  revision_->budget_->spare.push_back(std::move(window.bodies[page - window.begin]));
+  revision_->budget_->used -= pages_[page].bytes;
 }
 
-void WatchPages::give_up(const Window* window) const {
+void WatchPages::release(const Window* window) const {
   const auto found = std::ranges::find(windows_, window, &std::unique_ptr<Window>::get);
-  for (size_t page = window->begin; page < window->end; ++page) give_up(**found, page);
+  for (size_t page = window->begin; page < window->end; ++page) release(**found, page);
   windows_.erase(found);
 }
 
 // Releases pages that all readers have passed, and idle windows. The window that ends at `page` is kept, because the next
 // window's size derives from it.
-void WatchPages::give_up_unwanted(size_t page) const {
+void WatchPages::release_unneeded(size_t page) const {
   size_t lowest = pages_.size();
   for (const PageReader* reader : readers_) lowest = std::min(lowest, reader->at_);
   for (size_t i = windows_.size(); i-- > 0;) {
     Window& window = *windows_[i];
-    if (window.since >= kIdleWindows || (window.end <= lowest && window.end != page)) {
-      give_up(&window);
-    } else if (window.made) {
-      for (size_t behind = window.begin; behind < std::min(lowest, window.end); ++behind) give_up(window, behind);
+    if (window.idle_windows >= kIdleWindows || (window.end <= lowest && window.end != page)) {
+      release(&window);
+    } else if (window.is_encoded) {
+      for (size_t passed = window.begin; passed < std::min(lowest, window.end); ++passed) release(window, passed);
     }
   }
 }
 
 std::shared_ptr<std::string> WatchPages::take_body(const Page& page) const {
-  std::vector<std::shared_ptr<std::string>>& spare = revision_->room_->spare;
+  std::vector<std::shared_ptr<std::string>>& spare = revision_->budget_->spare;
   while (!spare.empty()) {
     std::shared_ptr<std::string> body = std::move(spare.back());
     spare.pop_back();
@@ -279,7 +281,7 @@ std::shared_ptr<std::string> WatchPages::take_body(const Page& page) const {
     return body;
   }
   auto body = std::make_shared<std::string>();
-  body->reserve(std::max(page.bytes, page_bytes_ + kRoomBehind));
+  body->reserve(std::max(page.bytes, page_bytes_ + kPageSlackBytes));
   return body;
 }
 
@@ -288,13 +290,13 @@ std::shared_ptr<std::string> WatchPages::take_body(const Page& page) const {
 WatchPages::Window* WatchPages::begin_window(size_t page, bool may_wait) const {
   const auto before = std::ranges::find(windows_, page, [](const std::unique_ptr<Window>& window) { return window->end; });
   const size_t pages_max = before == windows_.end() ? 1 : ((*before)->end - (*before)->begin) * kWindowGrowth;
-  give_up_unwanted(page);
-  PageRoom& room = *revision_->room_;
-  if (may_wait && room.left() < room.bytes_max / 4 * 3) return nullptr;
-  const size_t bytes_max = std::max(room.left(), room.bytes_max / kWindowsAtLeast);
+  release_unneeded(page);
+  PageRoom& budget = *revision_->budget_;
+  if (may_wait && budget.left() < budget.bytes_max / 4 * 3) return nullptr;
+  const size_t bytes_max = std::max(budget.left(), budget.bytes_max / kWindowBudgetDivisor);
   auto window = std::make_unique<Window>();
   window->begin = window->end = page;
-  window->place = pages_[page].begin;
+  window->position = pages_[page].begin;
   size_t bytes = 0, events = 0;
   while (window->end < std::min(page + pages_max, pages_.size()) && window_of(window->end) == nullptr) {
     const Page& next = pages_[window->end];
@@ -304,57 +306,57 @@ WatchPages::Window* WatchPages::begin_window(size_t page, bool may_wait) const {
     events += next.count;
     ++window->end;
   }
-  room.spare = {};
-  room.used += bytes;
+  budget.spare = {};
+  budget.used += bytes;
   if ((variant_ & Watcher::kPrevKv) != 0) window->gaps.reserve(events);
-  for (const std::unique_ptr<Window>& other : windows_) ++other->since;
+  for (const std::unique_ptr<Window>& other : windows_) ++other->idle_windows;
   return windows_.emplace_back(std::move(window)).get();
 }
 
 // Does one step of encoding; true when the window is complete.
-Result<bool> WatchPages::make(Window& window) const {
+Result<bool> WatchPages::encode_step(Window& window) const {
   Status done = revision_->open();
-  if (done.ok()) done = window.page < window.bodies.size() ? find_events(window) : fill_gaps(window);
+  if (done.ok()) done = window.page < window.bodies.size() ? encode_events(window) : fill_gaps(window);
   if (!done.ok()) return done;
-  window.made = window.page == window.bodies.size() && window.runs.empty();
-  if (window.made) std::vector<Gap>().swap(window.gaps);
-  return window.made;
+  window.is_encoded = window.page == window.bodies.size() && window.runs.empty();
+  if (window.is_encoded) std::vector<Gap>().swap(window.gaps);
+  return window.is_encoded;
 }
 
 // Encodes the events, leaving gaps for the previous pairs.
-Status WatchPages::find_events(Window& window) const {
+Status WatchPages::encode_events(Window& window) const {
   LongRevision& revision = *revision_;
   const size_t first_gap = window.gaps.size();
-  std::string whole;
+  std::string full_pair;
   for (size_t left = kRowsPerCall; window.page < window.bodies.size() && left > 0; --left) {
     const Page& page = pages_[window.begin + window.page];
     if (page.needs_no_rows) {
-      lay_out(window);
-      left -= std::min(left - 1, page.count / kNotesForRow);
+      lay_out_deletes(window);
+      left -= std::min(left - 1, page.count / kNotesPerRow);
       continue;
     }
-    storage::EngineIterator& rows = revision.rows_at(window.place.sub);
+    storage::EngineIterator& rows = revision.rows_at(window.position.sub);
     revision.rows_sub_ = -1;
     if (!revision.at_row()) return rows.status().ok() ? report_damaged_row(revision.store_, revision.main()) : rows.status();
     const std::optional<ParsedRowKey> parsed = parse_row_key(rows.key());
     if (!parsed) {
       rows.next();
-      revision.rows_sub_ = window.place.sub;
+      revision.rows_sub_ = window.position.sub;
       continue;
     }
     wire::KeyValue pair;
     if (!wire::parse(rows.value(), pair)) return report_damaged_row(revision.store_, revision.main());
-    const LongRevision::Prev prev = revision.take_note(&window.place);
-    window.place.sub = parsed->revision.sub + 1;
-    if (wants(pair.key, parsed->tombstone)) {
+    const LongRevision::Prev prev = revision.take_note(&window.position);
+    window.position.sub = parsed->revision.sub + 1;
+    if (matches(pair.key, parsed->tombstone)) {
       std::string_view bytes = rows.value();
       if (parsed->tombstone) {
-        whole.clear();
-        wire::append(tombstone_pair(pair.key, revision.main()), whole);
-        bytes = whole;
+        full_pair.clear();
+        wire::append(tombstone_pair(pair.key, revision.main()), full_pair);
+        bytes = full_pair;
       } else if (rows.value_bytes() != bytes.size()) {
-        if (Status read = rows.read_value(&whole); !read.ok()) return read;
-        bytes = whole;
+        if (Status read = rows.read_value(&full_pair); !read.ok()) return read;
+        bytes = full_pair;
       }
       std::string& body = *window.bodies[window.page];
       const size_t prev_bytes = (variant_ & Watcher::kPrevKv) != 0 ? prev.bytes : 0;
@@ -370,7 +372,7 @@ Status WatchPages::find_events(Window& window) const {
       }
     }
     rows.next();
-    revision.rows_sub_ = window.place.sub;
+    revision.rows_sub_ = window.position.sub;
   }
   if (window.gaps.size() > first_gap) {
     std::sort(window.gaps.begin() + static_cast<ptrdiff_t>(first_gap), window.gaps.end());
@@ -382,12 +384,12 @@ Status WatchPages::find_events(Window& window) const {
 }
 
 // Computes the event positions of a page that needs no rows.
-void WatchPages::lay_out(Window& window) const {
+void WatchPages::lay_out_deletes(Window& window) const {
   const Page& page = pages_[window.begin + window.page];
-  LongRevision::Place place = page.begin;
+  LongRevision::Position position = page.begin;
   size_t at = 0;
   for (size_t left = page.count; left > 0; --left) {
-    const LongRevision::Prev prev = revision_->take_note(&place);
+    const LongRevision::Prev prev = revision_->take_note(&position);
     at += wire::deletion_event_size(prev.deleted_key_bytes, revision_->main(), prev.bytes);
     window.gaps.push_back({prev.revision.main, static_cast<uint32_t>(prev.revision.sub), static_cast<uint32_t>(window.page),
                            static_cast<uint32_t>(at - prev.bytes), static_cast<uint32_t>(prev.bytes),
@@ -395,7 +397,7 @@ void WatchPages::lay_out(Window& window) const {
   }
   VERIFY(at == page.bytes);
   window.bodies[window.page++]->resize(at);
-  if (window.begin + window.page < pages_.size()) window.place = pages_[window.begin + window.page].begin;
+  if (window.begin + window.page < pages_.size()) window.position = pages_[window.begin + window.page].begin;
 }
 
 // The remaining gap with the lowest revision. REQUIRES: there is one.
@@ -415,17 +417,17 @@ const WatchPages::Gap& WatchPages::take_gap(Window& window) {
 Status WatchPages::fill_gaps(Window& window) const {
   LongRevision& revision = *revision_;
   if (revision.prevs_ == nullptr) revision.prevs_ = std::make_unique<PairReader>(*revision.view_);
-  std::array<const Gap*, kPrevsAtOnce> gaps;
-  std::array<PairReader::Place, kPrevsAtOnce> places;
-  for (size_t left = kPrevsPerCall / kPrevsAtOnce; left > 0 && !window.runs.empty(); --left) {
+  std::array<const Gap*, kPrevsPerBatch> gaps;
+  std::array<PairReader::Place, kPrevsPerBatch> targets;
+  for (size_t left = kPrevsPerCall / kPrevsPerBatch; left > 0 && !window.runs.empty(); --left) {
     size_t count = 0;
-    for (; count < kPrevsAtOnce && !window.runs.empty(); ++count) {
+    for (; count < kPrevsPerBatch && !window.runs.empty(); ++count) {
       const Gap& gap = take_gap(window);
       gaps[count] = &gap;
-      places[count] = {{gap.main, gap.sub}, gap.bytes, window.bodies[gap.page]->data() + gap.at};
-      __builtin_prefetch(places[count].to, 1);  // the gaps are scattered over the window
+      targets[count] = {{gap.main, gap.sub}, gap.bytes, window.bodies[gap.page]->data() + gap.at};
+      __builtin_prefetch(targets[count].to, 1);  // the gaps are scattered over the window
     }
-    const Result<size_t> copied = revision.prevs_->copy({places.data(), count});
+    const Result<size_t> copied = revision.prevs_->copy({targets.data(), count});
     if (!copied.ok()) return copied.status();
     if (*copied < count) return report_damaged_row(revision.store_, gaps[*copied]->main);
     for (size_t i = 0; i < count; ++i) {
@@ -434,7 +436,7 @@ Status WatchPages::fill_gaps(Window& window) const {
       // The key is the first field of a pair: tag, length, bytes.
       const size_t before_key = 1 + base::varint_size(gap.deleted_key_bytes);
       if (gap.bytes < before_key + gap.deleted_key_bytes) return report_damaged_row(revision.store_, gap.main);
-      char* const prev = places[i].to;
+      char* const prev = targets[i].to;
       wire::put_deletion_before(prev, gap.bytes, {prev + before_key, gap.deleted_key_bytes}, revision.main());
     }
   }
@@ -450,17 +452,17 @@ PageReader::PageReader(std::shared_ptr<const WatchPages> pages, size_t begin, si
 
 PageReader::PageReader(PageReader&& other) noexcept
     : pages_(other.pages_), at_(other.at_), end_(other.end_), bytes_(other.bytes_) {
-  VERIFY(!other.known_);
+  VERIFY(!other.is_registered_);
 }
 
 PageReader::~PageReader() {
-  if (known_) std::erase(pages_->readers_, this);
+  if (is_registered_) std::erase(pages_->readers_, this);
 }
 
 // A reader that asks for an unfinished page does a step of the work on its window instead of waiting.
 Result<WatchBody> PageReader::next() {
   VERIFY(!at_end());
-  if (!std::exchange(known_, true)) pages_->readers_.push_back(this);
+  if (!std::exchange(is_registered_, true)) pages_->readers_.push_back(this);
   pages_->revision_->used_ = true;
   WatchPages::Window* window = pages_->window_of(at_);
   if (window == nullptr) window = pages_->begin_window(at_, /*may_wait=*/waits_ < kWaitsMax);
@@ -469,12 +471,12 @@ Result<WatchBody> PageReader::next() {
     return WatchBody();
   }
   waits_ = 0;
-  window->since = 0;
-  if (!window->made) {
-    const Result<bool> made = pages_->make(*window);
-    if (!made.ok()) pages_->give_up(window);
-    if (!made.ok()) return made.status();
-    if (!*made) return WatchBody();
+  window->idle_windows = 0;
+  if (!window->is_encoded) {
+    const Result<bool> complete = pages_->encode_step(*window);
+    if (!complete.ok()) pages_->release(window);
+    if (!complete.ok()) return complete.status();
+    if (!*complete) return WatchBody();
   }
   return WatchBody(window->bodies[at_++ - window->begin]);
 }

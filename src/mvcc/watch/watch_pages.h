@@ -46,13 +46,13 @@ struct PageRoom {
 class LongRevision {
  public:
   // The position of a row, and of its entry in notes_.
-  struct Place {
+  struct Position {
     int64_t sub = 0;
     size_t note = 0;
     int64_t prev_main = 0;  // of the previous note
   };
   struct Row {
-    Place place;
+    Position position;
     std::string_view key;
     bool is_delete = false;
     size_t pair_bytes = 0;  // as sent to a watcher
@@ -61,7 +61,7 @@ class LongRevision {
 
   // `view` has the rows of `main`. `with_prevs`: a watcher asked for prev_kv. `store` outlives this object.
   LongRevision(const Store& store, std::shared_ptr<const storage::View> view, int64_t main, bool with_prevs,
-               std::shared_ptr<PageRoom> room);
+               std::shared_ptr<PageRoom> budget);
   ~LongRevision();
   LongRevision(const LongRevision&) = delete;
   LongRevision& operator=(const LongRevision&) = delete;
@@ -86,24 +86,24 @@ class LongRevision {
   storage::EngineIterator& rows_at(int64_t sub);
   bool at_row() const;
   void visit_row(Row row, const KeyRecord* record, const std::function<void(const Row&)>& visit);
-  void note(const Prev& prev);
-  Prev take_note(Place* place) const;
+  void append_note(const Prev& prev);
+  Prev take_note(Position* position) const;
 
   const Store& store_;
   const int64_t main_;
   const bool with_prevs_;
-  const std::shared_ptr<PageRoom> room_;
+  const std::shared_ptr<PageRoom> budget_;
   // For each row, the version that it replaced, as varints: 0 for none, or the distance from the previous note's main (zigzag,
   // plus 1), the sub, the size, and the key's size if the row is a delete.
   std::string notes_;
-  Place end_;             // where walk() continues
+  Position end_;          // where walk() continues
   std::string last_key_;  // of the last visited row
 
   std::shared_ptr<const storage::View> view_;  // null: released
   std::unique_ptr<storage::EngineIterator> rows_;
   int64_t rows_sub_ = -1;  // rows_ is at the first row with at least this sub
   std::unique_ptr<PairReader> prevs_;
-  size_t opened_ = 0;
+  size_t open_calls_ = 0;
   bool used_ = true;  // since the last rest()
   std::vector<const WatchPages*> pages_;
 };
@@ -129,7 +129,7 @@ class WatchPages {
   friend class LongRevision;
   friend class PageReader;
   struct Page {
-    LongRevision::Place begin;
+    LongRevision::Position begin;
     size_t bytes = 0;
     size_t count = 0;
     // All events are deletes of consecutive rows, so the notes and previous pairs suffice to encode them.
@@ -149,11 +149,11 @@ class WatchPages {
   struct Window {
     size_t begin, end;
     std::vector<std::shared_ptr<std::string>> bodies;  // null: not started, or released
-    bool made = false;
-    size_t since = 0;  // windows started since a page of this one was requested
+    bool is_encoded = false;
+    size_t idle_windows = 0;  // windows started since a page of this one was requested
     // State while the window is being encoded:
     size_t page = 0, events = 0;  // the current page, and its events so far
-    LongRevision::Place place;
+    LongRevision::Position position;
     std::vector<Gap> gaps;
     struct Run {
       uint32_t at, end;
@@ -162,18 +162,18 @@ class WatchPages {
   };
   using Windows = std::vector<std::unique_ptr<Window>>;
 
-  bool wants(std::string_view key, bool is_delete) const;
+  bool matches(std::string_view key, bool is_delete) const;
   Window* window_of(size_t page) const;
   std::shared_ptr<std::string> take_body(const Page& page) const;
   Window* begin_window(size_t page, bool may_wait) const;
-  base::Result<bool> make(Window& window) const;
-  base::Status find_events(Window& window) const;
-  void lay_out(Window& window) const;
+  base::Result<bool> encode_step(Window& window) const;
+  base::Status encode_events(Window& window) const;
+  void lay_out_deletes(Window& window) const;
   static const Gap& take_gap(Window& window);
   base::Status fill_gaps(Window& window) const;
-  void give_up(Window& window, size_t page) const;
-  void give_up(const Window* window) const;
-  void give_up_unwanted(size_t page) const;
+  void release(Window& window, size_t page) const;
+  void release(const Window* window) const;
+  void release_unneeded(size_t page) const;
 
   const std::shared_ptr<LongRevision> revision_;
   const std::string begin_, range_end_;
@@ -207,8 +207,8 @@ class PageReader {
   size_t at_;
   const size_t end_;
   uint64_t bytes_ = 0;
-  bool known_ = false;  // registered in WatchPages::readers_
-  size_t waits_ = 0;    // times it waited for other readers since its last page
+  bool is_registered_ = false;  // registered in WatchPages::readers_
+  size_t waits_ = 0;            // times it waited for other readers since its last page
 };
 
 }  // namespace mvcc
