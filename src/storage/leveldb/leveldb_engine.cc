@@ -42,7 +42,7 @@ constexpr std::string_view kRewrittenKey = "\xffrewritten";
 // Its value is the first key of a write_ahead() whose write() has not come yet.
 constexpr std::string_view kUnfinishedKey = "\xffunfinished";
 constexpr size_t kMarkTailBytes = 32;         // of the marker key at the end of a range that compact() rewrites
-constexpr size_t kMoveParts = 16;             // one GC step moves this fraction of a value file
+constexpr size_t kGcStepsPerFile = 16;        // one GC step moves this fraction of a value file
 constexpr uint64_t kRunRows = 8;              // this many adjacent hits count as a run
 constexpr size_t kBatchKeptBytes = 1u << 20;  // a batch up to this size keeps its memory for the next write
 constexpr size_t kTablesTried = 2;            // recently read tables that are searched for a run
@@ -56,9 +56,9 @@ constexpr const char* kFormat2 = "[the store has format 2: it needs the version 
 
 class RowOrder final : public leveldb::Comparator {
  public:
-  // `found` is the name in the existing manifest. New manifests get the current format's name.
-  RowOrder(const LevelDbEnv& env, std::string found) : env_(env), found_(std::move(found)) {}
-  const char* Name() const override { return found_.empty() || env_.has_manifest() ? kFormat2 : found_.c_str(); }
+  // `stored_name` is the name in the existing manifest. New manifests get the current format's name.
+  RowOrder(const LevelDbEnv& env, std::string stored_name) : env_(env), stored_name_(std::move(stored_name)) {}
+  const char* Name() const override { return stored_name_.empty() || env_.has_manifest() ? kFormat2 : stored_name_.c_str(); }
   int Compare(const leveldb::Slice& a, const leveldb::Slice& b) const override { return compare_keys(to_view(a), to_view(b)); }
   void FindShortestSeparator(std::string* start, const leveldb::Slice& limit) const override {
     bytes_->FindShortestSeparator(start, limit);
@@ -67,7 +67,7 @@ class RowOrder final : public leveldb::Comparator {
 
  private:
   const LevelDbEnv& env_;
-  const std::string found_;
+  const std::string stored_name_;
   const leveldb::Comparator* const bytes_ = leveldb::BytewiseComparator();
 };
 
@@ -77,7 +77,7 @@ uint64_t main_of(std::string_view key) { return key.size() < 9 ? 0 : base::load_
 bool is_revision_key(std::string_view key) { return key.starts_with(static_cast<char>(Bucket::kKey)); }
 
 // Finds the table that `status` is about, which LevelDB does not name.
-Status name_damage(io::Disk& disk, const std::vector<std::string>& paths, const leveldb::Status& status) {
+Status locate_corrupt_table(io::Disk& disk, const std::vector<std::string>& paths, const leveldb::Status& status) {
   for (const std::string& path : paths) {
     if (!path.ends_with(".ldb")) continue;
     const Status checked = check_table(disk, path).status();
@@ -86,13 +86,13 @@ Status name_damage(io::Disk& disk, const std::vector<std::string>& paths, const 
   return from_leveldb(status);
 }
 
-// Shows results to the damage handler on their way to the caller.
+// Passes errors that mean damage to the handler, and returns each status unchanged.
 struct DamageReporter {
-  Status read(Status result) const {
+  Status check_read(Status result) const {
     if (!result.ok() && handler && is_unreadable(result)) handler(result);
     return result;
   }
-  Status written(Status result) const {
+  Status check_write(Status result) const {
     if (!result.ok() && handler && is_damage(result)) handler(result);
     return result;
   }
@@ -121,21 +121,22 @@ bool is_readable_with(const ValueFiles::Set& files, std::string_view row) {
 }
 
 // REQUIRES: room for reference.value_bytes().
-Status read_whole(const ValueFiles& values, const ValueFiles::Set& files, const Reference& reference, char* value) {
-  char* const part = reference.lay_out(value);
+Status read_full_value(const ValueFiles& values, const ValueFiles::Set& files, const Reference& reference, char* value) {
+  char* const part = reference.copy_inline_bytes(value);
   return reference.place.bytes == 0 ? Status() : values.read(files, reference.place, part);
 }
-Status read_whole(const ValueFiles& values, const ValueFiles::Set& files, const Reference& reference, std::string* value) {
+Status read_full_value(const ValueFiles& values, const ValueFiles::Set& files, const Reference& reference, std::string* value) {
   value->resize(reference.value_bytes());
-  return read_whole(values, files, reference, value->data());
+  return read_full_value(values, files, reference, value->data());
 }
 
-// The changes sorted by key, one per key.
 struct Change {
   std::string_view key, value;
   bool is_erase;
 };
-void put_in_order(const Changes& changes, std::vector<Change>& rows) {
+
+// Fills `rows` with the changes sorted by key, one per key.
+void sort_changes(const Changes& changes, std::vector<Change>& rows) {
   rows.clear();
   bool ascend = true;
   changes.for_each([&](std::string_view key, std::string_view value, bool is_erase) {
@@ -150,9 +151,9 @@ void put_in_order(const Changes& changes, std::vector<Change>& rows) {
              rows.end());
 }
 
-void put_short(std::string_view key, std::string_view value, leveldb::WriteBatch& batch) {
-  const std::string hidden = looks_like_reference(value) ? encode_reference({{}, 0, value}) : "";
-  batch.Put(to_slice(key), to_slice(hidden.empty() ? value : hidden));
+void put_inline(std::string_view key, std::string_view value, leveldb::WriteBatch& batch) {
+  const std::string escaped = looks_like_reference(value) ? encode_reference({{}, 0, value}) : "";
+  batch.Put(to_slice(key), to_slice(escaped.empty() ? value : escaped));
 }
 
 bool is_empty(const leveldb::WriteBatch& batch) { return batch.ApproximateSize() == leveldb::WriteBatch().ApproximateSize(); }
@@ -171,16 +172,16 @@ std::string last_before(std::string_view begin, std::string_view limit) {
 
 class Iterator final : public EngineIterator {
  public:
-  enum class What : uint8_t { kValues, kOutlines };
+  enum class ReadMode : uint8_t { kValues, kOutlines };
 
   // `files` belongs to the same moment as `rows`.
   Iterator(std::unique_ptr<leveldb::Iterator> rows, io::Disk& disk, const ValueFiles& values, ValueFiles::SetPointer files,
-           What what, const std::atomic<uint64_t>& rewritten_to, const DamageReporter& reporter)
+           ReadMode mode, const std::atomic<uint64_t>& rewritten_to, const DamageReporter& reporter)
       : disk_(disk),
         reporter_(reporter),
         values_(values),
         files_(std::move(files)),
-        what_(what),
+        mode_(mode),
         it_(std::move(rows)),
         rewritten_to_(rewritten_to) {}
 
@@ -204,14 +205,14 @@ class Iterator final : public EngineIterator {
   std::string_view key() const override { return key_; }
   std::string_view value() const override {
     if (!reference_) return row_;
-    return is_whole_ ? std::string_view(whole_) : reference_->rest;
+    return has_full_value_ ? std::string_view(full_value_) : reference_->rest;
   }
   size_t value_bytes() const override { return reference_ ? reference_->value_bytes() : row_.size(); }
   uint32_t extend_crc(uint32_t crc) const override {
     return reference_ ? reference_->extend_crc(crc) : EngineIterator::extend_crc(crc);
   }
   Status copy_value(char* to) const override {
-    if (reference_ && !is_whole_) return reporter_.read(read_whole(values_, *files_, *reference_, to));
+    if (reference_ && !has_full_value_) return reporter_.check_read(read_full_value(values_, *files_, *reference_, to));
     return EngineIterator::copy_value(to);
   }
   bool find(std::string_view key) override {
@@ -219,27 +220,27 @@ class Iterator final : public EngineIterator {
     if (!has_one_copy) table_.reset();
     if (table_ != nullptr && !table_->find(key)) {
       table_.reset();
-      patience_ = found_ >= kRunRows ? 1 : 2 * patience_;
-      found_ = 0;
+      table_threshold_ = hits_ >= kRunRows ? 1 : 2 * table_threshold_;
+      hits_ = 0;
     }
     // An old copy of the row may refer to a file that GC has moved the value out of.
     if (table_ != nullptr) {
       const std::string_view row = table_->value();
       if (!looks_like_reference(row) || is_readable_with(*files_, row)) {
-        ++found_;
+        ++hits_;
         valid_ = false;  // LevelDB's iterator is at another row
-        return take(row);
+        return load_row(row);
       }
     }
     const uint64_t reads = LevelDbEnv::reads();
     if (!EngineIterator::find(key)) return false;
-    if (table_ == nullptr && ++found_ >= patience_ && LevelDbEnv::reads() != reads && has_one_copy) open_table(key);
+    if (table_ == nullptr && ++hits_ >= table_threshold_ && LevelDbEnv::reads() != reads && has_one_copy) open_table(key);
     return true;
   }
   size_t copy_next(std::span<const KnownRow> rows) override {
     if (table_ == nullptr || main_of(rows.front().key) <= rewritten_to_.load(std::memory_order_relaxed)) return 0;
     const size_t copied = table_->copy(rows);
-    found_ += copied;
+    hits_ += copied;
     return copied;
   }
   Status status() const override { return damage_; }
@@ -255,28 +256,28 @@ class Iterator final : public EngineIterator {
     if (!valid_ || LevelDbEnv::reads() != reads) {
       if (const leveldb::Status status = it_->status(); !status.ok()) {
         valid_ = false;  // LevelDB would skip the corrupt block
-        damage_ = reporter_.read(status.IsCorruption() ? name_damage(disk_, LevelDbEnv::recent_files(), status)
-                                                       : from_leveldb(status));
+        damage_ = reporter_.check_read(status.IsCorruption() ? locate_corrupt_table(disk_, LevelDbEnv::recent_files(), status)
+                                                             : from_leveldb(status));
       }
     }
     if (!valid_) return;
     key_ = to_view(it_->key());
     valid_ = !key_.starts_with(kLedgerByte);
-    if (valid_) valid_ = take(to_view(it_->value()));
+    if (valid_) valid_ = load_row(to_view(it_->value()));
   }
 
-  bool take(std::string_view row) {
+  bool load_row(std::string_view row) {
     row_ = row;
     if (!damage_.ok()) damage_ = {};
     reference_ = looks_like_reference(row) ? parse_reference(row) : std::nullopt;
-    is_whole_ = reference_ && (what_ == What::kValues || reference_->rest.empty());
-    if (is_whole_) damage_ = reporter_.read(read_whole(values_, *files_, *reference_, &whole_));
+    has_full_value_ = reference_ && (mode_ == ReadMode::kValues || reference_->rest.empty());
+    if (has_full_value_) damage_ = reporter_.check_read(read_full_value(values_, *files_, *reference_, &full_value_));
     return damage_.ok();
   }
 
   // LevelDB has just read the row of `key`: the next ones are likely to follow it in its table.
   void open_table(std::string_view key) {
-    found_ = 0;
+    hits_ = 0;
     std::vector<std::string> paths = LevelDbEnv::recent_files();
     paths.resize(std::min(paths.size(), kTablesTried));
     for (const std::string& path : paths) {
@@ -284,46 +285,46 @@ class Iterator final : public EngineIterator {
       if (table_ != nullptr && table_->find(key)) return;
     }
     table_.reset();
-    patience_ *= 2;
+    table_threshold_ *= 2;
   }
 
   io::Disk& disk_;
   const DamageReporter& reporter_;
   const ValueFiles& values_;
   ValueFiles::SetPointer files_;
-  const What what_;
+  const ReadMode mode_;
   std::unique_ptr<leveldb::Iterator> it_;
   bool valid_ = false;
   std::string_view key_, row_;          // the current row
   std::optional<Reference> reference_;  // of the row
-  bool is_whole_ = false;               // whole_ is its value
-  std::string whole_;
+  bool has_full_value_ = false;         // full_value_ is its value
+  std::string full_value_;
   Status damage_;
 
   // State of find().
   const std::atomic<uint64_t>& rewritten_to_;
-  std::unique_ptr<LevelDbRows> table_;  // null: rows are looked up through LevelDB
-  uint64_t found_ = 0;                  // rows found since table_ last changed
-  uint64_t patience_ = kRunRows;        // rows to find through LevelDB before opening a table
+  std::unique_ptr<LevelDbRows> table_;   // null: rows are looked up through LevelDB
+  uint64_t hits_ = 0;                    // rows found since table_ last changed
+  uint64_t table_threshold_ = kRunRows;  // rows to find through LevelDB before opening a table
 };
 
 }  // namespace
 
-struct LevelDbEngine::Parts {
-  Parts(io::Disk& given_disk, const std::string& given_dir, std::string order_found, const LevelDbOptions& given_options)
-      : disk(given_disk),
-        dir(given_dir),
-        options(given_options),
+struct LevelDbEngine::Impl {
+  Impl(io::Disk& disk_in, const std::string& dir_in, std::string order_found, const LevelDbOptions& options_in)
+      : disk(disk_in),
+        dir(dir_in),
+        options(options_in),
         env(disk),
         order(env, std::move(order_found)),
         values(disk, dir, options),
         db(env, dir) {}
 
-  std::unique_ptr<EngineIterator> iterate(const EngineSnapshot* at, Iterator::What what) const {
+  std::unique_ptr<EngineIterator> iterate(const EngineSnapshot* at, Iterator::ReadMode mode) const {
     const auto* const snapshot = static_cast<const Snapshot*>(at);
     std::unique_ptr<leveldb::Iterator> rows = snapshot != nullptr ? snapshot->rows().iterate() : nullptr;
     ValueFiles::SetPointer files = snapshot != nullptr ? snapshot->files() : values.pin([&] { rows = db.iterate(); });
-    return std::make_unique<Iterator>(std::move(rows), disk, values, std::move(files), what, rewritten_to, reporter);
+    return std::make_unique<Iterator>(std::move(rows), disk, values, std::move(files), mode, rewritten_to, reporter);
   }
   // A revision that predates the snapshot and was never rewritten is the same now as it was then. Reading it from the current
   // state uses the Bloom filters and the block cache, which a view cannot.
@@ -336,29 +337,29 @@ struct LevelDbEngine::Parts {
   }
   // Revisions are normally written once, in ascending order, so any table that has one has the right copy. A received snapshot
   // or a tool can replace existing revisions; this records up to which revision that happened.
-  void note_revisions(const std::vector<Change>& changes, leveldb::WriteBatch& batch) {
+  void track_revisions(const std::vector<Change>& changes, leveldb::WriteBatch& batch) {
     // Only a snapshot erases the last revision. Its key may be reused while some tables still hold the old row.
     const auto end = std::lower_bound(changes.begin(), changes.end(), last_revision,
                                       [](const Change& change, const std::string& key) { return change.key < key; });
-    if (end != changes.end() && end->is_erase && end->key == last_revision) note_copies(main_of(last_revision), batch);
+    if (end != changes.end() && end->is_erase && end->key == last_revision) raise_rewritten_to(main_of(last_revision), batch);
     const auto is_revision = [](const Change& change) { return !change.is_erase && is_revision_key(change.key); };
     const auto first = std::find_if(changes.begin(), changes.end(), is_revision);
     if (first == changes.end()) return;
-    if (first->key <= last_revision) note_copies(main_of(last_revision), batch);
-    if (!knows_copies) put_copies(batch);
+    if (first->key <= last_revision) raise_rewritten_to(main_of(last_revision), batch);
+    if (!has_rewritten_row) put_rewritten_to(batch);
     const auto last = std::find_if(changes.rbegin(), changes.rend(), is_revision);
     last_revision = std::max(last_revision, std::string(last->key));
   }
-  void note_copies(uint64_t to, leveldb::WriteBatch& batch) {
+  void raise_rewritten_to(uint64_t to, leveldb::WriteBatch& batch) {
     if (to <= rewritten_to) return;
     rewritten_to = to;
-    put_copies(batch);
+    put_rewritten_to(batch);
   }
-  void put_copies(leveldb::WriteBatch& batch) {
+  void put_rewritten_to(leveldb::WriteBatch& batch) {
     std::string value;
     base::append_be64(value, rewritten_to);
     batch.Put(to_slice(kRewrittenKey), value);
-    knows_copies = true;
+    has_rewritten_row = true;
   }
 
   io::Disk& disk;
@@ -376,29 +377,29 @@ struct LevelDbEngine::Parts {
   std::optional<ValueMover> mover;  // of the file that is being collected
   Status failure;                   // of an earlier write, whose changes to `values` must never be committed
   uint64_t unmerged_bytes = 0;      // written since maintain() last looked at the free space
-  bool lacks_room = false;          // GC found the disk full and has logged it
+  bool logged_disk_full = false;    // GC found the disk full and has logged it
   bool is_sealed = false;           // see seal.h
   bool is_unfinished = false;       // the row kUnfinishedKey exists
-  bool goes_ahead = false;          // between write_ahead() and the next write
-  struct Work {
+  bool is_writing_ahead = false;    // between write_ahead() and the next write
+  struct WriteBuffers {
     std::vector<Change> rows;
     leveldb::WriteBatch batch;
   };
   // Buffers of write() and write_ahead(), reused from call to call.
-  std::unique_ptr<Work> work, ahead;
+  std::unique_ptr<WriteBuffers> write_buffers, ahead_buffers;
   std::string last_revision;
   std::atomic<uint64_t> rewritten_to = 0;
   std::atomic<uint64_t> complete_below = 0;  // all lower revisions are written; set after each write
-  bool knows_copies = false;                 // the row kRewrittenKey exists
+  bool has_rewritten_row = false;            // the row kRewrittenKey exists
 };
 
 void set_leveldb_options_for_test(std::function<void(LevelDbOptions&)> adjust) { g_adjust_options = std::move(adjust); }
 
-LevelDbEngine::LevelDbEngine(std::unique_ptr<Parts> parts) : parts_(std::move(parts)) {}
+LevelDbEngine::LevelDbEngine(std::unique_ptr<Impl> impl) : impl_(std::move(impl)) {}
 LevelDbEngine::~LevelDbEngine() {
-  parts_->env.let_go();
-  parts_->db.close();
-  while (parts_->env.remove_left_over()) {
+  impl_->env.let_go();
+  impl_->db.close();
+  while (impl_->env.remove_left_over()) {
   }
 }
 
@@ -415,7 +416,7 @@ Result<LevelDbFiles> check_locked(io::Disk& disk, const std::string& dir) {
 }  // namespace
 
 Result<std::unique_ptr<LevelDbEngine>> LevelDbEngine::open(io::Disk& disk, const std::string& dir,
-                                                           const LevelDbOptions& asked) {
+                                                           const LevelDbOptions& requested) {
   if (Status done = io::make_dirs(disk, dir); !done.ok()) return done;
   Result<LevelDbFiles> found = check_locked(disk, dir);
   if (!found.ok()) return found.status();
@@ -423,30 +424,30 @@ Result<std::unique_ptr<LevelDbEngine>> LevelDbEngine::open(io::Disk& disk, const
     return Status(Code::kFailedPrecondition, "cannot open the store " + dir + " with this version of etcd: " + found->order);
   }
 
-  LevelDbOptions given = asked;
-  if (g_adjust_options) g_adjust_options(given);
-  auto parts = std::make_unique<Parts>(disk, dir, std::move(found->order), given);
-  parts->env.add_size(static_cast<int64_t>(found->bytes));
+  LevelDbOptions effective = requested;
+  if (g_adjust_options) g_adjust_options(effective);
+  auto impl = std::make_unique<Impl>(disk, dir, std::move(found->order), effective);
+  impl->env.add_size(static_cast<int64_t>(found->bytes));
   leveldb::Logger* log = nullptr;
-  (void)parts->env.NewLogger({}, &log);  // Cannot fail.
-  parts->log.reset(log);
-  parts->cache.reset(leveldb::NewLRUCache(given.block_cache_bytes));
-  parts->filter.reset(leveldb::NewBloomFilterPolicy(kBloomBitsPerKey));
+  (void)impl->env.NewLogger({}, &log);  // Cannot fail.
+  impl->log.reset(log);
+  impl->cache.reset(leveldb::NewLRUCache(effective.block_cache_bytes));
+  impl->filter.reset(leveldb::NewBloomFilterPolicy(kBloomBitsPerKey));
   leveldb::Options options;
-  options.env = &parts->env;
+  options.env = &impl->env;
   options.create_if_missing = true;
   options.paranoid_checks = true;
-  options.info_log = parts->log.get();
-  options.block_cache = parts->cache.get();
-  options.filter_policy = parts->filter.get();
-  options.write_buffer_size = given.write_buffer_bytes;
+  options.info_log = impl->log.get();
+  options.block_cache = impl->cache.get();
+  options.filter_policy = impl->filter.get();
+  options.write_buffer_size = effective.write_buffer_bytes;
   options.max_file_size = kTableBytes;
-  options.comparator = &parts->order;
-  options.max_open_files = given.open_files_max - given.open_files_max / 4;
-  options.compression = given.snappy ? leveldb::kSnappyCompression : leveldb::kNoCompression;
-  parts->env.hold_back();
-  if (const leveldb::Status opened = parts->db.open(options); !opened.ok()) return from_leveldb(opened);
-  std::unique_ptr<LevelDbEngine> engine(new LevelDbEngine(std::move(parts)));
+  options.comparator = &impl->order;
+  options.max_open_files = effective.open_files_max - effective.open_files_max / 4;
+  options.compression = effective.snappy ? leveldb::kSnappyCompression : leveldb::kNoCompression;
+  impl->env.hold_back();
+  if (const leveldb::Status opened = impl->db.open(options); !opened.ok()) return from_leveldb(opened);
+  std::unique_ptr<LevelDbEngine> engine(new LevelDbEngine(std::move(impl)));
   if (Status rewritten = engine->rewrite_split_keys(found->split_keys); !rewritten.ok()) return rewritten;
   if (Status loaded = engine->load_ledger(); !loaded.ok()) return loaded;
   return engine;
@@ -456,29 +457,29 @@ Result<std::unique_ptr<LevelDbEngine>> LevelDbEngine::open(io::Disk& disk, const
 // to their level takes both tables, since both overlap it. Compactions are held back until this write is durable.
 Status LevelDbEngine::rewrite_split_keys(const std::vector<std::string>& keys) {
   if (keys.empty()) return {};
-  VERIFY(parts_->env.holds_back());
+  VERIFY(impl_->env.holds_back());
   leveldb::WriteBatch batch;
   std::string row;
   for (const std::string& key : keys) {
-    const leveldb::Status found = parts_->db.get(key, &row);
+    const leveldb::Status found = impl_->db.get(key, &row);
     if (!found.ok() && !found.IsNotFound()) return from_leveldb(found);
     found.ok() ? batch.Put(key, row) : batch.Delete(key);
   }
-  return from_leveldb(parts_->db.write(batch, /*sync=*/true));
+  return from_leveldb(impl_->db.write(batch, /*sync=*/true));
 }
 
 Status LevelDbEngine::load_ledger() {
-  const std::unique_ptr<leveldb::Iterator> row = parts_->db.iterate();
+  const std::unique_ptr<leveldb::Iterator> row = impl_->db.iterate();
   std::string unfinished;
   for (row->Seek(leveldb::Slice(&kLedgerByte, 1)); row->Valid(); row->Next()) {
     if (to_view(row->key()) == kSealKey) {
-      parts_->is_sealed = true;
+      impl_->is_sealed = true;
     } else if (to_view(row->key()) == kRewrittenKey) {
-      parts_->rewritten_to = row->value().size() == 8 ? base::load_be64(row->value().data()) : UINT64_MAX;
-      parts_->knows_copies = true;
+      impl_->rewritten_to = row->value().size() == 8 ? base::load_be64(row->value().data()) : UINT64_MAX;
+      impl_->has_rewritten_row = true;
     } else if (to_view(row->key()) == kUnfinishedKey) {
       unfinished = row->value().ToString();
-    } else if (Status done = parts_->values.load(to_view(row->key()), to_view(row->value())); !done.ok()) {
+    } else if (Status done = impl_->values.load(to_view(row->key()), to_view(row->value())); !done.ok()) {
       return done;
     }
   }
@@ -486,78 +487,79 @@ Status LevelDbEngine::load_ledger() {
   if (!unfinished.empty()) {
     if (Status done = erase_unfinished(unfinished); !done.ok()) return done;
   }
-  const std::unique_ptr<leveldb::Iterator> last = parts_->db.iterate();
+  const std::unique_ptr<leveldb::Iterator> last = impl_->db.iterate();
   last->Seek(bucket_end(Bucket::kKey));
   last->Valid() ? last->Prev() : last->SeekToLast();
-  if (last->Valid()) parts_->last_revision = last->key().ToString();
+  if (last->Valid()) impl_->last_revision = last->key().ToString();
   // Earlier releases did not record which revisions were rewritten.
   const bool has_revisions = last->Valid() && last->key()[0] == static_cast<char>(Bucket::kKey);
-  if (has_revisions && !parts_->knows_copies) parts_->rewritten_to = main_of(parts_->last_revision);
+  if (has_revisions && !impl_->has_rewritten_row) impl_->rewritten_to = main_of(impl_->last_revision);
   if (!last->status().ok()) return from_leveldb(last->status());
-  return parts_->values.open([this](uint32_t file) { return verify_live_values(parts_->db, parts_->values, file); });
+  return impl_->values.open([this](uint32_t file) { return verify_live_values(impl_->db, impl_->values, file); });
 }
 
 // Erases the rows of a write_ahead() whose write() never came.
 Status LevelDbEngine::erase_unfinished(const std::string& first) {
   leveldb::WriteBatch batch;
   uint64_t last = main_of(first);
-  const std::unique_ptr<leveldb::Iterator> row = parts_->db.iterate();
+  const std::unique_ptr<leveldb::Iterator> row = impl_->db.iterate();
   for (row->Seek(first); row->Valid() && row->key()[0] == first[0]; row->Next()) {
     last = main_of(to_view(row->key()));
     batch.Delete(row->key());
-    if (batch.ApproximateSize() < parts_->options.rollback_batch_bytes) continue;
+    if (batch.ApproximateSize() < impl_->options.rollback_batch_bytes) continue;
     if (Status done = synced_write(batch); !done.ok()) return done;
     batch.Clear();
   }
   if (!row->status().ok()) return from_leveldb(row->status());
   batch.Delete(to_slice(kUnfinishedKey));
-  parts_->note_copies(last, batch);  // These keys will be reused while some tables still hold the old rows.
+  impl_->raise_rewritten_to(last, batch);  // These keys will be reused while some tables still hold the old rows.
   return synced_write(batch);
 }
 
 Result<bool> LevelDbEngine::get(std::string_view key, std::string* value, const EngineSnapshot* snapshot) const {
-  for (std::optional<uint32_t> gone;;) {
+  for (std::optional<uint32_t> missing_file;;) {
     const leveldb::Status found =
-        snapshot != nullptr ? parts_->get(*static_cast<const Snapshot*>(snapshot), key, value) : parts_->db.get(key, value);
+        snapshot != nullptr ? impl_->get(*static_cast<const Snapshot*>(snapshot), key, value) : impl_->db.get(key, value);
     if (found.IsNotFound()) return false;
-    if (!found.ok()) return parts_->reporter.read(from_leveldb(found));
+    if (!found.ok()) return impl_->reporter.check_read(from_leveldb(found));
     if (!looks_like_reference(*value)) return true;
     const std::string row = std::move(*value);
     const std::optional<Reference> reference = parse_reference(row);
     VERIFY(reference.has_value());
     const ValueFiles::SetPointer files =
-        snapshot != nullptr ? static_cast<const Snapshot*>(snapshot)->files() : parts_->values.pin([] {});
+        snapshot != nullptr ? static_cast<const Snapshot*>(snapshot)->files() : impl_->values.pin([] {});
     // GC may have moved the value and dropped its file since the row was read. Then read the row again.
     const uint32_t file = reference->place.file;
-    if (snapshot == nullptr && reference->place.bytes > 0 && !files->contains(file) && gone != file) {
-      gone = file;
+    if (snapshot == nullptr && reference->place.bytes > 0 && !files->contains(file) && missing_file != file) {
+      missing_file = file;
       continue;
     }
-    if (Status done = read_whole(parts_->values, *files, *reference, value); !done.ok()) return parts_->reporter.read(done);
+    if (Status done = read_full_value(impl_->values, *files, *reference, value); !done.ok())
+      return impl_->reporter.check_read(done);
     return true;
   }
 }
 
 std::unique_ptr<EngineIterator> LevelDbEngine::iterate(const EngineSnapshot* snapshot) const {
-  return parts_->iterate(snapshot, Iterator::What::kValues);
+  return impl_->iterate(snapshot, Iterator::ReadMode::kValues);
 }
 
 std::unique_ptr<EngineIterator> LevelDbEngine::iterate_outlines(const EngineSnapshot* snapshot) const {
-  return parts_->iterate(snapshot, Iterator::What::kOutlines);
+  return impl_->iterate(snapshot, Iterator::ReadMode::kOutlines);
 }
 
 std::shared_ptr<const EngineSnapshot> LevelDbEngine::snapshot() const {
-  return std::make_shared<const Snapshot>(parts_->db, parts_->values, parts_->complete_below.load());
+  return std::make_shared<const Snapshot>(impl_->db, impl_->values, impl_->complete_below.load());
 }
 
 Status LevelDbEngine::write(const Changes& changes, bool /*sync*/) {
-  if (!parts_->failure.ok()) return parts_->failure;
-  parts_->failure = parts_->reporter.written(write_changes(changes));
-  if (!parts_->failure.ok()) return parts_->failure;
-  if (is_revision_key(parts_->last_revision)) parts_->complete_below = main_of(parts_->last_revision);
+  if (!impl_->failure.ok()) return impl_->failure;
+  impl_->failure = impl_->reporter.check_write(write_changes(changes));
+  if (!impl_->failure.ok()) return impl_->failure;
+  if (is_revision_key(impl_->last_revision)) impl_->complete_below = main_of(impl_->last_revision);
   // In bulk mode the newest rows are only in the memtable, which a reopen would lose.
-  if (!parts_->env.lacks_log()) parts_->failure = parts_->reporter.written(maintain());
-  return parts_->failure;
+  if (!impl_->env.lacks_log()) impl_->failure = impl_->reporter.check_write(maintain());
+  return impl_->failure;
 }
 
 // Upkeep that LevelDB does not do by itself, after a logged write.
@@ -565,26 +567,26 @@ Status LevelDbEngine::maintain() {
   // Left alone, LevelDB collects tens of megabytes of new revisions, merges them all at once and deletes the inputs only at the
   // end. On a nearly full disk that fails and stops all writes. So they are merged there one write buffer at a time, as long as
   // the buffer and the one table that it overlaps fit.
-  const uint64_t buffer_bytes = parts_->options.write_buffer_bytes;
-  if (parts_->unmerged_bytes >= buffer_bytes) {
-    const uint64_t needed = std::exchange(parts_->unmerged_bytes, 0) + kTableBytes;
-    const Result<uint64_t> room = parts_->disk.free_bytes(parts_->dir);
-    if (room.ok() && *room < kCrowdedDiskBytes && *room >= needed) merge_newest_revisions();
+  const uint64_t buffer_bytes = impl_->options.write_buffer_bytes;
+  if (impl_->unmerged_bytes >= buffer_bytes) {
+    const uint64_t needed = std::exchange(impl_->unmerged_bytes, 0) + kTableBytes;
+    const Result<uint64_t> available = impl_->disk.free_bytes(impl_->dir);
+    if (available.ok() && *available < kCrowdedDiskBytes && *available >= needed) merge_newest_revisions();
   }
-  const LevelDbEnv::ManifestSize manifest = parts_->env.manifest_size();
-  if (manifest.now < manifest.initial + std::max(manifest.initial, parts_->options.manifest_growth_bytes)) return {};
-  return from_leveldb(parts_->db.reopen_if_idle());
+  const LevelDbEnv::ManifestSize manifest = impl_->env.manifest_size();
+  if (manifest.now < manifest.initial + std::max(manifest.initial, impl_->options.manifest_growth_bytes)) return {};
+  return from_leveldb(impl_->db.reopen_if_idle());
 }
 
 Status LevelDbEngine::write_changes(const Changes& changes) {
-  ValueFiles& values = parts_->values;
-  if (parts_->work == nullptr) parts_->work = std::make_unique<Parts::Work>();
-  auto& [rows, batch] = *parts_->work;
-  put_in_order(changes, rows);
+  ValueFiles& values = impl_->values;
+  if (impl_->write_buffers == nullptr) impl_->write_buffers = std::make_unique<Impl::WriteBuffers>();
+  auto& [rows, batch] = *impl_->write_buffers;
+  sort_changes(changes, rows);
   batch.Clear();
   bool has_long = false, seals = false;
   std::string before;
-  parts_->note_revisions(rows, batch);
+  impl_->track_revisions(rows, batch);
   for (const Change& change : rows) {
     if (change.key == kSealKey) {
       batch.Put(to_slice(kSealKey), to_slice(change.value));
@@ -593,18 +595,18 @@ Status LevelDbEngine::write_changes(const Changes& changes) {
     }
     VERIFY(!change.key.starts_with(kLedgerByte));
     if (values.may_have(change.key)) {
-      const leveldb::Status found = parts_->db.get(change.key, &before);
+      const leveldb::Status found = impl_->db.get(change.key, &before);
       if (!found.ok() && !found.IsNotFound()) return from_leveldb(found);
       const std::optional<Reference> old = found.ok() ? parse_reference(before) : std::nullopt;
-      if (old) values.forget(change.key, old->place);
+      if (old) values.release(change.key, old->place);
     }
     if (change.is_erase) {
       batch.Delete(to_slice(change.key));
       continue;
     }
-    const LongPart part = change.value.size() >= parts_->options.long_value_bytes ? find_long_part(change.value) : LongPart();
-    if (part.bytes < parts_->options.long_value_bytes) {
-      put_short(change.key, change.value, batch);
+    const LongPart part = change.value.size() >= impl_->options.long_value_bytes ? find_long_part(change.value) : LongPart();
+    if (part.bytes < impl_->options.long_value_bytes) {
+      put_inline(change.key, change.value, batch);
       continue;
     }
     const Result<ValuePlace> place =
@@ -615,21 +617,21 @@ Status LevelDbEngine::write_changes(const Changes& changes) {
     rest += change.value.substr(part.begin + part.bytes);
     batch.Put(to_slice(change.key), encode_reference({*place, part.begin, rest}));
   }
-  if (std::exchange(parts_->is_sealed, seals) && !seals) batch.Delete(to_slice(kSealKey));
-  if (std::exchange(parts_->is_unfinished, false)) batch.Delete(to_slice(kUnfinishedKey));
-  parts_->ahead.reset();
+  if (std::exchange(impl_->is_sealed, seals) && !seals) batch.Delete(to_slice(kSealKey));
+  if (std::exchange(impl_->is_unfinished, false)) batch.Delete(to_slice(kUnfinishedKey));
+  impl_->ahead_buffers.reset();
   if (has_long) {
     if (Status done = values.sync(); !done.ok()) return done;
   }
   const Status done = commit(batch);
-  if (batch.ApproximateSize() > kBatchKeptBytes) parts_->work.reset();
+  if (batch.ApproximateSize() > kBatchKeptBytes) impl_->write_buffers.reset();
   return done;
 }
 
 Status LevelDbEngine::write_ahead(const Changes& changes) {
-  parts_->env.let_go();
-  if (parts_->ahead == nullptr) parts_->ahead = std::make_unique<Parts::Work>();
-  auto& [rows, batch] = *parts_->ahead;
+  impl_->env.let_go();
+  if (impl_->ahead_buffers == nullptr) impl_->ahead_buffers = std::make_unique<Impl::WriteBuffers>();
+  auto& [rows, batch] = *impl_->ahead_buffers;
   rows.clear();
   changes.for_each([&](std::string_view key, std::string_view value, bool is_erase) {
     VERIFY(!is_erase && !key.starts_with(kLedgerByte) && (rows.empty() || rows.back().key < key));
@@ -637,51 +639,51 @@ Status LevelDbEngine::write_ahead(const Changes& changes) {
   });
   if (rows.empty()) return {};
   leveldb::WriteBatch mark;
-  parts_->note_revisions({rows.front(), rows.back()}, mark);
-  if (!std::exchange(parts_->is_unfinished, true)) mark.Put(to_slice(kUnfinishedKey), to_slice(rows.front().key));
+  impl_->track_revisions({rows.front(), rows.back()}, mark);
+  if (!std::exchange(impl_->is_unfinished, true)) mark.Put(to_slice(kUnfinishedKey), to_slice(rows.front().key));
   if (!is_empty(mark)) {
     if (Status done = synced_write(mark); !done.ok()) return done;
   }
-  if (!std::exchange(parts_->goes_ahead, true)) {
+  if (!std::exchange(impl_->is_writing_ahead, true)) {
     // These rows can be recreated, so they skip the log and are flushed to tables before the next write. With the upper levels
     // cleared, those tables go straight to a deeper level.
-    parts_->env.leave_logs_out(true);
+    impl_->env.leave_logs_out(true);
     merge_newest_revisions();
   }
   batch.Clear();
   // In descending order: inserting at the front of a run takes a third of the steps in LevelDB's skip list.
-  for (auto row = rows.rbegin(); row != rows.rend(); ++row) put_short(row->key, row->value, batch);
-  return parts_->reporter.written(from_leveldb(parts_->db.write(batch, /*sync=*/false)));
+  for (auto row = rows.rbegin(); row != rows.rend(); ++row) put_inline(row->key, row->value, batch);
+  return impl_->reporter.check_write(from_leveldb(impl_->db.write(batch, /*sync=*/false)));
 }
 
 // Every commit writes new revisions and rows of the later buckets, so each level can have one table that spans the end of the
 // revisions and therefore overlaps all future ones. This merges those tables into the deepest level.
 void LevelDbEngine::merge_newest_revisions() {
   const std::string end = bucket_end(Bucket::kKey);
-  parts_->db.compact_range(end, end);
+  impl_->db.compact_range(end, end);
 }
 
-Status LevelDbEngine::end_ahead() {
-  return std::exchange(parts_->goes_ahead, false) ? begin_log(/*is_left_out=*/false) : Status();
+Status LevelDbEngine::end_write_ahead() {
+  return std::exchange(impl_->is_writing_ahead, false) ? begin_log(/*is_unlogged=*/false) : Status();
 }
 
 Status LevelDbEngine::synced_write(leveldb::WriteBatch& batch) {
-  parts_->env.let_go();
-  if (Status done = end_ahead(); !done.ok()) return done;
+  impl_->env.let_go();
+  if (Status done = end_write_ahead(); !done.ok()) return done;
   // Always synced: recovery can tell a torn record from corruption only if at most the last record is unsynced.
-  const leveldb::Status written = parts_->db.write(batch, /*sync=*/true);
-  parts_->unmerged_bytes += batch.ApproximateSize();
-  (void)parts_->env.remove_left_over();
+  const leveldb::Status written = impl_->db.write(batch, /*sync=*/true);
+  impl_->unmerged_bytes += batch.ApproximateSize();
+  (void)impl_->env.remove_left_over();
   // A background compaction found corruption, and all writes fail from then on.
   if (written.IsCorruption())
-    return parts_->reporter.written(name_damage(parts_->disk, parts_->env.background_reads(), written));
+    return impl_->reporter.check_write(locate_corrupt_table(impl_->disk, impl_->env.background_reads(), written));
   return from_leveldb(written);
 }
 
 // Writes the batch together with the ledger's changes, then recycles or deletes unused value files.
 Status LevelDbEngine::commit(leveldb::WriteBatch& batch) {
-  if (!parts_->failure.ok()) return parts_->failure;
-  ValueFiles& values = parts_->values;
+  if (!impl_->failure.ok()) return impl_->failure;
+  ValueFiles& values = impl_->values;
   values.for_each_change([&batch](std::string_view key, std::string_view row, bool is_erase) {
     if (is_erase) {
       batch.Delete(to_slice(key));
@@ -689,118 +691,118 @@ Status LevelDbEngine::commit(leveldb::WriteBatch& batch) {
       batch.Put(to_slice(key), to_slice(row));
     }
   });
-  parts_->failure = synced_write(batch);
-  if (!parts_->failure.ok()) return parts_->failure;
+  impl_->failure = synced_write(batch);
+  if (!impl_->failure.ok()) return impl_->failure;
   values.committed();
   return values.reuse_or_remove();
 }
 
 Result<bool> LevelDbEngine::tidy(Tidiness how) {
-  if (!parts_->failure.ok()) return parts_->failure;
-  ValueFiles& values = parts_->values;
+  if (!impl_->failure.ok()) return impl_->failure;
+  ValueFiles& values = impl_->values;
   if (Status done = values.reuse_or_remove(); !done.ok()) return done;
   if (how != Tidiness::kBusy) {
     const Result<bool> removed = values.remove_spare();
     if (!removed.ok() || *removed) return removed;
   }
-  std::optional<ValueMover>& mover = parts_->mover;
+  std::optional<ValueMover>& mover = impl_->mover;
   if (mover && !values.has(mover->file())) mover.reset();  // the file's last value was erased meanwhile
   if (!mover) {
-    const uint64_t whole = parts_->options.value_file_bytes;
-    const auto [dead_max, live_divisor] = how == Tidiness::kBusy     ? std::pair(whole, 1)
-                                          : how == Tidiness::kAtRest ? std::pair(whole / 16, 4)
-                                                                     : std::pair(whole / 64, 16);
-    const std::optional<uint32_t> file = values.choose(dead_max, live_divisor);
+    const uint64_t file_bytes = impl_->options.value_file_bytes;
+    const auto [dead_max, live_divisor] = how == Tidiness::kBusy     ? std::pair(file_bytes, 1)
+                                          : how == Tidiness::kAtRest ? std::pair(file_bytes / 16, 4)
+                                                                     : std::pair(file_bytes / 64, 16);
+    const std::optional<uint32_t> file = values.choose_gc_victim(dead_max, live_divisor);
     if (!file) return false;
-    mover.emplace(parts_->db, values, *file);
+    mover.emplace(impl_->db, values, *file);
   }
-  const Result<bool> moved = move_some();
-  return moved.ok() ? moved : parts_->reporter.written(moved.status());
+  const Result<bool> moved = run_gc_step();
+  return moved.ok() ? moved : impl_->reporter.check_write(moved.status());
 }
 
-Result<bool> LevelDbEngine::move_some() {
+Result<bool> LevelDbEngine::run_gc_step() {
   leveldb::WriteBatch batch;
-  const Result<bool> more = copy_some(batch);
+  const Result<bool> more = copy_step(batch);
   if (!more.ok()) {
     // No row has changed, so the ledger must not change either.
-    parts_->values.undo();
-    parts_->mover.reset();
+    impl_->values.roll_back();
+    impl_->mover.reset();
     if (more.status().code() != Code::kResourceExhausted) return more;
-    if (!std::exchange(parts_->lacks_room, true)) {
+    if (!std::exchange(impl_->logged_disk_full, true)) {
       base::log::warn("no disk space to move values; their space will be reclaimed later", {{"error", more.status()}});
     }
     return false;
   }
-  parts_->lacks_room = false;
+  impl_->logged_disk_full = false;
   if (*more && is_empty(batch)) return true;
   if (!*more) {
-    parts_->values.drop(parts_->mover->file());
-    parts_->mover.reset();
+    impl_->values.drop(impl_->mover->file());
+    impl_->mover.reset();
   }
   if (Status done = commit(batch); !done.ok()) return done;
   return true;
 }
 
 // The mover's next step, with the copies made durable.
-Result<bool> LevelDbEngine::copy_some(leveldb::WriteBatch& batch) {
-  ValueFiles& values = parts_->values;
-  ValueMover& mover = *parts_->mover;
-  const uint64_t bytes_max = std::max<uint64_t>(parts_->options.value_file_bytes / kMoveParts, 1);
+Result<bool> LevelDbEngine::copy_step(leveldb::WriteBatch& batch) {
+  ValueFiles& values = impl_->values;
+  ValueMover& mover = *impl_->mover;
+  const uint64_t bytes_max = std::max<uint64_t>(impl_->options.value_file_bytes / kGcStepsPerFile, 1);
   // Live values take twice their space until the whole file is moved.
-  const Result<uint64_t> room = parts_->disk.free_bytes(parts_->dir);
-  if (room.ok() && *room < values.live_bytes_of(mover.file()) + bytes_max) {
+  const Result<uint64_t> available = impl_->disk.free_bytes(impl_->dir);
+  if (available.ok() && *available < values.live_bytes_of(mover.file()) + bytes_max) {
     return Status(Code::kResourceExhausted, "the disk is nearly full");
   }
-  const Result<bool> more = mover.copy_some(parts_->options.value_gc_step_records, bytes_max, batch);
+  const Result<bool> more = mover.copy_step(impl_->options.value_gc_step_records, bytes_max, batch);
   if (!more.ok()) return more;
   if (Status synced = values.sync(); !synced.ok()) return synced;
   return more;
 }
 
-std::vector<std::string> LevelDbEngine::check_value_files() { return parts_->values.check_records(); }
+std::vector<std::string> LevelDbEngine::check_value_files() { return impl_->values.check_records(); }
 
 Status LevelDbEngine::check_value_files_exist() const {
-  const ValueFiles::SetPointer files = parts_->values.pin([] {});
+  const ValueFiles::SetPointer files = impl_->values.pin([] {});
   for (const auto& [number, held] : *files) {
-    const Result<io::FileInfo> info = parts_->disk.stat(io::join(parts_->dir, value_file_name(number)));
+    const Result<io::FileInfo> info = impl_->disk.stat(io::join(impl_->dir, value_file_name(number)));
     if (!info.ok()) return info.status();
   }
   return {};
 }
 
-void LevelDbEngine::report_damage(const Status& damage) const { (void)parts_->reporter.read(damage); }
+void LevelDbEngine::report_damage(const Status& damage) const { (void)impl_->reporter.check_read(damage); }
 
 void LevelDbEngine::set_damage_handler(std::function<void(const Status&)> handler) {
-  parts_->reporter.handler = std::move(handler);
+  impl_->reporter.handler = std::move(handler);
 }
 
 // Flushes the memtable, so that later writes go to a new log.
-Status LevelDbEngine::begin_log(bool is_left_out) {
-  parts_->env.let_go();
-  parts_->env.leave_logs_out(is_left_out);
-  parts_->db.compact_range("", "");
-  if (is_left_out || !parts_->env.lacks_log()) return {};
-  if (!parts_->env.log_error().ok()) return parts_->env.log_error();
-  Status why = write_nothing();  // reports an earlier background error
-  return why.ok() ? Status(Code::kInternal, "leveldb: cannot start a new log") : why;
+Status LevelDbEngine::begin_log(bool is_unlogged) {
+  impl_->env.let_go();
+  impl_->env.leave_logs_out(is_unlogged);
+  impl_->db.compact_range("", "");
+  if (is_unlogged || !impl_->env.lacks_log()) return {};
+  if (!impl_->env.log_error().ok()) return impl_->env.log_error();
+  Status status = check_background_error();
+  return status.ok() ? Status(Code::kInternal, "leveldb: cannot start a new log") : status;
 }
 
 Status LevelDbEngine::begin_bulk() {
-  if (Status done = end_ahead(); !done.ok()) return done;
-  parts_->values.hold_files(true);
-  if (Status done = begin_log(/*is_left_out=*/true); !done.ok()) return done;
-  return write_nothing();
+  if (Status done = end_write_ahead(); !done.ok()) return done;
+  impl_->values.hold_files(true);
+  if (Status done = begin_log(/*is_unlogged=*/true); !done.ok()) return done;
+  return check_background_error();
 }
 
 Status LevelDbEngine::end_bulk() {
-  if (Status done = begin_log(/*is_left_out=*/false); !done.ok()) return done;
-  if (Status done = write_nothing(); !done.ok()) return done;
-  parts_->values.hold_files(false);
-  return parts_->values.reuse_or_remove();
+  if (Status done = begin_log(/*is_unlogged=*/false); !done.ok()) return done;
+  if (Status done = check_background_error(); !done.ok()) return done;
+  impl_->values.hold_files(false);
+  return impl_->values.reuse_or_remove();
 }
 
-// CompactRange returns no status; the next write reports its error.
-Status LevelDbEngine::write_nothing() {
+// CompactRange returns no status, but the next write reports its error. So this erases a key that has no row.
+Status LevelDbEngine::check_background_error() {
   const Result<std::string> unused = unused_key("");
   if (!unused.ok()) return unused.status();
   WriteBatch mark;
@@ -808,20 +810,20 @@ Status LevelDbEngine::write_nothing() {
   return write(mark, true);
 }
 
-uint64_t LevelDbEngine::size_bytes() const { return parts_->env.size_bytes() + parts_->values.size_bytes(); }
+uint64_t LevelDbEngine::size_bytes() const { return impl_->env.size_bytes() + impl_->values.size_bytes(); }
 
-uint64_t LevelDbEngine::apart_bytes() const { return parts_->values.size_bytes(); }
+uint64_t LevelDbEngine::apart_bytes() const { return impl_->values.size_bytes(); }
 
 uint64_t LevelDbEngine::range_bytes(std::string_view begin, std::string_view limit) const {
-  return parts_->db.range_bytes(begin, limit);
+  return impl_->db.range_bytes(begin, limit);
 }
 
 // LevelDB compacts a range from level to level, but rewrites the deepest level only where something merges into it. To reclaim
 // erased rows there, this flushes the memtable and then deletes an unused key at each end of the range. The table with these
 // two markers overlaps the whole range on its way down.
 Status LevelDbEngine::compact(std::string_view begin, std::string_view limit) {
-  parts_->env.let_go();
-  parts_->db.compact_range("", "");
+  impl_->env.let_go();
+  impl_->db.compact_range("", "");
   limit = std::min(limit, std::string_view(&kLedgerByte, 1));
   if (begin >= limit) return {};
   const Result<std::string> first = unused_key(std::string(begin)), last = unused_key(last_before(begin, limit));
@@ -831,7 +833,7 @@ Status LevelDbEngine::compact(std::string_view begin, std::string_view limit) {
   marks.Delete(to_slice(*first));
   marks.Delete(to_slice(*last));
   if (Status done = commit(marks); !done.ok()) return done;
-  parts_->db.compact_range(begin, limit);
+  impl_->db.compact_range(begin, limit);
   return {};
 }
 

@@ -79,10 +79,10 @@ class LevelDbEngine final : public Engine {
   void set_damage_handler(std::function<void(const base::Status&)> handler);
 
  private:
-  struct Parts;
+  struct Impl;
   base::Result<std::string> unused_key(std::string key) const;
-  base::Status begin_log(bool is_left_out);
-  base::Status write_nothing();
+  base::Status begin_log(bool is_unlogged);
+  base::Status check_background_error();
   base::Status rewrite_split_keys(const std::vector<std::string>& keys);
   base::Status load_ledger();
   base::Status erase_unfinished(const std::string& first);
@@ -90,12 +90,12 @@ class LevelDbEngine final : public Engine {
   base::Status maintain();
   base::Status synced_write(leveldb::WriteBatch& batch);
   void merge_newest_revisions();
-  base::Status end_ahead();
+  base::Status end_write_ahead();
   base::Status commit(leveldb::WriteBatch& batch);
-  base::Result<bool> move_some();
-  base::Result<bool> copy_some(leveldb::WriteBatch& batch);
-  explicit LevelDbEngine(std::unique_ptr<Parts> parts);
-  std::unique_ptr<Parts> parts_;
+  base::Result<bool> run_gc_step();
+  base::Result<bool> copy_step(leveldb::WriteBatch& batch);
+  explicit LevelDbEngine(std::unique_ptr<Impl> impl);
+  std::unique_ptr<Impl> impl_;
 };
 
 }  // namespace storage

@@ -105,7 +105,7 @@ void LevelDbHandle::compact_range(std::string_view begin, std::string_view end) 
 // --- views ---
 
 struct LevelDbView::Pinned {
-  explicit Pinned(std::unique_ptr<leveldb::Iterator> given) : rows(std::move(given)) {}
+  explicit Pinned(std::unique_ptr<leveldb::Iterator> iterator) : rows(std::move(iterator)) {}
   std::mutex mutex;  // guards both fields
   const std::unique_ptr<leveldb::Iterator> rows;
   uint64_t moves = 0;

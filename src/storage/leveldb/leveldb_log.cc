@@ -55,7 +55,7 @@ class Checker {
     if (Status done = check_tables(); !done.ok()) return done;
     if (Status done = read_logs(); !done.ok()) return done;
     if (Status done = truncate_torn_records(); !done.ok()) return done;
-    if (Status done = make_room(); !done.ok()) return done;
+    if (Status done = free_space_if_low(); !done.ok()) return done;
     const Result<uint64_t> bytes = sum_sizes();
     if (!bytes.ok()) return bytes.status();
     LevelDbFiles files{*bytes, manifest_.order, find_split_keys(manifest_), {}};
@@ -86,10 +86,10 @@ class Checker {
   }
 
   // Notes a torn record for truncate_torn_records(). If valid records follow it, the file is corrupt instead.
-  Status note_or_report(const RecordReader& reader, const std::string& name, uint64_t file_bytes,
-                        const std::function<bool(std::string_view)>& plausible) {
+  Status handle_broken_record(const RecordReader& reader, const std::string& name, uint64_t file_bytes,
+                              const std::function<bool(std::string_view)>& plausible) {
     const std::string where = path(name) + " at offset " + std::to_string(reader.start());
-    if (reader.more_behind(plausible)) {
+    if (reader.has_later_record(plausible)) {
       return corrupt_log("damaged record in " + where + ", although later records were synced");
     }
     torn_records_.push_back({path(name), reader.start(), file_bytes - reader.start()});
@@ -130,7 +130,7 @@ class Checker {
     // The first record was synced before CURRENT named the file.
     if (!any) return corrupt_log("damaged record in " + path(name) + " at offset 0");
     if (!reader.broken()) return {};
-    return note_or_report(reader, name, bytes->size(), [](std::string_view data) { return !data.empty(); });
+    return handle_broken_record(reader, name, bytes->size(), [](std::string_view data) { return !data.empty(); });
   }
 
   Status check_tables() const {
@@ -149,9 +149,9 @@ class Checker {
 
   // LevelDB deletes unused tables only after its first writes. On a full disk those writes would fail, because the output of a
   // compaction that ran out of space has taken all of it.
-  Status make_room() {
-    const Result<uint64_t> room = disk_.free_bytes(dir_);
-    if (!room.ok() || *room >= kCrowdedDiskBytes) return {};
+  Status free_space_if_low() {
+    const Result<uint64_t> available = disk_.free_bytes(dir_);
+    if (!available.ok() || *available >= kCrowdedDiskBytes) return {};
     for (auto name = names_.begin(); name != names_.end();) {
       const bool is_unused = name->ends_with(".ldb") && !manifest_.tables.contains(std::strtoull(name->c_str(), nullptr, 10));
       if (is_unused) {
@@ -192,7 +192,7 @@ class Checker {
     RecordReader reader(*bytes);
     while (reader.next()) {
       const std::string where = path(name) + " at offset " + std::to_string(reader.start());
-      if (reader.record().size() < kBatchHeadBytes) return corrupt_log("not a write batch in " + where);
+      if (reader.record().size() < kBatchHeaderBytes) return corrupt_log("not a write batch in " + where);
       const uint64_t sequence = base::load_le64(reader.record().data());
       const uint64_t count = base::load_le32(reader.record().data() + 8);
       const bool follows = next_sequence_.has_value() ? sequence == *next_sequence_ : sequence <= manifest_.last_sequence + 1;
@@ -202,8 +202,8 @@ class Checker {
     if (!reader.broken()) return {};
     torn_log_ = name;
     const uint64_t lowest = next_sequence_.value_or(0);
-    return note_or_report(reader, name, bytes->size(), [lowest](std::string_view data) {
-      if (data.size() < kBatchHeadBytes) return false;
+    return handle_broken_record(reader, name, bytes->size(), [lowest](std::string_view data) {
+      if (data.size() < kBatchHeaderBytes) return false;
       const uint64_t sequence = base::load_le64(data.data());
       return sequence >= lowest && sequence - lowest < kSequenceStepMax;
     });

@@ -10,7 +10,7 @@ namespace storage {
 namespace {
 
 constexpr size_t kBlockBytes = 32768;
-constexpr size_t kHeadBytes = 7;     // u32 masked crc of type and data, u16 length, u8 type
+constexpr size_t kHeaderBytes = 7;   // u32 masked crc of type and data, u16 length, u8 type
 constexpr size_t kKeyTailBytes = 8;  // after a row's key: its sequence number and type
 constexpr uint64_t kSearchChecksumBytesMax = 1ULL << 30;
 
@@ -25,19 +25,19 @@ struct Fragment {
 // The valid fragment at `at`, if there is one.
 std::optional<Fragment> fragment_at(std::string_view file, size_t at) {
   const size_t block_left = kBlockBytes - at % kBlockBytes;
-  if (at + kHeadBytes > file.size() || block_left < kHeadBytes) return std::nullopt;
-  const char* head = file.data() + at;
-  const size_t length = static_cast<unsigned char>(head[4]) | static_cast<size_t>(static_cast<unsigned char>(head[5])) << 8;
-  const auto type = static_cast<uint8_t>(head[6]);
-  if (type < kFull || type > kLast || kHeadBytes + length > block_left || at + kHeadBytes + length > file.size()) return {};
-  if (unmasked_crc(base::load_le32(head)) != base::crc32c(file.substr(at + 6, 1 + length))) return std::nullopt;
-  return Fragment{static_cast<FragmentType>(type), file.substr(at + kHeadBytes, length), at + kHeadBytes + length};
+  if (at + kHeaderBytes > file.size() || block_left < kHeaderBytes) return std::nullopt;
+  const char* header = file.data() + at;
+  const size_t length = static_cast<unsigned char>(header[4]) | static_cast<size_t>(static_cast<unsigned char>(header[5])) << 8;
+  const auto type = static_cast<uint8_t>(header[6]);
+  if (type < kFull || type > kLast || kHeaderBytes + length > block_left || at + kHeaderBytes + length > file.size()) return {};
+  if (unmasked_crc(base::load_le32(header)) != base::crc32c(file.substr(at + 6, 1 + length))) return std::nullopt;
+  return Fragment{static_cast<FragmentType>(type), file.substr(at + kHeaderBytes, length), at + kHeaderBytes + length};
 }
 
 // Skips the padding of up to 6 bytes at the end of a block.
 size_t skip_trailer(size_t at) {
   const size_t block_left = kBlockBytes - at % kBlockBytes;
-  return block_left < kHeadBytes ? at + block_left : at;
+  return block_left < kHeaderBytes ? at + block_left : at;
 }
 
 class EditReader {
@@ -145,14 +145,14 @@ bool RecordReader::next() {
   }
 }
 
-bool RecordReader::more_behind(const std::function<bool(std::string_view)>& plausible) const {
+bool RecordReader::has_later_record(const std::function<bool(std::string_view)>& plausible) const {
   uint64_t checksum_bytes_left = kSearchChecksumBytesMax;
-  for (size_t at = start_ + 1; at + kHeadBytes <= file_.size();) {
+  for (size_t at = start_ + 1; at + kHeaderBytes <= file_.size();) {
     const std::optional<Fragment> fragment = fragment_at(file_, at);
     if (fragment.has_value()) {
       // A first fragment at the end of a block may be too short for `plausible` to judge.
       const bool is_start = fragment->type == kFull || fragment->type == kFirst;
-      const bool is_stub = fragment->data.size() < kBatchHeadBytes && fragment->end % kBlockBytes == 0;
+      const bool is_stub = fragment->data.size() < kBatchHeaderBytes && fragment->end % kBlockBytes == 0;
       if (is_start && (is_stub || plausible(fragment->data))) return true;
       at = skip_trailer(fragment->end);
       continue;

@@ -17,7 +17,7 @@ constexpr uint32_t unmasked_crc(uint32_t masked) { return (masked - kCrcOffset) 
 
 inline constexpr uint64_t kLogFileBytesMax = 4ULL << 30;
 inline constexpr size_t kCurrentBytesMax = 256;
-inline constexpr size_t kBatchHeadBytes = 12;  // header of a log record: u64 sequence, u32 count
+inline constexpr size_t kBatchHeaderBytes = 12;  // header of a log record: u64 sequence, u32 count
 
 // The records of a log or manifest, joined from fragments.
 class RecordReader {
@@ -30,7 +30,7 @@ class RecordReader {
   size_t start() const { return start_; }  // of the record, or of the broken one
   bool broken() const { return broken_; }
   // Whether a record starts after the broken one: a valid first fragment that `plausible` accepts.
-  bool more_behind(const std::function<bool(std::string_view)>& plausible) const;
+  bool has_later_record(const std::function<bool(std::string_view)>& plausible) const;
 
  private:
   const std::string_view file_;

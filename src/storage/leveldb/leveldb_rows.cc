@@ -26,7 +26,7 @@ constexpr size_t kPageBytes = 4096;
 constexpr uint64_t kGapBytesMax = 16 << 10;  // smaller gaps are read through, not skipped
 
 // Like base::take_varint, for numbers up to UINT32_MAX.
-inline bool take_number(const char** at, const char* end, uint32_t* number) {
+inline bool take_varint32(const char** at, const char* end, uint32_t* number) {
   uint64_t value;
   if (!base::take_varint(at, end, &value) || value > UINT32_MAX) return false;
   *number = static_cast<uint32_t>(value);
@@ -62,7 +62,7 @@ std::optional<BlockPlace> find_index(const io::File& table) {
   const char* at = footer;
   uint32_t handles[4];
   for (uint32_t& number : handles) {
-    if (!take_number(&at, footer + kFooterBytes, &number)) return std::nullopt;
+    if (!take_varint32(&at, footer + kFooterBytes, &number)) return std::nullopt;
   }
   const auto [unused_offset, unused_bytes, offset, bytes] = handles;
   if (bytes > kIndexBytesMax) return std::nullopt;
@@ -87,12 +87,13 @@ bool LevelDbRows::read_index() {
   const char* at = entries.data();
   const char* const end = at + entries.size();
   while (at < end) {
-    uint32_t shared, own, value, offset, bytes;
-    if (!take_number(&at, end, &shared) || !take_number(&at, end, &own) || !take_number(&at, end, &value)) return false;
-    if (shared != 0 || own < kKeyTailBytes || own > end - at) return false;
-    const std::string_view last(at, own - kKeyTailBytes);
-    at += own;
-    if (!take_number(&at, end, &offset) || !take_number(&at, end, &bytes) || bytes > kBlockBytesMax) return false;
+    uint32_t shared, unshared, value, offset, bytes;
+    if (!take_varint32(&at, end, &shared) || !take_varint32(&at, end, &unshared) || !take_varint32(&at, end, &value))
+      return false;
+    if (shared != 0 || unshared < kKeyTailBytes || unshared > end - at) return false;
+    const std::string_view last(at, unshared - kKeyTailBytes);
+    at += unshared;
+    if (!take_varint32(&at, end, &offset) || !take_varint32(&at, end, &bytes) || bytes > kBlockBytesMax) return false;
     blocks_.push_back({last, offset, static_cast<uint32_t>(bytes + kBlockTailBytes)});
   }
   return !blocks_.empty();
@@ -100,14 +101,14 @@ bool LevelDbRows::read_index() {
 
 // The raw block; empty if it cannot be read.
 std::string_view LevelDbRows::read(const Block& block) {
-  const bool is_there = block.offset >= window_at_ && block.offset + block.bytes <= window_at_ + window_bytes_;
-  if (!is_there) {
+  const bool is_buffered = block.offset >= window_at_ && block.offset + block.bytes <= window_at_ + window_bytes_;
+  if (!is_buffered) {
     // Read ahead for sequential access.
-    const bool goes_on = block.offset >= read_to_ && block.offset - read_to_ <= kGapBytesMax;
-    const size_t bytes = std::max<size_t>(goes_on ? kWindowBytes : 0, block.bytes);
-    if (window_room_ < bytes) {
-      window_room_ = std::max(bytes, kWindowBytes);
-      window_.reset(static_cast<char*>(std::aligned_alloc(kPageBytes, (window_room_ / kPageBytes + 2) * kPageBytes)));
+    const bool is_sequential = block.offset >= read_to_ && block.offset - read_to_ <= kGapBytesMax;
+    const size_t bytes = std::max<size_t>(is_sequential ? kWindowBytes : 0, block.bytes);
+    if (window_capacity_ < bytes) {
+      window_capacity_ = std::max(bytes, kWindowBytes);
+      window_.reset(static_cast<char*>(std::aligned_alloc(kPageBytes, (window_capacity_ / kPageBytes + 2) * kPageBytes)));
     }
     // Keep the file's page alignment in the buffer: AMD Zen copies ten times slower to a target that is up to 31 bytes past the
     // source's page offset.
@@ -134,19 +135,21 @@ bool LevelDbRows::go_to_block(size_t block) {
 // On failure the position is unchanged.
 bool LevelDbRows::next() {
   const char* at = next_;
-  uint32_t shared, own, value;
-  if (!take_number(&at, end_, &shared) || !take_number(&at, end_, &own) || !take_number(&at, end_, &value)) return false;
+  uint32_t shared, unshared, value;
+  if (!take_varint32(&at, end_, &shared) || !take_varint32(&at, end_, &unshared) || !take_varint32(&at, end_, &value))
+    return false;
   const size_t left = static_cast<size_t>(end_ - at);
-  if (shared > key_bytes_ || own > kKeyBytesMax || shared + own < kKeyTailBytes || shared + own > kKeyBytesMax) return false;
-  if (own > left || value > left - own) return false;
-  if (own <= kCopiedBytes && left >= kCopiedBytes) {  // surplus bytes are overwritten before they are read
+  if (shared > key_bytes_ || unshared > kKeyBytesMax || shared + unshared < kKeyTailBytes || shared + unshared > kKeyBytesMax)
+    return false;
+  if (unshared > left || value > left - unshared) return false;
+  if (unshared <= kCopiedBytes && left >= kCopiedBytes) {  // surplus bytes are overwritten before they are read
     std::memcpy(key_ + shared, at, kCopiedBytes);
   } else {
-    std::memcpy(key_ + shared, at, own);
+    std::memcpy(key_ + shared, at, unshared);
   }
-  key_bytes_ = shared + own;
-  value_ = {at + own, value};
-  next_ = at + own + value;
+  key_bytes_ = shared + unshared;
+  value_ = {at + unshared, value};
+  next_ = at + unshared + value;
   return true;
 }
 
@@ -163,7 +166,7 @@ bool LevelDbRows::find(std::string_view key) {
     const bool is_next = block_ + 1 < blocks_.size() && key > blocks_[block_].last && key <= blocks_[block_ + 1].last;
     const auto found =
         is_next ? blocks_.begin() + static_cast<ptrdiff_t>(block_) + 1
-                : std::partition_point(blocks_.begin(), blocks_.end(), [&](const Block& one) { return one.last < key; });
+                : std::partition_point(blocks_.begin(), blocks_.end(), [&](const Block& block) { return block.last < key; });
     if (found == blocks_.end() || !go_to_block(static_cast<size_t>(found - blocks_.begin())) || !next()) return false;
   }
   while (compare_keys(current(), key) < 0) {

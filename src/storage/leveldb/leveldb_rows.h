@@ -82,7 +82,7 @@ class LevelDbRows {
     void operator()(char* memory) const { std::free(memory); }
   };
   std::unique_ptr<char, Free> window_;  // read-ahead buffer
-  size_t window_room_ = 0;
+  size_t window_capacity_ = 0;
   char* window_data_ = nullptr;  // where the file's bytes begin in it
   uint64_t window_at_ = 0;
   size_t window_bytes_ = 0;

@@ -16,15 +16,15 @@ constexpr uint32_t kValueField = 5;  // of mvccpb.KeyValue
 }  // namespace
 
 uint32_t Reference::extend_crc(uint32_t crc) const {
-  crc = base::crc32c_extend(crc, rest.substr(0, cut_at));
+  crc = base::crc32c_extend(crc, rest.substr(0, part_offset));
   if (place.bytes > 0) crc = base::crc32c_join(crc, place.crc, place.bytes);
-  return base::crc32c_extend(crc, rest.substr(cut_at));
+  return base::crc32c_extend(crc, rest.substr(part_offset));
 }
 
-char* Reference::lay_out(char* value) const {
-  rest.copy(value, cut_at);
-  rest.copy(value + cut_at + place.bytes, std::string_view::npos, cut_at);
-  return value + cut_at;
+char* Reference::copy_inline_bytes(char* value) const {
+  rest.copy(value, part_offset);
+  rest.copy(value + part_offset + place.bytes, std::string_view::npos, part_offset);
+  return value + part_offset;
 }
 
 bool looks_like_reference(std::string_view value) { return value.starts_with(kMark); }
@@ -33,7 +33,7 @@ std::optional<Reference> parse_reference(std::string_view row) {
   if (!looks_like_reference(row) || row.size() < kReferenceBytes) return std::nullopt;
   const auto number = [&row](size_t i) { return base::load_le32(row.data() + kMark.size() + i * sizeof(uint32_t)); };
   Reference reference{{number(0), number(1), number(2), number(3)}, number(4), row.substr(kReferenceBytes)};
-  if (reference.cut_at > reference.rest.size()) return std::nullopt;
+  if (reference.part_offset > reference.rest.size()) return std::nullopt;
   return reference;
 }
 
@@ -42,7 +42,8 @@ std::string encode_reference(const Reference& reference) {
   row.reserve(kReferenceBytes + reference.rest.size());
   row = kMark;
   const ValuePlace& place = reference.place;
-  for (const uint32_t number : {place.file, place.offset, place.bytes, place.crc, static_cast<uint32_t>(reference.cut_at)}) {
+  for (const uint32_t number :
+       {place.file, place.offset, place.bytes, place.crc, static_cast<uint32_t>(reference.part_offset)}) {
     char bytes[sizeof number];
     base::store_le32(bytes, number);
     row.append(bytes, sizeof bytes);

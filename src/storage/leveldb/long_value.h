@@ -1,7 +1,7 @@
 // The row of a long value holds a reference: the location of the long part, and the rest of the value. For a wire::KeyValue the
 // long part is the field `value`, so the rest is a KeyValue without it. For any other value it is the whole value. Pure.
 //
-//   "\xffval" | u32 file | u32 offset | u32 bytes | u32 crc32c | u32 cut at | the rest          numbers little-endian
+//   "\xffval" | u32 file | u32 offset | u32 bytes | u32 crc32c | u32 part offset | the rest     numbers little-endian
 //
 // A value that begins with the same four bytes is escaped as a reference with an empty part.
 #pragma once
@@ -24,14 +24,14 @@ struct ValuePlace {
 // A parsed reference. `rest` points into the row.
 struct Reference {
   ValuePlace place;
-  size_t cut_at = 0;  // where in the rest the part belongs
+  size_t part_offset = 0;  // where in the rest the part belongs
   std::string_view rest;
 
   size_t value_bytes() const { return rest.size() + place.bytes; }
   // Extends the checksum `crc` by the whole value, without reading it.
   uint32_t extend_crc(uint32_t crc) const;
   // Writes the value except for its long part, and returns where that part belongs.
-  char* lay_out(char* value) const;
+  char* copy_inline_bytes(char* value) const;
 };
 
 // Whether a value must be escaped.

@@ -19,9 +19,9 @@ using base::Status;
 
 namespace {
 
-constexpr size_t kValueHeadBytes = 16;
+constexpr size_t kValueHeaderBytes = 16;
 constexpr uint64_t kSparesMin = 2;
-constexpr uint64_t kSmallParts = 64;  // an empty file keeps taking records until it has this fraction of its size
+constexpr uint64_t kSmallFileDivisor = 64;  // an empty file keeps taking records until it has this fraction of its size
 constexpr size_t kStateBytes = 24;
 constexpr size_t kNextBytes = 5;
 constexpr std::string_view kFileRow =
@@ -41,17 +41,17 @@ std::string file_row(uint32_t number) {
   return key;
 }
 
-std::string head_of(std::string_view key, std::string_view part, uint32_t part_crc) {
-  std::string head(kValueHeadBytes, '\0');
-  base::store_le32(head.data() + 4, static_cast<uint32_t>(part.size()));
-  base::store_le32(head.data() + 8, part_crc);
-  base::store_le32(head.data() + 12, static_cast<uint32_t>(key.size()));
-  head.append(key);
-  base::store_le32(head.data(), base::crc32c(std::string_view(head).substr(4)));
-  return head;
+std::string record_header(std::string_view key, std::string_view part, uint32_t part_crc) {
+  std::string header(kValueHeaderBytes, '\0');
+  base::store_le32(header.data() + 4, static_cast<uint32_t>(part.size()));
+  base::store_le32(header.data() + 8, part_crc);
+  base::store_le32(header.data() + 12, static_cast<uint32_t>(key.size()));
+  header.append(key);
+  base::store_le32(header.data(), base::crc32c(std::string_view(header).substr(4)));
+  return header;
 }
 
-uint64_t record_bytes(std::string_view key, uint64_t part_bytes) { return kValueHeadBytes + key.size() + part_bytes; }
+uint64_t record_bytes(std::string_view key, uint64_t part_bytes) { return kValueHeaderBytes + key.size() + part_bytes; }
 
 }  // namespace
 
@@ -61,7 +61,7 @@ std::string value_file_name(uint32_t number) {
 }
 
 // An LRU cache of files that are open for reading.
-struct ValueFiles::Handles {
+struct ValueFiles::HandleCache {
   struct Handle {
     uint32_t number;
     uint64_t read_at;
@@ -99,7 +99,7 @@ ValueFiles::ValueFiles(io::Disk& disk, std::string dir, const LevelDbOptions& op
     : disk_(disk),
       dir_(std::move(dir)),
       options_(options),
-      handles_(std::make_unique<Handles>()),
+      handles_(std::make_unique<HandleCache>()),
       set_(std::make_shared<const Set>()) {}
 
 ValueFiles::~ValueFiles() = default;
@@ -113,7 +113,7 @@ void ValueFiles::publish(const std::function<void(Set&)>& change) {
   set_ = std::make_shared<const Set>(std::move(next));
 }
 
-// --- the start ---
+// --- opening ---
 
 Status ValueFiles::load(std::string_view key, std::string_view row) {
   if (key.size() == kFileRow.size() + 4 && key.starts_with(kFileRow) && row.size() == kStateBytes) {
@@ -122,15 +122,15 @@ Status ValueFiles::load(std::string_view key, std::string_view row) {
              base::load_le32(row.data() + 20)};
     return {};
   }
-  bool sound = key == kLastRow;
-  while (sound && !row.empty()) {
+  bool valid = key == kLastRow;
+  while (valid && !row.empty()) {
     const size_t bytes = row.size() < 4 ? 0 : base::load_le32(row.data());
-    sound = bytes > 0 && bytes <= row.size() - 4;
-    if (!sound) break;
+    valid = bytes > 0 && bytes <= row.size() - 4;
+    if (!valid) break;
     last_keys_[row[4]] = row.substr(4, bytes);
     row.remove_prefix(4 + bytes);
   }
-  return sound ? Status() : corrupt_value_file("a ledger row of the value files in " + dir_ + " is malformed");
+  return valid ? Status() : corrupt_value_file("a ledger row of the value files in " + dir_ + " is malformed");
 }
 
 // The checksum of the last record identifies the file, since it covers that record's key, size and value checksum.
@@ -186,27 +186,28 @@ Status ValueFiles::open(const std::function<Status(uint32_t file)>& verify_live)
     next_number_ = std::max(next_number_, base::load_be32(next->second.data() + 1));
   }
   // The newest intact files with room continue to take records.
-  size_t free = 0;
-  for (auto file = files_.rbegin(); file != files_.rend() && free < std::size(targets_); ++file) {
+  size_t next_target = 0;
+  for (auto file = files_.rbegin(); file != files_.rend() && next_target < std::size(targets_); ++file) {
     if (file->second.size < options_.value_file_bytes / 2 && !damaged_.contains(file->first))
-      targets_[free++].number = file->first;
+      targets_[next_target++].number = file->first;
   }
-  for (Target& target : targets_) target.has_name = target.number != 0;
+  for (Target& target : targets_) target.is_name_durable = target.number != 0;
   return {};
 }
 
 Status ValueFiles::check_records_of(uint32_t file) const {
   if (Status matches = check(file, files_.at(file)); !matches.ok()) return matches;
-  const Result<std::unique_ptr<ValueWalk>> opened = ValueWalk::open(*this, file);
+  const Result<std::unique_ptr<ValueFileScanner>> opened = ValueFileScanner::open(*this, file);
   if (!opened.ok()) return opened.status();
-  ValueWalk& walk = **opened;
+  ValueFileScanner& scanner = **opened;
   std::string part;
   for (;;) {
-    const Result<bool> more = walk.next();
+    const Result<bool> more = scanner.next();
     if (!more.ok() || !*more) return more.status();
-    part.resize(walk.place().bytes);
-    if (!read(*set_, walk.place(), part.data()).ok()) {
-      return Status(Code::kDataLoss, "damaged value in " + path_of(file) + " at offset " + std::to_string(walk.place().offset));
+    part.resize(scanner.place().bytes);
+    if (!read(*set_, scanner.place(), part.data()).ok()) {
+      return Status(Code::kDataLoss,
+                    "damaged value in " + path_of(file) + " at offset " + std::to_string(scanner.place().offset));
     }
   }
 }
@@ -240,8 +241,8 @@ Status ValueFiles::read(const Set& set, const ValuePlace& place, char* into) con
 // --- writing ---
 
 ValueFiles::State& ValueFiles::change(uint32_t file) {
-  const auto known = files_.find(file);
-  changed_.try_emplace(file, known == files_.end() ? std::nullopt : std::optional<State>(known->second));
+  const auto existing = files_.find(file);
+  changed_.try_emplace(file, existing == files_.end() ? std::nullopt : std::optional<State>(existing->second));
   return files_[file];
 }
 
@@ -253,9 +254,9 @@ Status ValueFiles::open_target(Target& target) {
   if (target.number != 0 && files_[target.number].size >= options_.value_file_bytes) {
     if (Status done = flush(target); !done.ok()) return done;
     // sync() will not see this file any more, so this round's records are synced here.
-    if (target.wrote) {
+    if (target.is_dirty) {
       if (Status done = target.file->sync(); !done.ok()) return done;
-      if (!target.has_name) {
+      if (!target.is_name_durable) {
         if (Status done = disk_.sync_dir(dir_); !done.ok()) return done;
       }
     }
@@ -299,19 +300,19 @@ Result<ValuePlace> ValueFiles::add(Source source, std::string_view key, std::str
   if (Status done = open_target(target); !done.ok()) return done;
   State& state = change(target.number);
   const uint32_t crc = base::crc32c(part);
-  const std::string head = head_of(key, part, crc);
+  const std::string header = record_header(key, part, crc);
   state.last_record = static_cast<uint32_t>(state.size);
-  state.last_crc = base::load_le32(head.data());
-  const ValuePlace place{target.number, static_cast<uint32_t>(state.size + head.size()), static_cast<uint32_t>(part.size()),
+  state.last_crc = base::load_le32(header.data());
+  const ValuePlace place{target.number, static_cast<uint32_t>(state.size + header.size()), static_cast<uint32_t>(part.size()),
                          crc};
-  target.buffer.append(head);
-  target.wrote = true;
-  const bool own_write = part.size() >= options_.value_direct_write_bytes;
-  if (!own_write) target.buffer.append(part);
-  if (own_write || target.buffer.size() >= options_.value_buffer_bytes) {
+  target.buffer.append(header);
+  target.is_dirty = true;
+  const bool is_direct = part.size() >= options_.value_direct_write_bytes;
+  if (!is_direct) target.buffer.append(part);
+  if (is_direct || target.buffer.size() >= options_.value_buffer_bytes) {
     if (Status done = flush(target); !done.ok()) return done;
   }
-  if (own_write) {
+  if (is_direct) {
     if (Status done = target.file->write_at(target.written, part); !done.ok()) return done;
     target.written += part.size();
   }
@@ -320,8 +321,8 @@ Result<ValuePlace> ValueFiles::add(Source source, std::string_view key, std::str
     if (Status done = target.file->sync(); !done.ok()) return done;
     target.synced = target.written;
   }
-  state.size += head.size() + part.size();
-  state.live += head.size() + part.size();
+  state.size += header.size() + part.size();
+  state.live += header.size() + part.size();
   std::string& last = last_keys_[key.empty() ? '\0' : key[0]];
   if (key > last) {
     last = key;
@@ -336,7 +337,7 @@ bool ValueFiles::may_have(std::string_view key) const {
   return last != last_keys_.end() && key <= last->second;
 }
 
-void ValueFiles::forget(std::string_view key, const ValuePlace& place) {
+void ValueFiles::release(std::string_view key, const ValuePlace& place) {
   if (place.bytes == 0 || !files_.contains(place.file)) return;
   State& state = change(place.file);
   const uint64_t bytes = record_bytes(key, place.bytes);
@@ -347,13 +348,13 @@ void ValueFiles::forget(std::string_view key, const ValuePlace& place) {
 Status ValueFiles::sync() {
   bool has_new = false;
   for (Target& target : targets_) {
-    if (!target.wrote) continue;
+    if (!target.is_dirty) continue;
     if (Status done = flush(target); !done.ok()) return done;
     if (target.buffer.capacity() > 2 * options_.value_buffer_bytes) std::string().swap(target.buffer);
     if (Status done = target.file->sync(); !done.ok()) return done;
     target.synced = target.written;
-    target.wrote = false;
-    has_new |= !std::exchange(target.has_name, true);
+    target.is_dirty = false;
+    has_new |= !std::exchange(target.is_name_durable, true);
   }
   if (has_new) {
     if (Status done = disk_.sync_dir(dir_); !done.ok()) return done;
@@ -371,10 +372,10 @@ Status ValueFiles::sync() {
 }
 
 void ValueFiles::for_each_change(const VisitRow& visit) {
-  for (const Target& target : targets_) VERIFY(!target.wrote);  // invariant 1
+  for (const Target& target : targets_) VERIFY(!target.is_dirty);  // invariant 1
   for (const auto& [number, before] : changed_) {
     const State& state = files_[number];
-    if (state.live == 0 && (!takes_records(number) || state.size >= options_.value_file_bytes / kSmallParts)) {
+    if (state.live == 0 && (!takes_records(number) || state.size >= options_.value_file_bytes / kSmallFileDivisor)) {
       dropped_.push_back(number);
       if (before.has_value()) visit(file_row(number), {}, true);
       continue;
@@ -417,7 +418,7 @@ void ValueFiles::committed() {
   if (files_.empty()) std::erase_if(last_keys_, [](const auto& last) { return last.first != kLedgerByte; });
 }
 
-void ValueFiles::undo() {
+void ValueFiles::roll_back() {
   for (const auto& [number, before] : changed_) {
     for (Target& target : targets_) {
       if (target.number != number) continue;
@@ -438,7 +439,7 @@ void ValueFiles::undo() {
 }
 
 // A hard-linked file also belongs to a copy of the store (cp -al), so it must not be overwritten.
-bool ValueFiles::has_other_name(uint32_t file) const {
+bool ValueFiles::is_hard_linked(uint32_t file) const {
   const Result<std::unique_ptr<io::File>> opened = disk_.open(path_of(file), io::OpenMode::kRead);
   return !opened.ok() || io::count_names(**opened) > 1;
 }
@@ -458,7 +459,7 @@ Status ValueFiles::reuse_or_remove() {
     spares_.push_back(file);
     spare += file.size;
     unused = unused_.erase(unused);
-    if (spare <= std::max(live, kSparesMin * options_.value_file_bytes) && !has_other_name(file.number)) continue;
+    if (spare <= std::max(live, kSparesMin * options_.value_file_bytes) && !is_hard_linked(file.number)) continue;
     if (Status done = remove_spare().status(); !done.ok()) return done;
     spare -= file.size;
   }
@@ -477,7 +478,7 @@ Result<bool> ValueFiles::remove_spare() {
 
 // --- garbage collection ---
 
-std::optional<uint32_t> ValueFiles::choose(uint64_t dead_max, uint64_t live_divisor) {
+std::optional<uint32_t> ValueFiles::choose_gc_victim(uint64_t dead_max, uint64_t live_divisor) {
   uint64_t size = 0, live = 0;
   const std::pair<const uint32_t, State>* least = nullptr;
   for (const auto& file : files_) {
@@ -503,18 +504,18 @@ uint64_t ValueFiles::live_bytes_of(uint32_t file) const { return files_.at(file)
 
 void ValueFiles::drop(uint32_t file) { change(file).live = 0; }
 
-Result<std::unique_ptr<ValueWalk>> ValueWalk::open(const ValueFiles& files, uint32_t file) {
+Result<std::unique_ptr<ValueFileScanner>> ValueFileScanner::open(const ValueFiles& files, uint32_t file) {
   const std::string path = files.path_of(file);
   Result<std::unique_ptr<io::File>> opened = files.disk().open(path, io::OpenMode::kRead);
   if (!opened.ok()) return opened.status();
-  return std::unique_ptr<ValueWalk>(
-      new ValueWalk(file, path, files.bytes_of(file), files.options().value_window_bytes, std::move(*opened)));
+  return std::unique_ptr<ValueFileScanner>(
+      new ValueFileScanner(file, path, files.bytes_of(file), files.options().value_window_bytes, std::move(*opened)));
 }
 
 // Reads ahead only while values are short; long ones are skipped.
-Result<std::string_view> ValueWalk::read(uint64_t offset, size_t bytes) {
+Result<std::string_view> ValueFileScanner::read(uint64_t offset, size_t bytes) {
   if (offset < window_at_ || offset + bytes > window_at_ + window_.size()) {
-    const size_t ahead = place_.bytes < window_bytes_ / 4 ? window_bytes_ : kValueHeadBytes;
+    const size_t ahead = place_.bytes < window_bytes_ / 4 ? window_bytes_ : kValueHeaderBytes;
     window_.resize(std::max(bytes, static_cast<size_t>(std::min<uint64_t>(ahead, end_ - offset))));
     window_at_ = offset;
     const Result<size_t> got = opened_->read_at(offset, window_.data(), window_.size());
@@ -524,23 +525,23 @@ Result<std::string_view> ValueWalk::read(uint64_t offset, size_t bytes) {
   return std::string_view(window_).substr(offset - window_at_, bytes);
 }
 
-Result<bool> ValueWalk::next() {
+Result<bool> ValueFileScanner::next() {
   if (next_ == end_) return false;
   const auto damaged = [this] {
     return Status(Code::kDataLoss, "damaged record in " + path_ + " at offset " + std::to_string(next_));
   };
-  Result<std::string_view> head = read(next_, kValueHeadBytes);
-  if (!head.ok()) return head.status();
-  if (head->size() < kValueHeadBytes) return damaged();
-  const uint32_t crc = base::load_le32(head->data()), part_bytes = base::load_le32(head->data() + 4);
-  const uint32_t part_crc = base::load_le32(head->data() + 8), key_bytes = base::load_le32(head->data() + 12);
-  if (kValueHeadBytes + uint64_t{key_bytes} + part_bytes > end_ - next_) return damaged();
-  head = read(next_, kValueHeadBytes + key_bytes);
-  if (!head.ok()) return head.status();
-  if (head->size() < kValueHeadBytes + key_bytes || base::crc32c(head->substr(4)) != crc) return damaged();
-  key_ = head->substr(kValueHeadBytes);
-  place_ = {file_, static_cast<uint32_t>(next_ + kValueHeadBytes + key_bytes), part_bytes, part_crc};
-  next_ += kValueHeadBytes + key_bytes + uint64_t{part_bytes};
+  Result<std::string_view> header = read(next_, kValueHeaderBytes);
+  if (!header.ok()) return header.status();
+  if (header->size() < kValueHeaderBytes) return damaged();
+  const uint32_t crc = base::load_le32(header->data()), part_bytes = base::load_le32(header->data() + 4);
+  const uint32_t part_crc = base::load_le32(header->data() + 8), key_bytes = base::load_le32(header->data() + 12);
+  if (kValueHeaderBytes + uint64_t{key_bytes} + part_bytes > end_ - next_) return damaged();
+  header = read(next_, kValueHeaderBytes + key_bytes);
+  if (!header.ok()) return header.status();
+  if (header->size() < kValueHeaderBytes + key_bytes || base::crc32c(header->substr(4)) != crc) return damaged();
+  key_ = header->substr(kValueHeaderBytes);
+  place_ = {file_, static_cast<uint32_t>(next_ + kValueHeaderBytes + key_bytes), part_bytes, part_crc};
+  next_ += kValueHeaderBytes + key_bytes + uint64_t{part_bytes};
   return true;
 }
 

@@ -49,7 +49,7 @@ class ValueFiles {
   ValueFiles(io::Disk& disk, std::string dir, const LevelDbOptions& options);
   ~ValueFiles();
 
-  // --- at the start: load() each ledger row, then open() ---
+  // --- opening: load() each ledger row, then open() ---
   base::Status load(std::string_view key, std::string_view row);
   // Checks each file against the ledger and deletes unlisted files. A file that does not match is accepted, and collected
   // first, if `verify_live` can read all its live values. Otherwise kDataLoss names the file.
@@ -61,11 +61,11 @@ class ValueFiles {
   // The files of one moment, by number. They stay readable while the set lives.
   using Set = std::map<uint32_t, std::shared_ptr<const uint32_t>>;
   using SetPointer = std::shared_ptr<const Set>;
-  // Calls `take`, which pins a state of LevelDB, and returns the files that this state refers to.
-  template <class Take>
-  SetPointer pin(const Take& take) const {
+  // Calls `pin_rows`, which pins a state of LevelDB, and returns the files that this state refers to.
+  template <class PinRows>
+  SetPointer pin(const PinRows& pin_rows) const {
     const std::lock_guard hold(mutex_);
-    take();
+    pin_rows();
     return set_;
   }
   // Reads `place.bytes` bytes. kDataLoss names the file and offset.
@@ -73,13 +73,13 @@ class ValueFiles {
   // Bytes on disk, including files that only views still need.
   uint64_t size_bytes() const { return size_bytes_.load(std::memory_order_relaxed); }
 
-  // --- the thread that writes: a round of changes, which ends with committed() or undo() ---
+  // --- the thread that writes: a round of changes, which ends with committed() or roll_back() ---
   enum class Source : uint8_t { kNew, kMoved };  // each has its own file, since values that survived GC tend to live long
   base::Result<ValuePlace> add(Source source, std::string_view key, std::string_view part);
   // False if the row of `key` certainly has no part here.
   bool may_have(std::string_view key) const;
   // The row of `key` no longer refers to `place`.
-  void forget(std::string_view key, const ValuePlace& place);
+  void release(std::string_view key, const ValuePlace& place);
   // Makes the added records durable.
   base::Status sync();
   using VisitRow = std::function<void(std::string_view key, std::string_view row, bool is_erase)>;
@@ -87,10 +87,10 @@ class ValueFiles {
   void for_each_change(const VisitRow& visit);
   void committed();
   // Rolls the round back. REQUIRES: none of it was written to LevelDB.
-  void undo();
+  void roll_back();
 
   // While held, no file is recycled or deleted, because a power cut may bring back older rows.
-  void hold_files(bool yes) { holds_files_ = yes; }
+  void hold_files(bool hold) { holds_files_ = hold; }
   // Keeps unused files as spares, up to the size of the live data, and deletes the rest.
   base::Status reuse_or_remove();
   // Deletes one spare; false if there is none.
@@ -99,7 +99,7 @@ class ValueFiles {
   // --- garbage collection ---
   // Picks the file to collect and stops appending to it. Damaged files come first. Otherwise it is the file with the smallest
   // live fraction, once the dead bytes exceed both `dead_max` and the live bytes divided by `live_divisor`.
-  std::optional<uint32_t> choose(uint64_t dead_max, uint64_t live_divisor);
+  std::optional<uint32_t> choose_gc_victim(uint64_t dead_max, uint64_t live_divisor);
   bool has(uint32_t file) const { return files_.contains(file); }
   bool takes_records(uint32_t file) const;
   uint64_t bytes_of(uint32_t file) const;
@@ -120,13 +120,13 @@ class ValueFiles {
   struct Target {         // a file that takes records
     uint32_t number = 0;  // 0: none
     std::unique_ptr<io::File> file;
-    bool has_name = false;  // its directory entry is durable
-    bool wrote = false;     // since the last sync
+    bool is_name_durable = false;  // its directory entry is durable
+    bool is_dirty = false;         // written since the last sync
     std::string buffer;
     uint64_t written = 0;  // the offset at which the buffer begins
     uint64_t synced = 0;   // approximate
   };
-  struct Handles;
+  struct HandleCache;
 
   base::Status open_target(Target& target);
   static base::Status flush(Target& target);
@@ -134,7 +134,7 @@ class ValueFiles {
   void publish(const std::function<void(Set&)>& change);
   base::Status check(uint32_t file, const State& state) const;
   base::Status check_records_of(uint32_t file) const;
-  bool has_other_name(uint32_t file) const;
+  bool is_hard_linked(uint32_t file) const;
 
   io::Disk& disk_;
   const std::string dir_;
@@ -149,7 +149,7 @@ class ValueFiles {
   uint32_t next_number_ = 1;
   bool holds_files_ = false;
   std::atomic<uint64_t> size_bytes_{0};
-  const std::unique_ptr<Handles> handles_;
+  const std::unique_ptr<HandleCache> handles_;
 
   struct Spare {
     uint32_t number;
@@ -166,9 +166,9 @@ class ValueFiles {
 };
 
 // Iterates over the record headers of a file.
-class ValueWalk {
+class ValueFileScanner {
  public:
-  static base::Result<std::unique_ptr<ValueWalk>> open(const ValueFiles& files, uint32_t file);
+  static base::Result<std::unique_ptr<ValueFileScanner>> open(const ValueFiles& files, uint32_t file);
 
   // False at the end. kDataLoss names the file and offset.
   base::Result<bool> next();
@@ -176,7 +176,7 @@ class ValueWalk {
   const ValuePlace& place() const { return place_; }
 
  private:
-  ValueWalk(uint32_t file, std::string path, uint64_t end, size_t window_bytes, std::unique_ptr<io::File> opened)
+  ValueFileScanner(uint32_t file, std::string path, uint64_t end, size_t window_bytes, std::unique_ptr<io::File> opened)
       : file_(file), path_(std::move(path)), end_(end), window_bytes_(window_bytes), opened_(std::move(opened)) {}
   base::Result<std::string_view> read(uint64_t offset, size_t bytes);
 

@@ -26,42 +26,42 @@ bool is_at_user_row(const leveldb::Iterator& row) { return row.Valid() && !to_vi
 }  // namespace
 
 ValueMover::ValueMover(const LevelDbHandle& db, ValueFiles& values, uint32_t file) : db_(db), values_(values), file_(file) {
-  Result<std::unique_ptr<ValueWalk>> walk = ValueWalk::open(values, file);
-  if (walk.ok()) {
-    walk_ = std::move(*walk);
+  Result<std::unique_ptr<ValueFileScanner>> scanner = ValueFileScanner::open(values, file);
+  if (scanner.ok()) {
+    scanner_ = std::move(*scanner);
   } else {
-    fall_back_to_rows(walk.status());
+    fall_back_to_rows(scanner.status());
   }
 }
 
-void ValueMover::fall_back_to_rows(const Status& why) {
-  base::log::warn("cannot read the records of a value file; finding its live values through the rows", {{"error", why}});
-  walk_.reset();
+void ValueMover::fall_back_to_rows(const Status& cause) {
+  base::log::warn("cannot read the records of a value file; finding its live values through the rows", {{"error", cause}});
+  scanner_.reset();
 }
 
-Result<bool> ValueMover::copy_some(size_t records_max, uint64_t bytes_max, leveldb::WriteBatch& batch) {
+Result<bool> ValueMover::copy_step(size_t records_max, uint64_t bytes_max, leveldb::WriteBatch& batch) {
   // A record added behind the mover's position would be lost with the file.
   VERIFY(values_.has(file_) && !values_.takes_records(file_));
   copied_bytes_ = 0;
-  return walk_ != nullptr ? copy_by_records(records_max, bytes_max, batch) : copy_by_rows(records_max, bytes_max, batch);
+  return scanner_ != nullptr ? copy_by_records(records_max, bytes_max, batch) : copy_by_rows(records_max, bytes_max, batch);
 }
 
 Result<bool> ValueMover::copy_by_records(size_t records_max, uint64_t bytes_max, leveldb::WriteBatch& batch) {
   std::string row;
   for (size_t records = 0; records < records_max && copied_bytes_ < bytes_max; ++records) {
-    const Result<bool> more = walk_->next();
+    const Result<bool> more = scanner_->next();
     if (!more.ok()) {
       // The scan starts with the next step: it must see the rows in `batch`, or it would move their values twice.
       fall_back_to_rows(more.status());
       return true;
     }
     if (!*more) return false;
-    const leveldb::Status found = db_.get(walk_->key(), &row);
+    const leveldb::Status found = db_.get(scanner_->key(), &row);
     if (found.IsNotFound()) continue;
     if (!found.ok()) return from_leveldb(found);
     const std::optional<Reference> reference = reference_into(file_, row);
-    if (!reference || reference->place.offset != walk_->place().offset) continue;
-    if (Status copied = copy(walk_->key(), *reference, batch); !copied.ok()) return copied;
+    if (!reference || reference->place.offset != scanner_->place().offset) continue;
+    if (Status copied = copy(scanner_->key(), *reference, batch); !copied.ok()) return copied;
   }
   return true;
 }
@@ -86,7 +86,7 @@ Status ValueMover::copy(std::string_view key, Reference reference, leveldb::Writ
   const Result<ValuePlace> place = values_.add(ValueFiles::Source::kMoved, key, part_);
   if (!place.ok()) return place.status();
   VERIFY(place->file != file_ && place->crc == reference.place.crc);
-  values_.forget(key, reference.place);
+  values_.release(key, reference.place);
   reference.place = *place;
   batch.Put(to_slice(key), encode_reference(reference));
   copied_bytes_ += part_.size();

@@ -21,21 +21,21 @@ class ValueMover {
 
   uint32_t file() const { return file_; }
   // Looks at up to `records_max` records or rows, copies about `bytes_max` bytes at most, and adds the new rows to `batch`.
-  // False: once the batch is written, no row refers to the file. After an error, undo the round and discard the mover.
-  base::Result<bool> copy_some(size_t records_max, uint64_t bytes_max, leveldb::WriteBatch& batch);
+  // False: once the batch is written, no row refers to the file. After an error, roll the round back and discard the mover.
+  base::Result<bool> copy_step(size_t records_max, uint64_t bytes_max, leveldb::WriteBatch& batch);
 
  private:
   base::Result<bool> copy_by_records(size_t records_max, uint64_t bytes_max, leveldb::WriteBatch& batch);
   base::Result<bool> copy_by_rows(size_t rows_max, uint64_t bytes_max, leveldb::WriteBatch& batch);
   base::Status copy(std::string_view key, Reference reference, leveldb::WriteBatch& batch);
-  void fall_back_to_rows(const base::Status& why);
+  void fall_back_to_rows(const base::Status& cause);
 
   const LevelDbHandle& db_;
   ValueFiles& values_;
   const uint32_t file_;
-  std::unique_ptr<ValueWalk> walk_;  // null: the rows are scanned
-  std::string next_key_;             // where that scan continues
-  uint64_t copied_bytes_ = 0;        // in the current step
+  std::unique_ptr<ValueFileScanner> scanner_;  // null: the rows are scanned
+  std::string next_key_;                       // where that scan continues
+  uint64_t copied_bytes_ = 0;                  // in the current step
   std::string part_;
 };
 

@@ -29,7 +29,7 @@ bool repair_byte(char* bytes, size_t size, uint32_t difference) {
     for (size_t i = 0; i < by_top.size(); ++i) by_top[kTable[i] >> 24] = static_cast<uint8_t>(i);
     return by_top;
   }();
-  if (size > kMendedBytesMax) return false;
+  if (size > kRepairableBytesMax) return false;
   size_t changed = size;
   uint8_t change = 0;
   for (size_t at = size; at-- > 0;) {

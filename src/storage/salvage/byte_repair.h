@@ -7,7 +7,7 @@
 namespace storage {
 
 // In longer data, other damage could too easily look like one changed byte.
-inline constexpr size_t kMendedBytesMax = 8u << 10;
+inline constexpr size_t kRepairableBytesMax = 8u << 10;
 
 // `difference` is the actual checksum XOR the expected one. False: no single byte explains it, or `size` is too large.
 bool repair_byte(char* bytes, size_t size, uint32_t difference);

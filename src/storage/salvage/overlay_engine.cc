@@ -11,7 +11,7 @@ using base::Status;
 namespace {
 
 constexpr char kPut = '+', kErased = '-';
-constexpr char kOwnRows = '\xff';
+constexpr char kInternalRowPrefix = '\xff';
 
 class Iterator final : public EngineIterator {
  public:
@@ -23,8 +23,8 @@ class Iterator final : public EngineIterator {
     changes_->seek(key);
     settle();
   }
-  void seek_to_last_before(std::string_view given) override {
-    for (std::string limit(given);;) {
+  void seek_to_last_before(std::string_view initial_limit) override {
+    for (std::string limit(initial_limit);;) {
       below_->seek_to_last_before(limit);
       changes_->seek_to_last_before(limit);
       at_ = nullptr;
@@ -66,21 +66,21 @@ class Iterator final : public EngineIterator {
     while (changes_->valid() && is_erased() && (!below_->valid() || changes_->key() <= below_->key())) next_change();
     at_ = below_->valid() ? below_.get() : nullptr;
     if (changes_->valid() && (at_ == nullptr || changes_->key() <= at_->key())) at_ = changes_.get();
-    if (at_ != nullptr && at_->key().starts_with(kOwnRows)) at_ = nullptr;
+    if (at_ != nullptr && at_->key().starts_with(kInternalRowPrefix)) at_ = nullptr;
   }
 
   const std::unique_ptr<EngineIterator> below_, changes_;
   EngineIterator* at_ = nullptr;
 };
 
-class Marked final : public Changes {
+class TaggedChanges final : public Changes {
  public:
-  explicit Marked(const Changes& changes) : changes_(changes) {}
+  explicit TaggedChanges(const Changes& changes) : changes_(changes) {}
   void for_each(const Visit& visit) const override {
-    std::string marked;
+    std::string tagged;
     changes_.for_each([&](std::string_view key, std::string_view value, bool is_erase) {
-      marked = is_erase ? kErased : kPut;
-      visit(key, marked.append(value), false);
+      tagged = is_erase ? kErased : kPut;
+      visit(key, tagged.append(value), false);
     });
   }
   size_t bytes() const override { return changes_.bytes(); }
@@ -95,10 +95,10 @@ class Marked final : public Changes {
 Result<bool> OverlayEngine::get(std::string_view key, std::string* value, const EngineSnapshot* snapshot) const {
   const Result<bool> changed = changes_->get(key, value, snapshot);
   if (!changed.ok()) return changed;
-  if (!*changed) return key.starts_with(kOwnRows) ? Result<bool>(false) : below_.get(key, value);
-  const bool is_there = value->front() == kPut;
+  if (!*changed) return key.starts_with(kInternalRowPrefix) ? Result<bool>(false) : below_.get(key, value);
+  const bool is_put = value->front() == kPut;
   value->erase(0, 1);
-  return is_there;
+  return is_put;
 }
 
 std::unique_ptr<EngineIterator> OverlayEngine::iterate(const EngineSnapshot* snapshot) const {
@@ -109,7 +109,7 @@ std::unique_ptr<EngineIterator> OverlayEngine::iterate_outlines(const EngineSnap
   return std::make_unique<Iterator>(below_.iterate_outlines(), changes_->iterate(snapshot));
 }
 
-Status OverlayEngine::write(const Changes& changes, bool sync) { return changes_->write(Marked(changes), sync); }
+Status OverlayEngine::write(const Changes& changes, bool sync) { return changes_->write(TaggedChanges(changes), sync); }
 
 uint64_t OverlayEngine::range_bytes(std::string_view begin, std::string_view limit) const {
   return below_.range_bytes(begin, limit) + changes_->range_bytes(begin, limit);

@@ -33,34 +33,34 @@ constexpr std::string_view kUnfinishedKey = "\xffunfinished";  // as in leveldb_
 
 Status read_only() { return Status(Code::kFailedPrecondition, "the store is read-only"); }
 
-class Nothing final : public EngineSnapshot {};
+class EmptySnapshot final : public EngineSnapshot {};
 
 // --- blocks of tables ---
 
 // Iterates over the entries of a block; leveldb_rows.h has the format.
-class Entries {
+class BlockEntries {
  public:
-  explicit Entries(std::string_view entries) : at_(entries.data()), end_(at_ + entries.size()) {}
-  Entries() = default;
+  explicit BlockEntries(std::string_view entries) : at_(entries.data()), end_(at_ + entries.size()) {}
+  BlockEntries() = default;
 
   // False at the end, or at a malformed entry.
   bool next() {
-    uint64_t shared, own, value;
+    uint64_t shared, unshared, value;
     if (at_ == end_) return false;
-    is_sound_ = base::take_varint(&at_, end_, &shared) && base::take_varint(&at_, end_, &own) &&
-                base::take_varint(&at_, end_, &value) && shared <= key_.size() && own <= left() && value <= left() - own &&
-                shared + own >= kKeyTailBytes;
-    if (!is_sound_) {
+    is_valid_ = base::take_varint(&at_, end_, &shared) && base::take_varint(&at_, end_, &unshared) &&
+                base::take_varint(&at_, end_, &value) && shared <= key_.size() && unshared <= left() &&
+                value <= left() - unshared && shared + unshared >= kKeyTailBytes;
+    if (!is_valid_) {
       at_ = end_;
       return false;
     }
     key_.resize(shared);
-    key_.append(at_, own);
-    value_ = {at_ + own, value};
-    at_ += own + value;
+    key_.append(at_, unshared);
+    value_ = {at_ + unshared, value};
+    at_ += unshared + value;
     return true;
   }
-  bool is_sound() const { return is_sound_; }
+  bool is_valid() const { return is_valid_; }
   std::string_view key() const { return {key_.data(), key_.size() - kKeyTailBytes}; }
   std::string_view value() const { return value_; }
   uint64_t sequence() const { return tail() >> 8; }
@@ -72,7 +72,7 @@ class Entries {
 
   const char* at_ = nullptr;
   const char* end_ = nullptr;
-  bool is_sound_ = true;
+  bool is_valid_ = true;
   std::string key_;
   std::string_view value_;
 };
@@ -104,10 +104,10 @@ std::optional<std::string> unpack(std::string block, bool* is_repaired) {
   const uint64_t tail = (uint64_t{base::load_le32(block.data() + block.size() - kCountBytes)} + 1) * kCountBytes;
   if (tail > block.size()) return std::nullopt;
   block.resize(block.size() - tail);
-  Entries entries(block);
+  BlockEntries entries(block);
   while (entries.next()) {
   }
-  return entries.is_sound() ? std::optional(std::move(block)) : std::nullopt;
+  return entries.is_valid() ? std::optional(std::move(block)) : std::nullopt;
 }
 
 // The end of the block that begins at `at`; 0 if it cannot be found.
@@ -120,7 +120,7 @@ size_t end_of_block(std::string_view file, size_t at) {
   return 0;
 }
 
-// An open table.
+// A table file and the list of its blocks, which comes from its index or, if that is corrupt, from a scan.
 class OpenTable {
  public:
   struct Block {
@@ -144,7 +144,7 @@ class OpenTable {
   const std::vector<Block>& blocks() const { return blocks_; }
   bool has_index() const { return has_index_; }
   // Without an index: the offset after the last block that was found, if more bytes follow.
-  const std::optional<uint64_t>& rest() const { return rest_; }
+  const std::optional<uint64_t>& unreadable_from() const { return unreadable_from_; }
   // Empty if the block cannot be read.
   std::string read_raw(const BlockPlace& place) const {
     std::string block(place.bytes, '\0');
@@ -167,7 +167,7 @@ class OpenTable {
     bool is_repaired = false;
     const std::optional<std::string> index = read(*place, &is_repaired);
     if (!index) return false;
-    Entries entries(*index);
+    BlockEntries entries(*index);
     while (entries.next()) {
       const char* at = entries.value().data();
       uint64_t offset, bytes;
@@ -183,13 +183,13 @@ class OpenTable {
     for (size_t at = 0;;) {
       const size_t end = end_of_block(file, at);
       if (end == 0) {
-        rest_ = at;
+        unreadable_from_ = at;
         return;
       }
       bool is_repaired = false;
       const std::optional<std::string> block = unpack(std::string(file.substr(at, end - at)), &is_repaired);
       if (!block) return;  // the filter block, which follows all rows
-      Entries entries(*block);
+      BlockEntries entries(*block);
       while (entries.next()) {
       }
       blocks_.push_back({std::string(entries.key()), {at, end - at}});
@@ -200,7 +200,7 @@ class OpenTable {
   const std::unique_ptr<io::File> file_;
   std::vector<Block> blocks_;
   bool has_index_ = true;
-  std::optional<uint64_t> rest_;
+  std::optional<uint64_t> unreadable_from_;
 };
 
 }  // namespace
@@ -243,7 +243,7 @@ class SalvageEngine::LogRows final : public SalvageEngine::Rows {
 
 class SalvageEngine::TableRows final : public SalvageEngine::Rows {
  public:
-  TableRows(const SalvageEngine& remains, const std::vector<Table>& tables) : engine_(remains), tables_(tables) {}
+  TableRows(const SalvageEngine& engine, const std::vector<Table>& tables) : engine_(engine), tables_(tables) {}
 
   void seek(std::string_view key) override {
     const auto table = std::partition_point(tables_.begin(), tables_.end(), [&](const Table& one) { return one.last < key; });
@@ -262,7 +262,7 @@ class SalvageEngine::TableRows final : public SalvageEngine::Rows {
       if (open_ != nullptr && block_ < open_->blocks().size()) {
         read_block();
       } else {
-        if (open_ != nullptr && open_->rest()) lose(*open_->rest(), "damaged table");
+        if (open_ != nullptr && open_->unreadable_from()) record_loss(*open_->unreadable_from(), "damaged table");
         open_table(table_ + 1);
       }
     }
@@ -278,11 +278,11 @@ class SalvageEngine::TableRows final : public SalvageEngine::Rows {
     table_ = table;
     block_ = 0;
     open_.reset();
-    entries_ = Entries();
+    entries_ = BlockEntries();
     if (table_ >= tables_.size()) return;
-    if (tables_[table_].is_foreign) return lose(0, "the content of another file");
+    if (tables_[table_].is_foreign) return record_loss(0, "the content of another file");
     Result<std::unique_ptr<OpenTable>> opened = OpenTable::open(engine_.disk_, tables_[table_].path);
-    if (!opened.ok()) return lose(0, std::string(opened.status().text()));
+    if (!opened.ok()) return record_loss(0, std::string(opened.status().text()));
     open_ = std::move(*opened);
     if (!open_->has_index()) engine_.note_repaired(tables_[table_].path, 0, "the table's index is damaged");
   }
@@ -292,17 +292,17 @@ class SalvageEngine::TableRows final : public SalvageEngine::Rows {
     bool is_repaired = false;
     std::optional<std::string> entries = open_->read(block.place, &is_repaired);
     if (!entries) {
-      lose(block.place.offset, "damaged block");
+      record_loss(block.place.offset, "damaged block");
       engine_.note_corrupt_block(open_->read_raw(block.place));
     }
     if (entries && is_repaired) engine_.note_repaired(tables_[table_].path, block.place.offset, "one byte was changed");
     bytes_ = std::move(entries).value_or("");
-    entries_ = Entries(bytes_);
+    entries_ = BlockEntries(bytes_);
     ++block_;
   }
 
   // Records the loss of the keys between the previous block and block_, or to the end after the last block.
-  void lose(uint64_t offset, std::string what) {
+  void record_loss(uint64_t offset, std::string what) {
     const Table& table = tables_[table_];
     std::string from = table.first, to = table.last;
     if (open_ != nullptr) {
@@ -318,20 +318,20 @@ class SalvageEngine::TableRows final : public SalvageEngine::Rows {
   std::unique_ptr<OpenTable> open_;  // null: it cannot be read
   size_t block_ = 0;                 // the next block
   std::string bytes_;
-  Entries entries_;  // points into bytes_
+  BlockEntries entries_;  // points into bytes_
 };
 
 // --- the newest copies ---
 
 class SalvageEngine::Iterator final : public SalvageEngine::Walk {
  public:
-  enum class What : uint8_t { kValues, kOutlines };
+  enum class ReadMode : uint8_t { kValues, kOutlines };
 
   // Rows from `limit` on are left out.
-  Iterator(const SalvageEngine& remains, What what, std::string_view limit = {&kLedgerByte, 1})
-      : engine_(remains), what_(what), limit_(limit) {
-    sources_.push_back(std::make_unique<LogRows>(remains.log_rows_));
-    for (const std::vector<Table>& run : remains.runs_) sources_.push_back(std::make_unique<TableRows>(remains, run));
+  Iterator(const SalvageEngine& engine, ReadMode mode, std::string_view limit = {&kLedgerByte, 1})
+      : engine_(engine), mode_(mode), limit_(limit) {
+    sources_.push_back(std::make_unique<LogRows>(engine.log_rows_));
+    for (const std::vector<Table>& run : engine.runs_) sources_.push_back(std::make_unique<TableRows>(engine, run));
   }
 
   void seek(std::string_view key) override {
@@ -352,16 +352,16 @@ class SalvageEngine::Iterator final : public SalvageEngine::Walk {
   std::string_view key() const override { return key_; }
   std::string_view value() const override {
     if (!reference_) return newest_->value();
-    return what_ == What::kValues ? std::string_view(whole_) : reference_->rest;
+    return mode_ == ReadMode::kValues ? std::string_view(full_value_) : reference_->rest;
   }
   size_t value_bytes() const override {
-    return what_ == What::kOutlines && reference_ ? reference_->value_bytes() : value().size();
+    return mode_ == ReadMode::kOutlines && reference_ ? reference_->value_bytes() : value().size();
   }
   uint32_t extend_crc(uint32_t crc) const override {
-    return what_ == What::kOutlines && reference_ ? reference_->extend_crc(crc) : EngineIterator::extend_crc(crc);
+    return mode_ == ReadMode::kOutlines && reference_ ? reference_->extend_crc(crc) : EngineIterator::extend_crc(crc);
   }
   Status copy_value(char* to) const override {
-    return what_ == What::kOutlines && reference_ ? read(to) : EngineIterator::copy_value(to);
+    return mode_ == ReadMode::kOutlines && reference_ ? read(to) : EngineIterator::copy_value(to);
   }
   Status status() const override { return {}; }
   const Damage& damage() const override { return damage_; }
@@ -388,18 +388,18 @@ class SalvageEngine::Iterator final : public SalvageEngine::Walk {
       if (!valid_) return;
       key_ = newest_->key();
       const std::string& unfinished = engine_.unfinished_;
-      const bool came_ahead = !unfinished.empty() && key_[0] == unfinished[0] && key_ >= unfinished;
-      if (!newest_->is_erase() && !came_ahead) break;
+      const bool is_uncommitted = !unfinished.empty() && key_[0] == unfinished[0] && key_ >= unfinished;
+      if (!newest_->is_erase() && !is_uncommitted) break;
     }
     reference_ = parse_reference(newest_->value());
-    if (!reference_ || what_ == What::kOutlines) return;
-    whole_.resize(reference_->value_bytes());
-    if (!read(whole_.data()).ok()) whole_ = reference_->rest;
+    if (!reference_ || mode_ == ReadMode::kOutlines) return;
+    full_value_.resize(reference_->value_bytes());
+    if (!read(full_value_.data()).ok()) full_value_ = reference_->rest;
   }
 
   Status read(char* to) const {
     const ValuePlace& place = reference_->place;
-    char* const part = reference_->lay_out(to);
+    char* const part = reference_->copy_inline_bytes(to);
     if (place.bytes == 0) return {};
     if (const auto found = engine_.parts_.find({place.file, place.offset}); found != engine_.parts_.end()) {
       found->second.copy(part, place.bytes);
@@ -413,28 +413,28 @@ class SalvageEngine::Iterator final : public SalvageEngine::Walk {
       if (!opened.ok()) damage_.what = opened.status().code() == Code::kNotFound ? "missing file" : opened.status().text();
     }
     const Result<size_t> got = file != nullptr ? file->read_at(place.offset, part, place.bytes) : Result<size_t>(0);
-    const bool is_right = got.ok() && *got == place.bytes && base::crc32c({part, place.bytes}) == place.crc;
+    const bool is_intact = got.ok() && *got == place.bytes && base::crc32c({part, place.bytes}) == place.crc;
     if (files_.size() > kOpenValueFilesMax) files_.clear();
-    if (is_right) return {};
+    if (is_intact) return {};
     return Status(Code::kDataLoss, damage_.what + " " + damage_.path + " at offset " + std::to_string(damage_.offset));
   }
 
   const SalvageEngine& engine_;
-  const What what_;
+  const ReadMode mode_;
   const std::string limit_;
   std::vector<std::unique_ptr<Rows>> sources_;
   bool valid_ = false;
   std::string key_;
   Rows* newest_ = nullptr;                                       // the source with the newest copy of the row
   std::optional<Reference> reference_;                           // of that copy
-  std::string whole_;                                            // the full value, if what_ is kValues
+  std::string full_value_;                                       // the full value, if mode_ is kValues
   mutable std::map<uint32_t, std::unique_ptr<io::File>> files_;  // open value files
   mutable Damage damage_;
 };
 
 // --- the files ---
 
-struct SalvageEngine::Names {
+struct SalvageEngine::FileListing {
   std::set<uint64_t> logs, manifests;
   std::map<uint64_t, std::string> tables;
   std::map<uint64_t, uint64_t> sizes;  // of tables
@@ -443,44 +443,44 @@ struct SalvageEngine::Names {
 SalvageEngine::~SalvageEngine() = default;
 
 Result<std::unique_ptr<SalvageEngine>> SalvageEngine::open(io::Disk& disk, const std::string& dir) {
-  std::unique_ptr<SalvageEngine> remains(new SalvageEngine(disk, dir));
-  if (Status listed = remains->list(); !listed.ok()) return listed;
-  return remains;
+  std::unique_ptr<SalvageEngine> engine(new SalvageEngine(disk, dir));
+  if (Status listed = engine->list(); !listed.ok()) return listed;
+  return engine;
 }
 
 Status SalvageEngine::list() {
   const Result<std::vector<std::string>> listed = disk_.list(dir_);
   if (!listed.ok()) return listed.status();
-  Names names;
+  FileListing listing;
   for (const std::string& name : *listed) {
     const Result<io::FileInfo> info = disk_.stat(path(name));
     if (info.ok()) size_bytes_ += info->size_bytes;
     const std::string digits = name.substr(name.starts_with("MANIFEST-") ? 9 : 0);
     const uint64_t number = std::strtoull(digits.c_str(), nullptr, 10);
-    if (name.starts_with("MANIFEST-")) names.manifests.insert(number);
-    if (name.ends_with(".log")) names.logs.insert(number);
+    if (name.starts_with("MANIFEST-")) listing.manifests.insert(number);
+    if (name.ends_with(".log")) listing.logs.insert(number);
     if (!name.ends_with(".ldb") && !name.ends_with(".sst")) continue;
-    names.tables[number] = name;
-    if (info.ok()) names.sizes[number] = info->size_bytes;
+    listing.tables[number] = name;
+    if (info.ok()) listing.sizes[number] = info->size_bytes;
   }
-  knows_levels_ = read_manifest(names);
-  if (!knows_levels_) {
+  has_manifest_ = read_manifest(listing);
+  if (!has_manifest_) {
     runs_.assign(1, {});
-    for (const auto& [number, name] : names.tables) {
+    for (const auto& [number, name] : listing.tables) {
       Table table{path(name), number, 0, "", std::string(1, '\xff') + "\xff"};
       const Result<std::unique_ptr<OpenTable>> opened = OpenTable::open(disk_, table.path);
       if (opened.ok() && !(*opened)->blocks().empty()) {
         bool is_repaired = false;
         const std::optional<std::string> block = (*opened)->read((*opened)->blocks().front().place, &is_repaired);
-        Entries entries(block ? std::string_view(*block) : std::string_view());
+        BlockEntries entries(block ? std::string_view(*block) : std::string_view());
         if (entries.next()) table.first = entries.key();
-        if (!(*opened)->rest()) table.last = (*opened)->blocks().back().last;
+        if (!(*opened)->unreadable_from()) table.last = (*opened)->blocks().back().last;
       }
       runs_.front().push_back(std::move(table));
     }
   }
   sort_tables();
-  read_logs(names);
+  read_logs(listing);
   std::string first;
   const Result<bool> unfinished = get(kUnfinishedKey, &first);
   if (unfinished.ok() && *unfinished) unfinished_ = std::move(first);
@@ -488,27 +488,27 @@ Status SalvageEngine::list() {
 }
 
 // False: the manifest is unusable, so all tables are read.
-bool SalvageEngine::read_manifest(const Names& names) {
+bool SalvageEngine::read_manifest(const FileListing& listing) {
   const Result<std::string> current = io::read_file(disk_, path("CURRENT"), kCurrentBytesMax);
   std::string name = current.ok() ? current->substr(0, current->find('\n')) : "";
   if (!name.starts_with("MANIFEST-") || !io::exists(disk_, path(name)).ok() || !*io::exists(disk_, path(name))) {
     note_repaired(path("CURRENT"), 0, "CURRENT does not name a manifest");
-    if (names.manifests.empty()) return false;
-    name = leveldb_file_name(*names.manifests.rbegin(), "");
+    if (listing.manifests.empty()) return false;
+    name = leveldb_file_name(*listing.manifests.rbegin(), "");
     name.insert(0, "MANIFEST-");
   }
   const Result<std::string> bytes = io::read_file(disk_, path(name), kLogFileBytesMax);
   Manifest manifest;
   RecordReader reader(bytes.ok() ? std::string_view(*bytes) : std::string_view());
-  bool any = false, is_sound = true;
-  for (; is_sound && reader.next(); any = true) is_sound = manifest.apply(reader.record());
-  if (is_sound && reader.broken()) {
+  bool any = false, is_valid = true;
+  for (; is_valid && reader.next(); any = true) is_valid = manifest.apply(reader.record());
+  if (is_valid && reader.broken()) {
     // An unsynced last record can be ignored. If it was in effect, the files will not match the manifest.
-    is_sound = names.logs.contains(manifest.log_number) &&
+    is_valid = listing.logs.contains(manifest.log_number) &&
                std::all_of(manifest.tables.begin(), manifest.tables.end(),
-                           [&](const auto& table) { return names.tables.contains(table.first); });
+                           [&](const auto& table) { return listing.tables.contains(table.first); });
   }
-  if (!any || !is_sound) {
+  if (!any || !is_valid) {
     note_repaired(path(name), reader.start(), "damaged manifest: all tables are read");
     return false;
   }
@@ -517,17 +517,17 @@ bool SalvageEngine::read_manifest(const Names& names) {
   last_sequence_ = manifest.last_sequence;
   runs_.assign(1, {});
   for (auto& [number, table] : manifest.tables) {
-    const auto own = names.sizes.find(number);
-    const bool is_own = own == names.sizes.end() || own->second == table.bytes;
+    const auto size = listing.sizes.find(number);
+    const bool size_matches = size == listing.sizes.end() || size->second == table.bytes;
     // A table of the wrong size is damaged or is a different table. The right one may exist under another name.
-    const auto right = std::find_if(names.sizes.begin(), names.sizes.end(), [&, bytes = table.bytes](const auto& file) {
+    const auto right = std::find_if(listing.sizes.begin(), listing.sizes.end(), [&, bytes = table.bytes](const auto& file) {
       const auto owner = manifest.tables.find(file.first);
       return file.second == bytes && (owner == manifest.tables.end() || owner->second.bytes != bytes);
     });
-    const auto found = names.tables.find(!is_own && right != names.sizes.end() ? right->first : number);
-    const std::string file = path(found != names.tables.end() ? found->second : leveldb_file_name(number, ".ldb"));
+    const auto found = listing.tables.find(!size_matches && right != listing.sizes.end() ? right->first : number);
+    const std::string file = path(found != listing.tables.end() ? found->second : leveldb_file_name(number, ".ldb"));
     bool is_foreign = false;
-    if (!is_own && right == names.sizes.end()) {
+    if (!size_matches && right == listing.sizes.end()) {
       const Result<std::unique_ptr<OpenTable>> opened = OpenTable::open(disk_, file);
       is_foreign = opened.ok() && (*opened)->has_index();
     }
@@ -551,20 +551,20 @@ void SalvageEngine::sort_tables() {
   }
 }
 
-void SalvageEngine::read_logs(const Names& names) {
+void SalvageEngine::read_logs(const FileListing& listing) {
   std::optional<uint64_t> next_sequence;
-  if (knows_levels_ && log_number_ != 0 && !names.logs.contains(log_number_)) {
+  if (has_manifest_ && log_number_ != 0 && !listing.logs.contains(log_number_)) {
     ends_early_ = Damage{path(leveldb_file_name(log_number_, ".log")), 0, "missing file"};
     return;
   }
-  bool counts = true;
-  for (const uint64_t number : names.logs) {
-    if (knows_levels_ && number < log_number_ && number != previous_log_number_) continue;
+  bool is_contiguous = true;
+  for (const uint64_t number : listing.logs) {
+    if (has_manifest_ && number < log_number_ && number != previous_log_number_) continue;
     const std::string file = path(leveldb_file_name(number, ".log"));
     const Result<io::FileInfo> info = disk_.stat(file);
-    if (!counts && !ends_early_ && info.ok() && info->size_bytes > 0)
+    if (!is_contiguous && !ends_early_ && info.ok() && info->size_bytes > 0)
       ends_early_ = Damage{file, 0, "writes are missing before it"};
-    counts = counts && read_log(number, next_sequence);
+    is_contiguous = is_contiguous && read_log(number, next_sequence);
   }
 }
 
@@ -580,11 +580,11 @@ bool SalvageEngine::read_log(uint64_t number, std::optional<uint64_t>& next_sequ
   if (!bytes.ok()) return end_here(std::string(bytes.status().text()));
   while (reader.next()) {
     const std::string_view record = reader.record();
-    if (record.size() < kBatchHeadBytes) return end_here("damaged record");
+    if (record.size() < kBatchHeaderBytes) return end_here("damaged record");
     uint64_t sequence = base::load_le64(record.data());
-    const bool follows = next_sequence ? sequence == *next_sequence : !knows_levels_ || sequence <= last_sequence_ + 1;
+    const bool follows = next_sequence ? sequence == *next_sequence : !has_manifest_ || sequence <= last_sequence_ + 1;
     if (!follows) return end_here("writes are missing before it");
-    const char* at = record.data() + kBatchHeadBytes;
+    const char* at = record.data() + kBatchHeaderBytes;
     const char* const end = record.data() + record.size();
     const auto take = [&](std::string_view* into) {
       uint64_t size;
@@ -603,8 +603,8 @@ bool SalvageEngine::read_log(uint64_t number, std::optional<uint64_t>& next_sequ
   }
   if (!reader.broken()) return true;
   // A record torn by a power cut was never acknowledged.
-  const bool is_torn = !reader.more_behind([&](std::string_view data) {
-    return data.size() >= kBatchHeadBytes && base::load_le64(data.data()) >= next_sequence.value_or(0);
+  const bool is_torn = !reader.has_later_record([&](std::string_view data) {
+    return data.size() >= kBatchHeaderBytes && base::load_le64(data.data()) >= next_sequence.value_or(0);
   });
   return is_torn ? false : end_here("damaged record");
 }
@@ -625,11 +625,11 @@ void SalvageEngine::note_lost(const Table& table, uint64_t offset, std::string w
   for (const std::vector<Table>& run : runs_) {
     for (const Table& other : run) {
       if (other.path == table.path || other.first > to || other.last < from) continue;
-      hides_older |= !knows_levels_ || other.level > table.level || (table.level == 0 && other.number < table.number);
+      hides_older |= !has_manifest_ || other.level > table.level || (table.level == 0 && other.number < table.number);
     }
   }
   const std::lock_guard hold(mutex_);
-  lost_.try_emplace(Place(table.path, offset),
+  lost_.try_emplace(FileOffset(table.path, offset),
                     LostRows{{table.path, offset, std::move(what)}, std::move(from), std::move(to), hides_older});
 }
 
@@ -638,7 +638,7 @@ void SalvageEngine::note_lost(const Table& table, uint64_t offset, std::string w
 void SalvageEngine::note_corrupt_block(std::string_view block) const {
   const std::string key = row_key(Bucket::kMeta, "consistent_index");
   const std::lock_guard hold(mutex_);
-  for (Entries entries(block); entries.next();) {
+  for (BlockEntries entries(block); entries.next();) {
     if (entries.key() != key || entries.value().size() != sizeof(uint64_t)) continue;
     unverified_index_ = std::max(unverified_index_, base::load_be64(entries.value().data()));
   }
@@ -651,7 +651,7 @@ uint64_t SalvageEngine::unverified_index() const {
 
 void SalvageEngine::note_repaired(const std::string& path, uint64_t offset, std::string what) const {
   const std::lock_guard hold(mutex_);
-  repaired_.try_emplace(Place(path, offset), std::move(what));
+  repaired_.try_emplace(FileOffset(path, offset), std::move(what));
 }
 
 std::vector<LostRows> SalvageEngine::lost() const {
@@ -671,11 +671,11 @@ std::vector<Damage> SalvageEngine::repaired() const {
 // --- the engine ---
 
 std::unique_ptr<SalvageEngine::Walk> SalvageEngine::walk() const {
-  return std::make_unique<Iterator>(*this, Iterator::What::kOutlines);
+  return std::make_unique<Iterator>(*this, Iterator::ReadMode::kOutlines);
 }
 
 Result<bool> SalvageEngine::get(std::string_view key, std::string* value, const EngineSnapshot* /*snapshot*/) const {
-  Iterator row(*this, Iterator::What::kValues, "");
+  Iterator row(*this, Iterator::ReadMode::kValues, "");
   row.seek(key);
   if (!row.valid() || row.key() != key) return false;
   *value = row.value();
@@ -683,12 +683,12 @@ Result<bool> SalvageEngine::get(std::string_view key, std::string* value, const 
 }
 
 std::unique_ptr<EngineIterator> SalvageEngine::iterate(const EngineSnapshot* /*snapshot*/) const {
-  return std::make_unique<Iterator>(*this, Iterator::What::kValues);
+  return std::make_unique<Iterator>(*this, Iterator::ReadMode::kValues);
 }
 
 std::unique_ptr<EngineIterator> SalvageEngine::iterate_outlines(const EngineSnapshot* /*snapshot*/) const { return walk(); }
 
-std::shared_ptr<const EngineSnapshot> SalvageEngine::snapshot() const { return std::make_shared<const Nothing>(); }
+std::shared_ptr<const EngineSnapshot> SalvageEngine::snapshot() const { return std::make_shared<const EmptySnapshot>(); }
 Status SalvageEngine::write(const Changes&, bool) { return read_only(); }
 Status SalvageEngine::compact(std::string_view, std::string_view) { return read_only(); }
 

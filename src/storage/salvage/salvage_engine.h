@@ -94,12 +94,12 @@ class SalvageEngine final : public Engine {
     uint64_t sequence = 0;
     std::optional<std::string> value;  // nullopt: erased
   };
-  struct Names;
+  struct FileListing;
 
   SalvageEngine(io::Disk& disk, std::string dir) : disk_(disk), dir_(std::move(dir)) {}
   base::Status list();
-  bool read_manifest(const Names& names);
-  void read_logs(const Names& names);
+  bool read_manifest(const FileListing& listing);
+  void read_logs(const FileListing& listing);
   bool read_log(uint64_t number, std::optional<uint64_t>& next_sequence);
   void sort_tables();
   std::string path(const std::string& name) const { return io::join(dir_, name); }
@@ -110,7 +110,7 @@ class SalvageEngine final : public Engine {
   io::Disk& disk_;
   const std::string dir_;
   uint64_t size_bytes_ = 0;
-  bool knows_levels_ = false;  // a valid manifest was read
+  bool has_manifest_ = false;  // a valid manifest was read
   uint64_t log_number_ = 0, last_sequence_ = 0, previous_log_number_ = 0;
   std::vector<std::vector<Table>> runs_;  // each a sorted run of non-overlapping tables
   std::map<std::string, LogRow, std::less<>> log_rows_;
@@ -118,10 +118,10 @@ class SalvageEngine final : public Engine {
   std::optional<Damage> ends_early_;
   std::map<std::pair<uint32_t, uint32_t>, std::string> parts_;  // supplied long parts, by file and offset
 
-  using Place = std::pair<std::string, uint64_t>;
+  using FileOffset = std::pair<std::string, uint64_t>;
   mutable std::mutex mutex_;  // guards the fields below
-  mutable std::map<Place, LostRows> lost_;
-  mutable std::map<Place, std::string> repaired_;
+  mutable std::map<FileOffset, LostRows> lost_;
+  mutable std::map<FileOffset, std::string> repaired_;
   mutable uint64_t unverified_index_ = 0;
 };
 

@@ -25,7 +25,7 @@ using VisitRecord = std::function<void(const Record& record)>;
 // `damaged_at`: called for each position that holds neither a valid record nor zeros.
 void read_segment(std::string_view bytes, const VisitRecord& visit, const std::function<void(size_t)>& damaged_at) {
   uint32_t crc = 0;
-  bool knows_crc = false;  // the previous record was valid
+  bool previous_is_valid = false;
   std::string repaired;
   for (size_t at = 0; at + kFrameHeadBytes <= bytes.size();) {
     const uint64_t head = base::load_le64(bytes.data() + at);
@@ -40,24 +40,24 @@ void read_segment(std::string_view bytes, const VisitRecord& visit, const std::f
     if (!record) {
       damaged_at(at);
       at += kAlignment;
-      knows_crc = false;
+      previous_is_valid = false;
       continue;
     }
-    const uint32_t got = base::crc32c_extend(crc, record->data);
-    const uint32_t difference = record->type == kCrc ? 0 : got ^ record->crc;
-    bool is_sound = difference == 0;
-    if (!is_sound && knows_crc) {  // a single changed byte can be corrected
+    const uint32_t computed = base::crc32c_extend(crc, record->data);
+    const uint32_t difference = record->type == kCrc ? 0 : computed ^ record->crc;
+    bool is_valid = difference == 0;
+    if (!is_valid && previous_is_valid) {  // a single changed byte can be corrected
       const bool is_in_crc = is_one_byte(difference);
       repaired = record->data;
-      is_sound = is_in_crc || repair_byte(repaired.data(), repaired.size(), difference);
-      if (is_sound) visit({record->type, record->crc, repaired});
-      crc = is_in_crc ? got : record->crc;
+      is_valid = is_in_crc || repair_byte(repaired.data(), repaired.size(), difference);
+      if (is_valid) visit({record->type, record->crc, repaired});
+      crc = is_in_crc ? computed : record->crc;
     } else {
-      if (is_sound && record->type != kCrc) visit(*record);
+      if (is_valid && record->type != kCrc) visit(*record);
       crc = record->crc;
     }
-    if (!is_sound) damaged_at(at);
-    knows_crc = is_sound;
+    if (!is_valid) damaged_at(at);
+    previous_is_valid = is_valid;
     at += frame.total();
   }
 }
@@ -71,9 +71,9 @@ Status visit_records(io::Disk& disk, const std::string& dir, Index first, const 
   for (const std::string& name : *names) {
     if (const std::optional<SegmentName> segment = parse_segment_name(name)) segments.push_back(*segment);
   }
-  const auto behind = std::find_if(segments.begin(), segments.end(),
-                                   [first](const SegmentName& name) { return name.first_index > first.value(); });
-  for (auto segment = behind == segments.begin() ? behind : behind - 1; segment != segments.end(); ++segment) {
+  const auto after = std::find_if(segments.begin(), segments.end(),
+                                  [first](const SegmentName& name) { return name.first_index > first.value(); });
+  for (auto segment = after == segments.begin() ? after : after - 1; segment != segments.end(); ++segment) {
     const std::string path = io::join(dir, segment_name(*segment));
     const Result<std::string> bytes = io::read_file(disk, path, kSegmentBytesMax);
     if (!bytes.ok()) return bytes.status();
@@ -87,9 +87,9 @@ Status visit_records(io::Disk& disk, const std::string& dir, Index first, const 
 Result<LogRemains> read_remains(io::Disk& disk, const std::string& dir, Index first) {
   LogRemains remains;
   std::vector<WalEntry>& entries = remains.entries;
-  base::Term before;  // of the entry before the first; 0: not seen
+  base::Term previous_term;  // of the entry before the first; 0: not seen
   const auto replaces_log = [&](const WalSnapshot& snapshot) {
-    if (snapshot.index + 1 == first) return before != base::Term() && before != snapshot.term;
+    if (snapshot.index + 1 == first) return previous_term != base::Term() && previous_term != snapshot.term;
     return contradicts(snapshot, entries, first);
   };
   const Status read = visit_records(
@@ -109,7 +109,7 @@ Result<LogRemains> read_remains(io::Disk& disk, const std::string& dir, Index fi
         if (!entry.ok()) return;
         // An entry replaces all from its index on: a new leader overwrote them.
         const Index index = entry->index;
-        if (index + 1 == first) before = entry->term;
+        if (index + 1 == first) previous_term = entry->term;
         remains.last = index;
         remains.damaged_end.reset();
         if (index > first + entries.size()) return;
@@ -122,15 +122,15 @@ Result<LogRemains> read_remains(io::Disk& disk, const std::string& dir, Index fi
 
 Status visit_remains(io::Disk& disk, const std::string& dir, const RecordVisitor& visitor) {
   std::optional<std::string> damage;
-  const auto see = [](const auto& visit, const auto& decoded) {
+  const auto visit_if_ok = [](const auto& visit, const auto& decoded) {
     if (visit && decoded.ok()) visit(*decoded);
   };
   return visit_records(
       disk, dir, Index(0),
       [&](const Record& record) {
-        if (record.type == kEntry) see(visitor.entry, decode_entry(record.data));
-        if (record.type == kState) see(visitor.state, decode_hard_state(record.data));
-        if (record.type == kSnapshot) see(visitor.snapshot, decode_wal_snapshot(record.data));
+        if (record.type == kEntry) visit_if_ok(visitor.entry, decode_entry(record.data));
+        if (record.type == kState) visit_if_ok(visitor.state, decode_hard_state(record.data));
+        if (record.type == kSnapshot) visit_if_ok(visitor.snapshot, decode_wal_snapshot(record.data));
       },
       &damage);
 }
