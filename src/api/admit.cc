@@ -50,17 +50,17 @@ Status admit_method(std::string_view kind, const member::Node& node, const rpc::
 
 // --- unary calls ------------------------------------------------------------------------------------------------------------
 
-void follow(AuditLog* audit, rpc::UnaryCall& call, const std::string& user) {
-  if (audit != nullptr) call = audit->follow(std::move(call), user);
+void attach_audit(AuditLog* audit, rpc::UnaryCall& call, const std::string& user) {
+  if (audit != nullptr) call = audit->wrap(std::move(call), user);
 }
 
-// `known` is the result of identifying the caller.
-void serve_known(member::Node& node, const Method& method, AuditLog* audit, const Status& known, Caller&& caller,
-                 rpc::UnaryCall&& call) {
-  follow(audit, call, caller.who.user);
-  if (!known.ok()) return call.finish(known);
+// `identified` is the result of identifying the caller.
+void serve_identified(member::Node& node, const Method& method, AuditLog* audit, const Status& identified, Caller&& caller,
+                      rpc::UnaryCall&& call) {
+  attach_audit(audit, call, caller.who.user);
+  if (!identified.ok()) return call.finish(identified);
   caller.context = &call.context();
-  if (method.needs == Needs::kRoot) return as_root(node, std::move(caller), std::move(call), method.unary);
+  if (method.needs == Needs::kRoot) return run_if_root(node, std::move(caller), std::move(call), method.unary);
   if (method.needs == Needs::kLogin) {
     if (Status logged_in = node.access().check_login(caller); !logged_in.ok()) return call.finish(std::move(logged_in));
   }
@@ -69,36 +69,36 @@ void serve_known(member::Node& node, const Method& method, AuditLog* audit, cons
 
 void serve_unary(member::Node& node, const Method& method, AuditLog* audit, rpc::UnaryCall call) {
   if (Status admitted = admit_method("unary", node, call.context(), method); !admitted.ok()) {
-    follow(audit, call, {});
+    attach_audit(audit, call, {});
     return call.finish(std::move(admitted));
   }
   Access& access = node.access();
   if (!access.enabled() || method.needs == Needs::kNothing) {
-    follow(audit, call, {});
-    Caller nobody{&call.context(), {}};
-    return method.unary(node, std::move(nobody), std::move(call));
+    attach_audit(audit, call, {});
+    Caller anonymous{&call.context(), {}};
+    return method.unary(node, std::move(anonymous), std::move(call));
   }
   Caller caller{&call.context(), {}};
-  if (const std::optional<Status> known = access.identify(call.context(), &caller.who)) {
-    if (known->ok() && method.needs == Needs::kRights && audit == nullptr) {  // most calls
+  if (const std::optional<Status> identified = access.identify(call.context(), &caller.who)) {
+    if (identified->ok() && method.needs == Needs::kRights && audit == nullptr) {  // most calls
       return method.unary(node, std::move(caller), std::move(call));
     }
-    return serve_known(node, method, audit, *known, std::move(caller), std::move(call));
+    return serve_identified(node, method, audit, *identified, std::move(caller), std::move(call));
   }
   const auto shared = std::make_shared<rpc::UnaryCall>(std::move(call));
-  access.identify_later(shared->context(), [&node, &method, audit, shared](Access::Who later) {
-    Caller known{&shared->context(), later.ok() ? std::move(*later) : auth::Identity()};
-    serve_known(node, method, audit, later.status(), std::move(known), std::move(*shared));
+  access.identify_later(shared->context(), [&node, &method, audit, shared](Access::Who identity) {
+    Caller late_caller{&shared->context(), identity.ok() ? std::move(*identity) : auth::Identity()};
+    serve_identified(node, method, audit, identity.status(), std::move(late_caller), std::move(*shared));
   });
 }
 
-// --- waiting for a turn ---
+// --- the admission queue ---
 
 // The name under which a call is queued. A token that has not been verified yet gives none.
 std::string queue_name(member::Node& node, const rpc::CallContext& context) {
   auth::Identity who;
-  const std::optional<Status> known = node.access().enabled() ? node.access().identify(context, &who) : std::nullopt;
-  if (known && known->ok() && !who.user.empty()) return std::move(who.user);
+  const std::optional<Status> identified = node.access().enabled() ? node.access().identify(context, &who) : std::nullopt;
+  if (identified && identified->ok() && !who.user.empty()) return std::move(who.user);
   return std::string(context.tls_common_name == rpc::kUnnamedCertificate ? std::string_view() : context.tls_common_name);
 }
 
@@ -110,9 +110,10 @@ class QueuedCall final : public Admission::Job {
   void start(Admission::Slot slot) override {
     serve_unary(node_, method_, audit_, node_.admission().attach(std::move(call_), std::move(slot)));
   }
-  void refuse(Status why) override {
-    if (audit_ != nullptr) follow(audit_, call_, node_.access().enabled() ? queue_name(node_, call_.context()) : std::string());
-    call_.finish(std::move(why));
+  void refuse(Status reason) override {
+    if (audit_ != nullptr)
+      attach_audit(audit_, call_, node_.access().enabled() ? queue_name(node_, call_.context()) : std::string());
+    call_.finish(std::move(reason));
   }
   bool abandoned() const override { return call_.cancelled(); }
   bool needs_leader() const override { return member::needs_leader(call_.context()); }
@@ -124,7 +125,8 @@ class QueuedCall final : public Admission::Job {
   rpc::UnaryCall call_;
 };
 
-void serve_in_turn(member::Node& node, const Method& method, member::RequestForm form, AuditLog* audit, rpc::UnaryCall call) {
+void serve_or_enqueue(member::Node& node, const Method& method, member::RequestForm form, AuditLog* audit,
+                      rpc::UnaryCall call) {
   Admission& admission = node.admission();
   const PreparedRequest* prepared = prepared_request(call.context());
   const member::Demand demand =
@@ -138,42 +140,42 @@ void serve_in_turn(member::Node& node, const Method& method, member::RequestForm
 }
 
 // A stream's slot, or the reason why it gets none.
-struct StreamTurn {
-  explicit StreamTurn(const asio::any_io_executor& executor) : signal(executor) {}
+struct StreamAdmission {
+  explicit StreamAdmission(const asio::any_io_executor& executor) : signal(executor) {}
   Signal signal;
   Admission::Slot slot;
-  Status refused;
+  Status refusal;
 };
 
 class QueuedStream final : public Admission::Job {
  public:
-  QueuedStream(std::shared_ptr<rpc::ServerStream> stream, std::shared_ptr<StreamTurn> turn)
-      : stream_(std::move(stream)), turn_(std::move(turn)) {}
+  QueuedStream(std::shared_ptr<rpc::ServerStream> stream, std::shared_ptr<StreamAdmission> admission)
+      : stream_(std::move(stream)), admission_(std::move(admission)) {}
   void start(Admission::Slot slot) override {
-    turn_->slot = std::move(slot);
-    turn_->signal.raise();
+    admission_->slot = std::move(slot);
+    admission_->signal.notify();
   }
-  void refuse(Status why) override {
-    turn_->refused = std::move(why);
-    turn_->signal.raise();
+  void refuse(Status reason) override {
+    admission_->refusal = std::move(reason);
+    admission_->signal.notify();
   }
   bool abandoned() const override { return stream_->closed(); }
 
  private:
   const std::shared_ptr<rpc::ServerStream> stream_;
-  const std::shared_ptr<StreamTurn> turn_;
+  const std::shared_ptr<StreamAdmission> admission_;
 };
 
 // Runs the handler of a stream that has one request and a finite response. The request is not read yet, so its key is unknown.
-asio::awaitable<Status> serve_stream_in_turn(member::Node& node, StreamHandler handler, member::RequestForm form, Caller caller,
-                                             std::shared_ptr<rpc::ServerStream> stream) {
+asio::awaitable<Status> serve_queued_stream(member::Node& node, StreamHandler handler, member::RequestForm form, Caller caller,
+                                            std::shared_ptr<rpc::ServerStream> stream) {
   const asio::any_io_executor executor = co_await asio::this_coro::executor;
-  const auto turn = std::make_shared<StreamTurn>(executor);
+  const auto admission = std::make_shared<StreamAdmission>(executor);
   const member::Demand demand = member::demand_of(form, stream->context(), std::string_view());
-  if (!node.admission().try_start(demand, [&turn](Admission::Slot slot) { turn->slot = std::move(slot); })) {
-    node.admission().enqueue(demand, queue_name(node, stream->context()), std::make_unique<QueuedStream>(stream, turn));
-    co_await turn->signal.wait();
-    if (!turn->slot) co_return turn->refused;
+  if (!node.admission().try_start(demand, [&admission](Admission::Slot slot) { admission->slot = std::move(slot); })) {
+    node.admission().enqueue(demand, queue_name(node, stream->context()), std::make_unique<QueuedStream>(stream, admission));
+    co_await admission->signal.wait();
+    if (!admission->slot) co_return admission->refusal;
   }
   Status done = co_await handler(node, std::move(caller), stream);
   co_return done;
@@ -185,18 +187,19 @@ template <class Token>
 auto identify_async(Access& access, std::shared_ptr<rpc::ServerStream> stream, std::shared_ptr<std::optional<Access::Who>> who,
                     Token&& token) {
   return asio::async_initiate<Token, void()>(
-      [&access](auto handler, std::shared_ptr<rpc::ServerStream> asked, std::shared_ptr<std::optional<Access::Who>> into) {
-        const rpc::CallContext& context = asked->context();
+      [&access](auto handler, std::shared_ptr<rpc::ServerStream> owned_stream,
+                std::shared_ptr<std::optional<Access::Who>> result) {
+        const rpc::CallContext& context = owned_stream->context();
         auto shared = std::make_shared<decltype(handler)>(std::move(handler));
-        access.identify_later(context, [asked, into, shared](Access::Who known) {
-          *into = std::move(known);
+        access.identify_later(context, [owned_stream, result, shared](Access::Who identified) {
+          *result = std::move(identified);
           std::move (*shared)();
         });
       },
       token, std::move(stream), std::move(who));
 }
 
-Status check_needs(Access& access, Needs needs, Caller& caller) {
+Status check_requirement(Access& access, Needs needs, Caller& caller) {
   if (needs == Needs::kLogin) return access.check_login(caller);
   if (needs == Needs::kRoot) return access.check_admin(caller);
   return {};
@@ -212,41 +215,41 @@ asio::awaitable<Status> serve_stream(member::Node& node, std::shared_ptr<const M
   Access& access = node.access();
   Caller caller{&stream->context(), {}};
   if (access.enabled() && method->needs != Needs::kNothing) {
-    std::optional<Status> known = access.identify(stream->context(), &caller.who);
-    if (!known) {
+    std::optional<Status> identified = access.identify(stream->context(), &caller.who);
+    if (!identified) {
       const auto who = std::make_shared<std::optional<Access::Who>>();
       co_await identify_async(access, stream, who, asio::use_awaitable);
-      known = (*who)->status();
-      if (known->ok()) caller.who = std::move(***who);
+      identified = (*who)->status();
+      if (identified->ok()) caller.who = std::move(***who);
     }
     if (user != nullptr) *user = caller.who.user;
     // With kRights the handler reports the error itself; Watch does so in a response.
-    if (!known->ok() && method->needs != Needs::kRights) co_return *known;
+    if (!identified->ok() && method->needs != Needs::kRights) co_return *identified;
     if (method->needs == Needs::kRoot && node.leader() != base::kNoNode) {
       Status read = co_await read_barrier(node);
       if (!read.ok() && (node.stopping() || node.leader() != base::kNoNode)) co_return read;
     }
-    Status allowed = check_needs(access, method->needs, caller);
+    Status allowed = check_requirement(access, method->needs, caller);
     if (!allowed.ok()) co_return allowed;
   }
   Access::Attention guard;
   if (method->needs == Needs::kLogin || method->needs == Needs::kRoot) {
-    const std::function<Status()> check = [&access, needs = method->needs, held = Caller(caller)]() mutable {
-      return check_needs(access, needs, held);
+    const std::function<Status()> check = [&access, needs = method->needs, owned_caller = Caller(caller)]() mutable {
+      return check_requirement(access, needs, owned_caller);
     };
-    guard = end_when_refused(access, stream, check);
+    guard = end_when_denied(access, stream, check);
   }
   const std::optional<member::RequestForm> form = member::request_form(method->path);
-  asio::awaitable<Status> serving = form ? serve_stream_in_turn(node, method->stream, *form, std::move(caller), stream)
+  asio::awaitable<Status> serving = form ? serve_queued_stream(node, method->stream, *form, std::move(caller), stream)
                                          : method->stream(node, std::move(caller), stream);
   Status done = co_await std::move(serving);
   co_return done;
 }
 
-asio::awaitable<Status> serve_followed(member::Node& node, std::shared_ptr<const Method> method,
-                                       std::shared_ptr<AuditLog::Stream> stream) {
+asio::awaitable<Status> serve_audited(member::Node& node, std::shared_ptr<const Method> method,
+                                      std::shared_ptr<AuditLog::Stream> stream) {
   Status ended = co_await serve_stream(node, method, stream, &stream->user);
-  stream->ended(ended);
+  stream->record_end(ended);
   co_return ended;
 }
 
@@ -254,7 +257,7 @@ asio::awaitable<Status> serve_traced(std::shared_ptr<rpc::ServerStream> stream, 
                                      asio::awaitable<Status> serving) {
   Status ended;
   {
-    const rpc::SpanOfCall found(stream->context(), *span);
+    const rpc::SpanOfCall registration(stream->context(), *span);
     ended = co_await std::move(serving);
   }
   span->end_call(ended);
@@ -263,18 +266,18 @@ asio::awaitable<Status> serve_traced(std::shared_ptr<rpc::ServerStream> stream, 
 
 }  // namespace
 
-void as_root(member::Node& node, Caller caller, rpc::UnaryCall call, UnaryHandler handler) {
+void run_if_root(member::Node& node, Caller caller, rpc::UnaryCall call, UnaryHandler handler) {
   if (!node.access().enabled()) return handler(node, std::move(caller), std::move(call));
-  const auto held = std::make_shared<Caller>(std::move(caller));
+  const auto owned_caller = std::make_shared<Caller>(std::move(caller));
   const auto shared = std::make_shared<rpc::UnaryCall>(std::move(call));
-  node.access().when_admin(held, [&node, held, shared, handler](const Status& allowed) {
+  node.access().when_admin(owned_caller, [&node, owned_caller, shared, handler](const Status& allowed) {
     if (!allowed.ok()) return shared->finish(allowed);
-    handler(node, std::move(*held), std::move(*shared));
+    handler(node, std::move(*owned_caller), std::move(*shared));
   });
 }
 
-Access::Attention end_when_refused(Access& access, const std::shared_ptr<rpc::ServerStream>& stream,
-                                   std::function<Status()> check) {
+Access::Attention end_when_denied(Access& access, const std::shared_ptr<rpc::ServerStream>& stream,
+                                  std::function<Status()> check) {
   return access.on_change([check = std::move(check), weak = std::weak_ptr<rpc::ServerStream>(stream)]() -> size_t {
     const std::shared_ptr<rpc::ServerStream> open = weak.lock();
     if (open == nullptr) return 0;
@@ -292,7 +295,7 @@ asio::awaitable<Status> read_barrier(member::Node& node) {
   auto barrier = std::make_shared<Barrier>(co_await asio::this_coro::executor);
   node.linearizable_barrier([barrier](const Status& status) {
     barrier->read = status;
-    barrier->signal.raise();
+    barrier->signal.notify();
   });
   while (!barrier->read) co_await barrier->signal.wait();
   co_return *barrier->read;
@@ -310,7 +313,7 @@ void Services::unary(std::string path, Needs needs, UnaryHandler handler, OnLear
   const std::optional<member::RequestForm> form = member::request_form(method->path);
   const auto serve = [&node = node_, method, form, audit = audit_, tracer = tracer_](rpc::UnaryCall call) {
     if (tracer != nullptr) call = tracer->follow(std::move(call));
-    if (form) return serve_in_turn(node, *method, *form, audit, std::move(call));
+    if (form) return serve_or_enqueue(node, *method, *form, audit, std::move(call));
     serve_unary(node, *method, audit, std::move(call));
   };
   server_.add_unary(method->path, serve, pace, form ? make_preparer(*form, kv_op, node_.config().max_txn_ops) : nullptr);
@@ -320,7 +323,7 @@ void Services::stream(std::string path, Needs needs, StreamHandler handler, OnLe
   const auto method = std::make_shared<const Method>(Method{std::move(path), needs, on_learner, nullptr, handler});
   methods_.push_back(method);
   const auto serve = [&node = node_, method, audit = audit_](std::shared_ptr<rpc::ServerStream> stream) {
-    if (audit != nullptr) return serve_followed(node, method, audit->follow(std::move(stream)));
+    if (audit != nullptr) return serve_audited(node, method, audit->wrap(std::move(stream)));
     return serve_stream(node, method, std::move(stream), nullptr);
   };
   if (tracer_ == nullptr) return server_.add_stream(method->path, serve);

@@ -47,7 +47,7 @@ constexpr auto kOtherMethods =
 constexpr auto kMethodsWithResponse =
     std::to_array<std::string_view>({"Lease/LeaseGrant", "Cluster/MemberAdd", "Lock/Lock", "Election/Campaign"});
 
-bool is_among(const auto& names, std::string_view name) { return std::ranges::find(names, name) != names.end(); }
+bool is_one_of(const auto& names, std::string_view name) { return std::ranges::find(names, name) != names.end(); }
 
 // "/etcdserverpb.KV/Put" -> "KV/Put"
 std::string_view short_method(std::string_view path) {
@@ -78,20 +78,20 @@ bool is_refusal(const Status& status) {
 
 // Calls visit(key, range_end) for each key or range in a request, at any depth.
 void for_each_range(const Message& message, const std::function<void(const std::string&, const std::string&)>& visit) {
-  const auto& read = *message.GetReflection();
+  const auto& reflection = *message.GetReflection();
   const Descriptor* type = message.GetDescriptor();
   const FieldDescriptor* key = type->FindFieldByName("key");
   if (key != nullptr && key->cpp_type() == FieldDescriptor::CPPTYPE_STRING) {
     const FieldDescriptor* end = type->FindFieldByName("range_end");
-    visit(read.GetString(message, key), end == nullptr ? std::string() : read.GetString(message, end));
+    visit(reflection.GetString(message, key), end == nullptr ? std::string() : reflection.GetString(message, end));
   }
   std::vector<const FieldDescriptor*> fields;
-  read.ListFields(message, &fields);
+  reflection.ListFields(message, &fields);
   for (const FieldDescriptor* field : fields) {
     if (field->cpp_type() != FieldDescriptor::CPPTYPE_MESSAGE) continue;
-    if (!field->is_repeated()) for_each_range(read.GetMessage(message, field), visit);
-    const int size = field->is_repeated() ? read.FieldSize(message, field) : 0;
-    for (int i = 0; i < size; ++i) for_each_range(read.GetRepeatedMessage(message, field, i), visit);
+    if (!field->is_repeated()) for_each_range(reflection.GetMessage(message, field), visit);
+    const int size = field->is_repeated() ? reflection.FieldSize(message, field) : 0;
+    for (int i = 0; i < size; ++i) for_each_range(reflection.GetRepeatedMessage(message, field, i), visit);
   }
 }
 
@@ -156,15 +156,15 @@ bool AuditLog::selects(std::string_view method) const {
 
 bool AuditLog::selects_reads(std::string_view method) const {
   return std::ranges::any_of(filter_.methods, [method](std::string_view name) {
-    return names_method(name, method) || (names_service(name, method) && is_among(kReadOnlyServices, name)) ||
+    return names_method(name, method) || (names_service(name, method) && is_one_of(kReadOnlyServices, name)) ||
            (method == "KV/RangeStream" && names_method(name, kRangeMethod));
   });
 }
 
 bool AuditLog::selects_keys(std::string_view key, std::string_view range_end) const {
-  const bool is_open = range_end == std::string_view("\0", 1);
+  const bool is_unbounded = range_end == std::string_view("\0", 1);
   return filter_.prefixes.empty() || std::ranges::any_of(filter_.prefixes, [&](std::string_view prefix) {
-           return key.starts_with(prefix) || (key < prefix && (is_open || range_end > prefix));
+           return key.starts_with(prefix) || (key < prefix && (is_unbounded || range_end > prefix));
          });
 }
 
@@ -175,11 +175,11 @@ void AuditLog::record(const Event& event) {
   const bool logs_writes = selects(method);
   const bool logs_reads =
       selects_reads(method == "KV/Txn" ? kRangeMethod : method) || (logs_writes && is_refusal(event.status));
-  if (!logs_reads && (!logs_writes || is_among(kReadMethods, method))) return;  // before the cost of parsing
+  if (!logs_reads && (!logs_writes || is_one_of(kReadMethods, method))) return;  // before the cost of parsing
 
-  const MethodDescriptor* const known = find_method(event.context.path);
-  const std::unique_ptr<Message> request = known == nullptr ? nullptr : parse_as(known->input_type(), event.request);
-  const bool is_read = is_among(kReadMethods, method) || is_read_only_txn(request.get()) || is_alarm_list(request.get());
+  const MethodDescriptor* const descriptor = find_method(event.context.path);
+  const std::unique_ptr<Message> request = descriptor == nullptr ? nullptr : parse_as(descriptor->input_type(), event.request);
+  const bool is_read = is_one_of(kReadMethods, method) || is_read_only_txn(request.get()) || is_alarm_list(request.get());
   if (!(is_read ? logs_reads : logs_writes)) return;
 
   Entry entry;
@@ -200,15 +200,16 @@ void AuditLog::record(const Event& event) {
   if (has_keys && !is_selected) return;
   audit::Description description = audit::describe(*request);
   entry.request = std::move(description.json);
-  entry.cut = description.cut;
+  entry.truncated = description.truncated;
   if (!event.status.ok() || event.response.empty()) return write(entry);
 
   audit::Effect effect = audit::effect_of(*request, event.response);
   entry.written = std::move(effect.written);
   if (effect.succeeded.has_value()) entry.branch = *effect.succeeded ? "success" : "failure";
   if (entry.branch == "failure" && entry.written.empty()) entry.outcome = kCompareFailed;
-  if (is_among(kMethodsWithResponse, method)) {
-    if (const auto response = parse_as(known->output_type(), event.response)) entry.response = audit::describe(*response).json;
+  if (is_one_of(kMethodsWithResponse, method)) {
+    if (const auto response = parse_as(descriptor->output_type(), event.response))
+      entry.response = audit::describe(*response).json;
   }
   write(entry);
 }
@@ -240,7 +241,7 @@ void AuditLog::write(const Entry& entry) {
     line.add({"ts", time}).add({"method", entry.method}).add({"user", audit::printable(entry.user)});
     line.add({"common-name", audit::printable(entry.common_name)}).add({"address", entry.address});
     if (part == 1 && !entry.request.empty()) line.add(Field::json("request", entry.request));
-    if (part == 1 && entry.cut) line.add({"cut", true});
+    if (part == 1 && entry.truncated) line.add({"cut", true});
     if (!entry.response.empty()) line.add(Field::json("response", entry.response));
     if (!entry.branch.empty()) line.add({"branch", entry.branch});
     if (part > 1 || next < entry.written.size()) line.add({"part", part});
@@ -270,9 +271,9 @@ void AuditLog::report_drops() {
 namespace {
 
 // Deletes itself when the call is finished.
-class FollowedCall final : public rpc::detail::UnaryState {
+class AuditedCall final : public rpc::detail::UnaryState {
  public:
-  FollowedCall(AuditLog& log, rpc::UnaryCall call, std::string user)
+  AuditedCall(AuditLog& log, rpc::UnaryCall call, std::string user)
       : log_(log), call_(std::move(call)), user_(std::move(user)) {}
 
   const rpc::CallContext& context() const override { return call_.context(); }
@@ -305,20 +306,20 @@ class FollowedCall final : public rpc::detail::UnaryState {
 
 }  // namespace
 
-rpc::UnaryCall AuditLog::follow(rpc::UnaryCall call, std::string user) {
-  return rpc::UnaryCall(rpc::detail::UnaryHold(new FollowedCall(*this, std::move(call), std::move(user))));
+rpc::UnaryCall AuditLog::wrap(rpc::UnaryCall call, std::string user) {
+  return rpc::UnaryCall(rpc::detail::UnaryHold(new AuditedCall(*this, std::move(call), std::move(user))));
 }
 
 // --- streams ---
 
-std::shared_ptr<AuditLog::Stream> AuditLog::follow(std::shared_ptr<rpc::ServerStream> stream) {
+std::shared_ptr<AuditLog::Stream> AuditLog::wrap(std::shared_ptr<rpc::ServerStream> stream) {
   return std::make_shared<Stream>(*this, std::move(stream));
 }
 
 AuditLog::Stream::Stream(AuditLog& log, std::shared_ptr<rpc::ServerStream> stream)
     : log_(log), stream_(std::move(stream)), method_(short_method(stream_->context().path)) {}
 
-void AuditLog::Stream::ended(const Status& status) {
+void AuditLog::Stream::record_end(const Status& status) {
   const bool is_logged_per_response = method_ == kWatchMethod || method_ == kKeepAliveMethod;
   if (!is_logged_per_response || is_refusal(status)) log_.record({context(), user, request_, response_, status});
 }
@@ -345,19 +346,19 @@ bool AuditLog::Stream::try_write(std::string prefix, std::shared_ptr<const std::
 void AuditLog::Stream::inspect_response(std::string_view message, std::string_view request) {
   if (method_ == kKeepAliveMethod) return log_.record({context(), user, request, message, Status()});
   if (method_ != kWatchMethod) {
-    if (is_among(kMethodsWithResponse, method_)) response_ = message;
+    if (is_one_of(kMethodsWithResponse, method_)) response_ = message;
     return;
   }
   etcdserverpb::WatchResponse response;
   if (!response.ParseFromArray(message.data(), static_cast<int>(message.size()))) return;
   if (response.created() && !response.canceled()) return log_.record({context(), user, request, message, Status()});
   // A watch that was refused, or lost its permission, has the text of a gRPC error as its reason.
-  constexpr std::string_view kBefore = " desc = ";
+  constexpr std::string_view kDescriptionPrefix = " desc = ";
   const std::string_view reason = response.cancel_reason();
-  const size_t at = reason.find(kBefore);
+  const size_t at = reason.find(kDescriptionPrefix);
   if (at == std::string_view::npos) return;
   const Code code = reason.find("Unauthenticated") < at ? Code::kUnauthenticated : Code::kPermissionDenied;
-  log_.record({context(), user, request, {}, Status(code, std::string(reason.substr(at + kBefore.size())))});
+  log_.record({context(), user, request, {}, Status(code, std::string(reason.substr(at + kDescriptionPrefix.size())))});
 }
 
 }  // namespace api

@@ -47,23 +47,23 @@ class AuditLog {
     base::Status status;
   };
   void record(const Event& event);
-  // An expired lease and keys that it took with it at `revision`. A lease with many keys is reported in several calls.
+  // An expired lease, and the keys deleted with it at `revision`. A lease with many keys is reported in several calls.
   void record_expiry(int64_t lease, const std::vector<std::string>& keys, int64_t revision);
   // A finished request of the v2 API. `path` is percent-decoded.
   void record_v2(const rpc::HttpRequest& request, std::string_view path, int http_status, std::string_view body);
 
   // These wrap a call, so that it is recorded when it is answered.
-  rpc::UnaryCall follow(rpc::UnaryCall call, std::string user);
+  rpc::UnaryCall wrap(rpc::UnaryCall call, std::string user);
   std::shared_ptr<rpc::HttpCall> follow_v2(std::shared_ptr<rpc::HttpCall> call, std::string path);
   // Watch and LeaseKeepAlive are recorded per response, other streams when the caller reports their end.
   class Stream;
-  std::shared_ptr<Stream> follow(std::shared_ptr<rpc::ServerStream> stream);
+  std::shared_ptr<Stream> wrap(std::shared_ptr<rpc::ServerStream> stream);
 
  private:
   struct Entry {
     std::string_view method, user, common_name, address;
     std::string request, response;  // JSON; empty: none
-    bool cut = false;
+    bool truncated = false;
     std::string_view branch;           // "success" or "failure"; empty: not a transaction
     std::vector<std::string> written;  // JSON
     int64_t revision = 0;
@@ -88,7 +88,7 @@ class AuditLog::Stream final : public rpc::ServerStream {
  public:
   Stream(AuditLog& log, std::shared_ptr<rpc::ServerStream> stream);
   std::string user;
-  void ended(const base::Status& status);
+  void record_end(const base::Status& status);
 
   const rpc::CallContext& context() const override { return stream_->context(); }
   asio::awaitable<base::Result<std::optional<std::string>>> read() override;

@@ -31,7 +31,7 @@ bool is_printed(const FieldDescriptor& field) {
 
 bool is_id(const FieldDescriptor& field) { return std::ranges::count(kIdFields, field.name()) > 0; }
 
-class MessageText {
+class MessagePrinter {
  public:
   void append(const Message& message) {
     text_ += '{';
@@ -51,14 +51,14 @@ class MessageText {
     text_ += '}';
   }
   const std::string& text() const { return text_; }
-  bool cut() const { return cut_; }
+  bool truncated() const { return truncated_; }
 
  private:
   static constexpr int kNotRepeated = -1;
 
   bool is_full() {
-    cut_ = cut_ || text_.size() > kMessageBytesMax;
-    return cut_;
+    truncated_ = truncated_ || text_.size() > kMessageBytesMax;
+    return truncated_;
   }
 
   void append_all(const Message& message, const FieldDescriptor* field) {
@@ -73,19 +73,20 @@ class MessageText {
 
   void append(const Message& message, const FieldDescriptor* field, int at) {
     using google::protobuf::Reflection;
-    const Reflection& read = *message.GetReflection();
+    const Reflection& reflection = *message.GetReflection();
     const auto get = [&](auto one, auto repeated) {
-      return at == kNotRepeated ? (read.*one)(message, field) : (read.*repeated)(message, field, at);
+      return at == kNotRepeated ? (reflection.*one)(message, field) : (reflection.*repeated)(message, field, at);
     };
     switch (field->cpp_type()) {
       case FieldDescriptor::CPPTYPE_MESSAGE:
-        return append(at == kNotRepeated ? read.GetMessage(message, field) : read.GetRepeatedMessage(message, field, at));
+        return append(at == kNotRepeated ? reflection.GetMessage(message, field)
+                                         : reflection.GetRepeatedMessage(message, field, at));
       case FieldDescriptor::CPPTYPE_STRING:
         return value(printable(get(&Reflection::GetString, &Reflection::GetRepeatedString)));
       case FieldDescriptor::CPPTYPE_ENUM: {
         const int number = get(&Reflection::GetEnumValue, &Reflection::GetRepeatedEnumValue);
-        const auto* known = field->enum_type()->FindValueByNumber(number);
-        return known == nullptr ? value(number) : value(known->name());
+        const auto* enum_value = field->enum_type()->FindValueByNumber(number);
+        return enum_value == nullptr ? value(number) : value(enum_value->name());
       }
       case FieldDescriptor::CPPTYPE_BOOL:
         return value(get(&Reflection::GetBool, &Reflection::GetRepeatedBool));
@@ -106,12 +107,12 @@ class MessageText {
     }
   }
   template <class Value>
-  void value(const Value& shown) {
-    text_ += Field("", shown).value_json();
+  void value(const Value& scalar) {
+    text_ += Field("", scalar).value_json();
   }
 
   std::string text_;
-  bool cut_ = false;
+  bool truncated_ = false;
 };
 
 // Responses are read in place, because they can hold many values that the log does not need.
@@ -155,17 +156,17 @@ void add_writes(const etcdserverpb::DeleteRangeRequest& range, std::string_view 
 bool add_writes(const etcdserverpb::TxnRequest& txn, std::string_view response, std::vector<std::string>& written) {
   using etcdserverpb::ResponseOp;
   const bool succeeded = number_field(response, etcdserverpb::TxnResponse::kSucceededFieldNumber) != 0;
-  const std::vector<std::string_view> answers = message_fields(response, etcdserverpb::TxnResponse::kResponsesFieldNumber);
+  const std::vector<std::string_view> op_responses = message_fields(response, etcdserverpb::TxnResponse::kResponsesFieldNumber);
   size_t next = 0;
   for (const etcdserverpb::RequestOp& op : succeeded ? txn.success() : txn.failure()) {
-    if (next == answers.size()) break;
-    const std::string_view answer = answers[next++];
+    if (next == op_responses.size()) break;
+    const std::string_view op_response = op_responses[next++];
     if (op.has_request_put()) {
       add_writes(op.request_put(), written);
     } else if (op.has_request_delete_range()) {
-      add_writes(op.request_delete_range(), message_field(answer, ResponseOp::kResponseDeleteRangeFieldNumber), written);
+      add_writes(op.request_delete_range(), message_field(op_response, ResponseOp::kResponseDeleteRangeFieldNumber), written);
     } else if (op.has_request_txn()) {
-      add_writes(op.request_txn(), message_field(answer, ResponseOp::kResponseTxnFieldNumber), written);
+      add_writes(op.request_txn(), message_field(op_response, ResponseOp::kResponseTxnFieldNumber), written);
     }
   }
   return succeeded;
@@ -199,9 +200,9 @@ Object& Object::add(const Field& field) {
 }
 
 Description describe(const Message& message) {
-  MessageText text;
+  MessagePrinter text;
   text.append(message);
-  return {text.text(), text.cut()};
+  return {text.text(), text.truncated()};
 }
 
 Object write_of(std::string_view op, std::string_view key) { return Object().add({"op", op}).add({"key", printable(key)}); }

@@ -36,7 +36,7 @@ class Object {
 
 struct Description {
   std::string json;
-  bool cut = false;  // fields beyond kMessageBytesMax are missing
+  bool truncated = false;  // fields beyond kMessageBytesMax are missing
 };
 Description describe(const google::protobuf::Message& message);
 

@@ -12,11 +12,11 @@ namespace {
 constexpr std::string_view kV2KeysPath = "/v2/keys", kV2MembersPath = "/v2/members", kV2ReadMethod = "V2/Get";
 
 std::string_view v2_method(std::string_view verb, std::string_view path) {
-  const bool of_members = path.starts_with(kV2MembersPath);
+  const bool is_members_path = path.starts_with(kV2MembersPath);
   if (path == "/new") return "V2/NewDiscovery";
-  if (verb == "PUT") return of_members ? "V2/MemberUpdate" : "V2/Put";
-  if (verb == "POST") return of_members ? "V2/MemberAdd" : "V2/Post";
-  if (verb == "DELETE") return of_members ? "V2/MemberRemove" : "V2/Delete";
+  if (verb == "PUT") return is_members_path ? "V2/MemberUpdate" : "V2/Put";
+  if (verb == "POST") return is_members_path ? "V2/MemberAdd" : "V2/Post";
+  if (verb == "DELETE") return is_members_path ? "V2/MemberRemove" : "V2/Delete";
   return kV2ReadMethod;
 }
 
@@ -30,14 +30,14 @@ base::Code v2_code(int http_status, bool is_json) {
   return http_status < 500 ? base::Code::kFailedPrecondition : base::Code::kUnavailable;
 }
 
-std::string v2_text(const nlohmann::json& object, const char* name) {
+std::string string_field(const nlohmann::json& object, const char* name) {
   const auto found = object.find(name);
   return found != object.end() && found->is_string() ? found->get<std::string>() : std::string();
 }
 
-class FollowedV2Call final : public rpc::HttpCall {
+class AuditedV2Call final : public rpc::HttpCall {
  public:
-  FollowedV2Call(AuditLog& log, std::shared_ptr<rpc::HttpCall> call, std::string path)
+  AuditedV2Call(AuditLog& log, std::shared_ptr<rpc::HttpCall> call, std::string path)
       : log_(log), call_(std::move(call)), path_(std::move(path)) {}
 
   void finish(rpc::HttpResponse response) override {
@@ -68,7 +68,7 @@ class FollowedV2Call final : public rpc::HttpCall {
 }  // namespace
 
 std::shared_ptr<rpc::HttpCall> AuditLog::follow_v2(std::shared_ptr<rpc::HttpCall> call, std::string path) {
-  return std::make_shared<FollowedV2Call>(*this, std::move(call), std::move(path));
+  return std::make_shared<AuditedV2Call>(*this, std::move(call), std::move(path));
 }
 
 void AuditLog::record_v2(const rpc::HttpRequest& request, std::string_view path, int http_status, std::string_view body) {
@@ -82,13 +82,14 @@ void AuditLog::record_v2(const rpc::HttpRequest& request, std::string_view path,
   entry.common_name = request.tls_common_name;
   entry.address = request.peer;
   entry.outcome = http_status == kPreconditionFailed ? kCompareFailed : std::string_view(base::code_name(code));
-  const nlohmann::json answer = nlohmann::json::parse(is_read && is_ok ? std::string_view() : body, nullptr, false);
-  if (!is_ok) entry.error = "HTTP " + std::to_string(http_status) + " " + v2_text(answer, "message");
+  const nlohmann::json response = nlohmann::json::parse(is_read && is_ok ? std::string_view() : body, nullptr, false);
+  if (!is_ok) entry.error = "HTTP " + std::to_string(http_status) + " " + string_field(response, "message");
   if (entry.error.ends_with(' ')) entry.error.pop_back();
 
   if (!path.starts_with(kV2KeysPath)) {
     entry.request = audit::Object().add({"path", audit::printable(path)}).text();
-    if (const std::string id = v2_text(answer, "id"); !id.empty()) entry.response = audit::Object().add({"ID", id}).text();
+    if (const std::string id = string_field(response, "id"); !id.empty())
+      entry.response = audit::Object().add({"ID", id}).text();
     return write(entry);
   }
   const std::string key = base::clean_path(path.substr(kV2KeysPath.size()));
@@ -97,10 +98,10 @@ void AuditLog::record_v2(const rpc::HttpRequest& request, std::string_view path,
   if (!selects_keys(key, {}) && !selects_keys(below + "/", below + "0")) return;
   entry.request = audit::Object().add({"key", audit::printable(key)}).text();
   if (is_ok && !is_read) {
-    const auto node = answer.find("node");  // absent with noValueOnSuccess
-    const bool has_node = node != answer.end();
+    const auto node = response.find("node");  // absent with noValueOnSuccess
+    const bool has_node = node != response.end();
     // POST creates a key below the one in the request.
-    const std::string written_key = has_node && request.method == "POST" ? v2_text(*node, "key") : key;
+    const std::string written_key = has_node && request.method == "POST" ? string_field(*node, "key") : key;
     audit::Object written = audit::write_of(request.method == "DELETE" ? "delete" : "put", written_key);
     for (const char* name : {"dir", "ttl"}) {
       if (has_node && node->contains(name)) written.add(base::log::Field::json(name, node->at(name).dump()));

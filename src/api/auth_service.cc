@@ -16,7 +16,6 @@ using base::Result;
 using base::Status;
 using member::Caller;
 using wire::Op;
-using AuthCall = std::shared_ptr<rpc::UnaryCall>;
 
 void answer_auth(const member::Node& node, rpc::UnaryCall& call, member::Outcome outcome) {
   if (!outcome.status.ok()) return call.finish(std::move(outcome.status));
@@ -39,26 +38,28 @@ void propose(member::Node& node, const Caller& caller, Op op, const google::prot
 
 // --- size limits: oversized rows crash Go members ---
 
-Status check_name(std::string_view name) {
+Status check_name_length(std::string_view name) {
   return name.size() > auth::kNameBytesMax ? auth::errors::name_too_long() : Status();
 }
 
-Status check_row(size_t bytes, size_t more) {
-  return bytes + more > auth::kRowBytesProposedMax ? auth::errors::row_too_long() : Status();
+Status check_row_size(size_t bytes, size_t added_bytes) {
+  return bytes + added_bytes > auth::kRowBytesProposedMax ? auth::errors::row_too_long() : Status();
 }
 
 template <class Request>
 Status check_size(const member::Node&, const Request&) {
   return {};
 }
-Status check_size(const member::Node&, const etcdserverpb::AuthRoleAddRequest& request) { return check_name(request.name()); }
+Status check_size(const member::Node&, const etcdserverpb::AuthRoleAddRequest& request) {
+  return check_name_length(request.name());
+}
 Status check_size(const member::Node& node, const etcdserverpb::AuthUserGrantRoleRequest& request) {
-  return check_row(node.access().store().user_bytes(request.user()), request.role().size());
+  return check_row_size(node.access().store().user_bytes(request.user()), request.role().size());
 }
 
 // Proposes the request unchanged.
 template <class Request, Op op>
-void change(member::Node& node, Caller caller, rpc::UnaryCall call) {
+void propose_change(member::Node& node, Caller caller, rpc::UnaryCall call) {
   Request request;
   if (!read_request(call, &request)) return;
   if (Status fits = check_size(node, request); !fits.ok()) return call.finish(std::move(fits));
@@ -85,7 +86,7 @@ void hash_and_propose(member::Node& node, Caller caller, Request request, rpc::U
 void add_user(member::Node& node, Caller caller, rpc::UnaryCall call) {
   etcdserverpb::AuthUserAddRequest request;
   if (!read_request(call, &request)) return;
-  if (Status fits = check_name(request.name()); !fits.ok()) return call.finish(std::move(fits));
+  if (Status fits = check_name_length(request.name()); !fits.ok()) return call.finish(std::move(fits));
   if (!request.options().no_password()) {
     return hash_and_propose<etcdserverpb::AuthUserAddRequest, Op::kAuthUserAdd>(node, std::move(caller), std::move(request),
                                                                                 std::move(call));
@@ -115,9 +116,9 @@ void log_in(member::Node& node, Caller, rpc::UnaryCall call) {
 
 // Go members compare a grant only with the first permission that has the same key, so a later one would stay beside the new
 // one. Revoking it first removes it on all members.
-class RevokedFirst final : public member::Waiter {
+class GrantAfterRevoke final : public member::Waiter {
  public:
-  RevokedFirst(member::Node& node, Caller caller, etcdserverpb::AuthRoleGrantPermissionRequest request, rpc::UnaryCall call)
+  GrantAfterRevoke(member::Node& node, Caller caller, etcdserverpb::AuthRoleGrantPermissionRequest request, rpc::UnaryCall call)
       : node_(node), caller_(std::move(caller)), request_(std::move(request)), call_(std::move(call)) {}
   void done(member::Outcome outcome) override {
     const Status& status = outcome.status;
@@ -138,7 +139,7 @@ void grant_permission(member::Node& node, Caller caller, rpc::UnaryCall call) {
   if (!read_request(call, &request)) return;
   const auth::Store& store = node.access().store();
   const authpb::Permission& permission = request.perm();
-  if (Status fits = check_row(store.role_bytes(request.name()), permission.ByteSizeLong()); !fits.ok()) {
+  if (Status fits = check_row_size(store.role_bytes(request.name()), permission.ByteSizeLong()); !fits.ok()) {
     return call.finish(std::move(fits));
   }
   const KeyRange range{permission.key(), permission.range_end()};
@@ -151,13 +152,13 @@ void grant_permission(member::Node& node, Caller caller, rpc::UnaryCall call) {
   revoke.set_range_end(permission.range_end());
   const auth::Identity who = caller.who;
   node.propose(who, Op::kAuthRoleRevokePermission, revoke.SerializeAsString(),
-               std::make_unique<RevokedFirst>(node, std::move(caller), std::move(request), std::move(call)));
+               std::make_unique<GrantAfterRevoke>(node, std::move(caller), std::move(request), std::move(call)));
 }
 
 // --- queries ---
 
 template <class Request, Op op>
-void ask(member::Node& node, Caller caller, rpc::UnaryCall call) {
+void answer_query(member::Node& node, Caller caller, rpc::UnaryCall call) {
   Request request;
   if (!read_request(call, &request)) return;
   const auto shared = std::make_shared<rpc::UnaryCall>(std::move(call));
@@ -174,25 +175,25 @@ void add_auth_service(Services& services) {
     services.unary("/etcdserverpb.Auth/" + name, needs, handler);
   };
   using namespace etcdserverpb;
-  add("AuthStatus", Needs::kRights, ask<AuthStatusRequest, Op::kAuthStatus>);
+  add("AuthStatus", Needs::kRights, answer_query<AuthStatusRequest, Op::kAuthStatus>);
   add("Authenticate", Needs::kNothing, log_in);
   // The root role is checked when the entry is applied.
-  add("AuthEnable", Needs::kRights, change<AuthEnableRequest, Op::kAuthEnable>);
-  add("AuthDisable", Needs::kRights, change<AuthDisableRequest, Op::kAuthDisable>);
+  add("AuthEnable", Needs::kRights, propose_change<AuthEnableRequest, Op::kAuthEnable>);
+  add("AuthDisable", Needs::kRights, propose_change<AuthDisableRequest, Op::kAuthDisable>);
   add("UserAdd", Needs::kRights, add_user);
-  add("UserDelete", Needs::kRights, change<AuthUserDeleteRequest, Op::kAuthUserDelete>);
+  add("UserDelete", Needs::kRights, propose_change<AuthUserDeleteRequest, Op::kAuthUserDelete>);
   add("UserChangePassword", Needs::kRights, change_password);
-  add("UserGrantRole", Needs::kRights, change<AuthUserGrantRoleRequest, Op::kAuthUserGrantRole>);
-  add("UserRevokeRole", Needs::kRights, change<AuthUserRevokeRoleRequest, Op::kAuthUserRevokeRole>);
-  add("RoleAdd", Needs::kRights, change<AuthRoleAddRequest, Op::kAuthRoleAdd>);
-  add("RoleDelete", Needs::kRights, change<AuthRoleDeleteRequest, Op::kAuthRoleDelete>);
+  add("UserGrantRole", Needs::kRights, propose_change<AuthUserGrantRoleRequest, Op::kAuthUserGrantRole>);
+  add("UserRevokeRole", Needs::kRights, propose_change<AuthUserRevokeRoleRequest, Op::kAuthUserRevokeRole>);
+  add("RoleAdd", Needs::kRights, propose_change<AuthRoleAddRequest, Op::kAuthRoleAdd>);
+  add("RoleDelete", Needs::kRights, propose_change<AuthRoleDeleteRequest, Op::kAuthRoleDelete>);
   add("RoleGrantPermission", Needs::kRights, grant_permission);
-  add("RoleRevokePermission", Needs::kRights, change<AuthRoleRevokePermissionRequest, Op::kAuthRoleRevokePermission>);
+  add("RoleRevokePermission", Needs::kRights, propose_change<AuthRoleRevokePermissionRequest, Op::kAuthRoleRevokePermission>);
   // Users may query themselves and their own roles.
-  add("UserGet", Needs::kRights, ask<AuthUserGetRequest, Op::kAuthUserGet>);
-  add("RoleGet", Needs::kRights, ask<AuthRoleGetRequest, Op::kAuthRoleGet>);
-  add("UserList", Needs::kRights, ask<AuthUserListRequest, Op::kAuthUserList>);
-  add("RoleList", Needs::kRights, ask<AuthRoleListRequest, Op::kAuthRoleList>);
+  add("UserGet", Needs::kRights, answer_query<AuthUserGetRequest, Op::kAuthUserGet>);
+  add("RoleGet", Needs::kRights, answer_query<AuthRoleGetRequest, Op::kAuthRoleGet>);
+  add("UserList", Needs::kRights, answer_query<AuthUserListRequest, Op::kAuthUserList>);
+  add("RoleList", Needs::kRights, answer_query<AuthRoleListRequest, Op::kAuthRoleList>);
 }
 
 }  // namespace api

@@ -25,14 +25,14 @@ using base::end_of_prefix;
 using base::Result;
 using base::Status;
 
-constexpr int64_t kListedDefault = 200;
-constexpr int64_t kListedMax = 1000;
-constexpr size_t kListedBytesMax = 2u << 20;  // names may be long
+constexpr int64_t kListLimitDefault = 200;
+constexpr int64_t kListLimitMax = 1000;
+constexpr size_t kListBytesMax = 2u << 20;  // names may be long
 // The work of one search call: about a millisecond of the core loop.
 constexpr size_t kSearchKeysMax = 20'000, kSearchBytesMax = 1u << 20;
 constexpr size_t kSearchTextBytesMax = 256;
 
-int64_t bounded(int64_t limit) { return limit <= 0 ? kListedDefault : std::min(limit, kListedMax); }
+int64_t clamp_limit(int64_t limit) { return limit <= 0 ? kListLimitDefault : std::min(limit, kListLimitMax); }
 
 void assign_lower_case(std::string_view text, std::string& out) {
   out.assign(text);
@@ -40,7 +40,7 @@ void assign_lower_case(std::string_view text, std::string& out) {
 }
 
 // The smaller of two range ends; an empty end means the end of all keys.
-std::string_view earlier(std::string_view a, std::string_view b) { return a.empty() || (!b.empty() && b < a) ? b : a; }
+std::string_view min_range_end(std::string_view a, std::string_view b) { return a.empty() || (!b.empty() && b < a) ? b : a; }
 
 class Listing {
  public:
@@ -59,20 +59,20 @@ class Listing {
     if (!all.ok()) return all.status();
     response_.set_keys(*all);
     if (is_search_) return search();
-    const int64_t limit = bounded(request_.limit());
+    const int64_t limit = clamp_limit(request_.limit());
     std::string at = begin();
     for (size_t bytes = 0;;) {
       const mvcc::KeyRecord* record = nullptr;
       if (Status found = next_readable(at, &record); !found.ok()) return found;
       if (record == nullptr) return {};
-      if (response_.entries_size() >= limit || bytes >= kListedBytesMax) {
+      if (response_.entries_size() >= limit || bytes >= kListBytesMax) {
         response_.set_more(true);
         return {};
       }
       browsepb::Entry& entry = *response_.add_entries();
       if (Status added = add(*record, entry); !added.ok()) return added;
       bytes += entry.name().size();
-      at = behind(entry.name(), entry.folder());
+      at = key_after(entry.name(), entry.folder());
       if (at.empty()) return {};
     }
   }
@@ -91,11 +91,11 @@ class Listing {
     for (std::string at = begin();;) {
       const Result<std::optional<KeyRanges::Part>> part = access_.readable_from(caller_, at);
       if (!part.ok() || !part->has_value()) return part.status();
-      const std::string_view end = earlier(end_, (*part)->end);
+      const std::string_view end = min_range_end(end_, (*part)->end);
       for (mvcc::KeyIndex::Cursor cursor = index_.lower_bound((*part)->begin); cursor.valid(); cursor.next()) {
         const mvcc::KeyRecord& record = cursor.record();
         if (!end.empty() && record.key() >= end) break;
-        if (keys == kSearchKeysMax || bytes >= kSearchBytesMax || response_.entries_size() >= bounded(request_.limit())) {
+        if (keys == kSearchKeysMax || bytes >= kSearchBytesMax || response_.entries_size() >= clamp_limit(request_.limit())) {
           response_.set_more(true);
           response_.set_last_scanned(std::string(last));
           return {};
@@ -115,11 +115,11 @@ class Listing {
   }
 
   // The first possible key after an entry; empty if there is none.
-  static std::string behind(const std::string& name, bool folder) {
+  static std::string key_after(const std::string& name, bool folder) {
     return folder ? end_of_prefix(name) : name + std::string(1, '\0');
   }
   // The length of the folder below the prefix that contains `name`; npos if it is in no folder.
-  size_t folder_bytes(std::string_view name) const {
+  size_t folder_prefix_size(std::string_view name) const {
     if (is_search_ || request_.delimiter().empty() || !name.starts_with(request_.prefix())) return std::string_view::npos;
     const size_t at = name.find(request_.delimiter(), request_.prefix().size());
     return at == std::string_view::npos ? at : at + request_.delimiter().size();
@@ -127,8 +127,8 @@ class Listing {
   std::string begin() const {
     const std::string& after = request_.after();
     if (after.empty() || after < request_.prefix()) return request_.prefix();
-    const size_t folder = folder_bytes(after);
-    std::string at = folder == std::string_view::npos ? behind(after, false) : behind(after.substr(0, folder), true);
+    const size_t folder = folder_prefix_size(after);
+    std::string at = folder == std::string_view::npos ? key_after(after, false) : key_after(after.substr(0, folder), true);
     return at.empty() ? after : at;
   }
 
@@ -158,7 +158,7 @@ class Listing {
       const Result<std::optional<KeyRanges::Part>> part = access_.readable_from(caller_, from);
       if (!part.ok()) return part.status();
       if (!part->has_value() || (!to.empty() && (*part)->begin >= to)) return sum;
-      const std::string_view end = earlier(to, (*part)->end);
+      const std::string_view end = min_range_end(to, (*part)->end);
       const uint64_t below_end = end.empty() ? index_.live() : index_.live_before(end);
       sum += static_cast<int64_t>(below_end - index_.live_before((*part)->begin));
       if (end == to) return sum;
@@ -168,7 +168,7 @@ class Listing {
 
   Status add(const mvcc::KeyRecord& record, browsepb::Entry& entry) const {
     const std::string_view key = record.key();
-    const size_t folder = folder_bytes(key);
+    const size_t folder = folder_prefix_size(key);
     entry.set_name(std::string(key.substr(0, folder)));
     if (folder != std::string_view::npos) {
       const Result<int64_t> keys = count(entry.name(), end_of_prefix(entry.name()));
@@ -217,7 +217,7 @@ void answer_history(member::Node& node, member::Caller& caller, const browsepb::
     const bool oldest = version.main <= compacted;  // earlier versions are compacted
     if (oldest && version.tombstone) break;
     if (request.before() > 0 && version.main >= request.before()) continue;
-    if (response.changes_size() >= bounded(request.limit())) {
+    if (response.changes_size() >= clamp_limit(request.limit())) {
       response.set_more(true);
       break;
     }
@@ -239,58 +239,60 @@ class UsageScan : public std::enable_shared_from_this<UsageScan> {
       : node_(node),
         caller_(std::move(caller)),
         loop_(node.environment().loop),
-        place_(node),
+        slot_(node),
         prefix_(request.prefix()),
         end_(end_of_prefix(request.prefix())),
         depth_(request.depth()),
         call_(std::move(call)),
-        at_(request.prefix()),
+        next_key_(request.prefix()),
         revision_(node.store().current_revision()) {}
 
-  void work() {
+  void step() {
     if (node_.stopping()) return call_.finish(member::errors::stopped());
     if (call_.cancelled()) return call_.finish(Status(base::Code::kCancelled, "context canceled"));
     // Permissions may have changed.
     if (Status allowed = check_readable(prefix_); !allowed.ok()) return call_.finish(std::move(allowed));
     const base::Instant began = loop_.clock().now();
-    const bool more = add_some();
+    const bool more = scan_batch();
     if (parts_.size() > kUsagePartsMax) return call_.finish(member::errors::too_many_parts());
     if (!more) return finish();
     const base::Instant end = loop_.clock().now();
-    loop_.post([self = shared_from_this(), end, took = end - began] { self->rest(end, took); });
+    loop_.post([self = shared_from_this(), end, took = end - began] { self->throttle(end, took); });
   }
 
  private:
-  static constexpr size_t kVersionsPerStep = 2000;                             // about 50 µs
-  static constexpr base::Duration kTimeMax = std::chrono::microseconds(200);   // caps the step time that kRest multiplies
-  static constexpr base::Duration kPassAlone = std::chrono::microseconds(20);  // one pass of an idle loop
-  static constexpr base::Duration kBusyKept = std::chrono::milliseconds(20);
-  static constexpr int kRest = 20;
-  static constexpr size_t kSharersMax = 8;
+  static constexpr size_t kVersionsPerStep = 2000;  // about 50 µs
+  // Caps the step time that kThrottleFactor multiplies.
+  static constexpr base::Duration kStepTimeMax = std::chrono::microseconds(200);
+  static constexpr base::Duration kIdleTurnTime = std::chrono::microseconds(20);  // one pass of an idle loop
+  static constexpr base::Duration kBusyHoldTime = std::chrono::milliseconds(20);
+  static constexpr int kThrottleFactor = 20;
+  static constexpr size_t kConcurrentScansCounted = 8;
 
   Status check_readable(std::string_view prefix) {
-    const std::string_view open("\0", 1);
+    const std::string_view unbounded("\0", 1);
     const std::string end = end_of_prefix(prefix);
-    return node_.access().check_keys(caller_, auth::Right::kRead, {prefix.empty() ? open : prefix, end.empty() ? open : end});
+    return node_.access().check_keys(caller_, auth::Right::kRead,
+                                     {prefix.empty() ? unbounded : prefix, end.empty() ? unbounded : end});
   }
 
-  void rest(base::Instant asked, base::Duration took) {
+  void throttle(base::Instant posted_at, base::Duration took) {
     const base::Instant now = loop_.clock().now();
     const int64_t revision = node_.store().current_revision();
-    if (std::exchange(revision_, revision) != revision || now - asked > kPassAlone) busy_until_ = now + kBusyKept;
-    if (now >= busy_until_) return work();
-    loop_.after(std::min(took, kTimeMax) * kRest * std::min(node_.big_reads, kSharersMax),
-                [self = shared_from_this()] { self->work(); });
+    if (std::exchange(revision_, revision) != revision || now - posted_at > kIdleTurnTime) busy_until_ = now + kBusyHoldTime;
+    if (now >= busy_until_) return step();
+    loop_.after(std::min(took, kStepTimeMax) * kThrottleFactor * std::min(node_.big_reads, kConcurrentScansCounted),
+                [self = shared_from_this()] { self->step(); });
   }
 
-  // Continues at at_. Returns false at the end of the range.
-  bool add_some() {
-    mvcc::KeyIndex::Cursor cursor = node_.store().index().lower_bound(at_);
+  // Continues at next_key_. Returns false at the end of the range.
+  bool scan_batch() {
+    mvcc::KeyIndex::Cursor cursor = node_.store().index().lower_bound(next_key_);
     for (size_t seen = 0; cursor.valid(); cursor.next()) {
       const mvcc::KeyRecord& record = cursor.record();
       if (!end_.empty() && record.key() >= end_) return false;
       if (seen >= kVersionsPerStep) {
-        at_ = record.key();
+        next_key_ = record.key();
         return true;
       }
       seen += std::max<size_t>(record.versions(), 1);
@@ -303,7 +305,7 @@ class UsageScan : public std::enable_shared_from_this<UsageScan> {
     uint64_t history_bytes = 0;
     for (size_t i = 0; i + (record.live() ? 1 : 0) < record.versions(); ++i) history_bytes += record.version(i).size;
     if (!record.live() && history_bytes == 0) return;
-    if (!last_has_all_ || !record.key().starts_with(last_->first)) find_part(record.key());
+    if (!last_covers_subfolders_ || !record.key().starts_with(last_->first)) find_part(record.key());
     Usage& usage = last_->second;
     usage.history_bytes += history_bytes;
     if (!record.live()) return;
@@ -316,7 +318,7 @@ class UsageScan : public std::enable_shared_from_this<UsageScan> {
     const std::string_view name = usage_part(key, prefix_.size(), depth_);
     if (last_ != parts_.end() && last_->first == name) return;
     last_ = parts_.try_emplace(std::string(name)).first;
-    last_has_all_ = usage_part(last_->first + "x/", prefix_.size(), depth_) == last_->first;
+    last_covers_subfolders_ = usage_part(last_->first + "x/", prefix_.size(), depth_) == last_->first;
   }
 
   // The size of the stored pair minus the key, the numeric fields, and the value's tag and length.
@@ -327,9 +329,9 @@ class UsageScan : public std::enable_shared_from_this<UsageScan> {
     pair.mod_revision = record.newest.main;
     pair.version = record.key_version;
     if (record.newest.has_lease) pair.lease = INT64_MAX;  // the encoded size of almost every lease id
-    const size_t others = wire::encoded_size(pair);
-    if (record.newest.size <= others + 2) return 0;
-    uint64_t bytes = record.newest.size - others - 2;
+    const size_t overhead_bytes = wire::encoded_size(pair);
+    if (record.newest.size <= overhead_bytes + 2) return 0;
+    uint64_t bytes = record.newest.size - overhead_bytes - 2;
     for (uint64_t size = bytes; size >= 128; size >>= 7) --bytes;
     return bytes;
   }
@@ -365,21 +367,21 @@ class UsageScan : public std::enable_shared_from_this<UsageScan> {
   member::Node& node_;
   member::Caller caller_;
   base::Loop& loop_;
-  const BigRead place_;
+  const BigRead slot_;
   const std::string prefix_, end_;
   const uint64_t depth_;
   rpc::UnaryCall call_;
-  std::string at_;
+  std::string next_key_;
   int64_t revision_;  // at the last pause
   base::Instant busy_until_{};
   std::map<std::string, Usage> parts_;
   std::map<std::string, Usage>::iterator last_ = parts_.end();
-  bool last_has_all_ = false;  // last_ covers every key with its prefix, including deeper folders
+  bool last_covers_subfolders_ = false;  // last_ covers every key with its prefix, including deeper folders
 };
 
 void answer_usage(member::Node& node, member::Caller& caller, const browsepb::UsageRequest& request, rpc::UnaryCall& call) {
   if (node.big_reads >= kBigReadsMax) return call.finish(member::errors::too_many_requests());
-  std::make_shared<UsageScan>(node, caller, request, std::move(call))->work();
+  std::make_shared<UsageScan>(node, caller, request, std::move(call))->step();
 }
 
 void finish_members(member::Node& node, const member::Caller& caller, bool is_root, browsepb::MembersResponse response,
@@ -427,14 +429,14 @@ void answer_traffic(member::Node& node, member::Caller /*caller*/, rpc::UnaryCal
 
 // Parses the request and answers it, after a read barrier unless it is serializable.
 template <class Request, void (*answer)(member::Node&, member::Caller&, const Request&, rpc::UnaryCall&)>
-void read(member::Node& node, member::Caller caller, rpc::UnaryCall call) {
+void serve_read(member::Node& node, member::Caller caller, rpc::UnaryCall call) {
   Request request;
   if (!read_request(call, &request)) return;
   if (request.serializable()) return answer(node, caller, request, call);
   if (node.is_learner()) return call.finish(member::errors::learner_unsupported());
   const auto shared = std::make_shared<rpc::UnaryCall>(std::move(call));
-  node.linearizable_barrier([&node, caller, shared, request = std::move(request)](const Status& known) mutable {
-    if (!known.ok()) return shared->finish(known);
+  node.linearizable_barrier([&node, caller, shared, request = std::move(request)](const Status& barrier) mutable {
+    if (!barrier.ok()) return shared->finish(barrier);
     answer(node, caller, request, *shared);
   });
 }
@@ -445,10 +447,10 @@ void add_browse_service(Services& services) {
   using browsepb::HistoryRequest;
   using browsepb::ListRequest;
   using browsepb::UsageRequest;
-  services.unary("/browsepb.Browse/List", Needs::kRights, read<ListRequest, answer_browse_list>, OnLearner::kServed);
-  services.unary("/browsepb.Browse/History", Needs::kRights, read<HistoryRequest, answer_history>, OnLearner::kServed);
+  services.unary("/browsepb.Browse/List", Needs::kRights, serve_read<ListRequest, answer_browse_list>, OnLearner::kServed);
+  services.unary("/browsepb.Browse/History", Needs::kRights, serve_read<HistoryRequest, answer_history>, OnLearner::kServed);
   services.unary("/browsepb.Browse/Members", Needs::kLogin, answer_members, OnLearner::kServed);
-  services.unary("/browsepb.Browse/Usage", Needs::kRights, read<UsageRequest, answer_usage>, OnLearner::kServed);
+  services.unary("/browsepb.Browse/Usage", Needs::kRights, serve_read<UsageRequest, answer_usage>, OnLearner::kServed);
   services.unary("/browsepb.Browse/Traffic", Needs::kRoot, answer_traffic, OnLearner::kServed);
 }
 

@@ -14,27 +14,27 @@ using member::fill_member;
 
 // Fills in the header (without a revision, as etcd does) and the current members.
 template <class Response>
-void fill(const member::Node& node, Response& response) {
+void fill_member_list(const member::Node& node, Response& response) {
   fill_header(node, 0, response.mutable_header());
   response.mutable_header()->clear_revision();
   for (const auto& [id, member] : node.membership().members()) fill_member(member, response.add_members());
 }
 
-// Answers `call` with the contents of `response` plus the members after the change.
 using SharedCall = std::shared_ptr<rpc::UnaryCall>;
 
 SharedCall share(rpc::UnaryCall call) { return std::make_shared<rpc::UnaryCall>(std::move(call)); }
 
+// Answers `call` with the contents of `response` plus the members after the change.
 template <class Response>
 member::Reconfiguration::Done answer_when_changed(member::Node& node, SharedCall call, Response response = {}) {
   return [&node, call = std::move(call), response = std::move(response)](const Status& status) mutable {
     if (!status.ok()) return call->finish(status);
-    fill(node, response);
+    fill_member_list(node, response);
     call->finish(response.SerializeAsString());
   };
 }
 
-member::Reconfiguration::Gone gone(SharedCall call) {
+member::Reconfiguration::Gone make_cancel_check(SharedCall call) {
   return [call = std::move(call)] { return !*call || call->cancelled(); };
 }
 
@@ -44,7 +44,7 @@ class MemberListReader final : public member::Reader {
   void read(const base::Status& status) override {
     if (!status.ok()) return call_.finish(status);
     etcdserverpb::MemberListResponse response;
-    fill(node_, response);
+    fill_member_list(node_, response);
     call_.finish(response.SerializeAsString());
   }
 
@@ -73,7 +73,7 @@ void add_member(member::Node& node, member::Caller, rpc::UnaryCall call) {
   etcdserverpb::MemberAddResponse response;
   fill_member(member, response.mutable_member());
   const SharedCall shared = share(std::move(call));
-  node.reconfiguration().add(member, answer_when_changed(node, shared, std::move(response)), gone(shared));
+  node.reconfiguration().add(member, answer_when_changed(node, shared, std::move(response)), make_cancel_check(shared));
 }
 
 void remove_member(member::Node& node, member::Caller, rpc::UnaryCall call) {
@@ -81,7 +81,7 @@ void remove_member(member::Node& node, member::Caller, rpc::UnaryCall call) {
   if (!read_request(call, &request)) return;
   const SharedCall shared = share(std::move(call));
   node.reconfiguration().remove(NodeId(request.id()), answer_when_changed<etcdserverpb::MemberRemoveResponse>(node, shared),
-                                gone(shared));
+                                make_cancel_check(shared));
 }
 
 void update_member(member::Node& node, member::Caller, rpc::UnaryCall call) {
@@ -92,7 +92,8 @@ void update_member(member::Node& node, member::Caller, rpc::UnaryCall call) {
   if (!net::parse_urls(urls).ok()) return call.finish(member::errors::bad_member_urls());
   const SharedCall shared = share(std::move(call));
   node.reconfiguration().update(NodeId(request.id()), urls,
-                                answer_when_changed<etcdserverpb::MemberUpdateResponse>(node, shared), gone(shared));
+                                answer_when_changed<etcdserverpb::MemberUpdateResponse>(node, shared),
+                                make_cancel_check(shared));
 }
 
 void promote_member(member::Node& node, member::Caller caller, rpc::UnaryCall call) {

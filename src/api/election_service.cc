@@ -1,7 +1,7 @@
 // v3electionpb.Election: Campaign, Proclaim, Leader, Observe, Resign. Source: feature map 3.13; etcd v3election/election.go,
 // client/v3/concurrency/election.go.
-#include "api/key_line.h"
 #include "api/proto_call.h"
+#include "api/wait_queue.h"
 #include "member/errors.h"
 #include "mvcc/index/creation_order.h"
 #include "v3election.pb.h"
@@ -15,19 +15,19 @@ using base::Status;
 using wire::Op;
 
 // Clients match on these texts; all have the code Unknown.
-Status not_leader() { return Status(Code::kUnknown, "election: not leader"); }
-Status no_leader() { return Status(Code::kUnknown, "election: no leader"); }
-Status no_leader_key() { return Status(Code::kUnknown, "\"leader\" field must be provided"); }
+Status not_leader_error() { return Status(Code::kUnknown, "election: not leader"); }
+Status no_leader_error() { return Status(Code::kUnknown, "election: no leader"); }
+Status missing_leader_error() { return Status(Code::kUnknown, "\"leader\" field must be provided"); }
 
 // A transaction on the leader's key that succeeds only if it is still the key that was elected.
-etcdserverpb::TxnRequest fenced(const std::string& key, int64_t created) {
+etcdserverpb::TxnRequest fenced_txn(const std::string& key, int64_t created) {
   etcdserverpb::TxnRequest request;
   compare_created(key, etcdserverpb::Compare::EQUAL, created, request);
   return request;
 }
 
-etcdserverpb::TxnRequest proclamation(const std::string& key, int64_t created, const std::string& value) {
-  etcdserverpb::TxnRequest request = fenced(key, created);
+etcdserverpb::TxnRequest proclaim_txn(const std::string& key, int64_t created, const std::string& value) {
+  etcdserverpb::TxnRequest request = fenced_txn(key, created);
   etcdserverpb::PutRequest& put = *request.add_success()->mutable_request_put();
   put.set_key(key);
   put.set_value(value);
@@ -42,18 +42,19 @@ bool succeeded(const member::Outcome& outcome) {
 
 // --- Campaign ---
 
-asio::awaitable<Status> run_for(member::Node& node, member::Caller& caller, KeyLine& line,
-                                const v3electionpb::CampaignRequest& request) {
+asio::awaitable<Status> run_campaign(member::Node& node, member::Caller& caller, WaitQueueEntry& queue_entry,
+                                     const v3electionpb::CampaignRequest& request) {
   const asio::any_io_executor executor = co_await asio::this_coro::executor;
-  Status status = co_await line.enter(request.lease(), request.value());
-  if (status.ok() && line.value() != request.value()) {
-    const std::string body = proclamation(line.key(), line.create_revision(), request.value()).SerializeAsString();
+  Status status = co_await queue_entry.enter(request.lease(), request.value());
+  if (status.ok() && queue_entry.value() != request.value()) {
+    const std::string body =
+        proclaim_txn(queue_entry.key(), queue_entry.create_revision(), request.value()).SerializeAsString();
     Proposal entry(node, caller, Op::kTxn, body, executor);
     const member::Outcome outcome = co_await entry.outcome();
     if (!outcome.status.ok()) co_return outcome.status;
-    if (!succeeded(outcome)) co_return not_leader();
+    if (!succeeded(outcome)) co_return not_leader_error();
   }
-  if (status.ok()) status = co_await line.reach_front();
+  if (status.ok()) status = co_await queue_entry.wait_until_first();
   co_return status;
 }
 
@@ -61,33 +62,33 @@ asio::awaitable<Status> campaign(member::Node& node, member::Caller caller, std:
   v3electionpb::CampaignRequest request;
   Status status = co_await read_only_request(stream, &request);
   if (!status.ok()) co_return status;
-  KeyLine line(node, caller, stream, request.name(), "election", co_await asio::this_coro::executor);
-  status = co_await run_for(node, caller, line, request);
+  WaitQueueEntry queue_entry(node, caller, stream, request.name(), "election", co_await asio::this_coro::executor);
+  status = co_await run_campaign(node, caller, queue_entry, request);
   if (status.ok()) {
     v3electionpb::CampaignResponse response;
-    fill_header(node, line.revision(), response.mutable_header());
+    fill_header(node, queue_entry.revision(), response.mutable_header());
     v3electionpb::LeaderKey& leader = *response.mutable_leader();
     leader.set_name(request.name());
-    leader.set_key(line.key());
-    leader.set_rev(line.create_revision());
-    leader.set_lease(line.lease());
+    leader.set_key(queue_entry.key());
+    leader.set_rev(queue_entry.create_revision());
+    leader.set_lease(queue_entry.lease());
     std::string bytes = response.SerializeAsString();
     status = co_await stream->write(std::move(bytes));
   }
-  if (!status.ok()) line.leave();
+  if (!status.ok()) queue_entry.leave();
   co_return status;
 }
 
 // --- Proclaim, Resign ---
 
-class LeaderWaiter final : public member::Waiter {
+class LeaderTxnWaiter final : public member::Waiter {
  public:
-  LeaderWaiter(member::Node& node, bool must_lead, rpc::UnaryCall call)
+  LeaderTxnWaiter(member::Node& node, bool must_lead, rpc::UnaryCall call)
       : node_(node), must_lead_(must_lead), call_(std::move(call)) {}
   void done(member::Outcome outcome) override {
     if (!outcome.status.ok()) return call_.finish(std::move(outcome.status));
-    if (must_lead_ && !succeeded(outcome)) return call_.finish(not_leader());
-    call_.finish(header_alone(node_, outcome.revision));
+    if (must_lead_ && !succeeded(outcome)) return call_.finish(not_leader_error());
+    call_.finish(header_only_response(node_, outcome.revision));
   }
 
  private:
@@ -98,40 +99,40 @@ class LeaderWaiter final : public member::Waiter {
 
 // A key that was never elected, or belongs to another election, cannot be changed here.
 bool was_elected(const v3electionpb::LeaderKey& leader) {
-  const std::string prefix = line_prefix(leader.name());
+  const std::string prefix = queue_prefix(leader.name());
   return leader.rev() > 0 && leader.key().size() > prefix.size() && leader.key().starts_with(prefix);
 }
 
 void proclaim(member::Node& node, member::Caller caller, rpc::UnaryCall call) {
   v3electionpb::ProclaimRequest request;
   if (!read_request(call, &request)) return;
-  if (!request.has_leader()) return call.finish(no_leader_key());
+  if (!request.has_leader()) return call.finish(missing_leader_error());
   const v3electionpb::LeaderKey& leader = request.leader();
-  if (!was_elected(leader)) return call.finish(not_leader());
-  const std::string body = proclamation(leader.key(), leader.rev(), request.value()).SerializeAsString();
-  propose_for(node, caller, Op::kTxn, body, std::make_unique<LeaderWaiter>(node, true, std::move(call)));
+  if (!was_elected(leader)) return call.finish(not_leader_error());
+  const std::string body = proclaim_txn(leader.key(), leader.rev(), request.value()).SerializeAsString();
+  propose_for(node, caller, Op::kTxn, body, std::make_unique<LeaderTxnWaiter>(node, true, std::move(call)));
 }
 
 void resign(member::Node& node, member::Caller caller, rpc::UnaryCall call) {
   v3electionpb::ResignRequest request;
   if (!read_request(call, &request)) return;
-  if (!request.has_leader()) return call.finish(no_leader_key());
+  if (!request.has_leader()) return call.finish(missing_leader_error());
   const v3electionpb::LeaderKey& leader = request.leader();
-  if (!was_elected(leader)) return call.finish(not_leader());
-  etcdserverpb::TxnRequest txn = fenced(leader.key(), leader.rev());
+  if (!was_elected(leader)) return call.finish(not_leader_error());
+  etcdserverpb::TxnRequest txn = fenced_txn(leader.key(), leader.rev());
   txn.add_success()->mutable_request_delete_range()->set_key(leader.key());
-  propose_for(node, caller, Op::kTxn, txn.SerializeAsString(), std::make_unique<LeaderWaiter>(node, false, std::move(call)));
+  propose_for(node, caller, Op::kTxn, txn.SerializeAsString(), std::make_unique<LeaderTxnWaiter>(node, false, std::move(call)));
 }
 
 // --- Leader, Observe ---
 
-Status may_read_election(member::Node& node, member::Caller& caller, const std::string& name) {
-  return node.access().check_keys(caller, auth::Right::kRead, {line_prefix(name), line_end(name)});
+Status check_election_readable(member::Node& node, member::Caller& caller, const std::string& name) {
+  return node.access().check_keys(caller, auth::Right::kRead, {queue_prefix(name), queue_range_end(name)});
 }
 
 // Reads the leader's pair from the store. Returns false if there is no leader.
 bool find_leader(const member::Node& node, const std::string& name, mvccpb::KeyValue* pair) {
-  const mvcc::KeyRecord* first = mvcc::first_created(node.store().index(), line_prefix(name));
+  const mvcc::KeyRecord* first = mvcc::first_created(node.store().index(), queue_prefix(name));
   return first != nullptr && pair->ParseFromString(*node.store().load(*first, first->newest));
 }
 
@@ -141,9 +142,9 @@ class LeaderReader final : public member::Reader {
       : node_(node), caller_(std::move(caller)), name_(std::move(name)), call_(std::move(call)) {}
   void read(const Status& status) override {
     if (!status.ok()) return call_.finish(status);
-    if (Status allowed = may_read_election(node_, caller_, name_); !allowed.ok()) return call_.finish(std::move(allowed));
+    if (Status allowed = check_election_readable(node_, caller_, name_); !allowed.ok()) return call_.finish(std::move(allowed));
     v3electionpb::LeaderResponse response;
-    if (!find_leader(node_, name_, response.mutable_kv())) return call_.finish(no_leader());
+    if (!find_leader(node_, name_, response.mutable_kv())) return call_.finish(no_leader_error());
     fill_header(node_, node_.store().current_revision(), response.mutable_header());
     call_.finish(response.SerializeAsString());
   }
@@ -172,31 +173,32 @@ class Observer {
         stream_(std::move(stream)),
         name_(std::move(name)),
         signal_(std::make_shared<Signal>(std::move(executor))),
-        watch_(node.watchers(), [signal = signal_] { signal->raise(); }),
+        watch_(node.watchers(), [signal = signal_] { signal->notify(); }),
         on_change_(node.access().on_change([signal = signal_] {
-          signal->raise();
+          signal->notify();
           return size_t{1};
         })) {
-    stream_->on_closed([signal = signal_] { signal->raise(); });
+    stream_->on_closed([signal = signal_] { signal->notify(); });
   }
 
   asio::awaitable<Status> run() {
     Status status = co_await read_barrier(node_);
     while (status.ok()) {
-      status = may_read_election(node_, caller_, name_);
+      status = check_election_readable(node_, caller_, name_);
       if (!status.ok()) break;
       v3electionpb::LeaderResponse response;
       const bool found = find_leader(node_, name_, response.mutable_kv());
-      const std::string begin = found ? response.kv().key() : line_prefix(name_), end = found ? std::string() : line_end(name_);
+      const std::string begin = found ? response.kv().key() : queue_prefix(name_),
+                        end = found ? std::string() : queue_range_end(name_);
       mvcc::WatchRequest request;
       request.range = {begin, end};
       const Result<int64_t> id = watch_.add(request);
       if (!id.ok()) co_return id.status();
       if (found) {
         status = co_await send(response, node_.store().current_revision());
-        if (status.ok()) status = co_await follow();
+        if (status.ok()) status = co_await stream_proclamations();
       } else {
-        status = co_await sleep();
+        status = co_await wait_for_change();
       }
       watch_.remove(*id);
     }
@@ -204,8 +206,8 @@ class Observer {
   }
 
  private:
-  asio::awaitable<Status> send(const v3electionpb::LeaderResponse& found, int64_t revision) {
-    v3electionpb::LeaderResponse response = found;
+  asio::awaitable<Status> send(const v3electionpb::LeaderResponse& current, int64_t revision) {
+    v3electionpb::LeaderResponse response = current;
     fill_header(node_, revision, response.mutable_header());
     std::string bytes = response.SerializeAsString();
     Status written = co_await stream_->write(std::move(bytes));
@@ -213,27 +215,27 @@ class Observer {
   }
 
   // An error means that the stream has ended.
-  asio::awaitable<Status> sleep() {
+  asio::awaitable<Status> wait_for_change() {
     if (!stream_->closed()) co_await signal_->wait();
     if (!stream_->closed()) co_return Status();
-    co_return co_await why_closed(*stream_);
+    co_return co_await close_status(*stream_);
   }
 
   // Sends each value that the leader proclaims, until its key is deleted.
-  asio::awaitable<Status> follow() {
+  asio::awaitable<Status> stream_proclamations() {
     for (;;) {
       const std::optional<member::KeyWatch::Events> events = watch_.take();
       if (!events) {
-        Status slept = co_await sleep();
-        if (slept.ok()) slept = may_read_election(node_, caller_, name_);
-        if (!slept.ok()) co_return slept;
+        Status woken = co_await wait_for_change();
+        if (woken.ok()) woken = check_election_readable(node_, caller_, name_);
+        if (!woken.ok()) co_return woken;
         continue;
       }
-      etcdserverpb::WatchResponse happened;
-      if (events->body == nullptr || !happened.ParseFromString(*events->body)) co_return Status();
-      for (mvccpb::Event& event : *happened.mutable_events()) {
+      etcdserverpb::WatchResponse watch_response;
+      if (events->body == nullptr || !watch_response.ParseFromString(*events->body)) co_return Status();
+      for (mvccpb::Event& event : *watch_response.mutable_events()) {
         if (event.type() == mvccpb::Event::DELETE) co_return Status();
-        if (Status allowed = may_read_election(node_, caller_, name_); !allowed.ok()) co_return allowed;
+        if (Status allowed = check_election_readable(node_, caller_, name_); !allowed.ok()) co_return allowed;
         v3electionpb::LeaderResponse response;
         response.mutable_kv()->Swap(event.mutable_kv());
         Status sent = co_await send(response, events->revision);

@@ -24,7 +24,7 @@ using base::Code;
 using base::Status;
 using wire::Op;
 
-// Answers with the header and the fields the store gave.
+// Answers with the header and the fields that the store returned.
 void answer(const member::Node& node, rpc::UnaryCall& call, int64_t revision, const std::string& fields) {
   call.finish(with_header(node.header(revision), fields));
 }
@@ -59,35 +59,35 @@ class ReadTxn : public std::enable_shared_from_this<ReadTxn> {
         began_(node.environment().loop.clock().now()) {}
 
   void run() {
-    if (!allowed()) return finish();
+    if (!check_permission()) return finish();
     if (!mvcc::long_read(node_.store(), request_)) {
       execute();
       return finish();
     }
     const std::shared_ptr<ReadTxn> self = shared_from_this();
     const member::ClientKey client = client_of(caller_);
-    const std::function<bool()> wanted = [self] { return !self->node_.stopping() && !self->call_.cancelled(); };
-    admit_read(node_, client, mvcc::SortSize::kSmall, wanted, [self, client, wanted](ReadPermit permit) {
+    const std::function<bool()> still_needed = [self] { return !self->node_.stopping() && !self->call_.cancelled(); };
+    admit_read(node_, client, mvcc::SortSize::kSmall, still_needed, [self, client, still_needed](ReadPermit permit) {
       self->permit_ = std::move(permit);
-      self->reply_ = read_aborted(self->node_);
+      self->reply_ = read_aborted_error(self->node_);
       if (!self->permit_) return self->finish();
-      self->node_.turns().add_long([self] { self->work(); }, wanted, [self] { self->finish(); }, client);
+      self->node_.turns().add_long([self] { self->execute_long(); }, still_needed, [self] { self->finish(); }, client);
     });
   }
 
  private:
   void execute() { reply_ = mvcc::execute_read(node_.store(), Op::kTxn, request_, mvcc::Answer::kDeferrable); }
-  bool allowed() {
+  bool check_permission() {
     Status status = node_.access().check_request(caller_, Op::kTxn, request_);
     if (status.ok()) return true;
     reply_ = std::move(status);
     return false;
   }
-  void work() {
-    if (!allowed()) return;  // The permission may have been revoked while the read was queued.
+  void execute_long() {
+    if (!check_permission()) return;  // The permission may have been revoked while the read was queued.
     hold_.emplace(node_.store(), mvcc::long_read(node_.store(), request_).value_or(node_.store().compact_revision()));
     execute();
-    if (base::Fiber::cancelled()) reply_ = read_aborted(node_);  // The result may be incomplete.
+    if (base::Fiber::cancelled()) reply_ = read_aborted_error(node_);  // The result may be incomplete.
   }
   void finish() {
     hold_.reset();
@@ -123,14 +123,14 @@ class ReadTxn : public std::enable_shared_from_this<ReadTxn> {
   base::Result<mvcc::Reply> reply_ = Status(Code::kInternal, "not executed");
 };
 
-// A Range, or a Txn that only reads: executed here, never logged.
+// A Range, or a Txn that only reads: executed locally, without a log entry.
 class KvReader final : public member::Reader {
  public:
   KvReader(member::Node& node, Op op, member::Caller caller, rpc::UnaryCall call)
       : node_(node), op_(op), caller_(std::move(caller)), call_(std::move(call)), began_(clock().now()) {}
   void read(const Status& status) override {
     if (!status.ok()) {
-      if (op_ == Op::kRange) failed(status);
+      if (op_ == Op::kRange) record_failure(status);
       return call_.finish(status);
     }
     if (call_.cancelled()) return call_.finish(Status(Code::kCancelled, "context canceled"));
@@ -140,7 +140,7 @@ class KvReader final : public member::Reader {
 
  private:
   const base::Clock& clock() const { return node_.environment().loop.clock(); }
-  void failed(const Status& status) {
+  void record_failure(const Status& status) {
     const base::Duration took = clock().now() - began_;
     node_.metrics().record_request("Range", false, took);
     if (!member::is_slow(node_.config(), took)) return;
@@ -178,17 +178,17 @@ class CompactWaiter final : public member::Waiter {
   rpc::UnaryCall call_;
 };
 
-// What a network thread has found out about the request, or else `here`, filled in now.
-const KvRequest& kv_request(const member::Node& node, const rpc::UnaryCall& call, Op op, KvRequest& here) {
+// The request as a network thread has checked it. If none has, checks it now and stores the result in `local`.
+const KvRequest& kv_request(const member::Node& node, const rpc::UnaryCall& call, Op op, KvRequest& local) {
   const PreparedRequest* prepared = prepared_request(call.context());
   if (prepared != nullptr && prepared->kv) return *prepared->kv;
-  here = read_kv_request(op, call.request(), node.config().max_txn_ops);
-  return here;
+  local = read_kv_request(op, call.request(), node.config().max_txn_ops);
+  return local;
 }
 
 void range(member::Node& node, member::Caller caller, rpc::UnaryCall call) {
-  KvRequest here;
-  const KvRequest& request = kv_request(node, call, Op::kRange, here);
+  KvRequest local;
+  const KvRequest& request = kv_request(node, call, Op::kRange, local);
   if (!request.status.ok()) return call.finish(request.status);
   trace_read(call.context(), Op::kRange, call.request());
   if (request.checked.serializable) return answer_range(node, std::move(caller), std::move(call), std::nullopt);
@@ -198,8 +198,8 @@ void range(member::Node& node, member::Caller caller, rpc::UnaryCall call) {
 
 template <Op op>
 void write(member::Node& node, member::Caller caller, rpc::UnaryCall call) {
-  KvRequest here;
-  const KvRequest& request = kv_request(node, call, op, here);
+  KvRequest local;
+  const KvRequest& request = kv_request(node, call, op, local);
   if (!request.status.ok()) return call.finish(request.status);
   const mvcc::Checked checked = request.checked;
   if (op == Op::kTxn && checked.read_only) {

@@ -22,8 +22,8 @@ using base::LeaseId;
 using base::Result;
 using base::Status;
 
-// More leases than this are sorted and encoded off the core loop.
-constexpr size_t kListedInPlaceMax = 2000;
+// A longer list of leases or keys is encoded off the core loop.
+constexpr size_t kInlineListSizeMax = 2000;
 
 constexpr auth::KeyRange kAllKeys{{"\0", 1}, {"\0", 1}};
 
@@ -60,7 +60,7 @@ void revoke(member::Node& node, member::Caller caller, rpc::UnaryCall call) {
   propose_for(node, caller, wire::Op::kLeaseRevoke, body, std::make_unique<LeaseWaiter>(node, std::move(call)));
 }
 
-Status may_read(member::Node& node, member::Caller& caller, const std::vector<std::string>& keys) {
+Status check_keys_readable(member::Node& node, member::Caller& caller, const std::vector<std::string>& keys) {
   if (node.access().check_keys(caller, auth::Right::kRead, kAllKeys).ok()) return {};
   for (const std::string& key : keys) {
     if (Status allowed = node.access().check_keys(caller, auth::Right::kRead, {key, {}}); !allowed.ok()) return allowed;
@@ -73,15 +73,15 @@ void answer_with_keys(member::Node& node, const std::shared_ptr<rpc::UnaryCall>&
   struct Job {
     etcdserverpb::LeaseTimeToLiveResponse response;
     std::vector<std::string> keys;
-    std::string answer;
+    std::string encoded;
     void encode() {
       for (std::string& key : keys) response.add_keys(std::move(key));
-      answer = response.SerializeAsString();
+      encoded = response.SerializeAsString();
     }
   };
   auto job = std::make_shared<Job>(Job{head, std::move(keys), {}});
-  const auto finish = [call, job] { call->finish(std::move(job->answer)); };
-  if (job->keys.size() > kListedInPlaceMax) return node.environment().helper.submit([job] { job->encode(); }, finish);
+  const auto finish = [call, job] { call->finish(std::move(job->encoded)); };
+  if (job->keys.size() > kInlineListSizeMax) return node.environment().helper.submit([job] { job->encode(); }, finish);
   job->encode();
   finish();
 }
@@ -95,7 +95,8 @@ void time_to_live(member::Node& node, member::Caller caller, rpc::UnaryCall call
                        if (!found.ok() && found.status().code() != Code::kNotFound) return shared->finish(found.status());
                        // Check the keys that are about to be returned, also if the leader supplied the list.
                        if (found.ok()) {
-                         if (Status known = may_read(node, caller, found->keys); !known.ok()) return shared->finish(known);
+                         if (Status readable = check_keys_readable(node, caller, found->keys); !readable.ok())
+                           return shared->finish(readable);
                        }
                        etcdserverpb::LeaseTimeToLiveResponse response;
                        fill_header(node, node.store().current_revision(), response.mutable_header());
@@ -107,14 +108,14 @@ void time_to_live(member::Node& node, member::Caller caller, rpc::UnaryCall call
                      });
 }
 
-// Each lease is a message of its id alone: `leases` is field 2 of the answer.
+// Encodes a LeaseLeasesResponse.
 std::string encode_list(const wire::ResponseHeader& header, const std::vector<lease::Info>& leases) {
   etcdserverpb::LeaseLeasesResponse response;
   for (const lease::Info& info : leases) response.add_leases()->set_id(info.id.value());
   return with_header(header, response.SerializeAsString());
 }
 
-// `permit` empty: a long list must get one first.
+// If `permit` is empty, a long list waits for one first.
 void answer_lease_list(member::Node& node, member::Caller caller, rpc::UnaryCall call, ReadPermit permit) {
   const lease::Lessor& lessor = node.leases().lessor();
   const base::Instant now = node.environment().loop.clock().now();
@@ -124,12 +125,12 @@ void answer_lease_list(member::Node& node, member::Caller caller, rpc::UnaryCall
       if (!allowed.ok()) return call.finish(allowed);
     }
   }
-  if (lessor.size() <= kListedInPlaceMax) return call.finish(encode_list(node.header(), lessor.list(now)));
+  if (lessor.size() <= kInlineListSizeMax) return call.finish(encode_list(node.header(), lessor.list(now)));
   struct Job {
     rpc::UnaryCall call;
     wire::ResponseHeader header;
     std::vector<lease::Info> leases;
-    std::string answer;
+    std::string encoded;
     ReadPermit permit;
   };
   if (!permit) {
@@ -137,7 +138,7 @@ void answer_lease_list(member::Node& node, member::Caller caller, rpc::UnaryCall
     return admit_read(
         node, client_of(caller), mvcc::SortSize::kSmall, [&node, waiting] { return !node.stopping() && !waiting->cancelled(); },
         [&node, caller, waiting](ReadPermit granted) {
-          if (!granted) return waiting->finish(read_aborted(node));
+          if (!granted) return waiting->finish(read_aborted_error(node));
           answer_lease_list(node, caller, std::move(*waiting), std::move(granted));
         });
   }
@@ -145,11 +146,11 @@ void answer_lease_list(member::Node& node, member::Caller caller, rpc::UnaryCall
   node.environment().helper.submit(
       [job] {
         lease::sort_by_end(job->leases);
-        job->answer = encode_list(job->header, job->leases);
+        job->encoded = encode_list(job->header, job->leases);
       },
       [job] {
         job->permit = {};  // here, because the helper thread may be the last to hold the job
-        job->call.finish(std::move(job->answer));
+        job->call.finish(std::move(job->encoded));
       });
 }
 
@@ -162,19 +163,19 @@ void list(member::Node& node, member::Caller caller, rpc::UnaryCall call) {
 
 // --- LeaseKeepAlive ---------------------------------------------------------------------------------------------------------
 
-// A renewal that must wait, for the coroutine of its stream.
-struct Renewal {
-  explicit Renewal(const asio::any_io_executor& executor) : timer(executor, asio::steady_timer::time_point::max()) {}
+// The coroutine of a stream waits on this for a renewal that cannot be answered at once.
+struct PendingRenewal {
+  explicit PendingRenewal(const asio::any_io_executor& executor) : timer(executor, asio::steady_timer::time_point::max()) {}
   asio::steady_timer timer;
   std::optional<Result<int64_t>> ttl;
 };
 
 asio::awaitable<Result<int64_t>> wait_for_renewal(member::Node& node, std::shared_ptr<rpc::ServerStream> stream,
-                                                  std::shared_ptr<Renewal> renewal, LeaseId id) {
+                                                  std::shared_ptr<PendingRenewal> renewal, LeaseId id) {
   renewal->ttl.reset();
   renewal->timer.expires_at(asio::steady_timer::time_point::max());
-  node.leases().renew(id, [weak = std::weak_ptr<Renewal>(renewal)](Result<int64_t> ttl) {
-    const std::shared_ptr<Renewal> waiting = weak.lock();
+  node.leases().renew(id, [weak = std::weak_ptr<PendingRenewal>(renewal)](Result<int64_t> ttl) {
+    const std::shared_ptr<PendingRenewal> waiting = weak.lock();
     if (waiting == nullptr) return;
     waiting->ttl = std::move(ttl);
     waiting->timer.cancel();
@@ -187,7 +188,7 @@ asio::awaitable<Result<int64_t>> wait_for_renewal(member::Node& node, std::share
   co_return Status(Code::kCancelled, "context canceled");
 }
 
-Status receive_failed(member::Node& node, const Status& status) {
+Status report_receive_failure(member::Node& node, const Status& status) {
   base::log::warn("failed to receive lease keepalive request from gRPC stream", {{"error", status}});
   node.metrics().stream_failures.with({"receive", "lease-keepalive"}).add();
   return status;
@@ -207,8 +208,8 @@ std::string encode_renewal(const wire::ResponseHeader& header, int64_t id, int64
 }
 
 // `caller` outlives this.
-asio::awaitable<Status> may_renew(member::Node& node, member::Caller& caller, LeaseId id) {
-  if (Status good = node.access().check_token(caller); !good.ok()) co_return good;
+asio::awaitable<Status> check_renewal_allowed(member::Node& node, member::Caller& caller, LeaseId id) {
+  if (Status token_status = node.access().check_token(caller); !token_status.ok()) co_return token_status;
   if (node.access().check_keys(caller, auth::Right::kWrite, kAllKeys).ok()) co_return Status();
   // A follower may not know yet which keys are on the lease.
   if (!node.is_leader()) {
@@ -249,7 +250,7 @@ class RenewalGuard {
 
 // Each request is answered before the next is read, as in etcd; answers go out together where the client sends many.
 asio::awaitable<Status> keep_alive(member::Node& node, member::Caller caller, std::shared_ptr<rpc::ServerStream> stream) {
-  std::shared_ptr<Renewal> renewal;
+  std::shared_ptr<PendingRenewal> renewal;
   RenewalGuard guard(node.access(), caller, stream);
   for (;;) {
     Result<std::optional<std::string>> message = co_await stream->read();
@@ -257,16 +258,16 @@ asio::awaitable<Status> keep_alive(member::Node& node, member::Caller caller, st
       if (message.status().code() == Code::kCancelled || message.status().code() == Code::kDeadlineExceeded) {
         co_return message.status();
       }
-      co_return receive_failed(node, message.status());
+      co_return report_receive_failure(node, message.status());
     }
     if (!message->has_value()) co_return Status();
     etcdserverpb::LeaseKeepAliveRequest request;
-    if (!request.ParseFromString(**message)) co_return receive_failed(node, member::errors::unmarshal());
+    if (!request.ParseFromString(**message)) co_return report_receive_failure(node, member::errors::unmarshal());
     // Take the revision first: a client must not see a keepalive succeed at a revision that already revoked its lease.
     const wire::ResponseHeader header = node.header();
     const LeaseId id(request.id());
     if (node.access().enabled()) {
-      Status allowed = co_await may_renew(node, caller, id);
+      Status allowed = co_await check_renewal_allowed(node, caller, id);
       if (!allowed.ok()) co_return allowed;
       guard.renewed(id);
     }
@@ -274,7 +275,7 @@ asio::awaitable<Status> keep_alive(member::Node& node, member::Caller caller, st
     std::optional<Result<int64_t>> ttl = node.leases().renew_now(id);
     if (!ttl) {
       if (renewal == nullptr) {
-        renewal = std::make_shared<Renewal>(co_await asio::this_coro::executor);
+        renewal = std::make_shared<PendingRenewal>(co_await asio::this_coro::executor);
         stream->on_closed([renewal] { renewal->timer.cancel(); });
       }
       ttl = co_await wait_for_renewal(node, stream, renewal, id);

@@ -1,6 +1,6 @@
 // v3lockpb.Lock: Lock, Unlock. Source: feature map 3.13; etcd v3lock/lock.go.
-#include "api/key_line.h"
 #include "api/proto_call.h"
+#include "api/wait_queue.h"
 #include "mvcc/request.h"
 #include "v3lock.pb.h"
 
@@ -14,17 +14,17 @@ asio::awaitable<Status> lock(member::Node& node, member::Caller caller, std::sha
   v3lockpb::LockRequest request;
   Status status = co_await read_only_request(stream, &request);
   if (!status.ok()) co_return status;
-  KeyLine line(node, caller, stream, request.name(), "mutex", co_await asio::this_coro::executor);
-  status = co_await line.enter(request.lease(), std::string());
-  if (status.ok()) status = co_await line.reach_front();
+  WaitQueueEntry queue_entry(node, caller, stream, request.name(), "mutex", co_await asio::this_coro::executor);
+  status = co_await queue_entry.enter(request.lease(), std::string());
+  if (status.ok()) status = co_await queue_entry.wait_until_first();
   if (status.ok()) {
     v3lockpb::LockResponse response;
-    fill_header(node, line.revision(), response.mutable_header());
-    response.set_key(line.key());
+    fill_header(node, queue_entry.revision(), response.mutable_header());
+    response.set_key(queue_entry.key());
     std::string bytes = response.SerializeAsString();
     status = co_await stream->write(std::move(bytes));
   }
-  if (!status.ok()) line.leave();
+  if (!status.ok()) queue_entry.leave();
   co_return status;
 }
 
@@ -33,7 +33,7 @@ class UnlockWaiter final : public member::Waiter {
   UnlockWaiter(member::Node& node, rpc::UnaryCall call) : node_(node), call_(std::move(call)) {}
   void done(member::Outcome outcome) override {
     if (!outcome.status.ok()) return call_.finish(std::move(outcome.status));
-    call_.finish(header_alone(node_, outcome.revision));
+    call_.finish(header_only_response(node_, outcome.revision));
   }
 
  private:

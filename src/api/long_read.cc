@@ -26,14 +26,14 @@ std::pair<SlotPool::Slot*, SlotPool*> missing_slot(member::ReadSlots& pools, mvc
 struct ReadAdmission : std::enable_shared_from_this<ReadAdmission> {
   ReadAdmission(member::Node& n, member::ClientKey c, mvcc::SortSize s, std::function<bool()> w,
                 std::function<void(ReadPermit)> a)
-      : node(n), client(c), sort(s), wanted(std::move(w)), admitted(std::move(a)) {}
+      : node(n), client(c), sort(s), still_needed(std::move(w)), admitted(std::move(a)) {}
 
   void take_next() {
     const auto [slot, pool] = missing_slot(node.read_slots(), sort, permit);
     if (slot == nullptr) return admitted(std::move(permit));
-    pool->take(client, wanted, [self = shared_from_this(), place = slot](SlotPool::Slot granted) {
-      if (granted == nullptr || !self->wanted()) return self->admitted({});
-      *place = std::move(granted);
+    pool->take(client, still_needed, [self = shared_from_this(), target = slot](SlotPool::Slot granted) {
+      if (granted == nullptr || !self->still_needed()) return self->admitted({});
+      *target = std::move(granted);
       self->take_next();
     });
   }
@@ -41,7 +41,7 @@ struct ReadAdmission : std::enable_shared_from_this<ReadAdmission> {
   member::Node& node;
   const member::ClientKey client;
   const mvcc::SortSize sort;
-  const std::function<bool()> wanted;
+  const std::function<bool()> still_needed;
   const std::function<void(ReadPermit)> admitted;
   ReadPermit permit;
 };
@@ -65,17 +65,17 @@ ReadPermit try_admit_read(member::Node& node, member::ClientKey client, mvcc::So
   }
 }
 
-void admit_read(member::Node& node, member::ClientKey client, mvcc::SortSize sort, const std::function<bool()>& wanted,
+void admit_read(member::Node& node, member::ClientKey client, mvcc::SortSize sort, const std::function<bool()>& still_needed,
                 const std::function<void(ReadPermit)>& admitted) {
-  std::make_shared<ReadAdmission>(node, client, sort, wanted, admitted)->take_next();
+  std::make_shared<ReadAdmission>(node, client, sort, still_needed, admitted)->take_next();
 }
 
 asio::awaitable<ReadPermit> await_read_permit(member::Node& node, member::ClientKey client, mvcc::SortSize sort,
-                                              std::function<bool()> wanted) {
+                                              std::function<bool()> still_needed) {
   ReadPermit permit;
   const auto start = [&](auto handler) {
     const auto resume = std::make_shared<decltype(handler)>(std::move(handler));
-    admit_read(node, client, sort, wanted, [&permit, resume](ReadPermit granted) {
+    admit_read(node, client, sort, still_needed, [&permit, resume](ReadPermit granted) {
       permit = std::move(granted);
       std::move (*resume)();
     });
@@ -84,7 +84,7 @@ asio::awaitable<ReadPermit> await_read_permit(member::Node& node, member::Client
   co_return permit;
 }
 
-base::Status read_aborted(const member::Node& node) {
+base::Status read_aborted_error(const member::Node& node) {
   if (node.stopping()) return member::errors::stopped();
   return base::Status(base::Code::kUnavailable, "etcdserver: the read was aborted");
 }

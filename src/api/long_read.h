@@ -25,13 +25,13 @@ struct ReadPermit {
 
 // Empty: the read must wait.
 ReadPermit try_admit_read(member::Node& node, member::ClientKey client, mvcc::SortSize sort);
-// `admitted` runs once, in a later turn. Its permit is empty if `wanted` has returned false.
-void admit_read(member::Node& node, member::ClientKey client, mvcc::SortSize sort, const std::function<bool()>& wanted,
+// `admitted` runs once, in a later turn. Its permit is empty if `still_needed` has returned false.
+void admit_read(member::Node& node, member::ClientKey client, mvcc::SortSize sort, const std::function<bool()>& still_needed,
                 const std::function<void(ReadPermit)>& admitted);
 asio::awaitable<ReadPermit> await_read_permit(member::Node& node, member::ClientKey client, mvcc::SortSize sort,
-                                              std::function<bool()> wanted);
+                                              std::function<bool()> still_needed);
 
 // The error of a long read that was ended early, by a shutdown, a received snapshot or its client.
-base::Status read_aborted(const member::Node& node);
+base::Status read_aborted_error(const member::Node& node);
 
 }  // namespace api

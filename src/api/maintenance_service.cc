@@ -137,7 +137,7 @@ void answer_alarm(member::Node& node, member::Caller caller, rpc::UnaryCall call
     return call.finish(Status(Code::kInvalidArgument, "etcdserver: unknown alarm action " + std::to_string(request.action())));
   }
   const bool changes = request.action() != etcdserverpb::AlarmRequest::GET;
-  changes ? as_root(node, std::move(caller), std::move(call), propose_alarm)
+  changes ? run_if_root(node, std::move(caller), std::move(call), propose_alarm)
           : propose_alarm(node, std::move(caller), std::move(call));
 }
 

@@ -40,7 +40,7 @@ inline void propose_for(member::Node& node, const member::Caller& caller, wire::
 using member::fill_header;
 
 // A response whose only field is the header.
-inline std::string header_alone(const member::Node& node, int64_t revision) {
+inline std::string header_only_response(const member::Node& node, int64_t revision) {
   std::string out;
   wire::append_range_head(node.header(revision), out);
   return out;

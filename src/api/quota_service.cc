@@ -50,8 +50,8 @@ class RoleChanges final : public member::Waiter {
   void done(member::Outcome outcome) override {
     // A concurrent call may have made the same change.
     const Status& status = outcome.status;
-    const bool is_made = status.ok() || status == auth::errors::role_exists() || status == auth::errors::role_not_found();
-    if (!is_made) return call_->finish(status);
+    const bool is_applied = status.ok() || status == auth::errors::role_exists() || status == auth::errors::role_not_found();
+    if (!is_applied) return call_->finish(status);
     run(node_, who_, call_, std::move(plan_));
   }
 
@@ -87,10 +87,10 @@ void answer_set_quota(member::Node& node, const std::string& prefix, const Quota
 }
 
 void set_quota(member::Node& node, const auth::Identity& who, const quotapb::SetRequest& request, const QuotaCall& call) {
-  const quotapb::Definition& given = request.definition();
+  const quotapb::Definition& requested = request.definition();
   // The auth revision grows with every role change, so a version is not used again after its quota was removed.
-  QuotaDefinition definition{given.prefix(),     given.bytes(),   given.keys(),
-                             given.write_rate(), given.observe(), node.access().store().revision()};
+  QuotaDefinition definition{requested.prefix(),     requested.bytes(),   requested.keys(),
+                             requested.write_rate(), requested.observe(), node.access().store().revision()};
   RoleChanges::Plan plan;
   if (const PrefixQuota* old = node.prefix_quotas().find(definition.prefix)) {
     // Tools repeat their settings, and each role change makes logged-in clients repeat their writes in flight.
@@ -114,7 +114,7 @@ void remove_quota(member::Node& node, const auth::Identity& who, const quotapb::
   if (quota == nullptr) return call->finish(quota_not_found(request.prefix().substr(0, member::kQuotaPrefixBytesMax)));
   RoleChanges::Plan plan;
   plan.remove.assign(quota->definitions().begin(), quota->definitions().end());
-  plan.on_success = [&node, call] { call->finish(header_alone(node, node.store().current_revision())); };
+  plan.on_success = [&node, call] { call->finish(header_only_response(node, node.store().current_revision())); };
   RoleChanges::run(node, who, call, std::move(plan));
 }
 
@@ -143,8 +143,8 @@ void with_current_quotas(member::Node& node, member::Caller caller, rpc::UnaryCa
   Request request;
   if (!read_request(call, &request)) return;
   const auto shared = std::make_shared<rpc::UnaryCall>(std::move(call));
-  node.linearizable_barrier([&node, who = std::move(caller.who), request = std::move(request), shared](const Status& known) {
-    if (!known.ok()) return shared->finish(known);
+  node.linearizable_barrier([&node, who = std::move(caller.who), request = std::move(request), shared](const Status& barrier) {
+    if (!barrier.ok()) return shared->finish(barrier);
     handle(node, who, request, shared);
   });
 }

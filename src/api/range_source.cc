@@ -26,17 +26,17 @@ using base::Code;
 using base::Result;
 using base::Status;
 
-constexpr size_t kPairsRoomBytes = 4096;  // a reader overshoots by one pair; this room avoids copying most chunks
+constexpr size_t kPairHeadroomBytes = 4096;  // a reader overshoots by one pair; this room avoids copying most chunks
 
-constexpr base::Duration kFilesKeptMax = std::chrono::milliseconds(100);
+constexpr base::Duration kFilePinTimeMax = std::chrono::milliseconds(100);
 
 // A deferred response up to this size is sent as one message.
-constexpr size_t kWholeResponseBytesMax = 1u << 20;
+constexpr size_t kUnstreamedResponseBytesMax = 1u << 20;
 
-Status stopped_reading() { return Status(Code::kDeadlineExceeded, "etcdserver: the client stopped reading the answer"); }
+Status client_stalled_error() { return Status(Code::kDeadlineExceeded, "etcdserver: the client stopped reading the answer"); }
 
-// What a response belongs to.
-struct Answered {
+// The revision and the kind of request that a response belongs to.
+struct ResponseOrigin {
   int64_t revision;
   bool is_write;
 
@@ -54,12 +54,12 @@ template <class Reader>
 class RangeSource final : public rpc::ChunkSource {
  public:
   RangeSource(member::Node& node, member::ClientKey client, ReadPermit permit, std::shared_ptr<Reader> reader,
-              Answered answered)
-      : node_(node), client_(client), answered_(answered), permit_(std::move(permit)), reader_(std::move(reader)) {
+              ResponseOrigin origin)
+      : node_(node), client_(client), origin_(origin), permit_(std::move(permit)), reader_(std::move(reader)) {
     if constexpr (std::is_same_v<Reader, mvcc::RangeReader>) count_ = reader_->count();
-    wire::append_range_head(node.header(answered.revision), buffer_);
+    wire::append_range_head(node.header(origin.revision), buffer_);
     size_ = buffer_.size() + reader_->size();
-    stall_detector_ = member::StallDetector::watch(node_.environment().loop, [this] { give_up(); });
+    stall_detector_ = member::StallDetector::watch(node_.environment().loop, [this] { release_resources(); });
     stall_detector_->begin_wait();
   }
   ~RangeSource() override { stall_detector_->stop(); }
@@ -71,7 +71,7 @@ class RangeSource final : public rpc::ChunkSource {
 
   // Lives until `done` was called.
   void next(size_t max, Done done) override {
-    if (reader_ == nullptr) return done(answered_.failure(stopped_reading()));
+    if (reader_ == nullptr) return done(origin_.failure(client_stalled_error()));
     stall_detector_->end_wait();
     node_.turns().add(client_, [this, max, done = std::move(done)] { produce(max, done); });
   }
@@ -79,30 +79,31 @@ class RangeSource final : public rpc::ChunkSource {
  private:
   // One step of the reader. Steps that find nothing are repeated, one per loop turn.
   void produce(size_t max, const Done& done) {
-    if (more_ && buffer_.size() - taken_ < max) {
-      buffer_.erase(0, taken_);
-      taken_ = 0;
+    if (more_ && buffer_.size() - consumed_ < max) {
+      buffer_.erase(0, consumed_);
+      consumed_ = 0;
       // A stalled client is disconnected, and a slow one must not pin files indefinitely.
       const base::Instant now = node_.environment().loop.clock().now();
-      if (now - std::exchange(read_at_, now) > kFilesKeptMax) reader_->rest();
-      if (buffer_.capacity() <= kPairsRoomBytes) buffer_ = base::SpareBuffer::take().append(buffer_);
+      if (now - std::exchange(read_at_, now) > kFilePinTimeMax) reader_->rest();
+      if (buffer_.capacity() <= kPairHeadroomBytes) buffer_ = base::SpareBuffer::take().append(buffer_);
       buffer_.reserve(std::min<uint64_t>(max, size_));
-      const bool is_rest = size_ - given_ <= max;  // then nothing can exceed the bound
-      Result<bool> more = reader_->read(&buffer_, is_rest ? max : max - std::min(max, buffer_.size() + kPairsRoomBytes));
-      if (!more.ok()) return done(answered_.failure(more.status()));
+      const bool is_last_chunk = size_ - delivered_bytes_ <= max;  // then nothing can exceed the bound
+      Result<bool> more =
+          reader_->read(&buffer_, is_last_chunk ? max : max - std::min(max, buffer_.size() + kPairHeadroomBytes));
+      if (!more.ok()) return done(origin_.failure(more.status()));
       more_ = *more;
       if (buffer_.empty()) return node_.turns().add(client_, [this, max, done] { produce(max, done); });
     }
-    const bool is_all = taken_ == 0 && buffer_.size() <= max;
-    std::string chunk = is_all ? std::exchange(buffer_, {}) : buffer_.substr(taken_, max);
-    if (!is_all) taken_ += chunk.size();
-    given_ += chunk.size();
+    const bool takes_whole_buffer = consumed_ == 0 && buffer_.size() <= max;
+    std::string chunk = takes_whole_buffer ? std::exchange(buffer_, {}) : buffer_.substr(consumed_, max);
+    if (!takes_whole_buffer) consumed_ += chunk.size();
+    delivered_bytes_ += chunk.size();
     stall_detector_->begin_wait();  // for the next request for data
     done(std::move(chunk));
   }
 
   // The client has stopped reading: release its view and its slots.
-  void give_up() {
+  void release_resources() {
     reader_.reset();
     buffer_ = {};
     permit_ = {};
@@ -110,13 +111,13 @@ class RangeSource final : public rpc::ChunkSource {
 
   member::Node& node_;
   const member::ClientKey client_;
-  const Answered answered_;
+  const ResponseOrigin origin_;
   ReadPermit permit_;
   std::shared_ptr<Reader> reader_;  // null: abandoned
   std::shared_ptr<member::StallDetector> stall_detector_;
-  std::string buffer_;  // the bytes from taken_ on are read but not yet delivered
-  size_t taken_ = 0;
-  uint64_t given_ = 0;
+  std::string buffer_;  // the bytes from consumed_ on are read but not yet delivered
+  size_t consumed_ = 0;
+  uint64_t delivered_bytes_ = 0;
   base::Instant read_at_{};
   int64_t count_ = 0;
   uint64_t size_ = 0;
@@ -124,7 +125,7 @@ class RangeSource final : public rpc::ChunkSource {
 };
 
 // When a Range arrived, and when its execution began.
-struct Timing {
+struct RangeTiming {
   base::Instant request, range;
   // Records the metrics. The reader in `answer`, if any, has been measured.
   void record(member::Node& node, const rpc::UnaryCall& call, const Status& status, const mvcc::RangeAnswer* answer) const {
@@ -159,7 +160,7 @@ Result<mvcc::RangeAnswer> open_range(member::Node& node, member::Caller& caller,
 }
 
 // Returns false, without answering, if the response needs a reader.
-bool answer_at_once(member::Node& node, rpc::UnaryCall& call, const Timing& timing, Result<mvcc::RangeAnswer>& answer) {
+bool try_answer_inline(member::Node& node, rpc::UnaryCall& call, const RangeTiming& timing, Result<mvcc::RangeAnswer>& answer) {
   if (answer.ok() && answer->reader != nullptr) return false;
   timing.record(node, call, answer.status(), answer.ok() ? &*answer : nullptr);
   if (answer.ok()) {
@@ -173,7 +174,7 @@ bool answer_at_once(member::Node& node, rpc::UnaryCall& call, const Timing& timi
 // A Range that needs a reader: it waits for its slots, is measured and sorted over several loop turns, and is then streamed.
 class LongRange : public std::enable_shared_from_this<LongRange> {
  public:
-  LongRange(member::Node& node, member::Caller caller, rpc::UnaryCall call, Timing timing)
+  LongRange(member::Node& node, member::Caller caller, rpc::UnaryCall call, RangeTiming timing)
       : node_(node), caller_(std::move(caller)), client_(client_of(caller_)), call_(std::move(call)), timing_(timing) {}
 
   void start(mvcc::RangeAnswer answer) {
@@ -182,41 +183,41 @@ class LongRange : public std::enable_shared_from_this<LongRange> {
     if (permit_) return measure(std::move(answer));
     // A waiting read pins nothing. It starts over later, at the revision and with the permissions of that time.
     --node_.store().counters().ranges;
-    admit_read(node_, client_, sort, wanted(),
+    admit_read(node_, client_, sort, still_needed(),
                [self = shared_from_this()](ReadPermit permit) { self->reopen(std::move(permit)); });
   }
 
  private:
-  std::function<bool()> wanted() {
+  std::function<bool()> still_needed() {
     return [self = shared_from_this()] { return !self->node_.stopping() && !self->call_.cancelled(); };
   }
   void reopen(ReadPermit permit) {
     permit_ = std::move(permit);
-    if (!permit_) return finish(read_aborted(node_));
+    if (!permit_) return finish(read_aborted_error(node_));
     Result<mvcc::RangeAnswer> answer = open_range(node_, caller_, call_.request());
-    if (!answer_at_once(node_, call_, timing_, answer)) measure(std::move(*answer));
+    if (!try_answer_inline(node_, call_, timing_, answer)) measure(std::move(*answer));
   }
   void measure(mvcc::RangeAnswer answer) {
     answer_ = std::move(answer);
     if (answer_.reader->measured()) return finish(Status());  // The index's counts usually suffice.
     const std::shared_ptr<LongRange> self = shared_from_this();
-    node_.turns().add_long([self] { self->status_ = self->answer_.reader->measure_all(); }, wanted(),
+    node_.turns().add_long([self] { self->status_ = self->answer_.reader->measure_all(); }, still_needed(),
                            [self] { self->finish(self->status_); }, client_);
   }
   void finish(Status status) {
-    if (status.code() == Code::kCancelled) status = read_aborted(node_);
+    if (status.code() == Code::kCancelled) status = read_aborted_error(node_);
     timing_.record(node_, call_, status, &answer_);
     if (!status.ok()) return call_.finish(std::move(status));
     permit_.sort.reset();
     call_.finish(std::make_unique<RangeSource<mvcc::RangeReader>>(node_, client_, std::move(permit_), std::move(answer_.reader),
-                                                                  Answered{answer_.reply.revision, /*is_write=*/false}));
+                                                                  ResponseOrigin{answer_.reply.revision, /*is_write=*/false}));
   }
 
   member::Node& node_;
   member::Caller caller_;
   const member::ClientKey client_;
   rpc::UnaryCall call_;
-  const Timing timing_;
+  const RangeTiming timing_;
   ReadPermit permit_;
   mvcc::RangeAnswer answer_;
   Status status_;
@@ -225,24 +226,25 @@ class LongRange : public std::enable_shared_from_this<LongRange> {
 // The same for the deferred reads of a Txn or DeleteRange, whose revision is fixed already.
 class DeferredAnswer : public std::enable_shared_from_this<DeferredAnswer> {
  public:
-  DeferredAnswer(member::Node& node, member::ClientKey client, rpc::UnaryCall call, Answered answered,
+  DeferredAnswer(member::Node& node, member::ClientKey client, rpc::UnaryCall call, ResponseOrigin origin,
                  std::shared_ptr<mvcc::DeferredReply> reply, OnMeasured measured)
       : node_(node),
         client_(client),
         call_(std::move(call)),
-        answered_(answered),
+        origin_(origin),
         reply_(std::move(reply)),
         measured_(std::move(measured)) {}
 
   void start() {
     const std::shared_ptr<DeferredAnswer> self = shared_from_this();
-    const std::function<bool()> wanted = [self] {
-      return !self->node_.stopping() && (!self->call_.cancelled() || (self->answered_.is_write && self->is_audited()));
+    const std::function<bool()> still_needed = [self] {
+      return !self->node_.stopping() && (!self->call_.cancelled() || (self->origin_.is_write && self->is_audited()));
     };
-    admit_read(node_, client_, reply_->sort_size(), wanted, [self, wanted](ReadPermit permit) {
+    admit_read(node_, client_, reply_->sort_size(), still_needed, [self, still_needed](ReadPermit permit) {
       self->permit_ = std::move(permit);
       if (!self->permit_) return self->finish();
-      self->node_.turns().add_long([self] { self->status_ = self->work(); }, wanted, [self] { self->finish(); }, self->client_);
+      self->node_.turns().add_long([self] { self->status_ = self->build_response(); }, still_needed, [self] { self->finish(); },
+                                   self->client_);
     });
   }
 
@@ -251,39 +253,39 @@ class DeferredAnswer : public std::enable_shared_from_this<DeferredAnswer> {
   bool is_audited() const { return !node_.config().audit.outputs.empty(); }
 
   // On a fiber.
-  Status work() {
+  Status build_response() {
     if (Status status = reply_->measure_all(); !status.ok()) return status;
-    if (reply_->size() > kWholeResponseBytesMax && !is_audited()) return {};
-    wire::append_range_head(node_.header(answered_.revision), whole_);
-    head_bytes_ = whole_.size();
-    whole_.reserve(head_bytes_ + reply_->size());
+    if (reply_->size() > kUnstreamedResponseBytesMax && !is_audited()) return {};
+    wire::append_range_head(node_.header(origin_.revision), response_);
+    head_bytes_ = response_.size();
+    response_.reserve(head_bytes_ + reply_->size());
     while (!base::Fiber::cancelled()) {
-      const size_t before = whole_.size();
-      const Result<bool> more = reply_->read(&whole_, kWholeResponseBytesMax);
+      const size_t before = response_.size();
+      const Result<bool> more = reply_->read(&response_, kUnstreamedResponseBytesMax);
       if (!more.ok() || !*more) return more.status();
-      base::Fiber::worked(mvcc::kStepUnits / 2 + (whole_.size() - before) / mvcc::kBytesPerUnit);
+      base::Fiber::worked(mvcc::kStepUnits / 2 + (response_.size() - before) / mvcc::kBytesPerUnit);
     }
-    return read_aborted(node_);
+    return read_aborted_error(node_);
   }
   void finish() {
-    if (!permit_ || status_.code() == Code::kCancelled) status_ = read_aborted(node_);
-    if (measured_) measured_(status_, std::string_view(whole_).substr(head_bytes_));
-    if (!status_.ok()) return call_.finish(answered_.failure(status_));
-    if (!whole_.empty()) return call_.finish(std::move(whole_));
+    if (!permit_ || status_.code() == Code::kCancelled) status_ = read_aborted_error(node_);
+    if (measured_) measured_(status_, std::string_view(response_).substr(head_bytes_));
+    if (!status_.ok()) return call_.finish(origin_.failure(status_));
+    if (!response_.empty()) return call_.finish(std::move(response_));
     permit_.sort.reset();
     call_.finish(
-        std::make_unique<RangeSource<mvcc::DeferredReply>>(node_, client_, std::move(permit_), std::move(reply_), answered_));
+        std::make_unique<RangeSource<mvcc::DeferredReply>>(node_, client_, std::move(permit_), std::move(reply_), origin_));
   }
 
   member::Node& node_;
   const member::ClientKey client_;
   rpc::UnaryCall call_;
-  const Answered answered_;
+  const ResponseOrigin origin_;
   std::shared_ptr<mvcc::DeferredReply> reply_;
   const OnMeasured measured_;
   ReadPermit permit_;
   Status status_;
-  std::string whole_;  // the response, unless it is streamed
+  std::string response_;  // the response, unless it is streamed
   size_t head_bytes_ = 0;
 };
 
@@ -293,7 +295,7 @@ class StreamStallGuard {
   StreamStallGuard(base::Loop& loop, bool keeps_slots, const std::shared_ptr<rpc::ServerStream>& stream) {
     if (!keeps_slots) return;
     detector_ = member::StallDetector::watch(loop, [weak = std::weak_ptr(stream)] {
-      if (const std::shared_ptr<rpc::ServerStream> stalled = weak.lock()) stalled->end(stopped_reading());
+      if (const std::shared_ptr<rpc::ServerStream> stalled = weak.lock()) stalled->end(client_stalled_error());
     });
   }
   ~StreamStallGuard() {
@@ -313,11 +315,11 @@ class StreamStallGuard {
 // Builds the next chunk over several loop turns. The data that it reads stays pinned meanwhile.
 struct StreamChunk {
   StreamChunk(member::Node& n, mvcc::RangeStream& r) : node(n), range(r) {}
-  void make() {
+  void build() {
     const int64_t current = node.store().current_revision();
     const mvcc::Store::Hold hold(node.store(), std::min(current, range.revision() > 0 ? range.revision() : current));
     more = range.next(node.header(), &bytes);
-    if (base::Fiber::cancelled()) more = read_aborted(node);
+    if (base::Fiber::cancelled()) more = read_aborted_error(node);
   }
   member::Node& node;
   mvcc::RangeStream& range;
@@ -337,23 +339,23 @@ std::string with_header(const wire::ResponseHeader& header, std::string_view fie
 
 void answer_range(member::Node& node, member::Caller caller, rpc::UnaryCall call, std::optional<base::Instant> began) {
   const base::Instant now = node.environment().loop.clock().now();
-  const Timing timing{began.value_or(now), now};
+  const RangeTiming timing{began.value_or(now), now};
   Result<mvcc::RangeAnswer> answer = open_range(node, caller, call.request());
-  if (answer_at_once(node, call, timing, answer)) return;
+  if (try_answer_inline(node, call, timing, answer)) return;
   std::make_shared<LongRange>(node, std::move(caller), std::move(call), timing)->start(std::move(*answer));
 }
 
 void answer_deferred_write(member::Node& node, member::ClientKey client, rpc::UnaryCall call, int64_t revision,
                            std::shared_ptr<mvcc::DeferredReply> reply) {
   node.admission().defer_response(call.context());
-  const Answered answered{revision, /*is_write=*/true};
-  std::make_shared<DeferredAnswer>(node, client, std::move(call), answered, std::move(reply), nullptr)->start();
+  const ResponseOrigin origin{revision, /*is_write=*/true};
+  std::make_shared<DeferredAnswer>(node, client, std::move(call), origin, std::move(reply), nullptr)->start();
 }
 
 void answer_deferred_read(member::Node& node, member::ClientKey client, rpc::UnaryCall call, int64_t revision,
                           std::shared_ptr<mvcc::DeferredReply> reply, OnMeasured measured) {
-  const Answered answered{revision, /*is_write=*/false};
-  std::make_shared<DeferredAnswer>(node, client, std::move(call), answered, std::move(reply), std::move(measured))->start();
+  const ResponseOrigin origin{revision, /*is_write=*/false};
+  std::make_shared<DeferredAnswer>(node, client, std::move(call), origin, std::move(reply), std::move(measured))->start();
 }
 
 asio::awaitable<Status> serve_range_stream(member::Node& node, member::Caller caller,
@@ -373,12 +375,12 @@ asio::awaitable<Status> serve_range_stream(member::Node& node, member::Caller ca
   }
   const size_t chunk_bytes = node.config().max_request_bytes;
   mvcc::RangeStream range(node.store(), request, chunk_bytes);
-  const std::function<Status()> check = [&access = node.access(), held = member::Caller(caller), key = std::string(request.key),
-                                         end = std::string(request.range_end)]() mutable {
-    return access.check_keys(held, auth::Right::kRead, {key, end});
+  const std::function<Status()> check = [&access = node.access(), owned_caller = member::Caller(caller),
+                                         key = std::string(request.key), end = std::string(request.range_end)]() mutable {
+    return access.check_keys(owned_caller, auth::Right::kRead, {key, end});
   };
-  const member::Access::Attention guard = end_when_refused(node.access(), stream, check);
-  const std::function<bool()> wanted = [&node, &stream] { return !node.stopping() && !stream->closed(); };
+  const member::Access::Attention guard = end_when_denied(node.access(), stream, check);
+  const std::function<bool()> still_needed = [&node, &stream] { return !node.stopping() && !stream->closed(); };
   if (Status allowed = check(); !allowed.ok()) co_return allowed;
   const member::ClientKey client = client_of(caller);
   const mvcc::SortSize sort = mvcc::sort_size(node.store(), request, /*is_present=*/request.revision <= 0);
@@ -387,13 +389,13 @@ asio::awaitable<Status> serve_range_stream(member::Node& node, member::Caller ca
   StreamStallGuard stall_guard(node.environment().loop, keeps_slots, stream);
   ReadPermit permit;
   for (bool more = true; more;) {
-    if (!permit) permit = co_await await_read_permit(node, client, sort, wanted);
-    if (!permit) co_return read_aborted(node);
+    if (!permit) permit = co_await await_read_permit(node, client, sort, still_needed);
+    if (!permit) co_return read_aborted_error(node);
     if (node.stopping()) co_return member::errors::stopped();
     StreamChunk chunk(node, range);
     const base::Instant before = node.environment().loop.clock().now();
-    const std::function<void()> make = [&chunk] { chunk.make(); };
-    co_await member::await_turns(node.turns(), make, wanted, client);
+    const std::function<void()> build = [&chunk] { chunk.build(); };
+    co_await member::await_turns(node.turns(), build, still_needed, client);
     permit.sort.reset();  // The first chunk sorts all pairs.
     if (!keeps_slots) permit.response.reset();
     node.metrics().record_range(chunk.more.ok(), node.environment().loop.clock().now() - before);

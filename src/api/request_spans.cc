@@ -8,7 +8,7 @@ namespace {
 using base::Instant;
 using rpc::TraceSpan;
 using wire::Op;
-using Steps = google::protobuf::RepeatedPtrField<etcdserverpb::RequestOp>;
+using RequestOps = google::protobuf::RepeatedPtrField<etcdserverpb::RequestOp>;
 
 template <class Request>
 Request parse(std::string_view body) {
@@ -17,17 +17,17 @@ Request parse(std::string_view body) {
   return request;
 }
 
-const std::string& key_of(const etcdserverpb::RequestOp& step) {
-  if (step.has_request_put()) return step.request_put().key();
-  if (step.has_request_delete_range()) return step.request_delete_range().key();
-  return step.request_range().key();  // "" for other operations
+const std::string& key_of(const etcdserverpb::RequestOp& op) {
+  if (op.has_request_put()) return op.request_put().key();
+  if (op.has_request_delete_range()) return op.request_delete_range().key();
+  return op.request_range().key();  // "" for other operations
 }
 
-const char* type_of(const Steps& steps) {
-  if (steps.empty()) return "";
-  if (steps[0].has_request_put()) return "put";
-  if (steps[0].has_request_range()) return "range";
-  return steps[0].has_request_delete_range() ? "delete_range" : "txn";
+const char* type_of(const RequestOps& ops) {
+  if (ops.empty()) return "";
+  if (ops[0].has_request_put()) return "put";
+  if (ops[0].has_request_range()) return "range";
+  return ops[0].has_request_delete_range() ? "delete_range" : "txn";
 }
 
 template <class Items, class Key>
@@ -39,20 +39,20 @@ std::string_view first_key(const Items& items, const Key& key) {
 }
 
 void describe_txn(TraceSpan& span, const etcdserverpb::TxnRequest& request, bool read_only) {
-  const Steps& steps = request.success();
+  const RequestOps& ops = request.success();
   int64_t lease = -1;
-  for (const etcdserverpb::RequestOp& step : steps) {
-    if (!step.has_request_put()) continue;
-    lease = step.request_put().lease();
+  for (const etcdserverpb::RequestOp& op : ops) {
+    if (!op.has_request_put()) continue;
+    lease = op.request_put().lease();
     break;
   }
   const auto compared = [](const etcdserverpb::Compare& compare) -> const std::string& { return compare.key(); };
   span.text("compare_first_key", first_key(request.compare(), compared));
-  span.text("success_first_key", first_key(steps, key_of));
-  span.text("success_first_type", type_of(steps));
+  span.text("success_first_key", first_key(ops, key_of));
+  span.text("success_first_type", type_of(ops));
   span.number("success_first_lease", lease);
   span.number("compare_len", request.compare_size());
-  span.number("success_len", steps.size());
+  span.number("success_len", ops.size());
   span.number("failure_len", request.failure_size());
   span.truth("read_only", read_only);
 }
@@ -91,20 +91,20 @@ std::optional<TraceSpan> begin_write(const TraceSpan& call, Op op, std::string_v
 
 class TracedWaiter final : public member::Waiter {
  public:
-  // `call` is used only without `own`, when the inner waiter owns the call. `proposing` is true until the proposal is
+  // `call` is used only without `own_span`, when the inner waiter owns the call. `proposing` is true until the proposal is
   // submitted.
-  TracedWaiter(const base::Clock& clock, TraceSpan& call, std::optional<TraceSpan> own, bool ends_with_call,
+  TracedWaiter(const base::Clock& clock, TraceSpan& call, std::optional<TraceSpan> own_span, bool ends_with_call,
                std::shared_ptr<const bool> proposing, std::unique_ptr<Waiter> waiter)
       : clock_(clock),
         call_(call),
-        own_(std::move(own)),
+        own_span_(std::move(own_span)),
         ends_with_call_(ends_with_call),
         proposing_(std::move(proposing)),
         waiter_(std::move(waiter)),
         sent_(clock.now()) {}
 
   void done(member::Outcome outcome) override {
-    TraceSpan& span = own_ ? *own_ : call_;
+    TraceSpan& span = own_span_ ? *own_span_ : call_;
     const Instant now = clock_.now();
     if (!*proposing_) span.event("Send raft proposal", sent_);
     if (*proposing_ || outcome.status.code() == base::Code::kUnavailable) {  // No entry was applied.
@@ -112,8 +112,8 @@ class TracedWaiter final : public member::Waiter {
     } else {
       span.event("Receive raft result", now);
     }
-    if (ends_with_call_) call_.hold(std::move(*own_));
-    own_.reset();
+    if (ends_with_call_) call_.hold(std::move(*own_span_));
+    own_span_.reset();
     waiter_->done(std::move(outcome));
   }
   bool abandoned() const override { return waiter_->abandoned(); }
@@ -122,7 +122,7 @@ class TracedWaiter final : public member::Waiter {
  private:
   const base::Clock& clock_;
   TraceSpan& call_;
-  std::optional<TraceSpan> own_;
+  std::optional<TraceSpan> own_span_;
   const bool ends_with_call_;
   const std::shared_ptr<const bool> proposing_;
   const std::unique_ptr<Waiter> waiter_;
@@ -135,10 +135,10 @@ void propose_traced(member::Node& node, const member::Caller& caller, Op op, std
                     std::unique_ptr<member::Waiter> waiter) {
   TraceSpan& call = *rpc::span_of(*caller.context);
   const auto proposing = std::make_shared<bool>(true);
-  const bool goes_on = op == Op::kCompaction;  // A physical compaction continues after its entry is applied.
+  const bool ends_with_call = op == Op::kCompaction;  // A physical compaction continues after its entry is applied.
   node.propose(caller.who, op, body,
-               std::make_unique<TracedWaiter>(node.environment().loop.clock(), call, begin_write(call, op, body), goes_on,
-                                              proposing, std::move(waiter)));
+               std::make_unique<TracedWaiter>(node.environment().loop.clock(), call, begin_write(call, op, body),
+                                              ends_with_call, proposing, std::move(waiter)));
   *proposing = false;
 }
 
@@ -166,12 +166,14 @@ std::optional<TraceSpan> trace_renewal(const rpc::CallContext& context, int64_t 
   return span;
 }
 
-void WatchSpans::look(std::string_view request, std::string_view response) {
-  const auto asked = parse<etcdserverpb::WatchRequest>(request);
-  const auto answer = parse<etcdserverpb::WatchResponse>(response);
-  if (asked.has_cancel_request()) open_.erase(asked.cancel_request().watch_id());
-  if (!asked.has_create_request() || !answer.created() || answer.canceled() || open_.size() >= kOpenMax) return;
-  const etcdserverpb::WatchCreateRequest& create = asked.create_request();
+void WatchSpans::update(std::string_view request, std::string_view response) {
+  const auto parsed_request = parse<etcdserverpb::WatchRequest>(request);
+  const auto parsed_response = parse<etcdserverpb::WatchResponse>(response);
+  if (parsed_request.has_cancel_request()) open_.erase(parsed_request.cancel_request().watch_id());
+  if (!parsed_request.has_create_request() || !parsed_response.created() || parsed_response.canceled() ||
+      open_.size() >= kOpenMax)
+    return;
+  const etcdserverpb::WatchCreateRequest& create = parsed_request.create_request();
   TraceSpan span = call_->begin("watch");
   span.text("key", create.key());
   span.text("range_end", create.range_end());
@@ -179,7 +181,7 @@ void WatchSpans::look(std::string_view request, std::string_view response) {
   span.truth("progress_notify", create.progress_notify());
   span.truth("prev_kv", create.prev_kv());
   span.truth("fragment", create.fragment());
-  open_.emplace(answer.watch_id(), std::move(span));
+  open_.emplace(parsed_response.watch_id(), std::move(span));
 }
 
 }  // namespace api

@@ -37,11 +37,11 @@ class WatchSpans {
   explicit WatchSpans(const rpc::CallContext& context) : call_(rpc::span_of(context)) {}
   // Records a request and its response.
   void answered(std::string_view request, std::string_view response) {
-    if (call_ != nullptr) look(request, response);
+    if (call_ != nullptr) update(request, response);
   }
 
  private:
-  void look(std::string_view request, std::string_view response);
+  void update(std::string_view request, std::string_view response);
 
   const rpc::TraceSpan* const call_;
   std::map<int64_t, rpc::TraceSpan> open_;  // by watch id

@@ -17,27 +17,27 @@ class Signal {
  public:
   explicit Signal(const asio::any_io_executor& executor) : timer_(executor) {}
 
-  void raise() {
-    raised_ = true;
+  void notify() {
+    notified_ = true;
     timer_.cancel();
   }
-  // Returns after the next raise(), at once if one came since the last wait, or after `patience`.
-  asio::awaitable<void> wait(std::optional<base::Duration> patience = std::nullopt) {
-    if (!raised_) {
-      if (patience) {
-        timer_.expires_after(*patience);
+  // Returns after the next notify(), at once if one came since the last wait, or after `timeout`.
+  asio::awaitable<void> wait(std::optional<base::Duration> timeout = std::nullopt) {
+    if (!notified_) {
+      if (timeout) {
+        timer_.expires_after(*timeout);
       } else {
         timer_.expires_at(asio::steady_timer::time_point::max());
       }
       asio::error_code ignored;
       co_await timer_.async_wait(asio::redirect_error(asio::use_awaitable, ignored));
     }
-    raised_ = false;
+    notified_ = false;
   }
 
  private:
   asio::steady_timer timer_;
-  bool raised_ = false;
+  bool notified_ = false;
 };
 
 // A proposal on behalf of a caller. It is proposed on construction and awaited when its outcome is needed.
@@ -64,7 +64,7 @@ class Proposal {
     explicit Waiter(std::shared_ptr<State> s) : state(std::move(s)) {}
     void done(member::Outcome outcome) override {
       state->outcome = std::move(outcome);
-      state->signal.raise();
+      state->signal.notify();
     }
     const std::shared_ptr<State> state;
   };

@@ -1,4 +1,4 @@
-#include "api/key_line.h"
+#include "api/wait_queue.h"
 
 #include "base/bytes.h"
 #include "member/errors.h"
@@ -15,13 +15,13 @@ using base::LeaseId;
 using base::Status;
 using wire::Op;
 
-constexpr base::Duration kRenewInterval = std::chrono::seconds(KeyLine::kOwnLeaseSeconds) / 3;
+constexpr base::Duration kRenewInterval = std::chrono::seconds(WaitQueueEntry::kImplicitLeaseSeconds) / 3;
 // The pause between attempts to remove a key from the queue, and their number. Without a leader each attempt takes seconds.
-constexpr base::Duration kLeavePause = std::chrono::milliseconds(500);
+constexpr base::Duration kLeaveRetryDelay = std::chrono::milliseconds(500);
 constexpr int kLeaveAttemptsMax = 10;
 
 // As Go prints it with %x.
-std::string lease_hex(int64_t lease) {
+std::string lease_id_hex(int64_t lease) {
   return lease < 0 ? "-" + base::hex(-static_cast<uint64_t>(lease)) : base::hex(static_cast<uint64_t>(lease));
 }
 
@@ -34,7 +34,7 @@ bool is_in_doubt(const Status& status) {
 class RetriedProposal final : public member::Waiter {
  public:
   RetriedProposal(member::Node& node, auth::Identity who, Op op, std::string body, int attempts)
-      : node_(node), who_(std::move(who)), op_(op), body_(std::move(body)), attempts_(attempts) {}
+      : node_(node), who_(std::move(who)), op_(op), body_(std::move(body)), attempts_left_(attempts) {}
 
   static void propose(member::Node& node, auth::Identity who, Op op, std::string body, int attempts) {
     auto waiter = std::make_unique<RetriedProposal>(node, who, op, body, attempts);
@@ -42,11 +42,12 @@ class RetriedProposal final : public member::Waiter {
   }
 
   void done(member::Outcome outcome) override {
-    const bool in_vain = is_in_doubt(outcome.status) || outcome.status.code() == Code::kResourceExhausted;
-    if (!in_vain || attempts_ <= 1 || node_.stopping()) return;
-    node_.environment().loop.after(kLeavePause, [&node = node_, who = who_, op = op_, body = body_, left = attempts_ - 1] {
-      if (!node.stopping()) propose(node, who, op, body, left);
-    });
+    const bool is_retryable = is_in_doubt(outcome.status) || outcome.status.code() == Code::kResourceExhausted;
+    if (!is_retryable || attempts_left_ <= 1 || node_.stopping()) return;
+    node_.environment().loop.after(kLeaveRetryDelay,
+                                   [&node = node_, who = who_, op = op_, body = body_, left = attempts_left_ - 1] {
+                                     if (!node.stopping()) propose(node, who, op, body, left);
+                                   });
   }
 
  private:
@@ -54,7 +55,7 @@ class RetriedProposal final : public member::Waiter {
   const auth::Identity who_;
   const Op op_;
   const std::string body_;
-  const int attempts_;
+  const int attempts_left_;
 };
 
 }  // namespace
@@ -68,47 +69,49 @@ void compare_created(const std::string& key, etcdserverpb::Compare::CompareResul
   compare.set_create_revision(created);
 }
 
-asio::awaitable<Status> why_closed(rpc::ServerStream& stream) {
+asio::awaitable<Status> close_status(rpc::ServerStream& stream) {
   const base::Result<std::optional<std::string>> end = co_await stream.read();
   if (!end.ok()) co_return end.status();
   co_return Status(Code::kCancelled, "context canceled");
 }
 
-std::string line_prefix(std::string_view name) { return std::string(name) + '/'; }
-std::string line_end(std::string_view name) { return std::string(name) + static_cast<char>('/' + 1); }
+std::string queue_prefix(std::string_view name) { return std::string(name) + '/'; }
+std::string queue_range_end(std::string_view name) { return std::string(name) + static_cast<char>('/' + 1); }
 
-KeyLine::KeyLine(member::Node& node, const member::Caller& caller, std::shared_ptr<rpc::ServerStream> stream,
-                 std::string_view name, const char* kind, asio::any_io_executor executor)
+WaitQueueEntry::WaitQueueEntry(member::Node& node, const member::Caller& caller, std::shared_ptr<rpc::ServerStream> stream,
+                               std::string_view name, const char* kind, asio::any_io_executor executor)
     : node_(node),
       caller_(caller),
       stream_(std::move(stream)),
-      prefix_(line_prefix(name)),
-      end_(line_end(name)),
+      prefix_(queue_prefix(name)),
+      end_(queue_range_end(name)),
       kind_(kind),
       executor_(std::move(executor)),
       signal_(std::make_shared<Signal>(executor_)),
       on_change_(node.access().on_change([signal = signal_] {
-        signal->raise();
+        signal->notify();
         return size_t{1};
       })) {
-  stream_->on_closed([signal = signal_] { signal->raise(); });
+  stream_->on_closed([signal = signal_] { signal->notify(); });
 }
 
-Status KeyLine::check_rights() { return node_.access().check_keys(caller_, auth::Right::kRead, {prefix_, end_}); }
+Status WaitQueueEntry::check_read_permission() {
+  return node_.access().check_keys(caller_, auth::Right::kRead, {prefix_, end_});
+}
 
-bool KeyLine::holds_key() const {
+bool WaitQueueEntry::holds_key() const {
   const mvcc::KeyRecord* record = node_.store().index().find(key_);
   return record != nullptr && record->live() && record->created == created_;
 }
 
-Status KeyLine::expired() const { return Status(Code::kUnknown, std::string(kind_) + ": session is expired"); }
+Status WaitQueueEntry::session_expired() const { return Status(Code::kUnknown, std::string(kind_) + ": session is expired"); }
 
 // --- entering ---
 
-asio::awaitable<Status> KeyLine::enter(int64_t lease, std::string value) {
+asio::awaitable<Status> WaitQueueEntry::enter(int64_t lease, std::string value) {
   const int64_t id = lease != 0 ? lease : node_.new_lease_id().value();
-  key_ = prefix_ + lease_hex(id);
-  Status allowed = check_rights();
+  key_ = prefix_ + lease_id_hex(id);
+  Status allowed = check_read_permission();
   if (allowed.ok()) allowed = node_.access().check_keys(caller_, auth::Right::kWrite, {key_, {}});
   if (!allowed.ok()) co_return allowed;
   lease_ = id;
@@ -118,9 +121,9 @@ asio::awaitable<Status> KeyLine::enter(int64_t lease, std::string value) {
   if (lease == 0) {
     etcdserverpb::LeaseGrantRequest request;
     request.set_id(lease_);
-    request.set_ttl(kOwnLeaseSeconds);
+    request.set_ttl(kImplicitLeaseSeconds);
     grant.emplace(node_, caller_, Op::kLeaseGrant, request.SerializeAsString(), executor_);
-    made_lease_ = true;
+    granted_lease_ = true;
   }
   etcdserverpb::TxnRequest request;
   compare_created(key_, etcdserverpb::Compare::EQUAL, 0, request);
@@ -130,7 +133,7 @@ asio::awaitable<Status> KeyLine::enter(int64_t lease, std::string value) {
   put.set_lease(lease_);
   request.add_failure()->mutable_request_range()->set_key(key_);
   const std::string body = request.SerializeAsString();
-  const int64_t before = node_.store().current_revision();
+  const int64_t revision_before = node_.store().current_revision();
   Proposal entry(node_, caller_, Op::kTxn, body, executor_);
   if (grant) {
     const member::Outcome granted = co_await grant->outcome();
@@ -139,11 +142,11 @@ asio::awaitable<Status> KeyLine::enter(int64_t lease, std::string value) {
   member::Outcome entered = co_await entry.outcome();
   if (grant && entered.status.code() == Code::kNotFound) {
     // The two proposals reached a new leader in the wrong order.
-    Proposal again(node_, caller_, Op::kTxn, body, executor_);
-    entered = co_await again.outcome();
+    Proposal retry(node_, caller_, Op::kTxn, body, executor_);
+    entered = co_await retry.outcome();
   }
   if (!entered.status.ok()) {
-    if (is_in_doubt(entered.status)) in_doubt_since_ = before;
+    if (is_in_doubt(entered.status)) in_doubt_since_ = revision_before;
     co_return entered.status;
   }
 
@@ -153,8 +156,8 @@ asio::awaitable<Status> KeyLine::enter(int64_t lease, std::string value) {
   }
   revision_ = entered.revision;
   created_ = entered.revision;
-  made_key_ = response.succeeded();
-  if (made_key_) {
+  created_key_ = response.succeeded();
+  if (created_key_) {
     value_ = std::move(value);
   } else {
     const mvccpb::KeyValue& pair = response.responses(0).response_range().kvs(0);
@@ -166,49 +169,49 @@ asio::awaitable<Status> KeyLine::enter(int64_t lease, std::string value) {
 
 // --- waiting ---
 
-asio::awaitable<Status> KeyLine::reach_front() {
-  member::KeyWatch watch(node_.watchers(), [signal = signal_] { signal->raise(); });
+asio::awaitable<Status> WaitQueueEntry::wait_until_first() {
+  member::KeyWatch watch(node_.watchers(), [signal = signal_] { signal->notify(); });
   mvcc::WatchRequest deletion;
   deletion.no_put = true;
-  mvcc::PlaceInLine place(prefix_, created_);
+  mvcc::PlaceInLine position(prefix_, created_);
   for (;;) {
-    if (stream_->closed()) co_return co_await why_closed(*stream_);
-    if (Status allowed = check_rights(); !allowed.ok()) co_return allowed;
-    if (!holds_key()) co_return expired();
-    const mvcc::KeyRecord* blocker = place.step(node_.store().index());
-    if (place.at_front()) break;
+    if (stream_->closed()) co_return co_await close_status(*stream_);
+    if (Status allowed = check_read_permission(); !allowed.ok()) co_return allowed;
+    if (!holds_key()) co_return session_expired();
+    const mvcc::KeyRecord* blocker = position.step(node_.store().index());
+    if (position.at_front()) break;
     if (blocker == nullptr) {
       co_await asio::post(executor_, asio::use_awaitable);
       continue;
     }
     if (!waited_) {  // A caller whose key is deleted learns it at once, not when it reaches the front.
       deletion.range = {key_, {}};
-      if (const base::Result<int64_t> own = watch.add(deletion); !own.ok()) co_return own.status();
+      if (const base::Result<int64_t> own_watch = watch.add(deletion); !own_watch.ok()) co_return own_watch.status();
       waited_ = true;
     }
     deletion.range = {blocker->key(), {}};
     const base::Result<int64_t> id = watch.add(deletion);
     if (!id.ok()) co_return id.status();
-    std::optional<base::Duration> patience;
-    if (made_lease_) patience = kRenewInterval;
-    co_await signal_->wait(patience);
+    std::optional<base::Duration> timeout;
+    if (granted_lease_) timeout = kRenewInterval;
+    co_await signal_->wait(timeout);
     while (watch.take()) continue;
     watch.remove(*id);
-    if (made_lease_) node_.leases().renew(LeaseId(lease_), [](const base::Result<int64_t>&) {});
+    if (granted_lease_) node_.leases().renew(LeaseId(lease_), [](const base::Result<int64_t>&) {});
   }
-  if (made_key_ && !waited_) co_return Status();
+  if (created_key_ && !waited_) co_return Status();
   // This member may lag: the key may already be deleted on the others.
   Status read = co_await read_barrier(node_);
   if (!read.ok()) co_return read;
-  if (stream_->closed()) co_return co_await why_closed(*stream_);
-  if (!holds_key()) co_return expired();
+  if (stream_->closed()) co_return co_await close_status(*stream_);
+  if (!holds_key()) co_return session_expired();
   revision_ = node_.store().current_revision();
   co_return Status();
 }
 
 // A key that was already at the front when this call found it is held by an earlier call, and stays.
-void KeyLine::leave() {
-  if (made_lease_) {
+void WaitQueueEntry::leave() {
+  if (granted_lease_) {
     etcdserverpb::LeaseRevokeRequest request;
     request.set_id(lease_);
     // The caller never received it, so it is revoked regardless of the caller's current permissions.
@@ -218,7 +221,7 @@ void KeyLine::leave() {
   etcdserverpb::TxnRequest request;
   if (in_doubt_since_) {
     compare_created(key_, etcdserverpb::Compare::GREATER, *in_doubt_since_, request);
-  } else if (made_key_ || waited_) {
+  } else if (created_key_ || waited_) {
     compare_created(key_, etcdserverpb::Compare::EQUAL, created_, request);
   } else {
     return;

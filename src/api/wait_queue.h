@@ -22,28 +22,28 @@
 namespace api {
 
 // The keys of a queue are in the range from "NAME/" to "NAME0".
-std::string line_prefix(std::string_view name);
-std::string line_end(std::string_view name);
+std::string queue_prefix(std::string_view name);
+std::string queue_range_end(std::string_view name);
 
 // Makes `txn` conditional on how the create revision of `key` compares with `created`.
 void compare_created(const std::string& key, etcdserverpb::Compare::CompareResult result, int64_t created,
                      etcdserverpb::TxnRequest& txn);
 // Why a call has ended. REQUIRES: its stream is closed.
-asio::awaitable<base::Status> why_closed(rpc::ServerStream& stream);
+asio::awaitable<base::Status> close_status(rpc::ServerStream& stream);
 
-class KeyLine {
+class WaitQueueEntry {
  public:
   // The TTL in seconds of the lease granted for a caller without one. The lease is renewed while the caller waits.
-  static constexpr int64_t kOwnLeaseSeconds = 60;
+  static constexpr int64_t kImplicitLeaseSeconds = 60;
 
   // `kind`: "mutex" or "election", for the text of an error.
-  KeyLine(member::Node& node, const member::Caller& caller, std::shared_ptr<rpc::ServerStream> stream, std::string_view name,
-          const char* kind, asio::any_io_executor executor);
+  WaitQueueEntry(member::Node& node, const member::Caller& caller, std::shared_ptr<rpc::ServerStream> stream,
+                 std::string_view name, const char* kind, asio::any_io_executor executor);
 
   // Resumes the lease's position in the queue, or appends a new key. With `lease` 0, a lease is granted.
   asio::awaitable<base::Status> enter(int64_t lease, std::string value);
   // Returns at the front of the queue, or when the call ends. Error `... session is expired`: the key was deleted.
-  asio::awaitable<base::Status> reach_front();
+  asio::awaitable<base::Status> wait_until_first();
   // Deletes the key if it is still this caller's. No wait is needed: the next request to this member sees the deletion.
   void leave();
 
@@ -55,9 +55,9 @@ class KeyLine {
   int64_t revision() const { return revision_; }
 
  private:
-  base::Status check_rights();
+  base::Status check_read_permission();
   bool holds_key() const;
-  base::Status expired() const;
+  base::Status session_expired() const;
 
   member::Node& node_;
   member::Caller caller_;
@@ -69,8 +69,8 @@ class KeyLine {
   const member::Access::Attention on_change_;
   std::string key_, value_;
   int64_t lease_ = 0, created_ = 0, revision_ = 0;
-  bool made_lease_ = false;
-  bool made_key_ = false;
+  bool granted_lease_ = false;
+  bool created_key_ = false;
   bool waited_ = false;
   std::optional<int64_t> in_doubt_since_;  // the revision after which the key may exist without our knowledge
 };
