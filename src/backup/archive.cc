@@ -21,18 +21,18 @@ constexpr size_t kDigits = 16;
 constexpr std::string_view kCopySuffix = ".base", kChunkSuffix = ".piece", kMergedSuffix = ".merged";
 constexpr std::string_view kHeartbeatName = "heartbeat";
 
-std::string digits(uint64_t number) {
+std::string padded_hex(uint64_t number) {
   const std::string text = base::hex(number);
   return std::string(kDigits - text.size(), '0') + text;
 }
 
-std::optional<uint64_t> hex_number(std::string_view text) {
+std::optional<uint64_t> parse_padded_hex(std::string_view text) {
   return text.size() == kDigits ? base::parse_hex(text) : std::nullopt;
 }
 
 // Parses the name of a full copy or chunk; nullopt for any other name.
-std::optional<ArchiveFile> read_name(std::string_view name, bool* is_copy) {
-  const std::optional<uint64_t> first = hex_number(name.substr(0, kDigits));
+std::optional<ArchiveFile> parse_file_name(std::string_view name, bool* is_copy) {
+  const std::optional<uint64_t> first = parse_padded_hex(name.substr(0, kDigits));
   if (!first) return std::nullopt;
   ArchiveFile out;
   out.first = Index(*first);
@@ -43,7 +43,7 @@ std::optional<ArchiveFile> read_name(std::string_view name, bool* is_copy) {
   if (name.size() != level_at + 1 || name[0] != '-' || name.substr(1 + kDigits, kMergedSuffix.size()) != kMergedSuffix) {
     return std::nullopt;
   }
-  const std::optional<uint64_t> last = hex_number(name.substr(1, kDigits));
+  const std::optional<uint64_t> last = parse_padded_hex(name.substr(1, kDigits));
   const char level = name[level_at];
   if (!last || level < '1' || level > '9') return std::nullopt;
   out.last = Index(*last);
@@ -56,7 +56,7 @@ void drop_superseded(Timeline& timeline) {
   std::ranges::sort(timeline.chunks, [](const ArchiveFile& a, const ArchiveFile& b) {
     return a.first != b.first ? a.first < b.first : a.level > b.level;
   });
-  std::vector<ArchiveFile> kept;
+  std::vector<ArchiveFile> remaining;
   Index covered;
   for (ArchiveFile& chunk : timeline.chunks) {
     if (chunk.first <= covered) {
@@ -64,40 +64,41 @@ void drop_superseded(Timeline& timeline) {
       continue;
     }
     covered = std::max(covered, chunk.last);
-    kept.push_back(std::move(chunk));
+    remaining.push_back(std::move(chunk));
   }
-  timeline.chunks = std::move(kept);
+  timeline.chunks = std::move(remaining);
 }
 
-Status damaged(const std::string& name, const std::string& what) {
-  return Status(Code::kDataLoss, "the backup file " + name + " " + what);
+Status damage_error(const std::string& name, const std::string& detail) {
+  return Status(Code::kDataLoss, "the backup file " + name + " " + detail);
 }
 
 Status check_name(const std::string& name, const Header& header) {
-  if (!name.starts_with(digits(header.cluster_id))) {
-    return damaged(name, "belongs to another cluster, " + base::hex(header.cluster_id));
+  if (!name.starts_with(padded_hex(header.cluster_id))) {
+    return damage_error(name, "belongs to another cluster, " + base::hex(header.cluster_id));
   }
-  return name == file_name(header) ? Status() : damaged(name, "has been renamed from " + file_name(header));
+  return name == file_name(header) ? Status() : damage_error(name, "has been renamed from " + file_name(header));
 }
 
 }  // namespace
 
-std::string timeline_text(const TimelineId& id) { return digits(id.term.value()) + "-" + digits(id.start.value()); }
+std::string timeline_text(const TimelineId& id) { return padded_hex(id.term.value()) + "-" + padded_hex(id.start.value()); }
 
 std::optional<TimelineId> parse_timeline(std::string_view text) {
   if (text.size() != 2 * kDigits + 1 || text[kDigits] != '-') return std::nullopt;
-  const std::optional<uint64_t> term = hex_number(text.substr(0, kDigits)), start = hex_number(text.substr(kDigits + 1));
+  const std::optional<uint64_t> term = parse_padded_hex(text.substr(0, kDigits)),
+                                start = parse_padded_hex(text.substr(kDigits + 1));
   if (!term || !start) return std::nullopt;
   return TimelineId{Term(*term), Index(*start)};
 }
 
 std::string file_name(const Header& header) {
-  std::string name = digits(header.cluster_id) + "/" + timeline_text(header.timeline) + "/";
+  std::string name = padded_hex(header.cluster_id) + "/" + timeline_text(header.timeline) + "/";
   if (header.kind == Kind::kHeartbeat) return name += kHeartbeatName;
-  name += digits(header.first.value());
+  name += padded_hex(header.first.value());
   if (header.kind == Kind::kCopy) return name += kCopySuffix;
   if (header.level == 0) return name += kChunkSuffix;
-  return name + "-" + digits(header.last.value()) + std::string(kMergedSuffix) + std::to_string(header.level);
+  return name + "-" + padded_hex(header.last.value()) + std::string(kMergedSuffix) + std::to_string(header.level);
 }
 
 size_t Timeline::chunk_after(Index index) const {
@@ -135,22 +136,22 @@ Result<std::vector<Cluster>> Archive::clusters(const Names& excluded) {
   for (StoredFile& file : *files) {
     const std::vector<std::string> parts = base::split(file.name, '/');
     if (parts.size() != 3 || excluded.contains(file.name)) continue;
-    const std::optional<uint64_t> cluster = hex_number(parts[0]);
+    const std::optional<uint64_t> cluster = parse_padded_hex(parts[0]);
     const std::optional<TimelineId> id = parse_timeline(parts[1]);
     const bool is_heartbeat = parts[2] == kHeartbeatName;
     bool is_copy = false;
-    std::optional<ArchiveFile> named = is_heartbeat ? ArchiveFile() : read_name(parts[2], &is_copy);
-    if (!cluster || !id || !named) continue;
-    named->name = std::move(file.name);
-    named->size_bytes = file.size_bytes;
-    named->version = std::move(file.version);
-    Timeline& into = found[*cluster][*id];
-    into.cluster_id = *cluster;
-    into.id = *id;
+    std::optional<ArchiveFile> parsed = is_heartbeat ? ArchiveFile() : parse_file_name(parts[2], &is_copy);
+    if (!cluster || !id || !parsed) continue;
+    parsed->name = std::move(file.name);
+    parsed->size_bytes = file.size_bytes;
+    parsed->version = std::move(file.version);
+    Timeline& timeline = found[*cluster][*id];
+    timeline.cluster_id = *cluster;
+    timeline.id = *id;
     if (is_heartbeat) {
-      into.heartbeat = std::move(named);
+      timeline.heartbeat = std::move(parsed);
     } else {
-      (is_copy ? into.copies : into.chunks).push_back(std::move(*named));
+      (is_copy ? timeline.copies : timeline.chunks).push_back(std::move(*parsed));
     }
   }
   std::vector<Cluster> clusters;
@@ -215,13 +216,13 @@ Result<std::unique_ptr<Reader>> Archive::read(const std::string& name) {
   if (!source.ok()) return source.status();
   Result<std::unique_ptr<Reader>> reader = Reader::open(std::move(*source), name, keys_);
   if (!reader.ok()) return reader;
-  if (Status named = check_name(name, (*reader)->header()); !named.ok()) return named;
+  if (Status matches = check_name(name, (*reader)->header()); !matches.ok()) return matches;
   return reader;
 }
 
 Result<Header> Archive::verify(const std::string& name) {
   const Result<std::unique_ptr<Reader>> reader = read(name);
-  if (Status whole = reader.ok() ? read_through(**reader) : reader.status(); !whole.ok()) return whole;
+  if (Status verified = reader.ok() ? read_to_end(**reader) : reader.status(); !verified.ok()) return verified;
   return (*reader)->header();
 }
 
@@ -235,7 +236,7 @@ Result<Header> Archive::peek(const std::string& name, uint32_t* key_id) {
   Result<std::unique_ptr<Source>> source = store_->open(name);
   if (!source.ok()) return source.status();
   Result<Header> header = Reader::peek(std::move(*source), name, key_id);
-  if (Status named = header.ok() ? check_name(name, *header) : header.status(); !named.ok()) return named;
+  if (Status matches = header.ok() ? check_name(name, *header) : header.status(); !matches.ok()) return matches;
   return header;
 }
 
@@ -245,27 +246,27 @@ bool is_unreadable(const Status& status) {
 
 // --- how files follow each other ---
 
-Status missing_before(Index last, const Header& header) {
+Status missing_chunk_error(Index last, const Header& header) {
   return Status(Code::kDataLoss, "a log chunk of the backup is missing: entries " + std::to_string(last.value() + 1) + " to " +
                                      std::to_string(header.first.value() - 1) + ", before " + file_name(header));
 }
 
 Status check_follows(const Header& before, const std::string& digest, const Header& chunk) {
-  if (chunk.first > before.last + 1) return missing_before(before.last, chunk);
+  if (chunk.first > before.last + 1) return missing_chunk_error(before.last, chunk);
   const bool is_linked = digest.empty() || chunk.previous == digest;
   if (chunk.first == before.last + 1 && is_linked && chunk.before_term == before.last_term) return {};
-  return damaged(file_name(chunk), "does not follow the previous chunk: one of them was replaced");
+  return damage_error(file_name(chunk), "does not follow the previous chunk: one of them was replaced");
 }
 
-Status check_starts(const Header& copy, const Header& chunk) {
-  if (chunk.first > copy.last + 1) return missing_before(copy.last, chunk);
-  if (chunk.first == copy.last + 1) return check_copy(copy, chunk.before_term, file_name(chunk));
-  return chunk.last == copy.last ? check_copy(copy, chunk.last_term, file_name(chunk)) : Status();
+Status check_first_chunk(const Header& copy, const Header& chunk) {
+  if (chunk.first > copy.last + 1) return missing_chunk_error(copy.last, chunk);
+  if (chunk.first == copy.last + 1) return check_same_history(copy, chunk.before_term, file_name(chunk));
+  return chunk.last == copy.last ? check_same_history(copy, chunk.last_term, file_name(chunk)) : Status();
 }
 
-Status check_copy(const Header& copy, Term term, const std::string& chunk) {
+Status check_same_history(const Header& copy, Term term, const std::string& chunk) {
   if (copy.last_term == term) return {};
-  return damaged(file_name(copy), "belongs to a different history than " + chunk);
+  return damage_error(file_name(copy), "belongs to a different history than " + chunk);
 }
 
 }  // namespace backup

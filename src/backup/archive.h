@@ -104,13 +104,13 @@ class Archive {
 bool is_unreadable(const base::Status& status);
 
 // The error for a gap between entry `last` and the chunk with `header`.
-base::Status missing_before(base::Index last, const Header& header);
+base::Status missing_chunk_error(base::Index last, const Header& header);
 // Checks that `chunk` continues the chunk `before`. An empty `digest` (of `before`) is not compared.
 base::Status check_follows(const Header& before, const std::string& digest, const Header& chunk);
 // Checks that a replay from `copy` can start with `chunk`, as far as the headers show it.
-base::Status check_starts(const Header& copy, const Header& chunk);
+base::Status check_first_chunk(const Header& copy, const Header& chunk);
 // Checks that the chunk, which has `term` for the entry copy.last, belongs to the same history as the copy.
-base::Status check_copy(const Header& copy, base::Term term, const std::string& chunk);
+base::Status check_same_history(const Header& copy, base::Term term, const std::string& chunk);
 
 std::string file_name(const Header& header);
 // The name of a timeline's folder, and its inverse.

@@ -28,7 +28,7 @@ class Checker {
 
   Report& report() { return report_; }
 
-  void note(const Status& status) {
+  void add_problem(const Status& status) {
     if (status.ok() || report_.problems.size() == kProblemsMax) return;
     if (std::ranges::count(report_.problems, status.text()) == 0) report_.problems.emplace_back(status.text());
   }
@@ -48,12 +48,12 @@ class Checker {
       read = read_files(timeline);
     }
     if (!read.ok()) return read;
-    note_damage(timeline);
+    report_damage(timeline);
     report_.restores_newest = add_ranges(timeline);
     if (heartbeat.ok() && heartbeat->index > last_index(timeline)) {
       report_.restores_newest = false;
-      note(Status(Code::kDataLoss, "the end of timeline " + timeline_text(timeline.id) + " is missing: it reached revision " +
-                                       std::to_string(heartbeat->revision)));
+      add_problem(Status(Code::kDataLoss, "the end of timeline " + timeline_text(timeline.id) +
+                                              " is missing: it reached revision " + std::to_string(heartbeat->revision)));
     }
     if (report_.restores_newest) {
       report_.covered_until_ms = std::max(report_.ranges.back().to.unix_ms, heartbeat.ok() ? heartbeat->unix_ms : 0);
@@ -77,7 +77,7 @@ class Checker {
         if (files_.contains(file.name)) continue;
         const Result<std::unique_ptr<Reader>> reader = archive_.read(file.name);
         const bool reads_all = reader.ok() && depth_ == Depth::kContents;
-        Status read = reads_all ? read_through(**reader) : reader.status();
+        Status read = reads_all ? read_to_end(**reader) : reader.status();
         if (!read.ok() && !is_unreadable(read)) return read;
         files_[file.name] = {read, read.ok() ? (*reader)->header() : Header(), reads_all ? (*reader)->digest() : ""};
         read_bytes_ += file.size_bytes;
@@ -98,15 +98,16 @@ class Checker {
     return check_follows(before.header, before.digest, state(timeline.chunks[i]).header);
   }
 
-  void note_damage(const Timeline& timeline) {
+  void report_damage(const Timeline& timeline) {
     report_.files += timeline.copies.size() + timeline.chunks.size();
     if (timeline.copies.empty()) {
-      note(Status(Code::kDataLoss, "nothing can be restored from timeline " + timeline_text(timeline.id) + ": no full copy"));
+      add_problem(
+          Status(Code::kDataLoss, "nothing can be restored from timeline " + timeline_text(timeline.id) + ": no full copy"));
     }
-    for (const ArchiveFile& copy : timeline.copies) note(state(copy).damage);
+    for (const ArchiveFile& copy : timeline.copies) add_problem(state(copy).damage);
     for (size_t i = 0; i < timeline.chunks.size(); ++i) {
       const Status& damage = state(timeline.chunks[i]).damage;
-      note(i > 0 && damage.ok() && state(timeline.chunks[i - 1]).damage.ok() ? check_link(timeline, i) : damage);
+      add_problem(i > 0 && damage.ok() && state(timeline.chunks[i - 1]).damage.ok() ? check_link(timeline, i) : damage);
     }
   }
 
@@ -123,8 +124,8 @@ class Checker {
         range.to = copy;
         for (next = first; next < timeline.chunks.size() && state(timeline.chunks[next]).damage.ok(); ++next) {
           const Header& chunk = state(timeline.chunks[next]).header;
-          const Status follows = next == first ? check_starts(copy, chunk) : check_link(timeline, next);
-          note(follows);
+          const Status follows = next == first ? check_first_chunk(copy, chunk) : check_link(timeline, next);
+          add_problem(follows);
           if (!follows.ok()) break;
           if (chunk.last > range.to.last) range.to = chunk;
           ++range.files;
@@ -156,7 +157,7 @@ Result<Report> check(Archive& archive, const Cluster& cluster, Depth depth, cons
   }
   if (Status complete = check_not_emptied(archive, cluster); !complete.ok()) {
     if (complete.code() != Code::kDataLoss) return complete;
-    checker.note(complete);
+    checker.add_problem(complete);
     checker.report().restores_newest = false;
   }
   if (cluster.timelines.size() > 1) {
@@ -166,7 +167,7 @@ Result<Report> check(Archive& archive, const Cluster& cluster, Depth depth, cons
       const Result<Span> older = read_span(archive, cluster.timelines[i]);
       if (!older.ok()) return older.status();
       if (!were_concurrent(*older, *newest)) continue;
-      checker.note(two_writers(*older, *newest));
+      checker.add_problem(two_writers_error(*older, *newest));
       checker.report().restores_newest = false;
     }
   }

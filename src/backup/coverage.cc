@@ -80,10 +80,10 @@ Status write_heartbeat(Archive& archive, const Heartbeat& heartbeat) {
 }
 
 Result<Heartbeat> read_heartbeat(Archive& archive, uint64_t cluster_id, const TimelineId& timeline) {
-  Heartbeat wanted;
-  wanted.cluster_id = cluster_id;
-  wanted.timeline = timeline;
-  const Result<Header> header = archive.verify(file_name(heartbeat_header(wanted)));
+  Heartbeat identity;
+  identity.cluster_id = cluster_id;
+  identity.timeline = timeline;
+  const Result<Header> header = archive.verify(file_name(heartbeat_header(identity)));
   if (!header.ok()) return header.status();
   return heartbeat_of(*header);
 }
@@ -124,7 +124,7 @@ bool were_concurrent(const Span& older, const Span& newer) {
   return newer.start_ms != 0 && older.end_ms > std::max(newer.start_ms, newer.previous_end_ms) + kHandOverMs;
 }
 
-Status two_writers(const Span& older, const Span& newer) {
+Status two_writers_error(const Span& older, const Span& newer) {
   return Status(Code::kInvalidArgument,
                 "two clusters with the same id wrote to this URL at the same time; choose one with --timeline: " +
                     span_text(older) + ", or " + span_text(newer));

@@ -44,7 +44,7 @@ base::Result<Span> read_span(Archive& archive, const Timeline& timeline);
 // True if `older` grew after `newer` had started: two clusters with the same id used this URL at the same time.
 bool were_concurrent(const Span& older, const Span& newer);
 // Describes both timelines and asks for --timeline.
-base::Status two_writers(const Span& older, const Span& newer);
+base::Status two_writers_error(const Span& older, const Span& newer);
 
 // kDataLoss if the cluster went on in a timeline of which only the heartbeat is left, so that the end of the newest remaining
 // timeline is not its newest state. Other errors: the store's.

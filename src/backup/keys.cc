@@ -15,7 +15,7 @@ using base::Status;
 
 constexpr size_t kKeyBytes = 32;
 
-std::string read_hex(std::string_view digits) {
+std::string decode_hex(std::string_view digits) {
   std::string bytes;
   for (size_t i = 0; i + 1 < digits.size(); i += 2) {
     const std::optional<uint64_t> byte = base::parse_hex(digits.substr(i, 2));
@@ -29,15 +29,15 @@ std::string read_hex(std::string_view digits) {
 
 Result<Keys> Keys::parse(std::string_view text) {
   Keys keys;
-  size_t number = 0;
+  size_t line_number = 0;
   for (const std::string& raw : base::split(base::decode_key_text(text), '\n')) {
-    ++number;
+    ++line_number;
     const std::string_view line = base::trimmed(raw);
     if (line.empty() || line[0] == '#') continue;
     Key key;
-    if (line.size() == 2 * kKeyBytes) key.bytes = read_hex(line);
+    if (line.size() == 2 * kKeyBytes) key.bytes = decode_hex(line);
     if (key.bytes.size() != kKeyBytes) {
-      return Status(Code::kInvalidArgument, "line " + std::to_string(number) + " is not a key of 64 hexadecimal digits");
+      return Status(Code::kInvalidArgument, "line " + std::to_string(line_number) + " is not a key of 64 hexadecimal digits");
     }
     datadir::Sha256 digest;
     digest.add("etcd backup key");

@@ -17,13 +17,13 @@ using base::Result;
 using base::Status;
 
 constexpr std::string_view kFileScheme = "file://", kBucketScheme = "s3://";
-constexpr std::string_view kUnfinished = ".part";
+constexpr std::string_view kUnfinishedSuffix = ".part";
 constexpr int kFolderDepthMax = 3;
 
 std::string modification_time(const std::string& path) {
-  struct stat facts = {};
-  if (::stat(path.c_str(), &facts) != 0) return {};
-  return std::to_string(int64_t{facts.st_mtim.tv_sec} * 1'000'000'000 + facts.st_mtim.tv_nsec);
+  struct stat info = {};
+  if (::stat(path.c_str(), &info) != 0) return {};
+  return std::to_string(int64_t{info.st_mtim.tv_sec} * 1'000'000'000 + info.st_mtim.tv_nsec);
 }
 
 class FileSource final : public Source {
@@ -33,17 +33,17 @@ class FileSource final : public Source {
   Result<std::string> read(size_t n) override {
     if (*aborted_) return Status(Code::kCancelled, "interrupted");
     std::string bytes(n, '\0');
-    const Result<size_t> read = file_->read_at(at_, bytes.data(), n);
+    const Result<size_t> read = file_->read_at(offset_, bytes.data(), n);
     if (!read.ok()) return read.status();
     bytes.resize(*read);
-    at_ += *read;
+    offset_ += *read;
     return bytes;
   }
 
  private:
   const std::unique_ptr<io::File> file_;
   const std::shared_ptr<const std::atomic<bool>> aborted_;
-  uint64_t at_ = 0;
+  uint64_t offset_ = 0;
 };
 
 class FileSink final : public Sink {
@@ -82,13 +82,13 @@ class FileSink final : public Sink {
 class DirectoryStore final : public ObjectStore {
  public:
   DirectoryStore(std::string root, const std::string& writer)
-      : root_(std::move(root)), suffix_("." + writer + std::string(kUnfinished)) {}
+      : root_(std::move(root)), suffix_("." + writer + std::string(kUnfinishedSuffix)) {}
 
   Result<std::vector<StoredFile>> list() override {
     std::vector<StoredFile> files;
     Status listed = add_files("", 0, &files);
     if (!listed.ok()) return listed;
-    std::erase_if(files, [](const StoredFile& file) { return file.name.ends_with(kUnfinished); });
+    std::erase_if(files, [](const StoredFile& file) { return file.name.ends_with(kUnfinishedSuffix); });
     return files;
   }
 
@@ -101,7 +101,7 @@ class DirectoryStore final : public ObjectStore {
   Result<std::unique_ptr<Sink>> create(const std::string& name, bool new_folder) override {
     const std::string path = io::join(root_, name);
     if (new_folder) {
-      if (Status made = io::make_dirs(disk_, io::parent(path)); !made.ok()) return made;
+      if (Status created = io::make_dirs(disk_, io::parent(path)); !created.ok()) return created;
     }
     // Fail early if the name exists. The rename in finish() makes the final, atomic check.
     const Result<bool> taken = io::exists(disk_, path);
@@ -114,7 +114,7 @@ class DirectoryStore final : public ObjectStore {
 
   Status replace(const std::string& name, std::string_view bytes) override {
     const std::string path = io::join(root_, name);
-    if (Status made = io::make_dirs(disk_, io::parent(path)); !made.ok()) return made;
+    if (Status created = io::make_dirs(disk_, io::parent(path)); !created.ok()) return created;
     Result<std::unique_ptr<io::File>> file = disk_.open(path + suffix_, io::OpenMode::kTruncate);
     if (!file.ok()) return file.status();
     Status done = (*file)->write_at(0, bytes);
@@ -134,26 +134,26 @@ class DirectoryStore final : public ObjectStore {
   }
 
   Status remove_unfinished() override {
-    if (cleared_) return {};  // after the first pass, each sink removes its own leftovers
+    if (removed_unfinished_) return {};  // after the first pass, each sink removes its own leftovers
     std::vector<StoredFile> files;
     Status done = add_files("", 0, &files);
     for (const StoredFile& file : files) {
       if (!done.ok()) break;
       if (file.name.ends_with(suffix_)) done = disk_.unlink(io::join(root_, file.name));
     }
-    cleared_ = done.ok();
+    removed_unfinished_ = done.ok();
     return done;
   }
 
   void abort() override { *aborted_ = true; }
 
  private:
-  Status add_files(const std::string& below, int depth, std::vector<StoredFile>* files) {
-    const std::string folder = below.empty() ? root_ : io::join(root_, below);
+  Status add_files(const std::string& subfolder, int depth, std::vector<StoredFile>* files) {
+    const std::string folder = subfolder.empty() ? root_ : io::join(root_, subfolder);
     Result<std::vector<std::string>> names = disk_.list(folder);
     if (!names.ok()) return names.status().code() == Code::kNotFound ? Status() : names.status();
     for (const std::string& entry : *names) {
-      const std::string name = below.empty() ? entry : io::join(below, entry);
+      const std::string name = subfolder.empty() ? entry : io::join(subfolder, entry);
       if (name == "lost+found") continue;  // at the top of a mounted volume; only root may open it
       const Result<io::FileInfo> info = disk_.stat(io::join(root_, name));
       if (info.status().code() == Code::kNotFound) continue;  // removed meanwhile
@@ -170,7 +170,7 @@ class DirectoryStore final : public ObjectStore {
   const std::string root_, suffix_;
   io::RealDisk disk_;
   const std::shared_ptr<std::atomic<bool>> aborted_ = std::make_shared<std::atomic<bool>>(false);
-  bool cleared_ = false;
+  bool removed_unfinished_ = false;
 };
 
 }  // namespace
@@ -181,8 +181,8 @@ Result<std::unique_ptr<ObjectStore>> open_object_store(const std::string& url, c
     return settings.ok() ? open_bucket(*settings, variable_of_process) : settings.status();
   }
   if (!url.starts_with(kFileScheme)) {
-    const std::string shown = url.find('@') == std::string::npos ? ", not \"" + url + "\"" : "";
-    return Status(Code::kInvalidArgument, "the backup URL must be file:///path or s3://bucket/prefix" + shown);
+    const std::string quoted_url = url.find('@') == std::string::npos ? ", not \"" + url + "\"" : "";
+    return Status(Code::kInvalidArgument, "the backup URL must be file:///path or s3://bucket/prefix" + quoted_url);
   }
   std::string path = url.substr(kFileScheme.size());
   while (path.size() > 1 && path.back() == '/') path.pop_back();

@@ -11,25 +11,25 @@ using base::Index;
 using base::Result;
 using base::Status;
 
-// The index of the newest sound copy from before `unix_ms`. Sets `unread` if a copy could not be read.
-std::optional<Index> copy_to_keep(Archive& archive, const Timeline& timeline, int64_t unix_ms, Status* unread) {
+// The index of the newest sound copy from before `unix_ms`. Sets `read_error` if a copy could not be read.
+std::optional<Index> copy_to_keep(Archive& archive, const Timeline& timeline, int64_t unix_ms, Status* read_error) {
   for (size_t i = timeline.copies.size(); i-- > 0;) {
     const ArchiveFile& copy = timeline.copies[i];
     Result<Header> header = archive.header(copy.name);
     if (header.ok() && header->unix_ms > unix_ms) continue;
     if (header.ok()) header = archive.verify(copy.name);
     if (header.ok()) return copy.first;
-    if (unread->ok()) *unread = header.status();
+    if (read_error->ok()) *read_error = header.status();
   }
   return std::nullopt;
 }
 
 // Copies come first, so that an interrupted run leaves no copy without its chunks.
-void add_files_before(const Timeline& timeline, Index kept, std::vector<std::string>* names) {
+void add_files_before(const Timeline& timeline, Index oldest_copy, std::vector<std::string>* names) {
   for (const ArchiveFile& copy : timeline.copies) {
-    if (copy.first < kept) names->push_back(copy.name);
+    if (copy.first < oldest_copy) names->push_back(copy.name);
   }
-  for (size_t i = 0; i < timeline.chunk_after(kept); ++i) names->push_back(timeline.chunks[i].name);
+  for (size_t i = 0; i < timeline.chunk_after(oldest_copy); ++i) names->push_back(timeline.chunks[i].name);
 }
 
 void add_all_files(const Timeline& timeline, std::vector<std::string>* names) {
@@ -43,11 +43,11 @@ void add_all_files(const Timeline& timeline, std::vector<std::string>* names) {
 
 Result<uint64_t> prune(Archive& archive, const Cluster& cluster, int64_t unix_ms) {
   std::map<TimelineId, Index> keep;
-  Status unread;
+  Status read_error;
   for (const Timeline& timeline : cluster.timelines) {
-    if (const std::optional<Index> copy = copy_to_keep(archive, timeline, unix_ms, &unread)) keep[timeline.id] = *copy;
+    if (const std::optional<Index> copy = copy_to_keep(archive, timeline, unix_ms, &read_error)) keep[timeline.id] = *copy;
   }
-  if (keep.empty() && !unread.ok()) return unread;
+  if (keep.empty() && !read_error.ok()) return read_error;
   std::vector<std::string> names;
   for (const Timeline& timeline : cluster.timelines) {
     if (!keep.empty() && timeline.id < keep.rbegin()->first) {
@@ -58,7 +58,8 @@ Result<uint64_t> prune(Archive& archive, const Cluster& cluster, int64_t unix_ms
         continue;
       }
     }
-    if (const auto kept = keep.find(timeline.id); kept != keep.end()) add_files_before(timeline, kept->second, &names);
+    if (const auto oldest_copy = keep.find(timeline.id); oldest_copy != keep.end())
+      add_files_before(timeline, oldest_copy->second, &names);
   }
   for (const std::string& name : names) {
     Status removed = archive.store().remove(name);

@@ -71,7 +71,7 @@ Result<Records::Kind> Records::next() {
   return Kind::kEntry;
 }
 
-Status read_through(Reader& file, const VisitRecord& visit) {
+Status read_to_end(Reader& file, const VisitRecord& visit) {
   const bool is_chunk = file.header().kind == Kind::kChunk;
   Records records(file.header().first);
   base::Index last = file.header().first - 1;
@@ -89,7 +89,7 @@ Status read_through(Reader& file, const VisitRecord& visit) {
       if (*kind == Records::Kind::kNone) break;
       if (*kind == Records::Kind::kEntry) last = records.entry().index;
       if (visit == nullptr) continue;
-      if (Status seen = visit(*kind, records); !seen.ok()) return seen;
+      if (Status visited = visit(*kind, records); !visited.ok()) return visited;
     }
   }
   if (!is_chunk || (last == file.header().last && records.at_end())) return {};

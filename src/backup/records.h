@@ -59,6 +59,6 @@ class Records {
 // Reads a file to its end, which verifies its digest, and checks that a chunk holds the entries that its header names. `visit`
 // is called for each record of a chunk; an error from it ends the read.
 using VisitRecord = std::function<base::Status(Records::Kind, const Records&)>;
-base::Status read_through(Reader& file, const VisitRecord& visit = nullptr);
+base::Status read_to_end(Reader& file, const VisitRecord& visit = nullptr);
 
 }  // namespace backup

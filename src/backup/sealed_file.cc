@@ -21,14 +21,14 @@ using base::Result;
 using base::Status;
 using base::Term;
 
-constexpr std::string_view kMagic = "etcdbak2", kFirstMagic = "etcdbak1";
+constexpr std::string_view kMagic = "etcdbak2", kMagicV1 = "etcdbak1";
 constexpr size_t kSaltBytes = 16, kTagBytes = 16, kNonceBytes = 12, kBlockHeadBytes = 12;
-constexpr size_t kNumbers = 13;  // of the header
-constexpr size_t kLastChunkDigestAt = kNumbers * 8 + kDigestBytes + kSaltBytes;
-constexpr size_t kClockEpochAt = kLastChunkDigestAt + kDigestBytes;
-constexpr size_t kHeaderBytes = kClockEpochAt + 8;
+constexpr size_t kHeaderNumbers = 13;
+constexpr size_t kLastChunkDigestOffset = kHeaderNumbers * 8 + kDigestBytes + kSaltBytes;
+constexpr size_t kClockEpochOffset = kLastChunkDigestOffset + kDigestBytes;
+constexpr size_t kHeaderBytes = kClockEpochOffset + 8;
 static_assert(kHeaderBytes == 192);
-constexpr uint32_t kLast = 1u << 31;
+constexpr uint32_t kLastBlockBit = 1u << 31;
 
 std::string encode(const Header& header, uint32_t key_id, std::string_view salt) {
   std::string out;
@@ -61,10 +61,10 @@ Header decode(std::string_view bytes) {
   out.last_term = Term(number(8));
   out.revision = static_cast<int64_t>(number(9));
   out.unix_ms = static_cast<int64_t>(number(10));
-  out.previous = bytes.substr(kNumbers * 8, kDigestBytes);
+  out.previous = bytes.substr(kHeaderNumbers * 8, kDigestBytes);
   out.level = number(12);
-  out.last_chunk_digest = bytes.substr(kLastChunkDigestAt, kDigestBytes);
-  out.clock_epoch = base::load_le64(bytes.data() + kClockEpochAt);
+  out.last_chunk_digest = bytes.substr(kLastChunkDigestOffset, kDigestBytes);
+  out.clock_epoch = base::load_le64(bytes.data() + kClockEpochOffset);
   return out;
 }
 
@@ -77,8 +77,8 @@ constexpr char kSnappy = '\0';
 // Returns the input unchanged if compression does not shorten it.
 std::string pack(std::string_view bytes) {
   thread_local std::string out;  // reused for all blocks
-  const size_t most = 1 + snappy::MaxCompressedLength(bytes.size());
-  if (out.size() < most) out.resize(most);
+  const size_t size_max = 1 + snappy::MaxCompressedLength(bytes.size());
+  if (out.size() < size_max) out.resize(size_max);
   size_t size = 0;
   out[0] = kSnappy;
   snappy::RawCompress(bytes.data(), bytes.size(), out.data() + 1, &size);
@@ -204,7 +204,7 @@ Status Writer::write_block(bool last) {
 Status Writer::write_packed(std::string packed, size_t size, bool last) {
   if (cipher_ != nullptr) packed = cipher_->seal(packed, last);
   std::string head(kBlockHeadBytes, '\0');
-  base::store_le32(head.data(), static_cast<uint32_t>(packed.size()) | (last ? kLast : 0));
+  base::store_le32(head.data(), static_cast<uint32_t>(packed.size()) | (last ? kLastBlockBit : 0));
   base::store_le32(head.data() + 4, static_cast<uint32_t>(size));
   base::store_le32(head.data() + 8, base::crc32c(packed));
   Status written = write(head);
@@ -227,12 +227,12 @@ Status Writer::compare(Source& stored, const std::string& name) const {
   uint32_t crc = 0;
   uint64_t size_bytes = 0;
   for (bool more = true; more && size_bytes <= size_bytes_;) {
-    const size_t wanted = std::min<uint64_t>(kBlockBytes, size_bytes_ - size_bytes + 1);
-    const Result<std::string> bytes = stored.read(wanted);
+    const size_t read_size = std::min<uint64_t>(kBlockBytes, size_bytes_ - size_bytes + 1);
+    const Result<std::string> bytes = stored.read(read_size);
     if (!bytes.ok()) return bytes.status();
     crc = base::crc32c_extend(crc, *bytes);
     size_bytes += bytes->size();
-    more = bytes->size() == wanted;
+    more = bytes->size() == read_size;
   }
   if (crc == crc_ && size_bytes == size_bytes_) return {};
   return Status(Code::kDataLoss, "the backup file " + name + " differs from what was written");
@@ -241,8 +241,8 @@ Status Writer::compare(Source& stored, const std::string& name) const {
 Reader::Reader(std::unique_ptr<Source> source, std::string name) : source_(std::move(source)), name_(std::move(name)) {}
 Reader::~Reader() = default;
 
-Status Reader::damaged(const std::string& what) const {
-  return Status(Code::kDataLoss, "the backup file " + name_ + " is damaged: " + what);
+Status Reader::damaged(const std::string& detail) const {
+  return Status(Code::kDataLoss, "the backup file " + name_ + " is damaged: " + detail);
 }
 
 Result<std::string> Reader::read(size_t n) {
@@ -261,7 +261,8 @@ Result<std::unique_ptr<Reader>> Reader::open(std::unique_ptr<Source> source, con
     return Status(Code::kFailedPrecondition,
                   "the backup file " + name + " is encrypted, and its key is not in the key file (--backup-key-file)");
   }
-  reader->cipher_ = std::make_unique<Writer::Cipher>(*key, fields->substr(kNumbers * 8 + kDigestBytes, kSaltBytes), *fields);
+  reader->cipher_ =
+      std::make_unique<Writer::Cipher>(*key, fields->substr(kHeaderNumbers * 8 + kDigestBytes, kSaltBytes), *fields);
   return reader;
 }
 
@@ -275,7 +276,7 @@ Result<Header> Reader::peek(std::unique_ptr<Source> source, const std::string& n
 Result<std::string> Reader::read_header() {
   const Result<std::string> bytes = read(kMagic.size() + kHeaderBytes);
   if (!bytes.ok()) return bytes.status();
-  if (!bytes->starts_with(kMagic) && !bytes->starts_with(kFirstMagic)) return damaged("its magic number is wrong");
+  if (!bytes->starts_with(kMagic) && !bytes->starts_with(kMagicV1)) return damaged("its magic number is wrong");
   digest_.add(*bytes);
   std::string fields = bytes->substr(kMagic.size());
   header_ = decode(fields);
@@ -294,9 +295,9 @@ Result<Block> Reader::next_block() {
   if (ended_) return Block();
   const Result<std::string> head = read(kBlockHeadBytes);
   if (!head.ok()) return head.status();
-  const uint32_t word = base::load_le32(head->data()), size = base::load_le32(head->data() + 4);
-  const bool last = (word & kLast) != 0;
-  const uint32_t stored_size = word & ~kLast;
+  const uint32_t size_and_flag = base::load_le32(head->data()), size = base::load_le32(head->data() + 4);
+  const bool last = (size_and_flag & kLastBlockBit) != 0;
+  const uint32_t stored_size = size_and_flag & ~kLastBlockBit;
   if (size > kBlockBytes || stored_size > kBlockBytes + kTagBytes || (size == 0 && !last))
     return damaged("a block has an invalid size");
   Result<std::string> stored = read(stored_size);

@@ -45,7 +45,7 @@ struct Header {
   base::Term before_term, last_term;  // of the entry before `first`, and of `last`
   int64_t revision = 0;               // of the store after `last`
   int64_t unix_ms = 0;                // when `last` had been applied
-  // Chunk: the digest of the previous chunk, or zeros for the first of a timeline. Full copy: see live/trace.h.
+  // Chunk: the digest of the previous chunk, or zeros for the first of a timeline. Full copy: see live/log_fingerprint.h.
   std::string previous = std::string(kDigestBytes, '\0');
   // How many rounds of merging produced this chunk; 0: none.
   uint64_t level = 0;
@@ -115,7 +115,7 @@ class Reader {
   Reader(std::unique_ptr<Source> source, std::string name);
   base::Result<std::string> read_header();  // returns the encoded fields
   base::Result<std::string> read(size_t n);
-  base::Status damaged(const std::string& what) const;
+  base::Status damaged(const std::string& detail) const;
 
   const std::unique_ptr<Source> source_;
   const std::string name_;

@@ -37,13 +37,13 @@ std::optional<int64_t> parse_time(std::string_view text) {
 }
 
 std::optional<int64_t> parse_relative_time(std::string_view text, int64_t now_ms) {
-  std::string word = trimmed_lower(text);
-  if (word == "now") return now_ms;
-  if (!word.starts_with('-')) return std::nullopt;
+  std::string duration = trimmed_lower(text);
+  if (duration == "now") return now_ms;
+  if (!duration.starts_with('-')) return std::nullopt;
   // Go's durations have no unit for days.
-  const bool in_days = word.ends_with('d') && word.find_first_not_of("-.0123456789") == word.size() - 1;
-  if (in_days) word.back() = 'h';
-  const base::Result<int64_t> ns = base::flags::parse_duration(word);
+  const bool in_days = duration.ends_with('d') && duration.find_first_not_of("-.0123456789") == duration.size() - 1;
+  if (in_days) duration.back() = 'h';
+  const base::Result<int64_t> ns = base::flags::parse_duration(duration);
   if (!ns.ok()) return std::nullopt;
   return now_ms + *ns / kNsPerMs * (in_days ? kHoursPerDay : 1);
 }

@@ -40,11 +40,11 @@ void AuditRunner::invalidate() {
 }
 
 void AuditRunner::finish(const AuditRequest& request, const AuditResult& result, int64_t began_ms) {
-  Status verdict = result.damage.ok() && result.rival ? second_writer_error() : result.damage;
+  Status verdict = result.damage.ok() && result.conflicting_timeline ? second_writer_error() : result.damage;
   if (!result.failure.ok()) {
     verdict = Status(result.failure.code(), "cannot read the backup back: " + std::string(result.failure.text()));
   }
-  // Before anything was written, a missing backup is no news.
+  // Before anything was written, a missing backup is not worth logging.
   if (!verdict.ok() && verdict != verdict_ && request.reach != base::Index(0)) {
     base::log::error("the backup cannot be restored to the cluster's current state", {{"error", verdict}});
   }

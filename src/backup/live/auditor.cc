@@ -9,7 +9,7 @@ using base::Code;
 using base::Result;
 using base::Status;
 
-constexpr size_t kRivalCandidatesMax = 4;  // only the newest timelines are looked at
+constexpr size_t kConflictCandidatesMax = 4;  // only the newest timelines are looked at
 
 // The newest full copy, if any, followed by the chunks that a restore from it reads. Without a copy, the last chunk.
 std::vector<ArchiveFile> needed_files(const Timeline& timeline) {
@@ -26,7 +26,7 @@ std::string end_of_listing(const Timeline& timeline) {
          (timeline.chunks.empty() ? "" : timeline.chunks.back().name) + (timeline.heartbeat ? timeline.heartbeat->version : "");
 }
 
-Status replaced(const std::string& name) {
+Status replaced_error(const std::string& name) {
   return Status(Code::kDataLoss, "the backup file " + name + " was truncated or replaced after it was written");
 }
 
@@ -54,7 +54,7 @@ Status Auditor::audit(Archive& archive, const AuditRequest& request, AuditResult
   Archive::Names names;
   for (const ArchiveFile& file : needed) names.insert(file.name);
   std::erase_if(files_, [&names](const auto& file) { return !names.contains(file.first); });
-  if (scrubbed_ != nullptr && (!request.reads_contents || !names.contains(scrubbed_->name()))) scrubbed_.reset();
+  if (scrub_reader_ != nullptr && (!request.reads_contents || !names.contains(scrub_reader_->name()))) scrub_reader_.reset();
   if (timeline == nullptr) {
     result.damage = Status(Code::kDataLoss, "the cluster's current backup is not at this member's --backup-url");
     return {};
@@ -63,28 +63,28 @@ Status Auditor::audit(Archive& archive, const AuditRequest& request, AuditResult
     if (Status inspected = inspect(archive, file, request); !inspected.ok()) return inspected;
   }
   if (Status read = request.reads_contents ? scrub(archive, needed, request) : Status(); !read.ok()) return read;
-  judge(*timeline, needed, request, result);
+  check_restorable(*timeline, needed, request, result);
   if (Status complete = result.damage.ok() ? check_not_emptied(archive, *cluster) : Status(); !complete.ok()) {
     if (complete.code() != Code::kDataLoss) return complete;
     result.damage = std::move(complete);
   }
-  return find_rival(archive, *cluster, *timeline, result);
+  return find_conflicting_timeline(archive, *cluster, *timeline, result);
 }
 
 // --- reading files ---
 
 // Opens a file unless it is known and unchanged. Damage is recorded in files_; errors are the store's.
 Status Auditor::inspect(Archive& archive, const ArchiveFile& listed, const AuditRequest& request) {
-  const auto known = files_.find(listed.name);
-  const bool is_new = known == files_.end();
-  File file = is_new ? File() : known->second;
+  const auto cached = files_.find(listed.name);
+  const bool is_new = cached == files_.end();
+  File file = is_new ? File() : cached->second;
   const bool is_small = listed.size_bytes <= kSmallFileBytes;
   if (!is_new && file.size_bytes == listed.size_bytes && file.version == listed.version) {
     const bool has_key = file.key_id == 0 || archive.keys().find(file.key_id) != nullptr;
     // Damage deep inside a large file would not be found again by opening it.
     if (file.damage.ok() ? has_key : file.damage.code() == Code::kDataLoss && !is_small) return {};
   }
-  if (scrubbed_ != nullptr && scrubbed_->name() == listed.name) scrubbed_.reset();
+  if (scrub_reader_ != nullptr && scrub_reader_->name() == listed.name) scrub_reader_.reset();
   const bool is_resized = !is_new && file.damage.ok() && file.size_bytes != listed.size_bytes;
   // Only the writer can be sure that it did not miss a legitimate removal and rewrite of this name.
   if (!request.reads_contents) file.digest.clear();
@@ -102,7 +102,7 @@ Status Auditor::inspect(Archive& archive, const ArchiveFile& listed, const Audit
       bool finished = false;
       if (Status read = read_blocks(**reader, file, request.now, &budget, &finished); !read.ok()) return read;
     } else if (is_resized && request.reads_contents) {
-      file.damage = replaced(listed.name);
+      file.damage = replaced_error(listed.name);
     } else if (is_new && file.header.kind == Kind::kCopy && file.header.last == request.verified_copy) {
       file.verified_at = request.now;
     }
@@ -123,7 +123,7 @@ Status Auditor::read_blocks(Reader& reader, File& file, base::Instant now, uint6
   if (!*finished || !file.damage.ok()) return {};
   file.verified_at = now;
   if (file.digest.empty()) file.digest = reader.digest();
-  if (file.digest != reader.digest()) file.damage = replaced(reader.name());
+  if (file.digest != reader.digest()) file.damage = replaced_error(reader.name());
   return {};
 }
 
@@ -140,7 +140,7 @@ Status Auditor::scrub(Archive& archive, const std::vector<ArchiveFile>& needed, 
   }
   std::ranges::stable_sort(queue, {}, [this](const std::string& name) {
     const File& file = files_.at(name);
-    const bool is_open = scrubbed_ != nullptr && scrubbed_->name() == name;
+    const bool is_open = scrub_reader_ != nullptr && scrub_reader_->name() == name;
     return std::tuple(!is_open, file.verified_at.has_value(), file.header.kind != Kind::kCopy, file.verified_at);
   });
   uint64_t first_read_budget = kFirstReadBytesMax, scrub_budget = kScrubBytesMax;
@@ -149,7 +149,7 @@ Status Auditor::scrub(Archive& archive, const std::vector<ArchiveFile>& needed, 
     File& file = files_.at(name);
     uint64_t& budget = file.verified_at ? scrub_budget : first_read_budget;
     if (budget == 0 || (file.verified_at && ++scrubbed_files > request.scrubbed_files_max)) break;
-    Result<std::unique_ptr<Reader>> reader = std::move(scrubbed_);
+    Result<std::unique_ptr<Reader>> reader = std::move(scrub_reader_);
     if (*reader == nullptr || (*reader)->name() != name) reader = archive.read(name);
     if (!reader.ok()) {
       if (!is_unreadable(reader.status())) return reader.status();
@@ -159,7 +159,7 @@ Status Auditor::scrub(Archive& archive, const std::vector<ArchiveFile>& needed, 
     bool finished = false;
     if (Status read = read_blocks(**reader, file, request.now, &budget, &finished); !read.ok()) return read;
     if (finished) continue;
-    scrubbed_ = std::move(*reader);
+    scrub_reader_ = std::move(*reader);
     break;
   }
   return {};
@@ -168,8 +168,8 @@ Status Auditor::scrub(Archive& archive, const std::vector<ArchiveFile>& needed, 
 // --- the verdict ---
 
 // Follows the files as a replay does.
-void Auditor::judge(const Timeline& timeline, const std::vector<ArchiveFile>& needed, const AuditRequest& request,
-                    AuditResult& result) {
+void Auditor::check_restorable(const Timeline& timeline, const std::vector<ArchiveFile>& needed, const AuditRequest& request,
+                               AuditResult& result) {
   const File& last = files_.at(needed.back().name);
   result.last_chunk_entry = timeline.chunks.empty() ? timeline.id.start : last.header.last;
   result.is_tail_sound = (timeline.chunks.empty() || last.damage.ok()) && result.last_chunk_entry >= request.reach;
@@ -185,7 +185,7 @@ void Auditor::judge(const Timeline& timeline, const std::vector<ArchiveFile>& ne
   for (size_t i = 1; i < needed.size() && result.damage.ok(); ++i) {
     const File &before = files_.at(needed[i - 1].name), &chunk = files_.at(needed[i].name);
     result.damage = !chunk.damage.ok() ? chunk.damage
-                    : i == 1           ? check_starts(copy.header, chunk.header)
+                    : i == 1           ? check_first_chunk(copy.header, chunk.header)
                                        : check_follows(before.header, before.digest, chunk.header);
     if (result.damage.ok() && chunk.header.last > result.end.last) result.end = chunk.header;
   }
@@ -205,10 +205,10 @@ Result<Span> Auditor::span_of(Archive& archive, const Timeline& timeline, const 
 }
 
 // Applies the rule by which a restore chooses its timeline (restore/moment.h).
-Status Auditor::find_rival(Archive& archive, const Cluster& cluster, const Timeline& own, AuditResult& result) {
+Status Auditor::find_conflicting_timeline(Archive& archive, const Cluster& cluster, const Timeline& own, AuditResult& result) {
   std::erase_if(spans_, [&cluster](const auto& cached) { return cluster.find(cached.first) == nullptr; });
   const size_t count = cluster.timelines.size();
-  for (size_t age = 0; age < std::min(count, kRivalCandidatesMax); ++age) {
+  for (size_t age = 0; age < std::min(count, kConflictCandidatesMax); ++age) {
     const Timeline& other = cluster.timelines[count - 1 - age];
     if (other.id == own.id) continue;
     // Only the start of our own timeline matters, so its span is not read again as it grows.
@@ -216,7 +216,7 @@ Status Auditor::find_rival(Archive& archive, const Cluster& cluster, const Timel
     const Result<Span> span = own_span.ok() ? span_of(archive, other, end_of_listing(other)) : own_span;
     if (!span.ok()) return span.status();
     if (other.id < own.id && !were_concurrent(*span, *own_span)) continue;
-    result.rival = *span;
+    result.conflicting_timeline = *span;
     spans_.erase(other.id);  // a listing without versions would hide its heartbeats
     break;
   }

@@ -39,8 +39,8 @@ struct AuditResult {
   base::Status damage;   // a restore would fail or end too early
   // The timeline's last chunk is sound and reaches far enough, so a new full copy in this timeline repairs the damage.
   bool is_tail_sound = false;
-  std::optional<Span> rival;  // a timeline that makes a restore choose wrongly, or ask which one to use
-  Header end;                 // where a restore ends
+  std::optional<Span> conflicting_timeline;  // a timeline that makes a restore choose wrongly, or ask which one to use
+  Header end;                                // where a restore ends
   base::Index newest_copy, last_chunk_entry;
   bool has_unread_copy = false;  // part of the full copy has never been read
   size_t listed_files = 0;
@@ -69,13 +69,13 @@ class Auditor {
   base::Status inspect(Archive& archive, const ArchiveFile& listed, const AuditRequest& request);
   base::Status read_blocks(Reader& reader, File& file, base::Instant now, uint64_t* budget, bool* finished);
   base::Status scrub(Archive& archive, const std::vector<ArchiveFile>& needed, const AuditRequest& request);
-  void judge(const Timeline& timeline, const std::vector<ArchiveFile>& needed, const AuditRequest& request,
-             AuditResult& result);
+  void check_restorable(const Timeline& timeline, const std::vector<ArchiveFile>& needed, const AuditRequest& request,
+                        AuditResult& result);
   base::Result<Span> span_of(Archive& archive, const Timeline& timeline, const std::string& listing);
-  base::Status find_rival(Archive& archive, const Cluster& cluster, const Timeline& own, AuditResult& result);
+  base::Status find_conflicting_timeline(Archive& archive, const Cluster& cluster, const Timeline& own, AuditResult& result);
 
-  std::map<std::string, File> files_;  // those that the last audit needed
-  std::unique_ptr<Reader> scrubbed_;   // the file that the last audit did not finish
+  std::map<std::string, File> files_;     // those that the last audit needed
+  std::unique_ptr<Reader> scrub_reader_;  // the file that the last audit did not finish
   std::map<TimelineId, CachedSpan> spans_;
 };
 

@@ -52,66 +52,66 @@ void CopyOrders::begin(const CopyOrder& order, bool locally, Done done) {
       if (peer != leader) job_->members.push_back(peer);
     }
   }
-  ask(std::shared_ptr(job_));
+  dispatch(std::shared_ptr(job_));
 }
 
-void CopyOrders::ask(const std::shared_ptr<Job>& job) {
+void CopyOrders::dispatch(const std::shared_ptr<Job>& job) {
   if (job != job_) return;
   if (!job->members.empty()) {
     return host_.ask(job->members.front(), to_json(job->order), kOrderTimeout,
-                     [this, job](const Result<std::string>& reply) { take_reply(job, reply); });
+                     [this, job](const Result<std::string>& reply) { on_reply(job, reply); });
   }
   writer_.cancel();  // a copy that the previous writer had ordered
   writer_.begin({job->order.timeline, job->order.after == Index(0), std::nullopt},
                 [this, job](const Result<Index>& index) { index.ok() ? read_back(job, *index) : finish(job, index.status()); });
 }
 
-void CopyOrders::ask_next(const std::shared_ptr<Job>& job) {
+void CopyOrders::try_next_member(const std::shared_ptr<Job>& job) {
   job->members.pop_front();
   job->failures = 0;
   job->bytes.reset();
-  ask(job);
+  dispatch(job);
 }
 
 void CopyOrders::poll_later(const std::shared_ptr<Job>& job) {
-  host_.loop().after(kOrderPoll, [this, job] { ask(job); });
+  host_.loop().after(kOrderPollInterval, [this, job] { dispatch(job); });
 }
 
-void CopyOrders::take_reply(const std::shared_ptr<Job>& job, const Result<std::string>& text) {
+void CopyOrders::on_reply(const std::shared_ptr<Job>& job, const Result<std::string>& text) {
   if (job != job_) return;
   if (!text.ok()) {
     const bool may_recover = job->bytes && text.status().code() != Code::kUnimplemented && ++job->failures < kOrderFailuresMax;
-    return may_recover ? poll_later(job) : ask_next(job);
+    return may_recover ? poll_later(job) : try_next_member(job);
   }
   const std::optional<CopyReply> reply = parse_copy_reply(*text);
-  if (!reply) return ask_next(job);
+  if (!reply) return try_next_member(job);
   if (!reply->refusal.empty()) {
     base::log::warn("a member declined to write the full copy of the backup",
                     {{"member-id", base::hex(job->members.front().value())}, {"error", reply->refusal}});
-    return ask_next(job);
+    return try_next_member(job);
   }
   if (reply->written != Index(0)) return read_back(job, reply->written);
   if (job->bytes != reply->bytes) job->progressed_at = host_.now();
   job->bytes = reply->bytes;
   job->failures = 0;
-  host_.now() < job->progressed_at + kCopyStalledAfter ? poll_later(job) : ask_next(job);
+  host_.now() < job->progressed_at + kCopyStalledAfter ? poll_later(job) : try_next_member(job);
 }
 
 void CopyOrders::read_back(const std::shared_ptr<Job>& job, Index index) {
-  Header wanted;
-  wanted.kind = Kind::kCopy;
-  wanted.cluster_id = job->order.cluster_id;
-  wanted.timeline = job->order.timeline;
-  wanted.first = index;
+  Header header;
+  header.kind = Kind::kCopy;
+  header.cluster_id = job->order.cluster_id;
+  header.timeline = job->order.timeline;
+  header.first = index;
   const auto copy = std::make_shared<Result<CopyInfo>>(CopyInfo());
-  io_.submit([copy, name = file_name(wanted)](Archive& archive) { *copy = verify_copy(archive, name); },
+  io_.submit([copy, name = file_name(header)](Archive& archive) { *copy = verify_copy(archive, name); },
              [this, job, copy] {
                if (job != job_) return;
                if (copy->ok() || job->members.empty()) return finish(job, *copy);
                base::log::warn("cannot read back the full copy that another member wrote; writing one here",
                                {{"member-id", base::hex(job->members.front().value())}, {"error", copy->status()}});
                job->members.clear();
-               ask(job);
+               dispatch(job);
              });
 }
 
@@ -121,8 +121,8 @@ void CopyOrders::finish(const std::shared_ptr<Job>& job, const Result<CopyInfo>&
   job->done(copy);
 }
 
-CopyReply CopyOrders::answer(const CopyOrder& order) {
-  const auto refuse = [](std::string_view why) { return CopyReply{std::string(why), 0, Index(0)}; };
+CopyReply CopyOrders::handle_order(const CopyOrder& order) {
+  const auto refuse = [](std::string_view reason) { return CopyReply{std::string(reason), 0, Index(0)}; };
   if (order.cluster_id != host_.cluster_id()) return refuse("it belongs to another cluster");
   const bool is_same = accepted_timeline_ == order.timeline;
   if (job_ != nullptr || (writer_.running() && !is_same)) return refuse("it is busy with another full copy");

@@ -12,7 +12,7 @@
 
 namespace backup {
 
-inline constexpr auto kOrderPoll = std::chrono::milliseconds(500);
+inline constexpr auto kOrderPollInterval = std::chrono::milliseconds(500);
 inline constexpr auto kOrderTimeout = std::chrono::seconds(3);
 inline constexpr int kOrderFailuresMax = 3;                         // consecutive polls of a member that had begun
 inline constexpr auto kCopyStalledAfter = std::chrono::minutes(5);  // then the next member is asked
@@ -35,17 +35,17 @@ class CopyOrders {
   void cancel();
 
   // --- as the member that is asked ---
-  CopyReply answer(const CopyOrder& order);
+  CopyReply handle_order(const CopyOrder& order);
 
   // Ends both kinds of work.
   void cancel_all();
 
  private:
   struct Job;
-  void ask(const std::shared_ptr<Job>& job);
-  void ask_next(const std::shared_ptr<Job>& job);
+  void dispatch(const std::shared_ptr<Job>& job);
+  void try_next_member(const std::shared_ptr<Job>& job);
   void poll_later(const std::shared_ptr<Job>& job);
-  void take_reply(const std::shared_ptr<Job>& job, const base::Result<std::string>& text);
+  void on_reply(const std::shared_ptr<Job>& job, const base::Result<std::string>& text);
   void read_back(const std::shared_ptr<Job>& job, base::Index index);
   void finish(const std::shared_ptr<Job>& job, const base::Result<CopyInfo>& copy);
 

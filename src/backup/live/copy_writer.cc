@@ -1,7 +1,7 @@
 #include "backup/live/copy_writer.h"
 
 #include "backup/coverage.h"
-#include "backup/live/trace.h"
+#include "backup/live/log_fingerprint.h"
 #include "backup/time_text.h"
 
 namespace backup {
@@ -83,7 +83,7 @@ void CopyWriter::open_snapshot(const std::shared_ptr<Job>& job) {
   header.writer_term = state.term;
   header.first = header.last = state.applied;
   header.before_term = header.last_term = state.applied_term;
-  header.previous = trace_of(host_.log(), header.last);
+  header.previous = fingerprint_of(host_.log(), header.last);
   header.revision = state.revision;
   header.unix_ms = unix_ms(host_.loop().clock());
   job->body->open([this, job](const Result<uint64_t>& size) {

@@ -41,13 +41,13 @@ void Housekeeper::merge(const TimelineId& timeline) {
   const auto round = std::make_shared<Result<Merger::Round>>(Merger::Round());
   const auto is_append_only = std::make_shared<bool>(false);
   io_.submit(
-      [round, is_append_only, merger = merger_, wanted = merging_, id = host_.cluster_id(), timeline](Archive& archive) {
+      [round, is_append_only, merger = merger_, keep_running = merging_, id = host_.cluster_id(), timeline](Archive& archive) {
         const Result<Cluster> cluster = archive.list_cluster(id);
-        *round = cluster.ok() ? merger->run(archive, *cluster, timeline, *wanted) : cluster.status();
+        *round = cluster.ok() ? merger->run(archive, *cluster, timeline, *keep_running) : cluster.status();
         *is_append_only = merger->append_only();
       },
-      [this, round, is_append_only, wanted = merging_] {
-        *wanted = false;
+      [this, round, is_append_only, keep_running = merging_] {
+        *keep_running = false;
         merge_at_ = *is_append_only ? kAppendOnlyMergeAt : kMergedFiles;
         if (!round->ok()) return base::log::warn("cannot merge log chunks of the backup", {{"error", round->status()}});
         if (round->value().append_only) base::log::info("the backup storage refuses removals; merged chunks keep their inputs");

@@ -28,13 +28,13 @@ void Marks::adopt_loaded() {
   marks_.insert(marks_.begin(), loaded.begin(), loaded.end());
 }
 
-bool Marks::is_out_of_touch() const { return host_.now() > in_touch_at_ + kOutOfTouchAfter; }
+bool Marks::is_disconnected() const { return host_.now() > connected_at_ + kDisconnectedAfter; }
 
-void Marks::watch_contact() {
+void Marks::check_connectivity() {
   const HostState state = host_.state();
-  is_catching_up_ = is_catching_up_ || state.installing || is_out_of_touch();
+  is_catching_up_ = is_catching_up_ || state.installing || is_disconnected();
   const bool has_leader = state.leader != base::kNoNode;
-  if (has_leader) in_touch_at_ = host_.now();
+  if (has_leader) connected_at_ = host_.now();
   // The first attempt waits for a leader, so that it ends before this member serves its first client.
   const bool is_first = next_catch_up_ == base::Instant();
   if (!is_catching_up_ || host_.now() < next_catch_up_ || (!has_leader && !is_first)) return;
@@ -44,7 +44,7 @@ void Marks::watch_contact() {
     if (!caught_up.ok()) return;
     record();
     is_catching_up_ = false;
-    in_touch_at_ = host_.now();
+    connected_at_ = host_.now();
   });
 }
 
@@ -52,7 +52,7 @@ void Marks::record() {
   const HostState state = host_.state();
   if (state.installing || (!marks_.empty() && marks_.back().index >= state.applied)) return;
   const base::Term term = state.mid_entry ? base::Term(0) : state.applied_term;
-  marks_.push_back({state.applied, unix_ms(host_.loop().clock()), state.revision, term, is_catching_up_ || is_out_of_touch()});
+  marks_.push_back({state.applied, unix_ms(host_.loop().clock()), state.revision, term, is_catching_up_ || is_disconnected()});
   if (marks_.size() <= kMarksMax) return;
   size_t remaining = marks_.size();
   std::erase_if(marks_, [&remaining](const Mark& mark) { return --remaining % 2 == 1 && !mark.is_late; });  // keeps the newest
@@ -75,7 +75,7 @@ void Marks::save() {
 }
 
 void Marks::trim(base::Index reach, bool keep_spare) {
-  const int64_t spare_since = unix_ms(host_.loop().clock()) - to_ms(kSpareMarks);
+  const int64_t spare_since = unix_ms(host_.loop().clock()) - to_ms(kSpareMarkRetention);
   while (marks_.size() > 1 && marks_.front().index <= reach && (!keep_spare || marks_.front().unix_ms < spare_since)) {
     marks_.pop_front();
   }

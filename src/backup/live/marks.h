@@ -15,11 +15,11 @@ namespace backup {
 
 inline constexpr auto kMarkInterval = std::chrono::milliseconds(100);  // the precision of --at
 // A member that does not write keeps marks for this long, even if the writer has announced that it has their entries.
-inline constexpr auto kSpareMarks = std::chrono::minutes(30);
+inline constexpr auto kSpareMarkRetention = std::chrono::minutes(30);
 
 // A member that has been stopped, frozen or without a leader for this long may have missed writes. Its marks are late until it
 // has caught up.
-inline constexpr auto kOutOfTouchAfter = std::chrono::seconds(5);
+inline constexpr auto kDisconnectedAfter = std::chrono::seconds(5);
 
 class Marks {
  public:
@@ -33,12 +33,12 @@ class Marks {
   void discard_loaded() { loaded_.clear(); }
 
   // Call regularly. Notices when this member has been out of touch, and when it has caught up.
-  void watch_contact();
+  void check_connectivity();
   // Adds a mark if entries were applied since the last one.
   void record();
   // Writes the newest mark to the file, at most once a second.
   void save();
-  // Drops marks up to entry `reach`; with `keep_spare`, only those older than kSpareMarks.
+  // Drops marks up to entry `reach`; with `keep_spare`, only those older than kSpareMarkRetention.
   void trim(base::Index reach, bool keep_spare);
 
   std::vector<Mark> after(base::Index index) const;
@@ -46,7 +46,7 @@ class Marks {
   int64_t age_ms_after(base::Index index) const;
 
  private:
-  bool is_out_of_touch() const;
+  bool is_disconnected() const;
 
   Host& host_;
   base::Worker& worker_;
@@ -54,7 +54,7 @@ class Marks {
   std::deque<Mark> marks_;  // ascending by index
   std::vector<Mark> loaded_;
   size_t marks_in_file_ = 0;
-  base::Instant in_touch_at_{};
+  base::Instant connected_at_{};
   bool is_catching_up_ = true;
   base::Instant next_catch_up_{};  // Instant::max() while one is running
   base::Index saved_;

@@ -38,27 +38,27 @@ std::optional<std::pair<size_t, size_t>> next_to_merge(const std::vector<Archive
 namespace {
 
 Result<ArchiveFile> merge_group(Archive& archive, const Timeline& timeline, size_t first, size_t count,
-                                const std::atomic<bool>& wanted) {
+                                const std::atomic<bool>& keep_running) {
   Header header;
   std::unique_ptr<Writer> writer;
-  std::optional<Header> before;
+  std::optional<Header> previous;
   std::string digest;
   const ArchiveFile& last_file = timeline.chunks[first + count - 1];
   for (size_t i = first; i < first + count; ++i) {
-    if (!wanted) return Status(Code::kCancelled, "this member no longer writes the backup");
+    if (!keep_running) return Status(Code::kCancelled, "this member no longer writes the backup");
     const Result<std::unique_ptr<Reader>> chunk = archive.read(timeline.chunks[i].name);
     if (!chunk.ok()) return chunk.status();
-    const Header& here = (*chunk)->header();
-    if (before) {
-      if (Status follows = check_follows(*before, digest, here); !follows.ok()) return follows;
+    const Header& input = (*chunk)->header();
+    if (previous) {
+      if (Status follows = check_follows(*previous, digest, input); !follows.ok()) return follows;
     } else {
       // The header needs the digest of the last input, so that input is read first.
       const Result<std::unique_ptr<Reader>> end = archive.read(last_file.name);
-      Status read = end.ok() ? read_through(**end) : end.status();
+      Status read = end.ok() ? read_to_end(**end) : end.status();
       if (!read.ok()) return read;
       const Header& last = (*end)->header();
-      header = here;
-      header.level = here.level + 1;
+      header = input;
+      header.level = input.level + 1;
       header.last_chunk_digest = (*end)->digest();
       header.writer_term = last.writer_term;
       header.last = last.last;
@@ -83,11 +83,11 @@ Result<ArchiveFile> merge_group(Archive& archive, const Timeline& timeline, size
       }
       if (!written.ok()) return written;
     }
-    before = here;
+    previous = input;
     digest = (*chunk)->digest();
   }
   if (digest != header.last_chunk_digest) return Status(Code::kDataLoss, last_file.name + " has changed while it was read");
-  if (!wanted) return Status(Code::kCancelled, "this member no longer writes the backup");
+  if (!keep_running) return Status(Code::kCancelled, "this member no longer writes the backup");
   const Result<std::string> done = archive.finish_and_read_back(*writer, header);
   // A damaged output would supersede its sound inputs.
   if (done.status().code() == Code::kDataLoss) (void)archive.store().remove(file_name(header));
@@ -102,7 +102,7 @@ Result<ArchiveFile> merge_group(Archive& archive, const Timeline& timeline, size
 }  // namespace
 
 Result<Merger::Round> Merger::run(Archive& archive, const Cluster& cluster, const TimelineId& id,
-                                  const std::atomic<bool>& wanted) {
+                                  const std::atomic<bool>& keep_running) {
   Round round;
   const auto found = std::ranges::find(cluster.timelines, id, &Timeline::id);
   if (found == cluster.timelines.end()) return round;
@@ -110,7 +110,7 @@ Result<Merger::Round> Merger::run(Archive& archive, const Cluster& cluster, cons
   std::set<std::string> superseded(timeline.superseded.begin(), timeline.superseded.end());
   bool is_refused = false;
   for (const std::string& name : timeline.superseded) {
-    if (!wanted || round.removed == kRemovedPerRound) break;
+    if (!keep_running || round.removed == kRemovalsPerRoundMax) break;
     if (!superseded_.contains(name)) continue;
     Status removed = archive.store().remove(name);
     is_refused = removed.code() == Code::kPermissionDenied;
@@ -122,14 +122,14 @@ Result<Merger::Round> Merger::run(Archive& archive, const Cluster& cluster, cons
   round.append_only = is_refused && !append_only_;
   append_only_ = is_refused;
   // Bound the set in an append-only store. It keeps the oldest names, which become removable first.
-  while (is_refused && superseded.size() > kRemovedPerRound) superseded.erase(std::prev(superseded.end()));
+  while (is_refused && superseded.size() > kRemovalsPerRoundMax) superseded.erase(std::prev(superseded.end()));
   superseded_ = std::move(superseded);
   for (ArchiveFile& chunk : timeline.chunks) {
     if (unmergeable_.contains(chunk.name)) chunk.level = kMergedLevelMax;
   }
   while (const std::optional<std::pair<size_t, size_t>> next = next_to_merge(timeline.chunks)) {
     const auto [first, count] = *next;
-    Result<ArchiveFile> merged = merge_group(archive, timeline, first, count, wanted);
+    Result<ArchiveFile> merged = merge_group(archive, timeline, first, count, keep_running);
     const Code code = merged.status().code();
     if (code == Code::kCancelled) break;
     if (!merged.ok() && !is_unreadable(merged.status())) return merged.status();

@@ -18,7 +18,7 @@ namespace backup {
 inline constexpr size_t kMergedFiles = 64;
 inline constexpr uint64_t kMergedBytesMax = 128u << 20;  // bounds what a restore reads in vain
 inline constexpr uint64_t kMergedLevelMax = 3;           // about three days at one chunk a second
-inline constexpr size_t kRemovedPerRound = 20'000;
+inline constexpr size_t kRemovalsPerRoundMax = 20'000;
 inline constexpr size_t kCopiedBlockBytesMin = 128u << 10;  // smaller blocks are recompressed together
 
 class Merger {
@@ -28,10 +28,10 @@ class Merger {
     base::Status damage;               // reported once; the damaged files are not touched
     bool append_only = false;          // reported once: the store refuses removals
   };
-  // Merges chunks of one timeline, and removes those that the previous round found superseded. Returns early once `wanted` is
-  // false. Errors: the store's.
+  // Merges chunks of one timeline, and removes those that the previous round found superseded. Returns early once
+  // `keep_running` is false. Errors: the store's.
   base::Result<Round> run(Archive& archive, const Cluster& cluster, const TimelineId& timeline,
-                          const std::atomic<bool>& wanted);
+                          const std::atomic<bool>& keep_running);
   // True if the store refused the last removal, so that its listing only grows.
   bool append_only() const { return append_only_; }
 

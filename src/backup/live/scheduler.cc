@@ -16,7 +16,7 @@ using base::Status;
 constexpr auto kFlushPoll = std::chrono::milliseconds(5);
 // A stopping leader first hands over and drains its clients. For this long, it still finishes the work of its former roles.
 constexpr auto kFormerRoleTime = std::chrono::seconds(5);
-constexpr auto kRepairsForgottenAfter = std::chrono::minutes(2);  // beyond the pause
+constexpr auto kRepairPauseResetAfter = std::chrono::minutes(2);  // beyond the pause
 
 }  // namespace
 
@@ -63,16 +63,16 @@ void BackupScheduler::start() {
 
 void BackupScheduler::tick() {
   timer_ = host_->loop().after(kMarkInterval, [this] { tick(); });
-  marks_.watch_contact();
+  marks_.check_connectivity();
   marks_.record();
   marks_.save();
   housekeeper_.watch_clock();
-  note_leadership();
+  record_leadership();
   update_reach();
   marks_.trim(reach_, writer_.position() == nullptr);
   host_->keep_log_after(reach_);
   update_role();
-  if (writes_) {
+  if (is_writing_) {
     wrote_at_ = host_->now();
     writer_.step();
     copy_if_due();
@@ -103,42 +103,42 @@ void BackupScheduler::update_role() {
   own.key_id = workers_.chunks->key_id();
   own.timeline = timeline_;
   own.newest_write_ms = newest_write_ms_;
-  if (writes_) own.error = problem();
+  if (is_writing_) own.error = problem();
   role_.update(std::move(own));
-  if (role_.is_writer() == writes_) return;
-  writes_ = !writes_;
-  base::log::info(writes_ ? "this member writes the backup now" : "this member no longer writes the backup");
-  if (writes_) return;
+  if (role_.is_writer() == is_writing_) return;
+  is_writing_ = !is_writing_;
+  base::log::info(is_writing_ ? "this member writes the backup now" : "this member no longer writes the backup");
+  if (is_writing_) return;
   writer_.release();
   copies_.cancel();
   housekeeper_.cancel_merge();
   timeline_.reset();
-  rival_ = {};
+  conflicting_timeline_ = {};
 }
 
 // A leader that was cut off notices within two election timeouts. Until then, another leader may commit entries.
-void BackupScheduler::note_leadership() {
+void BackupScheduler::record_leadership() {
   const HostState state = host_->state();
   if (state.leader != base::kNoNode) had_leader_at_ = host_->now();
   if (!state.leads) return;
-  const int64_t doubt_ms = state.alone ? 0 : 2 * to_ms(election_timeout_);
-  led_ = Leadership{host_->now(), unix_ms(host_->loop().clock()) - doubt_ms, state.committed};
+  const int64_t uncertainty_ms = state.alone ? 0 : 2 * to_ms(election_timeout_);
+  last_leadership_ = Leadership{host_->now(), unix_ms(host_->loop().clock()) - uncertainty_ms, state.committed};
 }
 
 Result<std::string> BackupScheduler::answer(std::string_view message) {
   if (const std::optional<Announcement> announcement = parse_announcement(message)) {
     const Announcement* before = role_.other_writer();
-    const bool is_news = before == nullptr || before->timeline != announcement->timeline || !before->error.empty();
+    const bool needs_audit = before == nullptr || before->timeline != announcement->timeline || !before->error.empty();
     if (!stopping_ && role_.receive(*announcement)) {
       reach_ = std::max(reach_, announcement->reach);
       newest_write_ms_ = std::max(newest_write_ms_, announcement->newest_write_ms);
-      if (is_news && announcement->error.empty()) audits_.invalidate();
+      if (needs_audit && announcement->error.empty()) audits_.invalidate();
     }
     return announcement_reply(workers_.chunks->key_id() != 0);
   }
   const std::optional<CopyOrder> order = parse_copy_order(message);
   if (!order) return Status(Code::kInvalidArgument, "not a backup message that this member understands");
-  return to_json(stopping_ ? CopyReply{"it is stopping", 0, Index(0)} : copies_.answer(*order));
+  return to_json(stopping_ ? CopyReply{"it is stopping", 0, Index(0)} : copies_.handle_order(*order));
 }
 
 // --- full copies ---
@@ -210,19 +210,19 @@ void BackupScheduler::on_audit(const AuditRequest& request, const AuditResult& r
     // The reach is also what this member finds, but only in its own history. Unless a writer has named the timeline, the audit
     // has read the newest one, which may be from before a restore.
     if (result.damage.ok() && (request.timeline.has_value() || host_->log().term(result.end.last) == result.end.last_term)) {
-      if (!writes_) reach_ = std::max(reach_, result.end.last);
+      if (!is_writing_) reach_ = std::max(reach_, result.end.last);
       newest_write_ms_ = std::max(newest_write_ms_, result.end.unix_ms);
     }
     return;
   }
   if (!request.reads_contents || request.timeline != position->last.timeline) return;
-  if (result.rival) {
+  if (result.conflicting_timeline) {
     // A newer timeline may be this cluster's own, started by another member. Reading the end again settles that.
-    const bool is_new = !rival_.is_watching(result.rival->id);
-    if (rival_.observe(*result.rival, host_->loop().clock())) {
+    const bool is_new = !conflicting_timeline_.is_watching(result.conflicting_timeline->id);
+    if (conflicting_timeline_.observe(*result.conflicting_timeline, host_->loop().clock())) {
       return restart_timeline(Status(Code::kFailedPrecondition, "another cluster had written to this URL, and has stopped"));
     }
-    if (is_new && result.rival->id > position->last.timeline) return writer_.drop_position();
+    if (is_new && result.conflicting_timeline->id > position->last.timeline) return writer_.drop_position();
   } else if (!result.damage.ok()) {
     repair(result);
   } else if (result.last_chunk_entry > position->last.last && !writer_.is_busy()) {
@@ -244,16 +244,16 @@ void BackupScheduler::repair(const AuditResult& result) {
   next_copy_ = {};
 }
 
-void BackupScheduler::restart_timeline(const Status& why) {
+void BackupScheduler::restart_timeline(const Status& reason) {
   pause_repairs();
   copies_.cancel();
-  rival_ = {};
+  conflicting_timeline_ = {};
   timeline_.reset();
-  writer_.restart_timeline(why);
+  writer_.restart_timeline(reason);
 }
 
 void BackupScheduler::pause_repairs() {
-  if (host_->now() > next_repair_ + kRepairsForgottenAfter) repair_pause_ = kRepairPauseMin;
+  if (host_->now() > next_repair_ + kRepairPauseResetAfter) repair_pause_ = kRepairPauseMin;
   next_repair_ = host_->now() + repair_pause_;
   repair_pause_ = std::min<base::Duration>(2 * repair_pause_, kRepairPauseMax);
 }
@@ -292,7 +292,7 @@ browsepb::BackupState BackupScheduler::health() {
   if (error.empty() && behind_ms >= to_ms(kBehindLimit)) {
     error = "recent writes are not in the backup: ";
     error += !writer_.failure().ok() ? writer_.failure().text()
-             : writes_               ? "the storage is slow or does not answer"
+             : is_writing_           ? "the storage is slow or does not answer"
                                      : "its writer is behind or gone";
   }
   browsepb::BackupState state;
@@ -308,7 +308,7 @@ void BackupScheduler::refresh_metrics() {
   const auto seconds = [](int64_t ms) { return static_cast<double>(ms) / 1000; };
   const browsepb::BackupState now = health();
   healthy_.set(now.error().empty() ? 1 : 0);
-  is_writer_.set(writes_ ? 1 : 0);
+  is_writer_.set(is_writing_ ? 1 : 0);
   behind_.set(seconds(now.behind_ms()));
   newest_write_.set(seconds(newest_write_ms_));
   last_check_.set(seconds(audits_.passed_at_ms()));
@@ -336,8 +336,8 @@ void BackupScheduler::stop(std::function<void()> done) {
   stopping_ = true;
   on_stopped_ = std::move(done);
   host_->loop().cancel(timer_);
-  note_leadership();
-  if (led_ && now > led_->seen_at + kFormerRoleTime) led_.reset();
+  record_leadership();
+  if (last_leadership_ && now > last_leadership_->seen_at + kFormerRoleTime) last_leadership_.reset();
   marks_.record();
   flush_target_ = host_->state().applied;
   flush_deadline_ = now + kFlushTimeMax;
@@ -356,27 +356,28 @@ bool BackupScheduler::is_flushed() const {
   if (role_.lacks_key() || writer_.has_given_up()) return true;
   if (reach_ < flush_target_) return false;
   const Position* position = writer_.position();
-  if (position == nullptr) return !finishes_copy_ && !led_;
+  if (position == nullptr) return !finishes_copy_ && !last_leadership_;
   return position->copy || !finishes_copy_ || host_->now() < next_copy_;  // the last: the copy has failed
 }
 
 void BackupScheduler::flush() {
   update_reach();
-  if (host_->now() >= flush_deadline_) return end_stop();
+  if (host_->now() >= flush_deadline_) return finish_stop();
   if (!is_flushed()) {
     marks_.record();
     writer_.step();
     const Position* position = writer_.position();
     if (finishes_copy_ && position != nullptr && !position->copy) copy_if_due();
   } else if (!writer_.is_busy()) {
-    const std::optional<Leadership> led = std::exchange(led_, std::nullopt);
-    if (led && writer_.position() != nullptr && reach_ >= led->committed) writer_.write_last_heartbeat(led->unix_ms);
-    if (!is_stuck()) return end_stop();
+    const std::optional<Leadership> leadership = std::exchange(last_leadership_, std::nullopt);
+    if (leadership && writer_.position() != nullptr && reach_ >= leadership->committed)
+      writer_.write_last_heartbeat(leadership->unix_ms);
+    if (!is_stuck()) return finish_stop();
   }
   host_->loop().after(kFlushPoll, [this] { flush(); });
 }
 
-void BackupScheduler::end_stop() {
+void BackupScheduler::finish_stop() {
   if (reach_ < flush_target_ && !writer_.is_overtaken()) {
     base::log::warn("stopping before the newest writes are in the backup; another member or the next start adds them",
                     {{"backup-index", reach_.value()}, {"applied-index", flush_target_.value()}, {"error", writer_.failure()}});

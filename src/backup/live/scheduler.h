@@ -70,14 +70,14 @@ class BackupScheduler final : public member::BackupDuty {
   void tick();
   void update_reach();
   void update_role();
-  void note_leadership();
+  void record_leadership();
 
   void copy_if_due();
   void finish_copy(const TimelineId& timeline, const base::Result<CopyInfo>& copy);
   void audit_if_due();
   void on_audit(const AuditRequest& request, const AuditResult& result);
   void repair(const AuditResult& result);
-  void restart_timeline(const base::Status& why);
+  void restart_timeline(const base::Status& reason);
   void pause_repairs();
 
   std::string problem() const;
@@ -87,7 +87,7 @@ class BackupScheduler final : public member::BackupDuty {
 
   void flush();
   bool is_flushed() const;
-  void end_stop();
+  void finish_stop();
 
   const std::unique_ptr<Host> host_;
   const Workers workers_;
@@ -102,10 +102,10 @@ class BackupScheduler final : public member::BackupDuty {
   CopyOrders copies_;
   Housekeeper housekeeper_;
   AuditRunner audits_;
-  ForeignTimeline rival_;
+  ForeignTimeline conflicting_timeline_;
 
   base::TimerId timer_ = base::kNoTimer;
-  bool writes_ = false;
+  bool is_writing_ = false;
   std::optional<base::Instant> wrote_at_;  // the last tick as the writer
   base::Index reach_;                      // the chunks hold all entries up to here, as far as this member knows
   int64_t newest_write_ms_ = 0;            // when entry reach_ was applied; 0: unknown
@@ -127,7 +127,7 @@ class BackupScheduler final : public member::BackupDuty {
     int64_t unix_ms = 0;
     base::Index committed;
   };
-  std::optional<Leadership> led_;
+  std::optional<Leadership> last_leadership_;
   bool stopping_ = false, finishes_copy_ = false;
   base::Index flush_target_;
   base::Instant flush_deadline_{};

@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <deque>
 
-#include "backup/live/trace.h"
+#include "backup/live/log_fingerprint.h"
 #include "member/replication/log_entries.h"
 #include "storage/wal/wal.h"
 
@@ -21,20 +21,20 @@ Status read_last_file(Archive& archive, const Timeline& timeline, Tail& tail) {
   tail.position.last = (*reader)->header();
   if (!has_chunks) {
     tail.position.digest.assign(kDigestBytes, '\0');
-    tail.trace = tail.position.last.previous;
-    tail.traced_entries = kTraceEntries;
+    tail.fingerprint = tail.position.last.previous;
+    tail.fingerprint_entries = kFingerprintEntries;
     return {};
   }
   std::deque<raft::Entry> newest;
-  Status read = read_through(**reader, [&newest](Records::Kind kind, const Records& records) {
+  Status read = read_to_end(**reader, [&newest](Records::Kind kind, const Records& records) {
     if (kind == Records::Kind::kEntry) newest.push_back(records.entry());
-    if (newest.size() > kTraceEntries) newest.pop_front();
+    if (newest.size() > kFingerprintEntries) newest.pop_front();
     return Status();
   });
   if (!read.ok()) return read;
   tail.position.digest = (*reader)->digest();
-  tail.trace = trace_of(std::vector(newest.begin(), newest.end()));
-  tail.traced_entries = newest.size();
+  tail.fingerprint = fingerprint_of(std::vector(newest.begin(), newest.end()));
+  tail.fingerprint_entries = newest.size();
   return {};
 }
 
@@ -71,9 +71,9 @@ Result<std::optional<Tail>> read_tail(Archive& archive, uint64_t cluster_id, siz
   return std::optional(std::move(tail));
 }
 
-void read_own_entries(const WalLocation& wal, Tail& tail) {
+void read_wal_entries(const WalLocation& wal, Tail& tail) {
   const Header& last = tail.position.last;
-  const uint64_t count = std::max<uint64_t>(std::min(tail.traced_entries, last.last.value()), 1);
+  const uint64_t count = std::max<uint64_t>(std::min(tail.fingerprint_entries, last.last.value()), 1);
   // If the WAL does not have all of them, the last one alone still shows the term.
   for (const uint64_t before : {count - 1, uint64_t{0}}) {
     uint64_t bytes = 0;
@@ -86,7 +86,7 @@ void read_own_entries(const WalLocation& wal, Tail& tail) {
           return found || bytes > kWalReadBytesMax;
         });
     if (!read.ok() || !found) continue;
-    tail.own_entries = member::to_raft(std::move(*read));
+    tail.wal_entries = member::to_raft(std::move(*read));
     return;
   }
 }
@@ -96,15 +96,16 @@ Kinship compare_with_log(const Tail& tail, const raft::MemoryLog& log, base::Ind
   const Header& last = tail.position.last;
   if (last.last > applied) return Kinship::kForeign;
   const std::string unknown(kDigestBytes, '\0');
-  std::string own_trace = trace_of(log, last.last, tail.traced_entries);
-  if (own_trace == unknown && tail.own_entries.size() == std::min(tail.traced_entries, last.last.value())) {
-    own_trace = trace_of(tail.own_entries);
+  std::string own_fingerprint = fingerprint_of(log, last.last, tail.fingerprint_entries);
+  if (own_fingerprint == unknown && tail.wal_entries.size() == std::min(tail.fingerprint_entries, last.last.value())) {
+    own_fingerprint = fingerprint_of(tail.wal_entries);
   }
-  if (own_trace != unknown && tail.trace != unknown && own_trace != tail.trace) return Kinship::kForeign;
+  if (own_fingerprint != unknown && tail.fingerprint != unknown && own_fingerprint != tail.fingerprint)
+    return Kinship::kForeign;
   if (const std::optional<base::Term> term = log.term(last.last)) {
     return *term == last.last_term ? Kinship::kOurs : Kinship::kForeign;
   }
-  return tail.own_entries.empty() ? Kinship::kUnknown : Kinship::kOurs;
+  return tail.wal_entries.empty() ? Kinship::kUnknown : Kinship::kOurs;
 }
 
 }  // namespace backup

@@ -13,7 +13,7 @@ using base::Result;
 using base::Status;
 
 constexpr uint64_t kEntriesPerTurn = 4096;
-constexpr auto kLogFailureAgain = std::chrono::minutes(1);
+constexpr auto kFailureLogInterval = std::chrono::minutes(1);
 constexpr size_t kOwnTimelineAgeMax = 3;  // how many foreign timelines may lie on top of the one that is continued
 constexpr int kCollisionsMax = 5, kFlushFailuresMax = 3;
 
@@ -38,7 +38,7 @@ Status create_timeline(Archive& archive, Position& position) {
 void TimelineWriter::step() {
   if (busy_ || given_up_ || (!flushing_ && host_.now() < next_step_)) return;
   if (needs_new_timeline_) return start_timeline();
-  if (!position_) return locate(0);
+  if (!position_) return find_position(0);
   if (marks_.age_ms_after(position_->last.last) > 0) return begin_chunk();
   if (!flushing_ && position_->copy && host_.now() >= next_heartbeat_) begin_heartbeat();
 }
@@ -57,8 +57,8 @@ void TimelineWriter::release() {
   next_step_ = {};
 }
 
-void TimelineWriter::restart_timeline(const Status& why) {
-  base::log::warn("cannot continue the backup's timeline; starting a new one with a full copy", {{"error", why}});
+void TimelineWriter::restart_timeline(const Status& reason) {
+  base::log::warn("cannot continue the backup's timeline; starting a new one with a full copy", {{"error", reason}});
   drop_position();
   needs_new_timeline_ = true;
 }
@@ -98,19 +98,19 @@ void TimelineWriter::after_catching_up(std::function<void()> then) {
   });
 }
 
-void TimelineWriter::succeed() {
+void TimelineWriter::record_success() {
   if (!failure_.ok()) base::log::info("the backup is written again");
   failure_ = {};
   retry_ = kRetryMin;
 }
 
-void TimelineWriter::fail(const Status& why) {
+void TimelineWriter::record_failure(const Status& reason) {
   failures_.add();
-  if (failure_.code() != why.code() || host_.now() >= failure_logged_ + kLogFailureAgain) {
+  if (failure_.code() != reason.code() || host_.now() >= failure_logged_ + kFailureLogInterval) {
     failure_logged_ = host_.now();
-    base::log::warn("cannot write the backup; retrying", {{"error", why}});
+    base::log::warn("cannot write the backup; retrying", {{"error", reason}});
   }
-  failure_ = why;
+  failure_ = reason;
   next_step_ = host_.now() + retry_;
   retry_ = std::min<base::Duration>(2 * retry_, kRetryMax);
   if (flushing_ && ++flush_failures_ >= kFlushFailuresMax) given_up_ = true;
@@ -118,7 +118,7 @@ void TimelineWriter::fail(const Status& why) {
 
 // --- finding the position ---
 
-void TimelineWriter::locate(size_t age) {
+void TimelineWriter::find_position(size_t age) {
   const auto found = std::make_shared<Result<std::optional<Tail>>>(std::optional<Tail>());
   run(
       [found, age, cluster_id = host_.cluster_id()](Archive& archive) {
@@ -126,7 +126,7 @@ void TimelineWriter::locate(size_t age) {
         *found = cleaned.ok() ? read_tail(archive, cluster_id, age) : cleaned;
       },
       [this, found, age] {
-        if (!found->ok()) return fail(found->status());
+        if (!found->ok()) return record_failure(found->status());
         std::optional<Tail>& tail = found->value();
         if (!tail) {
           needs_new_timeline_ = age == 0;
@@ -140,21 +140,22 @@ void TimelineWriter::locate(size_t age) {
 void TimelineWriter::compare(const std::shared_ptr<Tail>& tail, size_t age) {
   const Index last = tail->position.last.last;
   if (last > host_.log().last_index() && last <= host_.state().applied) return;  // not stored yet; the next step() retries
-  const bool is_in_memory = last + 1 >= host_.log().first_index() + std::min(tail->traced_entries, last.value());
+  const bool is_in_memory = last + 1 >= host_.log().first_index() + std::min(tail->fingerprint_entries, last.value());
   if (!tail->unreadable.ok() || is_in_memory) return resolve(*tail, age);
-  run([tail, wal = wal_](Archive&) { read_own_entries(wal, *tail); }, [this, tail, age] { resolve(*tail, age); });
+  run([tail, wal = wal_](Archive&) { read_wal_entries(wal, *tail); }, [this, tail, age] { resolve(*tail, age); });
 }
 
 void TimelineWriter::resolve(const Tail& tail, size_t age) {
   if (tail.span.encrypted && io_.key_id() == 0) {
-    return fail(Status(Code::kFailedPrecondition, "the backup is encrypted, and this member has no --backup-key-file"));
+    return record_failure(
+        Status(Code::kFailedPrecondition, "the backup is encrypted, and this member has no --backup-key-file"));
   }
   if (age == 0 && tail.unreadable.code() == Code::kDataLoss) return restart_timeline(tail.unreadable);
   const Index applied = host_.state().applied;
   // A timeline under an unknown key may be another cluster's.
-  const Kinship kinship = tail.unreadable.ok() ? compare_with_log(tail, host_.log(), applied) : Kinship::kForeign;
+  const Kinship match = tail.unreadable.ok() ? compare_with_log(tail, host_.log(), applied) : Kinship::kForeign;
   const Header& last = tail.position.last;
-  if (kinship == Kinship::kOurs) {
+  if (match == Kinship::kOurs) {
     VERIFY(last.last <= applied && last.cluster_id == host_.cluster_id());  // invariant 2
     position_ = tail.position;
     marks_.adopt_loaded();
@@ -163,7 +164,7 @@ void TimelineWriter::resolve(const Tail& tail, size_t age) {
     base::log::info("continuing the backup", {{"index", last.last.value()}, {"revision", last.revision}});
     return step();
   }
-  if (age == 0 && kinship == Kinship::kUnknown) {
+  if (age == 0 && match == Kinship::kUnknown) {
     return restart_timeline(Status(Code::kOutOfRange, "the backup ends at entry " + std::to_string(last.last.value()) +
                                                           ", which this member's log no longer has"));
   }
@@ -172,10 +173,10 @@ void TimelineWriter::resolve(const Tail& tail, size_t age) {
     given_up_ = true;
     return;
   }
-  const bool is_first_sight = age > 0 || !foreign_.is_watching(tail.span.id);
+  const bool is_newly_seen = age > 0 || !foreign_.is_watching(tail.span.id);
   if (age == 0) wait_for_foreign(tail);
   // If another cluster has put its timeline on top of ours, ours is still continued, so that no write is lost.
-  if (is_first_sight && tail.has_older && age < kOwnTimelineAgeMax) locate(age + 1);
+  if (is_newly_seen && tail.has_older && age < kOwnTimelineAgeMax) find_position(age + 1);
 }
 
 void TimelineWriter::wait_for_foreign(const Tail& tail) {
@@ -185,7 +186,7 @@ void TimelineWriter::wait_for_foreign(const Tail& tail) {
                           "the backup there is of another history of this cluster, as after a restore");
     return restart_timeline(tail.unreadable.ok() ? restored : tail.unreadable);
   }
-  if (foreign_.has_grown()) return fail(tail.unreadable.ok() ? second_writer_error() : tail.unreadable);
+  if (foreign_.has_grown()) return record_failure(tail.unreadable.ok() ? second_writer_error() : tail.unreadable);
   failure_ = Status(Code::kUnavailable, "waiting to see whether another cluster still writes the backup at this URL");
   next_step_ = host_.now() + kRetryMin;
 }
@@ -205,12 +206,12 @@ void TimelineWriter::start_timeline() {
   const auto created = std::make_shared<Status>();
   run([position, created](Archive& archive) { *created = create_timeline(archive, *position); },
       [this, position, created] {
-        if (!created->ok()) return fail(*created);
+        if (!created->ok()) return record_failure(*created);
         needs_new_timeline_ = false;
         position_ = std::move(*position);
         move_to_applied(*position_);  // earlier entries would only fill a chunk that no restore reads
         next_heartbeat_ = host_.now() + kFirstHeartbeatAfter;
-        succeed();
+        record_success();
         on_new_timeline_();
       });
 }
@@ -236,11 +237,11 @@ void TimelineWriter::begin_chunk() {
   chunk_begun_ = host_.now();
   const auto chunk = std::make_shared<LogChunk>(position_->last, position_->digest, state.term, std::move(marks));
   VERIFY(chunk->header.last <= state.applied);  // invariant 1
-  gather(chunk);
+  collect_entries(chunk);
 }
 
 // Takes the entries from memory in bounded turns of the loop.
-void TimelineWriter::gather(const std::shared_ptr<LogChunk>& chunk) {
+void TimelineWriter::collect_entries(const std::shared_ptr<LogChunk>& chunk) {
   const raft::MemoryLog& log = host_.log();
   const Index next = chunk->header.first + chunk->entries.size();
   if (next < log.first_index()) return begin_chunk_from_wal();
@@ -250,7 +251,7 @@ void TimelineWriter::gather(const std::shared_ptr<LogChunk>& chunk) {
   busy_ = true;
   host_.loop().post([this, chunk, generation = generation_] {
     busy_ = false;
-    if (generation == generation_) gather(chunk);
+    if (generation == generation_) collect_entries(chunk);
   });
 }
 
@@ -273,7 +274,7 @@ void TimelineWriter::submit(const std::shared_ptr<LogChunk>& chunk, bool from_wa
       [this, chunk, wal_read, digest, from_wal] {
         if (wal_read->ok()) return finish_chunk(*chunk, *digest, from_wal);
         // The first full copy must finish first, or a store that is slower than the cluster would never get one.
-        if (!position_->copy) return fail(*wal_read);
+        if (!position_->copy) return record_failure(*wal_read);
         restart_timeline(Status(wal_read->code(), "the storage was unreachable or too slow for longer than the log is kept: " +
                                                       std::string(wal_read->text())));
       });
@@ -283,7 +284,7 @@ void TimelineWriter::finish_chunk(const LogChunk& chunk, const Result<std::strin
   if (!digest.ok()) {
     const Code code = digest.status().code();
     if (code == Code::kAlreadyExists || code == Code::kNotFound || code == Code::kDataLoss) drop_position();  // invariant 3
-    if (code != Code::kAlreadyExists || ++collisions_ > kCollisionsMax) fail(digest.status());
+    if (code != Code::kAlreadyExists || ++collisions_ > kCollisionsMax) record_failure(digest.status());
     return;
   }
   VERIFY(chunk.header.first == position_->last.last + 1 && chunk.header.previous == position_->digest);  // invariant 2
@@ -291,7 +292,7 @@ void TimelineWriter::finish_chunk(const LogChunk& chunk, const Result<std::strin
   position_->digest = *digest;
   position_->bytes_since_copy += chunk.bytes;
   collisions_ = 0;
-  succeed();
+  record_success();
   next_heartbeat_ = host_.now() + kFirstHeartbeatAfter;
   // The next chunk should be stored when the end of this one is kChunkInterval old. A backlog is written without a pause.
   const base::Duration took = host_.now() - chunk_begun_;
@@ -318,10 +319,10 @@ void TimelineWriter::submit_heartbeat(int64_t unix_ms, bool stopped) {
   const auto written = std::make_shared<Status>();
   run([heartbeat, written](Archive& archive) { *written = write_heartbeat(archive, heartbeat); },
       [this, written, unix_ms, began = host_.now()] {
-        if (!written->ok()) return fail(*written);
+        if (!written->ok()) return record_failure(*written);
         heartbeat_ms_ = unix_ms;
         next_heartbeat_ = began + kHeartbeatInterval;
-        succeed();
+        record_success();
       });
 }
 

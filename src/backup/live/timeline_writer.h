@@ -47,7 +47,7 @@ class TimelineWriter {
   // The same when this member is no longer the writer; also forgets errors.
   void release();
   // Gives up the current timeline; the next step() starts a new one.
-  void restart_timeline(const base::Status& why);
+  void restart_timeline(const base::Status& reason);
 
   // Null while it is unknown where the backup ends.
   const Position* position() const { return position_ ? &*position_ : nullptr; }
@@ -69,10 +69,10 @@ class TimelineWriter {
  private:
   void run(std::function<void(Archive&)> work, std::function<void()> done);
   void after_catching_up(std::function<void()> then);
-  void succeed();
-  void fail(const base::Status& why);
+  void record_success();
+  void record_failure(const base::Status& reason);
 
-  void locate(size_t age);
+  void find_position(size_t age);
   void compare(const std::shared_ptr<Tail>& tail, size_t age);
   void resolve(const Tail& tail, size_t age);
   void wait_for_foreign(const Tail& tail);
@@ -80,7 +80,7 @@ class TimelineWriter {
   void move_to_applied(Position& position);
 
   void begin_chunk();
-  void gather(const std::shared_ptr<LogChunk>& chunk);
+  void collect_entries(const std::shared_ptr<LogChunk>& chunk);
   void begin_chunk_from_wal();
   void submit(const std::shared_ptr<LogChunk>& chunk, bool from_wal);
   void finish_chunk(const LogChunk& chunk, const base::Result<std::string>& digest, bool from_wal);

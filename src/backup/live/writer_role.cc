@@ -10,7 +10,7 @@ bool WriterRole::should_claim(const HostState& state) const {
     return false;
   if (state.leads) return true;
   if (claims_) return !claims_as_leader_;
-  const base::Instant earliest = std::max(heard_at_ + kTakeOverAfter, leader_since_ + kNewLeaderGrace);
+  const base::Instant earliest = std::max(received_at_ + kTakeOverAfter, leader_since_ + kNewLeaderGrace);
   if (host_.now() < earliest) return false;
   const auto rank = std::ranges::count_if(host_.peers(), [this](base::NodeId peer) { return peer < host_.id(); });
   return host_.now() >= earliest + rank * kTakeOverStep;
@@ -24,11 +24,11 @@ void WriterRole::update(Announcement own) {
   if (!claims_) {
     sent_.reset();
     keyless_peers_.clear();
-    peers_asked_ = false;
+    peers_are_keyless_ = false;
     return;
   }
-  heard_.reset();
-  heard_at_ = host_.now();
+  received_.reset();
+  received_at_ = host_.now();
   own.cluster_id = host_.cluster_id();
   own.term = state.term;
   own.writer = host_.id();
@@ -36,7 +36,7 @@ void WriterRole::update(Announcement own) {
   announce(own);
   // A timeout is no answer: the slow member may be the one with the key.
   const auto is_keyless = [this](base::NodeId peer) { return keyless_peers_.contains(peer); };
-  peers_asked_ = peers_asked_ || std::ranges::all_of(host_.peers(), is_keyless);
+  peers_are_keyless_ = peers_are_keyless_ || std::ranges::all_of(host_.peers(), is_keyless);
 }
 
 void WriterRole::announce(const Announcement& own) {
@@ -50,7 +50,7 @@ void WriterRole::announce(const Announcement& own) {
   for (const base::NodeId peer : peers) {
     host_.ask(peer, to_json(own), kAnnounceTimeout, [this, peer](const base::Result<std::string>& reply) {
       if (reply.ok() && reply_has_key(*reply)) {
-        peer_has_key_until_ = host_.now() + kPeerKeyMemory;
+        peer_has_key_until_ = host_.now() + kPeerKeyTimeout;
       } else if (reply.ok() || reply.status().code() == base::Code::kUnimplemented) {
         keyless_peers_.insert(peer);
       }
@@ -61,7 +61,7 @@ void WriterRole::announce(const Announcement& own) {
 bool WriterRole::receive(const Announcement& announcement) {
   const HostState state = host_.state();
   if (announcement.cluster_id != host_.cluster_id()) return false;
-  if (announcement.key_id.value_or(0) != 0) peer_has_key_until_ = host_.now() + kPeerKeyMemory;
+  if (announcement.key_id.value_or(0) != 0) peer_has_key_until_ = host_.now() + kPeerKeyTimeout;
   // The reply makes a sender without a key give up the role.
   if (announcement.term < state.term || (has_key_ && announcement.key_id == 0u)) return false;
   if (claims_ && !lacks_key()) {
@@ -69,13 +69,13 @@ bool WriterRole::receive(const Announcement& announcement) {
     if (!sender_wins) return false;
   }
   claims_ = false;
-  heard_ = announcement;
-  heard_at_ = host_.now();
+  received_ = announcement;
+  received_at_ = host_.now();
   return true;
 }
 
 const Announcement* WriterRole::other_writer() const {
-  return heard_ && host_.now() < heard_at_ + 2 * kTakeOverAfter ? &*heard_ : nullptr;
+  return received_ && host_.now() < received_at_ + 2 * kTakeOverAfter ? &*received_ : nullptr;
 }
 
 }  // namespace backup

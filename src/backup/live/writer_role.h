@@ -14,7 +14,7 @@
 namespace backup {
 
 inline constexpr auto kAnnounceInterval = std::chrono::seconds(5);
-inline constexpr auto kAnnounceIntervalMin = std::chrono::milliseconds(500);  // when there is news
+inline constexpr auto kAnnounceIntervalMin = std::chrono::milliseconds(500);  // when the state has changed
 inline constexpr auto kAnnounceTimeout = std::chrono::seconds(2);
 // A follower takes over after this much silence, plus one step for each connected member with a lower id.
 inline constexpr auto kTakeOverAfter = std::chrono::seconds(7), kTakeOverStep = std::chrono::seconds(1);
@@ -22,19 +22,19 @@ inline constexpr auto kNewLeaderGrace = std::chrono::seconds(2);
 // After its start, a member without a key waits this long for all others to connect, since one of them may have a key.
 inline constexpr auto kPeersConnectTime = std::chrono::seconds(5);
 // A member without a key stays out of the role for this long after it has heard from one with a key.
-inline constexpr auto kPeerKeyMemory = std::chrono::minutes(1);
+inline constexpr auto kPeerKeyTimeout = std::chrono::minutes(1);
 
 class WriterRole {
  public:
   // `has_key` never changes, because a member keeps its last keys if the key file becomes unreadable.
-  WriterRole(Host& host, bool has_key) : host_(host), has_key_(has_key), started_(host.now()), heard_at_(started_) {}
+  WriterRole(Host& host, bool has_key) : host_(host), has_key_(has_key), started_(host.now()), received_at_(started_) {}
 
   // Call regularly. `own` describes the backup; it is sent if this member claims the role and an announcement is due.
   void update(Announcement own);
   // Returns true if the sender is accepted as the writer.
   bool receive(const Announcement& announcement);
 
-  bool is_writer() const { return claims_ && (has_key_ || peers_asked_) && !lacks_key(); }
+  bool is_writer() const { return claims_ && (has_key_ || peers_are_keyless_) && !lacks_key(); }
   // True if this member has no key although another member has one.
   bool lacks_key() const { return !has_key_ && host_.now() < peer_has_key_until_; }
   // The last announcement of another writer; null if there is no recent one.
@@ -49,11 +49,11 @@ class WriterRole {
   const base::Instant started_;
   bool claims_ = false, claims_as_leader_ = false;
   std::set<base::NodeId> keyless_peers_;  // have answered during this claim that they have no key, or keep no backup
-  bool peers_asked_ = false;              // at some time during this claim, that held for all connected members
+  bool peers_are_keyless_ = false;        // at some time during this claim, all connected members were in keyless_peers_
   base::NodeId leader_;
   base::Instant leader_since_{}, peer_has_key_until_{};
-  std::optional<Announcement> heard_;
-  base::Instant heard_at_;
+  std::optional<Announcement> received_;
+  base::Instant received_at_;
   std::optional<Announcement> sent_;
   std::vector<base::NodeId> sent_to_;
   base::Instant sent_at_{};

@@ -26,8 +26,8 @@ struct PageHead {
 };
 
 PageHead read_head(std::string_view page) {
-  const uint32_t both = base::load_le32(page.data() + 8);
-  return {base::load_le64(page.data()), both & 0xffff, both >> 16, base::load_le32(page.data() + 12)};
+  const uint32_t flags_and_count = base::load_le32(page.data() + 8);
+  return {base::load_le64(page.data()), flags_and_count & 0xffff, flags_and_count >> 16, base::load_le32(page.data() + 12)};
 }
 
 struct Element {
@@ -55,14 +55,14 @@ bool is_revision(std::string_view key) {
 
 }  // namespace
 
-bool CopyRows::fail(Code code, const std::string& what) {
-  status_ = Status(code, "the database in the full copy " + what + ", at page " + std::to_string(id_));
+bool CopyRows::fail(Code code, const std::string& detail) {
+  status_ = Status(code, "the database in the full copy " + detail + ", at page " + std::to_string(next_page_id_));
   return false;
 }
 
 bool CopyRows::next() {
   while (status_.ok()) {
-    if (at_ < count_) return take_row();
+    if (next_row_ < row_count_) return take_row();
     if (!next_page()) return false;
   }
   return false;
@@ -70,7 +70,7 @@ bool CopyRows::next() {
 
 bool CopyRows::take_row() {
   Element element;
-  if (!read_element(page_, at_++, &element) || element.flags != 0)
+  if (!read_element(page_, next_row_++, &element) || element.flags != 0)
     return fail(Code::kDataLoss, "has a row outside of its page");
   key_ = element.key;
   value_ = element.value;
@@ -79,12 +79,12 @@ bool CopyRows::take_row() {
 
 bool CopyRows::next_page() {
   if (!all_read_ && read_page()) return true;
-  if (!all_read_ || others_at_ == others_.size()) return false;
-  const Page& page = others_[others_at_++];
+  if (!all_read_ || next_buffered_ == buffered_pages_.size()) return false;
+  const Page& page = buffered_pages_[next_buffered_++];
   page_ = page.bytes;
   bucket_ = page.bucket;
-  count_ = read_head(page_).count;
-  at_ = 0;
+  row_count_ = read_head(page_).count;
+  next_row_ = 0;
   return true;
 }
 
@@ -96,7 +96,8 @@ bool CopyRows::fill(size_t bytes) {
     if (!more.ok()) status_ = more.status();
     if (!more.ok() || more->empty()) return false;
     buffer_ += *more;
-    if (progress_ && end_ > 0) progress_(std::min(id_, end_) * kWritePageBytes, end_ * kWritePageBytes);
+    if (progress_ && page_count_ > 0)
+      progress_(std::min(next_page_id_, page_count_) * kWritePageBytes, page_count_ * kWritePageBytes);
   }
   return true;
 }
@@ -106,45 +107,47 @@ bool CopyRows::read_page() {
   for (;;) {
     if (!fill(kWritePageBytes)) {
       if (!status_.ok()) return false;
-      if (end_ == 0 || id_ != end_ || buffer_at_ != buffer_.size()) return fail(Code::kDataLoss, "is truncated");
+      if (page_count_ == 0 || next_page_id_ != page_count_ || buffer_at_ != buffer_.size())
+        return fail(Code::kDataLoss, "is truncated");
       all_read_ = true;
-      return name_others() && false;
+      return assign_buckets() && false;
     }
     const PageHead head = read_head(std::string_view(buffer_).substr(buffer_at_));
     const size_t bytes = (size_t{head.overflow} + 1) * kWritePageBytes;
-    if (head.id != id_ || bytes > storage::bolt::kPageRunBytesMax) return fail(Code::kUnimplemented, "has an unexpected page");
+    if (head.id != next_page_id_ || bytes > storage::bolt::kPageRunBytesMax)
+      return fail(Code::kUnimplemented, "has an unexpected page");
     if (!fill(bytes)) return status_.ok() && fail(Code::kDataLoss, "is truncated");
     const std::string_view page = std::string_view(buffer_).substr(buffer_at_, bytes);
     buffer_at_ += bytes;
-    const uint64_t id = std::exchange(id_, id_ + head.overflow + 1);
+    const uint64_t id = std::exchange(next_page_id_, next_page_id_ + head.overflow + 1);
     if (id == 0) {  // the meta page
       if (base::load_le32(page.data() + kPageHeaderBytes + 8) != kWritePageBytes) {
         return fail(Code::kUnimplemented, "has pages of another size");
       }
-      end_ = base::load_le64(page.data() + kPageHeaderBytes + 40);
+      page_count_ = base::load_le64(page.data() + kPageHeaderBytes + 40);
     }
     Element first;
     if (head.flags != storage::bolt::kLeafPage || head.count == 0) continue;
     if (!read_element(page, 0, &first)) return fail(Code::kDataLoss, "has a row outside of its page");
     if (first.flags == 0 && is_revision(first.key)) {
-      if (first_early_ == 0) first_early_ = id;
-      last_early_ = id;
+      if (first_streamed_page_ == 0) first_streamed_page_ = id;
+      last_streamed_page_ = id;
       page_ = page;
       bucket_ = storage::bucket_name(storage::Bucket::kKey);
-      count_ = head.count;
-      at_ = 0;
+      row_count_ = head.count;
+      next_row_ = 0;
       return true;
     }
-    others_bytes_ += bytes;
-    if (others_bytes_ > kOthersBytesMax) return fail(Code::kUnimplemented, "has too many rows besides keys");
-    others_.push_back({id, std::string(page)});
+    buffered_bytes_ += bytes;
+    if (buffered_bytes_ > kBufferedBytesMax) return fail(Code::kUnimplemented, "has too many rows besides keys");
+    buffered_pages_.push_back({id, std::string(page)});
   }
 }
 
 // Finds the root bucket among the buffered pages: its elements are buckets.
 bool CopyRows::read_buckets() {
   std::vector<Page> rows;
-  for (Page& page : others_) {
+  for (Page& page : buffered_pages_) {
     const size_t count = read_head(page.bytes).count;
     Element element;
     bool is_root = false;
@@ -158,30 +161,30 @@ bool CopyRows::read_buckets() {
         trees_.push_back({std::string(element.key), root});
         continue;
       }
-      const std::string_view inside = element.value.substr(storage::bolt::kBucketHeaderBytes);
-      if (inside.size() < kPageHeaderBytes) return fail(Code::kDataLoss, "has a bucket without a page");
-      rows.push_back({0, std::string(inside), std::string(element.key)});
+      const std::string_view inline_page = element.value.substr(storage::bolt::kBucketHeaderBytes);
+      if (inline_page.size() < kPageHeaderBytes) return fail(Code::kDataLoss, "has a bucket without a page");
+      rows.push_back({0, std::string(inline_page), std::string(element.key)});
     }
     if (!is_root) rows.push_back(std::move(page));
   }
-  others_ = std::move(rows);
+  buffered_pages_ = std::move(rows);
   return true;
 }
 
 // A page belongs to the tree with the next root.
-bool CopyRows::name_others() {
+bool CopyRows::assign_buckets() {
   if (!read_buckets()) return false;
   std::ranges::sort(trees_, {}, &Tree::root);
   const auto bucket_of = [this](uint64_t page) {
     const auto tree = std::ranges::lower_bound(trees_, page, {}, &Tree::root);
     return tree != trees_.end() ? tree->bucket : "";
   };
-  for (Page& page : others_) {
+  for (Page& page : buffered_pages_) {
     if (page.id != 0) page.bucket = bucket_of(page.id);
     if (page.bucket.empty()) return fail(Code::kDataLoss, "has rows in no bucket");
   }
   const std::string_view keys = storage::bucket_name(storage::Bucket::kKey);
-  if (first_early_ != 0 && (bucket_of(first_early_) != keys || bucket_of(last_early_) != keys)) {
+  if (first_streamed_page_ != 0 && (bucket_of(first_streamed_page_) != keys || bucket_of(last_streamed_page_) != keys)) {
     return fail(Code::kUnimplemented, "has other rows with the keys of revisions");
   }
   return true;

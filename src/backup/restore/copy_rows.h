@@ -17,7 +17,7 @@ namespace backup {
 
 class CopyRows final : public storage::bolt::Rows {
  public:
-  static constexpr size_t kOthersBytesMax = 256u << 20;
+  static constexpr size_t kBufferedBytesMax = 256u << 20;
 
   explicit CopyRows(Reader& copy, datadir::Progress progress = nullptr) : copy_(copy), progress_(std::move(progress)) {}
 
@@ -45,22 +45,22 @@ class CopyRows final : public storage::bolt::Rows {
   bool read_page();
   bool fill(size_t bytes);
   bool read_buckets();
-  bool name_others();
-  bool fail(base::Code code, const std::string& what);
+  bool assign_buckets();
+  bool fail(base::Code code, const std::string& detail);
 
   ReadAhead copy_;
   const datadir::Progress progress_;
   std::string buffer_;
   size_t buffer_at_ = 0;
-  uint64_t id_ = 0, end_ = 0;                  // of the next page; of the file
-  uint64_t first_early_ = 0, last_early_ = 0;  // pages whose rows were returned before their bucket was known
-  std::vector<Page> others_;
-  size_t others_at_ = 0, others_bytes_ = 0;
+  uint64_t next_page_id_ = 0, page_count_ = 0;
+  uint64_t first_streamed_page_ = 0, last_streamed_page_ = 0;  // pages whose rows were returned before their bucket was known
+  std::vector<Page> buffered_pages_;
+  size_t next_buffered_ = 0, buffered_bytes_ = 0;
   std::vector<Tree> trees_;
   bool all_read_ = false;
 
   std::string_view page_;  // the page whose rows are being returned
-  size_t count_ = 0, at_ = 0;
+  size_t row_count_ = 0, next_row_ = 0;
   std::string_view bucket_, key_, value_;
   base::Status status_;
 };

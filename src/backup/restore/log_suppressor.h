@@ -9,13 +9,13 @@ namespace backup {
 
 class LogSuppressor {
  public:
-  LogSuppressor() { base::log::set_level(std::max(before_, base::log::Level::kDPanic)); }
-  ~LogSuppressor() { base::log::set_level(before_); }
+  LogSuppressor() { base::log::set_level(std::max(previous_level_, base::log::Level::kDPanic)); }
+  ~LogSuppressor() { base::log::set_level(previous_level_); }
   LogSuppressor(const LogSuppressor&) = delete;
   LogSuppressor& operator=(const LogSuppressor&) = delete;
 
  private:
-  const base::log::Level before_ = base::log::level();
+  const base::log::Level previous_level_ = base::log::level();
 };
 
 }  // namespace backup

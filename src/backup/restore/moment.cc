@@ -72,7 +72,7 @@ Result<const Timeline*> choose_timeline(Archive& archive, const Cluster& cluster
   }
   const size_t best = best_span(spans, moment);
   for (size_t i = best; i-- > 0;) {
-    if (may_hold(spans[i], moment) && were_concurrent(spans[i], spans[best])) return two_writers(spans[i], spans[best]);
+    if (may_hold(spans[i], moment) && were_concurrent(spans[i], spans[best])) return two_writers_error(spans[i], spans[best]);
   }
   return &cluster.timelines[best];
 }

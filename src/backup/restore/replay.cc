@@ -6,7 +6,7 @@
 #include "backup/records.h"
 #include "backup/restore/copy_rows.h"
 #include "backup/restore/log_suppressor.h"
-#include "backup/restore/player.h"
+#include "backup/restore/replay_member.h"
 #include "backup/time_text.h"
 #include "base/bytes.h"
 #include "base/log.h"
@@ -39,11 +39,11 @@ Status check_free_space(const std::string& folder) {
 Result<Header> choose_copy(Archive& archive, const Timeline& timeline, const Moment& moment,
                            std::vector<std::string>* skipped) {
   std::optional<Header> oldest;
-  Status unread;
+  Status read_error;
   for (size_t i = timeline.copies.size(); i-- > 0;) {
     Result<Header> header = archive.header(timeline.copies[i].name);
     if (!header.ok()) {
-      if (unread.ok()) unread = header.status();
+      if (read_error.ok()) read_error = header.status();
       if (std::ranges::count(*skipped, header.status().text()) == 0) skipped->emplace_back(header.status().text());
       continue;
     }
@@ -53,7 +53,7 @@ Result<Header> choose_copy(Archive& archive, const Timeline& timeline, const Mom
     if (!is_later) return header;
     oldest = *header;
   }
-  if (!unread.ok()) return unread;
+  if (!read_error.ok()) return read_error;
   if (oldest) return Status(Code::kOutOfRange, "the backup begins at " + revision_text(oldest->revision, oldest->unix_ms));
   return Status(Code::kNotFound,
                 "timeline " + timeline_text(timeline.id) + " has no full copy: nothing can be restored from it");
@@ -110,12 +110,12 @@ class Replay {
   // A running cluster adds and merges chunks meanwhile. So a missing chunk counts only if a new listing brings no progress.
   Status run() {
     ended_ = is_at_moment();
-    if (Status found = find_certain(); !found.ok()) return found;
+    if (Status found = find_certain_index(); !found.ok()) return found;
     std::optional<Heartbeat> heartbeat;
     for (std::optional<Index> listed_at;;) {
-      Status played = play_chunks();
-      if (played.ok() && !ended_) played = check_heartbeat(&heartbeat);
-      if (played.code() != Code::kNotFound || listed_at == reached_.index) return played;
+      Status status = apply_chunks();
+      if (status.ok() && !ended_) status = check_heartbeat(&heartbeat);
+      if (status.code() != Code::kNotFound || listed_at == reached_.index) return status;
       listed_at = reached_.index;
       const Result<Cluster> cluster = archive_.list_cluster(timeline_.cluster_id, excluded_);
       if (!cluster.ok()) return cluster.status();
@@ -124,21 +124,21 @@ class Replay {
   }
 
   // The resulting store. REQUIRES: run() returned ok.
-  Result<std::unique_ptr<Player>> take_player() {
-    if (Status opened = open_player(); !opened.ok()) return opened;
-    return std::move(player_);
+  Result<std::unique_ptr<ReplayMember>> take_member() {
+    if (Status opened = open_member(); !opened.ok()) return opened;
+    return std::move(member_);
   }
 
   // Writes the resulting store as a snapshot file. REQUIRES: run() returned ok.
   Status save(io::Disk& disk, const std::string& path) {
-    if (player_ == nullptr) {
+    if (member_ == nullptr) {
       const std::string database = scratch_ + "/base.db";
       Status done = write_copy(database);
       if (done.ok()) done = disk.rename(database, path);
       return done.ok() ? disk.sync_dir(io::parent(path)) : done;
     }
-    player_->close();
-    player_.reset();
+    member_->close();
+    member_.reset();
     Result<std::unique_ptr<datadir::StoppedMember>> member = datadir::StoppedMember::open(disk, scratch_, [] { return false; });
     return member.ok() ? (*member)->save_snapshot(path, progress_) : member.status();
   }
@@ -146,7 +146,7 @@ class Replay {
  private:
   bool is_at_moment() const { return moment_.index ? moment_.index == reached_.index : moment_.revision == reached_.revision; }
 
-  Status blame_copy(Status status) {
+  Status exclude_copy_if_unreadable(Status status) {
     if (is_unreadable(status)) replaceable_file_ = file_name(copy_);
     return status;
   }
@@ -155,26 +155,26 @@ class Replay {
     const Result<std::unique_ptr<Reader>> copy = archive_.read(file_name(copy_));
     const auto file = std::ranges::find(timeline_.copies, copy_.last, &ArchiveFile::first);
     const uint64_t estimated_bytes = file == timeline_.copies.end() ? 0 : 4 * file->size_bytes;
-    return blame_copy(copy.ok() ? write_database(**copy, path, progress_, estimated_bytes) : copy.status());
+    return exclude_copy_if_unreadable(copy.ok() ? write_database(**copy, path, progress_, estimated_bytes) : copy.status());
   }
 
-  Status open_player() {
-    if (player_ != nullptr) return {};
-    Result<std::unique_ptr<Player>> player = open_by_stream();
-    if (player.status().code() == Code::kUnimplemented) player = open_by_file();
-    if (!player.ok()) return blame_copy(player.status());
-    player_ = std::move(*player);
+  Status open_member() {
+    if (member_ != nullptr) return {};
+    Result<std::unique_ptr<ReplayMember>> replay_member = open_by_stream();
+    if (replay_member.status().code() == Code::kUnimplemented) replay_member = open_by_file();
+    if (!replay_member.ok()) return exclude_copy_if_unreadable(replay_member.status());
+    member_ = std::move(*replay_member);
     return {};
   }
 
-  Result<std::unique_ptr<Player>> open_by_stream() {
+  Result<std::unique_ptr<ReplayMember>> open_by_stream() {
     const Result<std::unique_ptr<Reader>> copy = archive_.read(file_name(copy_));
     if (!copy.ok()) return copy.status();
     CopyRows rows(**copy, progress_);
-    return Player::open(scratch_, rows, copy_);
+    return ReplayMember::open(scratch_, rows, copy_);
   }
 
-  Result<std::unique_ptr<Player>> open_by_file() {
+  Result<std::unique_ptr<ReplayMember>> open_by_file() {
     io::RealDisk disk;
     const std::string database = scratch_ + "/base.db";
     Status done = io::remove_tree(disk, scratch_ + "/member");
@@ -184,12 +184,12 @@ class Replay {
     if (!file.ok()) return file.status();
     const Result<std::unique_ptr<storage::bolt::Reader>> rows = storage::bolt::Reader::open(std::move(*file));
     if (!rows.ok()) return rows.status();
-    Result<std::unique_ptr<Player>> player = Player::open(scratch_, **rows, copy_);
+    Result<std::unique_ptr<ReplayMember>> replay_member = ReplayMember::open(scratch_, **rows, copy_);
     done = disk.unlink(database);
-    return done.ok() ? std::move(player) : done;
+    return done.ok() ? std::move(replay_member) : done;
   }
 
-  Status play_chunks() {
+  Status apply_chunks() {
     std::optional<Header> before;
     std::string digest;
     for (size_t i = timeline_.chunk_after(reached_.index); i < timeline_.chunks.size() && !ended_; ++i) {
@@ -197,7 +197,7 @@ class Replay {
       const Result<std::unique_ptr<Reader>> chunk = archive_.read(file.name);
       Status status = chunk.status();
       if (status.ok()) status = before ? check_follows(*before, digest, (*chunk)->header()) : check_first((*chunk)->header());
-      if (status.ok()) status = play(**chunk);
+      if (status.ok()) status = apply_chunk(**chunk);
       // The inputs of a merged chunk remain for a while, and forever in an append-only store.
       const bool has_inputs = file.level > 0 && !timeline_.superseded.empty() && i + 1 < timeline_.chunks.size();
       if (is_unreadable(status) && has_inputs && replaceable_file_.empty()) replaceable_file_ = file.name;
@@ -209,8 +209,8 @@ class Replay {
   }
 
   Status check_first(const Header& chunk) {
-    if (chunk.first > reached_.index + 1) return missing_before(reached_.index, chunk);
-    return reached_.index == copy_.last ? blame_copy(check_starts(copy_, chunk)) : Status();
+    if (chunk.first > reached_.index + 1) return missing_chunk_error(reached_.index, chunk);
+    return reached_.index == copy_.last ? exclude_copy_if_unreadable(check_first_chunk(copy_, chunk)) : Status();
   }
 
   // At the end of the chunks, the heartbeat extends the covered time, or shows that chunks are missing (kNotFound). It is read
@@ -229,9 +229,9 @@ class Replay {
     return {};
   }
 
-  Status play(Reader& chunk) {
+  Status apply_chunk(Reader& chunk) {
     std::vector<raft::Entry> entries;  // since the last mark
-    return read_through(chunk, [&](Records::Kind kind, const Records& records) {
+    return read_to_end(chunk, [&](Records::Kind kind, const Records& records) {
       if (ended_) return kind == Records::Kind::kMark ? check_not_late(records.mark()) : Status();
       if (kind == Records::Kind::kEntry) {
         entries.push_back(records.entry());
@@ -243,7 +243,7 @@ class Replay {
     });
   }
 
-  // Sees the marks after the moment. If the first of them are late and change keys, those changes may be older than the moment.
+  // Checks the marks after the moment. If the first ones are late and change keys, those changes may predate the moment.
   Status check_not_late(const Mark& mark) {
     if (!next_mark_) return {};
     if (mark.is_late && mark.revision > reached_.revision) {
@@ -258,7 +258,7 @@ class Replay {
   // Clocks are adjusted and differ between writers, so a later mark may have an earlier time. All entries up to the last chunk
   // that ends by the moment belong to it. No entry after the next full copy does, or that copy would have been chosen. A chunk
   // whose header cannot be read counts as late; the replay reports the damage if it gets there.
-  Status find_certain() {
+  Status find_certain_index() {
     if (!moment_.unix_ms) return {};
     Index limit(UINT64_MAX);
     for (const ArchiveFile& copy : timeline_.copies) {
@@ -272,7 +272,7 @@ class Replay {
       const Result<Header> last = archive_.header((end - 1)->name);
       if (!last.ok() && !is_unreadable(last.status())) return last.status();
       if (last.ok() && last->unix_ms <= *moment_.unix_ms) {
-        certain_ = last->last;
+        certain_index_ = last->last;
         return {};
       }
       --end;
@@ -291,24 +291,24 @@ class Replay {
 
   // For a time between two marks, it is unknown which of their entries had been applied, so none of them is.
   Status apply(const std::vector<raft::Entry>& entries, const Mark& mark, const std::string& chunk) {
-    if (moment_.unix_ms && mark.unix_ms > *moment_.unix_ms && mark.index > certain_) {
+    if (moment_.unix_ms && mark.unix_ms > *moment_.unix_ms && mark.index > certain_index_) {
       ended_ = true;
       if (*moment_.unix_ms > covered_ms_) next_mark_ = mark;
       return {};
     }
     for (const raft::Entry& entry : entries) {
       if (entry.index == copy_.last) {
-        if (Status same = check_copy(copy_, entry.term, chunk); !same.ok()) return blame_copy(same);
+        if (Status same = check_same_history(copy_, entry.term, chunk); !same.ok()) return exclude_copy_if_unreadable(same);
       }
       if (entry.index <= reached_.index) continue;
-      if (Status opened = open_player(); !opened.ok()) return opened;
+      if (Status opened = open_member(); !opened.ok()) return opened;
       if (reached_.entries % kEntriesPerSpaceCheck == 0) {
-        if (Status room = check_free_space(scratch_); !room.ok()) return room;
+        if (Status space = check_free_space(scratch_); !space.ok()) return space;
       }
-      player_->apply(entry);
+      member_->apply(entry);
       ++reached_.entries;
       reached_.index = entry.index;
-      reached_.revision = player_->revision();
+      reached_.revision = member_->revision();
       reached_.unix_ms = mark.unix_ms;
       if (is_at_moment()) {
         ended_ = true;
@@ -329,10 +329,10 @@ class Replay {
   const Moment moment_;
   const std::string scratch_;
   const datadir::Progress& progress_;
-  std::unique_ptr<Player> player_;
+  std::unique_ptr<ReplayMember> member_;
   Replayed reached_;
-  int64_t covered_ms_;  // until this time, the cluster had no state later than reached_
-  Index certain_;       // entries up to here belong to the moment, whatever their marks say
+  int64_t covered_ms_;   // until this time, the cluster had no state later than reached_
+  Index certain_index_;  // entries up to here belong to the moment, whatever their marks say
   bool ended_ = false;
   std::optional<Mark> next_mark_;  // after the moment, while all marks since the moment may be late
   std::string replaceable_file_;
@@ -341,18 +341,18 @@ class Replay {
 // The timeline ended before the moment. Its last state is acceptable only if the next timeline starts with the same one.
 Status check_end(Archive& archive, const Cluster& cluster, const Moment& moment, const Replay& replay) {
   const Replayed& reached = replay.reached();
-  const std::string what = moment.revision ? "revision " + std::to_string(*moment.revision) : "that moment";
+  const std::string target = moment.revision ? "revision " + std::to_string(*moment.revision) : "that moment";
   const std::string end = revision_text(reached.revision, reached.unix_ms);
   for (const Timeline& timeline : cluster.timelines) {
     if (moment.timeline || timeline.id <= reached.timeline || timeline.copies.empty()) continue;
     const Result<Header> next = archive.header(timeline.copies.front().name);
     if (!next.ok()) return next.status();
     if (moment.unix_ms && next->revision == reached.revision && next->last >= reached.index) return {};
-    return Status(Code::kOutOfRange, what + " is not in the backup: it has a gap between " +
+    return Status(Code::kOutOfRange, target + " is not in the backup: it has a gap between " +
                                          revision_text(reached.revision, replay.covered_ms()) + " and " +
                                          revision_text(next->revision, next->unix_ms));
   }
-  return Status(Code::kOutOfRange, what + " is not in the backup: it ends at " + end + ", and the last covered moment is " +
+  return Status(Code::kOutOfRange, target + " is not in the backup: it ends at " + end + ", and the last covered moment is " +
                                        time_text(replay.covered_ms()));
 }
 
@@ -369,10 +369,10 @@ Status suggest_older_timeline(Archive& archive, const Cluster& cluster, const St
   return error;
 }
 
-Status make_empty(const std::string& folder) {
+Status recreate_folder(const std::string& folder) {
   io::RealDisk disk;
-  Status made = io::remove_tree(disk, folder);
-  return made.ok() ? io::make_dirs(disk, folder) : made;
+  Status created = io::remove_tree(disk, folder);
+  return created.ok() ? io::make_dirs(disk, folder) : created;
 }
 
 void remove_scratch(const std::string& folder) {
@@ -411,7 +411,7 @@ Result<Replayed> replay_into(Archive& archive, const Cluster& cluster, const Mom
       if (first_error.ok()) first_error = copy.status();
       return moment.is_newest() && !moment.timeline ? suggest_older_timeline(archive, cluster, first_error) : first_error;
     }
-    if (Status made = make_empty(scratch); !made.ok()) return made;
+    if (Status created = recreate_folder(scratch); !created.ok()) return created;
     Replay replay(archive, timeline, excluded, *copy, moment, scratch, progress);
     Status done = run_to_moment(archive, cluster, moment, replay);
     if (done.ok()) done = use(replay);
@@ -442,16 +442,16 @@ Status replay_between(Archive& archive, const Header& copy, Index until, const s
   if (!cluster.ok()) return cluster.status();
   const Timeline* timeline = cluster->find(copy.timeline);
   if (timeline == nullptr) return Status(Code::kNotFound, "timeline " + timeline_text(copy.timeline) + " has been removed");
-  if (Status made = make_empty(scratch); !made.ok()) return made;
+  if (Status created = recreate_folder(scratch); !created.ok()) return created;
   const LogSuppressor suppressor;
   Moment moment;
   moment.index = until;
   moment.timeline = copy.timeline;
   Replay replay(archive, *timeline, {}, copy, moment, scratch, progress);
   if (Status done = run_to_moment(archive, *cluster, moment, replay); !done.ok()) return done;
-  const Result<std::unique_ptr<Player>> player = replay.take_player();
-  if (player.ok()) (*player)->close();
-  return player.status();
+  const Result<std::unique_ptr<ReplayMember>> replay_member = replay.take_member();
+  if (replay_member.ok()) (*replay_member)->close();
+  return replay_member.status();
 }
 
 }  // namespace
@@ -468,10 +468,10 @@ Result<Replayed> replay_store(Archive& archive, const Cluster& cluster, const Mo
                               const datadir::Progress& progress) {
   std::string digest;
   Result<Replayed> replayed = replay_into(archive, cluster, moment, folder, progress, [&](Replay& run) {
-    const Result<std::unique_ptr<Player>> player = run.take_player();
-    if (!player.ok()) return player.status();
-    const Result<std::string> rows = (*player)->digest_unversioned_rows();
-    (*player)->close();
+    const Result<std::unique_ptr<ReplayMember>> replay_member = run.take_member();
+    if (!replay_member.ok()) return replay_member.status();
+    const Result<std::string> rows = (*replay_member)->digest_unversioned_rows();
+    (*replay_member)->close();
     if (!rows.ok()) return rows.status();
     digest = *rows;
     io::RealDisk disk;
@@ -500,9 +500,9 @@ Result<std::unique_ptr<RestoredStore>> RestoredStore::open(Archive& archive, con
                                                            const std::string& scratch, const datadir::Progress& progress) {
   std::unique_ptr<RestoredStore> restored(new RestoredStore(scratch));
   Result<Replayed> replayed = replay_into(archive, cluster, moment, scratch, progress, [&restored](Replay& run) {
-    Result<std::unique_ptr<Player>> player = run.take_player();
-    if (player.ok()) restored->player_ = std::move(*player);
-    return player.status();
+    Result<std::unique_ptr<ReplayMember>> replay_member = run.take_member();
+    if (replay_member.ok()) restored->member_ = std::move(*replay_member);
+    return replay_member.status();
   });
   if (!replayed.ok()) return replayed.status();
   restored->reached_ = std::move(*replayed);
@@ -511,10 +511,10 @@ Result<std::unique_ptr<RestoredStore>> RestoredStore::open(Archive& archive, con
 
 // NOLINTNEXTLINE(bugprone-exception-escape): an exception from a library is fatal here, as everywhere in the program.
 RestoredStore::~RestoredStore() {
-  if (player_ != nullptr) {
+  if (member_ != nullptr) {
     const LogSuppressor suppressor;
-    player_->close();
-    player_.reset();
+    member_->close();
+    member_.reset();
   }
   remove_scratch(scratch_);
 }

@@ -13,7 +13,7 @@
 #include "backup/archive.h"
 #include "backup/check.h"
 #include "backup/restore/moment.h"
-#include "backup/restore/player.h"
+#include "backup/restore/replay_member.h"
 #include "base/status.h"
 #include "datadir/progress.h"
 #include "io/disk.h"
@@ -39,7 +39,7 @@ base::Result<Replayed> replay(Archive& archive, const Cluster& cluster, const Mo
 base::Result<Replayed> replay_store(Archive& archive, const Cluster& cluster, const Moment& moment, const std::string& folder,
                                     const datadir::Progress& progress = nullptr);
 
-// Proves a range: replays from each of its full copies up to the next one, and from the last one to the end of the range.
+// Verifies a range: replays from each of its full copies up to the next one, and from the last one to the end of the range.
 base::Status replay_range(Archive& archive, const Range& range, const std::string& scratch,
                           const datadir::Progress& progress = nullptr);
 
@@ -54,12 +54,12 @@ class RestoredStore {
   RestoredStore& operator=(const RestoredStore&) = delete;
 
   const Replayed& reached() const { return reached_; }
-  const Player& store() const { return *player_; }
+  const ReplayMember& store() const { return *member_; }
 
  private:
   explicit RestoredStore(std::string scratch) : scratch_(std::move(scratch)) {}
   const std::string scratch_;
-  std::unique_ptr<Player> player_;
+  std::unique_ptr<ReplayMember> member_;
   Replayed reached_;
 };
 

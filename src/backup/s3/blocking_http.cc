@@ -80,9 +80,9 @@ Result<peer::Answer> BlockingHttp::call(peer::Question question, const HttpOptio
   if (connections_.size() >= kConnectionsMax && !connections_.contains(origin)) connections_.clear();
   std::unique_ptr<Connection>& connection = connections_[origin];
   if (connection == nullptr) {
-    peer::DialOptions how;
-    how.tls = tls_;
-    connection = std::make_unique<Connection>(peer::make_dialer(loop_, std::move(how)), timers_);
+    peer::DialOptions dial_options;
+    dial_options.tls = tls_;
+    connection = std::make_unique<Connection>(peer::make_dialer(loop_, std::move(dial_options)), timers_);
   }
   run(perform(&connection->client, &exchange));
   if (!exchange.result) return Status(Code::kCancelled, "interrupted");

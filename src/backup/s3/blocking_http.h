@@ -41,7 +41,8 @@ class BlockingHttp {
 
  private:
   struct Connection {
-    Connection(std::unique_ptr<peer::Dialer> own, net::TimerQueue& timers) : dialer(std::move(own)), client(*dialer, timers) {}
+    Connection(std::unique_ptr<peer::Dialer> owned_dialer, net::TimerQueue& timers)
+        : dialer(std::move(owned_dialer)), client(*dialer, timers) {}
     std::unique_ptr<peer::Dialer> dialer;
     peer::HttpClient client;
   };

@@ -20,7 +20,7 @@ using base::Status;
 
 constexpr uint16_t kHttpPort = 80, kHttpsPort = 443;
 
-std::string in_either_case(const Variable& variable, const std::string& name) {
+std::string variable_in_either_case(const Variable& variable, const std::string& name) {
   const std::string value = variable(name.c_str());
   return std::string(base::trimmed(value.empty() ? variable(absl::AsciiStrToUpper(name).c_str()) : value));
 }
@@ -29,16 +29,16 @@ std::string in_either_case(const Variable& variable, const std::string& name) {
 bool in_cidr_range(const std::string& host, const std::string& range) {
   const size_t slash = range.find('/');
   const bool v6 = range.find(':') != std::string::npos;
-  std::array<unsigned char, 16> ours{}, network{};
+  std::array<unsigned char, 16> address{}, network{};
   size_t bits = 0;
-  if (::inet_pton(v6 ? AF_INET6 : AF_INET, host.c_str(), ours.data()) != 1 ||
+  if (::inet_pton(v6 ? AF_INET6 : AF_INET, host.c_str(), address.data()) != 1 ||
       ::inet_pton(v6 ? AF_INET6 : AF_INET, range.substr(0, slash).c_str(), network.data()) != 1 ||
       std::from_chars(range.data() + slash + 1, range.data() + range.size(), bits).ec != std::errc() ||
       bits > (v6 ? 128u : 32u)) {
     return false;
   }
   for (size_t bit = 0; bit < bits; ++bit) {
-    if (((ours[bit / 8] ^ network[bit / 8]) & (0x80 >> (bit % 8))) != 0) return false;
+    if (((address[bit / 8] ^ network[bit / 8]) & (0x80 >> (bit % 8))) != 0) return false;
   }
   return true;
 }
@@ -74,9 +74,9 @@ std::optional<HttpUrl> parse_http_url(std::string_view text) {
 
 Result<std::optional<HttpUrl>> find_proxy(const Variable& variable, const peer::PeerUrl& address) {
   const std::string name = address.scheme + "_proxy";
-  const std::string value = in_either_case(variable, name);
+  const std::string value = variable_in_either_case(variable, name);
   if (value.empty()) return std::optional<HttpUrl>();
-  std::string exceptions = absl::AsciiStrToLower(in_either_case(variable, "no_proxy"));
+  std::string exceptions = absl::AsciiStrToLower(variable_in_either_case(variable, "no_proxy"));
   std::ranges::replace(exceptions, ' ', ',');
   for (const std::string& entry : base::split(exceptions, ',')) {
     if (no_proxy_matches(entry, absl::AsciiStrToLower(address.host), address.port)) return std::optional<HttpUrl>();

@@ -182,7 +182,8 @@ Result<S3Response> S3Client::send_once(const S3Call& call) {
     if (!answer.ok()) return answer.status();
     const std::string location(answer->find("location"));
     if ((answer->status != 307 && answer->status != 308) || location.empty()) return parse_response(call, std::move(*answer));
-    if (const std::string_view named = answer->find("x-amz-bucket-region"); !named.empty()) region = named;
+    if (const std::string_view bucket_region = answer->find("x-amz-bucket-region"); !bucket_region.empty())
+      region = bucket_region;
     url = redirect_target(*url, location);
   }
   return url.status();
@@ -192,14 +193,14 @@ Result<S3Response> S3Client::send_once(const S3Call& call) {
 bool S3Client::correct_clock(const S3Response& response) {
   const int status = response.http.status;
   if (status != 400 && status != 401 && status != 403) return false;
-  std::optional<int64_t> theirs_s = parse_aws_time(response.server_time);
+  std::optional<int64_t> server_time_s = parse_aws_time(response.server_time);
   absl::Time date;
-  if (!theirs_s && absl::ParseTime("%a, %d %b %Y %H:%M:%S GMT", std::string(response.http.find("date")), &date, nullptr) &&
+  if (!server_time_s && absl::ParseTime("%a, %d %b %Y %H:%M:%S GMT", std::string(response.http.find("date")), &date, nullptr) &&
       date != absl::InfiniteFuture() && date != absl::InfinitePast()) {
-    theirs_s = absl::ToUnixSeconds(date);
+    server_time_s = absl::ToUnixSeconds(date);
   }
-  if (!theirs_s || std::abs(*theirs_s - now_s()) < kClockSkewMinS) return false;
-  clock_offset_s_ += *theirs_s - now_s();
+  if (!server_time_s || std::abs(*server_time_s - now_s()) < kClockSkewMinS) return false;
+  clock_offset_s_ += *server_time_s - now_s();
   base::log::warn("the clock of the S3 service differs from ours; signing requests with its time",
                   {{"offset-seconds", clock_offset_s_}});
   return true;

@@ -54,9 +54,9 @@ std::string profile_value(const Variable& variable, const AwsProfile& profile, c
   return value.empty() ? setting(profile.config, key) : value;
 }
 
-Result<CredentialSource> remote_source(SourceKind kind, const std::string& url, const std::string& what) {
+Result<CredentialSource> remote_source(SourceKind kind, const std::string& url, const std::string& description) {
   std::optional<HttpUrl> endpoint = parse_http_url(url);
-  if (!endpoint) return misconfigured(what + " is not an http:// or https:// URL");
+  if (!endpoint) return misconfigured(description + " is not an http:// or https:// URL");
   CredentialSource source;
   source.kind = kind;
   source.endpoint = std::move(*endpoint);
@@ -109,7 +109,7 @@ struct TemporaryCredentials {
   std::optional<int64_t> expires_at_s;
 };
 
-Result<TemporaryCredentials> checked(Credentials keys, const std::string& expiration) {
+Result<TemporaryCredentials> make_temporary_credentials(Credentials keys, const std::string& expiration) {
   if (keys.key_id.empty() || keys.secret.empty()) return misconfigured("the response lacks AccessKeyId or SecretAccessKey");
   const std::optional<int64_t> expires_at_s = parse_aws_time(expiration);
   if (!expiration.empty() && !expires_at_s) return misconfigured("Expiration is not an RFC 3339 time");
@@ -126,8 +126,8 @@ Result<TemporaryCredentials> from_json(const Result<std::string>& text, SourceKi
   };
   const bool process = kind == SourceKind::kProcess;
   if (process && (!object.contains("Version") || object["Version"] != 1)) return misconfigured("Version must be 1");
-  return checked({field("AccessKeyId"), field("SecretAccessKey"), field(process ? "SessionToken" : "Token")},
-                 field("Expiration"));
+  return make_temporary_credentials({field("AccessKeyId"), field("SecretAccessKey"), field(process ? "SessionToken" : "Token")},
+                                    field("Expiration"));
 }
 
 // The file is read for every refresh, because Kubernetes rotates it.
@@ -142,11 +142,11 @@ Result<std::string> read_token(const CredentialSource& source) {
 }
 
 peer::Question request_to(const HttpUrl& endpoint) {
-  peer::Question question;
-  question.address = endpoint.address;
-  question.target = endpoint.target;
-  question.answer_bytes_max = kTokenBytesMax;
-  return question;
+  peer::Question request;
+  request.address = endpoint.address;
+  request.target = endpoint.target;
+  request.answer_bytes_max = kTokenBytesMax;
+  return request;
 }
 
 // kUnavailable makes the S3 client retry.
@@ -156,83 +156,87 @@ Status http_failure(int status, const std::string& detail) {
 }
 
 // The body of a 200 response from an agent on this machine or its link, which no proxy can reach.
-Result<std::string> ask_local_agent(BlockingHttp& http, peer::Question question) {
+Result<std::string> query_local_agent(BlockingHttp& http, peer::Question request) {
   const HttpOptions direct{kLocalAgentTimeout, false, false};
-  Result<peer::Answer> answer = http.call(std::move(question), direct);
-  if (!answer.ok()) return answer.status();
-  if (answer->status != 200) return http_failure(answer->status, "");
-  return std::move(answer->body);
+  Result<peer::Answer> response = http.call(std::move(request), direct);
+  if (!response.ok()) return response.status();
+  if (response->status != 200) return http_failure(response->status, "");
+  return std::move(response->body);
 }
 
 // AssumeRoleWithWebIdentity is not signed: the token is the proof.
 Result<TemporaryCredentials> assume_role(BlockingHttp& http, const CredentialSource& source, base::Duration timeout) {
   const Result<std::string> token = read_token(source);
   if (!token.ok()) return token.status();
-  peer::Question question = request_to(source.endpoint);
-  question.method = "POST";
-  question.fields.emplace_back("Content-Type", "application/x-www-form-urlencoded");
-  question.body = query_text({{"Action", "AssumeRoleWithWebIdentity"},
-                              {"RoleArn", source.role_arn},
-                              {"RoleSessionName", source.session_name},
-                              {"Version", "2011-06-15"},
-                              {"WebIdentityToken", *token}});
+  peer::Question request = request_to(source.endpoint);
+  request.method = "POST";
+  request.fields.emplace_back("Content-Type", "application/x-www-form-urlencoded");
+  request.body = query_text({{"Action", "AssumeRoleWithWebIdentity"},
+                             {"RoleArn", source.role_arn},
+                             {"RoleSessionName", source.session_name},
+                             {"Version", "2011-06-15"},
+                             {"WebIdentityToken", *token}});
   const HttpOptions once{timeout, true, false};
-  const Result<peer::Answer> answer = http.call(std::move(question), once);
-  if (!answer.ok()) return answer.status();
+  const Result<peer::Answer> response = http.call(std::move(request), once);
+  if (!response.ok()) return response.status();
   pugi::xml_document xml;
-  (void)xml.load_buffer(answer->body.data(), answer->body.size());
+  (void)xml.load_buffer(response->body.data(), response->body.size());
   const pugi::xml_node root = xml.document_element();
-  if (answer->status != 200) return http_failure(answer->status, root.child("Error").child_value("Code"));
+  if (response->status != 200) return http_failure(response->status, root.child("Error").child_value("Code"));
   const pugi::xml_node keys = root.child("AssumeRoleWithWebIdentityResult").child("Credentials");
-  return checked({keys.child_value("AccessKeyId"), keys.child_value("SecretAccessKey"), keys.child_value("SessionToken")},
-                 keys.child_value("Expiration"));
+  return make_temporary_credentials(
+      {keys.child_value("AccessKeyId"), keys.child_value("SecretAccessKey"), keys.child_value("SessionToken")},
+      keys.child_value("Expiration"));
 }
 
-Result<std::string> ask_container_agent(BlockingHttp& http, const CredentialSource& source) {
+Result<std::string> query_container_agent(BlockingHttp& http, const CredentialSource& source) {
   const Result<std::string> token = read_token(source);
   if (!token.ok()) return token.status();
-  peer::Question question = request_to(source.endpoint);
-  if (!token->empty()) question.fields.emplace_back("Authorization", *token);
-  return ask_local_agent(http, std::move(question));
+  peer::Question request = request_to(source.endpoint);
+  if (!token->empty()) request.fields.emplace_back("Authorization", *token);
+  return query_local_agent(http, std::move(request));
 }
 
 // IMDSv2: a session token, then the name of the role, then its credentials.
-Result<std::string> ask_instance_metadata(BlockingHttp& http, const CredentialSource& source) {
-  peer::Question question = request_to(source.endpoint);
-  const std::string root = question.target + (question.target.ends_with('/') ? "" : "/") + "latest/";
-  peer::Question session = question;
+Result<std::string> query_instance_metadata(BlockingHttp& http, const CredentialSource& source) {
+  peer::Question request = request_to(source.endpoint);
+  const std::string root = request.target + (request.target.ends_with('/') ? "" : "/") + "latest/";
+  peer::Question session = request;
   session.method = "PUT";
   session.target = root + "api/token";
   session.fields.emplace_back("X-aws-ec2-metadata-token-ttl-seconds", "300");
-  Result<std::string> token = ask_local_agent(http, std::move(session));
+  Result<std::string> token = query_local_agent(http, std::move(session));
   if (!token.ok()) return token;
-  question.fields.emplace_back("X-aws-ec2-metadata-token", base::trimmed(*token));
-  question.target = root + "meta-data/iam/security-credentials/";
-  const Result<std::string> roles = ask_local_agent(http, question);
+  request.fields.emplace_back("X-aws-ec2-metadata-token", base::trimmed(*token));
+  request.target = root + "meta-data/iam/security-credentials/";
+  const Result<std::string> roles = query_local_agent(http, request);
   if (!roles.ok())
     return Status(roles.status().code(), "cannot find the instance's role: " + std::string(roles.status().text()));
-  question.target += base::trimmed(std::string_view(*roles).substr(0, roles->find('\n')));
-  return ask_local_agent(http, std::move(question));
+  request.target += base::trimmed(std::string_view(*roles).substr(0, roles->find('\n')));
+  return query_local_agent(http, std::move(request));
 }
 
 Result<TemporaryCredentials> fetch_credentials(BlockingHttp& http, const CredentialSource& source, base::Duration timeout) {
-  const auto named = [](const std::string& name, Result<TemporaryCredentials> result) -> Result<TemporaryCredentials> {
+  const auto with_source_name = [](const std::string& name,
+                                   Result<TemporaryCredentials> result) -> Result<TemporaryCredentials> {
     if (result.ok()) return result;
     // Other codes, such as kNotFound for a token file, would be read as statements about the object.
     const Code code = result.status().code();
-    const bool kept = code == Code::kUnavailable || code == Code::kCancelled;
-    return Status(kept ? code : Code::kUnauthenticated, name + ": " + std::string(result.status().text()));
+    const bool keeps_code = code == Code::kUnavailable || code == Code::kCancelled;
+    return Status(keeps_code ? code : Code::kUnauthenticated, name + ": " + std::string(result.status().text()));
   };
-  if (source.kind == SourceKind::kWebIdentity) return named("web identity credentials", assume_role(http, source, timeout));
+  if (source.kind == SourceKind::kWebIdentity)
+    return with_source_name("web identity credentials", assume_role(http, source, timeout));
   if (source.kind == SourceKind::kContainer) {
-    return named("container credentials", from_json(ask_container_agent(http, source), source.kind));
+    return with_source_name("container credentials", from_json(query_container_agent(http, source), source.kind));
   }
   if (source.kind == SourceKind::kInstanceRole) {
-    return named("instance role credentials", from_json(ask_instance_metadata(http, source), source.kind));
+    return with_source_name("instance role credentials", from_json(query_instance_metadata(http, source), source.kind));
   }
   VERIFY(source.kind == SourceKind::kProcess);
-  return named("credential_process",
-               from_json(run_credential_process(source.command, kCredentialProcessTimeout, http.aborted()), source.kind));
+  return with_source_name(
+      "credential_process",
+      from_json(run_credential_process(source.command, kCredentialProcessTimeout, http.aborted()), source.kind));
 }
 
 }  // namespace

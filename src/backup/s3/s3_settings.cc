@@ -89,16 +89,16 @@ Result<S3Settings> read_s3_settings(const std::string& url, const Variable& vari
   if (rest.find('@') != std::string::npos) {
     return invalid("the backup URL must not contain credentials: use AWS_ACCESS_KEY_ID or AWS_SHARED_CREDENTIALS_FILE");
   }
-  const size_t question = rest.find('?');
-  const std::string where = rest.substr(0, question);
-  const size_t slash = where.find('/');
+  const size_t query_start = rest.find('?');
+  const std::string location = rest.substr(0, query_start);
+  const size_t slash = location.find('/');
   S3Settings out;
-  out.bucket = where.substr(0, slash);
+  out.bucket = location.substr(0, slash);
   if (out.bucket.empty()) return invalid("s3://bucket/prefix needs a bucket");
-  for (const std::string& part : base::split(slash == std::string::npos ? "" : where.substr(slash), '/')) {
+  for (const std::string& part : base::split(slash == std::string::npos ? "" : location.substr(slash), '/')) {
     if (!part.empty()) out.prefix += part + "/";
   }
-  const Result<IniSection> options = parse_url_options(question == std::string::npos ? "" : rest.substr(question + 1));
+  const Result<IniSection> options = parse_url_options(query_start == std::string::npos ? "" : rest.substr(query_start + 1));
   if (!options.ok()) return options.status();
   const Result<AwsProfile> profile = read_aws_profile(variable);
   if (!profile.ok()) return profile.status();

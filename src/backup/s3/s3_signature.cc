@@ -14,13 +14,13 @@
 namespace backup {
 namespace {
 
-std::string hex_digest(std::string_view bytes) {
+std::string sha256_hex(std::string_view bytes) {
   datadir::Sha256 digest;
   digest.add(bytes);
   return base::hex_bytes(digest.finish());
 }
 
-std::string keyed_digest(std::string_view key, std::string_view bytes) {
+std::string hmac_sha256(std::string_view key, std::string_view bytes) {
   std::string out(EVP_MAX_MD_SIZE, '\0');
   unsigned size = 0;
   VERIFY(HMAC(EVP_sha256(), key.data(), static_cast<int>(key.size()), reinterpret_cast<const unsigned char*>(bytes.data()),
@@ -45,7 +45,7 @@ void sign(S3Request& request, const Credentials& credentials, const std::string&
   gmtime_r(&seconds, &parts);
   char text[32];
   const std::string time(text, std::strftime(text, sizeof text, "%Y%m%dT%H%M%SZ", &parts));
-  const std::string date = time.substr(0, 8), digest = hex_digest(request.body);
+  const std::string date = time.substr(0, 8), digest = sha256_hex(request.body);
   request.headers.emplace_back("x-amz-content-sha256", digest);
   request.headers.emplace_back("x-amz-date", time);
   if (!credentials.token.empty()) request.headers.emplace_back("x-amz-security-token", credentials.token);
@@ -60,12 +60,12 @@ void sign(S3Request& request, const Credentials& credentials, const std::string&
   const std::string canonical =
       request.method + "\n" + request.path + "\n" + query_text(request.query) + "\n" + headers + "\n" + names + "\n" + digest;
   const std::string scope = date + "/" + region + "/s3/aws4_request";
-  const std::string to_sign = "AWS4-HMAC-SHA256\n" + time + "\n" + scope + "\n" + hex_digest(canonical);
+  const std::string to_sign = "AWS4-HMAC-SHA256\n" + time + "\n" + scope + "\n" + sha256_hex(canonical);
   std::string key = "AWS4" + credentials.secret;
-  for (const std::string& part : {date, region, std::string("s3"), std::string("aws4_request")}) key = keyed_digest(key, part);
+  for (const std::string& part : {date, region, std::string("s3"), std::string("aws4_request")}) key = hmac_sha256(key, part);
   request.headers.emplace_back("authorization", "AWS4-HMAC-SHA256 Credential=" + credentials.key_id + "/" + scope +
                                                     ",SignedHeaders=" + names +
-                                                    ",Signature=" + base::hex_bytes(keyed_digest(key, to_sign)));
+                                                    ",Signature=" + base::hex_bytes(hmac_sha256(key, to_sign)));
 }
 
 }  // namespace backup

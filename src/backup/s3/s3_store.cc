@@ -228,7 +228,7 @@ class ObjectSink final : public Sink {
     if (!response.ok()) return response.status();
     if (!response->ok()) {
       uploaded_.add(buffer_);
-      return settle(call, *response);
+      return check_earlier_attempt(call, *response);
     }
     if (response->http.find("etag").empty()) return not_s3_error(call);
     bucket_->probe_conditions(call);
@@ -279,14 +279,14 @@ class ObjectSink final : public Sink {
     const S3Call call{"POST", key_, {{"uploadId", upload_id_}}, body, {{"content-type", "application/xml"}}};
     const Result<S3Response> response = bucket_->create_object(call);
     if (!response.ok()) return response.status();
-    if (!response->ok()) return settle(call, *response);
+    if (!response->ok()) return check_earlier_attempt(call, *response);
     pugi::xml_document xml;
     return parse_result(xml, response->http.body, "CompleteMultipartUploadResult").empty() ? not_s3_error(call) : Status();
   }
 
   // When the response to a successful attempt is lost, the retry finds the key taken (412) or the upload gone (404). The write
   // then counts only if the object holds our bytes. ETags cannot show that: they are not digests in encrypted buckets.
-  Status settle(const S3Call& call, const S3Response& rejection) {
+  Status check_earlier_attempt(const S3Call& call, const S3Response& rejection) {
     const int status = rejection.http.status;
     if (!rejection.retried || (status != 412 && status != 404)) return s3_error(call, rejection);
     ObjectSource object(bucket_, key_);
@@ -352,7 +352,7 @@ class S3Store final : public ObjectStore {
 
   // Best effort, on the first page of uploads: a service may not implement or permit these requests.
   Status remove_unfinished() override {
-    if (std::exchange(cleared_, true)) return {};
+    if (std::exchange(removed_unfinished_, true)) return {};
     S3Client& client = bucket_->client();
     const Result<S3Response> response = client.require({"GET", "", {{"prefix", bucket_->prefix()}, {"uploads", ""}}});
     if (!response.ok()) return {};
@@ -372,7 +372,7 @@ class S3Store final : public ObjectStore {
 
  private:
   const std::shared_ptr<Bucket> bucket_;
-  bool cleared_ = false;
+  bool removed_unfinished_ = false;
 };
 
 }  // namespace

@@ -6,7 +6,7 @@
 #include <set>
 
 #include "backup/restore/log_suppressor.h"
-#include "backup/restore/player.h"
+#include "backup/restore/replay_member.h"
 #include "base/log.h"
 #include "datadir/store_head.h"
 #include "io/tree.h"
@@ -28,7 +28,7 @@ using base::Result;
 using base::Status;
 using storage::Bucket;
 
-void remove(io::Disk& disk, const std::string& scratch) {
+void remove_scratch(io::Disk& disk, const std::string& scratch) {
   const Status removed = io::remove_tree(disk, scratch);
   if (!removed.ok()) base::log::warn("cannot remove the temporary files of the salvage", {{"error", removed}});
 }
@@ -37,17 +37,17 @@ std::string entries_text(Index first, Index last) {
   return "entries " + std::to_string(first.value()) + " to " + std::to_string(last.value()) + " of the Raft log";
 }
 
-constexpr std::string_view kLastWrites = ": the last writes before the member stopped may be missing";
+constexpr std::string_view kLastWritesWarning = ": the last writes before the member stopped may be missing";
 
-std::string unreadable_text(const Status& why) {
-  return "the Raft log cannot be read (" + std::string(why.text()) + ")" + std::string(kLastWrites);
+std::string unreadable_text(const Status& reason) {
+  return "the Raft log cannot be read (" + std::string(reason.text()) + ")" + std::string(kLastWritesWarning);
 }
 
 std::string damaged_end_text(const std::string& where) {
-  return "the end of the Raft log is damaged, " + where + std::string(kLastWrites);
+  return "the end of the Raft log is damaged, " + where + std::string(kLastWritesWarning);
 }
 
-std::string early_end_text() { return "the Raft log ends before the store" + std::string(kLastWrites); }
+std::string early_end_text() { return "the Raft log ends before the store" + std::string(kLastWritesWarning); }
 
 bool has_in_range(const std::set<std::string>& keys, const std::string& key, const std::string& range_end) {
   if (range_end.empty()) return keys.contains(key);
@@ -103,16 +103,16 @@ Result<Index> apply(datadir::Salvage& salvage, const datadir::StoreHead& head, c
   copy.last = head.index;
   copy.last_term = head.term;
   const LogSuppressor suppressor;
-  Result<std::unique_ptr<Player>> player =
-      Player::open(scratch, std::make_unique<storage::OverlayEngine>(salvage.remains(), changes), copy);
-  if (!player.ok()) return player.status();
+  Result<std::unique_ptr<ReplayMember>> replay_member =
+      ReplayMember::open(scratch, std::make_unique<storage::OverlayEngine>(salvage.remains(), changes), copy);
+  if (!replay_member.ok()) return replay_member.status();
   Index last = head.index;
   for (const storage::WalEntry& entry : entries) {
     if (needs_value(entry, keys)) break;
-    (*player)->apply({static_cast<raft::EntryType>(entry.type), entry.term, entry.index, entry.data});
+    (*replay_member)->apply({static_cast<raft::EntryType>(entry.type), entry.term, entry.index, entry.data});
     last = entry.index;
   }
-  (*player)->close();
+  (*replay_member)->close();
   salvage.go_on_from(std::make_unique<storage::OverlayEngine>(salvage.remains(), changes));
   return last;
 }
@@ -128,14 +128,14 @@ bool has_first_entry(io::Disk& disk, const std::string& wal_dir) {
 }
 
 // Applies a log from its first entry on, as it is read.
-class Rebuild {
+class LogRebuilder {
  public:
-  explicit Rebuild(Player& player) : player_(player) {}
+  explicit LogRebuilder(ReplayMember& replay_member) : member_(replay_member) {}
 
   // Returns false if an entry is missing or the store did not start empty.
   bool run(io::Disk& disk, const std::string& wal_dir) {
     const Status read = storage::wal::visit_remains(disk, wal_dir,
-                                                    {[this](const storage::WalEntry& entry) { take(entry); },
+                                                    {[this](const storage::WalEntry& entry) { on_entry(entry); },
                                                      [this](const storage::HardState& state) { apply_to(state.commit); },
                                                      [this](const storage::WalSnapshot& snapshot) { on_snapshot(snapshot); }});
     if (is_complete_) apply_to(Index(UINT64_MAX));
@@ -144,51 +144,52 @@ class Rebuild {
   Index applied() const { return applied_; }
 
  private:
-  void take(const storage::WalEntry& entry) {
-    is_complete_ = is_complete_ && entry.index > applied_ && entry.index <= applied_ + waiting_.size() + 1;
+  void on_entry(const storage::WalEntry& entry) {
+    is_complete_ = is_complete_ && entry.index > applied_ && entry.index <= applied_ + uncommitted_.size() + 1;
     if (!is_complete_) return;
-    waiting_.resize(entry.index - applied_ - 1);  // a new leader overwrote them
-    waiting_.push_back(entry);
+    uncommitted_.resize(entry.index - applied_ - 1);  // a new leader overwrote them
+    uncommitted_.push_back(entry);
   }
   void apply_to(Index commit) {
     size_t count = 0;
-    for (; is_complete_ && count < waiting_.size() && waiting_[count].index <= commit; ++count) {
-      const storage::WalEntry& entry = waiting_[count];
-      player_.apply({static_cast<raft::EntryType>(entry.type), entry.term, entry.index, entry.data});
+    for (; is_complete_ && count < uncommitted_.size() && uncommitted_[count].index <= commit; ++count) {
+      const storage::WalEntry& entry = uncommitted_[count];
+      member_.apply({static_cast<raft::EntryType>(entry.type), entry.term, entry.index, entry.data});
       has_requests_ |= entry.type == storage::kEntryNormal;
     }
     applied_ = applied_ + count;
-    waiting_.erase(waiting_.begin(), waiting_.begin() + static_cast<ptrdiff_t>(count));
+    uncommitted_.erase(uncommitted_.begin(), uncommitted_.begin() + static_cast<ptrdiff_t>(count));
   }
   // A restore writes a snapshot record right after the founding members. The restored data is in no entry.
   void on_snapshot(const storage::WalSnapshot& snapshot) {
     if (snapshot.index > Index(0) && !has_requests_) is_complete_ = false;
   }
 
-  Player& player_;
-  std::vector<storage::WalEntry> waiting_;
+  ReplayMember& member_;
+  std::vector<storage::WalEntry> uncommitted_;
   Index applied_;
   bool is_complete_ = true, has_requests_ = false;
 };
 
-// Whether each row that was salvaged is in `whole`, or was compacted since.
-bool has_all(const storage::Engine& whole, const datadir::Salvage& salvage) {
+// Whether each row that was salvaged is in `rebuilt`, or was compacted since.
+bool contains_salvaged_rows(const storage::Engine& rebuilt, const datadir::Salvage& salvage) {
   mvcc::StoreImage compactions;
-  if (!mvcc::read_compactions(storage::View({}, whole, whole.snapshot()), &compactions).ok()) return false;
+  if (!mvcc::read_compactions(storage::View({}, rebuilt, rebuilt.snapshot()), &compactions).ok()) return false;
   const std::string begin = storage::row_key(Bucket::kKey, ""), end = storage::bucket_end(Bucket::kKey);
-  const std::unique_ptr<storage::EngineIterator> row = salvage.remains().iterate_outlines(), same = whole.iterate_outlines();
-  same->seek(begin);
+  const std::unique_ptr<storage::EngineIterator> row = salvage.remains().iterate_outlines(),
+                                                 rebuilt_row = rebuilt.iterate_outlines();
+  rebuilt_row->seek(begin);
   for (row->seek(begin); row->valid() && row->key() < end; row->next()) {
-    while (same->valid() && same->key() < row->key()) same->next();
+    while (rebuilt_row->valid() && rebuilt_row->key() < row->key()) rebuilt_row->next();
     const std::optional<mvcc::ParsedRowKey> parsed = mvcc::parse_row_key(row->key());
     if (parsed && !parsed->tombstone && salvage.lacks_value(parsed->revision)) continue;
-    if (same->valid() && same->key() == row->key()) {
-      if (same->value_bytes() != row->value_bytes() || same->extend_crc(0) != row->extend_crc(0)) return false;
+    if (rebuilt_row->valid() && rebuilt_row->key() == row->key()) {
+      if (rebuilt_row->value_bytes() != row->value_bytes() || rebuilt_row->extend_crc(0) != row->extend_crc(0)) return false;
       continue;
     }
     if (!parsed || parsed->revision.main > compactions.scheduled_compact) return false;
   }
-  return same->status().ok();
+  return rebuilt_row->status().ok();
 }
 
 // A member whose log still has its first entry can be rebuilt from it.
@@ -198,17 +199,17 @@ bool rebuild(datadir::Salvage& salvage, io::Disk& disk, const std::string& wal_d
   {
     const LogSuppressor suppressor;
     storage::bolt::NoRows none;
-    const Result<std::unique_ptr<Player>> player = Player::open(scratch, none, Header());
-    if (!player.ok()) return false;
-    Rebuild replay(**player);
+    const Result<std::unique_ptr<ReplayMember>> replay_member = ReplayMember::open(scratch, none, Header());
+    if (!replay_member.ok()) return false;
+    LogRebuilder replay(**replay_member);
     const bool is_complete = replay.run(disk, wal_dir);
     applied = replay.applied();
-    (*player)->close();
+    (*replay_member)->close();
     if (!is_complete) return false;
   }
-  Result<std::unique_ptr<storage::LevelDbEngine>> whole = storage::LevelDbEngine::open(disk, scratch + "/member/store");
-  if (!whole.ok() || !has_all(**whole, salvage)) return false;
-  salvage.take_instead(std::move(*whole));
+  Result<std::unique_ptr<storage::LevelDbEngine>> rebuilt = storage::LevelDbEngine::open(disk, scratch + "/member/store");
+  if (!rebuilt.ok() || !contains_salvaged_rows(**rebuilt, salvage)) return false;
+  salvage.take_instead(std::move(*rebuilt));
   salvage.add_harmless("the Raft log still has its first entry: the store was rebuilt from it");
   const Result<storage::wal::LogRemains> end = storage::wal::read_remains(disk, wal_dir, Index(UINT64_MAX));
   if (!end.ok()) salvage.add_loss(unreadable_text(end.status()));
@@ -259,24 +260,24 @@ std::vector<std::string> roll_forward(datadir::Salvage& salvage, io::Disk& disk,
   const std::optional<datadir::StoreHead> head = find_position(salvage.remains());
   const Result<storage::wal::LogRemains> log = storage::wal::read_remains(disk, wal_dir, head ? head->index + 1 : Index(1));
   if (!log.ok()) return {unreadable_text(log.status())};
-  if (!head) return {"it is unknown which entries of the Raft log the store has" + std::string(kLastWrites)};
+  if (!head) return {"it is unknown which entries of the Raft log the store has" + std::string(kLastWritesWarning)};
   if (log->last < head->index) return {early_end_text()};
   Index applied = head->index;
-  std::string why = "one of them is damaged, or missing";
+  std::string reason = "one of them is damaged, or missing";
   if (scratch.empty()) {
-    why = "as requested";
+    reason = "as requested";
   } else if (!log->entries.empty() && salvage.lacks_names()) {
-    why = "their effects may depend on rows that are lost";
+    reason = "their effects may depend on rows that are lost";
   } else if (!log->entries.empty()) {
     const Result<Index> done = apply(salvage, *head, log->entries, scratch);
-    remove(disk, scratch);
+    remove_scratch(disk, scratch);
     if (done.ok()) applied = *done;
-    if (!done.ok()) why = done.status().text();
-    if (done.ok() && applied < log->entries.back().index) why = "the first of them depends on a value that is lost";
+    if (!done.ok()) reason = done.status().text();
+    if (done.ok() && applied < log->entries.back().index) reason = "the first of them depends on a value that is lost";
   }
   std::vector<std::string> losses;
   if (log->last > applied) {
-    losses.push_back(entries_text(applied + 1, log->last) + " are left out: " + why);
+    losses.push_back(entries_text(applied + 1, log->last) + " are left out: " + reason);
     report_outdated(salvage, disk, wal_dir, applied);
   }
   if (log->damaged_end) losses.push_back(damaged_end_text(*log->damaged_end));
@@ -288,7 +289,7 @@ std::vector<std::string> roll_forward(datadir::Salvage& salvage, io::Disk& disk,
 void apply_log(datadir::Salvage& salvage, io::Disk& disk, const std::string& wal_dir, const std::string& scratch) {
   if (!scratch.empty() && salvage.lacks_anything()) {
     if (rebuild(salvage, disk, wal_dir, scratch)) return;
-    remove(disk, scratch);
+    remove_scratch(disk, scratch);
   }
   const std::vector<std::string> losses = roll_forward(salvage, disk, wal_dir, scratch);
   for (const std::string& loss : losses) salvage.add_loss(loss);

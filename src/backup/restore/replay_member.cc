@@ -1,4 +1,4 @@
-#include "backup/restore/player.h"
+#include "backup/restore/replay_member.h"
 
 #include <asio.hpp>
 #include <limits>
@@ -40,29 +40,30 @@ cluster::Config config_of(const std::string& folder) {
 
 }  // namespace
 
-struct Player::Runtime {
+struct ReplayMember::Runtime {
   explicit Runtime(const std::string& folder) : config(config_of(folder)), metrics(config) {}
 
   const cluster::Config config;
-  asio::io_context home{1};
-  asio::executor_work_guard<asio::io_context::executor_type> guard = asio::make_work_guard(home);
+  asio::io_context io_context{1};
+  asio::executor_work_guard<asio::io_context::executor_type> guard = asio::make_work_guard(io_context);
   base::RealClock clock;
-  net::AsioLoop loop{home, clock};
+  net::AsioLoop loop{io_context, clock};
   io::RealDisk real_disk;
   io::UnsyncedDisk disk{real_disk};
   member::Metrics metrics;
   std::unique_ptr<member::Node> node;
   raft::ConfState conf_state;
-  int applied = 0;  // entries since the loop last ran
-  net::WorkerThread disk_worker{home, "replay-disk"}, helper_worker{home, "replay-helper"};
+  int entries_since_poll = 0;
+  net::WorkerThread disk_worker{io_context, "replay-disk"}, helper_worker{io_context, "replay-helper"};
 };
 
-Player::Player(std::unique_ptr<Runtime> runtime) : runtime_(std::move(runtime)) {}
-Player::~Player() = default;
+ReplayMember::ReplayMember(std::unique_ptr<Runtime> runtime) : runtime_(std::move(runtime)) {}
+ReplayMember::~ReplayMember() = default;
 
-Result<std::unique_ptr<Player>> Player::open(const std::string& folder, storage::bolt::Rows& rows, const Header& copy) {
+Result<std::unique_ptr<ReplayMember>> ReplayMember::open(const std::string& folder, storage::bolt::Rows& rows,
+                                                         const Header& copy) {
   auto runtime = std::make_unique<Runtime>(folder);
-  if (Status made = io::make_dirs(runtime->disk, folder + "/member/store"); !made.ok()) return made;
+  if (Status created = io::make_dirs(runtime->disk, folder + "/member/store"); !created.ok()) return created;
   Result<std::unique_ptr<storage::LevelDbEngine>> engine =
       storage::LevelDbEngine::open(runtime->disk, folder + "/member/store");
   if (!engine.ok()) return engine.status();
@@ -71,16 +72,16 @@ Result<std::unique_ptr<Player>> Player::open(const std::string& folder, storage:
   return open(std::move(runtime), std::move(*engine), copy);
 }
 
-Result<std::unique_ptr<Player>> Player::open(const std::string& folder, std::unique_ptr<storage::Engine> engine,
-                                             const Header& copy) {
+Result<std::unique_ptr<ReplayMember>> ReplayMember::open(const std::string& folder, std::unique_ptr<storage::Engine> engine,
+                                                         const Header& copy) {
   return open(std::make_unique<Runtime>(folder), std::move(engine), copy);
 }
 
-Result<std::unique_ptr<Player>> Player::open(std::unique_ptr<Runtime> runtime, std::unique_ptr<storage::Engine> engine,
-                                             const Header& copy) {
+Result<std::unique_ptr<ReplayMember>> ReplayMember::open(std::unique_ptr<Runtime> runtime,
+                                                         std::unique_ptr<storage::Engine> engine, const Header& copy) {
   const std::string& folder = runtime->config.data_dir;
   io::Disk& disk = runtime->disk;
-  if (Status made = io::make_dirs(disk, folder + "/member/snap"); !made.ok()) return made;
+  if (Status created = io::make_dirs(disk, folder + "/member/snap"); !created.ok()) return created;
   datadir::DataDir data;
   data.self = kReplayNodeId;
   data.cluster_id = copy.cluster_id;
@@ -97,10 +98,10 @@ Result<std::unique_ptr<Player>> Player::open(std::unique_ptr<Runtime> runtime, s
   runtime->node = std::move(*node);
   runtime->node->commits().wait_for_no_log();
   runtime->conf_state = runtime->node->driver().conf_state();
-  return std::unique_ptr<Player>(new Player(std::move(runtime)));
+  return std::unique_ptr<ReplayMember>(new ReplayMember(std::move(runtime)));
 }
 
-void Player::apply(const raft::Entry& entry) {
+void ReplayMember::apply(const raft::Entry& entry) {
   Runtime& runtime = *runtime_;
   member::Node& node = *runtime.node;
   if (entry.type == raft::EntryType::kConfChange) {
@@ -112,14 +113,14 @@ void Player::apply(const raft::Entry& entry) {
   } else {
     node.applier().apply(entry.index, entry.term, entry.data);
   }
-  if (++runtime.applied < kEntriesBetweenTurns) return;
-  runtime.applied = 0;
+  if (++runtime.entries_since_poll < kEntriesBetweenTurns) return;
+  runtime.entries_since_poll = 0;
   node.commits().schedule();
-  runtime.home.poll();
-  while (node.backend().must_wait()) runtime.home.run_one();
+  runtime.io_context.poll();
+  while (node.backend().must_wait()) runtime.io_context.run_one();
 }
 
-base::Status Player::read(const std::string& key, const std::string& range_end, const VisitPair& visit) const {
+base::Status ReplayMember::read(const std::string& key, const std::string& range_end, const VisitPair& visit) const {
   const mvcc::Store& store = runtime_->node->store();
   wire::RangeRequest request;
   request.key = key;
@@ -131,15 +132,15 @@ base::Status Player::read(const std::string& key, const std::string& range_end, 
     const Result<bool> more = reader.read_pairs(&pairs, kPairsBatchBytes);
     if (!more.ok()) return more.status();
     for (const mvcc::PairBytes& pair : pairs) {
-      if (Status seen = visit(*pair); !seen.ok()) return seen;
+      if (Status visited = visit(*pair); !visited.ok()) return visited;
     }
     if (!*more) return {};
   }
 }
 
-int64_t Player::revision() const { return runtime_->node->store().current_revision(); }
+int64_t ReplayMember::revision() const { return runtime_->node->store().current_revision(); }
 
-Result<std::string> Player::digest_unversioned_rows() const {
+Result<std::string> ReplayMember::digest_unversioned_rows() const {
   using storage::Bucket;
   datadir::Sha256 digest;
   for (const Bucket bucket :
@@ -155,10 +156,10 @@ Result<std::string> Player::digest_unversioned_rows() const {
   return digest.finish();
 }
 
-void Player::close() {
+void ReplayMember::close() {
   bool stopped = false;
   runtime_->node->stop([&stopped] { stopped = true; });
-  while (!stopped) runtime_->home.run_one();
+  while (!stopped) runtime_->io_context.run_one();
   runtime_.reset();
 }
 

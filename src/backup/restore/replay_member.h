@@ -15,16 +15,17 @@
 
 namespace backup {
 
-class Player {
+class ReplayMember {
  public:
   // Imports the rows of the full copy with this header into `folder`.
-  static base::Result<std::unique_ptr<Player>> open(const std::string& folder, storage::bolt::Rows& rows, const Header& copy);
+  static base::Result<std::unique_ptr<ReplayMember>> open(const std::string& folder, storage::bolt::Rows& rows,
+                                                          const Header& copy);
   // The same for an engine that already has the rows. `folder` receives the member's other files.
-  static base::Result<std::unique_ptr<Player>> open(const std::string& folder, std::unique_ptr<storage::Engine> engine,
-                                                    const Header& copy);
-  ~Player();
-  Player(const Player&) = delete;
-  Player& operator=(const Player&) = delete;
+  static base::Result<std::unique_ptr<ReplayMember>> open(const std::string& folder, std::unique_ptr<storage::Engine> engine,
+                                                          const Header& copy);
+  ~ReplayMember();
+  ReplayMember(const ReplayMember&) = delete;
+  ReplayMember& operator=(const ReplayMember&) = delete;
 
   // REQUIRES: the next entry of the log. An entry that no member could apply ends the process with a message that names it.
   void apply(const raft::Entry& entry);
@@ -39,9 +40,9 @@ class Player {
 
  private:
   struct Runtime;
-  explicit Player(std::unique_ptr<Runtime> runtime);
-  static base::Result<std::unique_ptr<Player>> open(std::unique_ptr<Runtime> runtime, std::unique_ptr<storage::Engine> engine,
-                                                    const Header& copy);
+  explicit ReplayMember(std::unique_ptr<Runtime> runtime);
+  static base::Result<std::unique_ptr<ReplayMember>> open(std::unique_ptr<Runtime> runtime,
+                                                          std::unique_ptr<storage::Engine> engine, const Header& copy);
   std::unique_ptr<Runtime> runtime_;
 };
 

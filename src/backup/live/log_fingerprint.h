@@ -1,5 +1,5 @@
-// A trace is a digest of the last few log entries. It distinguishes clusters with the same id: the terms and indexes of young
-// clusters often match by chance, but request ids do not. Pure.
+// A fingerprint is a digest of the last few log entries. It distinguishes clusters with the same id: the terms and indexes of
+// young clusters often match by chance, but request ids do not. Pure.
 #pragma once
 
 #include <algorithm>
@@ -13,9 +13,9 @@
 
 namespace backup {
 
-inline constexpr uint64_t kTraceEntries = 8;  // more than one, because a leader's first entry is empty
+inline constexpr uint64_t kFingerprintEntries = 8;  // more than one, because a leader's first entry is empty
 
-inline std::string trace_of(std::span<const raft::Entry> entries) {
+inline std::string fingerprint_of(std::span<const raft::Entry> entries) {
   std::string records;
   for (const raft::Entry& entry : entries) append_entry(records, entry);
   datadir::Sha256 digest;
@@ -23,14 +23,14 @@ inline std::string trace_of(std::span<const raft::Entry> entries) {
   return digest.finish();
 }
 
-// The trace of the `count` entries that end at `last`; zeros if the log does not have them all.
-inline std::string trace_of(const raft::MemoryLog& log, base::Index last, uint64_t count = kTraceEntries) {
+// The fingerprint of the `count` entries that end at `last`; zeros if the log does not have them all.
+inline std::string fingerprint_of(const raft::MemoryLog& log, base::Index last, uint64_t count = kFingerprintEntries) {
   count = std::min(count, last.value());
   const base::Index first(last.value() - count + 1);
   std::vector<raft::Entry> entries;
   if (count == 0 || first < log.first_index() || last > log.last_index()) return std::string(kDigestBytes, '\0');
   VERIFY(log.entries(first, last + 1, raft::kNoLimit, entries));
-  return trace_of(entries);
+  return fingerprint_of(entries);
 }
 
 }  // namespace backup
