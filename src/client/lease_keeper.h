@@ -23,37 +23,37 @@ class Client;
 class LeaseKeeper {
  public:
   // Returns false to stop renewing.
-  using Renewed = std::function<bool(const etcdserverpb::LeaseKeepAliveResponse&)>;
+  using OnRenewed = std::function<bool(const etcdserverpb::LeaseKeepAliveResponse&)>;
 
   // The arguments must outlive this object, and this object the loop's work: it is meant to live as long as the process.
   LeaseKeeper(Client& client, asio::io_context& loop, const base::Clock& clock, int64_t id)
       : client_(client), loop_(loop), clock_(clock), id_(id), timer_(loop) {}
 
-  // Starts renewing and calls `renewed` with each response. The lease is lost when the cluster does not know it, or when no
-  // response arrives within its TTL. `patience` is the time limit for the first response.
-  void start(base::Duration patience, Renewed renewed);
-  // Stops renewing.
-  void stop() { over_ = true; }
-  bool over() const { return over_; }
+  // Starts renewing and calls `on_renewed` with each response. The lease is lost when the cluster does not know it, or when no
+  // response arrives within its TTL. `first_response_timeout` is the time limit for the first response.
+  void start(base::Duration first_response_timeout, OnRenewed on_renewed);
+  void stop() { stopped_ = true; }
+  // Whether renewing has ended: it was stopped, or the lease is lost.
+  bool over() const { return stopped_; }
 
  private:
-  void look();
-  void write();
+  void renew_if_due();
+  void request_renewal();
   asio::awaitable<void> send(std::shared_ptr<rpc::ClientStream> stream);
   asio::awaitable<void> receive();
   asio::awaitable<base::Status> read_all();
-  void take(const etcdserverpb::LeaseKeepAliveResponse& response);
+  void on_response(const etcdserverpb::LeaseKeepAliveResponse& response);
 
   Client& client_;
   asio::io_context& loop_;
   const base::Clock& clock_;
   const int64_t id_;
-  Renewed renewed_;
-  base::Instant next_{}, deadline_{};
+  OnRenewed on_renewed_;
+  base::Instant next_renewal_{}, deadline_{};
   std::shared_ptr<rpc::ClientStream> stream_;
   asio::steady_timer timer_;
   net::Lifetime lifetime_;
-  bool writing_ = false, over_ = false;
+  bool writing_ = false, stopped_ = false;
 };
 
 }  // namespace client

@@ -1,7 +1,6 @@
 #include "cluster/config_limits.h"
 
 #include <algorithm>
-#include <array>
 
 #include "base/log.h"
 
@@ -18,7 +17,7 @@ constexpr Duration kPingTimeoutMin = std::chrono::milliseconds(100);
 constexpr uint64_t kMessageBytesMax = 256u << 20;
 
 // Negative durations keep their sign: each user of the value has its own default for them.
-void bound_durations(Config& config) {
+void clamp_durations(Config& config) {
   for (Duration* duration :
        {&config.raft_read_timeout, &config.raft_write_timeout, &config.backend_batch_interval,
         &config.compaction_sleep_interval, &config.auto_compaction_period, &config.grpc_keepalive_min_time,
@@ -30,15 +29,16 @@ void bound_durations(Config& config) {
   }
 }
 
-void default_if_zero(uint64_t& value, uint64_t standard, const char* msg, const char* given, const char* updated) {
+void default_if_zero(uint64_t& value, uint64_t default_value, const char* msg, const char* given_field,
+                     const char* updated_field) {
   if (value != 0) return;
-  base::log::info(msg, {{given, value}, {updated, standard}});
-  value = standard;
+  base::log::info(msg, {{given_field, value}, {updated_field, default_value}});
+  value = default_value;
 }
 
-// Pings and checks that would keep the member busy, or end every connection.
-void slow_down(Config& config) {
-  // 0 and less mean: no pings; no limit to the answer.
+// Raises ping and check intervals so short that they would keep the member busy, or close every connection.
+void clamp_intervals(Config& config) {
+  // A value of 0 or less disables the pings, or their timeout.
   Duration& interval = config.grpc_keepalive_interval;
   Duration& timeout = config.grpc_keepalive_timeout;
   interval = interval.count() <= 0 ? kDurationMax : std::max(interval, kPingIntervalMin);
@@ -56,15 +56,15 @@ Status bring_within_limits(Config& config) {
                                                     duration_text(kCompactionPeriodMin.count()) + " (set to " +
                                                     config.auto_compaction_retention_text + ")");
   }
-  bound_durations(config);
-  slow_down(config);
-  const Config standard;
-  default_if_zero(config.snapshot_count, standard.snapshot_count, "updating snapshot-count to default", "given-snapshot-count",
+  clamp_durations(config);
+  clamp_intervals(config);
+  const Config defaults;
+  default_if_zero(config.snapshot_count, defaults.snapshot_count, "updating snapshot-count to default", "given-snapshot-count",
                   "updated-snapshot-count");
-  default_if_zero(config.snapshot_catchup_entries, standard.snapshot_catchup_entries,
+  default_if_zero(config.snapshot_catchup_entries, defaults.snapshot_catchup_entries,
                   "updating snapshot catch-up entries to default", "given-snapshot-catchup-entries",
                   "updated-snapshot-catchup-entries");
-  if (config.max_concurrent_streams == 0) config.max_concurrent_streams = standard.max_concurrent_streams;
+  if (config.max_concurrent_streams == 0) config.max_concurrent_streams = defaults.max_concurrent_streams;
   constexpr uint64_t kRequestBytesMax = kMessageBytesMax - kRequestOverheadBytes;
   if (config.max_request_bytes > kRequestBytesMax) {
     base::log::warn("--max-request-bytes exceeds the supported maximum; lowering it",

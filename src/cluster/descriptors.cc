@@ -16,9 +16,9 @@ constexpr size_t kMembersMax = 64;
 DescriptorShares share_descriptors(size_t limit) {
   VERIFY(limit > kDescriptorsReserved);
   const size_t store_files = std::clamp(limit / 8, kStoreFilesMin, kStoreFilesMax);
-  const size_t kept = std::min(kDescriptorsReserved + store_files - kStoreFilesMin, limit - 1);
-  const size_t members = std::min((limit - kept) / 8, kMembersMax);
-  return {static_cast<int>(store_files), kept, kept + members};
+  const size_t reserved = std::min(kDescriptorsReserved + store_files - kStoreFilesMin, limit - 1);
+  const size_t members = std::min((limit - reserved) / 8, kMembersMax);
+  return {static_cast<int>(store_files), reserved, reserved + members};
 }
 
 }  // namespace cluster

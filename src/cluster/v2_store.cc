@@ -63,7 +63,7 @@ std::string event_row(uint64_t index) {
 size_t bytes_of(const V2Node& node) { return node.path().size() + node.value().size(); }
 
 // The first path after the contents of the directory.
-std::string end_below(const std::string& path) { return path + "0"; }
+std::string subtree_end(const std::string& path) { return path + "0"; }
 
 bool is_hidden(std::string_view path) { return path.substr(path.rfind('/') + 1).starts_with('_'); }
 
@@ -84,7 +84,7 @@ std::string from_legacy_path(const std::string& path) {
 }
 
 // Whether etcd 3.5 and older consume an index for a PUT of this path below /0.
-bool is_counted_metadata(std::string_view path, const Membership& membership) {
+bool consumes_legacy_index(std::string_view path, const Membership& membership) {
   constexpr std::string_view kMembers = "/0/members/", kAttributes = "/attributes";
   if (path == "/0/version") return true;
   if (!path.starts_with(kMembers) || !path.ends_with(kAttributes)) return false;
@@ -125,7 +125,7 @@ std::string time_text(int64_t ns) {
   return out + "Z";
 }
 
-// `nodes`: the list of what is below it, or empty.
+// `nodes`: the JSON of its children, or empty.
 std::string node_json(const V2Node& node, int64_t now_ns, const std::string& nodes = {}, bool has_value = true) {
   std::string out;
   const auto add = [&out](const char* key, const std::string& json) {
@@ -200,9 +200,9 @@ Status V2Store::recover() {
   bool damaged = false;
   const Status read = storage::for_each_row(backend_, Bucket::kMeta, [&](std::string_view key, std::string_view value) {
     const auto parse = [&](google::protobuf::MessageLite& out) {
-      const bool good = out.ParseFromArray(value.data(), static_cast<int>(value.size()));
-      damaged = damaged || !good;
-      return good;
+      const bool parsed_ok = out.ParseFromArray(value.data(), static_cast<int>(value.size()));
+      damaged = damaged || !parsed_ok;
+      return parsed_ok;
     };
     if (V2Node node; key.starts_with(kNodeRows) && parse(node)) {
       bytes_ += bytes_of(node);
@@ -262,9 +262,9 @@ void V2Store::erase(const std::string& path) {
 }
 
 void V2Store::erase_tree(const std::string& path) {
-  for (auto below = nodes_.lower_bound(path + "/"); below != nodes_.end() && below->first < end_below(path);) {
-    const std::string one = (below++)->first;
-    erase(one);
+  for (auto below = nodes_.lower_bound(path + "/"); below != nodes_.end() && below->first < subtree_end(path);) {
+    const std::string descendant = (below++)->first;
+    erase(descendant);
   }
   erase(path);
 }
@@ -289,8 +289,8 @@ V2Answer V2Store::apply(const Request& request, int64_t now_ns) {
     return {200, index_, ""};
   }
   Event event;
-  const Outcome refused = change(without_keys_root(base::clean_path(request.path())), request, &event);
-  if (refused) return v2_error(refused->code, refused->cause, index_);
+  const Outcome failure = change(without_keys_root(base::clean_path(request.path())), request, &event);
+  if (failure) return v2_error(failure->code, failure->cause, index_);
   const bool created = event.action() == "create" || (event.action() == "set" && !event.has_prev_node());
   V2Answer answer{created ? 201 : 200, event.node().modified_index(), event_json(event, now_ns)};
   record(std::move(event));
@@ -301,7 +301,7 @@ V2Answer V2Store::apply(const Request& request, int64_t now_ns) {
 V2Store::Outcome V2Store::change(std::string path, const Request& request, Event* event) {
   if (request.method() == "PUT") return put(path, request, event);
   if (request.method() == "DELETE") return remove(path, request, event);
-  if (request.method() != "POST") return Refusal{v2::kRaftInternal, "etcdserver: unknown method"};
+  if (request.method() != "POST") return Failure{v2::kRaftInternal, "etcdserver: unknown method"};
   const std::string number = std::to_string(index_ + 1);
   path = (path == "/" ? "" : path) + "/" + std::string(20 - number.size(), '0') + number;
   return create(path, request, false, event);
@@ -318,10 +318,10 @@ V2Store::Outcome V2Store::find(const std::string& path, const V2Node** found) co
   for (size_t end = path.find('/', 1);; end = path.find('/', end + 1)) {
     const std::string_view part = std::string_view(path).substr(0, end);
     const auto node = nodes_.find(part);
-    if (node == nodes_.end()) return Refusal{v2::kKeyNotFound, std::string(part)};
+    if (node == nodes_.end()) return Failure{v2::kKeyNotFound, std::string(part)};
     *found = &node->second;
     if (end == std::string::npos) return std::nullopt;
-    if (!node->second.dir()) return Refusal{v2::kNotDir, std::string(part)};
+    if (!node->second.dir()) return Failure{v2::kNotDir, std::string(part)};
   }
 }
 
@@ -332,17 +332,17 @@ V2Store::Outcome V2Store::make_parents(const std::string& path, size_t value_byt
   for (size_t end = path.find('/', 1); end != std::string::npos; end = path.find('/', end + 1)) {
     std::string part = path.substr(0, end);
     const auto node = nodes_.find(part);
-    if (node != nodes_.end() && !node->second.dir()) return Refusal{v2::kNotDir, part};
+    if (node != nodes_.end() && !node->second.dir()) return Failure{v2::kNotDir, part};
     if (node != nodes_.end()) continue;
     bytes += part.size();
     missing.push_back(std::move(part));
   }
   const bool too_long = path.size() > kV2PathBytesMax || std::ranges::count(path, '/') > static_cast<ptrdiff_t>(kDepthMax);
   if (too_long && !in_legacy_write_) {
-    return Refusal{v2::kInvalidField, "the key is too long"};
+    return Failure{v2::kInvalidField, "the key is too long"};
   }
   if (bytes_ + bytes > kV2BytesMax && !in_legacy_write_)
-    return Refusal{v2::kRaftInternal, "etcdserver: the v2 keys would exceed 16 MiB in total"};
+    return Failure{v2::kRaftInternal, "etcdserver: the v2 keys would exceed 16 MiB in total"};
   for (std::string& part : missing) {
     V2Node folder;
     folder.set_path(std::move(part));
@@ -356,12 +356,12 @@ V2Store::Outcome V2Store::make_parents(const std::string& path, size_t value_byt
 
 // As "create", or with `replace` as "set".
 V2Store::Outcome V2Store::create(const std::string& path, const Request& request, bool replace, Event* event) {
-  if (path == "/") return Refusal{v2::kRootReadOnly, "/"};
+  if (path == "/") return Failure{v2::kRootReadOnly, "/"};
   const V2Node* before = nullptr;
   const Outcome absent = find(path, &before);
   if (absent && (absent->code != v2::kKeyNotFound || (replace && request.refresh()))) return absent;
-  if (!absent && !replace) return Refusal{v2::kExists, path};
-  if (!absent && before->dir()) return Refusal{v2::kNotFile, path};
+  if (!absent && !replace) return Failure{v2::kExists, path};
+  if (!absent && before->dir()) return Failure{v2::kNotFile, path};
   V2Node node;
   node.set_path(path);
   node.set_dir(request.dir());
@@ -369,7 +369,7 @@ V2Store::Outcome V2Store::create(const std::string& path, const Request& request
   node.set_created_index(index_ + 1);
   node.set_modified_index(index_ + 1);
   if (request.expiration() >= kYear2000) node.set_expiration(request.expiration());
-  if (const Outcome refused = make_parents(path, node.value().size())) return refused;
+  if (const Outcome failure = make_parents(path, node.value().size())) return failure;
   event->set_action(replace ? "set" : "create");
   event->set_refresh(replace && request.refresh());
   if (!absent) *event->mutable_prev_node() = *before;
@@ -384,22 +384,22 @@ V2Store::Outcome V2Store::compare(const V2Node& node, const Request& request) {
   const bool same_index = request.previndex() == 0 || request.previndex() == node.modified_index();
   const bool same_value = request.prevvalue().empty() || request.prevvalue() == node.value();
   if (same_index && same_value) return std::nullopt;
-  return Refusal{v2::kCompareFailed, same_index ? values : same_value ? indices : values + " " + indices};
+  return Failure{v2::kCompareFailed, same_index ? values : same_value ? indices : values + " " + indices};
 }
 
 // As "update", or with `compares` as "compareAndSwap".
 V2Store::Outcome V2Store::update(const std::string& path, const Request& request, bool compares, Event* event) {
-  if (path == "/") return Refusal{v2::kRootReadOnly, "/"};
+  if (path == "/") return Failure{v2::kRootReadOnly, "/"};
   const V2Node* before = nullptr;
   if (const Outcome absent = find(path, &before)) return absent;
-  if (before->dir() && (compares || !request.val().empty())) return Refusal{v2::kNotFile, path};
+  if (before->dir() && (compares || !request.val().empty())) return Failure{v2::kNotFile, path};
   if (compares) {
     if (const Outcome differs = compare(*before, request)) return differs;
   }
   V2Node node = *before;
   if (!request.refresh() && !node.dir()) {
     if (bytes_ - node.value().size() + request.val().size() > kV2BytesMax && !in_legacy_write_) {
-      return Refusal{v2::kRaftInternal, "etcdserver: the v2 keys would exceed 16 MiB in total"};
+      return Failure{v2::kRaftInternal, "etcdserver: the v2 keys would exceed 16 MiB in total"};
     }
     node.set_value(request.val());
   }
@@ -416,16 +416,17 @@ V2Store::Outcome V2Store::update(const std::string& path, const Request& request
 
 V2Store::Outcome V2Store::remove(const std::string& path, const Request& request, Event* event) {
   const bool compares = request.previndex() > 0 || !request.prevvalue().empty();
-  if (path == "/") return Refusal{v2::kRootReadOnly, "/"};
+  if (path == "/") return Failure{v2::kRootReadOnly, "/"};
   const V2Node* before = nullptr;
   if (const Outcome absent = find(path, &before)) return absent;
   if (compares) {
-    if (before->dir()) return Refusal{v2::kNotFile, path};
+    if (before->dir()) return Failure{v2::kNotFile, path};
     if (const Outcome differs = compare(*before, request)) return differs;
   } else if (before->dir()) {
-    if (!request.dir() && !request.recursive()) return Refusal{v2::kNotFile, path};
+    if (!request.dir() && !request.recursive()) return Failure{v2::kNotFile, path};
     const auto below = nodes_.lower_bound(path + "/");
-    if (!request.recursive() && below != nodes_.end() && below->first < end_below(path)) return Refusal{v2::kDirNotEmpty, path};
+    if (!request.recursive() && below != nodes_.end() && below->first < subtree_end(path))
+      return Failure{v2::kDirNotEmpty, path};
   }
   fill_removal(compares ? "compareAndDelete" : "delete", *before, event);
   erase_tree(path);
@@ -477,7 +478,7 @@ bool V2Store::apply_legacy(std::string_view entry, const Membership& membership)
     write_legacy(from_legacy_path(path), request, membership.cluster_version().starts_with("3.5."));
     return true;
   }
-  skip_legacy_indexes(method == "PUT" && is_counted_metadata(path, membership) ? 1 : 0);
+  skip_legacy_indexes(method == "PUT" && consumes_legacy_index(path, membership) ? 1 : 0);
   return false;
 }
 
@@ -543,10 +544,10 @@ std::string V2Store::event_json(const Event& event, int64_t now_ns) {
   return out + "}\n";
 }
 
-// The visible nodes right below `folder` ("" is the root), with what is below those if `recursive`.
+// The visible nodes right below `folder` ("" is the root), with their descendants if `recursive`.
 std::string V2Store::list(const std::string& folder, bool recursive, int64_t now_ns) const {
   std::string out;
-  const std::string end = end_below(folder);
+  const std::string end = subtree_end(folder);
   const auto is_inside = [&](const auto& node) { return node != nodes_.end() && node->first < end; };
   for (auto node = nodes_.lower_bound(folder + "/"); is_inside(node);) {
     const std::string& path = node->first;
@@ -561,8 +562,8 @@ std::string V2Store::list(const std::string& folder, bool recursive, int64_t now
   return out;
 }
 
-V2Answer V2Store::get(std::string_view wanted, bool recursive, int64_t now_ns) const {
-  const std::string path = base::clean_path(wanted);
+V2Answer V2Store::get(std::string_view raw_path, bool recursive, int64_t now_ns) const {
+  const std::string path = base::clean_path(raw_path);
   V2Node root;
   root.set_dir(true);
   const V2Node* found = &root;

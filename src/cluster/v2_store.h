@@ -118,11 +118,11 @@ class V2Store {
 
  private:
   using Nodes = std::map<std::string, v2storepb::Node, std::less<>>;
-  struct Refusal {
+  struct Failure {
     int code;
     std::string cause;
   };
-  using Outcome = std::optional<Refusal>;  // nullopt: done, and `event` is filled in
+  using Outcome = std::optional<Failure>;  // nullopt: success, and `event` is filled in
 
   Outcome change(std::string path, const etcdserverpb::Request& request, v2storepb::Event* event);
   void write_legacy(std::string path, const etcdserverpb::Request& request, bool is_3_5);

@@ -36,35 +36,35 @@ Json member_node(const Member& member) {
 }
 
 // Reading uses sorted objects: ordered_json looks up each key in linear time, and a directory may hold many.
-using Parsed = nlohmann::json;
+using SortedJson = nlohmann::json;
 
 // A leaf below a member's node, whose value is itself JSON.
-base::Result<Member> read_leaf(const Parsed& member, const char* name) {
-  const Parsed::json_pointer value(std::string("/Children/") + name + "/Value");
-  const bool is_there = member.contains(value) && member.at(value).is_string();
-  return parse_attributes(is_there ? member.at(value).get<std::string>() : "{}");
+base::Result<Member> read_leaf(const SortedJson& member, const char* name) {
+  const SortedJson::json_pointer value(std::string("/Children/") + name + "/Value");
+  const bool is_present = member.contains(value) && member.at(value).is_string();
+  return parse_attributes(is_present ? member.at(value).get<std::string>() : "{}");
 }
 
 // Null if there is no such field.
-const Parsed& field_at(const Parsed& json, const std::string& pointer) {
-  static const Parsed kNull;
-  const Parsed::json_pointer at(pointer);
+const SortedJson& field_at(const SortedJson& json, const std::string& pointer) {
+  static const SortedJson kNull;
+  const SortedJson::json_pointer at(pointer);
   return json.contains(at) ? json.at(at) : kNull;
 }
 
-std::string text_at(const Parsed& json, const std::string& pointer) {
-  const Parsed& text = field_at(json, pointer);
+std::string text_at(const SortedJson& json, const std::string& pointer) {
+  const SortedJson& text = field_at(json, pointer);
   return text.is_string() ? text.get<std::string>() : std::string();
 }
 
-uint64_t number_at(const Parsed& json, const std::string& pointer) {
-  const Parsed& number = field_at(json, pointer);
+uint64_t number_at(const SortedJson& json, const std::string& pointer) {
+  const SortedJson& number = field_at(json, pointer);
   return number.is_number_unsigned() ? number.get<uint64_t>() : 0;
 }
 
 // Appends the nodes below `root`, which has the path `root_path`. False: an expiration time does not parse.
-bool read_tree(const Parsed& root, const std::string& root_path, std::vector<v2storepb::Node>* out) {
-  std::vector<std::pair<const Parsed*, std::string>> directories{{&root, root_path}};
+bool read_tree(const SortedJson& root, const std::string& root_path, std::vector<v2storepb::Node>* out) {
+  std::vector<std::pair<const SortedJson*, std::string>> directories{{&root, root_path}};
   while (!directories.empty()) {
     const auto [parent, parent_path] = directories.back();
     directories.pop_back();
@@ -85,9 +85,9 @@ bool read_tree(const Parsed& root, const std::string& root_path, std::vector<v2s
   return true;
 }
 
-bool has_write_event(const Parsed& store) {
-  const Parsed& events = field_at(store, "/WatcherHub/EventHistory/Queue/Events");
-  return std::any_of(events.begin(), events.end(), [](const Parsed& event) {
+bool has_write_event(const SortedJson& store) {
+  const SortedJson& events = field_at(store, "/WatcherHub/EventHistory/Queue/Events");
+  return std::any_of(events.begin(), events.end(), [](const SortedJson& event) {
     const std::string key = text_at(event, "/node/key");
     return key.starts_with("/1") || key.starts_with("/2");
   });
@@ -125,15 +125,15 @@ std::string v2_store_json(const Membership& membership) {
 }
 
 base::Result<V2Snapshot> parse_v2_store_json(std::string_view json) {
-  const Parsed store = Parsed::parse(json, nullptr, false);
+  const SortedJson store = SortedJson::parse(json, nullptr, false);
   const auto damaged = [](const std::string& what) {
     return base::Status(base::Code::kDataLoss, "the JSON of the v2 store has no readable " + what.substr(0, 200));
   };
-  const Parsed& top = field_at(store, "/Root/Children");
+  const SortedJson& top = field_at(store, "/Root/Children");
   if (!top.is_object()) return damaged("root");
   V2Snapshot out;
-  const Parsed& members = field_at(top, "/0/Children/members/Children");
-  const Parsed& removed = field_at(top, "/0/Children/removed_members/Children");
+  const SortedJson& members = field_at(top, "/0/Children/members/Children");
+  const SortedJson& removed = field_at(top, "/0/Children/removed_members/Children");
   for (const auto& [name, node] : members.items()) {
     const std::optional<uint64_t> id = base::parse_hex(name);
     base::Result<Member> member = read_leaf(node, "raftAttributes"), published = read_leaf(node, "attributes");
