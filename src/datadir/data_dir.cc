@@ -37,16 +37,16 @@ using base::Status;
 constexpr size_t kWriteBufferBytes = 8u << 20;
 constexpr size_t kBlockCacheBytes = 16u << 20;
 
-Status explain(const Status& status, std::string_view doing) {
-  return Status(status.code(), std::string(doing) + ": " + std::string(status.text()));
+Status with_context(const Status& status, std::string_view context) {
+  return Status(status.code(), std::string(context) + ": " + std::string(status.text()));
 }
 
 // Go etcd uses the same name for its probe, and removes the file.
 std::string probe_path(const cluster::Config& config) { return config.snap_dir() + "/.touch"; }
 
 Status make_member_dirs(const cluster::Config& config, io::Disk& disk) {
-  Status made = io::make_dirs(disk, config.data_dir);
-  if (!made.ok()) return explain(made, "cannot access data directory");
+  Status status = io::make_dirs(disk, config.data_dir);
+  if (!status.ok()) return with_context(status, "cannot access data directory");
   Result<io::FileInfo> info = disk.stat(config.data_dir);
   if (info.ok() && (info->mode & 077) != 0) {
     base::log::warn("check file permission",
@@ -54,18 +54,18 @@ Status make_member_dirs(const cluster::Config& config, io::Disk& disk) {
                                    "\" exists, but the permission is wider than \"-rwx------\": others may read it"}});
   }
   for (const std::string& dir : {config.member_dir(), config.snap_dir()}) {
-    made = io::make_dirs(disk, dir);
-    if (!made.ok()) return explain(made, "cannot access member directory");
+    status = io::make_dirs(disk, dir);
+    if (!status.ok()) return with_context(status, "cannot access member directory");
   }
-  const Result<bool> stays = io::exists(disk, probe_path(config));
-  made = stays.ok() ? io::write_file_durably(disk, probe_path(config), "") : stays.status();
-  if (made.ok() && !*stays) made = disk.unlink(probe_path(config));
-  if (!made.ok()) return explain(made, "cannot write to member directory");
+  const Result<bool> probe_exists = io::exists(disk, probe_path(config));
+  status = probe_exists.ok() ? io::write_file_durably(disk, probe_path(config), "") : probe_exists.status();
+  if (status.ok() && !*probe_exists) status = disk.unlink(probe_path(config));
+  if (!status.ok()) return with_context(status, "cannot write to member directory");
   return {};
 }
 
 // Some copy tools skip empty directories, and a missing snap directory has a meaning: see set_purged_store_aside().
-Status fill_snap_dir(const cluster::Config& config, io::Disk& disk) {
+Status keep_snap_dir_nonempty(const cluster::Config& config, io::Disk& disk) {
   const Result<bool> filled = io::exists(disk, probe_path(config));
   if (!filled.ok()) return filled.status();
   return *filled ? Status() : io::write_file_durably(disk, probe_path(config), "");
@@ -90,20 +90,20 @@ std::string metadata_of(NodeId self, uint64_t cluster) {
 uint64_t g_wal_segment_bytes = storage::kWalSegmentBytes;
 storage::LevelDbOptions g_store_options;
 
-Result<DataDir> create(const cluster::Config& config, io::Disk& disk, Bootstrap who) {
+Result<DataDir> create(const cluster::Config& config, io::Disk& disk, Bootstrap identity) {
   DataDir out;
-  out.self = who.self;
-  out.cluster_id = who.cluster_id;
-  out.bootstrap_members = std::move(who.founders);
-  out.existing_members = std::move(who.existing);
+  out.self = identity.self;
+  out.cluster_id = identity.cluster_id;
+  out.bootstrap_members = std::move(identity.founders);
+  out.existing_members = std::move(identity.existing);
   Result<std::unique_ptr<storage::Wal>> wal =
       storage::Wal::create(disk, config.effective_wal_dir(), metadata_of(out.self, out.cluster_id), wal_options(config));
-  if (!wal.ok()) return explain(wal.status(), "cannot write to WAL directory");
+  if (!wal.ok()) return with_context(wal.status(), "cannot write to WAL directory");
   out.wal = std::move(*wal);
   return out;
 }
 
-bool was_left_behind_by_repair(const cluster::Config& config, io::Disk& disk) {
+bool repair_needs_replay(const cluster::Config& config, io::Disk& disk) {
   const RepairHistory history = load_repair_history(disk, config.member_dir());
   return !history.recent.empty() && history.recent.back().replays_log;
 }
@@ -111,13 +111,13 @@ bool was_left_behind_by_repair(const cluster::Config& config, io::Disk& disk) {
 Result<DataDir> reopen(const cluster::Config& config, io::Disk& disk, const AskPeer& ask, const FoundStore& store,
                        LegacyStore* legacy) {
   DataDir out;
-  const auto fits = [&](const storage::WalContents& log) {
-    const Status fit = check_log_of_store(disk, config, store, log.start, log);
-    return fit.ok() ? legacy->inspect(disk, config, ask, store, log) : fit;
+  const auto validate = [&](const storage::WalContents& log) {
+    const Status checked = check_log_of_store(disk, config, store, log.start, log);
+    return checked.ok() ? legacy->inspect(disk, config, ask, store, log) : checked;
   };
-  auto opened = storage::Wal::open_newest(disk, config.effective_wal_dir(), wal_options(config), fits);
-  if (!opened.ok() && was_left_behind_by_repair(config, disk)) {
-    auto older = open_log_for_replay(config, disk, store.head.index, fits);
+  auto opened = storage::Wal::open_newest(disk, config.effective_wal_dir(), wal_options(config), validate);
+  if (!opened.ok() && repair_needs_replay(config, disk)) {
+    auto older = open_log_for_replay(config, disk, store.head.index, validate);
     if (older.ok()) opened = std::move(older);
   }
   if (!opened.ok()) return opened.status();
@@ -133,17 +133,17 @@ Result<DataDir> reopen(const cluster::Config& config, io::Disk& disk, const AskP
   out.cluster_id = metadata.clusterid();
   if (out.log.entries.empty() && out.log.state.empty() && out.snapshot.index == base::Index(0)) {
     // The first start ended before any entry was durable. Nothing was acknowledged, so the bootstrap can be repeated.
-    Result<Bootstrap> who = auto_start::is_enabled(config) ? auto_start::read_first_start(config, disk)
-                                                           : bootstrap(config, ask, nullptr, Begun::kLogIsEmpty);
-    if (!who.ok()) return who.status();
-    if (who->self != out.self || who->cluster_id != out.cluster_id) {
+    Result<Bootstrap> identity = auto_start::is_enabled(config) ? auto_start::read_first_start(config, disk)
+                                                                : bootstrap(config, ask, nullptr, Begun::kLogIsEmpty);
+    if (!identity.ok()) return identity.status();
+    if (identity->self != out.self || identity->cluster_id != out.cluster_id) {
       return Status(Code::kInvalidArgument,
                     "the empty log in " + config.effective_wal_dir() + " belongs to member " + base::hex(out.self.value()) +
                         " of cluster " + base::hex(out.cluster_id) +
                         ", but the flags name another; use an empty data directory or the original flags");
     }
-    out.bootstrap_members = std::move(who->founders);
-    out.existing_members = std::move(who->existing);
+    out.bootstrap_members = std::move(identity->founders);
+    out.existing_members = std::move(identity->existing);
   }
   return out;
 }
@@ -157,7 +157,7 @@ Result<uint64_t> import_database(storage::bolt::Rows& rows, io::Disk& disk, cons
   return imported->rows;
 }
 
-constexpr const char* kOutdated = ".outdated";  // suffix of the store that an imported one replaces
+constexpr const char* kOutdatedSuffix = ".outdated";  // suffix of the store that an imported one replaces
 
 // Imports the database of a Go etcd into a new store. The store is renamed into place only when it is complete, and an older
 // store is removed then. The database is not changed: Go etcd can resume from it as long as the log reaches back to it.
@@ -166,15 +166,15 @@ Status take_over(const FoundStore& database, io::Disk& disk, const std::string& 
   Result<std::unique_ptr<io::File>> file = disk.open(database.path, io::OpenMode::kRead);
   if (!file.ok()) return file.status();
   Result<std::unique_ptr<storage::bolt::Reader>> rows = storage::bolt::Reader::open(std::move(*file));
-  if (!rows.ok()) return explain(rows.status(), "cannot take over " + database.path);
-  const std::string unfinished = store + kImporting, outdated = store + kOutdated;
+  if (!rows.ok()) return with_context(rows.status(), "cannot take over " + database.path);
+  const std::string unfinished = store + kImportingSuffix, outdated = store + kOutdatedSuffix;
   Status done = io::remove_tree(disk, unfinished);
   if (done.ok()) done = io::remove_tree(disk, outdated);
   if (!done.ok()) return done;
   const Result<uint64_t> count = import_database(**rows, disk, unfinished, legacy);
   if (!count.ok()) {
     (void)io::remove_tree(disk, unfinished);  // the disk may be full
-    return explain(count.status(), "cannot take over " + database.path);
+    return with_context(count.status(), "cannot take over " + database.path);
   }
   Result<bool> has_outdated = io::exists(disk, store);
   if (!has_outdated.ok()) return has_outdated.status();
@@ -199,10 +199,10 @@ Status refuse_store_without_log(const cluster::Config& config, io::Disk& disk, c
   if (store.kind == FoundStore::Kind::kNone) return {};
   if (store.kind == FoundStore::Kind::kDatabase && !store.head.holds_data()) return {};
   std::string text = "no log in " + config.effective_wal_dir() + " though " + store.path + " holds a member's data: ";
-  const std::string inside = config.member_dir() + "/wal";
-  const Result<bool> is_inside = storage::Wal::exists(disk, inside);
-  if (!config.wal_dir.empty() && is_inside.ok() && *is_inside) {
-    text += "the log is in " + inside + "; start without --wal-dir, or move it";
+  const std::string default_wal_dir = config.member_dir() + "/wal";
+  const Result<bool> has_default_log = storage::Wal::exists(disk, default_wal_dir);
+  if (!config.wal_dir.empty() && has_default_log.ok() && *has_default_log) {
+    text += "the log is in " + default_wal_dir + "; start without --wal-dir, or move it";
   } else {
     text += "set --wal-dir if the log is in a separate directory, mount its disk, or restore it; keep " + store.path +
             " in any case, it may be the only copy";
@@ -219,14 +219,14 @@ Status set_purged_store_aside(const cluster::Config& config, io::Disk& disk, Fou
   if (!has_folder.ok()) return has_folder.status();
   if (*has_folder) return {};
   base::Index begin;
-  Status fit;
-  const auto look = [&](const storage::WalContents& log) {
+  Status checked;
+  const auto inspect = [&](const storage::WalContents& log) {
     begin = log.start.index;
-    fit = check_log_of_store(disk, config, *store, log.start, log);
+    checked = check_log_of_store(disk, config, *store, log.start, log);
     return Status(Code::kCancelled, "inspection only");
   };
-  const Status seen = storage::Wal::open_newest(disk, config.effective_wal_dir(), wal_options(config), look).status();
-  if (seen.code() != Code::kCancelled) return seen;
+  const Status inspected = storage::Wal::open_newest(disk, config.effective_wal_dir(), wal_options(config), inspect).status();
+  if (inspected.code() != Code::kCancelled) return inspected;
   if (begin > base::Index(0)) {
     return Status(Code::kDataLoss,
                   config.snap_dir() + " is gone, which requests a rebuild from the log, but the log starts only after entry " +
@@ -235,7 +235,7 @@ Status set_purged_store_aside(const cluster::Config& config, io::Disk& disk, Fou
                       "directory; if it was lost in a copy, create it again, empty, to continue with " +
                       store->path + " as it is");
   }
-  if (!fit.ok()) return fit;
+  if (!checked.ok()) return checked;
   const std::string aside = store->path + ".purged";
   base::log::warn("the snap directory is missing; rebuilding the store from the log",
                   {{"folder", config.snap_dir()}, {"data-of-before", aside}});
@@ -275,8 +275,8 @@ Status create_empty_log(const cluster::Config& config, io::Disk& disk, NodeId se
 }
 
 Result<bool> has_log(const cluster::Config& config, io::Disk& disk) {
-  Result<bool> is_there = io::exists(disk, config.effective_wal_dir());
-  if (!is_there.ok() || !*is_there) return is_there;
+  Result<bool> dir_exists = io::exists(disk, config.effective_wal_dir());
+  if (!dir_exists.ok() || !*dir_exists) return dir_exists;
   return storage::Wal::exists(disk, config.effective_wal_dir());
 }
 
@@ -285,21 +285,21 @@ Result<DataDir> open_data_dir(const cluster::Config& config, io::Disk& disk, con
   if (!initialized.ok()) return initialized.status();
   Result<FoundStore> store = find_store(disk, config.member_dir(), wait);
   if (!store.ok()) return store.status();
-  Status fit = *initialized ? Status() : refuse_store_without_log(config, disk, *store);
-  if (fit.ok()) fit = check_versions(store->head);
-  if (fit.ok() && *initialized) fit = set_purged_store_aside(config, disk, &*store);
-  if (!fit.ok()) return fit;
-  Status made = make_member_dirs(config, disk);
-  if (!made.ok()) return made;
+  Status checked = *initialized ? Status() : refuse_store_without_log(config, disk, *store);
+  if (checked.ok()) checked = check_versions(store->head);
+  if (checked.ok() && *initialized) checked = set_purged_store_aside(config, disk, &*store);
+  if (!checked.ok()) return checked;
+  Status status = make_member_dirs(config, disk);
+  if (!status.ok()) return status;
   warn_of_unknown_files(config, disk);
   LegacyStore legacy;
   Result<DataDir> out = Status(Code::kInternal, "not opened");
   if (*initialized) {
     out = reopen(config, disk, ask, *store, &legacy);
   } else {
-    Result<Bootstrap> who = bootstrap(config, ask);
-    if (!who.ok()) return who.status();
-    out = create(config, disk, std::move(*who));
+    Result<Bootstrap> identity = bootstrap(config, ask);
+    if (!identity.ok()) return identity.status();
+    out = create(config, disk, std::move(*identity));
   }
   if (!out.ok()) return out;
 
@@ -313,7 +313,7 @@ Result<DataDir> open_data_dir(const cluster::Config& config, io::Disk& disk, con
   out->engine = std::move(*engine);
   // Leftovers of an interrupted takeover or repair.
   (void)io::remove_tree(disk, io::join(config.member_dir(), kFetchedDatabaseName));
-  for (const char* left : {kImporting, kOutdated}) (void)io::remove_tree(disk, store_dir + left);
+  for (const char* suffix : {kImportingSuffix, kOutdatedSuffix}) (void)io::remove_tree(disk, store_dir + suffix);
   Status installed = finish_installation(*out->engine, disk, config.snap_dir(), out->snapshot.index);
   if (!installed.ok()) return installed;
   Status completed = legacy.complete(*out->engine);  // earlier releases did this after the import, and may have been killed
@@ -323,9 +323,9 @@ Result<DataDir> open_data_dir(const cluster::Config& config, io::Disk& disk, con
   if (!completed.ok()) return completed;
   remove_received_databases(disk, config.snap_dir());
   remove_received_databases(disk, config.member_dir());  // of a repair
-  if (Status filled = fill_snap_dir(config, disk); !filled.ok()) return filled;
-  const bool founds = !out->bootstrap_members.empty() || !out->existing_members.empty() || !*initialized;
-  if (founds) {
+  if (Status filled = keep_snap_dir_nonempty(config, disk); !filled.ok()) return filled;
+  const bool is_first_start = !out->bootstrap_members.empty() || !out->existing_members.empty() || !*initialized;
+  if (is_first_start) {
     base::log::info("starting local member",
                     {{"local-member-id", base::hex(out->self.value())}, {"cluster-id", base::hex(out->cluster_id)}});
   } else if (config.force_new_cluster) {

@@ -37,7 +37,7 @@ struct DataDir {
 };
 
 inline constexpr std::string_view kDatabaseName = "db";
-inline constexpr const char* kImporting = ".importing";  // suffix of a store that is being imported
+inline constexpr const char* kImportingSuffix = ".importing";  // suffix of a store that is being imported
 
 // The options with which a member opens its log and its store.
 storage::WalOptions wal_options(const cluster::Config& config);

@@ -11,38 +11,38 @@ namespace datadir {
 using base::Result;
 using base::Status;
 
-constexpr size_t kPieceBytes = 1u << 20;  // size of one write
+constexpr size_t kChunkBytes = 1u << 20;  // size of one write
 
 Status write_database(io::Disk& disk, storage::bolt::Writer& writer, const DatabaseFile& file, uint64_t bytes,
                       const Progress& progress) {
-  for (uint64_t seen = 0;; seen += kPieceBytes) {
-    Result<bool> known = writer.measure(kPieceBytes);
-    if (!known.ok()) return known.status();
-    if (*known) break;
-    if (progress) progress(std::min(seen, bytes), 2 * bytes);
+  for (uint64_t scanned = 0;; scanned += kChunkBytes) {
+    Result<bool> measured = writer.measure(kChunkBytes);
+    if (!measured.ok()) return measured.status();
+    if (*measured) break;
+    if (progress) progress(std::min(scanned, bytes), 2 * bytes);
   }
   Result<std::unique_ptr<io::File>> out = disk.open(file.unfinished, io::OpenMode::kTruncate);
   if (!out.ok()) return out.status();
   Sha256 digest;
-  Status done;
-  std::string piece;
-  uint64_t at = 0;
-  for (bool more = true; more && done.ok(); at += piece.size(), piece.clear()) {
-    if (progress) progress(writer.size() + at, 2 * writer.size());
-    Result<bool> read = writer.read(&piece, kPieceBytes);
-    done = read.status();
+  Status status;
+  std::string chunk;
+  uint64_t offset = 0;
+  for (bool more = true; more && status.ok(); offset += chunk.size(), chunk.clear()) {
+    if (progress) progress(writer.size() + offset, 2 * writer.size());
+    Result<bool> read = writer.read(&chunk, kChunkBytes);
+    status = read.status();
     more = read.ok() && *read;
-    if (file.has_digest) digest.add(piece);
-    if (done.ok()) done = (*out)->write_at(at, piece);
+    if (file.has_digest) digest.add(chunk);
+    if (status.ok()) status = (*out)->write_at(offset, chunk);
   }
-  if (done.ok() && file.has_digest) done = (*out)->write_at(at, digest.finish());
-  if (done.ok()) done = (*out)->sync();
-  if (done.ok()) done = disk.rename(file.unfinished, file.path);
-  if (done.ok()) return disk.sync_dir(io::parent(file.path));
+  if (status.ok() && file.has_digest) status = (*out)->write_at(offset, digest.finish());
+  if (status.ok()) status = (*out)->sync();
+  if (status.ok()) status = disk.rename(file.unfinished, file.path);
+  if (status.ok()) return disk.sync_dir(io::parent(file.path));
   if (const Status removed = disk.unlink(file.unfinished); !removed.ok()) {
     base::log::warn("cannot remove", {{"error", removed}});
   }
-  return done;
+  return status;
 }
 
 }  // namespace datadir

@@ -33,37 +33,37 @@ using base::Code;
 using base::Result;
 using base::Status;
 
-constexpr std::string_view kFailed = "failed to join discovery cluster (";
+constexpr std::string_view kFailurePrefix = "failed to join discovery cluster (";
 constexpr auto kSrvWaitMax = std::chrono::seconds(30);  // for all SRV targets to resolve
-constexpr auto kSrvRetryPause = std::chrono::seconds(1);
+constexpr auto kSrvRetryInterval = std::chrono::seconds(1);
 constexpr auto kHttpTimeout = std::chrono::seconds(5);
 
 Status invalid_discovery(std::string text) { return Status(Code::kInvalidArgument, std::move(text)); }
 
-void pause(base::Duration how_long) {
+void sleep_for(base::Duration duration) {
   asio::io_context loop{1};
-  asio::steady_timer(loop, how_long).wait();
+  asio::steady_timer(loop, duration).wait();
 }
 
 // --- SRV records ---
 
 // Runs one DNS query on its own event loop.
-template <class Value, class Ask>
-Result<Value> ask_dns(Ask ask) {
+template <class Value, class Query>
+Result<Value> query_dns(Query query) {
   asio::io_context loop{1};
   Result<std::unique_ptr<net::Dns>> dns = net::Dns::open(loop);
   if (!dns.ok()) return dns.status();
   Result<Value> answer = Status(Code::kInternal, "no answer");
-  const auto run = [](net::Dns* from, Ask* question, Result<Value>* out) -> asio::awaitable<void> {
-    *out = co_await (*question)(*from);
+  const auto run = [](net::Dns* resolver, Query* lookup, Result<Value>* out) -> asio::awaitable<void> {
+    *out = co_await (*lookup)(*resolver);
   };
-  net::spawn(loop.get_executor(), "dns", run(dns->get(), &ask, &answer));
+  net::spawn(loop.get_executor(), "dns", run(dns->get(), &query, &answer));
   loop.run();
   return answer;
 }
 
 // "10.0.0.1:2380" for "infra0.example.com.:2380".
-asio::awaitable<Result<std::string>> resolve_by(net::Dns& dns, std::string host_port) {
+asio::awaitable<Result<std::string>> resolve_host_port(net::Dns& dns, std::string host_port) {
   const Result<net::HostPort> parts = net::split_host_port(host_port);
   if (!parts.ok()) co_return parts.status();
   const Result<std::vector<std::string>> addresses = co_await dns.host(parts->host);
@@ -76,8 +76,8 @@ struct Service {
   std::string scheme, name;  // "https", "etcd-server-ssl"
 };
 
-// What the SRV records of one service say.
-struct SrvAnswer {
+// The result of looking up the SRV records of one service.
+struct SrvResult {
   struct Peer {
     std::string host, url;
     bool is_self = false;
@@ -88,8 +88,8 @@ struct SrvAnswer {
   bool is_complete = true;  // false: a lookup failed, so there may be more members than `peers`
 };
 
-asio::awaitable<Result<SrvAnswer>> look_up_members(net::Dns& dns, const cluster::Config* config, Service service) {
-  SrvAnswer out;
+asio::awaitable<Result<SrvResult>> look_up_members(net::Dns& dns, const cluster::Config* config, Service service) {
+  SrvResult out;
   const auto fail = [&](std::string_view why) {
     out.error = Status(Code::kUnavailable, "error querying DNS SRV records for _" + service.name + " " + std::string(why));
   };
@@ -102,7 +102,7 @@ asio::awaitable<Result<SrvAnswer>> look_up_members(net::Dns& dns, const cluster:
   out.has_records = true;
   std::map<std::string, const net::Url*> own_addresses;
   for (const net::Url& url : config->advertise_peer_urls) {
-    const Result<std::string> address = co_await resolve_by(dns, url.host);
+    const Result<std::string> address = co_await resolve_host_port(dns, url.host);
     if (address.ok()) {
       own_addresses.emplace(*address, &url);
       continue;
@@ -114,7 +114,7 @@ asio::awaitable<Result<SrvAnswer>> look_up_members(net::Dns& dns, const cluster:
   for (const net::SrvRecord& record : *records) {
     if (record.target == ".") continue;  // RFC 2782: the service is not offered
     const std::string port = ":" + std::to_string(record.port);
-    const Result<std::string> address = co_await resolve_by(dns, record.target + port);
+    const Result<std::string> address = co_await resolve_host_port(dns, record.target + port);
     if (!address.ok()) {
       fail(address.status().text());
       out.is_complete = false;
@@ -135,20 +135,20 @@ asio::awaitable<Result<SrvAnswer>> look_up_members(net::Dns& dns, const cluster:
   co_return out;
 }
 
-// "name=url" for each peer of `answers[which]`. Other members get numbers as names. A host with as many records in both
+// "name=url" for each peer of `results[which]`. Other members get numbers as names. A host with as many records in both
 // services runs members that listen with and without TLS, and its URLs share their names; any other record is a member of its
 // own.
-std::vector<std::string> name_peers(const std::array<SrvAnswer, 2>& answers, size_t which, const std::string& own_name,
+std::vector<std::string> name_peers(const std::array<SrvResult, 2>& results, size_t which, const std::string& own_name,
                                     std::map<std::string, size_t>& numbers) {
   std::vector<std::string> named;
   std::map<std::string, size_t> seen;
-  for (const SrvAnswer::Peer& peer : answers[which].peers) {
+  for (const SrvResult::Peer& peer : results[which].peers) {
     if (peer.is_self) {
       named.push_back(own_name + "=" + peer.url);
       continue;
     }
-    const auto count = [&peer](const SrvAnswer& in) { return std::ranges::count(in.peers, peer.host, &SrvAnswer::Peer::host); };
-    const bool in_both = count(answers[0]) == count(answers[1]);
+    const auto count = [&peer](const SrvResult& in) { return std::ranges::count(in.peers, peer.host, &SrvResult::Peer::host); };
+    const bool in_both = count(results[0]) == count(results[1]);
     const std::string identity = in_both ? peer.host + " " + std::to_string(seen[peer.host]++) : peer.url;
     const size_t number = numbers.emplace(identity, numbers.size()).first->second;
     // Our own name may be a number too.
@@ -159,42 +159,43 @@ std::vector<std::string> name_peers(const std::array<SrvAnswer, 2>& answers, siz
 
 // Asks for both services until no lookup fails. A member that skipped a record would found a smaller cluster than the others,
 // with a quorum of its own. Without any record there is nothing to wait for.
-Result<std::array<SrvAnswer, 2>> look_up_completely(const cluster::Config& config, const std::array<Service, 2>& services,
-                                                    Founding founding) {
+Result<std::array<SrvResult, 2>> look_up_until_complete(const cluster::Config& config, const std::array<Service, 2>& services,
+                                                        Founding founding) {
   const base::RealClock clock;
   const base::Instant deadline = clock.now() + kSrvWaitMax;
   for (;;) {
-    std::array<SrvAnswer, 2> answers;
+    std::array<SrvResult, 2> results;
     for (size_t i = 0; i < services.size(); ++i) {
-      Result<SrvAnswer> answer = ask_dns<SrvAnswer>([&](net::Dns& dns) { return look_up_members(dns, &config, services[i]); });
+      Result<SrvResult> answer =
+          query_dns<SrvResult>([&](net::Dns& dns) { return look_up_members(dns, &config, services[i]); });
       if (!answer.ok()) return answer.status();
-      answers[i] = std::move(*answer);
+      results[i] = std::move(*answer);
     }
-    const auto incomplete = std::ranges::find(answers, false, &SrvAnswer::is_complete);
-    const bool has_records = answers[0].has_records || answers[1].has_records;
-    if (incomplete == answers.end() || !has_records || founding == Founding::kObserves) return answers;
+    const auto incomplete = std::ranges::find(results, false, &SrvResult::is_complete);
+    const bool has_records = results[0].has_records || results[1].has_records;
+    if (incomplete == results.end() || !has_records || founding == Founding::kObserves) return results;
     if (clock.now() >= deadline) {
       return Status(Code::kUnavailable,
                     "the DNS answer is still incomplete, and the members that did resolve must not form a smaller cluster: " +
                         std::string(incomplete->error.text()));
     }
     base::log::warn("SRV discovery is incomplete; retrying", {{"error", incomplete->error}});
-    pause(kSrvRetryPause);
+    sleep_for(kSrvRetryInterval);
   }
 }
 
 Result<Discovered> discover_by_srv(const cluster::Config& config, Founding founding) {
-  constexpr std::string_view kDoing = "error setting up initial cluster: ";
+  constexpr std::string_view kErrorPrefix = "error setting up initial cluster: ";
   const std::string suffix = config.discovery_srv_name.empty() ? "" : "-" + config.discovery_srv_name;
   const std::array services{Service{"https", "etcd-server-ssl" + suffix}, Service{"http", "etcd-server" + suffix}};
-  const Result<std::array<SrvAnswer, 2>> answers = look_up_completely(config, services, founding);
-  if (!answers.ok()) return invalid_discovery(std::string(kDoing) + std::string(answers.status().text()));
+  const Result<std::array<SrvResult, 2>> results = look_up_until_complete(config, services, founding);
+  if (!results.ok()) return invalid_discovery(std::string(kErrorPrefix) + std::string(results.status().text()));
   std::string cluster, errors;
   std::map<std::string, size_t> numbers;
   for (size_t i = 0; i < services.size(); ++i) {
     const Service& service = services[i];
-    const std::vector<std::string> found = name_peers(*answers, i, config.name, numbers);
-    const Status error = found.empty() ? (*answers)[i].error : Status();
+    const std::vector<std::string> found = name_peers(*results, i, config.name, numbers);
+    const Status error = found.empty() ? (*results)[i].error : Status();
     base::log::info("get cluster for " + service.name.substr(0, service.name.size() - suffix.size()) + " SRV",
                     {{"service-scheme", service.scheme},
                      {"service-name", service.name},
@@ -210,22 +211,22 @@ Result<Discovered> discover_by_srv(const cluster::Config& config, Founding found
     }
   }
   if (!errors.empty()) base::log::warn("failed to resolve during SRV discovery", {{"error", errors}});
-  if (cluster.empty()) return invalid_discovery(std::string(kDoing) + errors);
+  if (cluster.empty()) return invalid_discovery(std::string(kErrorPrefix) + errors);
   const Result<net::UrlsMap> members = net::parse_urls_map(cluster);
-  if (!members.ok()) return invalid_discovery(std::string(kDoing) + std::string(members.status().text()));
+  if (!members.ok()) return invalid_discovery(std::string(kErrorPrefix) + std::string(members.status().text()));
   if (founding == Founding::kJoins && !members->contains(config.name)) {
-    return invalid_discovery(std::string(kDoing) + "cannot find local etcd member " + base::flags::quote(config.name) +
+    return invalid_discovery(std::string(kErrorPrefix) + "cannot find local etcd member " + base::flags::quote(config.name) +
                              " in SRV records");
   }
   // The URLs have lost the final dots of the SRV targets. With a search domain appended, those names may lead elsewhere.
   std::set<std::string> targets;
-  for (const SrvAnswer& answer : *answers) {
-    for (const SrvAnswer::Peer& peer : answer.peers) targets.insert(peer.host);
+  for (const SrvResult& answer : *results) {
+    for (const SrvResult::Peer& peer : answer.peers) targets.insert(peer.host);
   }
   const auto resolve = [targets](std::string host_port) {
     const size_t colon = host_port.rfind(':');
     if (colon != std::string::npos && targets.contains(host_port.substr(0, colon))) host_port.insert(colon, ".");
-    return ask_dns<std::string>([&](net::Dns& dns) { return resolve_by(dns, host_port); });
+    return query_dns<std::string>([&](net::Dns& dns) { return resolve_host_port(dns, host_port); });
   };
   return Discovered{std::move(cluster), config.initial_cluster_token, resolve};
 }
@@ -245,7 +246,7 @@ class EtcdRegistry final : public Registry {
     config.dial_timeout = config_.dial_timeout;
     config.keepalive_time = config_.keepalive_time;
     config.keepalive_timeout = config_.keepalive_timeout;
-    config.receive_bytes_max = kRegistryAnswerBytesMax;
+    config.receive_bytes_max = kRegistryResponseBytesMax;
     config.tls.certificate = config_.cert;
     config.tls.key = config_.key;
     config.tls.trusted_ca = config_.cacert;
@@ -309,13 +310,13 @@ class EtcdRegistry final : public Registry {
 
  private:
   Status call(std::string_view method, const google::protobuf::MessageLite& request, google::protobuf::MessageLite& response) {
-    if (Status opened = open(); !opened.ok()) return passing(opened);
+    if (Status opened = open(); !opened.ok()) return with_retryable_code(opened);
     const base::Instant deadline = clock_.now() + config_.request_timeout;
-    return passing(client_->call(method, request, client::Retry::kRead, deadline, response));
+    return with_retryable_code(client_->call(method, request, client::Retry::kRead, deadline, response));
   }
 
   // Errors of an unhealthy service are retried; errors about our request or credentials are not.
-  static Status passing(const Status& status) {
+  static Status with_retryable_code(const Status& status) {
     switch (status.code()) {
       case Code::kUnknown:
       case Code::kInternal:
@@ -356,15 +357,15 @@ class ProxyDialer final : public peer::Dialer {
   const std::shared_ptr<net::TlsPolicy> tls_;
 };
 
-Result<peer::PeerUrl> with_port(const net::Url& url, const std::string& told) {
-  if (url.scheme != "http" && url.scheme != "https") return invalid_discovery("unsupported protocol scheme in " + told);
+Result<peer::PeerUrl> to_peer_url(const net::Url& url, const std::string& original) {
+  if (url.scheme != "http" && url.scheme != "https") return invalid_discovery("unsupported protocol scheme in " + original);
   std::string authority = url.host;
   if (url.port().empty()) {
     if (authority.ends_with(':')) authority.pop_back();
     authority += url.scheme == "http" ? ":80" : ":443";
   }
   const std::optional<peer::PeerUrl> parsed = peer::parse_peer_url(url.scheme + "://" + authority);
-  if (!parsed) return invalid_discovery("no host in " + told);
+  if (!parsed) return invalid_discovery("no host in " + original);
   return *parsed;
 }
 
@@ -374,13 +375,13 @@ class HttpRegistry final : public Registry {
     std::unique_ptr<HttpRegistry> out(new HttpRegistry);
     const Result<net::Url> parsed = net::parse_url(url);
     if (!parsed.ok()) return parsed.status();
-    const Result<peer::PeerUrl> address = with_port(*parsed, url);
+    const Result<peer::PeerUrl> address = to_peer_url(*parsed, url);
     if (!address.ok()) return address.status();
     out->address_ = *address;
     out->root_ = base::percent_encoded(base::clean_path(parsed->path), "/");
     const Result<std::shared_ptr<net::TlsPolicy>> tls = net::TlsPolicy::open({});
     if (!tls.ok()) return tls.status();
-    out->how_.tls = *tls;
+    out->dial_options_.tls = *tls;
     if (!proxy.empty()) {
       Status used = out->use_proxy(proxy);
       if (!used.ok()) return used;
@@ -389,32 +390,32 @@ class HttpRegistry final : public Registry {
   }
 
   Result<std::string> size() override {
-    const Result<nlohmann::json> node = ask("GET", "/_config/size", "");
+    const Result<nlohmann::json> node = request("GET", "/_config/size", "");
     if (!node.ok()) return node.status();
     return text(*node, "value");
   }
 
   Result<std::vector<Founder>> founders() override {
-    const Result<nlohmann::json> node = ask("GET", "", "");
+    const Result<nlohmann::json> node = request("GET", "", "");
     if (!node.ok())
       return node.status().code() == Code::kNotFound ? invalid_discovery("discovery: token not found") : node.status();
     std::vector<Founder> out;
     const auto nodes = node->find("nodes");
     if (nodes == node->end() || !nodes->is_array()) return out;
-    for (const nlohmann::json& one : *nodes) {
-      const std::string key = text(one, "key"), id = key.substr(key.rfind('/') + 1);
-      const auto created = one.find("createdIndex");
-      const bool counted = created != one.end() && created->is_number_unsigned();
-      if (id != "_config") out.push_back({id, text(one, "value"), counted ? created->get<uint64_t>() : 0});
+    for (const nlohmann::json& entry : *nodes) {
+      const std::string key = text(entry, "key"), id = key.substr(key.rfind('/') + 1);
+      const auto created = entry.find("createdIndex");
+      const bool has_index = created != entry.end() && created->is_number_unsigned();
+      if (id != "_config") out.push_back({id, text(entry, "value"), has_index ? created->get<uint64_t>() : 0});
     }
     return out;
   }
 
   Status add(const std::string& id, const std::string& urls) override {
-    return ask("PUT", "/" + id + "?prevExist=false", "value=" + base::percent_encoded(urls)).status();
+    return request("PUT", "/" + id + "?prevExist=false", "value=" + base::percent_encoded(urls)).status();
   }
 
-  Status remove(const std::string& id) override { return ask("DELETE", "/" + id, "").status(); }
+  Status remove(const std::string& id) override { return request("DELETE", "/" + id, "").status(); }
 
  private:
   HttpRegistry() = default;
@@ -422,7 +423,7 @@ class HttpRegistry final : public Registry {
   Status use_proxy(const std::string& text) {
     Result<net::Url> url = net::parse_url(text);
     if (!url.ok() || !url->scheme.starts_with("http")) url = net::parse_url("http://" + text);  // as Go's net/http
-    const Result<peer::PeerUrl> proxy = url.ok() ? with_port(*url, text) : url.status();
+    const Result<peer::PeerUrl> proxy = url.ok() ? to_peer_url(*url, text) : url.status();
     if (!proxy.ok() || proxy->is_tls()) {
       const std::string why(proxy.ok() ? "connections to it are made in clear text" : proxy.status().text());
       return invalid_discovery("invalid proxy address " + base::flags::quote(text) + ": " + why);
@@ -431,7 +432,7 @@ class HttpRegistry final : public Registry {
     const std::string authorization = rpc::proxy_authorization(url->userinfo);
     if (address_.is_tls()) {
       const rpc::HttpProxy tunnel{proxy->host, proxy->port, authorization};
-      make_dialer_ = [tls = how_.tls, tunnel](asio::io_context& loop) {
+      make_dialer_ = [tls = dial_options_.tls, tunnel](asio::io_context& loop) {
         return std::make_unique<ProxyDialer>(loop, tunnel, tls);
       };
       return {};
@@ -450,26 +451,26 @@ class HttpRegistry final : public Registry {
   }
 
   // Returns the node in the response. kNotFound: there is no such key.
-  Result<nlohmann::json> ask(const char* method, const std::string& below, std::string form) {
+  Result<nlohmann::json> request(const char* method, const std::string& subpath, std::string form) {
     peer::Question question;
     question.address = address_;
     question.method = method;
-    question.target = root_ + below;
-    question.answer_bytes_max = kRegistryAnswerBytesMax;
+    question.target = root_ + subpath;
+    question.answer_bytes_max = kRegistryResponseBytesMax;
     question.fields = fields_;
     if (!form.empty()) question.fields.emplace_back("Content-Type", "application/x-www-form-urlencoded");
     question.body = std::move(form);
-    const Result<peer::Answer> answer = peer::fetch_blocking(how_, std::move(question), kHttpTimeout, make_dialer_);
+    const Result<peer::Answer> answer = peer::fetch_blocking(dial_options_, std::move(question), kHttpTimeout, make_dialer_);
     if (!answer.ok()) {
-      const bool no_http =
+      const bool is_not_http =
           answer.status().code() == Code::kInvalidArgument || answer.status().code() == Code::kResourceExhausted;
-      return no_http ? invalid_discovery("discovery: bad discovery endpoint") : answer.status();
+      return is_not_http ? invalid_discovery("discovery: bad discovery endpoint") : answer.status();
     }
     const nlohmann::json body = nlohmann::json::parse(answer->body, nullptr, false);
-    const bool good = answer->status == 200 || answer->status == 201;
-    const auto part = body.find(good ? "node" : "errorCode");
-    if (body.is_object() && part != body.end() && good && part->is_object()) return *part;
-    if (body.is_object() && part != body.end() && !good && part->is_number_integer()) {
+    const bool succeeded = answer->status == 200 || answer->status == 201;
+    const auto part = body.find(succeeded ? "node" : "errorCode");
+    if (body.is_object() && part != body.end() && succeeded && part->is_object()) return *part;
+    if (body.is_object() && part != body.end() && !succeeded && part->is_number_integer()) {
       const int64_t code = part->get<int64_t>();
       if (code == 100) return Status(Code::kNotFound, "Key not found");
       if (code == 105) return invalid_discovery("discovery: found duplicate id");
@@ -483,23 +484,23 @@ class HttpRegistry final : public Registry {
   peer::PeerUrl address_;
   std::string root_;      // the path of the keys; a full URL when a proxy is used
   http1::Fields fields_;  // of each request
-  peer::DialOptions how_;
+  peer::DialOptions dial_options_;
   peer::MakeDialer make_dialer_;
 };
 
 Result<std::string> join(const cluster::Config& config, const std::string& id, Founding founding) {
   const std::string own = net::urls_map_text({{config.name, config.advertise_peer_urls}});
-  const auto meet = [&](Registry& registry) {
-    return founding == Founding::kObserves ? read_registry(registry, pause) : join_registry(registry, id, own, pause);
+  const auto find_founders = [&](Registry& registry) {
+    return founding == Founding::kObserves ? read_registry(registry, sleep_for) : join_registry(registry, id, own, sleep_for);
   };
   if (!config.discovery.endpoints.empty()) {
     base::log::info("Bootstrapping cluster using v3 discovery.");
     EtcdRegistry registry(config.discovery);
-    return meet(registry);
+    return find_founders(registry);
   }
   const Result<std::unique_ptr<HttpRegistry>> registry = HttpRegistry::open(config.discovery.v2_url, config.discovery.v2_proxy);
   if (!registry.ok()) return registry.status();
-  return meet(**registry);
+  return find_founders(**registry);
 }
 
 }  // namespace
@@ -511,14 +512,14 @@ Result<Discovered> discover(const cluster::Config& config, Founding founding) {
   const std::string& token = config.discovery.endpoints.empty() ? config.discovery.v2_url : config.discovery.token;
   const base::NodeId self = cluster::member_id(net::texts(config.advertise_peer_urls), token);
   Result<std::string> cluster = join(config, base::hex(self.value()), founding);
-  if (!cluster.ok()) return invalid_discovery(std::string(kFailed) + std::string(cluster.status().text()) + ")");
+  if (!cluster.ok()) return invalid_discovery(std::string(kFailurePrefix) + std::string(cluster.status().text()) + ")");
   return Discovered{std::move(*cluster), token, nullptr};
 }
 
-bool is_discovery_failure(const Status& status) { return status.text().starts_with(kFailed); }
+bool is_discovery_failure(const Status& status) { return status.text().starts_with(kFailurePrefix); }
 
 bool is_full_cluster(const Status& status) {
-  return is_discovery_failure(status) && status.text().substr(kFailed.size()).starts_with(kClusterFull);
+  return is_discovery_failure(status) && status.text().substr(kFailurePrefix.size()).starts_with(kClusterFull);
 }
 
 }  // namespace datadir

@@ -12,16 +12,16 @@
 
 namespace datadir {
 
-inline constexpr size_t kRegistryAnswerBytesMax = 4u << 20;
+inline constexpr size_t kRegistryResponseBytesMax = 4u << 20;
 
 // The result, as the flags of a static cluster would give it.
 struct Discovered {
   std::string initial_cluster, token;
   cluster::ResolveHost resolve;  // uses the DNS servers that named the hosts; null: the system's resolver
 };
+enum class Founding { kJoins, kObserves };  // a proxy reads the founders without being one
 // REQUIRES: cluster::wants_discovery(config). Errors: `failed to join discovery cluster (X)`,
 // `error setting up initial cluster: X`.
-enum class Founding { kJoins, kObserves };  // a proxy reads the founders without being one
 base::Result<Discovered> discover(const cluster::Config& config, Founding founding = Founding::kJoins);
 // Whether a start failed at the discovery service, and whether that was because the cluster is full.
 bool is_discovery_failure(const base::Status& status);

@@ -20,11 +20,11 @@ using base::Result;
 using base::Status;
 
 // LevelDB writes when it opens; the overlay keeps those writes in memory.
-Result<StoreHead> head_of_ours(io::Disk& disk, const std::string& path, const WaitForLock& wait) {
+Result<StoreHead> head_of_leveldb(io::Disk& disk, const std::string& path, const WaitForLock& wait) {
   Result<std::unique_ptr<io::File>> lock = open_locked(disk, io::join(path, "LOCK"), io::OpenMode::kCreate, wait);
   if (!lock.ok()) return lock.status();
-  io::OverlayDisk unchanged(disk);
-  Result<std::unique_ptr<storage::LevelDbEngine>> engine = storage::LevelDbEngine::open(unchanged, path);
+  io::OverlayDisk overlay(disk);
+  Result<std::unique_ptr<storage::LevelDbEngine>> engine = storage::LevelDbEngine::open(overlay, path);
   if (!engine.ok()) return engine.status();
   return read_store_head(**engine);
 }
@@ -67,17 +67,17 @@ Result<FoundStore> find_store(io::Disk& disk, const std::string& member_dir, con
   FoundStore ours, database;
   ours.path = member_dir + "/store";
   database.path = member_dir + "/snap/db";
-  Result<bool> there = io::exists(disk, ours.path + "/CURRENT");
-  if (!there.ok()) return there.status();
-  if (*there) {
-    Result<StoreHead> head = head_of_ours(disk, ours.path, wait);
+  Result<bool> present = io::exists(disk, ours.path + "/CURRENT");
+  if (!present.ok()) return present.status();
+  if (*present) {
+    Result<StoreHead> head = head_of_leveldb(disk, ours.path, wait);
     if (!head.ok()) return head.status();
     ours.kind = FoundStore::Kind::kOurs;
     ours.head = std::move(*head);
   }
-  there = io::exists(disk, database.path);
-  if (!there.ok()) return there.status();
-  if (!*there) return ours;
+  present = io::exists(disk, database.path);
+  if (!present.ok()) return present.status();
+  if (!*present) return ours;
   Result<std::unique_ptr<io::File>> file = open_locked(disk, database.path, io::OpenMode::kRead, wait);
   if (!file.ok()) return file.status();
   Result<StoreHead> head = head_of_database(disk, database.path);
@@ -94,10 +94,10 @@ Result<FoundStore> find_store(io::Disk& disk, const std::string& member_dir, con
 }
 
 Result<bool> is_ours_newer(io::Disk& disk, const std::string& member_dir, const WaitForLock& wait) {
-  Result<bool> there = io::exists(disk, member_dir + "/store/CURRENT");
-  if (!there.ok() || !*there) return there;
-  there = io::exists(disk, member_dir + "/snap/db");
-  if (!there.ok() || !*there) return there.ok() ? Result<bool>(true) : there;
+  Result<bool> present = io::exists(disk, member_dir + "/store/CURRENT");
+  if (!present.ok() || !*present) return present;
+  present = io::exists(disk, member_dir + "/snap/db");
+  if (!present.ok() || !*present) return present.ok() ? Result<bool>(true) : present;
   const Result<FoundStore> found = find_store(disk, member_dir, wait);
   if (!found.ok()) return found.status();
   return found->kind == FoundStore::Kind::kOurs;
@@ -105,46 +105,46 @@ Result<bool> is_ours_newer(io::Disk& disk, const std::string& member_dir, const 
 
 Status check_log_of_store(io::Disk& disk, const cluster::Config& config, const FoundStore& store,
                           const storage::WalSnapshot& snapshot, const storage::WalContents& log) {
-  const bool takes_what_is_there = config.unsafe_no_fsync || config.force_new_cluster;
+  const bool tolerates_truncation = config.unsafe_no_fsync || config.force_new_cluster;
   // Also without a store: opening the log would cut it, and a repair would then take it for sound.
-  if (log.is_shortened && store.kind != FoundStore::Kind::kDatabase && !takes_what_is_there) {
+  if (log.is_shortened && store.kind != FoundStore::Kind::kDatabase && !tolerates_truncation) {
     return mismatch("the last file of the log in " + config.effective_wal_dir() +
                     " ends in the middle of a record, and the rest is lost: if this is a copy, it is not complete");
   }
-  const Index at = store.head.index, last = log.entries.empty() ? snapshot.index : log.entries.back().index;
-  if (at < snapshot.index || store.head.is_installing) {
+  const Index applied_index = store.head.index, last = log.entries.empty() ? snapshot.index : log.entries.back().index;
+  if (applied_index < snapshot.index || store.head.is_installing) {
     const std::string received = received_database_path(config.snap_dir(), snapshot.index);
-    const Result<bool> there = io::exists(disk, received);
-    if (!there.ok()) return there.status();
-    if (*there) return check_received_database(disk, received);
+    const Result<bool> present = io::exists(disk, received);
+    if (!present.ok()) return present.status();
+    if (*present) return check_received_database(disk, received);
     if (store.head.is_installing) return {};  // perhaps of an earlier snapshot; finish_installation() checks
     if (store.kind == FoundStore::Kind::kNone) {
       return mismatch("there is no store in " + config.member_dir() + " though the log in " + config.effective_wal_dir() +
                       " begins after entry " + text(snapshot.index) +
                       ": it was deleted, its disk is not mounted, or --data-dir has changed");
     }
-    return mismatch("the store " + store.path + " ends at entry " + text(at) + ", before the snapshot of the log at " +
-                    text(snapshot.index) + ": the store was damaged or replaced");
+    return mismatch("the store " + store.path + " ends at entry " + text(applied_index) +
+                    ", before the snapshot of the log at " + text(snapshot.index) + ": the store was damaged or replaced");
   }
-  const Index committed = std::max(log.state.commit, at);
+  const Index committed = std::max(log.state.commit, applied_index);
   if (config.force_new_cluster && committed > last) {
     base::log::error("adjusted commit index is ahead of the last WAL entry",
                      {{"adjusted-commit-index", committed.value()}, {"last-wal-entry-index", last.value()}});
     return Status(Code::kDataLoss,
                   "adjusted commit index " + text(committed) + " exceeds the last WAL entry index " + text(last));
   }
-  if (at > last) {
-    return mismatch("the store " + store.path + " holds entry " + text(at) + " but the log ends at " + text(last) +
+  if (applied_index > last) {
+    return mismatch("the store " + store.path + " holds entry " + text(applied_index) + " but the log ends at " + text(last) +
                     ": the log was damaged or replaced");
   }
-  if (at == Index(0)) return {};
+  if (applied_index == Index(0)) return {};
   const auto term_of = [&](Index index) {
     return index <= snapshot.index ? snapshot.term : log.entries[index - snapshot.index - 1].term;
   };
   // Go etcd updates the index and the term separately, and may commit in between.
-  const base::Term logged = term_of(at);
-  if (store.head.term > base::Term(0) && store.head.term != logged && store.head.term != term_of(at - 1)) {
-    return mismatch("the store " + store.path + " has entry " + text(at) + " of term " +
+  const base::Term logged = term_of(applied_index);
+  if (store.head.term > base::Term(0) && store.head.term != logged && store.head.term != term_of(applied_index - 1)) {
+    return mismatch("the store " + store.path + " has entry " + text(applied_index) + " of term " +
                     std::to_string(store.head.term.value()) + ", the log in " + config.effective_wal_dir() +
                     " has it of term " + std::to_string(logged.value()) +
                     ": they belong to different members, or one of them was replaced");

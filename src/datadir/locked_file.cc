@@ -6,11 +6,11 @@ using base::Code;
 using base::Result;
 using base::Status;
 
-Result<std::unique_ptr<io::File>> open_locked(io::Disk& disk, const std::string& path, io::OpenMode how,
+Result<std::unique_ptr<io::File>> open_locked(io::Disk& disk, const std::string& path, io::OpenMode mode,
                                               const WaitForLock& wait) {
   for (;;) {
     // Reopened each time, because the file may have been replaced.
-    Result<std::unique_ptr<io::File>> file = disk.open(path, how);
+    Result<std::unique_ptr<io::File>> file = disk.open(path, mode);
     if (!file.ok()) return file.status();
     Status locked = (*file)->lock();
     if (locked.ok()) return file;

@@ -14,7 +14,7 @@ using WaitForLock = std::function<bool()>;
 
 // kRead takes a shared lock. Besides the errors of opening: kFailedPrecondition `... file already locked` without `wait`,
 // kDeadlineExceeded `timeout` with it.
-base::Result<std::unique_ptr<io::File>> open_locked(io::Disk& disk, const std::string& path, io::OpenMode how,
+base::Result<std::unique_ptr<io::File>> open_locked(io::Disk& disk, const std::string& path, io::OpenMode mode,
                                                     const WaitForLock& wait);
 
 }  // namespace datadir

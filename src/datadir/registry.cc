@@ -15,14 +15,14 @@ using base::Result;
 using base::Status;
 using Founders = std::vector<Registry::Founder>;
 
-constexpr size_t kFoundersLoggedMax = 1000;  // in the log
+constexpr size_t kFoundersLoggedMax = 1000;
 
-Status refused(std::string text) { return Status(Code::kInvalidArgument, std::move(text)); }
+Status discovery_error(std::string text) { return Status(Code::kInvalidArgument, std::move(text)); }
 bool is_transient(const Status& status) {
   return status.code() == Code::kUnavailable || status.code() == Code::kDeadlineExceeded;
 }
 
-std::string joined(const Founders& founders) {
+std::string to_initial_cluster(const Founders& founders) {
   std::string out;
   for (const Registry::Founder& founder : founders) out += (out.empty() ? "" : ",") + founder.urls;
   return out;
@@ -33,20 +33,22 @@ Status check_founders(const Founders& founders) {
   std::set<std::string> names, seen;
   for (const Registry::Founder& founder : founders) {
     const Result<net::UrlsMap> members = net::parse_urls_map(founder.urls);
-    if (!members.ok() || members->size() != 1) return refused("discovery: invalid peer URL");
+    if (!members.ok() || members->size() != 1) return discovery_error("discovery: invalid peer URL");
     const auto& [name, urls] = *members->begin();
-    if (!names.insert(name).second) return refused("discovery: found duplicate name");
+    if (!names.insert(name).second) return discovery_error("discovery: found duplicate name");
     for (const net::Url& url : urls) {
-      if (!seen.insert(url.text).second) return refused("discovery cluster " + joined(founders) + " has duplicate url");
+      if (!seen.insert(url.text).second)
+        return discovery_error("discovery cluster " + to_initial_cluster(founders) + " has duplicate url");
     }
   }
   return {};
 }
 
-class Joining {
+class RegistryClient {
  public:
-  Joining(Registry& registry, const std::string& id, const std::string& urls, const std::function<void(base::Duration)>& pause)
-      : registry_(registry), self_{id, urls, 0}, pause_(pause) {}
+  RegistryClient(Registry& registry, const std::string& id, const std::string& urls,
+                 const std::function<void(base::Duration)>& sleep)
+      : registry_(registry), self_{id, urls, 0}, sleep_(sleep) {}
 
   Result<std::string> run() {
     Result<std::string> cluster = join();
@@ -73,7 +75,7 @@ class Joining {
       Result<Founders> found = read_founders();
       if (!found.ok()) return found.status();
       const auto self = std::ranges::find(*found, self_.id, &Registry::Founder::id);
-      if (static_cast<size_t>(self - found->begin()) >= *size) return refused(std::string(kClusterFull));
+      if (static_cast<size_t>(self - found->begin()) >= *size) return discovery_error(std::string(kClusterFull));
       if (self == found->end() || self->urls != self_.urls) {
         if (Status added = add_self(*found, self - found->begin()); !added.ok()) return added;
         continue;  // Others may have come first.
@@ -85,27 +87,27 @@ class Joining {
 
   static Result<std::string> complete(Founders found, size_t size) {
     found.resize(size);
-    if (Status fit = check_founders(found); !fit.ok()) return fit;
+    if (Status checked = check_founders(found); !checked.ok()) return checked;
     base::log::info("found all needed peers from discovery service", {{"clusterSize", size}, {"found-peers", size}});
-    return joined(found);
+    return to_initial_cluster(found);
   }
 
   void wait_for_more(size_t found, size_t size) {
-    if (std::exchange(waits_for_, size - found) != size - found) {
+    if (std::exchange(missing_logged_, size - found) != size - found) {
       base::log::info("waiting for peers from discovery service", {{"clusterSize", size}, {"found-peers", found}});
     }
-    pause_(kFoundersPause);
+    sleep_(kFoundersPollInterval);
   }
 
-  // Calls `ask` until it gives an answer or a final error.
-  template <class Ask>
-  auto with_retries(const char* reason, Ask ask) -> decltype(ask()) {
+  // Calls `request` until it succeeds or fails with a final error.
+  template <class Request>
+  auto with_retries(const char* reason, Request request) -> decltype(request()) {
     for (;;) {
-      auto answer = ask();
-      const Status status = status_of(answer);
-      if (status.ok()) tries_ = 0;
-      if (status.ok() || !is_transient(status)) return answer;
-      if (Status again = wait_to_retry(reason, status, &tries_); !again.ok()) return again;
+      auto result = request();
+      const Status status = status_of(result);
+      if (status.ok()) retries_ = 0;
+      if (status.ok() || !is_transient(status)) return result;
+      if (Status waited = wait_to_retry(reason, status, &retries_); !waited.ok()) return waited;
     }
   }
   static Status status_of(const Status& status) { return status; }
@@ -114,27 +116,27 @@ class Joining {
     return result.status();
   }
 
-  Status wait_to_retry(const char* reason, const Status& why, int* tries) {
-    if (*tries == kRegistryRetriesMax) {
+  Status wait_to_retry(const char* reason, const Status& why, int* retries) {
+    if (*retries == kRegistryRetriesMax) {
       base::log::error("giving up on the discovery service", {{"reason", reason}, {"error", why}});
-      return refused("discovery: too many retries");
+      return discovery_error("discovery: too many retries");
     }
-    const base::Duration pause = std::chrono::seconds(1 << ++*tries);
+    const base::Duration backoff = std::chrono::seconds(1 << ++*retries);
     base::log::warn("retry connecting to discovery service",
-                    {{"reason", reason}, {"error", why}, base::log::Field::duration("backoff", pause.count())});
-    pause_(pause);
+                    {{"reason", reason}, {"error", why}, base::log::Field::duration("backoff", backoff.count())});
+    sleep_(backoff);
     return {};
   }
 
   Result<size_t> read_size() {
     const Result<std::string> text = with_retries("cluster status check", [this] { return registry_.size(); });
-    if (text.status().code() == Code::kNotFound) return refused("discovery: size key not found");
+    if (text.status().code() == Code::kNotFound) return discovery_error("discovery: size key not found");
     if (!text.ok()) return text.status();
     const char* begin = text->data() + (text->starts_with('+') ? 1 : 0);
     const char* end = text->data() + text->size();
     size_t size = 0;
     const auto read = std::from_chars(begin, end, size);
-    if (read.ec != std::errc() || read.ptr != end || size == 0) return refused("discovery: size key is bad");
+    if (read.ec != std::errc() || read.ptr != end || size == 0) return discovery_error("discovery: size key is bad");
     return size;
   }
 
@@ -145,23 +147,23 @@ class Joining {
     std::ranges::stable_sort(*found, {}, &Registry::Founder::created);
     for (const Registry::Founder& founder : *found) {
       if (logged_.size() == kFoundersLoggedMax || !logged_.insert(founder.id).second) continue;
-      const bool good = founder.urls.find('=') != std::string::npos;
-      base::log::write(good ? base::log::Level::kInfo : base::log::Level::kWarn,
-                       good ? "found peer from discovery service" : "invalid peer info returned from discovery service",
+      const bool is_valid = founder.urls.find('=') != std::string::npos;
+      base::log::write(is_valid ? base::log::Level::kInfo : base::log::Level::kWarn,
+                       is_valid ? "found peer from discovery service" : "invalid peer info returned from discovery service",
                        {{"memberKey", founder.id}, {"memberInfo", founder.urls}});
     }
     std::erase_if(*found, [](const Registry::Founder& founder) { return founder.urls.find('=') == std::string::npos; });
     return found;
   }
 
-  Status add_self(Founders with_us, ptrdiff_t place) {
+  Status add_self(Founders founders, ptrdiff_t position) {
     if (registered_) {  // The service lost the entry, or answered from a lagging member.
       const Status lost(Code::kUnavailable, "the service does not show the member that was registered");
-      if (Status again = wait_to_retry("register member itself", lost, &times_lost_); !again.ok()) return again;
+      if (Status waited = wait_to_retry("register member itself", lost, &times_lost_); !waited.ok()) return waited;
     }
-    with_us.resize(std::max(with_us.size(), static_cast<size_t>(place) + 1));
-    with_us[static_cast<size_t>(place)] = self_;
-    if (Status fit = check_founders(with_us); !fit.ok()) return fit;
+    founders.resize(std::max(founders.size(), static_cast<size_t>(position) + 1));
+    founders[static_cast<size_t>(position)] = self_;
+    if (Status checked = check_founders(founders); !checked.ok()) return checked;
     const Status added = with_retries("register member itself", [this] { return registry_.add(self_.id, self_.urls); });
     if (!added.ok()) return added;
     registered_ = true;
@@ -171,18 +173,18 @@ class Joining {
 
   Registry& registry_;
   const Registry::Founder self_;
-  const std::function<void(base::Duration)>& pause_;
+  const std::function<void(base::Duration)>& sleep_;
   std::set<std::string> logged_;
-  size_t waits_for_ = 0;
-  int tries_ = 0, times_lost_ = 0;
+  size_t missing_logged_ = 0;
+  int retries_ = 0, times_lost_ = 0;
   bool registered_ = false;  // by this process
 };
 
 }  // namespace
 
 Result<std::string> join_registry(Registry& registry, const std::string& id, const std::string& urls,
-                                  const std::function<void(base::Duration)>& pause) {
-  Result<std::string> cluster = Joining(registry, id, urls, pause).run();
+                                  const std::function<void(base::Duration)>& sleep) {
+  Result<std::string> cluster = RegistryClient(registry, id, urls, sleep).run();
   if (cluster.ok()) {
     base::log::info("discovery joined cluster successfully", {{"cluster", *cluster}});
   } else {
@@ -191,8 +193,8 @@ Result<std::string> join_registry(Registry& registry, const std::string& id, con
   return cluster;
 }
 
-Result<std::string> read_registry(Registry& registry, const std::function<void(base::Duration)>& pause) {
-  return Joining(registry, "", "", pause).observe();
+Result<std::string> read_registry(Registry& registry, const std::function<void(base::Duration)>& sleep) {
+  return RegistryClient(registry, "", "", sleep).observe();
 }
 
 }  // namespace datadir

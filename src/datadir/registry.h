@@ -14,7 +14,7 @@ namespace datadir {
 
 inline constexpr int kRegistryRetriesMax = 8;  // after pauses of 2, 4, ... 256 s
 inline constexpr std::string_view kClusterFull = "discovery: cluster is full";
-inline constexpr auto kFoundersPause = std::chrono::milliseconds(500);  // between polls
+inline constexpr auto kFoundersPollInterval = std::chrono::milliseconds(500);  // between polls
 
 // A discovery service. kUnavailable and kDeadlineExceeded are retried; other errors are final.
 class Registry {
@@ -37,9 +37,9 @@ class Registry {
 // A founder is validated before it registers, and one that fails removes its entry, so that the token stays usable. Errors:
 // `discovery: cluster is full`, `discovery: size key not found`, ...
 base::Result<std::string> join_registry(Registry& registry, const std::string& id, const std::string& urls,
-                                        const std::function<void(base::Duration)>& pause);
+                                        const std::function<void(base::Duration)>& sleep);
 
 // Waits for all founders and returns the same list, without registering.
-base::Result<std::string> read_registry(Registry& registry, const std::function<void(base::Duration)>& pause);
+base::Result<std::string> read_registry(Registry& registry, const std::function<void(base::Duration)>& sleep);
 
 }  // namespace datadir

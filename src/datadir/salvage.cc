@@ -35,18 +35,18 @@ using storage::Bucket;
 
 constexpr int64_t kUnbounded = std::numeric_limits<int64_t>::max();
 constexpr int64_t kNewLeaseSeconds = 24 * 60 * 60;
-constexpr uint64_t kFoundBytesMax = 256u << 20;  // of values that are found in the log, and kept in memory
+constexpr uint64_t kRecoveredBytesMax = 256u << 20;  // of values recovered from the log, which stay in memory
 
-std::string begin_of(Bucket bucket) { return std::string(1, static_cast<char>(bucket)); }
+std::string bucket_begin(Bucket bucket) { return std::string(1, static_cast<char>(bucket)); }
 
 // Whether the lost rows may include rows of the buckets `first` to `last`.
-bool may_have(const storage::LostRows& rows, Bucket first, Bucket last) {
-  return rows.from < storage::bucket_end(last) && rows.to >= begin_of(first);
+bool may_include(const storage::LostRows& rows, Bucket first, Bucket last) {
+  return rows.from < storage::bucket_end(last) && rows.to >= bucket_begin(first);
 }
 
 // The revision in a possibly truncated row key that bounds a range. `fill` stands in for the missing bytes.
 int64_t revision_of(std::string_view key, char fill) {
-  if (key < begin_of(Bucket::kKey)) return 0;
+  if (key < bucket_begin(Bucket::kKey)) return 0;
   if (key >= storage::bucket_end(Bucket::kKey)) return kUnbounded;
   std::string main(key.substr(1, sizeof(uint64_t)));
   main.resize(sizeof(uint64_t), fill);
@@ -54,12 +54,12 @@ int64_t revision_of(std::string_view key, char fill) {
 }
 
 // Includes nested transactions.
-template <class See>
-void for_each_put(const etcdserverpb::TxnRequest& txn, const See& see) {
+template <class Visitor>
+void for_each_put(const etcdserverpb::TxnRequest& txn, const Visitor& visit) {
   for (const auto* operations : {&txn.success(), &txn.failure()}) {
     for (const etcdserverpb::RequestOp& operation : *operations) {
-      if (operation.has_request_put()) see(operation.request_put());
-      if (operation.has_request_txn()) for_each_put(operation.request_txn(), see);
+      if (operation.has_request_put()) visit(operation.request_put());
+      if (operation.has_request_txn()) for_each_put(operation.request_txn(), visit);
     }
   }
 }
@@ -71,14 +71,14 @@ std::string revisions_text(int64_t first, int64_t last) {
 
 }  // namespace
 
-// What goes into the snapshot file.
+// Iterates over the rows that go into the snapshot file.
 class Salvage::Rows final : public storage::bolt::Rows {
  public:
-  // Without `reads`, values have the right size but no content.
-  Rows(Salvage& salvage, bool reads, bool with_older)
+  // Without `with_values`, values have the right size but no content.
+  Rows(Salvage& salvage, bool with_values, bool keep_older)
       : salvage_(salvage),
-        reads_(reads),
-        with_older_(with_older),
+        with_values_(with_values),
+        keep_older_(keep_older),
         row_(salvage.store().iterate_outlines()),
         added_(salvage.added_.begin()) {
     row_->seek(std::string_view("\0", 1));
@@ -86,14 +86,14 @@ class Salvage::Rows final : public storage::bolt::Rows {
   }
 
   bool next() override {
-    if (!std::exchange(begun_, true)) {
+    if (!std::exchange(started_, true)) {
       // The iterator is on the first row.
     } else if (is_added_) {
       ++added_;
     } else {
       row_->next();
     }
-    while (row_->valid() && !take_row()) row_->next();
+    while (row_->valid() && !select_row()) row_->next();
     status_ = row_->status();
     if (!status_.ok()) return false;
     is_added_ = added_ != salvage_.added_.end() && (!row_->valid() || added_->first <= key_);
@@ -101,7 +101,7 @@ class Salvage::Rows final : public storage::bolt::Rows {
       key_ = added_->first;
       value_ = added_->second;
     } else if (!row_->valid()) {
-      if (reads_) salvage_.report_.keys = live_.size();
+      if (with_values_) salvage_.report_.keys = live_.size();
       return false;
     }
     bucket_ = storage::bucket_name(static_cast<Bucket>(key_[0]));
@@ -116,26 +116,26 @@ class Salvage::Rows final : public storage::bolt::Rows {
 
  private:
   // Whether the row, or what is left of it, goes into the file.
-  bool take_row() {
+  bool select_row() {
     key_ = row_->key();
-    is_whole_ = true;
+    is_original_ = true;
     if (storage::bucket_name(static_cast<Bucket>(key_[0])).empty() || salvage_.unreadable_rows_.contains(key_)) return false;
     const std::optional<mvcc::ParsedRowKey> parsed = mvcc::parse_row_key(key_);
     if (!parsed) return true;
-    if (with_older_ && salvage_.unreadable_.contains(parsed->revision)) return false;
+    if (keep_older_ && salvage_.unreadable_values_.contains(parsed->revision)) return false;
     wire::KeyValue pair;
-    if (!reads_ && salvage_.cuts_.empty()) return true;
+    if (!with_values_ && salvage_.cutoffs_.empty()) return true;
     if (!wire::parse(row_->value(), pair)) return true;  // written by a restore with --bump-revision
-    const auto cut = salvage_.cuts_.find(pair.key);
-    if (cut != salvage_.cuts_.end() && parsed->revision <= cut->second.last) {
-      if (parsed->revision < cut->second.last || !cut->second.ends_in_tombstone) return false;
+    const auto cutoff = salvage_.cutoffs_.find(pair.key);
+    if (cutoff != salvage_.cutoffs_.end() && parsed->revision <= cutoff->second.last) {
+      if (parsed->revision < cutoff->second.last || !cutoff->second.ends_in_tombstone) return false;
       key_ = mvcc::RowKey(parsed->revision, true).view();
       tombstone_.clear();
       wire::append(wire::KeyValue{pair.key, 0, 0, 0, {}, 0}, tombstone_);
-      is_whole_ = false;
+      is_original_ = false;
       return true;
     }
-    if (!reads_) return true;
+    if (!with_values_) return true;
     const std::pair<uint64_t, uint64_t> name(absl::HashOf(1, pair.key), absl::HashOf(2, pair.key));
     parsed->tombstone ? void(live_.erase(name)) : void(live_.insert(name));
     return true;
@@ -143,24 +143,24 @@ class Salvage::Rows final : public storage::bolt::Rows {
 
   bool read_value() {
     if (is_added_) return true;
-    if (!is_whole_) {
+    if (!is_original_) {
       value_ = tombstone_;
       return true;
     }
     const size_t bytes = row_->value_bytes();
     if (buffer_.size() < bytes) buffer_.resize(bytes);
-    if (reads_) status_ = row_->copy_value(buffer_.data());
+    if (with_values_) status_ = row_->copy_value(buffer_.data());
     value_ = std::string_view(buffer_).substr(0, bytes);
     return status_.ok();
   }
 
   Salvage& salvage_;
-  const bool reads_, with_older_;
+  const bool with_values_, keep_older_;
   const std::unique_ptr<storage::EngineIterator> row_;
   std::map<std::string, std::string>::const_iterator added_;
-  bool begun_ = false;
-  bool is_added_ = false;  // the row is from there
-  bool is_whole_ = true;   // else it is tombstone_
+  bool started_ = false;
+  bool is_added_ = false;    // the current row is from added_
+  bool is_original_ = true;  // false: the current row is replaced by tombstone_
   std::string_view bucket_, value_;
   std::string key_, buffer_, tombstone_;
   absl::flat_hash_set<std::pair<uint64_t, uint64_t>> live_;  // two hashes of each key: two keys never share both
@@ -177,13 +177,14 @@ Result<std::unique_ptr<Salvage>> Salvage::open(io::Disk& disk, const std::string
   if (is_ours) {
     // On a read-only file system no process can have the store open.
     Result<std::unique_ptr<io::File>> lock = open_locked(disk, salvage->store_dir_ + "/LOCK", io::OpenMode::kReadWrite, wait);
-    const bool needs_none = lock.status().code() == Code::kNotFound || lock.status().text().ends_with("read-only file system");
-    if (!lock.ok() && !needs_none) return lock.status();
+    const bool needs_no_lock =
+        lock.status().code() == Code::kNotFound || lock.status().text().ends_with("read-only file system");
+    if (!lock.ok() && !needs_no_lock) return lock.status();
     if (lock.ok()) salvage->lock_ = std::move(*lock);
   }
   if (is_ours && *database) {
-    io::OverlayDisk unchanged(disk);
-    const Result<bool> newer = is_ours_newer(unchanged, member, wait);
+    io::OverlayDisk overlay(disk);
+    const Result<bool> newer = is_ours_newer(overlay, member, wait);
     is_ours = !newer.ok() || *newer;
   }
   if (!is_ours) {
@@ -200,7 +201,7 @@ Result<std::unique_ptr<Salvage>> Salvage::open(io::Disk& disk, const std::string
   if (!is_installing.ok() || !*is_installing) return salvage;
   const std::string received =
       received_database_path(member + "/snap", base::Index(index.size() == 8 ? base::load_be64(index.data()) : 0));
-  if (const Result<bool> there = io::exists(disk, received); there.ok() && *there) {
+  if (const Result<bool> present = io::exists(disk, received); present.ok() && *present) {
     return Status(Code::kFailedPrecondition,
                   "the member stopped while it installed a snapshot, and that snapshot is intact: "
                   "'etcdutl snapshot restore --skip-hash-check " +
@@ -210,7 +211,7 @@ Result<std::unique_ptr<Salvage>> Salvage::open(io::Disk& disk, const std::string
   return salvage;
 }
 
-// --- what is there ---
+// --- scanning the store ---
 
 Status Salvage::survey(const Progress& progress, const FindRows& find_rows) {
   mvcc::StoreImage compactions;
@@ -222,11 +223,11 @@ Status Salvage::survey(const Progress& progress, const FindRows& find_rows) {
   const std::unique_ptr<storage::SalvageEngine::Walk> row = remains_->walk();
   const uint64_t total = remains_->size_bytes();
   std::string value;
-  uint64_t seen = 0;
+  uint64_t scanned = 0;
   for (row->seek(std::string_view("\0", 1)); row->valid(); row->next()) {
-    seen += row->key().size() + row->value_bytes();
-    if (progress) progress(std::min(seen, total), total);
-    if (Status done = see_row(*row, value); !done.ok()) return done;
+    scanned += row->key().size() + row->value_bytes();
+    if (progress) progress(std::min(scanned, total), total);
+    if (Status done = scan_row(*row, value); !done.ok()) return done;
   }
   if (find_rows && !remains_->lost().empty()) {
     if (const std::optional<KnownRows> known = find_rows(*remains_)) add_rows(*known);
@@ -236,49 +237,49 @@ Status Salvage::survey(const Progress& progress, const FindRows& find_rows) {
   return {};
 }
 
-Status Salvage::see_row(storage::SalvageEngine::Walk& row, std::string& value) {
+Status Salvage::scan_row(storage::SalvageEngine::Walk& row, std::string& value) {
   Status read;
-  if (const size_t bytes = row.value_bytes(); bytes != row.value().size()) {  // it is kept apart
+  if (const size_t bytes = row.value_bytes(); bytes != row.value().size()) {  // the value is in a value file
     if (value.size() < bytes) value.resize(bytes);
     read = row.copy_value(value.data());
   }
   const std::optional<mvcc::ParsedRowKey> parsed = mvcc::parse_row_key(row.key());
   wire::KeyValue pair;
-  const bool has_sense = row.key()[0] != static_cast<char>(Bucket::kKey) || (parsed && wire::parse(row.value(), pair));
-  if (parsed) see_revision(*parsed);
-  if (read.ok() && has_sense) return {};
-  if (parsed && has_sense) {
-    unreadable_[parsed->revision] = {std::string(pair.key), row.damage(), row.place()};
+  const bool is_well_formed = row.key()[0] != static_cast<char>(Bucket::kKey) || (parsed && wire::parse(row.value(), pair));
+  if (parsed) track_revision(*parsed);
+  if (read.ok() && is_well_formed) return {};
+  if (parsed && is_well_formed) {
+    unreadable_values_[parsed->revision] = {std::string(pair.key), row.damage(), row.place()};
     return {};
   }
   unreadable_rows_.emplace(row.key());
   const std::string bucket(storage::bucket_name(static_cast<Bucket>(row.key()[0])));
   add_loss("a row of bucket " + bucket + " (" + base::hex_bytes(row.key().substr(1)) +
-           "): " + (has_sense ? row.damage().text() : "it is malformed"));
+           "): " + (is_well_formed ? row.damage().text() : "it is malformed"));
   return {};
 }
 
 // Each revision that was not compacted has its rows, numbered from 0 on.
-void Salvage::see_revision(const mvcc::ParsedRowKey& row) {
+void Salvage::track_revision(const mvcc::ParsedRowKey& row) {
   const int64_t compacted = std::max<int64_t>(scheduled_compact_, 1);
   const auto [main, sub] = row.revision;
   const int64_t expected = std::max(newest_.main, compacted) + 1;
-  if (main > expected) missing_.emplace_back(expected, main - 1);
-  if (main > compacted && sub > (main == newest_.main ? newest_.sub + 1 : 0)) missing_.emplace_back(main, main);
+  if (main > expected) missing_revisions_.emplace_back(expected, main - 1);
+  if (main > compacted && sub > (main == newest_.main ? newest_.sub + 1 : 0)) missing_revisions_.emplace_back(main, main);
   newest_ = row.revision;
 }
 
 // Known rows replace the lost ones, so that only their values are missing.
 void Salvage::add_rows(const KnownRows& known) {
-  std::set<std::string> there, erased;
+  std::set<std::string> present, erased;
   const std::vector<storage::LostRows> lost = remains_->lost();
   const std::unique_ptr<storage::EngineIterator> row = remains_->iterate_outlines();
   for (const storage::LostRows& rows : lost) {
-    const std::string begin = std::max(rows.from, begin_of(Bucket::kKey));
+    const std::string begin = std::max(rows.from, bucket_begin(Bucket::kKey));
     for (row->seek(begin); row->valid() && row->key() <= rows.to; row->next()) {
       const std::optional<mvcc::ParsedRowKey> parsed = mvcc::parse_row_key(row->key());
       if (!parsed || parsed->revision > known.last) break;
-      (known.rows.contains(std::string(row->key())) ? there : erased).emplace(row->key());
+      (known.rows.contains(std::string(row->key())) ? present : erased).emplace(row->key());
     }
   }
   for (const std::string& key : erased) remains_->add_row(key, std::nullopt);
@@ -286,25 +287,25 @@ void Salvage::add_rows(const KnownRows& known) {
     const auto rows = std::find_if(lost.begin(), lost.end(),
                                    [&key](const storage::LostRows& one) { return key >= one.from && key <= one.to; });
     wire::KeyValue pair;
-    if (there.contains(key) || rows == lost.end() || !wire::parse(value, pair)) continue;
+    if (present.contains(key) || rows == lost.end() || !wire::parse(value, pair)) continue;
     remains_->add_row(key, value);
     const std::optional<mvcc::ParsedRowKey> parsed = mvcc::parse_row_key(key);
-    if (!parsed->tombstone) unreadable_[parsed->revision] = {std::string(pair.key), rows->damage, {}};
+    if (!parsed->tombstone) unreadable_values_[parsed->revision] = {std::string(pair.key), rows->damage, {}};
   }
-  known_to_ = known.last.main;
+  keys_known_through_ = known.last.main;
 }
 
-// The last revision that may have a row among these. 0: none, or none that an older row of its key could replace, because a
-// compaction has left one row per key.
+// The newest revision that may have had a row among the lost `rows`. 0: there is none, or no older row of the same key can pass
+// for it, because a compaction has left one row per key.
 int64_t Salvage::last_missing(const storage::LostRows& rows) const {
   const int64_t first = revision_of(rows.from, '\0'), last = revision_of(rows.to, '\xff');
-  if (last <= std::max(finished_compact_, known_to_)) return 0;
+  if (last <= std::max(finished_compact_, keys_known_through_)) return 0;
   if (newest_.main == 0 || rows.from >= mvcc::RowKey(newest_, false).view()) return kUnbounded;
   int64_t found = scheduled_compact_ > finished_compact_ ? std::min(last, scheduled_compact_) : 0;
-  for (const auto& [from, to] : missing_) {
+  for (const auto& [from, to] : missing_revisions_) {
     if (from <= last && to >= first) found = std::max(found, std::min(to, last));
   }
-  if (found > 0) return found > known_to_ ? found : 0;
+  if (found > 0) return found > keys_known_through_ ? found : 0;
   // No revision is missing, so the rows were the end of a transaction, or copies of rows stored elsewhere.
   const std::unique_ptr<storage::EngineIterator> row = remains_->iterate_outlines();
   row->seek(rows.to);
@@ -314,53 +315,53 @@ int64_t Salvage::last_missing(const storage::LostRows& rows) const {
 void Salvage::assess_lost_rows() {
   for (const storage::LostRows& rows : remains_->lost()) {
     std::string what;
-    const auto lacks = [&what](const std::string& thing) { what += (what.empty() ? "" : ", ") + thing; };
-    if (may_have(rows, Bucket::kAuth, Bucket::kAuthUsers)) lacks("users, roles, or whether authentication is enabled");
-    if (may_have(rows, Bucket::kKey, Bucket::kKey)) {
+    const auto add_lost = [&what](const std::string& thing) { what += (what.empty() ? "" : ", ") + thing; };
+    if (may_include(rows, Bucket::kAuth, Bucket::kAuthUsers)) add_lost("users, roles, or whether authentication is enabled");
+    if (may_include(rows, Bucket::kKey, Bucket::kKey)) {
       const int64_t first = revision_of(rows.from, '\0'), last = revision_of(rows.to, '\xff');
       const int64_t missing = last_missing(rows);
-      const bool were_compacted = first <= finished_compact_ && finished_compact_ > known_to_;
+      const bool were_compacted = first <= finished_compact_ && finished_compact_ > keys_known_through_;
       if (missing > 0 || were_compacted)
-        lacks("keys written at " + revisions_text(first, std::max(missing, std::min(last, finished_compact_))));
+        add_lost("keys written at " + revisions_text(first, std::max(missing, std::min(last, finished_compact_))));
       const bool hides = rows.hides_older && were_compacted;
-      if (missing > 0 || hides) nameless_.push_back({rows.damage, missing, hides ? rows.from : "", hides ? rows.to : ""});
+      if (missing > 0 || hides) unidentified_.push_back({rows.damage, missing, hides ? rows.from : "", hides ? rows.to : ""});
     }
-    if (may_have(rows, Bucket::kLease, Bucket::kLease)) {
-      lacks_leases_ = true;
-      lacks("leases (their keys expire in a day unless the lease is renewed)");
+    if (may_include(rows, Bucket::kLease, Bucket::kLease)) {
+      has_lost_leases_ = true;
+      add_lost("leases (their keys expire in a day unless the lease is renewed)");
     }
     const auto is_named = [&rows](const auto& row) {
       return row.second.damage.path == rows.damage.path && row.second.damage.offset == rows.damage.offset;
     };
     if (what.empty()) {
-      if (std::none_of(unreadable_.begin(), unreadable_.end(), is_named)) add_harmless(rows.damage.text());
+      if (std::none_of(unreadable_values_.begin(), unreadable_values_.end(), is_named)) add_harmless(rows.damage.text());
     } else {
       add_loss(rows.damage.text() + ": some may be missing or older than they were: " + what);
     }
   }
 }
 
-// --- values that are in the log, too ---
+// --- recovering values from the log ---
 
 void Salvage::find_values(const std::string& wal_dir) {
-  if (unreadable_.empty()) return;
-  std::multimap<std::string, Revision, std::less<>> wanted;
-  for (const auto& [revision, row] : unreadable_) wanted.emplace(row.key, revision);
-  const auto see_put = [&](const etcdserverpb::PutRequest& put) {
-    auto [at, end] = wanted.equal_range(put.key());
-    while (at != end) at = has_value(at->second, put.value()) ? wanted.erase(at) : std::next(at);
+  if (unreadable_values_.empty()) return;
+  std::multimap<std::string, Revision, std::less<>> unresolved;
+  for (const auto& [revision, row] : unreadable_values_) unresolved.emplace(row.key, revision);
+  const auto on_put = [&](const etcdserverpb::PutRequest& put) {
+    auto [at, end] = unresolved.equal_range(put.key());
+    while (at != end) at = try_recover_value(at->second, put.value()) ? unresolved.erase(at) : std::next(at);
   };
-  const auto see_entry = [&](const storage::WalEntry& entry) {
+  const auto on_entry = [&](const storage::WalEntry& entry) {
     etcdserverpb::InternalRaftRequest request;
     if (entry.type != storage::kEntryNormal || entry.data == nullptr || !request.ParseFromString(*entry.data)) return;
-    if (request.has_put()) see_put(request.put());
-    if (request.has_txn()) for_each_put(request.txn(), see_put);
+    if (request.has_put()) on_put(request.put());
+    if (request.has_txn()) for_each_put(request.txn(), on_put);
   };
   std::map<std::string, uint64_t> before;  // files, and how many of their values cannot be read
-  for (const auto& [revision, row] : unreadable_) ++before[row.damage.path];
-  (void)storage::wal::visit_remains(disk_, wal_dir, {see_entry});  // errors are reported when the log is applied
+  for (const auto& [revision, row] : unreadable_values_) ++before[row.damage.path];
+  (void)storage::wal::visit_remains(disk_, wal_dir, {on_entry});  // errors are reported when the log is applied
   std::map<std::string, uint64_t> after;
-  for (const auto& [revision, row] : unreadable_) ++after[row.damage.path];
+  for (const auto& [revision, row] : unreadable_values_) ++after[row.damage.path];
   for (const auto& [path, count] : before) {
     if (count == after[path]) continue;
     add_harmless(std::to_string(count - after[path]) + " of the values that cannot be read in " + path +
@@ -368,33 +369,33 @@ void Salvage::find_values(const std::string& wal_dir) {
   }
 }
 
-// Returns whether this is the value of an unreadable row, which is readable from now on.
-bool Salvage::has_value(Revision revision, std::string_view value) {
-  const auto row = unreadable_.find(revision);
+// If `value` matches the checksum of the unreadable row at `revision`, makes that row readable and returns true.
+bool Salvage::try_recover_value(Revision revision, std::string_view value) {
+  const auto row = unreadable_values_.find(revision);
   const storage::ValuePlace& place = row->second.place;
-  if (place.bytes <= value.size() || found_bytes_ + place.bytes > kFoundBytesMax) return false;
+  if (place.bytes <= value.size() || recovered_bytes_ + place.bytes > kRecoveredBytesMax) return false;
   std::string part;
   wire::append(wire::KeyValue{{}, 0, 0, 0, value, 0}, part);
   if (part.size() != place.bytes || base::crc32c(part) != place.crc) return false;
-  found_bytes_ += part.size();
+  recovered_bytes_ += part.size();
   remains_->add_part(place, std::move(part));
-  unreadable_.erase(row);
+  unreadable_values_.erase(row);
   return true;
 }
 
 std::set<std::string> Salvage::keys_without_value() const {
   std::set<std::string> keys;
-  for (const auto& [revision, row] : unreadable_) keys.insert(row.key);
+  for (const auto& [revision, row] : unreadable_values_) keys.insert(row.key);
   return keys;
 }
 
 void Salvage::take_instead(std::unique_ptr<storage::Engine> store) {
   report_.other_losses.clear();
   for (const storage::LostRows& rows : remains_->lost()) add_harmless(rows.damage.text());
-  unreadable_.clear();
+  unreadable_values_.clear();
   unreadable_rows_.clear();
-  nameless_.clear();
-  lacks_leases_ = false;
+  unidentified_.clear();
+  has_lost_leases_ = false;
   store_ = std::move(store);
 }
 
@@ -404,51 +405,51 @@ bool Salvage::Outdated::has(std::string_view key, int64_t lease) const {
          });
 }
 
-// --- what is lost ---
+// --- reporting losses ---
 
-void Salvage::name_losses(bool with_older) {
+void Salvage::list_lost_keys(bool keep_older) {
   const std::set<std::string> names = keys_without_value();
   const bool needs_all = lacks_names();
   absl::flat_hash_map<std::string, KeyState> states;
   std::set<int64_t> leases;
   int64_t newest = 0, newest_kept = 0;
   const std::unique_ptr<storage::EngineIterator> row = store().iterate_outlines();
-  for (row->seek(begin_of(Bucket::kKey)); row->valid() && row->key()[0] == static_cast<char>(Bucket::kKey); row->next()) {
+  for (row->seek(bucket_begin(Bucket::kKey)); row->valid() && row->key()[0] == static_cast<char>(Bucket::kKey); row->next()) {
     const std::optional<mvcc::ParsedRowKey> parsed = mvcc::parse_row_key(row->key());
     wire::KeyValue pair;
     if (!parsed || !wire::parse(row->value(), pair)) continue;
-    const auto unreadable = unreadable_.find(parsed->revision);
+    const auto unreadable = unreadable_values_.find(parsed->revision);
     newest = parsed->revision.main;
-    if (unreadable == unreadable_.end()) newest_kept = newest;
+    if (unreadable == unreadable_values_.end()) newest_kept = newest;
     if (pair.lease != 0) leases.insert(pair.lease);
     const std::string key(pair.key);
-    const bool matters = needs_all || names.contains(key) || outdated_.has(key, pair.lease);
-    if (!matters && !states.contains(key)) continue;
+    const bool is_affected = needs_all || names.contains(key) || outdated_.has(key, pair.lease);
+    if (!is_affected && !states.contains(key)) continue;
     KeyState& state = states[key];
     state.newest = parsed->revision;
     state.live = !parsed->tombstone;
     state.lease = pair.lease;
-    state.damage = unreadable != unreadable_.end() ? &unreadable->second.damage : nullptr;
+    state.damage = unreadable != unreadable_values_.end() ? &unreadable->second.damage : nullptr;
     if (state.damage != nullptr) {
       state.last_lost = state.newest;
     } else {
       state.readable = state.live ? state.newest : Revision();
     }
   }
-  for (const auto& [key, state] : states) name_loss(key, state, with_older);
+  for (const auto& [key, state] : states) assess_key(key, state, keep_older);
   std::sort(report_.lost.begin(), report_.lost.end(), [](const LostKey& a, const LostKey& b) { return a.key < b.key; });
-  if (lacks_leases_) add_leases(leases);
-  if (with_older && newest_kept < newest) {  // revisions do not go back
-    std::string nothing;
-    wire::append(wire::KeyValue{}, nothing);
-    added_.emplace(mvcc::RowKey({newest, 0}, true).view(), nothing);
+  if (has_lost_leases_) recreate_leases(leases);
+  if (keep_older && newest_kept < newest) {  // revisions do not go back
+    std::string empty_pair;
+    wire::append(wire::KeyValue{}, empty_pair);
+    added_.emplace(mvcc::RowKey({newest, 0}, true).view(), empty_pair);
   }
 }
 
-void Salvage::name_loss(const std::string& key, const KeyState& state, bool with_older) {
+void Salvage::assess_key(const std::string& key, const KeyState& state, bool keep_older) {
   const storage::Damage* damage = state.damage;
   const std::string row(mvcc::RowKey(state.newest, false).view());
-  for (const Nameless& rows : nameless_) {
+  for (const UnidentifiedRows& rows : unidentified_) {
     const bool may_be_newer = state.newest.main <= rows.last;
     const bool may_be_erased = state.newest.main <= finished_compact_ && row >= rows.from && row <= rows.to;
     if (damage == nullptr && (may_be_newer || may_be_erased)) damage = &rows.damage;
@@ -456,19 +457,19 @@ void Salvage::name_loss(const std::string& key, const KeyState& state, bool with
   if (damage == nullptr && outdated_.has(key, state.lease)) damage = &outdated_.why;
   if (state.live && damage != nullptr) {
     report_.lost.push_back({key, state.damage != nullptr ? state.newest.main : 0, state.readable.main, *damage});
-    if (!with_older) cuts_[key] = {state.newest, true};
+    if (!keep_older) cutoffs_[key] = {state.newest, true};
   } else if (state.last_lost.main > 0) {
     add_harmless("an older value of " + base::flags::quote(key) + ", of revision " + std::to_string(state.last_lost.main) +
-                 ": " + unreadable_.at(state.last_lost).damage.text());
-    cuts_[key] = {state.last_lost, false};
+                 ": " + unreadable_values_.at(state.last_lost).damage.text());
+    cutoffs_[key] = {state.last_lost, false};
   }
 }
 
 // Keys attached to a lost lease would never expire.
-void Salvage::add_leases(const std::set<int64_t>& known) {
+void Salvage::recreate_leases(const std::set<int64_t>& known) {
   std::string value;
   for (const int64_t id : known) {
-    std::string row = begin_of(Bucket::kLease);
+    std::string row = bucket_begin(Bucket::kLease);
     base::append_be64(row, static_cast<uint64_t>(id));
     const Result<bool> found = store().get(row, &value);
     if (!found.ok() || *found) continue;
@@ -479,11 +480,11 @@ void Salvage::add_leases(const std::set<int64_t>& known) {
   }
 }
 
-Status Salvage::save(const std::string& path, bool with_older, const Progress& progress) {
-  if (!unreadable_.empty() || lacks_names() || lacks_leases_ || !outdated_.empty()) name_losses(with_older);
+Status Salvage::save(const std::string& path, bool keep_older, const Progress& progress) {
+  if (!unreadable_values_.empty() || lacks_names() || has_lost_leases_ || !outdated_.empty()) list_lost_keys(keep_older);
   bool is_measured = false;
   storage::bolt::Writer writer(storage::bolt::bucket_names(), [&] {
-    return std::make_unique<Rows>(*this, /*reads=*/std::exchange(is_measured, true), with_older);
+    return std::make_unique<Rows>(*this, /*with_values=*/std::exchange(is_measured, true), keep_older);
   });
   return write_database(disk_, writer, {path, path + ".part"}, store().size_bytes(), progress);
 }

@@ -3,7 +3,7 @@
 // Invariant: an old value never passes for the newest one. A key whose newest value is unreadable is left out and reported. Its
 // row becomes a tombstone, so that revisions do not go back and watchers see the deletion. If rows are lost along with their
 // keys, every key that was not written since may be affected. Blocking. Memory: 16 bytes per key plus the names of lost keys;
-// all keys if lost rows have no names.
+// all keys if the keys of lost rows are unknown.
 #pragma once
 
 #include <cstdint>
@@ -27,7 +27,7 @@ namespace datadir {
 
 struct LostKey {
   std::string key;
-  int64_t revision = 0;  // of the value that cannot be read; 0: there may be none, see above
+  int64_t revision = 0;  // of the value that cannot be read; 0: unknown, the key is only suspect
   int64_t readable = 0;  // the newest revision of the key that can be read; 0: none
   storage::Damage damage;
 };
@@ -46,7 +46,7 @@ class Salvage {
   // Errors: as StoppedMember::open(); kUnimplemented: it is the database of an etcd written in Go.
   static base::Result<std::unique_ptr<Salvage>> open(io::Disk& disk, const std::string& data_dir, const WaitForLock& wait);
 
-  // Rows known from another source, such as a backup: all that existed up to `last`. They give names to lost rows.
+  // Rows known from another source, such as a backup: all that existed up to `last`. They identify lost rows.
   struct KnownRows {
     std::map<std::string, std::string> rows;  // pairs without their values, by the key of the row
     mvcc::Revision last;
@@ -58,10 +58,10 @@ class Salvage {
   void find_values(const std::string& wal_dir);
   // The store as it was found. Values that cannot be read are empty in it.
   const storage::SalvageEngine& remains() const { return *remains_; }
-  // Whether there were rows of which the keys are not known.
-  bool lacks_names() const { return !nameless_.empty(); }
-  bool lacks_anything() const { return lacks_names() || !unreadable_.empty() || !report_.other_losses.empty(); }
-  bool lacks_value(mvcc::Revision revision) const { return unreadable_.contains(revision); }
+  // Whether rows were lost whose keys are unknown.
+  bool lacks_names() const { return !unidentified_.empty(); }
+  bool lacks_anything() const { return lacks_names() || !unreadable_values_.empty() || !report_.other_losses.empty(); }
+  bool lacks_value(mvcc::Revision revision) const { return unreadable_values_.contains(revision); }
   // The keys of all rows with unreadable values, including older revisions.
   std::set<std::string> keys_without_value() const;
   // Continues with `store`, which holds the salvaged rows and later changes.
@@ -81,8 +81,8 @@ class Salvage {
   void add_loss(std::string what) { report_.other_losses.push_back(std::move(what)); }
   void add_harmless(std::string what) { report_.harmless.push_back(std::move(what)); }
 
-  // Writes the snapshot file; call it last. `with_older`: a key whose newest value is lost gets its newest readable value.
-  base::Status save(const std::string& path, bool with_older, const Progress& progress);
+  // Writes the snapshot file; call it last. `keep_older`: a key whose newest value is lost gets its newest readable value.
+  base::Status save(const std::string& path, bool keep_older, const Progress& progress);
   const SalvageReport& report() const { return report_; }
 
  private:
@@ -95,26 +95,26 @@ class Salvage {
     const storage::Damage* damage = nullptr;  // of the newest value
     mvcc::Revision last_lost;                 // the newest row whose value cannot be read
   };
-  struct Cut {  // rows up to it are left out
+  struct Cutoff {  // a key's rows up to `last` are left out
     mvcc::Revision last;
     bool ends_in_tombstone = false;  // the last one is replaced by a tombstone
   };
-  struct Nameless {  // rows
+  struct UnidentifiedRows {  // lost rows whose keys are unknown
     storage::Damage damage;
-    int64_t last = 0;      // none of them is of a later revision
-    std::string from, to;  // not empty: rows between these may have been erased by them
+    int64_t last = 0;      // the newest revision that they may have
+    std::string from, to;  // if set, the lost rows may have erased the rows in this range
   };
 
   Salvage(io::Disk& disk, std::string store_dir) : disk_(disk), store_dir_(std::move(store_dir)) {}
-  bool has_value(mvcc::Revision revision, std::string_view value);
-  base::Status see_row(storage::SalvageEngine::Walk& row, std::string& value);
-  void see_revision(const mvcc::ParsedRowKey& row);
+  bool try_recover_value(mvcc::Revision revision, std::string_view value);
+  base::Status scan_row(storage::SalvageEngine::Walk& row, std::string& value);
+  void track_revision(const mvcc::ParsedRowKey& row);
   void add_rows(const KnownRows& known);
   void assess_lost_rows();
   int64_t last_missing(const storage::LostRows& rows) const;
-  void name_losses(bool with_older);
-  void name_loss(const std::string& key, const KeyState& state, bool with_older);
-  void add_leases(const std::set<int64_t>& known);
+  void list_lost_keys(bool keep_older);
+  void assess_key(const std::string& key, const KeyState& state, bool keep_older);
+  void recreate_leases(const std::set<int64_t>& known);
   const storage::Engine& store() const { return store_ != nullptr ? *store_ : *remains_; }
 
   io::Disk& disk_;
@@ -124,23 +124,23 @@ class Salvage {
   std::unique_ptr<storage::Engine> store_;  // null: the remains
 
   int64_t scheduled_compact_ = -1, finished_compact_ = -1;
-  mvcc::Revision newest_;  // of rows
-  int64_t known_to_ = 0;   // revision up to which no key of a lost row is unknown
-  struct Unreadable {
+  mvcc::Revision newest_;           // of the rows scanned so far
+  int64_t keys_known_through_ = 0;  // the keys of all lost rows are known up to this revision
+  struct UnreadableValue {
     std::string key;
     storage::Damage damage;
     storage::ValuePlace place;
   };
-  std::map<mvcc::Revision, Unreadable> unreadable_;   // rows, without their values
-  std::set<std::string> unreadable_rows_;             // of other buckets
-  std::vector<std::pair<int64_t, int64_t>> missing_;  // revisions of which not all rows are there
-  std::vector<Nameless> nameless_;
+  std::map<mvcc::Revision, UnreadableValue> unreadable_values_;  // rows whose value cannot be read
+  std::set<std::string> unreadable_rows_;                        // of other buckets
+  std::vector<std::pair<int64_t, int64_t>> missing_revisions_;   // ranges of revisions that lack rows
+  std::vector<UnidentifiedRows> unidentified_;
   Outdated outdated_;
-  bool lacks_leases_ = false;
-  uint64_t found_bytes_ = 0;  // of values, in the log
+  bool has_lost_leases_ = false;
+  uint64_t recovered_bytes_ = 0;  // of values recovered from the log
 
-  std::map<std::string, Cut, std::less<>> cuts_;
-  std::map<std::string, std::string> added_;  // rows
+  std::map<std::string, Cutoff, std::less<>> cutoffs_;
+  std::map<std::string, std::string> added_;  // new rows for the snapshot file
   SalvageReport report_;
 };
 

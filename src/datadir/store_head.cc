@@ -21,9 +21,9 @@ using storage::Bucket;
 
 constexpr MinorVersion kOldestStorage{3, 5};
 
-using Visit = std::function<void(std::string_view key, std::string_view value)>;
+using RowVisitor = std::function<void(std::string_view key, std::string_view value)>;
 
-Status for_each_row(storage::EngineIterator& row, Bucket bucket, const Visit& visit) {
+Status for_each_row(storage::EngineIterator& row, Bucket bucket, const RowVisitor& visit) {
   for (row.seek(storage::row_key(bucket, "")); row.valid() && row.key()[0] == static_cast<char>(bucket); row.next()) {
     visit(row.key().substr(1), row.value());
   }
@@ -32,13 +32,13 @@ Status for_each_row(storage::EngineIterator& row, Bucket bucket, const Visit& vi
 
 uint64_t load_number(std::string_view value) { return value.size() == sizeof(uint64_t) ? base::load_be64(value.data()) : 0; }
 
-Visit collect_ids(std::set<base::NodeId>& into) {
+RowVisitor collect_ids(std::set<base::NodeId>& into) {
   return [&into](std::string_view key, std::string_view) {
     if (const std::optional<uint64_t> id = base::parse_hex(key)) into.insert(base::NodeId(*id));
   };
 }
 
-Status refused_store(std::string text) { return Status(Code::kFailedPrecondition, std::move(text)); }
+Status unsupported_store(std::string text) { return Status(Code::kFailedPrecondition, std::move(text)); }
 
 }  // namespace
 
@@ -46,7 +46,7 @@ Result<StoreHead> read_store_head(const storage::Engine& engine) {
   StoreHead head;
   const std::unique_ptr<storage::EngineIterator> row = engine.iterate();
   // In bucket order, because a database can only be iterated forward.
-  const std::pair<Bucket, Visit> buckets[] = {
+  const std::pair<Bucket, RowVisitor> buckets[] = {
       {Bucket::kCluster,
        [&](std::string_view key, std::string_view value) {
          if (key == "clusterVersion") head.cluster_version = value;
@@ -72,16 +72,16 @@ Status check_versions(const StoreHead& head) {
   const MinorVersion ours = *parse_minor_version(cluster::kVersion);
   const std::optional<MinorVersion> storage = parse_minor_version(head.storage_version);
   if (!head.storage_version.empty() && !storage) {
-    return refused_store("the storage version \"" + head.storage_version + "\" is no version");
+    return unsupported_store("the storage version \"" + head.storage_version + "\" is no version");
   }
   Status unsupported;
   if (storage && storage->major != ours.major) {
     base::log::error("Changing major storage version is not supported",
                      {{"storage-version", storage->text()}, {"target-storage-version", ours.text()}});
-    unsupported = refused_store("changing major storage version is not supported");
+    unsupported = unsupported_store("changing major storage version is not supported");
   } else if (storage && (*storage > ours || *storage < kOldestStorage)) {
     const MinorVersion unknown = *storage > ours ? *storage : MinorVersion{storage->major, storage->minor + 1};
-    unsupported = refused_store("version \"" + unknown.text() + "\" is not supported");
+    unsupported = unsupported_store("version \"" + unknown.text() + "\" is not supported");
   }
   if (!unsupported.ok()) {
     base::log::error("Failed to validate schema", {{"error", unsupported}});
@@ -93,7 +93,7 @@ Status check_versions(const StoreHead& head) {
   base::log::write(base::log::Level::kPanic, kTooLow,
                    {{"current-server-version", ours.text()},
                     {"determined-cluster-version", cluster->text().substr(0, cluster->text().rfind('.'))}});
-  return refused_store(kTooLow);
+  return unsupported_store(kTooLow);
 }
 
 }  // namespace datadir

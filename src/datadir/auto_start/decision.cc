@@ -10,7 +10,7 @@ namespace {
 using Action = Decision::Action;
 using State = Report::State;
 using Contacts = std::vector<Contact>;
-using Answers = std::vector<const Contact*>;  // each has a report
+using Responders = std::vector<const Contact*>;  // each has a report
 
 Decision act(Action action, std::string reason = "", std::string_view remedy = "") {
   Decision out;
@@ -34,12 +34,12 @@ std::string label(const Contact& contact) {
 
 std::string member_text(base::NodeId id) { return "member " + base::hex(id.value()); }
 
-// The answers of other processes that satisfy `wanted`.
+// The contacts, other than this process, whose report satisfies `predicate`.
 template <class Predicate>
-Answers answers_where(const LocalState& local, const Contacts& contacts, Predicate wanted) {
-  Answers out;
+Responders responders_where(const LocalState& local, const Contacts& contacts, Predicate predicate) {
+  Responders out;
   for (const Contact& contact : contacts) {
-    if (contact.answer.ok() && contact.answer->id != local.id && wanted(*contact.answer)) out.push_back(&contact);
+    if (contact.answer.ok() && contact.answer->id != local.id && predicate(*contact.answer)) out.push_back(&contact);
   }
   return out;
 }
@@ -51,13 +51,13 @@ const cluster::Member* find_member(const Report& report, base::NodeId id) {
   return found == report.members.end() ? nullptr : &*found;
 }
 
-bool any_has_removed(const Answers& answers, base::NodeId id) {
-  return std::ranges::any_of(answers, [id](const Contact* contact) { return contact->answer->removed.contains(id); });
+bool any_has_removed(const Responders& responders, base::NodeId id) {
+  return std::ranges::any_of(responders, [id](const Contact* contact) { return contact->answer->removed.contains(id); });
 }
 
 // A member publishes its client URLs through the log each time it starts.
-bool any_has_seen_running(const Answers& answers, base::NodeId id) {
-  return std::ranges::any_of(answers, [id](const Contact* contact) {
+bool any_has_seen_running(const Responders& responders, base::NodeId id) {
+  return std::ranges::any_of(responders, [id](const Contact* contact) {
     const cluster::Member* member = find_member(*contact->answer, id);
     return member != nullptr && !member->client_urls.empty();
   });
@@ -79,8 +79,8 @@ std::optional<Decision> avoid_duplicate_id(const LocalState& local, const Contac
 
 // A log can look sound although it lacks entries that it has acknowledged: the volume was rolled back, or its last records were
 // damaged. Only a leader of a later term may have truncated them, so an earlier leader's report proves nothing.
-bool has_lost_entries(const LocalState& local, const Answers& own) {
-  return std::ranges::any_of(own, [&](const Contact* contact) {
+bool has_lost_entries(const LocalState& local, const Responders& same_cluster) {
+  return std::ranges::any_of(same_cluster, [&](const Contact* contact) {
     const Report& report = *contact->answer;
     const auto stored = report.acknowledged.find(local.id);
     return report.term >= local.term && stored != report.acknowledged.end() && stored->second > local.last_index;
@@ -89,7 +89,7 @@ bool has_lost_entries(const LocalState& local, const Answers& own) {
 
 // A flag that was left in place would split the cluster at this member's next start, and the others would drop their writes.
 Decision decide_forced(const LocalState& local, const Contacts& contacts) {
-  const Answers running = answers_where(local, contacts, is_running);
+  const Responders running = responders_where(local, contacts, is_running);
   for (const Contact* contact : running) {
     const Report& report = *contact->answer;
     size_t voters = 0, present = 0;
@@ -110,21 +110,22 @@ Decision decide_forced(const LocalState& local, const Contacts& contacts) {
 
 Decision decide_restart(const LocalState& local, const Contacts& contacts) {
   if (std::optional<Decision> duplicate = avoid_duplicate_id(local, contacts)) return std::move(*duplicate);
-  const Answers own = answers_where(local, contacts, [&](const Report& r) { return r.cluster_id == local.cluster_id; });
-  if (any_has_removed(own, local.id)) {
+  const Responders same_cluster =
+      responders_where(local, contacts, [&](const Report& r) { return r.cluster_id == local.cluster_id; });
+  if (any_has_removed(same_cluster, local.id)) {
     return new_id(VolumeState::kRemoved, member_text(local.id) + " was removed from the cluster");
   }
-  if (local.log_is_empty && any_has_seen_running(own, local.id)) {
+  if (local.log_is_empty && any_has_seen_running(same_cluster, local.id)) {
     return new_id(VolumeState::kDamaged, member_text(local.id) + " has run before, but its log is empty");
   }
-  if (has_lost_entries(local, own)) {
+  if (has_lost_entries(local, same_cluster)) {
     return new_id(VolumeState::kDamaged, "the log of " + member_text(local.id) + " lacks entries that it has acknowledged");
   }
-  const Answers rivals = answers_where(local, contacts, [&](const Report& report) {
+  const Responders rivals = responders_where(local, contacts, [&](const Report& report) {
     return std::ranges::any_of(report.members,
                                [&](const auto& member) { return share_url(member.peer_urls, local.peer_urls); });
   });
-  if (own.empty() && !rivals.empty()) {
+  if (same_cluster.empty() && !rivals.empty()) {
     return wait_for("the data directory belongs to cluster " + base::hex(local.cluster_id) + ", but " + label(*rivals[0]) +
                         " runs cluster " + base::hex(rivals[0]->answer->cluster_id) + " with a member at this address",
                     "stop the other cluster to use this data, or move this data directory away to join that cluster");
@@ -146,7 +147,7 @@ bool lists_the_founders(const LocalState& local, const Report& report) {
 }
 
 // A founder that is late writes the same first entries as the others, so that it does not depend on the one that answered.
-Decision take_place(const LocalState& local, const Report& report, base::NodeId id) {
+Decision bootstrap_as(const LocalState& local, const Report& report, base::NodeId id) {
   Decision out = act(Action::kTakePlace);
   out.place.self = id;
   out.place.cluster_id = report.cluster_id;
@@ -161,7 +162,7 @@ Decision take_place(const LocalState& local, const Report& report, base::NodeId 
 
 // An outdated list may show a member as unstarted although it has since voted. So the list must be the leader's, or every
 // started voter must have answered.
-bool is_up_to_date(const Report& report, const Answers& running) {
+bool is_up_to_date(const Report& report, const Responders& running) {
   if (report.state == State::kRunning && report.leader == report.id) return true;
   return std::ranges::all_of(report.members, [&](const cluster::Member& member) {
     const auto is_member = [&](const Contact* contact) { return share_url(contact->urls, member.peer_urls); };
@@ -170,13 +171,13 @@ bool is_up_to_date(const Report& report, const Answers& running) {
 }
 
 // The entry that `etcdctl member add` has made for this member, if it has never been started. Only such entries lack a name.
-std::optional<Decision> take_added_place(const LocalState& local, const Answers& running) {
+std::optional<Decision> claim_added_member(const LocalState& local, const Responders& running) {
   std::optional<Decision> out;
   for (const Contact* contact : running) {
     for (const cluster::Member& member : contact->answer->members) {
       if (!member.name.empty() || !std::ranges::is_permutation(member.peer_urls, local.peer_urls)) continue;
       if (any_has_seen_running(running, member.id) || any_has_removed(running, member.id)) continue;
-      if (is_up_to_date(*contact->answer, running)) return take_place(local, *contact->answer, member.id);
+      if (is_up_to_date(*contact->answer, running)) return bootstrap_as(local, *contact->answer, member.id);
       out = wait_for("waiting for the leader, or all voters, to confirm that " + member_text(member.id) + " has never run",
                      "start the other members");
     }
@@ -184,7 +185,7 @@ std::optional<Decision> take_added_place(const LocalState& local, const Answers&
   return out;
 }
 
-std::string missing_voters(const Report& report, const Answers& running) {
+std::string missing_voters(const Report& report, const Responders& running) {
   std::string out;
   for (const cluster::Member& member : report.members) {
     const auto is_member = [&](const Contact* contact) { return contact->answer->id == member.id; };
@@ -194,7 +195,7 @@ std::string missing_voters(const Report& report, const Answers& running) {
   return out;
 }
 
-Decision ask_to_join(const Answers& running) {
+Decision request_join(const Responders& running) {
   const Contact *with_auto = nullptr, *best = nullptr;
   for (const Contact* contact : running) {
     const Report& report = *contact->answer;
@@ -218,7 +219,7 @@ Decision ask_to_join(const Answers& running) {
   return out;
 }
 
-Decision decide_join(const LocalState& local, const Answers& running) {
+Decision decide_join(const LocalState& local, const Responders& running) {
   const uint64_t cluster_id = local.volume == VolumeState::kRemoved ? local.cluster_id : running[0]->answer->cluster_id;
   for (const Contact* contact : running) {
     if (contact->answer->cluster_id == cluster_id) continue;
@@ -230,20 +231,20 @@ Decision decide_join(const LocalState& local, const Answers& running) {
     return new_id(local.volume, "the id of " + member_text(local.id) + " has been used");
   }
   for (const Contact* contact : running) {
-    if (find_member(*contact->answer, local.id) != nullptr) return take_place(local, *contact->answer, local.id);
+    if (find_member(*contact->answer, local.id) != nullptr) return bootstrap_as(local, *contact->answer, local.id);
   }
-  if (std::optional<Decision> added = take_added_place(local, running)) return std::move(*added);
+  if (std::optional<Decision> added = claim_added_member(local, running)) return std::move(*added);
   if (local.volume == VolumeState::kRemoved && !local.founders.contains(local.name)) {
     return wait_for("this member was removed from the cluster, and --initial-cluster does not list it",
                     "stop it; or, to let it join again, add it to --initial-cluster or move its data directory away");
   }
-  return ask_to_join(running);
+  return request_join(running);
 }
 
 // --- founding ---
 
 // Why `contact` forbids founding. An error or a timeout does, because a member with data may be behind it.
-std::optional<Decision> objection(const LocalState& local, const Contact& contact) {
+std::optional<Decision> founding_blocker(const LocalState& local, const Contact& contact) {
   const bool is_own_address = contact.founder_name == local.name;
   if (!contact.answer.ok()) {
     if (is_own_address && contact.urls == local.peer_urls) return std::nullopt;
@@ -273,7 +274,7 @@ Decision decide_founding(const LocalState& local, const Contacts& contacts) {
   place.self = local.id;
   std::vector<base::NodeId> ids;
   for (const Contact& contact : contacts) {
-    if (std::optional<Decision> wait = objection(local, contact)) return std::move(*wait);
+    if (std::optional<Decision> wait = founding_blocker(local, contact)) return std::move(*wait);
     if (contact.founder_name.empty()) continue;
     cluster::Member founder;
     founder.id = contact.answer.ok() ? contact.answer->id : local.id;
@@ -323,9 +324,10 @@ Decision decide(const LocalState& local, const std::vector<Contact>& contacts) {
   if (local.is_forced) return decide_forced(local, contacts);
   if (local.volume == VolumeState::kLog) return decide_restart(local, contacts);
   const auto has_our_token = [&](const Report& r) { return r.state == State::kPlain || r.token_digest == local.token_digest; };
-  const Answers running = answers_where(local, contacts, [&](const Report& r) { return is_running(r) && has_our_token(r); });
+  const Responders running =
+      responders_where(local, contacts, [&](const Report& r) { return is_running(r) && has_our_token(r); });
   if (!running.empty()) return decide_join(local, running);
-  if (const Answers foreign = answers_where(local, contacts, is_running); !foreign.empty()) {
+  if (const Responders foreign = responders_where(local, contacts, is_running); !foreign.empty()) {
     return wait_for(label(*foreign[0]) + " belongs to another cluster, " + base::hex(foreign[0]->answer->cluster_id) +
                         ", with a different --initial-cluster-token",
                     "correct --initial-cluster or --initial-cluster-token, or stop that cluster");

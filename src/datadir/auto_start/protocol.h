@@ -1,4 +1,4 @@
-// What members that run with --initial-cluster-state auto say to each other on the peer port, as JSON. Pure.
+// The JSON messages that members with --initial-cluster-state auto exchange on the peer port. Pure.
 //
 //   GET  /members/auto        a Report; a member that has data sends its X-PeerURLs
 //   POST /members/auto/join   a JoinRequest; 200: one step was made, or none is left; otherwise the reason as text

@@ -17,17 +17,17 @@ using base::Code;
 using base::Result;
 using base::Status;
 
-constexpr base::Duration kRoundPause = std::chrono::milliseconds(250);
+constexpr base::Duration kRoundInterval = std::chrono::milliseconds(250);
 constexpr base::Duration kJoinRequestTimeout = std::chrono::seconds(15);
 constexpr base::Duration kBackupAgeMax = std::chrono::seconds(5);
-// A new reason is logged after the first, an unchanged one after the second.
-constexpr base::Duration kLogPauseMin = std::chrono::seconds(1), kLogPauseMax = std::chrono::seconds(10);
+// The time between two log lines: the minimum if the reason has changed, otherwise the maximum.
+constexpr base::Duration kLogIntervalMin = std::chrono::seconds(1), kLogIntervalMax = std::chrono::seconds(10);
 // Members retry their connections every 100 ms; an attempt to a dead host takes an election timeout and a second.
 constexpr int kElectionsToListen = 2;
-constexpr size_t kRefusalBytesMax = 1024;
+constexpr size_t kErrorBodyBytesMax = 1024;
 constexpr std::string_view kMembersPath = "/members";
 
-cluster::Member at_urls(const std::vector<std::string>& urls) {
+cluster::Member member_with_urls(const std::vector<std::string>& urls) {
   cluster::Member member;
   member.peer_urls = urls;
   return member;
@@ -69,7 +69,7 @@ Status Starter::open(const WaitForLock& wait_for_lock) {
   local_.founders = std::move(*founders);
   local_.token_digest = token_digest(config_.initial_cluster_token);
   for (const auto& [name, urls] : local_.founders) contacts_.push_back({.founder_name = name, .urls = net::texts(urls)});
-  if (Status seen = inspect_volume(config_, parts_.disk, wait_for_lock, &local_); !seen.ok()) return seen;
+  if (Status status = inspect_volume(config_, parts_.disk, wait_for_lock, &local_); !status.ok()) return status;
   if (local_.volume == VolumeState::kLog) return {};
   if (local_.volume == VolumeState::kDamaged && !local_.is_forced) {
     base::log::warn("the log is lost or damaged; this member can only join again under a new id", {{"error", local_.damage}});
@@ -108,17 +108,17 @@ void Starter::add_contact(const std::vector<std::string>& urls) {
 }
 
 void Starter::begin_round() {
-  VERIFY(answers_pending_ == 0);
+  VERIFY(reports_pending_ == 0);
   const base::Instant now = parts_.loop.clock().now();
   local_.has_listened = now - started_at_ >= kElectionsToListen * std::chrono::milliseconds(config_.election_ms);
   if (now - backup_read_at_ > kBackupAgeMax) local_.backup.reset();
   if (!parts_.read_backup) local_.backup = Status();
   if (contacts_.empty()) return step();
-  answers_pending_ = contacts_.size();
-  for (size_t i = 0; i < contacts_.size(); ++i) ask(i, kReportPath);
+  reports_pending_ = contacts_.size();
+  for (size_t i = 0; i < contacts_.size(); ++i) request_report(i, kReportPath);
 }
 
-void Starter::ask(size_t contact, std::string_view path) {
+void Starter::request_report(size_t contact, std::string_view path) {
   peer::Question question;
   question.target = path;
   // An empty founder must learn of this member's data, also if its --initial-cluster does not list this member.
@@ -129,25 +129,25 @@ void Starter::ask(size_t contact, std::string_view path) {
   const base::Duration election = std::chrono::milliseconds(config_.election_ms);
   const base::Duration timeout = local_.volume == VolumeState::kLog ? election : std::max(election, kReportTimeout);
   const auto on_response = [this, contact, path](const Result<peer::Answer>& answer) {
-    if (!answer.ok()) return on_answer(contact, answer.status());
-    if (path == kMembersPath) return on_answer(contact, plain_report(*answer));
-    if (answer->status == 404) return ask(contact, kMembersPath);
-    if (answer->status == 200) return on_answer(contact, parse_report(answer->body));
-    on_answer(contact, Status(Code::kUnavailable, "HTTP status " + std::to_string(answer->status)));
+    if (!answer.ok()) return on_report(contact, answer.status());
+    if (path == kMembersPath) return on_report(contact, plain_report(*answer));
+    if (answer->status == 404) return request_report(contact, kMembersPath);
+    if (answer->status == 200) return on_report(contact, parse_report(answer->body));
+    on_report(contact, Status(Code::kUnavailable, "HTTP status " + std::to_string(answer->status)));
   };
-  parts_.members.ask(at_urls(contacts_[contact].urls), std::move(question), timeout, on_response);
+  parts_.members.ask(member_with_urls(contacts_[contact].urls), std::move(question), timeout, on_response);
 }
 
-void Starter::on_answer(size_t contact, Result<Report> answer) {
+void Starter::on_report(size_t contact, Result<Report> answer) {
   if (answer.ok() && (answer->state == Report::State::kPlain || answer->token_digest == local_.token_digest)) {
     for (const cluster::Member& member : answer->members) add_contact(member.peer_urls);
   }
   contacts_[contact].answer = std::move(answer);
-  if (--answers_pending_ == 0) step();
+  if (--reports_pending_ == 0) step();
 }
 
 // An operator may restore a backup into the directory of a waiting member, which is then no longer empty.
-Status Starter::notice_restored_data() {
+Status Starter::detect_restored_data() {
   if (local_.volume != VolumeState::kEmpty) return {};
   const Result<bool> restored = has_log(config_, parts_.disk);
   if (!restored.ok() || !*restored) return restored.status();
@@ -156,7 +156,7 @@ Status Starter::notice_restored_data() {
 }
 
 void Starter::step() {
-  if (Status noticed = notice_restored_data(); !noticed.ok()) return finish(noticed);
+  if (Status detected = detect_restored_data(); !detected.ok()) return finish(detected);
   const Decision decision = decide(local_, contacts_);
   if (decision.action != Decision::Action::kReadBackup) {
     proposed_cluster_id_ = decision.action == Decision::Action::kWait ? decision.cluster_id : 0;
@@ -167,9 +167,9 @@ void Starter::step() {
     case Decision::Action::kRun:
       return finish(Status());
     case Decision::Action::kTakePlace:
-      return finish(take_place(decision.place));
+      return finish(prepare_start(decision.place));
     case Decision::Action::kAskToJoin:
-      return ask_to_join(decision);
+      return send_join_request(decision);
     case Decision::Action::kNewId:
       if (Status taken = take_new_id(decision); !taken.ok()) return finish(taken);
       return begin_round();
@@ -186,11 +186,11 @@ void Starter::step() {
 }
 
 // The next round finds the result in the member list.
-void Starter::ask_to_join(const Decision& decision) {
+void Starter::send_join_request(const Decision& decision) {
   JoinRequest request;
   request.cluster_id = decision.cluster_id;
   request.token_proof = token_proof(config_.initial_cluster_token);
-  request.member = at_urls(local_.peer_urls);
+  request.member = member_with_urls(local_.peer_urls);
   request.member.id = local_.id;
   request.member.name = local_.name;
   peer::Question question;
@@ -199,10 +199,10 @@ void Starter::ask_to_join(const Decision& decision) {
   question.body = to_json(request);
   const auto on_response = [this, url = decision.urls.front()](const Result<peer::Answer>& answer) {
     if (answer.ok() && answer->status == 200) return begin_round();
-    const std::string why(answer.ok() ? base::trimmed(answer->body).substr(0, kRefusalBytesMax) : answer.status().text());
+    const std::string why(answer.ok() ? base::trimmed(answer->body).substr(0, kErrorBodyBytesMax) : answer.status().text());
     wait("not admitted by " + url + " yet: " + why, "if this lasts, check 'etcdctl member list' and the log of that member");
   };
-  parts_.members.ask(at_urls(decision.urls), std::move(question), kJoinRequestTimeout, on_response);
+  parts_.members.ask(member_with_urls(decision.urls), std::move(question), kJoinRequestTimeout, on_response);
 }
 
 Status Starter::take_new_id(const Decision& decision) {
@@ -218,7 +218,7 @@ Status Starter::take_new_id(const Decision& decision) {
   return {};
 }
 
-Status Starter::take_place(const Bootstrap& place) {
+Status Starter::prepare_start(const Bootstrap& place) {
   base::log::info(place.founders.empty() ? "joining the cluster" : "founding the cluster",
                   {{"local-member-id", base::hex(place.self.value())}, {"cluster-id", base::hex(place.cluster_id)}});
   return prepare_first_start(config_, parts_.disk, place);
@@ -227,13 +227,13 @@ Status Starter::take_place(const Bootstrap& place) {
 void Starter::wait(const std::string& reason, const std::string& remedy) {
   reason_ = reason;
   const base::Instant now = parts_.loop.clock().now();
-  if (logged_reason_.empty() || now - logged_at_ >= (reason == logged_reason_ ? kLogPauseMax : kLogPauseMin)) {
+  if (logged_reason_.empty() || now - logged_at_ >= (reason == logged_reason_ ? kLogIntervalMax : kLogIntervalMin)) {
     base::log::write(remedy.empty() ? base::log::Level::kInfo : base::log::Level::kWarn, "waiting to start",
                      {{"reason", reason}, {"remedy", remedy}});
     logged_reason_ = reason;
     logged_at_ = now;
   }
-  parts_.loop.after(kRoundPause, [this] { begin_round(); });
+  parts_.loop.after(kRoundInterval, [this] { begin_round(); });
 }
 
 void Starter::finish(Status status) {

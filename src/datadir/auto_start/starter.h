@@ -44,19 +44,19 @@ class Starter {
   Report report() const;
   // A request has arrived from a member that has data and these peer URLs, so a cluster counts on this address.
   void on_peer_request(const std::vector<std::string>& peer_urls) { add_contact(peer_urls); }
-  // What it waits for.
+  // Why the member has not started yet.
   const std::string& reason() const { return reason_; }
 
  private:
   void add_contact(const std::vector<std::string>& urls);
   void begin_round();
-  void ask(size_t contact, std::string_view path);
-  void on_answer(size_t contact, base::Result<Report> answer);
-  base::Status notice_restored_data();
+  void request_report(size_t contact, std::string_view path);
+  void on_report(size_t contact, base::Result<Report> answer);
+  base::Status detect_restored_data();
   void step();
-  void ask_to_join(const Decision& decision);
+  void send_join_request(const Decision& decision);
   base::Status take_new_id(const Decision& decision);
-  base::Status take_place(const Bootstrap& place);
+  base::Status prepare_start(const Bootstrap& place);
   void wait(const std::string& reason, const std::string& remedy);
   void finish(base::Status status);
 
@@ -66,7 +66,7 @@ class Starter {
   Done done_;
   LocalState local_;
   std::vector<Contact> contacts_;  // only grows: an address that was once part of a cluster must answer before a founding
-  size_t answers_pending_ = 0;
+  size_t reports_pending_ = 0;
   uint64_t proposed_cluster_id_ = 0;
   base::Instant started_at_{}, backup_read_at_{}, logged_at_{};
   std::string reason_ = "asking the other members", logged_reason_;

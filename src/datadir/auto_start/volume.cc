@@ -39,23 +39,24 @@ std::string set_aside_suffix(std::string_view name) {
 Result<bool> has_member_files(const cluster::Config& config, io::Disk& disk) {
   const Result<Names> names = list_if_present(disk, config.member_dir());
   if (!names.ok()) return names.status();
-  const Result<bool> has_inner_log = storage::Wal::exists(disk, config.member_dir() + "/wal");
-  if (!has_inner_log.ok() || *has_inner_log) return has_inner_log;
+  const Result<bool> has_default_log = storage::Wal::exists(disk, config.member_dir() + "/wal");
+  if (!has_default_log.ok() || *has_default_log) return has_default_log;
   const std::string wal_name = io::base_name(config.effective_wal_dir());
   return std::ranges::any_of(*names,
                              [&](const std::string& name) { return name != wal_name && !name.starts_with(kFirstStartFile); });
 }
 
-void mark_damaged(LocalState* local, std::string_view what) {
+void mark_damaged(LocalState* local, std::string_view problem) {
   local->volume = VolumeState::kDamaged;
-  local->damage = what;
-  if (what.find(storage::kWayOut) == std::string_view::npos) local->damage += "; " + std::string(storage::kWayOut);
+  local->damage = problem;
+  if (problem.find(storage::kWayOut) == std::string_view::npos) local->damage += "; " + std::string(storage::kWayOut);
 }
 
 Status inspect_without_log(const cluster::Config& config, io::Disk& disk, LocalState* local) {
-  const std::string inside = config.member_dir() + "/wal";
-  if (const Result<bool> is_inside = storage::Wal::exists(disk, inside); is_inside.ok() && *is_inside) {
-    return Status(Code::kInvalidArgument, "the log is in " + inside + "; start without --wal-dir, or move it");
+  const std::string default_wal_dir = config.member_dir() + "/wal";
+  if (const Result<bool> has_default_log = storage::Wal::exists(disk, default_wal_dir);
+      has_default_log.ok() && *has_default_log) {
+    return Status(Code::kInvalidArgument, "the log is in " + default_wal_dir + "; start without --wal-dir, or move it");
   }
   const Result<bool> has_files = has_member_files(config, disk);
   if (!has_files.ok()) return has_files.status();
@@ -81,12 +82,12 @@ Status check_log(const cluster::Config& config, io::Disk& disk, const Result<Fou
 }
 
 Status inspect_log(const cluster::Config& config, io::Disk& disk, const Result<FoundStore>& store, LocalState* local) {
-  const auto look = [&](const storage::WalContents& log) {
+  const auto inspect = [&](const storage::WalContents& log) {
     etcdserverpb::Metadata metadata;
     if (!metadata.ParseFromString(log.metadata) || metadata.nodeid() == 0) {
       return Status(Code::kDataLoss, "the log in " + config.effective_wal_dir() + " does not name a member");
     }
-    if (Status sound = check_log(config, disk, store, log); !sound.ok()) return sound;
+    if (Status checked = check_log(config, disk, store, log); !checked.ok()) return checked;
     local->log_is_empty = log.entries.empty() && log.state.empty() && log.start.index == base::Index(0);
     if (local->log_is_empty && !read_first_start(config, disk).ok()) {
       return Status(Code::kDataLoss, "the log in " + config.effective_wal_dir() + " is empty");
@@ -98,10 +99,10 @@ Status inspect_log(const cluster::Config& config, io::Disk& disk, const Result<F
     local->last_index = log.entries.empty() ? log.start.index : log.entries.back().index;
     return Status(Code::kCancelled, "inspection only");
   };
-  const Status seen = storage::Wal::open_newest(disk, config.effective_wal_dir(), wal_options(config), look).status();
-  if (seen.code() == Code::kCancelled) return {};
-  if (seen.code() != Code::kDataLoss && seen.code() != Code::kNotFound) return seen;
-  mark_damaged(local, seen.text());
+  const Status status = storage::Wal::open_newest(disk, config.effective_wal_dir(), wal_options(config), inspect).status();
+  if (status.code() == Code::kCancelled) return {};
+  if (status.code() != Code::kDataLoss && status.code() != Code::kNotFound) return status;
+  mark_damaged(local, status.text());
   return {};
 }
 
@@ -136,7 +137,7 @@ Status set_member_aside(const cluster::Config& config, io::Disk& disk) {
   if (!has_files.ok()) return has_files.status();
   if (!has_wal.ok()) return has_wal.status();
   if (!*has_files && !*has_wal) return {};
-  if (Status made = io::make_dirs(disk, config.member_dir()); !made.ok()) return made;
+  if (Status created = io::make_dirs(disk, config.member_dir()); !created.ok()) return created;
   const Result<std::string> aside = set_aside(disk, config.member_dir());
   if (!aside.ok()) return aside.status();
   base::log::warn("set the old data aside", {{"path", *aside}});

@@ -50,12 +50,12 @@ struct KeyRangeImage {
 
 // A key that splits the work into two similar halves; empty if there is too little for two threads.
 std::string find_middle_key(const std::vector<mvcc::IndexPieces>& files, size_t pieces_min) {
-  const auto most = std::max_element(files.begin(), files.end(), [](const mvcc::IndexPieces& a, const mvcc::IndexPieces& b) {
+  const auto largest = std::max_element(files.begin(), files.end(), [](const mvcc::IndexPieces& a, const mvcc::IndexPieces& b) {
     return a.pieces().size() < b.pieces().size();
   });
-  const size_t pieces = most->pieces().size();
+  const size_t pieces = largest->pieces().size();
   if (pieces == 0 || pieces < pieces_min) return {};
-  return most->pieces()[pieces / 2].first_key.value_or(std::string());
+  return largest->pieces()[pieces / 2].first_key.value_or(std::string());
 }
 
 class IndexLoader {

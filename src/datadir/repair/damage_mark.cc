@@ -13,7 +13,7 @@ std::string damage_mark_path(const std::string& member_dir) { return member_dir 
 
 base::Status write_damage_mark(io::Disk& disk, const std::string& member_dir, std::string_view cause) {
   const std::string path = damage_mark_path(member_dir);
-  if (base::Status made = io::make_dirs(disk, io::parent(path)); !made.ok()) return made;
+  if (base::Status status = io::make_dirs(disk, io::parent(path)); !status.ok()) return status;
   return io::write_file_durably(disk, path, cause.substr(0, kCauseBytesMax));
 }
 

@@ -9,7 +9,7 @@
 namespace datadir {
 
 base::Result<OpenedLog> open_log_for_replay(const cluster::Config& config, io::Disk& disk, base::Index applied,
-                                            const storage::Wal::Judge& judge) {
+                                            const storage::Wal::Judge& validate) {
   const std::string dir = config.effective_wal_dir();
   const base::Result<std::vector<storage::WalSnapshot>> snapshots = storage::Wal::valid_snapshots(disk, dir);
   if (!snapshots.ok()) return snapshots.status();
@@ -29,7 +29,7 @@ base::Result<OpenedLog> open_log_for_replay(const cluster::Config& config, io::D
         return incomplete;
       }
     }
-    return judge ? judge(log) : base::Status();
+    return validate ? validate(log) : base::Status();
   };
   return storage::Wal::open(disk, dir, start.index, start.term, wal_options(config), check);
 }

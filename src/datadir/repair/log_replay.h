@@ -16,6 +16,6 @@ using OpenedLog = std::pair<std::unique_ptr<storage::Wal>, storage::WalContents>
 // Opens it from the newest snapshot at or below `applied`. kDataLoss unless the entries from there on are the cluster's whole
 // history: segments may be purged, a received snapshot leaves a gap, and a restore brings data that no entry describes.
 base::Result<OpenedLog> open_log_for_replay(const cluster::Config& config, io::Disk& disk, base::Index applied,
-                                            const storage::Wal::Judge& judge);
+                                            const storage::Wal::Judge& validate);
 
 }  // namespace datadir

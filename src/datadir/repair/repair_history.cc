@@ -46,9 +46,9 @@ base::Duration RepairHistory::backoff(int64_t now_unix_ms) const {
   if (count == 0) return base::Duration(0);
   const RepairRecord& last = recent.back();
   const base::Duration unit = std::clamp<base::Duration>(milliseconds(last.took_ms), kBackoffUnitMin, kRepairBackoffMax);
-  const base::Duration distance = std::min(unit * (int64_t{1} << std::min(count - 1, kBackoffDoublingsMax)), kRepairBackoffMax);
+  const base::Duration delay = std::min(unit * (int64_t{1} << std::min(count - 1, kBackoffDoublingsMax)), kRepairBackoffMax);
   // The clock may have been set back.
-  return distance - std::clamp<base::Duration>(milliseconds(now_unix_ms - last.unix_ms), base::Duration(0), distance);
+  return delay - std::clamp<base::Duration>(milliseconds(now_unix_ms - last.unix_ms), base::Duration(0), delay);
 }
 
 RepairHistory load_repair_history(io::Disk& disk, const std::string& member_dir) {

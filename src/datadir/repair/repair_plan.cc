@@ -1,4 +1,4 @@
-// plan_repair() of store_repair.h: tells a damaged store from a damaged log, and finds the peers without the store.
+// plan_repair() of store_repair.h: distinguishes a damaged store from a damaged log, and finds the peers without the store.
 #include <algorithm>
 #include <map>
 

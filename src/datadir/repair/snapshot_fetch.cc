@@ -20,14 +20,14 @@ using base::Result;
 using base::Status;
 using base::Term;
 
-constexpr base::Duration kPeerAnswerTimeout = std::chrono::seconds(3);
+constexpr base::Duration kPeerResponseTimeout = std::chrono::seconds(3);
 // The sender reads its whole store once before the first byte.
 constexpr base::Duration kTransferStallMax = std::chrono::seconds(60);
 constexpr base::Duration kClientTransferMax = std::chrono::hours(1);
 constexpr base::Duration kClientKeepalive = std::chrono::seconds(15);
 constexpr size_t kDownloadWriteBytes = 1u << 20;
 constexpr size_t kTrailingDigestBytes = 32;
-constexpr size_t kRefusalBytesMax = 512;
+constexpr size_t kErrorBodyBytesMax = 512;
 
 // Writes a snapshot file without its trailing digest, and verifies that digest. The file is not synced: no start relies on it.
 class Download {
@@ -35,14 +35,14 @@ class Download {
   Download(io::Disk& disk, std::string path) : disk_(disk), path_(std::move(path)) {}
 
   Status add(std::string_view bytes) {
-    held_ += bytes;
-    return held_.size() < kDownloadWriteBytes ? Status() : write();
+    buffer_ += bytes;
+    return buffer_.size() < kDownloadWriteBytes ? Status() : write();
   }
 
   Status finish() {
-    if (held_.size() < kTrailingDigestBytes) return Status(Code::kDataLoss, "the snapshot is incomplete");
+    if (buffer_.size() < kTrailingDigestBytes) return Status(Code::kDataLoss, "the snapshot is incomplete");
     if (Status written = write(); !written.ok()) return written;
-    return digest_.finish() == held_ ? Status() : Status(Code::kDataLoss, "the snapshot does not match its digest");
+    return digest_.finish() == buffer_ ? Status() : Status(Code::kDataLoss, "the snapshot does not match its digest");
   }
 
  private:
@@ -52,11 +52,11 @@ class Download {
       if (!file.ok()) return file.status();
       file_ = std::move(*file);
     }
-    const std::string_view bytes(held_.data(), held_.size() - kTrailingDigestBytes);
+    const std::string_view bytes(buffer_.data(), buffer_.size() - kTrailingDigestBytes);
     digest_.add(bytes);
     Status written = file_->write_at(size_bytes_, bytes);
     size_bytes_ += bytes.size();
-    held_.erase(0, bytes.size());
+    buffer_.erase(0, bytes.size());
     return written;
   }
 
@@ -64,7 +64,7 @@ class Download {
   const std::string path_;
   std::unique_ptr<io::File> file_;
   Sha256 digest_;
-  std::string held_;  // its last bytes may be the digest
+  std::string buffer_;  // its last bytes may be the digest
   uint64_t size_bytes_ = 0;
 };
 
@@ -73,17 +73,17 @@ class Download {
 // kNotFound: the peer does not have the page.
 asio::awaitable<Result<Term>> read_snapshot_page(peer::HttpClient* client, std::string url, const SnapshotRequest* request,
                                                  Download* download) {
-  Status done = co_await client->open(url, kPeerAnswerTimeout);
+  Status done = co_await client->open(url, kPeerResponseTimeout);
   if (!done.ok()) co_return done;
   http1::Fields fields;
   fields.emplace_back("X-Etcd-Cluster-ID", base::hex(request->plan.cluster_id));
   fields.emplace_back("X-Server-From", base::hex(request->plan.self.value()));
   std::string target = std::string(kRepairSnapshotPage) + base::hex(request->applied_min.value());
-  done = co_await client->request("GET", std::move(target), std::move(fields), 0, kPeerAnswerTimeout);
+  done = co_await client->request("GET", std::move(target), std::move(fields), 0, kPeerResponseTimeout);
   if (!done.ok()) co_return done;
   peer::Answer answer;
   for (;;) {
-    const base::Duration stall = answer.status == 200 ? kTransferStallMax : kPeerAnswerTimeout;
+    const base::Duration stall = answer.status == 200 ? kTransferStallMax : kPeerResponseTimeout;
     const Result<http1::Event> event = co_await client->next(stall);
     if (!event.ok()) co_return Status(Code::kUnavailable, std::string(event.status().text()));
     if (*event == http1::Event::kEnd) break;
@@ -94,8 +94,8 @@ asio::awaitable<Result<Term>> read_snapshot_page(peer::HttpClient* client, std::
     } else if (answer.status == 200) {
       done = download->add(client->body());
       if (!done.ok()) co_return done;
-    } else if (answer.body.size() < kRefusalBytesMax) {
-      answer.body += client->body().substr(0, kRefusalBytesMax);
+    } else if (answer.body.size() < kErrorBodyBytesMax) {
+      answer.body += client->body().substr(0, kErrorBodyBytesMax);
     }
   }
   if (answer.status != 200) {
@@ -116,12 +116,12 @@ asio::awaitable<void> read_snapshot_page_into(peer::HttpClient* client, net::Tim
   timers->stop();
 }
 
-Result<Term> fetch_from_peer_port(io::Disk& disk, const peer::DialOptions& how, const std::string& url,
+Result<Term> fetch_from_peer_port(io::Disk& disk, const peer::DialOptions& dial_options, const std::string& url,
                                   const SnapshotRequest& request) {
   const base::RealClock clock;
   asio::io_context loop{1};
   net::TimerQueue timers(loop, clock);
-  const std::unique_ptr<peer::Dialer> dialer = peer::make_dialer(loop, how);
+  const std::unique_ptr<peer::Dialer> dialer = peer::make_dialer(loop, dial_options);
   peer::HttpClient client(*dialer, timers);
   Download download(disk, request.path);
   Result<Term> result = Status(Code::kInternal, "not fetched");
@@ -146,16 +146,17 @@ std::vector<client::TlsFiles> client_identities(const cluster::Config& config, c
   return identities;
 }
 
-Result<Term> term_of_sound_member(client::Client& client, const base::Clock& clock, uint64_t cluster_id) {
+Result<Term> term_of_healthy_member(client::Client& client, const base::Clock& clock, uint64_t cluster_id) {
   etcdserverpb::StatusResponse status;
-  const Status asked = client.call("/etcdserverpb.Maintenance/Status", etcdserverpb::StatusRequest(), client::Retry::kRead,
-                                   clock.now() + kPeerAnswerTimeout, status);
-  if (!asked.ok()) return asked;
+  const Status called = client.call("/etcdserverpb.Maintenance/Status", etcdserverpb::StatusRequest(), client::Retry::kRead,
+                                    clock.now() + kPeerResponseTimeout, status);
+  if (!called.ok()) return called;
   if (status.header().cluster_id() != cluster_id) return Status(Code::kFailedPrecondition, "it belongs to another cluster");
   for (const std::string& error : status.errors()) {
-    const bool is_blamed = error.find("CORRUPT") != std::string::npos &&
-                           error.find(std::to_string(status.header().member_id())) != std::string::npos;
-    if (is_blamed || error.starts_with("data d")) return Status(Code::kFailedPrecondition, error);  // diverged or disputed
+    const bool has_corrupt_alarm = error.find("CORRUPT") != std::string::npos &&
+                                   error.find(std::to_string(status.header().member_id())) != std::string::npos;
+    if (has_corrupt_alarm || error.starts_with("data d"))
+      return Status(Code::kFailedPrecondition, error);  // diverged or disputed
   }
   return Term(status.raftterm());
 }
@@ -171,26 +172,26 @@ Result<Term> fetch_from_client_port(io::Disk& disk, const std::string& url, clie
   config.quiet = true;
   const Result<std::unique_ptr<client::Client>> client = client::Client::open(loop, clock, std::move(config));
   if (!client.ok()) return client.status();
-  if (Result<Term> term = term_of_sound_member(**client, clock, request.plan.cluster_id); !term.ok()) return term;
+  if (Result<Term> term = term_of_healthy_member(**client, clock, request.plan.cluster_id); !term.ok()) return term;
   base::log::info("fetching a snapshot for the repair", {{"address", url}});
   Download download(disk, request.path);
-  const auto take = [&download](const std::string& message) {
+  const auto on_message = [&download](const std::string& message) {
     etcdserverpb::SnapshotResponse response;
     return response.ParseFromString(message) ? download.add(response.blob()) : Status(Code::kInternal, "malformed response");
   };
   Status done = (*client)->read_stream("/etcdserverpb.Maintenance/Snapshot", etcdserverpb::SnapshotRequest(),
-                                       clock.now() + kClientTransferMax, take);
+                                       clock.now() + kClientTransferMax, on_message);
   if (done.ok()) done = download.finish();
   if (!done.ok()) return done;
-  return term_of_sound_member(**client, clock, request.plan.cluster_id);
+  return term_of_healthy_member(**client, clock, request.plan.cluster_id);
 }
 
-// The peer port tells the cluster id and the current client URLs.
-Result<Term> fetch_from_other_program(const cluster::Config& config, io::Disk& disk, const peer::DialOptions& how,
-                                      const std::string& peer_url, const SnapshotRequest& request) {
+// For a peer without the snapshot page. Its peer port reports the cluster id and the current client URLs.
+Result<Term> fetch_through_client_urls(const cluster::Config& config, io::Disk& disk, const peer::DialOptions& dial_options,
+                                       const std::string& peer_url, const SnapshotRequest& request) {
   const Result<net::Url> url = net::parse_url(peer_url);
   if (!url.ok()) return url.status();
-  const Result<peer::Answer> answer = ask_over_http(how)(*url, "/members", kPeerAnswerTimeout);
+  const Result<peer::Answer> answer = ask_over_http(dial_options)(*url, "/members", kPeerResponseTimeout);
   if (!answer.ok()) return answer.status();
   const Result<ClusterAnswer> listed = parse_members_answer(*answer);
   if (!listed.ok()) return listed.status();
@@ -211,12 +212,13 @@ Result<Term> fetch_from_other_program(const cluster::Config& config, io::Disk& d
 
 }  // namespace
 
-FetchSnapshot fetch_from_peers(const cluster::Config& config, io::Disk& disk, peer::DialOptions how) {
-  return [&config, &disk, how = std::move(how)](const SnapshotRequest& request) {
+FetchSnapshot fetch_from_peers(const cluster::Config& config, io::Disk& disk, peer::DialOptions dial_options) {
+  return [&config, &disk, dial_options = std::move(dial_options)](const SnapshotRequest& request) {
     Result<Term> fetched = Status(Code::kUnavailable, "it has no peer URL");
     for (const std::string& url : request.peer.peer_urls) {
-      fetched = fetch_from_peer_port(disk, how, url, request);
-      if (fetched.status().code() == Code::kNotFound) fetched = fetch_from_other_program(config, disk, how, url, request);
+      fetched = fetch_from_peer_port(disk, dial_options, url, request);
+      if (fetched.status().code() == Code::kNotFound)
+        fetched = fetch_through_client_urls(config, disk, dial_options, url, request);
       if (fetched.status().code() != Code::kUnavailable && fetched.status().code() != Code::kDeadlineExceeded) break;
     }
     return fetched;

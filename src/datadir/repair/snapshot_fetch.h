@@ -18,6 +18,6 @@ inline constexpr std::string_view kRepairSnapshotPage = "/members/snapshot/v1/";
 inline constexpr std::string_view kRepairTermHeader = "x-raft-term";
 
 // `config` and `disk` outlive the result.
-FetchSnapshot fetch_from_peers(const cluster::Config& config, io::Disk& disk, peer::DialOptions how);
+FetchSnapshot fetch_from_peers(const cluster::Config& config, io::Disk& disk, peer::DialOptions dial_options);
 
 }  // namespace datadir

@@ -28,7 +28,7 @@ using base::Result;
 using base::Status;
 using base::Term;
 
-Status unfit(std::string why) { return Status(Code::kFailedPrecondition, std::move(why)); }
+Status unusable_snapshot(std::string why) { return Status(Code::kFailedPrecondition, std::move(why)); }
 
 // nullopt: the log does not hold that entry.
 std::optional<Term> term_in_log(const storage::WalContents& log, Index index) {
@@ -46,8 +46,9 @@ Status check_same_history(const storage::WalContents& log, const storage::SnapFi
   const bool predates_restore = last_term == Term(1) && log.state.term >= raft::kRestoredTermMin && fetched.term > Term(1) &&
                                 fetched.term < log.state.term - raft::kRestoreSpread;
   if (continues && !predates_restore) return {};
-  return unfit("its entry " + std::to_string(fetched.index.value()) + " of term " + std::to_string(fetched.term.value()) +
-               " contradicts this member's log; one of the two was restored from a backup");
+  return unusable_snapshot("its entry " + std::to_string(fetched.index.value()) + " of term " +
+                           std::to_string(fetched.term.value()) +
+                           " contradicts this member's log; one of the two was restored from a backup");
 }
 
 class StoreReplacement {
@@ -79,11 +80,11 @@ class StoreReplacement {
   Status install(Term peer_term, const std::string& source) {
     const Result<storage::SnapFile> fetched = describe_database();
     if (!fetched.ok()) return fetched.status();
-    const auto judge = [&](const storage::WalContents& log) { return check_same_history(log, *fetched); };
+    const auto validate = [&](const storage::WalContents& log) { return check_same_history(log, *fetched); };
     const Result<OpenedLog> log =
         fetched->index < plan_.log_start
-            ? open_log_for_replay(config_, disk_, fetched->index, judge)
-            : storage::Wal::open_newest(disk_, config_.effective_wal_dir(), wal_options(config_), judge);
+            ? open_log_for_replay(config_, disk_, fetched->index, validate)
+            : storage::Wal::open_newest(disk_, config_.effective_wal_dir(), wal_options(config_), validate);
     if (!log.ok()) return log.status();
     Status done = import();
     if (done.ok()) done = mark_old_store();
@@ -103,12 +104,12 @@ class StoreReplacement {
     if (!database.ok()) return database.status();
     const Result<StoreHead> head = read_store_head(**database);
     if (!head.ok()) return head.status();
-    if (head->index == Index(0) || head->term == Term(0)) return unfit("its snapshot names no applied entry");
+    if (head->index == Index(0) || head->term == Term(0)) return unusable_snapshot("its snapshot names no applied entry");
     storage::Backend rows(**database);
     cluster::Membership membership(rows, plan_.self, plan_.cluster_id, 0);
     if (Status read = membership.recover(); !read.ok()) return read;
     if (membership.is_removed(plan_.self)) return Status(Code::kAborted, "this member was removed from the cluster");
-    if (membership.find(plan_.self) == nullptr) return unfit("its snapshot does not list this member");
+    if (membership.find(plan_.self) == nullptr) return unusable_snapshot("its snapshot does not list this member");
     storage::SnapFile snapshot{head->index, head->term, {}, cluster::v2_store_json(membership)};
     for (const auto& [id, member] : membership.members()) {
       (member.is_learner ? snapshot.conf_state.learners : snapshot.conf_state.voters).push_back(id);
@@ -164,7 +165,7 @@ class StoreReplacement {
   // Comes before the renames, because the next start needs `replays_log`. A kill in between counts a repair twice.
   Status record(const std::string& source, Index applied) {
     RepairHistory history = load_repair_history(disk_, config_.member_dir());
-    const auto took = std::chrono::duration_cast<std::chrono::milliseconds>(clock_.now() - began_);
+    const auto took = std::chrono::duration_cast<std::chrono::milliseconds>(clock_.now() - started_at_);
     history.add({clock_.unix_ns() / 1'000'000, took.count(), plan_.cause, source, applied < plan_.log_start});
     return save_repair_history(disk_, config_.member_dir(), history);
   }
@@ -181,7 +182,7 @@ class StoreReplacement {
                                            {"cause", plan_.cause},
                                            {"source", source},
                                            {"applied-index", applied.value()},
-                                           base::log::Field::duration("took", (clock_.now() - began_).count())});
+                                           base::log::Field::duration("took", (clock_.now() - started_at_).count())});
     prune_set_aside(disk_, store_);
   }
 
@@ -189,9 +190,9 @@ class StoreReplacement {
   io::Disk& disk_;
   const base::Clock& clock_;
   const RepairPlan& plan_;
-  const base::Instant began_ = clock_.now();
+  const base::Instant started_at_ = clock_.now();
   const std::string store_ = config_.member_dir() + "/store";
-  const std::string importing_ = store_ + kImporting;
+  const std::string importing_ = store_ + kImportingSuffix;
   const std::string fetched_ = io::join(config_.member_dir(), kFetchedDatabaseName);
   std::unique_ptr<io::File> store_lock_;  // null: there is no old store
 };

@@ -25,8 +25,8 @@ using base::Result;
 using base::Status;
 using storage::Bucket;
 
-constexpr MinorVersion kFirstSharingLog{3, 5};  // older members stop at the entries that we write
-constexpr MinorVersion kFirstWithoutV2{3, 6};   // older members serve v2 keys and ignore our changes to them
+constexpr MinorVersion kFirstLogCompatible{3, 5};  // older members stop at the entries that we write
+constexpr MinorVersion kFirstWithoutV2{3, 6};      // older members serve v2 keys and ignore our changes to them
 
 // The state machine of an old member's v2 store. Rows stay pending until they are committed to `engine`.
 struct Replay {
@@ -119,8 +119,8 @@ Status check_peer_versions(const AskPeer& ask, const cluster::Membership& member
     const Result<PeerVersions> answer = ask_versions(ask, member, kBootstrapAskTimeout);
     const std::optional<MinorVersion> version = answer.ok() ? parse_minor_version(answer->server) : std::nullopt;
     if (!version || *version >= oldest) continue;
-    const char* problem = *version < kFirstSharingLog ? "cannot read what this version writes to the log"
-                                                      : "would not see this version's changes to the v2 keys";
+    const char* problem = *version < kFirstLogCompatible ? "cannot read what this version writes to the log"
+                                                         : "would not see this version's changes to the v2 keys";
     return Status(Code::kFailedPrecondition,
                   "member " + base::hex(id.value()) + " runs etcd " + answer->server + ", which " + problem +
                       ": stop all members of the cluster before you start the first one with this version");
@@ -128,7 +128,7 @@ Status check_peer_versions(const AskPeer& ask, const cluster::Membership& member
   return {};
 }
 
-// complete_3_4() replaces all member rows. This names those that the whole log does not know either.
+// complete_3_4() replaces all member rows. This logs the dropped members that the rest of the log does not add either.
 void log_stale_members(const StoreHead& head, const cluster::Membership& at_end_of_log) {
   for (const NodeId id : head.members) {
     if (at_end_of_log.find(id) != nullptr || at_end_of_log.is_removed(id)) continue;
@@ -239,7 +239,7 @@ Status LegacyStore::inspect(io::Disk& disk, const cluster::Config& config, const
   Status done = replay.apply(log, head.index, log.entries.empty() ? start.index : log.entries.back().index);
   if (done.ok()) done = check_v2_keys(config, replay.keys);
   if (done.ok() && (is_3_4_ || replay.keys.has_keys())) {
-    done = check_peer_versions(ask, replay.membership, log, replay.keys.has_keys() ? kFirstWithoutV2 : kFirstSharingLog);
+    done = check_peer_versions(ask, replay.membership, log, replay.keys.has_keys() ? kFirstWithoutV2 : kFirstLogCompatible);
   }
   if (done.ok() && is_3_4_) log_stale_members(head, replay.membership);
   if (done.ok() && rebuilds) rebuilt_ = std::move(engine);
