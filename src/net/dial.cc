@@ -36,9 +36,9 @@ struct Target {
 using Descriptor = asio::posix::basic_stream_descriptor<asio::io_context::executor_type>;
 
 // Cancels the wait on a descriptor if the deadline passes before this object is destroyed.
-class Watchdog {
+class ConnectTimeout {
  public:
-  Watchdog(asio::io_context& loop, base::Instant deadline, Descriptor* waiting)
+  ConnectTimeout(asio::io_context& loop, base::Instant deadline, Descriptor* waiting)
       : shared_(std::make_shared<Descriptor*>(waiting)), timer_(loop) {
     timer_.expires_at(deadline);
     timer_.async_wait([shared = shared_](const asio::error_code& error) {
@@ -46,21 +46,23 @@ class Watchdog {
       if (!error && *shared != nullptr) (*shared)->cancel(ignored);
     });
   }
-  ~Watchdog() { *shared_ = nullptr; }
+  ~ConnectTimeout() { *shared_ = nullptr; }
 
  private:
   std::shared_ptr<Descriptor*> shared_;
   asio::steady_timer timer_;
 };
 
-Status dial_error(const Target& target, const char* call, int why) {
-  const bool ours = why == EMFILE || why == ENFILE || why == ENOBUFS || why == ENOMEM || why == EADDRNOTAVAIL;
-  return Status(ours ? Code::kResourceExhausted : Code::kUnavailable, target.text + ": " + call + ": " + errno_text(why));
+Status dial_error(const Target& target, const char* call, int error_number) {
+  const bool is_local = error_number == EMFILE || error_number == ENFILE || error_number == ENOBUFS || error_number == ENOMEM ||
+                        error_number == EADDRNOTAVAIL;
+  return Status(is_local ? Code::kResourceExhausted : Code::kUnavailable,
+                target.text + ": " + call + ": " + errno_text(error_number));
 }
 
-// If not null, `waits` holds the descriptor while the kernel connects, so that the caller can cancel the attempt.
+// If not null, `pending` holds the descriptor while the kernel connects, so that the caller can cancel the attempt.
 asio::awaitable<Result<Socket>> dial(asio::io_context& loop, Target target, base::Instant deadline,
-                                     Descriptor** waits = nullptr) {
+                                     Descriptor** pending = nullptr) {
   Socket socket(::socket(target.address.ss_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0));
   if (socket.fd() < 0) co_return dial_error(target, "socket", errno);
   if (target.tcp) tune_tcp(socket.fd());
@@ -71,16 +73,16 @@ asio::awaitable<Result<Socket>> dial(asio::io_context& loop, Target target, base
   if (::connect(socket.fd(), reinterpret_cast<const sockaddr*>(&target.address), target.size) == 0) co_return std::move(socket);
   if (errno != EINPROGRESS) co_return dial_error(target, "connect", errno);
   Descriptor waiting(loop, socket.fd());
-  asio::error_code late;
+  asio::error_code wait_error;
   {
-    Watchdog watchdog(loop, deadline, &waiting);
-    if (waits != nullptr) *waits = &waiting;
+    ConnectTimeout timeout(loop, deadline, &waiting);
+    if (pending != nullptr) *pending = &waiting;
     const auto [error] = co_await waiting.async_wait(Descriptor::wait_write, kAwait);
-    late = error;
-    if (waits != nullptr) *waits = nullptr;
+    wait_error = error;
+    if (pending != nullptr) *pending = nullptr;
   }
   (void)waiting.release();
-  if (late) co_return Status(Code::kUnavailable, target.text + ": i/o timeout");
+  if (wait_error) co_return Status(Code::kUnavailable, target.text + ": i/o timeout");
   int error = 0;
   socklen_t size = sizeof error;
   (void)getsockopt(socket.fd(), SOL_SOCKET, SO_ERROR, &error, &size);
@@ -104,44 +106,44 @@ void Socket::close() {
 
 namespace {
 
-Target target_of(const asio::ip::tcp::endpoint& endpoint, const asio::ip::address& own) {
+Target target_of(const asio::ip::tcp::endpoint& endpoint, const asio::ip::address& local) {
   Target target;
   target.tcp = true;
-  target.from = asio::ip::tcp::endpoint(own, 0);
+  target.from = asio::ip::tcp::endpoint(local, 0);
   target.size = static_cast<socklen_t>(endpoint.size());
   std::memcpy(&target.address, endpoint.data(), endpoint.size());
-  const bool chosen = !own.is_unspecified();
-  const std::string ours = address_text(target.from.data(), static_cast<socklen_t>(target.from.size())) + "->";
-  target.text = "dial tcp " + (chosen ? ours : std::string()) + address_text(endpoint.data(), target.size);
+  const bool is_bound = !local.is_unspecified();
+  const std::string source = address_text(target.from.data(), static_cast<socklen_t>(target.from.size())) + "->";
+  target.text = "dial tcp " + (is_bound ? source : std::string()) + address_text(endpoint.data(), target.size);
   return target;
 }
 
 // Happy Eyeballs (RFC 8305): a dead address must not use up the time of the others. The next address is tried when the previous
 // one fails or stays silent for kNextAddressDelay. The first connection wins.
-struct Race {
-  explicit Race(asio::io_context& loop) : changed(loop), delay(loop) {}
-  struct Try {
-    Descriptor* waits = nullptr;
+struct DialRace {
+  explicit DialRace(asio::io_context& loop) : changed(loop), delay(loop) {}
+  struct Attempt {
+    Descriptor* pending = nullptr;
     Status failure;
   };
   Wake changed;
   asio::steady_timer delay;
-  std::vector<Try> tries;  // one for each address
+  std::vector<Attempt> attempts;  // one for each address
   size_t running = 0;
   bool next_is_due = false;
-  bool over = false;
+  bool finished = false;
   Socket winner;
 };
 
-asio::awaitable<void> compete(std::shared_ptr<Race> race, asio::io_context& loop, Target target, size_t number,
-                              base::Instant deadline) {
+asio::awaitable<void> run_attempt(std::shared_ptr<DialRace> race, asio::io_context& loop, Target target, size_t index,
+                                  base::Instant deadline) {
   Result<Socket> socket = Status(Code::kCancelled, "");
-  if (!race->over) socket = co_await dial(loop, std::move(target), deadline, &race->tries[number].waits);
+  if (!race->finished) socket = co_await dial(loop, std::move(target), deadline, &race->attempts[index].pending);
   --race->running;
   race->next_is_due = true;
   if (!socket.ok()) {
-    race->tries[number].failure = socket.status();
-  } else if (!race->over && race->winner.fd() < 0) {
+    race->attempts[index].failure = socket.status();
+  } else if (!race->finished && race->winner.fd() < 0) {
     race->winner = std::move(*socket);
   }
   race->changed.notify();
@@ -149,13 +151,13 @@ asio::awaitable<void> compete(std::shared_ptr<Race> race, asio::io_context& loop
 
 // On failure, returns the error of the first address, as Go does.
 asio::awaitable<Result<Socket>> dial_any(asio::io_context& loop, std::vector<Target> targets, base::Instant deadline) {
-  const auto race = std::make_shared<Race>(loop);
-  race->tries.resize(targets.size());
+  const auto race = std::make_shared<DialRace>(loop);
+  race->attempts.resize(targets.size());
   for (size_t next = 0; race->winner.fd() < 0 && (next < targets.size() || race->running > 0);) {
     race->next_is_due = false;
     if (next < targets.size()) {
       ++race->running;
-      spawn(loop.get_executor(), "dial", compete(race, loop, std::move(targets[next]), next, deadline));
+      spawn(loop.get_executor(), "dial", run_attempt(race, loop, std::move(targets[next]), next, deadline));
       ++next;
     }
     if (next < targets.size()) {
@@ -168,13 +170,13 @@ asio::awaitable<Result<Socket>> dial_any(asio::io_context& loop, std::vector<Tar
     }
     while (!race->next_is_due) co_await race->changed.wait();
   }
-  race->over = true;
+  race->finished = true;
   race->delay.cancel();
   asio::error_code ignored;
-  for (const Race::Try& other : race->tries) {
-    if (other.waits != nullptr) other.waits->cancel(ignored);
+  for (const DialRace::Attempt& other : race->attempts) {
+    if (other.pending != nullptr) other.pending->cancel(ignored);
   }
-  if (race->winner.fd() < 0) co_return race->tries.front().failure;
+  if (race->winner.fd() < 0) co_return race->attempts.front().failure;
   co_return std::move(race->winner);
 }
 
@@ -182,14 +184,14 @@ asio::awaitable<Result<Socket>> dial_any(asio::io_context& loop, std::vector<Tar
 
 asio::awaitable<Result<Socket>> connect_socket(asio::io_context& loop, std::string host, uint16_t port, base::Instant deadline,
                                                std::string from) {
-  asio::error_code no_address;
-  const asio::ip::address own = from.empty() ? asio::ip::address() : asio::ip::make_address(from, no_address);
-  if (no_address) co_return Status(Code::kInvalidArgument, "address " + from + ": no IP address");
+  asio::error_code parse_error;
+  const asio::ip::address local = from.empty() ? asio::ip::address() : asio::ip::make_address(from, parse_error);
+  if (parse_error) co_return Status(Code::kInvalidArgument, "address " + from + ": no IP address");
   auto addresses = co_await resolve(loop, host, port);
   if (!addresses.ok()) co_return Status(Code::kUnavailable, "dial tcp: " + std::string(addresses.status().text()));
   if (addresses->empty()) co_return Status(Code::kUnavailable, "dial tcp: lookup " + host + ": no such host");
   std::vector<Target> targets;
-  for (const asio::ip::tcp::endpoint& endpoint : *addresses) targets.push_back(target_of(endpoint, own));
+  for (const asio::ip::tcp::endpoint& endpoint : *addresses) targets.push_back(target_of(endpoint, local));
   if (targets.size() == 1) co_return co_await dial(loop, std::move(targets.front()), deadline);
   co_return co_await dial_any(loop, std::move(targets), deadline);
 }

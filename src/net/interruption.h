@@ -14,7 +14,7 @@ class Interruption {
   explicit Interruption(std::function<void()> stop) : signals_(loop_, SIGINT, SIGTERM, SIGHUP), stop_(std::move(stop)) {
     signals_.async_wait([this](const std::error_code& error, int) {
       if (error) return;
-      came_ = true;
+      interrupted_ = true;
       signals_.clear();
       stop_();
     });
@@ -27,14 +27,14 @@ class Interruption {
   Interruption(const Interruption&) = delete;
   Interruption& operator=(const Interruption&) = delete;
 
-  bool came() const { return came_; }
+  bool came() const { return interrupted_; }
 
  private:
   asio::io_context loop_{1};
   asio::executor_work_guard<asio::io_context::executor_type> guard_ = asio::make_work_guard(loop_);
   asio::signal_set signals_;
   const std::function<void()> stop_;
-  std::atomic<bool> came_{false};
+  std::atomic<bool> interrupted_{false};
   std::thread thread_;
 };
 

@@ -26,7 +26,7 @@ class ReadinessProbe final : public asio::execution_context::service {
  private:
   void shutdown() override {}
 
-  const int set_;
+  const int epoll_fd_;
 };
 
 }  // namespace net

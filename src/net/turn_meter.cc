@@ -12,11 +12,11 @@ namespace {
 struct Meter {
   asio::io_context* loop = nullptr;  // null: this thread is not measured
   base::metrics::Histogram* turns = nullptr;
-  base::metrics::Histogram* running = nullptr;
+  base::metrics::Histogram* turn_cpu_times = nullptr;
   base::Duration cpu_time{0};    // of the thread, when it was last read
   base::Duration since_read{0};  // wall time of the turns since then
   bool in_turn = false;
-  base::Instant began{};
+  base::Instant turn_start{};
 };
 
 thread_local Meter t_meter;
@@ -30,22 +30,22 @@ base::Duration thread_cpu_time() {
 void end_turn() {
   Meter& meter = t_meter;
   if (!std::exchange(meter.in_turn, false)) return;
-  const base::Duration took = base::RealClock().now() - meter.began;
+  const base::Duration took = base::RealClock().now() - meter.turn_start;
   meter.turns->observe_ns(took.count());
-  base::Duration ran = took;
+  base::Duration cpu = took;
   meter.since_read += took;
-  if (meter.since_read >= kCpuTimeEvery) {
+  if (meter.since_read >= kCpuTimeInterval) {
     const base::Duration before = std::exchange(meter.cpu_time, thread_cpu_time());
-    if (took >= kCpuTimeEvery) ran = std::min(took, meter.cpu_time - before);
+    if (took >= kCpuTimeInterval) cpu = std::min(took, meter.cpu_time - before);
     meter.since_read = {};
   }
-  meter.running->observe_ns(ran.count());
+  meter.turn_cpu_times->observe_ns(cpu.count());
 }
 
 }  // namespace
 
-void measure_turns(asio::io_context& loop, base::metrics::Histogram* turns, base::metrics::Histogram* running) {
-  t_meter = {&loop, turns, running, thread_cpu_time()};
+void measure_turns(asio::io_context& loop, base::metrics::Histogram* turns, base::metrics::Histogram* turn_cpu_times) {
+  t_meter = {&loop, turns, turn_cpu_times, thread_cpu_time()};
 }
 
 void stop_measuring_turns() { t_meter = {}; }
@@ -53,7 +53,7 @@ void stop_measuring_turns() { t_meter = {}; }
 void note_work() {
   Meter& meter = t_meter;
   if (meter.loop == nullptr || std::exchange(meter.in_turn, true)) return;
-  meter.began = base::RealClock().now();
+  meter.turn_start = base::RealClock().now();
   asio::post(*meter.loop, [] { end_turn(); });
 }
 

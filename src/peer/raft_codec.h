@@ -1,7 +1,7 @@
 // Encodes and decodes Raft's messages as raftpb.Message. The codec is hand-written because every put passes it several times.
 // It reads what etcd 3.2 to 3.7 write (proto2: absent equals zero; up to 3.6 zeros and an empty snapshot are written out) and
 // omits zeros when writing, as 3.7 does. Unknown message and entry types are kept; the receiver must check them. Pure.
-// Wire-and-disk 4.1.
+// Format: proto/wire-and-disk.md 4.1.
 #pragma once
 
 #include <optional>

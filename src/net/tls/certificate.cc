@@ -15,19 +15,19 @@
 namespace net {
 namespace {
 
-constexpr size_t kCertificatesOfFileMax = 100;
+constexpr size_t kCertificatesPerFileMax = 100;
 
 char lower(char c) { return c >= 'A' && c <= 'Z' ? static_cast<char>(c - 'A' + 'a') : c; }
 
-bool equal_in_any_case(std::string_view a, std::string_view b) {
+bool equals_ignore_case(std::string_view a, std::string_view b) {
   return std::ranges::equal(a, b, [](char x, char y) { return lower(x) == lower(y); });
 }
 
 bool is_label(std::string_view text) {
-  const auto fits = [](char c) {
+  const auto is_allowed = [](char c) {
     return (lower(c) >= 'a' && lower(c) <= 'z') || (c >= '0' && c <= '9') || c == '_' || c == '-';
   };
-  return !text.empty() && text.front() != '-' && std::ranges::all_of(text, fits);
+  return !text.empty() && text.front() != '-' && std::ranges::all_of(text, is_allowed);
 }
 
 bool is_host_name(std::string_view text) {
@@ -40,37 +40,37 @@ bool is_host_name(std::string_view text) {
 }
 
 // The canonical text of an IP address, without its zone.
-std::optional<std::string> address_in(std::string_view host) {
-  asio::error_code no_address;
-  const asio::ip::address address = asio::ip::make_address(std::string(host.substr(0, host.find('%'))), no_address);
-  if (no_address) return std::nullopt;
+std::optional<std::string> canonical_address(std::string_view host) {
+  asio::error_code parse_error;
+  const asio::ip::address address = asio::ip::make_address(std::string(host.substr(0, host.find('%'))), parse_error);
+  if (parse_error) return std::nullopt;
   if (address.is_v6() && address.to_v6().is_v4_mapped()) {
     return asio::ip::make_address_v4(asio::ip::v4_mapped, address.to_v6()).to_string();
   }
   return address.to_string();
 }
 
-std::optional<std::string> address_of(std::string_view bytes) {
-  asio::ip::address_v4::bytes_type four;
-  asio::ip::address_v6::bytes_type sixteen;
-  if (bytes.size() == four.size()) {
-    std::ranges::copy(bytes, reinterpret_cast<char*>(four.data()));
-    return asio::ip::make_address_v4(four).to_string();
+std::optional<std::string> address_from_bytes(std::string_view bytes) {
+  asio::ip::address_v4::bytes_type v4;
+  asio::ip::address_v6::bytes_type v6;
+  if (bytes.size() == v4.size()) {
+    std::ranges::copy(bytes, reinterpret_cast<char*>(v4.data()));
+    return asio::ip::make_address_v4(v4).to_string();
   }
-  if (bytes.size() != sixteen.size()) return std::nullopt;
-  std::ranges::copy(bytes, reinterpret_cast<char*>(sixteen.data()));
-  return address_in(asio::ip::make_address_v6(sixteen).to_string());
+  if (bytes.size() != v6.size()) return std::nullopt;
+  std::ranges::copy(bytes, reinterpret_cast<char*>(v6.data()));
+  return canonical_address(asio::ip::make_address_v6(v6).to_string());
 }
 
 }  // namespace
 
-bool name_means(std::string_view name, std::string_view host) {
+bool name_matches_host(std::string_view name, std::string_view host) {
   if (host.ends_with('.') && !name.ends_with('.')) host.remove_suffix(1);
   if (host.empty() || host == ".") return false;
-  if (!name.starts_with("*.")) return equal_in_any_case(name, host);
+  if (!name.starts_with("*.")) return equals_ignore_case(name, host);
   const size_t dot = host.find('.');
   if (dot == std::string_view::npos || !is_host_name(host) || !is_host_name(name.substr(2))) return false;
-  return equal_in_any_case(name.substr(2), host.substr(dot + 1));
+  return equals_ignore_case(name.substr(2), host.substr(dot + 1));
 }
 
 TlsPeer names_of(const X509* certificate) {
@@ -86,7 +86,7 @@ TlsPeer names_of(const X509* certificate) {
                                  static_cast<size_t>(ASN1_STRING_length(text)));
     if (kind == GEN_DNS) out.dns_names.emplace_back(bytes);
     if (kind != GEN_IPADD) continue;
-    if (std::optional<std::string> address = address_of(bytes)) out.ip_addresses.push_back(std::move(*address));
+    if (std::optional<std::string> address = address_from_bytes(bytes)) out.ip_addresses.push_back(std::move(*address));
   }
   GENERAL_NAMES_free(names);
   return out;
@@ -94,13 +94,14 @@ TlsPeer names_of(const X509* certificate) {
 
 bool is_for_host(const X509* certificate, const std::string& host) {
   const TlsPeer names = names_of(certificate);
-  if (const std::optional<std::string> address = address_in(host)) return std::ranges::count(names.ip_addresses, *address) > 0;
-  return std::ranges::any_of(names.dns_names, [&](const std::string& name) { return name_means(name, host); });
+  if (const std::optional<std::string> address = canonical_address(host))
+    return std::ranges::count(names.ip_addresses, *address) > 0;
+  return std::ranges::any_of(names.dns_names, [&](const std::string& name) { return name_matches_host(name, host); });
 }
 
 std::string other_host_text(const X509* certificate, const std::string& host) {
   const TlsPeer names = names_of(certificate);
-  const bool is_address = address_in(host).has_value();
+  const bool is_address = canonical_address(host).has_value();
   const std::vector<std::string>& valid = is_address ? names.ip_addresses : names.dns_names;
   if (!valid.empty()) {
     std::string list;
@@ -108,7 +109,7 @@ std::string other_host_text(const X509* certificate, const std::string& host) {
     return "x509: certificate is valid for " + list + ", not " + host;
   }
   if (is_address) return "x509: cannot validate certificate for " + host + " because it doesn't contain any IP SANs";
-  if (name_means(common_name_of(certificate), host)) {
+  if (name_matches_host(common_name_of(certificate), host)) {
     return "x509: certificate relies on legacy Common Name field, use SANs instead";
   }
   return "x509: certificate is not valid for any names, but wanted to match " + host;
@@ -134,11 +135,12 @@ std::vector<CertificateEnd> ends_in_file(const std::string& path) {
   const base::Result<std::string> pem = base::read_key_file(path);
   if (!pem.ok()) return out;
   const std::unique_ptr<BIO, decltype(&BIO_free)> file(BIO_new_mem_buf(pem->data(), static_cast<int>(pem->size())), &BIO_free);
-  while (file != nullptr && out.size() < kCertificatesOfFileMax) {
-    const std::unique_ptr<X509, decltype(&X509_free)> one(PEM_read_bio_X509(file.get(), nullptr, nullptr, nullptr), &X509_free);
+  while (file != nullptr && out.size() < kCertificatesPerFileMax) {
+    const std::unique_ptr<X509, decltype(&X509_free)> certificate(PEM_read_bio_X509(file.get(), nullptr, nullptr, nullptr),
+                                                                  &X509_free);
     std::tm end{};
-    if (one == nullptr || ASN1_TIME_to_tm(X509_get0_notAfter(one.get()), &end) != 1) break;
-    out.push_back({common_name_of(one.get()), timegm(&end)});
+    if (certificate == nullptr || ASN1_TIME_to_tm(X509_get0_notAfter(certificate.get()), &end) != 1) break;
+    out.push_back({common_name_of(certificate.get()), timegm(&end)});
   }
   ERR_clear_error();
   return out;

@@ -1,4 +1,4 @@
-// Matches certificates against host names like Go's crypto/x509, by subject alternative names only. Pure.
+// Matches certificates against host names like Go's crypto/x509, by subject alternative names only, and reads their expiry.
 #pragma once
 
 #include <openssl/types.h>
@@ -14,7 +14,7 @@ namespace net {
 
 // Whether a name in a certificate matches `host`. "*." matches one whole label. Case and a trailing dot in `host` are ignored,
 // and underscores are allowed.
-bool name_means(std::string_view name, std::string_view host);
+bool name_matches_host(std::string_view name, std::string_view host);
 
 // The certificate's DNS names and IP addresses.
 TlsPeer names_of(const X509* certificate);

@@ -61,9 +61,9 @@ std::string alternative_names(const std::vector<std::string>& hosts) {
 
 // Writes atomically, so that a crash leaves no partial file.
 Status write_file(const std::string& path, const std::string& bytes, mode_t mode) {
-  const std::string scratch = path + ".tmp";
-  (void)unlink(scratch.c_str());
-  const int fd = ::open(scratch.c_str(), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, mode);
+  const std::string temp_path = path + ".tmp";
+  (void)unlink(temp_path.c_str());
+  const int fd = ::open(temp_path.c_str(), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, mode);
   if (fd < 0) return invalid_certificate("open " + path + ": " + errno_text(errno));
   const bool written = ::write(fd, bytes.data(), bytes.size()) == static_cast<ssize_t>(bytes.size()) && fsync(fd) == 0;
   if (!written) {
@@ -72,7 +72,7 @@ Status write_file(const std::string& path, const std::string& bytes, mode_t mode
     return failed;
   }
   ::close(fd);
-  if (rename(scratch.c_str(), path.c_str()) != 0) return invalid_certificate("rename " + path + ": " + errno_text(errno));
+  if (rename(temp_path.c_str(), path.c_str()) != 0) return invalid_certificate("rename " + path + ": " + errno_text(errno));
   return Status();
 }
 
@@ -98,7 +98,7 @@ Status make_self_signed(const std::string& dir, const std::vector<std::string>& 
   if (validity_years == 0) return invalid_certificate("selfSignedCertValidity is invalid,it should be greater than 0");
   const std::string cert_file = dir + "/cert.pem", key_file = dir + "/key.pem";
   if (access(cert_file.c_str(), F_OK) == 0 && access(key_file.c_str(), F_OK) == 0) return Status();
-  if (Status made = make_private_folders(dir); !made.ok()) return made;
+  if (Status status = make_private_folders(dir); !status.ok()) return status;
 
   const Key key(EVP_EC_gen("P-521"));
   const Certificate certificate(X509_new());
@@ -106,7 +106,7 @@ Status make_self_signed(const std::string& dir, const std::vector<std::string>& 
   unsigned char random[16];
   if (RAND_bytes(random, sizeof random) != 1) return openssl_failed("crypto/rand");
   random[0] &= 0x7f;
-  const Number serial(BN_bin2bn(random, sizeof random, nullptr));
+  const BigNumber serial(BN_bin2bn(random, sizeof random, nullptr));
   (void)BN_to_ASN1_INTEGER(serial.get(), X509_get_serialNumber(certificate.get()));
   X509_set_version(certificate.get(), X509_VERSION_3);
   X509_gmtime_adj(X509_getm_notBefore(certificate.get()), 0);
@@ -116,13 +116,15 @@ Status make_self_signed(const std::string& dir, const std::vector<std::string>& 
   X509_NAME_add_entry_by_txt(name, "O", MBSTRING_ASC, reinterpret_cast<const unsigned char*>("etcd"), -1, -1, 0);
   X509_set_issuer_name(certificate.get(), name);
   X509_set_pubkey(certificate.get(), key.get());
-  bool made = add_extension(certificate.get(), NID_key_usage, "critical,digitalSignature,keyEncipherment,cRLSign") &&
-              add_extension(certificate.get(), NID_ext_key_usage, "serverAuth") &&
-              add_extension(certificate.get(), NID_basic_constraints, "critical,CA:TRUE");
-  made = made && add_extension(certificate.get(), NID_subject_key_identifier, "hash");  // strict clients require this of a CA
+  bool extended = add_extension(certificate.get(), NID_key_usage, "critical,digitalSignature,keyEncipherment,cRLSign") &&
+                  add_extension(certificate.get(), NID_ext_key_usage, "serverAuth") &&
+                  add_extension(certificate.get(), NID_basic_constraints, "critical,CA:TRUE");
+  extended =
+      extended && add_extension(certificate.get(), NID_subject_key_identifier, "hash");  // strict clients require this of a CA
   const std::string names = alternative_names(hosts);
-  if (!names.empty()) made = made && add_extension(certificate.get(), NID_subject_alt_name, names);
-  if (!made || X509_sign(certificate.get(), key.get(), EVP_sha512()) == 0) return openssl_failed("x509: certificate creation");
+  if (!names.empty()) extended = extended && add_extension(certificate.get(), NID_subject_alt_name, names);
+  if (!extended || X509_sign(certificate.get(), key.get(), EVP_sha512()) == 0)
+    return openssl_failed("x509: certificate creation");
   base::log::warn("automatically generate certificates", {{"certificate-validity-days", days}});
 
   const Bio cert_text(BIO_new(BIO_s_mem())), key_text(BIO_new(BIO_s_mem()));

@@ -16,7 +16,7 @@
 
 namespace net {
 
-// --- what is offered --------------------------------------------------------------------------------------------------------
+// --- algorithms ---
 
 namespace {
 
@@ -91,14 +91,14 @@ base::Status check_cipher_suites(const std::vector<std::string>& names) {
   return {};
 }
 
-bool fit_for_http2(const std::vector<std::string>& names) {
+bool has_http2_suite(const std::vector<std::string>& names) {
   return std::ranges::any_of(names, [](std::string_view name) {
     const auto has = [&](const char* part) { return name.find(part) != std::string_view::npos; };
     return has("_ECDHE_") && (has("_GCM_") || has("_CHACHA20_"));
   });
 }
 
-void offer_as_go(asio::ssl::context& context, const std::vector<std::string>& cipher_suites) {
+void set_go_algorithms(asio::ssl::context& context, const std::vector<std::string>& cipher_suites) {
   SSL_CTX* const native = context.native_handle();
   // OpenSSL's security levels would also reject our own certificate. The lists here restrict the algorithms instead.
   SSL_CTX_set_security_level(native, 0);
@@ -113,7 +113,7 @@ void offer_as_go(asio::ssl::context& context, const std::vector<std::string>& ci
   set_cipher_suites(native, cipher_suites);
 }
 
-// --- what is believed -------------------------------------------------------------------------------------------------------
+// --- verification ---
 
 namespace {
 
@@ -157,47 +157,49 @@ bool is_usable_authority(X509_STORE_CTX* chain, X509* authority) {
   constexpr int kIsAuthority = 1;  // X509_check_ca returns larger values for legacy CAs
   if (X509_check_ca(authority) != kIsAuthority) return false;
   if (X509_get_ext_by_NID(authority, NID_name_constraints, -1) >= 0) return false;
-  const StoreContext above(X509_STORE_CTX_new());
-  if (above == nullptr || X509_STORE_CTX_init(above.get(), X509_STORE_CTX_get0_store(chain), authority, nullptr) != 1) {
+  const StoreContext issuer_chain(X509_STORE_CTX_new());
+  if (issuer_chain == nullptr ||
+      X509_STORE_CTX_init(issuer_chain.get(), X509_STORE_CTX_get0_store(chain), authority, nullptr) != 1) {
     return false;
   }
-  X509_VERIFY_PARAM* const asked = X509_STORE_CTX_get0_param(chain);
-  X509_VERIFY_PARAM* const limits = X509_STORE_CTX_get0_param(above.get());
-  X509_VERIFY_PARAM_set_auth_level(limits, X509_VERIFY_PARAM_get_auth_level(asked));
-  return X509_VERIFY_PARAM_set_flags(limits, X509_VERIFY_PARAM_get_flags(asked)) == 1 && X509_verify_cert(above.get()) == 1 &&
-         permits(above.get(), usage_of_peer(chain));
+  X509_VERIFY_PARAM* const parameters = X509_STORE_CTX_get0_param(chain);
+  X509_VERIFY_PARAM* const issuer_parameters = X509_STORE_CTX_get0_param(issuer_chain.get());
+  X509_VERIFY_PARAM_set_auth_level(issuer_parameters, X509_VERIFY_PARAM_get_auth_level(parameters));
+  return X509_VERIFY_PARAM_set_flags(issuer_parameters, X509_VERIFY_PARAM_get_flags(parameters)) == 1 &&
+         X509_verify_cert(issuer_chain.get()) == 1 && permits(issuer_chain.get(), usage_of_peer(chain));
 }
 
 // OpenSSL treats a leaf with the same subject as its issuer as self-signed and stops there, while Go checks the signature.
 // OpenSSL still checks the leaf itself; this function checks its issuer.
-bool is_signed_by_namesake(X509_STORE_CTX* chain) {
+bool is_signed_by_same_subject_ca(X509_STORE_CTX* chain) {
   X509* const leaf = X509_STORE_CTX_get0_cert(chain);
   if (!is_strong(leaf)) return false;  // OpenSSL treats it as a trust anchor and does not check its signature.
-  STACK_OF(X509)* namesakes = X509_STORE_CTX_get1_certs(chain, X509_get_issuer_name(leaf));
+  STACK_OF(X509)* candidates = X509_STORE_CTX_get1_certs(chain, X509_get_issuer_name(leaf));
   bool found = false;
-  for (int i = 0; i < sk_X509_num(namesakes) && !found; ++i) {
-    X509* const authority = sk_X509_value(namesakes, i);
+  for (int i = 0; i < sk_X509_num(candidates) && !found; ++i) {
+    X509* const authority = sk_X509_value(candidates, i);
     found = X509_verify(leaf, X509_get0_pubkey(authority)) == 1 && is_usable_authority(chain, authority);
   }
-  sk_X509_pop_free(namesakes, X509_free);
+  sk_X509_pop_free(candidates, X509_free);
   ERR_clear_error();
   return found;
 }
 
 // OpenSSL's verify callback. It overrides one error and passes all others to the previous callback.
-int step_of_verification(int good, X509_STORE_CTX* chain) {
-  if (good == 0 && X509_STORE_CTX_get_error(chain) == X509_V_ERR_DEPTH_ZERO_SELF_SIGNED_CERT && is_signed_by_namesake(chain)) {
+int verify_callback(int preverified, X509_STORE_CTX* chain) {
+  if (preverified == 0 && X509_STORE_CTX_get_error(chain) == X509_V_ERR_DEPTH_ZERO_SELF_SIGNED_CERT &&
+      is_signed_by_same_subject_ca(chain)) {
     X509_STORE_CTX_set_error(chain, X509_V_OK);
     return 1;
   }
-  const SSL_verify_cb listener = SSL_get_verify_callback(connection_of(chain));
-  return listener == nullptr ? good : listener(good, chain);
+  const SSL_verify_cb previous = SSL_get_verify_callback(connection_of(chain));
+  return previous == nullptr ? preverified : previous(preverified, chain);
 }
 
 void free_text(void*, void* text, CRYPTO_EX_DATA*, int, long, void*) { delete static_cast<std::string*>(text); }
 
 // The ex_data index under which a connection stores the text for out_of_time().
-int time_index() {
+int validity_error_index() {
   static const int kIndex = SSL_get_ex_new_index(0, nullptr, nullptr, nullptr, free_text);
   return kIndex;
 }
@@ -208,29 +210,29 @@ std::string rfc3339_of(const std::tm& time) {
 }
 
 // Records the times for the log, because the clock may be what is wrong.
-void note_time(X509_STORE_CTX* chain) {
-  const int why = X509_STORE_CTX_get_error(chain);
-  if (why != X509_V_ERR_CERT_HAS_EXPIRED && why != X509_V_ERR_CERT_NOT_YET_VALID) return;
+void record_validity_error(X509_STORE_CTX* chain) {
+  const int error = X509_STORE_CTX_get_error(chain);
+  if (error != X509_V_ERR_CERT_HAS_EXPIRED && error != X509_V_ERR_CERT_NOT_YET_VALID) return;
   const X509* const certificate = X509_STORE_CTX_get_current_cert(chain);
-  const bool over = why == X509_V_ERR_CERT_HAS_EXPIRED;
+  const bool expired = error == X509_V_ERR_CERT_HAS_EXPIRED;
   const std::time_t seconds = std::time(nullptr);
   std::tm now{}, bound{};
   if (certificate == nullptr || gmtime_r(&seconds, &now) == nullptr) return;
-  if (ASN1_TIME_to_tm(over ? X509_get0_notAfter(certificate) : X509_get0_notBefore(certificate), &bound) != 1) return;
+  if (ASN1_TIME_to_tm(expired ? X509_get0_notAfter(certificate) : X509_get0_notBefore(certificate), &bound) != 1) return;
   auto* const connection = const_cast<SSL*>(connection_of(chain));
-  delete static_cast<std::string*>(SSL_get_ex_data(connection, time_index()));
-  const std::string text = ": current time " + rfc3339_of(now) + (over ? " is after " : " is before ") + rfc3339_of(bound);
-  SSL_set_ex_data(connection, time_index(), new std::string(text));
+  delete static_cast<std::string*>(SSL_get_ex_data(connection, validity_error_index()));
+  const std::string text = ": current time " + rfc3339_of(now) + (expired ? " is after " : " is before ") + rfc3339_of(bound);
+  SSL_set_ex_data(connection, validity_error_index(), new std::string(text));
 }
 
 // Runs OpenSSL's verification without its purpose check, then Go's usage check, then the list of allowed names.
 int verify_chain(X509_STORE_CTX* chain, void* options) {
-  X509_VERIFY_PARAM* const asked = X509_STORE_CTX_get0_param(chain);
-  X509_VERIFY_PARAM_set_auth_level(asked, kStrengthLevel);
-  VERIFY(X509_VERIFY_PARAM_set_purpose(asked, X509_PURPOSE_ANY) == 1);
-  X509_STORE_CTX_set_verify_cb(chain, step_of_verification);
+  X509_VERIFY_PARAM* const parameters = X509_STORE_CTX_get0_param(chain);
+  X509_VERIFY_PARAM_set_auth_level(parameters, kStrengthLevel);
+  VERIFY(X509_VERIFY_PARAM_set_purpose(parameters, X509_PURPOSE_ANY) == 1);
+  X509_STORE_CTX_set_verify_cb(chain, verify_callback);
   if (const int verified = X509_verify_cert(chain); verified <= 0) {
-    note_time(chain);
+    record_validity_error(chain);
     return verified;
   }
   if (!permits(chain, usage_of_peer(chain))) {
@@ -246,11 +248,11 @@ int verify_chain(X509_STORE_CTX* chain, void* options) {
 }  // namespace
 
 std::string out_of_time(const SSL* connection) {
-  const auto* const text = static_cast<const std::string*>(SSL_get_ex_data(connection, time_index()));
+  const auto* const text = static_cast<const std::string*>(SSL_get_ex_data(connection, validity_error_index()));
   return text == nullptr ? std::string() : *text;
 }
 
-void verify_as_go(asio::ssl::context& context, const TlsOptions* allowed) {
+void set_go_verification(asio::ssl::context& context, const TlsOptions* allowed) {
   SSL_CTX* const native = context.native_handle();
   VERIFY(X509_VERIFY_PARAM_set_flags(SSL_CTX_get0_param(native), X509_V_FLAG_PARTIAL_CHAIN) == 1);
   SSL_CTX_set_cert_verify_callback(native, verify_chain, const_cast<TlsOptions*>(allowed));

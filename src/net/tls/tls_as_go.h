@@ -16,11 +16,11 @@ struct TlsOptions;
 // Checks that Go knows these names. Error: `unexpected TLS cipher suite "x"`.
 base::Status check_cipher_suites(const std::vector<std::string>& names);
 // Whether the list has a TLS 1.2 suite that HTTP/2 allows (RFC 9113 9.2.2). Current gRPC clients accept no others.
-bool fit_for_http2(const std::vector<std::string>& names);
+bool has_http2_suite(const std::vector<std::string>& names);
 
 // Offers TLS 1.2 and later with Go's algorithms in Go's order. `cipher_suites` lists TLS 1.2 suites by Go's names; empty means
 // all of Go's. The peer decides whether our certificate's signature is acceptable. REQUIRES: no certificate is loaded yet.
-void offer_as_go(asio::ssl::context& context, const std::vector<std::string>& cipher_suites = {});
+void set_go_algorithms(asio::ssl::context& context, const std::vector<std::string>& cipher_suites = {});
 
 // Verifies chains as Go does:
 // - only the extended key usage is checked, along the whole chain, and "any" is enough;
@@ -28,7 +28,7 @@ void offer_as_go(asio::ssl::context& context, const std::vector<std::string>& ci
 // - a leaf with the same subject as its issuer is not treated as self-signed;
 // - RSA keys need at least 1024 bits, and SHA-1 signatures are rejected.
 // `allowed` lists names of which a certificate must have one, or is null to allow any. It outlives the context.
-void verify_as_go(asio::ssl::context& context, const TlsOptions* allowed = nullptr);
+void set_go_verification(asio::ssl::context& context, const TlsOptions* allowed = nullptr);
 // If the chain was rejected as expired or not yet valid, returns ": current time T is after T"; otherwise empty.
 std::string out_of_time(const SSL* connection);
 

@@ -157,7 +157,7 @@ Result<Certificate> parse_certificate(const std::string& der) {
 }
 
 // Checks that Go could sign a handshake with this key.
-Status check_kind(const EVP_PKEY* key) {
+Status check_key_type(const EVP_PKEY* key) {
   const int kind = key == nullptr ? EVP_PKEY_NONE : EVP_PKEY_get_base_id(key);
   if (kind == EVP_PKEY_EC && curve_of(key) == "secp224r1") return invalid("tls: unsupported certificate curve (P-224)");
   if (kind == EVP_PKEY_EC || kind == EVP_PKEY_ED25519) return Status();
@@ -189,15 +189,15 @@ Status load_key_pair(asio::ssl::context& context, const std::string& cert_file, 
   if (!key_text.ok()) return key_text.status();
   const Result<std::vector<PemBlock>> blocks = certificate_blocks(*certificate_text);
   if (!blocks.ok()) return blocks.status();
-  const Result<PemBlock> wrapped_key = key_block(*key_text);
-  if (!wrapped_key.ok()) return wrapped_key.status();
+  const Result<PemBlock> key_pem = key_block(*key_text);
+  if (!key_pem.ok()) return key_pem.status();
   const Result<Certificate> leaf = parse_certificate(blocks->front().bytes);
   if (!leaf.ok()) return leaf.status();
-  const Result<Key> key = parse_key(*wrapped_key);
+  const Result<Key> key = parse_key(*key_pem);
   if (!key.ok()) return key.status();
 
   const EVP_PKEY* const public_key = X509_get0_pubkey(leaf->get());
-  if (Status usable = check_kind(public_key); !usable.ok()) return usable;
+  if (Status usable = check_key_type(public_key); !usable.ok()) return usable;
   if (EVP_PKEY_get_base_id(public_key) != EVP_PKEY_get_base_id(key->get())) {
     return invalid("tls: private key type does not match public key type");
   }
@@ -206,8 +206,8 @@ Status load_key_pair(asio::ssl::context& context, const std::string& cert_file, 
   bool loaded = SSL_CTX_use_certificate(native, leaf->get()) == 1 && SSL_CTX_clear_chain_certs(native) == 1;
   for (size_t i = 1; loaded && i < blocks->size(); ++i) {
     const auto* at = reinterpret_cast<const unsigned char*>((*blocks)[i].bytes.data());
-    const Certificate above(d2i_X509(nullptr, &at, static_cast<long>((*blocks)[i].bytes.size())));
-    if (above != nullptr) loaded = SSL_CTX_add1_chain_cert(native, above.get()) == 1;
+    const Certificate intermediate(d2i_X509(nullptr, &at, static_cast<long>((*blocks)[i].bytes.size())));
+    if (intermediate != nullptr) loaded = SSL_CTX_add1_chain_cert(native, intermediate.get()) == 1;
   }
   loaded = loaded && SSL_CTX_use_PrivateKey(native, key->get()) == 1;
   const char* const reason = ERR_reason_error_string(ERR_peek_last_error());
@@ -219,8 +219,8 @@ Status load_trusted(asio::ssl::context& context, const std::string& ca_file) {
   const Result<std::string> bundle = base::read_key_file(ca_file);
   if (!bundle.ok()) return bundle.status();
   SSL_CTX* native = context.native_handle();
-  std::string_view left = *bundle;
-  while (const std::optional<PemBlock> block = next_pem_block(left)) {
+  std::string_view remaining = *bundle;
+  while (const std::optional<PemBlock> block = next_pem_block(remaining)) {
     const Result<Certificate> certificate = parse_certificate(block->bytes);
     if (!certificate.ok()) return certificate.status();
     (void)X509_STORE_add_cert(SSL_CTX_get_cert_store(native), certificate->get());
@@ -232,11 +232,11 @@ Status load_trusted(asio::ssl::context& context, const std::string& ca_file) {
 
 void complete_chain(asio::ssl::context& context) {
   SSL_CTX* const native = context.native_handle();
-  STACK_OF(X509)* given = nullptr;
+  STACK_OF(X509)* chain = nullptr;
   if (SSL_CTX_get0_certificate(native) == nullptr) return;
-  if (SSL_CTX_get0_chain_certs(native, &given) == 1 && sk_X509_num(given) > 0) return;
-  constexpr int kAsFarAsItGoes = SSL_BUILD_CHAIN_FLAG_IGNORE_ERROR | SSL_BUILD_CHAIN_FLAG_CLEAR_ERROR;
-  (void)SSL_CTX_build_cert_chain(native, SSL_BUILD_CHAIN_FLAG_NO_ROOT | kAsFarAsItGoes);
+  if (SSL_CTX_get0_chain_certs(native, &chain) == 1 && sk_X509_num(chain) > 0) return;
+  constexpr int kAllowPartialChain = SSL_BUILD_CHAIN_FLAG_IGNORE_ERROR | SSL_BUILD_CHAIN_FLAG_CLEAR_ERROR;
+  (void)SSL_CTX_build_cert_chain(native, SSL_BUILD_CHAIN_FLAG_NO_ROOT | kAllowPartialChain);
   ERR_clear_error();
 }
 
@@ -245,7 +245,7 @@ void complete_chain(asio::ssl::context& context) {
 namespace {
 
 std::string bytes_of(const ASN1_INTEGER* serial) {
-  const Number number(ASN1_INTEGER_to_BN(serial, nullptr));
+  const BigNumber number(ASN1_INTEGER_to_BN(serial, nullptr));
   if (number == nullptr) return {};
   std::string out(static_cast<size_t>(BN_num_bytes(number.get())), '\0');
   BN_bn2bin(number.get(), reinterpret_cast<unsigned char*>(out.data()));

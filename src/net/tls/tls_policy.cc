@@ -26,7 +26,7 @@ void warn_of_suites(const TlsOptions& options, SSL_CTX* server) {
   const base::log::Field suites("cipher-suites", options.cipher_suites);
   if (SSL_CTX_get_min_proto_version(server) > SSL_CTX_get_max_proto_version(server)) {
     base::log::warn("TLS connections will fail: no configured cipher suite supports TLS 1.2", {suites});
-  } else if (options.prefer_http2 && !fit_for_http2(options.cipher_suites)) {
+  } else if (options.prefer_http2 && !has_http2_suite(options.cipher_suites)) {
     base::log::warn(
         "gRPC clients may fail: HTTP/2 requires a cipher suite such as TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256 or "
         "TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256",
@@ -44,12 +44,12 @@ TlsMaterial::TlsMaterial(const TlsOptions& options) : options_(options), client_
 
 Status TlsMaterial::load_common(asio::ssl::context& context, const std::string& cert_file, const std::string& key_file) {
   SSL_CTX* native = context.native_handle();
-  offer_as_go(context, options_.cipher_suites);
+  set_go_algorithms(context, options_.cipher_suites);
   if (options_.version_min == kTls13) SSL_CTX_set_min_proto_version(native, TLS1_3_VERSION);
   if (options_.version_max != 0) {
     SSL_CTX_set_max_proto_version(native, options_.version_max == kTls13 ? TLS1_3_VERSION : TLS1_2_VERSION);
   }
-  verify_as_go(context, &options_);
+  set_go_verification(context, &options_);
   if (!cert_file.empty() || !key_file.empty()) {
     if (Status loaded = load_key_pair(context, cert_file, key_file); !loaded.ok()) return loaded;
   }
@@ -67,15 +67,15 @@ Status TlsMaterial::load() {
   if (server_) {
     if (Status loaded = load_server(); !loaded.ok()) return loaded;
   }
-  const bool other = !options_.client_cert_file.empty();
-  const std::string& shown = other ? options_.client_cert_file : options_.cert_file;
-  Status loaded = load_common(client_, shown, other ? options_.client_key_file : options_.key_file);
+  const bool has_client_cert = !options_.client_cert_file.empty();
+  const std::string& client_cert_file = has_client_cert ? options_.client_cert_file : options_.cert_file;
+  Status loaded = load_common(client_, client_cert_file, has_client_cert ? options_.client_key_file : options_.key_file);
   if (!loaded.ok()) return loaded;
   SSL_CTX* const native = client_.native_handle();
-  if (options_.no_common_name && !shown.empty()) {
+  if (options_.no_common_name && !client_cert_file.empty()) {
     const std::string name = common_name_of(SSL_CTX_get0_certificate(native));
     if (!name.empty()) {
-      return Status(base::Code::kInvalidArgument, "cert has non empty Common Name (" + name + "): " + shown);
+      return Status(base::Code::kInvalidArgument, "cert has non empty Common Name (" + name + "): " + client_cert_file);
     }
   }
   if (options_.dials_http2) set_alpn_client(client_);
@@ -98,8 +98,8 @@ Status TlsMaterial::load_server() {
   const bool resumes = options_.crl_file.empty();
   SSL_CTX_set_num_tickets(native, resumes ? 1 : 0);
   if (!resumes) SSL_CTX_set_options(native, SSL_OP_NO_TICKET);
-  SSL_CTX_set_session_cache_mode(native,
-                                 SSL_SESS_CACHE_OFF);  // Clients resume with tickets, so the server keeps no session state.
+  // Clients resume with tickets, so the server keeps no session state.
+  SSL_CTX_set_session_cache_mode(native, SSL_SESS_CACHE_OFF);
   set_alpn_server(*server_, options_.prefer_http2);
   if (!require || options_.crl_file.empty()) return Status();  // The list may be missing if no client certificate is required.
   Result<std::set<std::string>> revoked = read_revoked(options_.crl_file);
@@ -108,7 +108,7 @@ Status TlsMaterial::load_server() {
   return Status();
 }
 
-// Created lazily: loading the system's CAs takes more than half of a start, and many members never dial with TLS.
+// The system's CAs are loaded lazily: that takes more than half of a start, and many members never dial with TLS.
 asio::ssl::context& TlsMaterial::client() const {
   std::call_once(authorities_read_, [this] {
     if (options_.trusted_ca_file.empty()) trust_system(client_);
