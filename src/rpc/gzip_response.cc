@@ -8,7 +8,7 @@ namespace rpc {
 namespace {
 
 // "gzip;q=0" refuses gzip. Other weights do not matter, since we offer no other encoding.
-bool takes_gzip(std::string_view accepted) {
+bool accepts_gzip(std::string_view accepted) {
   for (const std::string_view choice : base::split(accepted, ',')) {
     const size_t end = choice.find(';');
     if (base::trimmed(choice.substr(0, end)) != "gzip") continue;
@@ -21,7 +21,7 @@ bool takes_gzip(std::string_view accepted) {
 }  // namespace
 
 HttpResponse gzip_if_accepted(const HttpRequest& request, HttpResponse response) {
-  if (!takes_gzip(request.headers.find("accept-encoding"))) return response;
+  if (!accepts_gzip(request.headers.find("accept-encoding"))) return response;
   response.body = gzip(response.body);
   response.headers.add("Content-Encoding", "gzip");
   return response;

@@ -28,7 +28,7 @@ bool MemoryAccount::hold_request(size_t bytes, size_t& held) {
   if (was_heavy && !is_heavy) budget_->heavy_connections_.fetch_sub(1, std::memory_order_relaxed);
   const size_t total = budget_->request_bytes_.fetch_add(change, std::memory_order_relaxed) + change;
   if (!grows || !is_heavy || total <= budget_->request_bytes_max()) return true;
-  // A connection that holds less than half of an equal part is spared.
+  // A connection that holds less than half of its fair share is not refused.
   const size_t heavy = budget_->heavy_connections_.load(std::memory_order_relaxed);
   if (request_bytes_ * heavy < budget_->request_bytes_max() / 2) return true;
   budget_->refusals_.fetch_add(1, std::memory_order_relaxed);

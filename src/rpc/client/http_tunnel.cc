@@ -46,8 +46,8 @@ bool is_in_network(const asio::ip::address& address, const asio::ip::address& ne
 }
 
 const char* environment(const char* name, const char* other_name) {
-  for (const char* one : {name, other_name}) {
-    const char* value = std::getenv(one);
+  for (const char* variable : {name, other_name}) {
+    const char* value = std::getenv(variable);
     if (value != nullptr && *value != '\0') return value;
   }
   return "";
@@ -82,30 +82,30 @@ ProxyRules::ProxyRules(std::string_view https_proxy, std::string_view no_proxy) 
       all_direct_ = true;
       return;
     }
-    Exception exception;
-    asio::error_code no_address;
+    NoProxyRule rule;
+    asio::error_code parse_error;
     if (const size_t slash = entry.find('/'); slash != entry.npos) {
-      exception.address = asio::ip::make_address(entry.substr(0, slash), no_address);
+      rule.address = asio::ip::make_address(entry.substr(0, slash), parse_error);
       const std::string bits = entry.substr(slash + 1);
       const bool digits = !bits.empty() && bits.size() <= 3 && bits.find_first_not_of("0123456789") == bits.npos;
-      exception.prefix_bits = digits ? std::stoi(bits) : -1;
-      const int bits_max = exception.address.is_v4() ? 32 : 128;
-      if (!no_address && exception.prefix_bits >= 0 && exception.prefix_bits <= bits_max) exceptions_.push_back(exception);
+      rule.prefix_bits = digits ? std::stoi(bits) : -1;
+      const int bits_max = rule.address.is_v4() ? 32 : 128;
+      if (!parse_error && rule.prefix_bits >= 0 && rule.prefix_bits <= bits_max) no_proxy_rules_.push_back(rule);
       continue;
     }
     std::string host = entry;
     if (const Result<net::HostPort> parts = net::split_host_port(entry); parts.ok()) {
       host = parts->host;
-      exception.port = parts->port;
+      rule.port = parts->port;
     }
-    exception.address = asio::ip::make_address(host, no_address);
-    if (no_address) {
+    rule.address = asio::ip::make_address(host, parse_error);
+    if (parse_error) {
       if (host.starts_with("*.")) host.erase(0, 1);
       if (host.empty()) continue;
-      exception.itself = host.front() != '.';
-      exception.suffix = exception.itself ? "." + host : host;
+      rule.matches_domain = host.front() != '.';
+      rule.suffix = rule.matches_domain ? "." + host : host;
     }
-    exceptions_.push_back(std::move(exception));
+    no_proxy_rules_.push_back(std::move(rule));
   }
 }
 
@@ -115,40 +115,39 @@ std::shared_ptr<const ProxyRules> ProxyRules::from_environment() {
 }
 
 const HttpProxy* ProxyRules::proxy_for(const std::string& host, uint16_t port) const {
-  return all_direct_ || is_excepted(lower(host), port) ? nullptr : &proxy_;
+  return all_direct_ || bypasses_proxy(lower(host), port) ? nullptr : &proxy_;
 }
 
-bool ProxyRules::is_excepted(const std::string& host, uint16_t port) const {
+bool ProxyRules::bypasses_proxy(const std::string& host, uint16_t port) const {
   if (host == "localhost") return true;
   asio::error_code is_name;
   const asio::ip::address address = asio::ip::make_address(host, is_name);
   if (!is_name && (address.is_loopback() || is_in_network(address, asio::ip::make_address("127.0.0.0"), 8))) return true;
   const std::string port_text = std::to_string(port);
-  return std::ranges::any_of(exceptions_, [&](const Exception& exception) {
-    if (!exception.port.empty() && exception.port != port_text) return false;
-    if (exception.suffix.empty()) {
+  return std::ranges::any_of(no_proxy_rules_, [&](const NoProxyRule& rule) {
+    if (!rule.port.empty() && rule.port != port_text) return false;
+    if (rule.suffix.empty()) {
       if (is_name) return false;
-      if (exception.prefix_bits >= 0) return is_in_network(address, exception.address, exception.prefix_bits);
-      return bytes_of(address) == bytes_of(exception.address);
+      if (rule.prefix_bits >= 0) return is_in_network(address, rule.address, rule.prefix_bits);
+      return bytes_of(address) == bytes_of(rule.address);
     }
-    return is_name &&
-           (host.ends_with(exception.suffix) || (exception.itself && host == std::string_view(exception.suffix).substr(1)));
+    return is_name && (host.ends_with(rule.suffix) || (rule.matches_domain && host == std::string_view(rule.suffix).substr(1)));
   });
 }
 
 namespace {
 
 // Closes a stream if the deadline passes before this object is destroyed.
-class Patience {
+class StreamTimeout {
  public:
-  Patience(asio::io_context& loop, net::Stream& stream, base::Instant deadline)
+  StreamTimeout(asio::io_context& loop, net::Stream& stream, base::Instant deadline)
       : stream_(std::make_shared<net::Stream*>(&stream)), timer_(loop) {
     timer_.expires_at(deadline);
     timer_.async_wait([stream = stream_](const asio::error_code& error) {
       if (!error && *stream != nullptr) (*stream)->close();
     });
   }
-  ~Patience() { *stream_ = nullptr; }
+  ~StreamTimeout() { *stream_ = nullptr; }
 
  private:
   std::shared_ptr<net::Stream*> stream_;
@@ -156,20 +155,20 @@ class Patience {
 };
 
 // Sends `request` and reads the response header byte by byte, because the bytes after it belong to the tunnel.
-asio::awaitable<Result<std::string>> ask_for_tunnel(net::Stream& stream, std::string request) {
+asio::awaitable<Result<std::string>> request_tunnel(net::Stream& stream, std::string request) {
   const Status written = co_await stream.write_all(request);
   if (!written.ok()) co_return Status(written.code(), "failed to write the HTTP request: " + std::string(written.text()));
-  std::string answer;
-  while (!answer.ends_with("\r\n\r\n") && !answer.ends_with("\n\n") && answer.size() < kTunnelAnswerBytesMax) {
+  std::string response;
+  while (!response.ends_with("\r\n\r\n") && !response.ends_with("\n\n") && response.size() < kTunnelResponseBytesMax) {
     char byte = 0;
-    const Result<size_t> got = co_await stream.read_some(&byte, 1);
-    if (!got.ok()) {
-      const std::string why(got.status().text() == "EOF" ? "unexpected EOF" : got.status().text());
+    const Result<size_t> received = co_await stream.read_some(&byte, 1);
+    if (!received.ok()) {
+      const std::string why(received.status().text() == "EOF" ? "unexpected EOF" : received.status().text());
       co_return Status(Code::kUnavailable, "reading server HTTP response: " + why);
     }
-    answer += byte;
+    response += byte;
   }
-  co_return answer;
+  co_return response;
 }
 
 }  // namespace
@@ -184,15 +183,16 @@ asio::awaitable<Result<std::unique_ptr<net::Stream>>> connect_through(asio::io_c
   if (!proxy.authorization.empty()) fields.emplace_back("Proxy-Authorization", proxy.authorization);
   std::string request;
   http1::append_request_head("CONNECT", target, target, fields, http1::Framing::kNone, 0, request);
-  Result<std::string> answer = std::string();
+  Result<std::string> response = std::string();
   {
-    const Patience patience(loop, **stream, deadline);
-    answer = co_await ask_for_tunnel(**stream, std::move(request));
+    const StreamTimeout timeout(loop, **stream, deadline);
+    response = co_await request_tunnel(**stream, std::move(request));
   }
-  if (!answer.ok()) co_return answer.status();
-  const std::string_view after_version = std::string_view(*answer).substr(std::min(answer->find(' '), answer->size() - 1) + 1);
-  if (answer->starts_with("HTTP/1.") && after_version.starts_with("200")) co_return std::move(*stream);
-  co_return Status(Code::kUnavailable, "failed to do connect handshake, response: " + quote(*answer));
+  if (!response.ok()) co_return response.status();
+  const std::string_view after_version =
+      std::string_view(*response).substr(std::min(response->find(' '), response->size() - 1) + 1);
+  if (response->starts_with("HTTP/1.") && after_version.starts_with("200")) co_return std::move(*stream);
+  co_return Status(Code::kUnavailable, "failed to do connect handshake, response: " + quote(*response));
 }
 
 }  // namespace rpc

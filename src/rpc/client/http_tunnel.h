@@ -35,21 +35,21 @@ class ProxyRules {
   const HttpProxy* proxy_for(const std::string& host, uint16_t port) const;
 
  private:
-  struct Exception {
-    std::string suffix;   // ".a.org"; empty: an address or a network
-    bool itself = false;  // also matches "a.org"
-    std::string port;     // empty: any
+  struct NoProxyRule {
+    std::string suffix;           // ".a.org"; empty: an address or a network
+    bool matches_domain = false;  // also matches "a.org"
+    std::string port;             // empty: any
     asio::ip::address address;
     int prefix_bits = -1;  // of a network
   };
-  bool is_excepted(const std::string& host, uint16_t port) const;
+  bool bypasses_proxy(const std::string& host, uint16_t port) const;
 
   HttpProxy proxy_;
   bool all_direct_ = true;
-  std::vector<Exception> exceptions_;
+  std::vector<NoProxyRule> no_proxy_rules_;
 };
 
-inline constexpr size_t kTunnelAnswerBytesMax = 16 * 1024;
+inline constexpr size_t kTunnelResponseBytesMax = 16 * 1024;
 
 // Opens a CONNECT tunnel to `host`. Fails with the error of connecting to the proxy, or with its response: `failed to do
 // connect handshake, response: "HTTP/1.1 403 Forbidden..."`.

@@ -20,7 +20,7 @@ constexpr std::string_view kExportPath = "/opentelemetry.proto.collector.trace.v
 constexpr size_t kSentBytesMax = 16u << 20;  // far above the largest batch
 
 // Whether the export may succeed on a retry.
-bool may_pass(const Status& status) {
+bool is_retryable(const Status& status) {
   switch (status.code()) {
     case Code::kCancelled:
     case Code::kDeadlineExceeded:
@@ -87,19 +87,19 @@ SpanExporter::SpanExporter(base::Loop& loop, base::metrics::Registry& registry, 
       send_(std::move(send)),
       limits_(limits),
       sent_(registry, "etcd_debugging_tracing_spans_sent_total", "Spans that the trace collector accepted."),
-      lost_(registry, "etcd_debugging_tracing_spans_dropped_total",
-            "Spans dropped because the queue was full or the collector did not accept them.") {}
+      dropped_(registry, "etcd_debugging_tracing_spans_dropped_total",
+               "Spans dropped because the queue was full or the collector did not accept them.") {}
 
 void SpanExporter::add(const char* scope, otlp::Span span) {
   if (state_ != State::kRunning) return;
-  if (queue_.size() >= limits_.queued_max) return lose(1, Status(Code::kResourceExhausted, "the queue is full"));
+  if (queue_.size() >= limits_.queued_max) return drop(1, Status(Code::kResourceExhausted, "the queue is full"));
   apply_limits(limits_, span);
   queue_.push_back({scope, std::move(span)});
   if (batch_ != nullptr) return;
-  queue_.size() >= limits_.batch_max ? send_next() : wait_for_more();
+  queue_.size() >= limits_.batch_max ? send_next() : arm_batch_timer();
 }
 
-void SpanExporter::wait_for_more() {
+void SpanExporter::arm_batch_timer() {
   if (timer_ != base::kNoTimer) return;
   timer_ = loop_.after(limits_.batch_interval, [this] {
     timer_ = base::kNoTimer;
@@ -110,7 +110,7 @@ void SpanExporter::wait_for_more() {
 // REQUIRES: no export is in flight.
 void SpanExporter::send_next() {
   loop_.cancel(std::exchange(timer_, base::kNoTimer));
-  if (queue_.empty()) return state_ == State::kStopping ? stopped() : void();
+  if (queue_.empty()) return state_ == State::kStopping ? finish_stop() : void();
   const auto batch = std::make_shared<otlp::ExportRequest>();
   otlp::ResourceSpans& spans = *batch->add_resource_spans();
   *spans.mutable_resource() = resource_;
@@ -125,78 +125,78 @@ void SpanExporter::send_next() {
     queue_.pop_front();
   }
   batch_ = batch;
-  batch_began_ = loop_.clock().now();
+  batch_started_at_ = loop_.clock().now();
   retry_after_ = kRetryFirst;
-  attempt();
+  send_batch();
 }
 
-void SpanExporter::attempt() {
+void SpanExporter::send_batch() {
   sending_ = true;
-  send_(batch_, [self = std::weak_ptr(self_)](const Result<std::string>& answer) {
-    if (const auto alive = self.lock()) (*alive)->answered(answer);
+  send_(batch_, [self = std::weak_ptr(self_)](const Result<std::string>& result) {
+    if (const auto alive = self.lock()) (*alive)->on_response(result);
   });
 }
 
-void SpanExporter::answered(const Result<std::string>& answer) {
+void SpanExporter::on_response(const Result<std::string>& result) {
   sending_ = false;
   if (state_ == State::kStopped) return;
-  if (answer.ok()) {
-    if (std::exchange(away_told_, false)) base::log::info("trace collector is reachable again");
+  if (result.ok()) {
+    if (std::exchange(outage_logged_, false)) base::log::info("trace collector is reachable again");
     otlp::ExportResponse response;
-    const bool readable = response.ParseFromString(*answer);
-    const int64_t told = readable ? response.partial_success().rejected_spans() : 0;
-    const size_t rejected = static_cast<size_t>(std::clamp<int64_t>(told, 0, static_cast<int64_t>(batch_spans_)));
+    const bool readable = response.ParseFromString(*result);
+    const int64_t reported = readable ? response.partial_success().rejected_spans() : 0;
+    const size_t rejected = static_cast<size_t>(std::clamp<int64_t>(reported, 0, static_cast<int64_t>(batch_spans_)));
     sent_.add(batch_spans_ - rejected);
-    if (rejected > 0) lose(rejected, Status(Code::kInvalidArgument, response.partial_success().error_message()));
+    if (rejected > 0) drop(rejected, Status(Code::kInvalidArgument, response.partial_success().error_message()));
   } else {
-    const base::Duration since = loop_.clock().now() - batch_began_;
-    if (may_pass(answer.status()) && state_ == State::kRunning && since + retry_after_ <= kRetryFor) {
-      if (!std::exchange(away_told_, true)) {
-        base::log::warn("trace collector is unreachable; retrying", {{"error", answer.status()}});
+    const base::Duration since = loop_.clock().now() - batch_started_at_;
+    if (is_retryable(result.status()) && state_ == State::kRunning && since + retry_after_ <= kRetryWindow) {
+      if (!std::exchange(outage_logged_, true)) {
+        base::log::warn("trace collector is unreachable; retrying", {{"error", result.status()}});
       }
       timer_ = loop_.after(retry_after_, [this] {
         timer_ = base::kNoTimer;
-        attempt();
+        send_batch();
       });
       retry_after_ = std::min(retry_after_ * 3 / 2, kRetryMax);
       return;
     }
-    lose(batch_spans_, answer.status());
+    drop(batch_spans_, result.status());
   }
   batch_.reset();
   if (state_ == State::kStopping || queue_.size() >= limits_.batch_max) {
     send_next();
   } else if (!queue_.empty()) {
-    wait_for_more();
+    arm_batch_timer();
   }
 }
 
-void SpanExporter::lose(size_t spans, const Status& why) {
-  lost_.add(spans);
+void SpanExporter::drop(size_t spans, const Status& why) {
+  dropped_.add(spans);
   const base::Instant now = loop_.clock().now();
-  if (lost_told_ > 0 && now - lost_told_at_ < kToldEvery && state_ == State::kRunning) return;
+  if (dropped_logged_ > 0 && now - dropped_logged_at_ < kDropLogInterval && state_ == State::kRunning) return;
   base::log::warn("dropped trace spans",
-                  {{"spans", lost_.value() - lost_told_}, {"spans-total", lost_.value()}, {"error", why}});
-  lost_told_ = lost_.value();
-  lost_told_at_ = now;
+                  {{"spans", dropped_.value() - dropped_logged_}, {"spans-total", dropped_.value()}, {"error", why}});
+  dropped_logged_ = dropped_.value();
+  dropped_logged_at_ = now;
 }
 
-void SpanExporter::stop(base::Duration patience) {
+void SpanExporter::stop(base::Duration timeout) {
   if (state_ != State::kRunning) return;
   state_ = State::kStopping;
-  loop_.after(patience, [self = std::weak_ptr(self_)] {
-    if (const auto alive = self.lock()) (*alive)->stopped();
+  loop_.after(timeout, [self = std::weak_ptr(self_)] {
+    if (const auto alive = self.lock()) (*alive)->finish_stop();
   });
   if (batch_ == nullptr) return send_next();
   if (sending_) return;
   loop_.cancel(std::exchange(timer_, base::kNoTimer));
-  attempt();
+  send_batch();
 }
 
-void SpanExporter::stopped() {
+void SpanExporter::finish_stop() {
   if (state_ == State::kStopped) return;
-  const size_t left = queue_.size() + (batch_ == nullptr ? 0 : batch_spans_);
-  if (left > 0) lose(left, Status(Code::kDeadlineExceeded, "the member stops"));
+  const size_t unsent = queue_.size() + (batch_ == nullptr ? 0 : batch_spans_);
+  if (unsent > 0) drop(unsent, Status(Code::kDeadlineExceeded, "the member stops"));
   state_ = State::kStopped;
   if (const auto done = std::exchange(when_stopped_, nullptr)) done();
 }

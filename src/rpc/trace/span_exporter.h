@@ -41,11 +41,11 @@ struct ExportLimits {
 class SpanExporter {
  public:
   static constexpr base::Duration kRetryFirst = std::chrono::seconds(5), kRetryMax = std::chrono::seconds(30);
-  static constexpr base::Duration kRetryFor = std::chrono::minutes(1);
-  static constexpr base::Duration kToldEvery = std::chrono::minutes(1);
+  static constexpr base::Duration kRetryWindow = std::chrono::minutes(1);
+  static constexpr base::Duration kDropLogInterval = std::chrono::minutes(1);
 
   using Batch = std::shared_ptr<const otlp::ExportRequest>;
-  using Done = std::function<void(base::Result<std::string> answer)>;
+  using Done = std::function<void(base::Result<std::string> result)>;
   // Calls `done` once, asynchronously, with the collector's response.
   using Send = std::function<void(Batch batch, Done done)>;
   // Sends over gRPC. `encoder` is the worker that encodes the batches.
@@ -59,8 +59,8 @@ class SpanExporter {
 
   // `scope` names the instrumentation scope and has static lifetime.
   void add(const char* scope, otlp::Span span);
-  // Sends the remaining batches without retries, for at most `patience`. Later spans are dropped.
-  void stop(base::Duration patience);
+  // Sends the remaining batches without retries, for at most `timeout`. Later spans are dropped.
+  void stop(base::Duration timeout);
   // Calls `done` when stop() has finished, or at once if it already has.
   void when_stopped(std::function<void()> done);
 
@@ -69,28 +69,28 @@ class SpanExporter {
     const char* scope;
     otlp::Span span;
   };
-  void wait_for_more();
+  void arm_batch_timer();
   void send_next();
-  void attempt();
-  void answered(const base::Result<std::string>& answer);
-  void lose(size_t spans, const base::Status& why);
-  void stopped();
+  void send_batch();
+  void on_response(const base::Result<std::string>& result);
+  void drop(size_t spans, const base::Status& why);
+  void finish_stop();
 
   base::Loop& loop_;
   const otlp::Resource resource_;
   const Send send_;
   const ExportLimits limits_;
-  base::metrics::Single<base::metrics::Counter> sent_, lost_;
+  base::metrics::Single<base::metrics::Counter> sent_, dropped_;
   std::deque<Queued> queue_;
   base::TimerId timer_ = base::kNoTimer;  // for the next batch, or the next attempt
   Batch batch_;                           // in flight or awaiting a retry; may be null
   size_t batch_spans_ = 0;
-  base::Instant batch_began_{};
+  base::Instant batch_started_at_{};
   base::Duration retry_after_{};
   bool sending_ = false;
-  bool away_told_ = false;
-  uint64_t lost_told_ = 0;
-  base::Instant lost_told_at_{};
+  bool outage_logged_ = false;
+  uint64_t dropped_logged_ = 0;
+  base::Instant dropped_logged_at_{};
   enum class State { kRunning, kStopping, kStopped } state_ = State::kRunning;
   std::function<void()> when_stopped_;
   const std::shared_ptr<SpanExporter*> self_ = std::make_shared<SpanExporter*>(this);  // responses may arrive after destruction

@@ -19,7 +19,7 @@ int hex_digit(char c) {
 }
 
 // Removes the field before the next '-' from `text` and decodes it. Returns false unless it is `size` bytes of hex.
-bool take(std::string_view& text, size_t size, std::string* out) {
+bool take_hex_field(std::string_view& text, size_t size, std::string* out) {
   const size_t dash = text.find('-');
   const std::string_view part = text.substr(0, dash);
   text.remove_prefix(dash == std::string_view::npos ? text.size() : dash + 1);
@@ -75,8 +75,10 @@ std::optional<TraceContext> parse_trace_context(std::string_view parent, std::st
   constexpr uint8_t kVersionInvalid = 0xff, kKnownFlags = TraceContext::kSampled | TraceContext::kRandom;
   TraceContext out;
   std::string version, flags;
-  if (!take(parent, 1, &version) || static_cast<uint8_t>(version[0]) == kVersionInvalid) return std::nullopt;
-  if (!take(parent, 16, &out.trace_id) || !take(parent, 8, &out.span_id) || !take(parent, 1, &flags)) return std::nullopt;
+  if (!take_hex_field(parent, 1, &version) || static_cast<uint8_t>(version[0]) == kVersionInvalid) return std::nullopt;
+  if (!take_hex_field(parent, 16, &out.trace_id) || !take_hex_field(parent, 8, &out.span_id) ||
+      !take_hex_field(parent, 1, &flags))
+    return std::nullopt;
   // Later versions may have more fields and flags.
   if (version[0] == 0 && (!parent.empty() || static_cast<uint8_t>(flags[0]) > kKnownFlags)) return std::nullopt;
   if (all_zero(out.trace_id) || all_zero(out.span_id)) return std::nullopt;
@@ -87,13 +89,13 @@ std::optional<TraceContext> parse_trace_context(std::string_view parent, std::st
 
 // Uses the SDK's arithmetic, so that our members and Go members sample the same traces.
 TraceSampler::TraceSampler(int64_t per_million)
-    : ids_below_(static_cast<uint64_t>(static_cast<double>(per_million) / kMillion * static_cast<double>(uint64_t{1} << 63))) {}
+    : threshold_(static_cast<uint64_t>(static_cast<double>(per_million) / kMillion * static_cast<double>(uint64_t{1} << 63))) {}
 
 bool TraceSampler::samples(std::string_view trace_id) const {
   VERIFY(trace_id.size() == 16);
   uint64_t low = 0;
   for (const char byte : trace_id.substr(8)) low = low << 8 | static_cast<uint8_t>(byte);
-  return low >> 1 < ids_below_;
+  return low >> 1 < threshold_;
 }
 
 }  // namespace rpc

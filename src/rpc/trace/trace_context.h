@@ -30,7 +30,7 @@ class TraceSampler {
   bool samples(std::string_view trace_id) const;
 
  private:
-  const uint64_t ids_below_;  // out of 2^63
+  const uint64_t threshold_;  // out of 2^63
 };
 
 }  // namespace rpc

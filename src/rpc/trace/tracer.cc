@@ -17,7 +17,7 @@ namespace {
 
 // Dashboards identify spans by the names of the libraries that create them in etcd.
 constexpr char kCallScope[] = "go.opentelemetry.io/contrib/instrumentation/google.golang.org/grpc/otelgrpc";
-constexpr char kInnerScope[] = "go.etcd.io/etcd";
+constexpr char kChildScope[] = "go.etcd.io/etcd";
 constexpr uint32_t kParentKnown = 0x100, kParentRemote = 0x200;
 constexpr size_t kTraceIdBytes = 16, kSpanIdBytes = 8;
 
@@ -32,12 +32,12 @@ const char* status_name(Code code) {
 }
 
 // Whether the code reports a server error rather than a client error.
-bool is_fault(Code code) {
+bool is_server_error(Code code) {
   return code == Code::kUnknown || code == Code::kDeadlineExceeded || code == Code::kUnimplemented || code == Code::kInternal ||
          code == Code::kUnavailable || code == Code::kDataLoss;
 }
 
-std::string readable(std::string_view bytes) {
+std::string attribute_text(std::string_view bytes) {
   std::string out(bytes.substr(0, TraceSpan::kTextBytesMax));
   if (bytes.size() > out.size()) {  // Truncate at a character boundary.
     const size_t lead = out.find_last_not_of(
@@ -62,22 +62,22 @@ otlp::AnyValue& attribute(google::protobuf::RepeatedPtrField<otlp::KeyValue>& at
 class TracedCall final : public detail::UnaryState {
  public:
   TracedCall(const base::Clock& clock, UnaryCall call, TraceSpan span)
-      : clock_(clock), call_(std::move(call)), span_(std::move(span)), found_(std::in_place, call_.context(), span_) {}
+      : clock_(clock), call_(std::move(call)), span_(std::move(span)), registration_(std::in_place, call_.context(), span_) {}
 
   const CallContext& context() const override { return call_.context(); }
   std::string_view request() const override { return call_.request(); }
   bool cancelled() const override { return call_.cancelled(); }
-  void finish(std::string message) override { take(Status()).finish(std::move(message)); }
-  void finish(Status status) override { take(status).finish(std::move(status)); }
-  void finish(std::unique_ptr<ChunkSource> source) override { take(Status()).finish(std::move(source)); }
+  void finish(std::string message) override { end_span(Status()).finish(std::move(message)); }
+  void finish(Status status) override { end_span(status).finish(std::move(status)); }
+  void finish(std::unique_ptr<ChunkSource> source) override { end_span(Status()).finish(std::move(source)); }
 
  private:
-  UnaryCall take(const Status& answer) {
+  UnaryCall end_span(const Status& result) {
     const std::optional<Instant> deadline = context().deadline;
     const bool late = deadline && clock_.now() >= *deadline;
-    found_.reset();
+    registration_.reset();
     if (!cancelled()) {
-      span_.end_call(answer);
+      span_.end_call(result);
     } else {  // The client is gone.
       span_.end_call(late ? Status(Code::kDeadlineExceeded, "context deadline exceeded")
                           : Status(Code::kCancelled, "context canceled"));
@@ -90,12 +90,12 @@ class TracedCall final : public detail::UnaryState {
   const base::Clock& clock_;
   UnaryCall call_;
   TraceSpan span_;
-  std::optional<SpanOfCall> found_;
+  std::optional<SpanOfCall> registration_;
 };
 
-absl::flat_hash_map<const CallContext*, TraceSpan*>& spans_of_calls() {
-  static auto& spans = *new absl::flat_hash_map<const CallContext*,
-                                                TraceSpan*>;  // Never destroyed, because streams may end during process exit.
+absl::flat_hash_map<const CallContext*, TraceSpan*>& call_spans() {
+  // Never destroyed, because streams may end during process exit.
+  static auto& spans = *new absl::flat_hash_map<const CallContext*, TraceSpan*>;
   return spans;
 }
 
@@ -104,71 +104,74 @@ absl::flat_hash_map<const CallContext*, TraceSpan*>& spans_of_calls() {
 size_t traced_calls = 0;
 
 TraceSpan* find_span(const CallContext& context) {
-  const auto found = spans_of_calls().find(&context);
-  return found == spans_of_calls().end() ? nullptr : found->second;
+  const auto found = call_spans().find(&context);
+  return found == call_spans().end() ? nullptr : found->second;
 }
 
 SpanOfCall::SpanOfCall(const CallContext& context, TraceSpan& span) : context_(&context) {
-  spans_of_calls()[context_] = &span;
-  traced_calls = spans_of_calls().size();
+  call_spans()[context_] = &span;
+  traced_calls = call_spans().size();
 }
 
 SpanOfCall::~SpanOfCall() {
-  spans_of_calls().erase(context_);
-  traced_calls = spans_of_calls().size();
+  call_spans().erase(context_);
+  traced_calls = call_spans().size();
 }
 
 // --- TraceSpan ---
 
-TraceSpan::TraceSpan(std::weak_ptr<Tracer> tracer, const char* scope, otlp::Span span, Instant began)
-    : tracer_(std::move(tracer)), scope_(scope), span_(std::make_unique<otlp::Span>(std::move(span))), began_(began) {}
+TraceSpan::TraceSpan(std::weak_ptr<Tracer> tracer, const char* scope, otlp::Span span, Instant started_at)
+    : tracer_(std::move(tracer)),
+      scope_(scope),
+      span_(std::make_unique<otlp::Span>(std::move(span))),
+      started_at_(started_at) {}
 
 void TraceSpan::text(const char* key, std::string_view value) {
-  attribute(*span_->mutable_attributes(), key).set_string_value(readable(value));
+  attribute(*span_->mutable_attributes(), key).set_string_value(attribute_text(value));
 }
 void TraceSpan::number(const char* key, int64_t value) { attribute(*span_->mutable_attributes(), key).set_int_value(value); }
 void TraceSpan::truth(const char* key, bool value) { attribute(*span_->mutable_attributes(), key).set_bool_value(value); }
 
 // Uses the monotonic clock, so that a clock adjustment cannot make a span end before it starts.
-uint64_t TraceSpan::unix_at(Instant at) const {
-  return span_->start_time_unix_nano() + static_cast<uint64_t>(std::max<int64_t>(0, (at - began_).count()));
+uint64_t TraceSpan::to_unix_ns(Instant at) const {
+  return span_->start_time_unix_nano() + static_cast<uint64_t>(std::max<int64_t>(0, (at - started_at_).count()));
 }
 
 void TraceSpan::event(const char* name, Instant at) {
   otlp::Span::Event& event = *span_->add_events();
   event.set_name(name);
-  event.set_time_unix_nano(unix_at(at));
+  event.set_time_unix_nano(to_unix_ns(at));
 }
 
 void TraceSpan::failed(const Status& why, Instant at) {
   event("exception", at);
   auto& attributes = *span_->mutable_events(span_->events_size() - 1)->mutable_attributes();
   attribute(attributes, "exception.type").set_string_value(status_name(why.code()));
-  attribute(attributes, "exception.message").set_string_value(readable(why.text()));
+  attribute(attributes, "exception.message").set_string_value(attribute_text(why.text()));
 }
 
 TraceSpan TraceSpan::begin(const char* name) const {
   const std::shared_ptr<Tracer> tracer = tracer_.lock();
-  otlp::Span inner;
-  inner.set_name(name);
-  inner.set_kind(otlp::Span::INTERNAL);
-  if (tracer == nullptr) return {tracer_, kInnerScope, std::move(inner), {}};
-  inner.set_trace_id(span_->trace_id());
-  inner.set_span_id(tracer->new_id(kSpanIdBytes));
-  inner.set_parent_span_id(span_->span_id());
-  inner.set_trace_state(span_->trace_state());
-  inner.set_flags(span_->flags() & ~kParentRemote);
+  otlp::Span child;
+  child.set_name(name);
+  child.set_kind(otlp::Span::INTERNAL);
+  if (tracer == nullptr) return {tracer_, kChildScope, std::move(child), {}};
+  child.set_trace_id(span_->trace_id());
+  child.set_span_id(tracer->new_id(kSpanIdBytes));
+  child.set_parent_span_id(span_->span_id());
+  child.set_trace_state(span_->trace_state());
+  child.set_flags(span_->flags() & ~kParentRemote);
   const Instant now = tracer->clock_.now();
-  inner.set_start_time_unix_nano(unix_at(now));
-  return {tracer_, kInnerScope, std::move(inner), now};
+  child.set_start_time_unix_nano(to_unix_ns(now));
+  return {tracer_, kChildScope, std::move(child), now};
 }
 
 void TraceSpan::end() {
-  held_.clear();
+  children_.clear();
   const std::unique_ptr<otlp::Span> span = std::move(span_);
   const std::shared_ptr<Tracer> tracer = span == nullptr ? nullptr : tracer_.lock();
   if (tracer == nullptr) return;
-  const base::Duration took = tracer->clock_.now() - began_;
+  const base::Duration took = tracer->clock_.now() - started_at_;
   span->set_end_time_unix_nano(span->start_time_unix_nano() + static_cast<uint64_t>(took.count()));
   tracer->exporter_->add(scope_, std::move(*span));
 }
@@ -176,9 +179,9 @@ void TraceSpan::end() {
 void TraceSpan::end_call(const Status& status) {
   if (span_ == nullptr) return;
   text("rpc.response.status_code", status_name(status.code()));
-  if (is_fault(status.code())) {
+  if (is_server_error(status.code())) {
     span_->mutable_status()->set_code(otlp::Span::Status::ERROR);
-    span_->mutable_status()->set_message(readable(status.text()));
+    span_->mutable_status()->set_message(attribute_text(status.text()));
   }
   end();
 }
@@ -205,8 +208,8 @@ std::string Tracer::new_id(size_t bytes) {
 
 std::optional<TraceSpan> Tracer::begin(const CallContext& context) {
   std::optional<TraceContext> parent;
-  const std::string_view named = context.metadata == nullptr ? std::string_view() : context.metadata->find("traceparent");
-  if (!named.empty()) parent = parse_trace_context(named, context.metadata->find("tracestate"));
+  const std::string_view traceparent = context.metadata == nullptr ? std::string_view() : context.metadata->find("traceparent");
+  if (!traceparent.empty()) parent = parse_trace_context(traceparent, context.metadata->find("tracestate"));
   if (!parent) {
     TraceContext fresh;
     fresh.trace_id = new_id(kTraceIdBytes);

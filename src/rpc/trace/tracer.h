@@ -24,7 +24,7 @@ class TraceSpan {
  public:
   static constexpr size_t kTextBytesMax = 1024;  // longer attribute values are truncated
 
-  TraceSpan(std::weak_ptr<Tracer> tracer, const char* scope, otlp::Span span, base::Instant began);
+  TraceSpan(std::weak_ptr<Tracer> tracer, const char* scope, otlp::Span span, base::Instant started_at);
   TraceSpan(TraceSpan&&) = default;
   TraceSpan& operator=(TraceSpan&&) = delete;
   ~TraceSpan() { end(); }
@@ -39,20 +39,20 @@ class TraceSpan {
 
   // Starts a child span.
   TraceSpan begin(const char* name) const;
-  // `inner` ends when this span ends.
-  void hold(TraceSpan inner) { held_.push_back(std::move(inner)); }
+  // `child` ends when this span ends.
+  void hold(TraceSpan child) { children_.push_back(std::move(child)); }
   void end();
   // Ends the span of a call with the call's status.
   void end_call(const base::Status& status);
 
  private:
-  uint64_t unix_at(base::Instant at) const;
+  uint64_t to_unix_ns(base::Instant at) const;
 
   std::weak_ptr<Tracer> tracer_;
   const char* scope_;
   std::unique_ptr<otlp::Span> span_;  // null once ended or moved from
-  base::Instant began_;
-  std::vector<TraceSpan> held_;
+  base::Instant started_at_;
+  std::vector<TraceSpan> children_;
 };
 
 // The span of a call, or null if the call is not traced. It is looked up by the address of the call's context, which is stable
