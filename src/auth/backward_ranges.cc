@@ -27,12 +27,12 @@ class Tree {
     for (int at = root_; at != kNone; at = child(at, is_before(added, at))) parent = at;
     nodes_[added].parent = parent;
     (parent == kNone ? root_ : child(parent, is_before(added, parent))) = added;
-    repair(added);
+    rebalance(added);
   }
 
-  // Whether an overlap search for `asked` reaches a permission that contains its key. The search skips the subtree of a node
-  // that ends at or before the key and begins at or after the end.
-  bool reaches(const KeyRange& asked) { return reaches(root_, asked); }
+  // Whether an overlap search for `requested` reaches a permission that contains its key. The search skips the subtree of a
+  // node that ends at or before the key and begins at or after the end.
+  bool reaches(const KeyRange& requested) { return reaches(root_, requested); }
 
  private:
   struct Node {
@@ -51,26 +51,26 @@ class Tree {
 
   // The child on the other side takes the place of `at`, which becomes its child on side `left`.
   void rotate(int at, bool left) {
-    const int up = child(at, !left), over = nodes_[at].parent;
-    const int moved = child(up, left);
+    const int pivot = child(at, !left), parent = nodes_[at].parent;
+    const int moved = child(pivot, left);
     child(at, !left) = moved;
     if (moved != kNone) nodes_[moved].parent = at;
-    nodes_[up].parent = over;
-    (over == kNone ? root_ : child(over, nodes_[over].left == at)) = up;
-    child(up, left) = at;
-    nodes_[at].parent = up;
+    nodes_[pivot].parent = parent;
+    (parent == kNone ? root_ : child(parent, nodes_[parent].left == at)) = pivot;
+    child(pivot, left) = at;
+    nodes_[at].parent = pivot;
   }
 
-  void repair(int at) {
+  void rebalance(int at) {
     while (is_red(nodes_[at].parent)) {
       int parent = nodes_[at].parent;
-      const int over = nodes_[parent].parent;
-      const bool left = nodes_[over].left == parent;
-      const int uncle = child(over, !left);
-      nodes_[over].red = true;
+      const int grandparent = nodes_[parent].parent;
+      const bool left = nodes_[grandparent].left == parent;
+      const int uncle = child(grandparent, !left);
+      nodes_[grandparent].red = true;
       if (is_red(uncle)) {
         nodes_[parent].red = nodes_[uncle].red = false;
-        at = over;
+        at = grandparent;
         continue;
       }
       if (at == child(parent, !left)) {
@@ -78,17 +78,17 @@ class Tree {
         std::swap(at, parent);
       }
       nodes_[parent].red = false;
-      rotate(over, !left);
+      rotate(grandparent, !left);
     }
     nodes_[root_].red = false;
   }
 
-  bool reaches(int at, const KeyRange& asked) const {
+  bool reaches(int at, const KeyRange& requested) const {
     if (at == kNone) return false;
     const Node& node = nodes_[at];
-    if (asked.key < node.begin) return reaches(node.left, asked);
-    if (compare_ends(asked.key, node.end) < 0) return true;
-    return node.begin < asked.range_end && (reaches(node.left, asked) || reaches(node.right, asked));
+    if (requested.key < node.begin) return reaches(node.left, requested);
+    if (compare_ends(requested.key, node.end) < 0) return true;
+    return node.begin < requested.range_end && (reaches(node.left, requested) || reaches(node.right, requested));
   }
 
   std::vector<Node> nodes_;
@@ -97,8 +97,8 @@ class Tree {
 
 }  // namespace
 
-bool contain_backward(const std::vector<KeyRange>& granted, const KeyRange& asked) {
-  VERIFY(is_backward(asked));
+bool contain_backward(const std::vector<KeyRange>& granted, const KeyRange& requested) {
+  VERIFY(is_backward(requested));
   Tree tree;
   for (const KeyRange& range : granted) {
     if (range.range_end.empty()) {
@@ -107,7 +107,7 @@ bool contain_backward(const std::vector<KeyRange>& granted, const KeyRange& aske
       tree.insert(range.key, std::string(range.range_end == kUnboundedEnd ? std::string_view() : range.range_end));
     }
   }
-  return tree.reaches(asked);
+  return tree.reaches(requested);
 }
 
 }  // namespace auth

@@ -28,16 +28,16 @@ using base::Status;
 namespace {
 
 template <auto Free>
-struct Freed {
+struct Deleter {
   template <class T>
   void operator()(T* object) const {
     Free(object);
   }
 };
-using Bio = std::unique_ptr<BIO, Freed<BIO_free>>;
-using DigestContext = std::unique_ptr<EVP_MD_CTX, Freed<EVP_MD_CTX_free>>;
-using EcSignature = std::unique_ptr<ECDSA_SIG, Freed<ECDSA_SIG_free>>;
-using Certificate = std::unique_ptr<X509, Freed<X509_free>>;
+using Bio = std::unique_ptr<BIO, Deleter<BIO_free>>;
+using DigestContext = std::unique_ptr<EVP_MD_CTX, Deleter<EVP_MD_CTX_free>>;
+using EcSignature = std::unique_ptr<ECDSA_SIG, Deleter<ECDSA_SIG_free>>;
+using Certificate = std::unique_ptr<X509, Deleter<X509_free>>;
 
 constexpr size_t kTokenBytesMax = 16 << 10;
 
@@ -45,10 +45,10 @@ Status bad_options(std::string_view why) {
   base::log::error("problem loading JWT options", {{"error", why}});
   return Status(Code::kInvalidArgument, "auth: invalid auth options");
 }
-Status refused(std::string why) { return Status(Code::kUnauthenticated, std::move(why)); }
+Status invalid_token(std::string why) { return Status(Code::kUnauthenticated, std::move(why)); }
 
 // RFC 7515, 2: the URL alphabet without padding.
-std::string encode(std::string_view bytes) {
+std::string base64url_encode(std::string_view bytes) {
   std::string text = base::base64_encode(bytes);
   while (text.ends_with('=')) text.pop_back();
   for (char& c : text) c = c == '+' ? '-' : c == '/' ? '_' : c;
@@ -76,8 +76,8 @@ std::string_view from_pem_block(std::string_view pem, std::string_view type) {
 struct Jwt::Method {
   const char* name;
   enum Kind { kRsa, kRsaPss, kEc, kEd, kHmac } kind;
-  const EVP_MD* (*digest)();  // null: the key type defines the digest
-  size_t number_bytes;        // kEc: size of each half of a signature
+  const EVP_MD* (*digest)();    // null: the key type defines the digest
+  size_t half_signature_bytes;  // kEc: size of each half of a signature
 
   const char* key_type() const { return kind == kEc ? "EC" : kind == kEd ? "ED25519" : "RSA"; }
   bool prepare(EVP_PKEY_CTX* context, bool signs) const {
@@ -103,7 +103,7 @@ const Jwt::Method* Jwt::find_method(std::string_view name) {
 
 Result<JwtOptions> parse_jwt_options(std::string_view flag) {
   JwtOptions options;
-  std::map<std::string, std::string> given;
+  std::map<std::string, std::string> values;
   for (size_t at = flag.find(','); at != std::string_view::npos;) {
     const size_t end = flag.find(',', at + 1);
     const std::string_view pair = flag.substr(at + 1, end == std::string_view::npos ? end : end - at - 1);
@@ -111,10 +111,10 @@ Result<JwtOptions> parse_jwt_options(std::string_view flag) {
     if (equals == std::string_view::npos || pair.find('=', equals + 1) != std::string_view::npos) {
       return bad_options("each option must have the form name=value");
     }
-    if (!given.emplace(pair.substr(0, equals), pair.substr(equals + 1)).second) return bad_options("an option is given twice");
+    if (!values.emplace(pair.substr(0, equals), pair.substr(equals + 1)).second) return bad_options("an option is given twice");
     at = end;
   }
-  for (const auto& [name, value] : given) {
+  for (const auto& [name, value] : values) {
     if (name == "sign-method") {
       options.sign_method = value;
     } else if (name == "pub-key") {
@@ -183,10 +183,10 @@ Result<std::shared_ptr<const Jwt>> Jwt::make(const JwtOptions& options, const st
   }
   Result<EVP_PKEY*> loaded = load(*jwt->method_, private_key, true);
   if (loaded.ok()) jwt->key_ = *loaded;
-  const bool agree = verifying_key == nullptr || !loaded.ok() || EVP_PKEY_eq(verifying_key, jwt->key_) == 1;
+  const bool keys_match = verifying_key == nullptr || !loaded.ok() || EVP_PKEY_eq(verifying_key, jwt->key_) == 1;
   EVP_PKEY_free(verifying_key);
   if (!loaded.ok()) return loaded.status();
-  if (!agree) return Status(Code::kInvalidArgument, "auth: public and private keys don't match");
+  if (!keys_match) return Status(Code::kInvalidArgument, "auth: public and private keys don't match");
   return std::shared_ptr<const Jwt>(jwt);
 }
 
@@ -196,44 +196,44 @@ Result<std::string> Jwt::sign(const JwtClaims& claims) const {
   if (verify_only_) return Status(Code::kUnknown, "auth: token signing attempted with verify-only key");
   const nlohmann::json header = {{"alg", method_->name}, {"typ", "JWT"}};
   const nlohmann::json body = {{"username", claims.user}, {"revision", claims.revision}, {"exp", claims.expires_s}};
-  const std::string text = encode(header.dump()) + "." + encode(body.dump());
-  if (method_->kind == Method::kHmac) return text + "." + encode(hmac(method_->digest(), secret_, text));
+  const std::string text = base64url_encode(header.dump()) + "." + base64url_encode(body.dump());
+  if (method_->kind == Method::kHmac) return text + "." + base64url_encode(hmac(method_->digest(), secret_, text));
   const DigestContext context(EVP_MD_CTX_new());
   EVP_PKEY_CTX* key_context = nullptr;
   const auto* bytes = reinterpret_cast<const unsigned char*>(text.data());
   size_t size = 0;
   std::string signature;
-  bool good = EVP_DigestSignInit(context.get(), &key_context, method_->digest == nullptr ? nullptr : method_->digest(), nullptr,
-                                 key_) == 1 &&
-              method_->prepare(key_context, true) && EVP_DigestSign(context.get(), nullptr, &size, bytes, text.size()) == 1;
-  if (good) {
+  bool ok = EVP_DigestSignInit(context.get(), &key_context, method_->digest == nullptr ? nullptr : method_->digest(), nullptr,
+                               key_) == 1 &&
+            method_->prepare(key_context, true) && EVP_DigestSign(context.get(), nullptr, &size, bytes, text.size()) == 1;
+  if (ok) {
     signature.resize(size);
-    good = EVP_DigestSign(context.get(), reinterpret_cast<unsigned char*>(signature.data()), &size, bytes, text.size()) == 1;
+    ok = EVP_DigestSign(context.get(), reinterpret_cast<unsigned char*>(signature.data()), &size, bytes, text.size()) == 1;
     signature.resize(size);
   }
-  if (good && method_->kind == Method::kEc) {  // RFC 7518, 3.4: two numbers of fixed length, not ASN.1
+  if (ok && method_->kind == Method::kEc) {  // RFC 7518, 3.4: two numbers of fixed length, not ASN.1
     const auto* der = reinterpret_cast<const unsigned char*>(signature.data());
     const EcSignature pair(d2i_ECDSA_SIG(nullptr, &der, static_cast<long>(signature.size())));
-    const int half = static_cast<int>(method_->number_bytes);
-    std::string fixed(2 * method_->number_bytes, '\0');
+    const int half = static_cast<int>(method_->half_signature_bytes);
+    std::string fixed(2 * method_->half_signature_bytes, '\0');
     auto* out = reinterpret_cast<unsigned char*>(fixed.data());
-    good = pair != nullptr && BN_bn2binpad(ECDSA_SIG_get0_r(pair.get()), out, half) == half &&
-           BN_bn2binpad(ECDSA_SIG_get0_s(pair.get()), out + half, half) == half;
+    ok = pair != nullptr && BN_bn2binpad(ECDSA_SIG_get0_r(pair.get()), out, half) == half &&
+         BN_bn2binpad(ECDSA_SIG_get0_s(pair.get()), out + half, half) == half;
     signature = std::move(fixed);
   }
-  if (!good) return Status(Code::kUnknown, "auth: the key does not fit the sign method " + std::string(method_->name));
-  return text + "." + encode(signature);
+  if (!ok) return Status(Code::kUnknown, "auth: the key does not fit the sign method " + std::string(method_->name));
+  return text + "." + base64url_encode(signature);
 }
 
 bool Jwt::verify(std::string_view text, std::string signature) const {
   if (method_->kind == Method::kHmac) {
-    const std::string made = hmac(method_->digest(), secret_, text);
-    return made.size() == signature.size() && CRYPTO_memcmp(made.data(), signature.data(), made.size()) == 0;
+    const std::string expected = hmac(method_->digest(), secret_, text);
+    return expected.size() == signature.size() && CRYPTO_memcmp(expected.data(), signature.data(), expected.size()) == 0;
   }
   if (method_->kind == Method::kEc) {
-    if (signature.size() != 2 * method_->number_bytes) return false;
+    if (signature.size() != 2 * method_->half_signature_bytes) return false;
     const auto* in = reinterpret_cast<const unsigned char*>(signature.data());
-    const int half = static_cast<int>(method_->number_bytes);
+    const int half = static_cast<int>(method_->half_signature_bytes);
     const EcSignature pair(ECDSA_SIG_new());
     VERIFY(ECDSA_SIG_set0(pair.get(), BN_bin2bn(in, half, nullptr), BN_bin2bn(in + half, half, nullptr)) == 1);
     unsigned char* der = nullptr;
@@ -254,31 +254,35 @@ bool Jwt::verify(std::string_view text, std::string signature) const {
 Result<JwtClaims> Jwt::read(std::string_view token, int64_t unix_s) const {
   const size_t first = token.find('.'), last = token.rfind('.');
   if (token.size() > kTokenBytesMax || first == std::string_view::npos || first == last || token.find('.', first + 1) != last) {
-    return refused("token is malformed");
+    return invalid_token("token is malformed");
   }
-  const auto part = [](std::string_view text) { return base::base64_decode(text).value_or(""); };
-  const nlohmann::json header = nlohmann::json::parse(part(token.substr(0, first)), nullptr, false);
-  const nlohmann::json body = nlohmann::json::parse(part(token.substr(first + 1, last - first - 1)), nullptr, false);
-  if (!header.is_object() || !body.is_object()) return refused("token is malformed");
+  const auto decode = [](std::string_view text) { return base::base64_decode(text).value_or(""); };
+  const nlohmann::json header = nlohmann::json::parse(decode(token.substr(0, first)), nullptr, false);
+  const nlohmann::json body = nlohmann::json::parse(decode(token.substr(first + 1, last - first - 1)), nullptr, false);
+  if (!header.is_object() || !body.is_object()) return invalid_token("token is malformed");
   // The token must not choose the algorithm: `none`, or HS256 with the public key as the secret, would allow forgery.
   const auto method = header.find("alg");
-  if (method == header.end() || !method->is_string() || *method != method_->name) return refused("invalid signing method");
-  if (!verify(token.substr(0, last), part(token.substr(last + 1)))) return refused("signature is invalid");
+  if (method == header.end() || !method->is_string() || *method != method_->name) {
+    return invalid_token("invalid signing method");
+  }
+  if (!verify(token.substr(0, last), decode(token.substr(last + 1)))) return invalid_token("signature is invalid");
   JwtClaims claims;
-  const auto number = [&body](const char* name, bool* good) -> std::optional<double> {
+  const auto number = [&body](const char* name, bool* well_formed) -> std::optional<double> {
     const auto found = body.find(name);
     if (found == body.end()) return std::nullopt;
-    if (!found->is_number()) *good = false;
+    if (!found->is_number()) *well_formed = false;
     return found->is_number() ? std::optional(found->get<double>()) : std::nullopt;
   };
-  bool good = true;
-  const std::optional<double> expires = number("exp", &good), begins = number("nbf", &good),
-                              revision = number("revision", &good);
+  bool well_formed = true;
+  const std::optional<double> expires = number("exp", &well_formed), not_before = number("nbf", &well_formed),
+                              revision = number("revision", &well_formed);
   const auto user = body.find("username");
-  if (!good || !revision || *revision < 0 || user == body.end() || !user->is_string()) return refused("claims are missing");
+  if (!well_formed || !revision || *revision < 0 || user == body.end() || !user->is_string()) {
+    return invalid_token("claims are missing");
+  }
   const auto now = static_cast<double>(unix_s);
-  if (expires && now >= *expires) return refused("token is expired");
-  if (begins && now < *begins) return refused("token is not valid yet");
+  if (expires && now >= *expires) return invalid_token("token is expired");
+  if (not_before && now < *not_before) return invalid_token("token is not valid yet");
   claims.user = user->get<std::string>();
   claims.revision = *revision >= 9e18 ? INT64_MAX : static_cast<uint64_t>(*revision);
   if (expires && *expires < 9e18) claims.expires_s = static_cast<int64_t>(*expires);

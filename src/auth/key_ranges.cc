@@ -38,42 +38,42 @@ KeyRanges::KeyRanges(const std::vector<KeyRange>& granted) {
     }
   }
   std::sort(intervals.begin(), intervals.end(), [](const Interval& a, const Interval& b) { return a.begin < b.begin; });
-  size_t kept = 0;
+  size_t merged = 0;
   for (Interval& next : intervals) {
-    if (kept > 0 && !intervals[kept - 1].ends_before(next.begin)) {
-      Interval& last = intervals[kept - 1];
+    if (merged > 0 && !intervals[merged - 1].ends_before(next.begin)) {
+      Interval& last = intervals[merged - 1];
       if (!last.end.empty() && (next.end.empty() || last.end < next.end)) last.end = std::move(next.end);
     } else {
-      if (&intervals[kept] != &next) intervals[kept] = std::move(next);
-      ++kept;
+      if (&intervals[merged] != &next) intervals[merged] = std::move(next);
+      ++merged;
     }
   }
-  intervals.resize(kept);
+  intervals.resize(merged);
   size_t bytes = 0;
   for (const Interval& interval : intervals) bytes += interval.begin.size() + interval.end.size();
   bytes_.reserve(bytes);
-  spans_.reserve(kept);
+  spans_.reserve(merged);
   for (const Interval& interval : intervals) {
     spans_.push_back({bytes_.size(), static_cast<uint32_t>(interval.begin.size()), static_cast<uint32_t>(interval.end.size())});
     bytes_.append(interval.begin).append(interval.end);
   }
 }
 
-bool KeyRanges::contain(const KeyRange& asked) const {
-  if (asked.key.empty()) return false;
+bool KeyRanges::contain(const KeyRange& requested) const {
+  if (requested.key.empty()) return false;
   // The last interval that begins at or before the key.
-  const auto after = std::upper_bound(spans_.begin(), spans_.end(), asked.key,
+  const auto after = std::upper_bound(spans_.begin(), spans_.end(), requested.key,
                                       [this](std::string_view key, const Span& span) { return is_less(key, begin(span)); });
   if (after == spans_.begin()) return false;
   const std::string_view limit = end(after[-1]);
   if (limit.empty()) return true;
-  if (!is_less(asked.key, limit)) return false;
-  return asked.range_end.empty() || (asked.range_end != kOpenEnd && !is_less(limit, asked.range_end));
+  if (!is_less(requested.key, limit)) return false;
+  return requested.range_end.empty() || (requested.range_end != kOpenEnd && !is_less(limit, requested.range_end));
 }
 
 std::optional<KeyRanges::Part> KeyRanges::next(std::string_view key) const {
   const auto after = std::upper_bound(spans_.begin(), spans_.end(), key,
-                                      [this](std::string_view asked, const Span& span) { return asked < begin(span); });
+                                      [this](std::string_view target, const Span& span) { return target < begin(span); });
   if (after != spans_.begin() && (end(after[-1]).empty() || key < end(after[-1]))) return Part{key, end(after[-1])};
   if (after == spans_.end()) return std::nullopt;
   return Part{begin(*after), end(*after)};

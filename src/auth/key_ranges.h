@@ -1,7 +1,7 @@
 // The keys that a user may read or write: the union of the permissions as sorted, disjoint intervals, so that a check is one
 // binary search however many were granted. Immutable. Pure.
 //
-//   granted   [a, c)  [b, f)  "f"  [x, end)        kept   [a, "f\0")  [x, end)
+//   granted   [a, c)  [b, f)  "f"  [x, end)        stored [a, "f\0")  [x, end)
 #pragma once
 
 #include <cstdint>
@@ -24,8 +24,8 @@ class KeyRanges {
   // Ignores empty ranges (an empty key, or an end at or before the key). O(n log n).
   explicit KeyRanges(const std::vector<KeyRange>& granted);
 
-  // Whether every key of `asked` is in the union. A range that ends at or below its key stands for the key alone.
-  bool contain(const KeyRange& asked) const;
+  // Whether every key of `requested` is in the union. A range that ends at or below its key stands for the key alone.
+  bool contain(const KeyRange& requested) const;
   // A contiguous, half-open range. An empty end is the end of all keys.
   struct Part {
     std::string_view begin, end;

@@ -20,7 +20,7 @@ bool is_bcrypt(std::string_view text) {
 }
 
 // libxcrypt's "$2b$" is Go's "$2a$"; its own "$2a$" differs for some bytes.
-std::string run(std::string_view password, std::string_view setting) {
+std::string bcrypt(std::string_view password, std::string_view setting) {
   std::string text(setting), key(password);
   text[2] = 'b';
   const auto work = std::make_unique<crypt_data>();
@@ -32,7 +32,7 @@ std::string run(std::string_view password, std::string_view setting) {
   return out;
 }
 
-std::string setting(int cost, std::string_view salt) {
+std::string make_setting(int cost, std::string_view salt) {
   char text[CRYPT_GENSALT_OUTPUT_SIZE];
   VERIFY(crypt_gensalt_rn("$2b$", static_cast<unsigned long>(cost), salt.data(), static_cast<int>(salt.size()), text,
                           sizeof(text)) != nullptr);
@@ -47,8 +47,8 @@ base::Status check_password(std::string_view password) {
 }
 
 base::Result<std::string> hash_password(std::string_view password, int cost, std::string_view salt) {
-  if (base::Status good = check_password(password); !good.ok()) return good;
-  std::string hashed = run(password, setting(cost, salt));
+  if (base::Status status = check_password(password); !status.ok()) return status;
+  std::string hashed = bcrypt(password, make_setting(cost, salt));
   VERIFY(is_bcrypt(hashed));
   hashed[2] = 'a';
   return hashed;
@@ -58,11 +58,11 @@ bool matches(std::string_view password, std::string_view hashed, int cost) {
   password = password.substr(0, kPasswordBytesMax);
   const bool usable = check_password(password).ok() && is_bcrypt(hashed);
   if (!usable) {
-    (void)run("", setting(cost, std::string(kSaltBytes, '.')));
+    (void)bcrypt("", make_setting(cost, std::string(kSaltBytes, '.')));
     return false;
   }
-  const std::string made = run(password, hashed);
-  return made.size() == kHashBytes && CRYPTO_memcmp(made.data() + 4, hashed.data() + 4, kHashBytes - 4) == 0;
+  const std::string computed = bcrypt(password, hashed);
+  return computed.size() == kHashBytes && CRYPTO_memcmp(computed.data() + 4, hashed.data() + 4, kHashBytes - 4) == 0;
 }
 
 std::string RememberedPasswords::digest(std::string_view user, std::string_view password, std::string_view hashed) const {
@@ -77,8 +77,8 @@ void RememberedPasswords::remember(std::string_view user, std::string_view passw
 bool RememberedPasswords::knows(std::string_view user, std::string_view password, std::string_view hashed) const {
   const auto found = users_.find(user);
   if (found == users_.end()) return false;
-  const std::string made = digest(user, password, hashed);
-  return CRYPTO_memcmp(made.data(), found->second.data(), made.size()) == 0;
+  const std::string computed = digest(user, password, hashed);
+  return CRYPTO_memcmp(computed.data(), found->second.data(), computed.size()) == 0;
 }
 
 }  // namespace auth

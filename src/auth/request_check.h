@@ -17,10 +17,10 @@ namespace auth {
 using LeaseKeys = std::function<void(base::LeaseId lease, const std::function<bool(std::string_view key)>& visit)>;
 
 // Passes requests that need no key permission, and malformed ones, which the code that executes them rejects.
-base::Status check_request(const Store& store, const Identity& who, wire::Op op, std::string_view body,
+base::Status check_request(const Store& store, const Identity& caller, wire::Op op, std::string_view body,
                            const LeaseKeys& lease_keys);
 // Requires `right` on every key of the lease. Root always passes.
-base::Status check_lease(const Store& store, const Identity& who, Right right, base::LeaseId lease,
+base::Status check_lease(const Store& store, const Identity& caller, Right right, base::LeaseId lease,
                          const LeaseKeys& lease_keys);
 
 }  // namespace auth

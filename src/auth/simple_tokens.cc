@@ -57,14 +57,14 @@ void SimpleTokens::set_enabled_at(Index index) {
 
 void SimpleTokens::clear() {
   tokens_.clear();
-  by_use_.clear();
+  lru_.clear();
 }
 
 std::string SimpleTokens::sign(std::string_view user, std::string_view password, int64_t unix_s) const {
-  std::string place;
-  base::append_be64(place, cluster_id_);
-  base::append_be64(place, static_cast<uint64_t>(unix_s));
-  const Bits signature = low_bits(mac(password, {"simple token", user, place}), kSignatureBits);
+  std::string context;
+  base::append_be64(context, cluster_id_);
+  base::append_be64(context, static_cast<uint64_t>(unix_s));
+  const Bits signature = low_bits(mac(password, {"simple token", user, context}), kSignatureBits);
   const Bits time = static_cast<uint64_t>(unix_s) % kTimeRange;
   return to_letters(time << (kHintBits + kSignatureBits) | static_cast<Bits>(hint_of(user)) << kSignatureBits | signature);
 }
@@ -75,16 +75,16 @@ std::string SimpleTokens::letters(std::string_view user, int64_t unix_s) const {
   return sign(user, credentials->password, unix_s);
 }
 
-std::string_view SimpleTokens::signer(std::string_view letters, int64_t unix_s) {
-  const Bits value = from_letters(letters);
+std::string_view SimpleTokens::find_signer(std::string_view prefix, int64_t unix_s) {
+  const Bits value = from_letters(prefix);
   if (value >> (kTimeBits + kHintBits + kSignatureBits) != 0) return {};
   // The latest second with these low bits that is not in the future.
   const int64_t latest = unix_s + kClockSkewSeconds;
   const auto low = static_cast<int64_t>(value >> (kHintBits + kSignatureBits));
   const int64_t issued = latest - ((latest - low) % kTimeRange + kTimeRange) % kTimeRange;
   if (std::chrono::seconds(unix_s - issued) > ttl_) return {};
-  if (hints_of_ != store_.users_version()) {
-    hints_of_ = store_.users_version();
+  if (hints_version_ != store_.users_version()) {
+    hints_version_ = store_.users_version();
     by_hint_.clear();
     store_.for_each_user([this](std::string_view name, const Store::Credentials& credentials) {
       if (!credentials.password.empty()) by_hint_[hint_of(name)].emplace_back(name);
@@ -94,61 +94,61 @@ std::string_view SimpleTokens::signer(std::string_view letters, int64_t unix_s) 
   if (users == by_hint_.end()) return {};
   for (const std::string& user : users->second) {
     const std::optional<Store::Credentials> credentials = store_.credentials(user);
-    if (credentials && !credentials->password.empty() && sign(user, credentials->password, issued) == letters) return user;
+    if (credentials && !credentials->password.empty() && sign(user, credentials->password, issued) == prefix) return user;
   }
   return {};
 }
 
-std::string SimpleTokens::issue(std::string_view user, std::string_view letters, Index index, const Time& time) {
-  std::string token = std::string(letters) + "." + std::to_string(index.value() - 1);
-  keep(token, user, time);
+std::string SimpleTokens::issue(std::string_view user, std::string_view prefix, Index index, const Time& time) {
+  std::string token = std::string(prefix) + "." + std::to_string(index.value() - 1);
+  insert(token, user, time);
   return token;
 }
 
-void SimpleTokens::keep(std::string_view token, std::string_view user, const Time& time) {
+void SimpleTokens::insert(std::string_view token, std::string_view user, const Time& time) {
   const std::optional<Store::Credentials> credentials = store_.credentials(user);
   if (!credentials) return;
-  if (const auto known = tokens_.find(token); known != tokens_.end()) drop(known->second);
-  while (!by_use_.empty() && (by_use_.front().ends <= time.now || by_use_.size() >= kTokensMax)) drop(by_use_.begin());
-  by_use_.push_back({std::string(token), std::string(user), fingerprint(credentials->password), time.now + ttl_});
-  tokens_.emplace(by_use_.back().token, std::prev(by_use_.end()));
+  if (const auto found = tokens_.find(token); found != tokens_.end()) erase(found->second);
+  while (!lru_.empty() && (lru_.front().expires_at <= time.now || lru_.size() >= kTokensMax)) erase(lru_.begin());
+  lru_.push_back({std::string(token), std::string(user), fingerprint(credentials->password), time.now + ttl_});
+  tokens_.emplace(lru_.back().token, std::prev(lru_.end()));
 }
 
-void SimpleTokens::drop(Uses::iterator use) {
+void SimpleTokens::erase(Uses::iterator use) {
   tokens_.erase(use->token);
-  by_use_.erase(use);
+  lru_.erase(use);
 }
 
 bool SimpleTokens::has_same_password(Use& use) const {
-  if (use.looked == store_.credentials_version()) return true;
+  if (use.checked_version == store_.credentials_version()) return true;
   const std::optional<Store::Credentials> credentials = store_.credentials(use.user);
   if (!credentials || fingerprint(credentials->password) != use.credentials) return false;
-  use.looked = store_.credentials_version();
+  use.checked_version = store_.credentials_version();
   return true;
 }
 
 SimpleTokens::Found SimpleTokens::find(std::string_view token, Index applied, const Time& time) {
-  if (const auto known = tokens_.find(token); known != tokens_.end()) {
-    const Uses::iterator use = known->second;
-    if (use->ends > time.now && has_same_password(*use)) {
-      use->ends = time.now + ttl_;
-      by_use_.splice(by_use_.end(), by_use_, use);
+  if (const auto found = tokens_.find(token); found != tokens_.end()) {
+    const Uses::iterator use = found->second;
+    if (use->expires_at > time.now && has_same_password(*use)) {
+      use->expires_at = time.now + ttl_;
+      lru_.splice(lru_.end(), lru_, use);
       return {State::kGood, use->user, {}};
     }
-    drop(use);
+    erase(use);
     return {};
   }
   const size_t dot = token.find('.');
   if (dot == std::string_view::npos || dot + 1 == token.size()) return {};
-  uint64_t before = 0;
-  const auto [end, error] = std::from_chars(token.data() + dot + 1, token.data() + token.size(), before);
-  if (error != std::errc() || end != token.data() + token.size() || before == UINT64_MAX) return {};
-  const Index issued_at(before + 1);
+  uint64_t suffix = 0;
+  const auto [end, error] = std::from_chars(token.data() + dot + 1, token.data() + token.size(), suffix);
+  if (error != std::errc() || end != token.data() + token.size() || suffix == UINT64_MAX) return {};
+  const Index issued_at(suffix + 1);
   if (dot == kLetterCount && issued_at > enabled_at_) {
-    const std::string user(signer(token.substr(0, dot), time.unix_s));
+    const std::string user(find_signer(token.substr(0, dot), time.unix_s));
     if (!user.empty()) {
-      keep(token, user, time);
-      return {State::kGood, by_use_.back().user, {}};
+      insert(token, user, time);
+      return {State::kGood, lru_.back().user, {}};
     }
   }
   if (issued_at > applied) return {State::kAhead, {}, issued_at};

@@ -1,16 +1,16 @@
 // Simple tokens have etcd's format, `sixteenLetters.N`. Go members keep a table of the tokens issued by log entries, lose it
-// when they stop, and do not know tokens from before they joined. We sign the letters instead, so a token is valid on all of
+// when they stop, and do not know tokens from before they joined. We sign the prefix instead, so a token is valid on all of
 // our members and across restarts. We keep the same table as well, for tokens issued by Go members.
 //
-//   letters   91 bits: seconds (22) | hint (12) | signature (57)
+//   prefix    16 letters that encode 91 bits: seconds (22) | hint (12) | signature (57)
 //             hint: a hash of the user name, to find whose signature to check
 //   N         index of the entry that issued the token, minus one
 //
-// The signing key is the cluster ID and the user's bcrypt hash in the replicated store, which has 128 random bits of salt. So a
+// The signature covers the cluster ID. Its key is the user's replicated bcrypt hash, which has 128 random bits of salt. So a
 // new password, a new user of the same name or a restore into another cluster invalidates earlier tokens without any message.
 // `auth disable` invalidates all tokens: a member remembers the entry that enabled auth again.
 //
-// A token expires when it has not been used for the TTL. Each member tracks use separately; the time in the letters is the
+// A token expires when it has not been used for the TTL. Each member tracks use separately; the time in the prefix is the
 // earliest possible last use. Owner: core loop. Receives the time as a parameter. Source: etcd server/auth/simple_token.go.
 #pragma once
 
@@ -46,10 +46,10 @@ class SimpleTokens {
   // Invalidates all tokens when auth is disabled.
   void clear();
 
-  // The letters of a new token, for the `authenticate` entry. REQUIRES: the user has credentials.
+  // The prefix of a new token, for the `authenticate` entry. REQUIRES: the user has credentials.
   std::string letters(std::string_view user, int64_t unix_s) const;
   // Records and returns the token that the entry at `index` issues. Runs on every member.
-  std::string issue(std::string_view user, std::string_view letters, base::Index index, const Time& time);
+  std::string issue(std::string_view user, std::string_view prefix, base::Index index, const Time& time);
 
   enum class State { kGood, kBad, kAhead };
   struct Found {
@@ -62,10 +62,10 @@ class SimpleTokens {
   // Fast path for the most recently found token, since a connection's requests arrive together. Returns its user; null: call
   // find().
   const std::string* find_again(std::string_view token, base::Instant now) {
-    if (by_use_.empty()) return nullptr;
-    Use& last = by_use_.back();
-    if (last.token != token || last.looked != store_.credentials_version() || last.ends <= now) return nullptr;
-    last.ends = now + ttl_;
+    if (lru_.empty()) return nullptr;
+    Use& last = lru_.back();
+    if (last.token != token || last.checked_version != store_.credentials_version() || last.expires_at <= now) return nullptr;
+    last.expires_at = now + ttl_;
     return &last.user;
   }
 
@@ -75,27 +75,27 @@ class SimpleTokens {
   struct Use {
     std::string token, user;
     size_t credentials = 0;  // fingerprint of the bcrypt hash, to detect a password change
-    base::Instant ends;
-    uint64_t looked = 0;  // the credentials_version() at which the fingerprint last matched
+    base::Instant expires_at;
+    uint64_t checked_version = 0;  // the credentials_version() at which the fingerprint last matched
   };
   using Uses = std::list<Use>;
 
   std::string sign(std::string_view user, std::string_view password, int64_t unix_s) const;
-  // The user who signed the letters; empty: none, or they are too old.
-  std::string_view signer(std::string_view letters, int64_t unix_s);
-  void keep(std::string_view token, std::string_view user, const Time& time);
+  // The user who signed the prefix; empty: none, or it is too old.
+  std::string_view find_signer(std::string_view prefix, int64_t unix_s);
+  void insert(std::string_view token, std::string_view user, const Time& time);
   bool has_same_password(Use& use) const;
-  void drop(Uses::iterator use);
+  void erase(Uses::iterator use);
 
   const Store& store_;
   const uint64_t cluster_id_;
   const base::Duration ttl_;
   base::Index enabled_at_;
-  Uses by_use_;  // least recently used first
+  Uses lru_;  // least recently used first
   absl::flat_hash_map<std::string_view, Uses::iterator> tokens_;
-  // Users by the hint in their tokens, as of users_version() == hints_of_.
+  // Users by the hint in their tokens, as of users_version() == hints_version_.
   absl::flat_hash_map<uint32_t, std::vector<std::string>> by_hint_;
-  uint64_t hints_of_ = 0;
+  uint64_t hints_version_ = 0;
 };
 
 }  // namespace auth

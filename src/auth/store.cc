@@ -25,13 +25,13 @@ constexpr std::string_view kEnabledKey = "authEnabled", kRevisionKey = "authRevi
 constexpr std::string_view kOn("\1", 1), kOff("\0", 1);
 
 template <class Message>
-bool read(std::string_view bytes, Message* out) {
+bool parse(std::string_view bytes, Message* out) {
   return out->ParseFromArray(bytes.data(), static_cast<int>(bytes.size()));
 }
 
 Status malformed() { return Status(Code::kInternal, "etcdserver: the log entry holds a malformed request"); }
 
-std::vector<std::string> texts(const google::protobuf::RepeatedPtrField<std::string>& names) {
+std::vector<std::string> to_vector(const google::protobuf::RepeatedPtrField<std::string>& names) {
   return {names.begin(), names.end()};
 }
 
@@ -42,25 +42,25 @@ bool has_role(const authpb::User& user, std::string_view role) {
   return at != roles.end() && *at == role;
 }
 
-bool without_role(authpb::User& user, std::string_view role) {
+bool remove_role(authpb::User& user, std::string_view role) {
   auto* roles = user.mutable_roles();
   const int before = roles->size();
   roles->erase(std::remove(roles->begin(), roles->end(), role), roles->end());
   return roles->size() < before;
 }
 
-bool valid(const Permission& permission) {
+bool is_valid(const Permission& permission) {
   if (permission.key().empty()) return false;
   const std::string& end = permission.range_end();
   return end.empty() || end == kOff || permission.key() < end;
 }
 
-bool exactly(const Permission& permission, std::string_view key, std::string_view range_end) {
+bool has_range(const Permission& permission, std::string_view key, std::string_view range_end) {
   return permission.key() == key && permission.range_end() == range_end;
 }
 
 // The first permission whose key is at or after `key`.
-int first_from(const authpb::Role& role, std::string_view key) {
+int lower_bound_of(const authpb::Role& role, std::string_view key) {
   const auto& all = role.keypermission();
   return static_cast<int>(
       std::lower_bound(all.begin(), all.end(), key, [](const Permission& p, std::string_view k) { return p.key() < k; }) -
@@ -90,10 +90,10 @@ struct Store::User {
 
   authpb::User row;
   uint64_t since = 0;
-  // The union of the roles' permissions as of change `built`. `looked` is the latest change after which it was still current.
+  // The union of the roles' permissions as of change `built_at`. `checked_at` is the last change it was checked against.
   bool root = false;
   KeyRanges reads, writes;
-  uint64_t built = 0, looked = 0;
+  uint64_t built_at = 0, checked_at = 0;
 };
 
 struct Store::Role {
@@ -117,178 +117,178 @@ Result<std::unique_ptr<Image>> Image::read(const storage::View& view) {
   if (*found && value.size() != 8) return Status(Code::kDataLoss, "auth: the row authRevision is corrupt");
   if (*found) image->revision_ = base::load_be64(value.data());
   const std::unique_ptr<storage::EngineIterator> rows = view.iterate();
-  const auto each = [&rows](Bucket bucket, const auto& take) -> Status {
+  const auto read_bucket = [&rows](Bucket bucket, const auto& parse_row) -> Status {
     const std::string end = storage::bucket_end(bucket);
     for (rows->seek(storage::row_key(bucket, "")); rows->valid() && rows->key() < end; rows->next()) {
       const std::string_view name = rows->key().substr(1);
-      if (!take(name, rows->value())) {
+      if (!parse_row(name, rows->value())) {
         return Status(Code::kDataLoss, "auth: the row " + std::string(name) + " of bucket " +
                                            std::string(storage::bucket_name(bucket)) + " is corrupt");
       }
     }
     return rows->status();
   };
-  Status read_all = each(Bucket::kAuthRoles, [&](std::string_view name, std::string_view row) {
+  Status status = read_bucket(Bucket::kAuthRoles, [&](std::string_view name, std::string_view row) {
     auto role = std::make_unique<Store::Role>();
-    const bool good = auth::read(row, &role->row);
+    const bool parsed = parse(row, &role->row);
     image->roles_.emplace(name, std::move(role));
-    return good;
+    return parsed;
   });
-  if (!read_all.ok()) return read_all;
-  read_all = each(Bucket::kAuthUsers, [&](std::string_view name, std::string_view row) {
+  if (!status.ok()) return status;
+  status = read_bucket(Bucket::kAuthUsers, [&](std::string_view name, std::string_view row) {
     auto user = std::make_unique<Store::User>();
-    const bool good = auth::read(row, &user->row);
+    const bool parsed = parse(row, &user->row);
     image->users_.emplace(name, std::move(user));
-    return good;
+    return parsed;
   });
-  if (!read_all.ok()) return read_all;
+  if (!status.ok()) return status;
   return image;
 }
 
 Store::Store(storage::Backend& backend, HashPassword hash_password)
-    : backend_(backend), hash_password_(std::move(hash_password)), now_(std::make_unique<Image>()) {}
+    : backend_(backend), hash_password_(std::move(hash_password)), state_(std::make_unique<Image>()) {}
 Store::~Store() = default;
 
 Status Store::recover() {
   Result<std::unique_ptr<Image>> image = Image::read(*backend_.view());
   if (!image.ok()) return image.status();
-  now_ = std::move(*image);
+  state_ = std::move(*image);
   users_changed();
-  if (now_->revision_ == 0) step_revision();
+  if (state_->revision_ == 0) increment_revision();
   return {};
 }
 
 std::unique_ptr<Image> Store::restart(std::unique_ptr<Image> image) {
   // A user who is new or has a different password was changed by an entry that this member missed.
-  const bool knew = now_->revision_ > 1;
+  const bool had_state = state_->revision_ > 1;
   for (auto& [name, user] : image->users_) {
-    const auto old = now_->users_.find(name);
-    if (old != now_->users_.end() && old->second->row.password() == user->row.password()) {
+    const auto old = state_->users_.find(name);
+    if (old != state_->users_.end() && old->second->row.password() == user->row.password()) {
       user->since = old->second->since;
-    } else if (knew) {
-      user->since = now_->revision_ + 1;
+    } else if (had_state) {
+      user->since = state_->revision_ + 1;
     }
   }
-  now_.swap(image);
+  state_.swap(image);
   users_changed();
   return image;
 }
 
-bool Store::enabled() const { return now_->enabled_; }
-uint64_t Store::revision() const { return now_->revision_; }
+bool Store::enabled() const { return state_->enabled_; }
+uint64_t Store::revision() const { return state_->revision_; }
 
 Store::User* Store::find_user(std::string_view name) const {
-  if (last_ != nullptr && last_name_ == name) return last_;
-  const auto found = now_->users_.find(name);
-  if (found == now_->users_.end()) return nullptr;
-  last_name_ = name;
-  last_ = found->second.get();
-  return last_;
+  if (last_user_ != nullptr && last_user_name_ == name) return last_user_;
+  const auto found = state_->users_.find(name);
+  if (found == state_->users_.end()) return nullptr;
+  last_user_name_ = name;
+  last_user_ = found->second.get();
+  return last_user_;
 }
 
 void Store::users_changed() {
   ++users_version_;
   ++credentials_version_;
-  last_ = nullptr;
+  last_user_ = nullptr;
 }
 
 Store::Role* Store::find_role(std::string_view name) const {
-  const auto found = now_->roles_.find(name);
-  return found == now_->roles_.end() ? nullptr : found->second.get();
+  const auto found = state_->roles_.find(name);
+  return found == state_->roles_.end() ? nullptr : found->second.get();
 }
 
-void Store::step_revision() {
+void Store::increment_revision() {
   std::string row;
-  base::append_be64(row, ++now_->revision_);
+  base::append_be64(row, ++state_->revision_);
   storage::put_row(backend_, Bucket::kAuth, kRevisionKey, row);
 }
 
 void Store::put_user(authpb::User row) {
   storage::put_row(backend_, Bucket::kAuthUsers, row.name(), row.SerializeAsString());
-  std::unique_ptr<User>& user = now_->users_[row.name()];
+  std::unique_ptr<User>& user = state_->users_[row.name()];
   ++credentials_version_;
   if (user == nullptr) {
     user = std::make_unique<User>();
     users_changed();
   }
   user->row = std::move(row);
-  user->built = user->looked = 0;
+  user->built_at = user->checked_at = 0;
 }
 
 void Store::put_role(authpb::Role row) {
   storage::put_row(backend_, Bucket::kAuthRoles, row.name(), row.SerializeAsString());
-  std::unique_ptr<Role>& role = now_->roles_[row.name()];
+  std::unique_ptr<Role>& role = state_->roles_[row.name()];
   if (role == nullptr) role = std::make_unique<Role>();
   role->row = std::move(row);
-  role->changed = ++now_->changes_;
+  role->changed = ++state_->changes_;
 }
 
 // --- checks and queries ---
 
-Status Store::check_admin(const Identity& who) const {
+Status Store::check_admin(const Identity& caller) const {
   if (!enabled()) return {};
-  if (who.user.empty()) return errors::user_empty();
-  const User* user = find_user(who.user);
+  if (caller.user.empty()) return errors::user_empty();
+  const User* user = find_user(caller.user);
   if (user == nullptr) return errors::user_not_found();
   return has_role(user->row, kRoot) ? Status() : errors::denied();
 }
 
-Status Store::check_login(const Identity& who) const {
-  return enabled() && who.revision == 0 ? errors::user_empty() : Status();
+Status Store::check_login(const Identity& caller) const {
+  return enabled() && caller.revision == 0 ? errors::user_empty() : Status();
 }
 
 // Whether no role has changed since the index was last validated.
-bool Store::is_fresh(const User& user) const { return user.looked == now_->changes_ && user.built != 0; }
+bool Store::is_fresh(const User& user) const { return user.checked_at == state_->changes_ && user.built_at != 0; }
 
 // Rebuilds the user's index if one of the user's own roles has changed.
 void Store::refresh(User& user) const {
   if (is_fresh(user)) return;
-  user.looked = now_->changes_;
-  bool old = user.built == 0;
+  user.checked_at = state_->changes_;
+  bool is_stale = user.built_at == 0;
   for (const std::string& name : user.row.roles()) {
     const Role* role = find_role(name);
-    old = old || (role != nullptr && role->changed >= user.built);
+    is_stale = is_stale || (role != nullptr && role->changed >= user.built_at);
   }
-  if (!old) return;
+  if (!is_stale) return;
   user.root = has_role(user.row, kRoot);
   user.reads = KeyRanges(user.granted(*this, Right::kRead));
   user.writes = KeyRanges(user.granted(*this, Right::kWrite));
-  user.built = now_->changes_ + 1;
+  user.built_at = state_->changes_ + 1;
 }
 
 std::vector<KeyRange> Store::User::granted(const Store& store, Right right) const {
-  const Permission::Type one = right == Right::kRead ? Permission::READ : Permission::WRITE;
+  const Permission::Type type = right == Right::kRead ? Permission::READ : Permission::WRITE;
   std::vector<KeyRange> all;
   for (const std::string& name : row.roles()) {
     const Role* role = store.find_role(name);
     if (role == nullptr) continue;
     for (const Permission& permission : role->row.keypermission()) {
-      if (permission.permtype() != one && permission.permtype() != Permission::READWRITE) continue;
+      if (permission.permtype() != type && permission.permtype() != Permission::READWRITE) continue;
       all.push_back({permission.key(), permission.range_end()});
     }
   }
   return all;
 }
 
-Status Store::check_keys(const Identity& who, Right right, const KeyRange& range) const {
+Status Store::check_keys(const Identity& caller, Right right, const KeyRange& range) const {
   if (!enabled()) return {};
-  if (who.revision == 0) return errors::user_empty();
-  if (who.revision < revision()) return errors::old_revision();
-  User* user = find_user(who.user);
+  if (caller.revision == 0) return errors::user_empty();
+  if (caller.revision < revision()) return errors::old_revision();
+  User* user = find_user(caller.user);
   if (user == nullptr) return errors::denied();
   if (!is_fresh(*user)) refresh(*user);
   if (user->root) return {};
-  const bool may = is_backward(range) ? contain_backward(user->granted(*this, right), range)
-                                      : (right == Right::kRead ? user->reads : user->writes).contain(range);
-  return may ? Status() : errors::denied();
+  const bool permitted = is_backward(range) ? contain_backward(user->granted(*this, right), range)
+                                            : (right == Right::kRead ? user->reads : user->writes).contain(range);
+  return permitted ? Status() : errors::denied();
 }
 
-base::Result<std::optional<KeyRanges::Part>> Store::readable_from(const Identity& who, std::string_view key) const {
+base::Result<std::optional<KeyRanges::Part>> Store::readable_from(const Identity& caller, std::string_view key) const {
   using Part = std::optional<KeyRanges::Part>;
   if (!enabled()) return Part({key, {}});
-  if (who.revision == 0) return errors::user_empty();
-  if (who.revision < revision()) return errors::old_revision();
-  User* user = find_user(who.user);
+  if (caller.revision == 0) return errors::user_empty();
+  if (caller.revision < revision()) return errors::old_revision();
+  User* user = find_user(caller.user);
   if (user == nullptr) return errors::denied();
   refresh(*user);
   return user->root ? Part({key, {}}) : user->reads.next(key);
@@ -301,7 +301,7 @@ std::optional<Store::Credentials> Store::credentials(std::string_view name) cons
 }
 
 void Store::for_each_user(const std::function<void(std::string_view name, const Credentials&)>& visit) const {
-  for (const auto& [name, user] : now_->users_) {
+  for (const auto& [name, user] : state_->users_) {
     visit(name, {user->row.password(), user->row.options().no_password(), user->since});
   }
 }
@@ -311,11 +311,11 @@ bool Store::grant_needs_revoke(std::string_view name, const KeyRange& range) con
   if (role == nullptr) return false;
   const auto& all = role->row.keypermission();
   int same = 0;
-  for (int i = first_from(role->row, range.key); i < all.size() && all[i].key() == range.key; ++i) {
-    same += exactly(all[i], range.key, range.range_end);
+  for (int i = lower_bound_of(role->row, range.key); i < all.size() && all[i].key() == range.key; ++i) {
+    same += has_range(all[i], range.key, range.range_end);
   }
-  const int first = first_from(role->row, range.key);
-  return same > 1 || (same == 1 && !exactly(all[first], range.key, range.range_end));
+  const int first = lower_bound_of(role->row, range.key);
+  return same > 1 || (same == 1 && !has_range(all[first], range.key, range.range_end));
 }
 
 size_t Store::role_bytes(std::string_view name) const {
@@ -334,24 +334,24 @@ bool Store::owns(Op op) {
   return (op >= Op::kAuthEnable && op <= Op::kAuthStatus) || (op >= Op::kAuthUserAdd && op <= Op::kAuthRoleRevokePermission);
 }
 
-Result<std::string> Store::apply(const Identity& who, Op op, std::string_view body) {
+Result<std::string> Store::apply(const Identity& caller, Op op, std::string_view body) {
   switch (op) {
     case Op::kAuthStatus:
       return status();
     case Op::kAuthenticate: {
       etcdserverpb::AuthenticateRequest request;  // `name` has the same field number in the internal request
-      if (!read(body, &request)) return malformed();
+      if (!parse(body, &request)) return malformed();
       if (Status login = check_login(request.name()); !login.ok()) return login;
       return std::string();
     }
     case Op::kAuthUserGet:
-      return get_user(who, body);
+      return get_user(caller, body);
     case Op::kAuthRoleGet:
-      return get_role(who, body);
+      return get_role(caller, body);
     default:
       break;
   }
-  if (Status allowed = check_admin(who); !allowed.ok()) return allowed;
+  if (Status allowed = check_admin(caller); !allowed.ok()) return allowed;
   return change(op, body);
 }
 
@@ -397,7 +397,7 @@ Result<std::string> Store::enable() {
   if (root == nullptr) return errors::root_user_missing();
   if (!has_role(root->row, kRoot)) return errors::root_role_missing();
   storage::put_row(backend_, Bucket::kAuth, kEnabledKey, kOn);
-  now_->enabled_ = true;
+  state_->enabled_ = true;
   base::log::info("enabled authentication");
   return std::string();
 }
@@ -405,8 +405,8 @@ Result<std::string> Store::enable() {
 Result<std::string> Store::disable() {
   if (!enabled()) return std::string();
   storage::put_row(backend_, Bucket::kAuth, kEnabledKey, kOff);
-  now_->enabled_ = false;
-  step_revision();
+  state_->enabled_ = false;
+  increment_revision();
   base::log::info("disabled authentication");
   return std::string();
 }
@@ -425,8 +425,8 @@ Status Store::check_login(std::string_view name) const {
 }
 
 // Decodes as Go's base64.StdEncoding, which skips newlines. The bcrypt hash inside is not validated.
-Result<std::string> Store::password_of_entry(const std::string& clear, const std::string& hashed) const {
-  if (!clear.empty() && hashed.empty()) return hash_password_(clear);
+Result<std::string> Store::password_of_entry(const std::string& plaintext, const std::string& hashed) const {
+  if (!plaintext.empty() && hashed.empty()) return hash_password_(plaintext);
   std::string text = hashed;
   text.erase(std::remove_if(text.begin(), text.end(), [](char c) { return c == '\r' || c == '\n'; }), text.end());
   std::optional<std::string> password;
@@ -437,9 +437,9 @@ Result<std::string> Store::password_of_entry(const std::string& clear, const std
 
 Result<std::string> Store::add_user(std::string_view body) {
   etcdserverpb::AuthUserAddRequest request;
-  if (!read(body, &request)) return malformed();
+  if (!parse(body, &request)) return malformed();
   if (request.name().empty()) return errors::user_empty();
-  if (Status good = check_name(request.name()); !good.ok()) return good;
+  if (Status checked = check_name(request.name()); !checked.ok()) return checked;
   if (find_user(request.name()) != nullptr) return errors::user_exists();
   authpb::User row;
   row.set_name(request.name());
@@ -450,7 +450,7 @@ Result<std::string> Store::add_user(std::string_view body) {
     row.set_password(std::move(*password));
   }
   put_user(std::move(row));
-  step_revision();
+  increment_revision();
   find_user(request.name())->since = revision();
   base::log::info("added a user", {{"user-name", request.name()}});
   return std::string();
@@ -458,25 +458,25 @@ Result<std::string> Store::add_user(std::string_view body) {
 
 Result<std::string> Store::delete_user(std::string_view body) {
   etcdserverpb::AuthUserDeleteRequest request;
-  if (!read(body, &request)) return malformed();
+  if (!parse(body, &request)) return malformed();
   if (enabled() && request.name() == kRoot) {
     base::log::error("cannot delete 'root' user", {{"user-name", request.name()}});
     return errors::bad_management();
   }
   const User* user = find_user(request.name());
   if (user == nullptr) return errors::user_not_found();
-  const std::vector<std::string> roles = texts(user->row.roles());
+  const std::vector<std::string> roles = to_vector(user->row.roles());
   storage::erase_row(backend_, Bucket::kAuthUsers, request.name());
-  now_->users_.erase(request.name());
+  state_->users_.erase(request.name());
   users_changed();
-  step_revision();
+  increment_revision();
   base::log::info("deleted a user", {{"user-name", request.name()}, {"user-roles", roles}});
   return std::string();
 }
 
 Result<std::string> Store::change_password(std::string_view body) {
   etcdserverpb::AuthUserChangePasswordRequest request;
-  if (!read(body, &request)) return malformed();
+  if (!parse(body, &request)) return malformed();
   User* user = find_user(request.name());
   if (user == nullptr) return errors::user_not_found();
   authpb::User row = user->row;
@@ -487,39 +487,40 @@ Result<std::string> Store::change_password(std::string_view body) {
     row.set_password(std::move(*password));
   }
   put_user(std::move(row));
-  step_revision();
+  increment_revision();
   user->since = revision();
-  base::log::info("changed a password of a user", {{"user-name", request.name()}, {"user-roles", texts(user->row.roles())}});
+  base::log::info("changed a password of a user",
+                  {{"user-name", request.name()}, {"user-roles", to_vector(user->row.roles())}});
   return std::string();
 }
 
 Result<std::string> Store::grant_role(std::string_view body) {
   etcdserverpb::AuthUserGrantRoleRequest request;
-  if (!read(body, &request)) return malformed();
+  if (!parse(body, &request)) return malformed();
   const User* user = find_user(request.user());
   if (user == nullptr) return errors::user_not_found();
   if (request.role() != kRoot && find_role(request.role()) == nullptr) return errors::role_not_found();
   if (has_role(user->row, request.role())) {
     base::log::warn(
         "ignored grant role request to a user",
-        {{"user-name", request.user()}, {"user-roles", texts(user->row.roles())}, {"duplicate-role-name", request.role()}});
+        {{"user-name", request.user()}, {"user-roles", to_vector(user->row.roles())}, {"duplicate-role-name", request.role()}});
     return std::string();
   }
   authpb::User row = user->row;
   row.add_roles(request.role());
   std::sort(row.mutable_roles()->begin(), row.mutable_roles()->end());
-  if (Status good = check_row(row); !good.ok()) return good;
+  if (Status checked = check_row(row); !checked.ok()) return checked;
   put_user(std::move(row));
-  step_revision();
+  increment_revision();
   base::log::info(
       "granted a role to a user",
-      {{"user-name", request.user()}, {"user-roles", texts(user->row.roles())}, {"added-role-name", request.role()}});
+      {{"user-name", request.user()}, {"user-roles", to_vector(user->row.roles())}, {"added-role-name", request.role()}});
   return std::string();
 }
 
 Result<std::string> Store::revoke_role(std::string_view body) {
   etcdserverpb::AuthUserRevokeRoleRequest request;
-  if (!read(body, &request)) return malformed();
+  if (!parse(body, &request)) return malformed();
   if (enabled() && request.name() == kRoot && request.role() == kRoot) {
     base::log::error("'root' user cannot revoke 'root' role", {{"user-name", request.name()}, {"role-name", request.role()}});
     return errors::bad_management();
@@ -527,21 +528,21 @@ Result<std::string> Store::revoke_role(std::string_view body) {
   const User* user = find_user(request.name());
   if (user == nullptr) return errors::user_not_found();
   authpb::User row = user->row;
-  if (!without_role(row, request.role())) return errors::role_not_granted();
-  const std::vector<std::string> before = texts(user->row.roles());
+  if (!remove_role(row, request.role())) return errors::role_not_granted();
+  const std::vector<std::string> before = to_vector(user->row.roles());
   put_user(std::move(row));
-  step_revision();
+  increment_revision();
   base::log::info("revoked a role from a user", {{"user-name", request.name()},
                                                  {"old-user-roles", before},
-                                                 {"new-user-roles", texts(user->row.roles())},
+                                                 {"new-user-roles", to_vector(user->row.roles())},
                                                  {"revoked-role-name", request.role()}});
   return std::string();
 }
 
-Result<std::string> Store::get_user(const Identity& who, std::string_view body) const {
+Result<std::string> Store::get_user(const Identity& caller, std::string_view body) const {
   etcdserverpb::AuthUserGetRequest request;
-  if (!read(body, &request)) return malformed();
-  if (Status allowed = check_admin(who); !allowed.ok() && request.name() != who.user) return allowed;
+  if (!parse(body, &request)) return malformed();
+  if (Status allowed = check_admin(caller); !allowed.ok() && request.name() != caller.user) return allowed;
   const User* user = find_user(request.name());
   if (user == nullptr) return errors::user_not_found();
   etcdserverpb::AuthUserGetResponse response;
@@ -551,102 +552,102 @@ Result<std::string> Store::get_user(const Identity& who, std::string_view body) 
 
 Result<std::string> Store::list_users() const {
   etcdserverpb::AuthUserListResponse response;
-  for (const auto& [name, user] : now_->users_) response.add_users(name);
+  for (const auto& [name, user] : state_->users_) response.add_users(name);
   std::sort(response.mutable_users()->begin(), response.mutable_users()->end());
   return response.SerializeAsString();
 }
 
 Result<std::string> Store::add_role(std::string_view body) {
   etcdserverpb::AuthRoleAddRequest request;
-  if (!read(body, &request)) return malformed();
+  if (!parse(body, &request)) return malformed();
   if (request.name().empty()) return errors::role_empty();
-  if (Status good = check_name(request.name()); !good.ok()) return good;
+  if (Status checked = check_name(request.name()); !checked.ok()) return checked;
   if (find_role(request.name()) != nullptr) return errors::role_exists();
   authpb::Role row;
   row.set_name(request.name());
   put_role(std::move(row));
-  step_revision();
+  increment_revision();
   base::log::info("created a role", {{"role-name", request.name()}});
   return std::string();
 }
 
 Result<std::string> Store::delete_role(std::string_view body) {
   etcdserverpb::AuthRoleDeleteRequest request;
-  if (!read(body, &request)) return malformed();
+  if (!parse(body, &request)) return malformed();
   if (enabled() && request.role() == kRoot) {
     base::log::error("cannot delete 'root' role", {{"role-name", request.role()}});
     return errors::bad_management();
   }
   if (find_role(request.role()) == nullptr) return errors::role_not_found();
   storage::erase_row(backend_, Bucket::kAuthRoles, request.role());
-  now_->roles_.erase(request.role());
+  state_->roles_.erase(request.role());
   std::vector<authpb::User> holders;
-  for (const auto& [name, user] : now_->users_) {
+  for (const auto& [name, user] : state_->users_) {
     if (has_role(user->row, request.role())) holders.push_back(user->row);
   }
   for (authpb::User& row : holders) {
-    without_role(row, request.role());
+    remove_role(row, request.role());
     put_user(std::move(row));
   }
-  ++now_->changes_;
-  step_revision();
+  ++state_->changes_;
+  increment_revision();
   base::log::info("deleted a role", {{"role-name", request.role()}});
   return std::string();
 }
 
 Result<std::string> Store::grant_permission(std::string_view body) {
   etcdserverpb::AuthRoleGrantPermissionRequest request;
-  if (!read(body, &request)) return malformed();
+  if (!parse(body, &request)) return malformed();
   if (!request.has_perm()) return errors::permission_missing();
-  const Permission& given = request.perm();
-  if (!valid(given)) return errors::bad_management();
+  const Permission& permission = request.perm();
+  if (!is_valid(permission)) return errors::bad_management();
   const Role* role = find_role(request.name());
   if (role == nullptr) return errors::role_not_found();
   authpb::Role row = role->row;
-  const int at = first_from(row, given.key());
-  if (at < row.keypermission_size() && exactly(row.keypermission(at), given.key(), given.range_end())) {
-    row.mutable_keypermission(at)->set_permtype(given.permtype());
+  const int at = lower_bound_of(row, permission.key());
+  if (at < row.keypermission_size() && has_range(row.keypermission(at), permission.key(), permission.range_end())) {
+    row.mutable_keypermission(at)->set_permtype(permission.permtype());
   } else {
     Permission* added = row.add_keypermission();
-    added->set_permtype(given.permtype());
-    added->set_key(given.key());
-    added->set_range_end(given.range_end());
+    added->set_permtype(permission.permtype());
+    added->set_key(permission.key());
+    added->set_range_end(permission.range_end());
     sort_permissions(row);
   }
-  if (Status good = check_row(row); !good.ok()) return good;
+  if (Status checked = check_row(row); !checked.ok()) return checked;
   put_role(std::move(row));
-  step_revision();
+  increment_revision();
   base::log::info("granted/updated a permission to a user", {{"user-name", request.name()},
-                                                             {"permission-name", Permission::Type_Name(given.permtype())},
-                                                             {"key", given.key()},
-                                                             {"range-end", given.range_end()}});
+                                                             {"permission-name", Permission::Type_Name(permission.permtype())},
+                                                             {"key", permission.key()},
+                                                             {"range-end", permission.range_end()}});
   return std::string();
 }
 
 Result<std::string> Store::revoke_permission(std::string_view body) {
   etcdserverpb::AuthRoleRevokePermissionRequest request;
-  if (!read(body, &request)) return malformed();
+  if (!parse(body, &request)) return malformed();
   const Role* role = find_role(request.role());
   if (role == nullptr) return errors::role_not_found();
   authpb::Role row = role->row;
   auto* all = row.mutable_keypermission();
   const int before = all->size();
   all->erase(std::remove_if(all->begin(), all->end(),
-                            [&](const Permission& p) { return exactly(p, request.key(), request.range_end()); }),
+                            [&](const Permission& p) { return has_range(p, request.key(), request.range_end()); }),
              all->end());
   if (all->size() == before) return errors::permission_not_granted();
   put_role(std::move(row));
-  step_revision();
+  increment_revision();
   base::log::info("revoked a permission on range",
                   {{"role-name", request.role()}, {"key", request.key()}, {"range-end", request.range_end()}});
   return std::string();
 }
 
-Result<std::string> Store::get_role(const Identity& who, std::string_view body) const {
+Result<std::string> Store::get_role(const Identity& caller, std::string_view body) const {
   etcdserverpb::AuthRoleGetRequest request;
-  if (!read(body, &request)) return malformed();
-  if (Status allowed = check_admin(who); !allowed.ok()) {
-    const User* user = find_user(who.user);
+  if (!parse(body, &request)) return malformed();
+  if (Status allowed = check_admin(caller); !allowed.ok()) {
+    const User* user = find_user(caller.user);
     if (user == nullptr || !has_role(user->row, request.role())) return allowed;
   }
   const Role* role = find_role(request.role());
@@ -664,7 +665,7 @@ Result<std::string> Store::get_role(const Identity& who, std::string_view body) 
 
 Result<std::string> Store::list_roles() const {
   etcdserverpb::AuthRoleListResponse response;
-  for (const auto& [name, role] : now_->roles_) response.add_roles(name);
+  for (const auto& [name, role] : state_->roles_) response.add_roles(name);
   std::sort(response.mutable_roles()->begin(), response.mutable_roles()->end());
   return response.SerializeAsString();
 }

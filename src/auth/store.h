@@ -65,22 +65,22 @@ class Store {
   // --- log entries ---
   // Whether apply() handles `op`.
   static bool owns(wire::Op op);
-  // Applies the entry if `who` is permitted to, and returns the encoded response without its header. kAuthenticate is only
+  // Applies the entry if `caller` is permitted to, and returns the encoded response without its header. kAuthenticate is only
   // validated; member::Tokens issues the token. O(users) to delete a role, else O(size of the row).
-  base::Result<std::string> apply(const Identity& who, wire::Op op, std::string_view body);
+  base::Result<std::string> apply(const Identity& caller, wire::Op op, std::string_view body);
 
   // The same without a permission check.
   base::Status apply_for_test(wire::Op op, std::string_view body) { return change(op, body).status(); }
 
   // --- checks and queries ---
   // Requires the root role. Always passes while auth is off.
-  base::Status check_admin(const Identity& who) const;
+  base::Status check_admin(const Identity& caller) const;
   // Requires a login. Always passes while auth is off.
-  base::Status check_login(const Identity& who) const;
+  base::Status check_login(const Identity& caller) const;
   // Checks a key permission exactly as apply does. About 0.3 us; O(permissions) once after the user's roles change.
-  base::Status check_keys(const Identity& who, Right right, const KeyRange& range) const;
-  // The first contiguous range at or after `key` that `who` may read; nullopt: none. Views are valid until the next change.
-  base::Result<std::optional<KeyRanges::Part>> readable_from(const Identity& who, std::string_view key) const;
+  base::Status check_keys(const Identity& caller, Right right, const KeyRange& range) const;
+  // The first contiguous range at or after `key` that `caller` may read; nullopt: none. Views are valid until the next change.
+  base::Result<std::optional<KeyRanges::Part>> readable_from(const Identity& caller, std::string_view key) const;
 
   // A user's login data.
   struct Credentials {
@@ -106,45 +106,45 @@ class Store {
   friend class Image;
   struct User;
   struct Role;
-  using Answer = base::Result<std::string>;
+  using EncodedResponse = base::Result<std::string>;
 
-  Answer change(wire::Op op, std::string_view body);
-  Answer enable();
-  Answer disable();
-  Answer status() const;
+  EncodedResponse change(wire::Op op, std::string_view body);
+  EncodedResponse enable();
+  EncodedResponse disable();
+  EncodedResponse status() const;
   base::Status check_login(std::string_view user) const;
-  base::Result<std::string> password_of_entry(const std::string& clear, const std::string& hashed) const;
-  Answer add_user(std::string_view body);
-  Answer delete_user(std::string_view body);
-  Answer change_password(std::string_view body);
-  Answer grant_role(std::string_view body);
-  Answer revoke_role(std::string_view body);
-  Answer get_user(const Identity& who, std::string_view body) const;
-  Answer list_users() const;
-  Answer add_role(std::string_view body);
-  Answer delete_role(std::string_view body);
-  Answer grant_permission(std::string_view body);
-  Answer revoke_permission(std::string_view body);
-  Answer get_role(const Identity& who, std::string_view body) const;
-  Answer list_roles() const;
+  base::Result<std::string> password_of_entry(const std::string& plaintext, const std::string& hashed) const;
+  EncodedResponse add_user(std::string_view body);
+  EncodedResponse delete_user(std::string_view body);
+  EncodedResponse change_password(std::string_view body);
+  EncodedResponse grant_role(std::string_view body);
+  EncodedResponse revoke_role(std::string_view body);
+  EncodedResponse get_user(const Identity& caller, std::string_view body) const;
+  EncodedResponse list_users() const;
+  EncodedResponse add_role(std::string_view body);
+  EncodedResponse delete_role(std::string_view body);
+  EncodedResponse grant_permission(std::string_view body);
+  EncodedResponse revoke_permission(std::string_view body);
+  EncodedResponse get_role(const Identity& caller, std::string_view body) const;
+  EncodedResponse list_roles() const;
 
   User* find_user(std::string_view name) const;
   Role* find_role(std::string_view name) const;
   void users_changed();
-  // Stores a changed row and increments the revision.
+  // Store a changed row. The caller increments the revision.
   void put_user(authpb::User row);
   void put_role(authpb::Role row);
-  void step_revision();
+  void increment_revision();
   bool is_fresh(const User& user) const;
   void refresh(User& user) const;
 
   storage::Backend& backend_;
   const HashPassword hash_password_;
-  std::unique_ptr<Image> now_;
+  std::unique_ptr<Image> state_;
   uint64_t users_version_ = 1, credentials_version_ = 1;
   // Caches the latest lookup, because consecutive checks are usually for the same user.
-  mutable std::string last_name_;
-  mutable User* last_ = nullptr;
+  mutable std::string last_user_name_;
+  mutable User* last_user_ = nullptr;
 };
 
 class Image {
@@ -157,7 +157,7 @@ class Image {
   friend class Store;
   bool enabled_ = false;
   uint64_t revision_ = 0;
-  // Counts changes to roles and role assignments, to detect stale permission indexes.
+  // Counts changes to roles, to detect stale permission indexes.
   uint64_t changes_ = 0;
   TextMap<std::unique_ptr<Store::User>> users_;
   TextMap<std::unique_ptr<Store::Role>> roles_;
