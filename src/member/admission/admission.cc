@@ -33,7 +33,7 @@ constexpr size_t kResponseBytesExpectedMax = 1u << 20;  // longer ones are produ
 constexpr size_t kResponseAverageWeight = 8;
 constexpr size_t kIdleCallsMax = 2048;
 
-Status caller_gone() { return Status(base::Code::kCancelled, "context canceled"); }
+Status cancelled_by_client() { return Status(base::Code::kCancelled, "context canceled"); }
 
 // Holds a slot while the client reads a long response.
 class SourceWithSlot final : public rpc::ChunkSource {
@@ -62,7 +62,7 @@ Admission::Slot& Admission::Slot::operator=(Slot&& other) noexcept {
 }
 
 Admission::Slot::~Slot() {
-  if (admission_ != nullptr) admission_->give_back(hold_);
+  if (admission_ != nullptr) admission_->release_slot(hold_);
 }
 
 void Admission::Slot::charge(uint64_t response_bytes, uint64_t rows) {
@@ -159,7 +159,7 @@ Admission::Slot Admission::take_slot(const Demand& demand, FairQueue::Flow* queu
   return Slot(*this, hold);
 }
 
-void Admission::give_back(const Slot::Hold& hold) {
+void Admission::release_slot(const Slot::Hold& hold) {
   LaneState& state = state_of(hold.lane);
   if (hold.is_deferred) {
     const auto flow = deferred_by_flow_.find(hold.flow);
@@ -191,12 +191,12 @@ void Admission::leave_lane(const Slot::Hold& hold) {
 
 // --- starting requests ---
 
-Admission::Admission(base::Loop& loop, Metrics& metrics, Owner owner, size_t budget_bytes, base::Duration patience)
+Admission::Admission(base::Loop& loop, Metrics& metrics, Owner owner, size_t budget_bytes, base::Duration wait_timeout)
     : loop_(loop),
       clock_(loop.clock()),
       metrics_(metrics),
       owner_(std::move(owner)),
-      patience_(patience),
+      wait_timeout_(wait_timeout),
       budget_(std::make_shared<rpc::MemoryBudget>(budget_bytes)) {
   for (size_t i = 0; i < kLanes; ++i) {
     lanes_[i].lane = static_cast<Lane>(i);
@@ -282,7 +282,7 @@ void Admission::dispatch(LaneState& state) {
     auto& job = static_cast<Job&>(*taken.item);
     if (job.abandoned()) {
       FairQueue::release(taken.flow);
-      job.refuse(caller_gone());
+      job.refuse(cancelled_by_client());
     } else {
       metrics_.request_queue_wait.observe_ns(std::max<int64_t>((began - job.queued_at_).count(), 0));
       job.start(take_slot(job.demand_, taken.flow));
@@ -323,8 +323,8 @@ void Admission::begin_batch(LaneState& state) {
 
 Status Admission::reason_to_drop(const Job& job, base::Instant now) const {
   if (stopped_) return errors::stopped();
-  if (job.abandoned()) return caller_gone();
-  const bool overdue = now - job.queued_at_ >= patience_;
+  if (job.abandoned()) return cancelled_by_client();
+  const bool overdue = now - job.queued_at_ >= wait_timeout_;
   if (!owner_.has_leader()) {
     if (job.needs_leader()) return errors::no_leader();
     if (overdue) return errors::timeout();
@@ -333,21 +333,21 @@ Status Admission::reason_to_drop(const Job& job, base::Instant now) const {
   return {};
 }
 
-void Admission::drop_hopeless(LaneState& state) {
+void Admission::drop_unservable(LaneState& state) {
   const base::Instant now = clock_.now();
-  const auto is_hopeless = [&](const FairQueue::Item& item) {
+  const auto is_unservable = [&](const FairQueue::Item& item) {
     return !reason_to_drop(static_cast<const Job&>(item), now).ok();
   };
-  for (const std::unique_ptr<FairQueue::Item>& item : state.queue.remove_if(is_hopeless)) {
+  for (const std::unique_ptr<FairQueue::Item>& item : state.queue.remove_if(is_unservable)) {
     auto& job = static_cast<Job&>(*item);
     refuse(job, reason_to_drop(job, now));
   }
 }
 
-void Admission::refuse(Job& job, Status why) {
-  VERIFY(!why.ok());
-  if (why.code() == base::Code::kResourceExhausted) metrics_.request_queue_refused.add();
-  job.refuse(std::move(why));
+void Admission::refuse(Job& job, Status error) {
+  VERIFY(!error.ok());
+  if (error.code() == base::Code::kResourceExhausted) metrics_.request_queue_refused.add();
+  job.refuse(std::move(error));
 }
 
 void Admission::tick() {
@@ -355,7 +355,7 @@ void Admission::tick() {
   const bool sweep = now - swept_at_ >= kSweepInterval;
   if (sweep) swept_at_ = now;
   for (LaneState& state : lanes_) {
-    if (sweep) drop_hopeless(state);
+    if (sweep) drop_unservable(state);
     // Long reads would otherwise occupy the batch for as long as short ones keep finishing beside them.
     if (sweep && state.lane != Lane::kWrite) begin_batch(state);
     state.queue.forget_idle();
@@ -364,7 +364,7 @@ void Admission::tick() {
 
 void Admission::stop() {
   stopped_ = true;
-  for (LaneState& state : lanes_) drop_hopeless(state);
+  for (LaneState& state : lanes_) drop_unservable(state);
 }
 
 void Admission::refresh_metrics() {

@@ -38,7 +38,7 @@ struct LaneLimits {
   size_t running_requests;
   size_t running_bytes;
   // Of one connection and key prefix; 0: no limit. With a limit, a flow that runs nothing may exceed running_requests, because
-  // the lane's other requests may last for as long as their clients like.
+  // the lane's other requests may last for as long as their clients take to read.
   size_t running_per_flow;
 };
 inline constexpr std::array<LaneLimits, kLanes> kLaneLimits = {{
@@ -51,7 +51,7 @@ inline constexpr std::array<LaneLimits, kLanes> kLaneLimits = {{
 inline constexpr size_t kQueuedRequestsMax = 100'000;
 // With this many applied writes whose responses are deferred, a connection and key prefix gets no further write started.
 inline constexpr size_t kDeferredPerFlowMax = 32;
-// When applying is the bottleneck, more writes in progress only lengthen the line that no client can overtake. So while this
+// When applying is the bottleneck, more writes in progress only lengthen the queue that no client can overtake. So while this
 // many entries wait to be applied, only kWritesBesideBacklog writes are in progress.
 inline constexpr uint64_t kApplyBacklogMax = 128;
 inline constexpr size_t kWritesBesideBacklog = 64;
@@ -100,7 +100,7 @@ class Admission {
   class Job : public FairQueue::Item {
    public:
     virtual void start(Slot slot) = 0;
-    virtual void refuse(base::Status why) = 0;
+    virtual void refuse(base::Status error) = 0;
     // The client has gone, or its deadline has passed.
     virtual bool abandoned() const = 0;
     // The client wants an error rather than wait for a leader.
@@ -112,8 +112,8 @@ class Admission {
     base::Instant queued_at_{};
   };
 
-  // `patience`: how long a request waits for a member that cannot serve it.
-  Admission(base::Loop& loop, Metrics& metrics, Owner owner, size_t budget_bytes, base::Duration patience);
+  // `wait_timeout`: how long a request waits for a member that cannot serve it.
+  Admission(base::Loop& loop, Metrics& metrics, Owner owner, size_t budget_bytes, base::Duration wait_timeout);
   ~Admission();
   Admission(const Admission&) = delete;
   Admission& operator=(const Admission&) = delete;
@@ -168,7 +168,7 @@ class Admission {
   bool flow_may_run(const LaneState& state, const Demand& demand) const;
   bool is_uncontended(const Demand& demand);
   Slot take_slot(const Demand& demand, FairQueue::Flow* queued_flow);
-  void give_back(const Slot::Hold& hold);
+  void release_slot(const Slot::Hold& hold);
   void leave_lane(const Slot::Hold& hold);
   void count_direct_start(Lane lane, base::Instant began);
   void schedule();
@@ -177,14 +177,14 @@ class Admission {
   void poll();
   static void begin_batch(LaneState& state);
   base::Status reason_to_drop(const Job& job, base::Instant now) const;
-  void drop_hopeless(LaneState& state);
-  void refuse(Job& job, base::Status why);
+  void drop_unservable(LaneState& state);
+  void refuse(Job& job, base::Status error);
 
   base::Loop& loop_;
   const base::Clock& clock_;
   Metrics& metrics_;
   const Owner owner_;
-  const base::Duration patience_;
+  const base::Duration wait_timeout_;
   const std::shared_ptr<rpc::MemoryBudget> budget_;
   const std::shared_ptr<bool> alive_ = std::make_shared<bool>(true);
   std::vector<std::unique_ptr<AttachedCall>> idle_calls_;

@@ -1,5 +1,5 @@
-// What a request asks of the member, as far as its queue needs to know: its lane, its size and its place among the clients.
-// Pure. A malformed request gets some lane; its handler refuses it.
+// Classifies a request for admission control: its lane, its size, and the client, connection and key prefix it belongs to.
+// Pure. A malformed request gets an arbitrary lane; its handler refuses it.
 #pragma once
 
 #include <cstddef>

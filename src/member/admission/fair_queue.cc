@@ -37,27 +37,27 @@ struct FairQueue::Flow {
 
   // Moves the flow behind the others of its rank, or out of the order.
   void requeue() {
-    const bool was_ready = place.has_value();
-    if (was_ready) parent->order.erase(*place);
-    place.reset();
+    const bool was_ready = position.has_value();
+    if (was_ready) parent->order.erase(*position);
+    position.reset();
     if (!is_ready()) return;
     if (!was_ready) {
       served = std::max(served, parent->virtual_time);
       sparse_until = parent->virtual_time + kBurst;
     }
     sparse = served <= sparse_until;
-    place = parent->order.emplace(sparse ? kSparseRank : served + 1, this);
-    served_when_placed = served;
+    position = parent->order.emplace(sparse ? kSparseRank : served + 1, this);
+    served_at_requeue = served;
   }
 
   void add_cost(uint64_t cost) {
     served += cost;
-    if (!is_ready() || served - served_when_placed >= kQuantum) requeue();
+    if (!is_ready() || served - served_at_requeue >= kQuantum) requeue();
   }
 
   // Restores the invariant after is_ready() may have changed. Flows that stay ready keep their place.
   void update_readiness() {
-    for (Flow* flow = this; flow->parent != nullptr && flow->is_ready() != flow->place.has_value(); flow = flow->parent) {
+    for (Flow* flow = this; flow->parent != nullptr && flow->is_ready() != flow->position.has_value(); flow = flow->parent) {
       flow->requeue();
     }
   }
@@ -73,10 +73,10 @@ struct FairQueue::Flow {
     }
   }
 
-  void remove_if(const std::function<bool(const Item&)>& unwanted, std::vector<std::unique_ptr<Item>>& removed) {
-    for (auto& [key, child] : children) child->remove_if(unwanted, removed);
+  void remove_if(const std::function<bool(const Item&)>& predicate, std::vector<std::unique_ptr<Item>>& removed) {
+    for (auto& [key, child] : children) child->remove_if(predicate, removed);
     for (auto entry = entries.begin(); entry != entries.end();) {
-      if (!unwanted(*entry->item)) {
+      if (!predicate(*entry->item)) {
         ++entry;
         continue;
       }
@@ -102,8 +102,8 @@ struct FairQueue::Flow {
 
   // As a child.
   Flow* parent = nullptr;
-  uint64_t served = 0, served_when_placed = 0;
-  std::optional<Order::iterator> place;
+  uint64_t served = 0, served_at_requeue = 0;
+  std::optional<Order::iterator> position;
   uint64_t sparse_until = 0;
   bool sparse = false;
   bool used = false;  // since the last forget_idle()
@@ -208,9 +208,9 @@ bool FairQueue::is_heaviest(const Path& path) const {
   return true;
 }
 
-std::vector<std::unique_ptr<FairQueue::Item>> FairQueue::remove_if(const std::function<bool(const Item&)>& unwanted) {
+std::vector<std::unique_ptr<FairQueue::Item>> FairQueue::remove_if(const std::function<bool(const Item&)>& predicate) {
   std::vector<std::unique_ptr<Item>> removed;
-  if (size() > 0) root_->remove_if(unwanted, removed);
+  if (size() > 0) root_->remove_if(predicate, removed);
   return removed;
 }
 

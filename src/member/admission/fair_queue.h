@@ -61,7 +61,7 @@ class FairQueue {
   // Whether `path` has at least the average number of items at every level. True for at least one flow that has items.
   bool is_heaviest(const Path& path) const;
   // O(items and flows).
-  std::vector<std::unique_ptr<Item>> remove_if(const std::function<bool(const Item&)>& unwanted);
+  std::vector<std::unique_ptr<Item>> remove_if(const std::function<bool(const Item&)>& predicate);
   // Forgets the flows that have been idle since the previous call, and what they were charged. O(flows).
   void forget_idle();
   size_t flows_for_test() const;

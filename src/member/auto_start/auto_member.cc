@@ -23,7 +23,7 @@ using base::Code;
 using base::Result;
 using base::Status;
 
-constexpr base::Duration kAutoTick = std::chrono::milliseconds(250);
+constexpr base::Duration kAutoTickInterval = std::chrono::milliseconds(250);
 // A learner is caught up if it applies everything that the leader has committed within this time.
 constexpr base::Duration kCatchUpLagMax = std::chrono::seconds(2);
 constexpr int kElectionsBeforeWarning = 3;
@@ -47,7 +47,7 @@ bool equal_secrets(std::string_view a, std::string_view b) {
   return a.size() == b.size() && CRYPTO_memcmp(a.data(), b.data(), a.size()) == 0;
 }
 
-Status try_again(const std::string& what, const Status& cause) {
+Status retryable_error(const std::string& what, const Status& cause) {
   return Status(Code::kUnavailable, what + ": " + std::string(cause.text()));
 }
 
@@ -56,7 +56,7 @@ Status try_again(const std::string& what, const Status& cause) {
 AutoMember::AutoMember(Parts parts) : parts_(std::move(parts)) {
   VERIFY(auto_start::is_enabled(parts_.config) && parts_.environment.members != nullptr && parts_.environment.peers != nullptr);
   next_quorum_warning_ = now() + kElectionsBeforeWarning * std::chrono::milliseconds(parts_.config.election_ms);
-  parts_.environment.loop.after(kAutoTick, [this] { tick(); });
+  parts_.environment.loop.after(kAutoTickInterval, [this] { tick(); });
 }
 
 base::Instant AutoMember::now() const { return parts_.environment.loop.clock().now(); }
@@ -105,7 +105,7 @@ void AutoMember::admit(std::string_view body, Done done) {
   check_joiner(join);
 }
 
-void AutoMember::ask_report(const cluster::Member& member, std::function<void(const Result<peer::Answer>&)> done) {
+void AutoMember::request_report(const cluster::Member& member, std::function<void(const Result<peer::Answer>&)> done) {
   peer::Question question;
   question.target = auto_start::kReportPath;
   parts_.environment.members->ask(member, std::move(question), auto_start::kReportTimeout, std::move(done));
@@ -113,8 +113,8 @@ void AutoMember::ask_report(const cluster::Member& member, std::function<void(co
 
 // The joiner must be the process behind its peer URLs. With TLS this also verifies its server certificate.
 void AutoMember::check_joiner(const std::shared_ptr<Join>& join) {
-  ask_report(join->joiner, [this, join](const Result<peer::Answer>& answer) {
-    if (!answer.ok()) return join->done(try_again("the cluster cannot reach its peer URL", answer.status()));
+  request_report(join->joiner, [this, join](const Result<peer::Answer>& answer) {
+    if (!answer.ok()) return join->done(retryable_error("the cluster cannot reach its peer URL", answer.status()));
     const Result<auto_start::Report> report = auto_start::parse_report(answer->body);
     if (!report.ok() || report->id != join->joiner.id) {
       return join->done(Status(Code::kFailedPrecondition, "another process answers at its peer URL; stop one of the two"));
@@ -127,7 +127,7 @@ void AutoMember::check_joiner(const std::shared_ptr<Join>& join) {
 void AutoMember::check_old_self(const std::shared_ptr<Join>& join) {
   const cluster::Member* old = find_old_self(parts_.membership.members(), join->joiner);
   if (old == nullptr) return change_membership(join);
-  ask_report(*old, [this, join, id = old->id](const Result<peer::Answer>& answer) {
+  request_report(*old, [this, join, id = old->id](const Result<peer::Answer>& answer) {
     const Result<auto_start::Report> report = answer.ok() ? auto_start::parse_report(answer->body) : answer.status();
     if (!answer.ok() || (report.ok() && report->id != id)) join->silent = id;
     change_membership(join);
@@ -136,13 +136,13 @@ void AutoMember::check_old_self(const std::shared_ptr<Join>& join) {
 
 void AutoMember::change_membership(const std::shared_ptr<Join>& join) {
   parts_.consensus.linearizable_barrier([this, join](const Status& confirmed) {
-    if (!confirmed.ok()) return join->done(try_again("waiting for a quorum", confirmed));
+    if (!confirmed.ok()) return join->done(retryable_error("waiting for a quorum", confirmed));
     const bool is_connected = join->silent == self() || parts_.environment.peers->active_since(join->silent).has_value();
     const AdmissionFacts facts{parts_.membership.members(), parts_.membership.removed(),
                                static_cast<size_t>(std::max<int64_t>(parts_.config.max_learners, 0)),
                                is_connected ? base::kNoNode : join->silent};
     const AdmissionStep step = next_admission_step(facts, join->joiner);
-    const auto is_late = [this, deadline = now() + parts_.consensus.request_timeout()] { return now() >= deadline; };
+    const auto is_expired = [this, deadline = now() + parts_.consensus.request_timeout()] { return now() >= deadline; };
     const auto log_and_answer = [join, step](const Status& changed) {
       if (changed.ok()) {
         const bool removed = step.kind == AdmissionStep::Kind::kRemove;
@@ -150,7 +150,7 @@ void AutoMember::change_membership(const std::shared_ptr<Join>& join) {
             removed ? "removed a member that has come back without its data" : "admitted a member as a learner",
             {{"name", join->joiner.name}, {"member-id", base::hex((removed ? step.old_self : join->joiner.id).value())}});
       }
-      join->done(changed.ok() ? changed : try_again("the membership change failed", changed));
+      join->done(changed.ok() ? changed : retryable_error("the membership change failed", changed));
     };
     switch (step.kind) {
       case AdmissionStep::Kind::kDone:
@@ -158,9 +158,9 @@ void AutoMember::change_membership(const std::shared_ptr<Join>& join) {
       case AdmissionStep::Kind::kRefuse:
         return join->done(Status(Code::kFailedPrecondition, step.refusal));
       case AdmissionStep::Kind::kRemove:
-        return parts_.reconfiguration.remove(step.old_self, log_and_answer, is_late);
+        return parts_.reconfiguration.remove(step.old_self, log_and_answer, is_expired);
       case AdmissionStep::Kind::kAddLearner:
-        return parts_.reconfiguration.add(join->joiner, log_and_answer, is_late);
+        return parts_.reconfiguration.add(join->joiner, log_and_answer, is_expired);
     }
   });
 }
@@ -169,7 +169,7 @@ void AutoMember::change_membership(const std::shared_ptr<Join>& join) {
 
 void AutoMember::tick() {
   if (parts_.is_stopping()) return;
-  parts_.environment.loop.after(kAutoTick, [this] { tick(); });
+  parts_.environment.loop.after(kAutoTickInterval, [this] { tick(); });
   warn_without_quorum();
   if (is_learner() && !promotion_step_running_) measure_catch_up();
 }

@@ -52,8 +52,8 @@ class AutoMember {
   explicit AutoMember(Parts parts);
 
   datadir::auto_start::Report report() const;
-  // Makes the next step for the member that sent `body`, a JoinRequest. Errors: kInvalidArgument, kPermissionDenied; others are
-  // worth a retry.
+  // Makes the next membership change for the member that sent `body`, a JoinRequest. Errors: kInvalidArgument,
+  // kPermissionDenied; others may be retried.
   void admit(std::string_view body, Done done);
 
  private:
@@ -61,7 +61,7 @@ class AutoMember {
   void check_joiner(const std::shared_ptr<Join>& join);
   void check_old_self(const std::shared_ptr<Join>& join);
   void change_membership(const std::shared_ptr<Join>& join);
-  void ask_report(const cluster::Member& member, std::function<void(const base::Result<peer::Answer>&)> done);
+  void request_report(const cluster::Member& member, std::function<void(const base::Result<peer::Answer>&)> done);
 
   void tick();
   void measure_catch_up();

@@ -33,14 +33,14 @@ CompactionPlan::CompactionPlan(cluster::CompactionMode mode, int64_t retention, 
     : mode_(mode),
       retention_(retention),
       check_interval_(check_interval_of(mode, retention)),
-      kept_(static_cast<size_t>(std::max<int64_t>(retention, 0) / check_interval_.count()) + 1),
-      between_(retention),
-      last_at_(now) {}
+      samples_max_(static_cast<size_t>(std::max<int64_t>(retention, 0) / check_interval_.count()) + 1),
+      compaction_interval_(retention),
+      last_compacted_at_(now) {}
 
 void CompactionPlan::begin_wait(int64_t revision) {
   if (mode_ == cluster::CompactionMode::kRevision) return;
   revisions_.push_back(revision);
-  if (revisions_.size() <= kept_) return;
+  if (revisions_.size() <= samples_max_) return;
   last_dropped_ = revisions_.front();
   revisions_.pop_front();
 }
@@ -49,22 +49,23 @@ int64_t CompactionPlan::expired_revision(int64_t revision) const {
   return mode_ == cluster::CompactionMode::kRevision ? revision - retention_ : last_dropped_;
 }
 
-std::optional<int64_t> CompactionPlan::due(Instant now, int64_t revision, bool leading) {
-  if (!leading) return std::nullopt;
+std::optional<int64_t> CompactionPlan::due(Instant now, int64_t revision, bool is_leader) {
+  if (!is_leader) return std::nullopt;
   if (mode_ == cluster::CompactionMode::kRevision) {
     const int64_t at = expired_revision(revision);
     if (at <= 0 || at == last_revision_) return std::nullopt;
     return at;
   }
   const int64_t at = revisions_.front();
-  if (now - last_at_ < between_ || at == last_revision_) return std::nullopt;
-  between_ = std::min(between_, kPeriodicIntervalMax);  // Only the first compaction waits for a whole long period.
+  if (now - last_compacted_at_ < compaction_interval_ || at == last_revision_) return std::nullopt;
+  compaction_interval_ =
+      std::min(compaction_interval_, kPeriodicIntervalMax);  // Only the first compaction waits for a whole long period.
   return at;
 }
 
 void CompactionPlan::compacted(Instant now, int64_t revision) {
   last_revision_ = revision;
-  last_at_ = now;
+  last_compacted_at_ = now;
 }
 
 // --- running it ---
@@ -78,7 +79,7 @@ AutoCompactor::AutoCompactor(const cluster::Config& config, base::Loop& loop, co
       plan_(mode_, retention_, loop.clock().now()) {}
 
 void AutoCompactor::start() {
-  if (retention_ != 0) wait();
+  if (retention_ != 0) schedule_check();
 }
 
 void AutoCompactor::stop() {
@@ -86,7 +87,7 @@ void AutoCompactor::stop() {
   loop_.cancel(timer_);
 }
 
-void AutoCompactor::wait() {
+void AutoCompactor::schedule_check() {
   if (stopped_) return;
   plan_.begin_wait(store_.current_revision());
   timer_ = loop_.after(plan_.check_interval(), [this] { check(); });
@@ -94,8 +95,8 @@ void AutoCompactor::wait() {
 
 void AutoCompactor::check() {
   const std::optional<int64_t> at = plan_.due(loop_.clock().now(), store_.current_revision(), consensus_.is_leader());
-  if (!at) return wait();
-  compact(*at, [this] { wait(); });
+  if (!at) return schedule_check();
+  compact(*at, [this] { schedule_check(); });
 }
 
 void AutoCompactor::compact_urgently() {

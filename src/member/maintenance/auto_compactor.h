@@ -36,7 +36,7 @@ class CompactionPlan {
   void begin_wait(int64_t revision);
   base::Duration check_interval() const { return check_interval_; }
   // The revision to compact at, if a compaction is due. `revision`: the current one.
-  std::optional<int64_t> due(base::Instant now, int64_t revision, bool leading);
+  std::optional<int64_t> due(base::Instant now, int64_t revision, bool is_leader);
   // The highest revision that the retention allows to compact at, whatever the schedule; 0 or less: none.
   int64_t expired_revision(int64_t revision) const;
   // The compaction is done, by us or by a client. After a failure this is not called, so the next check retries.
@@ -46,9 +46,9 @@ class CompactionPlan {
   const cluster::CompactionMode mode_;
   const int64_t retention_;
   const base::Duration check_interval_;
-  const size_t kept_;       // samples to keep, so that the oldest is one period old
-  base::Duration between_;  // minimum time between compactions
-  base::Instant last_at_;
+  const size_t samples_max_;            // samples to keep, so that the oldest is one period old
+  base::Duration compaction_interval_;  // minimum time between compactions
+  base::Instant last_compacted_at_;
   int64_t last_revision_ = 0;
   std::deque<int64_t> revisions_;
   int64_t last_dropped_ = 0;  // the newest sample that is older than a period
@@ -66,7 +66,7 @@ class AutoCompactor {
   void compact_urgently();
 
  private:
-  void wait();
+  void schedule_check();
   void check();
   void compact(int64_t revision, std::function<void()> done);
   void finish(int64_t revision, base::Instant started, const base::Status& status);

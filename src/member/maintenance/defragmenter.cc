@@ -44,7 +44,7 @@ uint64_t Defragmenter::dead_bytes() const {
 }
 
 void Defragmenter::run_if_worth() {
-  if (running_ || dead_bytes() < std::max(kDeadBytesMax, hooks_.in_use_bytes()) + dead_left_) return;
+  if (running_ || dead_bytes() < std::max(kDeadBytesMax, hooks_.in_use_bytes()) + unreclaimed_bytes_) return;
   run([](const Status&) {});
 }
 
@@ -77,8 +77,8 @@ void Defragmenter::begin() {
                                     {"current-db-size-in-use", cluster::size_text(in_use_before_)}});
   FAILPOINT(defragBeforeCopy);  // nothing is rewritten yet
   slices_ = std::make_unique<storage::Slices>(engine_, kDefragmentSliceBytes);
-  more_ = lacks_room_ = false;
-  if (size_before_ - in_use_before_ < kDeadBytesKept + in_use_before_ / 16) {
+  more_ = lacks_space_ = false;
+  if (size_before_ - in_use_before_ < kDeadBytesMin + in_use_before_ / 16) {
     // There is nothing to reclaim. The pause lets health watchers see both the start and the end.
     environment_.loop.after(kDefragmentPause, [this] {
       if (!stopped_) on_copied();
@@ -96,9 +96,9 @@ void Defragmenter::begin() {
 
 // Helper thread. Rewritten rows take twice their space for a while, and LevelDB refuses all writes once it runs out of space.
 void Defragmenter::compact(const storage::Slices::Range& range) {
-  const base::Result<uint64_t> room = environment_.files.free_bytes(path_of(config_));
-  lacks_room_ = room.ok() && *room < kDefragmentRoomMin;
-  if (!lacks_room_) status_ = engine_.compact(range.begin, range.limit);
+  const base::Result<uint64_t> free_bytes = environment_.files.free_bytes(path_of(config_));
+  lacks_space_ = free_bytes.ok() && *free_bytes < kDefragmentRoomMin;
+  if (!lacks_space_) status_ = engine_.compact(range.begin, range.limit);
 }
 
 void Defragmenter::on_copied() {
@@ -110,11 +110,11 @@ void Defragmenter::next() {
   if (stopped_) return;
   environment_.helper.submit(
       [this] {
-        const std::optional<storage::Slices::Range> range = lacks_room_ ? std::nullopt : slices_->next();
+        const std::optional<storage::Slices::Range> range = lacks_space_ ? std::nullopt : slices_->next();
         if (range.has_value()) return compact(*range);
-        const base::Result<bool> tidied = engine_.tidy(storage::Engine::Tidiness::kAll);
-        status_ = tidied.status();
-        more_ = tidied.ok() && *tidied;
+        const base::Result<bool> collected = engine_.tidy(storage::Engine::Tidiness::kAll);
+        status_ = collected.status();
+        more_ = collected.ok() && *collected;
       },
       [this] { on_slice(); });
 }
@@ -122,11 +122,11 @@ void Defragmenter::next() {
 void Defragmenter::on_slice() {
   if (!status_.ok()) base::fatal("store: the state of the disk is unknown after a failed write: " + status_.to_string());
   if (stopped_) return;
-  if (!more_ && lacks_room_) {
-    const Status why(base::Code::kResourceExhausted, "no space left on device: defragmentation needs " +
-                                                         cluster::size_text(kDefragmentRoomMin) + " of free space");
-    base::log::warn("cannot defragment", {{"path", path_of(config_)}, {"error", why}});
-    return fail(why);
+  if (!more_ && lacks_space_) {
+    const Status error(base::Code::kResourceExhausted, "no space left on device: defragmentation needs " +
+                                                           cluster::size_text(kDefragmentRoomMin) + " of free space");
+    base::log::warn("cannot defragment", {{"path", path_of(config_)}, {"error", error}});
+    return fail(error);
   }
   if (!more_) return finish();
   environment_.loop.after(kDefragmentPause, [this] { next(); });
@@ -136,7 +136,7 @@ void Defragmenter::finish() {
   FAILPOINT(defragBeforeRename);
   const base::Duration took = environment_.loop.clock().now() - began_;
   const uint64_t size = hooks_.size_bytes(), in_use = hooks_.in_use_bytes();
-  dead_left_ = size - in_use;
+  unreclaimed_bytes_ = size - in_use;
   environment_.metrics.defrag_inflight.set(0);
   environment_.metrics.defrag_duration.observe_ns(took.count());
   base::log::info("finished defragmenting directory",
@@ -148,20 +148,20 @@ void Defragmenter::finish() {
                    {"current-db-size-in-use-bytes", in_use},
                    {"current-db-size-in-use", cluster::size_text(in_use)},
                    base::log::Field::duration("took", took.count())});
-  end(Status());
+  notify_waiters(Status());
 }
 
-void Defragmenter::fail(const Status& why) {
+void Defragmenter::fail(const Status& error) {
   environment_.metrics.defrag_inflight.set(0);
-  end(why);
+  notify_waiters(error);
 }
 
-void Defragmenter::end(const Status& how) {
+void Defragmenter::notify_waiters(const Status& status) {
   slices_.reset();
   running_ = false;
   std::vector<Done> waiting;
   waiting.swap(waiting_);
-  for (auto& done : waiting) done(how);
+  for (auto& done : waiting) done(status);
 }
 
 void Defragmenter::stop() {

@@ -17,7 +17,7 @@ namespace member {
 
 inline constexpr uint64_t kDefragmentSliceBytes = 8u << 20;
 // Less dead space than this plus a sixteenth of the space in use is not worth a rewrite.
-inline constexpr uint64_t kDeadBytesKept = 1u << 20;
+inline constexpr uint64_t kDeadBytesMin = 1u << 20;
 // Dead space above both this and the space in use is reclaimed automatically.
 inline constexpr uint64_t kDeadBytesMax = 64u << 20;
 // With less free disk space, rows are not rewritten. Long values are still moved.
@@ -61,8 +61,8 @@ class Defragmenter {
   void next();
   void on_slice();
   void finish();
-  void fail(const base::Status& why);  // the engine's contents are unchanged
-  void end(const base::Status& how);
+  void fail(const base::Status& error);  // the engine's contents are unchanged
+  void notify_waiters(const base::Status& status);
 
   const Environment& environment_;
   const cluster::Config& config_;
@@ -72,9 +72,9 @@ class Defragmenter {
   std::unique_ptr<storage::Slices> slices_;  // not null while ranges are being rewritten
   base::Instant began_{};
   uint64_t size_before_ = 0, in_use_before_ = 0;
-  uint64_t dead_left_ = 0;  // dead space that the last run could not free, as when a view held it
+  uint64_t unreclaimed_bytes_ = 0;  // dead space that the last run could not free, as when a view held it
   // Results of the helper thread's last step.
-  bool more_ = false, lacks_room_ = false;
+  bool more_ = false, lacks_space_ = false;
   base::Status status_;
   bool running_ = false;
   bool stopped_ = false;

@@ -22,7 +22,7 @@ constexpr size_t kChecksumsHeaderBytes = 24, kChecksumBytes = 4;
 size_t quorum_of(size_t voters) { return voters / 2 + 1; }
 
 // A single voter cannot outvote a learner: either of the two may be the damaged one.
-size_t votes_to_convict(size_t voters) { return std::max<size_t>(quorum_of(voters), 2); }
+size_t votes_for_divergence(size_t voters) { return std::max<size_t>(quorum_of(voters), 2); }
 
 // How often the most frequent value occurs.
 size_t largest_group(const std::vector<uint32_t>& values) {
@@ -55,10 +55,10 @@ ChecksumVerdict judge_checksums(const ChecksumRun& own, bool is_voter, const std
   const size_t own_vote = is_voter ? 1 : 0, voters = others.size() + own_vote;
   ChecksumVerdict verdict;
   verdict.open_from = own.end();
-  std::vector<uint32_t> against;
+  std::vector<uint32_t> differing;
   for (Index index = own.first; index < own.end(); ++index) {
     size_t agreeing = own_vote, lagging = 0, unreachable = 0;
-    against.clear();
+    differing.clear();
     for (const VoterChecksums& other : others) {
       if (!other.reachable) ++unreachable;
       if (!other.run || index < other.run->first) continue;
@@ -67,20 +67,20 @@ ChecksumVerdict judge_checksums(const ChecksumRun& own, bool is_voter, const std
       } else if (other.run->at(index) == own.at(index)) {
         ++agreeing;
       } else {
-        against.push_back(other.run->at(index));
+        differing.push_back(other.run->at(index));
       }
     }
-    if (largest_group(against) >= votes_to_convict(voters)) {
+    if (largest_group(differing) >= votes_for_divergence(voters)) {
       verdict.outvoted_at = index;
       break;
     }
     const bool has_majority = agreeing >= quorum_of(voters);
-    if (has_majority || (agreeing > own_vote && against.empty())) verdict.confirmed = true;
+    if (has_majority || (agreeing > own_vote && differing.empty())) verdict.confirmed = true;
     if (has_majority) continue;
-    const bool is_open = lagging > 0 || against.size() + unreachable >= votes_to_convict(voters);
+    const bool is_open = lagging > 0 || differing.size() + unreachable >= votes_for_divergence(voters);
     if (is_open) verdict.open_from = std::min(verdict.open_from, index);
     // A voter that lags will settle the difference soon; one that is down may never.
-    if (!against.empty() && lagging == 0 && !verdict.disputed_at) verdict.disputed_at = index;
+    if (!differing.empty() && lagging == 0 && !verdict.disputed_at) verdict.disputed_at = index;
   }
   return verdict;
 }
@@ -111,7 +111,7 @@ DivergenceMonitor::DivergenceMonitor(const Environment& environment, const clust
 void DivergenceMonitor::start() {
   if (environment_.members == nullptr) return;
   on_store_replaced();
-  wait();
+  schedule_check();
 }
 
 void DivergenceMonitor::stop() {
@@ -120,17 +120,17 @@ void DivergenceMonitor::stop() {
 }
 
 void DivergenceMonitor::on_store_replaced() {
-  hash_wanted_ = store_.current_revision() > 1;
+  hash_needed_ = store_.current_revision() > 1;
   hash_suspect_ = false;
   hash_pause_ = base::Duration(0);
   next_hash_at_ = {};
   previous_point_.reset();
 }
 
-void DivergenceMonitor::wait() {
+void DivergenceMonitor::schedule_check() {
   timer_ = environment_.loop.after(kInterval, [this] {
     if (has_diverged()) return;
-    wait();
+    schedule_check();
     check();
   });
 }
@@ -139,14 +139,14 @@ void DivergenceMonitor::check() {
   // Without a leader the others may not share our log: a cluster is restored from a snapshot one member at a time, with the
   // same ids.
   if (consensus_.leader() == base::kNoNode) return;
-  const bool wants_witnesses = hash_wanted_ && checksums_incomplete_;
-  if (!checksums_running_ && (open_from_ < checksums_.end() || wants_witnesses)) request_checksums();
+  const bool needs_witnesses = hash_needed_ && checksums_incomplete_;
+  if (!checksums_running_ && (open_from_ < checksums_.end() || needs_witnesses)) request_checksums();
 
   std::optional<HashPoint> point;
   const int64_t revision = store_.current_revision();
   if (store_.keys() > 0 && store_.is_present(revision)) point = HashPoint{revision, checksums_.end() - 1};
   const std::optional<HashPoint> previous = std::exchange(previous_point_, point);
-  if (!hash_wanted_ || hash_running_ || witnesses_.empty() || environment_.loop.clock().now() < next_hash_at_) return;
+  if (!hash_needed_ || hash_running_ || witnesses_.empty() || environment_.loop.clock().now() < next_hash_at_) return;
   if (previous && previous->revision > store_.compact_revision()) point = previous;
   if (point) request_hashes(*point);
 }
@@ -155,7 +155,7 @@ void DivergenceMonitor::check() {
 
 struct DivergenceMonitor::ChecksumRound {
   std::vector<VoterChecksums> others;
-  size_t missing = 0;
+  size_t pending = 0;
 };
 
 void DivergenceMonitor::request_checksums() {
@@ -163,8 +163,8 @@ void DivergenceMonitor::request_checksums() {
   for (const auto& [id, member] : membership_.members()) {
     if (id != membership_.self() && !member.is_learner) round->others.push_back({id, false, std::nullopt});
   }
-  round->missing = round->others.size();
-  if (round->missing == 0) {
+  round->pending = round->others.size();
+  if (round->pending == 0) {
     open_from_ = checksums_.end();
     witnesses_.clear();
     return;
@@ -177,7 +177,7 @@ void DivergenceMonitor::request_checksums() {
       VoterChecksums& other = round->others[i];
       if (answer.ok() && answer->status == 200) other.run = decode_checksums(membership_.cluster_id(), other.id, answer->body);
       other.reachable = other.run.has_value() || (answer.ok() && answer->status == 404);
-      if (--round->missing == 0 && !stopped_) finish_checksums(round->others);
+      if (--round->pending == 0 && !stopped_) finish_checksums(round->others);
     };
     environment_.members->ask(*membership_.find(round->others[i].id), question, kChecksumsTimeout, on_answer);
   }
@@ -199,9 +199,9 @@ void DivergenceMonitor::finish_checksums(const std::vector<VoterChecksums>& othe
     set_state({Divergence::kDiverged, *verdict.outvoted_at}, "checksum of applied entry");
   } else if (verdict.disputed_at) {
     // Later entries may agree although a stored value still differs: only HashKV can end the dispute.
-    if (state_.kind == Divergence::kNone) hash_wanted_ = true;
+    if (state_.kind == Divergence::kNone) hash_needed_ = true;
     set_state({Divergence::kDisputed, *verdict.disputed_at}, "checksum of applied entry");
-  } else if (verdict.confirmed && !hash_wanted_) {
+  } else if (verdict.confirmed && !hash_needed_) {
     set_state({}, "checksum of applied entry");
   }
 }
@@ -212,59 +212,59 @@ struct DivergenceMonitor::HashRound {
   HashPoint point{};
   std::optional<HashAnswer> own;
   std::vector<HashAnswer> others;
-  size_t missing = 0;
+  size_t pending = 0;
 };
 
 // Asks one witness, in rotation; all of them once one has differed.
 void DivergenceMonitor::request_hashes(HashPoint point) {
   std::erase_if(witnesses_, [this](NodeId id) { return membership_.find(id) == nullptr; });
   if (witnesses_.empty()) return;
-  const std::vector<NodeId> asked = hash_suspect_ ? witnesses_ : std::vector{witnesses_[hash_rounds_++ % witnesses_.size()]};
+  const std::vector<NodeId> targets = hash_suspect_ ? witnesses_ : std::vector{witnesses_[hash_rounds_++ % witnesses_.size()]};
   const auto round = std::make_shared<HashRound>();
   round->point = point;
-  round->missing = asked.size() + 1;
+  round->pending = targets.size() + 1;
   hash_running_ = true;
   // For the compacted revision itself a member may answer with a cached hash from before that compaction; for 0 it never does.
   const int64_t revision = point.revision > store_.compact_revision() ? point.revision : 0;
-  for (const NodeId id : asked) {
+  for (const NodeId id : targets) {
     environment_.members->ask(*membership_.find(id), hash_question(membership_.cluster_id(), revision), kHashTimeout,
                               [this, round](const Result<peer::Answer>& answer) {
                                 const Result<HashAnswer> hash =
                                     answer.ok() ? parse_hash_answer(*answer) : Result<HashAnswer>(answer.status());
                                 if (hash.ok()) round->others.push_back(*hash);
-                                if (--round->missing == 0 && !stopped_) finish_hashes(*round);
+                                if (--round->pending == 0 && !stopped_) finish_hashes(*round);
                               });
   }
   owner_.hash_kv(revision, [this, round](const Result<HashAnswer>& hash) {
     if (hash.ok() && hash->revision == round->point.revision) round->own = *hash;
-    if (--round->missing == 0 && !stopped_) finish_hashes(*round);
+    if (--round->pending == 0 && !stopped_) finish_hashes(*round);
   });
 }
 
 void DivergenceMonitor::finish_hashes(const HashRound& round) {
   hash_running_ = false;
   size_t agreeing = 0;
-  std::vector<uint32_t> against;
+  std::vector<uint32_t> differing;
   for (const HashAnswer& other : round.others) {
     if (!round.own || other.revision != round.own->revision || other.compact_revision != round.own->compact_revision) continue;
     if (other.hash == round.own->hash) {
       ++agreeing;
     } else {
-      against.push_back(other.hash);
+      differing.push_back(other.hash);
     }
   }
-  if (largest_group(against) >= votes_to_convict(membership_.voter_count())) {
+  if (largest_group(differing) >= votes_for_divergence(membership_.voter_count())) {
     return set_state({Divergence::kDiverged, round.point.index}, "HashKV");
   }
   if (agreeing > 0) {
-    hash_wanted_ = hash_suspect_ = false;
+    hash_needed_ = hash_suspect_ = false;
     hash_pause_ = base::Duration(0);
     base::log::info("the stored data matches that of another member", {{"revision", round.point.revision}});
     // If the last entry agrees too, the next check ends the dispute.
     if (state_.kind == Divergence::kDisputed) open_from_ = std::min(open_from_, checksums_.end() - 1);
     return;
   }
-  if (!against.empty()) {
+  if (!differing.empty()) {
     if (!std::exchange(hash_suspect_, true)) return;  // Ask all witnesses at the next check.
     set_state({Divergence::kDisputed, round.point.index}, "HashKV");
   }

@@ -98,7 +98,7 @@ class DivergenceMonitor {
     base::Index index;
   };
 
-  void wait();
+  void schedule_check();
   void check();
   void request_checksums();
   void finish_checksums(const std::vector<VoterChecksums>& others);
@@ -122,7 +122,7 @@ class DivergenceMonitor {
   bool checksums_incomplete_ = false;    // a voter did not answer in the last round
   std::vector<base::NodeId> witnesses_;  // the voters that sent checksums in the last round
 
-  bool hash_wanted_ = false;
+  bool hash_needed_ = false;
   bool hash_running_ = false;
   bool hash_suspect_ = false;  // the last comparison found a difference
   size_t hash_rounds_ = 0;

@@ -29,10 +29,10 @@ class IndexFiles::Output {
 
   mvcc::IndexWriter& writer() { return writer_; }
   Status finish() {
-    Status done = writer_.finish();
-    if (done.ok() && file_ == nullptr) done = write({});  // a merge may leave no keys; the file must exist anyway
-    if (done.ok()) done = disk_.sync_dir(io::parent(path_));
-    return done;
+    Status status = writer_.finish();
+    if (status.ok() && file_ == nullptr) status = write({});  // a merge may leave no keys; the file must exist anyway
+    if (status.ok()) status = disk_.sync_dir(io::parent(path_));
+    return status;
   }
   void keep() { kept_ = true; }
 
@@ -45,7 +45,7 @@ class IndexFiles::Output {
       file_ = std::move(*opened);
     }
     if (!bytes.empty()) {
-      if (Status done = file_->write_at(end_, bytes); !done.ok()) return done;
+      if (Status status = file_->write_at(end_, bytes); !status.ok()) return status;
     }
     end_ += bytes.size();
     return file_->sync();
@@ -61,8 +61,8 @@ class IndexFiles::Output {
 
 // The rows of one new file.
 struct IndexFiles::Rows {
-  Rows(std::shared_ptr<const storage::View> given, bool mid_transaction)
-      : view(std::move(given)), is_mid_transaction(mid_transaction) {}
+  Rows(std::shared_ptr<const storage::View> source, bool mid_transaction)
+      : view(std::move(source)), is_mid_transaction(mid_transaction) {}
 
   // IndexFile::compact_max of a chain that ends where the reader is.
   int64_t compact_max() const {
@@ -121,8 +121,8 @@ std::unique_ptr<mvcc::StoreImage> IndexFiles::load() {
     seal.files.clear();
   }
   datadir::SavedIndex saved = datadir::load_saved_index(view, disk_, dir_, std::move(seal.files), options_.load);
-  for (const Status& why : saved.damage) {
-    base::log::warn("cannot use the index; reading keys from the store", {{"path", dir_}, {"error", why}});
+  for (const Status& error : saved.damage) {
+    base::log::warn("cannot use the index; reading keys from the store", {{"path", dir_}, {"error", error}});
   }
   if (!saved.damage.empty()) damage_ = saved.damage.front();
   if (saved.is_outdated) {
@@ -178,8 +178,8 @@ void IndexFiles::discard_damaged(uint32_t number, const Status& damage) {
   forget();
 }
 
-void IndexFiles::give_up(const Status& why) {
-  base::log::warn("cannot write the index; the next start reads all keys", {{"path", dir_}, {"error", why}});
+void IndexFiles::discard_after_error(const Status& error) {
+  base::log::warn("cannot write the index; the next start reads all keys", {{"path", dir_}, {"error", error}});
   forget();
 }
 
@@ -204,7 +204,7 @@ bool IndexFiles::begin_merge() {
       if (storage::is_unreadable(opened.status())) {
         discard_damaged(files_[i].number, datadir::name_index_file(dir_, files_[i], opened.status()));
       } else {
-        give_up(opened.status());
+        discard_after_error(opened.status());
       }
       return false;
     }
@@ -227,7 +227,7 @@ bool IndexFiles::step() {
   if (rows_ == nullptr && merge_ == nullptr) return false;
   const Result<bool> more = rows_ != nullptr ? step_rows() : step_merge();
   if (more.ok() && *more) return true;
-  if (!more.ok()) give_up(more.status());
+  if (!more.ok()) discard_after_error(more.status());
   rows_.reset();
   merge_.reset();
   return false;
@@ -265,9 +265,9 @@ Result<bool> IndexFiles::step_rows() {
   Rows& rows = *rows_;
   if (!rows.keys) return read_rows();
   mvcc::IndexWriter& writer = rows.output->writer();
-  if (Status done = rows.keys->add_to(writer, options_.step_records); !done.ok()) return done;
+  if (Status status = rows.keys->add_to(writer, options_.step_records); !status.ok()) return status;
   if (rows.keys->more()) return true;
-  if (Status done = rows.output->finish(); !done.ok()) return done;
+  if (Status status = rows.output->finish(); !status.ok()) return status;
 
   IndexFile file{next_number_++, writer.digest(), writer.versions(), rows.reader->last()};
   file.compact_min = rows.image.finished_compact;
@@ -286,9 +286,9 @@ Result<bool> IndexFiles::step_merge() {
   for (size_t i = 0; i < options_.step_records; ++i) {
     mvcc::KeyRecord* record = merge.records->next();
     if (record != nullptr) {
-      const Status done = writer.add(*record, merge.records->lease());
+      const Status status = writer.add(*record, merge.records->lease());
       mvcc::KeyRecord::free(record);
-      if (!done.ok()) return done;
+      if (!status.ok()) return status;
       continue;
     }
     if (const std::optional<size_t> damaged = merge.records->damaged()) {
@@ -296,7 +296,7 @@ Result<bool> IndexFiles::step_merge() {
       discard_damaged(number, Status(base::Code::kDataLoss, path_of(number) + ": corrupt index file"));
       return false;
     }
-    if (Status done = merge.output->finish(); !done.ok()) return done;
+    if (Status status = merge.output->finish(); !status.ok()) return status;
     const IndexFile newest = files_.back();
     for (size_t old = merge.first; old < files_.size(); ++old) unused_.push_back(files_[old].number);
     files_.resize(merge.first);
@@ -310,10 +310,10 @@ Result<bool> IndexFiles::step_merge() {
 }
 
 void IndexFiles::finish() {
-  storage::WriteBatch sealing;
-  sealing.put(storage::kSealKey, datadir::encode_index_seal(files_));
-  const Status done = backend_.engine().write(sealing, /*sync=*/true);
-  if (!done.ok()) base::log::warn("cannot seal the store; the next start reads all keys", {{"error", done}});
+  storage::WriteBatch batch;
+  batch.put(storage::kSealKey, datadir::encode_index_seal(files_));
+  const Status status = backend_.engine().write(batch, /*sync=*/true);
+  if (!status.ok()) base::log::warn("cannot seal the store; the next start reads all keys", {{"error", status}});
 }
 
 void IndexFiles::remove_unused() {

@@ -65,7 +65,7 @@ class IndexFiles {
   // Starts merging files if there are too many; false if there are not.
   bool begin_merge();
   // Each clean stop adds a file. With this many, a merge should not wait for the next regular write.
-  bool has_far_too_many() const { return files_.size() > 2 * options_.files_max; }
+  bool needs_urgent_merge() const { return files_.size() > 2 * options_.files_max; }
   // Does one step; false when finished. An error is logged and discards the chain.
   bool step();
   // Deletes the files that the seal no longer lists, once a commit has written that seal.
@@ -85,7 +85,7 @@ class IndexFiles {
   base::Result<bool> read_rows();
   base::Result<bool> step_merge();
   void renew_seal();
-  void give_up(const base::Status& why);
+  void discard_after_error(const base::Status& error);
 
   storage::Backend& backend_;
   io::Disk& disk_;

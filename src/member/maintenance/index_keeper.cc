@@ -11,8 +11,8 @@ namespace {
 
 IndexOptions g_options;
 
-constexpr auto kPostponedFor = std::chrono::seconds(1);
-constexpr int kPostponedMax = 10;
+constexpr auto kPostponementDelay = std::chrono::seconds(1);
+constexpr int kPostponementsMax = 10;
 
 }  // namespace
 
@@ -21,36 +21,36 @@ void set_index_options_for_test(const IndexOptions& options) { g_options = optio
 class IndexKeeper::Task final : public mvcc::Task {
  public:
   // kRows leaves out the merge, because a compaction is waiting. kRemoval also discards a chain with a reported file.
-  enum class What : uint8_t { kRows, kRowsAndMerge, kRemoval };
-  Task(IndexKeeper& keeper, What what) : keeper_(keeper), what_(what) { ++keeper_.tasks_; }
+  enum class Kind : uint8_t { kRows, kRowsAndMerge, kRemoval };
+  Task(IndexKeeper& keeper, Kind kind) : keeper_(keeper), kind_(kind) { ++keeper_.tasks_; }
   ~Task() override { --keeper_.tasks_; }
 
-  bool wants_read() const override { return begun_; }
+  bool wants_read() const override { return started_; }
   void read() override {
     IndexFiles& files = keeper_.files_;
     files.remove_unused();
     if (damaged_) files.discard_damaged(damaged_->number, damaged_->damage);
-    more_ = files.step() || (what_ == What::kRowsAndMerge && files.begin_merge());
+    more_ = files.step() || (kind_ == Kind::kRowsAndMerge && files.begin_merge());
   }
   bool step() override {
-    if (!begun_) return begin();
+    if (!started_) return begin();
     if (more_) return false;
-    if (what_ != What::kRemoval) {
+    if (kind_ != Kind::kRemoval) {
       // The chain now has every row that the compactions scheduled so far can erase, or it was discarded.
       VERIFY(keeper_.files_.survives_compaction(compact_revision_));
       keeper_.has_saved_ = true;
       keeper_.rows_ = rows_;
     }
-    const bool has_rebuilt = what_ != What::kRemoval && !keeper_.rebuilding_.ok() && !keeper_.files_.empty();
-    if (has_rebuilt) keeper_.hooks_.on_rebuilt(keeper_.rebuilding_);
+    const bool has_rebuilt = kind_ != Kind::kRemoval && !keeper_.rebuild_cause_.ok() && !keeper_.files_.empty();
+    if (has_rebuilt) keeper_.hooks_.on_rebuilt(keeper_.rebuild_cause_);
     // A rebuild that cannot write its files is not retried: the index is only a cache.
-    if (what_ != What::kRemoval) keeper_.rebuilding_ = {};
+    if (kind_ != Kind::kRemoval) keeper_.rebuild_cause_ = {};
     if (base::Status damage = keeper_.files_.take_damage(); !damage.ok()) {
-      keeper_.rebuilding_ = std::move(damage);
+      keeper_.rebuild_cause_ = std::move(damage);
       keeper_.has_saved_ = false;
     }
     // The commit writes the seal, and look() follows it.
-    const bool has_more_to_do = keeper_.reported_ || !keeper_.rebuilding_.ok() || keeper_.files_.has_unused();
+    const bool has_more_to_do = keeper_.reported_damage_ || !keeper_.rebuild_cause_.ok() || keeper_.files_.has_unused();
     if (has_rebuilt || has_more_to_do) keeper_.hooks_.request_commit();
     return true;
   }
@@ -58,11 +58,11 @@ class IndexKeeper::Task final : public mvcc::Task {
 
  private:
   bool begin() {
-    begun_ = true;
+    started_ = true;
     compact_revision_ = keeper_.store_.compact_revision();
     rows_ = keeper_.store_.statistics().rows;
-    if (what_ == What::kRemoval) {
-      damaged_ = std::exchange(keeper_.reported_, std::nullopt);
+    if (kind_ == Kind::kRemoval) {
+      damaged_ = std::exchange(keeper_.reported_damage_, std::nullopt);
     } else {
       keeper_.begin_rows();
     }
@@ -70,11 +70,11 @@ class IndexKeeper::Task final : public mvcc::Task {
   }
 
   IndexKeeper& keeper_;
-  const What what_;
+  const Kind kind_;
   std::optional<DamagedFile> damaged_;
   int64_t compact_revision_ = -1;
   uint64_t rows_ = 0;
-  bool begun_ = false, more_ = true;
+  bool started_ = false, more_ = true;
   const base::Status status_;
 };
 
@@ -89,7 +89,7 @@ IndexKeeper::~IndexKeeper() { loop_.cancel(timer_); }
 
 std::unique_ptr<mvcc::StoreImage> IndexKeeper::load() {
   std::unique_ptr<mvcc::StoreImage> image = files_.load();
-  found_at_load_ = files_.take_damage();
+  load_damage_ = files_.take_damage();
   return image;
 }
 
@@ -103,40 +103,40 @@ void IndexKeeper::begin_rows() {
 }
 
 void IndexKeeper::look() {
-  if (!found_at_load_.ok()) hooks_.on_rebuilt(std::exchange(found_at_load_, {}));
+  if (!load_damage_.ok()) hooks_.on_rebuilt(std::exchange(load_damage_, {}));
   if (tasks_ > 0 || hooks_.is_stopping()) return;
-  if (reported_) return hooks_.run_task(std::make_unique<Task>(*this, Task::What::kRemoval));
-  const bool writes = !rebuilding_.ok() || files_.has_far_too_many() ||
+  if (reported_damage_) return hooks_.run_task(std::make_unique<Task>(*this, Task::Kind::kRemoval));
+  const bool writes = !rebuild_cause_.ok() || files_.needs_urgent_merge() ||
                       (store_.versions() >= options_.rows_min && unsaved_rows() >= options_.run_rows);
   if (!writes && !files_.has_unused()) return;
   // Watchers that are catching up on these rows have priority for a limited time.
-  if (writes && postponed_ < kPostponedMax && hooks_.are_watchers_busy()) {
+  if (writes && postponements_ < kPostponementsMax && hooks_.are_watchers_busy()) {
     if (timer_ != base::kNoTimer) return;
-    timer_ = loop_.after(kPostponedFor, [this] {
+    timer_ = loop_.after(kPostponementDelay, [this] {
       timer_ = base::kNoTimer;
-      ++postponed_;
+      ++postponements_;
       look();
     });
     return;
   }
-  postponed_ = 0;
-  hooks_.run_task(std::make_unique<Task>(*this, writes ? Task::What::kRowsAndMerge : Task::What::kRemoval));
+  postponements_ = 0;
+  hooks_.run_task(std::make_unique<Task>(*this, writes ? Task::Kind::kRowsAndMerge : Task::Kind::kRemoval));
 }
 
 void IndexKeeper::rebuild(uint32_t number, const base::Status& damage) {
-  reported_ = DamagedFile{number, damage};
+  reported_damage_ = DamagedFile{number, damage};
   look();
 }
 
 std::unique_ptr<mvcc::Task> IndexKeeper::prepare_compaction() {
   if (files_.survives_compaction(store_.compact_revision())) return nullptr;
-  return std::make_unique<Task>(*this, Task::What::kRows);
+  return std::make_unique<Task>(*this, Task::Kind::kRows);
 }
 
 void IndexKeeper::forget() {
   files_.forget();
   (void)files_.take_damage();
-  rebuilding_ = {};
+  rebuild_cause_ = {};
   has_saved_ = false;
   rows_ = store_.statistics().rows;
 }

@@ -65,14 +65,14 @@ class IndexKeeper {
   const Hooks hooks_;
   const IndexOptions options_;
   IndexFiles files_;
-  std::optional<DamagedFile> reported_;   // by rebuild(), until a task takes it
-  base::Status rebuilding_;               // the damage for which the chain was discarded, until it is written again
-  base::Status found_at_load_;            // until look() reports it
-  bool has_saved_ = false;                // rows were saved since load() or forget()
-  uint64_t rows_ = 0;                     // the store's count of written rows at that time
-  base::TimerId timer_ = base::kNoTimer;  // ends a postponement
-  int postponed_ = 0;                     // postponements in a row
-  int tasks_ = 0;                         // queued or running; they may be using files_ on the helper thread
+  std::optional<DamagedFile> reported_damage_;  // by rebuild(), until a task takes it
+  base::Status rebuild_cause_;                  // the damage for which the chain was discarded, until it is written again
+  base::Status load_damage_;                    // until look() reports it
+  bool has_saved_ = false;                      // rows were saved since load() or forget()
+  uint64_t rows_ = 0;                           // the store's count of written rows at that time
+  base::TimerId timer_ = base::kNoTimer;        // ends a postponement
+  int postponements_ = 0;                       // postponements in a row
+  int tasks_ = 0;                               // queued or running; they may be using files_ on the helper thread
 };
 
 // Applies to members that are opened from now on.

@@ -29,7 +29,7 @@ std::string without_patch(const std::string& version) { return version.substr(0,
 }  // namespace
 
 struct VersionMonitor::Round {
-  size_t missing = 0;
+  size_t pending = 0;
   std::map<NodeId, std::optional<datadir::MinorVersion>> servers;
 };
 
@@ -95,8 +95,8 @@ bool VersionMonitor::adopt(const std::string& version) {
 }
 
 void VersionMonitor::start() {
-  wait();
-  wait_for_downgrade();
+  schedule_check();
+  schedule_downgrade_check();
 }
 
 void VersionMonitor::stop() {
@@ -106,17 +106,17 @@ void VersionMonitor::stop() {
   round_.reset();
 }
 
-void VersionMonitor::wait() {
+void VersionMonitor::schedule_check() {
   timer_ = environment_.loop.after(config_.raft_write_timeout - kVersionCheckMargin, [this] {
-    wait();
+    schedule_check();
     check();
   });
 }
 
-void VersionMonitor::wait_for_downgrade() {
+void VersionMonitor::schedule_downgrade_check() {
   if (config_.downgrade_check_time <= base::Duration(0)) return;
   downgrade_timer_ = environment_.loop.after(config_.downgrade_check_time, [this] {
-    wait_for_downgrade();
+    schedule_downgrade_check();
     if (!membership_.downgrade_target().empty()) check();
   });
 }
@@ -128,9 +128,9 @@ void VersionMonitor::check() {
   cluster::MemberClient* client = environment_.members;
   for (const auto& [id, member] : membership_.members()) {
     round_->servers[id] = id == membership_.self() ? std::optional(own) : std::nullopt;
-    if (id != membership_.self() && client != nullptr) ++round_->missing;
+    if (id != membership_.self() && client != nullptr) ++round_->pending;
   }
-  if (round_->missing == 0) return finish(*std::exchange(round_, nullptr));
+  if (round_->pending == 0) return finish(*std::exchange(round_, nullptr));
   for (const auto& [id, member] : membership_.members()) {
     if (id == membership_.self()) continue;
     peer::Question question;
@@ -146,7 +146,7 @@ void VersionMonitor::check() {
       } else {
         base::log::warn("failed to get version", {{"remote-member-id", base::hex(id.value())}, {"error", versions.status()}});
       }
-      if (--running->missing == 0) finish(*std::exchange(round_, nullptr));
+      if (--running->pending == 0) finish(*std::exchange(round_, nullptr));
     });
   }
 }
@@ -186,9 +186,9 @@ void VersionMonitor::propose(datadir::MinorVersion version) {
   });
 }
 
-// --- downgrades -------------------------------------------------------------------------------------------------------------
+// --- downgrades ---
 
-void VersionMonitor::when_current(Answered done, std::function<void(datadir::MinorVersion)> next) {
+void VersionMonitor::read_cluster_version(DowngradeDone done, std::function<void(datadir::MinorVersion)> next) {
   // Without a cluster version there may be no leader either, so the barrier would only time out.
   if (membership_.cluster_version().empty()) return done(errors::no_cluster_version());
   consensus_.linearizable_barrier([this, done = std::move(done), next = std::move(next)](const Status& read) {
@@ -198,18 +198,20 @@ void VersionMonitor::when_current(Answered done, std::function<void(datadir::Min
   });
 }
 
-void VersionMonitor::validate_downgrade(std::string_view target, Answered done) {
-  std::optional<datadir::MinorVersion> wanted = datadir::parse_minor_version(target);
-  if (!wanted) wanted = datadir::parse_minor_version(std::string(target) + ".0");
-  if (!wanted) return done(errors::wrong_downgrade_format());
-  when_current(done, [this, wanted = *wanted, done](datadir::MinorVersion current) {
-    if (wanted.major != current.major || wanted.minor != current.minor - 1) return done(errors::invalid_downgrade_target());
+void VersionMonitor::validate_downgrade(std::string_view target, DowngradeDone done) {
+  std::optional<datadir::MinorVersion> requested = datadir::parse_minor_version(target);
+  if (!requested) requested = datadir::parse_minor_version(std::string(target) + ".0");
+  if (!requested) return done(errors::wrong_downgrade_format());
+  read_cluster_version(done, [this, requested = *requested, done](datadir::MinorVersion current) {
+    if (requested.major != current.major || requested.minor != current.minor - 1) {
+      return done(errors::invalid_downgrade_target());
+    }
     if (!membership_.downgrade_target().empty()) return done(errors::downgrade_in_process());
     done(minor_text(current));
   });
 }
 
-void VersionMonitor::enable_downgrade(std::string_view target, Answered done) {
+void VersionMonitor::enable_downgrade(std::string_view target, DowngradeDone done) {
   validate_downgrade(target, [this, done = std::move(done)](const Result<std::string>& valid) {
     if (!valid.ok()) return done(valid.status());
     // The target was just validated to be one minor version below the cluster's.
@@ -218,14 +220,14 @@ void VersionMonitor::enable_downgrade(std::string_view target, Answered done) {
   });
 }
 
-void VersionMonitor::cancel_downgrade(Answered done) {
-  when_current(done, [this, done](datadir::MinorVersion) {
+void VersionMonitor::cancel_downgrade(DowngradeDone done) {
+  read_cluster_version(done, [this, done](datadir::MinorVersion) {
     if (membership_.downgrade_target().empty()) return done(errors::no_downgrade());
     set_downgrade("", done);
   });
 }
 
-void VersionMonitor::set_downgrade(const std::string& target, Answered done) {
+void VersionMonitor::set_downgrade(const std::string& target, DowngradeDone done) {
   membershippb::DowngradeInfoSetRequest request;
   request.set_enabled(!target.empty());
   request.set_ver(target);

@@ -55,22 +55,22 @@ class VersionMonitor {
 
   // Downgrade requests, which any member accepts. `target`: "3.6" or "3.6.1". The result is the current cluster version
   // ("3.7"), or one of etcd's errors.
-  using Answered = std::function<void(base::Result<std::string>)>;
-  void validate_downgrade(std::string_view target, Answered done);
-  void enable_downgrade(std::string_view target, Answered done);
-  void cancel_downgrade(Answered done);
+  using DowngradeDone = std::function<void(base::Result<std::string>)>;
+  void validate_downgrade(std::string_view target, DowngradeDone done);
+  void enable_downgrade(std::string_view target, DowngradeDone done);
+  void cancel_downgrade(DowngradeDone done);
 
  private:
   struct Round;
   void finish(const Round& round);
   void propose(datadir::MinorVersion version);
-  void wait();
-  void wait_for_downgrade();
+  void schedule_check();
+  void schedule_downgrade_check();
   void end_downgrade(datadir::MinorVersion target);
   // An empty `target` ends the downgrade.
-  void set_downgrade(const std::string& target, Answered done);
+  void set_downgrade(const std::string& target, DowngradeDone done);
   // Runs `next` with the cluster version after a read barrier; on failure, `done` gets the error.
-  void when_current(Answered done, std::function<void(datadir::MinorVersion current)> next);
+  void read_cluster_version(DowngradeDone done, std::function<void(datadir::MinorVersion current)> next);
 
   const cluster::Config& config_;
   const Environment& environment_;

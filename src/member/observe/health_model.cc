@@ -68,7 +68,7 @@ constexpr int64_t kUnusedBytesMin = 100 << 20;       // less is not worth a defr
 constexpr uint64_t kDiskFreeBytesMin = 200'000'000;  // three WAL segments
 
 // A disk is slow if at least `percent` of its syncs, and at least `count` of them, took longer than `bound_us`. The count keeps
-// a few slow syncs at startup from accusing a fresh member.
+// a few slow syncs at startup from flagging a new member.
 struct SlowDiskRule {
   int64_t bound_us;
   uint64_t percent, count;
@@ -108,7 +108,7 @@ uint64_t newest_index_of(const std::vector<MemberState>& members) {
 
 // Whether the status shows the revision at exactly its applied index. Go etcd reads the two at different moments, so a later
 // response must confirm the revision.
-bool is_at_rest(const MemberState& state) {
+bool is_quiescent(const MemberState& state) {
   const etcdserverpb::StatusResponse& status = state.status();
   if (status.raftappliedindex() == 0 || status.raftappliedindex() != status.raftindex()) return false;
   return state.unix_ms() != 0 || (state.has_hash() && state.hash().header().revision() == status.header().revision());
@@ -133,7 +133,7 @@ class Assessment {
   browsepb::HealthReport run() {
     find_leader();
     check_quorum();
-    check_shape();
+    check_topology();
     check_alarms();
     check_data();
     check_backup();
@@ -186,7 +186,7 @@ class Assessment {
     return running > 0 && disconnected == running;
   }
 
-  bool misses_leader(const MemberState& state) const {
+  bool lacks_leader(const MemberState& state) const {
     return leader_ != 0 && has_details(state) && state.status().leader() == 0;
   }
 
@@ -199,7 +199,7 @@ class Assessment {
       ++answering;
       // The only voter needs no connection to a learner.
       const bool is_cut_off = state.member().id() != leader_ && is_isolated(state);
-      if (!is_cut_off && !misses_leader(state) && !state.wal_stalled()) ++working;
+      if (!is_cut_off && !lacks_leader(state) && !state.wal_stalled()) ++working;
     }
     const int quorum = voters / 2 + 1;
     // A committed request proves a quorum, even if the observer cannot reach it.
@@ -229,7 +229,7 @@ class Assessment {
     report_.set_summary(std::to_string(working) + " of " + count_text(voters, "voter") + " available; " + outlook);
   }
 
-  void check_shape() {
+  void check_topology() {
     const int voters = report_.voters();
     if (voters == 2) {
       add("even_voters", "cluster", "two voters: it stops when either fails", "add a third voter");
@@ -300,8 +300,8 @@ class Assessment {
     }
   }
 
-  void blame(const MemberState& state, bool has_majority, const std::string& evidence) {
-    if (!blamed_.insert(&state).second) return;
+  void report_mismatch(const MemberState& state, bool has_majority, const std::string& evidence) {
+    if (!mismatched_.insert(&state).second) return;
     add("data_mismatch", name_of(state),
         std::string("holds different data than ") + (has_majority ? "the majority: " : "another member: ") + evidence,
         has_majority ? "remove the member, delete its data directory and add it again"
@@ -311,14 +311,14 @@ class Assessment {
   // Members that must agree, by the value that each of them reported.
   using Votes = std::map<int64_t, std::vector<const MemberState*>>;
 
-  void blame_minority(const Votes& votes, const std::string& evidence) {
+  void report_minority(const Votes& votes, const std::string& evidence) {
     if (votes.size() < 2) return;
     size_t total = 0;
     for (const auto& [value, states] : votes) total += states.size();
     const bool has_majority = std::ranges::any_of(votes, [total](const auto& vote) { return 2 * vote.second.size() > total; });
     for (const auto& [value, states] : votes) {
       if (2 * states.size() > total) continue;
-      for (const MemberState* state : states) blame(*state, has_majority, evidence);
+      for (const MemberState* state : states) report_mismatch(*state, has_majority, evidence);
     }
   }
 
@@ -329,7 +329,7 @@ class Assessment {
       if (!is_diverged && !error.starts_with("data disputed:")) continue;
       const size_t open = error.find('('), close = error.find(')', open);  // "(log index N)"
       const std::string where = close == std::string::npos ? "" : " at " + error.substr(open + 1, close - open - 1);
-      blame(state, is_diverged, "the member detected it" + where);
+      report_mismatch(state, is_diverged, "the member detected it" + where);
     }
   }
 
@@ -342,15 +342,17 @@ class Assessment {
     };
     for (const MemberState& state : members_) {
       check_own_verdict(state);
-      if (is_at_rest(state)) revisions[state.status().raftappliedindex()][state.status().header().revision()].push_back(&state);
+      if (is_quiescent(state)) {
+        revisions[state.status().raftappliedindex()][state.status().header().revision()].push_back(&state);
+      }
       if (!state.has_hash()) continue;
       hashes[group_of(state)][state.hash().hash()].push_back(&state);
       ++group_sizes[group_of(state)];
     }
     for (const auto& [group, votes] : hashes)
-      blame_minority(votes, "its hash differs at revision " + std::to_string(group.first));
+      report_minority(votes, "its hash differs at revision " + std::to_string(group.first));
     for (const auto& [index, votes] : revisions) {
-      blame_minority(votes, "its revision differs after log entry " + std::to_string(index));
+      report_minority(votes, "its revision differs after log entry " + std::to_string(index));
     }
     for (const MemberState& state : members_) {
       if (state.has_hash() && group_sizes[group_of(state)] > 1) {
@@ -425,13 +427,13 @@ class Assessment {
       return add("member_isolated", name_of(state), "is cut off from its peers: it has no connection to any other member",
                  advice);
     }
-    if (misses_leader(state)) {
+    if (lacks_leader(state)) {
       return add("member_isolated", name_of(state), "is cut off from the leader, " + name_by_id(leader_), advice);
     }
     for (const MemberState& peer : members_) {
       if (&peer == &state || !peer.has_status() || !is_disconnected_from(state, peer)) continue;
       // One finding for each fault: not for links of an isolated member, and not from both ends.
-      const bool peer_is_cut_off = (is_isolated(peer) && peer.member().id() != leader_) || misses_leader(peer);
+      const bool peer_is_cut_off = (is_isolated(peer) && peer.member().id() != leader_) || lacks_leader(peer);
       if (peer_is_cut_off || (&peer < &state && is_disconnected_from(peer, state))) continue;
       add("peer_link_down", name_of(state), "has no connection to " + name_of(peer), advice);
     }
@@ -530,7 +532,7 @@ class Assessment {
       const int64_t left = certificate.not_after() - facts_.unix_s - 1;  // the current second has begun
       if (left >= kCertificateDaysMin * kSecondsPerDay) continue;
       const bool is_authority = certificate.use().ends_with("(authority)");
-      const std::string its = "its " + certificate_text(certificate.use(), certificate.name());
+      const std::string subject = "its " + certificate_text(certificate.use(), certificate.name());
       const std::string advice =
           is_authority ? "add a new CA to the trusted CA file of every member and client, restart the members one "
                          "at a time, then reissue the certificates"
@@ -540,11 +542,11 @@ class Assessment {
       };
       if (left >= 0) {
         const std::string when = left < kSecondsPerDay ? "less than a day" : count_text(left / kSecondsPerDay, "day");
-        add("certificate_expiring", name_of(state), its + " ends in " + when, advice);
+        add("certificate_expiring", name_of(state), subject + " ends in " + when, advice);
       } else if (is_authority && std::ranges::any_of(state.certificates(), is_valid_sibling)) {  // left over from a rotation
-        add("expired_authority", name_of(state), its + " has expired", "remove it from the trusted CA file");
+        add("expired_authority", name_of(state), subject + " has expired", "remove it from the trusted CA file");
       } else {
-        add("certificate_expired", name_of(state), its + " has expired", advice);
+        add("certificate_expired", name_of(state), subject + " has expired", advice);
       }
     }
     for (const std::string& use : state.unreadable_certificates()) {
@@ -555,17 +557,19 @@ class Assessment {
   }
 
   void check_address(const AddressProblem& problem) {
-    const std::string name = name_by_id(problem.member_id), silent = "does not answer at " + problem.url + ": " + problem.error;
+    const std::string name = name_by_id(problem.member_id),
+                      no_response = "does not answer at " + problem.url + ": " + problem.error;
     switch (problem.kind) {
       case AddressProblem::Kind::kAdvertised:
         return add(
-            "advertised_url", name, "runs, but from here it " + silent,
+            "advertised_url", name, "runs, but from here it " + no_response,
             "expected behind NAT or a mapped port; clients that use the member list need a reachable --advertise-client-urls");
       case AddressProblem::Kind::kOtherMember:
         return add("wrong_address", name, "another member answers at " + problem.url,
                    "give it an --advertise-client-urls of its own");
       case AddressProblem::Kind::kEndpoint:
-        return add("wrong_address", name, silent, "correct --endpoints, or check the member's client port and certificate");
+        return add("wrong_address", name, no_response,
+                   "correct --endpoints, or check the member's client port and certificate");
       case AddressProblem::Kind::kOtherCluster:
         return add("other_cluster", name, "a member of a different cluster answers at the endpoint " + problem.url,
                    "correct --endpoints; if it was meant to join this cluster, delete its data directory and add it with "
@@ -579,7 +583,7 @@ class Assessment {
   const ClusterFacts& facts_;
   const std::vector<MemberState>& members_;
   uint64_t leader_ = 0, leader_term_ = 0;
-  std::set<const MemberState*> blamed_;
+  std::set<const MemberState*> mismatched_;
   std::vector<browsepb::Finding> warnings_;  // follow the critical findings
   browsepb::HealthReport report_;
 };

@@ -54,10 +54,10 @@ struct ClusterFacts {
 
 browsepb::HealthReport assess_health(const ClusterFacts& facts);
 
-// The newest revision that every member has which is not lagging; 0: fewer than two members run.
+// The newest revision that all members have, ignoring lagging ones; 0: fewer than two members run.
 int64_t revision_to_compare(const std::vector<browsepb::MemberState>& members);
 
-// By how much a remote clock is at least ahead (negative: behind), if it read `remote` between local `sent` and `received`.
+// By how much a remote clock is at least ahead (negative: behind), if it read `remote_ms` between the two local times.
 int64_t clock_ahead_ms(int64_t remote_ms, int64_t sent_ms, int64_t received_ms);
 
 }  // namespace member

@@ -28,10 +28,10 @@ namespace {
 
 using browsepb::MemberState;
 
-constexpr auto kDiskWaitMax = std::chrono::seconds(1);
+constexpr auto kDiskWaitTimeout = std::chrono::seconds(1);
 constexpr auto kDiskPollInterval = std::chrono::milliseconds(10);
-constexpr auto kStateWaitMax = std::chrono::milliseconds(2500);  // kDiskWaitMax and a round trip
-constexpr auto kHashWaitMax = std::chrono::seconds(60);
+constexpr auto kStateRequestTimeout = std::chrono::milliseconds(2500);  // kDiskWaitTimeout and a round trip
+constexpr auto kHashRequestTimeout = std::chrono::seconds(60);
 constexpr size_t kStateBytesMax = 256u << 10;
 
 int64_t unix_ms_of(const Node& node) { return node.environment().loop.clock().unix_ns() / 1'000'000; }
@@ -118,15 +118,15 @@ MemberState state_on_disk(const cluster::Config& config, io::Disk& disk) {
   return state;
 }
 
-// Waits until the helper thread has read the files and a pending WAL write has finished, but no longer than kDiskWaitMax.
-class StateReading : public std::enable_shared_from_this<StateReading> {
+// Waits until the helper thread has read the files and a pending WAL write has finished, but no longer than kDiskWaitTimeout.
+class LocalStateReader : public std::enable_shared_from_this<LocalStateReader> {
  public:
-  StateReading(Node& node, std::function<void(MemberState)> done)
+  LocalStateReader(Node& node, std::function<void(MemberState)> done)
       : node_(node),
         done_(std::move(done)),
         state_(state_in_memory(node)),
         saved_(node.driver().saved()),
-        deadline_(node.environment().loop.clock().now() + kDiskWaitMax) {}
+        deadline_(node.environment().loop.clock().now() + kDiskWaitTimeout) {}
 
   void start() {
     const auto self = shared_from_this();
@@ -146,12 +146,12 @@ class StateReading : public std::enable_shared_from_this<StateReading> {
     base::Loop& loop = node_.environment().loop;
     if (node_.stopping()) return done_(state_);
     const RaftDriver& driver = node_.driver();
-    wal_moved_ = wal_moved_ || driver.saved() != saved_ || driver.saved() >= driver.log().last_index();
-    if ((!wal_moved_ || state_.files_unchecked()) && loop.clock().now() < deadline_) {
+    wal_progressed_ = wal_progressed_ || driver.saved() != saved_ || driver.saved() >= driver.log().last_index();
+    if ((!wal_progressed_ || state_.files_unchecked()) && loop.clock().now() < deadline_) {
       loop.after(kDiskPollInterval, [self = shared_from_this()] { self->poll(); });
       return;
     }
-    state_.set_wal_stalled(!wal_moved_);
+    state_.set_wal_stalled(!wal_progressed_);
     done_(state_);
   }
 
@@ -160,15 +160,15 @@ class StateReading : public std::enable_shared_from_this<StateReading> {
   MemberState state_;
   const base::Index saved_;  // at the start
   const base::Instant deadline_;
-  bool wal_moved_ = false;
+  bool wal_progressed_ = false;
 };
 
 // --- all members ---
 
 // Two rounds of parallel requests: the states, then optionally the hashes at a revision that all members have.
-class StateGathering : public std::enable_shared_from_this<StateGathering> {
+class ClusterStateCollector : public std::enable_shared_from_this<ClusterStateCollector> {
  public:
-  StateGathering(Node& node, bool compare_data, std::function<void(std::vector<MemberState>)> done)
+  ClusterStateCollector(Node& node, bool compare_data, std::function<void(std::vector<MemberState>)> done)
       : node_(node), compare_data_(compare_data), done_(std::move(done)) {
     for (const auto& [id, member] : node.membership().members()) {
       members_.push_back(member);
@@ -178,12 +178,12 @@ class StateGathering : public std::enable_shared_from_this<StateGathering> {
 
   void start() {
     pending_ = members_.size() + 1;
-    for (size_t slot = 0; slot < members_.size(); ++slot) ask_state(slot);
+    for (size_t slot = 0; slot < members_.size(); ++slot) request_state(slot);
     finish_one();
   }
 
  private:
-  void ask_peer(size_t slot, peer::Question question, base::Duration timeout, cluster::MemberClient::Done done) {
+  void send_request(size_t slot, peer::Question question, base::Duration timeout, cluster::MemberClient::Done done) {
     cluster::MemberClient* const client = node_.environment().members;
     if (client == nullptr || node_.stopping()) return done(errors::stopped());
     question.answer_bytes_max = kStateBytesMax;
@@ -196,7 +196,7 @@ class StateGathering : public std::enable_shared_from_this<StateGathering> {
     return question;
   }
 
-  void take_state(size_t slot, MemberState state) {
+  void store_state(size_t slot, MemberState state) {
     state.mutable_member()->Swap(states_[slot].mutable_member());
     states_[slot] = std::move(state);
     finish_one();
@@ -206,26 +206,26 @@ class StateGathering : public std::enable_shared_from_this<StateGathering> {
     const cluster::Member& member = members_[slot];
     // The URL is reported separately.
     if (const size_t end = error.find("\": "); error.starts_with("Get \"") && end != std::string::npos) error.erase(0, end + 3);
-    // The model takes a nameless member without an error as never started.
+    // The model reports a member with neither a name nor an error as never started.
     if (!member.name.empty()) states_[slot].set_error(std::move(error));
     if (!member.peer_urls.empty()) states_[slot].set_endpoint(member.peer_urls.back());
     finish_one();
   }
 
-  void ask_state(size_t slot) {
+  void request_state(size_t slot) {
     const auto self = shared_from_this();
     if (members_[slot].id == node_.id()) {
-      return read_state(node_, [self, slot](MemberState state) { self->take_state(slot, std::move(state)); });
+      return read_state(node_, [self, slot](MemberState state) { self->store_state(slot, std::move(state)); });
     }
-    ask_peer(slot, get_page(kStatePage), kStateWaitMax,
-             [self, slot, sent_ms = unix_ms_of(node_)](const base::Result<peer::Answer>& answer) {
-               self->on_state(slot, sent_ms, answer);
-             });
+    send_request(slot, get_page(kStatePage), kStateRequestTimeout,
+                 [self, slot, sent_ms = unix_ms_of(node_)](const base::Result<peer::Answer>& answer) {
+                   self->on_state(slot, sent_ms, answer);
+                 });
   }
 
   void on_state(size_t slot, int64_t sent_ms, const base::Result<peer::Answer>& answer) {
     if (!answer.ok()) return fail(slot, std::string(answer.status().text()));
-    if (answer->status == 404) return ask_version(slot);
+    if (answer->status == 404) return request_version(slot);
     MemberState state;
     if (answer->status != 200 || !state.ParseFromString(answer->body)) {
       return fail(slot, "unexpected response with HTTP status " + std::to_string(answer->status));
@@ -236,12 +236,12 @@ class StateGathering : public std::enable_shared_from_this<StateGathering> {
                             " answers there instead");
     }
     if (state.unix_ms() != 0) state.set_clock_ahead_ms(clock_ahead_ms(state.unix_ms(), sent_ms, unix_ms_of(node_)));
-    take_state(slot, std::move(state));
+    store_state(slot, std::move(state));
   }
 
-  void ask_version(size_t slot) {
+  void request_version(size_t slot) {
     const auto self = shared_from_this();
-    ask_peer(slot, get_page("/version"), kStateWaitMax, [self, slot](const base::Result<peer::Answer>& answer) {
+    send_request(slot, get_page("/version"), kStateRequestTimeout, [self, slot](const base::Result<peer::Answer>& answer) {
       const auto json = answer.ok() ? nlohmann::json::parse(answer->body, nullptr, false) : nlohmann::json();
       if (!json.is_object() || !json.contains("etcdserver") || !json["etcdserver"].is_string()) {
         return self->fail(slot, "the server there reports no etcd version");
@@ -249,13 +249,13 @@ class StateGathering : public std::enable_shared_from_this<StateGathering> {
       MemberState state;
       state.mutable_status()->set_version(json["etcdserver"].get<std::string>());
       state.set_error("Go etcd reports only its version to other members");
-      self->take_state(slot, std::move(state));
+      self->store_state(slot, std::move(state));
     });
   }
 
-  void ask_hash(size_t slot, int64_t revision) {
+  void request_hash(size_t slot, int64_t revision) {
     if (!states_[slot].has_status() || node_.stopping()) return finish_one();
-    const auto take = [self = shared_from_this(), slot, revision](const base::Result<HashAnswer>& answer) {
+    const auto on_hash = [self = shared_from_this(), slot, revision](const base::Result<HashAnswer>& answer) {
       MemberState& state = self->states_[slot];
       if (answer.ok()) {
         state.mutable_hash()->mutable_header()->set_revision(answer->current_revision);
@@ -267,13 +267,13 @@ class StateGathering : public std::enable_shared_from_this<StateGathering> {
       }
       self->finish_one();
     };
-    if (members_[slot].id == node_.id()) return node_.maintainer().hash_kv(revision, take);
+    if (members_[slot].id == node_.id()) return node_.maintainer().hash_kv(revision, on_hash);
     peer::Question question = get_page("/members/hashkv");
     question.fields.emplace_back("Content-Type", "application/json");
     question.fields.emplace_back("X-Etcd-Cluster-ID", base::hex(node_.membership().cluster_id()));
     question.body = "{\"revision\":" + std::to_string(revision) + "}";
-    ask_peer(slot, std::move(question), kHashWaitMax, [take](const base::Result<peer::Answer>& answer) {
-      take(answer.ok() ? parse_hash_answer(*answer) : base::Result<HashAnswer>(answer.status()));
+    send_request(slot, std::move(question), kHashRequestTimeout, [on_hash](const base::Result<peer::Answer>& answer) {
+      on_hash(answer.ok() ? parse_hash_answer(*answer) : base::Result<HashAnswer>(answer.status()));
     });
   }
 
@@ -282,7 +282,7 @@ class StateGathering : public std::enable_shared_from_this<StateGathering> {
     const int64_t revision = std::exchange(compare_data_, false) ? revision_to_compare(states_) : 0;
     if (revision == 0) return done_(std::move(states_));
     pending_ = members_.size() + 1;
-    for (size_t slot = 0; slot < members_.size(); ++slot) ask_hash(slot, revision);
+    for (size_t slot = 0; slot < members_.size(); ++slot) request_hash(slot, revision);
     finish_one();
   }
 
@@ -336,17 +336,17 @@ etcdserverpb::StatusResponse status_of(Node& node) {
   }
   if (const std::string problem = node.divergence().state().text(); !problem.empty()) response.add_errors(problem);
   BackupDuty* backup = node.maintainer().backup();
-  const std::optional<browsepb::BackupState> kept = backup != nullptr ? backup->state() : std::nullopt;
-  if (kept) put_backup_state(*kept, response);
+  const std::optional<browsepb::BackupState> backup_state = backup != nullptr ? backup->state() : std::nullopt;
+  if (backup_state) put_backup_state(*backup_state, response);
   return response;
 }
 
 void read_state(Node& node, std::function<void(MemberState)> done) {
-  std::make_shared<StateReading>(node, std::move(done))->start();
+  std::make_shared<LocalStateReader>(node, std::move(done))->start();
 }
 
 void ask_all_states(Node& node, bool compare_data, std::function<void(std::vector<MemberState>)> done) {
-  std::make_shared<StateGathering>(node, compare_data, std::move(done))->start();
+  std::make_shared<ClusterStateCollector>(node, compare_data, std::move(done))->start();
 }
 
 browsepb::MembersResponse report_on(const Node& node, std::vector<MemberState> states) {

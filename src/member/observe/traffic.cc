@@ -11,7 +11,7 @@
 namespace member {
 namespace {
 
-struct Asked {
+struct KeyAccess {
   std::string_view key;  // the first key of the request
   bool writes = false;
 };
@@ -27,7 +27,7 @@ std::string_view find_bytes(std::string_view message, uint32_t field) {
 }
 
 // A transaction is attributed to its first operation or, if it has none, to its first comparison.
-Asked first_of_txn(std::string_view txn) {
+KeyAccess first_access_of_txn(std::string_view txn) {
   constexpr uint32_t kCompare = 1, kSuccess = 2, kFailure = 3, kComparedKey = 3, kRange = 1, kTxn = 4;
   for (uint32_t branch = kSuccess; branch <= kFailure;) {
     wire::Reader op(find_bytes(txn, branch), 1);
@@ -47,14 +47,14 @@ Asked first_of_txn(std::string_view txn) {
 constexpr std::string_view kService = "/etcdserverpb.KV/";
 
 // Returns false if the call has no key.
-bool read_call(const rpc::FinishedUnary& call, Asked* asked) {
+bool read_call(const rpc::FinishedUnary& call, KeyAccess* access) {
   if (!call.context.path.starts_with(kService)) return false;
   const std::string_view method = call.context.path.substr(kService.size());
   if (method == "Compact") return false;
   if (method == "Txn") {
-    *asked = first_of_txn(call.request);
+    *access = first_access_of_txn(call.request);
   } else {
-    *asked = {find_bytes(call.request, 1), method != "Range"};
+    *access = {find_bytes(call.request, 1), method != "Range"};
   }
   return true;
 }
@@ -72,76 +72,78 @@ Traffic::Folder& Traffic::folder_of(std::string_view key) {
   }
   for (; depth > 0; --depth) {
     const std::string_view name = key.substr(0, ends[depth]);
-    const auto known = counting_.find(absl::string_view(name.data(), name.size()));
-    if (known != counting_.end()) return known->second;
-    if (counting_.size() < kFoldersMax - (kFoldersMax >> (kDepthMax + 1 - depth))) return counting_[std::string(name)];
+    const auto found = current_window_.find(absl::string_view(name.data(), name.size()));
+    if (found != current_window_.end()) return found->second;
+    if (current_window_.size() < kFoldersMax - (kFoldersMax >> (kDepthMax + 1 - depth))) {
+      return current_window_[std::string(name)];
+    }
   }
-  return counting_[std::string()];
+  return current_window_[std::string()];
 }
 
 void Traffic::count_folder(const rpc::FinishedUnary& call) {
   const uint64_t number = calls_++;
   int64_t weight = 1;
-  if (number >= kCallsEach) {
+  if (number >= kUnsampledCallsMax) {
     // Sample at a random position, so that periodic call patterns keep their true shares.
-    if (number % kOneOf == 0) chosen_ = random_.below(kOneOf);
-    if (number % kOneOf != chosen_) return;
-    weight = kOneOf;
+    if (number % kSampleInterval == 0) sample_offset_ = random_.below(kSampleInterval);
+    if (number % kSampleInterval != sample_offset_) return;
+    weight = kSampleInterval;
   }
-  Asked asked;
-  if (!read_call(call, &asked)) return;
-  Folder& folder = folder_of(asked.key);
-  (asked.writes ? folder.writes : folder.reads) += weight;
+  KeyAccess access;
+  if (!read_call(call, &access)) return;
+  Folder& folder = folder_of(access.key);
+  (access.writes ? folder.writes : folder.reads) += weight;
   folder.bytes_in += weight * call.request.size();
   folder.bytes_out += weight * (call.source != nullptr ? call.source->size() : call.response.size());
   const size_t bit = std::hash<std::string_view>()(call.context.peer) % (64 * folder.clients.size());
   folder.clients[bit / 64] |= uint64_t{1} << (bit % 64);
 }
 
-void Traffic::keep(const rpc::FinishedUnary& call) {
+void Traffic::record_slow_call(const rpc::FinishedUnary& call) {
   // These calls wait on purpose: for a window to end, or for other members.
   if (call.context.path == "/browsepb.Browse/Traffic" || call.context.path == "/browsepb.Browse/Members") return;
   if (slow_.size() == kSlowMax) slow_.pop_back();
-  Asked asked;
-  read_call(call, &asked);
-  slow_.insert(std::ranges::upper_bound(slow_, call.took, std::greater<>(), &Slow::took),
-               {std::string(call.context.path), std::string(asked.key.substr(0, kNameBytesMax)), std::string(call.context.peer),
-                call.took, clock_.now()});
+  KeyAccess access;
+  read_call(call, &access);
+  slow_.insert(std::ranges::upper_bound(slow_, call.took, std::greater<>(), &SlowCall::took),
+               {std::string(call.context.path), std::string(access.key.substr(0, kNameBytesMax)),
+                std::string(call.context.peer), call.took, clock_.now()});
 }
 
 void Traffic::end_window() {
   const base::Instant now = clock_.now();
-  std::erase_if(slow_, [now](const Slow& call) { return now - call.ended > kSlowKept; });
-  if (!interest_.active || now - interest_.began < kWindow / 2) return;
-  counted_ = now - std::exchange(interest_.began, now);
-  last_.swap(counting_);
-  if (now - interest_.last > kAskedMax) {
-    interest_.active = false;
-    counted_ = {};
-    last_.clear();
+  std::erase_if(slow_, [now](const SlowCall& call) { return now - call.ended > kSlowCallRetention; });
+  if (!polling_.active || now - polling_.began < kWindow / 2) return;
+  last_window_length_ = now - std::exchange(polling_.began, now);
+  last_window_.swap(current_window_);
+  if (now - polling_.last > kIdleTimeout) {
+    polling_.active = false;
+    last_window_length_ = {};
+    last_window_.clear();
   }
-  counting_.clear();
+  current_window_.clear();
   calls_ = 0;
-  for (const auto& ready : std::exchange(interest_.waiting, {})) ready();
+  for (const auto& ready : std::exchange(polling_.waiting, {})) ready();
 }
 
 void Traffic::poll(std::function<void()> ready) const {
-  interest_.last = clock_.now();
-  if (!interest_.active) interest_.began = interest_.last;
-  interest_.active = true;
-  if (counted_.count() > 0 || stopped_) return ready();
-  interest_.waiting.push_back(std::move(ready));
+  polling_.last = clock_.now();
+  if (!polling_.active) polling_.began = polling_.last;
+  polling_.active = true;
+  if (last_window_length_.count() > 0 || stopped_) return ready();
+  polling_.waiting.push_back(std::move(ready));
 }
 
 void Traffic::stop() {
   stopped_ = true;
-  for (const auto& ready : std::exchange(interest_.waiting, {})) ready();
+  for (const auto& ready : std::exchange(polling_.waiting, {})) ready();
 }
 
 void Traffic::report(browsepb::TrafficResponse& response) const {
   using std::chrono::duration_cast;
-  response.set_window_ms(duration_cast<std::chrono::milliseconds>(counted_).count());
-  for (const auto& [name, folder] : last_) {
+  response.set_window_ms(duration_cast<std::chrono::milliseconds>(last_window_length_).count());
+  for (const auto& [name, folder] : last_window_) {
     browsepb::FolderTraffic& out = *response.add_folders();
     out.set_folder(name);
     out.set_reads(folder.reads);
@@ -150,7 +152,7 @@ void Traffic::report(browsepb::TrafficResponse& response) const {
     out.set_bytes_out(static_cast<int64_t>(folder.bytes_out));
     for (const uint64_t bits : folder.clients) out.add_clients(bits);
   }
-  for (const Slow& call : slow_) {
+  for (const SlowCall& call : slow_) {
     browsepb::SlowCall& out = *response.add_slowest();
     out.set_method(call.method);
     out.set_key(call.key);

@@ -23,21 +23,21 @@ namespace member {
 class Traffic {
  public:
   static constexpr base::Duration kWindow = std::chrono::seconds(2);
-  static constexpr base::Duration kSlowKept = std::chrono::minutes(1);
+  static constexpr base::Duration kSlowCallRetention = std::chrono::minutes(1);
   static constexpr size_t kFoldersMax = 512;
   static constexpr size_t kDepthMax = 4;  // "/registry/pods/default/"
   static constexpr size_t kNameBytesMax = 200;
   static constexpr size_t kSlowMax = 16;
-  static constexpr base::Duration kAskedMax = std::chrono::seconds(15);  // counting stops this long after the last poll
-  static constexpr uint64_t kCallsEach = 2048;                           // per window; beyond that, one in kOneOf is sampled
-  static constexpr uint64_t kOneOf = 16;
+  static constexpr base::Duration kIdleTimeout = std::chrono::seconds(15);  // counting stops this long after the last poll
+  static constexpr uint64_t kUnsampledCallsMax = 2048;  // per window; beyond that, one in kSampleInterval is sampled
+  static constexpr uint64_t kSampleInterval = 16;
 
   explicit Traffic(const base::Clock& clock) : clock_(clock) {}
 
   // Records a finished call. Costs two comparisons while no client polls.
   void count(const rpc::FinishedUnary& call) {
-    if (interest_.active) count_folder(call);
-    if (slow_.size() < kSlowMax || call.took > slow_.back().took) keep(call);
+    if (polling_.active) count_folder(call);
+    if (slow_.size() < kSlowMax || call.took > slow_.back().took) record_slow_call(call);
   }
   // To be called each kWindow.
   void end_window();
@@ -55,7 +55,7 @@ class Traffic {
     uint64_t bytes_in = 0, bytes_out = 0;
     Clients clients{};
   };
-  struct Slow {
+  struct SlowCall {
     std::string method, key, client;
     base::Duration took;
     base::Instant ended;
@@ -63,7 +63,7 @@ class Traffic {
   using Folders = absl::flat_hash_map<std::string, Folder>;
 
   // Polling does not change the figures, only whether they are collected.
-  struct Interest {
+  struct Polling {
     bool active = false;
     base::Instant last{}, began{};  // the last poll; the start of the window
     std::vector<std::function<void()>> waiting;
@@ -71,17 +71,17 @@ class Traffic {
 
   void count_folder(const rpc::FinishedUnary& call);
   Folder& folder_of(std::string_view key);
-  void keep(const rpc::FinishedUnary& call);
+  void record_slow_call(const rpc::FinishedUnary& call);
 
   const base::Clock& clock_;
-  mutable Interest interest_;
+  mutable Polling polling_;
   bool stopped_ = false;
-  base::Duration counted_{0};  // length of the last window; 0: none
-  uint64_t calls_ = 0;         // in this window
-  uint64_t chosen_ = 0;        // which of the current kOneOf calls is sampled
+  base::Duration last_window_length_{0};  // length of the last window; 0: none
+  uint64_t calls_ = 0;                    // in this window
+  uint64_t sample_offset_ = 0;            // which of the current kSampleInterval calls is sampled
   base::Rng random_{1};
-  Folders counting_, last_;
-  std::vector<Slow> slow_;  // the slowest first
+  Folders current_window_, last_window_;
+  std::vector<SlowCall> slow_;  // the slowest first
 };
 
 }  // namespace member

@@ -39,7 +39,7 @@ MemberFitness unresponsive(const Status& error) { return unfit("does not respond
 // --- this member ---
 
 // A linearizable read that gives up after kSelfCheckTimeout.
-void FitnessCheck::confirm(Consensus::Done done) {
+void FitnessCheck::linearizable_read(Consensus::Done done) {
   const auto once = [pending = std::make_shared<Consensus::Done>(std::move(done))](const Status& status) {
     if (*pending) std::exchange(*pending, nullptr)(status);
   };
@@ -80,7 +80,7 @@ MemberFitness FitnessCheck::own_fitness(const std::string& problem, bool unsound
 void FitnessCheck::check_self(Done done) {
   if (!own_defect().empty()) return done(own_fitness("", true));
   const base::Instant deadline = parts_.environment.loop.clock().now() + kSelfCheckTimeout;
-  confirm([this, deadline, done = std::move(done)](const Status& read) {
+  linearizable_read([this, deadline, done = std::move(done)](const Status& read) {
     if (!read.ok()) return done(own_fitness(kLagging, false));
     wait_for_wal(parts_.driver.applied(), deadline, done);
   });
@@ -96,7 +96,8 @@ void FitnessCheck::wait_for_wal(base::Index index, base::Instant deadline, Done 
 
 // --- another member ---
 
-void FitnessCheck::ask(const cluster::Member& member, std::string_view page, std::function<void(Result<peer::Answer>)> done) {
+void FitnessCheck::request_page(const cluster::Member& member, std::string_view page,
+                                std::function<void(Result<peer::Answer>)> done) {
   if (stopped_ || parts_.environment.members == nullptr) return done(errors::stopped());
   peer::Question question;
   question.target = page;
@@ -138,10 +139,11 @@ void FitnessCheck::check(const cluster::Member& member, std::string_view page, D
   };
   if (member.id == parts_.membership.self()) return check_self(finish);
   if (member.name.empty()) return finish(unfit("has not started"));
-  ask(member, page, [this, member, finish](const Result<peer::Answer>& report) {
+  request_page(member, page, [this, member, finish](const Result<peer::Answer>& report) {
     if (!report.ok() || report->status != 404) return finish(read_report(member.id, report));
-    ask(member, kLinearizablePage,
-        [this, id = member.id, finish](const Result<peer::Answer>& answer) { finish(read_linearizable_page(id, answer)); });
+    request_page(member, kLinearizablePage, [this, id = member.id, finish](const Result<peer::Answer>& answer) {
+      finish(read_linearizable_page(id, answer));
+    });
   });
 }
 
@@ -156,7 +158,7 @@ void FitnessCheck::survey(SurveyDone done) {
 void FitnessCheck::start_survey() {
   if (!surveying_.empty() || queued_.empty()) return;
   surveying_.swap(queued_);
-  confirm([this](const Status& read) {
+  linearizable_read([this](const Status& read) {
     if (read.ok()) return check_all();
     finish_survey(stopped_ ? errors::stopped() : Status(Code::kUnavailable, "no leader with a quorum responds"));
   });

@@ -64,11 +64,11 @@ class FitnessCheck {
   void survey(SurveyDone done);
 
  private:
-  void confirm(Consensus::Done done);
+  void linearizable_read(Consensus::Done done);
   void wait_for_wal(base::Index index, base::Instant deadline, Done done);
   std::string own_defect() const;
   browsepb::MemberFitness own_fitness(const std::string& problem, bool unsound) const;
-  void ask(const cluster::Member& member, std::string_view page, std::function<void(base::Result<peer::Answer>)> done);
+  void request_page(const cluster::Member& member, std::string_view page, std::function<void(base::Result<peer::Answer>)> done);
   browsepb::MemberFitness read_report(base::NodeId id, const base::Result<peer::Answer>& answer) const;
   browsepb::MemberFitness read_linearizable_page(base::NodeId id, const base::Result<peer::Answer>& answer) const;
   void start_survey();

@@ -77,7 +77,7 @@ void LeaderPriority::publish_candidacies() {
 }
 
 base::Duration LeaderPriority::pause_of(const Voter& voter) const {
-  return clock_.now() - voter.attempted_at < kAttemptsForgottenAfter ? voter.pause : kPauseMin;
+  return clock_.now() - voter.attempted_at < kPauseResetAfter ? voter.pause : kPauseMin;
 }
 
 // How long a voter must be fit under this leader before the first attempt.
@@ -85,12 +85,12 @@ base::Duration LeaderPriority::initial_pause_of(const Voter& voter) const {
   return leader_ == membership_.self() && config_.leader_priority == 0 ? base::Duration(0) : pause_of(voter);
 }
 
-// Of equals the one with the lowest id, so that followers of a Go leader agree on which of them asks.
+// Ties go to the lowest id, so that followers of a Go leader agree on which of them asks.
 NodeId LeaderPriority::best_voter_above(uint32_t priority) const {
   NodeId best = base::kNoNode;
   for (const auto& [id, voter] : voters_) {
     const bool is_eligible = voter.eligible_at && voter.checked_at >= *voter.eligible_at;
-    const bool is_late = voter.checking && clock_.now() - voter.checked_at > kAnswerWait;
+    const bool is_late = voter.checking && clock_.now() - voter.checked_at > kResponseTimeout;
     if (id == leader_ || !is_eligible || is_late || voter.priority <= priority) continue;
     best = id;
     priority = voter.priority;

@@ -23,11 +23,12 @@ inline constexpr std::string_view kPriorityPage = "/members/priority";
 class LeaderPriority {
  public:
   static constexpr base::Duration kCheckInterval = std::chrono::seconds(1);
-  static constexpr base::Duration kInUseFor = std::chrono::seconds(10);          // after a request for kPriorityPage
-  static constexpr base::Duration kAnswerWait = std::chrono::milliseconds(500);  // for the best voter, before the next is tried
+  static constexpr base::Duration kInUseDuration = std::chrono::seconds(10);  // after a request for kPriorityPage
+  static constexpr base::Duration kResponseTimeout =
+      std::chrono::milliseconds(500);  // for the best voter, before the next is tried
   static constexpr base::Duration kPauseMin = std::chrono::seconds(5);
   static constexpr base::Duration kPauseMax = std::chrono::seconds(60);
-  static constexpr base::Duration kAttemptsForgottenAfter = std::chrono::minutes(2);
+  static constexpr base::Duration kPauseResetAfter = std::chrono::minutes(2);
 
   // All arguments outlive this.
   LeaderPriority(const cluster::Config& config, const base::Clock& clock, const cluster::Membership& membership,
@@ -37,7 +38,7 @@ class LeaderPriority {
   // Once per heartbeat interval.
   void tick();
   // Another member has a priority.
-  void on_priorities_in_use() { in_use_until_ = clock_.now() + kInUseFor; }
+  void on_priorities_in_use() { in_use_until_ = clock_.now() + kInUseDuration; }
 
  private:
   struct Voter {

@@ -52,7 +52,7 @@ void merge_claims(ClaimsByPrefix more, ClaimsByPrefix& claims, const Combine& co
 
 // The depth of the recursion is bounded by wire::kDepthMax.
 ClaimsByPrefix claims_of(const QuotaTable& table, const wire::TxnRequest& txn) {
-  ClaimsByPrefix either;
+  ClaimsByPrefix worst_branch;
   for (const std::vector<wire::RequestOp>* ops : {&txn.success, &txn.failure}) {
     ClaimsByPrefix branch;
     for (const wire::RequestOp& op : *ops) {
@@ -61,9 +61,9 @@ ClaimsByPrefix claims_of(const QuotaTable& table, const wire::TxnRequest& txn) {
         merge_claims(claims_of(table, **nested), branch, std::plus<>());
       }
     }
-    merge_claims(std::move(branch), either, [](uint64_t a, uint64_t b) { return std::max(a, b); });
+    merge_claims(std::move(branch), worst_branch, [](uint64_t a, uint64_t b) { return std::max(a, b); });
   }
-  return either;
+  return worst_branch;
 }
 
 // A body that does not parse has no claims: it fails at apply.
@@ -76,8 +76,8 @@ Claims claims_of(const QuotaTable& table, wire::Op op, std::string_view body) {
   return claims;
 }
 
-// Holds a request's room. done() runs after the entry is applied, so the request never leaves both the usage and the
-// reservation.
+// Holds a request's room. done() runs after the entry is applied, so the request always counts in the reservation or in
+// the usage.
 class ReservingWaiter final : public Waiter {
  public:
   ReservingWaiter(Claims claims, const mvcc::KeyIndex& index, std::unique_ptr<Waiter> inner)

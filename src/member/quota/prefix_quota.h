@@ -31,7 +31,7 @@ class PrefixQuota {
   enum class Limit : uint8_t { kBytes, kKeys, kWriteRate };
   static constexpr std::array<Limit, 3> kLimits = {Limit::kBytes, Limit::kKeys, Limit::kWriteRate};
   // How long a quota counts as full after a write exceeded it.
-  static constexpr base::Duration kExceededMemory = std::chrono::minutes(15);
+  static constexpr base::Duration kExceededRetention = std::chrono::minutes(15);
 
   explicit PrefixQuota(const std::string& prefix) : counter_(prefix) {}
 
@@ -68,7 +68,7 @@ class PrefixQuota {
 
  private:
   uint64_t write_rate() const { return definitions_.empty() ? 0 : definition().write_rate; }
-  bool was_exceeded_recently(base::Instant now) const { return exceeded_at_ && now - *exceeded_at_ < kExceededMemory; }
+  bool was_exceeded_recently(base::Instant now) const { return exceeded_at_ && now - *exceeded_at_ < kExceededRetention; }
 
   std::vector<QuotaDefinition> definitions_;
   UsageCounter counter_;

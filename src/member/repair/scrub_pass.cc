@@ -29,12 +29,12 @@ using base::Status;
 constexpr uint64_t kScrubRowStepBytes = 1u << 20;
 constexpr uint64_t kScrubRowCostBytes = 256;  // added for each row, whose cost is CPU time
 
-Result<uint64_t> nothing_read(const Status& status) { return status.ok() ? Result<uint64_t>(uint64_t{0}) : status; }
+Result<uint64_t> zero_bytes_or_error(const Status& status) { return status.ok() ? Result<uint64_t>(uint64_t{0}) : status; }
 
-// The checks of a start. The overlay keeps their writes in memory.
+// Runs the checks that a start runs. The overlay keeps their writes in memory.
 Result<storage::LevelDbFiles> read_manifest(io::Disk& disk, const std::string& store_dir) {
-  io::OverlayDisk unchanged(disk);
-  return storage::check_leveldb(unchanged, store_dir);
+  io::OverlayDisk overlay(disk);
+  return storage::check_leveldb(overlay, store_dir);
 }
 
 // The files that a start would load now. A file is deleted only after a seal without it is committed.
@@ -62,8 +62,8 @@ ScrubPass::ScrubPass(const cluster::Config& config, io::Disk& disk, const storag
              {Kind::kRows, std::string(1, '\0')}} {}
 
 Result<uint64_t> ScrubPass::step() {
-  const Step now = steps_.front();
-  Result<uint64_t> bytes = run(now);
+  const Step current = steps_.front();
+  Result<uint64_t> bytes = run(current);
   if (bytes.ok()) skip();
   return bytes;
 }
@@ -75,7 +75,7 @@ Result<uint64_t> ScrubPass::run(const Step& step) {
     case Kind::kTable:
       return check_table(step.name);
     case Kind::kValueFiles:
-      return nothing_read(store_.check_value_files_exist());
+      return zero_bytes_or_error(store_.check_value_files_exist());
     case Kind::kRows:
       return read_rows(step.name);
     case Kind::kListIndex:
@@ -87,7 +87,7 @@ Result<uint64_t> ScrubPass::run(const Step& step) {
     case Kind::kSegment:
       return check_segment(step.name);
     case Kind::kWholeLog:
-      return nothing_read(check_log_is_complete());
+      return zero_bytes_or_error(check_log_is_complete());
     case Kind::kSnaps:
       break;
   }
@@ -233,7 +233,7 @@ Status ScrubPass::check_log_is_complete() const {
 Result<uint64_t> ScrubPass::check_snap_files() {
   // A member that has lost its whole directory must not get a part of it back.
   if (!disk_.stat(store_dir_).ok()) return uint64_t{0};
-  if (Status made = io::make_dirs(disk_, snap_dir_); !made.ok()) return made;
+  if (Status created = io::make_dirs(disk_, snap_dir_); !created.ok()) return created;
   const Result<std::vector<std::string>> names = storage::SnapDir(disk_, snap_dir_).list();
   if (!names.ok()) return names.status();
   uint64_t bytes = 0;

@@ -55,8 +55,8 @@ void Scrubber::step() {
 }
 
 void Scrubber::finish_step(const Result<uint64_t>& bytes) {
-  failures_ = bytes.status() == suspected_ ? failures_ + 1 : 1;
-  suspected_ = bytes.status();
+  failures_ = bytes.status() == last_error_ ? failures_ + 1 : 1;
+  last_error_ = bytes.status();
   const bool is_confirmed = !bytes.ok() && failures_ >= kScrubConfirmations;
   if (!bytes.ok() && !is_confirmed && ++tries_ < kScrubTriesMax) return after(kScrubRetryPause, &Scrubber::step);
   failures_ = tries_ = 0;
@@ -65,11 +65,11 @@ void Scrubber::finish_step(const Result<uint64_t>& bytes) {
     const auto pause = std::chrono::microseconds(static_cast<int64_t>(*bytes * 1'000'000 / kScrubBytesPerSecond));
     return after(pause, &Scrubber::step);
   }
-  if (!is_confirmed || !storage::is_unreadable(suspected_)) {
-    base::log::warn("the scrub skipped a file", {{"error", suspected_}});
+  if (!is_confirmed || !storage::is_unreadable(last_error_)) {
+    base::log::warn("the scrub skipped a file", {{"error", last_error_}});
     pass_->skip();
   } else {
-    pass_->record_damage(suspected_);
+    pass_->record_damage(last_error_);
   }
   step();
 }

@@ -44,9 +44,9 @@ class Scrubber {
 
   std::shared_ptr<ScrubPass> pass_;  // the worker uses it during a step
   base::Instant began_{};
-  base::Status suspected_;  // the last error of the current step
-  int failures_ = 0;        // in a row with that error
-  int tries_ = 0;           // of the current step
+  base::Status last_error_;  // the last error of the current step
+  int failures_ = 0;         // in a row with that error
+  int tries_ = 0;            // of the current step
   base::TimerId timer_ = base::kNoTimer;
   bool stopped_ = false;
 };

@@ -12,9 +12,9 @@ namespace {
 
 constexpr std::string_view kDivergedCause = "data diverged from the majority";
 // A small store is repaired within milliseconds, so probes and clients would never see that it had diverged.
-constexpr base::Duration kDivergedWait = std::chrono::seconds(5);
+constexpr base::Duration kDivergedRestartDelay = std::chrono::seconds(5);
 // Operators who enable etcd's periodic checks expect their CORRUPT alarm, so those get time to raise it.
-constexpr base::Duration kCorruptAlarmWait = std::chrono::seconds(10);
+constexpr base::Duration kCorruptAlarmRestartDelay = std::chrono::seconds(10);
 
 }  // namespace
 
@@ -64,7 +64,7 @@ void SelfRepair::tick(base::Instant now) {
 }
 
 void SelfRepair::restart_if_due(base::Instant now) {
-  if (!is_due() || is_ending_ || now < restart_from_) return;
+  if (!is_due() || is_ending_ || now < restart_not_before_) return;
   // The alarm asks for an operator, who may want to examine the member first.
   if (has_diverged_ && alarms_.any(AlarmType::kCorrupt)) return;
   is_ending_ = true;
@@ -107,7 +107,7 @@ void SelfRepair::on_diverged(base::Index index) {
   has_diverged_ = true;
   const bool has_etcd_checks =
       config_.corrupt_check_time > base::Duration(0) || config_.feature_gates.enabled(cluster::Feature::kCompactHashCheck);
-  restart_from_ = environment_.loop.clock().now() + (has_etcd_checks ? kCorruptAlarmWait : kDivergedWait);
+  restart_not_before_ = environment_.loop.clock().now() + (has_etcd_checks ? kCorruptAlarmRestartDelay : kDivergedRestartDelay);
   mark(std::string(kDivergedCause).append(" at log index ").append(std::to_string(index.value())));
 }
 

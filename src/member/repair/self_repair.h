@@ -54,7 +54,7 @@ class SelfRepair {
   bool is_due() const { return is_marked_ && can_repair_; }
 
   const datadir::RepairHistory& history() const { return history_; }
-  // Damage that no repair is under way for; empty: none is known.
+  // The cause of the damage that was found, whether or not a repair is due; empty: none is known.
   const std::string& store_damage() const { return store_damage_; }
   const std::string& log_damage() const { return log_damage_; }
 
@@ -82,7 +82,7 @@ class SelfRepair {
   bool was_declined_ = false;  // the start found a mark and did not repair
   bool has_diverged_ = false;
   bool is_ending_ = false;  // restarting or stopping
-  base::Instant restart_from_{};
+  base::Instant restart_not_before_{};
   std::optional<base::Index> snap_damaged_at_;  // the log's newest snapshot when a .snap file was last found damaged
   std::string store_damage_, log_damage_;
 };

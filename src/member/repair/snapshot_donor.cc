@@ -38,8 +38,8 @@ void refuse_donation(rpc::HttpCall& call, int status, std::string_view why) {
 // A copy of disputed data would create a majority for it.
 Status check_own_data(const DonorParts& parts) {
   if (!parts.health.failure().ok()) return parts.health.failure();
-  const std::string doubt = parts.divergence.state().text();
-  if (!doubt.empty()) return Status(base::Code::kUnavailable, doubt);
+  const std::string divergence = parts.divergence.state().text();
+  if (!divergence.empty()) return Status(base::Code::kUnavailable, divergence);
   for (const Alarm& alarm : parts.alarms.all()) {
     if (alarm.type == AlarmType::kCorrupt && alarm.member == parts.membership.self()) {
       return Status(base::Code::kUnavailable, "a CORRUPT alarm names this member");
@@ -59,14 +59,14 @@ asio::awaitable<Status> stream_database(const DonorParts& parts, std::shared_ptr
     DatabaseExport& database = *donation->database;
     if (!database.status().ok()) co_return database.status();
     more = database.more();
-    std::string piece = std::exchange(database.buffer(), std::string());
+    std::string chunk = std::exchange(database.buffer(), std::string());
     if (!more) {
-      if (Status sound = check_own_data(parts); !sound.ok()) co_return sound;
-      piece += database.digest();
+      if (Status status = check_own_data(parts); !status.ok()) co_return status;
+      chunk += database.digest();
     }
-    if (piece.empty()) continue;
+    if (chunk.empty()) continue;
     stall->begin_wait();
-    const Status written = co_await donation->call->write(std::move(piece));
+    const Status written = co_await donation->call->write(std::move(chunk));
     stall->end_wait();
     if (!written.ok()) co_return written;
   }
@@ -99,7 +99,7 @@ void begin_donation(asio::io_context& loop, const DonorParts& parts, const std::
   }
   if (parts.membership.is_removed(to)) return refuse_donation(*call, 410, "this member was removed from the cluster");
   if (parts.membership.find(to) == nullptr) return refuse_donation(*call, 403, "it does not know this member");
-  if (const Status sound = check_own_data(parts); !sound.ok()) return refuse_donation(*call, 503, sound.text());
+  if (const Status status = check_own_data(parts); !status.ok()) return refuse_donation(*call, 503, status.text());
   if (!parts.has_applied(applied_min)) return refuse_donation(*call, 503, "it is still catching up");
   base::Result<std::shared_ptr<DatabaseExport>> database = parts.maintainer.open_export();
   if (!database.ok()) return refuse_donation(*call, 503, database.status().text());
