@@ -23,13 +23,13 @@ namespace {
 char choose_mark(std::span<const std::string> line) {
   constexpr int kHighest = 0xff, kLowest = 0x80;
   std::array<bool, kHighest + 1> taken{};
-  bool behind_flag = false;
+  bool follows_flag = false;
   for (const std::string& word : line) {
     const bool is_flag = word.starts_with('-');
-    if (is_flag || behind_flag) {
+    if (is_flag || follows_flag) {
       for (const char byte : word) taken[static_cast<unsigned char>(byte)] = true;
     }
-    behind_flag = is_flag;
+    follows_flag = is_flag;
   }
   for (int byte = kHighest; byte >= kLowest; --byte) {
     if (!taken[static_cast<size_t>(byte)]) return static_cast<char>(byte);
@@ -64,9 +64,9 @@ std::string value_text(std::string value, char mark) {
 // Whether a word starts like a flag. CLI11 treats "---x" and "-5" as positional arguments.
 bool looks_like_flag(std::string_view word) { return word.size() > 1 && word[0] == '-'; }
 
-class Reader : CLI::App {
+class ArgumentParser : CLI::App {
  public:
-  Reader(std::span<const KnownFlag> flags, Dashes dashes, PlainWords plain, char mark) : dashes_(dashes), mark_(mark) {
+  ArgumentParser(std::span<const KnownFlag> flags, Dashes dashes, PlainWords plain, char mark) : dashes_(dashes), mark_(mark) {
     set_help_flag();
     allow_extras();
     prefix_command(plain == PlainWords::kLast);
@@ -94,8 +94,8 @@ class Reader : CLI::App {
     } catch (const CLI::ArgumentMismatch&) {
       out.lacks_value = true;
     }
-    take_values(out);
-    take_rest(line, out);
+    collect_values(out);
+    collect_remaining(line, out);
     return out;
   }
 
@@ -106,7 +106,7 @@ class Reader : CLI::App {
     flags_.emplace(option, flag);
   }
 
-  void take_values(Arguments& out) {
+  void collect_values(Arguments& out) {
     std::unordered_map<const CLI::Option*, size_t> taken;
     for (const CLI::Option* option : parse_order()) {
       std::string text = value_text(option->results()[taken[option]++], mark_);
@@ -119,19 +119,19 @@ class Reader : CLI::App {
     }
   }
 
-  void take_rest(std::span<const std::string> line, Arguments& out) {
+  void collect_remaining(std::span<const std::string> line, Arguments& out) {
     using Kind = CLI::detail::Classifier;
-    bool plain_only = false;
+    bool positional_only = false;
     for (size_t i = 0; i < missing_.size(); ++i) {
       const auto& [kind, text] = missing_[i];
-      const size_t place = line.size() - (missing_.size() - i);  // valid if all later words are left over, too
-      std::string word = plain_only ? line[place] : looks_like_flag(text) ? unmarked(text, mark_) : text;
-      if (!plain_only && kind == Kind::POSITIONAL_MARK) {
-        plain_only = true;
-      } else if (plain_only || (kind == Kind::NONE && !looks_like_flag(word))) {
-        // That is so after "--", and with prefix_command() from the first positional argument on.
-        if (get_prefix_command() && !plain_only) out.first_plain = place;
-        plain_only = plain_only || get_prefix_command();
+      const size_t index = line.size() - (missing_.size() - i);  // valid if all later words are left over, too
+      std::string word = positional_only ? line[index] : looks_like_flag(text) ? unmarked(text, mark_) : text;
+      if (!positional_only && kind == Kind::POSITIONAL_MARK) {
+        positional_only = true;
+      } else if (positional_only || (kind == Kind::NONE && !looks_like_flag(word))) {
+        // All later words are left over after "--", and with prefix_command() from the first positional argument on.
+        if (get_prefix_command() && !positional_only) out.first_plain = index;
+        positional_only = positional_only || get_prefix_command();
         out.plain.push_back(std::move(word));
       } else if (out.unknown.empty()) {
         out.unknown = std::move(word);
@@ -147,7 +147,7 @@ class Reader : CLI::App {
 }  // namespace
 
 Arguments read_arguments(std::span<const KnownFlag> flags, std::span<const std::string> line, Dashes dashes, PlainWords plain) {
-  return Reader(flags, dashes, plain, choose_mark(line)).read(line);
+  return ArgumentParser(flags, dashes, plain, choose_mark(line)).read(line);
 }
 
 }  // namespace cli

@@ -9,7 +9,7 @@ namespace {
 
 // Leaves the cursor at the start of the line, so that log output overwrites the progress text.
 constexpr std::string_view kEraseLine = "\r\x1b[K";
-constexpr auto kSilence = std::chrono::seconds(1);
+constexpr auto kInitialDelay = std::chrono::seconds(1);
 constexpr auto kInterval = std::chrono::milliseconds(200);
 
 std::string with_commas(uint64_t number) {
@@ -20,30 +20,33 @@ std::string with_commas(uint64_t number) {
 
 }  // namespace
 
-ProgressLine::ProgressLine(std::ostream& err, std::string doing)
-    : err_(err), doing_(std::move(doing)), watched_(::isatty(STDERR_FILENO) != 0), next_(began_ + kSilence) {}
+ProgressLine::ProgressLine(std::ostream& err, std::string activity)
+    : err_(err),
+      activity_(std::move(activity)),
+      is_terminal_(::isatty(STDERR_FILENO) != 0),
+      next_draw_(began_ + kInitialDelay) {}
 
 ProgressLine::~ProgressLine() {
   if (drawn_) err_ << kEraseLine << std::flush;
 }
 
 datadir::Progress ProgressLine::progress() {
-  if (!watched_) return nullptr;
+  if (!is_terminal_) return nullptr;
   return [this](uint64_t done, uint64_t total) { show(done, total); };
 }
 
 void ProgressLine::show(uint64_t done, uint64_t total) {
   const uint64_t percent = total == 0 ? 100 : done * 100 / total;
-  if (watched_ && std::exchange(percent_, percent) != percent) draw(std::to_string(percent) + " %");
+  if (is_terminal_ && std::exchange(percent_, percent) != percent) draw(std::to_string(percent) + " %");
 }
 
-void ProgressLine::count(uint64_t done, std::string_view what) {
-  if (due()) draw(with_commas(done) + " " + std::string(what));
+void ProgressLine::count(uint64_t done, std::string_view unit) {
+  if (due()) draw(with_commas(done) + " " + std::string(unit));
 }
 
 void ProgressLine::count_seconds(asio::io_context& loop) {
-  if (!watched_) return;
-  timer_ = std::make_unique<asio::steady_timer>(loop, kSilence);
+  if (!is_terminal_) return;
+  timer_ = std::make_unique<asio::steady_timer>(loop, kInitialDelay);
   timer_->async_wait(lifetime_.guard([this, &loop](const asio::error_code& error) {
     if (error) return;
     draw(std::to_string(std::chrono::duration_cast<std::chrono::seconds>(Clock::now() - began_).count()) + " s");
@@ -52,16 +55,16 @@ void ProgressLine::count_seconds(asio::io_context& loop) {
 }
 
 bool ProgressLine::due() {
-  if (!watched_) return false;
+  if (!is_terminal_) return false;
   const Clock::time_point now = Clock::now();
-  if (now < next_) return false;
-  next_ = now + kInterval;
+  if (now < next_draw_) return false;
+  next_draw_ = now + kInterval;
   return true;
 }
 
-void ProgressLine::draw(const std::string& how_far) {
+void ProgressLine::draw(const std::string& progress_text) {
   drawn_ = true;
-  err_ << std::string(kEraseLine) + doing_ + " " + how_far + "\r" << std::flush;  // one write
+  err_ << std::string(kEraseLine) + activity_ + " " + progress_text + "\r" << std::flush;  // one write
 }
 
 }  // namespace cli

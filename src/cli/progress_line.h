@@ -15,8 +15,8 @@ namespace cli {
 
 class ProgressLine {
  public:
-  // `doing` is a verb such as "restoring". `err` is the command's stderr; it is used only if that is a terminal.
-  ProgressLine(std::ostream& err, std::string doing);
+  // `activity` is a verb such as "restoring". `err` is the command's stderr; it is used only if that is a terminal.
+  ProgressLine(std::ostream& err, std::string activity);
   // Erases the line.
   ~ProgressLine();
   ProgressLine(const ProgressLine&) = delete;
@@ -27,7 +27,7 @@ class ProgressLine {
   // "restoring 31 %"
   void show(uint64_t done, uint64_t total);
   // "importing 1,250,000 keys", for work of unknown size. Shows nothing during the first second.
-  void count(uint64_t done, std::string_view what);
+  void count(uint64_t done, std::string_view unit);
   // "defragmenting 12 s", updated while `loop` runs, for work that reports no progress.
   void count_seconds(asio::io_context& loop);
 
@@ -35,13 +35,13 @@ class ProgressLine {
   using Clock = std::chrono::steady_clock;
   // Whether the line is due for an update.
   bool due();
-  void draw(const std::string& how_far);
+  void draw(const std::string& progress_text);
 
   std::ostream& err_;
-  const std::string doing_;
-  const bool watched_;
+  const std::string activity_;
+  const bool is_terminal_;
   const Clock::time_point began_ = Clock::now();
-  Clock::time_point next_;
+  Clock::time_point next_draw_;
   bool drawn_ = false;
   uint64_t percent_ = UINT64_MAX;
   std::unique_ptr<asio::steady_timer> timer_;

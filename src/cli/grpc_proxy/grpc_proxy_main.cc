@@ -67,9 +67,9 @@ std::unique_ptr<Command> make_commands(Options& options, const std::vector<std::
   add_upstream_flags(start->flags(), options);
   add_listen_flags(start->flags(), options);
   start->run = [&options, &command_line](const Invocation&) {
-    const std::string wrong = grpc_proxy::check(options);
-    if (!wrong.empty()) {
-      std::cerr << wrong << "\n";
+    const std::string error = grpc_proxy::check(options);
+    if (!error.empty()) {
+      std::cerr << error << "\n";
       return Exit{1, ""};
     }
     const int code = grpc_proxy::run(options, command_line);

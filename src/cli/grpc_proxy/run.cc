@@ -27,7 +27,7 @@ using base::Code;
 using base::Result;
 using base::Status;
 
-constexpr auto kDrainPatience = std::chrono::seconds(1);
+constexpr auto kDrainTimeout = std::chrono::seconds(1);
 constexpr auto kMetricsTimeout = std::chrono::seconds(5);
 constexpr size_t kRequestBytesMax = 4 << 20;  // grpc-go's default
 
@@ -41,12 +41,12 @@ class Process {
  private:
   Status open();
   Status open_tls();
-  Status find_members(proxy::grpc::Config& config);
+  Status configure_members(proxy::grpc::Config& config);
   Status listen_for_metrics();
   rpc::ServerOptions server_options() const;
   void serve_page(std::shared_ptr<rpc::HttpCall> call);
   asio::awaitable<Result<std::string>> member_metrics();
-  asio::awaitable<void> live();
+  asio::awaitable<void> stop_on_signal();
 
   const Options options_;
   base::RealClock clock_;
@@ -54,10 +54,10 @@ class Process {
   web::Profiles profiles_;
   std::shared_ptr<net::TlsPolicy> tls_;  // for clients; null without TLS
   std::string metrics_url_;              // of a member; empty if none is available
-  peer::DialOptions dialling_;           // for metrics_url_
+  peer::DialOptions dial_options_;       // for metrics_url_
   std::unique_ptr<proxy::grpc::Proxy> proxy_;
   std::unique_ptr<rpc::Server> server_;
-  int stopped_by_ = 0;
+  int stop_signal_ = 0;
 };
 
 Status Process::open_tls() {
@@ -65,17 +65,18 @@ Status Process::open_tls() {
   tls.cert_file = options_.cert_file;
   tls.key_file = options_.key_file;
   tls.trusted_ca_file = options_.trusted_ca_file;
-  const bool given = !tls.cert_file.empty() || !tls.key_file.empty() || !tls.trusted_ca_file.empty();
-  if (!given && !options_.auto_tls) return {};
-  if (given && tls.cert_file.empty() && tls.key_file.empty()) {
+  const bool has_files = !tls.cert_file.empty() || !tls.key_file.empty() || !tls.trusted_ca_file.empty();
+  if (!has_files && !options_.auto_tls) return {};
+  if (has_files && tls.cert_file.empty() && tls.key_file.empty()) {
     return Status(Code::kInvalidArgument,
                   "cannot listen on TLS for " + options_.listen_addr + ": KeyFile and CertFile are not presented");
   }
-  if (!given) {
+  if (!has_files) {
     const std::string folder = options_.data_dir + "/fixtures/proxy";
     const Result<net::HostPort> address = net::split_host_port(options_.listen_addr);
     const std::vector<std::string> hosts(1, address.ok() ? address->host : options_.listen_addr);
-    if (Status made = net::make_self_signed(folder, hosts, options_.self_signed_cert_validity); !made.ok()) return made;
+    if (Status created = net::make_self_signed(folder, hosts, options_.self_signed_cert_validity); !created.ok())
+      return created;
     tls.cert_file = folder + "/cert.pem";
     tls.key_file = folder + "/key.pem";
   }
@@ -93,7 +94,7 @@ Status Process::open_tls() {
   return {};
 }
 
-Status Process::find_members(proxy::grpc::Config& config) {
+Status Process::configure_members(proxy::grpc::Config& config) {
   std::vector<std::string> endpoints = options_.endpoints;
   if (!options_.discovery_srv.empty()) {
     const Result<std::vector<client::SrvEndpoint>> found =
@@ -121,15 +122,15 @@ Status Process::find_members(proxy::grpc::Config& config) {
         "--insecure-skip-tls-verify was given, this grpc proxy process skips authentication of etcd server TLS "
         "certificates. This option should be enabled only for testing purposes.");
   }
-  net::TlsOptions fetching;
-  fetching.client_cert_file = options_.cert;
-  fetching.client_key_file = options_.key;
-  fetching.trusted_ca_file = options_.cacert;
-  fetching.skip_verify = options_.insecure_skip_tls_verify;
-  fetching.only_dials = true;
-  Result<std::shared_ptr<net::TlsPolicy>> policy = net::TlsPolicy::open(fetching);
+  net::TlsOptions metrics_tls;
+  metrics_tls.client_cert_file = options_.cert;
+  metrics_tls.client_key_file = options_.key;
+  metrics_tls.trusted_ca_file = options_.cacert;
+  metrics_tls.skip_verify = options_.insecure_skip_tls_verify;
+  metrics_tls.only_dials = true;
+  Result<std::shared_ptr<net::TlsPolicy>> policy = net::TlsPolicy::open(metrics_tls);
   if (!policy.ok()) return policy.status();
-  dialling_.tls = std::move(*policy);
+  dial_options_.tls = std::move(*policy);
   const std::vector<std::string> urls = client::with_scheme(endpoints, *tls != nullptr);
   metrics_url_ = urls[static_cast<uint64_t>(clock_.unix_ns()) / 1000 % urls.size()];  // spreads proxies over the members
   if (metrics_url_.find("://") == std::string::npos && !metrics_url_.starts_with("unix"))
@@ -148,12 +149,13 @@ Status Process::find_members(proxy::grpc::Config& config) {
 asio::awaitable<Result<std::string>> Process::member_metrics() {
   const std::optional<peer::PeerUrl> address = peer::parse_peer_url(metrics_url_);
   if (!address) co_return Status(Code::kInvalidArgument, "invalid member URL: " + metrics_url_);
-  peer::Question question;
-  question.address = *address;
-  question.target = "/metrics";
-  Result<peer::Answer> answer = co_await peer::fetch(loop_, dialling_, std::move(question), clock_.now() + kMetricsTimeout);
-  if (!answer.ok()) co_return answer.status();
-  co_return std::move(answer->body);
+  peer::Question request;
+  request.address = *address;
+  request.target = "/metrics";
+  Result<peer::Answer> response =
+      co_await peer::fetch(loop_, dial_options_, std::move(request), clock_.now() + kMetricsTimeout);
+  if (!response.ok()) co_return response.status();
+  co_return std::move(response->body);
 }
 
 rpc::ServerOptions Process::server_options() const {
@@ -210,7 +212,7 @@ Status Process::open() {
   base::log::info("listening for gRPC proxy client requests", {{"address", options_.listen_addr}});
 
   proxy::grpc::Config config;
-  if (Status found = find_members(config); !found.ok()) return found;
+  if (Status status = configure_members(config); !status.ok()) return status;
   config.sync_interval = options_.auto_sync_interval;
   config.advertise_url = options_.advertise_client_url;
   config.resolver_prefix = options_.resolver_prefix;
@@ -232,10 +234,10 @@ Status Process::open() {
   return {};
 }
 
-asio::awaitable<void> Process::live() {
-  stopped_by_ = co_await wait_for_stop_signal();
+asio::awaitable<void> Process::stop_on_signal() {
+  stop_signal_ = co_await wait_for_stop_signal();
   proxy_->stop();
-  co_await server_->stop(kDrainPatience);
+  co_await server_->stop(kDrainTimeout);
   base::log::info("stop listening gRPC proxy client requests", {{"address", options_.listen_addr}});
   loop_.stop();
 }
@@ -246,9 +248,9 @@ int Process::run() {
     (void)std::fprintf(stderr, "%s\n", std::string(opened.text()).c_str());
     return 1;
   }
-  net::spawn(loop_.get_executor(), "grpc proxy", live());
+  net::spawn(loop_.get_executor(), "grpc proxy", stop_on_signal());
   loop_.run();
-  end_process(stopped_by_, 0);
+  end_process(stop_signal_, 0);
 }
 
 }  // namespace

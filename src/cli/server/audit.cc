@@ -8,22 +8,22 @@ namespace cli {
 
 base::Result<std::unique_ptr<Audit>> Audit::open(cluster::AuditConfig config, const base::Clock& clock,
                                                  base::metrics::Registry& registry) {
-  const auto of_flag = [](const std::string& flag, const base::Status& why) {
-    return base::Status(why.code(), flag + ": " + std::string(why.text()));
+  const auto flag_error = [](const std::string& flag, const base::Status& cause) {
+    return base::Status(cause.code(), flag + ": " + std::string(cause.text()));
   };
   for (auto* list : {&config.outputs, &config.methods, &config.prefixes}) std::erase(*list, "");
   if (config.outputs.empty()) return std::unique_ptr<Audit>();
   api::AuditLog::Filter filter{config.methods, config.prefixes};
-  if (base::Status known = api::AuditLog::check(filter); !known.ok()) return known;
+  if (base::Status valid = api::AuditLog::check(filter); !valid.ok()) return valid;
   base::log::Options options;
   options.outputs = config.outputs;
   if (!config.rotation_json.empty()) {
     const base::Result<base::log::Rotation> rotation = base::log::parse_rotation(config.rotation_json);
-    if (!rotation.ok()) return of_flag("--audit-log-rotation-config-json", rotation.status());
+    if (!rotation.ok()) return flag_error("--audit-log-rotation-config-json", rotation.status());
     options.rotation = *rotation;
   }
   base::Result<std::unique_ptr<base::log::SideLog>> lines = base::log::SideLog::open("audit log", options);
-  if (!lines.ok()) return of_flag("--audit-log-outputs", lines.status());
+  if (!lines.ok()) return flag_error("--audit-log-outputs", lines.status());
   return std::make_unique<Audit>(std::move(*lines), std::move(filter), clock, registry);
 }
 

@@ -29,7 +29,7 @@ using base::Result;
 using base::Status;
 using datadir::auto_start::Starter;
 
-constexpr auto kWaitingDrainPatience = std::chrono::milliseconds(100);
+constexpr auto kWaitingDrainTimeout = std::chrono::milliseconds(100);
 constexpr size_t kWaitingConnectionsMax = 256;
 
 Result<std::vector<backup::Cluster>> list_backup(const cluster::Config& config) {
@@ -39,7 +39,7 @@ Result<std::vector<backup::Cluster>> list_backup(const cluster::Config& config) 
   // A missing directory is listed as empty. That is true only if it can be created, and is not behind a broken path.
   if (config.backup_url.starts_with(kFileUrl)) {
     io::RealDisk disk;
-    if (Status made = io::make_dirs(disk, config.backup_url.substr(kFileUrl.size())); !made.ok()) return made;
+    if (Status created = io::make_dirs(disk, config.backup_url.substr(kFileUrl.size())); !created.ok()) return created;
   }
   return (*archive)->clusters();
 }
@@ -70,8 +70,8 @@ class WaitingProcess {
   std::function<void(Starter::Done)> backup_reader();
   Status open_ports();
   Status listen(rpc::Server& server, const net::Urls& urls, const std::shared_ptr<net::TlsPolicy>& tls);
-  rpc::HttpResponse answer_peer(const rpc::HttpRequest& request);
-  rpc::HttpResponse answer_probe(const rpc::HttpRequest& request) const;
+  rpc::HttpResponse handle_peer_request(const rpc::HttpRequest& request);
+  rpc::HttpResponse handle_probe(const rpc::HttpRequest& request) const;
   asio::awaitable<void> close_ports();
 
   const cluster::Config& config_;
@@ -117,17 +117,17 @@ Status WaitingProcess::open_ports() {
   // A wrong client certificate must stop the start now, before the cluster counts on this member.
   const auto client_tls = cluster::open_tls(config_, cluster::TlsSide::kClients);
   if (!client_tls.ok()) return client_tls.status();
-  const Result<peer::DialOptions> dialling = cluster::dial_options(config_, *peer_tls);
-  if (!dialling.ok()) return dialling.status();
-  members_.set_dialling(*dialling);
+  const Result<peer::DialOptions> dial_options = cluster::dial_options(config_, *peer_tls);
+  if (!dial_options.ok()) return dial_options.status();
+  members_.set_dialling(*dial_options);
   using Call = std::shared_ptr<rpc::HttpCall>;
-  peer_server_.set_http_handler([this](const Call& call) { call->finish(answer_peer(call->request())); });
-  probe_server_.set_http_handler([this](const Call& call) { call->finish(answer_probe(call->request())); });
+  peer_server_.set_http_handler([this](const Call& call) { call->finish(handle_peer_request(call->request())); });
+  probe_server_.set_http_handler([this](const Call& call) { call->finish(handle_probe(call->request())); });
   const Status bound = listen(peer_server_, config_.listen_peer_urls, *peer_tls);
   return bound.ok() ? listen(probe_server_, config_.listen_metrics_urls, *client_tls) : bound;
 }
 
-rpc::HttpResponse WaitingProcess::answer_peer(const rpc::HttpRequest& http) {
+rpc::HttpResponse WaitingProcess::handle_peer_request(const rpc::HttpRequest& http) {
   const std::string path = web::parse_target(http.target).path;
   peer::Request request;
   request.header = [&http](std::string_view name) { return http.headers.find(name); };
@@ -139,7 +139,7 @@ rpc::HttpResponse WaitingProcess::answer_peer(const rpc::HttpRequest& http) {
   return web::plain_error(503, "the member has not started yet");
 }
 
-rpc::HttpResponse WaitingProcess::answer_probe(const rpc::HttpRequest& request) const {
+rpc::HttpResponse WaitingProcess::handle_probe(const rpc::HttpRequest& request) const {
   const std::string path = web::parse_target(request.target).path;
   if (path == "/livez" || path.starts_with("/livez/")) return web::with_body("text/plain; charset=utf-8", "ok\n");
   const std::string reason = "waiting to start: " + starter_.reason();
@@ -149,8 +149,8 @@ rpc::HttpResponse WaitingProcess::answer_probe(const rpc::HttpRequest& request) 
 }
 
 asio::awaitable<void> WaitingProcess::close_ports() {
-  co_await peer_server_.stop(kWaitingDrainPatience);
-  co_await probe_server_.stop(kWaitingDrainPatience);
+  co_await peer_server_.stop(kWaitingDrainTimeout);
+  co_await probe_server_.stop(kWaitingDrainTimeout);
   home_.stop();
 }
 

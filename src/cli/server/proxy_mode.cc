@@ -24,26 +24,26 @@ namespace {
 using base::Code;
 using base::Result;
 using base::Status;
-using Texts = std::vector<std::string>;
+using UrlList = std::vector<std::string>;
 
 constexpr size_t kFileBytesMax = 1u << 20;
-constexpr const char* kFileKey = "PeerURLs";
-constexpr auto kFirstAnswerPause = std::chrono::seconds(1);
+constexpr const char* kPeerUrlsField = "PeerURLs";
+constexpr auto kStartupRetryInterval = std::chrono::seconds(1);
 
 // Which client URLs the proxy can use.
-enum class Wanted { kAll, kHttp, kHttps };
+enum class SchemeFilter { kAll, kHttp, kHttps };
 
 // The members' peer URLs, which are saved across restarts, and their client URLs.
-class Members {
+class MemberUrls {
  public:
-  Members(const cluster::Config& config, peer::DialOptions how, Wanted wanted)
-      : dir_(config.data_dir + "/proxy"), wanted_(wanted), how_(std::move(how)) {}
+  MemberUrls(const cluster::Config& config, peer::DialOptions dial_options, SchemeFilter scheme_filter)
+      : dir_(config.data_dir + "/proxy"), scheme_filter_(scheme_filter), dial_options_(std::move(dial_options)) {}
 
   Status open(const cluster::Config& config) {
-    const Result<std::string> kept = io::read_file(disk_, file(), kFileBytesMax);
-    const nlohmann::json json = nlohmann::json::parse(kept.ok() ? *kept : std::string(), nullptr, false);
-    if (json.is_object() && json.contains(kFileKey) && json[kFileKey].is_array()) {
-      for (const nlohmann::json& url : json[kFileKey]) {
+    const Result<std::string> saved = io::read_file(disk_, file(), kFileBytesMax);
+    const nlohmann::json json = nlohmann::json::parse(saved.ok() ? *saved : std::string(), nullptr, false);
+    if (json.is_object() && json.contains(kPeerUrlsField) && json[kPeerUrlsField].is_array()) {
+      for (const nlohmann::json& url : json[kPeerUrlsField]) {
         if (url.is_string()) peers_.push_back(url.get<std::string>());
       }
     }
@@ -63,104 +63,108 @@ class Members {
   }
 
   // Returns the client URLs. The first call waits for a member to answer, since a proxy may start before its cluster.
-  asio::awaitable<Result<Texts>> find(asio::io_context& loop) {
-    std::string told;
+  asio::awaitable<Result<UrlList>> find(asio::io_context& loop) {
+    std::string logged_reason;
     for (;;) {
-      Result<Texts> found = co_await ask(loop);
+      Result<UrlList> found = co_await fetch_client_urls(loop);
       answered_ = answered_ || found.status().code() != Code::kUnavailable;
       if (answered_) co_return found;
-      const std::string why(found.status().text());
-      if (std::exchange(told, why) != why) base::log::warn("waiting for the cluster", {{"error", found.status()}});
-      asio::steady_timer pause(loop, kFirstAnswerPause);
+      const std::string reason(found.status().text());
+      if (std::exchange(logged_reason, reason) != reason)
+        base::log::warn("waiting for the cluster", {{"error", found.status()}});
+      asio::steady_timer pause(loop, kStartupRetryInterval);
       (void)co_await pause.async_wait(net::kAwait);
     }
   }
 
  private:
-  asio::awaitable<Result<Texts>> ask(asio::io_context& loop) {
-    Status why(Code::kUnavailable, "no member is known");
-    for (const std::string& url : Texts(peers_)) {
+  asio::awaitable<Result<UrlList>> fetch_client_urls(asio::io_context& loop) {
+    Status error(Code::kUnavailable, "no member is known");
+    for (const std::string& url : UrlList(peers_)) {
       const std::optional<peer::PeerUrl> address = peer::parse_peer_url(url);
       if (!address) continue;
-      peer::Question question;
-      question.address = *address;
-      question.target = "/members";
-      const Result<peer::Answer> answer =
-          co_await peer::fetch(loop, how_, std::move(question), base::RealClock().now() + datadir::kBootstrapAskTimeout);
-      const Result<datadir::ClusterAnswer> cluster = answer.ok() ? datadir::parse_members_answer(*answer) : answer.status();
-      if (cluster.ok() && !cluster->members.empty()) co_return take(cluster->members);
-      why = Status(Code::kUnavailable,
-                   "no member returned the member list: " + url + ": " + std::string(cluster.status().text()));
+      peer::Question request;
+      request.address = *address;
+      request.target = "/members";
+      const Result<peer::Answer> response = co_await peer::fetch(loop, dial_options_, std::move(request),
+                                                                 base::RealClock().now() + datadir::kBootstrapAskTimeout);
+      const Result<datadir::ClusterAnswer> cluster =
+          response.ok() ? datadir::parse_members_answer(*response) : response.status();
+      if (cluster.ok() && !cluster->members.empty()) co_return update(cluster->members);
+      error = Status(Code::kUnavailable,
+                     "no member returned the member list: " + url + ": " + std::string(cluster.status().text()));
     }
-    co_return why;
+    co_return error;
   }
 
   std::string file() const { return dir_ + "/cluster"; }
 
-  Result<Texts> take(const std::vector<cluster::Member>& members) {
-    Texts peers, clients;
+  Result<UrlList> update(const std::vector<cluster::Member>& members) {
+    UrlList peers, clients;
     for (const cluster::Member& member : members) {
       peers.insert(peers.end(), member.peer_urls.begin(), member.peer_urls.end());
       std::ranges::copy_if(member.client_urls, std::back_inserter(clients),
-                           [&](const std::string& url) { return is_wanted(url); });
+                           [&](const std::string& url) { return has_usable_scheme(url); });
     }
-    if (std::exchange(peers_, peers) != peers || !kept_) keep();
+    if (std::exchange(peers_, peers) != peers || !saved_) save_peer_urls();
     if (!clients.empty()) return clients;
-    if (wanted_ == Wanted::kAll) return Status(Code::kUnavailable, "no member has published client URLs");
-    const std::string scheme = wanted_ == Wanted::kHttps ? "https" : "http";
+    if (scheme_filter_ == SchemeFilter::kAll) return Status(Code::kUnavailable, "no member has published client URLs");
+    const std::string scheme = scheme_filter_ == SchemeFilter::kHttps ? "https" : "http";
     return Status(Code::kInvalidArgument, "no member serves clients with " + scheme +
                                               " URLs, as --listen-client-urls requires; the proxy forwards bytes unchanged");
   }
 
-  bool is_wanted(const std::string& url) const {
-    return wanted_ == Wanted::kAll || url.starts_with("https:") == (wanted_ == Wanted::kHttps);
+  bool has_usable_scheme(const std::string& url) const {
+    return scheme_filter_ == SchemeFilter::kAll || url.starts_with("https:") == (scheme_filter_ == SchemeFilter::kHttps);
   }
 
-  void keep() {
+  void save_peer_urls() {
     Status saved = io::make_dirs(disk_, dir_);
-    if (saved.ok()) saved = io::write_file_durably(disk_, file(), nlohmann::json{{kFileKey, peers_}}.dump());
+    if (saved.ok()) saved = io::write_file_durably(disk_, file(), nlohmann::json{{kPeerUrlsField, peers_}}.dump());
     if (!saved.ok()) base::log::warn("failed to save the members' URLs", {{"path", file()}, {"error", saved}});
-    kept_ = saved.ok();
+    saved_ = saved.ok();
   }
 
   io::RealDisk disk_;
   const std::string dir_;
-  const Wanted wanted_;
-  const peer::DialOptions how_;
-  Texts peers_;
-  bool kept_ = false;
+  const SchemeFilter scheme_filter_;
+  const peer::DialOptions dial_options_;
+  UrlList peers_;
+  bool saved_ = false;
   bool answered_ = false;
 };
 
-[[noreturn]] void refuse(const Status& why) { base::log::exit_fatal("failed to start the proxy", {{"error", why}}); }
+[[noreturn]] void fail_proxy_start(const Status& error) {
+  base::log::exit_fatal("failed to start the proxy", {{"error", error}});
+}
 
 // How client requests reach the members. A certificate that names a user is not presented, because the members would treat
 // every client as that user.
-peer::DialOptions without_name(peer::DialOptions how) {
-  if (how.tls == nullptr) return how;
-  const std::shared_ptr<const net::TlsMaterial> material = how.tls->current();
+peer::DialOptions without_user_certificate(peer::DialOptions dial_options) {
+  if (dial_options.tls == nullptr) return dial_options;
+  const std::shared_ptr<const net::TlsMaterial> material = dial_options.tls->current();
   const X509* const certificate = SSL_CTX_get0_certificate(material->client().native_handle());
   const std::string name = certificate == nullptr ? std::string() : net::common_name_of(certificate);
-  if (name.empty()) return how;
+  if (name.empty()) return dial_options;
   base::log::warn("not presenting the proxy's certificate: members would treat all clients as the user it names",
                   {{"common-name", name}});
-  net::TlsOptions options = how.tls->options();
+  net::TlsOptions options = dial_options.tls->options();
   options.cert_file = options.key_file = options.client_cert_file = options.client_key_file = "";
   Result<std::shared_ptr<net::TlsPolicy>> policy = net::TlsPolicy::open(options);
-  if (!policy.ok()) refuse(policy.status());
-  how.tls = std::move(*policy);
-  return how;
+  if (!policy.ok()) fail_proxy_start(policy.status());
+  dial_options.tls = std::move(*policy);
+  return dial_options;
 }
 
-int run_read_only(const cluster::Config& config, const ProxyFlags& flags, const peer::DialOptions& how) {
+int run_read_only(const cluster::Config& config, const ProxyFlags& flags, const peer::DialOptions& dial_options) {
   ReadOnlyProxyOptions options;
   options.listen_urls = config.listen_client_urls;
   const Result<std::shared_ptr<net::TlsPolicy>> tls = cluster::open_tls(config, cluster::TlsSide::kClients);
-  if (!tls.ok()) refuse(tls.status());
+  if (!tls.ok()) fail_proxy_start(tls.status());
   options.tls = *tls;
-  options.members = without_name(how);
-  Members members(config, how, Wanted::kAll);
-  if (const Status opened = members.open(config); !opened.ok()) refuse(opened);
+  options.members = without_user_certificate(dial_options);
+  MemberUrls members(config, dial_options, SchemeFilter::kAll);
+  if (const Status opened = members.open(config); !opened.ok()) fail_proxy_start(opened);
   options.find_endpoints = [&members](asio::io_context& loop) { return members.find(loop); };
   options.refresh_interval = flags.refresh_interval;
   options.failure_wait = flags.failure_wait;
@@ -171,20 +175,21 @@ int run_read_only(const cluster::Config& config, const ProxyFlags& flags, const 
 
 int run_proxy(const cluster::Config& config, const ProxyFlags& flags) {
   const Result<std::shared_ptr<net::TlsPolicy>> tls = cluster::open_tls(config, cluster::TlsSide::kMembers);
-  if (!tls.ok()) refuse(tls.status());
-  Result<peer::DialOptions> how = cluster::dial_options(config, *tls);
-  if (!how.ok()) refuse(how.status());
-  if (flags.read_only) return run_read_only(config, flags, *how);
+  if (!tls.ok()) fail_proxy_start(tls.status());
+  Result<peer::DialOptions> dial_options = cluster::dial_options(config, *tls);
+  if (!dial_options.ok()) fail_proxy_start(dial_options.status());
+  if (flags.read_only) return run_read_only(config, flags, *dial_options);
 
   gateway::Options options;
   options.listen_addrs.clear();
   for (const net::Url& url : config.listen_client_urls) {
     options.listen_addrs.push_back(url.address());
     if (url.is_tls() == config.listen_client_urls.front().is_tls()) continue;
-    refuse(Status(Code::kInvalidArgument, "a proxy's listen URLs must be all http or all https"));
+    fail_proxy_start(Status(Code::kInvalidArgument, "a proxy's listen URLs must be all http or all https"));
   }
-  Members members(config, std::move(*how), config.listen_client_urls.front().is_tls() ? Wanted::kHttps : Wanted::kHttp);
-  if (const Status opened = members.open(config); !opened.ok()) refuse(opened);
+  MemberUrls members(config, std::move(*dial_options),
+                     config.listen_client_urls.front().is_tls() ? SchemeFilter::kHttps : SchemeFilter::kHttp);
+  if (const Status opened = members.open(config); !opened.ok()) fail_proxy_start(opened);
   options.find_endpoints = [&members](asio::io_context& loop) { return members.find(loop); };
   options.refresh_interval = flags.refresh_interval;
   options.retry_delay = flags.failure_wait;

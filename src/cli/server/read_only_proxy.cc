@@ -20,15 +20,15 @@ using base::Code;
 using base::Result;
 using base::Status;
 
-constexpr auto kDialTimeout = std::chrono::seconds(5);  // of a member, its certificate included
-constexpr auto kDrainPatience = std::chrono::seconds(1);
+constexpr auto kDialTimeout = std::chrono::seconds(5);  // includes the TLS handshake
+constexpr auto kDrainTimeout = std::chrono::seconds(1);
 constexpr size_t kReadBytes = 16u << 10;
-constexpr size_t kDescriptorsOfOwn = 24;       // the loop's, the log's, those of name lookups
-constexpr uint32_t kStreamsOfConnection = 16;  // over HTTP/2: each takes a descriptor towards a member
+constexpr size_t kReservedDescriptors = 24;        // for the event loop, the log and DNS lookups
+constexpr uint32_t kStreamsPerConnectionMax = 16;  // over HTTP/2: each stream needs its own connection to a member
 constexpr const char* kEndpointsPage = "/v2/config/local/proxy";
 
 // Hop-by-hop headers are not forwarded. The HTTP writer adds the ones it needs.
-bool is_of_connection(std::string_view name) {
+bool is_hop_by_hop(std::string_view name) {
   constexpr std::array<std::string_view, 11> kNames{
       "connection",        "keep-alive", "proxy-authenticate", "proxy-authorization", "proxy-connection", "te", "trailer",
       "transfer-encoding", "upgrade",    "content-length",     "http2-settings"};
@@ -36,14 +36,14 @@ bool is_of_connection(std::string_view name) {
 }
 
 // Restores the case of a header name, as in "X-Etcd-Index": the parser lowercases it, and scripts match it literally.
-std::string as_written(std::string name) {
+std::string canonical_header_name(std::string name) {
   for (size_t i = 0; i < name.size(); ++i) {
     if (i == 0 || name[i - 1] == '-') name[i] = static_cast<char>(std::toupper(static_cast<unsigned char>(name[i])));
   }
   return name;
 }
 
-rpc::HttpResponse json_answer(int status, const nlohmann::json& body) {
+rpc::HttpResponse json_response(int status, const nlohmann::json& body) {
   rpc::HttpResponse out;
   out.status = status;
   out.headers.add("Content-Type", "application/json");
@@ -68,37 +68,37 @@ class ReadOnlyProxy {
   asio::awaitable<Status> refresh();
   asio::awaitable<void> keep_refreshing();
   void serve(std::shared_ptr<rpc::HttpCall> call);
-  std::vector<Endpoint> in_order();
-  void blame(const Endpoint& endpoint, const Status& why);
-  asio::awaitable<void> pass(std::shared_ptr<rpc::HttpCall> call);
-  asio::awaitable<Status> ask(std::shared_ptr<rpc::HttpCall> call, peer::PeerUrl url);
-  asio::awaitable<void> live();
+  std::vector<Endpoint> endpoints_to_try();
+  void mark_failed(const Endpoint& endpoint, const Status& error);
+  asio::awaitable<void> forward(std::shared_ptr<rpc::HttpCall> call);
+  asio::awaitable<Status> forward_to(std::shared_ptr<rpc::HttpCall> call, peer::PeerUrl url);
+  asio::awaitable<void> run_until_signal();
 
   const ReadOnlyProxyOptions options_;
   base::RealClock clock_;
   asio::io_context loop_{1};
   asio::steady_timer refresh_timer_;
   const std::unique_ptr<peer::Dialer> dialer_;
-  size_t turn_ = 0;
+  size_t next_endpoint_ = 0;
   std::vector<Endpoint> endpoints_;
   std::unique_ptr<rpc::Server> server_;
-  int code_ = 0;
-  int stopped_by_ = 0;
+  int exit_code_ = 0;
+  int stop_signal_ = 0;
 };
 
 asio::awaitable<Status> ReadOnlyProxy::refresh() {
   const Result<std::vector<std::string>> found = co_await options_.find_endpoints(loop_);
   if (!found.ok()) co_return found.status();
-  std::vector<Endpoint> now;
+  std::vector<Endpoint> endpoints;
   for (const std::string& text : *found) {
     std::optional<peer::PeerUrl> url = peer::parse_peer_url(text);
     if (!url) continue;
     const auto known = std::ranges::find(endpoints_, text, &Endpoint::text);
     const base::Instant failed_until = known == endpoints_.end() ? base::Instant() : known->failed_until;
-    now.push_back({text, std::move(*url), failed_until});
+    endpoints.push_back({text, std::move(*url), failed_until});
   }
-  if (now.empty()) co_return Status(Code::kUnavailable, "no member has a client URL");
-  endpoints_ = std::move(now);
+  if (endpoints.empty()) co_return Status(Code::kUnavailable, "no member has a client URL");
+  endpoints_ = std::move(endpoints);
   co_return Status();
 }
 
@@ -124,34 +124,34 @@ void ReadOnlyProxy::serve(std::shared_ptr<rpc::HttpCall> call) {
   if (request.target == kEndpointsPage) {
     std::vector<std::string> urls;
     for (const Endpoint& endpoint : endpoints_) urls.push_back(endpoint.text);
-    return call->finish(json_answer(200, {{"endpoints", urls}}));
+    return call->finish(json_response(200, {{"endpoints", urls}}));
   }
-  net::spawn(loop_.get_executor(), "read-only proxy", pass(std::move(call)));
+  net::spawn(loop_.get_executor(), "read-only proxy", forward(std::move(call)));
 }
 
 // Round robin, with recently failed members last.
-std::vector<ReadOnlyProxy::Endpoint> ReadOnlyProxy::in_order() {
+std::vector<ReadOnlyProxy::Endpoint> ReadOnlyProxy::endpoints_to_try() {
   std::vector<Endpoint> out = endpoints_;
-  std::ranges::rotate(out, out.begin() + static_cast<ptrdiff_t>(turn_++ % out.size()));
-  std::ranges::stable_partition(out, [now = clock_.now()](const Endpoint& one) { return one.failed_until <= now; });
+  std::ranges::rotate(out, out.begin() + static_cast<ptrdiff_t>(next_endpoint_++ % out.size()));
+  std::ranges::stable_partition(out, [now = clock_.now()](const Endpoint& endpoint) { return endpoint.failed_until <= now; });
   return out;
 }
 
-void ReadOnlyProxy::blame(const Endpoint& endpoint, const Status& why) {
-  base::log::warn("a member did not answer", {{"endpoint", endpoint.text}, {"error", why}});
+void ReadOnlyProxy::mark_failed(const Endpoint& endpoint, const Status& error) {
+  base::log::warn("a member did not answer", {{"endpoint", endpoint.text}, {"error", error}});
   const auto known = std::ranges::find(endpoints_, endpoint.text, &Endpoint::text);
   if (known != endpoints_.end()) known->failed_until = clock_.now() + options_.failure_wait;
 }
 
-asio::awaitable<void> ReadOnlyProxy::pass(std::shared_ptr<rpc::HttpCall> call) {
-  const std::vector<Endpoint> endpoints = in_order();
+asio::awaitable<void> ReadOnlyProxy::forward(std::shared_ptr<rpc::HttpCall> call) {
+  const std::vector<Endpoint> endpoints = endpoints_to_try();
   for (const Endpoint& endpoint : endpoints) {
-    const Status answered = co_await ask(call, endpoint.url);
-    if (answered.ok() || call->closed()) co_return;
-    if (answered.code() != Code::kResourceExhausted) blame(endpoint, answered);
+    const Status status = co_await forward_to(call, endpoint.url);
+    if (status.ok() || call->closed()) co_return;
+    if (status.code() != Code::kResourceExhausted) mark_failed(endpoint, status);
   }
-  const std::string why = "httpproxy: unable to get response from " + std::to_string(endpoints.size()) + " endpoint(s)";
-  call->finish(json_answer(502, {{"message", why}}));
+  const std::string message = "httpproxy: unable to get response from " + std::to_string(endpoints.size()) + " endpoint(s)";
+  call->finish(json_response(502, {{"message", message}}));
 }
 
 // The request as the member gets it, on a connection of its own.
@@ -164,7 +164,7 @@ std::string request_bytes(const rpc::HttpRequest& request, const peer::PeerUrl& 
       host = value;
     } else if (name == kForwarded) {
       forwarded += value + ", ";
-    } else if (!is_of_connection(name)) {
+    } else if (!is_hop_by_hop(name)) {
       fields.emplace_back(name, value);
     }
   }
@@ -177,18 +177,18 @@ std::string request_bytes(const rpc::HttpRequest& request, const peer::PeerUrl& 
 }
 
 // On an error nothing was sent to the client yet, so another member can be tried.
-asio::awaitable<Status> ReadOnlyProxy::ask(std::shared_ptr<rpc::HttpCall> call, peer::PeerUrl url) {
-  asio::steady_timer limit(loop_, kDialTimeout);
-  Result<std::unique_ptr<net::Stream>> dialled = co_await dialer_->dial(url, limit.expiry());
+asio::awaitable<Status> ReadOnlyProxy::forward_to(std::shared_ptr<rpc::HttpCall> call, peer::PeerUrl url) {
+  asio::steady_timer dial_timer(loop_, kDialTimeout);
+  Result<std::unique_ptr<net::Stream>> dialled = co_await dialer_->dial(url, dial_timer.expiry());
   if (!dialled.ok()) co_return dialled.status();
   const std::shared_ptr<net::Stream> stream = std::move(*dialled);
   const auto close = [stream] { stream->close(); };
   call->on_closed(close);
-  limit.async_wait([close](const asio::error_code& error) {
+  dial_timer.async_wait([close](const asio::error_code& error) {
     if (!error) close();
   });
   Status status = co_await stream->handshake();
-  limit.cancel();
+  dial_timer.cancel();
   const std::string bytes = request_bytes(call->request(), url);
   if (status.ok()) status = co_await stream->write_all(bytes);
 
@@ -197,16 +197,16 @@ asio::awaitable<Status> ReadOnlyProxy::ask(std::shared_ptr<rpc::HttpCall> call, 
   http1::Parser parser(http1::Role::kClient, limits);
   std::array<char, kReadBytes> buffer;
   std::string_view input;
-  bool begun = false;
+  bool response_started = false;
   while (status.ok()) {
     const http1::Event event = parser.next(&input);
     if (event == http1::Event::kHead) {
       rpc::Metadata fields;
       for (const auto& [name, value] : parser.head().fields) {
-        if (!is_of_connection(name) && name != "date") fields.add(as_written(name), value);
+        if (!is_hop_by_hop(name) && name != "date") fields.add(canonical_header_name(name), value);
       }
       call->begin(parser.head().status, std::move(fields));
-      begun = true;
+      response_started = true;
     } else if (event == http1::Event::kBody) {
       std::string part(parser.body());
       status = co_await call->write(std::move(part));
@@ -229,39 +229,39 @@ asio::awaitable<Status> ReadOnlyProxy::ask(std::shared_ptr<rpc::HttpCall> call, 
   }
   stream->close();
   // A truncated response is left unfinished, so that the client notices.
-  co_return begun ? Status() : status;
+  co_return response_started ? Status() : status;
 }
 
 // --- the process ---
 
 Status ReadOnlyProxy::listen() {
   rpc::ServerOptions options;
-  options.connections_max = std::max<size_t>(1, (net::descriptor_limit() - kDescriptorsOfOwn) / 2);
-  options.concurrent_streams_max = kStreamsOfConnection;
+  options.connections_max = std::max<size_t>(1, (net::descriptor_limit() - kReservedDescriptors) / 2);
+  options.concurrent_streams_max = kStreamsPerConnectionMax;
   server_ = std::make_unique<rpc::Server>(loop_, std::vector<asio::io_context*>(), clock_, options);
   server_->set_http_handler([this](std::shared_ptr<rpc::HttpCall> call) { serve(std::move(call)); });
   for (const net::Url& url : options_.listen_urls) {
-    rpc::ServerOptions own = options;
-    if (url.is_tls()) own.tls = options_.tls;
-    if (url.is_tls() && own.tls == nullptr) {
+    rpc::ServerOptions url_options = options;
+    if (url.is_tls()) url_options.tls = options_.tls;
+    if (url.is_tls() && url_options.tls == nullptr) {
       return Status(Code::kInvalidArgument,
                     "TLS key/cert (--cert-file, --key-file) must be provided for client url " + url.text);
     }
     const Result<uint16_t> port = url.is_unix() ? Result<uint16_t>(0) : url.port_number();
     if (!port.ok()) return port.status();
-    const Status listening = url.is_unix() ? server_->listen_unix(url.address(), std::move(own))
-                                           : server_->listen_tcp(url.hostname(), *port, std::move(own));
+    const Status listening = url.is_unix() ? server_->listen_unix(url.address(), std::move(url_options))
+                                           : server_->listen_tcp(url.hostname(), *port, std::move(url_options));
     if (!listening.ok()) return listening;
   }
   return {};
 }
 
-asio::awaitable<void> ReadOnlyProxy::live() {
+asio::awaitable<void> ReadOnlyProxy::run_until_signal() {
   Status opened = co_await refresh();
   if (opened.ok()) opened = listen();
   if (!opened.ok()) {
     base::log::error("failed to start the proxy", {{"error", opened}});
-    code_ = 1;
+    exit_code_ = 1;
     loop_.stop();
     co_return;
   }
@@ -270,18 +270,18 @@ asio::awaitable<void> ReadOnlyProxy::live() {
   base::log::info("ready to proxy client requests", {{"endpoints", endpoints}});
   (void)notify_service_manager("READY=1");
   net::spawn(loop_.get_executor(), "read-only proxy members", keep_refreshing());
-  stopped_by_ = co_await wait_for_stop_signal();
+  stop_signal_ = co_await wait_for_stop_signal();
   refresh_timer_.cancel();
-  co_await server_->stop(kDrainPatience);
+  co_await server_->stop(kDrainTimeout);
   loop_.stop();
 }
 
 int ReadOnlyProxy::run() {
-  net::spawn(loop_.get_executor(), "read-only proxy", live());
+  net::spawn(loop_.get_executor(), "read-only proxy", run_until_signal());
   loop_.run();
-  if (stopped_by_ != 0) end_process(stopped_by_, 0);
+  if (stop_signal_ != 0) end_process(stop_signal_, 0);
   base::log::flush();
-  return code_;
+  return exit_code_;
 }
 
 }  // namespace

@@ -17,8 +17,8 @@ namespace cli {
 
 struct ReadOnlyProxyOptions {
   net::Urls listen_urls;
-  std::shared_ptr<net::TlsPolicy> tls;  // towards clients; null: none of `listen_urls` is https
-  peer::DialOptions members;            // how they are reached
+  std::shared_ptr<net::TlsPolicy> tls;  // for clients; null: none of `listen_urls` is https
+  peer::DialOptions members;            // for connections to the members
   // Returns the members' client URLs. Called at startup and every `refresh_interval`.
   std::function<asio::awaitable<base::Result<std::vector<std::string>>>(asio::io_context& loop)> find_endpoints;
   base::Duration refresh_interval;

@@ -21,7 +21,7 @@ constexpr base::Duration kRepairLogInterval = std::chrono::seconds(30);
 }  // namespace
 
 RepairMode::RepairMode(const cluster::Config& config, io::Disk& disk, base::Loop& loop, base::Worker& worker,
-                       datadir::RepairPlan plan, datadir::FetchSnapshot fetch, AskLeader ask_leader,
+                       datadir::RepairPlan plan, datadir::FetchSnapshot fetch, RequestLeaderSnapshot request_leader_snapshot,
                        std::function<void(const base::Status&)> done)
     : config_(config),
       disk_(disk),
@@ -29,7 +29,7 @@ RepairMode::RepairMode(const cluster::Config& config, io::Disk& disk, base::Loop
       worker_(worker),
       plan_(std::move(plan)),
       fetch_(std::move(fetch)),
-      ask_leader_(std::move(ask_leader)),
+      request_leader_snapshot_(std::move(request_leader_snapshot)),
       done_(std::move(done)) {}
 
 void RepairMode::start() {
@@ -52,9 +52,9 @@ void RepairMode::start() {
 void RepairMode::attempt() {
   datadir::RepairPlan plan = plan_;
   datadir::FetchSnapshot fetch = fetch_;
-  const bool has_snapshot = leader_ != nullptr && leader_->received().has_value();
+  const bool has_snapshot = leader_snapshot_ != nullptr && leader_snapshot_->received().has_value();
   if (has_snapshot) {
-    const LeaderSnapshot::Received received = *leader_->received();
+    const LeaderSnapshot::Received received = *leader_snapshot_->received();
     const auto known = std::ranges::find(plan_.peers, received.leader, &cluster::Member::id);
     plan.peers = {known != plan_.peers.end() ? *known : cluster::Member{received.leader, {}, {}, {}, false}};
     fetch = [&disk = disk_, received](const datadir::SnapshotRequest& request) {
@@ -68,7 +68,7 @@ void RepairMode::attempt() {
         *result = datadir::repair_store(config_, disk_, loop_.clock(), plan, fetch, number);
       },
       [this, result, has_snapshot, began = loop_.clock().now()] {
-        if (has_snapshot && !result->ok()) leader_->discard();
+        if (has_snapshot && !result->ok()) leader_snapshot_->discard();
         finish_attempt(*result, loop_.clock().now() - began);
       });
 }
@@ -78,10 +78,10 @@ void RepairMode::finish_attempt(const base::Status& result, base::Duration took)
     (void)notify_service_manager("STATUS=");
     return done_(result);
   }
-  if (result.code() == base::Code::kUnimplemented && leader_ == nullptr) leader_ = ask_leader_();
+  if (result.code() == base::Code::kUnimplemented && leader_snapshot_ == nullptr) leader_snapshot_ = request_leader_snapshot_();
   const base::Instant now = loop_.clock().now();
-  if (result.text() != obstacle_ || now >= next_log_at_) {
-    obstacle_ = result.text();
+  if (result.text() != last_error_ || now >= next_log_at_) {
+    last_error_ = result.text();
     next_log_at_ = now + kRepairLogInterval;
     base::log::warn("waiting for a healthy member to repair the store from",
                     {{"cause", plan_.cause},

@@ -16,10 +16,11 @@ namespace cli {
 class RepairMode {
  public:
   // Opens the peer port for a LeaderSnapshot, the last resort. Null: that failed.
-  using AskLeader = std::function<LeaderSnapshot*()>;
+  using RequestLeaderSnapshot = std::function<LeaderSnapshot*()>;
   // The references outlive this. `done` runs once: the store is repaired, or the member was removed from its cluster.
   RepairMode(const cluster::Config& config, io::Disk& disk, base::Loop& loop, base::Worker& worker, datadir::RepairPlan plan,
-             datadir::FetchSnapshot fetch, AskLeader ask_leader, std::function<void(const base::Status&)> done);
+             datadir::FetchSnapshot fetch, RequestLeaderSnapshot request_leader_snapshot,
+             std::function<void(const base::Status&)> done);
 
   void start();
   // /livez passes, because a restart would only delay the repair. /metrics shows the repair, and all else is 503 with the
@@ -36,14 +37,14 @@ class RepairMode {
   base::Worker& worker_;
   const datadir::RepairPlan plan_;
   const datadir::FetchSnapshot fetch_;
-  const AskLeader ask_leader_;
+  const RequestLeaderSnapshot request_leader_snapshot_;
   const std::function<void(const base::Status&)> done_;
 
-  LeaderSnapshot* leader_ = nullptr;
+  LeaderSnapshot* leader_snapshot_ = nullptr;
   uint64_t repairs_ = 0;  // before this one
   size_t attempts_ = 0;
   base::Duration pause_{0};
-  std::string obstacle_;  // why the last attempt failed
+  std::string last_error_;  // why the last attempt failed
   base::Instant next_log_at_{};
 };
 

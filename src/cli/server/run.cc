@@ -1,5 +1,4 @@
 #include "cli/server/run.h"
-#include "cli/server/audit.h"
 
 #include <absl/container/flat_hash_map.h>
 #include <sys/resource.h>
@@ -24,6 +23,7 @@
 #include "base/log.h"
 #include "base/scheduling.h"
 #include "base/verify.h"
+#include "cli/server/audit.h"
 #include "cli/server/auto_start.h"
 #include "cli/server/notify.h"
 #include "cli/server/repair_mode.h"
@@ -68,15 +68,15 @@ namespace {
 
 using base::Status;
 
-constexpr auto kClientDrainPatience = std::chrono::seconds(3);
-constexpr auto kPeerDrainPatience = std::chrono::milliseconds(100);  // for the streams to close
-constexpr auto kPeerDialTimeout = std::chrono::seconds(1);           // plus the election timeout
+constexpr auto kClientDrainTimeout = std::chrono::seconds(3);
+constexpr auto kPeerDrainTimeout = std::chrono::milliseconds(100);  // for the streams to close
+constexpr auto kPeerDialTimeout = std::chrono::seconds(1);          // plus the election timeout
 // An append holds up to 1 MiB of entries, or a single larger one, up to the request limit of this member or of a sender with
 // different flags.
 constexpr size_t kPeerBodyBytesMin = 16u << 20;
-constexpr auto kMemoryKept = std::chrono::seconds(10);  // how long the allocator keeps freed memory
-constexpr auto kStopPatience = std::chrono::seconds(5);
-constexpr auto kTracePatience = std::chrono::seconds(2);  // for the last spans
+constexpr auto kMemoryReleaseInterval = std::chrono::seconds(10);  // how long the allocator keeps freed memory
+constexpr auto kStopTimeout = std::chrono::seconds(5);
+constexpr auto kTraceFlushTimeout = std::chrono::seconds(2);  // for the last spans
 constexpr size_t kSecretBytes = 32;
 constexpr unsigned kSideWorkersMax = 16;
 constexpr int kSideNiceness = 10;  // On Linux, niceness is per thread.
@@ -132,17 +132,17 @@ class Process {
   int run();
 
  private:
-  struct Front {  // a server and the ports that it serves once the member is ready
+  struct Frontend {  // a server and the ports that it serves once the member is ready
     web::Port port;
     std::unique_ptr<rpc::Server> server;
     std::shared_ptr<web::ClientSite> site;  // filled in for client ports that serve HTTP
     rpc::ServerOptions options;
-    struct Ear {
+    struct BoundListener {
       std::unique_ptr<net::Listener> listener;
       std::string address;                   // as written in the URLs
       bool tls = false, clear_text = false;  // both: detected from the first byte
     };
-    std::vector<Ear> listeners;
+    std::vector<BoundListener> listeners;
   };
 
   std::vector<asio::io_context*> net_loops();
@@ -150,26 +150,26 @@ class Process {
   Status bind(web::Port port, const net::Urls& urls, bool grpc, bool http);
   Status open_audit_log();
   datadir::WaitForLock wait_for_store() const;
-  datadir::AskPeer ask_and_turn_away(datadir::AskPeer ask);
-  net::UrlsMap told_founders() const;
+  datadir::AskPeer rejecting_peers_during(datadir::AskPeer query);
+  net::UrlsMap configured_initial_members() const;
   Status open_or_repair();
   [[noreturn]] void repair(const datadir::RepairPlan& plan);
-  LeaderSnapshot* ask_leader_for_snapshot(const datadir::RepairPlan& plan, const peer::DialOptions& dialling);
-  void open_transport(base::NodeId self, uint64_t cluster_id, const peer::DialOptions& dialling);
+  LeaderSnapshot* request_leader_snapshot(const datadir::RepairPlan& plan, const peer::DialOptions& dial_options);
+  void open_transport(base::NodeId self, uint64_t cluster_id, const peer::DialOptions& dial_options);
   Status open();
   void start_side_workers();
   Status open_backup();
-  void begin();
-  void fill(web::ClientSite& site, rpc::Server& server, size_t body_bytes_max);
-  void listen(Front& front, Front::Ear& ear);
-  void serve(Front& front);
-  void count_traffic();
-  void look_at_memory();
+  void start_member();
+  void add_http_apis(web::ClientSite& site, rpc::Server& server, size_t body_bytes_max);
+  void listen(Frontend& frontend, Frontend::BoundListener& bound);
+  void serve(Frontend& frontend);
+  void schedule_traffic_window();
+  void schedule_memory_release();
   void on_ready();
   void begin_stop(int signal);
   void stop_for_repair();
-  void hand_over_and_stop();
-  void leave_cluster();
+  void transfer_leadership_and_stop();
+  void stop_after_removal();
   asio::awaitable<void> stop_all();
   bool cluster_is_older() const;
   void close();
@@ -188,11 +188,11 @@ class Process {
   std::shared_ptr<rpc::Tracer> tracer_;  // null: none
   member::Metrics::Gauge auth_revision_{metrics_.registry, "etcd_debugging_auth_revision", "Revision of users and roles."};
   const base::metrics::Buckets turn_bounds_ = base::metrics::exponential(0.000078125, 2, 14);  // 5 ms is a bound
-  member::Metrics::Histogram turns_{metrics_.registry, "etcd_debugging_core_loop_turn_duration_seconds",
-                                    "Time that input waited for the core loop to poll again.", turn_bounds_};
-  member::Metrics::Histogram turns_running_{metrics_.registry, "etcd_debugging_core_loop_turn_cpu_seconds",
-                                            "The same, excluding time in which the loop's thread was descheduled.",
-                                            turn_bounds_};
+  member::Metrics::Histogram turn_durations_{metrics_.registry, "etcd_debugging_core_loop_turn_duration_seconds",
+                                             "Time that input waited for the core loop to poll again.", turn_bounds_};
+  member::Metrics::Histogram turn_cpu_times_{metrics_.registry, "etcd_debugging_core_loop_turn_cpu_seconds",
+                                             "The same, excluding time in which the loop's thread was descheduled.",
+                                             turn_bounds_};
   cluster::HttpMemberClient member_client_{home_, clock_};
   peer::Metrics peer_metrics_{metrics_.registry};
   std::unique_ptr<peer::Dialer> dialer_;
@@ -205,29 +205,29 @@ class Process {
   std::unique_ptr<web::Pages> pages_;
   std::unique_ptr<LeaderSnapshot> leader_snapshot_;        // only during a repair
   std::shared_ptr<net::TlsPolicy> client_tls_, peer_tls_;  // null: none
-  std::vector<Front> fronts_;
+  std::vector<Frontend> frontends_;
   const member::GrpcMethodMetrics* metrics_of(std::string_view path);
   absl::flat_hash_map<const char*, const member::GrpcMethodMetrics*> methods_;  // keyed by the path's address, which is stable
   const char* last_path_ = nullptr;
   const member::GrpcMethodMetrics* last_method_ = nullptr;
   uint64_t calls_in_flight_ = 0;
   asio::signal_set signals_;
-  int stopped_by_ = 0;
+  int stop_signal_ = 0;
   bool is_stopping_ = false;
-  bool restarts_ = false;  // for a repair, unless a signal comes
+  bool restart_pending_ = false;  // for a repair, unless a signal comes
   std::vector<base::Worker*> side_workers_;
-  const char* failed_text_ = "discovery failed";                  // etcd's text for most failed starts
+  const char* failure_message_ = "discovery failed";              // etcd's text for most failed starts
   std::optional<net::WorkerThread> disk_worker_, helper_worker_;  // last: their jobs use the members above
   std::vector<std::unique_ptr<net::WorkerThread>> side_threads_;
   std::vector<std::unique_ptr<net::WorkerThread>> backup_threads_;  // empty: no backup
 };
 
 // Writes the store as a bbolt database, so that an older etcd can be started on the same directory.
-void leave_database(const cluster::Config& config) {
+void write_database_for_downgrade(const cluster::Config& config) {
   io::RealDisk disk;
   const auto member = datadir::StoppedMember::open(disk, config.data_dir, [] { return false; });
-  const Status left = member.ok() ? (*member)->leave_database(nullptr, config.effective_wal_dir()) : member.status();
-  if (!left.ok()) base::log::warn("cannot leave a database for an older etcd", {{"error", left}});
+  const Status written = member.ok() ? (*member)->leave_database(nullptr, config.effective_wal_dir()) : member.status();
+  if (!written.ok()) base::log::warn("cannot leave a database for an older etcd", {{"error", written}});
 }
 
 std::vector<asio::io_context*> Process::net_loops() {
@@ -238,23 +238,23 @@ std::vector<asio::io_context*> Process::net_loops() {
 
 Status Process::bind(web::Port port, const net::Urls& urls, bool grpc, bool http) {
   if (urls.empty()) return {};
-  Front front;
-  front.port = port;
-  front.options = rpc_options(config_, grpc, http);
+  Frontend frontend;
+  frontend.port = port;
+  frontend.options = rpc_options(config_, grpc, http);
   // Peer connections run on the core loop with raft: a thread hop per message would cost more than the I/O.
   const std::vector<asio::io_context*> loops = port == web::Port::kPeer ? std::vector<asio::io_context*>() : net_loops();
   if (port == web::Port::kPeer) {
-    front.options.http_body_bytes_max = peer_body_bytes_max(config_);
-    front.options.streams_body = &web::PeerPort::streams_body;
+    frontend.options.http_body_bytes_max = peer_body_bytes_max(config_);
+    frontend.options.streams_body = &web::PeerPort::streams_body;
   }
-  front.server = std::make_unique<rpc::Server>(home_, loops, clock_, front.options);
+  frontend.server = std::make_unique<rpc::Server>(home_, loops, clock_, frontend.options);
   const cluster::DescriptorShares shares = cluster::share_descriptors(net::descriptor_limit());
   net::ListenOptions options;
   options.reuse_port = config_.socket_reuse_port;
   options.descriptors_kept = port == web::Port::kClient ? shares.kept_from_clients : shares.kept_from_members;
   for (const net::Url& url : urls) {
-    const auto same = std::ranges::find(front.listeners, url.address(), &Front::Ear::address);
-    if (port == web::Port::kClient && same != front.listeners.end()) {
+    const auto same = std::ranges::find(frontend.listeners, url.address(), &Frontend::BoundListener::address);
+    if (port == web::Port::kClient && same != frontend.listeners.end()) {
       (url.is_tls() ? same->tls : same->clear_text) = true;
       continue;
     }
@@ -262,16 +262,16 @@ Status Process::bind(web::Port port, const net::Urls& urls, bool grpc, bool http
         url.is_unix() ? net::Listener::unix_socket(home_, url.address(), options)
                       : net::Listener::tcp(home_, url.hostname(), url.port_number().value(), options);
     if (!listener.ok()) return listener.status();
-    Front::Ear ear{std::move(*listener), url.address(), url.is_tls(), !url.is_tls()};
-    front.listeners.push_back(std::move(ear));
+    Frontend::BoundListener bound{std::move(*listener), url.address(), url.is_tls(), !url.is_tls()};
+    frontend.listeners.push_back(std::move(bound));
   }
-  fronts_.push_back(std::move(front));
+  frontends_.push_back(std::move(frontend));
   return {};
 }
 
 // Ports are bound before the data directory is touched, so a member that is started twice fails here and does no harm.
 Status Process::bind() {
-  const bool http_apart = !config_.listen_client_http_urls.empty();
+  const bool has_http_urls = !config_.listen_client_http_urls.empty();
   base::log::info("configuring peer listeners", {{"listen-peer-urls", texts(config_.listen_peer_urls)}});
   base::Result<std::shared_ptr<net::TlsPolicy>> peer_tls = cluster::open_tls(config_, cluster::TlsSide::kMembers);
   Status status = peer_tls.status();
@@ -284,12 +284,12 @@ Status Process::bind() {
   base::log::info("configuring client listeners", {{"listen-client-urls", texts(config_.listen_client_urls)}});
   base::Result<std::shared_ptr<net::TlsPolicy>> client_tls = cluster::open_tls(config_, cluster::TlsSide::kClients);
   if (!client_tls.ok()) {
-    failed_text_ = "listener failed";
+    failure_message_ = "listener failed";
     return client_tls.status();
   }
   client_tls_ = std::move(*client_tls);
-  status = bind(web::Port::kClient, config_.listen_client_urls, true, !http_apart);
-  if (status.ok() && http_apart) status = bind(web::Port::kClient, config_.listen_client_http_urls, false, true);
+  status = bind(web::Port::kClient, config_.listen_client_urls, true, !has_http_urls);
+  if (status.ok() && has_http_urls) status = bind(web::Port::kClient, config_.listen_client_http_urls, false, true);
   if (status.ok()) status = bind(web::Port::kMetrics, config_.listen_metrics_urls, false, true);
   return status;
 }
@@ -318,11 +318,11 @@ Status Process::open_audit_log() {
 
 // As in etcd, waits indefinitely for a store that another process has open.
 datadir::WaitForLock Process::wait_for_store() const {
-  static constexpr auto kTellAfter = std::chrono::seconds(10);
-  return [this, pause = utl::wait_for_lock(base::Duration(0)), began = clock_.now(), told = false]() mutable {
+  static constexpr auto kLogAfter = std::chrono::seconds(10);
+  return [this, pause = utl::wait_for_lock(base::Duration(0)), began = clock_.now(), logged = false]() mutable {
     const base::Duration took = clock_.now() - began;
-    if (!told && took >= kTellAfter) {
-      told = true;
+    if (!logged && took >= kLogAfter) {
+      logged = true;
       base::log::info("db file is flocked by another process, or taking too long",
                       {{"path", config_.member_dir()}, base::log::Field::duration("took", took.count())});
     }
@@ -330,31 +330,31 @@ datadir::WaitForLock Process::wait_for_store() const {
   };
 }
 
-// The founders of a cluster query each other, and none serves before it has its answers. Started simultaneously, all would wait
-// for their timeouts, so each rejects the others' connections meanwhile, as if it had not started.
-datadir::AskPeer Process::ask_and_turn_away(datadir::AskPeer ask) {
-  static constexpr auto kLook = std::chrono::milliseconds(2);
-  return [this, ask = std::move(ask)](const net::Url& url, const std::string& path, base::Duration timeout) {
-    const auto asked = std::make_shared<std::packaged_task<base::Result<peer::Answer>()>>(
-        [&ask, url, path, timeout] { return ask(url, path, timeout); });
-    std::future<base::Result<peer::Answer>> answer = asked->get_future();
-    helper_worker_->submit([asked] { (*asked)(); }, [] {});
-    while (answer.wait_for(kLook) != std::future_status::ready) {
-      for (const Front& front : fronts_) {
-        if (front.port != web::Port::kPeer) continue;
-        for (const Front::Ear& ear : front.listeners) ear.listener->turn_away();
+// The initial members query each other, and none serves before it has the responses. Started simultaneously, all would wait
+// for their timeouts, so each rejects peer connections during a query, as if it had not started.
+datadir::AskPeer Process::rejecting_peers_during(datadir::AskPeer query) {
+  static constexpr auto kPollInterval = std::chrono::milliseconds(2);
+  return [this, query = std::move(query)](const net::Url& url, const std::string& path, base::Duration timeout) {
+    const auto task = std::make_shared<std::packaged_task<base::Result<peer::Answer>()>>(
+        [&query, url, path, timeout] { return query(url, path, timeout); });
+    std::future<base::Result<peer::Answer>> response = task->get_future();
+    helper_worker_->submit([task] { (*task)(); }, [] {});
+    while (response.wait_for(kPollInterval) != std::future_status::ready) {
+      for (const Frontend& frontend : frontends_) {
+        if (frontend.port != web::Port::kPeer) continue;
+        for (const Frontend::BoundListener& bound : frontend.listeners) bound.listener->turn_away();
       }
     }
-    return answer.get();
+    return response.get();
   };
 }
 
 // The initial members, as far as the flags alone determine them.
-net::UrlsMap Process::told_founders() const {
+net::UrlsMap Process::configured_initial_members() const {
   if (initialized_) return {};
   if (!config_.discovery.endpoints.empty()) return {{config_.name, config_.advertise_peer_urls}};
-  base::Result<net::UrlsMap> founders = net::parse_urls_map(config_.initial_cluster);
-  return founders.ok() ? std::move(*founders) : net::UrlsMap();
+  base::Result<net::UrlsMap> members = net::parse_urls_map(config_.initial_cluster);
+  return members.ok() ? std::move(*members) : net::UrlsMap();
 }
 
 // A store that is marked as damaged is never opened.
@@ -370,81 +370,81 @@ Status Process::open_or_repair() {
 // Ends with a new start of the process. Meanwhile the peer port is closed, so that the others treat this member as down. So are
 // client ports with TLS, where gRPC clients would get a connection and send their calls here.
 void Process::repair(const datadir::RepairPlan& plan) {
-  const base::Result<peer::DialOptions> dialling = cluster::dial_options(config_, peer_tls_);
-  if (!dialling.ok()) end_process(0, fail(dialling.status()));
+  const base::Result<peer::DialOptions> dial_options = cluster::dial_options(config_, peer_tls_);
+  if (!dial_options.ok()) end_process(0, fail(dial_options.status()));
   RepairMode mode(
-      config_, disk_, loop_, *helper_worker_, plan, datadir::fetch_from_peers(config_, disk_, *dialling),
-      [&] { return ask_leader_for_snapshot(plan, *dialling); },
+      config_, disk_, loop_, *helper_worker_, plan, datadir::fetch_from_peers(config_, disk_, *dial_options),
+      [&] { return request_leader_snapshot(plan, *dial_options); },
       [this](const Status& repaired) { repaired.ok() ? restart_process() : end_process(0, fail(repaired)); });
-  for (Front& front : fronts_) {
-    front.server->set_http_handler([&mode](const std::shared_ptr<rpc::HttpCall>& call) { mode.serve(*call); });
-    front.options.serve_grpc = false;
-    for (Front::Ear& ear : front.listeners) {
-      if (front.port == web::Port::kMetrics || (front.port == web::Port::kClient && !ear.tls)) listen(front, ear);
+  for (Frontend& frontend : frontends_) {
+    frontend.server->set_http_handler([&mode](const std::shared_ptr<rpc::HttpCall>& call) { mode.serve(*call); });
+    frontend.options.serve_grpc = false;
+    for (Frontend::BoundListener& bound : frontend.listeners) {
+      if (frontend.port == web::Port::kMetrics || (frontend.port == web::Port::kClient && !bound.tls)) listen(frontend, bound);
     }
-    front.listeners.clear();
+    frontend.listeners.clear();
   }
   // The repair survives a kill at any step, so there is nothing to finish.
   signals_.add(SIGINT);
   signals_.add(SIGTERM);
   signals_.async_wait([](const asio::error_code&, int signal) { end_process(signal, 0); });
-  failed_text_ = "cannot repair the store";
+  failure_message_ = "cannot repair the store";
   mode.start();
   home_.run();
   base::fatal("the core loop ended during a repair");
 }
 
-LeaderSnapshot* Process::ask_leader_for_snapshot(const datadir::RepairPlan& plan, const peer::DialOptions& dialling) {
-  if (const Status bound = bind(web::Port::kPeer, config_.listen_peer_urls, false, true); !bound.ok()) {
-    base::log::warn("creating peer listener failed", {{"error", bound}});
+LeaderSnapshot* Process::request_leader_snapshot(const datadir::RepairPlan& plan, const peer::DialOptions& dial_options) {
+  if (const Status status = bind(web::Port::kPeer, config_.listen_peer_urls, false, true); !status.ok()) {
+    base::log::warn("creating peer listener failed", {{"error", status}});
     return nullptr;
   }
-  open_transport(plan.self, plan.cluster_id, dialling);
+  open_transport(plan.self, plan.cluster_id, dial_options);
   // The helper thread is busy with the repair's attempts, so the receiver writes on the disk thread.
   const member::Environment environment{loop_, *disk_worker_, *disk_worker_, disk_, 0, metrics_, nullptr, nullptr, {},
                                         {},    nullptr};
   leader_snapshot_ = std::make_unique<LeaderSnapshot>(home_, environment, *peers_, config_.member_dir(), plan);
-  Front& front = fronts_.back();
-  front.server->set_http_handler([this](const std::shared_ptr<rpc::HttpCall>& call) {
+  Frontend& frontend = frontends_.back();
+  frontend.server->set_http_handler([this](const std::shared_ptr<rpc::HttpCall>& call) {
     if (!leader_snapshot_->serve(call)) call->finish(web::plain_error(503, "it is repairing its own store"));
   });
-  for (Front::Ear& ear : front.listeners) listen(front, ear);
-  front.listeners.clear();
+  for (Frontend::BoundListener& bound : frontend.listeners) listen(frontend, bound);
+  frontend.listeners.clear();
   return leader_snapshot_.get();
 }
 
-void Process::open_transport(base::NodeId self, uint64_t cluster_id, const peer::DialOptions& dialling) {
-  peer::Identity us;
-  us.self = self;
-  us.cluster_id = cluster_id;
-  us.version = cluster::kVersion;
-  us.peer_urls = texts(config_.advertise_peer_urls);
-  dialer_ = peer::make_dialer(home_, dialling);
+void Process::open_transport(base::NodeId self, uint64_t cluster_id, const peer::DialOptions& dial_options) {
+  peer::Identity identity;
+  identity.self = self;
+  identity.cluster_id = cluster_id;
+  identity.version = cluster::kVersion;
+  identity.peer_urls = texts(config_.advertise_peer_urls);
+  dialer_ = peer::make_dialer(home_, dial_options);
   peer::Timeouts timeouts;
   timeouts.dial = kPeerDialTimeout + std::chrono::milliseconds(config_.election_ms);
   timeouts.read = config_.raft_read_timeout;
   timeouts.write = config_.raft_write_timeout;
-  peers_ = std::make_unique<peer::HttpTransport>(home_, clock_, *dialer_, peer_metrics_, std::move(us), timeouts);
+  peers_ = std::make_unique<peer::HttpTransport>(home_, clock_, *dialer_, peer_metrics_, std::move(identity), timeouts);
 }
 
 Status Process::open() {
   base::Result<bool> initialized = datadir::has_log(config_, disk_);
   if (!initialized.ok()) return initialized.status();
   initialized_ = *initialized;
-  cluster::log_start(config_, initialized_, told_founders());
-  base::Result<peer::DialOptions> dialling = cluster::dial_options(config_, peer_tls_);
-  if (!dialling.ok()) return dialling.status();
+  cluster::log_start(config_, initialized_, configured_initial_members());
+  base::Result<peer::DialOptions> dial_options = cluster::dial_options(config_, peer_tls_);
+  if (!dial_options.ok()) return dial_options.status();
   // SRV records may be forged, so a peer's certificate must be for the requested domain.
   const bool by_srv = !initialized_ && !config_.discovery_srv.empty();
-  if (by_srv && config_.peer_tls.trusted_ca_file.empty()) dialling->server_name = config_.discovery_srv;
-  datadir::AskPeer ask = datadir::ask_over_http(*dialling);
-  if (!initialized_ && !config_.existing_cluster) ask = ask_and_turn_away(std::move(ask));
-  base::Result<datadir::DataDir> data = datadir::open_data_dir(config_, disk_, ask, wait_for_store());
+  if (by_srv && config_.peer_tls.trusted_ca_file.empty()) dial_options->server_name = config_.discovery_srv;
+  datadir::AskPeer query = datadir::ask_over_http(*dial_options);
+  if (!initialized_ && !config_.existing_cluster) query = rejecting_peers_during(std::move(query));
+  base::Result<datadir::DataDir> data = datadir::open_data_dir(config_, disk_, query, wait_for_store());
   if (!data.ok()) return data.status();
   std::random_device entropy;
   const uint64_t seed = static_cast<uint64_t>(entropy()) << 32 | entropy();
-  member_client_.set_dialling(*dialling);
-  open_transport(data->self, data->cluster_id, *dialling);
+  member_client_.set_dialling(*dial_options);
+  open_transport(data->self, data->cluster_id, *dial_options);
   std::string secret(kSecretBytes, '\0');
   for (char& byte : secret) byte = static_cast<char>(entropy());
   start_side_workers();
@@ -466,7 +466,7 @@ Status Process::open() {
   pages_ = std::make_unique<web::Pages>(home_, *node_, config_);
   metrics_.registry.before_expose([this] {
     uint64_t tasks = calls_in_flight_;
-    for (const Front& front : fronts_) tasks += front.server->stats().connections;
+    for (const Frontend& frontend : frontends_) tasks += frontend.server->stats().connections;
     metrics_.tasks.set(static_cast<double>(tasks));
     auth_revision_.set(static_cast<double>(node_->access().store().revision()));
   });
@@ -482,7 +482,7 @@ Status Process::open_backup() {
     const std::string writer = base::hex(node_->id().value()) + suffix;
     auto archive = backup::Archive::open(config_.backup_url, config_.backup_key_file, writer);
     if (!archive.ok()) {
-      failed_text_ = "cannot open the backup storage";
+      failure_message_ = "cannot open the backup storage";
       return archive.status();
     }
     backup_threads_.push_back(std::make_unique<net::WorkerThread>(home_, "etcd-backup"));
@@ -497,14 +497,14 @@ Status Process::open_backup() {
 // `path` is the server's own copy, so its address identifies it.
 const member::GrpcMethodMetrics* Process::metrics_of(std::string_view path) {
   if (path.data() == last_path_) return last_method_;  // a call looks it up at its start and its end
-  const auto [known, fresh] = methods_.try_emplace(path.data(), nullptr);
-  if (fresh) known->second = metrics_.grpc_method(path);
+  const auto [entry, inserted] = methods_.try_emplace(path.data(), nullptr);
+  if (inserted) entry->second = metrics_.grpc_method(path);
   last_path_ = path.data();
-  last_method_ = known->second;
-  return known->second;
+  last_method_ = entry->second;
+  return entry->second;
 }
 
-void Process::fill(web::ClientSite& site, rpc::Server& server, size_t body_bytes_max) {
+void Process::add_http_apis(web::ClientSite& site, rpc::Server& server, size_t body_bytes_max) {
   if (config_.enable_grpc_gateway || config_.enable_console) {
     const auto gateway = std::make_shared<web::Gateway>(home_.get_executor(), server.local(), body_bytes_max);
     if (config_.enable_grpc_gateway) site.gateway = gateway;
@@ -513,20 +513,20 @@ void Process::fill(web::ClientSite& site, rpc::Server& server, size_t body_bytes
   if (config_.enable_rest) site.rest = std::make_unique<web::Rest>(home_, server.local(), *node_);
 }
 
-void Process::listen(Front& front, Front::Ear& ear) {
-  rpc::ServerOptions options = front.options;
-  if (ear.tls) {
-    options.tls = front.port == web::Port::kPeer ? peer_tls_ : client_tls_;
-    options.or_clear_text = ear.clear_text;
+void Process::listen(Frontend& frontend, Frontend::BoundListener& bound) {
+  rpc::ServerOptions options = frontend.options;
+  if (bound.tls) {
+    options.tls = frontend.port == web::Port::kPeer ? peer_tls_ : client_tls_;
+    options.or_clear_text = bound.clear_text;
     options.rejected_text =
-        front.port == web::Port::kPeer ? "rejected connection on peer endpoint" : "rejected connection on client endpoint";
+        frontend.port == web::Port::kPeer ? "rejected connection on peer endpoint" : "rejected connection on client endpoint";
   }
-  front.server->listen(std::move(ear.listener), std::move(options));
+  frontend.server->listen(std::move(bound.listener), std::move(options));
 }
 
-void Process::serve(Front& front) {
-  rpc::Server& server = *front.server;
-  if (front.port == web::Port::kClient) {  // The JSON gateway calls them where gRPC is not served.
+void Process::serve(Frontend& frontend) {
+  rpc::Server& server = *frontend.server;
+  if (frontend.port == web::Port::kClient) {  // Also on HTTP-only ports: the JSON gateway calls the services.
     api::Services services(server, *node_, audit_ == nullptr ? nullptr : &audit_->log(), tracer_.get());
     api::add_all_services(services);
     server.set_call_observer(
@@ -544,71 +544,71 @@ void Process::serve(Front& front) {
       if (const member::GrpcMethodMetrics* method = metrics_of(path)) (received ? method->received : method->sent)->add();
     });
     // At debug level every call is logged.
-    const bool all = base::log::enabled(base::log::Level::kDebug);
-    const base::Duration told_from = all ? base::Duration(-1) : config_.warning_unary_request_duration;
-    server.set_finish_observer([this, told_from, all](const rpc::FinishedUnary& call) {
+    const bool logs_all = base::log::enabled(base::log::Level::kDebug);
+    const base::Duration log_threshold = logs_all ? base::Duration(-1) : config_.warning_unary_request_duration;
+    server.set_finish_observer([this, log_threshold, logs_all](const rpc::FinishedUnary& call) {
       traffic_.count(call);
       metrics_.client_received_bytes.add(call.request.size());
       metrics_.client_sent_bytes.add(call.source ? call.source->size() : call.response.size());
-      if (all) pages_->recent_requests().add(call, member::request_content(call), clock_.unix_ns());
-      if (call.took > told_from) member::log_call(clock_, call);
+      if (logs_all) pages_->recent_requests().add(call, member::request_content(call), clock_.unix_ns());
+      if (call.took > log_threshold) member::log_call(clock_, call);
     });
   }
-  if (front.options.serve_http) {
-    front.site = std::make_shared<web::ClientSite>();
-    if (front.port == web::Port::kClient) fill(*front.site, server, front.options.http_body_bytes_max);
-    server.set_http_handler([this, port = front.port, site = front.site](std::shared_ptr<rpc::HttpCall> call) {
+  if (frontend.options.serve_http) {
+    frontend.site = std::make_shared<web::ClientSite>();
+    if (frontend.port == web::Port::kClient) add_http_apis(*frontend.site, server, frontend.options.http_body_bytes_max);
+    server.set_http_handler([this, port = frontend.port, site = frontend.site](std::shared_ptr<rpc::HttpCall> call) {
       if (port == web::Port::kPeer && peer_port_->serve(call)) return;
       if (port == web::Port::kPeer && member::serve_repair_snapshot(home_, *node_, call)) return;
       if (port == web::Port::kClient && audit_ != nullptr && config_.enable_v2) call = audit_->follow_v2(std::move(call));
       pages_->serve(port, *site, std::move(call));
     });
   }
-  for (Front::Ear& ear : front.listeners) {
-    const std::string address = ear.listener->address();
-    listen(front, ear);
-    if (front.port == web::Port::kPeer) {
+  for (Frontend::BoundListener& bound : frontend.listeners) {
+    const std::string address = bound.listener->address();
+    listen(frontend, bound);
+    if (frontend.port == web::Port::kPeer) {
       base::log::info("serving peer traffic", {{"address", address}});
-    } else if (front.port == web::Port::kMetrics) {
+    } else if (frontend.port == web::Port::kMetrics) {
       base::log::info("serving metrics", {{"address", address}});
     } else {
-      const char* traffic = !front.options.serve_http ? "grpc" : front.options.serve_grpc ? "grpc+http" : "http";
+      const char* traffic = !frontend.options.serve_http ? "grpc" : frontend.options.serve_grpc ? "grpc+http" : "http";
       constexpr const char* kClearText = "serving client traffic insecurely; this is strongly discouraged!";
-      if (ear.clear_text) base::log::info(kClearText, {{"traffic", traffic}, {"address", address}});
-      if (ear.tls) base::log::info("serving client traffic securely", {{"traffic", traffic}, {"address", address}});
+      if (bound.clear_text) base::log::info(kClearText, {{"traffic", traffic}, {"address", address}});
+      if (bound.tls) base::log::info("serving client traffic securely", {{"traffic", traffic}, {"address", address}});
     }
   }
-  front.listeners.clear();
+  frontend.listeners.clear();
 }
 
-void Process::count_traffic() {
+void Process::schedule_traffic_window() {
   loop_.after(member::Traffic::kWindow, [this] {
     traffic_.end_window();
-    count_traffic();
+    schedule_traffic_window();
   });
 }
 
-void Process::look_at_memory() {
-  loop_.after(kMemoryKept, [this] {
+void Process::schedule_memory_release() {
+  loop_.after(kMemoryReleaseInterval, [this] {
     side_threads_.back()->submit(base::give_back_memory, [] {});
-    look_at_memory();
+    schedule_memory_release();
   });
 }
 
 void Process::on_ready() {
-  if (restarts_) return;
+  if (restart_pending_) return;
   base::log::info("ready to serve client requests");
-  count_traffic();
-  look_at_memory();
-  for (Front& front : fronts_) {
-    if (!front.listeners.empty()) serve(front);
+  schedule_traffic_window();
+  schedule_memory_release();
+  for (Frontend& frontend : frontends_) {
+    if (!frontend.listeners.empty()) serve(frontend);
   }
   base::log::info("notifying init daemon");
   if (notify_service_manager("READY=1")) base::log::info("successfully notified init daemon");
 }
 
 void Process::begin_stop(int signal) {
-  stopped_by_ = signal;
+  stop_signal_ = signal;
   g_self_repair = nullptr;
   base::log::info("received signal; shutting down", {{"signal", signal == SIGINT ? "interrupt" : "terminated"}});
   base::log::info("closing etcd server", {{"name", config_.name},
@@ -616,17 +616,17 @@ void Process::begin_stop(int signal) {
                                           {"advertise-peer-urls", texts(config_.advertise_peer_urls)},
                                           {"advertise-client-urls", texts(config_.advertise_client_urls)}});
   (void)notify_service_manager("STOPPING=1");
-  hand_over_and_stop();
+  transfer_leadership_and_stop();
 }
 
 void Process::stop_for_repair() {
   if (is_stopping_) return;
-  restarts_ = true;
+  restart_pending_ = true;
   base::log::warn("restarting for a repair", {{"local-member-id", base::hex(node_->id().value())}});
-  hand_over_and_stop();
+  transfer_leadership_and_stop();
 }
 
-void Process::hand_over_and_stop() {
+void Process::transfer_leadership_and_stop() {
   if (std::exchange(is_stopping_, true)) return;
   // Clients are served meanwhile; their requests go to the new leader.
   node_->reconfiguration().hand_over([this](const Status& done) {
@@ -637,7 +637,7 @@ void Process::hand_over_and_stop() {
   });
 }
 
-void Process::leave_cluster() {
+void Process::stop_after_removal() {
   if (std::exchange(is_stopping_, true)) return;
   g_self_repair = nullptr;
   signals_.cancel();
@@ -649,13 +649,13 @@ void Process::leave_cluster() {
 // First the clients' calls finish or time out, then the member makes the applied state durable.
 asio::awaitable<void> Process::stop_all() {
   traffic_.stop();
-  for (Front& front : fronts_) {
-    if (front.port != web::Port::kPeer) co_await front.server->stop(kClientDrainPatience);
+  for (Frontend& frontend : frontends_) {
+    if (frontend.port != web::Port::kPeer) co_await frontend.server->stop(kClientDrainTimeout);
   }
-  if (tracer_ != nullptr) tracer_->exporter().stop(kTracePatience);  // The member stops meanwhile.
+  if (tracer_ != nullptr) tracer_->exporter().stop(kTraceFlushTimeout);  // The member stops meanwhile.
   peers_->end_streams();
-  for (Front& front : fronts_) {
-    if (front.port == web::Port::kPeer) co_await front.server->stop(kPeerDrainPatience);
+  for (Frontend& frontend : frontends_) {
+    if (frontend.port == web::Port::kPeer) co_await frontend.server->stop(kPeerDrainTimeout);
   }
   const auto end = [this] {
     if (tracer_ == nullptr) return home_.stop();
@@ -663,7 +663,7 @@ asio::awaitable<void> Process::stop_all() {
   };
   const auto stop_member = [this, end] { peers_->stop([this, end] { node_->stop(end); }); };
   backup_ != nullptr ? backup_->stop(stop_member) : stop_member();
-  loop_.after(kStopPatience, [this] {
+  loop_.after(kStopTimeout, [this] {
     base::log::warn("timed out waiting for the final store commit; the remaining entries are in the WAL");
     home_.stop();
   });
@@ -684,7 +684,7 @@ void Process::close() {
   side_threads_.clear();
   helper_worker_.reset();
   disk_worker_.reset();
-  for (Front& front : fronts_) front.listeners.clear();
+  for (Frontend& frontend : frontends_) frontend.listeners.clear();
   backup_.reset();
   node_.reset();
   audit_.reset();
@@ -705,7 +705,7 @@ int Process::fail(const Status& status) {
     base::log::flush();
     return 1;
   }
-  base::log::write(base::log::Level::kFatal, failed_text_, {{"error", status}});
+  base::log::write(base::log::Level::kFatal, failure_message_, {{"error", status}});
   base::log::flush();
   return 1;
 }
@@ -722,13 +722,13 @@ int Process::run() {
     // Nothing is applied or served before the check ends; a signal meanwhile simply ends the process.
     node_->corruption_checker().check_initially([this, &status](const Status& checked) {
       status = checked;
-      checked.ok() ? begin() : home_.stop();
+      checked.ok() ? start_member() : home_.stop();
     });
   } else {
-    begin();
+    start_member();
   }
   base::mark_latency_sensitive();
-  net::measure_turns(home_, &turns_, &turns_running_);
+  net::measure_turns(home_, &turn_durations_, &turn_cpu_times_);
   home_.run();
   net::stop_measuring_turns();
   if (!status.ok()) {
@@ -737,21 +737,21 @@ int Process::run() {
     close();
     end_process(0, fail(status));
   }
-  if (restarts_ && stopped_by_ == 0) restart_process();
+  if (restart_pending_ && stop_signal_ == 0) restart_process();
   base::log::info("closed etcd server", {{"name", config_.name},
                                          {"data-dir", config_.data_dir},
                                          {"advertise-peer-urls", texts(config_.advertise_peer_urls)},
                                          {"advertise-client-urls", texts(config_.advertise_client_urls)}});
   base::log::flush();
   // A thread that is blocked in a file system call cannot be cancelled, so joining it could take forever.
-  if (backup_ != nullptr && backup_->is_stuck()) end_process(stopped_by_, 0);
-  const bool may_be_downgraded = stopped_by_ != 0 && cluster_is_older();
+  if (backup_ != nullptr && backup_->is_stuck()) end_process(stop_signal_, 0);
+  const bool may_be_downgraded = stop_signal_ != 0 && cluster_is_older();
   close();
-  if (may_be_downgraded) leave_database(config_);
-  end_process(stopped_by_, 0);
+  if (may_be_downgraded) write_database_for_downgrade(config_);
+  end_process(stop_signal_, 0);
 }
 
-void Process::begin() {
+void Process::start_member() {
   signals_.add(SIGINT);
   signals_.add(SIGTERM);
   signals_.async_wait([this](const asio::error_code& error, int signal) {
@@ -763,11 +763,11 @@ void Process::begin() {
                                                       {"advertise-client-urls", texts(config_.advertise_client_urls)},
                                                       {"listen-client-urls", texts(config_.listen_client_urls)},
                                                       {"listen-metrics-urls", texts(config_.listen_metrics_urls)}});
-  for (Front& front : fronts_) {
+  for (Frontend& frontend : frontends_) {
     // With `auto`, probes are answered from the start: restarting a member does not help it to catch up or find a quorum.
-    if (front.port == web::Port::kPeer || (front.port == web::Port::kMetrics && auto_member_ != nullptr)) serve(front);
+    if (frontend.port == web::Port::kPeer || (frontend.port == web::Port::kMetrics && auto_member_ != nullptr)) serve(frontend);
   }
-  node_->set_on_removed([this] { leave_cluster(); });
+  node_->set_on_removed([this] { stop_after_removal(); });
   node_->start([this] { on_ready(); });
   if (backup_ != nullptr) backup_->start();
 }

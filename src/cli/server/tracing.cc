@@ -37,11 +37,11 @@ namespace {
 
 // The address that spans report: the first listen URL that is not a wildcard address, else an advertised one.
 const net::Url* client_url(const cluster::Config& config) {
-  const auto is_one = [](const net::Url& url) {
+  const auto is_specific = [](const net::Url& url) {
     return url.is_unix() || (url.hostname() != "0.0.0.0" && url.hostname() != "::" && !url.hostname().empty());
   };
   for (const net::Urls* urls : {&config.listen_client_urls, &config.advertise_client_urls}) {
-    const auto found = std::ranges::find_if(*urls, is_one);
+    const auto found = std::ranges::find_if(*urls, is_specific);
     if (found != urls->end()) return &*found;
   }
   return nullptr;

@@ -29,14 +29,14 @@ bool is_any_of(std::string_view word, std::span<const std::string_view> list) {
 // Shortest decimal; whole numbers without a point, as Go's JSON prints floats.
 std::string number_json(double value) {
   char buffer[400];
-  const bool whole = std::floor(value) == value && std::fabs(value) < 1e21;
+  const bool is_integer = std::floor(value) == value && std::fabs(value) < 1e21;
   const auto end =
-      std::to_chars(buffer, buffer + sizeof buffer, value, whole ? std::chars_format::fixed : std::chars_format::general);
+      std::to_chars(buffer, buffer + sizeof buffer, value, is_integer ? std::chars_format::fixed : std::chars_format::general);
   return std::string(buffer, end.ptr);
 }
 
 // An unquoted scalar: a YAML 1.1 boolean, null or number, or else a string.
-FileValue plain_word(const std::string& word) {
+FileValue resolve_plain_scalar(const std::string& word) {
   static constexpr std::array<std::string_view, 11> kTrue{"y",    "Y",    "yes", "Yes", "YES", "true",
                                                           "True", "TRUE", "on",  "On",  "ON"};
   static constexpr std::array<std::string_view, 11> kFalse{"n",     "N",     "no",  "No",  "NO", "false",
@@ -93,7 +93,7 @@ class YamlReader {
       if (yaml_parser_parse(&parser_, &next.event) == 0) return parser_error();
       const yaml_event_t& event = next.event;
       if (event.type == YAML_STREAM_END_EVENT || event.type == YAML_DOCUMENT_END_EVENT) break;
-      if (Status status = take(event); !status.ok()) return status;
+      if (Status status = handle_event(event); !status.ok()) return status;
     }
     if (root_ == nullptr) root_ = std::make_shared<FileValue>();
     return FileValue::Shared(root_);
@@ -101,25 +101,26 @@ class YamlReader {
 
  private:
   // A list or map that is being read.
-  struct Open {
+  struct OpenCollection {
     std::shared_ptr<FileValue> value;
-    FileValue::Shared key;  // a map's, while its value is awaited
+    FileValue::Shared key;  // in a map: the key whose value comes next
     bool merges = false;    // that key is `<<`
   };
 
-  Status take(const yaml_event_t& event) {
+  Status handle_event(const yaml_event_t& event) {
     const size_t line = event.start_mark.line + 1;
     switch (event.type) {
       case YAML_ALIAS_EVENT: {
         const std::string name(text_of(event.data.alias.anchor));
         const auto found = anchors_.find(name);
         if (found == anchors_.end()) return invalid_line(line, "unknown anchor '" + name + "' referenced");
-        const bool inside = std::any_of(open_.begin(), open_.end(), [&](const Open& o) { return o.value == found->second; });
+        const bool inside =
+            std::any_of(open_.begin(), open_.end(), [&](const OpenCollection& o) { return o.value == found->second; });
         if (inside) return invalid_line(line, "anchor '" + name + "' value contains itself");
-        return place(found->second, line, false);
+        return attach(found->second, line, false);
       }
       case YAML_SCALAR_EVENT:
-        return take_scalar(event, line);
+        return handle_scalar(event, line);
       case YAML_SEQUENCE_START_EVENT:
         return open(Kind::kList, event.data.sequence_start.anchor, line);
       case YAML_MAPPING_START_EVENT:
@@ -129,31 +130,31 @@ class YamlReader {
         const std::shared_ptr<FileValue> closed = open_.back().value;
         closed->end_line = closed->line;
         open_.pop_back();
-        return place(closed, closed->line, false);
+        return attach(closed, closed->line, false);
       }
       default:
         return {};
     }
   }
 
-  Status take_scalar(const yaml_event_t& event, size_t line) {
+  Status handle_scalar(const yaml_event_t& event, size_t line) {
     const auto& scalar = event.data.scalar;
     const std::string word(reinterpret_cast<const char*>(scalar.value), scalar.length);
     std::string_view tag = text_of(scalar.tag);
     if (tag == "!") tag = {};  // as if there were none
     constexpr std::string_view kTagPrefix = "tag:yaml.org,2002:";
-    const bool is_word = scalar.plain_implicit != 0 || (tag.starts_with(kTagPrefix) && !tag.ends_with(":str"));
-    auto value = std::make_shared<FileValue>(is_word ? plain_word(word) : FileValue{Kind::kString, word});
-    if (is_word && !tag.empty() && !tag.ends_with(tag_of(value->kind))) {
+    const bool needs_resolving = scalar.plain_implicit != 0 || (tag.starts_with(kTagPrefix) && !tag.ends_with(":str"));
+    auto value = std::make_shared<FileValue>(needs_resolving ? resolve_plain_scalar(word) : FileValue{Kind::kString, word});
+    if (needs_resolving && !tag.empty() && !tag.ends_with(tag_of(value->kind))) {
       return invalid_line(
           line, "cannot decode " + base::flags::quote(word) + " as a !!" + std::string(tag.substr(kTagPrefix.size())));
     }
     const bool is_block = scalar.style == YAML_LITERAL_SCALAR_STYLE || scalar.style == YAML_FOLDED_SCALAR_STYLE;
     value->line = line;
     value->end_line = is_block ? line : event.end_mark.line + 1;
-    if (value->end_line > line && scalar.style != YAML_PLAIN_SCALAR_STYLE) long_quote_ = value;
+    if (value->end_line > line && scalar.style != YAML_PLAIN_SCALAR_STYLE) multiline_quote_ = value;
     anchor(scalar.anchor, value);
-    return place(value, line, word == "<<" && scalar.plain_implicit != 0);
+    return attach(value, line, word == "<<" && scalar.plain_implicit != 0);
   }
 
   static std::string_view tag_of(Kind kind) {
@@ -176,12 +177,12 @@ class YamlReader {
   }
 
   // Stores a finished value: as a list item, as the map's next key, or as that key's value.
-  Status place(const std::shared_ptr<FileValue>& value, size_t line, bool is_merge_word) {
+  Status attach(const std::shared_ptr<FileValue>& value, size_t line, bool is_merge_key) {
     if (open_.empty()) {
       root_ = value;
       return {};
     }
-    Open& parent = open_.back();
+    OpenCollection& parent = open_.back();
     if (parent.value->kind == Kind::kList) {
       parent.value->items.push_back(value);
       return {};
@@ -190,7 +191,7 @@ class YamlReader {
       if (value->kind == Kind::kNull) return invalid_line(line, "no key before the colon");
       if (value->kind == Kind::kList || value->kind == Kind::kMap) return invalid_line(line, "a list or map cannot be a key");
       parent.key = value;
-      parent.merges = is_merge_word;
+      parent.merges = is_merge_key;
       return {};
     }
     const FileValue::Shared key = std::exchange(parent.key, nullptr);
@@ -201,15 +202,15 @@ class YamlReader {
 
   // Merged keys override earlier ones and are overridden by later ones. In a list of merges the first wins.
   static Status merge(FileValue& map, const FileValue& from, size_t line) {
-    const Status wrong = invalid_line(line, "map merge requires map or sequence of maps as the value");
+    const Status error = invalid_line(line, "map merge requires map or sequence of maps as the value");
     if (from.kind == Kind::kList) {
       for (auto item = from.items.rbegin(); item != from.items.rend(); ++item) {
-        if ((*item)->kind != Kind::kMap) return wrong;
+        if ((*item)->kind != Kind::kMap) return error;
         for (const auto& [key, value] : (*item)->entries) map.entries[key] = value;
       }
       return {};
     }
-    if (from.kind != Kind::kMap) return wrong;
+    if (from.kind != Kind::kMap) return error;
     for (const auto& [key, value] : from.entries) map.entries[key] = value;
     return {};
   }
@@ -221,28 +222,28 @@ class YamlReader {
       const std::string_view before = text_.substr(0, parser_.problem_offset);
       const auto ends = [&](char c) { return static_cast<size_t>(std::count(before.begin(), before.end(), c)); };
       const size_t line = 1 + std::max(ends('\n'), ends('\r'));
-      const bool is_code_page = problem.find("UTF-8") != std::string::npos;
-      return invalid_line(line, problem + (is_code_page ? " (the file must be in UTF-8 or UTF-16)" : ""));
+      const bool is_encoding_error = problem.find("UTF-8") != std::string::npos;
+      return invalid_line(line, problem + (is_encoding_error ? " (the file must be in UTF-8 or UTF-16)" : ""));
     }
-    std::string more;
+    std::string hint;
     const std::string_view context = parser_.context == nullptr ? "" : parser_.context;
     // The next line shows that the colon, or the blank behind it, is missing.
     if (context == "while scanning a simple key") return invalid_line(parser_.context_mark.line + 1, problem);
     if (!context.empty() && parser_.context_mark.line != parser_.problem_mark.line) {
-      more = " (" + std::string(context) + " that begins in line " + std::to_string(parser_.context_mark.line + 1) + ")";
+      hint = " (" + std::string(context) + " that begins in line " + std::to_string(parser_.context_mark.line + 1) + ")";
     }
-    if (long_quote_ != nullptr && long_quote_->end_line == parser_.problem_mark.line + 1) {
-      more = " (the quote opened in line " + std::to_string(long_quote_->line) + " ends here)";
+    if (multiline_quote_ != nullptr && multiline_quote_->end_line == parser_.problem_mark.line + 1) {
+      hint = " (the quote opened in line " + std::to_string(multiline_quote_->line) + " ends here)";
     }
-    return invalid_line(parser_.problem_mark.line + 1, problem + more);
+    return invalid_line(parser_.problem_mark.line + 1, problem + hint);
   }
 
   const std::string_view text_;
   yaml_parser_t parser_{};
   std::shared_ptr<FileValue> root_;
-  std::vector<Open> open_;
+  std::vector<OpenCollection> open_;
   std::map<std::string, std::shared_ptr<FileValue>> anchors_;
-  FileValue::Shared long_quote_;  // the last quoted string that spans several lines
+  FileValue::Shared multiline_quote_;  // the last quoted string that spans several lines
 };
 
 }  // namespace

@@ -95,14 +95,14 @@ Status replay_ranges(const Invocation& invocation, backup::Archive& archive, bac
   }
   const net::Interruption interruption([&archive] { archive.store().abort(); });
   ProgressLine line(invocation.terminal.err, "replaying");
-  Status done;
-  for (size_t i = 0; i < report.ranges.size() && done.ok(); ++i) {
-    done = backup::replay_range(archive, report.ranges[i], folder + "/store", line.progress());
-    if (backup::is_unreadable(done)) report.problems.emplace_back(std::exchange(done, Status()).text());
+  Status status;
+  for (size_t i = 0; i < report.ranges.size() && status.ok(); ++i) {
+    status = backup::replay_range(archive, report.ranges[i], folder + "/store", line.progress());
+    if (backup::is_unreadable(status)) report.problems.emplace_back(std::exchange(status, Status()).text());
   }
   io::RealDisk disk;
   (void)io::remove_tree(disk, folder);
-  return interruption.came() ? Status(base::Code::kCancelled, "interrupted") : done;
+  return interruption.came() ? Status(base::Code::kCancelled, "interrupted") : status;
 }
 
 Exit verify(const Invocation& invocation, backup::Archive& archive, const BackupFlags& flags) {
@@ -136,25 +136,25 @@ Exit prune(const Invocation& invocation, backup::Archive& archive, const BackupF
   return Exit();
 }
 
-using Work = Exit (*)(const Invocation&, backup::Archive&, const BackupFlags&);
+using BackupAction = Exit (*)(const Invocation&, backup::Archive&, const BackupFlags&);
 
-std::unique_ptr<Command> make(const char* usage, const char* summary, Work work) {
+std::unique_ptr<Command> make_backup_subcommand(const char* usage, const char* summary, BackupAction action) {
   auto command = std::make_unique<Command>(usage, summary);
   auto values = std::make_shared<BackupFlags>();
   command->flags().add("backup-key-file", &values->key_file, "file with the keys that the backup is encrypted with");
-  if (work != list) command->flags().add("cluster-id", &values->cluster_id, "which cluster's backup, if the URL has several");
-  if (work == list) {
+  if (action != list) command->flags().add("cluster-id", &values->cluster_id, "which cluster's backup, if the URL has several");
+  if (action == list) {
     command->flags().add("headers-only", &values->headers_only, "read only file headers: faster, but misses damaged contents");
   }
-  if (work == prune) {
+  if (action == prune) {
     command->flags().add("keep-days", &values->keep_days, "days to keep; the newest full copy is always kept");
   }
   command->state = values;
-  command->run = [values = values.get(), work](const Invocation& invocation) {
+  command->run = [values = values.get(), action](const Invocation& invocation) {
     if (invocation.arguments.size() != 1) return fail(kExitBadArguments, "backup commands take exactly one URL");
     const Result<std::unique_ptr<backup::Archive>> archive = backup::Archive::open(invocation.arguments[0], values->key_file);
     if (!archive.ok()) return fail(kExitError, std::string(archive.status().text()));
-    return work(invocation, **archive, *values);
+    return action(invocation, **archive, *values);
   };
   return command;
 }
@@ -163,9 +163,10 @@ std::unique_ptr<Command> make(const char* usage, const char* summary, Work work)
 
 std::unique_ptr<Command> make_backup_command() {
   auto command = std::make_unique<Command>("backup <subcommand>", "Backups that members keep with --backup-url");
-  command->add(make("list <url>", "Shows which revisions and times can be restored", list));
-  command->add(make("verify <url>", "Replays a whole backup and reports damaged, missing or foreign files", verify));
-  command->add(make("prune <url>", "Removes the files that are older than the retention period", prune));
+  command->add(make_backup_subcommand("list <url>", "Shows which revisions and times can be restored", list));
+  command->add(
+      make_backup_subcommand("verify <url>", "Replays a whole backup and reports damaged, missing or foreign files", verify));
+  command->add(make_backup_subcommand("prune <url>", "Removes the files that are older than the retention period", prune));
   return command;
 }
 

@@ -44,10 +44,10 @@ Result<std::unique_ptr<Reader>> open(const Invocation& invocation) {
   return Reader::open(std::move(*file));
 }
 
-Exit ended(const Status& status) { return status.ok() ? Exit() : fail(kExitError, std::string(status.text())); }
+Exit to_exit(const Status& status) { return status.ok() ? Exit() : fail(kExitError, std::string(status.text())); }
 
 bool is_printable(const std::string& text) {
-  std::string plain = text;  // without what is quoted though it can be printed
+  std::string plain = text;  // without the printable characters that quote() escapes
   std::erase_if(plain, [](char c) { return c == '"' || c == '\\'; });
   return base::flags::quote(plain).size() == plain.size() + 2;
 }
@@ -78,7 +78,7 @@ Result<std::string> parse_hex_bytes(const std::string& digits) {
 
 Exit check(const Invocation& invocation) {
   const Result<std::unique_ptr<Reader>> database = open(invocation);
-  if (!database.ok() && database.status().code() != Code::kDataLoss) return ended(database.status());
+  if (!database.ok() && database.status().code() != Code::kDataLoss) return to_exit(database.status());
   if (database.ok()) {
     while ((*database)->next()) {
     }
@@ -95,12 +95,12 @@ Exit check(const Invocation& invocation) {
 
 Exit list_buckets(const Invocation& invocation) {
   const Result<std::unique_ptr<Reader>> database = open(invocation);
-  if (!database.ok()) return ended(database.status());
+  if (!database.ok()) return to_exit(database.status());
   for (const std::string& name : (*database)->buckets()) invocation.terminal.out << name << "\n";
   return Exit();
 }
 
-// At the first row of the bucket that the arguments name.
+// Returns a reader at the first row of the bucket that the arguments name. `names` is the number of bucket names given.
 Result<std::unique_ptr<Reader>> open_bucket(const Invocation& invocation, size_t names) {
   Result<std::unique_ptr<Reader>> database = open(invocation);
   if (!database.ok()) return database;
@@ -116,13 +116,13 @@ Result<std::unique_ptr<Reader>> open_bucket(const Invocation& invocation, size_t
 Exit list_keys(const Invocation& invocation, const std::string& format) {
   const std::vector<std::string>& arguments = invocation.arguments;
   const Result<std::unique_ptr<Reader>> database = open_bucket(invocation, arguments.size() - 1);
-  if (!database.ok()) return ended(database.status());
+  if (!database.ok()) return to_exit(database.status());
   while ((*database)->next() && (*database)->bucket() == arguments[1]) {
     const Result<std::string> text = formatted_bytes((*database)->key(), format);
-    if (!text.ok()) return ended(text.status());
+    if (!text.ok()) return to_exit(text.status());
     invocation.terminal.out << *text << "\n";
   }
-  return ended((*database)->status());
+  return to_exit((*database)->status());
 }
 
 struct GetFlags {
@@ -134,21 +134,21 @@ Exit get(const Invocation& invocation, const GetFlags& flags) {
   std::string key = arguments.back();
   if (flags.parse_format == "hex") {
     const Result<std::string> bytes = parse_hex_bytes(key);
-    if (!bytes.ok()) return ended(bytes.status());
+    if (!bytes.ok()) return to_exit(bytes.status());
     key = *bytes;
   } else if (flags.parse_format != "ascii-encoded") {
     return fail(kExitError, "parseBytes: unsupported format: " + flags.parse_format);
   }
   if (key.empty()) return fail(kExitError, "key is required: key required");
   const Result<std::unique_ptr<Reader>> database = open_bucket(invocation, arguments.size() - 2);
-  if (!database.ok()) return ended(database.status());
+  if (!database.ok()) return to_exit(database.status());
   while ((*database)->next() && (*database)->bucket() == arguments[1] && (*database)->key() <= key) {
     if ((*database)->key() != key) continue;
     const Result<std::string> text = formatted_bytes((*database)->value(), flags.format);
     if (text.ok()) invocation.terminal.out << *text << "\n";
-    return ended(text.status());
+    return to_exit(text.status());
   }
-  if (!(*database)->status().ok()) return ended((*database)->status());
+  if (!(*database)->status().ok()) return to_exit((*database)->status());
   return fail(kExitError, "Error key not found for key: " + base::flags::quote(key) + " hex: \"" + base::hex_bytes(key) + "\"");
 }
 
@@ -174,8 +174,8 @@ struct Stats {
   }
 };
 
-std::string share(uint64_t part, uint64_t whole) {
-  return std::to_string(part) + " (" + std::to_string(whole == 0 ? 0 : part * 100 / whole) + "%)";
+std::string with_percentage(uint64_t part, uint64_t total) {
+  return std::to_string(part) + " (" + std::to_string(total == 0 ? 0 : part * 100 / total) + "%)";
 }
 
 void print(const Stats& stats, uint64_t page_bytes, std::ostream& out) {
@@ -191,18 +191,18 @@ void print(const Stats& stats, uint64_t page_bytes, std::ostream& out) {
       << "\tNumber of levels in B+tree: " << stats.depth << "\n"
       << "Page size utilization\n"
       << "\tBytes allocated for physical branch pages: " << branch_bytes << "\n"
-      << "\tBytes actually used for branch data: " << share(stats.branch_used, branch_bytes) << "\n"
+      << "\tBytes actually used for branch data: " << with_percentage(stats.branch_used, branch_bytes) << "\n"
       << "\tBytes allocated for physical leaf pages: " << leaf_bytes << "\n"
-      << "\tBytes actually used for leaf data: " << share(stats.leaf_used, leaf_bytes) << "\n"
+      << "\tBytes actually used for leaf data: " << with_percentage(stats.leaf_used, leaf_bytes) << "\n"
       << "Bucket statistics\n"
       << "\tTotal number of buckets: " << stats.buckets << "\n"
-      << "\tTotal number on inlined buckets: " << share(stats.inline_buckets, stats.buckets) << "\n"
-      << "\tBytes used for inlined buckets: " << share(stats.inline_used, stats.leaf_used) << "\n";
+      << "\tTotal number on inlined buckets: " << with_percentage(stats.inline_buckets, stats.buckets) << "\n"
+      << "\tBytes used for inlined buckets: " << with_percentage(stats.inline_used, stats.leaf_used) << "\n";
 }
 
 Exit show_stats(const Invocation& invocation) {
   const Result<std::unique_ptr<Reader>> database = open(invocation);
-  if (!database.ok()) return ended(database.status());
+  if (!database.ok()) return to_exit(database.status());
   const std::string prefix = invocation.arguments.size() > 1 ? invocation.arguments[1] : "";
   Reader& rows = **database;
   Stats stats;
@@ -213,26 +213,28 @@ Exit show_stats(const Invocation& invocation) {
   });
   while (rows.next()) {
   }
-  if (!rows.status().ok()) return ended(rows.status());
+  if (!rows.status().ok()) return to_exit(rows.status());
   print(stats, rows.page_bytes(), invocation.terminal.out);
   return Exit();
 }
 
-// --- the tree ---
+// --- the command tree ---
 
-std::function<std::string(const Command&, const std::vector<std::string>&)> takes(size_t least, size_t most) {
-  return [least, most](const Command&, const std::vector<std::string>& arguments) -> std::string {
+std::function<std::string(const Command&, const std::vector<std::string>&)> argument_count_check(size_t count_min,
+                                                                                                 size_t count_max) {
+  return [count_min, count_max](const Command&, const std::vector<std::string>& arguments) -> std::string {
     const std::string received = std::to_string(arguments.size());
-    if (arguments.size() >= least && arguments.size() <= most) return "";
-    if (least == most) return "accepts " + std::to_string(least) + " arg(s), received " + received;
-    if (most == SIZE_MAX) return "requires at least " + std::to_string(least) + " arg(s), only received " + received;
-    return "accepts between " + std::to_string(least) + " and " + std::to_string(most) + " arg(s), received " + received;
+    if (arguments.size() >= count_min && arguments.size() <= count_max) return "";
+    if (count_min == count_max) return "accepts " + std::to_string(count_min) + " arg(s), received " + received;
+    if (count_max == SIZE_MAX) return "requires at least " + std::to_string(count_min) + " arg(s), only received " + received;
+    return "accepts between " + std::to_string(count_min) + " and " + std::to_string(count_max) + " arg(s), received " +
+           received;
   };
 }
 
-Command& add(Command& parent, const char* use, const char* brief, size_t least, size_t most) {
+Command& add(Command& parent, const char* use, const char* brief, size_t count_min, size_t count_max) {
   auto command = std::make_unique<Command>(use, brief);
-  command->check_arguments = takes(least, most);
+  command->check_arguments = argument_count_check(count_min, count_max);
   return parent.add(std::move(command));
 }
 

@@ -19,7 +19,7 @@
 namespace cli::utl {
 namespace {
 
-constexpr int kExitSomethingLost = 2;
+constexpr int kExitDataLost = 2;
 
 constexpr const char* kSalvageDetails =
     "The last resort for a corrupt member without a backup or healthy peers. Writes a snapshot file of everything that is\n"
@@ -35,8 +35,8 @@ struct SalvageFlags {
   bool keep_older = false, without_log = false;
 };
 
-std::string number_of(size_t count, const char* one, const char* more) {
-  return std::to_string(count) + " " + (count == 1 ? one : more);
+std::string pluralize(size_t count, const char* singular, const char* plural) {
+  return std::to_string(count) + " " + (count == 1 ? singular : plural);
 }
 
 void show_text(const datadir::SalvageReport& report, const std::string& path, bool keep_older, std::ostream& out) {
@@ -55,13 +55,13 @@ void show_text(const datadir::SalvageReport& report, const std::string& path, bo
   for (const std::string& text : report.other_losses) out << "lost: " << text << "\n";
   for (const std::string& text : report.harmless) out << "not lost: " << text << "\n";
   if (readable > 0) {
-    out << number_of(readable, "lost key has", "lost keys have")
+    out << pluralize(readable, "lost key has", "lost keys have")
         << " an older value that can be read: " << (keep_older ? "it is in the file" : "--keep-older puts it into the file")
         << "\n";
   }
-  out << "Saved " << number_of(report.keys, "key", "keys") << " of revision " << report.revision << " in " << path << "; ";
+  out << "Saved " << pluralize(report.keys, "key", "keys") << " of revision " << report.revision << " in " << path << "; ";
   if (report.is_complete()) out << "nothing is lost";
-  if (!report.lost.empty()) out << number_of(report.lost.size(), "key is lost", "keys are lost");
+  if (!report.lost.empty()) out << pluralize(report.lost.size(), "key is lost", "keys are lost");
   if (!report.other_losses.empty()) out << (report.lost.empty() ? "" : ", and ") << "more may be missing, as reported above";
   out << "\n";
 }
@@ -111,39 +111,39 @@ Exit run_salvage(const Invocation& invocation, SalvageFlags flags) {
     return fail(kExitError, std::string(folder.status().text()));
   }
   const net::Interruption interruption([&disk] { disk.stop(); });
-  const auto failed = [&](const base::Status& why) {
+  const auto failed = [&](const base::Status& cause) {
     if (interruption.came()) return fail(kExitInterrupted, "interrupted");
-    return fail(kExitError, "cannot salvage " + flags.data_dir + " (" + std::string(why.text()) + ")");
+    return fail(kExitError, "cannot salvage " + flags.data_dir + " (" + std::string(cause.text()) + ")");
   };
   base::Result<std::unique_ptr<datadir::Salvage>> opened =
       datadir::Salvage::open(disk, flags.data_dir, wait_for_lock(lock_timeout(invocation.command)));
   if (!opened.ok()) return failed(opened.status());
   datadir::Salvage& salvage = **opened;
-  base::Status done;
+  base::Status status;
   {
     ProgressLine line(invocation.terminal.err, "reading");
-    done = salvage.survey(line.progress(), [&](const storage::SalvageEngine& remains) {
-      return backup::find_lost_rows(remains, disk, flags.data_dir + "/member");
+    status = salvage.survey(line.progress(), [&](const storage::SalvageEngine& engine) {
+      return backup::find_lost_rows(engine, disk, flags.data_dir + "/member");
     });
-    if (done.ok()) salvage.find_values(flags.wal_dir);
+    if (status.ok()) salvage.find_values(flags.wal_dir);
   }
-  if (done.ok()) {
+  if (status.ok()) {
     const std::string scratch = path + ".salvaging";
     if (!flags.without_log) base::log::info("applying the Raft log; --without-log leaves it out", {{"path", flags.wal_dir}});
     backup::apply_log(salvage, disk, flags.wal_dir, flags.without_log ? "" : scratch);
     ProgressLine line(invocation.terminal.err, "saving");
-    done = salvage.save(path, flags.keep_older, line.progress());
+    status = salvage.save(path, flags.keep_older, line.progress());
     salvage.go_on_from(nullptr);
     (void)io::remove_tree(real_disk, scratch);
   }
-  if (!done.ok()) return failed(done);
+  if (!status.ok()) return failed(status);
   const datadir::SalvageReport& report = salvage.report();
   if (format == "json") {
     show_json(report, path, invocation.terminal.out);
   } else {
     show_text(report, path, flags.keep_older, invocation.terminal.out);
   }
-  return Exit{report.is_complete() ? kExitOk : kExitSomethingLost, ""};
+  return Exit{report.is_complete() ? kExitOk : kExitDataLost, ""};
 }
 
 }  // namespace

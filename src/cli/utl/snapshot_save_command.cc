@@ -31,13 +31,13 @@ Exit run_save(const Invocation& invocation, const std::string& data_dir) {
   }
   if (!saved.ok() && interruption.came()) return fail(kExitInterrupted, "interrupted");
   if (!saved.ok()) return fail(kExitError, "cannot save " + path + " (" + std::string(saved.text()) + ")");
-  const base::Result<uint64_t> left = (*member)->entries_not_applied();
-  if (!left.ok()) {
-    base::log::warn("cannot tell whether the log holds more than the snapshot", {{"error", left.status()}});
-  } else if (*left > 0) {
+  const base::Result<uint64_t> unapplied = (*member)->entries_not_applied();
+  if (!unapplied.ok()) {
+    base::log::warn("cannot tell whether the log holds more than the snapshot", {{"error", unapplied.status()}});
+  } else if (*unapplied > 0) {
     base::log::warn(
         "the log holds entries that are not in the snapshot, as the member was killed: it applies them when it starts",
-        {{"entries", *left}});
+        {{"entries", *unapplied}});
   }
   invocation.terminal.out << "Snapshot saved at " << path << "\n";
   return Exit();

@@ -21,14 +21,14 @@ constexpr int64_t kPodsPerNodeMax = 110;      // the kubelet's default
 constexpr uint64_t kWritesMax = 100'000'000;  // The reports keep 40 bytes for each.
 constexpr base::Duration kTimeMax = std::chrono::hours(24);
 constexpr base::Duration kIntervalMin = std::chrono::milliseconds(1);
-// The writer and each watcher have their own. The housekeeper has one more.
+// The writer and each watcher have their own connection. The housekeeper has one more.
 constexpr size_t kConnectionsPerResource = 1 + kWatchersPerResource;
 
 constexpr const char* kDetails =
     "Generates the open-loop load of a Kubernetes cluster's API servers. Reports latency from the time a request was due, and\n"
     "watch delay. It compacts the history and leaves its keys behind: do not run it against a cluster that is in use.";
 
-// The mistake in the flags; empty if there is none.
+// Returns the error text, or empty if the flags are valid.
 std::string check_options(const Options& options) {
   if (options.nodes < 1 || options.nodes > kNodesMax) return "expected --nodes from 1 to " + std::to_string(kNodesMax);
   if (options.pods_per_node < 1 || options.pods_per_node > kPodsPerNodeMax) {
@@ -49,7 +49,7 @@ std::string check_options(const Options& options) {
   return writes > kWritesMax ? "expected --nodes and --duration to make at most " + std::to_string(kWritesMax) + " writes" : "";
 }
 
-base::Status failed(const std::string& step, const base::Status& cause) {
+base::Status with_context(const std::string& step, const base::Status& cause) {
   return base::Status(cause.code(), step + ": " + std::string(cause.text()));
 }
 
@@ -62,7 +62,7 @@ uint64_t error_count(const Report& report) {
 class Benchmark {
  public:
   Benchmark(const Options& options, Load& load) : load_(load), run_(options, load) {}
-  ~Benchmark() { run_.over = true; }
+  ~Benchmark() { run_.closing = true; }
   Benchmark(const Benchmark&) = delete;
   Benchmark& operator=(const Benchmark&) = delete;
 
@@ -102,15 +102,15 @@ base::Status Benchmark::prepare() {
   const std::vector<Resource> all = resources(run_.options);
   while (clients_.size() < all.size() * kConnectionsPerResource + 1) {
     base::Result<std::unique_ptr<client::Client>> client = load_.open_client();
-    if (!client.ok()) return failed("dial error", client.status());
+    if (!client.ok()) return with_context("dial error", client.status());
     clients_.push_back(std::move(*client));
   }
   for (const Resource& resource : all) writers_.emplace_back(run_, resource, take_client());
-  if (base::Status status = populate(); !status.ok()) return failed("cannot create the objects", status);
+  if (base::Status status = populate(); !status.ok()) return with_context("cannot create the objects", status);
   housekeeper_.emplace(run_, all[static_cast<size_t>(Kind::kPod)], take_client());
-  if (base::Status status = housekeeper_->prepare(); !status.ok()) return failed("cannot grant a lease", status);
+  if (base::Status status = housekeeper_->prepare(); !status.ok()) return with_context("cannot grant a lease", status);
   const base::Status status = start_watchers();
-  return status.ok() ? status : failed("cannot watch", status);
+  return status.ok() ? status : with_context("cannot watch", status);
 }
 
 // An API server cannot list a resource that has a value it cannot decode, so our values would break a real cluster.
@@ -121,7 +121,7 @@ base::Status Benchmark::refuse_real_cluster() {
   etcdserverpb::RangeResponse response;
   const base::Status status = load_.first_client().call("/etcdserverpb.KV/Range", request, client::Retry::kRead,
                                                         run_.clock.now() + run_.options.timeout, response);
-  if (!status.ok()) return failed("cannot read from the cluster", status);
+  if (!status.ok()) return with_context("cannot read from the cluster", status);
   if (response.count() == 0) return {};
   return base::Status(base::Code::kFailedPrecondition,
                       "refusing to write into the data of a Kubernetes cluster: " + request.key() + " exists");
@@ -193,7 +193,7 @@ void Benchmark::print(const Invocation& invocation) {
 
 Exit run_kubernetes(const Invocation& invocation, Options options) {
   if (!invocation.arguments.empty()) return fail(kExitError, "expected no arguments; the number of nodes is given by --nodes");
-  if (std::string mistake = check_options(options); !mistake.empty()) return fail(kExitError, std::move(mistake));
+  if (std::string error = check_options(options); !error.empty()) return fail(kExitError, std::move(error));
   while (options.prefix.ends_with('/')) options.prefix.pop_back();
   Load load(invocation, LoadFlags());
   if (Exit exit = load.connect(); exit.code != kExitOk) return exit;

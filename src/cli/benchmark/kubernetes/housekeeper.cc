@@ -54,7 +54,8 @@ struct PendingCall {
 }  // namespace
 
 base::Status Housekeeper::prepare() {
-  return take_lease(client_.call(kLeaseGrant, lease_request(), client::Retry::kWrite, run_.clock.now() + run_.options.timeout));
+  return use_granted_lease(
+      client_.call(kLeaseGrant, lease_request(), client::Retry::kWrite, run_.clock.now() + run_.options.timeout));
 }
 
 void Housekeeper::start() {
@@ -112,10 +113,10 @@ asio::awaitable<void> Housekeeper::replace_lease(base::Instant due) {
   if (run_.lease_users < kLeaseUsersMax && due - lease_granted_ < kLeaseReuseMax) co_return;
   std::string request = lease_request();
   const base::Result<std::string> response = co_await call(kLeaseGrant, std::move(request), due, lease_grants);
-  (void)take_lease(response);  // After a failure, events keep the previous lease.
+  (void)use_granted_lease(response);  // After a failure, events keep the previous lease.
 }
 
-base::Status Housekeeper::take_lease(const base::Result<std::string>& response) {
+base::Status Housekeeper::use_granted_lease(const base::Result<std::string>& response) {
   if (!response.ok()) return response.status();
   etcdserverpb::LeaseGrantResponse lease;
   if (!lease.ParseFromString(*response)) return base::Status(base::Code::kInternal, "malformed LeaseGrant response");

@@ -36,7 +36,7 @@ class Housekeeper {
   // Records the latency or the error in `report`.
   asio::awaitable<base::Result<std::string>> call(std::string_view method, std::string request, base::Instant due,
                                                   Report& report);
-  base::Status take_lease(const base::Result<std::string>& response);
+  base::Status use_granted_lease(const base::Result<std::string>& response);
 
   Run& run_;
   const Resource pods_;

@@ -36,7 +36,7 @@ struct Run {
   int64_t revision = 0;      // the highest of any response to a write
   int64_t event_lease = 0;   // for new events
   uint64_t lease_users = 0;  // events attached to it
-  bool over = false;         // set before the connections are closed, which fails the calls still in flight
+  bool closing = false;      // set before the connections are closed, which fails the calls still in flight
   Report writes, watch_delays;
 };
 

@@ -43,21 +43,21 @@ asio::awaitable<void> Watcher::watch() {
     } else if (!response->has_value()) {
       status = base::Status(base::Code::kUnavailable, "the server ended a watch stream");
     } else {
-      status = take_response(**response);
+      status = handle_response(**response);
     }
   }
   failure_ = client::in_words(status, false);
 }
 
 // Responses are read in place: copying each value twice more would make the generator the bottleneck.
-base::Status Watcher::take_response(std::string_view response) {
+base::Status Watcher::handle_response(std::string_view response) {
   using Response = etcdserverpb::WatchResponse;
   wire::Reader in(response, wire::kDepthMax);
   bool created = false, canceled = false;
   std::string_view reason = "its revision was compacted";
   for (uint32_t tag = 0; in.next(&tag);) {
     if (tag == wire::bytes_tag(Response::kEventsFieldNumber)) {
-      if (base::Status status = take_event(in.take_bytes()); !status.ok()) return status;
+      if (base::Status status = handle_event(in.take_bytes()); !status.ok()) return status;
     } else if (tag == wire::varint_tag(Response::kCreatedFieldNumber)) {
       created = in.take_bool();
     } else if (tag == wire::varint_tag(Response::kCanceledFieldNumber)) {
@@ -74,7 +74,7 @@ base::Status Watcher::take_response(std::string_view response) {
   return {};
 }
 
-base::Status Watcher::take_event(std::string_view event) {
+base::Status Watcher::handle_event(std::string_view event) {
   wire::Reader in(event, wire::kDepthMax);
   wire::KeyValue pair;
   bool has_previous = false;

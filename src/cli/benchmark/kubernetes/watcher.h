@@ -27,8 +27,8 @@ class Watcher {
 
  private:
   asio::awaitable<void> watch();
-  base::Status take_response(std::string_view response);
-  base::Status take_event(std::string_view event);
+  base::Status handle_response(std::string_view response);
+  base::Status handle_event(std::string_view event);
 
   Run& run_;
   const Writer& writer_;

@@ -79,7 +79,7 @@ void Writer::send(Write write) {
   const std::string key = resource_.key(is_event ? run_.id + write.number : write.number % objects_.size());
   client_.unary("/etcdserverpb.KV/Txn", guarded_write(key, write.mod_revision, value, is_event ? run_.event_lease : 0),
                 client::Retry::kWrite, deadline, [this, write](const base::Result<std::string>& response) {
-                  if (run_.over) return;
+                  if (run_.closing) return;
                   on_response(write, response);
                   send_due();
                 });
