@@ -85,10 +85,10 @@ std::unique_ptr<Command> make_ctl_commands(Api api) {
 
 int ctl_main(int argc, char** argv) {
   const char* api = std::getenv("ETCDCTL_API");
-  const bool old = api != nullptr && std::string_view(api) == "2";
-  const std::unique_ptr<Command> root = make_ctl_commands(old ? Api::kV2 : Api::kV3);
+  const bool is_v2 = api != nullptr && std::string_view(api) == "2";
+  const std::unique_ptr<Command> root = make_ctl_commands(is_v2 ? Api::kV2 : Api::kV3);
   // Without the variable, an old flag still marks an old script: ETCDCTL_API defaulted to 2 until etcd 3.4.
-  if (old || has_old_flag(std::span(argv, static_cast<size_t>(argc)))) {
+  if (is_v2 || has_old_flag(std::span(argv, static_cast<size_t>(argc)))) {
     rename_old_variables();
     add_old_flags(*root);
   }

@@ -10,8 +10,8 @@ namespace ctl {
 namespace {
 
 struct Cause {
-  std::string_view words;   // text to look for in the error
-  std::string_view advice;  // printed before the endpoints
+  std::string_view pattern;  // text to look for in the error
+  std::string_view advice;   // printed before the endpoints
 };
 constexpr Cause kCauses[] = {
     {"connection refused", "nothing listens at"},
@@ -31,13 +31,13 @@ constexpr Cause kCauses[] = {
 
 void DialAdvice::dialed(const std::string& endpoint, const base::Status& outcome) {
   connected_ = connected_ || outcome.ok();
-  const auto cause =
-      std::ranges::find_if(kCauses, [&](const Cause& one) { return outcome.text().find(one.words) != std::string_view::npos; });
+  const auto cause = std::ranges::find_if(
+      kCauses, [&](const Cause& entry) { return outcome.text().find(entry.pattern) != std::string_view::npos; });
   if (outcome.ok() || cause == std::end(kCauses)) return;
   const std::string advice(cause->advice);
-  std::string& known = endpoints_[advice];
-  if ((", " + known + ", ").find(", " + endpoint + ", ") != std::string::npos) return;
-  known += (known.empty() ? "" : ", ") + endpoint;
+  std::string& listed = endpoints_[advice];
+  if ((", " + listed + ", ").find(", " + endpoint + ", ") != std::string::npos) return;
+  listed += (listed.empty() ? "" : ", ") + endpoint;
   if (!connected_ && ::isatty(STDERR_FILENO) == 1) std::cerr << advice + " " + endpoint + "; still trying\n" << std::flush;
 }
 

@@ -28,24 +28,26 @@ void run_loop(asio::io_context& loop, const std::function<bool()>& done) {
   }
 }
 
-bool run_loop_for(asio::io_context& loop, base::Duration patience, const std::function<bool()>& done) {
-  asio::steady_timer timer(loop, patience);
-  const auto over = std::make_shared<bool>(false);
-  timer.async_wait([over](const asio::error_code&) { *over = true; });
-  run_loop(loop, [&] { return *over || done(); });
+bool run_loop_for(asio::io_context& loop, base::Duration timeout, const std::function<bool()>& done) {
+  asio::steady_timer timer(loop, timeout);
+  const auto expired = std::make_shared<bool>(false);
+  timer.async_wait([expired](const asio::error_code&) { *expired = true; });
+  run_loop(loop, [&] { return *expired || done(); });
   return done();
 }
 
-Status ask(asio::io_context& loop, client::Client& client, const Interrupts& interrupts, std::string_view method,
-           const google::protobuf::MessageLite& request, client::Retry retry, google::protobuf::MessageLite& response) {
+Status call_interruptible(asio::io_context& loop, client::Client& client, const Interrupts& interrupts, std::string_view method,
+                          const google::protobuf::MessageLite& request, client::Retry retry,
+                          google::protobuf::MessageLite& response) {
   // Shared, because the response may arrive after this function has returned.
-  const auto answer = std::make_shared<std::optional<Result<std::string>>>();
+  const auto pending = std::make_shared<std::optional<Result<std::string>>>();
   client.unary(method, request.SerializeAsString(), retry, std::nullopt,
-               [answer](Result<std::string> got) { *answer = std::move(got); });
-  run_loop(loop, [&] { return answer->has_value() || interrupts.came(); });
-  if (!answer->has_value()) return Status(Code::kCancelled, "context canceled");
-  if (!(*answer)->ok()) return (*answer)->status();
-  return response.ParseFromString(***answer) ? Status() : Status(Code::kInternal, "invalid response to " + std::string(method));
+               [pending](Result<std::string> result) { *pending = std::move(result); });
+  run_loop(loop, [&] { return pending->has_value() || interrupts.came(); });
+  if (!pending->has_value()) return Status(Code::kCancelled, "context canceled");
+  if (!(*pending)->ok()) return (*pending)->status();
+  return response.ParseFromString(***pending) ? Status()
+                                              : Status(Code::kInternal, "invalid response to " + std::string(method));
 }
 
 }  // namespace ctl

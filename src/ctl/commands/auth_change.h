@@ -10,13 +10,14 @@ namespace ctl {
 
 using cli::kExitOk;
 
-// Sends the change and prints the result. `what` is the success message: "User ann created".
+// Sends the change and prints the result. `message` is the success message: "User ann created".
 template <class Response>
-Exit change(const Invocation& invocation, const char* method, const google::protobuf::MessageLite& request, std::string what) {
+Exit send_auth_change(const Invocation& invocation, const char* method, const google::protobuf::MessageLite& request,
+                      std::string message) {
   Setup setup;
   Response response;
   const Exit exit = send(invocation, method, request, client::Retry::kWrite, setup, response);
-  return exit.code == kExitOk ? setup.printer->auth_change({std::move(what), response.header(), response}) : exit;
+  return exit.code == kExitOk ? setup.printer->auth_change({std::move(message), response.header(), response}) : exit;
 }
 
 }  // namespace ctl

@@ -20,41 +20,41 @@ constexpr std::string_view kTxn = "/etcdserverpb.KV/Txn", kRange = "/etcdserverp
 Status interrupted() { return Status(Code::kCancelled, "context canceled"); }
 
 // The outcome of watching one key.
-struct Deletion {
-  bool over = false;
-  std::string refusal;
+struct DeletionWatch {
+  bool done = false;
+  std::string error;
 };
 
-asio::awaitable<void> note(std::shared_ptr<Deletion> deletion, std::optional<client::WatchUpdate> update) {
-  if (update && !update->error.empty() && update->response.compact_revision() == 0) deletion->refusal = update->error;
-  if (!update || !update->response.events().empty()) deletion->over = true;
+asio::awaitable<void> record_deletion(std::shared_ptr<DeletionWatch> deletion, std::optional<client::WatchUpdate> update) {
+  if (update && !update->error.empty() && update->response.compact_revision() == 0) deletion->error = update->error;
+  if (!update || !update->response.events().empty()) deletion->done = true;
   co_return;
 }
 
 }  // namespace
 
-Status Contender::ask(std::string_view method, const google::protobuf::MessageLite& request, Retry retry,
-                      google::protobuf::MessageLite& response) {
-  return ctl::ask(connection_.loop, *connection_.client, interrupts_, method, request, retry, response);
+Status Contender::call(std::string_view method, const google::protobuf::MessageLite& request, Retry retry,
+                       google::protobuf::MessageLite& response) {
+  return call_interruptible(connection_.loop, *connection_.client, interrupts_, method, request, retry, response);
 }
 
-Status Contender::win(const std::string& name, const std::string& value, int64_t ttl_seconds) {
-  Status status = enter(name, value, ttl_seconds);
-  if (status.ok() && !at_front_) status = wait_for_front();
+Status Contender::acquire(const std::string& name, const std::string& value, int64_t ttl_seconds) {
+  Status status = enqueue(name, value, ttl_seconds);
+  if (status.ok() && !is_first_) status = wait_until_first();
   if (status.ok()) {
     // The lease may have expired meanwhile, which deletes the key.
     RangeRequest request;
     request.set_key(key_);
-    status = ask(kRange, request, Retry::kRead, pair_);
-    const bool mine = pair_.kvs_size() == 1 && pair_.kvs(0).create_revision() == created_;
-    if (status.ok() && !mine) status = Status(Code::kUnknown, kind_ + ": session is expired");
-    if (!at_front_) revision_ = pair_.header().revision();
+    status = call(kRange, request, Retry::kRead, pair_);
+    const bool is_ours = pair_.kvs_size() == 1 && pair_.kvs(0).create_revision() == create_revision_;
+    if (status.ok() && !is_ours) status = Status(Code::kUnknown, kind_ + ": session is expired");
+    if (!is_first_) revision_ = pair_.header().revision();
   }
-  if (!status.ok()) (void)give_up();
+  if (!status.ok()) (void)release();
   return status;
 }
 
-Status Contender::enter(const std::string& name, const std::string& value, int64_t ttl_seconds) {
+Status Contender::enqueue(const std::string& name, const std::string& value, int64_t ttl_seconds) {
   if (ttl_seconds <= 0) {
     base::log::write_named("etcd-client", base::log::Level::kWarn, "WithTTL(): TTL should be > 0, preserving current TTL",
                            {{"current-session-ttl", kTtlSecondsDefault}});
@@ -62,7 +62,7 @@ Status Contender::enter(const std::string& name, const std::string& value, int64
   etcdserverpb::LeaseGrantRequest grant;
   grant.set_ttl(ttl_seconds > 0 ? ttl_seconds : kTtlSecondsDefault);
   etcdserverpb::LeaseGrantResponse granted;
-  if (Status status = ask("/etcdserverpb.Lease/LeaseGrant", grant, Retry::kRead, granted); !status.ok()) return status;
+  if (Status status = call("/etcdserverpb.Lease/LeaseGrant", grant, Retry::kRead, granted); !status.ok()) return status;
   lease_ = granted.id();
   keeper_ = std::make_unique<client::LeaseKeeper>(*connection_.client, connection_.loop, connection_.clock, lease_);
   keeper_->start(std::chrono::seconds(granted.ttl()), [](const etcdserverpb::LeaseKeepAliveResponse&) { return true; });
@@ -72,27 +72,27 @@ Status Contender::enter(const std::string& name, const std::string& value, int64
   const etcdserverpb::TxnRequest request = queue_request(prefix_, key_, value, lease_);
   etcdserverpb::TxnResponse response;
   // Safe to retry: the lease is new, so an existing key can only come from an earlier attempt of ours.
-  if (Status status = ask(kTxn, request, Retry::kRead, response); !status.ok()) return status;
+  if (Status status = call(kTxn, request, Retry::kRead, response); !status.ok()) return status;
   if (response.responses_size() != 2) return Status(Code::kInternal, "invalid response to a transaction");
-  revision_ = created_ = response.header().revision();
+  revision_ = create_revision_ = response.header().revision();
   if (!response.succeeded()) {
     const etcdserverpb::RangeResponse& found = response.responses(0).response_range();
     if (found.kvs_size() == 0) return Status(Code::kInternal, "invalid response to a transaction");
-    created_ = found.kvs(0).create_revision();
+    create_revision_ = found.kvs(0).create_revision();
   }
   const etcdserverpb::RangeResponse& owner = response.responses(1).response_range();
-  at_front_ = owner.kvs_size() == 0 || owner.kvs(0).create_revision() == created_;
+  is_first_ = owner.kvs_size() == 0 || owner.kvs(0).create_revision() == create_revision_;
   return Status();
 }
 
 // Each contender waits only for its direct predecessor, so a release wakes one waiter.
-Status Contender::wait_for_front() {
+Status Contender::wait_until_first() {
   for (;;) {
     RangeRequest request;
     set_first(prefix_, RangeRequest::DESCEND, request);
-    request.set_max_create_revision(created_ - 1);
+    request.set_max_create_revision(create_revision_ - 1);
     etcdserverpb::RangeResponse response;
-    Status status = ask(kRange, request, Retry::kRead, response);
+    Status status = call(kRange, request, Retry::kRead, response);
     if (!status.ok() || response.kvs_size() == 0) return status;
     status = wait_for_deletion(response.kvs(0), response.header().revision());
     if (!status.ok()) return status;
@@ -105,12 +105,13 @@ Status Contender::wait_for_deletion(const mvccpb::KeyValue& pair, int64_t revisi
   request.set_key(pair.key());
   request.set_start_revision(revision + 1);
   request.add_filters(etcdserverpb::WatchCreateRequest::NOPUT);
-  const auto deletion = std::make_shared<Deletion>();
-  watcher_.watch(request, [deletion](std::optional<client::WatchUpdate> update) { return note(deletion, std::move(update)); });
-  run_loop(connection_.loop, [&] { return deletion->over || interrupts_.came() || lost(); });
+  const auto deletion = std::make_shared<DeletionWatch>();
+  watcher_.watch(
+      request, [deletion](std::optional<client::WatchUpdate> update) { return record_deletion(deletion, std::move(update)); });
+  run_loop(connection_.loop, [&] { return deletion->done || interrupts_.came() || lost(); });
   if (interrupts_.came()) return interrupted();
   if (lost()) return Status(Code::kUnknown, kind_ + ": session is expired");
-  return deletion->refusal.empty() ? Status() : Status(Code::kUnknown, deletion->refusal);
+  return deletion->error.empty() ? Status() : Status(Code::kUnknown, deletion->error);
 }
 
 void Contender::watch_own_key() {
@@ -133,10 +134,10 @@ base::Result<bool> Contender::still_holds() {
   etcdserverpb::RangeResponse response;
   const Status status = connection_.client->call(kRange, request, Retry::kRead, connection_.deadline(setup_), response);
   if (!status.ok()) return status;
-  return response.kvs_size() == 1 && response.kvs(0).create_revision() == created_;
+  return response.kvs_size() == 1 && response.kvs(0).create_revision() == create_revision_;
 }
 
-Status Contender::give_up() {
+Status Contender::release() {
   if (keeper_ != nullptr) keeper_->stop();
   if (lease_ == 0) return Status();
   etcdserverpb::LeaseRevokeRequest request;

@@ -27,29 +27,29 @@ class Contender {
         watcher_(*connection.client, connection.loop) {}
 
   // Creates the lease and the key, and waits until the key is the oldest. On failure it revokes the lease.
-  base::Status win(const std::string& name, const std::string& value, int64_t ttl_seconds);
+  base::Status acquire(const std::string& name, const std::string& value, int64_t ttl_seconds);
   // Revokes the lease, which deletes the key.
-  base::Status give_up();
+  base::Status release();
 
   const std::string& key() const { return key_; }
-  // The cluster's revision when win() succeeded; higher than that of any earlier winner.
+  // The cluster's revision when acquire() succeeded; higher than that of any earlier winner.
   int64_t revision() const { return revision_; }
-  // The key as win() last read it.
+  // The key as acquire() last read it.
   const etcdserverpb::RangeResponse& pair() const { return pair_; }
   bool lost() const { return keeper_ == nullptr || keeper_->over() || key_deleted_; }
-  // From now on lost() also becomes true as soon as the key is deleted, not only at the next renewal. REQUIRES: win()
+  // From now on lost() also becomes true as soon as the key is deleted, not only at the next renewal. REQUIRES: acquire()
   // succeeded.
   void watch_own_key();
-  // Asks the cluster whether the key still exists. REQUIRES: win() succeeded.
+  // Asks the cluster whether the key still exists. REQUIRES: acquire() succeeded.
   base::Result<bool> still_holds();
   Interrupts& interrupts() { return interrupts_; }
 
  private:
-  base::Status ask(std::string_view method, const google::protobuf::MessageLite& request, client::Retry retry,
-                   google::protobuf::MessageLite& response);
-  base::Status enter(const std::string& name, const std::string& value, int64_t ttl_seconds);
+  base::Status call(std::string_view method, const google::protobuf::MessageLite& request, client::Retry retry,
+                    google::protobuf::MessageLite& response);
+  base::Status enqueue(const std::string& name, const std::string& value, int64_t ttl_seconds);
   asio::awaitable<void> on_own_key(std::optional<client::WatchUpdate> update);
-  base::Status wait_for_front();
+  base::Status wait_until_first();
   base::Status wait_for_deletion(const mvccpb::KeyValue& pair, int64_t revision);
 
   Setup& setup_;
@@ -59,8 +59,8 @@ class Contender {
   client::WatchClient watcher_;
   std::unique_ptr<client::LeaseKeeper> keeper_;
   std::string prefix_, key_;
-  int64_t lease_ = 0, created_ = 0, revision_ = 0;
-  bool at_front_ = false, key_deleted_ = false;
+  int64_t lease_ = 0, create_revision_ = 0, revision_ = 0;
+  bool is_first_ = false, key_deleted_ = false;
   etcdserverpb::RangeResponse pair_;
 };
 

@@ -30,24 +30,24 @@ struct ElectOptions {
 
 Exit campaign(Setup& setup, Connection& connection, const std::string& name, const std::string& proposal, Terminal& terminal) {
   Contender candidate(setup, connection, "election");
-  const Status won = candidate.win(name, proposal, Contender::kTtlSecondsDefault);
-  if (!won.ok()) return failed(won);
+  const Status acquired = candidate.acquire(name, proposal, Contender::kTtlSecondsDefault);
+  if (!acquired.ok()) return failed(acquired);
   Exit exit = setup.printer->range(candidate.pair());
   terminal.out << std::flush;
   if (exit.code == kExitOk) {
     run_loop(connection.loop, [&] { return candidate.interrupts().came() || candidate.lost(); });
     if (!candidate.interrupts().came()) return fail(kExitError, "elect: session expired");
   }
-  const Status given_up = candidate.give_up();
-  return exit.code != kExitOk || given_up.ok() ? exit : failed(given_up);
+  const Status released = candidate.release();
+  return exit.code != kExitOk || released.ok() ? exit : failed(released);
 }
 
 // --- elect -l NAME ----------------------------------------------------------------------------------------------------------
 
 // Follows the oldest key under NAME/. One watch covers all candidates, so no change is missed between two leaders.
-class Listener {
+class LeaderObserver {
  public:
-  Listener(Setup& setup, Connection& connection, const std::string& name, Terminal& terminal)
+  LeaderObserver(Setup& setup, Connection& connection, const std::string& name, Terminal& terminal)
       : setup_(setup),
         connection_(connection),
         terminal_(terminal),
@@ -58,11 +58,11 @@ class Listener {
   Exit run() {
     Exit exit;
     while (exit.code == kExitOk && !interrupts_.came()) {
-      exit = look_up();
+      exit = read_leader();
       if (exit.code == kExitOk && !watching_) watch();
-      while (exit.code == kExitOk && !look_again_ && !interrupts_.came()) {
+      while (exit.code == kExitOk && !must_reread_ && !interrupts_.came()) {
         run_loop(connection_.loop, [&] { return !updates_.empty() || interrupts_.came(); });
-        if (!interrupts_.came()) exit = take();
+        if (!interrupts_.came()) exit = handle_next_update();
       }
     }
     return exit;
@@ -70,16 +70,16 @@ class Listener {
 
  private:
   // Prints the current leader. If there is none, the next key that is created becomes the leader.
-  Exit look_up() {
-    look_again_ = false;
+  Exit read_leader() {
+    must_reread_ = false;
     RangeRequest request;
     set_first(prefix_, RangeRequest::ASCEND, request);
     RangeResponse response;
-    const Status status = ask(connection_.loop, *connection_.client, interrupts_, "/etcdserverpb.KV/Range", request,
-                              client::Retry::kRead, response);
+    const Status status = call_interruptible(connection_.loop, *connection_.client, interrupts_, "/etcdserverpb.KV/Range",
+                                             request, client::Retry::kRead, response);
     if (interrupts_.came()) return Exit();
     if (!status.ok()) return failed(status);
-    seen_ = response.header().revision();
+    read_revision_ = response.header().revision();
     leader_.clear();
     if (response.kvs_size() == 0) return Exit();
     leader_ = response.kvs(0).key();
@@ -92,32 +92,32 @@ class Listener {
     watching_ = true;
     etcdserverpb::WatchCreateRequest request;
     set_prefix(prefix_, request);
-    request.set_start_revision(seen_ + 1);
-    watcher_.watch(request, [this](std::optional<client::WatchUpdate> update) { return keep(std::move(update)); });
+    request.set_start_revision(read_revision_ + 1);
+    watcher_.watch(request, [this](std::optional<client::WatchUpdate> update) { return queue_update(std::move(update)); });
   }
 
-  asio::awaitable<void> keep(std::optional<client::WatchUpdate> update) {
+  asio::awaitable<void> queue_update(std::optional<client::WatchUpdate> update) {
     updates_.push_back(std::move(update));
     co_return;
   }
 
-  Exit take() {
+  Exit handle_next_update() {
     const std::optional<client::WatchUpdate> update = std::move(updates_.front());
     updates_.pop_front();
     if (!update) {  // The watch has ended; an earlier update gave the reason.
       watching_ = false;
-      look_again_ = true;
+      must_reread_ = true;
       return Exit();
     }
     if (!update->error.empty() && update->response.compact_revision() == 0) return fail(kExitError, update->error);
     for (const mvccpb::Event& event : update->response.events()) {
-      if (event.kv().mod_revision() <= seen_) continue;
+      if (event.kv().mod_revision() <= read_revision_) continue;
       const bool leads = event.kv().key() == leader_;
       if (event.type() == mvccpb::Event::DELETE) {
-        look_again_ = look_again_ || leads;
+        must_reread_ = must_reread_ || leads;
         continue;
       }
-      if ((!leads && !leader_.empty()) || look_again_) continue;
+      if ((!leads && !leader_.empty()) || must_reread_) continue;
       leader_ = event.kv().key();
       RangeResponse response;
       *response.mutable_header() = update->response.header();
@@ -141,9 +141,9 @@ class Listener {
   Interrupts interrupts_;
   client::WatchClient watcher_;
   std::deque<std::optional<client::WatchUpdate>> updates_;
-  std::string leader_;  // empty if there is no leader
-  int64_t seen_ = 0;    // the last read covers events up to this revision
-  bool watching_ = false, look_again_ = false;
+  std::string leader_;         // empty if there is no leader
+  int64_t read_revision_ = 0;  // the last read covers events up to this revision
+  bool watching_ = false, must_reread_ = false;
 };
 
 Exit run_elect(const Invocation& invocation, const ElectOptions& options) {
@@ -158,8 +158,8 @@ Exit run_elect(const Invocation& invocation, const ElectOptions& options) {
   if (arguments.size() == 1 && !options.listen) return fail(kExitBadArguments, "no proposal argument but -l not set");
   if (arguments.size() == 2 && options.listen) return fail(kExitBadArguments, "proposal given but -l is set");
   if (options.listen) {
-    Listener listener(setup, connection, arguments[0], invocation.terminal);
-    exit = listener.run();
+    LeaderObserver observer(setup, connection, arguments[0], invocation.terminal);
+    exit = observer.run();
   } else {
     exit = campaign(setup, connection, arguments[0], arguments[1], invocation.terminal);
   }

@@ -37,14 +37,14 @@ struct LockOptions {
   int64_t ttl = 10;
 };
 
-asio::awaitable<void> run_lock_program(asio::io_context& loop, std::vector<std::string> words,
+asio::awaitable<void> run_lock_program(asio::io_context& loop, std::vector<std::string> command_line,
                                        std::vector<std::pair<std::string, std::string>> variables, Child& child,
                                        std::optional<std::string>& failure) {
-  failure = co_await run_child(loop, std::move(words), std::move(variables), &child);
+  failure = co_await run_child(loop, std::move(command_line), std::move(variables), &child);
 }
 
 // Holds the lock while the command runs, and forwards SIGTERM to it.
-Exit hold_for_program(Connection& connection, Contender& lock, std::vector<std::string> words, std::ostream& err) {
+Exit hold_for_program(Connection& connection, Contender& lock, std::vector<std::string> command_line, std::ostream& err) {
   std::vector<std::pair<std::string, std::string>> variables;
   variables.emplace_back("ETCD_LOCK_KEY", lock.key());
   variables.emplace_back("ETCD_LOCK_REV", std::to_string(lock.revision()));
@@ -55,7 +55,7 @@ Exit hold_for_program(Connection& connection, Contender& lock, std::vector<std::
     if (number == SIGTERM && child.pid != 0) ::kill(child.pid, number);
   });
   net::spawn(connection.loop.get_executor(), "lock program",
-             run_lock_program(connection.loop, std::move(words), std::move(variables), child, failure));
+             run_lock_program(connection.loop, std::move(command_line), std::move(variables), child, failure));
   lock.watch_own_key();
   const auto exited = [&] { return failure.has_value(); };
   run_loop(connection.loop, [&] { return exited() || lock.lost(); });
@@ -68,25 +68,25 @@ Exit hold_for_program(Connection& connection, Contender& lock, std::vector<std::
   }
   // The command may have exited before we noticed the loss.
   const base::Result<bool> held = interrupted ? base::Result<bool>(false) : lock.still_holds();
-  const Status given_up = lock.give_up();
+  const Status released = lock.release();
   if (!interrupted && !failure->empty()) return fail(child.exit_code.value_or(kExitError) & 0xff, *failure);
   if (!held.ok()) return failed(held.status());
   if (!*held) return fail(kExitError, "the lock was lost while the command ran");
-  return given_up.ok() ? Exit() : failed(given_up);
+  return released.ok() ? Exit() : failed(released);
 }
 
 Exit hold_until_signal(Setup& setup, Connection& connection, Contender& lock, Terminal& terminal) {
   Exit exit = setup.printer->range(lock.pair());
   terminal.out << std::flush;
   if (exit.code != kExitOk) {
-    (void)lock.give_up();
+    (void)lock.release();
     return exit;
   }
   if (::isatty(STDERR_FILENO) != 0) terminal.err << "locked, fencing revision " << lock.revision() << "\n" << std::flush;
   run_loop(connection.loop, [&] { return lock.interrupts().came() || lock.lost(); });
   if (!lock.interrupts().came()) return fail(kExitError, "session expired");
-  const Status given_up = lock.give_up();
-  return given_up.ok() ? Exit() : failed(given_up);
+  const Status released = lock.release();
+  return released.ok() ? Exit() : failed(released);
 }
 
 Exit run_lock(const Invocation& invocation, const LockOptions& options) {
@@ -98,12 +98,12 @@ Exit run_lock(const Invocation& invocation, const LockOptions& options) {
   Exit exit = open_session(invocation, setup, connection);
   if (exit.code != kExitOk) return exit;
   Contender lock(setup, connection, "mutex");
-  const Status won = lock.win(invocation.arguments[0], "", options.ttl);
-  if (!won.ok()) {
-    exit = failed(won);
+  const Status acquired = lock.acquire(invocation.arguments[0], "", options.ttl);
+  if (!acquired.ok()) {
+    exit = failed(acquired);
   } else if (invocation.arguments.size() > 1) {
-    const std::vector<std::string> words(invocation.arguments.begin() + 1, invocation.arguments.end());
-    exit = hold_for_program(connection, lock, words, invocation.terminal.err);
+    const std::vector<std::string> command_line(invocation.arguments.begin() + 1, invocation.arguments.end());
+    exit = hold_for_program(connection, lock, command_line, invocation.terminal.err);
   } else {
     exit = hold_until_signal(setup, connection, lock, invocation.terminal);
   }

@@ -33,16 +33,16 @@ constexpr std::string_view kFutureRevision = "etcdserver: mvcc: required revisio
 constexpr std::string_view kCompacted = "etcdserver: mvcc: required revision has been compacted";
 constexpr std::string_view kNoLeader = "etcdserver: no leader";
 constexpr auto kReportInterval = std::chrono::seconds(30);
-constexpr auto kReportPatience = std::chrono::seconds(1);  // for changes in flight
-constexpr auto kPause = std::chrono::milliseconds(500);    // before retrying an unavailable cluster
+constexpr auto kReportDelay = std::chrono::seconds(1);           // for changes in flight
+constexpr auto kRetryInterval = std::chrono::milliseconds(500);  // before retrying an unavailable cluster
 // Keys per page. The first page is small because the size of the values is not known yet.
 constexpr int64_t kPageKeysMax = 1000, kPageKeysMin = 16;
 constexpr size_t kWitnessKeyBytesMax = 4096, kResumeFileBytesMax = 2 * kWitnessKeyBytesMax;
-constexpr int64_t kProbeSeconds = 10;
+constexpr int64_t kProbeLeaseTtlSeconds = 10;
 
 uint64_t hash(std::string_view key) { return std::hash<std::string_view>()(key); }
 
-bool mentions(const Status& status, std::string_view words) { return status.text().find(words) != std::string_view::npos; }
+bool mentions(const Status& status, std::string_view text) { return status.text().find(text) != std::string_view::npos; }
 
 bool is_too_large(const Status& status) {
   return mentions(status, "request is too large") || mentions(status, "message larger than max");
@@ -151,9 +151,9 @@ void MirrorBatch::clear() {
   bytes_ = 0;
 }
 
-Status with_key(const Status& refusal, const std::string& key) {
-  if (key.empty() || !(is_too_large(refusal) || mentions(refusal, "permission denied"))) return refusal;
-  return Status(refusal.code(), "key " + shown_name(key) + ": " + std::string(refusal.text()));
+Status with_key_in_error(const Status& error, const std::string& key) {
+  if (key.empty() || !(is_too_large(error) || mentions(error, "permission denied"))) return error;
+  return Status(error.code(), "key " + shown_name(key) + ": " + std::string(error.text()));
 }
 
 // --- Mirror -----------------------------------------------------------------------------------------------------------------
@@ -169,14 +169,14 @@ Mirror::Mirror(asio::io_context& loop, client::Client& source, client::Client& d
       watcher_(source, loop),
       batch_(std::max<uint64_t>(1, options_.txn_ops_max)),
       report_timer_(loop),
-      taken_(loop) {}
+      update_handled_(loop) {}
 
 Status Mirror::run() {
   Status status = inspect_source();
-  report_later();
+  schedule_report();
   if (status.ok()) status = inspect_destination();
   if (status.ok()) status = read_resume_file();
-  if (status.ok() && destination_id_ == cluster_id_) status = refuse_loop();
+  if (status.ok() && destination_id_ == cluster_id_) status = check_not_circular();
   if (status.ok() && copied_revision_ == 0 && options_.revision > 1) {
     copied_revision_ = options_.revision - 1;
     awaits_first_event_ = copied_revision_ > source_revision_;
@@ -199,23 +199,23 @@ Status Mirror::run() {
 }
 
 void Mirror::pause() {
-  bool over = false;
-  asio::steady_timer timer(loop_, kPause);
-  timer.async_wait([&over](const std::error_code&) { over = true; });
-  run_loop(loop_, [&] { return over; });
+  bool expired = false;
+  asio::steady_timer timer(loop_, kRetryInterval);
+  timer.async_wait([&expired](const std::error_code&) { expired = true; });
+  run_loop(loop_, [&] { return expired; });
 }
 
 // Retries for as long as the cluster is unavailable.
 Status Mirror::call(client::Client& cluster, std::string_view method, const google::protobuf::MessageLite& request,
                     google::protobuf::MessageLite& response) {
   for (;;) {
-    Status status = ask(loop_, cluster, interrupts_, method, request, Retry::kRead, response);
+    Status status = call_interruptible(loop_, cluster, interrupts_, method, request, Retry::kRead, response);
     if (status.ok() || !is_retryable(status) || interrupts_.came()) return status;
     pause();
   }
 }
 
-Status Mirror::ask_revision(etcdserverpb::RangeResponse& response) {
+Status Mirror::read_source_revision(etcdserverpb::RangeResponse& response) {
   etcdserverpb::RangeRequest request;
   request.set_key(options_.prefix.empty() ? "foo" : options_.prefix);
   request.set_count_only(true);
@@ -224,7 +224,7 @@ Status Mirror::ask_revision(etcdserverpb::RangeResponse& response) {
 
 Status Mirror::inspect_source() {
   etcdserverpb::RangeResponse response;
-  const Status status = ask_revision(response);
+  const Status status = read_source_revision(response);
   cluster_id_ = response.header().cluster_id();
   source_revision_ = response.header().revision();
   return status;
@@ -250,16 +250,16 @@ Status Mirror::inspect_destination() {
 
 // Within one cluster, each copy would be copied again without end. Clusters that were started with the same flags share their
 // ID, so a lease is used to tell whether source and destination are the same.
-Status Mirror::refuse_loop() {
+Status Mirror::check_not_circular() {
   if (!mirrored_key(options_, options_.prefix).starts_with(options_.prefix)) return Status();
   etcdserverpb::LeaseGrantRequest grant;
-  grant.set_ttl(kProbeSeconds);
+  grant.set_ttl(kProbeLeaseTtlSeconds);
   etcdserverpb::LeaseGrantResponse granted;
   Status status = call(destination_, "/etcdserverpb.Lease/LeaseGrant", grant, granted);
-  etcdserverpb::LeaseTimeToLiveRequest look;
-  look.set_id(granted.id());
+  etcdserverpb::LeaseTimeToLiveRequest query;
+  query.set_id(granted.id());
   etcdserverpb::LeaseTimeToLiveResponse found;
-  if (status.ok()) status = call(source_, "/etcdserverpb.Lease/LeaseTimeToLive", look, found);
+  if (status.ok()) status = call(source_, "/etcdserverpb.Lease/LeaseTimeToLive", query, found);
   if (!status.ok() || found.ttl() <= 0) return Status();
   return Status(Code::kInvalidArgument, "the destination is the source itself, so the copies would be copied again");
 }
@@ -312,17 +312,17 @@ Status Mirror::read_resume_file() {
   if (source->cluster != cluster_id_) {
     return Status(Code::kInvalidArgument, options_.resume_file + " belongs to another source cluster; remove it to start over");
   }
-  const std::optional<Position> then = lines.size() > 1 ? parse_position(lines[1]) : std::nullopt;
-  if (then && (then->cluster != destination_id_ || then->revision > destination_revision_)) {
+  const std::optional<Position> destination = lines.size() > 1 ? parse_position(lines[1]) : std::nullopt;
+  if (destination && (destination->cluster != destination_id_ || destination->revision > destination_revision_)) {
     terminal_.err << "the destination was replaced or restored since " << options_.resume_file
                   << " was written; copying all keys again\n"
                   << std::flush;
     return Status();
   }
   copied_revision_ = saved_revision_ = source->revision;
-  if (const std::vector<std::string> words = base::split(lines.size() > 2 ? lines[2] : "", ' '); words.size() == 3) {
-    const std::optional<uint64_t> revision = base::parse_hex(words[0]), crc = base::parse_hex(words[1]);
-    const std::optional<std::string> key = base::base64_decode(words[2]);
+  if (const std::vector<std::string> fields = base::split(lines.size() > 2 ? lines[2] : "", ' '); fields.size() == 3) {
+    const std::optional<uint64_t> revision = base::parse_hex(fields[0]), crc = base::parse_hex(fields[1]);
+    const std::optional<std::string> key = base::base64_decode(fields[2]);
     if (revision && crc && key) witness_ = {*key, static_cast<int64_t>(*revision), static_cast<uint32_t>(*crc)};
   }
   return Status();
@@ -348,13 +348,13 @@ void Mirror::write_resume_file() {
 Status Mirror::copy_all() {
   for (;;) {
     etcdserverpb::RangeResponse response;
-    if (Status status = ask_revision(response); !status.ok()) return status;
+    if (Status status = read_source_revision(response); !status.ok()) return status;
     const int64_t at = response.header().revision();
     absl::flat_hash_set<uint64_t> seen;
     Witness newest;
     Status status = copy_pages(at, seen, newest);
     if (status.text() == kCompacted) continue;
-    if (status.ok() && !copied_.empty()) status = delete_gone(seen);
+    if (status.ok() && !copied_.empty()) status = delete_removed_keys(seen);
     if (!status.ok()) return status;
     if (compacted_ && !knows_copies_) {
       terminal_.err << "keys that an earlier run copied and the source deleted after revision " << copied_revision_
@@ -382,13 +382,13 @@ Status Mirror::copy_pages(int64_t at, absl::flat_hash_set<uint64_t>& seen, Witne
     etcdserverpb::RangeResponse page;
     if (Status status = call(source_, kRangeMethod, request, page); !status.ok()) return status;
     if (page.kvs().empty()) return send();
-    absl::flat_hash_map<std::string, std::string> there;
-    if (Status status = read_destination(page, there); !status.ok()) return status;
+    absl::flat_hash_map<std::string, std::string> existing;
+    if (Status status = read_destination(page, existing); !status.ok()) return status;
     for (const mvccpb::KeyValue& pair : page.kvs()) {
       seen.insert(hash(pair.key()));
       newest.observe(pair, false);
-      const auto same = there.find(mirrored_key(options_, pair.key()));
-      if (same != there.end() && same->second == pair.value()) {
+      const auto copy = existing.find(mirrored_key(options_, pair.key()));
+      if (copy != existing.end() && copy->second == pair.value()) {
         copied_.insert(hash(pair.key()));
         ++total_;
       } else if (Status status = add(pair, false); !status.ok()) {
@@ -403,7 +403,8 @@ Status Mirror::copy_pages(int64_t at, absl::flat_hash_set<uint64_t>& seen, Witne
 
 // Reads the destination's keys in the range of `page`, so that equal ones are not written again. If other keys fill the limit,
 // some writes are merely redundant.
-Status Mirror::read_destination(const etcdserverpb::RangeResponse& page, absl::flat_hash_map<std::string, std::string>& there) {
+Status Mirror::read_destination(const etcdserverpb::RangeResponse& page,
+                                absl::flat_hash_map<std::string, std::string>& existing) {
   if (!destination_readable_) return Status();
   etcdserverpb::RangeRequest request;
   request.set_key(mirrored_key(options_, page.kvs(0).key()));
@@ -412,18 +413,18 @@ Status Mirror::read_destination(const etcdserverpb::RangeResponse& page, absl::f
   request.set_limit(page.kvs_size());
   etcdserverpb::RangeResponse response;
   if (Status status = call(destination_, kRangeMethod, request, response); !status.ok()) return status;
-  for (mvccpb::KeyValue& pair : *response.mutable_kvs()) there.emplace(pair.key(), std::move(*pair.mutable_value()));
+  for (mvccpb::KeyValue& pair : *response.mutable_kvs()) existing.emplace(pair.key(), std::move(*pair.mutable_value()));
   return Status();
 }
 
 // Deletes the keys that this run has copied and the source no longer has.
-Status Mirror::delete_gone(const absl::flat_hash_set<uint64_t>& seen) {
+Status Mirror::delete_removed_keys(const absl::flat_hash_set<uint64_t>& seen) {
   if (!destination_readable_) {
-    std::vector<mvccpb::KeyValue> gone;  // add() changes copied_keys_
+    std::vector<mvccpb::KeyValue> removed;  // add() changes copied_keys_
     for (const std::string& key : copied_keys_) {
-      if (!seen.contains(hash(key))) gone.emplace_back().set_key(key);
+      if (!seen.contains(hash(key))) removed.emplace_back().set_key(key);
     }
-    for (const mvccpb::KeyValue& pair : gone) {
+    for (const mvccpb::KeyValue& pair : removed) {
       if (Status status = add(pair, true); !status.ok()) return status;
     }
     return send();
@@ -455,16 +456,16 @@ void Mirror::watch() {
   request.set_start_revision(copied_revision_ + 1);
   request.set_progress_notify(true);
   auto handler = [this, number = ++watch_number_](std::optional<WatchUpdate> update) {
-    return offer(std::move(update), number);
+    return deliver_update(std::move(update), number);
   };
   watcher_.watch(request, std::move(handler), client::WatchClient::OnCreate::kNotify);
 }
 
 // Backpressure: the next update is not read until follow() has taken this one.
-asio::awaitable<void> Mirror::offer(std::optional<WatchUpdate> update, uint64_t number) {
+asio::awaitable<void> Mirror::deliver_update(std::optional<WatchUpdate> update, uint64_t number) {
   if (number != watch_number_) co_return;
   update_ = std::move(update);
-  while (update_ && number == watch_number_) co_await taken_.wait();
+  while (update_ && number == watch_number_) co_await update_handled_.wait();
 }
 
 // Copies changes until the watch ends.
@@ -478,9 +479,9 @@ Status Mirror::follow() {
       continue;
     }
     const std::optional<WatchUpdate> update = std::move(*update_);
-    Status status = update ? take(*update) : Status();
+    Status status = update ? handle_update(*update) : Status();
     update_.reset();
-    taken_.notify();
+    update_handled_.notify();
     if (!status.ok()) return status;
     if (update) continue;
     if (!compacted_) pause();
@@ -488,7 +489,7 @@ Status Mirror::follow() {
   }
 }
 
-Status Mirror::take(const WatchUpdate& update) {
+Status Mirror::handle_update(const WatchUpdate& update) {
   const auto& events = update.response.events();
   // After every reconnect, before any event of the new stream is copied.
   if (update.response.created()) return check_source_history();
@@ -559,7 +560,7 @@ Status Mirror::send() {
     const Status status = call(destination_, kTxnMethod, batch_.request(), response);
     const bool too_many = mentions(status, "too many operations");
     if ((too_many || is_too_large(status)) && batch_.shrink(too_many)) continue;
-    if (!status.ok()) return with_key(status, batch_.only_key());
+    if (!status.ok()) return with_key_in_error(status, batch_.only_key());
     if (response.header().revision() < destination_revision_) {
       // The resume file keeps the higher revision, so the next run sees the same and copies all keys.
       history_changed_ = true;
@@ -575,8 +576,8 @@ Status Mirror::send() {
 
 // --- reports ----------------------------------------------------------------------------------------------------------------
 
-void Mirror::report_later() {
-  report_timer_.expires_after(kReportInterval - kReportPatience);
+void Mirror::schedule_report() {
+  report_timer_.expires_after(kReportInterval - kReportDelay);
   report_timer_.async_wait(lifetime_.guard([this](const std::error_code& error) {
     if (!error) net::spawn(loop_.get_executor(), "mirror report", report());
   }));
@@ -589,20 +590,20 @@ asio::awaitable<void> Mirror::report() {
   request.set_key(options_.prefix.empty() ? "foo" : options_.prefix);
   request.set_count_only(true);
   source_.unary(kRangeMethod, request.SerializeAsString(), Retry::kRead, std::nullopt,
-                [this](const base::Result<std::string>& answer) {
+                [this](const base::Result<std::string>& result) {
                   etcdserverpb::RangeResponse response;
-                  if (!answer.ok() || !response.ParseFromString(*answer)) return;
+                  if (!result.ok() || !response.ParseFromString(*result)) return;
                   source_revision_ = std::max(source_revision_, response.header().revision());
                 });
   co_await watcher_.request_progress();
-  asio::steady_timer pause(loop_, kReportPatience);
+  asio::steady_timer pause(loop_, kReportDelay);
   co_await pause.async_wait(asio::use_awaitable);
   terminal_.out << total_ << "\n" << std::flush;
   terminal_.err << "mirrored up to revision " << copied_revision_ << ", "
                 << std::max<int64_t>(0, source_revision_ - copied_revision_) << " behind the source\n"
                 << std::flush;
   write_resume_file();
-  report_later();
+  schedule_report();
 }
 
 }  // namespace ctl

@@ -80,8 +80,8 @@ class MirrorBatch {
   std::set<std::string, std::less<>> keys_;
 };
 
-// `refusal` with the key in front, if there is one and the write was too large or not permitted.
-base::Status with_key(const base::Status& refusal, const std::string& key);
+// `error` with the key in front, if there is one and the write was too large or not permitted.
+base::Status with_key_in_error(const base::Status& error, const std::string& key);
 
 class Mirror {
  public:
@@ -105,24 +105,25 @@ class Mirror {
   void pause();
   base::Status call(client::Client& cluster, std::string_view method, const google::protobuf::MessageLite& request,
                     google::protobuf::MessageLite& response);
-  base::Status ask_revision(etcdserverpb::RangeResponse& response);
+  base::Status read_source_revision(etcdserverpb::RangeResponse& response);
   base::Status inspect_source();
   base::Status inspect_destination();
-  base::Status refuse_loop();
+  base::Status check_not_circular();
   base::Status check_source_history();
   base::Status read_resume_file();
   void write_resume_file();
   base::Status copy_all();
   base::Status copy_pages(int64_t at, absl::flat_hash_set<uint64_t>& seen, Witness& newest);
-  base::Status read_destination(const etcdserverpb::RangeResponse& page, absl::flat_hash_map<std::string, std::string>& there);
-  base::Status delete_gone(const absl::flat_hash_set<uint64_t>& seen);
+  base::Status read_destination(const etcdserverpb::RangeResponse& page,
+                                absl::flat_hash_map<std::string, std::string>& existing);
+  base::Status delete_removed_keys(const absl::flat_hash_set<uint64_t>& seen);
   base::Status follow();
-  base::Status take(const client::WatchUpdate& update);
+  base::Status handle_update(const client::WatchUpdate& update);
   base::Status add(const mvccpb::KeyValue& pair, bool is_delete, int64_t revision = 0);
   base::Status send();
   void watch();
-  asio::awaitable<void> offer(std::optional<client::WatchUpdate> update, uint64_t number);
-  void report_later();
+  asio::awaitable<void> deliver_update(std::optional<client::WatchUpdate> update, uint64_t number);
+  void schedule_report();
   asio::awaitable<void> report();
 
   asio::io_context& loop_;
@@ -135,7 +136,7 @@ class Mirror {
   MirrorBatch batch_;
   asio::steady_timer report_timer_;
   net::Lifetime lifetime_;
-  net::Wake taken_;
+  net::Wake update_handled_;
 
   absl::flat_hash_set<uint64_t> copied_;          // hashes of the source keys that we have copied
   absl::flat_hash_set<std::string> copied_keys_;  // the keys themselves, only if the destination cannot be listed

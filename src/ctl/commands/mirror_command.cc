@@ -26,14 +26,14 @@ destination is behind.)";
 using OnDialed = std::function<void(const std::string& endpoint, const Status& outcome)>;
 
 // Reports each outage of an endpoint once, so that a waiting mirror is not silent.
-OnDialed tell_outages(const char* whose, std::ostream& err, OnDialed advise) {
-  return [whose, &err, advise = std::move(advise), away = std::set<std::string>()](const std::string& endpoint,
-                                                                                   const Status& outcome) mutable {
-    advise(endpoint, outcome);
+OnDialed report_outages(const char* side, std::ostream& err, OnDialed next_handler) {
+  return [side, &err, next_handler = std::move(next_handler), unreachable = std::set<std::string>()](
+             const std::string& endpoint, const Status& outcome) mutable {
+    next_handler(endpoint, outcome);
     if (outcome.ok())
-      away.erase(endpoint);
-    else if (away.insert(endpoint).second)
-      err << whose << " " << endpoint << ": " << outcome.text() << "; still trying\n" << std::flush;
+      unreachable.erase(endpoint);
+    else if (unreachable.insert(endpoint).second)
+      err << side << " " << endpoint << ": " << outcome.text() << "; still trying\n" << std::flush;
   };
 }
 
@@ -59,8 +59,8 @@ Exit run_mirror(const Invocation& invocation, const MirrorCommandOptions& option
   config.tls = options.tls;
   config.token.clear();
   config.quiet = true;  // the mirror expects some refusals, and reports the others itself
-  config.on_dialed = tell_outages("destination", invocation.terminal.err, setup.config.on_dialed);
-  setup.config.on_dialed = tell_outages("source", invocation.terminal.err, setup.config.on_dialed);
+  config.on_dialed = report_outages("destination", invocation.terminal.err, setup.config.on_dialed);
+  setup.config.on_dialed = report_outages("source", invocation.terminal.err, setup.config.on_dialed);
   set_user(options.user, options.password, "Destination ", invocation.terminal, config);
   auto opened = client::Client::open(connection.loop, connection.clock, config);
   if (!opened.ok()) return fail(kExitBadConnection, "destination: " + std::string(opened.status().text()));

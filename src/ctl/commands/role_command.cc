@@ -21,8 +21,8 @@ Exit run_role_add(const Invocation& invocation) {
   const std::string& role = invocation.arguments[0];
   etcdserverpb::AuthRoleAddRequest request;
   request.set_name(role);
-  return change<etcdserverpb::AuthRoleAddResponse>(invocation, "/etcdserverpb.Auth/RoleAdd", request,
-                                                   "Role " + role + " created");
+  return send_auth_change<etcdserverpb::AuthRoleAddResponse>(invocation, "/etcdserverpb.Auth/RoleAdd", request,
+                                                             "Role " + role + " created");
 }
 
 Exit run_role_delete(const Invocation& invocation) {
@@ -32,8 +32,8 @@ Exit run_role_delete(const Invocation& invocation) {
   const std::string& role = invocation.arguments[0];
   etcdserverpb::AuthRoleDeleteRequest request;
   request.set_role(role);
-  return change<etcdserverpb::AuthRoleDeleteResponse>(invocation, "/etcdserverpb.Auth/RoleDelete", request,
-                                                      "Role " + role + " deleted");
+  return send_auth_change<etcdserverpb::AuthRoleDeleteResponse>(invocation, "/etcdserverpb.Auth/RoleDelete", request,
+                                                                "Role " + role + " deleted");
 }
 
 Exit run_role_get(const Invocation& invocation) {
@@ -70,15 +70,15 @@ void add_scope_flags(FlagSet& flags, ScopeOptions& options) {
 
 // `arguments` are the key and an optional range end. With an empty key, the flags select all keys.
 Exit read_scope(const ScopeOptions& options, const std::vector<std::string>& arguments, std::string& key, std::string& end) {
-  const bool alone = arguments[0].empty() || arguments.size() == 1;
-  if (alone && options.prefix && options.from_key) {
+  const bool no_range_end = arguments[0].empty() || arguments.size() == 1;
+  if (no_range_end && options.prefix && options.from_key) {
     return fail(kExitBadArguments, "--from-key and --prefix flags are mutually exclusive");
   }
-  if (!alone && options.prefix) return fail(kExitBadArguments, "unexpected endkey argument with --prefix flag");
-  if (!alone && options.from_key) return fail(kExitBadArguments, "unexpected endkey argument with --from-key flag");
+  if (!no_range_end && options.prefix) return fail(kExitBadArguments, "unexpected endkey argument with --prefix flag");
+  if (!no_range_end && options.from_key) return fail(kExitBadArguments, "unexpected endkey argument with --from-key flag");
   const std::string zero(1, '\0');
   key = arguments[0].empty() ? zero : arguments[0];
-  if (!alone) {
+  if (!no_range_end) {
     end = arguments[1];
   } else if (options.from_key) {
     end = zero;
@@ -108,8 +108,8 @@ Exit run_role_grant(const Invocation& invocation, const ScopeOptions& options) {
   const Exit exit =
       read_scope(options, {arguments.begin() + 2, arguments.end()}, *permission.mutable_key(), *permission.mutable_range_end());
   if (exit.code != kExitOk) return exit;
-  return change<etcdserverpb::AuthRoleGrantPermissionResponse>(invocation, "/etcdserverpb.Auth/RoleGrantPermission", request,
-                                                               "Role " + arguments[0] + " updated");
+  return send_auth_change<etcdserverpb::AuthRoleGrantPermissionResponse>(invocation, "/etcdserverpb.Auth/RoleGrantPermission",
+                                                                         request, "Role " + arguments[0] + " updated");
 }
 
 Exit run_role_revoke(const Invocation& invocation, const ScopeOptions& options) {
@@ -123,10 +123,10 @@ Exit run_role_revoke(const Invocation& invocation, const ScopeOptions& options) 
       read_scope(options, {arguments.begin() + 1, arguments.end()}, *request.mutable_key(), *request.mutable_range_end());
   if (exit.code != kExitOk) return exit;
   const std::string& end = request.range_end();
-  const std::string what = end.empty() ? "key " + arguments[1] : "range " + range_text(arguments[1], end);
-  return change<etcdserverpb::AuthRoleRevokePermissionResponse>(
+  const std::string scope = end.empty() ? "key " + arguments[1] : "range " + range_text(arguments[1], end);
+  return send_auth_change<etcdserverpb::AuthRoleRevokePermissionResponse>(
       invocation, "/etcdserverpb.Auth/RoleRevokePermission", request,
-      "Permission of " + what + " is revoked from role " + arguments[0]);
+      "Permission of " + scope + " is revoked from role " + arguments[0]);
 }
 
 std::unique_ptr<Command> make_scope_command(const char* use, const char* brief,

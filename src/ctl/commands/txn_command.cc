@@ -51,7 +51,7 @@ struct TxnOptions {
 };
 
 // Trims like Go's strings.TrimSpace: a line copied from a web page may end with non-ASCII whitespace.
-std::string_view without_blanks(std::string_view text) {
+std::string_view trim_unicode_space(std::string_view text) {
   const auto is_blank = [](uint32_t rune) {
     return (rune >= '\t' && rune <= '\r') || rune == ' ' || rune == 0x85 || rune == 0xa0 || rune == 0x1680 ||
            (rune >= 0x2000 && rune <= 0x200a) || rune == 0x2028 || rune == 0x2029 || rune == 0x202f || rune == 0x205f ||
@@ -77,7 +77,7 @@ Exit read_part(const Invocation& invocation, const TxnOptions& options, std::str
   std::string line;
   bool started = title != kComparesTitle;
   for (; read_line(terminal, line); started = true) {
-    const std::string_view text = without_blanks(line);
+    const std::string_view text = trim_unicode_space(line);
     if (text.empty()) return Exit();
     if (Exit exit = parse(text); exit.code != kExitOk) return exit;
   }
@@ -95,9 +95,9 @@ Exit run_txn(const Invocation& invocation, const TxnOptions& options) {
   Exit exit = open_session(invocation, setup, connection);
   if (exit.code != kExitOk) return exit;
   // A put without a value must not consume the following lines. An interactive user can end a value with Ctrl-D.
-  std::istringstream nothing;
-  const bool typed = ::isatty(STDIN_FILENO) == 1;
-  Terminal values{typed ? invocation.terminal.in : nothing, invocation.terminal.out, invocation.terminal.err};
+  std::istringstream no_input;
+  const bool is_terminal = ::isatty(STDIN_FILENO) == 1;
+  Terminal values{is_terminal ? invocation.terminal.in : no_input, invocation.terminal.out, invocation.terminal.err};
   etcdserverpb::TxnRequest request;
   exit = read_part(invocation, options, kComparesTitle,
                    [&](std::string_view line) { return parse_compare(line, *request.add_compare()); });

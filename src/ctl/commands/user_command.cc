@@ -55,8 +55,8 @@ Exit run_user_add(const Invocation& invocation, const PasswordOptions& options) 
   request.set_name(user);
   request.set_password(password);
   request.mutable_options()->set_no_password(password.empty());
-  return change<etcdserverpb::AuthUserAddResponse>(invocation, "/etcdserverpb.Auth/UserAdd", request,
-                                                   "User " + user + " created");
+  return send_auth_change<etcdserverpb::AuthUserAddResponse>(invocation, "/etcdserverpb.Auth/UserAdd", request,
+                                                             "User " + user + " created");
 }
 
 Exit run_change_password(const Invocation& invocation, const PasswordOptions& options) {
@@ -69,8 +69,8 @@ Exit run_change_password(const Invocation& invocation, const PasswordOptions& op
   etcdserverpb::AuthUserChangePasswordRequest request;
   request.set_name(invocation.arguments[0]);
   request.set_password(password);
-  return change<etcdserverpb::AuthUserChangePasswordResponse>(invocation, "/etcdserverpb.Auth/UserChangePassword", request,
-                                                              "Password updated");
+  return send_auth_change<etcdserverpb::AuthUserChangePasswordResponse>(invocation, "/etcdserverpb.Auth/UserChangePassword",
+                                                                        request, "Password updated");
 }
 
 // --- the other changes ------------------------------------------------------------------------------------------------------
@@ -82,8 +82,8 @@ Exit run_user_delete(const Invocation& invocation) {
   const std::string& user = invocation.arguments[0];
   etcdserverpb::AuthUserDeleteRequest request;
   request.set_name(user);
-  return change<etcdserverpb::AuthUserDeleteResponse>(invocation, "/etcdserverpb.Auth/UserDelete", request,
-                                                      "User " + user + " deleted");
+  return send_auth_change<etcdserverpb::AuthUserDeleteResponse>(invocation, "/etcdserverpb.Auth/UserDelete", request,
+                                                                "User " + user + " deleted");
 }
 
 Exit run_grant_role(const Invocation& invocation) {
@@ -94,8 +94,8 @@ Exit run_grant_role(const Invocation& invocation) {
   etcdserverpb::AuthUserGrantRoleRequest request;
   request.set_user(user);
   request.set_role(role);
-  return change<etcdserverpb::AuthUserGrantRoleResponse>(invocation, "/etcdserverpb.Auth/UserGrantRole", request,
-                                                         "Role " + role + " is granted to user " + user);
+  return send_auth_change<etcdserverpb::AuthUserGrantRoleResponse>(invocation, "/etcdserverpb.Auth/UserGrantRole", request,
+                                                                   "Role " + role + " is granted to user " + user);
 }
 
 Exit run_revoke_role(const Invocation& invocation) {
@@ -106,11 +106,11 @@ Exit run_revoke_role(const Invocation& invocation) {
   etcdserverpb::AuthUserRevokeRoleRequest request;
   request.set_name(user);
   request.set_role(role);
-  return change<etcdserverpb::AuthUserRevokeRoleResponse>(invocation, "/etcdserverpb.Auth/UserRevokeRole", request,
-                                                          "Role " + role + " is revoked from user " + user);
+  return send_auth_change<etcdserverpb::AuthUserRevokeRoleResponse>(invocation, "/etcdserverpb.Auth/UserRevokeRole", request,
+                                                                    "Role " + role + " is revoked from user " + user);
 }
 
-// --- questions --------------------------------------------------------------------------------------------------------------
+// --- queries ----------------------------------------------------------------------------------------------------------------
 
 struct GetOptions {
   bool detail = false;
@@ -134,10 +134,10 @@ Exit run_user_get(const Invocation& invocation, const GetOptions& options) {
   invocation.terminal.out << "User: " << user << "\n";
   for (const std::string& role : response.roles()) {
     invocation.terminal.out << "\n";
-    etcdserverpb::AuthRoleGetRequest ask;
-    ask.set_role(role);
+    etcdserverpb::AuthRoleGetRequest role_request;
+    role_request.set_role(role);
     etcdserverpb::AuthRoleGetResponse permissions;
-    status = connection.client->call("/etcdserverpb.Auth/RoleGet", ask, Retry::kRead, connection.end, permissions);
+    status = connection.client->call("/etcdserverpb.Auth/RoleGet", role_request, Retry::kRead, connection.end, permissions);
     if (!status.ok()) return failed(status);
     if (exit = setup.printer->role_get(role, permissions); exit.code != kExitOk) return exit;
   }

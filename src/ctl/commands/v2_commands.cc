@@ -35,7 +35,7 @@ using Json = nlohmann::ordered_json;
 
 constexpr int kNotFound = 404;
 constexpr int kExitServerError = 4, kExitClusterNotHealthy = 5;  // as in etcdctl 2
-constexpr auto kWaitTime = std::chrono::minutes(10);             // members end a long poll after five minutes
+constexpr auto kLongPollTimeout = std::chrono::minutes(10);      // members end a long poll after five minutes
 
 struct V2Options {
   std::string output = "simple";
@@ -44,7 +44,7 @@ struct V2Options {
   std::string with_value;
 };
 
-struct Answer {
+struct V2Response {
   std::string index;  // X-Etcd-Index
   Json json;
 };
@@ -57,7 +57,7 @@ std::string text_of(const Json& node, const char* key) {
 
 bool is_dir(const Json& node) { return text_of(node, "dir") == "true"; }
 
-class Keys {
+class V2Client {
  public:
   Exit open(const Invocation& invocation) {
     Setup setup;
@@ -66,8 +66,8 @@ class Keys {
     if (setup.config.endpoints.empty()) return fail(kExitBadArguments, "no endpoints were given");
     Result<std::shared_ptr<net::TlsPolicy>> policy = client::open_tls(setup.config.tls, setup.config.endpoints[0], false);
     if (!policy.ok()) return fail(kExitBadArguments, std::string(policy.status().text()));
-    how_.tls = std::move(*policy);
-    for (const std::string& endpoint : client::with_scheme(setup.config.endpoints, how_.tls != nullptr)) {
+    dial_options_.tls = std::move(*policy);
+    for (const std::string& endpoint : client::with_scheme(setup.config.endpoints, dial_options_.tls != nullptr)) {
       const std::string url = endpoint.find("://") == std::string::npos ? "http://" + endpoint : endpoint;
       const std::optional<peer::PeerUrl> address = peer::parse_peer_url(url);
       if (!address) return fail(kExitBadArguments, "bad endpoint " + url);
@@ -76,69 +76,69 @@ class Keys {
     return Exit();
   }
 
-  // `question` is the query string: "?recursive=true". Tries the endpoints in order and uses the first response.
-  Exit ask(const char* method, const std::string& key, const std::string& question, const std::string& form, Answer* answer,
-           bool waits = false) {
+  // `query` is the query string: "?recursive=true". Tries the endpoints in order and uses the first response.
+  Exit send(const char* method, const std::string& key, const std::string& query, const std::string& form, V2Response* response,
+            bool is_long_poll = false) {
     std::string errors;
     for (const peer::PeerUrl& member : members_) {
-      peer::Question asked;
-      asked.address = member;
-      asked.method = method;
-      asked.target = "/v2/keys" + base::percent_encoded(base::clean_path(key), "/") + question;
-      if (!form.empty()) asked.fields.emplace_back("Content-Type", "application/x-www-form-urlencoded");
-      asked.body = form;
-      const Result<peer::Answer> got =
-          peer::fetch_blocking(how_, std::move(asked), waits ? base::Duration(kWaitTime) : timeout_);
-      if (!got.ok()) {
-        errors += "; error #" + std::to_string(&member - members_.data()) + ": " + std::string(got.status().text());
+      peer::Question request;
+      request.address = member;
+      request.method = method;
+      request.target = "/v2/keys" + base::percent_encoded(base::clean_path(key), "/") + query;
+      if (!form.empty()) request.fields.emplace_back("Content-Type", "application/x-www-form-urlencoded");
+      request.body = form;
+      const Result<peer::Answer> fetched =
+          peer::fetch_blocking(dial_options_, std::move(request), is_long_poll ? base::Duration(kLongPollTimeout) : timeout_);
+      if (!fetched.ok()) {
+        errors += "; error #" + std::to_string(&member - members_.data()) + ": " + std::string(fetched.status().text());
         continue;
       }
-      unserved_ = got->status == kNotFound && got->body.starts_with("404 page not found");
-      if (unserved_) {
+      v2_disabled_ = fetched->status == kNotFound && fetched->body.starts_with("404 page not found");
+      if (v2_disabled_) {
         return fail(kExitServerError,
                     " client: the members do not serve the v2 API (--enable-v2); to use "
                     "the v3 API, unset ETCDCTL_API");
       }
-      answer->index = got->find("x-etcd-index");
-      if (waits && got->body.empty()) return Exit();
-      answer->json = Json::parse(got->body, nullptr, false);
-      if (!answer->json.is_object()) {
+      response->index = fetched->find("x-etcd-index");
+      if (is_long_poll && fetched->body.empty()) return Exit();
+      response->json = Json::parse(fetched->body, nullptr, false);
+      if (!response->json.is_object()) {
         return fail(kExitServerError,
                     " client: response is invalid json. The endpoint is probably not valid etcd cluster endpoint.");
       }
-      if (!answer->json.contains("errorCode")) return Exit();
-      const Json& error = answer->json;
+      if (!response->json.contains("errorCode")) return Exit();
+      const Json& error = response->json;
       return fail(kExitServerError, " " + text_of(error, "errorCode") + ": " + text_of(error, "message") + " (" +
                                         text_of(error, "cause") + ") [" + text_of(error, "index") + "]");
     }
     return fail(kExitBadConnection, " client: etcd cluster is unavailable or misconfigured" + errors);
   }
   // Whether the members do not serve the v2 API.
-  bool unserved() const { return unserved_; }
+  bool v2_disabled() const { return v2_disabled_; }
 
  private:
-  bool unserved_ = false;
+  bool v2_disabled_ = false;
   std::vector<peer::PeerUrl> members_;
-  peer::DialOptions how_;
+  peer::DialOptions dial_options_;
   base::Duration timeout_{0};
 };
 
-void print(const Answer& answer, const std::string& output, std::ostream& out) {
+void print(const V2Response& response, const std::string& output, std::ostream& out) {
   static const Json kNone = Json::object();
   const auto part = [&](const char* name) -> const Json& {
-    const auto found = answer.json.find(name);
-    return found == answer.json.end() ? kNone : *found;
+    const auto found = response.json.find(name);
+    return found == response.json.end() ? kNone : *found;
   };
   const Json &node = part("node"), &before = part("prevNode");
-  const bool deleted = text_of(answer.json, "action") == "delete";
+  const bool deleted = text_of(response.json, "action") == "delete";
   if (output == "json") {
-    out << answer.json.dump() << '\n';
+    out << response.json.dump() << '\n';
   } else if (output == "extended") {
     out << "Key: " << text_of(node, "key") << "\nCreated-Index: " << text_of(node, "createdIndex")
         << "\nModified-Index: " << text_of(node, "modifiedIndex") << '\n';
     if (!before.empty()) out << "PrevNode.Value: " << text_of(before, "value") << '\n';
     const std::string ttl = text_of(node, "ttl");
-    out << "TTL: " << (ttl.empty() ? "0" : ttl) << "\nIndex: " << answer.index << '\n';
+    out << "TTL: " << (ttl.empty() ? "0" : ttl) << "\nIndex: " << response.index << '\n';
     if (!deleted) out << '\n' << text_of(node, "value") << '\n';
   } else if (deleted) {
     out << "PrevNode.Value: " << text_of(before, "value") << '\n';
@@ -149,36 +149,36 @@ void print(const Answer& answer, const std::string& output, std::ostream& out) {
 
 // --- reading -----------------------------------------------------------------------------------------------------------------
 
-std::string reading_question(const V2Options& options) {
+std::string read_query(const V2Options& options) {
   const auto flag = [](bool on) { return on ? "true" : "false"; };
   return std::string("?quorum=") + flag(options.quorum) + "&recursive=" + flag(options.recursive) +
          "&sorted=" + flag(options.sorted);
 }
 
-Exit run_v2_get(const Invocation& invocation, const V2Options& options, Keys& keys) {
-  Answer answer;
-  if (Exit exit = keys.ask("GET", invocation.arguments[0], reading_question(options), "", &answer); exit.code != kExitOk)
+Exit run_v2_get(const Invocation& invocation, const V2Options& options, V2Client& v2_client) {
+  V2Response response;
+  if (Exit exit = v2_client.send("GET", invocation.arguments[0], read_query(options), "", &response); exit.code != kExitOk)
     return exit;
-  const Json& node = answer.json["node"];
+  const Json& node = response.json["node"];
   if (is_dir(node)) return fail(kExitError, text_of(node, "key") + ": is a directory");
-  print(answer, options.output, invocation.terminal.out);
+  print(response, options.output, invocation.terminal.out);
   return Exit();
 }
 
 void list_nodes(const Json& node, const V2Options& options, std::ostream& out) {
   out << text_of(node, "key") << (options.slash && is_dir(node) ? "/" : "") << '\n';
   if (!node.contains("nodes")) return;
-  for (const Json& below : node["nodes"]) list_nodes(below, options, out);
+  for (const Json& child : node["nodes"]) list_nodes(child, options, out);
 }
 
-Exit run_v2_ls(const Invocation& invocation, const V2Options& options, Keys& keys) {
-  Answer answer;
+Exit run_v2_ls(const Invocation& invocation, const V2Options& options, V2Client& v2_client) {
+  V2Response response;
   const std::string key = invocation.arguments.empty() ? "/" : invocation.arguments[0];
-  if (Exit exit = keys.ask("GET", key, reading_question(options), "", &answer); exit.code != kExitOk) return exit;
-  const Json& node = answer.json["node"];
+  if (Exit exit = v2_client.send("GET", key, read_query(options), "", &response); exit.code != kExitOk) return exit;
+  const Json& node = response.json["node"];
   if (!is_dir(node)) invocation.terminal.out << text_of(node, "key") << '\n';
   if (!node.contains("nodes")) return Exit();
-  for (const Json& below : node["nodes"]) list_nodes(below, options, invocation.terminal.out);
+  for (const Json& child : node["nodes"]) list_nodes(child, options, invocation.terminal.out);
   return Exit();
 }
 
@@ -190,14 +190,14 @@ bool takes_value(Change change) { return change == Change::kSet || change == Cha
 
 // The query string and the form body of a change.
 std::pair<std::string, std::string> request_of(Change change, const V2Options& options, const std::string& value) {
-  std::string question;
-  const auto add = [&question](const std::string& pair) { question += (question.empty() ? "?" : "&") + pair; };
+  std::string query;
+  const auto add = [&query](const std::string& pair) { query += (query.empty() ? "?" : "&") + pair; };
   if (!options.with_value.empty()) add("prevValue=" + base::percent_encoded(options.with_value));
   if (options.with_index != 0) add("prevIndex=" + std::to_string(options.with_index));
   if (change == Change::kRemove || change == Change::kRemoveDir) {
     if (options.recursive) add("recursive=true");
     if (options.dir || change == Change::kRemoveDir) add("dir=true");
-    return {question, ""};
+    return {query, ""};
   }
   const bool creates = (change == Change::kCreate && !options.in_order) || change == Change::kMakeDir;
   if (creates) add("prevExist=false");
@@ -205,74 +205,76 @@ std::pair<std::string, std::string> request_of(Change change, const V2Options& o
   if (!takes_value(change)) add("dir=true");
   std::string form = "value=" + base::percent_encoded(value);
   if (options.ttl != 0) form += "&ttl=" + std::to_string(options.ttl);
-  return {question, form};
+  return {query, form};
 }
 
-Exit run_change(const Invocation& invocation, const V2Options& options, Keys& keys, Change change) {
+Exit run_change(const Invocation& invocation, const V2Options& options, V2Client& v2_client, Change change) {
   std::string value;
   if (takes_value(change)) {
-    base::Result<std::string> given =
+    base::Result<std::string> input =
         invocation.arguments.size() > 1 ? base::Result<std::string>(invocation.arguments[1]) : read_all(invocation.terminal.in);
-    if (!given.ok()) return fail(kExitBadArguments, std::string(given.status().text()));
-    value = std::move(*given);
+    if (!input.ok()) return fail(kExitBadArguments, std::string(input.status().text()));
+    value = std::move(*input);
   }
   const bool removes = change == Change::kRemove || change == Change::kRemoveDir;
   const char* method = removes ? "DELETE" : change == Change::kCreate && options.in_order ? "POST" : "PUT";
-  const auto [question, form] = request_of(change, options, value);
-  Answer answer;
-  if (Exit exit = keys.ask(method, invocation.arguments[0], question, form, &answer); exit.code != kExitOk) return exit;
+  const auto [query, form] = request_of(change, options, value);
+  V2Response response;
+  if (Exit exit = v2_client.send(method, invocation.arguments[0], query, form, &response); exit.code != kExitOk) return exit;
   // The simple output format prints nothing for a directory.
-  if (!is_dir(answer.json["node"]) || options.output != "simple") print(answer, options.output, invocation.terminal.out);
+  if (!is_dir(response.json["node"]) || options.output != "simple") print(response, options.output, invocation.terminal.out);
   return Exit();
 }
 
 // --- waiting -----------------------------------------------------------------------------------------------------------------
 
-// Calls `tell` with each event after `options.after_index`, until it returns true.
-Exit wait(const std::string& key, const V2Options& options, Keys& keys, const std::function<bool(const Answer&)>& tell) {
+// Calls `on_event` with each event after `options.after_index`, until it returns true.
+Exit wait(const std::string& key, const V2Options& options, V2Client& v2_client,
+          const std::function<bool(const V2Response&)>& on_event) {
   uint64_t next = options.after_index == 0 ? 0 : options.after_index + 1;
   for (;;) {
-    std::string question = std::string("?wait=true&recursive=") + (options.recursive ? "true" : "false");
-    if (next != 0) question += "&waitIndex=" + std::to_string(next);
-    Answer answer;
-    if (Exit exit = keys.ask("GET", key, question, "", &answer, true); exit.code != kExitOk) return exit;
-    if (answer.json.is_null()) {  // The poll timed out; repeat it from the same index.
-      if (next == 0) next = std::strtoull(answer.index.c_str(), nullptr, 10) + 1;
+    std::string query = std::string("?wait=true&recursive=") + (options.recursive ? "true" : "false");
+    if (next != 0) query += "&waitIndex=" + std::to_string(next);
+    V2Response response;
+    if (Exit exit = v2_client.send("GET", key, query, "", &response, true); exit.code != kExitOk) return exit;
+    if (response.json.is_null()) {  // The poll timed out; repeat it from the same index.
+      if (next == 0) next = std::strtoull(response.index.c_str(), nullptr, 10) + 1;
       continue;
     }
-    const Json& node = answer.json["node"];
+    const Json& node = response.json["node"];
     next = std::strtoull(text_of(node, "modifiedIndex").c_str(), nullptr, 10) + 1;
-    if (!is_dir(node) && tell(answer)) return Exit();
+    if (!is_dir(node) && on_event(response)) return Exit();
   }
 }
 
-Exit run_v2_watch(const Invocation& invocation, const V2Options& options, Keys& keys) {
-  return wait(invocation.arguments[0], options, keys, [&](const Answer& answer) {
+Exit run_v2_watch(const Invocation& invocation, const V2Options& options, V2Client& v2_client) {
+  return wait(invocation.arguments[0], options, v2_client, [&](const V2Response& response) {
     std::ostream& out = invocation.terminal.out;
-    if (options.recursive) out << '[' << text_of(answer.json, "action") << "] " << text_of(answer.json["node"], "key") << '\n';
-    print(answer, options.output, out);
+    if (options.recursive)
+      out << '[' << text_of(response.json, "action") << "] " << text_of(response.json["node"], "key") << '\n';
+    print(response, options.output, out);
     out.flush();
     return !options.forever;
   });
 }
 
-asio::awaitable<void> run_v2_program(asio::io_context& loop, std::vector<std::string> words,
+asio::awaitable<void> run_v2_program(asio::io_context& loop, std::vector<std::string> command_line,
                                      std::vector<std::pair<std::string, std::string>> variables, std::string* error) {
-  *error = co_await run_child(loop, std::move(words), std::move(variables));
+  *error = co_await run_child(loop, std::move(command_line), std::move(variables));
 }
 
-Exit run_exec_watch(const Invocation& invocation, const V2Options& options, Keys& keys) {
-  const std::vector<std::string> words(invocation.arguments.begin() + 1, invocation.arguments.end());
-  if (words.empty()) return fail(kExitBadArguments, "key and command to exec required");
-  return wait(invocation.arguments[0], options, keys, [&](const Answer& answer) {
-    const Json& node = answer.json["node"];
-    std::vector<std::pair<std::string, std::string>> variables{{"ETCD_WATCH_ACTION", text_of(answer.json, "action")},
+Exit run_exec_watch(const Invocation& invocation, const V2Options& options, V2Client& v2_client) {
+  const std::vector<std::string> command_line(invocation.arguments.begin() + 1, invocation.arguments.end());
+  if (command_line.empty()) return fail(kExitBadArguments, "key and command to exec required");
+  return wait(invocation.arguments[0], options, v2_client, [&](const V2Response& response) {
+    const Json& node = response.json["node"];
+    std::vector<std::pair<std::string, std::string>> variables{{"ETCD_WATCH_ACTION", text_of(response.json, "action")},
                                                                {"ETCD_WATCH_MODIFIED_INDEX", text_of(node, "modifiedIndex")},
                                                                {"ETCD_WATCH_KEY", text_of(node, "key")},
                                                                {"ETCD_WATCH_VALUE", text_of(node, "value")}};
     std::string error;
     asio::io_context loop{1};
-    net::spawn(loop.get_executor(), "exec-watch", run_v2_program(loop, words, std::move(variables), &error));
+    net::spawn(loop.get_executor(), "exec-watch", run_v2_program(loop, command_line, std::move(variables), &error));
     loop.run();
     if (!error.empty()) invocation.terminal.err << error << "\n" << std::flush;
     return false;
@@ -358,19 +360,19 @@ std::vector<std::unique_ptr<Command>> make_v2_commands() {
     command->state = options;
     command->run = [options = options.get(), run](const Invocation& invocation) {
       if (invocation.arguments.empty() && invocation.command.name() != "ls") return fail(kExitError, "key required");
-      Keys keys;
-      Exit exit = keys.open(invocation);
+      V2Client v2_client;
+      Exit exit = v2_client.open(invocation);
       if (exit.code != kExitOk) return exit;
-      exit = run(invocation, *options, keys);
+      exit = run(invocation, *options, v2_client);
       // etcdctl has ignored ETCDCTL_API since 3.6, so users without v2 keys may still have it set.
-      const bool in_both = invocation.command.name() == "get" || invocation.command.name() == "watch";
-      return keys.unserved() && in_both ? global_flags(invocation.command).as_version_3() : exit;
+      const bool also_in_v3 = invocation.command.name() == "get" || invocation.command.name() == "watch";
+      return v2_client.v2_disabled() && also_in_v3 ? global_flags(invocation.command).as_version_3() : exit;
     };
     commands.push_back(std::move(command));
   };
-  const auto change = [](Change what) {
-    return [what](const Invocation& invocation, const V2Options& options, Keys& keys) {
-      return run_change(invocation, options, keys, what);
+  const auto change = [](Change kind) {
+    return [kind](const Invocation& invocation, const V2Options& options, V2Client& v2_client) {
+      return run_change(invocation, options, v2_client, kind);
     };
   };
   add("get <key>", "Shows the value of a key", {"sort", "quorum"}, run_v2_get);

@@ -78,19 +78,19 @@ bool is_json(std::string_view value) {
 }
 
 // One line of a diff: ' ' if both sides have it, '-' if only `before` has it, '+' if only `after` has it.
-struct Step {
+struct DiffLine {
   char kind;
   const std::string* line;
 };
 
 // Computes the longest common subsequence by dynamic programming, after trimming the common prefix and suffix.
-std::vector<Step> steps(const std::vector<std::string>& before, const std::vector<std::string>& after) {
+std::vector<DiffLine> diff_lines(const std::vector<std::string>& before, const std::vector<std::string>& after) {
   size_t head = 0, tail = 0;
   const size_t least = std::min(before.size(), after.size());
   while (head < least && before[head] == after[head]) ++head;
   while (tail < least - head && before[before.size() - 1 - tail] == after[after.size() - 1 - tail]) ++tail;
   const size_t rows = before.size() - head - tail, columns = after.size() - head - tail;
-  std::vector<Step> out;
+  std::vector<DiffLine> out;
   for (size_t i = 0; i < head; ++i) out.push_back({' ', &before[i]});
   size_t row = 0, column = 0;
   if (rows > 0 && columns > 0 && rows <= kCompareCellsMax / columns) {
@@ -144,7 +144,7 @@ std::vector<std::string> readable_lines(std::string_view value) {
 
 std::vector<std::string> changed_lines(const std::vector<std::string>& before, const std::vector<std::string>& after) {
   if (before == after) return {};
-  const std::vector<Step> all = steps(before, after);
+  const std::vector<DiffLine> all = diff_lines(before, after);
   std::vector<bool> shown(all.size(), false);
   for (size_t i = 0; i < all.size(); ++i) {
     if (all[i].kind == ' ') continue;
@@ -162,8 +162,8 @@ std::vector<std::string> changed_lines(const std::vector<std::string>& before, c
 }
 
 bool wants_colours(const Terminal& terminal) {
-  const char* refused = std::getenv("NO_COLOR");
-  return &terminal.out == &std::cout && ::isatty(STDOUT_FILENO) == 1 && (refused == nullptr || *refused == '\0');
+  const char* no_color = std::getenv("NO_COLOR");
+  return &terminal.out == &std::cout && ::isatty(STDOUT_FILENO) == 1 && (no_color == nullptr || *no_color == '\0');
 }
 
 std::string change_text(std::string_view title, const std::string* before, const std::string* after, bool colours) {

@@ -10,8 +10,8 @@ namespace ctl {
 
 // Returns `exit`, or an error if the command succeeded but writing its output failed.
 inline cli::Exit check_output_written(const cli::Invocation& invocation, cli::Exit exit) {
-  const bool lost = !invocation.terminal.out.flush();
-  if (!lost || exit.code != cli::kExitOk || invocation.command.group != cli::kFullNamesGroup) return exit;
+  const bool write_failed = !invocation.terminal.out.flush();
+  if (!write_failed || exit.code != cli::kExitOk || invocation.command.group != cli::kFullNamesGroup) return exit;
   return cli::fail(cli::kExitIo, "cannot write to standard output");
 }
 

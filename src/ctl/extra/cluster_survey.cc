@@ -20,8 +20,8 @@ using base::Status;
 using browsepb::MemberState;
 using member::AddressProblem;
 
-constexpr auto kPeerWait = std::chrono::seconds(5);   // what a member may spend asking its peers
-constexpr auto kHashWait = std::chrono::seconds(65);  // a hash reads all data
+constexpr auto kPeerQueryTimeout = std::chrono::seconds(5);  // what a member may spend asking its peers
+constexpr auto kHashTimeout = std::chrono::seconds(65);      // a hash reads all data
 
 int64_t wall_clock_ms() {
   return std::chrono::duration_cast<std::chrono::milliseconds>(std::chrono::system_clock::now().time_since_epoch()).count();
@@ -35,23 +35,24 @@ const MemberState* find_state(const std::vector<MemberState>& states, uint64_t i
 // The connection to one URL, and what the member there reports about itself.
 class MemberProbe {
  public:
-  MemberProbe(const Setup& setup, const std::string& url, bool is_given) : setup_(setup), url_(url), is_given_(is_given) {
+  MemberProbe(const Setup& setup, const std::string& url, bool is_explicit)
+      : setup_(setup), url_(url), is_explicit_(is_explicit) {
     client::ClientConfig config = config_for(setup, url);
     config.quiet = true;  // failures become findings
-    config.on_dialed = [this, others = setup.config.on_dialed](const std::string& endpoint, const Status& outcome) {
-      dialed_ = outcome;
-      if (others) others(endpoint, outcome);
+    config.on_dialed = [this, next_handler = setup.config.on_dialed](const std::string& endpoint, const Status& outcome) {
+      dial_status_ = outcome;
+      if (next_handler) next_handler(endpoint, outcome);
     };
     failure_ = connect(config, connection_);
     refresh();
   }
 
   const std::string& url() const { return url_; }
-  bool is_given() const { return is_given_; }
+  bool is_explicit() const { return is_explicit_; }
   bool is_at(const std::string& url) const { return url == url_ || url.ends_with("://" + url_); }
-  bool answers() const { return state_.has_status(); }
+  bool responds() const { return state_.has_status(); }
   // The member has no leader, so a login is impossible; only its public pages were read.
-  bool is_anonymous() const { return answers() && failure_.code != cli::kExitOk; }
+  bool is_anonymous() const { return responds() && failure_.code != cli::kExitOk; }
   const Exit& failure() const { return failure_; }
   const MemberState& state() const { return state_; }
   const etcdserverpb::StatusResponse& status() const { return state_.status(); }
@@ -61,14 +62,14 @@ class MemberProbe {
   Status call(const char* method, const google::protobuf::MessageLite& request, google::protobuf::MessageLite& response,
               base::Duration extra_time = {}) {
     if (failure_.code != cli::kExitOk) return Status(Code::kUnavailable, failure_.error);
-    const auto answer = std::make_shared<std::optional<Result<std::string>>>();
-    dialed_ = Status();
+    const auto pending = std::make_shared<std::optional<Result<std::string>>>();
+    dial_status_ = Status();
     connection_.client->unary(method, request.SerializeAsString(), client::Retry::kRead,
                               connection_.clock.now() + setup_.command_timeout + extra_time,
-                              [answer](Result<std::string> result) { *answer = std::move(result); });
-    run_loop(connection_.loop, [&] { return answer->has_value() || !dialed_.ok(); });
-    if (!answer->has_value()) return dialed_;
-    const Result<std::string>& result = answer->value();
+                              [pending](Result<std::string> result) { *pending = std::move(result); });
+    run_loop(connection_.loop, [&] { return pending->has_value() || !dial_status_.ok(); });
+    if (!pending->has_value()) return dial_status_;
+    const Result<std::string>& result = pending->value();
     if (!result.ok()) return result.status();
     return response.ParseFromString(*result) ? Status() : Status(Code::kInternal, "malformed response");
   }
@@ -80,8 +81,8 @@ class MemberProbe {
     const Status status = call("/etcdserverpb.Maintenance/Status", etcdserverpb::StatusRequest(), response);
     const bool was_connected = failure_.code == cli::kExitOk;
     if (!status.ok() && was_connected) failure_ = failed(status);
-    if (!dialed_.ok()) failure_.error = dialed_.text();
-    if (!dialed_.ok() || (was_connected && status.code() == Code::kDeadlineExceeded)) return;
+    if (!dial_status_.ok()) failure_.error = dial_status_.text();
+    if (!dial_status_.ok() || (was_connected && status.code() == Code::kDeadlineExceeded)) return;
     read_metrics();
     if (status.ok()) {
       if (response.dbsizequota() == 0) response.set_dbsizequota(metrics_.quota_bytes);  // before etcd 3.6
@@ -99,9 +100,10 @@ class MemberProbe {
     browsepb::MembersResponse report;
     if (is_anonymous()) read_public_report(report);
     if (report.members_size() > 0 ||
-        call("/browsepb.Browse/Members", request, report, compare_data ? kHashWait : kPeerWait).ok()) {
+        call("/browsepb.Browse/Members", request, report, compare_data ? kHashTimeout : kPeerQueryTimeout).ok()) {
       // The report compares clocks with this member's.
-      for (MemberState& one : *report.mutable_members()) one.set_clock_ahead_ms(one.clock_ahead_ms() + state_.clock_ahead_ms());
+      for (MemberState& entry : *report.mutable_members())
+        entry.set_clock_ahead_ms(entry.clock_ahead_ms() + state_.clock_ahead_ms());
       return {report.members().begin(), report.members().end()};
     }
     std::vector<MemberState> states;
@@ -139,7 +141,7 @@ class MemberProbe {
   }
 
   void read_public_report(browsepb::MembersResponse& report) {
-    const Result<std::string> page = read("/health/report", setup_.command_timeout + kPeerWait, nullptr);
+    const Result<std::string> page = read("/health/report", setup_.command_timeout + kPeerQueryTimeout, nullptr);
     if (!page.ok()) return;
     wire::JsonDocuments documents(cli::kPageBytesMax);
     documents.append(*page);
@@ -155,8 +157,8 @@ class MemberProbe {
 
   const Setup& setup_;
   const std::string url_;
-  const bool is_given_;  // named by the user, not taken from the member list
-  Status dialed_;        // the last attempt to connect; outlives the connection, which writes it
+  const bool is_explicit_;  // named by the user, not taken from the member list
+  Status dial_status_;      // the last attempt to connect; outlives the connection, which writes it
   Connection connection_;
   Exit failure_;
   MetricsFacts metrics_;
@@ -198,7 +200,7 @@ class ClusterSurvey {
   std::vector<MemberProbe*> ranked() {
     std::vector<MemberProbe*> out;
     for (MemberProbe& probe : probes_) {
-      if (probe.answers() && !is_foreign(probe)) out.push_back(&probe);
+      if (probe.responds() && !is_foreign(probe)) out.push_back(&probe);
     }
     std::ranges::stable_sort(out, std::greater<>(), [](const MemberProbe* probe) {
       const etcdserverpb::StatusResponse& status = probe->status();
@@ -220,12 +222,12 @@ class ClusterSurvey {
 
   // The cluster under examination is the one that most of the endpoints belong to.
   Exit list_members() {
-    size_t most = 0;
+    size_t count_max = 0;
     const auto cluster_of = [](const MemberProbe& probe) { return probe.status().header().cluster_id(); };
     for (const MemberProbe& probe : probes_) {
       const auto count = static_cast<size_t>(std::ranges::count(probes_, cluster_of(probe), cluster_of));
-      if (cluster_of(probe) == 0 || count <= most) continue;
-      most = count;
+      if (cluster_of(probe) == 0 || count <= count_max) continue;
+      count_max = count;
       cluster_id_ = cluster_of(probe);
     }
     for (MemberProbe* probe : ranked()) {
@@ -233,7 +235,7 @@ class ClusterSurvey {
       if (!view_.empty()) return {};
     }
     if (probes_.empty()) return cli::fail(cli::kExitBadConnection, "etcdclient: no available endpoints");
-    const auto failing = std::ranges::find_if(probes_, [](const MemberProbe& probe) { return !probe.answers(); });
+    const auto failing = std::ranges::find_if(probes_, [](const MemberProbe& probe) { return !probe.responds(); });
     if (failing == probes_.end()) return cli::fail(cli::kExitError, "no endpoint lists the members; name a voting member");
     return cli::fail(failing->failure().code, failing->url() + ": " + failing->failure().error);
   }
@@ -287,8 +289,8 @@ class ClusterSurvey {
       const MemberProbe* probe = probe_at(url);
       if (probe == nullptr) continue;
       state.set_endpoint(url);
-      state.set_error(probe->answers() ? "another member answers there" : probe->failure().error);
-      if (!probe->answers()) break;
+      state.set_error(probe->responds() ? "another member answers there" : probe->failure().error);
+      if (!probe->responds()) break;
     }
     // Go etcd cannot ask its peers for us, but its metrics show whether it is connected to them.
     for (const MemberProbe* probe : ranked()) {
@@ -304,15 +306,15 @@ class ClusterSurvey {
     for (const std::string& url : state.member().clienturls()) {
       const MemberProbe* probe = probe_at(url);
       if (probe == nullptr) continue;
-      const bool is_ours = probe->answers() && !is_foreign(*probe);
+      const bool is_ours = probe->responds() && !is_foreign(*probe);
       if (is_ours && probe->id() == id) return;
       // One of several URLs is often localhost, where another member answers. Silence at the others says more.
-      if (problem && probe->answers()) continue;
-      if (probe->answers()) {
+      if (problem && probe->responds()) continue;
+      if (probe->responds()) {
         problem = {is_ours ? AddressProblem::Kind::kOtherMember : AddressProblem::Kind::kAdvertised, id, url,
                    "another member answers at " + url + ", of a different cluster"};
       } else {
-        problem = {probe->is_given() ? AddressProblem::Kind::kEndpoint : AddressProblem::Kind::kAdvertised, id, url,
+        problem = {probe->is_explicit() ? AddressProblem::Kind::kEndpoint : AddressProblem::Kind::kAdvertised, id, url,
                    probe->failure().error};
       }
     }
@@ -321,13 +323,13 @@ class ClusterSurvey {
 
   void check_endpoints() {
     // A member that is down explains a silent endpoint, even behind a mapped port.
-    const bool all_run = std::ranges::all_of(facts_.members, &MemberState::has_status);
+    const bool all_respond = std::ranges::all_of(facts_.members, &MemberState::has_status);
     for (const MemberProbe& probe : probes_) {
-      if (!probe.is_given()) continue;
+      if (!probe.is_explicit()) continue;
       const bool is_reported = std::ranges::any_of(facts_.addresses, [&](const auto& known) { return probe.is_at(known.url); });
       if (is_foreign(probe)) {
         facts_.addresses.push_back({AddressProblem::Kind::kOtherCluster, 0, probe.url(), ""});
-      } else if (!probe.answers() && all_run && !is_reported) {
+      } else if (!probe.responds() && all_respond && !is_reported) {
         facts_.addresses.push_back({AddressProblem::Kind::kEndpoint, 0, probe.url(), probe.failure().error});
       }
     }
@@ -349,7 +351,7 @@ class ClusterSurvey {
       } else if (probe == nullptr) {
         if (known != nullptr) state.set_hash_error(known->hash_error());
       } else if (const Status status =
-                     probe->call("/etcdserverpb.Maintenance/HashKV", request, *state.mutable_hash(), kHashWait);
+                     probe->call("/etcdserverpb.Maintenance/HashKV", request, *state.mutable_hash(), kHashTimeout);
                  status.ok()) {
         state.mutable_hash()->set_hash_revision(request.revision());  // etcd before 3.6 omits it
       } else {

@@ -39,7 +39,7 @@ std::string findings_json(const google::protobuf::RepeatedPtrField<browsepb::Fin
 }
 
 std::string member_json(const browsepb::MemberState& state, int64_t unix_s) {
-  constexpr double kShare = 0.99;
+  constexpr double kQuantile = 0.99;
   std::string json = "{";
   append_json_bytes(json, "name", state.member().name().empty() ? base::hex(state.member().id()) : state.member().name());
   append_json_bytes(json += ',', "endpoint", state.endpoint());
@@ -49,8 +49,8 @@ std::string member_json(const browsepb::MemberState& state, int64_t unix_s) {
   const auto add = [&json](const char* name, const std::optional<double>& value) {
     if (value) json.append(",\"").append(name).append("\":").append(std::to_string(*value));
   };
-  add("wal_fsync_p99_seconds", quantile(state.wal_syncs(), kShare));
-  add("backend_commit_p99_seconds", quantile(state.commits(), kShare));
+  add("wal_fsync_p99_seconds", quantile(state.wal_syncs(), kQuantile));
+  add("backend_commit_p99_seconds", quantile(state.commits(), kQuantile));
   if (state.status().has_header()) add("clock_ahead_seconds", static_cast<double>(state.clock_ahead_ms()) / 1000);
   const auto served = std::ranges::find(state.certificates(), "clients", &browsepb::Certificate::use);
   if (served != state.certificates().end())

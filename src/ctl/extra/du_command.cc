@@ -103,25 +103,25 @@ void add(const Usage& part, Usage& sum) {
 }
 
 // Checks that a member answers, with the short command timeout; the scan itself gets a longer one.
-Status find_member(Connection& connection, const Setup& setup, const std::string& prefix) {
+Status check_reachable(Connection& connection, const Setup& setup, const std::string& prefix) {
   etcdserverpb::RangeRequest request;
   request.set_key(prefix.empty() ? "a" : prefix);
   request.set_serializable(true);
   request.set_count_only(true);
   etcdserverpb::RangeResponse response;
-  return ask_range(connection, setup)(request, response);
+  return range_reader(connection, setup)(request, response);
 }
 
 // The server does the scan. It throttles the scan under write load, so this may take longer than other commands.
-constexpr int kUsageTimeouts = 12;
-Status ask_usage(Connection& connection, const Setup& setup, const std::string& prefix, uint64_t depth, Parts& found,
-                 DuQuotas& quotas) {
+constexpr int kUsageTimeoutFactor = 12;
+Status request_usage(Connection& connection, const Setup& setup, const std::string& prefix, uint64_t depth, Parts& found,
+                     DuQuotas& quotas) {
   browsepb::UsageRequest request;
   request.set_prefix(prefix);
   request.set_depth(depth);
   browsepb::UsageResponse response;
   const Status status = connection.client->call("/browsepb.Browse/Usage", request, client::Retry::kRead,
-                                                connection.clock.now() + kUsageTimeouts * setup.command_timeout, response);
+                                                connection.clock.now() + kUsageTimeoutFactor * setup.command_timeout, response);
   for (const browsepb::UsagePart& part : response.parts()) {
     found[part.name()] = {part.keys(), part.versions(), part.bytes(), part.history_bytes()};
   }
@@ -129,7 +129,7 @@ Status ask_usage(Connection& connection, const Setup& setup, const std::string& 
   return status;
 }
 
-Status read_all(Connection& connection, const Setup& setup, const std::string& prefix, uint64_t depth, Parts& found) {
+Status scan_usage(Connection& connection, const Setup& setup, const std::string& prefix, uint64_t depth, Parts& found) {
   KeyPages pages(connection, setup.command_timeout, prefix, 0);
   for (;;) {
     etcdserverpb::RangeResponse page;
@@ -157,11 +157,11 @@ Exit run_du(const Invocation& invocation, const DuOptions& options) {
   const std::string prefix = invocation.arguments.empty() ? "" : invocation.arguments[0];
   Parts found;
   DuQuotas quotas;
-  Status status = find_member(connection, setup, prefix);
-  if (status.ok()) status = ask_usage(connection, setup, prefix, options.depth, found, quotas);
+  Status status = check_reachable(connection, setup, prefix);
+  if (status.ok()) status = request_usage(connection, setup, prefix, options.depth, found, quotas);
   if (status.code() == Code::kUnimplemented) {
     invocation.terminal.err << "note: this server does not report history; only live keys are counted\n";
-    status = read_all(connection, setup, prefix, options.depth, found);
+    status = scan_usage(connection, setup, prefix, options.depth, found);
   }
   if (!status.ok()) return failed(status);
   Usage total;

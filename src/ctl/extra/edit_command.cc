@@ -37,7 +37,7 @@ constexpr size_t kValueBytesMax = 64 << 20;
 class ScratchFile {
  public:
   Status write(const std::string& text, bool is_json) {
-    if (Status made = folder_.make("edit"); !made.ok()) return made;
+    if (Status created = folder_.make("edit"); !created.ok()) return created;
     path_ = folder_.path() + (is_json ? "/value.json" : "/value.txt");
     return io::write_file_durably(disk_, path_, text);
   }
@@ -64,7 +64,7 @@ std::string editor_command() {
 Status run_editor(const std::string& path) {
   std::string command = editor_command() + " \"$1\"";
   std::string shell = "sh", option = "-c", file = path;
-  char* const words[] = {shell.data(), option.data(), command.data(), shell.data(), file.data(), nullptr};
+  char* const argv[] = {shell.data(), option.data(), command.data(), shell.data(), file.data(), nullptr};
   struct sigaction ignore = {}, interrupt = {}, quit = {};
   ignore.sa_handler = SIG_IGN;
   ::sigaction(SIGINT, &ignore, &interrupt);
@@ -78,7 +78,7 @@ Status run_editor(const std::string& path) {
   ::posix_spawnattr_setsigdefault(&attributes, &to_default);
   ::posix_spawnattr_setflags(&attributes, POSIX_SPAWN_SETSIGDEF);
   pid_t pid = 0;
-  const int failed = ::posix_spawn(&pid, "/bin/sh", nullptr, &attributes, words, environ);
+  const int failed = ::posix_spawn(&pid, "/bin/sh", nullptr, &attributes, argv, environ);
   ::posix_spawnattr_destroy(&attributes);
   int status = 0;
   while (failed == 0 && ::waitpid(pid, &status, 0) < 0 && errno == EINTR) continue;
@@ -103,7 +103,7 @@ Status read_pair(const Setup& setup, const std::string& key, mvccpb::KeyValue& p
   return status;
 }
 
-Status put_back(const Setup& setup, const mvccpb::KeyValue& pair, const std::string& value, int64_t& revision) {
+Status put_if_unchanged(const Setup& setup, const mvccpb::KeyValue& pair, const std::string& value, int64_t& revision) {
   Connection connection;
   if (const Exit exit = connect(setup.config, connection); exit.code != kExitOk) return Status(Code::kUnavailable, exit.error);
   etcdserverpb::TxnRequest request;
@@ -154,7 +154,7 @@ Exit run_edit(const Invocation& invocation) {
   }
   int64_t revision = pair.mod_revision();
   const bool changed = status.ok() && value != before;
-  if (changed) status = put_back(setup, pair, value, revision);
+  if (changed) status = put_if_unchanged(setup, pair, value, revision);
   if (!status.ok()) {
     file.keep();
     return fail(kExitError, std::string(status.text()) + "; your text is in " + file.path());

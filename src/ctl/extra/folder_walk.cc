@@ -19,14 +19,15 @@ constexpr int64_t kWalkKeysMax = 512, kWalkKeysMin = 32;
 
 }  // namespace
 
-AskRange ask_range(Connection& connection, const Setup& setup) {
+RangeReader range_reader(Connection& connection, const Setup& setup) {
   return [&](const etcdserverpb::RangeRequest& request, etcdserverpb::RangeResponse& response) {
     return connection.client->call("/etcdserverpb.KV/Range", request, client::Retry::kRead, connection.deadline(setup),
                                    response);
   };
 }
 
-Status walk_folders(const WalkOptions& options, const AskRange& ask, const std::function<Status(FolderEntry)>& visit) {
+Status walk_folders(const WalkOptions& options, const RangeReader& read_range,
+                    const std::function<Status(FolderEntry)>& visit) {
   etcdserverpb::RangeRequest request;
   set_prefix(options.prefix, request);
   request.set_keys_only(!options.sizes);
@@ -41,7 +42,7 @@ Status walk_folders(const WalkOptions& options, const AskRange& ask, const std::
   for (;;) {
     request.set_limit(limit);
     etcdserverpb::RangeResponse page;
-    if (Status status = ask(request, page); !status.ok()) return status;
+    if (Status status = read_range(request, page); !status.ok()) return status;
     for (const mvccpb::KeyValue& pair : page.kvs()) {
       const std::string& key = pair.key();
       const uint64_t bytes = options.sizes ? key.size() + pair.value().size() : 0;
@@ -67,7 +68,7 @@ Status walk_folders(const WalkOptions& options, const AskRange& ask, const std::
     set_prefix(open->name, count);
     count.set_count_only(true);
     etcdserverpb::RangeResponse counted;
-    if (Status status = ask(count, counted); !status.ok()) return status;
+    if (Status status = read_range(count, counted); !status.ok()) return status;
     open->keys = std::max(open->keys, static_cast<uint64_t>(counted.count()));
     request.set_key(count.range_end());
     if (Status status = close(); !status.ok()) return status;

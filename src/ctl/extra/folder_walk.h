@@ -13,10 +13,10 @@
 
 namespace ctl {
 
-using AskRange = std::function<base::Status(const etcdserverpb::RangeRequest&, etcdserverpb::RangeResponse&)>;
+using RangeReader = std::function<base::Status(const etcdserverpb::RangeRequest&, etcdserverpb::RangeResponse&)>;
 
 // Each request gets --command-timeout. The arguments must outlive the returned function.
-AskRange ask_range(Connection& connection, const Setup& setup);
+RangeReader range_reader(Connection& connection, const Setup& setup);
 
 struct FolderEntry {
   std::string name;  // the full path; a folder's ends with "/"
@@ -33,7 +33,7 @@ struct WalkOptions {
 
 // Calls `visit` for each entry in name order; an error from it ends the walk. Each request reads the current revision, so
 // concurrent changes may or may not be seen.
-base::Status walk_folders(const WalkOptions& options, const AskRange& ask,
+base::Status walk_folders(const WalkOptions& options, const RangeReader& read_range,
                           const std::function<base::Status(FolderEntry)>& visit);
 
 }  // namespace ctl

@@ -28,10 +28,10 @@ constexpr const char* kDiffDetails =
     R"(Shows how the keys of a revision differ from those of a later one (0 or none: now): + is new, ~ changed, - gone.
 With two arguments the second is a revision if it is a number.)";
 
-constexpr int kTimeouts = 6;                  // command timeouts allowed for the server to find the first change
+constexpr int kWatchTimeoutFactor = 6;        // command timeouts allowed for the server to find the first change
 constexpr size_t kChangesBytesMax = 1 << 30;  // changes are collected before they are shown
 
-Status too_much() {
+Status too_many_changes() {
   return Status(Code::kResourceExhausted, "too many changes to show at once: name a prefix or fewer revisions");
 }
 
@@ -40,11 +40,12 @@ Exit open(const Invocation& invocation, Setup& setup, Connection& connection) {
 }
 
 // One key as of a revision (0: now).
-Status look_up(const AskRange& ask, const std::string& key, int64_t revision, etcdserverpb::RangeResponse& response) {
+Status get_at_revision(const RangeReader& read_range, const std::string& key, int64_t revision,
+                       etcdserverpb::RangeResponse& response) {
   etcdserverpb::RangeRequest request;
   request.set_key(key);
   request.set_revision(revision);
-  return ask(request, response);
+  return read_range(request, response);
 }
 
 // --- history ---
@@ -54,25 +55,26 @@ struct History {
   std::vector<Event> events;
 };
 
-Status read_history(Connection& connection, base::Duration patience, const AskRange& ask, const std::string& key,
+Status read_history(Connection& connection, base::Duration timeout, const RangeReader& read_range, const std::string& key,
                     History& history) {
-  etcdserverpb::RangeResponse now;
-  Status status = look_up(ask, key, 0, now);
+  etcdserverpb::RangeResponse current;
+  Status status = get_at_revision(read_range, key, 0, current);
   if (!status.ok()) return status;
   int64_t from = 1;
   for (;;) {
-    const auto events = new KeyEvents(connection, patience);  // until the process ends
+    const auto events = new KeyEvents(connection, timeout);  // never freed; see key_events.h
     size_t bytes = 0;
     history = History();
     if (from > 1) {
-      etcdserverpb::RangeResponse then;
-      status = look_up(ask, key, from, then);
-      if (status.ok() && !then.kvs().empty() && then.kvs(0).mod_revision() < from) history.oldest = then.kvs(0);
+      etcdserverpb::RangeResponse at_compaction;
+      status = get_at_revision(read_range, key, from, at_compaction);
+      if (status.ok() && !at_compaction.kvs().empty() && at_compaction.kvs(0).mod_revision() < from)
+        history.oldest = at_compaction.kvs(0);
     }
     if (status.ok()) {
-      status = events->read(key, "", from, now.header().revision(), [&](const Event& event) {
+      status = events->read(key, "", from, current.header().revision(), [&](const Event& event) {
         bytes += event.ByteSizeLong();
-        if (bytes > kChangesBytesMax) return too_much();
+        if (bytes > kChangesBytesMax) return too_many_changes();
         history.events.push_back(event);
         return Status();
       });
@@ -106,7 +108,7 @@ Exit run_history(const Invocation& invocation) {
   if (Exit exit = open(invocation, setup, connection); exit.code != kExitOk) return exit;
   Terminal& terminal = invocation.terminal;
   History history;
-  const Status status = read_history(connection, kTimeouts * setup.command_timeout, ask_range(connection, setup),
+  const Status status = read_history(connection, kWatchTimeoutFactor * setup.command_timeout, range_reader(connection, setup),
                                      invocation.arguments[0], history);
   if (!status.ok()) leave(invocation, failed(status));
   const bool is_json = setup.printer->format() == Format::kJson, colours = wants_colours(terminal);
@@ -150,23 +152,23 @@ Exit read_arguments(const std::vector<std::string>& arguments, DiffRange& range)
   return Exit();
 }
 
-Status read_changes(Connection& connection, base::Duration patience, const AskRange& ask, DiffRange range,
+Status read_changes(Connection& connection, base::Duration timeout, const RangeReader& read_range, DiffRange range,
                     std::map<std::string, Change>& changes) {
   // Any readable key serves to check that both revisions exist.
   const std::string key = range.prefix.empty() ? "a" : range.prefix;
   etcdserverpb::RangeResponse response;
-  Status status = look_up(ask, key, range.from, response);
-  if (status.ok()) status = look_up(ask, key, range.to, response);
+  Status status = get_at_revision(read_range, key, range.from, response);
+  if (status.ok()) status = get_at_revision(read_range, key, range.to, response);
   if (!status.ok()) return status;
   if (range.to == 0) range.to = response.header().revision();
   if (range.to < range.from) return Status(Code::kInvalidArgument, "the second revision is older than the first");
   etcdserverpb::RangeRequest keys;
   set_prefix(range.prefix, keys);
   size_t bytes = 0;
-  const auto events = new KeyEvents(connection, patience);  // until the process ends
+  const auto events = new KeyEvents(connection, timeout);  // never freed; see key_events.h
   return events->read(keys.key(), keys.range_end(), range.from + 1, range.to, [&](const Event& event) {
     bytes += event.ByteSizeLong();
-    if (bytes > kChangesBytesMax) return too_much();
+    if (bytes > kChangesBytesMax) return too_many_changes();
     const auto [at, is_first] = changes.try_emplace(event.kv().key());
     if (is_first && event.has_prev_kv()) at->second.before = event.prev_kv().value();
     at->second.after.reset();
@@ -184,7 +186,7 @@ Exit run_diff(const Invocation& invocation) {
   Terminal& terminal = invocation.terminal;
   std::map<std::string, Change> changes;
   const Status status =
-      read_changes(connection, kTimeouts * setup.command_timeout, ask_range(connection, setup), range, changes);
+      read_changes(connection, kWatchTimeoutFactor * setup.command_timeout, range_reader(connection, setup), range, changes);
   if (!status.ok()) leave(invocation, failed(status));
   const bool colours = wants_colours(terminal);
   for (const auto& [key, change] : changes) {

@@ -36,7 +36,7 @@ etcd's own JSON has keys and values in base64:
 
 constexpr size_t kInFlightMax = 8;  // transactions
 constexpr size_t kImportBatchBytesMax = 1 << 20;
-constexpr uint64_t kLinesAStep = 1000;  // between updates of the progress line
+constexpr uint64_t kKeysPerProgressUpdate = 1000;  // between updates of the progress line
 
 struct ImportOptions {
   bool dry_run = false, leased = false;
@@ -57,8 +57,8 @@ struct ImportWrites {
 size_t pair_bytes(const mvccpb::KeyValue& pair) { return pair.key().size() + pair.value().size(); }
 
 bool exceeds_request_limits(const Status& status) {
-  const auto says = [text = status.text()](std::string_view words) { return text.find(words) != std::string_view::npos; };
-  return says("request is too large") || says("message larger than max") || says("too many operations");
+  const auto contains = [text = status.text()](std::string_view part) { return text.find(part) != std::string_view::npos; };
+  return contains("request is too large") || contains("message larger than max") || contains("too many operations");
 }
 
 class Import {
@@ -79,14 +79,14 @@ class Import {
     LineSource lines(in);
     ProgressLine progress(terminal_.err, options_.dry_run ? "comparing" : "importing");
     for (uint64_t number = 1;; ++number) {
-      if (number % kLinesAStep == 0) progress.count(number, "keys");
+      if (number % kKeysPerProgressUpdate == 0) progress.count(number, "keys");
       const auto at_line = [&](const Status& status) {
         return Status(status.code(), "line " + std::to_string(number) + ": " + std::string(status.text()));
       };
       std::string_view line;
-      const Result<bool> got = lines.next(line);
-      if (!got.ok()) return at_line(got.status());
-      if (!*got) break;
+      const Result<bool> has_line = lines.next(line);
+      if (!has_line.ok()) return at_line(has_line.status());
+      if (!*has_line) break;
       if (line.find_first_not_of(" \t\r") == std::string_view::npos) continue;
       Result<mvccpb::KeyValue> pair = parse_record(line, encoding);
       if (!pair.ok()) {
@@ -104,7 +104,7 @@ class Import {
     ProgressLine progress(terminal_.err, options_.dry_run ? "comparing" : "importing");
     uint64_t number = 0;
     const Status read = read_snapshot(path, options_.prefix, [&](mvccpb::KeyValue pair) {
-      if (++number % kLinesAStep == 0) progress.count(number, "keys");
+      if (++number % kKeysPerProgressUpdate == 0) progress.count(number, "keys");
       return add(std::move(pair));
     });
     const Status put = finish();  // the keys before an error are imported
@@ -115,12 +115,12 @@ class Import {
     std::ostream& out = terminal_.out;
     if (is_json_) {
       if (options_.dry_run) return;  // the changes are the whole output
-      out << "{\"imported\":" << imported_ << ",\"unchanged\":" << unchanged_ << ",\"left_out\":" << left_out_ << "}\n";
+      out << "{\"imported\":" << imported_ << ",\"unchanged\":" << unchanged_ << ",\"left_out\":" << skipped_leased_ << "}\n";
       return;
     }
     out << (options_.dry_run ? "would import " : "imported ") << imported_ << " keys";
     if (unchanged_ > 0) out << ", " << unchanged_ << " were there already";
-    if (left_out_ > 0) out << ", " << left_out_ << " with a lease left out";
+    if (skipped_leased_ > 0) out << ", " << skipped_leased_ << " with a lease left out";
     out << "\n";
   }
 
@@ -132,7 +132,7 @@ class Import {
 
   Status add(mvccpb::KeyValue pair) {
     if (pair.lease() != 0 && !options_.leased) {
-      ++left_out_;
+      ++skipped_leased_;
       return Status();
     }
     if (batch_.size() >= ops_max_ || batch_bytes_ + pair_bytes(pair) > bytes_max_ || batch_keys_.contains(pair.key())) {
@@ -168,12 +168,12 @@ class Import {
       put.set_key(pair.key());
       put.set_value(pair.value());
     }
-    auto done = [writes = writes_, batch = std::move(batch)](const Result<std::string>& answer) {
+    auto done = [writes = writes_, batch = std::move(batch)](const Result<std::string>& result) {
       --writes->in_flight;
-      if (batch.size() > 1 && exceeds_request_limits(answer.status())) {
+      if (batch.size() > 1 && exceeds_request_limits(result.status())) {
         writes->too_large.push_back(batch);
       } else if (writes->failure.ok()) {
-        writes->failure = with_key(answer.status(), batch.size() == 1 ? batch[0].key() : std::string());
+        writes->failure = with_key_in_error(result.status(), batch.size() == 1 ? batch[0].key() : std::string());
       }
     };
     ++writes_->in_flight;
@@ -200,8 +200,8 @@ class Import {
     while (writes_->failure.ok() && (writes_->in_flight > count || !writes_->too_large.empty())) {
       for (ImportBatch& batch : std::exchange(writes_->too_large, {})) split_and_send(std::move(batch));
       if (writes_->in_flight <= count) continue;
-      const auto one_less = [this, before = writes_->in_flight] { return writes_->in_flight < before; };
-      if (!run_loop_for(connection_.loop, setup_.command_timeout, one_less)) {
+      const auto one_completed = [this, before = writes_->in_flight] { return writes_->in_flight < before; };
+      if (!run_loop_for(connection_.loop, setup_.command_timeout, one_completed)) {
         return Status(base::Code::kDeadlineExceeded, "context deadline exceeded");
       }
     }
@@ -260,7 +260,7 @@ class Import {
   bool keys_are_distinct_ = false;  // the source has no key twice
   std::string highest_in_flight_;   // no key in flight is greater
   bool may_read_ = true;
-  uint64_t imported_ = 0, unchanged_ = 0, left_out_ = 0;
+  uint64_t imported_ = 0, unchanged_ = 0, skipped_leased_ = 0;
 };
 
 Exit run_import(const Invocation& invocation, const ImportOptions& options) {

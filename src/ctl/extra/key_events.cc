@@ -24,18 +24,18 @@ Status KeyEvents::read(const std::string& key, const std::string& range_end, int
   request.set_range_end(range_end);
   request.set_start_revision(from);
   request.set_prev_kv(true);
-  watcher_.watch(request, [this](std::optional<client::WatchUpdate> update) { return take(std::move(update)); });
-  net::spawn(connection_.loop.get_executor(), "progress", ask_progress());
+  watcher_.watch(request, [this](std::optional<client::WatchUpdate> update) { return handle_update(std::move(update)); });
+  net::spawn(connection_.loop.get_executor(), "progress", poll_progress());
   while (!ended_) {
-    const auto told = [this, before = updates_] { return ended_ || updates_ != before; };
-    if (run_loop_for(connection_.loop, patience_, told)) continue;
+    const auto has_update = [this, before = updates_] { return ended_ || updates_ != before; };
+    if (run_loop_for(connection_.loop, idle_timeout_, has_update)) continue;
     end(Status(Code::kDeadlineExceeded,
                "no watch progress notification arrived; if this is a proxy, connect to a member directly"));
   }
   return status_;
 }
 
-asio::awaitable<void> KeyEvents::take(std::optional<client::WatchUpdate> update) {
+asio::awaitable<void> KeyEvents::handle_update(std::optional<client::WatchUpdate> update) {
   ++updates_;
   if (ended_) co_return;
   if (!update) {
@@ -49,10 +49,10 @@ asio::awaitable<void> KeyEvents::take(std::optional<client::WatchUpdate> update)
     co_return;
   }
   for (const mvccpb::Event& event : response.events()) {
-    const bool late = event.kv().mod_revision() > to_;
+    const bool is_past_end = event.kv().mod_revision() > to_;
     Status status;
-    if (!late) status = visit_(event);
-    if (!late && status.ok()) continue;
+    if (!is_past_end) status = visit_(event);
+    if (!is_past_end && status.ok()) continue;
     end(std::move(status));
     co_return;
   }
@@ -61,7 +61,7 @@ asio::awaitable<void> KeyEvents::take(std::optional<client::WatchUpdate> update)
 }
 
 // Repeats the request, because a server ignores it until the watch has caught up.
-asio::awaitable<void> KeyEvents::ask_progress() {
+asio::awaitable<void> KeyEvents::poll_progress() {
   asio::steady_timer timer(connection_.loop);
   while (!ended_) {
     co_await watcher_.request_progress();

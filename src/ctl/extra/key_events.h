@@ -12,9 +12,9 @@ namespace ctl {
 class KeyEvents {
  public:
   // Coroutines may still be suspended after a read, so this object and the connection must live until the process exits without
-  // running destructors. `patience` is the timeout for a silent server.
-  KeyEvents(Connection& connection, base::Duration patience)
-      : connection_(connection), patience_(patience), watcher_(*connection.client, connection.loop) {}
+  // running destructors. `idle_timeout` is the timeout for a silent server.
+  KeyEvents(Connection& connection, base::Duration idle_timeout)
+      : connection_(connection), idle_timeout_(idle_timeout), watcher_(*connection.client, connection.loop) {}
 
   // Calls `visit` in order for each event from revision `from` to `to`, each with its previous key-value; an error from it ends
   // the read. `range_end` is as in a WatchCreateRequest. REQUIRES: 0 < from, `to` is not in the future, and this is the first
@@ -26,12 +26,12 @@ class KeyEvents {
   int64_t compacted() const { return compacted_; }
 
  private:
-  asio::awaitable<void> take(std::optional<client::WatchUpdate> update);
-  asio::awaitable<void> ask_progress();
+  asio::awaitable<void> handle_update(std::optional<client::WatchUpdate> update);
+  asio::awaitable<void> poll_progress();
   void end(base::Status status);
 
   Connection& connection_;
-  const base::Duration patience_;
+  const base::Duration idle_timeout_;
   client::WatchClient watcher_;
   std::function<base::Status(const mvccpb::Event&)> visit_;
   bool ended_ = false;

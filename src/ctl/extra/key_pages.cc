@@ -26,10 +26,10 @@ KeyPages::KeyPages(Connection& connection, base::Duration page_timeout, const st
   request_.set_limit(kPageKeysFirst);
 }
 
-void KeyPages::ask() {
-  answer_ = std::make_shared<Answer>();
+void KeyPages::request_page() {
+  response_ = std::make_shared<PendingResponse>();
   connection_.client->unary("/etcdserverpb.KV/Range", request_.SerializeAsString(), client::Retry::kRead, std::nullopt,
-                            [answer = answer_](Result<std::string> got) { *answer = std::move(got); });
+                            [response = response_](Result<std::string> result) { *response = std::move(result); });
   if (connection_.loop.stopped()) connection_.loop.restart();
   connection_.loop.poll();  // sends the request
 }
@@ -37,20 +37,20 @@ void KeyPages::ask() {
 Status KeyPages::next(etcdserverpb::RangeResponse& page) {
   page.Clear();
   if (ended_) return Status();
-  if (answer_ == nullptr) ask();
-  if (!run_loop_for(connection_.loop, page_timeout_, [this] { return answer_->has_value(); })) {
+  if (response_ == nullptr) request_page();
+  if (!run_loop_for(connection_.loop, page_timeout_, [this] { return response_->has_value(); })) {
     return Status(Code::kDeadlineExceeded, "context deadline exceeded");
   }
-  const Result<std::string> answer = std::move(**answer_);
-  answer_.reset();
-  if (!answer.ok()) return answer.status();
-  if (!page.ParseFromString(*answer)) return Status(Code::kInternal, "malformed Range response");
+  const Result<std::string> response = std::move(**response_);
+  response_.reset();
+  if (!response.ok()) return response.status();
+  if (!page.ParseFromString(*response)) return Status(Code::kInternal, "malformed Range response");
   if (request_.revision() <= 0) request_.set_revision(page.header().revision());
   ended_ = !page.more() || page.kvs().empty();
   if (ended_) return Status();
   request_.set_key(page.kvs().rbegin()->key() + '\0');
   request_.set_limit(keys_a_page(page, kPageKeysMax));
-  ask();
+  request_page();
   return Status();
 }
 

@@ -21,13 +21,13 @@ class KeyPages {
   int64_t revision() const { return request_.revision(); }
 
  private:
-  void ask();
+  void request_page();
 
-  using Answer = std::optional<base::Result<std::string>>;
+  using PendingResponse = std::optional<base::Result<std::string>>;
   Connection& connection_;
   const base::Duration page_timeout_;
   etcdserverpb::RangeRequest request_;
-  std::shared_ptr<Answer> answer_;  // null: no request is in flight
+  std::shared_ptr<PendingResponse> response_;  // null: no request is in flight
   bool ended_ = false;
 };
 

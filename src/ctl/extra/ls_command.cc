@@ -44,8 +44,8 @@ Exit walk(const Invocation& invocation, LsOptions options, bool& is_json, const 
   is_json = setup.printer->format() == Format::kJson;
   exit = connect(setup.config, connection);
   if (exit.code != kExitOk) return exit;
-  const WalkOptions what{invocation.arguments.empty() ? "" : invocation.arguments[0], options.depth, options.sizes};
-  const Status status = walk_folders(what, ask_range(connection, setup), visit);
+  const WalkOptions walk_options{invocation.arguments.empty() ? "" : invocation.arguments[0], options.depth, options.sizes};
+  const Status status = walk_folders(walk_options, range_reader(connection, setup), visit);
   return status.ok() ? Exit() : failed(status);
 }
 

@@ -70,12 +70,12 @@ MetricsFacts parse_metrics_facts(std::string_view page) {
   return facts;
 }
 
-std::optional<double> quantile(const browsepb::Latencies& latencies, double share) {
+std::optional<double> quantile(const browsepb::Latencies& latencies, double fraction) {
   if (latencies.count() == 0 || latencies.buckets().empty()) return std::nullopt;
   int64_t bound_us = 0;  // beyond the last bound, that bound is the best estimate
   for (const browsepb::Latencies::Bucket& bucket : latencies.buckets()) {
     bound_us = bucket.bound_us();
-    if (static_cast<double>(bucket.count()) >= share * static_cast<double>(latencies.count())) break;
+    if (static_cast<double>(bucket.count()) >= fraction * static_cast<double>(latencies.count())) break;
   }
   return static_cast<double>(bound_us) / 1e6;
 }

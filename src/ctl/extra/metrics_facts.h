@@ -21,6 +21,6 @@ struct MetricsFacts {
 MetricsFacts parse_metrics_facts(std::string_view page);
 
 // The upper bound, in seconds, of the bucket that holds the quantile; nullopt without observations.
-std::optional<double> quantile(const browsepb::Latencies& latencies, double share);
+std::optional<double> quantile(const browsepb::Latencies& latencies, double fraction);
 
 }  // namespace ctl

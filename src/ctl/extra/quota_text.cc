@@ -58,7 +58,7 @@ std::optional<long double> parse_byte_quantity(std::string_view text) {
 }
 
 base::Result<uint64_t> as_limit(std::optional<long double> number, const std::string& expected) {
-  const auto invalid = [](const std::string& why) { return base::Status(base::Code::kInvalidArgument, why); };
+  const auto invalid = [](const std::string& message) { return base::Status(base::Code::kInvalidArgument, message); };
   if (!number) return invalid("expected " + expected);
   if (*number < 1) return invalid("the limit must be at least 1; omit the flag for no limit");
   if (*number > static_cast<long double>(member::kQuotaLimitMax)) return invalid("the limit is too large");

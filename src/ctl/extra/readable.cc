@@ -24,7 +24,7 @@ size_t plain_bytes(std::string_view text) {
   return static_cast<size_t>(std::find_if_not(text.begin(), text.end(), plain) - text.begin());
 }
 
-std::string shown(std::string_view bytes, bool is_name) {
+std::string escape_for_terminal(std::string_view bytes, bool is_name) {
   std::string out;
   while (!bytes.empty()) {
     const size_t plain = plain_bytes(bytes);
@@ -53,8 +53,8 @@ std::string shown(std::string_view bytes, bool is_name) {
 
 }  // namespace
 
-std::string shown_name(std::string_view bytes) { return shown(bytes, true); }
-std::string shown_line(std::string_view text) { return shown(text, false); }
+std::string shown_name(std::string_view bytes) { return escape_for_terminal(bytes, true); }
+std::string shown_line(std::string_view text) { return escape_for_terminal(text, false); }
 
 void append_json_bytes(std::string& json, std::string_view name, std::string_view bytes) {
   json.append("\"").append(name);

@@ -21,20 +21,20 @@ using Record = nlohmann::json;
 
 constexpr size_t kChunkBytes = 1 << 20;
 
-Status wrong(std::string text) { return Status(Code::kInvalidArgument, std::move(text)); }
+Status invalid_record(std::string text) { return Status(Code::kInvalidArgument, std::move(text)); }
 
 // Reads `name` as text or `name`_base64 as bytes. Exactly one of them must be present.
-Status take_bytes(const Record& record, const std::string& name, std::string& out) {
-  const auto text = record.find(name), coded = record.find(name + "_base64");
-  if ((text == record.end()) == (coded == record.end())) {
-    return wrong("it needs \"" + name + "\" or \"" + name + "_base64\"" + (text == record.end() ? "" : ", not both"));
+Status read_bytes_field(const Record& record, const std::string& name, std::string& out) {
+  const auto text = record.find(name), encoded = record.find(name + "_base64");
+  if ((text == record.end()) == (encoded == record.end())) {
+    return invalid_record("it needs \"" + name + "\" or \"" + name + "_base64\"" + (text == record.end() ? "" : ", not both"));
   }
-  const auto& value = text == record.end() ? *coded : *text;
-  if (!value.is_string()) return wrong("\"" + name + "\" must be a string");
+  const auto& value = text == record.end() ? *encoded : *text;
+  if (!value.is_string()) return invalid_record("\"" + name + "\" must be a string");
   out = value.get<std::string>();
   if (text != record.end()) return Status();
   std::optional<std::string> bytes = base::base64_decode(out);
-  if (!bytes) return wrong("\"" + name + "_base64\" is not base64");
+  if (!bytes) return invalid_record("\"" + name + "_base64\" is not base64");
   out = std::move(*bytes);
   return Status();
 }
@@ -63,9 +63,9 @@ bool looks_encoded(const Record& record, std::string_view line) {
 
 Result<mvccpb::KeyValue> parse_encoded(const Record& record) {
   std::optional<std::string> key = decode_field(record, "key"), value = decode_field(record, "value");
-  if (!key || !value) return wrong(std::string(key ? "\"value\"" : "\"key\"") + " is not base64");
-  if (record.contains("value_base64")) return wrong("it has \"value_base64\", so its other fields are not base64");
-  if (key->empty()) return wrong("its key is empty");
+  if (!key || !value) return invalid_record(std::string(key ? "\"value\"" : "\"key\"") + " is not base64");
+  if (record.contains("value_base64")) return invalid_record("it has \"value_base64\", so its other fields are not base64");
+  if (key->empty()) return invalid_record("its key is empty");
   mvccpb::KeyValue pair;
   pair.set_key(std::move(*key));
   pair.set_value(std::move(*value));
@@ -89,32 +89,33 @@ void append_record(std::string& out, const mvccpb::KeyValue& pair) {
 Result<mvccpb::KeyValue> parse_record(std::string_view line, RecordEncoding encoding) {
   const Record record = Record::parse(line, nullptr, false);
   if (!record.is_object()) {
-    if (cli::is_utf16(line)) return wrong("it is UTF-16 and must be UTF-8");
+    if (cli::is_utf16(line)) return invalid_record("it is UTF-16 and must be UTF-8");
     const std::string_view text = base::trimmed(line);
-    if (text == "{" || text == "[") return wrong("each record must be one line of JSON, as `jq -c` prints it");
-    return wrong(base::valid_utf8(line) ? "it is not a JSON object" : "it is not UTF-8");
+    if (text == "{" || text == "[") return invalid_record("each record must be one line of JSON, as `jq -c` prints it");
+    return invalid_record(base::valid_utf8(line) ? "it is not a JSON object" : "it is not UTF-8");
   }
   if (record.contains("kvs")) {
-    return wrong("it is a whole response of `etcdctl get -w json`: pipe it through `jq -c '.kvs[]'` and use --encoding=base64");
+    return invalid_record(
+        "it is a whole response of `etcdctl get -w json`: pipe it through `jq -c '.kvs[]'` and use --encoding=base64");
   }
   if (encoding == RecordEncoding::kUnknown && record.contains("flags") && decode_field(record, "value")) {
-    return wrong(
+    return invalid_record(
         "the value looks like base64, as `consul kv export` prints it: rename it to \"value_base64\", or use "
         "--encoding=text to store it as it is");
   }
   if (encoding == RecordEncoding::kBase64) return parse_encoded(record);
   if (encoding == RecordEncoding::kUnknown && looks_encoded(record, line)) {
-    return wrong(
+    return invalid_record(
         "key and value look like base64, as `etcdctl get -w json` prints them: use --encoding=base64 to decode them, "
         "or --encoding=text to store them as they are");
   }
   mvccpb::KeyValue pair;
-  if (Status status = take_bytes(record, "key", *pair.mutable_key()); !status.ok()) return status;
-  if (Status status = take_bytes(record, "value", *pair.mutable_value()); !status.ok()) return status;
-  if (pair.key().empty()) return wrong("its key is empty");
+  if (Status status = read_bytes_field(record, "key", *pair.mutable_key()); !status.ok()) return status;
+  if (Status status = read_bytes_field(record, "value", *pair.mutable_value()); !status.ok()) return status;
+  if (pair.key().empty()) return invalid_record("its key is empty");
   if (const auto lease = record.find("lease"); lease != record.end()) {
     const std::optional<uint64_t> id = lease->is_string() ? base::parse_hex(lease->get<std::string>()) : std::nullopt;
-    if (!id) return wrong("\"lease\" must be an id in hexadecimal");
+    if (!id) return invalid_record("\"lease\" must be an id in hexadecimal");
     pair.set_lease(static_cast<int64_t>(*id));
   }
   return pair;

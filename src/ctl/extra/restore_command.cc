@@ -43,7 +43,7 @@ struct RestoreOptions {
   uint64_t txn_ops_max = 128;
 };
 
-// Merges the restored keys (`then`) with the live keys (`now`), both in key order.
+// Merges the restored keys (`old`) with the live keys (`live`), both in key order.
 class Restore {
  public:
   Restore(Connection& connection, const Setup& setup, const RestoreOptions& options, Terminal& terminal,
@@ -61,31 +61,31 @@ class Restore {
   Status run(const backup::RestoredStore& restored) {
     etcdserverpb::RangeRequest range;
     set_prefix(options_.prefix, range);
-    Status done = next_page();
-    if (done.ok()) {
-      done = restored.store().read(range.key(), range.range_end(), [this](std::string_view bytes) {
-        mvccpb::KeyValue then;
-        if (!then.ParseFromArray(bytes.data(), static_cast<int>(bytes.size())))
+    Status status = next_page();
+    if (status.ok()) {
+      status = restored.store().read(range.key(), range.range_end(), [this](std::string_view bytes) {
+        mvccpb::KeyValue old;
+        if (!old.ParseFromArray(bytes.data(), static_cast<int>(bytes.size())))
           return Status(Code::kDataLoss, "a pair is damaged");
-        return take(&then);
+        return merge_through(&old);
       });
     }
-    if (done.ok()) done = take(nullptr);
-    return done.ok() ? send() : done;
+    if (status.ok()) status = merge_through(nullptr);
+    return status.ok() ? send() : status;
   }
 
   void report(const backup::Replayed& reached) const {
     std::ostream& out = terminal_.out;
     if (is_json_) {
       if (options_.dry_run) return;  // the printed changes are the whole output
-      out << "{\"restored\":" << changed_ << ",\"unchanged\":" << unchanged_ << ",\"left_out\":" << left_out_
+      out << "{\"restored\":" << changed_ << ",\"unchanged\":" << unchanged_ << ",\"left_out\":" << skipped_leased_
           << ",\"revision\":" << reached.revision << "}\n";
       return;
     }
     out << (options_.dry_run ? "would change " : "changed ") << changed_ << " keys to what they were at revision "
         << reached.revision << " (" << backup::time_text(reached.unix_ms) << ")";
     if (unchanged_ > 0) out << ", " << unchanged_ << " are the same";
-    if (left_out_ > 0) out << ", " << left_out_ << " with a lease left alone";
+    if (skipped_leased_ > 0) out << ", " << skipped_leased_ << " with a lease left alone";
     out << "\n";
   }
   uint64_t changed() const { return changed_; }
@@ -97,32 +97,32 @@ class Restore {
     return pages_.next(page_);
   }
 
-  // Handles the live keys up to and including the key of `then`; if that is null, all remaining ones.
-  Status take(const mvccpb::KeyValue* then) {
-    while (at_ < page_.kvs_size() && (then == nullptr || page_.kvs(at_).key() <= then->key())) {
-      const mvccpb::KeyValue now = page_.kvs(at_);
+  // Handles the live keys up to and including the key of `old`; if that is null, all remaining ones.
+  Status merge_through(const mvccpb::KeyValue* old) {
+    while (at_ < page_.kvs_size() && (old == nullptr || page_.kvs(at_).key() <= old->key())) {
+      const mvccpb::KeyValue live = page_.kvs(at_);
       if (++at_ == page_.kvs_size()) {
         if (Status read = next_page(); !read.ok()) return read;
       }
-      const bool same_key = then != nullptr && now.key() == then->key();
-      if (Status done = change(&now, same_key ? then : nullptr); !done.ok() || same_key) return done;
+      const bool same_key = old != nullptr && live.key() == old->key();
+      if (Status status = change(&live, same_key ? old : nullptr); !status.ok() || same_key) return status;
     }
-    return then == nullptr ? Status() : change(nullptr, then);
+    return old == nullptr ? Status() : change(nullptr, old);
   }
 
   // At most one of the two is null.
-  Status change(const mvccpb::KeyValue* now, const mvccpb::KeyValue* then) {
-    if (now != nullptr && then != nullptr && now->value() == then->value()) {
+  Status change(const mvccpb::KeyValue* live, const mvccpb::KeyValue* old) {
+    if (live != nullptr && old != nullptr && live->value() == old->value()) {
       ++unchanged_;
       return {};
     }
-    const bool leased = (now != nullptr && now->lease() != 0) || (then != nullptr && then->lease() != 0);
+    const bool leased = (live != nullptr && live->lease() != 0) || (old != nullptr && old->lease() != 0);
     if (leased && !options_.leased) {
-      ++left_out_;
+      ++skipped_leased_;
       return {};
     }
-    const std::string& key = now != nullptr ? now->key() : then->key();
-    const std::string *before = now != nullptr ? &now->value() : nullptr, *after = then != nullptr ? &then->value() : nullptr;
+    const std::string& key = live != nullptr ? live->key() : old->key();
+    const std::string *before = live != nullptr ? &live->value() : nullptr, *after = old != nullptr ? &old->value() : nullptr;
     if (!batch_.takes(key, after != nullptr ? after->size() : 0)) {
       if (Status sent = send(); !sent.ok()) return sent;
     }
@@ -133,7 +133,7 @@ class Restore {
     compare.set_key(key);
     compare.set_target(etcdserverpb::Compare::MOD);
     compare.set_result(etcdserverpb::Compare::EQUAL);
-    compare.set_mod_revision(now != nullptr ? now->mod_revision() : 0);
+    compare.set_mod_revision(live != nullptr ? live->mod_revision() : 0);
     after != nullptr ? batch_.put(key, *after) : batch_.erase(key);
     return {};
   }
@@ -150,9 +150,9 @@ class Restore {
     if (!terminal_.out.flush()) return Status(Code::kUnknown, "cannot write to standard output");
     if (!options_.dry_run) {
       etcdserverpb::TxnResponse response;
-      const Status done = connection_.client->call("/etcdserverpb.KV/Txn", request, client::Retry::kWrite,
-                                                   connection_.deadline(setup_), response);
-      if (!done.ok()) return done;
+      const Status status = connection_.client->call("/etcdserverpb.KV/Txn", request, client::Retry::kWrite,
+                                                     connection_.deadline(setup_), response);
+      if (!status.ok()) return status;
       if (!response.succeeded()) {
         return Status(Code::kAborted, "a client has changed one of the last " + std::to_string(count) +
                                           " keys meanwhile: they were left as they are; run it again");
@@ -173,17 +173,17 @@ class Restore {
   int at_ = 0;                        // position in page_
   MirrorBatch batch_;
   etcdserverpb::TxnRequest guards_;  // the compares of the batch
-  uint64_t changed_ = 0, unchanged_ = 0, left_out_ = 0;
+  uint64_t changed_ = 0, unchanged_ = 0, skipped_leased_ = 0;
 };
 
 // The backup of the cluster that --cluster-id names, or else of the connected cluster, so that no other is used by accident.
 Result<backup::Cluster> find_cluster(backup::Archive& archive, const RestoreOptions& options, Connection& connection,
                                      const Setup& setup) {
   if (!options.cluster_id.empty()) return archive.cluster(options.cluster_id);
-  etcdserverpb::StatusResponse status;
-  const Status asked = connection.client->call("/etcdserverpb.Maintenance/Status", etcdserverpb::StatusRequest(),
-                                               client::Retry::kRead, connection.deadline(setup), status);
-  return asked.ok() ? archive.cluster(base::hex(status.header().cluster_id())) : asked;
+  etcdserverpb::StatusResponse response;
+  const Status status = connection.client->call("/etcdserverpb.Maintenance/Status", etcdserverpb::StatusRequest(),
+                                                client::Retry::kRead, connection.deadline(setup), response);
+  return status.ok() ? archive.cluster(base::hex(response.header().cluster_id())) : status;
 }
 
 // `scratch` must outlive the result.
@@ -194,7 +194,7 @@ Result<std::unique_ptr<backup::RestoredStore>> open_restored(const Invocation& i
   Result<backup::Cluster> cluster = find_cluster(archive, options, connection, setup);
   if (!cluster.ok()) return cluster.status();
   if (Status waited = backup::await_coverage(archive, moment, base::RealClock(), &*cluster); !waited.ok()) return waited;
-  if (Status made = scratch.make("restore"); !made.ok()) return made;
+  if (Status created = scratch.make("restore"); !created.ok()) return created;
   ProgressLine line(invocation.terminal.err, "replaying");
   // The replay removes and recreates its folder. Inside the private folder, no other user can take that name meanwhile.
   return backup::RestoredStore::open(archive, *cluster, moment, scratch.path() + "/store", line.progress());
@@ -222,14 +222,14 @@ Exit run_restore(const Invocation& invocation, const RestoreOptions& options) {
       open_restored(invocation, options, *moment, **archive, connection, setup, scratch);
   if (interruption.came()) return fail(kExitInterrupted, "interrupted");
   if (!restored.ok()) return failed(restored.status());
-  for (const std::string& why : (*restored)->reached().skipped) {
-    invocation.terminal.err << "warning: used older backup files, because " << why << "\n";
+  for (const std::string& reason : (*restored)->reached().skipped) {
+    invocation.terminal.err << "warning: used older backup files, because " << reason << "\n";
   }
   Restore restore(connection, setup, options, invocation.terminal, interruption);
-  const Status done = restore.run(**restored);
-  if (!done.ok()) {
+  const Status status = restore.run(**restored);
+  if (!status.ok()) {
     const std::string so_far = restore.changed() > 0 ? "; " + std::to_string(restore.changed()) + " keys are back already" : "";
-    return fail(interruption.came() ? kExitInterrupted : kExitError, std::string(done.text()) + so_far);
+    return fail(interruption.came() ? kExitInterrupted : kExitError, std::string(status.text()) + so_far);
   }
   restore.report((*restored)->reached());
   return exit;

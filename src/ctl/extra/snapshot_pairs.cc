@@ -45,7 +45,7 @@ Status check_file(io::Disk& disk, const std::string& path) {
 }
 
 // Visits every revision row, oldest first. For a tombstone, `pair` has only the key.
-Status each_row(Reader& rows, const std::function<Status(mvcc::ParsedRowKey, mvccpb::KeyValue)>& visit) {
+Status for_each_revision_row(Reader& rows, const std::function<Status(mvcc::ParsedRowKey, mvccpb::KeyValue)>& visit) {
   const std::string_view bucket = storage::bucket_name(Bucket::kKey);
   rows.skip_to(bucket);
   while (rows.next() && rows.bucket() == bucket) {
@@ -76,11 +76,11 @@ bool is_snapshot(const std::string& path) {
 
 Status read_snapshot(const std::string& path, std::string_view prefix, const std::function<Status(mvccpb::KeyValue)>& visit) {
   io::RealDisk disk;
-  if (Status whole = check_file(disk, path); !whole.ok()) return whole;
+  if (Status checked = check_file(disk, path); !checked.ok()) return checked;
   absl::flat_hash_map<KeyHash, mvcc::Revision> newest;
   Result<std::unique_ptr<Reader>> rows = open_snapshot(disk, path);
   if (!rows.ok()) return rows.status();
-  Status status = each_row(**rows, [&](const mvcc::ParsedRowKey& row, const mvccpb::KeyValue& pair) {
+  Status status = for_each_revision_row(**rows, [&](const mvcc::ParsedRowKey& row, const mvccpb::KeyValue& pair) {
     if (!pair.key().starts_with(prefix)) return Status();
     if (row.tombstone)
       newest.erase(hash_of(pair.key()));
@@ -91,7 +91,7 @@ Status read_snapshot(const std::string& path, std::string_view prefix, const std
   if (!status.ok()) return status;
   rows = open_snapshot(disk, path);
   if (!rows.ok()) return rows.status();
-  return each_row(**rows, [&](const mvcc::ParsedRowKey& row, mvccpb::KeyValue pair) {
+  return for_each_revision_row(**rows, [&](const mvcc::ParsedRowKey& row, mvccpb::KeyValue pair) {
     if (row.tombstone || !pair.key().starts_with(prefix)) return Status();
     const auto found = newest.find(hash_of(pair.key()));
     return found == newest.end() || found->second != row.revision ? Status() : visit(std::move(pair));

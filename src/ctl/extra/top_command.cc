@@ -42,9 +42,9 @@ resource. Watch traffic is not counted. On a terminal it refreshes until you pre
 Members count only while a client polls them, so the first figures take up to three seconds.)";
 
 constexpr auto kInterval = std::chrono::seconds(2);
-constexpr auto kFirstPatience = std::chrono::seconds(4);  // for members that have just started counting
-constexpr auto kPatience = std::chrono::seconds(1);       // then the screen is drawn without the slow members
-constexpr size_t kClientWords = 8;                        // of the bitmap that connections are hashed into
+constexpr auto kFirstPollTimeout = std::chrono::seconds(4);  // for members that have just started counting
+constexpr auto kPollTimeout = std::chrono::seconds(1);       // then the screen is drawn without the slow members
+constexpr size_t kClientWords = 8;                           // of the bitmap that connections are hashed into
 constexpr const char* kErase = "\x1b[H\x1b[J";
 
 struct TopOptions {
@@ -74,11 +74,11 @@ struct Load {
 };
 
 // The result of one polling round.
-struct Picture {
+struct TrafficSample {
   std::map<std::string, Load, std::less<>> folders;
   Load total;
   std::vector<SlowCall> slowest;
-  std::vector<std::pair<std::string, std::string>> silent;  // endpoint and error
+  std::vector<std::pair<std::string, std::string>> unreachable;  // endpoint and error
   size_t answered = 0;
 };
 
@@ -86,19 +86,19 @@ struct Picture {
 struct Member {
   std::string endpoint;
   std::unique_ptr<client::Client> client;  // null: the login failed
-  bool is_asked = false;                   // a request is in flight
+  bool in_flight = false;                  // a request is in flight
   std::optional<browsepb::TrafficResponse> traffic;
-  std::string error;    // of the last request
-  std::string refusal;  // of the last connection attempt; empty: connected
+  std::string error;       // of the last request
+  std::string dial_error;  // of the last connection attempt; empty: connected
 };
 using Members = std::vector<std::unique_ptr<Member>>;
 
 Exit connect_to(const Setup& setup, Connection& connection, Member& member) {
   client::ClientConfig config = config_for(setup, member.endpoint);
   config.quiet = true;  // Failures are shown on the screen.
-  config.on_dialed = [&member, others = setup.config.on_dialed](const std::string& endpoint, const Status& outcome) {
-    member.refusal = outcome.text();
-    others(endpoint, outcome);
+  config.on_dialed = [&member, next_handler = setup.config.on_dialed](const std::string& endpoint, const Status& outcome) {
+    member.dial_error = outcome.text();
+    next_handler(endpoint, outcome);
   };
   const Exit exit = connect(config, connection);
   member.client = std::move(connection.client);
@@ -106,37 +106,37 @@ Exit connect_to(const Setup& setup, Connection& connection, Member& member) {
   return exit;
 }
 
-std::string reason(const Status& status) {
+std::string traffic_error_text(const Status& status) {
   if (status.code() == Code::kUnimplemented) return "this server does not report traffic (Go etcd)";
   return std::string(status.text());
 }
 
-void ask(const Setup& setup, Connection& connection, Member& member) {
+void poll_member(const Setup& setup, Connection& connection, Member& member) {
   if (member.client == nullptr && connect_to(setup, connection, member).code != kExitOk) return;
-  if (member.is_asked) return;
-  member.is_asked = true;
+  if (member.in_flight) return;
+  member.in_flight = true;
   member.traffic.reset();
   member.client->unary("/browsepb.Browse/Traffic", "", client::Retry::kRead, connection.deadline(setup),
-                       [&member](const Result<std::string>& answer) {
-                         member.is_asked = false;
-                         member.error = answer.ok() ? "" : reason(answer.status());
-                         if (answer.ok() && !member.traffic.emplace().ParseFromString(*answer)) {
+                       [&member](const Result<std::string>& result) {
+                         member.in_flight = false;
+                         member.error = result.ok() ? "" : traffic_error_text(result.status());
+                         if (result.ok() && !member.traffic.emplace().ParseFromString(*result)) {
                            member.traffic.reset();
                            member.error = "malformed Traffic response";
                          }
                        });
 }
 
-std::string why_silent(const Member& member) {
-  if (!member.refusal.empty()) return member.refusal;
+std::string failure_reason(const Member& member) {
+  if (!member.dial_error.empty()) return member.dial_error;
   return member.error.empty() ? "no answer yet" : member.error;
 }
 
-Picture gather(const Members& members, std::string_view prefix, const TopOptions& options) {
-  Picture out;
+TrafficSample gather(const Members& members, std::string_view prefix, const TopOptions& options) {
+  TrafficSample out;
   for (const std::unique_ptr<Member>& member : members) {
     if (!member->traffic) {
-      out.silent.emplace_back(member->endpoint, why_silent(*member));
+      out.unreachable.emplace_back(member->endpoint, failure_reason(*member));
       continue;
     }
     ++out.answered;
@@ -156,27 +156,27 @@ Picture gather(const Members& members, std::string_view prefix, const TopOptions
 
 using Folder = std::pair<std::string_view, const Load*>;
 
-std::vector<Folder> busiest(const Picture& picture, uint64_t limit) {
+std::vector<Folder> busiest(const TrafficSample& sample, uint64_t limit) {
   std::vector<Folder> folders;
-  for (const auto& [name, load] : picture.folders) folders.emplace_back(name, &load);
+  for (const auto& [name, load] : sample.folders) folders.emplace_back(name, &load);
   std::ranges::stable_sort(folders, [](const Folder& a, const Folder& b) { return a.second->calls() > b.second->calls(); });
   if (limit > 0 && folders.size() > limit) folders.resize(limit);
   return folders;
 }
 
-std::string json_of(const Picture& picture, const TopOptions& options) {
+std::string json_of(const TrafficSample& sample, const TopOptions& options) {
   const auto members = [](const Load& load) {
     return formatted("\"reads\":%.1f,\"writes\":%.1f,\"bytes_in\":%.0f,\"bytes_out\":%.0f,\"clients\":%lld}", load.reads,
                      load.writes, load.bytes_in, load.bytes_out, static_cast<long long>(load.client_count()));
   };
   std::string json = "{\"folders\":[";
-  for (const auto& [name, load] : busiest(picture, options.limit)) {
+  for (const auto& [name, load] : busiest(sample, options.limit)) {
     if (!json.ends_with('[')) json += ',';
     append_json_bytes(json += '{', "name", name);
     json += "," + members(*load);
   }
-  json += "],\"total\":{" + members(picture.total) + ",\"slowest\":[";
-  for (const SlowCall& call : picture.slowest) {
+  json += "],\"total\":{" + members(sample.total) + ",\"slowest\":[";
+  for (const SlowCall& call : sample.slowest) {
     if (!json.ends_with('[')) json += ',';
     append_json_bytes(json += '{', "method", call.method());
     append_json_bytes(json += ',', "key", call.key());
@@ -185,31 +185,31 @@ std::string json_of(const Picture& picture, const TopOptions& options) {
                       static_cast<double>(call.ago_ms()) / 1000);
   }
   json += "],\"silent\":[";
-  for (const auto& [endpoint, why] : picture.silent) {
+  for (const auto& [endpoint, error] : sample.unreachable) {
     if (!json.ends_with('[')) json += ',';
     append_json_bytes(json += '{', "endpoint", endpoint);
-    append_json_bytes(json += ',', "why", why);
+    append_json_bytes(json += ',', "why", error);
     json += '}';
   }
   return json + "]}\n";
 }
 
 // The terminal's size; 0: unlimited.
-struct Room {
+struct TerminalSize {
   size_t rows = 0, columns = 0;
 };
 
-Room terminal_room() {
+TerminalSize terminal_size() {
   winsize size{};
   if (::ioctl(STDOUT_FILENO, TIOCGWINSZ, &size) != 0) return {};
   return {size.ws_row, size.ws_col};
 }
 
-std::string slowest_text(const Picture& picture, size_t shown_max) {
+std::string slowest_text(const TrafficSample& sample, size_t shown_max) {
   constexpr int64_t kSlowFromUs = 1000;
   std::string out;
-  for (size_t i = 0; i < std::min(picture.slowest.size(), shown_max); ++i) {
-    const SlowCall& call = picture.slowest[i];
+  for (size_t i = 0; i < std::min(sample.slowest.size(), shown_max); ++i) {
+    const SlowCall& call = sample.slowest[i];
     if (call.took_us() < kSlowFromUs) break;
     if (i == 0) out += "\n SLOWEST  AGO  CALL\n";
     out +=
@@ -222,11 +222,11 @@ std::string slowest_text(const Picture& picture, size_t shown_max) {
 }
 
 // A narrow terminal gets fewer columns so that the names fit; a short one gets fewer rows.
-std::string text_of(const Picture& picture, const TopOptions& options, Room room) {
+std::string text_of(const TrafficSample& sample, const TopOptions& options, TerminalSize screen) {
   constexpr size_t kSlowestShown = 10, kRowsMin = 12, kColumnsMin = 72;
-  const bool narrow = room.columns > 0 && room.columns < kColumnsMin;
-  std::string end = slowest_text(picture, room.rows == 0 ? kSlowestShown : std::min(kSlowestShown, room.rows / 4));
-  for (const auto& [endpoint, why] : picture.silent) end += "\n" + shown_name(endpoint) + ": " + shown_name(why) + "\n";
+  const bool narrow = screen.columns > 0 && screen.columns < kColumnsMin;
+  std::string end = slowest_text(sample, screen.rows == 0 ? kSlowestShown : std::min(kSlowestShown, screen.rows / 4));
+  for (const auto& [endpoint, error] : sample.unreachable) end += "\n" + shown_name(endpoint) + ": " + shown_name(error) + "\n";
   std::string out = narrow ? "  READS/S  WRITES/S  NAME\n" : "  READS/S  WRITES/S      IN/S     OUT/S  CLIENTS  NAME\n";
   const auto line = [&out, narrow](const Load& load, const std::string& name) {
     out += formatted("%9.1f %9.1f  ", load.reads, load.writes);
@@ -238,24 +238,24 @@ std::string text_of(const Picture& picture, const TopOptions& options, Room room
     out += name + "\n";
   };
   uint64_t limit = options.limit;
-  if (room.rows > 0) {
+  if (screen.rows > 0) {
     const size_t others = 3 + static_cast<size_t>(std::ranges::count(end, '\n'));  // header, total, the cursor's line
-    const size_t left = std::max(room.rows, kRowsMin) - std::min(others, kRowsMin - 1);
+    const size_t left = std::max(screen.rows, kRowsMin) - std::min(others, kRowsMin - 1);
     limit = limit == 0 ? left : std::min<uint64_t>(limit, left);
   }
-  for (const auto& [name, load] : busiest(picture, limit)) line(*load, name.empty() ? "(in no folder)" : shown_name(name));
-  line(picture.total, "(total)");
+  for (const auto& [name, load] : busiest(sample, limit)) line(*load, name.empty() ? "(in no folder)" : shown_name(name));
+  line(sample.total, "(total)");
   return out + end;
 }
 
 // Truncates the text to the terminal: wrapped lines would scroll the top off the screen.
-std::string fitted(std::string_view text, Room room) {
+std::string clip_to_screen(std::string_view text, TerminalSize screen) {
   std::string out;
   size_t column = 0, row = 1;
-  while (!text.empty() && (room.rows == 0 || row < room.rows)) {
+  while (!text.empty() && (screen.rows == 0 || row < screen.rows)) {
     const size_t bytes = base::decode_rune(text).bytes;
     const bool ends = text[0] == '\n';
-    if (ends || room.columns == 0 || column < room.columns) out += text.substr(0, bytes);
+    if (ends || screen.columns == 0 || column < screen.columns) out += text.substr(0, bytes);
     column = ends ? 0 : column + 1;
     row += ends ? 1 : 0;
     text.remove_prefix(bytes);
@@ -309,34 +309,34 @@ void watch(const Invocation& invocation, const Setup& setup, const TopOptions& o
   QuitKey quit_key;
   const auto interrupted = [&] { return interrupts.came() || quit_key.pressed(); };
   const auto answered = [&] {
-    return interrupted() || std::ranges::none_of(members, [](const auto& member) { return member->is_asked; });
+    return interrupted() || std::ranges::none_of(members, [](const auto& member) { return member->in_flight; });
   };
   const auto wait = [&](base::Duration time, const std::function<bool()>& done) {
     const base::Instant end = connection.clock.now() + time;
     while (!done() && connection.clock.now() < end) run_loop_for(connection.loop, kKeyInterval, done);
   };
-  Picture last;
+  TrafficSample last;
   base::Instant last_answer = connection.clock.now();
   while (!interrupted()) {
-    Picture picture = gather(members, prefix, options);
-    std::string away;
-    if (picture.answered > 0) {
-      last = std::move(picture);
+    TrafficSample sample = gather(members, prefix, options);
+    std::string outage_notice;
+    if (sample.answered > 0) {
+      last = std::move(sample);
       last_answer = connection.clock.now();
     } else {
-      last.silent = std::move(picture.silent);
+      last.unreachable = std::move(sample.unreachable);
       const auto seconds = std::chrono::duration_cast<std::chrono::seconds>(connection.clock.now() - last_answer).count();
-      away = "No member has answered for " + std::to_string(seconds) + " s; before that:\n";
+      outage_notice = "No member has answered for " + std::to_string(seconds) + " s; before that:\n";
     }
-    Room room = terminal_room();
-    if (room.rows > 1 && !away.empty()) --room.rows;
-    const std::string text = away + text_of(last, options, room);
-    invocation.terminal.out << kErase << fitted(text, terminal_room()) << std::flush;
+    TerminalSize screen = terminal_size();
+    if (screen.rows > 1 && !outage_notice.empty()) --screen.rows;
+    const std::string text = outage_notice + text_of(last, options, screen);
+    invocation.terminal.out << kErase << clip_to_screen(text, terminal_size()) << std::flush;
     if (!invocation.terminal.out) return;
     wait(kInterval, interrupted);
     if (interrupted()) return;
-    for (const std::unique_ptr<Member>& member : members) ask(setup, connection, *member);
-    wait(kPatience, answered);
+    for (const std::unique_ptr<Member>& member : members) poll_member(setup, connection, *member);
+    wait(kPollTimeout, answered);
   }
 }
 
@@ -350,7 +350,7 @@ Exit run_top(const Invocation& invocation, const TopOptions& options) {
   exit = list_endpoints(setup, options.cluster, endpoints);
   if (exit.code != kExitOk) return exit;
   const bool is_json = setup.printer->format() == Format::kJson;
-  const bool goes_on = !is_json && !options.once && ::isatty(STDOUT_FILENO) != 0;
+  const bool is_interactive = !is_json && !options.once && ::isatty(STDOUT_FILENO) != 0;
   Connection connection;
   Members members;
   if (endpoints.empty()) exit = connect(setup.config, connection);
@@ -362,22 +362,23 @@ Exit run_top(const Invocation& invocation, const TopOptions& options) {
   }
   if (members.empty()) return exit;
   std::optional<Interrupts> interrupts;
-  if (goes_on) interrupts.emplace(connection.loop);
+  if (is_interactive) interrupts.emplace(connection.loop);
   for (const std::unique_ptr<Member>& member : members) {
-    if (member->client != nullptr) ask(setup, connection, *member);
+    if (member->client != nullptr) poll_member(setup, connection, *member);
   }
-  const auto is_asked = [](const std::unique_ptr<Member>& member) { return member->is_asked; };
+  const auto in_flight = [](const std::unique_ptr<Member>& member) { return member->in_flight; };
   const auto has_traffic = [](const std::unique_ptr<Member>& member) { return member->traffic.has_value(); };
-  const auto answered = [&] { return (interrupts && interrupts->came()) || std::ranges::none_of(members, is_asked); };
-  if (goes_on) run_loop_for(connection.loop, kFirstPatience, answered);
-  run_loop(connection.loop, [&] { return answered() || (goes_on && std::ranges::any_of(members, has_traffic)); });
+  const auto answered = [&] { return (interrupts && interrupts->came()) || std::ranges::none_of(members, in_flight); };
+  if (is_interactive) run_loop_for(connection.loop, kFirstPollTimeout, answered);
+  run_loop(connection.loop, [&] { return answered() || (is_interactive && std::ranges::any_of(members, has_traffic)); });
   if (interrupts && interrupts->came()) leave(invocation, Exit());
-  const Picture picture = gather(members, prefix, options);
-  if (picture.answered == 0) leave(invocation, fail(kExitError, picture.silent[0].first + ": " + picture.silent[0].second));
-  if (goes_on) {
+  const TrafficSample sample = gather(members, prefix, options);
+  if (sample.answered == 0)
+    leave(invocation, fail(kExitError, sample.unreachable[0].first + ": " + sample.unreachable[0].second));
+  if (is_interactive) {
     watch(invocation, setup, options, prefix, connection, members, *interrupts);
   } else {
-    invocation.terminal.out << (is_json ? json_of(picture, options) : text_of(picture, options, {}));
+    invocation.terminal.out << (is_json ? json_of(sample, options) : text_of(sample, options, {}));
   }
   leave(invocation, Exit());
 }

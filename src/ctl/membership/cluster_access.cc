@@ -15,8 +15,8 @@ using base::Status;
 
 constexpr const char* kStatusMethod = "/etcdserverpb.Maintenance/Status";
 constexpr const char* kMemberListMethod = "/etcdserverpb.Cluster/MemberList";
-constexpr base::Duration kSurveyTime = std::chrono::seconds(5);  // what a member may spend checking the others
-constexpr int64_t kDefaultLearnersMax = 1;                       // Go etcd does not report its limit
+constexpr base::Duration kSurveyTimeout = std::chrono::seconds(5);  // what a member may spend checking the others
+constexpr int64_t kDefaultLearnersMax = 1;                          // Go etcd does not report its limit
 
 etcdserverpb::MemberListRequest linearizable_list() {
   etcdserverpb::MemberListRequest request;
@@ -34,15 +34,15 @@ bool has_corrupt_alarm(const etcdserverpb::StatusResponse& status, uint64_t id) 
 }  // namespace
 
 // The connection to one URL. Unlike Client::call, a call fails as soon as the connection is refused.
-class ClusterAccess::Link {
+class ClusterAccess::EndpointClient {
  public:
   // Logs in, unless a token is given.
-  Link(const Setup& setup, const std::string& url, const std::string& token = "") : timeout_(setup.command_timeout) {
+  EndpointClient(const Setup& setup, const std::string& url, const std::string& token = "") : timeout_(setup.command_timeout) {
     client::ClientConfig config = config_for(setup, url);
     config.quiet = true;
-    config.on_dialed = [this, others = setup.config.on_dialed](const std::string& endpoint, const Status& outcome) {
-      dialed_ = outcome;
-      if (others) others(endpoint, outcome);
+    config.on_dialed = [this, next_handler = setup.config.on_dialed](const std::string& endpoint, const Status& outcome) {
+      dial_status_ = outcome;
+      if (next_handler) next_handler(endpoint, outcome);
     };
     if (!token.empty()) {
       config.token = token;
@@ -59,21 +59,21 @@ class ClusterAccess::Link {
   Status call(const char* method, const google::protobuf::MessageLite& request, google::protobuf::MessageLite& response,
               base::Duration extra_time = {}) {
     if (!failure_.ok()) return failure_;
-    const auto answer = std::make_shared<std::optional<Result<std::string>>>();
-    dialed_ = Status();
+    const auto pending = std::make_shared<std::optional<Result<std::string>>>();
+    dial_status_ = Status();
     connection_.client->unary(method, request.SerializeAsString(), client::Retry::kWrite,
                               connection_.clock.now() + timeout_ + extra_time,
-                              [answer](Result<std::string> result) { *answer = std::move(result); });
-    run_loop(connection_.loop, [&] { return answer->has_value() || !dialed_.ok(); });
-    if (!answer->has_value()) return failure_ = Status(Code::kUnavailable, std::string(dialed_.text()));
-    const Result<std::string>& result = answer->value();
+                              [pending](Result<std::string> result) { *pending = std::move(result); });
+    run_loop(connection_.loop, [&] { return pending->has_value() || !dial_status_.ok(); });
+    if (!pending->has_value()) return failure_ = Status(Code::kUnavailable, std::string(dial_status_.text()));
+    const Result<std::string>& result = pending->value();
     if (!result.ok()) return result.status();
     return response.ParseFromString(*result) ? Status() : Status(Code::kInternal, "malformed response");
   }
 
  private:
   const base::Duration timeout_;
-  Status dialed_;  // the last attempt to connect; outlives the connection, which writes it
+  Status dial_status_;  // the last attempt to connect; outlives the connection, which writes it
   Status failure_;
   Connection connection_;
 };
@@ -85,37 +85,38 @@ Result<browsepb::FitnessResponse> ClusterAccess::survey() {
   Status failure(Code::kInvalidArgument, "etcdclient: no available endpoints");
   std::string failures;
   for (size_t tried = 0; tried < endpoints_.size(); ++tried) {
-    if (link_ == nullptr) link_ = std::make_unique<Link>(setup_, endpoints_[current_]);
+    if (client_ == nullptr) client_ = std::make_unique<EndpointClient>(setup_, endpoints_[current_]);
     browsepb::FitnessResponse cluster;
-    const Status status = survey_at(*link_, cluster);
+    const Status status = survey_at(*client_, cluster);
     if (status.ok()) return cluster;
     failures += (failures.empty() ? "" : "; ") + endpoints_[current_] + ": " + std::string(status.text());
     failure = Status(status.code(), failures);
-    link_.reset();
+    client_.reset();
     current_ = (current_ + 1) % endpoints_.size();
   }
   return failure;
 }
 
-Status ClusterAccess::survey_at(Link& link, browsepb::FitnessResponse& cluster) {
-  Status status = link.call("/browsepb.Browse/Fitness", browsepb::FitnessRequest(), cluster, kSurveyTime);
-  if (status.code() == Code::kUnimplemented) status = survey_directly(link, cluster);
+Status ClusterAccess::survey_at(EndpointClient& endpoint_client, browsepb::FitnessResponse& cluster) {
+  Status status = endpoint_client.call("/browsepb.Browse/Fitness", browsepb::FitnessRequest(), cluster, kSurveyTimeout);
+  if (status.code() == Code::kUnimplemented) status = survey_directly(endpoint_client, cluster);
   if (!status.ok()) return status;
   if (cluster_id_ == 0) cluster_id_ = cluster.header().cluster_id();
   if (cluster_id_ != cluster.header().cluster_id()) return Status(Code::kUnavailable, "belongs to another cluster");
-  for (const browsepb::MemberFitness& one : cluster.members()) {
-    for (const std::string& url : one.member().clienturls()) {
+  for (const browsepb::MemberFitness& fitness : cluster.members()) {
+    for (const std::string& url : fitness.member().clienturls()) {
       if (std::ranges::count(endpoints_, url) == 0) endpoints_.push_back(url);
     }
   }
   return {};
 }
 
-Status ClusterAccess::survey_directly(Link& link, browsepb::FitnessResponse& cluster) {
+Status ClusterAccess::survey_directly(EndpointClient& endpoint_client, browsepb::FitnessResponse& cluster) {
   etcdserverpb::MemberListResponse list;
   etcdserverpb::StatusResponse reference;
-  if (Status status = link.call(kMemberListMethod, linearizable_list(), list); !status.ok()) return status;
-  if (Status status = link.call(kStatusMethod, etcdserverpb::StatusRequest(), reference); !status.ok()) return status;
+  if (Status status = endpoint_client.call(kMemberListMethod, linearizable_list(), list); !status.ok()) return status;
+  if (Status status = endpoint_client.call(kStatusMethod, etcdserverpb::StatusRequest(), reference); !status.ok())
+    return status;
   *cluster.mutable_header() = list.header();
   cluster.set_leader(reference.leader());
   cluster.set_learners_max(kDefaultLearnersMax);
@@ -136,10 +137,10 @@ std::string ClusterAccess::problem_at(const std::string& url, const etcdserverpb
                                       const etcdserverpb::StatusResponse& reference) {
   if (has_corrupt_alarm(reference, member.id())) return "has a CORRUPT alarm";
   // A learner accepts no login, and does not know the tokens that are older than its snapshot.
-  Link link(setup_, url, member.islearner() ? Link(setup_, endpoints_[current_]).token() : "");
+  EndpointClient endpoint_client(setup_, url, member.islearner() ? EndpointClient(setup_, endpoints_[current_]).token() : "");
   etcdserverpb::StatusResponse status;
-  if (const Status asked = link.call(kStatusMethod, etcdserverpb::StatusRequest(), status); !asked.ok()) {
-    return "does not respond at " + url + ": " + std::string(asked.text());
+  if (const Status called = endpoint_client.call(kStatusMethod, etcdserverpb::StatusRequest(), status); !called.ok()) {
+    return "does not respond at " + url + ": " + std::string(called.text());
   }
   if (status.header().member_id() != member.id() || status.header().cluster_id() != reference.header().cluster_id()) {
     return "is not the member that responds at " + url;
@@ -147,14 +148,14 @@ std::string ClusterAccess::problem_at(const std::string& url, const etcdserverpb
   // A learner serves no linearizable read either.
   etcdserverpb::MemberListResponse list;
   const bool caught_up = member.islearner() ? status.leader() != 0 && status.raftappliedindex() >= reference.raftindex()
-                                            : link.call(kMemberListMethod, linearizable_list(), list).ok();
+                                            : endpoint_client.call(kMemberListMethod, linearizable_list(), list).ok();
   return caught_up ? "" : "has not caught up with a leader";
 }
 
 Status ClusterAccess::change(const char* method, const google::protobuf::MessageLite& request,
                              google::protobuf::MessageLite& response) {
-  VERIFY(link_ != nullptr);
-  return link_->call(method, request, response);
+  VERIFY(client_ != nullptr);
+  return client_->call(method, request, response);
 }
 
 Status ClusterAccess::move_leader(const etcdserverpb::Member& leader, uint64_t to) {
@@ -163,7 +164,7 @@ Status ClusterAccess::move_leader(const etcdserverpb::Member& leader, uint64_t t
   Status status(Code::kUnavailable, "the leader has no client URL");
   for (const std::string& url : leader.clienturls()) {
     etcdserverpb::MoveLeaderResponse response;
-    status = Link(setup_, url).call("/etcdserverpb.Maintenance/MoveLeader", request, response);
+    status = EndpointClient(setup_, url).call("/etcdserverpb.Maintenance/MoveLeader", request, response);
     if (status.ok()) break;
   }
   return status;

@@ -29,17 +29,17 @@ class ClusterAccess {
   base::Status move_leader(const etcdserverpb::Member& leader, uint64_t to);
 
  private:
-  class Link;
-  base::Status survey_at(Link& link, browsepb::FitnessResponse& cluster);
-  base::Status survey_directly(Link& link, browsepb::FitnessResponse& cluster);
+  class EndpointClient;
+  base::Status survey_at(EndpointClient& endpoint_client, browsepb::FitnessResponse& cluster);
+  base::Status survey_directly(EndpointClient& endpoint_client, browsepb::FitnessResponse& cluster);
   std::string problem_at(const std::string& url, const etcdserverpb::Member& member,
                          const etcdserverpb::StatusResponse& reference);
 
   const Setup& setup_;
   std::vector<std::string> endpoints_;
-  size_t current_ = 0;          // in endpoints_
-  std::unique_ptr<Link> link_;  // to that endpoint; null: not connected
-  uint64_t cluster_id_ = 0;     // 0: not known yet
+  size_t current_ = 0;                      // in endpoints_
+  std::unique_ptr<EndpointClient> client_;  // to that endpoint; null: not connected
+  uint64_t cluster_id_ = 0;                 // 0: not known yet
 };
 
 }  // namespace ctl

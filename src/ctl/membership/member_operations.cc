@@ -33,9 +33,9 @@ using cli::kExitOk;
 
 constexpr base::Duration kStepInterval = std::chrono::milliseconds(200);
 // How long a refusal of ours, or the failure to reach the cluster at all, must persist: long enough for an election.
-constexpr base::Duration kRefusalPatience = std::chrono::seconds(3);
+constexpr base::Duration kRefusalTimeout = std::chrono::seconds(3);
 // The same for other failures. A member rejects changes until it has been connected to the others for 5 s.
-constexpr base::Duration kFailurePatience = std::chrono::seconds(30);
+constexpr base::Duration kFailureTimeout = std::chrono::seconds(30);
 
 constexpr const char* kCanStopDetails =
     R"(Checks whether the cluster keeps its quorum while this member is stopped. Only voters that respond, have caught up and
@@ -78,8 +78,8 @@ class MemberOperation {
       if (status.ok()) last_success = clock.now();
       const bool is_refused = !resolved_ || status.code() == Code::kAborted;
       refused_since = is_refused ? std::optional(refused_since.value_or(clock.now())) : std::nullopt;
-      const bool has_persisted = clock.now() - last_success >= kFailurePatience ||
-                                 clock.now() - refused_since.value_or(clock.now()) >= kRefusalPatience;
+      const bool has_persisted =
+          clock.now() - last_success >= kFailureTimeout || clock.now() - refused_since.value_or(clock.now()) >= kRefusalTimeout;
       if (!status.ok() && (is_permanent(status) || has_persisted)) return give_up(status.text());
       if (!waiting_for_.empty() && clock.now() - began >= wait_timeout) return give_up("timed out: " + waiting_for_);
       if (!status.ok() || !waiting_for_.empty()) pause_between_steps();
@@ -159,9 +159,9 @@ class MemberOperation {
     etcdserverpb::MemberAddResponse response;
     *response.mutable_header() = cluster.header();
     *response.mutable_member() = added.member();
-    for (const MemberFitness& one : cluster.members()) *response.add_members() = one.member();
-    const std::string what = added.member().islearner() ? "added as learner to" : "added to";
-    (void)setup_.printer->member_change({new_id_, what, response.header(), response.members(), &response.member(), response});
+    for (const MemberFitness& fitness : cluster.members()) *response.add_members() = fitness.member();
+    const std::string action = added.member().islearner() ? "added as learner to" : "added to";
+    (void)setup_.printer->member_change({new_id_, action, response.header(), response.members(), &response.member(), response});
     if (setup_.printer->format() != Format::kSimple) return;
     // Entries of --initial-cluster with the same name would be read as one member.
     for (etcdserverpb::Member& listed : *response.mutable_members()) {
@@ -196,8 +196,8 @@ class MemberOperation {
 
   // Go etcd does not transfer the leadership before it removes itself, so its clients would wait for an election.
   void move_leadership_from(const FitnessResponse& cluster, const MemberFitness& leader) {
-    const auto next = std::ranges::find_if(cluster.members(), [&leader](const MemberFitness& one) {
-      return &one != &leader && !one.member().islearner() && one.problem().empty();
+    const auto next = std::ranges::find_if(cluster.members(), [&leader](const MemberFitness& fitness) {
+      return &fitness != &leader && !fitness.member().islearner() && fitness.problem().empty();
     });
     VERIFY(next != cluster.members().end());  // The removal is safe.
     const Status moved = access_.move_leader(leader.member(), next->member().id());
@@ -261,7 +261,7 @@ Exit run_addition(const Invocation& invocation, const std::string& old_text, con
   return run_operations(invocation, {old_text}, {0, name, net::texts(*urls)}, wait_timeout);
 }
 
-bool names_members(const Invocation& invocation) {
+bool no_blank_arguments(const Invocation& invocation) {
   return std::ranges::none_of(invocation.arguments, [](const std::string& word) { return base::trimmed(word).empty(); });
 }
 
@@ -271,27 +271,27 @@ struct ReplaceOptions {
 };
 
 Exit run_replace(const Invocation& invocation, const ReplaceOptions& options) {
-  if (invocation.arguments.size() != 2 || !names_members(invocation)) {
+  if (invocation.arguments.size() != 2 || !no_blank_arguments(invocation)) {
     return fail(kExitBadArguments, "member replace needs the old member's ID or name, and the new member's name");
   }
   return run_addition(invocation, invocation.arguments[0], invocation.arguments[1], options.peer_urls, options.wait_timeout);
 }
 
 Exit run_retire(const Invocation& invocation) {
-  if (invocation.arguments.empty() || !names_members(invocation)) {
+  if (invocation.arguments.empty() || !no_blank_arguments(invocation)) {
     return fail(kExitBadArguments, "member retire needs the ID or name of a member");
   }
   return run_operations(invocation, invocation.arguments, MemberGoal(), kNewMemberWaitDefault);
 }
 
-struct StopAnswer {
+struct CanStopResult {
   Exit exit;
   std::string text;  // empty: there is no verdict, see `exit`
   std::string json;
   bool may_change = true;
 };
 
-StopAnswer ask_can_stop(ClusterAccess& access, const std::string& name) {
+CanStopResult check_can_stop(ClusterAccess& access, const std::string& name) {
   const Result<FitnessResponse> cluster = access.survey();
   if (!cluster.ok()) {
     return {failed(cluster.status()), "", member::cannot_stop_json(cluster.status().text()), !is_permanent(cluster.status())};
@@ -310,7 +310,7 @@ struct CanStopOptions {
 };
 
 Exit run_can_stop(const Invocation& invocation, const CanStopOptions& options) {
-  if (invocation.arguments.size() != 1 || !names_members(invocation)) {
+  if (invocation.arguments.size() != 1 || !no_blank_arguments(invocation)) {
     return fail(kExitBadArguments, "member can-stop needs one member ID or name");
   }
   Setup setup;
@@ -318,14 +318,14 @@ Exit run_can_stop(const Invocation& invocation, const CanStopOptions& options) {
   ClusterAccess access(setup);
   const base::RealClock clock;
   const base::Instant began = clock.now();
-  StopAnswer answer = ask_can_stop(access, invocation.arguments[0]);
-  while (answer.may_change && clock.now() - began < options.wait) {
+  CanStopResult result = check_can_stop(access, invocation.arguments[0]);
+  while (result.may_change && clock.now() - began < options.wait) {
     pause_between_steps();
-    answer = ask_can_stop(access, invocation.arguments[0]);
+    result = check_can_stop(access, invocation.arguments[0]);
   }
-  const std::string& output = setup.printer->format() == Format::kJson ? answer.json : answer.text;
+  const std::string& output = setup.printer->format() == Format::kJson ? result.json : result.text;
   if (!output.empty()) invocation.terminal.out << output << "\n";
-  return answer.exit;
+  return result.exit;
 }
 
 // In kFullNamesGroup, so that `member re` still means `member remove`.

@@ -18,19 +18,19 @@ using member::display_name;
 
 constexpr size_t kIdDigitsMin = 8;  // a shorter word may be a name, such as "e1"
 
-bool shares_peer_url(const MemberFitness& one, const MemberGoal& goal) {
-  return std::ranges::find_first_of(one.member().peerurls(), goal.peer_urls) != one.member().peerurls().end();
+bool shares_peer_url(const MemberFitness& fitness, const MemberGoal& goal) {
+  return std::ranges::find_first_of(fitness.member().peerurls(), goal.peer_urls) != fitness.member().peerurls().end();
 }
 
 // A member has no name until it has started.
-bool matches_goal(const MemberFitness& one, const MemberGoal& goal) {
-  return std::ranges::is_permutation(one.member().peerurls(), goal.peer_urls) &&
-         (one.member().name().empty() || one.member().name() == goal.name);
+bool matches_goal(const MemberFitness& fitness, const MemberGoal& goal) {
+  return std::ranges::is_permutation(fitness.member().peerurls(), goal.peer_urls) &&
+         (fitness.member().name().empty() || fitness.member().name() == goal.name);
 }
 
 int64_t count_learners(const FitnessResponse& cluster, uint64_t except = 0) {
-  return std::ranges::count_if(cluster.members(), [except](const MemberFitness& one) {
-    return one.member().islearner() && one.member().id() != except;
+  return std::ranges::count_if(cluster.members(), [except](const MemberFitness& fitness) {
+    return fitness.member().islearner() && fitness.member().id() != except;
   });
 }
 
@@ -64,15 +64,15 @@ Result<MemberStep> first_replacement_step(const FitnessResponse& cluster, const 
 }  // namespace
 
 const MemberFitness* old_member(const FitnessResponse& cluster, const MemberGoal& goal) {
-  for (const MemberFitness& one : cluster.members()) {
-    if (one.member().id() == goal.old_id) return &one;
+  for (const MemberFitness& fitness : cluster.members()) {
+    if (fitness.member().id() == goal.old_id) return &fitness;
   }
   return nullptr;
 }
 
 const MemberFitness* new_member(const FitnessResponse& cluster, const MemberGoal& goal) {
-  for (const MemberFitness& one : cluster.members()) {
-    if (one.member().id() != goal.old_id && shares_peer_url(one, goal)) return &one;
+  for (const MemberFitness& fitness : cluster.members()) {
+    if (fitness.member().id() != goal.old_id && shares_peer_url(fitness, goal)) return &fitness;
   }
   return nullptr;
 }
@@ -92,8 +92,8 @@ Result<uint64_t> find_replaced(const FitnessResponse& cluster, std::string_view 
 
   // The new member may have the old one's name. Only a voter that is down can be taken for the old one.
   const bool is_unique = found.size() == 1;
-  std::erase_if(found, [&](const MemberFitness* one) {
-    return matches_goal(*one, goal) && (!is_unique || one->member().islearner() || one->problem().empty());
+  std::erase_if(found, [&](const MemberFitness* fitness) {
+    return matches_goal(*fitness, goal) && (!is_unique || fitness->member().islearner() || fitness->problem().empty());
   });
   if (found.size() == 1) return found.front()->member().id();
   if (found.size() > 1) return member::member_named(cluster, text).status();
@@ -102,19 +102,20 @@ Result<uint64_t> find_replaced(const FitnessResponse& cluster, std::string_view 
   if (id && std::ranges::count(cluster.removed(), *id) > 0) return none;
   if (id && text.size() >= kIdDigitsMin && cluster.removed_known()) return unknown;
   // The names of removed members are not recorded. A cluster of the usual odd size is even while it lacks one.
-  const bool has_new = std::ranges::any_of(cluster.members(), [&](const auto& one) { return matches_goal(one, goal); });
+  const bool has_new = std::ranges::any_of(cluster.members(), [&](const auto& fitness) { return matches_goal(fitness, goal); });
   if (has_new || count_voters(cluster) % 2 == 0) return none;
   return unknown;
 }
 
 Status check_goal(const FitnessResponse& cluster, const MemberGoal& goal) {
-  for (const MemberFitness& one : cluster.members()) {
-    if (goal.peer_urls.empty() || one.member().id() == goal.old_id || matches_goal(one, goal)) continue;
-    if (shares_peer_url(one, goal)) {
-      return Status(Code::kInvalidArgument, "member " + display_name(one.member()) + " already uses one of these peer URLs");
+  for (const MemberFitness& fitness : cluster.members()) {
+    if (goal.peer_urls.empty() || fitness.member().id() == goal.old_id || matches_goal(fitness, goal)) continue;
+    if (shares_peer_url(fitness, goal)) {
+      return Status(Code::kInvalidArgument,
+                    "member " + display_name(fitness.member()) + " already uses one of these peer URLs");
     }
-    if (one.member().name() == goal.name) {
-      return Status(Code::kInvalidArgument, "member " + base::hex(one.member().id()) + " is already named " + goal.name);
+    if (fitness.member().name() == goal.name) {
+      return Status(Code::kInvalidArgument, "member " + base::hex(fitness.member().id()) + " is already named " + goal.name);
     }
   }
   return {};
