@@ -32,8 +32,8 @@ struct RepairHistory {
 
   void add(RepairRecord repair);
   size_t count_within(base::Duration span, int64_t now_unix_ms) const;
-  // How long the next repair must wait. After one repair in the last hour, the delay is as long as that one
-  // took. The delay doubles with each further one, which bounds the share of the peers' time that a failing disk can take.
+  // How long the next repair must wait. After one repair in the last hour, the delay is as long as that one took. The delay
+  // doubles with each further one, which bounds the share of the peers' time that a failing disk can take.
   base::Duration backoff(int64_t now_unix_ms) const;
 };
 

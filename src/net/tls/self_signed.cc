@@ -116,15 +116,13 @@ Status make_self_signed(const std::string& dir, const std::vector<std::string>& 
   X509_NAME_add_entry_by_txt(name, "O", MBSTRING_ASC, reinterpret_cast<const unsigned char*>("etcd"), -1, -1, 0);
   X509_set_issuer_name(certificate.get(), name);
   X509_set_pubkey(certificate.get(), key.get());
-  bool extended = add_extension(certificate.get(), NID_key_usage, "critical,digitalSignature,keyEncipherment,cRLSign") &&
-                  add_extension(certificate.get(), NID_ext_key_usage, "serverAuth") &&
-                  add_extension(certificate.get(), NID_basic_constraints, "critical,CA:TRUE");
-  extended =
-      extended && add_extension(certificate.get(), NID_subject_key_identifier, "hash");  // strict clients require this of a CA
+  bool ok = add_extension(certificate.get(), NID_key_usage, "critical,digitalSignature,keyEncipherment,cRLSign") &&
+            add_extension(certificate.get(), NID_ext_key_usage, "serverAuth") &&
+            add_extension(certificate.get(), NID_basic_constraints, "critical,CA:TRUE");
+  ok = ok && add_extension(certificate.get(), NID_subject_key_identifier, "hash");  // strict clients require this of a CA
   const std::string names = alternative_names(hosts);
-  if (!names.empty()) extended = extended && add_extension(certificate.get(), NID_subject_alt_name, names);
-  if (!extended || X509_sign(certificate.get(), key.get(), EVP_sha512()) == 0)
-    return openssl_failed("x509: certificate creation");
+  if (!names.empty()) ok = ok && add_extension(certificate.get(), NID_subject_alt_name, names);
+  if (!ok || X509_sign(certificate.get(), key.get(), EVP_sha512()) == 0) return openssl_failed("x509: certificate creation");
   base::log::warn("automatically generate certificates", {{"certificate-validity-days", days}});
 
   const Bio cert_text(BIO_new(BIO_s_mem())), key_text(BIO_new(BIO_s_mem()));
