@@ -19,7 +19,7 @@ def put_op(key):
     return {"request_put": {"key": text(key), "value": text("the value")}}
 
 
-def wrote(key):
+def written_put(key):
     return {"op": "put", "key": key}
 
 
@@ -47,14 +47,14 @@ class Audit(unittest.TestCase):
     def test_writes_logins_refusals_and_changes_of_users(self):
         member = self.start()
         root = enable(member)
-        root.ask("auth/user/add", name="ann", password="the password")
+        root.call("auth/user/add", name="ann", password="the password")
         ann = User(member, "ann", "the password")
         root.put("a", "the value")
         root.get("a")
-        strange = base64.b64encode(b"\x00\xff\"\\\n").decode()
-        root.ask("kv/txn", success=[{"request_put": {"key": strange, "value": text("the value")}},
-                                    {"request_delete_range": {"key": text("b"), "range_end": text("c")}}])
-        root.ask("kv/txn", success=[{"request_range": {"key": text("a")}}])
+        binary_key = base64.b64encode(b"\x00\xff\"\\\n").decode()
+        root.call("kv/txn", success=[{"request_put": {"key": binary_key, "value": text("the value")}},
+                                     {"request_delete_range": {"key": text("b"), "range_end": text("c")}}])
+        root.call("kv/txn", success=[{"request_range": {"key": text("a")}}])
         ann.refusal("kv/range", key=text("a"))
         with ann.watch("a", "c") as watch:
             watch.next()
@@ -83,11 +83,11 @@ class Audit(unittest.TestCase):
 
     def test_filters_by_method_and_prefix(self):
         member = self.start("--audit-log-methods=Put,Lease", "--audit-log-prefixes=b,x/")
-        nobody = User(member)
+        anonymous = User(member)
         for key in ("a", "b", "ba", "x", "x/1", "y"):
-            nobody.put(key)
-        nobody.ask("lease/grant", TTL=500, ID=7)
-        nobody.ask("kv/deleterange", key=text("b"))
+            anonymous.put(key)
+        anonymous.call("lease/grant", TTL=500, ID=7)
+        anonymous.call("kv/deleterange", key=text("b"))
         self.assertEqual([line["request"] for line in self.lines(member)],
                          [{"key": "b"}, {"key": "ba"}, {"key": "x/1"}, {"TTL": 500, "ID": "0000000000000007"}])
 
@@ -99,12 +99,12 @@ class Audit(unittest.TestCase):
 
     def test_transactions_show_the_branch_and_every_write(self):
         member = self.start("--enable-rest")
-        nobody = User(member)
+        anonymous = User(member)
         keys = [f"/registry/pods/default/pod-{i:03}" for i in range(120)]
         false = [{"key": text("none"), "target": "VERSION", "version": 9}]
-        nobody.ask("kv/txn", success=[put_op(key) for key in keys])
-        nobody.ask("kv/txn", compare=false, success=[put_op("a")])
-        nobody.ask("kv/txn", compare=false, success=[put_op("a")], failure=[
+        anonymous.call("kv/txn", success=[put_op(key) for key in keys])
+        anonymous.call("kv/txn", compare=false, success=[put_op("a")])
+        anonymous.call("kv/txn", compare=false, success=[put_op("a")], failure=[
             {"request_range": {"key": text("a")}}, {"request_delete_range": {"key": text("none")}},
             {"request_txn": {"compare": false, "success": [put_op("b")], "failure": [put_op("c")]}},
             {"request_delete_range": {"key": text(keys[0]), "range_end": text(keys[3]), "prev_kv": True}}])
@@ -112,9 +112,9 @@ class Audit(unittest.TestCase):
         lines = self.lines(member)
         self.assertEqual([op["request_put"]["key"] for op in lines[0]["request"]["success"]], keys)
         self.assertEqual([(line["branch"], line["written"], line["outcome"]) for line in lines], [
-            ("success", [wrote(key) for key in keys], "OK"),
+            ("success", [written_put(key) for key in keys], "OK"),
             ("failure", [], "CompareFailed"),
-            ("failure", [wrote("c"), {"op": "delete", "key": keys[0], "range_end": keys[3], "deleted": 3}], "OK"),
+            ("failure", [written_put("c"), {"op": "delete", "key": keys[0], "range_end": keys[3], "deleted": 3}], "OK"),
             ("failure", [], "CompareFailed")])
 
     def test_ids_are_those_of_etcdctl_and_an_expired_lease_names_its_keys(self):
@@ -124,18 +124,18 @@ class Audit(unittest.TestCase):
         learner = member.ctl("member", "add", "b", "--learner", f"--peer-urls=http://127.0.0.1:{harness.free_port()}")
         learner = learner.stdout.split()[1]
         member.ctl("member", "remove", learner)
-        nobody = User(member)
+        anonymous = User(member)
 
         def attach():
-            nobody.refusal("lease/grant", TTL=2, ID=255)
+            anonymous.refusal("lease/grant", TTL=2, ID=255)
             puts = [{"request_put": {"key": text(key), "lease": 255}} for key in "ab"]
-            return nobody.refusal("kv/txn", success=puts) is None
+            return anonymous.refusal("kv/txn", success=puts) is None
         harness.wait_until("two keys are on a short lease", attach)
-        harness.wait_until("the lease expires", lambda: not nobody.ask("kv/range", key=text("a")).get("kvs"))
+        harness.wait_until("the lease expires", lambda: not anonymous.call("kv/range", key=text("a")).get("kvs"))
         lines = self.lines(member)
         self.assertEqual([lines[0]["response"]["ID"], lines[1]["request"]["ID"]], 2 * [revoked])
         self.assertEqual([lines[2]["response"]["member"]["ID"], lines[3]["request"]["ID"]], 2 * [learner])
-        self.assertEqual(lines[-2]["written"][0], {**wrote("a"), "lease": "00000000000000ff"})
+        self.assertEqual(lines[-2]["written"][0], {**written_put("a"), "lease": "00000000000000ff"})
         self.assertEqual([lines[-1][name] for name in ("method", "request", "written", "revision")], [
             "Lease/LeaseExpire", {"ID": "00000000000000ff"}, [{"op": "delete", "key": key} for key in "ab"], 3])
         self.assertNotIn(revoked, [line["request"]["ID"] for line in lines if line["method"] == "Lease/LeaseExpire"])
@@ -150,7 +150,7 @@ class Audit(unittest.TestCase):
         lines = [line for line in self.lines(member) if line["method"].startswith("V2/")]
         self.assertRegex(lines[2].pop("written")[0]["key"], r"^/d/0+\d$")
         self.assertEqual([(line["method"], line["request"]["key"], line.get("written"), line["outcome"]) for line in lines], [
-            ("V2/Put", "/d/a", [wrote("/d/a")], "OK"),
+            ("V2/Put", "/d/a", [written_put("/d/a")], "OK"),
             ("V2/Put", "/d/a", None, "CompareFailed"),
             ("V2/Post", "/d", None, "OK"),
             ("V2/Delete", "/d", [{"op": "delete", "key": "/d", "dir": True}], "OK"),
@@ -159,16 +159,16 @@ class Audit(unittest.TestCase):
 
     def test_reads_are_logged_if_their_method_is_named(self):
         member = self.start("--audit-log-methods=Range,Watch,LeaseKeepAlive,MemberList", "--audit-log-prefixes=a")
-        nobody = User(member)
-        nobody.put("a", "the value")
-        nobody.get("a")
-        nobody.get("b")
-        nobody.ask("kv/txn", success=[{"request_range": {"key": text("a")}}])
-        nobody.ask("kv/txn", success=[put_op("a")])
-        with nobody.watch("a") as watch:
+        anonymous = User(member)
+        anonymous.put("a", "the value")
+        anonymous.get("a")
+        anonymous.get("b")
+        anonymous.call("kv/txn", success=[{"request_range": {"key": text("a")}}])
+        anonymous.call("kv/txn", success=[put_op("a")])
+        with anonymous.watch("a") as watch:
             watch.next()
-        nobody.ask("lease/keepalive", ID=7)
-        nobody.ask("cluster/member/list")
+        anonymous.call("lease/keepalive", ID=7)
+        anonymous.call("cluster/member/list")
         self.assertEqual([(line["method"], line["request"]) for line in self.lines(member)], [
             ("KV/Range", {"key": "a"}), ("KV/Txn", {"success": [{"request_range": {"key": "a"}}]}),
             ("Watch/Watch", {"create_request": {"key": "a"}}), ("Lease/LeaseKeepAlive", {"ID": "0000000000000007"}),
@@ -227,12 +227,12 @@ class Audit(unittest.TestCase):
         self.assertEqual(len(list(member.root.glob("audit-*.log"))), 1)
 
     def test_invalid_flags(self):
-        for flag, text_ in (("--audit-log-methods=Foo", 'no method or service \\"Foo\\"'),
+        for flag, error in (("--audit-log-methods=Foo", 'no method or service \\"Foo\\"'),
                             ("--audit-log-rotation-config-json=x", "improperly formatted log rotation config"),
                             ("--audit-log-outputs=/nonexistent/x", "no such file or directory")):
             done = harness.run_server("--audit-log-outputs=stdout", flag)
             self.assertEqual(done.returncode, 1)
-            self.assertIn(text_, done.stderr + done.stdout)
+            self.assertIn(error, done.stderr + done.stdout)
 
 
 if __name__ == "__main__":

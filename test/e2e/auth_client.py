@@ -25,7 +25,7 @@ class User:
 
     def log_in(self):
         self.token = None
-        self.token = self.ask("auth/authenticate", name=self.name, password=self.password)["token"]
+        self.token = self.call("auth/authenticate", name=self.name, password=self.password)["token"]
 
     def at(self, member):
         """The same token at another member."""
@@ -36,38 +36,40 @@ class User:
     def headers(self):
         return {"Authorization": self.token} if self.token else {}
 
-    def ask(self, path, **body):
+    def call(self, path, **body):
         code, _, answer = self.member.get("/v3/" + path, "POST", json.dumps(body), self.headers())
         answer = json.loads(answer)
         if code != 200:
             raise Refused(answer["message"])
         return answer
 
+    ask = call  # the former name
+
     def refusal(self, path, **body):
         """The error text, or None on success."""
         try:
-            self.ask(path, **body)
+            self.call(path, **body)
         except Refused as refused:
             return str(refused)
         return None
 
     def put(self, key, value="v"):
-        return self.ask("kv/put", key=text(key), value=text(value))
+        return self.call("kv/put", key=text(key), value=text(value))
 
     def get(self, key):
-        got = self.ask("kv/range", key=text(key)).get("kvs", [])
-        return base64.b64decode(got[0]["value"]).decode() if got else None
+        pairs = self.call("kv/range", key=text(key)).get("kvs", [])
+        return base64.b64decode(pairs[0]["value"]).decode() if pairs else None
 
     def add_user(self, name, *roles, password=None):
-        self.ask("auth/user/add", name=name, password=password or name)
+        self.call("auth/user/add", name=name, password=password or name)
         for role in roles:
-            self.ask("auth/user/grant", user=name, role=role)
+            self.call("auth/user/grant", user=name, role=role)
 
-    def grant(self, role, right, key, range_end=""):
-        self.ask("auth/role/grant", name=role, perm={"permType": right, "key": text(key), "range_end": text(range_end)})
+    def grant(self, role, permission, key, range_end=""):
+        self.call("auth/role/grant", name=role, perm={"permType": permission, "key": text(key), "range_end": text(range_end)})
 
     def revoke(self, role, key, range_end=""):
-        self.ask("auth/role/revoke", role=role, key=text(key), range_end=text(range_end))
+        self.call("auth/role/revoke", role=role, key=text(key), range_end=text(range_end))
 
     def watch(self, key, range_end=""):
         return Watch(self, {"create_request": {"key": text(key), "range_end": text(range_end)}})
@@ -96,9 +98,9 @@ class Watch:
 
 def enable(member):
     """Creates user root with password root and enables authentication. Returns root."""
-    nobody = User(member)
-    nobody.add_user("root")
-    nobody.ask("auth/role/add", name="root")
-    nobody.ask("auth/user/grant", user="root", role="root")
-    nobody.ask("auth/enable")
+    anonymous = User(member)
+    anonymous.add_user("root")
+    anonymous.call("auth/role/add", name="root")
+    anonymous.call("auth/user/grant", user="root", role="root")
+    anonymous.call("auth/enable")
     return User(member, "root", "root")

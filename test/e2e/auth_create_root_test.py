@@ -7,7 +7,7 @@ import harness
 
 ENABLE = ("auth", "enable", "--create-root")
 ROOT = {"ETCDCTL_USER": "root", "ETCDCTL_PASSWORD": "a:secret"}
-CHEAP = "--bcrypt-cost=4"
+FAST_BCRYPT = "--bcrypt-cost=4"
 
 
 class CreateRoot(unittest.TestCase):
@@ -17,19 +17,19 @@ class CreateRoot(unittest.TestCase):
         self.assertEqual(member.ctl("user", "list", environment=ROOT).stdout, "root\n")
 
     def test_it_can_be_repeated_but_does_not_change_a_password_in_use(self):
-        with harness.Member(CHEAP) as member:
+        with harness.Member(FAST_BCRYPT) as member:
             self.check_enables(member)
             self.assertIn("authentication failed", member.ctl(*ENABLE, "--user=root:other", check=False).stderr)
             self.check_enables(member)
 
     def test_it_replaces_an_existing_root_user(self):
         for added in (["root:old"], ["root", "--no-password"]):
-            with self.subTest(added), harness.Member(CHEAP) as member:
+            with self.subTest(added), harness.Member(FAST_BCRYPT) as member:
                 member.ctl("user", "add", *added)
                 self.check_enables(member)
 
     def test_it_needs_the_password_of_root(self):
-        with harness.Member(CHEAP) as member:
+        with harness.Member(FAST_BCRYPT) as member:
             for login in ([], ["--user=ann:secret"], ["--user=root:"]):
                 with self.subTest(login):
                     refused = member.ctl(*ENABLE, *login, check=False)

@@ -13,13 +13,13 @@ import harness
 from auth_client import User, enable, text
 from ctl_watch_test import Running
 
-CHEAP = "--bcrypt-cost=4"
-TOKEN_ENDS = "etcdserver: invalid auth token"
+FAST_BCRYPT = "--bcrypt-cost=4"
+INVALID_TOKEN = "etcdserver: invalid auth token"
 
 
 class Ctl(unittest.TestCase):
-    def test_from_open_to_all_to_roles(self):
-        with harness.Member(CHEAP) as member:
+    def test_enabling_auth_and_roles_on_an_open_cluster(self):
+        with harness.Member(FAST_BCRYPT) as member:
             ctl = member.ctl
             # With authentication off, --user is accepted with a warning.
             early = ctl("--user=ann:x", "put", "a", "1")
@@ -45,23 +45,23 @@ class Ctl(unittest.TestCase):
             ctl(*root, "auth", "disable")
             self.assertEqual(ctl("auth", "status").stdout.splitlines()[0], "Authentication Status: false")
 
-    def test_a_typed_password_is_not_seen_and_an_interrupt_gives_the_terminal_back(self):
-        with harness.Member(CHEAP) as member:
+    def test_a_typed_password_is_not_echoed_and_an_interrupt_restores_the_terminal(self):
+        with harness.Member(FAST_BCRYPT) as member:
             command = [harness.CTL, f"--endpoints={member.client_url}", "user", "add", "ann"]
             for typed in (b"secret\n", None):
-                mine, theirs = pty.openpty()
-                child = subprocess.Popen(command, stdin=theirs, stdout=subprocess.PIPE, stderr=theirs,
+                screen, tty = pty.openpty()
+                child = subprocess.Popen(command, stdin=tty, stdout=subprocess.PIPE, stderr=tty,
                                          env=harness.clean_environment(), start_new_session=True)
                 out = harness.Output(child.stdout)
 
-                def echoes(terminal=theirs):
+                def echoes(terminal=tty):
                     return bool(termios.tcgetattr(terminal)[3] & termios.ECHO)
                 harness.wait_until("the echo is off", lambda: not echoes())
                 if typed:
-                    os.write(mine, typed)
+                    os.write(screen, typed)
                     self.assertIsNotNone(out.wait_for("Password of ann", harness.COMMAND_SECONDS_MAX))
                     harness.wait_until("the echo is off again", lambda: not echoes())
-                    os.write(mine, typed)
+                    os.write(screen, typed)
                 else:
                     child.send_signal(signal.SIGINT)
                 code = child.wait(harness.COMMAND_SECONDS_MAX)
@@ -69,16 +69,16 @@ class Ctl(unittest.TestCase):
                 self.assertTrue(echoes())
                 self.assertEqual(code, 0 if typed else -signal.SIGINT, out.text())
                 self.assertNotIn("secret", out.text())
-                os.write(theirs, b".")  # so that there is something to read
-                self.assertNotIn(b"secret", os.read(mine, 4096))
-                os.close(theirs)
-                os.close(mine)
+                os.write(tty, b".")  # so that there is something to read
+                self.assertNotIn(b"secret", os.read(screen, 4096))
+                os.close(tty)
+                os.close(screen)
             self.assertEqual(member.ctl("user", "list").stdout, "ann\n")
 
 
 class Tokens(unittest.TestCase):
-    def test_a_client_logs_in_again_when_its_token_has_ended(self):
-        member = harness.Member(CHEAP)
+    def test_a_client_logs_in_again_when_its_token_has_expired(self):
+        member = harness.Member(FAST_BCRYPT)
         self.addCleanup(member.remove)
         key = member.root / "key"
         key.write_text("a secret for tokens")
@@ -91,12 +91,12 @@ class Tokens(unittest.TestCase):
             def seen(key, value):
                 root.log_in()
                 refusal = root.refusal("kv/put", key=text(key), value=text(value))
-                self.assertIn(refusal, (None, TOKEN_ENDS))  # a token may last only one second
+                self.assertIn(refusal, (None, INVALID_TOKEN))  # a token may last only one second
                 return watch.output.wait_for(value, 0.1)
             watch.type("watch a")
             harness.wait_until("the first watch", lambda: seen("a", "early"))
-            harness.wait_until("a token ends", lambda: root.refusal("kv/put", key="YQ==") == TOKEN_ENDS)
-            watch.type("watch b")  # on the stream that began with the old one
+            harness.wait_until("a token expires", lambda: root.refusal("kv/put", key="YQ==") == INVALID_TOKEN)
+            watch.type("watch b")  # on the stream that was opened with the expired token
             harness.wait_until("the first watch goes on", lambda: seen("a", "still"))
             harness.wait_until("the second watch", lambda: seen("b", "late"))
         benchmark = harness.CTL.removesuffix("etcdctl") + "benchmark"

@@ -18,7 +18,7 @@ from certificates import openssl
 from harness import Member
 from raw_grpc import Connection, field
 
-CHEAP = "--bcrypt-cost=4"
+FAST_BCRYPT = "--bcrypt-cost=4"
 BAD_TOKEN = "etcdserver: invalid auth token"
 FAILED = "etcdserver: authentication failed, invalid user ID or password"
 NAME_BYTES_MAX, PASSWORD_BYTES_MAX = 32768, 72
@@ -35,16 +35,16 @@ def signed(key, claims, **header):
     return (head + b"." + encode(done.stdout)).decode()
 
 
-class Strangers(unittest.TestCase):
+class HostileInput(unittest.TestCase):
     def test_names_and_passwords(self):
-        with Member(CHEAP) as member:
+        with Member(FAST_BCRYPT) as member:
             root = enable(member)
             names = [" ", "\0", "a\nb\x1b[31m\"\\", "\U0010ffff" * 3, "n" * NAME_BYTES_MAX]
             passwords = [" ", "\x01\x7f\n", "p" * PASSWORD_BYTES_MAX, "\u00fc" * (PASSWORD_BYTES_MAX // 2), "x"]
             for name, password in zip(names, passwords):
-                root.ask("auth/user/add", name=name, password=password)
-                root.ask("auth/role/add", name=name)
-                root.ask("auth/user/grant", user=name, role=name)
+                root.call("auth/user/add", name=name, password=password)
+                root.call("auth/role/add", name=name)
+                root.call("auth/user/grant", user=name, role=name)
                 User(member, name, password)
                 with self.assertRaisesRegex(Refused, FAILED):
                     # bcrypt ignores what follows the longest password, so a wrong one has to differ before that.
@@ -62,56 +62,56 @@ class Strangers(unittest.TestCase):
                     stream = connection.start(f"/etcdserverpb.Auth/{path}", message, [(b"token", root.token.encode())])
                     self.assertEqual(connection.finish(stream), b"")
             member.restart()
-            for listed in (root.ask("auth/user/list")["users"], root.ask("auth/role/list")["roles"]):
+            for listed in (root.call("auth/user/list")["users"], root.call("auth/role/list")["roles"]):
                 self.assertEqual(sorted(listed), sorted(["root", *names]))
 
-    def test_tokens_from_elsewhere_and_forged_ones(self):
-        member = Member(CHEAP)
+    def test_externally_signed_and_forged_tokens(self):
+        member = Member(FAST_BCRYPT)
         self.addCleanup(member.remove)
-        mine, other, public = (member.root / name for name in ("mine", "other", "public"))
-        for key in (mine, other):
+        own_key, other_key, public = (member.root / name for name in ("mine", "other", "public"))
+        for key in (own_key, other_key):
             openssl("genrsa", "-out", key, "2048")
-        openssl("rsa", "-in", mine, "-pubout", "-out", public)
+        openssl("rsa", "-in", own_key, "-pubout", "-out", public)
         member.flags += [f"--auth-token=jwt,sign-method=RS256,pub-key={public}"]
         with self.assertRaisesRegex(Refused, "verify-only"):
             enable(member.start())
         root = User(member)
-        claims = {"username": "root", "revision": int(root.ask("auth/status")["authRevision"]), "exp": time.time() + 1000}
-        root.token = signed(mine, claims)
+        claims = {"username": "root", "revision": int(root.call("auth/status")["authRevision"]), "exp": time.time() + 1000}
+        root.token = signed(own_key, claims)
         # The server expires leases without needing a token.
-        root.ask("lease/grant", TTL=1, ID=7)
-        root.ask("kv/put", key=text("leased"), value=text("v"), lease=7)
+        root.call("lease/grant", TTL=1, ID=7)
+        root.call("kv/put", key=text("leased"), value=text("v"), lease=7)
         head, body, signature = root.token.split(".")
         none = encode({"alg": "none", "typ": "JWT"}).decode()
         by_public_key = encode({"alg": "HS256", "typ": "JWT"}).decode() + "." + body
         secret = hmac.new(public.read_bytes(), by_public_key.encode(), hashlib.sha256).digest()
         forged = [f"{none}.{body}.", f"{none}.{body}.{signature}", f"{by_public_key}.{encode(secret).decode()}",
-                  signed(other, claims), signed(other, claims, kid="mine"), signed(mine, dict(claims, exp=1)),
-                  signed(mine, dict(claims, username="gone")), signed(mine, dict(claims, username=["root"])),
+                  signed(other_key, claims), signed(other_key, claims, kid="mine"), signed(own_key, dict(claims, exp=1)),
+                  signed(own_key, dict(claims, username="gone")), signed(own_key, dict(claims, username=["root"])),
                   f"{head}.{encode(dict(claims, username='ann')).decode()}.{signature}", root.token[:-20], root.token[5:],
                   f"{head}.{body}", "..", "x" * 20_000, "abcdefghijklmnop.7"]
-        stranger = User(member)
-        for stranger.token in forged:
-            self.assertEqual(stranger.refusal("kv/put", key=text("a")), BAD_TOKEN, stranger.token[:200])
-        root.ask("auth/role/add", name="another")  # permissions change, the token stays valid
-        root.token = signed(mine, claims, kid="any")
+        intruder = User(member)
+        for intruder.token in forged:
+            self.assertEqual(intruder.refusal("kv/put", key=text("a")), BAD_TOKEN, intruder.token[:200])
+        root.call("auth/role/add", name="another")  # permissions change, the token stays valid
+        root.token = signed(own_key, claims, kid="any")
         harness.wait_until("the lease ends", lambda: root.get("leased") is None)
 
     def test_a_token_of_another_cluster(self):
-        with Member(CHEAP) as here, Member(CHEAP) as there:
-            stranger = enable(here).at(there)
+        with Member(FAST_BCRYPT) as here, Member(FAST_BCRYPT) as there:
+            intruder = enable(here).at(there)
             root = enable(there)
-            self.assertEqual(stranger.refusal("kv/range", key=text("a")), BAD_TOKEN)
+            self.assertEqual(intruder.refusal("kv/range", key=text("a")), BAD_TOKEN)
             self.assertIsNone(root.get("a"))
 
     def test_logs_hold_no_secrets(self):
-        with Member(CHEAP, "--log-level=debug", "--warning-apply-duration=1ns") as member:  # each entry is logged
+        with Member(FAST_BCRYPT, "--log-level=debug", "--warning-apply-duration=1ns") as member:  # each entry is logged
             root = enable(member)
             root.add_user("ann", password="first secret")
-            root.ask("auth/user/changepw", name="ann", password="second secret")
+            root.call("auth/user/changepw", name="ann", password="second secret")
             ann = User(member, "ann", "second secret")
             ann.refusal("auth/authenticate", name="ann", password="third secret")
-            root.ask("auth/user/delete", name="ann")
+            root.call("auth/user/delete", name="ann")
             self.assertEqual(ann.refusal("kv/range", key=text("a")), BAD_TOKEN)
             self.assertIsNotNone(member.log.wait_for("token-fingerprint", 10))
             member.stop()
@@ -120,7 +120,7 @@ class Strangers(unittest.TestCase):
             for secret in ("secret", "$2a$", encode(b"$2a$04$").decode()[:8], ann.token[:16], root.token[:16]):
                 self.assertNotIn(secret, log)
 
-    def test_a_wrong_password_and_an_unknown_user_are_told_alike(self):
+    def test_a_wrong_password_and_an_unknown_user_get_the_same_error_at_the_same_cost(self):
         with Member() as member:
             enable(member)
 
@@ -133,12 +133,12 @@ class Strangers(unittest.TestCase):
                 with self.assertRaisesRegex(Refused, FAILED):
                     User(member, name, f"wrong {number}")
                 return cpu_ns() - before
-            # In turns, because CPU time also varies with the load on a shared core.
+            # Interleaved, because CPU time also varies with the load on a shared core.
             costs = [(cost("root", number), cost("nobody", number)) for number in range(4)]
             known, unknown = map(statistics.median, zip(*costs))
             self.assertLess(max(known, unknown), 2 * min(known, unknown))  # without a hash it would be one to fifty
 
-    def test_a_crowd_of_wrong_logins(self):
+    def test_a_flood_of_failed_logins(self):
         with Member() as member:
             root = enable(member)
             with Connection(member.client_url) as connection:

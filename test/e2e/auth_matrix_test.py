@@ -16,18 +16,18 @@ import certificates
 import harness
 from raw_grpc import DATA, END_STREAM, Connection, field
 
-OPEN, NO_FORGER, LOGIN, USER, ROOT, SHUT = "open", "no forger", "login", "user", "root", "shut"
+OPEN, NO_FORGER, LOGIN, USER, ROOT, CLOSED = "open", "no forger", "login", "user", "root", "shut"
 READ, WRITE, BOTH = "read", "write", "both"
 USERS = {"idle", "reader", "writer", "beside", "root"}
-BY_NAME = {"named stranger", "named reader", "named root"}  # in a certificate, without a token
-LET_IN = {OPEN: {"nobody", "forger", *USERS, *BY_NAME}, NO_FORGER: {"nobody", *USERS, *BY_NAME},
-          LOGIN: {*USERS, *BY_NAME}, USER: {*USERS, *BY_NAME} - {"named stranger"},
-          READ: {"reader", "named reader", "root", "named root"},
-          WRITE: {"writer", "root", "named root"}, BOTH: {"root", "named root"}, ROOT: {"root", "named root"}, SHUT: set()}
+CERTIFICATE_CALLERS = {"named stranger", "named reader", "named root"}  # in a certificate, without a token
+ALLOWED = {OPEN: {"nobody", "forger", *USERS, *CERTIFICATE_CALLERS}, NO_FORGER: {"nobody", *USERS, *CERTIFICATE_CALLERS},
+           LOGIN: {*USERS, *CERTIFICATE_CALLERS}, USER: {*USERS, *CERTIFICATE_CALLERS} - {"named stranger"},
+           READ: {"reader", "named reader", "root", "named root"},
+           WRITE: {"writer", "root", "named root"}, BOTH: {"root", "named root"}, ROOT: {"root", "named root"}, CLOSED: set()}
 REFUSED = {"nobody": "etcdserver: user name is empty", "forger": "etcdserver: invalid auth token"}
 DENIED = "etcdserver: permission denied"
 NO_USER = "etcdserver: user name not found"  # what root-only methods return to a common name that is not a user
-IN, BESIDE = "m", "x"  # reader and writer have permissions on the keys m...
+IN, OUTSIDE = "m", "x"  # reader and writer have permissions on the keys m...
 LEASE = "77"  # has a key on it that reader and writer may see
 NO_MEMBER = "5"
 
@@ -36,22 +36,22 @@ def text(key):
     return base64.b64encode(key.encode()).decode()
 
 
-def one(**values):
+def encoded(**values):
     return {name: text(value) for name, value in values.items()}
 
 
-GET, PUT, DELETE = one(key=IN), one(key=IN, value="v"), one(key=IN)
+GET, PUT, DELETE = encoded(key=IN), encoded(key=IN, value="v"), encoded(key=IN)
 NAME = {"name": text(IN)}
-HELD = {"leader": {"name": text(IN), "key": text(IN + "/1"), "rev": "1", "lease": "1"}}
+LEADER_KEY = {"leader": {"name": text(IN), "key": text(IN + "/1"), "rev": "1", "lease": "1"}}
 
 # RPC -> rows of (required permission, request, expected error for an authorized caller: none means success).
 ROWS = {
-    "KV.Range": [(READ, GET, ""), (READ, one(key=IN, range_end="n"), ""), (BOTH, one(key="l", range_end="n"), ""),
+    "KV.Range": [(READ, GET, ""), (READ, encoded(key=IN, range_end="n"), ""), (BOTH, encoded(key="l", range_end="n"), ""),
                  (READ, dict(GET, serializable=True), "")],
     "KV.RangeStream": [(READ, field(1, IN.encode()), "")],
     "KV.Put": [(WRITE, PUT, ""), (BOTH, dict(PUT, prev_kv=True), ""), (WRITE, dict(PUT, lease=LEASE), "")],
     "KV.DeleteRange": [(WRITE, DELETE, ""), (BOTH, dict(DELETE, prev_kv=True), ""),
-                       (BOTH, one(key=IN + "z", range_end="\0"), "")],
+                       (BOTH, encoded(key=IN + "z", range_end="\0"), "")],
     "KV.Txn": [(READ, {"compare": [GET]}, ""), (READ, {"success": [{"request_range": GET}]}, ""),
                (WRITE, {"failure": [{"request_put": PUT}]}, ""),
                (BOTH, {"compare": [GET], "success": [{"request_put": PUT}]}, ""),
@@ -59,15 +59,15 @@ ROWS = {
     "KV.Compact": [(ROOT, {"revision": "99999"}, "etcdserver: mvcc: required revision is a future revision")],
     # Lists show each caller only the keys it may read.
     "Browse.List": [(USER, {}, ""), (USER, {"prefix": text(IN)}, "")],
-    "Browse.History": [(READ, one(key=IN), ""), (READ, dict(one(key=IN), serializable=True), "")],
+    "Browse.History": [(READ, encoded(key=IN), ""), (READ, dict(encoded(key=IN), serializable=True), "")],
     "Browse.Members": [(LOGIN, {}, "")],
     "Browse.Fitness": [(LOGIN, {}, "")],
     "Browse.Usage": [(READ, {"prefix": text(IN)}, "")],
     "Browse.Traffic": [(ROOT, {}, "")],
-    "Quota.Set": [(ROOT, {"definition": {"prefix": text(BESIDE), "observe": True}}, "")],
+    "Quota.Set": [(ROOT, {"definition": {"prefix": text(OUTSIDE), "observe": True}}, "")],
     "Quota.List": [(ROOT, {}, "")],
     "Quota.Remove": [(ROOT, {"prefix": text(IN)}, f'etcdserver: there is no quota for prefix "{IN}"')],
-    "Watch.Watch": [(READ, {"create_request": GET}, ""), (BOTH, {"create_request": one(key=IN, range_end="\0")}, "")],
+    "Watch.Watch": [(READ, {"create_request": GET}, ""), (BOTH, {"create_request": encoded(key=IN, range_end="\0")}, "")],
     "Lease.LeaseGrant": [(LOGIN, {"TTL": "100"}, "")],
     "Lease.LeaseRevoke": [(LOGIN, {"ID": "5"}, "etcdserver: requested lease not found")],
     "Lease.LeaseKeepAlive": [(WRITE, {"ID": LEASE}, "")],
@@ -106,20 +106,20 @@ ROWS = {
     "Lock.Lock": [(BOTH, dict(NAME, lease="5"), "etcdserver: requested lease not found")],
     "Lock.Unlock": [(WRITE, GET, "")],
     "Election.Campaign": [(BOTH, dict(NAME, lease="5"), "etcdserver: requested lease not found")],
-    "Election.Proclaim": [(BOTH, HELD, "election: not leader")],
+    "Election.Proclaim": [(BOTH, LEADER_KEY, "election: not leader")],
     "Election.Leader": [(READ, NAME, "")],
     "Election.Observe": [(READ, NAME, "")],
-    "Election.Resign": [(BOTH, HELD, "")],
+    "Election.Resign": [(BOTH, LEADER_KEY, "")],
     "Auth.AuthDisable": [(ROOT, {}, "")],  # the last route: it turns authentication off
     "Health.Check": [(OPEN, b"", "")],
     "Health.List": [(OPEN, b"", "")],
     "Health.Watch": [(OPEN, b"", "")],
 }
 # Pages that need no authentication.
-OF_THE_MACHINE = ["/health", "/livez", "/readyz", "/version", "/metrics", "/debug/vars", "/debug/pprof/cmdline"]
+PUBLIC_PAGES = ["/health", "/livez", "/readyz", "/version", "/metrics", "/debug/vars", "/debug/pprof/cmdline"]
 # Other routes of the client port: (required permission, method, path).
 PAGES = [
-    *((OPEN, "GET", page) for page in [*OF_THE_MACHINE, "/debug/requests", "/openapi.json", "/v3/rpc.swagger.json", "/ui/"]),
+    *((OPEN, "GET", page) for page in [*PUBLIC_PAGES, "/debug/requests", "/openapi.json", "/v3/rpc.swagger.json", "/ui/"]),
     (READ, "GET", f"/kv/{IN}"), (READ, "HEAD", f"/kv/{IN}"), (READ, "GET", f"/kv/{IN}?rev=1"),
     (READ, "GET", f"/kv/{IN}?prefix"), (READ, "GET", f"/kv/{IN}/?watch"),
     (BOTH, "GET", "/kv/?prefix"), (BOTH, "GET", "/kv/?watch"), (USER, "GET", "/kv/"),
@@ -130,14 +130,14 @@ PAGES = [
     (WRITE, "POST", "/ui/v3/kv/put"), (ROOT, "POST", "/ui/v3/auth/user/list"),
     (USER, "POST", "/v3/browse/list"),
     # The v2 keys API has no users.
-    *((SHUT, "GET", page) for page in ("/v2/keys/", "/v2/members", "/v2/machines", "/v2/stats/self", "/new")),
-    (SHUT, "PUT", "/v2/keys/a"),
+    *((CLOSED, "GET", page) for page in ("/v2/keys/", "/v2/members", "/v2/machines", "/v2/stats/self", "/new")),
+    (CLOSED, "PUT", "/v2/keys/a"),
 ]
 # Paths in src/web that clients cannot request: peer routes, and fragments of paths and keys.
-NOT_OF_CLIENTS = {"/members/promote", "/raft/stream", "/leases", "/leases/internal", "/discovery/", "/leader"}
+NON_CLIENT_PATHS = {"/members/promote", "/raft/stream", "/leases", "/leases/internal", "/discovery/", "/leader"}
 
 # Real etcd validates URLs before it authenticates, and lets any caller observe an election.
-OTHERWISE_IN_ETCD = {"Cluster.MemberAdd", "Election.Observe"}
+DIFFERENT_IN_ETCD = {"Cluster.MemberAdd", "Election.Observe"}
 
 
 def rpcs():
@@ -158,7 +158,7 @@ def page_paths():
     """The paths by which the client port routes requests."""
     text = "".join((harness.TOP / "src/web" / name).read_text()
                    for name in ("pages.cc", "rest.h", "console.h", "v2_keys.h", "v2_keys.cc", "gateway.cc"))
-    return set(re.findall(r'"(/[a-z][a-z0-9./]*)"', text)) - NOT_OF_CLIENTS
+    return set(re.findall(r'"(/[a-z][a-z0-9./]*)"', text)) - NON_CLIENT_PATHS
 
 
 class Matrix(unittest.TestCase):
@@ -169,48 +169,48 @@ class Matrix(unittest.TestCase):
         folder = self.enterContext(tempfile.TemporaryDirectory(prefix="etcd-matrix-"))
         authority = certificates.Authority(folder)
         server = authority.sign("server", "", "IP:127.0.0.1")
-        shown = {name: harness.Credentials(authority.file, authority.sign(name or "nobody", name))
-                 for name in ("", "stranger", "reader", "root")}
+        identities = {name: harness.Credentials(authority.file, authority.sign(name or "nobody", name))
+                      for name in ("", "stranger", "reader", "root")}
         return harness.Member("--bcrypt-cost=4", f"--cert-file={server[0]}", f"--key-file={server[1]}", "--client-cert-auth",
                               f"--trusted-ca-file={authority.file}", "--enable-v2", "--enable-pprof", "--log-level=debug",
-                              credentials=shown[""]), shown
+                              credentials=identities[""]), identities
 
     def setUp(self):
-        member, shown = self.start()
+        member, identities = self.start()
         self.addCleanup(member.remove)
         self.member = member.start()
-        self.ask("auth/user/add", {"name": "root", "password": "root"})
-        self.ask("auth/role/add", {"name": "root"})
-        self.ask("auth/user/grant", {"user": "root", "role": "root"})
-        self.ask("auth/user/add", {"name": "idle", "password": "idle"})
-        for name, right, begin, end in [("reader", "READ", IN, "n"), ("writer", "WRITE", IN, "n"),
-                                        ("beside", "READWRITE", BESIDE, "y")]:
-            self.ask("auth/user/add", {"name": name, "password": name})
-            self.ask("auth/role/add", {"name": name})
-            self.ask("auth/role/grant", {"name": name, "perm": dict(one(key=begin, range_end=end), permType=right)})
-            self.ask("auth/user/grant", {"user": name, "role": name})
-        self.ask("lease/grant", {"TTL": "1000", "ID": LEASE})
-        self.ask("kv/put", dict(one(key=IN + "leased", value="v"), lease=LEASE))
-        self.ask("kv/put", one(key=IN + "/1", value="elected"))
-        self.ask("auth/enable", {})
+        self.call("auth/user/add", {"name": "root", "password": "root"})
+        self.call("auth/role/add", {"name": "root"})
+        self.call("auth/user/grant", {"user": "root", "role": "root"})
+        self.call("auth/user/add", {"name": "idle", "password": "idle"})
+        for name, permission, begin, end in [("reader", "READ", IN, "n"), ("writer", "WRITE", IN, "n"),
+                                             ("beside", "READWRITE", OUTSIDE, "y")]:
+            self.call("auth/user/add", {"name": name, "password": name})
+            self.call("auth/role/add", {"name": name})
+            self.call("auth/role/grant", {"name": name, "perm": dict(encoded(key=begin, range_end=end), permType=permission)})
+            self.call("auth/user/grant", {"user": name, "role": name})
+        self.call("lease/grant", {"TTL": "1000", "ID": LEASE})
+        self.call("kv/put", dict(encoded(key=IN + "leased", value="v"), lease=LEASE))
+        self.call("kv/put", encoded(key=IN + "/1", value="elected"))
+        self.call("auth/enable", {})
         self.tokens = {"nobody": None, "forger": "abcdefghijklmnop.3"}
         for name in sorted(USERS):
-            self.tokens[name] = self.ask("auth/authenticate", {"name": name, "password": name})["token"]
-        self.callers = {name: (token, shown[""]) for name, token in self.tokens.items()}
-        self.callers |= {f"named {name}": (None, credentials) for name, credentials in shown.items() if name}
+            self.tokens[name] = self.call("auth/authenticate", {"name": name, "password": name})["token"]
+        self.callers = {name: (token, identities[""]) for name, token in self.tokens.items()}
+        self.callers |= {f"named {name}": (None, credentials) for name, credentials in identities.items() if name}
         # The last row turns authentication off.
         self.callers = dict(sorted(self.callers.items(), key=lambda caller: caller[0].endswith("root")))
         self.connections = {name: harness.http_connection(member.client_url, 20, caller[1])
                             for name, caller in self.callers.items()}
         self.addCleanup(lambda: [connection.close() for connection in self.connections.values()])
 
-    def ask(self, path, body):
+    def call(self, path, body):
         code, _, answer = self.member.get("/v3/" + path, "POST", json.dumps(body))
         self.assertEqual(code, 200, (path, answer))
         return json.loads(answer)
 
     def call_route(self, path, body, caller):
-        """(code, text) of the answer; of a stream: of its first message."""
+        """(code, error text) of the response, or of the first message of a stream."""
         connection, token = self.connections[caller], self.callers[caller][0]
         streams = True
         try:
@@ -229,7 +229,7 @@ class Matrix(unittest.TestCase):
         return got.get("code", 0), got.get("message", "") if isinstance(got.get("code"), int) else ""
 
     def call_grpc(self, rpc, message, token, credentials):
-        """Whether there was an answer."""
+        """Whether the call returned a message."""
         package = "grpc.health.v1" if rpc.startswith("Health") else "etcdserverpb"
         extra = [(b"token", token.encode())] if token else []
 
@@ -247,17 +247,17 @@ class Matrix(unittest.TestCase):
                     return kind == DATA
 
     def check_route(self, path, rpc):
-        for needs, body, told in ROWS[rpc]:
+        for required, body, expected_error in ROWS[rpc]:
             for caller in self.callers:
                 with self.subTest(path=path, body=body, caller=caller):
                     code, answer = self.call_route(path, body, caller)
-                    if caller in LET_IN[needs]:
-                        if told is not None:
-                            self.assertEqual(answer, told)
+                    if caller in ALLOWED[required]:
+                        if expected_error is not None:
+                            self.assertEqual(answer, expected_error)
                         else:
                             self.assertNotIn(answer, [DENIED, *REFUSED.values()])
                     else:
-                        is_unknown = caller == "named stranger" and needs == ROOT
+                        is_unknown = caller == "named stranger" and required == ROOT
                         self.assertEqual(answer, NO_USER if is_unknown else REFUSED.get(caller, DENIED))
 
     def test_every_rpc_and_route(self):
@@ -268,7 +268,7 @@ class Matrix(unittest.TestCase):
                          "each path has its rows")
         if not harness.is_ours():
             table = {path: rpc for path, rpc in table.items()
-                     if not rpc.startswith(("Browse", "Quota")) and rpc not in OTHERWISE_IN_ETCD}
+                     if not rpc.startswith(("Browse", "Quota")) and rpc not in DIFFERENT_IN_ETCD}
         order = list(ROWS)
         for path, rpc in sorted(table.items(), key=lambda route: order.index(route[1])):
             if rpc == "Auth.AuthDisable":
@@ -279,18 +279,18 @@ class Matrix(unittest.TestCase):
             self.check_route(path, rpc)
 
     def check_pages(self):
-        for needs, method, path in PAGES if harness.is_ours() else PAGES[:len(OF_THE_MACHINE)]:
+        for required, method, path in PAGES if harness.is_ours() else PAGES[:len(PUBLIC_PAGES)]:
             for caller, (token, _) in self.callers.items():
                 with self.subTest(page=path, method=method, caller=caller):
                     status, answer = self.call_page(method, path, caller, token)
-                    if needs == OPEN:
+                    if required == OPEN:
                         self.assertEqual(status, 200)
-                    elif caller in LET_IN[needs]:
+                    elif caller in ALLOWED[required]:
                         self.assertIn(status, (200, 201, 204, 404))
                     else:
                         self.assertIn(status, (400, 401, 403) if path.startswith(("/v3", "/ui")) else (401, 403))
-                        if method != "HEAD" and needs != SHUT:
-                            is_unknown = caller == "named stranger" and needs == ROOT
+                        if method != "HEAD" and required != CLOSED:
+                            is_unknown = caller == "named stranger" and required == ROOT
                             self.assertIn(NO_USER if is_unknown else REFUSED.get(caller, DENIED), answer)
 
     def call_page(self, method, path, caller, token):
@@ -306,10 +306,10 @@ class Matrix(unittest.TestCase):
         return response.status, response.read().decode(errors="replace")
 
     def check_grpc(self, rpc):
-        for needs, message, _ in ROWS[rpc]:
+        for required, message, _ in ROWS[rpc]:
             for caller, (token, credentials) in self.callers.items():
                 with self.subTest(rpc=rpc, caller=caller):
-                    self.assertEqual(self.call_grpc(rpc, message, token, credentials), caller in LET_IN[needs])
+                    self.assertEqual(self.call_grpc(rpc, message, token, credentials), caller in ALLOWED[required])
 
 
 if __name__ == "__main__":

@@ -14,14 +14,14 @@ from raw_grpc import (DATA, END_HEADERS, END_STREAM, HEADERS, WINDOW_UPDATE, Con
                       grpc)
 from watch_client import create
 
-OLD = "etcdserver: invalid auth token"
+INVALID_TOKEN = "etcdserver: invalid auth token"
 DENIED = "etcdserver: permission denied"
-CHEAP = "--bcrypt-cost=4"
+FAST_BCRYPT = "--bcrypt-cost=4"
 BIG = "x" * 20_000
 
 
-def with_reader(root):
-    root.ask("auth/role/add", name="reader")
+def add_reader(root):
+    root.call("auth/role/add", name="reader")
     root.grant("reader", "READ", "a", "c")
     root.add_user("ann", "reader")
     return User(root.member, "ann", "ann")
@@ -37,16 +37,16 @@ def next_data(connection):
 
 class OneMember(unittest.TestCase):
     def test_tokens_outlive_the_process_but_not_their_password(self):
-        with Member(CHEAP) as member:
+        with Member(FAST_BCRYPT) as member:
             root = enable(member)
-            ann = with_reader(root)
+            ann = add_reader(root)
             root.put("b", "1")
             member.restart()
             self.assertEqual(ann.get("b"), "1")
             self.assertEqual(root.get("b"), "1")
             self.assertEqual(User(member).refusal("kv/range", key="YQ=="), "etcdserver: user name is empty")
-            root.ask("auth/user/changepw", name="ann", password="new")
-            with self.assertRaisesRegex(Refused, OLD):
+            root.call("auth/user/changepw", name="ann", password="new")
+            with self.assertRaisesRegex(Refused, INVALID_TOKEN):
                 ann.get("b")
             with self.assertRaisesRegex(Refused, "authentication failed, invalid user ID or password"):
                 ann.log_in()
@@ -54,20 +54,20 @@ class OneMember(unittest.TestCase):
             ann.password = "new"
             ann.log_in()
             self.assertEqual(ann.get("b"), "1")
-            root.ask("auth/user/delete", name="ann")
-            with self.assertRaisesRegex(Refused, OLD):
+            root.call("auth/user/delete", name="ann")
+            with self.assertRaisesRegex(Refused, INVALID_TOKEN):
                 ann.get("b")
-            root.ask("auth/disable")
+            root.call("auth/disable")
             self.assertEqual(User(member).get("b"), "1")
-            User(member).ask("auth/enable")
+            User(member).call("auth/enable")
             member.restart()
-            with self.assertRaisesRegex(Refused, OLD):
+            with self.assertRaisesRegex(Refused, INVALID_TOKEN):
                 root.get("b")
 
-    def test_a_change_of_rights_ends_no_token_and_is_seen_at_once(self):
-        with Member(CHEAP) as member:
+    def test_a_permission_change_applies_at_once_and_invalidates_no_token(self):
+        with Member(FAST_BCRYPT) as member:
             root = enable(member)
-            ann = with_reader(root)
+            ann = add_reader(root)
             with self.assertRaisesRegex(Refused, DENIED):
                 ann.put("b")
             root.grant("reader", "READWRITE", "b")
@@ -78,48 +78,48 @@ class OneMember(unittest.TestCase):
             self.assertEqual(ann.get("b"), "2")
 
     def test_a_grant_replaces_what_the_role_had_on_the_same_keys(self):
-        with Member(CHEAP) as member:
+        with Member(FAST_BCRYPT) as member:
             root = enable(member)
-            root.ask("auth/role/add", name="r")
-            for right in ("READWRITE", "READ", "WRITE"):
+            root.call("auth/role/add", name="r")
+            for permission in ("READWRITE", "READ", "WRITE"):
                 for end in ("b", "c"):
-                    root.grant("r", right, "a", end)
+                    root.grant("r", permission, "a", end)
             held = [(text("a"), text(end), "WRITE") for end in ("b", "c")]
-            listed = root.ask("auth/role/get", role="r")["perm"]
+            listed = root.call("auth/role/get", role="r")["perm"]
             self.assertEqual(sorted((one["key"], one["range_end"], one["permType"]) for one in listed), held)
 
     def test_errors_of_a_read_and_tokens_from_before_a_change(self):
-        with Member(CHEAP) as member:
+        with Member(FAST_BCRYPT) as member:
             root = enable(member)
-            ann = with_reader(root)
+            ann = add_reader(root)
             root.put("b", "1")
             root.put("b", "2")
-            root.ask("kv/compaction", revision=3)
-            root.ask("auth/role/add", name="another")
+            root.call("kv/compaction", revision=3)
+            root.call("auth/role/add", name="another")
             self.assertEqual(ann.refusal("kv/range", key=text("b"), revision=1),
                              "etcdserver: mvcc: required revision has been compacted")
             self.assertEqual(ann.refusal("kv/range", key=text("b"), revision=99),
                              "etcdserver: mvcc: required revision is a future revision")
-            root.ask("auth/disable")
+            root.call("auth/disable")
             self.assertEqual(ann.get("b"), "2")
 
     def test_a_refused_watch_takes_no_id(self):
-        with Member(CHEAP) as member:
-            ann = with_reader(enable(member))
+        with Member(FAST_BCRYPT) as member:
+            ann = add_reader(enable(member))
             with Connection(member.client_url) as connection:
                 extra = [(b"token", ann.token.encode())]
                 connection.send(frame(HEADERS, END_HEADERS, 1, call_headers("/etcdserverpb.Watch/Watch", extra)))
-                told = []
+                responses = []
                 for key in (b"x", b"b"):
                     connection.send(frame(DATA, 0, 1, grpc(field(1, field(1, key)))))
-                    told.append({number: value for number, value in fields(next_data(connection)[5:]) if number > 1})
-            self.assertEqual(told[0][2], 2**64 - 1)  # -1
-            self.assertEqual((told[0][3], told[0][4]), (1, 1))
-            self.assertIn(DENIED.encode(), told[0][6])
-            self.assertEqual(told[1], {3: 1})  # watch 0, created
+                    responses.append({number: value for number, value in fields(next_data(connection)[5:]) if number > 1})
+            self.assertEqual(responses[0][2], 2**64 - 1)  # -1
+            self.assertEqual((responses[0][3], responses[0][4]), (1, 1))
+            self.assertIn(DENIED.encode(), responses[0][6])
+            self.assertEqual(responses[1], {3: 1})  # watch 0, created
 
-    def test_an_empty_token_is_none(self):
-        with Member(CHEAP) as member:
+    def test_an_empty_token_counts_as_no_token(self):
+        with Member(FAST_BCRYPT) as member:
             enable(member).put("b", "1")
             with Connection(member.client_url) as connection:
                 for name in (b"token", b"authorization"):
@@ -127,15 +127,15 @@ class OneMember(unittest.TestCase):
                     self.assertEqual(connection.finish(stream), b"")
             self.assertTrue(member.runs())
 
-    def test_a_lease_stream_ends_with_the_right_to_the_lease(self):
-        with Member(CHEAP) as member:
+    def test_a_lease_stream_ends_when_its_permission_is_revoked(self):
+        with Member(FAST_BCRYPT) as member:
             root = enable(member)
-            root.ask("auth/role/add", name="writer")
+            root.call("auth/role/add", name="writer")
             root.grant("writer", "WRITE", "a", "c")
             root.add_user("ann", "writer")
             ann = User(member, "ann", "ann")
-            root.ask("lease/grant", TTL=100, ID=7)
-            root.ask("kv/put", key=text("b"), lease=7)
+            root.call("lease/grant", TTL=100, ID=7)
+            root.call("kv/put", key=text("b"), lease=7)
             with Connection(member.client_url) as connection:
                 extra = [(b"token", ann.token.encode())]
                 connection.send(frame(HEADERS, END_HEADERS, 1, call_headers("/etcdserverpb.Lease/LeaseKeepAlive", extra)),
@@ -148,27 +148,27 @@ class OneMember(unittest.TestCase):
                             return kind
                 self.assertEqual(next_kind(), DATA)
                 root.revoke("writer", "a", "c")
-                self.assertEqual(next_kind(), HEADERS)  # nothing was asked meanwhile
+                self.assertEqual(next_kind(), HEADERS)  # without a further request
 
-    def test_streams_begin_nothing_new_with_a_web_token_that_is_over(self):
-        member = Member(CHEAP)
+    def test_streams_refuse_new_requests_once_their_jwt_has_expired(self):
+        member = Member(FAST_BCRYPT)
         self.addCleanup(member.remove)
         key = member.root / "key"
         key.write_text("a secret for tokens")
         member.flags += [f"--auth-token=jwt,sign-method=HS256,priv-key={key},ttl=4s"]
         root = enable(member.start())
-        root.ask("lease/grant", TTL=100, ID=7)
+        root.call("lease/grant", TTL=100, ID=7)
         extra = [(b"token", root.token.encode())]
         renewal = frame(DATA, 0, 1, grpc(field(1, 7)))
         with Connection(member.client_url) as lease, watch_client.Watch(member.client_url, create(b"a"), extra=extra) as watch:
             lease.send(frame(HEADERS, END_HEADERS, 1, call_headers("/etcdserverpb.Lease/LeaseKeepAlive", extra)), renewal)
             next_data(lease)
             self.assertFalse(watch.next().canceled)
-            harness.wait_until("the token ends", lambda: root.refusal("kv/range", key="YQ==") == OLD)
+            harness.wait_until("the token expires", lambda: root.refusal("kv/range", key="YQ==") == INVALID_TOKEN)
             with watch_client.Watch(member.client_url, create(b"b"), extra=extra) as another:
                 refused = another.next()  # a client that reconnects without logging in must not loop
                 self.assertEqual((refused.id, refused.created, refused.canceled), (-1, True, True))
-                self.assertIn(OLD, refused.reason)
+                self.assertIn(INVALID_TOKEN, refused.reason)
             lease.send(renewal)
             while lease.read_frame()[:2] != (HEADERS, END_HEADERS | END_STREAM):
                 pass
@@ -183,17 +183,17 @@ class OneMember(unittest.TestCase):
                              r'handled_total{grpc_code="Unavailable",grpc_method="Watch".*} 1\n')
 
     def test_a_waiting_v2_watch_gets_no_key_once_auth_is_enabled(self):
-        with Member(CHEAP, "--enable-v2") as member:
+        with Member(FAST_BCRYPT, "--enable-v2") as member:
             member.get("/v2/keys/a", "PUT", "value=secret&ttl=3", {"Content-Type": "application/x-www-form-urlencoded"})
             connection = harness.http_connection(member.client_url, 20)
             connection.request("GET", "/v2/keys/a?wait=true")
             answer = connection.getresponse()
             enable(member)
-            self.assertEqual(answer.read(), b"", "the key's end is told with its value")
+            self.assertEqual(answer.read(), b"", "the expiry event would reveal the value")
             connection.close()
 
-    def test_keys_of_web_tokens_are_read_again_when_their_file_changes(self):
-        member = Member(CHEAP)
+    def test_jwt_keys_are_reloaded_when_their_file_changes(self):
+        member = Member(FAST_BCRYPT)
         self.addCleanup(member.remove)
         key = member.root / "key"
         key.write_text("the first secret")
@@ -202,7 +202,7 @@ class OneMember(unittest.TestCase):
         root.put("b", "1")
         key.write_text("the second secret")
         self.assertIsNotNone(member.log.wait_for("reloaded the JWT keys", 15))
-        with self.assertRaisesRegex(Refused, OLD):
+        with self.assertRaisesRegex(Refused, INVALID_TOKEN):
             root.get("b")
         root.log_in()
         self.assertEqual(root.get("b"), "1")
@@ -212,18 +212,18 @@ class OneMember(unittest.TestCase):
             authority = certificates.Authority(folder)
             server = authority.sign("server", "", "IP:127.0.0.1")
             pairs = {name: authority.sign(name or "anonymous", name) for name in ("root", "ann", "stranger")}
-            shown = {name: harness.Credentials(authority.file, pair) for name, pair in pairs.items()}
-            flags = [CHEAP, f"--cert-file={server[0]}", f"--key-file={server[1]}", f"--trusted-ca-file={authority.file}",
+            identities = {name: harness.Credentials(authority.file, pair) for name, pair in pairs.items()}
+            flags = [FAST_BCRYPT, f"--cert-file={server[0]}", f"--key-file={server[1]}", f"--trusted-ca-file={authority.file}",
                      "--client-cert-auth", "--cors=https://known.example:8443"]
-            with Member(*flags, credentials=shown["root"]) as member:
+            with Member(*flags, credentials=identities["root"]) as member:
                 enable(member)
                 as_root = User(member)  # no token from here on
-                as_root.ask("auth/role/add", name="reader")
+                as_root.call("auth/role/add", name="reader")
                 as_root.grant("reader", "READ", "a", "c")
-                as_root.ask("auth/user/add", name="ann", options={"no_password": True})
-                as_root.ask("auth/user/grant", user="ann", role="reader")
+                as_root.call("auth/user/add", name="ann", options={"no_password": True})
+                as_root.call("auth/user/grant", user="ann", role="reader")
                 as_root.put("b", "1")
-                member.credentials = shown["ann"]
+                member.credentials = identities["ann"]
                 self.assertEqual(User(member).get("b"), "1")
                 self.assertEqual(User(member).refusal("kv/put", key="Yg==", value=""), DENIED)
                 self.assertEqual(member.ctl("get", "b", "--print-value-only").stdout, "1\n")
@@ -233,24 +233,24 @@ class OneMember(unittest.TestCase):
                     answer = member.get("/v3/kv/range", "POST", '{"key": "Yg=="}', {"Origin": origin})
                     self.assertEqual(answer[0], status, answer)
                 # A token identifies its user on every member.
-                member.credentials = shown["root"]
+                member.credentials = identities["root"]
                 as_root.add_user("bob", "reader")
                 both = User(member, "bob", "bob")
                 self.assertEqual(both.refusal("kv/put", key="Yg=="), DENIED)
                 self.assertEqual(both.refusal("kv/compaction", revision=2), DENIED)
-                member.credentials = shown["stranger"]
+                member.credentials = identities["stranger"]
                 self.assertEqual(User(member).refusal("kv/range", key="Yg=="), DENIED)
             without = [flag for flag in flags if flag != "--client-cert-auth"]
-            with Member(*without, credentials=shown["root"]) as member:  # names apply only if certificates are required
+            with Member(*without, credentials=identities["root"]) as member:  # names apply only if certificates are required
                 enable(member)
                 self.assertEqual(User(member).refusal("kv/range", key="Yg=="), "etcdserver: user name is empty")
 
 
 class ThreeMembers(unittest.TestCase):
-    def test_tokens_and_their_ends_are_known_everywhere(self):
-        with Cluster(CHEAP, "--election-timeout=5000") as cluster:  # a short stall causes no election
+    def test_tokens_and_revocations_apply_on_every_member(self):
+        with Cluster(FAST_BCRYPT, "--election-timeout=5000") as cluster:  # a short stall causes no election
             root = enable(cluster.members[0])
-            ann = with_reader(root)
+            ann = add_reader(root)
             root.put("b", "1")
             watches = []
             for member in cluster.members:

@@ -13,7 +13,7 @@ import harness
 from harness import Cluster, Member, wait_until
 
 AUTO = "--initial-cluster-state=auto"
-PATIENT = "--election-timeout=30000"  # also how long a starting member waits for answers, and half of how long it listens
+LONG_TIMEOUT = "--election-timeout=30000"  # also how long a starting member waits for answers, and half of how long it listens
 SECONDS_MAX = 90
 
 
@@ -27,22 +27,22 @@ def files_of(directory):
 
 
 class AutoStart(unittest.TestCase):
-    def logs(self, member, text):
+    def wait_for_log(self, member, text):
         line = member.log.wait_for(text, SECONDS_MAX * harness.PATIENCE)
         self.assertIsNotNone(line, f"{member.name} did not log {text!r}:\n{member.log.text()[-6000:]}")
         return line
 
-    def waits(self, member, reason):
-        entry = json.loads(self.logs(member, reason))
+    def assert_waiting(self, member, reason):
+        entry = json.loads(self.wait_for_log(member, reason))
         self.assertEqual(entry["msg"], "waiting to start")
         self.assertTrue(entry["remedy"])
         self.assertTrue(member.runs())
         self.assertNotIn(harness.READY, member.log.text())
 
-    def becomes_voter(self, member):
-        self.logs(member, "promoted this member to a voter")
+    def wait_until_voter(self, member):
+        self.wait_for_log(member, "promoted this member to a voter")
 
-    def has_key(self, member, *flags):
+    def wait_for_key(self, member, *flags):
         wait_until("the key", lambda: member.ctl(*flags, "get", "key", "--print-value-only", check=False).stdout == "value\n")
 
     def member(self, *flags, **options):
@@ -57,9 +57,9 @@ class AutoStart(unittest.TestCase):
         probes = f"http://127.0.0.1:{harness.free_port()}"
         first.flags.append(f"--listen-metrics-urls={probes}")
         second.launch()
-        self.logs(second, "waiting to start")
+        self.wait_for_log(second, "waiting to start")
         first.launch()
-        self.waits(first, "no answer from m2")
+        self.assert_waiting(first, "no answer from m2")
         self.assertEqual(harness.http_request(probes, "/livez")[0], 200)
         code, _, body = harness.http_request(probes, "/readyz")
         self.assertEqual(code, 503)
@@ -67,21 +67,21 @@ class AutoStart(unittest.TestCase):
         self.assertEqual(json.loads(harness.http_request(probes, "/health")[2])["health"], "false")
         self.assertEqual(first.stop(), -signal.SIGTERM)
         cluster.start()
-        self.logs(second, harness.READY)
+        self.wait_for_log(second, harness.READY)
         cluster.put("key", "value")
         ids = {name: listed["ID"] for name, listed in cluster.listed().items()}
         for member in cluster.members:
             member.kill()
         first.launch()
-        self.assertIn("--force-new-cluster", self.logs(first, '"msg":"waiting for a quorum"'))
+        self.assertIn("--force-new-cluster", self.wait_for_log(first, '"msg":"waiting for a quorum"'))
         self.assertEqual([harness.http_request(probes, page)[0] for page in ("/livez", "/health")], [200, 503])
         cluster.start()
-        self.has_key(second)
+        self.wait_for_key(second)
         self.assertEqual({name: listed["ID"] for name, listed in cluster.listed().items()}, ids)
 
     def test_lost_volume_with_tls_and_auth(self):
         folder = self.enterContext(tempfile.TemporaryDirectory())
-        authority, stranger = certificates.Authority(folder), certificates.Authority(folder, "stranger")
+        authority, other_ca = certificates.Authority(folder), certificates.Authority(folder, "stranger")
 
         def tls(signer, name):
             pair = signer.sign(name, name, "IP:127.0.0.1")
@@ -95,13 +95,13 @@ class AutoStart(unittest.TestCase):
             old_id = cluster.listed()["m0"]["ID"]
             for command in ("user add root:secret", "user grant-role root root", "auth enable"):
                 cluster.ctl(*command.split())
-            outsider = self.member(f"--initial-cluster={cluster.initial()}", AUTO, *tls(stranger, "outsider"), name="outsider",
+            outsider = self.member(f"--initial-cluster={cluster.initial()}", AUTO, *tls(other_ca, "outsider"), name="outsider",
                                    peer_scheme="https").launch()
-            self.waits(outsider, "no running member answers")
+            self.assert_waiting(outsider, "no running member answers")
             wipe(lost)
             lost.launch()
-            self.becomes_voter(lost)
-            self.has_key(lost, root)
+            self.wait_until_voter(lost)
+            self.wait_for_key(lost, root)
             listed = json.loads(lost.ctl(root, "member", "list", "-w", "json").stdout)["members"]
             self.assertEqual(sorted(member["name"] for member in listed), ["m0", "m1", "m2"])
             self.assertNotIn(old_id, [member["ID"] for member in listed])
@@ -110,15 +110,15 @@ class AutoStart(unittest.TestCase):
         with Cluster(AUTO) as cluster:
             cluster.put("key", "value")
             damaged = cluster.members[1]
-            self.has_key(damaged)
+            self.wait_for_key(damaged)
             damaged.stop()
             with open(next((damaged.data_dir / "member/wal").glob("*.wal")), "r+b") as segment:
                 segment.seek(100)
                 segment.write(b"damage")
             before = files_of(damaged.data_dir / "member")
             damaged.launch()
-            self.becomes_voter(damaged)
-            self.has_key(damaged)
+            self.wait_until_voter(damaged)
+            self.wait_for_key(damaged)
             self.assertTrue(files_of(damaged.data_dir / "member.set-aside-1") == before)
 
     def test_old_volume_returns_after_its_successor_joined(self):
@@ -128,14 +128,14 @@ class AutoStart(unittest.TestCase):
             member.kill()
             member.data_dir.rename(member.root / "old")
             member.launch()
-            self.logs(member, harness.READY)
+            self.wait_for_log(member, harness.READY)
             wipe(member)
             (member.root / "old").rename(member.data_dir)
-            member.flags.append(PATIENT)
+            member.flags.append(LONG_TIMEOUT)
             member.launch()
-            self.logs(member, "was removed from the cluster")
-            self.becomes_voter(member)
-            self.has_key(member)
+            self.wait_for_log(member, "was removed from the cluster")
+            self.wait_until_voter(member)
+            self.wait_for_key(member)
             self.assertEqual(len(json.loads(member.ctl("member", "list", "-w", "json").stdout)["members"]), 3)
 
     def test_volume_that_was_rolled_back_joins_under_a_new_id(self):
@@ -156,10 +156,10 @@ class AutoStart(unittest.TestCase):
             wait_until("the acknowledgement", lambda: acknowledged() >= index)
             wipe(member)
             (member.root / "copy").rename(member.data_dir)
-            member.flags += [AUTO, PATIENT]
-            self.logs(member.launch(), "lacks entries that it has acknowledged")
-            self.logs(member, harness.READY)
-            self.has_key(member, "--consistency=s")
+            member.flags += [AUTO, LONG_TIMEOUT]
+            self.wait_for_log(member.launch(), "lacks entries that it has acknowledged")
+            self.wait_for_log(member, harness.READY)
+            self.wait_for_key(member, "--consistency=s")
             members = json.loads(leader.ctl("member", "list", "-w", "json").stdout)["members"]
             self.assertNotIn(int(old_id, 16), [listed["ID"] for listed in members])
 
@@ -168,27 +168,27 @@ class AutoStart(unittest.TestCase):
             original = cluster.members[0]
             cluster.put("key", "value")
             original.stop()
-            copy = self.member(*original.flags, PATIENT, name="m1")
+            copy = self.member(*original.flags, LONG_TIMEOUT, name="m1")
             shutil.copytree(original.data_dir, copy.data_dir)
             original.start()
-            self.logs(copy.launch(), harness.READY)
+            self.wait_for_log(copy.launch(), harness.READY)
             self.assertNotEqual(copy.status()["header"]["member_id"], original.status()["header"]["member_id"])
-            self.has_key(copy, "--consistency=s")
+            self.wait_for_key(copy, "--consistency=s")
 
     def test_forgotten_force_new_cluster_does_not_split_a_running_cluster(self):
         with Cluster(AUTO) as cluster:
             member = cluster.members[0]
             member.stop()
-            member.flags += [PATIENT, "--force-new-cluster"]
-            self.logs(member.launch(), "start without --force-new-cluster")
+            member.flags += [LONG_TIMEOUT, "--force-new-cluster"]
+            self.wait_for_log(member.launch(), "start without --force-new-cluster")
             self.assertEqual(member.wait(SECONDS_MAX), 1)
 
     def test_unlisted_member_with_data_prevents_a_founding(self):
         founder = self.member(AUTO, "--election-timeout=5000", name="m0")
         unlisted = self.member(AUTO, f"--initial-cluster=m0={founder.peer_url}", name="m1")
         (unlisted.data_dir / "member/snap").mkdir(parents=True)
-        self.waits(unlisted.launch(), "no running member answers")
-        self.waits(founder.launch(), "has data, but is not running")
+        self.assert_waiting(unlisted.launch(), "no running member answers")
+        self.assert_waiting(founder.launch(), "has data, but is not running")
 
     def test_two_of_three_lost_wait_until_an_operator_decides(self):
         with Cluster(AUTO, "--max-learners=2") as cluster:
@@ -198,22 +198,22 @@ class AutoStart(unittest.TestCase):
             for member in lost:
                 wipe(member)
             for member in lost:
-                self.waits(member.launch(), "no answer from m0")
+                self.assert_waiting(member.launch(), "no answer from m0")
             survivor.launch()
             for member in lost:
-                self.waits(member, "has no leader; missing voters")
+                self.assert_waiting(member, "has no leader; missing voters")
             survivor.kill()
             survivor.flags.append("--force-new-cluster")
             survivor.launch()
             for member in lost:
-                self.becomes_voter(member)
-                self.has_key(member)
+                self.wait_until_voter(member)
+                self.wait_for_key(member)
 
     def test_all_volumes_lost_with_a_backup_wait_for_a_restore(self):
         backup = Path(self.enterContext(tempfile.TemporaryDirectory()))
         with Cluster(AUTO, "--max-learners=2", f"--backup-url=file://{backup}/live") as cluster:
             cluster.put("key", "value")
-            self.has_key(cluster.members[0])
+            self.wait_for_key(cluster.members[0])
             cluster.members[0].ctl("snapshot", "save", str(backup / "saved.db"))
             wait_until("a full copy", lambda: list(backup.rglob("*.base")), SECONDS_MAX)
             for member in cluster.members:
@@ -221,21 +221,21 @@ class AutoStart(unittest.TestCase):
             for member in cluster.members:
                 member.launch()
             for member in cluster.members:
-                self.waits(member, "the backup holds cluster")
+                self.assert_waiting(member, "the backup holds cluster")
             first = cluster.members[0]
             restored = harness.run_server("snapshot", "restore", str(backup / "saved.db"), f"--data-dir={first.data_dir}",
                                           "--name=m0", f"--initial-cluster=m0={first.peer_url}",
                                           f"--initial-advertise-peer-urls={first.peer_url}", seconds=SECONDS_MAX)
             self.assertEqual(restored.returncode, 0, restored.stderr)
             for member in cluster.members[1:]:
-                self.becomes_voter(member)
-                self.has_key(member)
+                self.wait_until_voter(member)
+                self.wait_for_key(member)
 
     def test_unreadable_backup_is_not_taken_for_an_empty_one(self):
         member = self.member(AUTO)
         (member.root / "file").touch()
         member.flags.append(f"--backup-url=file://{member.root}/file/backup")
-        self.waits(member.launch(), "the backup cannot be read")
+        self.assert_waiting(member.launch(), "the backup cannot be read")
 
     def test_old_volume_does_not_enter_a_second_founding(self):
         with Cluster(AUTO) as cluster:
@@ -247,8 +247,8 @@ class AutoStart(unittest.TestCase):
             cluster.start()
             wipe(member)
             (member.root / "old").rename(member.data_dir)
-            member.flags.append(PATIENT)
-            self.waits(member.launch(), "the data directory belongs to cluster")
+            member.flags.append(LONG_TIMEOUT)
+            self.assert_waiting(member.launch(), "the data directory belongs to cluster")
 
     def test_one_grows_to_three_and_the_only_founder_loses_its_volume(self):
         with Cluster(AUTO, "--max-learners=2", size=1) as cluster:
@@ -256,19 +256,19 @@ class AutoStart(unittest.TestCase):
             cluster.put("key", "value")
             added = [self.member(*founder.flags, name=name).launch() for name in ("m1", "m2")]
             for member in added:
-                self.becomes_voter(member)
+                self.wait_until_voter(member)
             wipe(founder)
-            founder.flags.append(PATIENT)
+            founder.flags.append(LONG_TIMEOUT)
             founder.launch()
-            self.logs(founder, "joining the cluster")
-            self.has_key(founder, "--consistency=s")
+            self.wait_for_log(founder, "joining the cluster")
+            self.wait_for_key(founder, "--consistency=s")
 
     def test_second_member_with_the_same_name_waits(self):
         with Cluster(AUTO) as cluster:
             before = cluster.id_of(cluster.members[1])
-            self.waits(self.member(*cluster.members[1].flags, name="m1").launch(), "has the same name and is alive")
+            self.assert_waiting(self.member(*cluster.members[1].flags, name="m1").launch(), "has the same name and is alive")
             same_url = f"--initial-advertise-peer-urls={cluster.members[1].peer_url}"
-            self.waits(self.member(*cluster.members[1].flags, same_url, name="m1").launch(), "another process answers")
+            self.assert_waiting(self.member(*cluster.members[1].flags, same_url, name="m1").launch(), "another process answers")
             self.assertEqual(cluster.id_of(cluster.members[1]), before)
 
     def test_another_cluster_at_the_same_addresses(self):
@@ -276,28 +276,28 @@ class AutoStart(unittest.TestCase):
             member = cluster.members[0]
             wipe(member)
             member.flags.append("--initial-cluster-token=other")
-            self.waits(member.launch(), "belongs to another cluster")
+            self.assert_waiting(member.launch(), "belongs to another cluster")
 
     def test_removed_member_stays_out_unless_it_is_listed(self):
         with Cluster(AUTO) as cluster:
             member = cluster.members[2]
             member.stop()
             cluster.take_out(member)
-            member.flags += [PATIENT, f"--initial-cluster={cluster.initial()}"]
-            self.waits(member.launch(), "does not list it")
+            member.flags += [LONG_TIMEOUT, f"--initial-cluster={cluster.initial()}"]
+            self.assert_waiting(member.launch(), "does not list it")
             member.stop()
             member.flags.pop()
-            self.logs(member.launch(), harness.READY)
+            self.wait_for_log(member.launch(), harness.READY)
 
     def test_cluster_without_auto_admits_only_members_that_were_added(self):
         with Cluster(size=1) as cluster:
             cluster.put("key", "value")
             self.assertEqual(harness.http_request(cluster.members[0].peer_url, "/members/auto/join", "POST", "{}")[0], 404)
             member = self.member(f"--initial-cluster={cluster.initial()}", AUTO, name="m1").launch()
-            self.waits(member, "none of its members that answer runs with")
+            self.assert_waiting(member, "none of its members that answer runs with")
             added = json.loads(cluster.ctl("member", "add", "m1", f"--peer-urls={member.peer_url}", "-w", "json").stdout)
-            self.logs(member, harness.READY)
-            self.has_key(member)
+            self.wait_for_log(member, harness.READY)
+            self.wait_for_key(member)
             self.assertEqual(cluster.listed()["m1"]["ID"], added["member"]["ID"])
 
     def test_lone_member_without_its_log_stops_and_keeps_its_data(self):

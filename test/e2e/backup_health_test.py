@@ -16,7 +16,7 @@ from datetime import datetime, timedelta, timezone
 from pathlib import Path
 
 import harness
-from backup_test import Writers, behind
+from backup_test import Writers, backup_lag
 from restore_test import utl
 
 SEED = int(os.environ.get("SEED", "1"))
@@ -31,14 +31,14 @@ def metric(member, name):
 
 def wait_until_backed_up(*members):
     harness.wait_until("the backup is healthy and complete",
-                       lambda: all(behind(member) == 0 and metric(member, "healthy") for member in members), REPAIR_SECONDS)
+                       lambda: all(backup_lag(member) == 0 and metric(member, "healthy") for member in members), REPAIR_SECONDS)
 
 
 def revision_of(member):
     return int(member.status()["header"]["revision"])
 
 
-class Case(unittest.TestCase):
+class BackupCase(unittest.TestCase):
     def setUp(self):
         self.dir = Path(tempfile.mkdtemp(prefix="etcd-e2e-"))
         self.addCleanup(shutil.rmtree, self.dir, ignore_errors=True)
@@ -64,18 +64,18 @@ class Case(unittest.TestCase):
         return done.stdout
 
 
-class Health(Case):
+class Health(BackupCase):
     def test_sabotage_under_load_is_noticed_and_repaired(self):
         print(f"seed {SEED}", flush=True)
-        choose = random.Random(SEED)
+        rng = random.Random(SEED)
 
         def flip_a_bit(path):
             data = bytearray(path.read_bytes())
-            data[choose.randrange(len(data))] ^= 1
+            data[rng.randrange(len(data))] ^= 1
             path.write_bytes(data)
 
         def truncate(path):
-            path.write_bytes(path.read_bytes()[:choose.randrange(path.stat().st_size)])
+            path.write_bytes(path.read_bytes()[:rng.randrange(path.stat().st_size)])
 
         def needed_chunks():
             """Without the last one, which the writer may not have read back yet and would simply write again."""
@@ -86,12 +86,12 @@ class Health(Case):
             wait_until_backed_up(*cluster.members)
             writers = Writers(cluster, count=1)
             self.addCleanup(writers.stop)
-            for pick in choose.sample([lambda: self.files("*.base")[-1], lambda: choose.choice(needed_chunks())], 2):
+            for pick in rng.sample([lambda: self.files("*.base")[-1], lambda: rng.choice(needed_chunks())], 2):
                 harness.wait_until("a healthy backup with chunks after its full copy",
                                    lambda: needed_chunks() and all(metric(member, "healthy") for member in cluster.members),
                                    REPAIR_SECONDS)
                 victim, newest = pick(), self.files("*.base")[-1]
-                choose.choice([Path.unlink, flip_a_bit, truncate])(victim)
+                rng.choice([Path.unlink, flip_a_bit, truncate])(victim)
                 harness.wait_until("a new full copy", lambda newest=newest: any(path > newest for path in self.files("*.base")),
                                    REPAIR_SECONDS)
             writers.stop()
@@ -153,12 +153,12 @@ class Health(Case):
             done = utl("backup", command, self.url + "-mistyped")
             self.assertEqual((done.returncode, done.stdout), (1, ""))
             self.assertIn("there is no backup", done.stderr)
-        for victim, said, rows in ((self.files("*.base")[0], "no full copy", 0), (self.files("*.piece")[-1], "is missing", 1)):
+        for victim, error, rows in ((self.files("*.base")[0], "no full copy", 0), (self.files("*.piece")[-1], "is missing", 1)):
             data = victim.read_bytes()
             victim.unlink()
             verified, listed = utl("backup", "verify", self.url), utl("backup", "list", self.url)
             self.assertEqual((verified.returncode, listed.returncode), (1, 1))
-            self.assertIn(said, verified.stdout)
+            self.assertIn(error, verified.stdout)
             self.assertEqual(len(listed.stdout.splitlines()), 1 + rows)
             victim.write_bytes(data)
 
@@ -170,15 +170,15 @@ class Health(Case):
                 cluster.put("warm-up", str(i))  # starts the pause between two chunks
                 member = cluster.members[i]
                 cluster.put("last", str(i), at=member)
-                wanted = member.hash()[0]
+                expected = member.hash()[0]
                 for each in cluster.members:
                     each.process.send_signal(signal.SIGTERM)
                 for each in cluster.members:
                     each.wait()
-                self.assertEqual(self.restored_hash(), wanted)
+                self.assertEqual(self.restored_hash(), expected)
 
 
-class Restore(Case):
+class Restore(BackupCase):
     def test_keys_are_not_reverted_to_a_moment_that_is_not_covered(self):
         with harness.Member(self.flag) as member:
             member.ctl("put", "a", "1")
@@ -215,13 +215,13 @@ class Restore(Case):
             wait_until_backed_up(member)
             member.ctl("put", "a", "1")
             wait_until_backed_up(member)
-            idle, wanted = datetime.now(timezone.utc).isoformat(), member.hash()[0]
+            idle, expected = datetime.now(timezone.utc).isoformat(), member.hash()[0]
             member.stop()
-            self.assertEqual(self.restored_hash("--at", idle), wanted)
+            self.assertEqual(self.restored_hash("--at", idle), expected)
             member.start()
             member.get("/v3/kv/put", "POST", '{"key": "YQ==", "value": "Mg=="}')
             wait_until_backed_up(member)
-            self.assertEqual(self.restored_hash("--at", idle), wanted)
+            self.assertEqual(self.restored_hash("--at", idle), expected)
 
     def test_only_members_with_the_same_state_form_a_cluster(self):
         cluster = harness.Cluster()

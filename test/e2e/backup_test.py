@@ -24,11 +24,11 @@ from restore_test import utl
 SEED = int(os.environ.get("SEED", "0")) or random.SystemRandom().randrange(1, 1 << 31)
 KILLS = int(os.environ.get("KILLS", "1"))
 RESTORES = max(4, KILLS // 5)
-TIME_SECONDS = 1.5 * harness.PATIENCE  # time tolerance on a busy machine
+SLACK_SECONDS = 1.5 * harness.PATIENCE  # time tolerance on a busy machine
 PRECISION_SECONDS = 0.1  # of --at
 
 
-def behind(member):
+def backup_lag(member):
     """Seconds of writes that the backup lacks, as this member reports them; None if it has not begun."""
     page = member.get("/metrics")[2].decode()
     value = {line.split()[0]: float(line.split()[1]) for line in page.splitlines() if line.startswith("etcd_server_backup")}
@@ -46,15 +46,15 @@ class Writers:
             thread.start()
 
     def run(self, number):
-        choose, i = random.Random(SEED + number), 0
+        rng, i = random.Random(SEED + number), 0
         while not self.stopped.is_set():
             i += 1
-            key, value = f"k{number}-{choose.randrange(20)}", f"{number}.{i}"
+            key, value = f"k{number}-{rng.randrange(20)}", f"{number}.{i}"
             encoded = [base64.b64encode(text.encode()).decode() for text in (key, value)]
             body = json.dumps({"key": encoded[0], "value": encoded[1]})
             sent = time.time()
             try:
-                code, _, answer = choose.choice(self.cluster.members).get("/v3/kv/put", "POST", body, seconds=5)
+                code, _, answer = rng.choice(self.cluster.members).get("/v3/kv/put", "POST", body, seconds=5)
             except (OSError, http.client.HTTPException):
                 continue
             if code == 200:
@@ -72,7 +72,7 @@ class Writers:
             thread.join()
 
 
-class AnyPlace(unittest.TestCase):
+class AnyStorage(unittest.TestCase):
     """Checks that apply to every kind of backup storage."""
     url, environment = None, None
     exact_times = True
@@ -110,7 +110,7 @@ class AnyPlace(unittest.TestCase):
         revision = hashed["hashRevision"]
         self.assertEqual(hashed["hash"], member.hash(revision)[0])
         if self.exact_times:
-            earlier = [seen for when, _, seen in writers.times if when < at - TIME_SECONDS]
+            earlier = [seen for when, _, seen in writers.times if when < at - SLACK_SECONDS]
             self.assertGreaterEqual(revision, max(earlier, default=0))
         later = [seen for _, sent, seen in writers.times if sent > at + PRECISION_SECONDS]
         self.assertLess(revision, min(later, default=revision + 1))
@@ -119,13 +119,13 @@ class AnyPlace(unittest.TestCase):
         """Kills the leader repeatedly under load, cycling through `faults`; afterwards any point in time must be
         restorable."""
         print(f"seed {SEED}, {KILLS} kills", flush=True)
-        choose = random.Random(SEED)
+        rng = random.Random(SEED)
         cluster = harness.Cluster(f"--backup-url={self.url}")
         for member in cluster.members:
             member.environment = self.environment or {}
         with cluster:
             # What is older than the first full copy cannot be restored.
-            harness.wait_until("the backup has begun", lambda: behind(cluster.leader()) == 0)
+            harness.wait_until("the backup has begun", lambda: backup_lag(cluster.leader()) == 0)
             writers = Writers(cluster)
             self.addCleanup(writers.stop)
             for i in range(KILLS):
@@ -136,38 +136,38 @@ class AnyPlace(unittest.TestCase):
                 writers.wait_for_more(300)
                 leader.start()
             writers.stop()
-            harness.wait_until("the newest write is in the backup", lambda: behind(cluster.leader()) == 0, 60)
+            harness.wait_until("the newest write is in the backup", lambda: backup_lag(cluster.leader()) == 0, 60)
             verified = self.utl("backup", "verify", self.url)
             self.assertEqual(verified.returncode, 0, verified.stdout + verified.stderr)
             listed = self.utl("backup", "list", self.url).stdout.splitlines()
-            self.assertEqual(len(listed), 2, listed)  # a head, and one stretch without a gap
+            self.assertEqual(len(listed), 2, listed)  # the header, and one range without a gap
             newest = max(writers.history)
-            for revision in [newest, *choose.sample(sorted(writers.history), RESTORES)]:
+            for revision in [newest, *rng.sample(sorted(writers.history), RESTORES)]:
                 with self.subTest(seed=SEED, revision=revision):
                     self.check_revision(cluster.leader(), revision)
                     key, value = writers.history[revision]
                     seen = cluster.ctl("get", key, f"--rev={revision}", "--print-value-only").stdout
                     self.assertEqual(seen, value + "\n")
-            first, last = writers.times[0][0] + TIME_SECONDS, writers.times[-1][0]
+            first, last = writers.times[0][0] + SLACK_SECONDS, writers.times[-1][0]
             for _ in range(RESTORES // 2):
-                at = choose.uniform(first, last)
+                at = rng.uniform(first, last)
                 with self.subTest(seed=SEED, at=at):
                     self.check_time(cluster.leader(), writers, at)
             self.assertIn("it ends at revision", self.restore("--revision", newest + 1000, code=1))
 
 
-class Backup(AnyPlace):
-    def test_every_moment_can_be_restored_though_leaders_die(self):
+class Backup(AnyStorage):
+    def test_any_point_in_time_can_be_restored_after_leader_kills(self):
         self.check_kills([lambda: None])
 
-    def test_a_member_of_one_moment(self):
+    def test_a_member_is_restored_to_a_point_in_time(self):
         with harness.Member(f"--backup-url={self.url}", "--backup-keep=1h") as member:
             member.ctl("put", "a", "1")
             lease = member.ctl("lease", "grant", "600").stdout.split()[1]
             member.ctl("put", "leased", "x", f"--lease={lease}")
             member.get("/v3/auth/user/add", "POST", '{"name": "ann", "password": "pw"}')
             revision = json.loads(member.ctl("get", "a", "-w", "json").stdout)["header"]["revision"]
-            harness.wait_until("it is in the backup", lambda: behind(member) == 0)
+            harness.wait_until("it is in the backup", lambda: backup_lag(member) == 0)
             at = datetime.now(timezone.utc).isoformat()
             member.ctl("del", "a")
             member.get("/v3/auth/user/delete", "POST", '{"name": "ann"}')
@@ -190,7 +190,7 @@ class Backup(AnyPlace):
             # It has the id of the old one, and its backup continues at the same URL.
             self.assertTrue(member.log.wait_for("of another history", 20))
             member.ctl("put", "b", "2")
-            harness.wait_until("it is in the backup", lambda: behind(member) == 0)
+            harness.wait_until("it is in the backup", lambda: backup_lag(member) == 0)
             for moment in ((), ("--revision", revision)):
                 restored = json.loads(utl("hashkv", self.restore(*moment), "-w", "json").stdout)
                 self.assertEqual(restored["hash"], member.hash()[0] if not moment else hashed_then)
@@ -198,26 +198,27 @@ class Backup(AnyPlace):
     def test_a_follower_writes_the_full_copies_and_every_member_reports(self):
         with harness.Cluster(f"--backup-url={self.url}", harness.STEADY_5S) as cluster:
             leader = cluster.leader()
-            harness.wait_until("it is in the backup", lambda: behind(leader) == 0)
+            harness.wait_until("it is in the backup", lambda: backup_lag(leader) == 0)
             wrote = harness.wait_until("the log line of the copy", lambda: [
                 member for member in cluster.members if "wrote a full copy of the backup" in member.log.text()])
             self.assertEqual(len(wrote), 1)
             self.assertIsNot(wrote[0], leader)
             # A cluster that began without its last member raises its version later, and that write makes the backup lag.
             harness.wait_until("the cluster version", lambda: json.loads(leader.get("/version")[2])["etcdcluster"] != "3.0.0")
-            harness.wait_until("it is in the backup", lambda: behind(leader) == 0)
-            told = {status["Endpoint"]: status["Status"].get("backup")
-                    for status in json.loads(cluster.ctl("endpoint", "status", "-w", "json").stdout)}
-            self.assertEqual([url for url, backup in told.items() if backup], [member.client_url for member in cluster.members])
-            self.assertEqual(told[leader.client_url]["behindMs"], 0)
+            harness.wait_until("it is in the backup", lambda: backup_lag(leader) == 0)
+            reports = {status["Endpoint"]: status["Status"].get("backup")
+                       for status in json.loads(cluster.ctl("endpoint", "status", "-w", "json").stdout)}
+            self.assertEqual([url for url, backup in reports.items() if backup],
+                             [member.client_url for member in cluster.members])
+            self.assertEqual(reports[leader.client_url]["behindMs"], 0)
             self.assertIn("BACKUP BEHIND", cluster.ctl("endpoint", "status", "-w", "table").stdout)
             self.assertIn('"BackupBehindMs" : 0', leader.ctl("endpoint", "status", "-w", "fields").stdout)
 
-    def test_keys_are_put_back_in_a_running_cluster(self):
+    def test_keys_are_restored_into_a_running_cluster(self):
         with harness.Member(f"--backup-url={self.url}") as member:
             for key, value in (("/app/a", "1"), ("/app/b", "2"), ("/app/c", "3"), ("/other", "x")):
                 member.ctl("put", key, value)
-            harness.wait_until("the backup has begun", lambda: behind(member) == 0)
+            harness.wait_until("the backup has begun", lambda: backup_lag(member) == 0)
             revision = json.loads(member.ctl("get", "a", "-w", "json").stdout)["header"]["revision"]
             lease = member.ctl("lease", "grant", "600").stdout.split()[1]
             member.ctl("put", "/app/session", "mine", f"--lease={lease}")
@@ -226,7 +227,7 @@ class Backup(AnyPlace):
             member.ctl("put", "/other", "y")
             member.ctl("del", "/app/b")
             before = member.ctl("get", "", "--prefix").stdout
-            harness.wait_until("it is in the backup", lambda: behind(member) == 0)
+            harness.wait_until("it is in the backup", lambda: backup_lag(member) == 0)
 
             def restore(*arguments, prefix="/app/", check=True):
                 return member.ctl("restore", "--from", self.url, "--revision", str(revision), "--prefix", prefix, *arguments,
@@ -252,18 +253,18 @@ class Backup(AnyPlace):
 
     def test_two_clusters_at_one_url(self):
         with harness.Member(f"--backup-url={self.url}") as first:
-            harness.wait_until("it is in the backup", lambda: behind(first) == 0)
+            harness.wait_until("it is in the backup", lambda: backup_lag(first) == 0)
             other = harness.Member(f"--backup-url={self.url}")
             twin = harness.Member(f"--backup-url={self.url}")  # same id: only its listen port differs
             twin.flags += [f"--initial-advertise-peer-urls={first.peer_url}", f"--initial-cluster=default={first.peer_url}"]
             with other, twin:
-                harness.wait_until("it is in the backup", lambda: behind(other) == 0)
+                harness.wait_until("it is in the backup", lambda: backup_lag(other) == 0)
                 self.assertIn("choose one with --cluster-id", self.restore(code=1))
                 cluster = f"{int(other.status()['header']['cluster_id']):x}"
                 hashed = json.loads(utl("hashkv", self.restore("--cluster-id", cluster), "-w", "json").stdout)["hash"]
                 self.assertEqual(hashed, other.hash()[0])
-                said = "another cluster of the same id writes its backup there"
-                harness.wait_until(said, lambda: first.ctl("put", "a", "1") and said in twin.log.text())
+                message = "another cluster of the same id writes its backup there"
+                harness.wait_until(message, lambda: first.ctl("put", "a", "1") and message in twin.log.text())
 
     def block_writers(self, path):
         """Creates a file and takes a lease on it, so that the kernel holds up an open for writing for 45 s. While it does,
@@ -274,9 +275,9 @@ class Backup(AnyPlace):
         fcntl.fcntl(lease, fcntl.F_SETLEASE, fcntl.F_RDLCK)
         return lease
 
-    def test_a_folder_that_hangs_holds_up_no_stop(self):
+    def test_a_hanging_directory_does_not_delay_shutdown(self):
         with harness.Member(f"--backup-url={self.url}") as member:
-            harness.wait_until("it is in the backup", lambda: behind(member) == 0)
+            harness.wait_until("it is in the backup", lambda: backup_lag(member) == 0)
             folder = next((self.dir / "kept").rglob("*.base")).parent
             member_id = f"{int(member.status()['header']['member_id']):x}"
             applied = int(member.status()["raftAppliedIndex"])
@@ -285,12 +286,12 @@ class Backup(AnyPlace):
                       for index in range(applied + 1, applied + 10)]
 
             def hangs():
-                if behind(member) == 0:  # the first one may go into a chunk with what the cluster wrote just before
+                if backup_lag(member) == 0:  # the first one may go into a chunk with what the cluster wrote just before
                     member.ctl("put", "a", "1")
                 return any(fcntl.fcntl(lease, fcntl.F_GETLEASE) == fcntl.F_UNLCK for lease in leases)
             harness.wait_until("it hangs", hangs)
             member.ctl("put", "a", "2")
-            harness.wait_until("it reports the lag", lambda: behind(member) > 1.5)
+            harness.wait_until("it reports the lag", lambda: backup_lag(member) > 1.5)
             self.assertEqual(member.ctl("get", "a", "--print-value-only").stdout, "2\n")
             started = time.monotonic()
             member.stop()
@@ -300,7 +301,7 @@ class Backup(AnyPlace):
         with harness.Member(f"--backup-url={self.url}") as member:
             for i in range(4):
                 member.ctl("put", f"k{i}", stdin=os.urandom(200_000).hex())
-            harness.wait_until("it is in the backup", lambda: behind(member) == 0)
+            harness.wait_until("it is in the backup", lambda: backup_lag(member) == 0)
         for size in (5_000, 300_000, 1_000_000):
             with self.subTest(size=size):
                 file = self.dir / "moment.db"
@@ -315,19 +316,19 @@ class Backup(AnyPlace):
         key.write_text("5e" * 32 + "\n")
         with harness.Member(f"--backup-url={self.url}", f"--backup-key-file={key}") as member:
             # A put before the full copy would leave a first chunk that no restore needs.
-            harness.wait_until("the backup has begun", lambda: behind(member) == 0)
+            harness.wait_until("the backup has begun", lambda: backup_lag(member) == 0)
             for i in range(3):
                 member.ctl("put", f"secret{i}", "words")
-                harness.wait_until("it is in the backup", lambda: behind(member) == 0)
+                harness.wait_until("it is in the backup", lambda: backup_lag(member) == 0)
             files = sorted((self.dir / "kept").rglob("*.piece"))
             self.assertGreaterEqual(len(files), 2)
             self.assertNotIn(b"secret", b"".join(path.read_bytes() for path in files))
             member.pause()  # it would repair the damage
             self.assertIn("--backup-key-file", self.restore(code=1))
-            whole = files[1].read_bytes()
-            files[1].write_bytes(whole[:-50] + bytes([whole[-50] ^ 1]) + whole[-49:])
+            intact = files[1].read_bytes()
+            files[1].write_bytes(intact[:-50] + bytes([intact[-50] ^ 1]) + intact[-49:])
             self.assertIn(files[1].name, self.restore("--backup-key-file", key, code=1))
-            files[1].write_bytes(whole)
+            files[1].write_bytes(intact)
             files[0].unlink()
             self.assertIn("is missing", self.restore("--backup-key-file", key, code=1))
             # The folder is deleted: the member keeps serving, logs the failure, and starts a new backup.
@@ -336,9 +337,9 @@ class Backup(AnyPlace):
             member.ctl("put", "later", "1")
             harness.wait_until("it logs the failure", lambda: re.search("cannot write the backup|backup cannot be restored",
                                                                         member.log.text()))
-            harness.wait_until("a new full copy", lambda: behind(member) == 0 and list((self.dir / "kept").rglob("*.base")))
+            harness.wait_until("a new full copy", lambda: backup_lag(member) == 0 and list((self.dir / "kept").rglob("*.base")))
             member.ctl("put", "last", "1")
-            harness.wait_until("it is in the backup", lambda: behind(member) == 0)
+            harness.wait_until("it is in the backup", lambda: backup_lag(member) == 0)
             self.restore("--backup-key-file", key)
 
 

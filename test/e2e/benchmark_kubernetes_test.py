@@ -36,7 +36,7 @@ def stored(member):
     return [(base64.b64decode(pair["key"]).decode().split("/")[2], pair) for pair in pairs]
 
 
-class Running:
+class BackgroundRun:
     """The benchmark in the background; entered when its measurement has begun."""
 
     def __init__(self, member, *flags):
@@ -90,7 +90,7 @@ class Kubernetes(unittest.TestCase):
 
     def test_latency_runs_from_the_time_a_write_was_due(self):
         """The generator is suspended for two seconds, so it sends a write late, although the member answers at once."""
-        with harness.Member() as member, Running(member, *SHORT, "--duration=4s") as running:
+        with harness.Member() as member, BackgroundRun(member, *SHORT, "--duration=4s") as running:
             running.process.send_signal(signal.SIGSTOP)
             stopped = time.monotonic()
             harness.wait_until("two seconds have passed", lambda: time.monotonic() > stopped + 2)
@@ -103,7 +103,7 @@ class Kubernetes(unittest.TestCase):
             self.assertGreater(rows["watch delay"][4], 1500)
 
     def test_a_foreign_write_fails_the_guard_and_the_write_is_repeated(self):
-        with harness.Member() as member, Running(member, *SHORT, "--nodes=10", "--duration=3s") as running:
+        with harness.Member() as member, BackgroundRun(member, *SHORT, "--nodes=10", "--duration=3s") as running:
             key = "/registry/leases/kube-node-lease/node-2"  # due after two seconds
             member.ctl("put", key, "foreign")
             rows = table(running.report())

@@ -108,7 +108,7 @@ class Browse(unittest.TestCase):
             self.member.ctl("edit", "key", environment={"VISUAL": visual, "EDITOR": "sed -i s/v/editor/"})
             self.assertEqual(self.member.ctl("get", "key", "--print-value-only").stdout, expected)
 
-    def test_the_root_leads_browsers_to_the_console(self):
+    def test_the_root_redirects_browsers_to_the_console(self):
         status, headers, _ = self.member.get("/", headers={"Accept": "text/html,application/xhtml+xml,*/*;q=0.8"})
         self.assertEqual((status, headers["Location"]), (307, "/ui/"))
         self.assertEqual(self.member.get("/", headers={"Accept": "*/*"})[0], 404)

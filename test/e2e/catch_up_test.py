@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""A member that lags or joins gets there: with one snapshot, despite a corrupt leader, and despite a partitioned member."""
+"""A lagging or new member catches up: with one snapshot, despite a corrupt leader, and despite a partitioned member."""
 
 import json
 import socket
@@ -57,9 +57,9 @@ def make_leader(cluster, member):
     wait_until(f"{member.name} leads", leads)
 
 
-def leave_behind(cluster, leader, away):
-    """Kills `away` and writes until the leader has dropped the entries that it needs next."""
-    away.kill()
+def leave_behind(cluster, leader, lagging):
+    """Kills `lagging` and writes until the leader has dropped the entries that it needs next."""
+    lagging.kill()
     make_leader(cluster, leader)
     last = int(leader.status()["raftIndex"])
     wait_until("a compacted log", lambda: Writer(leader).put(b"small", b"x") or compacted_to(leader) > last)
@@ -68,42 +68,42 @@ def leave_behind(cluster, leader, away):
 class CatchUp(unittest.TestCase):
     def test_one_snapshot_although_much_is_written_during_the_transfer(self):
         cluster = Cluster(*FLAGS, "--max-wals=1")
-        leader, _, away = cluster.members
-        gate = SnapshotGate(away)
+        leader, _, lagging = cluster.members
+        gate = SnapshotGate(lagging)
         with cluster:
-            leave_behind(cluster, leader, away)
-            away.launch()
+            leave_behind(cluster, leader, lagging)
+            lagging.launch()
             self.assertTrue(gate.holding.wait(harness.START_SECONDS_MAX))
             for _ in range(230):  # 320 MB: more than a leader keeps in memory for any reason
                 leader.ctl("put", "big", "--command-timeout=60s", stdin="x" * 1_400_000)
             gate.opened.set()
             cluster.wait_for_equal_hashes(120)
-            self.assertEqual(away.log.text().count('"applied snapshot"'), 1)
+            self.assertEqual(lagging.log.text().count('"applied snapshot"'), 1)
             self.assertIn("sending entries from the WAL", leader.log.text())
             wait_until("purged segments", lambda: len(list(Path(leader.data_dir, "member", "wal").glob("*.wal"))) <= 3)
 
     def test_a_leader_with_a_corrupt_value_transfers_the_leadership(self):
         with Cluster(*FLAGS, "--self-repair=false") as cluster:
-            leader, other, away = cluster.members
+            leader, other, lagging = cluster.members
             value = b"needle" * 50_000
             cluster.put("first", "1")
             Writer(leader).put(b"long", value)
-            leave_behind(cluster, leader, away)
+            leave_behind(cluster, leader, lagging)
             store = Path(leader.data_dir, "member", "store")
             [path] = [path for path in store.rglob("*") if path.is_file() and value in path.read_bytes()]
             with open(path, "r+b") as file:
                 file.seek(path.read_bytes().index(value) + 1000)
                 file.write(b"?")
-            away.start()
+            lagging.start()
             self.assertIs(cluster.leader(), other)
-            self.assertEqual(away.ctl("get", "long", "--print-value-only").stdout.strip(), value.decode())
+            self.assertEqual(lagging.ctl("get", "long", "--print-value-only").stdout.strip(), value.decode())
             self.assertEqual(leader.log.text().count('"sending merged snapshot"'), 1)
             self.assertIn("cannot read the local store for a snapshot", leader.log.text())
             for page in ("/health", "/readyz"):
                 status, _, body = leader.get(page)
                 self.assertEqual(status, 503)
                 self.assertIn(b"store is corrupt", body)
-            cluster.put("still", "writable", at=away)
+            cluster.put("still", "writable", at=lagging)
 
     def test_a_partitioned_member_refuses_to_list_the_members(self):
         with Cluster() as cluster:
@@ -131,9 +131,9 @@ class CatchUp(unittest.TestCase):
             first, second = cluster.members
             headers = harness.http_request(first.peer_url, "/members")[1]
             sender = cluster.id_of(second)
-            given = {"X-Server-From": sender, "X-Server-Version": "3.7.0", "X-Min-Cluster-Version": "3.0.0",
+            stale = {"X-Server-From": sender, "X-Server-Version": "3.7.0", "X-Min-Cluster-Version": "3.0.0",
                      "X-Etcd-Cluster-ID": headers["X-Etcd-Cluster-ID"], "X-Raft-To": "1234"}
-            self.assertEqual(harness.http_request(first.peer_url, f"/raft/stream/message/{sender}", headers=given)[0], 412)
+            self.assertEqual(harness.http_request(first.peer_url, f"/raft/stream/message/{sender}", headers=stale)[0], 412)
             self.assertTrue(first.log.wait_for("ignored streaming request; ID mismatch", harness.START_SECONDS_MAX))
             second.kill()
             second.data_dir = second.root / "another-cluster"

@@ -67,7 +67,7 @@ class Console(unittest.TestCase):
         self.assertNotIn("kvs", self.call("kv/range", {"key": text("stolen")})[1])
         self.assertEqual(self.call("kv/put", put, Origin=self.member.client_url)[0], 200)
 
-    def test_what_the_page_asks_for(self):
+    def test_the_api_calls_of_the_page(self):
         for number, value in enumerate(("one", "two", "three")):
             self.call("kv/put", {"key": text("past/key"), "value": text(value)})
             self.call("kv/put", {"key": text(f"past/deeper/{number}"), "value": text(value)})
@@ -82,21 +82,21 @@ class Console(unittest.TestCase):
         self.assertTrue(self.call("browse/history", {"key": text("past/key"), "limit": 1})[1]["changes"][0]["deleted"])
         state = self.call("browse/members", {})[1]["members"][0]
         self.assertEqual((state["member"]["name"], state["status"]["leader"]), ("default", state["member"]["ID"]))
-        nobody = self.call("browse/members", {"caller_only": True})[1]
-        self.assertNotIn("members", nobody)
-        self.assertEqual(nobody["header"]["member_id"], state["member"]["ID"])
+        caller_only = self.call("browse/members", {"caller_only": True})[1]
+        self.assertNotIn("members", caller_only)
+        self.assertEqual(caller_only["header"]["member_id"], state["member"]["ID"])
 
 
 class Cluster(unittest.TestCase):
-    def test_every_member_tells_of_all(self):
+    def test_a_member_reports_the_state_of_all_members(self):
         with harness.Cluster() as cluster:
             cluster.put("a", "b")
             cluster.members[2].kill()
 
-            def told():
+            def member_states():
                 body = cluster.members[0].get("/v3/browse/members", "POST", "{}")[2]
                 return {state["member"].get("name"): state for state in json.loads(body)["members"]}
-            states = told()
+            states = member_states()
             self.assertEqual(set(states), {"m0", "m1", "m2"})
             self.assertEqual(states["m0"]["status"]["version"], states["m1"]["status"]["version"])
             self.assertGreater(int(states["m1"]["status"]["raftAppliedIndex"]), 0)
@@ -104,24 +104,24 @@ class Cluster(unittest.TestCase):
 
 
 class Certificates(unittest.TestCase):
-    def test_it_tells_when_they_end(self):
+    def test_expiry_dates_are_reported(self):
         with tempfile.TemporaryDirectory() as folder:
             authority = Authority(folder)
             pair = authority.sign("server", common_name="m1.example", names="IP:127.0.0.1", days=12)
             flags = [f"--cert-file={pair[0]}", f"--key-file={pair[1]}"]
             with harness.Member(*flags, credentials=harness.Credentials(authority.file, pair)) as member:
-                told = json.loads(member.get("/v3/browse/members", "POST", "{}")[2])["members"][0]["certificates"]
-                self.assertEqual([(one["use"], one["name"]) for one in told], [("clients", "m1.example")])
-                self.assertAlmostEqual(int(told[0]["not_after"]), time.time() + 12 * 86400, delta=600)
+                reported = json.loads(member.get("/v3/browse/members", "POST", "{}")[2])["members"][0]["certificates"]
+                self.assertEqual([(one["use"], one["name"]) for one in reported], [("clients", "m1.example")])
+                self.assertAlmostEqual(int(reported[0]["not_after"]), time.time() + 12 * 86400, delta=600)
 
-    def test_those_made_at_the_start_too(self):
+    def test_generated_certificates_are_reported(self):
         with harness.Member("--peer-auto-tls", peer_scheme="https") as member:
-            told = json.loads(member.get("/v3/browse/members", "POST", "{}")[2])["members"][0]["certificates"]
-            self.assertEqual([one["use"] for one in told], ["members"])
-            self.assertAlmostEqual(int(told[0]["not_after"]), time.time() + 365 * 86400, delta=2 * 86400)
+            reported = json.loads(member.get("/v3/browse/members", "POST", "{}")[2])["members"][0]["certificates"]
+            self.assertEqual([one["use"] for one in reported], ["members"])
+            self.assertAlmostEqual(int(reported[0]["not_after"]), time.time() + 365 * 86400, delta=2 * 86400)
 
 
-class Off(unittest.TestCase):
+class Disabled(unittest.TestCase):
     def test_it_can_be_switched_off(self):
         with harness.Member("--enable-console=false") as member:
             self.assertEqual([member.get(path)[0] for path in ("/ui/", "/ui/v3/kv/range", "/version")], [404, 404, 200])

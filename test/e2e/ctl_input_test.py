@@ -8,9 +8,9 @@ import unittest
 import harness
 from auth_client import Refused, User, enable
 from certificates import Authority
-from lock_test import Ctl
+from lock_test import BackgroundCtl
 
-OLD = {"ETCDCTL_API": "2"}
+API_V2 = {"ETCDCTL_API": "2"}
 
 
 def without_endpoint(*arguments, environment):
@@ -38,10 +38,10 @@ class Scripts(unittest.TestCase):
     def test_a_command_that_loses_its_lock_is_terminated(self):
         # The inner shell keeps the output open, so the output ends only if it is terminated too.
         script = 'trap "exit 0" TERM; sh -c \'echo "key $ETCD_LOCK_KEY"; exec sleep 100\'; echo finished'
-        for take_away in (lambda key: ("lease", "revoke", key.split("/")[1]), lambda key: ("del", key)):
-            lock = Ctl(self.member, "lock", "--ttl=600", "job", "--", "sh", "-c", script)
+        for release_command in (lambda key: ("lease", "revoke", key.split("/")[1]), lambda key: ("del", key)):
+            lock = BackgroundCtl(self.member, "lock", "--ttl=600", "job", "--", "sh", "-c", script)
             self.addCleanup(lock.process.kill)
-            self.member.ctl(*take_away(lock.line("key ").split()[1]))
+            self.member.ctl(*release_command(lock.line("key ").split()[1]))
             self.assertEqual(lock.wait(), 1)
             self.assertTrue(lock.output.closed)
             self.assertIn("Error: the lock was lost", lock.output.text())
@@ -86,9 +86,9 @@ class OwnMember(unittest.TestCase):
             unused = f"https://127.0.0.1:{harness.free_port()}"  # instead of the default endpoint, should a flag be ignored
             variables = {"ETCDCTL_CA_FILE": str(authority.file), "ETCDCTL_CERT_FILE": str(cert), "ETCDCTL_KEY_FILE": str(key)}
             for arguments, environment, output in (
-                    (["--peers", url, *files, "--no-sync", "set", "/a", "1"], OLD, "1\n"),
-                    (["-C", url, *files, "--timeout=9s", "--total-timeout", "30s", "get", "/a"], OLD, "1\n"),
-                    (["get", "/a"], {**OLD, **variables, "ETCDCTL_ENDPOINTS": url, "ETCDCTL_PEERS": unused}, "1\n"),
+                    (["--peers", url, *files, "--no-sync", "set", "/a", "1"], API_V2, "1\n"),
+                    (["-C", url, *files, "--timeout=9s", "--total-timeout", "30s", "get", "/a"], API_V2, "1\n"),
+                    (["get", "/a"], {**API_V2, **variables, "ETCDCTL_ENDPOINTS": url, "ETCDCTL_PEERS": unused}, "1\n"),
                     ([f"--endpoint={url}", *files, "put", "b", "2"], {}, "OK\n")):
                 done = without_endpoint(*arguments, environment={"ETCDCTL_ENDPOINTS": unused, **environment})
                 self.assertEqual((done.returncode, done.stdout), (0, output), done.stderr)

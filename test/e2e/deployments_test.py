@@ -38,7 +38,7 @@ class Deployments(unittest.TestCase):
         self.assertEqual(member.ctl("put", "a", "b").stdout, "OK\n")
         self.assertIn("is healthy", member.ctl("endpoint", "--cluster", "health").stdout)
 
-    def kubeadm(self, *newer_or_older):
+    def kubeadm(self, *version_flags):
         metrics = f"http://127.0.0.1:{harness.free_port()}"
         flags = ["--name=node-1", "--listen-client-urls={client}", "--advertise-client-urls={client}",
                  "--listen-peer-urls={peer}", "--initial-advertise-peer-urls={peer}", "--initial-cluster=node-1={peer}",
@@ -46,7 +46,7 @@ class Deployments(unittest.TestCase):
                  f"--cert-file={self.certificate}", f"--key-file={self.key}", f"--trusted-ca-file={self.authority}",
                  "--client-cert-auth=true", f"--peer-cert-file={self.certificate}", f"--peer-key-file={self.key}",
                  f"--peer-trusted-ca-file={self.authority}", "--peer-client-cert-auth=true", "--snapshot-count=10000",
-                 f"--listen-metrics-urls={metrics}", *newer_or_older]
+                 f"--listen-metrics-urls={metrics}", *version_flags]
         with Deployed(*flags, credentials=self.credentials, peer_scheme="https") as member:
             self.check(member)
             for page in ("/livez", "/readyz", "/health?serializable=true"):
@@ -55,8 +55,8 @@ class Deployments(unittest.TestCase):
     def test_kubeadm(self):
         self.kubeadm("--feature-gates=InitialCorruptCheck=true", "--watch-progress-notify-interval=5s")
 
-    @unittest.skipUnless(harness.is_ours(), "real etcd 3.7 has given up these names")
-    def test_kubeadm_of_old(self):
+    @unittest.skipUnless(harness.is_ours(), "real etcd 3.7 has removed these flags")
+    def test_older_kubeadm(self):
         self.kubeadm("--experimental-initial-corrupt-check=true", "--experimental-watch-progress-notify-interval=5s")
 
     def test_kubespray(self):

@@ -36,8 +36,8 @@ class ForwardProxy(http.server.ThreadingHTTPServer):
     """Connects to `target`, whatever host a URL names."""
 
     def __init__(self, target):
-        self.target, self.asked, self.users = target, [], []
-        super().__init__(("127.0.0.1", harness.free_port()), PassOn)
+        self.target, self.paths, self.users = target, [], []
+        super().__init__(("127.0.0.1", harness.free_port()), ForwardHandler)
 
     def __enter__(self):
         threading.Thread(target=self.serve_forever, daemon=True).start()
@@ -48,9 +48,9 @@ class ForwardProxy(http.server.ThreadingHTTPServer):
         self.server_close()
 
 
-class PassOn(http.server.BaseHTTPRequestHandler):
-    def pass_on(self):
-        self.server.asked.append(self.path)
+class ForwardHandler(http.server.BaseHTTPRequestHandler):
+    def forward(self):
+        self.server.paths.append(self.path)
         self.server.users.append(self.headers["Proxy-Authorization"])
         body = self.rfile.read(int(self.headers.get("Content-Length", 0)))
         path = urllib.parse.urlsplit(self.path)._replace(scheme="", netloc="").geturl()
@@ -60,14 +60,14 @@ class PassOn(http.server.BaseHTTPRequestHandler):
         self.end_headers()
         self.wfile.write(answer)
 
-    do_GET = do_PUT = do_DELETE = pass_on
+    do_GET = do_PUT = do_DELETE = forward
 
     def log_message(self, *_):
         pass
 
 
 class Discovery(unittest.TestCase):
-    def made(self, *members):
+    def managed(self, *members):
         for member in members:
             self.addCleanup(member.remove)
         return members
@@ -86,14 +86,14 @@ class Discovery(unittest.TestCase):
         self.assertEqual(len(members[0].ctl("member", "list").stdout.splitlines()), len(members))
         self.expect_refusal(latecomer, error)
 
-    def test_an_etcd_introduces_founders(self):
+    def test_bootstrap_through_v3_discovery(self):
         with harness.Member() as service:
             flags = ["--discovery-token=abc", f"--discovery-endpoints={service.client_url}"]
-            lonely, = self.made(founder("lonely", *flags))
-            self.expect_refusal(lonely, "discovery: size key not found")
+            early, = self.managed(founder("lonely", *flags))
+            self.expect_refusal(early, "discovery: size key not found")
             service.ctl("put", SIZE.format("abc"), "3")
-            members = self.made(*(founder(name, *flags) for name in "abc"))
-            late, = self.made(founder("late", *flags))
+            members = self.managed(*(founder(name, *flags) for name in "abc"))
+            late, = self.managed(founder("late", *flags))
             self.check_cluster(members, late, "discovery: cluster is full")
             registered = service.ctl("get", "--prefix", "/_etcd/registry/abc/members/", "--print-value-only").stdout.split()
             self.assertEqual(sorted(registered), [f"{member.name}={member.peer_url}" for member in members])
@@ -103,20 +103,20 @@ class Discovery(unittest.TestCase):
         self.assertTrue(members[1].log.wait_for("discovery token is ignored since cluster already initialized", 1))
         wait_until("the member to catch up", lambda: members[1].ctl("get", "k", check=False).stdout == "k\nv\n")
 
-    def test_the_keys_api_of_etcd_2_introduces_founders(self):
+    def test_bootstrap_through_v2_discovery(self):
         with harness.Member("--enable-v2") as service:
             path = "/v2/keys/discovery/6c007a14875d53d9bf0ef5a6fc0257c817f0fb83"
             url = f"--discovery={service.client_url}{path}"
-            lonely, = self.made(founder("lonely", url))
-            self.expect_refusal(lonely, "discovery: size key not found")
+            early, = self.managed(founder("lonely", url))
+            self.expect_refusal(early, "discovery: size key not found")
             code, headers, body = service.get(path + "/_config/size", "PUT", "value=2", FORM)
             self.assertEqual((code, headers["X-Etcd-Index"]), (201, "1"))
             self.assertEqual(json.loads(body)["node"]["value"], "2")
-            members = self.made(founder("a", url), founder("b", url))
-            late, = self.made(founder("late", url))
+            members = self.managed(founder("a", url), founder("b", url))
+            late, = self.managed(founder("late", url))
             self.check_cluster(members, late, "discovery: cluster is full")
             # As 3.2 does by default, a member that registers too late serves clients as a proxy, also after a restart.
-            proxy, = self.made(founder("proxy", url, "--discovery-fallback=proxy"))
+            proxy, = self.managed(founder("proxy", url, "--discovery-fallback=proxy"))
             for _ in range(2):
                 proxy.launch()
                 ready = proxy.log.wait_for("ready to proxy client requests", harness.START_SECONDS_MAX)
@@ -125,21 +125,21 @@ class Discovery(unittest.TestCase):
                 proxy.stop()
             code, _, token = service.get("/new?size=1")
             self.assertTrue(token.decode().startswith(f"{service.client_url}/v2/keys/discovery/"), token)
-            alone, = self.made(founder("alone", f"--discovery={token.decode()}"))
+            alone, = self.managed(founder("alone", f"--discovery={token.decode()}"))
             alone.start()
             self.assertEqual(service.ctl("get", "--prefix", "").stdout, "")  # invisible to v3 clients
 
     def test_the_service_is_reached_through_a_proxy(self):
         with harness.Member("--enable-v2") as service, ForwardProxy(service.client_url) as proxy:
             service.get("/v2/keys/t/_config/size", "PUT", "value=1", FORM)
-            member, = self.made(founder("a", "--discovery=http://service.invalid/v2/keys/t",
-                                        f"--discovery-proxy=http://user:p%40ss@127.0.0.1:{proxy.server_port}"))
+            member, = self.managed(founder("a", "--discovery=http://service.invalid/v2/keys/t",
+                                           f"--discovery-proxy=http://user:p%40ss@127.0.0.1:{proxy.server_port}"))
             member.start()
-            self.assertIn("http://service.invalid:80/v2/keys/t/_config/size", proxy.asked)
+            self.assertIn("http://service.invalid:80/v2/keys/t/_config/size", proxy.paths)
             self.assertEqual(set(proxy.users), {"Basic " + base64.b64encode(b"user:p@ss").decode()})
 
-    def test_srv_records_introduce_founders(self):
-        members = self.made(*(founder(name, "--discovery-srv=example.test", "--discovery-srv-name=blue") for name in "ab"))
+    def test_bootstrap_through_srv_records(self):
+        members = self.managed(*(founder(name, "--discovery-srv=example.test", "--discovery-srv-name=blue") for name in "ab"))
         for member in members:
             member.peer_url = member.peer_url.replace("127.0.0.1", "localhost")
             member.flags.append(f"--listen-peer-urls={member.peer_url.replace('localhost', '127.0.0.1')}")
@@ -149,11 +149,11 @@ class Discovery(unittest.TestCase):
                 member.environment["ETCD_DNS_SERVERS"] = dns.address
             start_all(members)
             self.assertEqual(len(members[0].ctl("member", "list").stdout.splitlines()), 2)
-            stranger, = self.made(founder("c", "--discovery-srv=example.test", environment={"ETCD_DNS_SERVERS": dns.address}))
-            stranger.launch()
-            self.assertEqual(stranger.wait(), 1)
+            unknown, = self.managed(founder("c", "--discovery-srv=example.test", environment={"ETCD_DNS_SERVERS": dns.address}))
+            unknown.launch()
+            self.assertEqual(unknown.wait(), 1)
             self.assertIn("error querying DNS SRV records for _etcd-server lookup _etcd-server._tcp.example.test on "
-                          f"{dns.address}: no such host", stranger.log.text())
+                          f"{dns.address}: no such host", unknown.log.text())
 
     def test_srv_records_of_members_with_tls(self):
         """Without a CA file they trust the system's CAs, and any peer with a certificate for the domain."""
@@ -161,9 +161,9 @@ class Discovery(unittest.TestCase):
             authority = certificates.Authority(folder)
             for domain, good in (("example.test", True), ("other.test", False)):
                 certificate, key = authority.sign(domain, names=f"DNS:{domain}")
-                members = self.made(*(founder(name, "--discovery-srv=example.test", f"--peer-cert-file={certificate}",
-                                              f"--peer-key-file={key}", peer_scheme="https",
-                                              environment={"SSL_CERT_FILE": str(authority.file)}) for name in "ab"))
+                members = self.managed(*(founder(name, "--discovery-srv=example.test", f"--peer-cert-file={certificate}",
+                                                 f"--peer-key-file={key}", peer_scheme="https",
+                                                 environment={"SSL_CERT_FILE": str(authority.file)}) for name in "ab"))
                 records = [(1, 1, int(member.peer_url.rsplit(":", 1)[1]), "localhost") for member in members]
                 with dns_server.DnsServer({"_etcd-server-ssl._tcp.example.test": records}) as dns:
                     for member in members:
@@ -180,9 +180,9 @@ class Discovery(unittest.TestCase):
                     self.assertTrue(members[0].log.wait_for("not example.test", harness.START_SECONDS_MAX),
                                     members[0].log.text())
 
-    def test_srv_records_name_hosts_of_addresses(self):
+    def test_srv_host_names_match_an_advertised_ip_address(self):
         """The IP form: the records have names, the member announces its address."""
-        member, = self.made(founder("infra0", "--discovery-srv=example.test"))
+        member, = self.managed(founder("infra0", "--discovery-srv=example.test"))
         port = int(member.peer_url.rsplit(":", 1)[1])
         with dns_server.DnsServer({"_etcd-server._tcp.example.test": [(1, 1, port, "infra0.example.test")]},
                                   {"infra0.example.test": ["127.0.0.1"]}) as dns:
@@ -190,66 +190,66 @@ class Discovery(unittest.TestCase):
             member.start()
             self.assertIn(f"http://infra0.example.test:{port}", member.ctl("member", "list").stdout)
 
-    def test_a_service_that_is_away_is_asked_again(self):
+    def test_an_unreachable_service_is_retried(self):
         with harness.Member("--enable-v2") as service:
             service.get("/v2/keys/t/_config/size", "PUT", "value=1", FORM)  # first, because a missing size is a final error
             service.stop()
-            waiting, = self.made(founder("a", f"--discovery={service.client_url}/v2/keys/t"))
+            waiting, = self.managed(founder("a", f"--discovery={service.client_url}/v2/keys/t"))
             waiting.launch()
             self.assertTrue(waiting.log.wait_for("retry connecting to discovery service", harness.START_SECONDS_MAX))
             service.start()
             self.assertTrue(waiting.log.wait_for(harness.READY, harness.START_SECONDS_MAX), waiting.log.text())
 
 
-class KeysOfVersion2(unittest.TestCase):
+class V2Api(unittest.TestCase):
     """As used by curl and the v2 clients."""
 
     def test_members(self):
         """The members API that the manual of 3.2 points to."""
         with harness.Member("--enable-v2") as member:
-            def ask(method, below="", urls=None, kind="application/json"):
+            def call(method, below="", urls=None, kind="application/json"):
                 body = None if urls is None else json.dumps({"peerURLs": urls})
                 code, _, text = member.get("/v2/members" + below, method, body, {"Content-Type": kind})
                 return code, json.loads(text) if text else None
-            self.assertEqual(ask("POST", urls=["http://127.0.0.1:1"], kind="text/plain")[0], 415)
+            self.assertEqual(call("POST", urls=["http://127.0.0.1:1"], kind="text/plain")[0], 415)
             for wrong in (["nowhere"], [5], [], "x"):
-                self.assertEqual(ask("POST", urls=wrong)[0], 400, wrong)
-            self.assertEqual(ask("DELETE", "/77")[0], 404)
-            self.assertEqual(ask("POST", urls=[member.peer_url])[0], 409)
+                self.assertEqual(call("POST", urls=wrong)[0], 400, wrong)
+            self.assertEqual(call("DELETE", "/77")[0], 404)
+            self.assertEqual(call("POST", urls=[member.peer_url])[0], 409)
             # An existing member is not added again: with a second voter there would be no leader.
-            own = ask("GET")[1]["members"][0]
-            self.assertEqual(ask("PUT", "/" + own["id"], ["http://127.0.0.1:2"]), (204, None))
-            self.assertEqual(ask("GET")[1]["members"], [own | {"peerURLs": ["http://127.0.0.1:2"]}])
-            code, added = ask("POST", urls=["http://127.0.0.1:1"])
+            own = call("GET")[1]["members"][0]
+            self.assertEqual(call("PUT", "/" + own["id"], ["http://127.0.0.1:2"]), (204, None))
+            self.assertEqual(call("GET")[1]["members"], [own | {"peerURLs": ["http://127.0.0.1:2"]}])
+            code, added = call("POST", urls=["http://127.0.0.1:1"])
             self.assertEqual((code, added["peerURLs"]), (201, ["http://127.0.0.1:1"]))
             self.assertIn(added["id"], member.ctl("member", "list", "--consistency=s").stdout)
 
-    def test_old_commands(self):
+    def test_v2_commands(self):
         """ETCDCTL_API=2, as the manual of 3.2 has it."""
         with harness.Member("--enable-v2") as member:
-            def old(*words, code=0, **options):
+            def v2_ctl(*words, code=0, **options):
                 done = member.ctl(*words, check=False, environment={"ETCDCTL_API": "2"}, **options)
                 self.assertEqual(done.returncode, code, done.stderr)
                 return done.stdout if code == 0 else done.stderr
 
-            self.assertEqual(old("set", "/foo", "bar"), "bar\n")
-            self.assertEqual(old("get", "foo"), "bar\n")
-            self.assertIn('"action":"get"', old("get", "foo", "--output=json"))
-            self.assertEqual(old("mk", "/foo", "x", code=4), "Error:  105: Key already exists (/foo) [1]\n")
-            self.assertEqual(old("mkdir", "/dir"), "")
-            self.assertEqual(old("set", "/dir/a", stdin="from stdin"), "from stdin\n")
-            self.assertEqual(old("set", "/dir/a", "b", "--swap-with-value=x", code=4),
+            self.assertEqual(v2_ctl("set", "/foo", "bar"), "bar\n")
+            self.assertEqual(v2_ctl("get", "foo"), "bar\n")
+            self.assertIn('"action":"get"', v2_ctl("get", "foo", "--output=json"))
+            self.assertEqual(v2_ctl("mk", "/foo", "x", code=4), "Error:  105: Key already exists (/foo) [1]\n")
+            self.assertEqual(v2_ctl("mkdir", "/dir"), "")
+            self.assertEqual(v2_ctl("set", "/dir/a", stdin="from stdin"), "from stdin\n")
+            self.assertEqual(v2_ctl("set", "/dir/a", "b", "--swap-with-value=x", code=4),
                              "Error:  101: Compare failed ([x != from stdin]) [3]\n")
-            self.assertEqual(old("ls", "-p", "--recursive"), "/dir/\n/dir/a\n/foo\n")
-            self.assertEqual(old("update", "/dir/a", "c"), "c\n")
-            self.assertEqual(old("watch", "/dir", "--recursive", "--after-index=3"), "[update] /dir/a\nc\n")
-            self.assertEqual(old("rmdir", "/dir", code=4), "Error:  108: Directory not empty (/dir) [4]\n")
-            self.assertEqual(old("rm", "/foo"), "PrevNode.Value: bar\n")
-            self.assertEqual(old("rm", "--recursive", "/dir"), "")
-            self.assertEqual(old("get", "/none", code=4), "Error:  100: Key not found (/none) [6]\n")
-            self.assertEqual(old("member", "list").count("started"), 1)
-            self.assertRegex(old("cluster-health"), "member [0-9a-f]+ is healthy: got healthy result from "
-                                                    f"{member.client_url}\ncluster is healthy\n")
+            self.assertEqual(v2_ctl("ls", "-p", "--recursive"), "/dir/\n/dir/a\n/foo\n")
+            self.assertEqual(v2_ctl("update", "/dir/a", "c"), "c\n")
+            self.assertEqual(v2_ctl("watch", "/dir", "--recursive", "--after-index=3"), "[update] /dir/a\nc\n")
+            self.assertEqual(v2_ctl("rmdir", "/dir", code=4), "Error:  108: Directory not empty (/dir) [4]\n")
+            self.assertEqual(v2_ctl("rm", "/foo"), "PrevNode.Value: bar\n")
+            self.assertEqual(v2_ctl("rm", "--recursive", "/dir"), "")
+            self.assertEqual(v2_ctl("get", "/none", code=4), "Error:  100: Key not found (/none) [6]\n")
+            self.assertEqual(v2_ctl("member", "list").count("started"), 1)
+            self.assertRegex(v2_ctl("cluster-health"), "member [0-9a-f]+ is healthy: got healthy result from "
+                                                       f"{member.client_url}\ncluster is healthy\n")
 
     def test_health_of_a_member_with_an_ipv6_address(self):
         """The page must be requested as [::1]:port; without brackets, host and port are ambiguous."""
@@ -262,15 +262,15 @@ class KeysOfVersion2(unittest.TestCase):
             done = member.ctl("cluster-health", environment={"ETCDCTL_API": "2"}, check=False)
             self.assertTrue(done.stdout.endswith(f"got healthy result from {url}\ncluster is healthy\n"), done.stdout)
 
-    def test_old_variable_without_old_keys(self):
-        """Where no member serves them, ETCDCTL_API=2 is without effect, as in etcdctl since 3.6."""
+    def test_etcdctl_api_2_without_the_v2_api(self):
+        """If no member serves the v2 API, ETCDCTL_API=2 has no effect, as in etcdctl since 3.6."""
         with harness.Member() as member:
-            old = {"ETCDCTL_API": "2"}
-            member.ctl("put", "a", "b", environment=old)
-            self.assertEqual(member.ctl("get", "a", environment=old).stdout, "a\nb\n")
-            self.assertIn("--enable-v2", member.ctl("set", "a", "b", environment=old, check=False).stderr)
+            api_v2 = {"ETCDCTL_API": "2"}
+            member.ctl("put", "a", "b", environment=api_v2)
+            self.assertEqual(member.ctl("get", "a", environment=api_v2).stdout, "a\nb\n")
+            self.assertIn("--enable-v2", member.ctl("set", "a", "b", environment=api_v2, check=False).stderr)
 
-    def ask(self, member, method, path, **form):
+    def call(self, member, method, path, **form):
         body = urllib.parse.urlencode(form) if form else None
         code, headers, answer = member.get("/v2/keys" + path, method, body, FORM if form else None)
         return code, headers, json.loads(answer)
@@ -278,19 +278,19 @@ class KeysOfVersion2(unittest.TestCase):
     def test_keys_are_replicated_and_outlive_restarts(self):
         with harness.Cluster("--enable-v2", STEADY_5S) as cluster:
             first, second, _ = cluster.members
-            code, headers, answer = self.ask(first, "PUT", "/foo", value="bar")
+            code, headers, answer = self.call(first, "PUT", "/foo", value="bar")
             node = {"key": "/foo", "value": "bar", "modifiedIndex": 1, "createdIndex": 1}
             self.assertEqual(answer, {"action": "set", "node": node})
             self.assertEqual((code, headers["X-Etcd-Index"], headers["Content-Type"]), (201, "1", "application/json"))
-            self.assertEqual(self.ask(second, "GET", "/foo?quorum=true")[2]["node"]["value"], "bar")
-            self.assertEqual(self.ask(second, "PUT", "/foo?prevValue=no", value="x")[0], 412)
-            self.assertEqual(self.ask(second, "DELETE", "/none")[2],
+            self.assertEqual(self.call(second, "GET", "/foo?quorum=true")[2]["node"]["value"], "bar")
+            self.assertEqual(self.call(second, "PUT", "/foo?prevValue=no", value="x")[0], 412)
+            self.assertEqual(self.call(second, "DELETE", "/none")[2],
                              {"errorCode": 100, "message": "Key not found", "cause": "/none", "index": 1})
-            self.ask(second, "PUT", "/short", value="x", ttl=1)
+            self.call(second, "PUT", "/short", value="x", ttl=1)
             waited = first.get("/v2/keys/short?wait=true&waitIndex=3")[2]
             self.assertEqual(json.loads(waited)["action"], "expire")
             second.restart()
-            self.assertEqual(self.ask(second, "GET", "/foo?quorum=true")[2]["node"]["value"], "bar")
+            self.assertEqual(self.call(second, "GET", "/foo?quorum=true")[2]["node"]["value"], "bar")
             waited = second.get("/v2/keys/?wait=true&recursive=true&waitIndex=2")[2]
             self.assertEqual(json.loads(waited)["node"]["key"], "/short")
             first.ctl("put", "k", "v")

@@ -32,7 +32,7 @@ def errors_of(member):
 
 
 class Divergence(unittest.TestCase):
-    def check_only_one_is_out(self, cluster, altered, evidence):
+    def check_only_altered_stops_serving(self, cluster, altered, evidence):
         line = altered.log.wait_for(DIVERGED, 30 * harness.PATIENCE)
         self.assertTrue(line, altered.log.text())
         self.assertEqual(json.loads(line)["evidence"], evidence)
@@ -60,14 +60,14 @@ class Divergence(unittest.TestCase):
             self.addCleanup(watch.close)
             watch.request("POST", "/v3/watch", '{"create_request": {"key": "a2V5"}}')
             self.assertIn(DIVERGED, watch.getresponse().read().decode())  # The stream ends.
-            self.check_only_one_is_out(cluster, altered, "HashKV")
+            self.check_only_altered_stops_serving(cluster, altered, "HashKV")
 
     def test_a_difference_in_the_index_shows_at_the_next_entry(self):
         with Cluster(NO_REPAIR) as cluster:
             cluster.put("key", "value")
             altered = cluster.followers()[0]
             restart_with_other_value(altered, "key", "a longer value")
-            self.check_only_one_is_out(cluster, altered, "checksum of applied entry")
+            self.check_only_altered_stops_serving(cluster, altered, "checksum of applied entry")
             altered.ctl("member", "can-stop", altered.name, "--wait=20s")  # It still serves what its replacement needs.
 
     def test_a_diverged_member_writes_no_full_copy_of_the_backup(self):
@@ -99,7 +99,7 @@ class Divergence(unittest.TestCase):
                 wait_until("a dispute", lambda: "data disputed" in errors_of(member))
                 cluster.put("after", "v", at=member)
 
-    def test_restarts_snapshots_compactions_and_other_flags_accuse_no_member(self):
+    def test_restarts_snapshots_compactions_and_other_flags_cause_no_false_alarm(self):
         with Cluster("--snapshot-count=5", "--snapshot-catchup-entries=1") as cluster:
             leader, late = cluster.leader(), cluster.followers()[0]
             late.kill()

@@ -10,7 +10,7 @@ from restore_test import utl
 
 
 class EditedStore(unittest.TestCase):
-    def exchange(self, member, part, writes, *flags, logged=None):
+    def start_with_stale_copy(self, member, part, writes, *flags, logged=None):
         """Combines an old copy of `part` with the rest after some more writes, and after the line `logged` if one is given;
         starts the member and returns its log output."""
         member.ctl("put", "key", "before")
@@ -30,15 +30,15 @@ class EditedStore(unittest.TestCase):
         self.assertEqual(member.wait(), 1, member.log.text())
         return member.log.text()
 
-    def test_a_store_ahead_of_the_log_is_no_new_cluster(self):
+    def test_force_new_cluster_refuses_a_store_ahead_of_the_log(self):
         with harness.Member() as member:
-            said = self.exchange(member, "wal", 5, "--force-new-cluster")
-            self.assertIn("adjusted commit index is ahead of the last WAL entry", said)
+            log = self.start_with_stale_copy(member, "wal", 5, "--force-new-cluster")
+            self.assertIn("adjusted commit index is ahead of the last WAL entry", log)
 
     def test_a_store_from_before_the_snapshot_of_the_log(self):
         with harness.Member("--snapshot-count=10", "--snapshot-catchup-entries=5") as member:
-            said = self.exchange(member, "store", 40, logged="saved snapshot to disk")
-            self.assertIn("before the snapshot of the log at", said)
+            log = self.start_with_stale_copy(member, "store", 40, logged="saved snapshot to disk")
+            self.assertIn("before the snapshot of the log at", log)
 
     def test_a_forced_cluster_has_one_member_in_its_files(self):
         with harness.Cluster() as cluster:

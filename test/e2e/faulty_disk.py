@@ -8,7 +8,7 @@ from pathlib import Path
 SOURCE = Path(__file__).resolve().parents[1] / "torture/faults.c"
 CONTROL_BYTES, SLOW = 3, 2
 SLOW_UNIT_MS = 10
-STANDS_STILL = 255
+STALLED = 255
 
 
 def build(library):
@@ -22,15 +22,15 @@ class FaultyDisk:
         self.control.write_bytes(bytes(CONTROL_BYTES))
         self.environment = {"LD_PRELOAD": str(library), "TORTURE_FAULTS": str(self.control)}
 
-    def stand_still(self):
+    def stall(self):
         """Blocks every sync until slow_down()."""
-        self.tell(STANDS_STILL)
+        self.set_delay(STALLED)
 
     def slow_down(self, milliseconds=0):
         """Delays each sync by this much, in steps of SLOW_UNIT_MS."""
-        self.tell(min(milliseconds // SLOW_UNIT_MS, STANDS_STILL - 1))
+        self.set_delay(min(milliseconds // SLOW_UNIT_MS, STALLED - 1))
 
-    def tell(self, how):
+    def set_delay(self, units):
         with open(self.control, "r+b") as file:
             file.seek(SLOW)
-            file.write(bytes([how]))
+            file.write(bytes([units]))

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""The health model on running clusters: doctor, the console's report and the metrics must name the same troubles."""
+"""The health model on running clusters: doctor, the console's report and the metrics must have the same findings."""
 
 import contextlib
 import json
@@ -18,11 +18,11 @@ from faulty_disk import FaultyDisk
 from harness import Cluster, Member, wait_until
 
 # These depend on the machine that runs the tests.
-ENVIRONMENT = {"slow_disk", "disk_nearly_full"}
+MACHINE_DEPENDENT = {"slow_disk", "disk_nearly_full"}
 
 
-def troubles(report):
-    return {(one["check"], one["where"]) for one in report.get("findings", []) if one["check"] not in ENVIRONMENT}
+def findings(report):
+    return {(one["check"], one["where"]) for one in report.get("findings", []) if one["check"] not in MACHINE_DEPENDENT}
 
 
 def doctor(target, *flags):
@@ -91,13 +91,13 @@ def partitionable_cluster(**options):
 
 
 class HealthCase(unittest.TestCase):
-    def expect(self, ask, expected, tolerated):
+    def expect(self, get_report, expected, tolerated):
         """Waits until the report is exactly this, and returns it."""
         seen = []
 
         def matches():
-            seen[:] = [ask()]
-            return (troubles(seen[0]), seen[0].get("failures_tolerated", 0)) == (expected, tolerated)
+            seen[:] = [get_report()]
+            return (findings(seen[0]), seen[0].get("failures_tolerated", 0)) == (expected, tolerated)
         try:
             wait_until("the expected report", matches)
         except AssertionError:
@@ -139,24 +139,24 @@ class Health(HealthCase):
             victim = cluster.leader()
             other = next(member for member in cluster.members if member is not victim)
             cut_off(victim)
-            for asked in (other, victim):
-                self.expect(lambda: doctor(asked), {("member_isolated", victim.name)}, 0)
+            for observer in (other, victim):
+                self.expect(lambda: doctor(observer), {("member_isolated", victim.name)}, 0)
             self.expect(lambda: console(other), {("member_down", victim.name)}, 0)
 
     def test_a_member_that_its_peers_cannot_reach(self):
         with Cluster() as cluster:
-            hidden, asked = cluster.followers()
+            hidden, observer = cluster.followers()
             wrong = f"http://127.0.0.1:{harness.free_port()}"
             update = ("member", "update", f"{int(hidden.status()['header']['member_id']):x}", f"--peer-urls={wrong}")
             wait_until("the update", lambda: cluster.ctl(*update, check=False).returncode == 0)
             wait_until("the peer URL to be named", lambda: any(
-                one["where"] == hidden.name and wrong in one["what"] for one in doctor(asked)["findings"]))
+                one["where"] == hidden.name and wrong in one["what"] for one in doctor(observer)["findings"]))
 
     def test_a_member_with_different_data(self):
         with Cluster("--self-repair=false") as cluster:
             cluster.put("key", "value")
             cluster.wait_for_equal_hashes()
-            altered, asked = cluster.followers()
+            altered, observer = cluster.followers()
             altered.stop()
             subprocess.run([harness.PROGRAMS / "alter_store_client", altered.data_dir / "member/store", "key", "other"],
                            check=True, capture_output=True)
@@ -164,11 +164,11 @@ class Health(HealthCase):
 
             def blames_only_altered(report):
                 """Until the restarted member has all its connections, a peer_link_down may name another member."""
-                found = troubles(report)
+                found = findings(report)
                 return ("data_mismatch", altered.name) in found and {where for _, where in found} == {altered.name}
-            for ask in (lambda: doctor(asked), lambda: console(asked, compare_data=True)):
-                wait_until("a mismatch of the altered member alone", lambda: blames_only_altered(ask()))
-            self.assertEqual(doctor(asked, "--skip-hash")["members_compared"], 0)
+            for get_report in (lambda: doctor(observer), lambda: console(observer, compare_data=True)):
+                wait_until("a mismatch of the altered member alone", lambda: blames_only_altered(get_report()))
+            self.assertEqual(doctor(observer, "--skip-hash")["members_compared"], 0)
 
     def test_a_mapped_port_is_healthy(self):
         with Member(f"--advertise-client-urls=http://127.0.0.1:{harness.free_port()}") as member:
@@ -178,12 +178,12 @@ class Health(HealthCase):
                     done = harness.ctl("doctor", "-w", "json", endpoint=mapped.url, check=False)
                     return "were not read in time" not in done.stdout and json.loads(done.stdout)
                 report = wait_until("a complete report", complete_report)
-        self.assertEqual((troubles(report), [note["check"] for note in report["notes"]]), (set(), ["advertised_url"]))
+        self.assertEqual((findings(report), [note["check"] for note in report["notes"]]), (set(), ["advertised_url"]))
 
     def test_endpoints_of_two_clusters(self):
         with Member() as one, Member() as other:
             done = harness.ctl("doctor", "-w", "json", endpoint=f"{one.client_url},{other.client_url}", check=False)
-            self.assertEqual(troubles(json.loads(done.stdout)), {("other_cluster", "cluster")})
+            self.assertEqual(findings(json.loads(done.stdout)), {("other_cluster", "cluster")})
 
     def test_peer_certificate_and_authority_expire(self):
         with tempfile.TemporaryDirectory() as folder:
@@ -196,18 +196,18 @@ class Health(HealthCase):
                 self.assertRegex(str(report["findings"]),
                                  r'peer certificate ends in \d day.*peer CA certificate "ca" ends in \d')
                 pair[0].unlink()
-                wait_until("the finding", lambda: ("certificate_unreadable", "default") in troubles(doctor(member)))
+                wait_until("the finding", lambda: ("certificate_unreadable", "default") in findings(doctor(member)))
 
     def test_a_full_store(self):
         with Member("--quota-backend-bytes=500000") as member:
             wait_until("the alarm", lambda: member.ctl("put", "big", stdin="x" * 300_000, check=False).returncode != 0)
-            for ask in (doctor, console, metrics):
-                wait_until("the finding", lambda: ("no_space", "default") in troubles(ask(member)))
+            for get_report in (doctor, console, metrics):
+                wait_until("the finding", lambda: ("no_space", "default") in findings(get_report(member)))
 
     def test_a_failing_backup(self):
         with tempfile.TemporaryDirectory() as folder, Member(f"--backup-url=file://{folder}/backup") as member:
             member.ctl("put", "a", "1")
-            wait_until("a checked backup", lambda: not (report := console(member)).get("notes") and not troubles(report))
+            wait_until("a checked backup", lambda: not (report := console(member)).get("notes") and not findings(report))
             shutil.move(f"{folder}/backup", f"{folder}/moved")
             open(f"{folder}/backup", "w").close()
             member.ctl("put", "a", "2")
@@ -217,8 +217,8 @@ class Health(HealthCase):
         with tempfile.TemporaryDirectory() as folder:
             disk = FaultyDisk(folder)
             with Member(environment=disk.environment) as member:
-                disk.stand_still()
-                self.assertIn(("disk_stalled", "default"), troubles(doctor(member, "--command-timeout=2s")))
+                disk.stall()
+                self.assertIn(("disk_stalled", "default"), findings(doctor(member, "--command-timeout=2s")))
                 disk.slow_down(0)
                 self.expect(lambda: doctor(member), set(), 0)
 
@@ -233,9 +233,9 @@ class Health(HealthCase):
 
     def test_a_member_that_hangs(self):
         with Cluster() as cluster:
-            hung, asked = cluster.followers()
+            hung, observer = cluster.followers()
             hung.pause()
-            self.expect(lambda: doctor(asked, "--command-timeout=2s", "--skip-hash"), {("member_down", hung.name)}, 0)
+            self.expect(lambda: doctor(observer, "--command-timeout=2s", "--skip-hash"), {("member_down", hung.name)}, 0)
 
     def test_authentication_without_a_quorum(self):
         with Cluster("--bcrypt-cost=4") as cluster:
@@ -259,7 +259,7 @@ class Health(HealthCase):
             expected = {("no_quorum", "cluster"), ("member_down", "m1"), ("member_down", "m2")}
             self.expect(lambda: doctor(survivor, "--user=root:pw"), expected, -1)
             public = survivor.get("/health/report")[2].decode()
-            self.assertEqual(troubles(json.loads(public)["health"]), expected)
+            self.assertEqual(findings(json.loads(public)["health"]), expected)
             self.assertNotRegex(public, r"127\.0\.0\.1|dbSize|revision")
 
     def test_every_check_in_the_metrics_has_an_alert_rule(self):

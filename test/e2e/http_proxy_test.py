@@ -38,13 +38,13 @@ class Proxy:
             if not self.answer.startswith(b"HTTP/1.1 200"):
                 return
             with socket.create_connection(self.target) as server:
-                back = threading.Thread(target=self.pass_on, args=[server, client], daemon=True)
+                back = threading.Thread(target=self.forward, args=[server, client], daemon=True)
                 back.start()
-                self.pass_on(client, server)
+                self.forward(client, server)
                 back.join(SECONDS_MAX)
 
     @staticmethod
-    def pass_on(source, sink):
+    def forward(source, sink):
         with contextlib.suppress(OSError):
             while data := source.recv(1 << 16):
                 sink.sendall(data)
@@ -61,18 +61,18 @@ class BehindAProxy(unittest.TestCase):
                 return harness.ctl("put", "a", "b", "--command-timeout=3s", endpoint=endpoint, environment=environment,
                                    check=False)
 
-            behind = "http://member.invalid:2379"
-            self.assertEqual(ctl(behind, HTTPS_PROXY=f"http://user:p%40ss@{proxy.address}").stdout, "OK\n")
+            proxied_url = "http://member.invalid:2379"
+            self.assertEqual(ctl(proxied_url, HTTPS_PROXY=f"http://user:p%40ss@{proxy.address}").stdout, "OK\n")
             self.assertTrue(proxy.heads[0].startswith("CONNECT member.invalid:2379 HTTP/1.1\r\n"), proxy.heads)
             self.assertIn("Proxy-Authorization: Basic " + base64.b64encode(b"user:p@ss").decode(), proxy.heads[0])
             self.assertEqual(ctl("member.invalid:2379", https_proxy=proxy.address).stdout, "OK\n")
             # The proxy is not used for this machine or for hosts in NO_PROXY.
             seen = len(proxy.heads)
             self.assertEqual(ctl(member.client_url, HTTPS_PROXY=proxy.address).stdout, "OK\n")
-            self.assertNotEqual(ctl(behind, HTTPS_PROXY=proxy.address, NO_PROXY="a.org,.invalid").returncode, 0)
+            self.assertNotEqual(ctl(proxied_url, HTTPS_PROXY=proxy.address, NO_PROXY="a.org,.invalid").returncode, 0)
             self.assertEqual(len(proxy.heads), seen)
             refusing = Proxy(None, b"HTTP/1.1 403 Forbidden\r\n\r\n")
-            done = ctl(behind, HTTPS_PROXY=refusing.address)
+            done = ctl(proxied_url, HTTPS_PROXY=refusing.address)
             self.assertNotEqual(done.returncode, 0)
             self.assertIn("failed to do connect handshake", done.stderr)
 

@@ -44,8 +44,8 @@ class ApplicationsTest(unittest.TestCase):
         self.addCleanup(process.wait)
         self.addCleanup(process.kill)
 
-    def ask(self, path, method="GET", body=None, token=""):
-        """(status, answer); (0, "") without an answer."""
+    def request(self, path, method="GET", body=None, token=""):
+        """(status, body), or (0, "") if there is no response."""
         try:
             status, _, answer = harness.http_request(self.url, path, method, json.dumps(body) if body else None,
                                                      {"X-Vault-Token": token})
@@ -53,8 +53,8 @@ class ApplicationsTest(unittest.TestCase):
         except OSError:
             return 0, ""
 
-    def disturb(self, check):
-        """`check` holds after the loss of the leader and after a restart of all."""
+    def check_after_failures(self, check):
+        """Runs `check` after the leader is killed, and again after a restart of all members."""
         leader = self.cluster.leader()
         leader.kill()
         check("one")
@@ -69,20 +69,20 @@ class ApplicationsTest(unittest.TestCase):
         settings.write_text(VAULT.format(endpoints=self.cluster.endpoints(), address=self.url.removeprefix("http://"),
                                          cluster_port=harness.free_port()))
         self.start("vault", "server", f"-config={settings}")
-        wait_until("Vault answers", lambda: self.ask("/v1/sys/init")[0] == 200, 60)
-        status, answer = self.ask("/v1/sys/init", "PUT", {"secret_shares": 1, "secret_threshold": 1})
+        wait_until("Vault answers", lambda: self.request("/v1/sys/init")[0] == 200, 60)
+        status, answer = self.request("/v1/sys/init", "PUT", {"secret_shares": 1, "secret_threshold": 1})
         self.assertEqual(status, 200, answer)
         keys = json.loads(answer)
-        self.assertEqual(self.ask("/v1/sys/unseal", "PUT", {"key": keys["keys"][0]})[0], 200)
-        wait_until("it has the lock", lambda: self.ask("/v1/sys/health")[0] == 200, 60)
+        self.assertEqual(self.request("/v1/sys/unseal", "PUT", {"key": keys["keys"][0]})[0], 200)
+        wait_until("it has the lock", lambda: self.request("/v1/sys/health")[0] == 200, 60)
         token = keys["root_token"]
-        self.assertEqual(self.ask("/v1/sys/mounts/kv", "POST", {"type": "kv"}, token)[0], 204)
+        self.assertEqual(self.request("/v1/sys/mounts/kv", "POST", {"type": "kv"}, token)[0], 204)
 
         def writes(name):
             path = f"/v1/kv/{name}"
-            wait_until("a secret is written", lambda: self.ask(path, "PUT", {"is": name}, token)[0] == 204, 60)
-            self.assertEqual(json.loads(self.ask(path, token=token)[1])["data"], {"is": name})
-        self.disturb(writes)
+            wait_until("a secret is written", lambda: self.request(path, "PUT", {"is": name}, token)[0] == 204, 60)
+            self.assertEqual(json.loads(self.request(path, token=token)[1])["data"], {"is": name})
+        self.check_after_failures(writes)
 
     def test_traefik(self):
         def route(name):
@@ -97,9 +97,9 @@ class ApplicationsTest(unittest.TestCase):
 
         def follows(name):
             route(name)
-            wait_until("Traefik has the route", lambda: self.ask(f"/{name}") == (200, "OK"), 60)
+            wait_until("Traefik has the route", lambda: self.request(f"/{name}") == (200, "OK"), 60)
         follows("second")
-        self.disturb(follows)
+        self.check_after_failures(follows)
 
 
 if __name__ == "__main__":

@@ -19,8 +19,8 @@ def versions(cluster):
 
 
 class DowngradeTest(unittest.TestCase):
-    def said(self, who, *arguments, code=0):
-        done = who.ctl("downgrade", *arguments, check=False)
+    def downgrade(self, member, *arguments, code=0):
+        done = member.ctl("downgrade", *arguments, check=False)
         self.assertEqual(done.returncode, code, done.stdout + done.stderr)
         return done.stdout if code == 0 else done.stderr
 
@@ -31,7 +31,7 @@ class DowngradeTest(unittest.TestCase):
         member.start()
         cluster.put("alive", member.name)
 
-    def test_down_and_up_again(self):
+    def test_downgrade_and_upgrade(self):
         real, older = REFERENCE / "etcd", REFERENCE / "etcd-last-release"
         with harness.Cluster(programs=[None, real, real]) as cluster:
             ours, *others = cluster.members
@@ -39,13 +39,13 @@ class DowngradeTest(unittest.TestCase):
             wait_until("ours leads", lambda: cluster.ctl("move-leader", cluster.id_of(ours), check=False).returncode == 0
                        or cluster.leader() is ours)
             for member in (ours, others[0]):
-                self.assertIn("invalid downgrade target version", self.said(member, "validate", "3.5", code=1))
-                self.assertIn("wrong downgrade target version format", self.said(member, "enable", "3.x", code=1))
-                self.assertEqual(self.said(member, "validate", "3.6"), "Downgrade validate success, cluster version 3.7\n")
-            self.assertIn("no inflight downgrade job", self.said(ours, "cancel", code=1))
-            self.said(ours, "enable", "3.6.0")
-            self.assertIn("cluster has a downgrade job in progress", self.said(others[0], "enable", "3.6", code=1))
-            wait_until("the cluster goes down", lambda: versions(cluster) == {"3.6.0"})
+                self.assertIn("invalid downgrade target version", self.downgrade(member, "validate", "3.5", code=1))
+                self.assertIn("wrong downgrade target version format", self.downgrade(member, "enable", "3.x", code=1))
+                self.assertEqual(self.downgrade(member, "validate", "3.6"), "Downgrade validate success, cluster version 3.7\n")
+            self.assertIn("no inflight downgrade job", self.downgrade(ours, "cancel", code=1))
+            self.downgrade(ours, "enable", "3.6.0")
+            self.assertIn("cluster has a downgrade job in progress", self.downgrade(others[0], "enable", "3.6", code=1))
+            wait_until("the version is lowered", lambda: versions(cluster) == {"3.6.0"})
             for member in others:
                 wait_until("its storage is ready", lambda m=member: m.log.wait_for("The server is ready to downgrade", 1))
                 self.replace_program(cluster, member, older)
@@ -54,10 +54,10 @@ class DowngradeTest(unittest.TestCase):
                 self.replace_program(cluster, ours, program)
                 cluster.wait_for_equal_hashes()
             # Our member is at 3.7 again, so the downgrade job ends only when it is cancelled.
-            self.assertEqual(self.said(ours, "cancel"), "Downgrade cancel success, cluster version 3.6\n")
+            self.assertEqual(self.downgrade(ours, "cancel"), "Downgrade cancel success, cluster version 3.6\n")
             for member in others:
                 self.replace_program(cluster, member, real)
-            wait_until("the cluster rises again", lambda: versions(cluster) == {"3.7.0"})
+            wait_until("the version is raised", lambda: versions(cluster) == {"3.7.0"})
             cluster.wait_for_equal_hashes()
 
 

@@ -38,8 +38,8 @@ class GoMembers(HealthCase):
         with Cluster(programs=[None, GO, GO]) as cluster:
             cluster.put("a", "b")
             ours, go = cluster.members[:2]
-            for ask in (lambda: doctor(ours), lambda: doctor(go), lambda: console(ours, compare_data=True)):
-                self.assertEqual(self.expect(ask, set(), 1)["members_compared"], 3)
+            for get_report in (lambda: doctor(ours), lambda: doctor(go), lambda: console(ours, compare_data=True)):
+                self.assertEqual(self.expect(get_report, set(), 1)["members_compared"], 3)
 
 
 if __name__ == "__main__":

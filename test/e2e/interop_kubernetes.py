@@ -27,7 +27,7 @@ from harness import wait_until
 
 PROGRAMS = Path(os.environ.get("KUBERNETES", harness.TOP / "build/kubernetes/bin"))
 REFERENCE = Path(os.environ.get("ETCD_REFERENCE", harness.TOP / "build/reference/bin"))
-ADDRESS = "10.96.255.1"  # of the machine, which kubeadm does not want on the loopback; it is on no network
+ADDRESS = "10.96.255.1"  # the node's; kubeadm refuses 127.0.0.1, and this one is reachable only locally
 CONFIG = f"""apiVersion: kubeadm.k8s.io/v1beta4
 kind: InitConfiguration
 localAPIEndpoint: {{advertiseAddress: {ADDRESS}}}
@@ -41,12 +41,12 @@ etcd: {{local: {{dataDir: FOLDER/etcd}}}}
 """
 MAPS = "/api/v1/namespaces/work/configmaps"
 MERGE = "application/merge-patch+json"
-MAPS_MADE = 300
+MAP_COUNT = 300
 WRITERS = 4
 
 
 def own_network():
-    """A network of this process's own with ADDRESS in it, so that all can use their default ports; false if not allowed."""
+    """Enters a new network namespace that has ADDRESS, so that default ports can be used. False if that is not allowed."""
     before = os.readlink("/proc/self/ns/net")
     harness.leave_network()
     if os.readlink("/proc/self/ns/net") == before:
@@ -95,7 +95,7 @@ class Etcd(harness.Member):
         return [str(self.program), *(f"--{name}={value}" for name, value in self.flags.items())]
 
     def is_ready(self):
-        """As the kubelet would ask."""
+        """Runs the kubelet's probes."""
         return [harness.http_request(self.probed, path)[0] for path in ("/livez", "/readyz")] == [200, 200]
 
 
@@ -114,30 +114,30 @@ class Part:
 
 
 class Api:
-    """Asks the API server as kubeadm's first administrator."""
+    """Calls the API server as kubeadm's first administrator."""
 
     def __init__(self, folder):
-        said = (folder / "super-admin.conf").read_text()
+        kubeconfig = (folder / "super-admin.conf").read_text()
         for name in ("certificate-authority", "client-certificate", "client-key"):
-            (folder / name).write_bytes(base64.b64decode(re.search(f"{name}-data: (.*)", said)[1]))
+            (folder / name).write_bytes(base64.b64decode(re.search(f"{name}-data: (.*)", kubeconfig)[1]))
         self.context = ssl.create_default_context(cafile=folder / "certificate-authority")
         self.context.load_cert_chain(folder / "client-certificate", folder / "client-key")
-        self.mine = threading.local()
+        self.per_thread = threading.local()
 
     def connection(self):
         return http.client.HTTPSConnection(ADDRESS, 6443, timeout=30, context=self.context)
 
     def ask(self, method, path, body=None, kind="application/json"):
         """(status, response), or (0, error) if there is no response."""
-        if not hasattr(self.mine, "connection"):
-            self.mine.connection = self.connection()
+        if not hasattr(self.per_thread, "connection"):
+            self.per_thread.connection = self.connection()
         try:
-            self.mine.connection.request(method, path, json.dumps(body) if body else None, {"Content-Type": kind})
-            response = self.mine.connection.getresponse()
+            self.per_thread.connection.request(method, path, json.dumps(body) if body else None, {"Content-Type": kind})
+            response = self.per_thread.connection.getresponse()
             answer = response.read()
             return response.status, json.loads(answer) if answer.startswith(b"{") else answer.decode()
         except (OSError, http.client.HTTPException) as error:
-            self.mine.connection.close()
+            self.per_thread.connection.close()
             return 0, str(error)
 
     def items(self, path):
@@ -220,11 +220,11 @@ class Writer(threading.Thread):
                 self.failed += 1
                 wait_until("an answer", lambda: self.api.ask("GET", path)[0] in (200, 404), 60)
             status, answer = self.api.ask("GET", path)
-            there = answer["data"] if status == 200 else None
-            if status in (200, 404) and there != data and there != self.known.get(name):
-                self.wrong.append(f"{name}: {there} instead of {data}")
-            self.known[name] = there
-            if there is None:
+            stored = answer["data"] if status == 200 else None
+            if status in (200, 404) and stored != data and stored != self.known.get(name):
+                self.wrong.append(f"{name}: {stored} instead of {data}")
+            self.known[name] = stored
+            if stored is None:
                 del self.known[name]
 
 
@@ -259,7 +259,7 @@ class KubernetesTest(unittest.TestCase):
         self.writers += [Writer(self.api, len(self.writers) + i) for i in range(WRITERS)]
 
     def work(self, done=50):
-        """Until that many more changes were acknowledged."""
+        """Waits until that many more changes are acknowledged."""
         before = sum(writer.done for writer in self.writers)
         wait_until("changes", lambda: sum(writer.done for writer in self.writers) >= before + done, 60)
 
@@ -281,7 +281,7 @@ class KubernetesTest(unittest.TestCase):
         return listed
 
     # --- one member, as kubeadm sets it up
-    def test_a_cluster_lives(self):
+    def test_a_control_plane_survives_a_restart_a_swap_and_a_restore(self):
         member = self.member().start()
         wait_until("the kubelet's probes", member.is_ready)
         self.start_api("--event-ttl=5s", "--etcd-compaction-interval=5s", "--etcd-db-metric-poll-interval=1s")
@@ -293,8 +293,8 @@ class KubernetesTest(unittest.TestCase):
         event = {"metadata": {"name": "short"}, "involvedObject": {"namespace": "work"}}
         self.assertEqual(self.api.ask("POST", "/api/v1/namespaces/work/events", event)[0], 201)
         with ThreadPoolExecutor(8) as pool:
-            maps = [{"metadata": {"name": f"m{i:04}"}, "data": {"i": str(i)}} for i in range(MAPS_MADE)]
-            self.assertEqual({status for status, _ in pool.map(lambda made: self.api.ask("POST", MAPS, made), maps)}, {201})
+            maps = [{"metadata": {"name": f"m{i:04}"}, "data": {"i": str(i)}} for i in range(MAP_COUNT)]
+            self.assertEqual({status for status, _ in pool.map(lambda item: self.api.ask("POST", MAPS, item), maps)}, {201})
         first = self.check_pages()
         self.check_streamed_list()
         self.check_pods(30)
@@ -321,8 +321,8 @@ class KubernetesTest(unittest.TestCase):
 
     def make_node(self, name):
         self.api.ask("POST", "/api/v1/nodes", {"metadata": {"name": name}})
-        room = {"cpu": "100", "memory": "100Gi", "pods": "1000"}
-        status = {"capacity": room, "allocatable": room, "conditions": [{"type": "Ready", "status": "True"}]}
+        resources = {"cpu": "100", "memory": "100Gi", "pods": "1000"}
+        status = {"capacity": resources, "allocatable": resources, "conditions": [{"type": "Ready", "status": "True"}]}
         self.assertEqual(self.api.ask("PATCH", f"/api/v1/nodes/{name}/status", {"status": status}, MERGE)[0], 200)
 
     def check_pods(self, count):
@@ -340,15 +340,15 @@ class KubernetesTest(unittest.TestCase):
 
     def check_pages(self):
         """Checks that the pages are of one revision, complete and in order; returns the request for the second one."""
-        names, go_on, first, revisions = [], "", "", set()
-        while go_on or not names:
-            status, page = self.api.ask("GET", f"{MAPS}?limit=100&continue={go_on}")
+        names, token, first, revisions = [], "", "", set()
+        while token or not names:
+            status, page = self.api.ask("GET", f"{MAPS}?limit=100&continue={token}")
             self.assertEqual(status, 200, page)
             names += [item["metadata"]["name"] for item in page["items"]]
-            go_on = page["metadata"].get("continue", "")
-            first = first or go_on
+            token = page["metadata"].get("continue", "")
+            first = first or token
             revisions.add(page["metadata"]["resourceVersion"])
-        self.assertEqual(len([name for name in names if name.startswith("m")]), MAPS_MADE)
+        self.assertEqual(len([name for name in names if name.startswith("m")]), MAP_COUNT)
         self.assertEqual(names, sorted(set(names)))
         self.assertEqual(len(revisions), 1)
         return first
@@ -365,14 +365,14 @@ class KubernetesTest(unittest.TestCase):
             if event["type"] == "BOOKMARK":
                 break
             names.add(event["object"]["metadata"]["name"])
-        self.assertGreaterEqual(len(names), MAPS_MADE)
+        self.assertGreaterEqual(len(names), MAP_COUNT)
 
-    def check_old_page(self, go_on):
+    def check_old_page(self, token):
         """Once its revision is compacted, a paged list returns a token to continue at the current revision."""
-        def look():
-            status, answer = self.api.ask("GET", f"{MAPS}?limit=100&continue={go_on}")
+        def poll():
+            status, answer = self.api.ask("GET", f"{MAPS}?limit=100&continue={token}")
             return answer if status == 410 else None
-        expired = wait_until("the revision is compacted", look, 60)
+        expired = wait_until("the revision is compacted", poll, 60)
         self.assertEqual(self.api.ask("GET", f"{MAPS}?limit=100&continue={expired['metadata']['continue']}")[0], 200)
 
     def swap(self, member):
@@ -417,7 +417,7 @@ class KubernetesTest(unittest.TestCase):
         self.assertGreater(float(re.search(r"^apiserver_storage_size_bytes\{.*\} (.*)", text, re.M)[1]), 0)
 
     # --- three members
-    def test_members_die_one_by_one(self):
+    def test_members_are_killed_one_by_one(self):
         members = [self.member(i, 3) for i in range(3)]
         for member in members:
             member.launch()

@@ -29,7 +29,7 @@ class AmongGoMembers(unittest.TestCase):
         for command in ("user add root:secret", "user grant-role root root", "auth enable"):
             cluster.ctl(*command.split())
 
-    def test_two_of_three_from_the_client_port(self):
+    def test_two_of_three_are_repaired_from_the_client_port(self):
         with Cluster(*SMALL_LOG, programs=[GO, None, None]) as cluster:
             fill(cluster)
             for member in cluster.members[1:]:

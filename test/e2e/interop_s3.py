@@ -22,7 +22,7 @@ PROGRAMS = harness.TOP / "build/seaweedfs"
 KEY_ID, SECRET, REGION = "AKIDREAL", "real+Secret/key", "us-east-1"
 IDENTITY = f"""{{"identities": [{{"name": "us", "credentials": [{{"accessKey": "{KEY_ID}", "secretKey": "{SECRET}"}}],
  "actions": ["Admin", "Read", "Write", "List"]}}]}}"""
-PARTS = ("master", "volume", "filer")
+COMPONENTS = ("master", "volume", "filer")
 
 
 class Service:
@@ -32,7 +32,7 @@ class Service:
         self.dir = Path(tempfile.mkdtemp(prefix="etcd-e2e-"))
         (self.dir / "s3.json").write_text(IDENTITY)
         self.port = harness.free_port()
-        ports = [f"-{part}.port{kind}={harness.free_port()}" for part in PARTS for kind in ("", ".grpc")]
+        ports = [f"-{part}.port{kind}={harness.free_port()}" for part in COMPONENTS for kind in ("", ".grpc")]
         self.command = [PROGRAMS / "bin/weed", "server", "-ip=127.0.0.1", "-ip.bind=127.0.0.1", f"-dir={self.dir}", "-s3",
                         f"-s3.config={self.dir}/s3.json", f"-s3.port={self.port}", f"-s3.port.grpc={harness.free_port()}",
                         "-s3.port.iceberg=0", "-master.volumeSizeLimitMB=64", "-volume.max=100", *ports]
@@ -57,7 +57,7 @@ class Service:
         try:
             connection.request("PUT", "/backups", headers={"x-amz-date": now, "x-amz-content-sha256": digest,
                                                            "Authorization": signed})
-            return connection.getresponse().status in (200, 409)  # 409: it is there
+            return connection.getresponse().status in (200, 409)  # 409: it already exists
         except (OSError, http.client.HTTPException):
             return False
         finally:
@@ -68,29 +68,29 @@ class Service:
             self.process.kill()
             self.process.wait()
 
-    # --- what may happen to it
+    # --- faults
     def restart(self):
         self.stop()
         self.start()
 
-    def stand_still(self):
+    def stall(self):
         self.process.send_signal(signal.SIGSTOP)
         time.sleep(2)
         self.process.send_signal(signal.SIGCONT)
 
 
-class RealService(backup_test.AnyPlace):
+class RealService(backup_test.AnyStorage):
     # A restarted member does not know when older entries were applied. If the leader dies during an outage before it has
     # written them, a time among them is refused or gives an older state.
     exact_times = False
 
-    def test_every_moment_can_be_restored_though_leaders_die_and_connections_break(self):
+    def test_any_point_in_time_can_be_restored_after_leader_kills_and_outages(self):
         service = Service()
         self.addCleanup(shutil.rmtree, service.dir, ignore_errors=True)
         self.addCleanup(service.stop)
         service.start()
         self.url, self.environment = "s3://backups/etcd", service.environment
-        self.check_kills([service.restart, lambda: None, service.stand_still])
+        self.check_kills([service.restart, lambda: None, service.stall])
 
     def test_the_object_store(self):
         service = Service()

@@ -25,20 +25,20 @@ ETCD_ADVERTISE_CLIENT_URLS=http://127.0.0.1:23790
 CTL = "etcdctl --endpoints=127.0.0.1:23790"
 
 
-def installed(root, *packages):
-    """By apt, before the machine is booted: services are not started."""
+def install(root, *packages):
+    """Installs packages with apt before the machine is booted, without starting their services."""
     policy = root / "usr/sbin/policy-rc.d"
     policy.write_text("#!/bin/sh\nexit 101\n")
     policy.chmod(0o755)
-    for words in ("update", "install -y --no-install-recommends " + " ".join(packages)):
-        process = fresh.inside(root, f"DEBIAN_FRONTEND=noninteractive apt-get {words}")
-        said = process.communicate()[0].decode()
+    for arguments in ("update", "install -y --no-install-recommends " + " ".join(packages)):
+        process = fresh.inside(root, f"DEBIAN_FRONTEND=noninteractive apt-get {arguments}")
+        output = process.communicate()[0].decode()
         if process.returncode != 0:
-            raise AssertionError(said)
+            raise AssertionError(output)
     policy.unlink()
 
 
-class Booted:
+class Container:
     """A directory booted with systemd as a container."""
 
     def __init__(self, root):
@@ -58,12 +58,12 @@ class Booted:
                               env=fresh.ENVIRONMENT, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, timeout=300)
         return done.returncode, done.stdout
 
-    def off(self):
+    def power_off(self):
         self.process.terminate()
         self.process.wait()
 
 
-SHELL_WORDS = "bash -c 'source /usr/share/bash-completion/completions/etcdctl && complete -p etcdctl'"
+COMPLETION_CHECK = "bash -c 'source /usr/share/bash-completion/completions/etcdctl && complete -p etcdctl'"
 # Rows of (administrator's action, command, expected output as a pattern).
 STEPS = [
     ("Debian's member serves", f"systemctl is-active etcd && {CTL} put kept yes", r"active\nOK\n"),
@@ -76,7 +76,7 @@ STEPS = [
     ("a purge of the old packages harms nothing",
      f"dpkg --purge etcd-server etcd-client; systemctl restart etcd && {CTL} get kept --print-value-only", r"(.*\n)*yes\n"),
     ("top works", f"{CTL} top", r"  READS/S(.*\n)*"),
-    ("shells complete its commands", SHELL_WORDS, r"complete .*etcdctl\n"),
+    ("shells complete its commands", COMPLETION_CHECK, r"complete .*etcdctl\n"),
     ("data and logs where an administrator wants them",
      "install -d -o etcd /srv/etcd && "
      "printf 'ETCD_DATA_DIR=/srv/etcd/d\\nETCD_LOG_OUTPUTS=/var/log/etcd/etcd.log\\n' >> /etc/default/etcd && "
@@ -106,7 +106,7 @@ def main():
     fresh.BASE.mkdir(parents=True, exist_ok=True)
     root = fresh.machine("service")
     names = [name.split()[0] for name in needs.split(",")]
-    installed(root, "systemd-sysv", "dbus", "etcd-server", "etcd-client", *names)
+    install(root, "systemd-sysv", "dbus", "etcd-server", "etcd-client", *names)
     shutil.copy(package, root / "root/etcd.deb")
     (root / "etc/default/etcd").write_text(SETTINGS)
     (root / "etc/hostname").write_text("fresh\n")
@@ -115,17 +115,17 @@ def main():
         (root / "etc/systemd/system/etcd.service.d").mkdir()
         (root / "etc/systemd/system/etcd.service.d/lock.conf").write_text(MAY_LOCK)
     passed = failed = 0
-    machine = Booted(root)
+    machine = Container(root)
     try:
         for name, command, expected in STEPS:
-            code, said = machine.run(command)
-            good = code == 0 and re.fullmatch(expected, said) is not None
-            print(f"{name}: {'yes' if good else f'NO, exit {code}: {said}'}", flush=True)
+            code, output = machine.run(command)
+            good = code == 0 and re.fullmatch(expected, output) is not None
+            print(f"{name}: {'yes' if good else f'NO, exit {code}: {output}'}", flush=True)
             passed, failed = passed + good, failed + (not good)
         if failed:
             print(machine.run("journalctl -u etcd --no-pager | tail -40")[1])
     finally:
-        machine.off()
+        machine.power_off()
     if not os.environ.get("KEEP"):
         fresh.remove(root)
     print(f"{passed} passed, {failed} failed")

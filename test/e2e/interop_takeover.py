@@ -94,7 +94,7 @@ class OldServers(unittest.TestCase):
                 self.assertIn("v2 authentication is enabled", member.log.text())
 
 
-class WayBack(unittest.TestCase):
+class Downgrade(unittest.TestCase):
     def test_the_steps_work_after_a_crash_right_after_the_command(self):
         with harness.Member() as member:
             member.ctl("put", "k", "v")

@@ -49,7 +49,7 @@ CALLS = (
 
 def watch(url):
     """Three watchers, one refused and one cancelled; the client disconnects while the last is open."""
-    create, cancel = (lambda wanted: field(1, wanted)), field(2, field(1, 0))
+    create, cancel = (lambda body: field(1, body)), field(2, field(1, 0))
     with Connection(url) as connection:
         connection.send(frame(HEADERS, END_HEADERS, 1, call_headers("/etcdserverpb.Watch/Watch")))
         for request in (create(field(1, b"w1") + field(4, 1) + field(6, 1)), create(field(1, b"w2") + field(2, b"w3")),
@@ -60,18 +60,18 @@ def watch(url):
 
 
 # A lock's writes differ: the ids are generated, and our server does not read the owner in the same step.
-LOCK_FREE = ("id", "success_first_lease", "compare_first_key", "success_first_key", "success_len", "failure_len")
+IGNORED_FOR_LOCKS = ("id", "success_first_lease", "compare_first_key", "success_first_key", "success_len", "failure_len")
 
 
-def shown(spans):
+def describe(spans):
     names = {span.span_id: span.name for span in spans}
     lines = []
     for span in spans:
         of_lock = names.get(span.parent_id) == "v3lockpb.Lock/Lock"
-        free = dict.fromkeys(("server.port",) + (LOCK_FREE if of_lock else ()), "FREE")
-        told = {key: free.get(key, value) for key, value in sorted(span.attributes.items())}
+        ignored = dict.fromkeys(("server.port",) + (IGNORED_FOR_LOCKS if of_lock else ()), "FREE")
+        attributes = {key: ignored.get(key, value) for key, value in sorted(span.attributes.items())}
         lines.append(f"{names.get(span.parent_id, span.parent_id)} > {span.name} {span.kind} {span.scope} {span.flags:x} "
-                     f"{span.state} {span.status} {span.status_text} {told} {span.events}")
+                     f"{span.state} {span.status} {span.status_text} {attributes} {span.events}")
     return sorted(lines)
 
 
@@ -85,7 +85,7 @@ def spans_of(program):
             watch(member.client_url)
             collector.wait_for("watch", "etcdserverpb.Watch/Watch")
             member.stop()
-        return shown(collector.spans)
+        return describe(collector.spans)
 
 
 class Spans(unittest.TestCase):

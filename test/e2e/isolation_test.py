@@ -143,7 +143,7 @@ class Isolation(unittest.TestCase):
             self.assertEqual(flood.finish().count(b""), 0)
             self.assertLess(revision_of(other.finish()[0]), RUNNING_MAX + 100)
 
-    def test_more_large_writes_than_fit_the_budget_are_all_served(self):
+    def test_large_writes_beyond_the_memory_budget_are_all_served(self):
         member = self.member(f"--memory-budget-bytes={64 * MB}")
         revision = 1
         for connections, writes, size in (5, 80, 1_000_000), (1, 700, 70_000):

@@ -17,8 +17,8 @@ SIGNED = ["quota-backend-bytes", "backend-batch-limit", "compaction-batch-limit"
 SMALL_ENOUGH = {"compact-hash-check-time": "1ns"}  # etcd refuses 0
 
 
-class Ends(unittest.TestCase):
-    def serves(self, *flags):
+class ExtremeValues(unittest.TestCase):
+    def check_serves(self, *flags):
         with harness.Member("--feature-gates=CompactHashCheck=true", *flags) as member:
             member.ctl("put", "k", "1")
             member.ctl("put", "k", "2")
@@ -31,17 +31,17 @@ class Ends(unittest.TestCase):
             self.assertEqual(member.stop(), -signal.SIGTERM)
 
     def test_largest(self):
-        self.serves(*[f"--{name}={LONGEST}" for name in DURATIONS], *[f"--{name}={UINT}" for name in UNSIGNED],
-                    *[f"--{name}={INT}" for name in SIGNED], "--auto-compaction-retention=2562047h")
+        self.check_serves(*[f"--{name}={LONGEST}" for name in DURATIONS], *[f"--{name}={UINT}" for name in UNSIGNED],
+                          *[f"--{name}={INT}" for name in SIGNED], "--auto-compaction-retention=2562047h")
 
     def test_smallest(self):
-        self.serves(*[f"--{name}={SMALL_ENOUGH.get(name, '1ns')}" for name in DURATIONS],
-                    *[f"--{name}=0" for name in SIGNED], "--snapshot-count=0", "--snapshot-catchup-entries=0",
-                    "--max-concurrent-streams=0")
+        self.check_serves(*[f"--{name}={SMALL_ENOUGH.get(name, '1ns')}" for name in DURATIONS],
+                          *[f"--{name}=0" for name in SIGNED], "--snapshot-count=0", "--snapshot-catchup-entries=0",
+                          "--max-concurrent-streams=0")
 
     def test_below_zero(self):
         times = [f"--{name}=-{LONGEST}" for name in DURATIONS if name != "compact-hash-check-time"]
-        self.serves(*times, *[f"--{name}=-{INT}" for name in SIGNED])
+        self.check_serves(*times, *[f"--{name}=-{INT}" for name in SIGNED])
 
     def test_no_request_is_small_enough(self):
         with harness.Member("--max-request-bytes=0") as member:

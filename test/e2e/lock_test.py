@@ -19,11 +19,11 @@ def text(value):
     return base64.b64encode(value.encode("latin-1") if isinstance(value, str) else value).decode()
 
 
-def plain(value):
+def from_base64(value):
     return base64.b64decode(value)
 
 
-class Call(threading.Thread):
+class BackgroundCall(threading.Thread):
     """A gateway request that may block. `answer` holds the response; `stop()` disconnects the client."""
 
     def __init__(self, member, path, body, token=None):
@@ -50,7 +50,7 @@ class Call(threading.Thread):
         return self.answer
 
 
-class Ctl:
+class BackgroundCtl:
     """An etcdctl that runs until it is stopped."""
 
     def __init__(self, member, *arguments):
@@ -58,9 +58,9 @@ class Ctl:
                                         stdout=subprocess.PIPE, stderr=subprocess.STDOUT, env=harness.clean_environment())
         self.output = harness.Output(self.process.stdout)
 
-    def line(self, words, start=0):
-        found = self.output.wait_for(words, 20, start)
-        assert found is not None, f"no {words!r} in:\n{self.output.text()}"
+    def line(self, expected, start=0):
+        found = self.output.wait_for(expected, 20, start)
+        assert found is not None, f"no {expected!r} in:\n{self.output.text()}"
         return found
 
     def stop(self, number=signal.SIGINT):
@@ -79,11 +79,11 @@ class Locks(unittest.TestCase):
         cls.member = harness.Member(*FAST).start()
         cls.addClassCleanup(cls.member.remove)
 
-    def ask(self, path, body):
+    def call(self, path, body):
         return json.loads(self.member.get("/v3/" + path, "POST", json.dumps(body))[2])
 
     def lease(self, ttl=100):
-        return self.ask("lease/grant", {"TTL": ttl})["ID"]
+        return self.call("lease/grant", {"TTL": ttl})["ID"]
 
     def keys(self, prefix):
         out = self.member.ctl("get", "--prefix", prefix, "--keys-only").stdout.split()
@@ -92,84 +92,85 @@ class Locks(unittest.TestCase):
     def wait_for_keys(self, prefix, count):
         harness.wait_until(f"{count} keys below {prefix}", lambda: len(self.keys(prefix)) == count)
 
-    def test_one_after_the_other(self):
+    def test_lock_is_granted_in_order(self):
         leases = [self.lease() for _ in range(3)]
-        first = self.ask("lock/lock", {"name": text("a"), "lease": leases[0]})
-        self.assertEqual(plain(first["key"]).decode(), f"a/{int(leases[0]):x}")
-        again = self.ask("lock/lock", {"name": text("a"), "lease": leases[0]})
+        first = self.call("lock/lock", {"name": text("a"), "lease": leases[0]})
+        self.assertEqual(from_base64(first["key"]).decode(), f"a/{int(leases[0]):x}")
+        again = self.call("lock/lock", {"name": text("a"), "lease": leases[0]})
         self.assertEqual(again["key"], first["key"], "a lease that has the lock gets it again")
-        second = Call(self.member, "lock/lock", {"name": text("a"), "lease": leases[1]})
+        second = BackgroundCall(self.member, "lock/lock", {"name": text("a"), "lease": leases[1]})
         self.wait_for_keys("a/", 2)
-        third = Call(self.member, "lock/lock", {"name": text("a"), "lease": leases[2]})
+        third = BackgroundCall(self.member, "lock/lock", {"name": text("a"), "lease": leases[2]})
         self.wait_for_keys("a/", 3)
         self.assertIsNone(second.answer)
-        self.ask("lock/unlock", {"key": first["key"]})
+        self.call("lock/unlock", {"key": first["key"]})
         held = second.wait()
         self.assertGreater(int(held["header"]["revision"]), int(first["header"]["revision"]), "revisions fence")
         self.assertIsNone(third.answer)
-        self.ask("lease/revoke", {"ID": leases[1]})
-        self.assertEqual(plain(third.wait()["key"]).decode(), f"a/{int(leases[2]):x}")
-        self.assertNotIn("code", self.ask("lock/unlock", {"key": text("no/such")}))
+        self.call("lease/revoke", {"ID": leases[1]})
+        self.assertEqual(from_base64(third.wait()["key"]).decode(), f"a/{int(leases[2]):x}")
+        self.assertNotIn("code", self.call("lock/unlock", {"key": text("no/such")}))
 
-    def test_a_client_that_goes_leaves_no_key(self):
-        held = self.ask("lock/lock", {"name": text("b"), "lease": self.lease()})
-        waiting = Call(self.member, "lock/lock", {"name": text("b"), "lease": self.lease()})
+    def test_a_client_that_disconnects_leaves_no_key(self):
+        held = self.call("lock/lock", {"name": text("b"), "lease": self.lease()})
+        waiting = BackgroundCall(self.member, "lock/lock", {"name": text("b"), "lease": self.lease()})
         self.wait_for_keys("b/", 2)
         waiting.stop()
         self.wait_for_keys("b/", 1)
-        without_lease = Call(self.member, "lock/lock", {"name": text("b")})
+        without_lease = BackgroundCall(self.member, "lock/lock", {"name": text("b")})
         self.wait_for_keys("b/", 2)
         without_lease.stop()
         self.wait_for_keys("b/", 1)
-        self.assertEqual(self.keys("b/"), [plain(held["key"]).decode()])
+        self.assertEqual(self.keys("b/"), [from_base64(held["key"]).decode()])
 
-    def test_who_loses_its_key_hears_of_it(self):
-        self.ask("lock/lock", {"name": text("c"), "lease": self.lease()})
+    def test_waiter_whose_lease_is_revoked_gets_an_error(self):
+        self.call("lock/lock", {"name": text("c"), "lease": self.lease()})
         lease = self.lease()
-        waiting = Call(self.member, "lock/lock", {"name": text("c"), "lease": lease})
+        waiting = BackgroundCall(self.member, "lock/lock", {"name": text("c"), "lease": lease})
         self.wait_for_keys("c/", 2)
         if not harness.is_ours():
-            self.skipTest("etcd tells only when the lock is free")
-        self.ask("lease/revoke", {"ID": lease})
+            self.skipTest("etcd reports it only once the lock is free")
+        self.call("lease/revoke", {"ID": lease})
         self.assertEqual(waiting.wait()["message"], "mutex: session is expired")
 
     def test_a_name_of_any_bytes(self):
         name = base64.b64encode(bytes(range(256))).decode()
-        held = self.ask("lock/lock", {"name": name})
-        self.assertTrue(plain(held["key"]).startswith(bytes(range(256)) + b"/"))
-        self.assertEqual(self.ask("lock/lock", {"name": name, "lease": "12345"})["message"],
+        held = self.call("lock/lock", {"name": name})
+        self.assertTrue(from_base64(held["key"]).startswith(bytes(range(256)) + b"/"))
+        self.assertEqual(self.call("lock/lock", {"name": name, "lease": "12345"})["message"],
                          "etcdserver: requested lease not found")
 
     def test_election(self):
-        self.assertEqual(self.ask("election/leader", {"name": text("e")})["message"], "election: no leader")
+        self.assertEqual(self.call("election/leader", {"name": text("e")})["message"], "election: no leader")
         watcher = harness.http_connection(self.member.client_url, 20)
         self.addCleanup(watcher.close)
         watcher.request("POST", "/v3/election/observe", json.dumps({"name": text("e")}))
         leases = [self.lease(), self.lease()]
-        won = self.ask("election/campaign", {"name": text("e"), "lease": leases[0], "value": text("one")})["leader"]
-        self.assertEqual((plain(won["name"]), won["lease"]), (b"e", leases[0]))
+        won = self.call("election/campaign", {"name": text("e"), "lease": leases[0], "value": text("one")})["leader"]
+        self.assertEqual((from_base64(won["name"]), won["lease"]), (b"e", leases[0]))
         stream = watcher.getresponse()
 
         def observed():
             pair = json.loads(stream.readline())["result"]["kv"]
-            return plain(pair["key"]).decode(), plain(pair["value"]).decode()
+            return from_base64(pair["key"]).decode(), from_base64(pair["value"]).decode()
         self.assertEqual(observed(), (f"e/{int(leases[0]):x}", "one"))
-        other = Call(self.member, "election/campaign", {"name": text("e"), "lease": leases[1], "value": text("other")})
+        other = BackgroundCall(self.member, "election/campaign",
+                               {"name": text("e"), "lease": leases[1], "value": text("other")})
         self.wait_for_keys("e/", 2)
         for value in ("two", "three"):
-            self.assertNotIn("code", self.ask("election/proclaim", {"leader": won, "value": text(value)}))
+            self.assertNotIn("code", self.call("election/proclaim", {"leader": won, "value": text(value)}))
             self.assertEqual(observed()[1], value)
-        leader = self.ask("election/leader", {"name": text("e")})["kv"]
-        self.assertEqual((leader["key"], plain(leader["value"])), (won["key"], b"three"))
-        self.ask("election/resign", {"leader": won})
-        self.assertEqual(plain(other.wait()["leader"]["key"]).decode(), f"e/{int(leases[1]):x}")
+        leader = self.call("election/leader", {"name": text("e")})["kv"]
+        self.assertEqual((leader["key"], from_base64(leader["value"])), (won["key"], b"three"))
+        self.call("election/resign", {"leader": won})
+        self.assertEqual(from_base64(other.wait()["leader"]["key"]).decode(), f"e/{int(leases[1]):x}")
         self.assertEqual(observed(), (f"e/{int(leases[1]):x}", "other"))
-        self.assertEqual(self.ask("election/proclaim", {"leader": won, "value": text("late")})["message"],
+        self.assertEqual(self.call("election/proclaim", {"leader": won, "value": text("late")})["message"],
                          "election: not leader")
-        self.assertEqual(self.ask("election/proclaim", {})["message"], '"leader" field must be provided')
+        self.assertEqual(self.call("election/proclaim", {})["message"], '"leader" field must be provided')
         if harness.is_ours():  # etcd creates a key that never campaigned
             for leader in (dict(won, rev="0"), dict(won, key=text("elsewhere"))):
-                self.assertEqual(self.ask("election/proclaim", {"leader": leader})["message"], "election: not leader")
+                self.assertEqual(self.call("election/proclaim", {"leader": leader})["message"], "election: not leader")
             self.assertEqual(self.keys("elsewhere"), [])
 
     def test_ctl_lock_runs_a_program(self):
@@ -183,26 +184,26 @@ class Locks(unittest.TestCase):
         self.assertEqual(self.member.ctl("lock", "f", "true").returncode, 0)
 
     def test_ctl_lock_holds_until_a_signal(self):
-        first = Ctl(self.member, "lock", "g")
+        first = BackgroundCtl(self.member, "lock", "g")
         first.line("g/")
-        second = Ctl(self.member, "lock", "g", "-w", "json")
+        second = BackgroundCtl(self.member, "lock", "g", "-w", "json")
         self.wait_for_keys("g/", 2)
-        third = Ctl(self.member, "lock", "g")
+        third = BackgroundCtl(self.member, "lock", "g")
         self.wait_for_keys("g/", 3)
         self.assertNotEqual(third.stop(), 0)  # it never had the lock
         self.assertEqual(first.stop(signal.SIGTERM), 0)
         held = json.loads(second.line("kvs"))["kvs"][0]
-        self.assertTrue(plain(held["key"]).startswith(b"g/"))
+        self.assertTrue(from_base64(held["key"]).startswith(b"g/"))
         self.assertEqual(second.stop(), 0)
         if harness.is_ours():  # etcdctl leaves a waiter's key until its lease expires
             self.assertEqual(self.keys("g/"), [])
 
     def test_ctl_elect(self):
-        listener = Ctl(self.member, "elect", "-l", "h")
-        first = Ctl(self.member, "elect", "h", "alpha")
+        listener = BackgroundCtl(self.member, "elect", "-l", "h")
+        first = BackgroundCtl(self.member, "elect", "h", "alpha")
         first.line("alpha")
         listener.line("alpha")
-        second = Ctl(self.member, "elect", "h", "beta")
+        second = BackgroundCtl(self.member, "elect", "h", "beta")
         self.wait_for_keys("h/", 2)
         self.assertEqual(first.stop(), 0)
         second.line("beta")
@@ -215,53 +216,53 @@ class Locks(unittest.TestCase):
             self.assertEqual((done.returncode, done.stderr), (128, f"Error: {error}\n"))
 
 
-class Elsewhere(unittest.TestCase):
+class OwnMembers(unittest.TestCase):
     def test_a_lock_outlives_the_leader(self):
         # A stall must not cause an election. The one after the kill starts without waiting for the timeout.
         with harness.Cluster("--election-timeout=4000") as cluster:
-            def ask(member, path, body):
+            def call(member, path, body):
                 return json.loads(member.get("/v3/" + path, "POST", json.dumps(body))[2])
 
             def keys():
                 return cluster.ctl("get", "--prefix", "l/", "--keys-only").stdout.split()
             leader = cluster.leader()
             held_at, waits_at = (member for member in cluster.members if member is not leader)
-            leases = [ask(held_at, "lease/grant", {"TTL": 100})["ID"] for _ in range(2)]
-            held = ask(held_at, "lock/lock", {"name": text("l"), "lease": leases[0]})
-            waiting = Call(waits_at, "lock/lock", {"name": text("l"), "lease": leases[1]})
-            given_up = Call(waits_at, "lock/lock", {"name": text("l")})
-            harness.wait_until("three are in line", lambda: len(keys()) == 3)
+            leases = [call(held_at, "lease/grant", {"TTL": 100})["ID"] for _ in range(2)]
+            held = call(held_at, "lock/lock", {"name": text("l"), "lease": leases[0]})
+            waiting = BackgroundCall(waits_at, "lock/lock", {"name": text("l"), "lease": leases[1]})
+            given_up = BackgroundCall(waits_at, "lock/lock", {"name": text("l")})
+            harness.wait_until("three keys are queued", lambda: len(keys()) == 3)
             leader.kill()
             given_up.stop()  # possibly while there is no leader
             cluster.leader()
-            harness.wait_until("who gave up is out of the line", lambda: len(keys()) == 2)
+            harness.wait_until("the cancelled waiter has left the queue", lambda: len(keys()) == 2)
             self.assertIsNone(waiting.answer)
-            harness.wait_until("unlocked", lambda: "header" in ask(held_at, "lock/unlock", {"key": held["key"]}))
-            self.assertEqual(plain(waiting.wait()["key"]).decode(), f"l/{int(leases[1]):x}")
+            harness.wait_until("unlocked", lambda: "header" in call(held_at, "lock/unlock", {"key": held["key"]}))
+            self.assertEqual(from_base64(waiting.wait()["key"]).decode(), f"l/{int(leases[1]):x}")
             self.assertEqual(len(keys()), 1)
 
-    def test_who_loses_the_right_leaves_the_line(self):
+    def test_a_waiter_that_loses_its_permission_leaves_the_queue(self):
         if not harness.is_ours():
-            self.skipTest("etcd looks at rights when the call begins")
+            self.skipTest("etcd checks permissions only when the call begins")
         with harness.Member("--bcrypt-cost=4", *FAST) as member:
-            def ask(path, body, token=None):
+            def call(path, body, token=None):
                 headers = {"Authorization": token} if token else {}
                 return json.loads(member.get("/v3/" + path, "POST", json.dumps(body), headers)[2])
             admin = enable(member)
-            admin.ask("auth/role/add", name="all")
+            admin.call("auth/role/add", name="all")
             admin.grant("all", "READWRITE", "l", "m")
             admin.add_user("u", "all")
             root, user = admin.token, User(member, "u", "u").token
-            held = ask("lock/lock", {"name": text("l")}, root)
-            waiting = Call(member, "lock/lock", {"name": text("l")}, user)
+            held = call("lock/lock", {"name": text("l")}, root)
+            waiting = BackgroundCall(member, "lock/lock", {"name": text("l")}, user)
 
             def keys():
                 return member.ctl("--user=root:root", "get", "--prefix", "l/", "--keys-only").stdout.split()
-            harness.wait_until("two are in line", lambda: len(keys()) == 2)
-            ask("auth/role/revoke", {"role": "all", "key": text("l"), "range_end": text("m")}, root)
+            harness.wait_until("two keys are queued", lambda: len(keys()) == 2)
+            call("auth/role/revoke", {"role": "all", "key": text("l"), "range_end": text("m")}, root)
             self.assertEqual(waiting.wait()["message"], "etcdserver: permission denied")
-            harness.wait_until("nobody else is in line", lambda: len(keys()) == 1)
-            self.assertIn("header", ask("lock/unlock", {"key": held["key"]}, root))
+            harness.wait_until("only the holder is left", lambda: len(keys()) == 1)
+            self.assertIn("header", call("lock/unlock", {"key": held["key"]}, root))
 
 
 if __name__ == "__main__":

@@ -15,7 +15,7 @@ import harness
 from auth_client import Refused, User, enable
 from harness import Member
 
-CHEAP = "--bcrypt-cost=4"
+FAST_BCRYPT = "--bcrypt-cost=4"
 
 
 class Logins(unittest.TestCase):
@@ -36,7 +36,7 @@ class Logins(unittest.TestCase):
     def test_a_certificate_without_a_name_is_healthy_and_has_no_permissions(self):
         authority = certificates.Authority(self.folder)
         pair = authority.sign("unnamed", "", "IP:127.0.0.1")
-        with Member(CHEAP, f"--cert-file={pair[0]}", f"--key-file={pair[1]}", f"--trusted-ca-file={authority.file}",
+        with Member(FAST_BCRYPT, f"--cert-file={pair[0]}", f"--key-file={pair[1]}", f"--trusted-ca-file={authority.file}",
                     "--client-cert-auth", credentials=harness.Credentials(authority.file, pair)) as member:
             enable(member).put("a")
             done = member.ctl("endpoint", "health")
@@ -50,7 +50,7 @@ class Logins(unittest.TestCase):
 
     def test_the_first_72_bytes_of_a_password_count_at_login(self):
         password = "0123456789a" * 8
-        with Member(CHEAP) as member:
+        with Member(FAST_BCRYPT) as member:
             root = enable(member)
             root.add_user("ann", password=password[:72])  # the hash that etcd 3.4 made of all 88 bytes
             self.assertTrue(User(member, "ann", password).token)
@@ -72,7 +72,8 @@ class Logins(unittest.TestCase):
                      f"--trusted-ca-file={make(shape + '.ca', authority.file.read_bytes())}",
                      f"--auth-token=jwt,sign-method=ES256,pub-key={make(shape + '.pub', certificate)},"
                      f"priv-key={make(shape + '.jwt', certificate + key)}"]
-            with self.subTest(shape), Member(CHEAP, *flags, credentials=harness.Credentials(authority.file, pair)) as member:
+            with self.subTest(shape), Member(FAST_BCRYPT, *flags,
+                                             credentials=harness.Credentials(authority.file, pair)) as member:
                 root = enable(member)
                 root.put("a")
                 self.assertEqual((root.token.count("."), root.get("a")), (2, "v"))
@@ -88,7 +89,7 @@ class Logins(unittest.TestCase):
 
     def test_an_hmac_secret_is_used_byte_for_byte(self):
         secret = codecs.BOM_UTF8 + b"a secret\n"
-        with Member(CHEAP, f"--auth-token=jwt,sign-method=HS256,priv-key={self.pipe('secret', secret)}") as member:
+        with Member(FAST_BCRYPT, f"--auth-token=jwt,sign-method=HS256,priv-key={self.pipe('secret', secret)}") as member:
             signed, signature = enable(member).token.rsplit(".", 1)
         self.assertEqual(base64.urlsafe_b64decode(signature + "="), hmac.digest(secret, signed.encode(), "sha256"))
 
@@ -97,20 +98,20 @@ class Logins(unittest.TestCase):
         ours = [("POST", f"/{root}/browse/{call}") for root in ("v3", "v3beta", "v3alpha") for call in ("list", "members")]
         ours += [("POST", "/v3/%62rowse/list"), ("OPTIONS", "/v3/browse/list"), ("GET", "/openapi.json")]
 
-        def ask(member, method, path, headers):
-            status, answered, _ = member.get(path, method, "{}" if method == "POST" else None, headers)
-            return status, answered.get("Access-Control-Allow-Origin")
+        def request(member, method, path, headers):
+            status, response_headers, _ = member.get(path, method, "{}" if method == "POST" else None, headers)
+            return status, response_headers.get("Access-Control-Allow-Origin")
 
         with Member() as member:
             for method, path in ours:
-                self.assertEqual(ask(member, method, path, origin), (403, None), path)
+                self.assertEqual(request(member, method, path, origin), (403, None), path)
             for headers in ({}, {"Origin": member.client_url}):
-                self.assertEqual(ask(member, "POST", "/v3/browse/list", headers)[0], 200)
-            self.assertEqual(ask(member, "POST", "/v3/cluster/member/list", origin), (200, "*"))
+                self.assertEqual(request(member, "POST", "/v3/browse/list", headers)[0], 200)
+            self.assertEqual(request(member, "POST", "/v3/cluster/member/list", origin), (200, "*"))
         with Member(f"--cors={origin['Origin']}") as member:
             for method, path in ours:
                 status = 204 if method == "OPTIONS" else 200
-                self.assertEqual(ask(member, method, path, origin), (status, origin["Origin"]), path)
+                self.assertEqual(request(member, method, path, origin), (status, origin["Origin"]), path)
 
 
 if __name__ == "__main__":

@@ -155,14 +155,14 @@ class LongReads(unittest.TestCase):
     def test_an_applied_write_whose_response_is_lost_gets_no_error_that_invites_a_retry(self):
         # While a follower is paused, a stall of the other one must not cost the leader its quorum.
         with harness.Cluster(*FLAGS, "--election-timeout=10000") as cluster:
-            writer, away = Writer(cluster.leader()), cluster.followers()[0]
+            writer, lagging = Writer(cluster.leader()), cluster.followers()[0]
             for key in (b"k1", b"k2", b"k3"):
                 writer.put(key, b"v" * (1 << 20))
-            with Connection(away.client_url, window=0, seconds=120) as slow:
+            with Connection(lagging.client_url, window=0, seconds=120) as slow:
                 stream = slow.start(DELETE, ALL + field(3, 1))
                 wait_for_headers(slow)
-                self.assertIs(left_behind(cluster, writer, BULK_BYTES, writer.bulk), away)
-                self.assertTrue(away.log.wait_for("applied snapshot", 60), away.log.text())
+                self.assertIs(left_behind(cluster, writer, BULK_BYTES, writer.bulk), lagging)
+                self.assertTrue(lagging.log.wait_for("applied snapshot", 60), lagging.log.text())
                 open_window(slow, stream)
                 self.assertEqual(first_status(slow), UNKNOWN)
             cluster.wait_for_equal_hashes()

@@ -22,7 +22,7 @@ def message(answer):
     return dict(fields(answer[5:]))
 
 
-def whole_range(*more):
+def all_keys(*more):
     return b"".join((field(1, b"k"), field(2, b"l"), *more))
 
 
@@ -68,11 +68,11 @@ class LongRequests(unittest.TestCase):
                 puts = (field(1, f"k{i:07}{KEY_END}".encode()) + field(2, b"v") for i in range(start, start + PUTS_OF_A_TXN))
                 connection.call(TXN, b"".join(field(2, field(2, put)) for put in puts))
 
-    def served_during(self, path, request, *how_read):
+    def served_during(self, path, request, *read_options):
         """The response, and a reader that ran throughout."""
         with Connection(self.member.client_url, window=1 << 30) as connection, \
-                Reader(self.member.client_url, b"".join((field(1, f"k{0:07}{KEY_END}".encode()), *how_read))) as reader:
-            harness.wait_until("the reader is at work", lambda: reader.answers)
+                Reader(self.member.client_url, b"".join((field(1, f"k{0:07}{KEY_END}".encode()), *read_options))) as reader:
+            harness.wait_until("the reader has started", lambda: reader.answers)
             begin = time.monotonic()
             answer = message(connection.call(path, request))
             end = time.monotonic()
@@ -81,17 +81,17 @@ class LongRequests(unittest.TestCase):
         times = [begin, *(at for at in reader.answers if begin < at < end), end]
         longest = max(later - earlier for earlier, later in zip(times, times[1:]))
         print(f"{path}: {1000 * (end - begin):.0f} ms, {len(times) - 2} reads meanwhile, longest gap {1000 * longest:.0f} ms")
-        self.assertGreater(len(times), 12, "nobody else was answered")
+        self.assertGreater(len(times), 12, "other requests were not served meanwhile")
         return answer, reader
 
     def test_a_transaction_that_sorts_everything_again_and_again(self):
-        sort = whole_range(field(3, 1), field(5, DESCEND), field(6, BY_VERSION))
+        sort = all_keys(field(3, 1), field(5, DESCEND), field(6, BY_VERSION))
         answer, _ = self.served_during(TXN, b"".join(field(2, field(1, sort)) for _ in range(10)))
         self.assertEqual(answer[2], 1)
 
-    def test_a_long_answer_comes_in_large_frames_to_its_end(self):
+    def test_a_long_response_is_sent_in_large_frames(self):
         with Connection(self.member.client_url, window=1 << 30) as connection:
-            stream, sizes, ends = connection.start(RANGE, whole_range(field(3, 2500))), [], False
+            stream, sizes, ends = connection.start(RANGE, all_keys(field(3, 2500))), [], False
             while not ends:
                 kind, flags, number, payload = connection.read_frame()
                 ends = number == stream and flags & END_STREAM
@@ -106,7 +106,7 @@ class LongRequests(unittest.TestCase):
         self.assertEqual((code, json.loads(body)["message"]), (400, "etcdserver: too many operations in txn request"))
 
     def test_a_deletion_of_everything(self):
-        answer, reader = self.served_during(DELETE, whole_range(), SERIALIZABLE)
+        answer, reader = self.served_during(DELETE, all_keys(), SERIALIZABLE)
         self.assertEqual(answer[2], KEYS)
         self.assertEqual(reader.counts, {0, 1})
         self.fill()
@@ -114,11 +114,11 @@ class LongRequests(unittest.TestCase):
     def test_a_member_that_is_killed_amid_a_deletion(self):
         revision = int(self.member.status()["header"]["revision"])
         with Connection(self.member.client_url) as connection:
-            connection.start(DELETE, whole_range())
+            connection.start(DELETE, all_keys())
             self.member.status()
             self.member.restart()
         with Connection(self.member.client_url) as connection:
-            answer = message(connection.call(RANGE, whole_range(field(9, 1))))
+            answer = message(connection.call(RANGE, all_keys(field(9, 1))))
         now = int(self.member.status()["header"]["revision"])
         self.assertIn((answer.get(4, 0), now), {(KEYS, revision), (0, revision + 1)})
         if now > revision:

@@ -25,19 +25,19 @@ class LongValues(unittest.TestCase):
         command = [str(harness.BIN / "etcdutl"), *map(str, arguments)]
         return subprocess.run(command, capture_output=True, text=True, check=False)
 
-    def test_space_comes_back_and_a_kill_loses_nothing(self):
+    def test_space_is_reclaimed_and_a_kill_loses_nothing(self):
         self.put_many()
         status = self.member.status()
         self.assertGreater(int(status["dbSize"]), PUTS * VALUE_BYTES)
         self.member.ctl("compact", status["header"]["revision"], "--physical", "--command-timeout=60s")
-        harness.wait_until("little on disk is dead", lambda: int(self.member.status()["dbSize"]) < 2 * IN_USE_BYTES)
+        harness.wait_until("the space is reclaimed", lambda: int(self.member.status()["dbSize"]) < 2 * IN_USE_BYTES)
         before = self.member.hash()
         self.member.restart()
         self.assertEqual(self.member.hash(), before)
         self.member.stop()
         self.assertEqual(self.utl("check", self.member.data_dir).returncode, 0)
 
-    def test_an_altered_value_is_named_and_never_served(self):
+    def test_a_corrupt_value_is_reported_and_never_served(self):
         self.put_many()
         self.member.stop()
         store = self.member.data_dir / "member/store"
@@ -48,7 +48,7 @@ class LongValues(unittest.TestCase):
         done = self.utl("check", self.member.data_dir)
         self.assertEqual(done.returncode, 1)
         self.assertIn(f"damaged value in {newest} at offset ", done.stdout)
-        # It reads all values half a second after its start. With a slow disk it ends of the damage before it is ready.
+        # It reads all values half a second after its start. With a slow disk it exits before it is ready.
         self.member.launch().log.wait_for(harness.READY, harness.START_SECONDS_MAX)
         self.assertNotIn("altered", self.member.ctl("get", "", "--from-key", check=False).stdout)
         self.assertNotEqual(self.member.wait(), 0)

@@ -49,7 +49,7 @@ class Operation:
         return self.output.text()
 
 
-def newcomer(cluster, name, program=None):
+def new_member(cluster, name, program=None):
     member = Member(name=name, program=program, peer_scheme=cluster.peer_scheme, credentials=cluster.credentials)
     cluster.members.append(member)
     return member
@@ -117,7 +117,7 @@ class Operations(unittest.TestCase):
                 cluster.ctl(*command.split())
             wait_until_healthy(cluster, ROOT)
             old = cluster.leader()
-            new = newcomer(cluster, "new", old.program)
+            new = new_member(cluster, "new", old.program)
             arguments = ["replace", old.name, new.name, f"--peer-urls={new.peer_url}"]
             # The certificate names no user.
             self.assertIn("user name not found", old.ctl("member", *arguments, check=False).stderr)
@@ -134,7 +134,7 @@ class Operations(unittest.TestCase):
             cluster.put("key", "value")
             wait_until_healthy(cluster)
             old = cluster.leader()
-            new = newcomer(cluster, old.name, old.program)
+            new = new_member(cluster, old.name, old.program)
             operation = Operation(self, old, "replace", cluster.id_of(old), new.name, "--peer-urls", new.peer_url)
             cluster.forget(old)
             operation.start(cluster, new)
@@ -155,7 +155,7 @@ class Operations(unittest.TestCase):
             self.assertIn(f"{dead.name} does not respond", answer.stdout)
             self.assertIn("member not found", can_stop(at, "nobody").stderr)
 
-            new = newcomer(cluster, "new", dead.program)
+            new = new_member(cluster, "new", dead.program)
             urls = f"--peer-urls={new.peer_url}"
             for arguments, error in [(["replace", other.name, "new", urls], "would cost the quorum"),
                                      (["replace", "nobody", "new", urls], "member not found"),
@@ -178,7 +178,7 @@ class Operations(unittest.TestCase):
     def test_grow_from_one_and_shrink_again(self):
         with Cluster(programs=self.programs[:1]) as cluster:
             cluster.put("key", "value")
-            first, second = cluster.members[0], newcomer(cluster, "second", self.programs[1])
+            first, second = cluster.members[0], new_member(cluster, "second", self.programs[1])
             self.assertEqual(can_stop(first, first.name).returncode, 1)
             arguments = ["add", "second", f"--peer-urls={second.peer_url}", "--learner", "--promote"]
             timed_out = first.ctl("member", *arguments, "--wait-timeout=1ms", check=False)

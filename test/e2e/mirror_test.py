@@ -35,8 +35,8 @@ class Mirrors(unittest.TestCase):
         return int(re.search(r"--rev=(\d+)", mirror[1].text())[1])
 
     def pairs(self, prefix=""):
-        words = self.destination.ctl("get", "--prefix", prefix).stdout.split()
-        return dict(zip(words[::2], words[1::2]))
+        tokens = self.destination.ctl("get", "--prefix", prefix).stdout.split()
+        return dict(zip(tokens[::2], tokens[1::2]))
 
     def wait_for(self, expected):
         harness.wait_until(f"{expected} at the destination", lambda: self.pairs() == expected)
@@ -117,7 +117,7 @@ class Mirrors(unittest.TestCase):
         self.wait_until_following()
         self.stop(mirror)
 
-    def test_the_source_is_no_destination(self):
+    def test_the_source_is_refused_as_the_destination(self):
         self.source.ctl("put", "a/x", "1")
         before = self.source.status()["header"]["revision"]
         for flags in [], ["--prefix=a/", "--dest-prefix=a/b/"]:
@@ -131,7 +131,7 @@ class Mirrors(unittest.TestCase):
         self.wait_until_following("a/later", "b/later")
         self.stop(mirror)
 
-    def test_says_that_a_cluster_is_away_and_which_key_is_too_large(self):
+    def test_reports_an_unreachable_cluster_and_an_oversized_key(self):
         self.destination.stop()
         mirror = self.mirror()
         self.assertIsNotNone(mirror[1].wait_for("; still trying", 20))
@@ -141,7 +141,7 @@ class Mirrors(unittest.TestCase):
         self.assertIsNotNone(mirror[1].wait_for("key long: etcdserver: request is too large", 20))
         self.assertEqual(mirror[0].wait(20), 1)
 
-    def test_says_of_each_member_once_that_it_is_away(self):
+    def test_reports_each_unreachable_member_once(self):
         with socket.create_server(("127.0.0.1", 0)) as other:
             url = f"http://127.0.0.1:{other.getsockname()[1]}"
             mirror = self.mirror(f"--endpoints={url},{self.source.client_url}")
@@ -207,7 +207,7 @@ class Mirrors(unittest.TestCase):
     def test_a_user_that_may_only_write(self):
         self.source.ctl("txn", stdin="\nput a/1 x\nput a/2 x\n\n\n")
         admin = User(self.destination)
-        admin.ask("auth/role/add", name="writer")
+        admin.call("auth/role/add", name="writer")
         admin.grant("writer", "WRITE", "a/", "a0")
         admin.add_user("writer", "writer")
         root = enable(self.destination)

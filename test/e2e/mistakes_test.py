@@ -14,28 +14,28 @@ class Mistakes(unittest.TestCase):
         """An unknown flag exits with 2 and an unknown argument with 1, as in etcd."""
         for word, code, hint in (("--data-dri", 2, "Did you mean --data-dir?"), ("crtl", 1, 'Did you mean "etcd ctl"?')):
             with self.subTest(word):
-                ended = harness.run_server(word, *(["x"] if code == 2 else []))
-                self.assertEqual(ended.returncode, code, ended)
-                self.assertEqual(ended.stderr.splitlines()[-1], hint)
+                done = harness.run_server(word, *(["x"] if code == 2 else []))
+                self.assertEqual(done.returncode, code, done)
+                self.assertEqual(done.stderr.splitlines()[-1], hint)
 
     def test_ctl(self) -> None:
         """A mistyped command or flag."""
         endpoint = f"127.0.0.1:{harness.free_port()}"
         for line, hint in ((["membr", "list"], "\tmember"), (["get", "--prefx", "a"], "Did you mean --prefix?")):
             with self.subTest(line):
-                ended = harness.ctl(*line, endpoint=endpoint, check=False)
-                self.assertEqual(ended.returncode, 1, ended)
-                self.assertIn(hint, ended.stderr.splitlines())
+                done = harness.ctl(*line, endpoint=endpoint, check=False)
+                self.assertEqual(done.returncode, 1, done)
+                self.assertIn(hint, done.stderr.splitlines())
 
     def test_no_server_listens(self) -> None:
-        """In a pipe it is the last line; on a terminal it appears before the command times out."""
+        """In a pipe the hint is the last line; on a terminal it appears before the command times out."""
         endpoint = f"127.0.0.1:{harness.free_port()}"
-        ended = harness.ctl("--command-timeout=2s", "get", "a", endpoint=endpoint, check=False)
-        self.assertEqual(ended.returncode, 1, ended)
-        self.assertEqual(ended.stderr.splitlines()[-2:],
+        done = harness.ctl("--command-timeout=2s", "get", "a", endpoint=endpoint, check=False)
+        self.assertEqual(done.returncode, 1, done)
+        self.assertEqual(done.stderr.splitlines()[-2:],
                          ["Error: context deadline exceeded", f"nothing listens at {endpoint}"])
-        ended = harness.ctl("--user=a:b", "make-mirror", endpoint, endpoint=endpoint, check=False)
-        self.assertEqual(ended.stderr.splitlines()[-1], f"nothing listens at {endpoint}")
+        done = harness.ctl("--user=a:b", "make-mirror", endpoint, endpoint=endpoint, check=False)
+        self.assertEqual(done.stderr.splitlines()[-1], f"nothing listens at {endpoint}")
 
         with harness.Member() as member:
             peers = member.peer_url.split("//")[1]
@@ -43,13 +43,13 @@ class Mistakes(unittest.TestCase):
             for where, advice in ((peers, "not an etcd client port, possibly a peer port: "),
                                   (clients, "the server does not use TLS; use http:// and omit the certificates for ")):
                 with self.subTest(where):
-                    ended = harness.ctl("--command-timeout=2s", "get", "a", endpoint=where, check=False)
-                    self.assertEqual(ended.stderr.splitlines()[-2:], ["Error: context deadline exceeded", advice + where])
+                    done = harness.ctl("--command-timeout=2s", "get", "a", endpoint=where, check=False)
+                    self.assertEqual(done.stderr.splitlines()[-2:], ["Error: context deadline exceeded", advice + where])
 
             member.pause()
-            ended = member.ctl("--command-timeout=4s", "du", check=False)
+            done = member.ctl("--command-timeout=4s", "du", check=False)
             member.resume()
-            self.assertEqual(ended.stderr.splitlines()[-2:], [
+            self.assertEqual(done.stderr.splitlines()[-2:], [
                 "Error: context deadline exceeded",
                 f"the server accepts connections but does not respond, and may be hung: {member.client_url}"])
 
@@ -63,7 +63,7 @@ class Mistakes(unittest.TestCase):
             finally:
                 process.kill()
 
-    def test_a_name_that_is_no_utf8(self) -> None:
+    def test_a_name_that_is_not_utf8(self) -> None:
         """As a terminal in another encoding sends it."""
         with harness.Member() as member:
             refused = member.ctl("role", "add", "m\udcfcller", check=False)

@@ -1,6 +1,6 @@
 """A trace collector on 127.0.0.1 for tests: a minimal OTLP over gRPC server that keeps every span and can simulate failures.
 
-    with Collector() as collector: ... collector.address, collector.wait_for("put"), collector.mood = "refuses"
+    with Collector() as collector: ... collector.address, collector.wait_for("put"), collector.mode = "reject"
 """
 
 import gzip
@@ -13,8 +13,8 @@ from raw_grpc import (ACK, DATA, END_HEADERS, END_STREAM, HEADERS, PING, PREFACE
                       literal)
 
 WINDOW = 1 << 24
-# mood: the grpc-status of every response; "silent": no response
-MOODS = {"takes all": b"0", "is away": b"14", "refuses": b"3"}
+# mode: the grpc-status of every response; "silent": no response
+GRPC_STATUS = {"accept": b"0", "unavailable": b"14", "reject": b"3"}
 KINDS = {1: "internal", 2: "server", 3: "client"}
 
 
@@ -33,8 +33,8 @@ def attributes_of(messages):
     return {pair[1].decode(): value_of(pair.get(2, b"")) for pair in map(dict, map(fields, messages))}
 
 
-def all_of(message, wanted):
-    return [value for number, value in fields(message) if number == wanted]
+def all_of(message, field_number):
+    return [value for number, value in fields(message) if number == field_number]
 
 
 class Span:
@@ -66,7 +66,7 @@ class Collector:
     def __init__(self, port=None, tls=None):
         """`tls`: a server's ssl.SSLContext."""
         self.tls, self.compressed = tls, 0
-        self.mood = "takes all"
+        self.mode = "accept"
         self.spans, self.requests = [], 0
         self.changed = threading.Condition()
         self.listener = socket.create_server(("127.0.0.1", port or harness.free_port()))
@@ -89,11 +89,11 @@ class Collector:
                 connection = self.tls.wrap_socket(connection, server_side=True)
                 self.connections.append(connection)
             with connection, connection.makefile("rb") as stream:
-                self.talk(connection, stream)
+                self.handle_frames(connection, stream)
         except OSError:
             pass
 
-    def talk(self, connection, stream):
+    def handle_frames(self, connection, stream):
         if stream.read(len(PREFACE)) != PREFACE:
             return
         connection.sendall(frame(SETTINGS, 0, 0, struct.pack(">HI", 4, WINDOW)) +
@@ -117,14 +117,14 @@ class Collector:
     def answer(self, connection, number, request):
         with self.changed:
             self.requests += 1
-            if self.mood == "takes all":
+            if self.mode == "accept":
                 self.spans += spans_of(request)
             self.changed.notify_all()
-        if self.mood == "silent":
+        if self.mode == "silent":
             return
         begin = b"\x88" + literal(b"content-type", b"application/grpc")
         connection.sendall(frame(HEADERS, END_HEADERS, number, begin) + frame(DATA, 0, number, grpc(b"")) +
-                           frame(HEADERS, END_HEADERS | END_STREAM, number, literal(b"grpc-status", MOODS[self.mood])))
+                           frame(HEADERS, END_HEADERS | END_STREAM, number, literal(b"grpc-status", GRPC_STATUS[self.mode])))
 
     def wait_for(self, *names, seconds=30):
         """Waits for a span of each name; returns all spans so far."""

@@ -44,19 +44,19 @@ class OwnCommands(unittest.TestCase):
         self.assertEqual((refused.returncode, refused.stderr), (4, "Error: table not supported as output format\n"))
 
     def test_full_disk(self):
-        for words in (["ls"], ["tree"], ["du"], ["export"], ["diff", "1"], ["history", "config"]):
+        for argv in (["ls"], ["tree"], ["du"], ["export"], ["diff", "1"], ["history", "config"]):
             with open("/dev/full", "w") as full:
-                done = subprocess.run([harness.CTL, f"--endpoints={self.member.client_url}", *words], stdout=full,
+                done = subprocess.run([harness.CTL, f"--endpoints={self.member.client_url}", *argv], stdout=full,
                                       stderr=subprocess.PIPE, text=True, env=harness.clean_environment())
-            self.assertEqual((words, done.returncode), (words, 6))
+            self.assertEqual((argv, done.returncode), (argv, 6))
 
     def test_an_input_that_cannot_be_read(self):
         folder = os.open("/", os.O_RDONLY)
         self.addCleanup(os.close, folder)
-        for words, code in (["import"], 6), (["txn"], 3), (["watch", "-i"], 3), (["put", "x"], 128):
-            done = subprocess.run([harness.CTL, f"--endpoints={self.member.client_url}", *words], stdin=folder,
+        for argv, code in (["import"], 6), (["txn"], 3), (["watch", "-i"], 3), (["put", "x"], 128):
+            done = subprocess.run([harness.CTL, f"--endpoints={self.member.client_url}", *argv], stdin=folder,
                                   capture_output=True, env=harness.clean_environment())
-            self.assertEqual((words, done.returncode), (words, code))
+            self.assertEqual((argv, done.returncode), (argv, code))
 
     def test_tree(self):
         self.assertEqual(self.run_ctl("tree", "/q"), "/q/nodes/  (1)\n└── x\n/q/pods/  (2)\n├── a\n└── b\n")
@@ -96,7 +96,7 @@ class OwnCommands(unittest.TestCase):
         self.assertEqual((wrong.returncode, wrong.stderr), (1, 'Error: line 2: it needs "value" or "value_base64"\n'))
         self.assertIn("im/ok", self.run_ctl("get", "im/ok"))
 
-    def test_pipes_that_stand_still(self):
+    def test_pipes_that_stall(self):
         """The process at the other end of the pipe may take longer than --command-timeout."""
         command = [harness.CTL, f"--endpoints={self.member.client_url}", "--command-timeout=2s"]
         lines = [json.dumps({"key": f"slow/{i:03}", "value": "x" * 10_000}).encode() + b"\n" for i in range(300)]
@@ -151,18 +151,18 @@ class OwnCommands(unittest.TestCase):
         script.chmod(0o700)
         late = self.member.ctl("edit", "edited", environment={"VISUAL": str(script)}, check=False)
         self.assertEqual(late.returncode, 1)
-        kept = late.stderr.split()[-1]
-        with open(kept) as file:
+        saved_path = late.stderr.split()[-1]
+        with open(saved_path) as file:
             self.assertEqual(file.read(), "mine\n")
-        shutil.rmtree(os.path.dirname(kept))
+        shutil.rmtree(os.path.dirname(saved_path))
         self.assertEqual(self.run_ctl("get", "edited"), "edited\ntheirs\n")
         # An editor that saves and then dies.
         script.write_text("#!/bin/sh\necho hours > $1\nkill -9 $$\n")
         died = self.member.ctl("edit", "edited", environment={"VISUAL": str(script)}, check=False)
-        kept = died.stderr.split()[-1]
-        with open(kept) as file:
+        saved_path = died.stderr.split()[-1]
+        with open(saved_path) as file:
             self.assertEqual(file.read(), "hours\n")
-        shutil.rmtree(os.path.dirname(kept))
+        shutil.rmtree(os.path.dirname(saved_path))
 
     def test_edit_of_a_text_from_windows(self):
         """An editor that terminates the last line uses the same line ending as the other lines."""
@@ -178,10 +178,10 @@ class OwnCommands(unittest.TestCase):
         self.assertIn("SUCCESS", self.run_ctl("txn", stdin=f'{mark}version("config") > "0"\r\n\r\n\r\n\r\n'))
         self.assertIn("imported 0 keys, 1 were", self.run_ctl("import", stdin=mark + '{"key":"config","value":"4444"}\r\n'))
         line = '{"key":"x","value":"\u00e9"}\n'
-        for words, encoding, complaint in ((["import"], "utf-16", "line 1: it is UTF-16 and must be UTF-8"),
-                                           (["import"], "latin-1", "line 1: it is not UTF-8"),
-                                           (["txn"], "utf-16", "the input is UTF-16 and must be UTF-8")):
-            done = subprocess.run([harness.CTL, f"--endpoints={self.member.client_url}", *words], input=line.encode(encoding),
+        for argv, encoding, complaint in ((["import"], "utf-16", "line 1: it is UTF-16 and must be UTF-8"),
+                                          (["import"], "latin-1", "line 1: it is not UTF-8"),
+                                          (["txn"], "utf-16", "the input is UTF-16 and must be UTF-8")):
+            done = subprocess.run([harness.CTL, f"--endpoints={self.member.client_url}", *argv], input=line.encode(encoding),
                                   capture_output=True, env=harness.clean_environment())
             self.assertNotEqual(done.returncode, 0)
             self.assertIn(f"Error: {complaint}\n", done.stderr.decode())
@@ -195,7 +195,7 @@ class OwnCommands(unittest.TestCase):
         self.assertEqual((refused.returncode, refused.stderr),
                          (128, "Error: put command needs 1 argument and input from stdin or 2 arguments\n"))
 
-    def test_what_is_typed_arrives(self):
+    def test_typed_input_arrives_unchanged(self):
         """A value with a tab and non-ASCII letters, whatever the locale."""
         for language in ({}, {"LC_ALL": "C"}, {"LC_ALL": "C.UTF-8"}):
             screen, terminal = pty.openpty()
@@ -234,17 +234,17 @@ class OwnCommands(unittest.TestCase):
         self.run_ctl("compaction", str(first + 1))
         self.assertEqual([json.loads(line)["type"] for line in self.run_ctl("history", "h/gone", "-w", "json").splitlines()],
                          ["PUT", "DELETE"])
-        forgotten = self.member.ctl("diff", str(first), check=False)
-        self.assertEqual((forgotten.returncode, forgotten.stderr.splitlines()[-1]),
+        compacted = self.member.ctl("diff", str(first), check=False)
+        self.assertEqual((compacted.returncode, compacted.stderr.splitlines()[-1]),
                          (1, "Error: etcdserver: mvcc: required revision has been compacted"))
 
     def test_diff_of_what_a_user_may_read(self):
         with harness.Member("--bcrypt-cost=4", *FAST) as member:
             member.ctl("put", "/app/x", "1")
-            for words in (["user", "add", "root:r"], ["user", "add", "ann:a"], ["role", "add", "app"],
-                          ["role", "grant-permission", "app", "read", "/app/", "--prefix"],
-                          ["user", "grant-role", "ann", "app"], ["auth", "enable"]):
-                member.ctl(*words)
+            for argv in (["user", "add", "root:r"], ["user", "add", "ann:a"], ["role", "add", "app"],
+                         ["role", "grant-permission", "app", "read", "/app/", "--prefix"],
+                         ["user", "grant-role", "ann", "app"], ["auth", "enable"]):
+                member.ctl(*argv)
             member.ctl("--user=root:r", "put", "/app/x", "2")
             shown = member.ctl("--user=ann:a", "diff", "2", "/app/").stdout
             self.assertEqual(shown, "~ /app/x\n    - 1\n    + 2\n")
@@ -257,7 +257,7 @@ class OwnCommands(unittest.TestCase):
             "total": {"bytes": 61, "keys": 3, "versions": 3}})
         self.assertIn("42 B          2          2  /registry/pods/\n", self.run_ctl("du", "/registry"))
 
-    @unittest.skipUnless(harness.is_ours(), "real etcd does not count what it is asked for")
+    @unittest.skipUnless(harness.is_ours(), "real etcd does not report traffic")
     def test_top(self):
         def top():
             return json.loads(self.run_ctl("top", "/registry/top", "-w", "json"))
@@ -267,13 +267,13 @@ class OwnCommands(unittest.TestCase):
             self.run_ctl("put", "/registry/top/a/b", "1")
             return sum(folder["reads"] > 0 and folder["writes"] > 0 for folder in top()["folders"]) == 1
         harness.wait_until("calls that top has counted", counted)
-        told = top()
-        self.assertEqual([folder["name"] for folder in told["folders"]] or ["/registry/top/a/"], ["/registry/top/a/"])
-        self.assertLessEqual({call["key"] for call in told["slowest"]}, {"/registry/top/a/b"})
+        report = top()
+        self.assertEqual([folder["name"] for folder in report["folders"]] or ["/registry/top/a/"], ["/registry/top/a/"])
+        self.assertLessEqual({call["key"] for call in report["slowest"]}, {"/registry/top/a/b"})
         self.assertRegex(self.run_ctl("top"), r"^  READS/S  WRITES/S +IN/S +OUT/S  CLIENTS  NAME\n")
 
-    @unittest.skipUnless(harness.is_ours(), "real etcd does not count what it is asked for")
-    def test_top_goes_on_while_members_are_away(self):
+    @unittest.skipUnless(harness.is_ours(), "real etcd does not report traffic")
+    def test_top_continues_while_members_are_down(self):
         screen, terminal = pty.openpty()
         self.addCleanup(os.close, screen)
         fcntl.ioctl(terminal, termios.TIOCSWINSZ, struct.pack("HHHH", 24, 40, 0, 0))
@@ -282,28 +282,28 @@ class OwnCommands(unittest.TestCase):
                                   stdout=terminal, stderr=terminal, env=harness.clean_environment()) as process:
                 os.close(terminal)
 
-                def next_picture(begin):
-                    """The lines of the first one whose first line has this prefix."""
+                def next_frame(begin):
+                    """The lines of the next frame whose first line has this prefix."""
                     shown = b""
                     while b"(total)" not in shown.split(b"\x1b[H\x1b[J" + begin)[-1] or begin not in shown:
                         shown += os.read(screen, 4096)
                     return shown.split(b"\x1b[H\x1b[J")[-1].split(b"\r\n")
 
-                self.assertEqual(next_picture(b"  READS/S")[0], b"  READS/S  WRITES/S  NAME")
+                self.assertEqual(next_frame(b"  READS/S")[0], b"  READS/S  WRITES/S  NAME")
                 member.kill()
-                self.assertLessEqual(max(map(len, next_picture(b"No member has answered for "))), 40)
+                self.assertLessEqual(max(map(len, next_frame(b"No member has answered for "))), 40)
                 member.start()
-                next_picture(b"  READS/S")
+                next_frame(b"  READS/S")
                 process.send_signal(signal.SIGINT)
                 self.assertEqual(process.wait(harness.COMMAND_SECONDS_MAX), 0)
 
-    @unittest.skipIf(harness.is_ours(), "ours does")
-    def test_top_of_another_etcd(self):
+    @unittest.skipIf(harness.is_ours(), "our server reports traffic")
+    def test_top_of_go_etcd(self):
         refused = self.member.ctl("top", check=False)
         self.assertEqual((refused.returncode, refused.stderr), (1, f"Error: {self.member.client_url}: this server does not "
                                                                    "report traffic (Go etcd)\n"))
 
-    def test_progress_is_for_people(self):
+    def test_progress_is_shown_on_a_terminal(self):
         lines = "".join(f'{{"key":"progress/{number}","value":""}}\n' for number in range(1000))
         screen, stderr = pty.openpty()
         self.addCleanup(os.close, screen)

@@ -98,22 +98,22 @@ class OneMember(unittest.TestCase):
 
     def test_a_prefix_that_looks_mistyped_gets_a_warning(self):
         self.client.put("odd/*used")
-        for prefix, is_odd in [("odd/*a", True), ("odd/\r", True), (" odd/", True), ("\ufeffodd/", True), ('"odd/"', True),
-                               ("odd/*", False), ("odd/a b,%2C", False)]:
-            self.assertEqual("no key starts with" in self.set(prefix, "--keys=9").stderr, is_odd, prefix)
+        for prefix, warns in [("odd/*a", True), ("odd/\r", True), (" odd/", True), ("\ufeffodd/", True), ('"odd/"', True),
+                              ("odd/*", False), ("odd/a b,%2C", False)]:
+            self.assertEqual("no key starts with" in self.set(prefix, "--keys=9").stderr, warns, prefix)
             self.assertIn(prefix, quotas(self.member))
 
     def test_repeating_a_set_changes_no_role(self):
         self.set("same/", "--keys=1")
-        before = self.client.ask("auth/status")["authRevision"]
+        before = self.client.call("auth/status")["authRevision"]
         self.assertIn("keys: 0 of 1", self.set("same/", "--keys=1").stdout)
-        self.assertEqual(self.client.ask("auth/status")["authRevision"], before)
+        self.assertEqual(self.client.call("auth/status")["authRevision"], before)
 
     def test_every_write_path_is_refused_and_deletes_work(self):
         for key in ("full/1", "full/2", "full/3"):
             self.client.put(key)
-        lease = self.client.ask("lease/grant", TTL="1000")["ID"]
-        self.client.ask("kv/put", key=text("full/leased"), lease=lease)
+        lease = self.client.call("lease/grant", TTL="1000")["ID"]
+        self.client.call("kv/put", key=text("full/leased"), lease=lease)
         self.assertIn("already over", self.set("full/", "--bytes=10").stderr)
         revision = self.member.status()["header"]["revision"]
         self.assertIn(exceeded("full/"), self.member.ctl("put", "full/1", "v", check=False).stderr)
@@ -130,9 +130,9 @@ class OneMember(unittest.TestCase):
         self.assertEqual(self.member.ctl("alarm", "list").stdout, "")
 
         self.client.put("full")
-        self.client.ask("kv/deleterange", key=text("full/1"))
-        self.client.ask("kv/txn", success=[{"request_delete_range": {"key": text("full/2")}}, put_op("beside")])
-        self.client.ask("lease/revoke", ID=lease)
+        self.client.call("kv/deleterange", key=text("full/1"))
+        self.client.call("kv/txn", success=[{"request_delete_range": {"key": text("full/2")}}, put_op("beside")])
+        self.client.call("lease/revoke", ID=lease)
         self.assertEqual(quotas(self.member)["full/"]["used_keys"], 1)
 
     def test_history_counts_until_it_is_compacted(self):
@@ -146,7 +146,7 @@ class OneMember(unittest.TestCase):
     def test_an_expired_lease_frees_its_keys(self):
         self.set("leased/", "--keys=1")
         wait_until("a put within the TTL", lambda: not self.client.refusal(
-            "kv/put", key=text("leased/1"), lease=self.client.ask("lease/grant", TTL="2")["ID"]))
+            "kv/put", key=text("leased/1"), lease=self.client.call("lease/grant", TTL="2")["ID"]))
         wait_until("the key expires", lambda: not refusal(self.member, "leased/2"))
         self.assertIsNone(self.client.get("leased/1"))
 
@@ -216,7 +216,7 @@ class OwnMembers(unittest.TestCase):
             self.assertEqual(member.ctl("get", "", "--prefix").stdout, "")
             (role,) = member.ctl("role", "list").stdout.split()
             root = auth_client.enable(member)
-            root.ask("auth/role/add", name="all")
+            root.call("auth/role/add", name="all")
             root.grant("all", "READWRITE", "\0", "\0")
             root.add_user("ann", "all")
             root.add_user("bob")
@@ -224,7 +224,7 @@ class OwnMembers(unittest.TestCase):
             for arguments in (["quota", "set", "a/", "--keys=9"], ["quota", "remove", "a/"], ["quota", "list"],
                               ["role", "delete", role], ["role", "add", role.replace("version=", "version=9")]):
                 self.assertIn(DENIED, member.ctl("--user=ann:ann", *arguments, check=False).stderr)
-            ann.ask("kv/deleterange", key=text("\0"), range_end=text("\0"))
+            ann.call("kv/deleterange", key=text("\0"), range_end=text("\0"))
             ann.put("a/1")
             self.assertIn(exceeded("a/"), ann.refusal("kv/put", key=text("a/2")))
             self.assertIn(exceeded("a/"), root.refusal("kv/put", key=text("a/2")))
@@ -259,16 +259,16 @@ class OwnMembers(unittest.TestCase):
         # The leader must not change: a follower keeps its whole log, so it would send no snapshot.
         with Cluster("--snapshot-count=20", "--snapshot-catchup-entries=5", "--election-timeout=10000") as cluster:
             first = cluster.leader()
-            away, other = cluster.followers()
+            replaced, other = cluster.followers()
             other.ctl("quota", "set", "gone/", "--bytes=1")
-            self.assertEqual(list(quotas(away)), ["gone/"])
-            self.assertIn(exceeded("gone/"), refusal(away, "gone/1"))
-            away.stop()
+            self.assertEqual(list(quotas(replaced)), ["gone/"])
+            self.assertIn(exceeded("gone/"), refusal(replaced, "gone/1"))
+            replaced.stop()
             first.ctl("quota", "remove", "gone/")
             expected = self.fill(first)
             self.check_full(other, expected)
             # A member that was added after the log was compacted can only start from a snapshot.
-            cluster.take_out(away)
+            cluster.take_out(replaced)
 
             def write_until_compacted():
                 for _ in range(10):

@@ -82,7 +82,7 @@ class Repair(unittest.TestCase):
             self.assertTrue((store_of(leader).with_name("store.set-aside-1") / path.name).exists())
             self.check_data(cluster, data)
 
-    def test_damage_that_an_entry_meets(self):
+    def test_damage_found_while_applying_an_entry(self):
         with Cluster(STEADY_3S) as cluster:
             data = fill(cluster)
             member, other = cluster.followers()
@@ -195,10 +195,10 @@ class Repair(unittest.TestCase):
         with Cluster() as cluster:
             switched_off, removed, other = cluster.members
             header = other.status()["header"]
-            asker = {"X-Etcd-Cluster-ID": f"{int(header['cluster_id']):x}", "X-Server-From": cluster.id_of(removed)}
+            requester = {"X-Etcd-Cluster-ID": f"{int(header['cluster_id']):x}", "X-Server-From": cluster.id_of(removed)}
 
             def fetch(changed=None):
-                return harness.http_request(other.peer_url, SNAPSHOT_PAGE, headers={**asker, **(changed or {})})[0]
+                return harness.http_request(other.peer_url, SNAPSHOT_PAGE, headers={**requester, **(changed or {})})[0]
 
             wait_until("a refusal in the name of a running member", lambda: fetch() == 403)
             self.assertEqual(fetch({"X-Server-From": cluster.id_of(other)}), 403)
@@ -217,7 +217,7 @@ class Repair(unittest.TestCase):
 
     def test_rounds_of_random_damage_and_kills_under_load(self):
         seed = int(os.environ.get("SEED", random.getrandbits(32) if "ROUNDS" in os.environ else DEFAULT_SEED))
-        chance = random.Random(seed)
+        rng = random.Random(seed)
         with Cluster("--snapshot-count=50", "--snapshot-catchup-entries=10") as cluster:
             acknowledged, ended = fill(cluster), threading.Event()
 
@@ -235,11 +235,11 @@ class Repair(unittest.TestCase):
             writer.start()
             try:
                 for _ in range(int(os.environ.get("ROUNDS", 3))):
-                    for member in chance.sample(cluster.members, chance.choice((1, 1, 2))):
+                    for member in rng.sample(cluster.members, rng.choice((1, 1, 2))):
                         stop(member)
-                        chance.choice(list(DAMAGES.values()))(member)
-                        if chance.random() < 0.5:
-                            step = chance.choice(("starting the repair", "fetching a snapshot", "set the damaged store aside"))
+                        rng.choice(list(DAMAGES.values()))(member)
+                        if rng.random() < 0.5:
+                            step = rng.choice(("starting the repair", "fetching a snapshot", "set the damaged store aside"))
                             member.launch()
                             lines = (step, WAITING, "serving peer traffic")
                             wait_until(step, lambda: any(line in member.log.text() for line in lines))

@@ -18,13 +18,13 @@ def padded(number, size):
     return bytes(out)
 
 
-def respell(rng, items, prefix_bytes_max=10):
+def encode_randomly(rng, items, prefix_bytes_max=10):
     """A random encoding of [(number, value)]. A value is an integer, bytes, or such a list."""
     def one(number, value):
         size = rng.choice((1, 1, 2, prefix_bytes_max))
         if isinstance(value, int):
             return padded(number << 3, size) + padded(value, rng.choice((1, 3, 10)))
-        payload = value if isinstance(value, bytes) else respell(rng, value, prefix_bytes_max)
+        payload = value if isinstance(value, bytes) else encode_randomly(rng, value, prefix_bytes_max)
         return padded(number << 3 | 2, size) + padded(len(payload), size) + payload
 
     by_number = {}
@@ -57,9 +57,9 @@ def random_request(rng):
 
     kind = rng.randrange(5)
     if kind == 0:
-        return LEASE + "LeaseGrant", respell(rng, [(1, 600), (2, rng.randrange(1, 1 << 62))], prefix_bytes_max=5)
+        return LEASE + "LeaseGrant", encode_randomly(rng, [(1, 600), (2, rng.randrange(1, 1 << 62))], prefix_bytes_max=5)
     path, items = {1: ("Put", put), 2: ("DeleteRange", delete)}.get(kind, ("Txn", lambda: txn(rng.randrange(3))))
-    return KV + path, respell(rng, items())
+    return KV + path, encode_randomly(rng, items())
 
 
 def send_all(member, requests):

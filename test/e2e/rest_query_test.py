@@ -17,7 +17,7 @@ class RestQuery(unittest.TestCase):
     def setUp(self):
         self.client = Client(self.member)
         self.addCleanup(self.client.connection.close)
-        self.client.ask("DELETE", "/kv/?prefix=true")
+        self.client.request("DELETE", "/kv/?prefix=true")
         for key in ("user/1", "user/10"):
             self.client.put("/kv/" + key, "v")
 
@@ -27,15 +27,15 @@ class RestQuery(unittest.TestCase):
     def test_false_means_false(self):
         self.assertEqual(self.client.get("/kv/user/1?prefix=false&watch=False&keys=0&key=false&text=false&limit=0")[2], b"v")
         self.assertIn("value", self.client.json("/kv/user/?prefix=1&keys=false&text=false", Accept="text/plain")["entries"][0])
-        self.assertEqual(self.client.ask("DELETE", "/kv/?prefix=false")[0], 400)
-        self.assertEqual(self.client.ask("DELETE", "/kv/user/?prefix=0")[0], 404)
-        self.assertEqual(json.loads(self.client.ask("DELETE", "/kv/user/1?prefix=false")[2])["deleted"], 1)
+        self.assertEqual(self.client.request("DELETE", "/kv/?prefix=false")[0], 400)
+        self.assertEqual(self.client.request("DELETE", "/kv/user/?prefix=0")[0], 404)
+        self.assertEqual(json.loads(self.client.request("DELETE", "/kv/user/1?prefix=false")[2])["deleted"], 1)
         self.assertEqual(self.keys(), ["user/10"])
 
     def test_a_malformed_query_changes_nothing(self):
         for query in ("prefix=no", "prefix=", "prefix=null", "prefix&prefix=false", "prefix=%zz", "prefix;x", "Prefix", "=1"):
             with self.subTest(query):
-                self.assertEqual(self.client.ask("DELETE", "/kv/user/1?" + query)[0], 400)
+                self.assertEqual(self.client.request("DELETE", "/kv/user/1?" + query)[0], 400)
         for query in ("ttl=5%", "ttl=5s;x", "ttl=5s&ttl=1h", "&" * 300 + "tll=5s"):
             with self.subTest(query):
                 self.assertEqual(self.client.put("/kv/new?" + query, "x")[0], 400)
@@ -70,7 +70,7 @@ class RestQuery(unittest.TestCase):
         self.member.ctl("put", "session", "x", f"--lease={first}")  # a lease that a client manages is not adopted
         self.assertNotEqual(put(), first)
 
-    def test_generators_can_use_the_description(self):
+    def test_generators_can_use_the_openapi_document(self):
         operations = self.client.json("/openapi.json")["paths"]["/kv/{key}"]
         self.assertEqual(list(operations["put"]["requestBody"]["content"]), ["application/octet-stream"])
 

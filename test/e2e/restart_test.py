@@ -9,7 +9,7 @@ import unittest
 import harness
 
 KEYS = 12_000
-ROWS = 70_000  # so many are written to the index while the member runs
+ROWS = 70_000  # enough for the index to be saved while the member runs
 
 
 class Restart(unittest.TestCase):
@@ -30,7 +30,7 @@ class Restart(unittest.TestCase):
     def files(self):
         return sorted((self.member.data_dir / "member").glob("index-*"))
 
-    def held(self):
+    def state(self):
         counted = self.member.ctl("get", "", "--from-key", "--count-only", "-w", "fields").stdout
         return (self.member.hash(), re.search(r'"Count" : (\d+)', counted)[1],
                 re.search(r"attached.*", self.member.ctl("lease", "timetolive", "--keys", self.lease).stdout)[0])
@@ -38,20 +38,20 @@ class Restart(unittest.TestCase):
     def test_after_a_kill(self):
         self.fill(ROWS)
         harness.wait_until("an index", self.files)
-        # It is ordered after the writing of the index, and is answered once that is on disk.
+        # The compaction is ordered after the index write, and returns once that is on disk.
         self.member.ctl("compaction", "2", "--physical", f"--command-timeout={harness.COMMAND_SECONDS_MAX}s")
-        before = self.held()
+        before = self.state()
         self.member.restart()
-        self.assertEqual(self.held(), before)
+        self.assertEqual(self.state(), before)
         self.assertIn("read the index of keys", self.member.log.text())
 
-    def test_after_a_stop_and_with_a_damaged_one(self):
+    def test_after_a_stop_and_with_a_damaged_index(self):
         self.fill(2 * KEYS)
-        before = self.held()
+        before = self.state()
         self.member.stop()
         self.assertEqual(len(self.files()), 1)
         self.member.start()
-        self.assertEqual(self.held(), before)
+        self.assertEqual(self.state(), before)
         self.assertIn("read the index of keys", self.member.log.text())
         self.member.stop()
         index = self.files()[0]
@@ -60,7 +60,7 @@ class Restart(unittest.TestCase):
         index.write_bytes(data)
         self.member.start()
         self.assertIn("cannot use the index", self.member.log.text())
-        self.assertEqual(self.held(), before)
+        self.assertEqual(self.state(), before)
 
 
 if __name__ == "__main__":

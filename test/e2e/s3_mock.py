@@ -1,7 +1,7 @@
 """A small S3 service on 127.0.0.1 for tests. It keeps objects in memory, checks every signature independently of the product,
 and can fail in the ways that real services document.
 
-  with Bucket() as bucket: ... bucket.url, bucket.environment, bucket.objects, bucket.mood = "full"
+  with Bucket() as bucket: ... bucket.url, bucket.environment, bucket.objects, bucket.failure_mode = "full"
 """
 
 import base64
@@ -25,7 +25,7 @@ UNSET = dict.fromkeys((
     "AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE", "AWS_EC2_METADATA_DISABLED", "HTTP_PROXY", "http_proxy", "HTTPS_PROXY",
     "https_proxy", "NO_PROXY", "no_proxy"), "")
 PAGE = "<html><body>Please log in to the guest network</body></html>"
-# mood: (status, body) of every answer
+# failure_mode: (status, body) of every response
 FAILURES = {
     "full": (507, "<Error><Code>XStorageFull</Code><Message>Storage is full</Message></Error>"),
     "busy": (503, "<Error><Code>SlowDown</Code><Message>Please reduce your request rate.</Message></Error>"),
@@ -66,7 +66,7 @@ class Handler(BaseHTTPRequestHandler):
     def date_time_string(self, timestamp=None):
         return super().date_time_string(time.time() + self.server.bucket.clock_offset)
 
-    def answer(self, status, body="", headers=None):
+    def respond(self, status, body="", headers=None):
         if self.muted:
             self.close_connection = True
             return
@@ -80,38 +80,38 @@ class Handler(BaseHTTPRequestHandler):
             self.wfile.write(data)
 
     def error(self, status, code):
-        self.answer(status, f"<Error><Code>{code}</Code><Message>no</Message></Error>")
+        self.respond(status, f"<Error><Code>{code}</Code><Message>no</Message></Error>")
 
     def is_signed(self, url, body):
         """Whether the request, as actually received, is signed as the AWS documentation specifies."""
-        shown = re.fullmatch(r"AWS4-HMAC-SHA256 Credential=(\S+?)/(\d+)/(\S+?)/s3/aws4_request,"
-                             r"SignedHeaders=(\S+?),Signature=(\w+)", self.headers.get("authorization", ""))
-        if not shown or shown[1] != KEY_ID or shown[3] != REGION or self.headers["host"] not in self.server.bucket.hosts:
+        auth = re.fullmatch(r"AWS4-HMAC-SHA256 Credential=(\S+?)/(\d+)/(\S+?)/s3/aws4_request,"
+                            r"SignedHeaders=(\S+?),Signature=(\w+)", self.headers.get("authorization", ""))
+        if not auth or auth[1] != KEY_ID or auth[3] != REGION or self.headers["host"] not in self.server.bucket.hosts:
             return False
         if self.headers["x-amz-content-sha256"] != hashlib.sha256(body).hexdigest():
             return False
-        names = shown[4].split(";")
+        names = auth[4].split(";")
         if "host" not in names or any(name.startswith("x-amz-") and name not in names for name in map(str.lower, self.headers)):
             return False
         query = sorted(f"{encoded(name)}={encoded(value)}" for name, value in parse_qsl(url.query, keep_blank_values=True))
         headers = "".join(f"{name}:{self.headers[name].strip()}\n" for name in names)
-        request = "\n".join([self.command, url.path, "&".join(query), headers, shown[4], self.headers["x-amz-content-sha256"]])
+        request = "\n".join([self.command, url.path, "&".join(query), headers, auth[4], self.headers["x-amz-content-sha256"]])
         digest = hashlib.sha256(request.encode()).hexdigest()
-        scope = f"{shown[2]}/{REGION}/s3/aws4_request"
+        scope = f"{auth[2]}/{REGION}/s3/aws4_request"
         text = f"AWS4-HMAC-SHA256\n{self.headers['x-amz-date']}\n{scope}\n{digest}"
-        return hmac.compare_digest(shown[5], signature(SECRET, shown[2], REGION, text))
+        return hmac.compare_digest(auth[5], signature(SECRET, auth[2], REGION, text))
 
     def handle_one(self):
         bucket = self.server.bucket
         body = self.rfile.read(int(self.headers.get("Content-Length", 0)))
         bucket.requests += 1
-        if bucket.mood == "hangs":
+        if bucket.failure_mode == "hangs":
             bucket.closed.wait()
             return
-        if bucket.mood == "slow":
+        if bucket.failure_mode == "slow":
             time.sleep(bucket.slow_seconds)
-        if bucket.mood in FAILURES:
-            self.answer(*FAILURES[bucket.mood])
+        if bucket.failure_mode in FAILURES:
+            self.respond(*FAILURES[bucket.failure_mode])
             return
         url = urlsplit(self.path)
         if not self.is_signed(url, body):
@@ -142,7 +142,7 @@ class Handler(BaseHTTPRequestHandler):
         if fault == "stall":
             bucket.closed.wait()
         elif isinstance(fault, tuple):
-            self.answer(*fault)
+            self.respond(*fault)
         else:
             self.muted = fault == "lose response"
             with bucket.lock:
@@ -172,7 +172,7 @@ class Handler(BaseHTTPRequestHandler):
         elif "uploadId" in query and query["uploadId"] not in bucket.uploads:
             self.error(404, "NoSuchUpload")
         elif not key and "uploads" in query:
-            self.answer(200, "<ListMultipartUploadsResult>" + "".join(
+            self.respond(200, "<ListMultipartUploadsResult>" + "".join(
                 f"<Upload><Key>{xml_text(name)}</Key><UploadId>{xml_text(upload)}</UploadId>"
                 f"<Initiated>{since}</Initiated></Upload>"
                 for upload, (name, _, since) in bucket.uploads.items()) + "</ListMultipartUploadsResult>")
@@ -181,33 +181,33 @@ class Handler(BaseHTTPRequestHandler):
         elif self.command == "POST" and "uploads" in query:
             upload = f"up&{len(bucket.operations)}"
             bucket.uploads[upload] = (key, {}, time.strftime("%Y-%m-%dT%H:%M:%S.000Z", time.gmtime()))
-            self.answer(200, f"<InitiateMultipartUploadResult><UploadId>{escape(upload)}</UploadId>"
-                             "</InitiateMultipartUploadResult>")
+            self.respond(200, f"<InitiateMultipartUploadResult><UploadId>{escape(upload)}</UploadId>"
+                              "</InitiateMultipartUploadResult>")
         elif self.command == "PUT" and "uploadId" in query:
             bucket.parts += 1
             bucket.uploads[query["uploadId"]][1][int(query["partNumber"])] = body
-            self.answer(200, headers={"ETag": etag(body)})
+            self.respond(200, headers={"ETag": etag(body)})
         elif self.command == "DELETE" and "uploadId" in query:
             del bucket.uploads[query["uploadId"]]
-            self.answer(204)
+            self.respond(204)
         elif taken:
             self.error(412, "PreconditionFailed")
         elif self.command == "POST":
             parts = bucket.uploads.pop(query["uploadId"])[1]
-            told = re.findall(r"<PartNumber>(\d+)</PartNumber><ETag>\"(\w+)\"</ETag>", body.decode())
+            listed = re.findall(r"<PartNumber>(\d+)</PartNumber><ETag>\"(\w+)\"</ETag>", body.decode())
             sizes = [len(part) for _, part in sorted(parts.items())]
             equal = len(set(sizes[:-1])) <= 1 and sizes[-1] <= sizes[0]  # as Cloudflare R2 demands
-            if not equal or told != [(str(number), hashlib.md5(part).hexdigest()) for number, part in sorted(parts.items())]:
-                self.answer(200, "<Error><Code>InvalidPart</Code></Error>")
+            if not equal or listed != [(str(number), hashlib.md5(part).hexdigest()) for number, part in sorted(parts.items())]:
+                self.respond(200, "<Error><Code>InvalidPart</Code></Error>")
                 return
             bucket.objects[key] = b"".join(part for _, part in sorted(parts.items()))
-            self.answer(200, "<CompleteMultipartUploadResult></CompleteMultipartUploadResult>")
+            self.respond(200, "<CompleteMultipartUploadResult></CompleteMultipartUploadResult>")
         elif self.command == "PUT":
             bucket.objects[key] = body
-            self.answer(200, headers={"ETag": etag(body)})
+            self.respond(200, headers={"ETag": etag(body)})
         elif self.command == "DELETE":
             bucket.objects.pop(key, None)
-            self.answer(204)
+            self.respond(204)
         elif key not in bucket.objects:
             self.error(*((403, "AccessDenied") if bucket.may_list else (404, "NoSuchKey")))
         else:
@@ -215,41 +215,41 @@ class Handler(BaseHTTPRequestHandler):
 
     def read(self, data):
         tag = {"ETag": f'"{id(data):x}"'}
-        wanted = re.fullmatch(r"bytes=(\d+)-(\d+)", self.headers.get("range", ""))
-        if not wanted:
-            self.answer(200, data, tag)
-        elif int(wanted[1]) >= len(data):
+        byte_range = re.fullmatch(r"bytes=(\d+)-(\d+)", self.headers.get("range", ""))
+        if not byte_range:
+            self.respond(200, data, tag)
+        elif int(byte_range[1]) >= len(data):
             self.error(416, "InvalidRange")
         else:
-            self.answer(206, data[int(wanted[1]):int(wanted[2]) + 1], tag)
+            self.respond(206, data[int(byte_range[1]):int(byte_range[2]) + 1], tag)
 
     def list(self, bucket, query):
         names = sorted(name for name in bucket.objects
                        if name.startswith(query["prefix"]) and name > query.get("continuation-token", "")[1:])
         page, more = names[:bucket.page_size], len(names) > bucket.page_size
-        self.answer(200, '<ListBucketResult xmlns="http://s3.amazonaws.com/doc/2006-03-01/">' + "".join(
+        self.respond(200, '<ListBucketResult xmlns="http://s3.amazonaws.com/doc/2006-03-01/">' + "".join(
             f"<Contents><Key>{xml_text(name)}</Key><ETag>{xml_text(etag(bucket.objects[name]))}</ETag>"
             f"<Size>{len(bucket.objects[name])}</Size></Contents>" for name in page) +
-            (f"<IsTruncated>true</IsTruncated><NextContinuationToken>&amp;{escape(page[-1])}</NextContinuationToken>" if more
-             else "<IsTruncated>false</IsTruncated>") + "</ListBucketResult>")
+             (f"<IsTruncated>true</IsTruncated><NextContinuationToken>&amp;{escape(page[-1])}</NextContinuationToken>" if more
+              else "<IsTruncated>false</IsTruncated>") + "</ListBucketResult>")
 
 
 class Bucket:
     """A service with one bucket, `backups`. With `certificate` (file, key file) it speaks TLS.
 
-    mood        None, one of FAILURES, "slow" or "hangs": applies to every request
-    faults      operation -> what happens to its next requests: a response as (status, body[, headers]), "stall",
-                "lose response", or a function that runs first. `operations` records the requests under the same names
-    conditions  If-None-Match is "enforced", "ignored" or "rejected"
-    may_list    if set, the prefixes that may be listed; a missing object is then a 403
-    tokens      if set, the session tokens that are valid
-    encryption  the server-side encryption headers that the bucket's policy demands
+    failure_mode  None, one of FAILURES, "slow" or "hangs": applies to every request
+    faults        operation -> what happens to its next requests: a response as (status, body[, headers]), "stall",
+                  "lose response", or a function that runs first. `operations` records the requests under the same names
+    conditions    If-None-Match is "enforced", "ignored" or "rejected"
+    may_list      if set, the prefixes that may be listed; a missing object is then a 403
+    tokens        if set, the session tokens that are valid
+    encryption    the server-side encryption headers that the bucket's policy demands
     """
 
     def __init__(self, page_size=3, certificate=None):
         self.lock = threading.Lock()
         self.objects, self.uploads = {}, {}
-        self.mood, self.slow_seconds, self.page_size = None, 0.3, page_size
+        self.failure_mode, self.slow_seconds, self.page_size = None, 0.3, page_size
         self.requests = self.unsigned = self.parts = self.expired = self.clock_offset = 0
         self.faults, self.operations, self.encryption = {}, [], {}
         self.conditions, self.may_list, self.tokens = "enforced", None, None

@@ -62,7 +62,7 @@ class Server:
         self.server.server_close()
 
 
-class Case(unittest.TestCase):
+class BucketCase(unittest.TestCase):
     def setUp(self):
         self.dir = Path(self.enter(tempfile.TemporaryDirectory(prefix="etcd-e2e-")))
         self.bucket = self.enter(Bucket())
@@ -83,7 +83,7 @@ class Case(unittest.TestCase):
         self.assertTrue(store.get(name) == data)
 
 
-class Objects(Case):
+class Objects(BucketCase):
     def test_keys_with_xml_escapes_are_listed(self):
         self.bucket.url = "s3://backups/ann's <a> & \"b\" &amp; + ü"
         with self.store() as store:
@@ -128,7 +128,7 @@ class Objects(Case):
                 self.assertRegex(store.put("theirs", data), "^AlreadyExists")
                 self.assertEqual(self.bucket.objects.pop("of/us/theirs"), b"other")
 
-    def test_rights_on_the_prefix_only(self):
+    def test_permissions_on_the_prefix_only(self):
         for name, may_list in (("a", lambda prefix: prefix.startswith("of/us/")), ("b", lambda prefix: prefix == "of/us/")):
             self.bucket.may_list = may_list
             with self.store() as store:
@@ -180,7 +180,7 @@ class Objects(Case):
         self.assertEqual(sorted(self.bucket.uploads), ["foreign", "new", "undated"])
 
 
-class Routes(Case):
+class Routes(BucketCase):
     def use_tls(self):
         authority = Authority(self.dir)
         self.bucket = self.enter(Bucket(certificate=authority.sign("s3", names="IP:127.0.0.1")))
@@ -192,13 +192,13 @@ class Routes(Case):
                 self.check_round_trip(store, f"at{self.bucket.clock_offset}")
 
     def test_a_temporary_redirect_is_signed_again(self):
-        front = self.enter(Bucket())
+        redirector = self.enter(Bucket())
         redirect = (307, "", {"Location": f"{self.bucket.endpoint}/backups/of/us/a"})
-        front.faults = {"get": [redirect] * 2, "put": [redirect] * 2}
-        with self.store(AWS_ENDPOINT_URL=front.endpoint) as store:
+        redirector.faults = {"get": [redirect] * 2, "put": [redirect] * 2}
+        with self.store(AWS_ENDPOINT_URL=redirector.endpoint) as store:
             self.check_round_trip(store)
-            self.assertEqual((front.objects, self.bucket.objects), ({}, {"of/us/a": b"data"}))
-            front.faults = {"get": [(307, "", {"Location": "/backups/of/us/a"})] * 20}
+            self.assertEqual((redirector.objects, self.bucket.objects), ({}, {"of/us/a": b"data"}))
+            redirector.faults = {"get": [(307, "", {"Location": "/backups/of/us/a"})] * 20}
             self.assertIn("too many redirects", store.get("a"))
 
     def test_ca_bundle_and_no_redirect_to_plain_http(self):
@@ -251,7 +251,7 @@ class Routes(Case):
             self.check_round_trip(store)
 
 
-class TemporaryCredentials(Case):
+class TemporaryCredentials(BucketCase):
     def setUp(self):
         super().setUp()
         self.bucket.tokens, self.issued, self.lifetime, self.down = set(), 0, 3600, False
@@ -334,12 +334,12 @@ class TemporaryCredentials(Case):
         script = self.file("my helper", "")
         config = self.file("config", f'[default]\ncredential_process = sh "{script}"\n')
         with self.store(**NO_KEYS, AWS_CONFIG_FILE=config) as store:
-            for text, said in (("echo hush; echo vault is sealed >&2; exit 3", "exit status 3: vault is sealed"),
-                               ("echo hush", "not a JSON object"), ("echo '{\"Version\": 2}'", "Version must be 1"),
-                               ("yes hush", "printed too much")):
+            for text, message in (("echo hush; echo vault is sealed >&2; exit 3", "exit status 3: vault is sealed"),
+                                  ("echo hush", "not a JSON object"), ("echo '{\"Version\": 2}'", "Version must be 1"),
+                                  ("yes hush", "printed too much")):
                 self.file("my helper", text)
                 result = store.run("list")
-                self.assertIn(said, result)
+                self.assertIn(message, result)
                 self.assertNotIn("hush", result)
             for name in "ab":
                 self.bucket.tokens.clear()
@@ -347,7 +347,7 @@ class TemporaryCredentials(Case):
                 self.check_round_trip(store, name)
 
 
-class Member(Case):
+class Member(BucketCase):
     def test_a_backup_with_an_apostrophe_and_a_conflict_is_restored(self):
         url = "s3://backups/ann's"
         self.bucket.faults = {"complete": [error(409, "ConditionalRequestConflict")] * 2}
@@ -360,12 +360,12 @@ class Member(Case):
             harness.wait_until("a full backup", lambda: any(len(data) > 8 << 20 for data in list(self.bucket.objects.values())),
                                120)
             self.assertEqual(self.bucket.operations.count("start"), 3)
-            wanted = member.hash()[0]
+            expected = member.hash()[0]
             member.stop()
         restored = self.dir / "restored.db"
         done = utl("snapshot", "restore", "--from", url, "--output", restored, environment=self.bucket.environment)
         self.assertEqual(done.returncode, 0, done.stderr)
-        self.assertEqual(json.loads(utl("hashkv", restored, "-w", "json").stdout)["hash"], wanted)
+        self.assertEqual(json.loads(utl("hashkv", restored, "-w", "json").stdout)["hash"], expected)
 
 
 if __name__ == "__main__":

@@ -23,8 +23,8 @@ def value_of(key, number):
     return f"{key} has {number} " + "x" * (LONG if key.startswith("long") else 20)
 
 
-def stamps(folder):
-    """The state that modifying a file would change."""
+def file_stats(folder):
+    """Size and modification time of every file."""
     return {path: (path.stat().st_size, path.stat().st_mtime_ns) for path in Path(folder).rglob("*")}
 
 
@@ -90,17 +90,17 @@ class Salvage(unittest.TestCase):
         path, at = self.find(pattern, text)
         with open(path, "r+b") as file:
             file.seek(at)
-            was = file.read(count)
+            original = file.read(count)
             file.seek(at)
-            file.write(bytes(byte ^ 0x10 for byte in was))
+            file.write(bytes(byte ^ 0x10 for byte in original))
         return path, at
 
     def salvage(self, *flags, code):
         """(its output, the keys of a member restored from the result)"""
-        before = stamps(self.data)
+        before = file_stats(self.data)
         done = utl("salvage", "--data-dir", "data", "out.db", "-w", "json", *flags, cwd=self.dir)
         self.assertEqual(done.returncode, code, done.stdout + done.stderr)
-        self.assertEqual(stamps(self.data), before)
+        self.assertEqual(file_stats(self.data), before)
         self.assertEqual(sorted(os.listdir(self.dir)), ["data", "out.db"])
         report = json.loads(done.stdout)
         self.assertEqual(utl("snapshot", "restore", "out.db", "--data-dir", "restored", cwd=self.dir).returncode, 0)
@@ -115,7 +115,7 @@ class Salvage(unittest.TestCase):
     def lost(self, report):
         return {base64.b64decode(key["key"]).decode(): key for key in report["lostKeys"]}
 
-    def test_a_sound_member_comes_out_whole(self):
+    def test_an_intact_member_loses_nothing(self):
         report, pairs = self.salvage(code=0)
         self.assertEqual(pairs, self.pairs)
         self.assertEqual(report["revision"], self.revision)
@@ -133,7 +133,7 @@ class Salvage(unittest.TestCase):
         pairs = self.salvage("--keep-older", code=2)[1]
         self.assertEqual(pairs, {**self.pairs, "long/07": value_of("long/07", 7)})
 
-    def test_a_missing_file_of_values_costs_its_keys_only(self):
+    def test_a_missing_value_file_loses_only_its_keys(self):
         for path in self.data.glob("member/store/*.values"):
             path.unlink()
         shutil.rmtree(self.data / "member/wal")
@@ -178,7 +178,7 @@ class Salvage(unittest.TestCase):
         self.assertEqual(found, pairs)
         self.assertIn("end of the Raft log is damaged", report["otherLosses"][0])
 
-    def test_a_log_that_ends_before_the_store_does_not_pass_for_all(self):
+    def test_a_log_that_ends_before_the_store_is_not_taken_as_complete(self):
         with harness.Member() as young:
             for i in range(200):
                 put(young, f"short/{i}", i)

@@ -14,7 +14,7 @@ from saved_index_test import KEYS, count, flip_a_byte, index_files, put, transac
 from store_damage import SMALL_LOG, contents, fill, metric, stop, store_of, wait_for_line, wait_until_repaired
 
 REBUILT = '"rebuilt the index"'
-OFTEN = "--scrub-interval=300ms"
+FREQUENT_SCRUB = "--scrub-interval=300ms"
 LARGE_TXNS = "--max-txn-ops=1000"
 
 
@@ -23,16 +23,16 @@ def fill_for_an_index(member):
         transact(member, [put(f"k{i:05}") for i in range(first, first + 500)])
 
 
-def alter(member, key, how):
+def alter(member, key, flag):
     assert index_files(member), "without a saved index, the start would read the row"
-    subprocess.run([harness.PROGRAMS / "alter_store_client", store_of(member), key, how], check=True, capture_output=True)
+    subprocess.run([harness.PROGRAMS / "alter_store_client", store_of(member), key, flag], check=True, capture_output=True)
 
 
 def repairs(member):
     return metric(member, "etcd_server_repairs_total")
 
 
-def wait_for_a_whole_pass(member):
+def wait_for_full_pass(member):
     """Returns whether it found damage. The first pass to finish may have begun earlier."""
     start = len(member.log.lines)
     for _ in range(2):
@@ -56,14 +56,14 @@ class WithSavedIndex(unittest.TestCase):
         return member
 
     def test_the_scrub_replaces_a_damaged_and_a_deleted_index(self):
-        member = self.copy(OFTEN).start()
+        member = self.copy(FREQUENT_SCRUB).start()
         for done, damage in enumerate((flip_a_byte, lambda path: path.unlink()), 1):
             (path,) = index_files(member)
             start = len(member.log.lines)
             damage(path)
             self.assertIn(path.name, wait_for_line(member, REBUILT, start))
             wait_until("the removal of the old file", lambda: not path.exists())
-            wait_until("a pass without damage", lambda: not wait_for_a_whole_pass(member))
+            wait_until("a pass without damage", lambda: not wait_for_full_pass(member))
             self.assertEqual(repairs(member), done)
             self.assertIn(path.name, doctor(member)["repaired", member.name]["what"])
         member.stop()
@@ -80,18 +80,18 @@ class WithSavedIndex(unittest.TestCase):
         self.assertEqual((count(member), repairs(member)), (KEYS, 1))
         self.assertIn(("repaired", member.name), doctor(member))
 
-    def test_a_lone_member_with_a_wrong_row_stops_and_names_the_way_out(self):
-        for how, command, stdin in (("--erase", ["get", "k00005"], ""),
-                                    ("--garble", ["txn"], 'value("k00005") = "x"\n\n\n\n'),
-                                    ("--garble", ["put", "k00005", "--ignore-value"], "")):
+    def test_a_lone_member_with_a_wrong_row_stops_and_suggests_salvage(self):
+        for flag, command, stdin in (("--erase", ["get", "k00005"], ""),
+                                     ("--garble", ["txn"], 'value("k00005") = "x"\n\n\n\n'),
+                                     ("--garble", ["put", "k00005", "--ignore-value"], "")):
             member = self.copy()
-            alter(member, "k00005", how)
+            alter(member, "k00005", flag)
             member.start().ctl(*command, stdin=stdin, check=False)
             self.assertNotEqual(member.wait(), 0)
             self.assertRegex(member.log.text(), "missing or malformed.*etcdutl salvage")
 
     def test_the_scrub_finds_a_malformed_row(self):
-        member = self.copy(OFTEN)
+        member = self.copy(FREQUENT_SCRUB)
         alter(member, "k00005", "--garble")
         self.assertIn("is malformed", wait_for_line(member.launch(), "the store is damaged"))
 
@@ -111,7 +111,7 @@ class Others(unittest.TestCase):
             cluster.wait_for_equal_hashes()
 
     def test_damaged_and_deleted_snap_files_are_replaced(self):
-        with Member(OFTEN) as member:
+        with Member(FREQUENT_SCRUB) as member:
             snap = member.data_dir / "member" / "snap"
             newest = snap / "0000000000000001-0000000000000001.snap"
             damages = (lambda path: path.write_bytes(b"not a snapshot"), flip_a_byte,
@@ -121,7 +121,7 @@ class Others(unittest.TestCase):
                 wait_until("the repair", lambda: repairs(member) == done)
                 member.ctl("put", "key", str(done))
                 newest = max(wait_until("a new file", lambda: [path for path in snap.glob("*.snap") if path > newest]))
-                wait_until("a pass without damage", lambda: not wait_for_a_whole_pass(member))
+                wait_until("a pass without damage", lambda: not wait_for_full_pass(member))
             self.assertEqual(repairs(member), 3)
             member.restart()
             self.assertEqual(contents(member), {b"key": b"3"})
@@ -142,9 +142,9 @@ class Others(unittest.TestCase):
                 self.assertEqual(wait_until("a read", lambda: contents(member)), data)
 
     def test_a_replaced_log_segment_is_reported(self):
-        with Member(OFTEN) as member:
+        with Member(FREQUENT_SCRUB) as member:
             (segment,) = (member.data_dir / "member" / "wal").glob("*.wal")
-            self.assertFalse(wait_for_a_whole_pass(member))
+            self.assertFalse(wait_for_full_pass(member))
             with open(segment, "rb") as file:
                 (member.root / "older").write_bytes(file.read(1 << 20))
             (member.root / "older").rename(segment)

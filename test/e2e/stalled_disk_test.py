@@ -38,7 +38,7 @@ class StalledDisk(unittest.TestCase):
         writer.call(PUT, put(b"before"))
         for reader in readers:
             self.assertIn(b"before", reader.call(RANGE, field(1, b"key")))
-        self.disk.stand_still()
+        self.disk.stall()
         try:
             stream = writer.start(PUT, put(b"after"))
             for reader in readers * READS:

@@ -74,7 +74,7 @@ def truncate(path):
     path.write_bytes(path.read_bytes()[:10])
 
 
-# Of a stopped member with value files.
+# Each needs a stopped member that has value files.
 DAMAGES = {
     "no CURRENT": lambda member: (store_of(member) / "CURRENT").unlink(),
     "short manifest": lambda member: [truncate(path) for path in store_of(member).glob("MANIFEST-*")],

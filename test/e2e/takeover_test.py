@@ -73,7 +73,7 @@ class Takeover(unittest.TestCase):
             self.assertFalse(guards())
             self.assertTrue((member.data_dir / "member/snap/db").exists())
 
-    def test_a_duration_is_no_number_of_revisions(self):
+    def test_a_duration_is_not_accepted_as_a_number_of_revisions(self):
         flags = ["--auto-compaction-mode=revision", "--auto-compaction-retention=5m"]
         with harness.Member() as member:
             member.stop()

@@ -27,7 +27,7 @@ class Tracing(unittest.TestCase):
         self.addCleanup(member.remove)
         return member.start()
 
-    def test_traces_of_callers_are_continued_and_values_stay_here(self):
+    def test_traces_of_callers_are_continued_and_values_are_not_exported(self):
         with Collector() as collector:
             member = self.start(collector.address, rate=0)
             self.assertNotIn("no effect", member.log.text())
@@ -80,9 +80,9 @@ class Tracing(unittest.TestCase):
             self.assertRegex(member.log.text(), "distributed tracing is disabled.*open /nonexistent/ca.crt")
             self.assertEqual(collector.connections, [])
 
-    def test_a_collector_that_is_away_or_silent_delays_neither_calls_nor_the_end(self):
+    def test_an_unreachable_or_silent_collector_delays_neither_calls_nor_shutdown(self):
         with Collector() as collector:
-            collector.mood = "silent"
+            collector.mode = "silent"
             for address in (collector.address, f"127.0.0.1:{harness.free_port()}"):
                 member = self.start(address)
                 member.ctl("put", "a", "b")
