@@ -10,7 +10,7 @@
 namespace api {
 namespace {
 
-class Time final : public base::Clock {
+class FakeClock final : public base::Clock {
  public:
   base::Instant now() const override { return base::Instant(seconds); }
   int64_t unix_ns() const override { return std::chrono::nanoseconds(seconds).count(); }
@@ -18,7 +18,7 @@ class Time final : public base::Clock {
 };
 
 struct Fixture {
-  Time clock;
+  FakeClock clock;
   std::vector<std::string> lines;
   uint64_t dropped = 0;
 
@@ -54,7 +54,7 @@ TEST_CASE("audit: a put in one line, without its value") {
   CHECK(fixture.lines[0].find("secret") == std::string::npos);
 }
 
-TEST_CASE("audit: a long request is cut and stays JSON") {
+TEST_CASE("audit: a long request is truncated and stays valid JSON") {
   Fixture fixture;
   AuditLog log = fixture.log();
   etcdserverpb::TxnRequest request;

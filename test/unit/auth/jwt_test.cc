@@ -29,17 +29,17 @@ std::string pem(EVP_PKEY* key, bool is_private) {
 }
 
 struct Keys {
-  explicit Keys(EVP_PKEY* key) : open(pem(key, false)), secret(pem(key, true)) { EVP_PKEY_free(key); }
-  std::string open, secret;
+  explicit Keys(EVP_PKEY* key) : public_pem(pem(key, false)), private_pem(pem(key, true)) { EVP_PKEY_free(key); }
+  std::string public_pem, private_pem;
 };
 
-std::shared_ptr<const Jwt> make(const char* method, const std::string& open, const std::string& secret) {
+std::shared_ptr<const Jwt> make(const char* method, const std::string& public_pem, const std::string& private_pem) {
   JwtOptions options;
   options.sign_method = method;
-  const auto made = Jwt::make(options, open, secret);
-  INFO(made.status().text());
-  REQUIRE(made.ok());
-  return *made;
+  const auto created = Jwt::make(options, public_pem, private_pem);
+  INFO(created.status().text());
+  REQUIRE(created.ok());
+  return *created;
 }
 
 }  // namespace
@@ -47,8 +47,8 @@ std::shared_ptr<const Jwt> make(const char* method, const std::string& open, con
 TEST_CASE("auth: tokens signed by Go are accepted") {
   struct Row {
     const char* method;
-    const char* open_key;
-    const char* secret;
+    const char* public_key;
+    const char* private_pem;
     const char* token;
   };
   for (const Row& row :
@@ -68,7 +68,7 @@ TEST_CASE("auth: tokens signed by Go are accepted") {
             "eyJhbGciOiJIUzI1NiIsInR5cCI6IkpXVCJ9.eyJleHAiOjIwMDAwMDAwMDAsInJldmlzaW9uIjoxMiwidXNlcm5hbWUiOiJhbGljZSJ9."
             "qQd2rJrYauTBJft3T5spWy8cAwOxov5cie5rcuWoPRc"}}) {
     CAPTURE(row.method);
-    const auto jwt = make(row.method, row.open_key, row.secret);
+    const auto jwt = make(row.method, row.public_key, row.private_pem);
     const auto claims = jwt->read(row.token, kNow);
     REQUIRE(claims.ok());
     CHECK(claims->user == "alice");
@@ -87,16 +87,18 @@ TEST_CASE("auth: each signing method accepts its own tokens and no others") {
   const std::string none;
   struct Row {
     const char* method;
-    const std::string &open, &secret;
+    const std::string &public_pem, &private_pem;
   };
   std::string before;
-  for (const Row& row : {Row{"RS256", rsa.open, rsa.secret}, Row{"RS384", rsa.open, rsa.secret}, Row{"RS512", none, rsa.secret},
-                         Row{"PS256", rsa.open, rsa.secret}, Row{"PS384", rsa.open, rsa.secret}, Row{"PS512", none, rsa.secret},
-                         Row{"ES256", p256.open, p256.secret}, Row{"ES384", p384.open, p384.secret},
-                         Row{"ES512", none, p521.secret}, Row{"EdDSA", ed.open, ed.secret}, Row{"HS256", none, rsa.open},
-                         Row{"HS384", none, rsa.open}, Row{"HS512", none, rsa.open}}) {
+  for (const Row& row :
+       {Row{"RS256", rsa.public_pem, rsa.private_pem}, Row{"RS384", rsa.public_pem, rsa.private_pem},
+        Row{"RS512", none, rsa.private_pem}, Row{"PS256", rsa.public_pem, rsa.private_pem},
+        Row{"PS384", rsa.public_pem, rsa.private_pem}, Row{"PS512", none, rsa.private_pem},
+        Row{"ES256", p256.public_pem, p256.private_pem}, Row{"ES384", p384.public_pem, p384.private_pem},
+        Row{"ES512", none, p521.private_pem}, Row{"EdDSA", ed.public_pem, ed.private_pem}, Row{"HS256", none, rsa.public_pem},
+        Row{"HS384", none, rsa.public_pem}, Row{"HS512", none, rsa.public_pem}}) {
     CAPTURE(row.method);
-    const auto jwt = make(row.method, row.open, row.secret);
+    const auto jwt = make(row.method, row.public_pem, row.private_pem);
     const auto token = jwt->sign({"bob", 7, kNow + 10});
     REQUIRE(token.ok());
     const auto claims = jwt->read(*token, kNow);
@@ -105,13 +107,13 @@ TEST_CASE("auth: each signing method accepts its own tokens and no others") {
     CHECK(claims->revision == 7);
     CHECK_FALSE(jwt->read(before, kNow).ok());
     before = *token;
-    if (row.open.empty()) continue;
-    const auto reader = make(row.method, row.open, "");
+    if (row.public_pem.empty()) continue;
+    const auto reader = make(row.method, row.public_pem, "");
     CHECK(reader->read(*token, kNow).ok());
     CHECK(reader->sign({"bob", 7, kNow}).status().text() == "auth: token signing attempted with verify-only key");
   }
   // The public key is not secret: a token that uses it as an HMAC secret must be rejected.
-  const auto hs = make("HS256", "", rsa.open), rs = make("RS256", rsa.open, "");
+  const auto hs = make("HS256", "", rsa.public_pem), rs = make("RS256", rsa.public_pem, "");
   CHECK(rs->read(*hs->sign({"root", 7, kNow + 10}), kNow).status().text() == "invalid signing method");
 }
 
@@ -136,18 +138,18 @@ TEST_CASE("auth: options and keys that etcd refuses too") {
   const Keys one(EVP_EC_gen("P-256")), other(EVP_EC_gen("P-256"));
   struct Row {
     const char* method;
-    std::string open, secret;
+    std::string public_pem, private_pem;
     const char* text;
   };
   for (const Row& row : {Row{"none", "", "x", "auth: invalid auth options"}, Row{"", "", "x", "auth: invalid auth options"},
                          Row{"ES256", "", "", "auth: missing key data"}, Row{"HS256", "x", "", "auth: missing key data"},
-                         Row{"ES256", one.open, other.secret, "auth: public and private keys don't match"},
-                         Row{"RS256", one.open, "", "auth: the public key is not an RSA key in PEM format"},
+                         Row{"ES256", one.public_pem, other.private_pem, "auth: public and private keys don't match"},
+                         Row{"RS256", one.public_pem, "", "auth: the public key is not an RSA key in PEM format"},
                          Row{"EdDSA", "", "no key", "auth: the private key is not an ED25519 key in PEM format"}}) {
     CAPTURE(row.text);
     JwtOptions options;
     options.sign_method = row.method;
-    CHECK(Jwt::make(options, row.open, row.secret).status().text() == row.text);
+    CHECK(Jwt::make(options, row.public_pem, row.private_pem).status().text() == row.text);
   }
   const auto options = auth::parse_jwt_options("jwt,sign-method=RS256,pub-key=/a,priv-key=/b,ttl=10m");
   REQUIRE(options.ok());

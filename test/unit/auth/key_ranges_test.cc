@@ -12,7 +12,7 @@ TEST_CASE("auth: coverage of a union of permissions") {
   const KeyRanges granted({{"k", ""}, {"a", "c"}, {"b", "f"}, {"f", ""}, {"x", "\0"sv}, {"", "z"}, {"q", "p"}});
   struct Row {
     const char* rule;
-    KeyRange asked;
+    KeyRange requested;
     bool covered;
   };
   for (const Row& row :
@@ -22,10 +22,10 @@ TEST_CASE("auth: coverage of a union of permissions") {
         Row{"a key joins them", {"a", "f\0"sv}, true}, Row{"the end is outside", {"g", ""}, false},
         Row{"beyond the end", {"a", "g"}, false}, Row{"before the begin", {"A", "b"}, false},
         Row{"to the end of all keys", {"xx", "\0"sv}, true}, Row{"not to the end of all keys", {"a", "\0"sv}, false},
-        Row{"an open range holds every key behind", {"zzz", ""}, true}, Row{"no key", {"", ""}, false},
+        Row{"an open range holds every later key", {"zzz", ""}, true}, Row{"no key", {"", ""}, false},
         Row{"a permission whose end is first grants nothing", {"q", ""}, false}}) {
     CAPTURE(row.rule);
-    CHECK(granted.contain(row.asked) == row.covered);
+    CHECK(granted.contain(row.requested) == row.covered);
   }
   CHECK(granted.size() == 3);
   CHECK_FALSE(KeyRanges().contain({"a", ""}));

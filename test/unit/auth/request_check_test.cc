@@ -14,9 +14,9 @@ using wire::Op;
 using Txn = etcdserverpb::TxnRequest;
 
 Txn txn(const std::function<void(Txn&)>& fill) {
-  Txn made;
-  fill(made);
-  return made;
+  Txn result;
+  fill(result);
+  return result;
 }
 
 }  // namespace

@@ -21,17 +21,17 @@ struct Members : auth_test::Fixture {
     add_user("root", "r");
     add_user("alice", "a");
     add_user("bob", "b");
-    for (SimpleTokens* tokens : {&here, &there}) tokens->set_enabled_at(Index(20));
+    for (SimpleTokens* tokens : {&issuer, &peer}) tokens->set_enabled_at(Index(20));
   }
   std::string login(std::string_view user, int64_t seconds, uint64_t index) {
-    return here.issue(user, here.letters(user, at(seconds).unix_s), Index(index), at(seconds));
+    return issuer.issue(user, issuer.letters(user, at(seconds).unix_s), Index(index), at(seconds));
   }
   // Looks the token up as a request would.
-  State ask(SimpleTokens& tokens, const std::string& token, int64_t seconds, uint64_t applied = 1000) {
+  State look_up(SimpleTokens& tokens, const std::string& token, int64_t seconds, uint64_t applied = 1000) {
     if (tokens.find_again(token, at(seconds).now) != nullptr) return State::kGood;
     return tokens.find(token, Index(applied), at(seconds)).state;
   }
-  SimpleTokens here{store, 7, kTtl}, there{store, 7, kTtl};
+  SimpleTokens issuer{store, 7, kTtl}, peer{store, 7, kTtl};
 };
 
 }  // namespace
@@ -41,47 +41,47 @@ TEST_CASE("auth: a simple token has etcd's format and is valid on members that m
   const std::string token = m.login("alice", 0, 31);
   CHECK(token.substr(16) == ".30");
   for (const char letter : token.substr(0, 16)) CHECK(isalpha(letter) != 0);
-  CHECK(m.here.find(token, Index(31), at(1)).user == "alice");
-  CHECK(m.there.find(token, Index(31), at(1)).user == "alice");
+  CHECK(m.issuer.find(token, Index(31), at(1)).user == "alice");
+  CHECK(m.peer.find(token, Index(31), at(1)).user == "alice");
   // A newly created user, and a token issued by Go etcd.
-  const std::string foreign = m.there.issue("bob", "abcdefghijklmnop", Index(40), at(2));
+  const std::string foreign = m.peer.issue("bob", "abcdefghijklmnop", Index(40), at(2));
   CHECK(foreign == "abcdefghijklmnop.39");
-  CHECK(m.there.find(foreign, Index(40), at(3)).user == "bob");
-  CHECK(m.ask(m.here, foreign, 3) == State::kBad);
+  CHECK(m.peer.find(foreign, Index(40), at(3)).user == "bob");
+  CHECK(m.look_up(m.issuer, foreign, 3) == State::kBad);
 }
 
 TEST_CASE("auth: a simple token expires when it is unused for the TTL") {
   Members m;
   const std::string token = m.login("alice", 0, 31);
-  CHECK(m.ask(m.here, token, 299) == State::kGood);
-  CHECK(m.ask(m.here, token, 598) == State::kGood);
-  CHECK(m.ask(m.there, token, 598) == State::kBad);  // never used there
-  CHECK(m.ask(m.here, token, 898) == State::kBad);
-  CHECK(m.ask(m.here, token, 899) == State::kBad);
+  CHECK(m.look_up(m.issuer, token, 299) == State::kGood);
+  CHECK(m.look_up(m.issuer, token, 598) == State::kGood);
+  CHECK(m.look_up(m.peer, token, 598) == State::kBad);  // never used on that member
+  CHECK(m.look_up(m.issuer, token, 898) == State::kBad);
+  CHECK(m.look_up(m.issuer, token, 899) == State::kBad);
   // The token holds the low bits of a time in seconds: they repeat after 48 days, but the signature does not.
-  CHECK(m.ask(m.there, token, int64_t{1} << 22) == State::kBad);
+  CHECK(m.look_up(m.peer, token, int64_t{1} << 22) == State::kBad);
 }
 
 TEST_CASE("auth: changes that invalidate one user's simple tokens, or all") {
   Members m;
   const std::string alice = m.login("alice", 0, 31), bob = m.login("bob", 0, 32);
   m.apply(wire::Op::kAuthUserChangePassword, m.password_change("alice", "new"));
-  for (SimpleTokens* member : {&m.here, &m.there}) {
-    CHECK(m.ask(*member, alice, 1) == State::kBad);
-    CHECK(m.ask(*member, bob, 1) == State::kGood);
+  for (SimpleTokens* member : {&m.issuer, &m.peer}) {
+    CHECK(m.look_up(*member, alice, 1) == State::kBad);
+    CHECK(m.look_up(*member, bob, 1) == State::kGood);
   }
   m.delete_user("bob");
-  for (SimpleTokens* member : {&m.here, &m.there}) CHECK(m.ask(*member, bob, 2) == State::kBad);
+  for (SimpleTokens* member : {&m.issuer, &m.peer}) CHECK(m.look_up(*member, bob, 2) == State::kBad);
   m.add_user("bob", "b");
-  for (SimpleTokens* member : {&m.here, &m.there}) CHECK(m.ask(*member, bob, 2) == State::kBad);
+  for (SimpleTokens* member : {&m.issuer, &m.peer}) CHECK(m.look_up(*member, bob, 2) == State::kBad);
 
   const std::string root = m.login("root", 3, 40);
-  CHECK(m.ask(m.there, root, 3) == State::kGood);
-  for (SimpleTokens* member : {&m.here, &m.there}) member->set_enabled_at(Index(50));
-  for (SimpleTokens* member : {&m.here, &m.there}) CHECK(m.ask(*member, root, 3) == State::kBad);
+  CHECK(m.look_up(m.peer, root, 3) == State::kGood);
+  for (SimpleTokens* member : {&m.issuer, &m.peer}) member->set_enabled_at(Index(50));
+  for (SimpleTokens* member : {&m.issuer, &m.peer}) CHECK(m.look_up(*member, root, 3) == State::kBad);
   SimpleTokens other_cluster(m.store, 8, kTtl);
   other_cluster.set_enabled_at(Index(50));
-  CHECK(m.ask(other_cluster, m.login("root", 3, 60), 3) == State::kBad);
+  CHECK(m.look_up(other_cluster, m.login("root", 3, 60), 3) == State::kBad);
 }
 
 TEST_CASE("auth: malformed simple tokens, and tokens of entries not yet applied") {
@@ -95,17 +95,17 @@ TEST_CASE("auth: malformed simple tokens, and tokens of entries not yet applied"
         std::string("abcdefghijklmnop.99999999999999999999"), std::string(16, '\xff') + ".3", forged, good.substr(1),
         good.substr(0, 10)}) {
     CAPTURE(bad);
-    CHECK(m.ask(m.there, bad, 1) == State::kBad);
+    CHECK(m.look_up(m.peer, bad, 1) == State::kBad);
   }
-  const SimpleTokens::Found ahead = m.there.find("abcdefghijklmnop.31", Index(31), at(1));
+  const SimpleTokens::Found ahead = m.peer.find("abcdefghijklmnop.31", Index(31), at(1));
   CHECK(ahead.state == State::kAhead);
   CHECK(ahead.issued_at == Index(32));
 }
 
 TEST_CASE("auth: the table of simple tokens is bounded") {
   Members m;
-  const std::string first = m.there.issue("bob", "abcdefghijklmnop", Index(2), at(0));
-  for (size_t i = 0; i < SimpleTokens::kTokensMax; ++i) m.there.issue("bob", "abcdefghijklmnop", Index(i + 3), at(1));
-  CHECK(m.there.size() == SimpleTokens::kTokensMax);
-  CHECK(m.ask(m.there, first, 1, 1'000'000) == State::kBad);
+  const std::string first = m.peer.issue("bob", "abcdefghijklmnop", Index(2), at(0));
+  for (size_t i = 0; i < SimpleTokens::kTokensMax; ++i) m.peer.issue("bob", "abcdefghijklmnop", Index(i + 3), at(1));
+  CHECK(m.peer.size() == SimpleTokens::kTokensMax);
+  CHECK(m.look_up(m.peer, first, 1, 1'000'000) == State::kBad);
 }

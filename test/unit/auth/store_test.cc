@@ -17,9 +17,9 @@ using wire::Op;
 using namespace std::string_view_literals;
 
 // The same numbers as in the Go program that computed the checksums below.
-class Numbers {
+class ReferenceRng {
  public:
-  explicit Numbers(uint64_t seed) : state_(seed) {}
+  explicit ReferenceRng(uint64_t seed) : state_(seed) {}
   uint64_t operator()(uint64_t limit) {
     state_ = state_ * 6364136223846793005 + 1442695040888963407;
     return (state_ >> 33) % limit;
@@ -31,9 +31,9 @@ class Numbers {
 
 template <class Request>
 Request request(const std::function<void(Request&)>& fill) {
-  Request made;
-  fill(made);
-  return made;
+  Request result;
+  fill(result);
+  return result;
 }
 
 }  // namespace
@@ -49,7 +49,7 @@ TEST_CASE("auth: errors, permissions, revision and rows are those of Go members"
                          Row{6, 0x3ff4f5e1}, Row{7, 0xacb62793}, Row{8, 0xf3ccc6c8}}) {
     CAPTURE(row.seed);
     Fixture f;
-    Numbers next(row.seed);
+    ReferenceRng next(row.seed);
     uint32_t sum = 0;
     const auto add = [&sum](std::string_view text) { sum = base::crc32c_extend(base::crc32c_extend(sum, text), "\0"sv); };
     const std::string users[] = {"root", "a", "b", "c", ""}, roles[] = {"root", "r", "s", "t", ""};
@@ -131,12 +131,12 @@ TEST_CASE("auth: errors, permissions, revision and rows are those of Go members"
                        }));
       }
       add(status.text());
-      const Identity who = f.as(users[next(5)]);
+      const Identity caller = f.as(users[next(5)]);
       key = keys[next(6)], end = ends[next(7)];
       if (!end.empty() && end != "\0"sv && end <= key) end = "";
-      add(f.store.check_keys(who, Right::kRead, {key, end}).text());
-      add(f.store.check_keys(who, Right::kWrite, {key, end}).text());
-      add(f.store.check_admin(who).text());
+      add(f.store.check_keys(caller, Right::kRead, {key, end}).text());
+      add(f.store.check_keys(caller, Right::kWrite, {key, end}).text());
+      add(f.store.check_admin(caller).text());
     }
     add(std::to_string(f.store.revision()));
     for (const Bucket bucket : {Bucket::kAuth, Bucket::kAuthRoles, Bucket::kAuthUsers}) {
@@ -167,19 +167,19 @@ TEST_CASE("auth: users and roles survive a restart") {
 TEST_CASE("auth: permissions and errors of user and role management") {
   Fixture f;
   f.set_up();
-  const auto get_user = [&](const Identity& who, std::string_view name) {
+  const auto get_user = [&](const Identity& caller, std::string_view name) {
     return f.store
-        .apply(who, Op::kAuthUserGet,
+        .apply(caller, Op::kAuthUserGet,
                request<etcdserverpb::AuthUserGetRequest>([&](auto& r) { r.set_name(std::string(name)); }).SerializeAsString())
         .status();
   };
-  const auto get_role = [&](const Identity& who, std::string_view name) {
+  const auto get_role = [&](const Identity& caller, std::string_view name) {
     return f.store
-        .apply(who, Op::kAuthRoleGet,
+        .apply(caller, Op::kAuthRoleGet,
                request<etcdserverpb::AuthRoleGetRequest>([&](auto& r) { r.set_role(std::string(name)); }).SerializeAsString())
         .status();
   };
-  const Identity nobody, alice = f.as("alice"), root = f.as("root"), gone = f.as("gone");
+  const Identity anonymous, alice = f.as("alice"), root = f.as("root"), gone = f.as("gone");
   struct Row {
     const char* rule;
     Status got;
@@ -187,21 +187,21 @@ TEST_CASE("auth: permissions and errors of user and role management") {
   };
   for (const Row& row : {
            Row{"oneself", get_user(alice, "alice"), ""},
-           Row{"somebody else", get_user(alice, "root"), "etcdserver: permission denied"},
+           Row{"another user", get_user(alice, "root"), "etcdserver: permission denied"},
            Row{"root may", get_user(root, "alice"), ""},
-           Row{"nobody logged in", get_user(nobody, "alice"), "etcdserver: user name is empty"},
+           Row{"not logged in", get_user(anonymous, "alice"), "etcdserver: user name is empty"},
            Row{"a role one has", get_role(alice, "r"), ""},
            Row{"another role", get_role(alice, "root"), "etcdserver: permission denied"},
            Row{"a deleted user", f.store.apply(gone, Op::kAuthUserList, "").status(), "etcdserver: user name not found"},
            Row{"no root", f.store.apply(alice, Op::kAuthUserList, "").status(), "etcdserver: permission denied"},
-           Row{"anybody may ask whether it is on", f.store.apply(nobody, Op::kAuthStatus, "").status(), ""},
+           Row{"the status needs no login", f.store.apply(anonymous, Op::kAuthStatus, "").status(), ""},
            Row{"root stays root", f.revoke_role("root", "root"), "etcdserver: invalid auth management"},
        }) {
     CAPTURE(row.rule);
     CHECK(row.got.text() == row.text);
   }
   etcdserverpb::AuthStatusResponse status;
-  CHECK(status.ParseFromString(*f.store.apply(nobody, Op::kAuthStatus, "")));
+  CHECK(status.ParseFromString(*f.store.apply(anonymous, Op::kAuthStatus, "")));
   CHECK(status.enabled());
   CHECK(status.authrevision() == f.store.revision());
 }

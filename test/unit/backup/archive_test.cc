@@ -22,7 +22,7 @@ using Backup = TestBackup;
 
 }  // namespace
 
-TEST_CASE("archive: a sound backup has no problems, and unrelated files are ignored") {
+TEST_CASE("archive: an intact backup has no problems, and unrelated files are ignored") {
   Backup backup({1, 4}, 5);
   backup.store->files["notes.txt"] = "x";
   backup.store->files[backup.name(Kind::kChunk, 1) + ".1.part"] = "x";

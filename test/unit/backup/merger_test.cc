@@ -1,4 +1,4 @@
-// Merging small chunks into large ones leaves the backup sound.
+// Merging small chunks into large ones leaves the backup intact.
 #include "backup/live/merger.h"
 
 #include <doctest/doctest.h>
@@ -11,9 +11,9 @@ using base::Index;
 namespace backup {
 namespace {
 
-const std::atomic<bool> kWanted{true};
+const std::atomic<bool> kKeepRunning{true};
 
-Cluster only(TestBackup& backup) { return *backup.archive.cluster(""); }
+Cluster sole_cluster(TestBackup& backup) { return *backup.archive.cluster(""); }
 
 std::vector<ArchiveFile> chunks(size_t count, uint64_t level, uint64_t size_bytes) {
   std::vector<ArchiveFile> out(count);
@@ -39,19 +39,19 @@ TEST_CASE("merger: adjacent chunks of one level are merged, large ones in smalle
   CHECK(next_to_merge(mixed) == Next({3, kMergedFiles}));
 }
 
-TEST_CASE("merger: a merged timeline is sound and can be continued") {
+TEST_CASE("merger: a merged timeline is intact and can be continued") {
   TestBackup backup({1}, 3 * kMergedFiles + 1);
   Merger merger;
-  const TimelineId timeline = only(backup).timelines[0].id;
-  base::Result<Merger::Round> round = merger.run(backup.archive, only(backup), timeline, kWanted);
+  const TimelineId timeline = sole_cluster(backup).timelines[0].id;
+  base::Result<Merger::Round> round = merger.run(backup.archive, sole_cluster(backup), timeline, kKeepRunning);
   REQUIRE(round.ok());
   CHECK(round->merged == 3 * kMergedFiles);
   CHECK(round->removed == 0);
-  CHECK(only(backup).timelines[0].chunks.size() == 4);
-  CHECK(only(backup).timelines[0].superseded.size() == 3 * kMergedFiles);
+  CHECK(sole_cluster(backup).timelines[0].chunks.size() == 4);
+  CHECK(sole_cluster(backup).timelines[0].superseded.size() == 3 * kMergedFiles);
   CHECK(backup.verify().problems.empty());
   // The inputs are removed a round later, because a restore may be reading them.
-  round = merger.run(backup.archive, only(backup), timeline, kWanted);
+  round = merger.run(backup.archive, sole_cluster(backup), timeline, kKeepRunning);
   REQUIRE(round.ok());
   CHECK(round->removed == 3 * kMergedFiles);
   CHECK(backup.store->files.size() == 1 + 4);
@@ -61,7 +61,7 @@ TEST_CASE("merger: a merged timeline is sound and can be continued") {
   CHECK(report.files == 1 + 5);
 }
 
-TEST_CASE("merger: a year of one chunk a second is a few hundred files") {
+TEST_CASE("merger: one chunk a second for 40 days leaves a bounded number of files") {
   std::vector<ArchiveFile> timeline;
   size_t most = 0;
   constexpr size_t kDays = 40;  // then only files of the highest level are added, one in three days
@@ -85,12 +85,12 @@ TEST_CASE("merger: damage is reported once and not touched") {
   std::string& file = backup.store->files[backup.name(Kind::kChunk, 11)];
   file[file.size() / 2] ^= 1;
   Merger merger;
-  const TimelineId timeline = only(backup).timelines[0].id;
-  base::Result<Merger::Round> round = merger.run(backup.archive, only(backup), timeline, kWanted);
+  const TimelineId timeline = sole_cluster(backup).timelines[0].id;
+  base::Result<Merger::Round> round = merger.run(backup.archive, sole_cluster(backup), timeline, kKeepRunning);
   REQUIRE(round.ok());
   CHECK(round->damage.code() == base::Code::kDataLoss);
   CHECK(round->merged == kMergedFiles);
-  round = merger.run(backup.archive, only(backup), timeline, kWanted);
+  round = merger.run(backup.archive, sole_cluster(backup), timeline, kKeepRunning);
   REQUIRE(round.ok());
   CHECK(round->damage.ok());
   CHECK(backup.verify().problems.size() == 1);
@@ -100,26 +100,27 @@ TEST_CASE("merger: in an append-only store, a restore still reads few files") {
   TestBackup backup({1}, kMergedFiles + 1);
   backup.store->append_only = true;
   Merger merger;
-  const TimelineId timeline = only(backup).timelines[0].id;
-  REQUIRE(merger.run(backup.archive, only(backup), timeline, kWanted)->merged == kMergedFiles);
+  const TimelineId timeline = sole_cluster(backup).timelines[0].id;
+  REQUIRE(merger.run(backup.archive, sole_cluster(backup), timeline, kKeepRunning)->merged == kMergedFiles);
   for (size_t i = 0; i < 3 * kMergedFiles; ++i) backup.add_chunk();
-  CHECK(merger.run(backup.archive, only(backup), timeline, kWanted)->append_only);
+  CHECK(merger.run(backup.archive, sole_cluster(backup), timeline, kKeepRunning)->append_only);
   CHECK(merger.append_only());
-  CHECK_FALSE(merger.run(backup.archive, only(backup), timeline, kWanted)->append_only);  // reported once
+  CHECK_FALSE(merger.run(backup.archive, sole_cluster(backup), timeline, kKeepRunning)->append_only);  // reported once
   CHECK(backup.store->files.size() == 1 + (4 * kMergedFiles + 1) + 4);
-  CHECK(only(backup).timelines[0].chunks.size() == 5);
+  CHECK(sole_cluster(backup).timelines[0].chunks.size() == 5);
   CHECK(backup.verify().problems.empty());
   backup.store->append_only = false;  // the retention lock has expired
-  REQUIRE(merger.run(backup.archive, only(backup), timeline, kWanted).ok());
+  REQUIRE(merger.run(backup.archive, sole_cluster(backup), timeline, kKeepRunning).ok());
   CHECK_FALSE(merger.append_only());
   CHECK(backup.store->files.size() == 1 + 5);
 }
 
 TEST_CASE("merger: a cancelled merge leaves no file behind") {
   TestBackup backup({1}, kMergedFiles + 1);
-  const std::atomic<bool> unwanted{false};
+  const std::atomic<bool> keep_running{false};
   Merger merger;
-  const base::Result<Merger::Round> round = merger.run(backup.archive, only(backup), only(backup).timelines[0].id, unwanted);
+  const base::Result<Merger::Round> round =
+      merger.run(backup.archive, sole_cluster(backup), sole_cluster(backup).timelines[0].id, keep_running);
   REQUIRE(round.ok());
   CHECK(round->merged == 0);
   CHECK(backup.store->files.size() == kMergedFiles + 2);

@@ -50,7 +50,7 @@ void check_refused(TestBackup& backup, const Moment& moment, const std::string& 
   CHECK_MESSAGE(error.find(text) != std::string::npos, error);
 }
 
-void beat(TestBackup& backup, uint64_t index, int64_t second, int64_t previous_end_second = 0) {
+void add_heartbeat(TestBackup& backup, uint64_t index, int64_t second, int64_t previous_end_second = 0) {
   REQUIRE(
       write_heartbeat(backup.archive, {5, backup.timeline, Index(index), 41, 1000 * second, false, 1000 * previous_end_second})
           .ok());
@@ -178,10 +178,10 @@ TEST_CASE("replay: a time after the end needs a heartbeat that covers it") {
   fill(backup, {101});
   CHECK(replay_to(backup, {{}, 101'000}).ok());
   check_refused(backup, {{}, 101'001}, "the last covered moment is 1970-01-01T00:01:41.000Z");
-  beat(backup, 102, 200);
+  add_heartbeat(backup, 102, 200);
   CHECK(replay_to(backup, {{}, 200'000})->entries == 2);
   check_refused(backup, {{}, 200'001}, "the last covered moment is 1970-01-01T00:03:20.000Z");
-  beat(backup, 104, 200);
+  add_heartbeat(backup, 104, 200);
   for (const Moment& moment : {Moment(), Moment{{}, 150'000}})
     check_refused(backup, moment, "the end of the backup is missing");
 }
@@ -207,8 +207,8 @@ TEST_CASE("replay: an older full copy replaces a damaged one") {
 TEST_CASE("replay: the inputs of a merged chunk replace it if it is damaged") {
   TestBackup backup({}, 0);
   fill(backup, std::vector<int64_t>(kMergedFiles + 1, 101));
-  const std::atomic<bool> wanted{true};
-  REQUIRE(Merger().run(backup.archive, *backup.archive.cluster(""), backup.timeline, wanted)->merged == kMergedFiles);
+  const std::atomic<bool> keep_running{true};
+  REQUIRE(Merger().run(backup.archive, *backup.archive.cluster(""), backup.timeline, keep_running)->merged == kMergedFiles);
   backup.store->files[backup.archive.cluster("")->timelines[0].chunks[0].name].back() ^= 1;
   const base::Result<Replayed> replayed = replay_to(backup, {});
   REQUIRE_MESSAGE(replayed.ok(), replayed.status().to_string());
@@ -224,7 +224,7 @@ TEST_CASE("replay: damage after the moment does not matter, and damage before it
   check_refused(backup, {}, "try --revision 41");
 }
 
-TEST_CASE("replay: an older timeline does not pass for the newest state") {
+TEST_CASE("replay: an older timeline is not taken for the newest state") {
   TestBackup backup({}, 0);
   fill(backup, {101});
   backup.timeline = {base::Term(2), Index(500)};
@@ -233,7 +233,7 @@ TEST_CASE("replay: an older timeline does not pass for the newest state") {
   check_refused(backup, {}, "has no full copy: nothing can be restored from it; try --revision 41");
 }
 
-TEST_CASE("replay: an older timeline does not pass for the newest state if only the heartbeat of a newer one is left") {
+TEST_CASE("replay: an older timeline is not taken for the newest state if only the heartbeat of a newer one is left") {
   TestBackup backup({}, 0);
   fill(backup, {101});
   const TimelineId older = backup.timeline, newer{base::Term(2), Index(500)};
@@ -260,7 +260,7 @@ TEST_CASE("replay: timelines that were written at the same time must be chosen b
   CHECK(replay_to(backup, {{}, {}, {}, production})->entries == 4);
   CHECK(replay_to(backup, {{}, {}, {}, backup.timeline})->index == Index(kCopyAt));
   // A restored cluster whose clock is behind had seen the end of the older timeline when it started.
-  beat(backup, kCopyAt, 111, 130);
+  add_heartbeat(backup, kCopyAt, 111, 130);
   CHECK(replay_to(backup, {})->timeline == backup.timeline);
 }
 

@@ -70,8 +70,8 @@ TEST_CASE("salvage: with the key index, a damaged block loses only the keys that
   const QuietLog quiet;
   io::MemDisk disk;
   fill(disk);
-  const datadir::SalvageReport whole = salvage(disk, true);
-  CHECK(whole.is_complete());
+  const datadir::SalvageReport intact = salvage(disk, true);
+  CHECK(intact.is_complete());
   damage(disk, "value 700x", 300);
   const datadir::SalvageReport without = salvage(disk, false), with = salvage(disk, true);
   CHECK(without.lost.size() > 300);
@@ -79,8 +79,8 @@ TEST_CASE("salvage: with the key index, a damaged block loses only the keys that
   CHECK(with.other_losses.empty());
   CHECK(with.lost.size() > 10);
   CHECK(with.lost.size() < 80);
-  CHECK(with.keys + with.lost.size() == whole.keys);
-  CHECK(with.revision == whole.revision);
+  CHECK(with.keys + with.lost.size() == intact.keys);
+  CHECK(with.revision == intact.revision);
   int64_t expected = with.lost.front().revision;
   for (const datadir::LostKey& lost : with.lost) expected = std::min(expected, lost.revision);
   for (const datadir::LostKey& lost : with.lost) {

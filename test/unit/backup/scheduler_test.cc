@@ -344,7 +344,7 @@ TEST_CASE("scheduler: a stop flushes the last write, also when no member leads")
   }
 }
 
-TEST_CASE("scheduler: a member without a quorum neither vouches for idle time nor reports health") {
+TEST_CASE("scheduler: a member without a quorum neither extends the covered time nor reports healthy") {
   SimWorld world;
   SimCluster cluster(world, world.storage, 3);
   cluster.start_all();

@@ -76,9 +76,9 @@ TEST_CASE("sealed file: contents are read back, with and without a key") {
 }
 
 TEST_CASE("sealed file: contents are compressed, and the first format version is read") {
-  std::string words;
-  for (int i = 0; i < 20; ++i) words += "some words, ";
-  CHECK(written(words, Keys()).size() < 200 + words.size() / 2);
+  std::string plain;
+  for (int i = 0; i < 20; ++i) plain += "some words, ";
+  CHECK(written(plain, Keys()).size() < 200 + plain.size() / 2);
   const std::string_view deflated =
       "6574636462616b310200000000000000edfe00000000000003000000000000000700000000000000040000000000000008000000000000"
       "0009000000000000000300000000000000040000000000000011000000000000007b68e5cf8b0100000000000000000000000000000000"
@@ -89,7 +89,7 @@ TEST_CASE("sealed file: contents are compressed, and the first format version is
   for (size_t i = 0; i < deflated.size(); i += 2) file += static_cast<char>(*base::parse_hex(deflated.substr(i, 2)));
   const base::Result<std::string> read = read_back(file, Keys());
   REQUIRE_MESSAGE(read.ok(), read.status().to_string());
-  CHECK(*read == words);
+  CHECK(*read == plain);
 }
 
 TEST_CASE("sealed file: blocks are copied between files without recompression") {
@@ -154,9 +154,9 @@ TEST_CASE("sealed file: reading back detects any difference") {
   Writer writer(*store.create("f", false), some_header(), Key());
   REQUIRE(writer.append(random_bytes(kBlockBytes + 5)).ok());
   REQUIRE(writer.finish().ok());
-  const std::string sound = store.files["f"];
+  const std::string intact = store.files["f"];
   CHECK(writer.compare(**store.open("f"), "f").ok());
-  for (const std::string& other : {sound + "x", sound.substr(1), "x" + sound.substr(1), std::string()}) {
+  for (const std::string& other : {intact + "x", intact.substr(1), "x" + intact.substr(1), std::string()}) {
     store.files["f"] = other;
     CHECK(writer.compare(**store.open("f"), "f").code() == Code::kDataLoss);
   }

@@ -36,7 +36,7 @@ TEST_CASE("fiber: a turn ends once enough work is done, at any point") {
   while (!fiber.resume()) ++turns;
   CHECK(turns > 50);
   CHECK(std::is_sorted(numbers.begin(), numbers.end()));
-  Fiber::worked(1'000'000);  // Nothing outside of one.
+  Fiber::worked(1'000'000);  // This has no effect outside a fiber.
 }
 
 TEST_CASE("fiber: a hurried fiber yields only explicitly; a cancelled one can detect it") {

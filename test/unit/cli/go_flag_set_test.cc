@@ -26,13 +26,13 @@ struct Probe {
                  return parsed.status();
                }});
   }
-  GoFlagSet::Parsed parse(std::vector<std::string> words) { return flags.parse(words); }
+  GoFlagSet::Parsed parse(std::vector<std::string> args) { return flags.parse(args); }
 };
 
 TEST_CASE("one-dash flags: the forms that Go accepts") {
   struct Row {
     const char* rule;
-    std::vector<std::string> words;
+    std::vector<std::string> args;
     const char* name;
     bool on;
     std::vector<std::string> rest;
@@ -52,7 +52,7 @@ TEST_CASE("one-dash flags: the forms that Go accepts") {
         Row{"two dashes end", {"--on", "--", "--name=a"}, "", true, {"--name=a"}}}) {
     CAPTURE(row.rule);
     Probe probe;
-    const GoFlagSet::Parsed parsed = probe.parse(row.words);
+    const GoFlagSet::Parsed parsed = probe.parse(row.args);
     CHECK(parsed.outcome == GoFlagSet::Outcome::kOk);
     CHECK(probe.name == row.name);
     CHECK(probe.on == row.on);
@@ -62,7 +62,7 @@ TEST_CASE("one-dash flags: the forms that Go accepts") {
 
 TEST_CASE("one-dash flags: errors and their texts") {
   struct Row {
-    std::vector<std::string> words;
+    std::vector<std::string> args;
     const char* error;
   };
   for (const Row& row :
@@ -72,7 +72,7 @@ TEST_CASE("one-dash flags: errors and their texts") {
         Row{{"-1"}, "flag provided but not defined: -1"}, Row{{"--name=a", "-name"}, "flag needs an argument: -name"},
         Row{{"--on=maybe"}, "invalid boolean value \"maybe\" for -on: parse error"}}) {
     Probe probe;
-    const GoFlagSet::Parsed parsed = probe.parse(row.words);
+    const GoFlagSet::Parsed parsed = probe.parse(row.args);
     CHECK(parsed.outcome == GoFlagSet::Outcome::kError);
     CHECK(parsed.error == row.error);
   }

@@ -27,7 +27,7 @@ TEST_CASE("password: a new one is typed twice") {
   }
 }
 
-TEST_CASE("password: a script's is the whole first line") {
+TEST_CASE("password: without a prompt it is the whole first line") {
   for (const auto& [typed, line] :
        {std::pair("  secret \nmore", "secret"), {"a b", "a b"}, {"a  b\r\n", "a  b"}, {"\nb", ""}}) {
     std::istringstream in(typed);

@@ -62,7 +62,7 @@ class SlowServer {
   }
 
   base::RealClock clock;
-  int asked = 0;
+  int requests = 0;
   bool stopped = false;
 
  private:
@@ -75,7 +75,7 @@ class SlowServer {
     for (;;) {
       auto message = co_await stream->read();
       if (!message.ok() || !message->has_value()) co_return message.status();
-      ++asked;
+      ++requests;
       etcdserverpb::WatchRequest request;
       REQUIRE(request.ParseFromString(**message));
       if (request.has_progress_request()) co_await write("header { revision: 7 } watch_id: -1");
@@ -95,22 +95,22 @@ TEST_CASE("watch: progress is requested only after all watches are created") {
   const auto client = Client::open(loop, server.clock, config);
   REQUIRE(client.ok());
   WatchClient watches(**client, loop);
-  int64_t told = 0;
+  int64_t notified_revision = 0;
   watches.watch({}, [&](std::optional<WatchUpdate> update) -> asio::awaitable<void> {
-    if (update && is_progress(update->response)) told = update->response.header().revision();
+    if (update && is_progress(update->response)) notified_revision = update->response.header().revision();
     co_return;
   });
   net::spawn(loop.get_executor(), "progress", watches.request_progress());
   const auto run_until = [&](const auto& done) {
-    const auto give_up = std::chrono::steady_clock::now() + std::chrono::seconds(10);
-    while (!done() && std::chrono::steady_clock::now() < give_up) loop.run_one_for(std::chrono::milliseconds(100));
+    const auto deadline = std::chrono::steady_clock::now() + std::chrono::seconds(10);
+    while (!done() && std::chrono::steady_clock::now() < deadline) loop.run_one_for(std::chrono::milliseconds(100));
     CHECK(done());
   };
-  run_until([&] { return server.asked > 0; });
+  run_until([&] { return server.requests > 0; });
   for (int turn = 0; turn < 100; ++turn) loop.poll();
-  CHECK(server.asked == 1);
+  CHECK(server.requests == 1);
   server.create();
-  run_until([&] { return told == 7; });
+  run_until([&] { return notified_revision == 7; });
   net::spawn(loop.get_executor(), "stop", server.stop());
   run_until([&] { return server.stopped; });
 }

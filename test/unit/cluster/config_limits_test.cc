@@ -48,7 +48,7 @@ TEST_CASE("limits: auto-compaction cannot remove history that writers still need
   struct Row {
     const char* mode;
     const char* retention;
-    bool fine;
+    bool is_valid;
   };
   for (const Row& row : {Row{"periodic", "0", true}, Row{"periodic", "1s", true}, Row{"periodic", "2562047", true},
                          Row{"periodic", "5ns", false}, Row{"periodic", "999ms", false}, Row{"periodic", "-1h", false},
@@ -58,8 +58,8 @@ TEST_CASE("limits: auto-compaction cannot remove history that writers still need
       c.auto_compaction_mode_text = row.mode;
       c.auto_compaction_retention_text = row.retention;
     });
-    CHECK(config.ok() == row.fine);
-    if (!row.fine) {
+    CHECK(config.ok() == row.is_valid);
+    if (!row.is_valid) {
       CHECK(config.status().text() ==
             "--auto-compaction-retention must be 0 or at least 1s (set to " + std::string(row.retention) + ")");
     }

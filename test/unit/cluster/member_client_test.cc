@@ -17,19 +17,19 @@ TEST_CASE("member client: an unreachable URL leaves time for the next") {
   tcp::socket first(loop);
   first.connect(silent.local_endpoint());
 
-  tcp::acceptor there(loop, any);
-  tcp::socket asked(loop);
+  tcp::acceptor listener(loop, any);
+  tcp::socket accepted(loop);
   std::string request;
   const std::string ok = "HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\nok";
-  there.async_accept(asked, [&](const asio::error_code&) {
-    asio::async_read_until(asked, asio::dynamic_buffer(request), "\r\n\r\n",
-                           [&](const asio::error_code&, size_t) { asio::write(asked, asio::buffer(ok)); });
+  listener.async_accept(accepted, [&](const asio::error_code&) {
+    asio::async_read_until(accepted, asio::dynamic_buffer(request), "\r\n\r\n",
+                           [&](const asio::error_code&, size_t) { asio::write(accepted, asio::buffer(ok)); });
   });
 
   const base::RealClock clock;
   cluster::HttpMemberClient client(loop, clock);
   cluster::Member member;
-  member.peer_urls.assign(60, url_of(there));  // The first one's share of the timeout is a second.
+  member.peer_urls.assign(60, url_of(listener));  // The first one's share of the timeout is a second.
   member.peer_urls.front() = url_of(silent);
   std::optional<base::Result<peer::Answer>> answer;
   client.ask(member, {}, std::chrono::seconds(60), [&](base::Result<peer::Answer> got) {
@@ -45,21 +45,21 @@ TEST_CASE("member client: an unreachable URL leaves time for the next") {
 TEST_CASE("member client: a connected member gets the whole timeout, however many URLs there are") {
   using asio::ip::tcp;
   asio::io_context loop;
-  tcp::acceptor there(loop, tcp::endpoint(asio::ip::address_v4::loopback(), 0));
-  tcp::socket asked(loop);
+  tcp::acceptor listener(loop, tcp::endpoint(asio::ip::address_v4::loopback(), 0));
+  tcp::socket accepted(loop);
   asio::steady_timer slow(loop);
-  there.async_accept(asked, [&](const asio::error_code&) {
+  listener.async_accept(accepted, [&](const asio::error_code&) {
     slow.expires_after(std::chrono::milliseconds(1300));
     slow.async_wait([&](const asio::error_code&) {
       asio::error_code gone;
-      asio::write(asked, asio::buffer(std::string("HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\nok")), gone);
+      asio::write(accepted, asio::buffer(std::string("HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\nok")), gone);
     });
   });
 
   const base::RealClock clock;
   cluster::HttpMemberClient client(loop, clock);
   cluster::Member member;
-  member.peer_urls.assign(60, "http://127.0.0.1:" + std::to_string(there.local_endpoint().port()));
+  member.peer_urls.assign(60, "http://127.0.0.1:" + std::to_string(listener.local_endpoint().port()));
   bool answered = false;
   client.ask(member, {}, std::chrono::seconds(60), [&](const base::Result<peer::Answer>& got) {
     answered = got.ok();

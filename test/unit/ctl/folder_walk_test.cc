@@ -11,12 +11,12 @@ using ctl::FolderEntry;
 namespace {
 
 // A fake server that counts its requests.
-struct Keys {
+struct FakeServer {
   std::map<std::string, std::string> pairs;
-  size_t asked = 0;
+  size_t requests = 0;
 
   base::Status range(const etcdserverpb::RangeRequest& request, etcdserverpb::RangeResponse& response) {
-    ++asked;
+    ++requests;
     const bool open_end = request.range_end() == std::string(1, '\0');
     int64_t count = 0;
     for (auto at = pairs.lower_bound(request.key()); at != pairs.end() && (open_end || at->first < request.range_end()); ++at) {
@@ -31,10 +31,10 @@ struct Keys {
   }
 };
 
-std::string walked(Keys& keys, const std::string& prefix, uint64_t depth, bool sizes = false) {
+std::string walked(FakeServer& keys, const std::string& prefix, uint64_t depth, bool sizes = false) {
   std::string out;
-  const auto ask = [&](const auto& request, auto& response) { return keys.range(request, response); };
-  CHECK(ctl::walk_folders({prefix, depth, sizes}, ask, [&](const FolderEntry& entry) {
+  const auto send_range = [&](const auto& request, auto& response) { return keys.range(request, response); };
+  CHECK(ctl::walk_folders({prefix, depth, sizes}, send_range, [&](const FolderEntry& entry) {
           out += entry.name + ":" + std::to_string(entry.keys) + (sizes ? ":" + std::to_string(entry.bytes) : "") + " ";
           return base::Status();
         }).ok());
@@ -50,7 +50,7 @@ TEST_CASE("folder walk: which prefixes are folders") {
     uint64_t depth;
     const char* entries;
   };
-  Keys keys;
+  FakeServer keys;
   for (const char* key : {"/r/pods/a", "/r/pods/b", "/r2/x", "a", "a-b", "a/", "a//b", "a/b/c/d", "a/b/e"})
     keys.pairs[key] = "12";
   for (const Row& row :
@@ -65,15 +65,15 @@ TEST_CASE("folder walk: which prefixes are folders") {
 }
 
 TEST_CASE("folder walk: a folder's cost is independent of its size, and no key is lost between pages") {
-  Keys keys;
+  FakeServer keys;
   for (int i = 0; i < 20000; ++i) keys.pairs["big/" + std::to_string(i)] = "";
   for (int i = 0; i < 3000; ++i) keys.pairs["c" + std::to_string(i)] = "";
   keys.pairs["a"] = keys.pairs["big0"] = keys.pairs["d/e"] = "";
   CHECK(walked(keys, "", 1).starts_with("a:1 big/:20000 big0:1 c0:1 "));
-  CHECK(keys.asked < 15);
-  keys.asked = 0;
+  CHECK(keys.requests < 15);
+  keys.requests = 0;
   CHECK(walked(keys, "b", 1) == "big/:20000 big0:1 ");
-  CHECK(keys.asked == 3);
+  CHECK(keys.requests == 3);
   CHECK(walked(keys, "b", 1, true) == "big/:20000:168890 big0:1:4 ");
 }
 

@@ -13,7 +13,7 @@ TEST_CASE("mirror: the name of a key at the destination") {
     const char* dest_prefix;
     bool no_dest_prefix;
     const char* key;
-    const char* there;
+    const char* expected;
   };
   for (const Row& row : {Row{"everything keeps its name", "", "", false, "a/b", "a/b"},
                          Row{"a prefix stays without another", "a/", "", false, "a/a/b", "a/a/b"},
@@ -25,7 +25,7 @@ TEST_CASE("mirror: the name of a key at the destination") {
     options.prefix = row.prefix;
     options.dest_prefix = row.dest_prefix;
     options.no_dest_prefix = row.no_dest_prefix;
-    CHECK(mirrored_key(options, row.key) == row.there);
+    CHECK(mirrored_key(options, row.key) == row.expected);
   }
 }
 

@@ -35,7 +35,7 @@ struct Round {
     }
   }
   Report& of(size_t n) { return *contacts[n - 1].answer; }
-  void silence(size_t n) { contacts[n - 1].answer = base::Status(base::Code::kDeadlineExceeded, "timeout"); }
+  void time_out(size_t n) { contacts[n - 1].answer = base::Status(base::Code::kDeadlineExceeded, "timeout"); }
   // Member n runs, with m2 as the leader, and knows m1 as `first`.
   Report& runs(size_t n, NodeId first) {
     Report& report = of(n);
@@ -87,8 +87,8 @@ TEST_CASE("auto start: what a member does after a round") {
   };
   const std::vector<Row> rows = {
       {"all empty and agreed", [](Round&) {}, Action::kTakePlace, ""},
-      {"its own name need not resolve", [](Round& r) { r.silence(1); }, Action::kTakePlace, ""},
-      {"a silent founder", [](Round& r) { r.silence(3); }, Action::kWait, "no answer from m3"},
+      {"its own name need not resolve", [](Round& r) { r.time_out(1); }, Action::kTakePlace, ""},
+      {"a silent founder", [](Round& r) { r.time_out(3); }, Action::kWait, "no answer from m3"},
       {"a silent former peer", [](Round& r) { r.contacts.push_back({.founder_name = "", .urls = {peer_url(4)}}); },
        Action::kWait, "no answer from http"},
       {"a founder with data", [](Round& r) { r.of(2).state = State::kHasData; }, Action::kWait, "has data"},
@@ -113,7 +113,7 @@ TEST_CASE("auto start: what a member does after a round") {
        "two clusters"},
       {"added, says the leader", [](Round& r) { r.runs(2, kOldSelf).members[0].name = ""; }, Action::kTakePlace, ""},
       {"added, says a follower", [](Round& r) { r.runs(3, kOldSelf).members[0].name = ""; }, Action::kWait, "to confirm"},
-      {"a restart needs no answer", [](Round& r) { r.has_log(), r.silence(2), r.silence(3); }, Action::kRun, ""},
+      {"a restart needs no answer", [](Round& r) { r.has_log(), r.time_out(2), r.time_out(3); }, Action::kRun, ""},
       {"a complete log", [](Round& r) { r.has_log(), r.leader_has_acknowledgement(5, 100); }, Action::kRun, ""},
       {"a rolled back log", [](Round& r) { r.has_log(), r.leader_has_acknowledgement(5, 101); }, Action::kNewId, "lacks"},
       {"a deposed leader", [](Round& r) { r.has_log(), r.leader_has_acknowledgement(4, 101); }, Action::kRun, ""},

@@ -14,15 +14,14 @@ using base::Status;
 using datadir::Registry;
 
 // A fake discovery service; other members register during a wait.
-class Service final : public Registry {
+class FakeRegistry final : public Registry {
  public:
   Result<std::string> size() override {
-    ++asked;
     if (failures > 0) {
       --failures;
       return Status(Code::kUnavailable, "connection refused");
     }
-    return wanted.empty() ? Result<std::string>(Status(Code::kNotFound, "")) : wanted;
+    return cluster_size.empty() ? Result<std::string>(Status(Code::kNotFound, "")) : cluster_size;
   }
   Result<std::vector<Founder>> founders() override {
     std::vector<Founder> out;
@@ -30,8 +29,8 @@ class Service final : public Registry {
     return out;
   }
   Status add(const std::string& id, const std::string& urls) override {
-    if (!keeps) return {};
-    for (const std::string& faster : std::exchange(before_us, {})) come(faster);
+    if (!stores_entries) return {};
+    for (const std::string& faster : std::exchange(racing, {})) register_peer(faster);
     members[id] = {id, urls, ++created};
     return {};
   }
@@ -39,29 +38,29 @@ class Service final : public Registry {
     members.erase(id);
     return {};
   }
-  void come(const std::string& urls) {
+  void register_peer(const std::string& urls) {
     const std::string id = "id of " + urls;
     members[id] = {id, urls, ++created};
   }
 
-  std::string wanted = "3";
+  std::string cluster_size = "3";
   std::map<std::string, Founder> members;
-  std::vector<std::string> before_us;
+  std::vector<std::string> racing;
   uint64_t created = 0;
-  int failures = 0, asked = 0;
-  bool keeps = true;
+  int failures = 0;
+  bool stores_entries = true;
 };
 
 constexpr const char* kOwn = "us=http://127.0.0.1:9";
 
-Result<std::string> join(Service& service, std::vector<std::string> later = {}, int* seconds = nullptr) {
+Result<std::string> join(FakeRegistry& service, std::vector<std::string> later = {}, int* seconds = nullptr) {
   base::log::Options quiet;
   quiet.outputs = {"/dev/null"};
   REQUIRE(base::log::configure(quiet).ok());
   return datadir::join_registry(service, "1f", kOwn, [&](base::Duration pause) {
     if (seconds != nullptr) *seconds += static_cast<int>(pause / std::chrono::seconds(1));
     if (later.empty()) return;
-    service.come(later.front());
+    service.register_peer(later.front());
     later.erase(later.begin());
   });
 }
@@ -69,18 +68,18 @@ Result<std::string> join(Service& service, std::vector<std::string> later = {}, 
 }  // namespace
 
 TEST_CASE("registry: the first to register are the founders, in order") {
-  Service service;
-  service.come("b=http://127.0.0.1:2");
+  FakeRegistry service;
+  service.register_peer("b=http://127.0.0.1:2");
   const Result<std::string> cluster = join(service, {"a=http://127.0.0.1:1,a=http://127.0.0.1:11", "c=http://127.0.0.1:3"});
   REQUIRE(cluster.ok());
   CHECK(*cluster == "b=http://127.0.0.1:2,us=http://127.0.0.1:9,a=http://127.0.0.1:1,a=http://127.0.0.1:11");
 }
 
 TEST_CASE("registry: a restarted founder keeps its position") {
-  Service service;
-  service.wanted = "2";
+  FakeRegistry service;
+  service.cluster_size = "2";
   service.members["1f"] = {"1f", kOwn, ++service.created};
-  service.come("b=http://127.0.0.1:2");
+  service.register_peer("b=http://127.0.0.1:2");
   CHECK(*join(service) == std::string(kOwn) + ",b=http://127.0.0.1:2");
 }
 
@@ -88,7 +87,7 @@ TEST_CASE("registry: refusals have etcd's texts and leave no entry") {
   struct Row {
     const char* rule;
     const char* size;
-    std::vector<std::string> there, before_us;
+    std::vector<std::string> registered, racing;
     const char* error;
   };
   const std::vector<std::string> two{"a=http://127.0.0.1:1", "b=http://127.0.0.1:2"};
@@ -108,18 +107,18 @@ TEST_CASE("registry: refusals have etcd's texts and leave no entry") {
   };
   for (const Row& row : rows) {
     CAPTURE(row.rule);
-    Service service;
-    service.wanted = row.size;
-    for (const std::string& urls : row.there) service.come(urls);
-    service.before_us = row.before_us;
+    FakeRegistry service;
+    service.cluster_size = row.size;
+    for (const std::string& urls : row.registered) service.register_peer(urls);
+    service.racing = row.racing;
     CHECK(join(service).status().text() == row.error);
     CHECK(service.members.count("1f") == 0);
   }
 }
 
 TEST_CASE("registry: an unreachable service is retried for a bounded time") {
-  Service service;
-  service.wanted = "1";
+  FakeRegistry service;
+  service.cluster_size = "1";
   service.failures = 3;
   int seconds = 0;
   CHECK(join(service, {}, &seconds).ok());
@@ -131,25 +130,27 @@ TEST_CASE("registry: an unreachable service is retried for a bounded time") {
 }
 
 TEST_CASE("registry: a service that loses entries is retried for a bounded time") {
-  Service service;
-  service.keeps = false;
+  FakeRegistry service;
+  service.stores_entries = false;
   CHECK(join(service).status().text() == "discovery: too many retries");
 }
 
 TEST_CASE("registry: malformed entries are not counted as founders") {
-  Service service;
-  service.wanted = "1";
-  service.come("nonsense");
+  FakeRegistry service;
+  service.cluster_size = "1";
+  service.register_peer("nonsense");
   CHECK(*join(service) == kOwn);
 }
 
 TEST_CASE("registry: an observer waits for all founders without registering") {
-  Service service;
-  service.come("a=http://127.0.0.1:1");
-  const auto come = [&service](base::Duration) { service.come("b=http://127.0.0.1:" + std::to_string(service.created + 1)); };
-  service.wanted = "2";
-  CHECK(*datadir::read_registry(service, come) == "a=http://127.0.0.1:1,b=http://127.0.0.1:2");
+  FakeRegistry service;
+  service.register_peer("a=http://127.0.0.1:1");
+  const auto on_wait = [&service](base::Duration) {
+    service.register_peer("b=http://127.0.0.1:" + std::to_string(service.created + 1));
+  };
+  service.cluster_size = "2";
+  CHECK(*datadir::read_registry(service, on_wait) == "a=http://127.0.0.1:1,b=http://127.0.0.1:2");
   CHECK(service.members.size() == 2);
-  service.wanted = "x";
-  CHECK(datadir::read_registry(service, come).status().text() == "discovery: size key is bad");
+  service.cluster_size = "x";
+  CHECK(datadir::read_registry(service, on_wait).status().text() == "discovery: size key is bad");
 }

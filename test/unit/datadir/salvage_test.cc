@@ -173,17 +173,17 @@ TEST_CASE("salvage: where rows are lost with their keys, no key shows an older v
   const auto found = pairs(disk);
   CHECK(found.size() == report.keys);
   CHECK(found.size() > 100);
-  std::set<std::string> named;
-  for (const datadir::LostKey& lost : report.lost) named.insert(lost.key);
-  size_t nameless = 0;
+  std::set<std::string> reported;
+  for (const datadir::LostKey& lost : report.lost) reported.insert(lost.key);
+  size_t unreported = 0;
   for (int64_t key = 0; key < 300; ++key) {
     const std::string name = "key" + std::to_string(key);
     const auto pair = found.find(name);
-    if (pair == found.end()) nameless += named.contains(name) ? 0 : 1;
+    if (pair == found.end()) unreported += reported.contains(name) ? 0 : 1;
     if (pair != found.end()) CHECK(pair->second == value_of(key < 100 ? key + 300 : key, 30));
   }
-  CHECK(nameless > 0);
-  CHECK(nameless < 60);  // a block of them
+  CHECK(unreported > 0);
+  CHECK(unreported < 60);  // a block of them
   // On request, the remaining keys are recovered as they are.
   CHECK(salvage(disk, true).keys == found.size() + report.lost.size());
 }

@@ -44,7 +44,7 @@ TEST_CASE("store head: an unusable store is rejected before any byte is changed"
       {"authentication enabled", "auth", "authEnabled", "\x01", ""},
       {"a later minor of the schema", "meta", "storageVersion", "3.8.0", "version \"3.8.0\" is not supported"},
       {"the next major of the schema", "meta", "storageVersion", "4.0.0", "changing major storage version is not supported"},
-      {"a schema of before there were any", "meta", "storageVersion", "3.4.0", "version \"3.5.0\" is not supported"},
+      {"a version from before schemas were versioned", "meta", "storageVersion", "3.4.0", "version \"3.5.0\" is not supported"},
       {"no version", "meta", "storageVersion", "new", "is no version"},
       {"an older schema", "meta", "storageVersion", "3.6.0", ""},
       {"a later cluster", "cluster", "clusterVersion", "3.8.0", std::string(kTooNew)},
@@ -104,7 +104,7 @@ TEST_CASE("store head: a store without its log does not bootstrap") {
     CHECK(refused.text().find("set --wal-dir if the log is in a separate directory") != std::string_view::npos);
     CHECK(refused.text().find("remove") == std::string_view::npos);
     CHECK(files_of(disk, kDataDir) == before);
-    // And put right.
+    // The flag is corrected.
     CHECK(start_with_wal(disk, "/log").ok());
   }
 }

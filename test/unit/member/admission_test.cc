@@ -25,14 +25,14 @@ struct AdmissionRig {
   struct Client {
     std::deque<Admission::Slot> running;
     std::map<std::string, size_t> refused;  // by error text
-    bool gone = false, needs_leader = false;
+    bool cancelled = false, needs_leader = false;
     const rpc::MemoryAccount* account = nullptr;
   };
   struct Request final : Admission::Job {
     explicit Request(Client& of) : client(of) {}
     void start(Admission::Slot slot) override { client.running.push_back(std::move(slot)); }
     void refuse(base::Status why) override { ++client.refused[std::string(why.text())]; }
-    bool abandoned() const override { return client.gone; }
+    bool abandoned() const override { return client.cancelled; }
     bool needs_leader() const override { return client.needs_leader; }
     Client& client;
   };
@@ -57,7 +57,7 @@ struct AdmissionRig {
     admission.tick();
   }
 
-  static constexpr std::chrono::seconds kPatience{7};
+  static constexpr std::chrono::seconds kQueueTimeout{7};
   sim::SimClock clock;
   sim::SimLoop loop{clock};
   cluster::Config config;
@@ -67,7 +67,7 @@ struct AdmissionRig {
   size_t store_room = SIZE_MAX;
   const Admission::Owner owner = {[this] { return has_leader; }, [this] { return has_room; }, [this] { return backlog; },
                                   [this] { return store_room; }};
-  Admission admission{loop, metrics, owner, 0, kPatience};
+  Admission admission{loop, metrics, owner, 0, kQueueTimeout};
   std::map<std::string_view, Client> clients;
 };
 
@@ -185,7 +185,7 @@ TEST_CASE("admission: a full queue refuses the heaviest client only") {
   CHECK(rig.metrics.request_queue_refused.value() == 10);
 }
 
-TEST_CASE("admission: waiting requests end for their reason and never start") {
+TEST_CASE("admission: queued requests fail with the right error and never start") {
   AdmissionRig rig;
   rig.has_room = false;
   AdmissionRig::Client& client = rig.send("a:1", Lane::kWrite, 3);
@@ -193,12 +193,12 @@ TEST_CASE("admission: waiting requests end for their reason and never start") {
   REQUIRE(client.refused.empty());
   std::string expected;
   SUBCASE("cancelled while the lane is blocked") {
-    client.gone = true;
+    client.cancelled = true;
     rig.tick_after(std::chrono::seconds(1));
     expected = "context canceled";
   }
   SUBCASE("cancelled just before its turn") {
-    client.gone = true;
+    client.cancelled = true;
     expected = "context canceled";
   }
   SUBCASE("the leader that it requires is lost") {
@@ -209,11 +209,11 @@ TEST_CASE("admission: waiting requests end for their reason and never start") {
   }
   SUBCASE("no leader for long") {
     rig.has_leader = false;
-    rig.tick_after(AdmissionRig::kPatience);
+    rig.tick_after(AdmissionRig::kQueueTimeout);
     expected = member::errors::timeout().text();
   }
   SUBCASE("the member cannot apply for long") {
-    rig.tick_after(AdmissionRig::kPatience);
+    rig.tick_after(AdmissionRig::kQueueTimeout);
     expected = member::errors::too_many_requests().text();
   }
   SUBCASE("shutdown") {
@@ -251,7 +251,7 @@ TEST_CASE("admission: the lane and key of a request") {
   }
 }
 
-TEST_CASE("admission: the level at which two requests part") {
+TEST_CASE("admission: the level at which the paths of two requests differ") {
   const auto path = [](std::string_view name, std::string_view peer, std::string_view key) {
     return member::path_of({Lane::kGet, 0, key, peer, nullptr}, name);
   };

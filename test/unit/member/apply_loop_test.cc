@@ -6,8 +6,8 @@ namespace replication_test {
 namespace {
 
 // Records entries as their index, and responses as 100 plus theirs.
-struct Applying final : member::ApplyLoop::Owner {
-  Applying() {
+struct ApplyLoopRig final : member::ApplyLoop::Owner {
+  ApplyLoopRig() {
     loop.enqueue({entry_at(1, 1), entry_at(1, 2)}, {response(2)});
     loop.enqueue({entry_at(2, 3)}, {response(3)});
   }
@@ -27,7 +27,7 @@ struct Applying final : member::ApplyLoop::Owner {
 };
 
 TEST_CASE("apply loop: backpressure stops it between requests") {
-  Applying a;
+  ApplyLoopRig a;
   a.full_after = 1;
   CHECK(a.loop.run_turn());
   CHECK(a.events == std::vector<uint64_t>{1, 2, 102});
@@ -39,7 +39,7 @@ TEST_CASE("apply loop: backpressure stops it between requests") {
 }
 
 TEST_CASE("apply loop: a paused entry does not count as applied, and drain() finishes it despite backpressure") {
-  Applying a;
+  ApplyLoopRig a;
   a.long_entry = base::Index(2);
   a.full_after = 1;
   CHECK_FALSE(a.loop.run_turn());
@@ -51,7 +51,7 @@ TEST_CASE("apply loop: a paused entry does not count as applied, and drain() fin
 }
 
 TEST_CASE("apply loop: one turn applies a bounded number of entries") {
-  Applying a;
+  ApplyLoopRig a;
   std::vector<raft::Entry> entries;
   for (uint64_t i = 0; i < member::kApplyEntriesPerTurn; ++i) entries.push_back(entry_at(2, 4 + i));
   a.loop.enqueue(std::move(entries), {});

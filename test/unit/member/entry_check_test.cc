@@ -46,11 +46,11 @@ TEST_CASE("entries: which entries every member can apply") {
   bare.context = "";
   for (const Row& row :
        {Row{"a new leader's first entry", "", true}, Row{"a put", entry_of(wire::Op::kPut, put.SerializeAsString()), true},
-        Row{"a put whose body is cut", entry_of(wire::Op::kPut, "\x0a\x05k"), false},
+        Row{"a put whose body is truncated", entry_of(wire::Op::kPut, "\x0a\x05k"), false},
         Row{"a member's attributes, malformed", entry_of(wire::Op::kClusterMemberAttrSet, bad_name), false},
-        Row{"of no kind that is known", entry_of(static_cast<wire::Op>(4000), ""), false},
+        Row{"an unknown request type", entry_of(static_cast<wire::Op>(4000), ""), false},
         Row{"no message at all", "\x12\x02\x50", false},
-        Row{"the version, as members up to 3.5 tell it", old_request("PUT", "/0/version"), true},
+        Row{"the version, as members up to 3.5 propose it", old_request("PUT", "/0/version"), true},
         Row{"the attributes", old_request("PUT", "/0/members/8e9e05c52164694d/attributes", "{}"), true},
         Row{"a key of the old store", old_request("PUT", "/0/keys/foo"), false},
         Row{"deletes what may only be put", old_request("DELETE", "/0/version"), false},
@@ -58,7 +58,7 @@ TEST_CASE("entries: which entries every member can apply") {
         Row{"a time signal of the old store", old_request("SYNC", ""), false},
         Row{"adds a member", raft::encode(add), true, EntryType::kConfChange},
         Row{"adds another than it describes", raft::encode(other), false, EntryType::kConfChange},
-        Row{"adds nobody knows whom", raft::encode(bare), false, EntryType::kConfChange},
+        Row{"adds a member without a description", raft::encode(bare), false, EntryType::kConfChange},
         Row{"a joint change", "", false, EntryType::kConfChangeV2}}) {
     CAPTURE(row.rule);
     raft::Entry entry = raft::make_entry(row.data);

@@ -139,9 +139,9 @@ TEST_CASE("health model: healthy clusters have no finding") {
   }
 }
 
-TEST_CASE("health model: each trouble of one member in three is named exactly once") {
+TEST_CASE("health model: each fault of one member in three is reported exactly once") {
   struct Row {
-    void (*plant)(ClusterFacts&, MemberState&);
+    void (*inject)(ClusterFacts&, MemberState&);
     const char* finding;
     int tolerated = 1;
   };
@@ -204,7 +204,7 @@ TEST_CASE("health model: each trouble of one member in three is named exactly on
   for (const Row& row : rows) {
     CAPTURE(std::string(row.finding));
     ClusterFacts facts = healthy(3);
-    row.plant(facts, facts.members[2]);
+    row.inject(facts, facts.members[2]);
     CHECK(findings_of(facts) == row.finding);
     CHECK(tolerated(facts) == row.tolerated);
   }

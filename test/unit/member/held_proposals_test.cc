@@ -10,20 +10,20 @@ namespace {
 TEST_CASE("held proposals: released in order up to the first refusal; expired ones are dropped") {
   HeldProposals held;
   std::string proposed;
-  bool led = false, late = false;
-  const auto add = [&](char name, bool* gone) {
-    held.add({1, [gone] { return gone == nullptr || !*gone; },
-              [&proposed, &led, name] {
-                if (led) proposed += name;
-                return led;
+  bool has_leader = false, expired = false;
+  const auto add = [&](char name, bool* is_expired) {
+    held.add({1, [is_expired] { return is_expired == nullptr || !*is_expired; },
+              [&proposed, &has_leader, name] {
+                if (has_leader) proposed += name;
+                return has_leader;
               }});
   };
   add('a', nullptr);
-  add('b', &late);
+  add('b', &expired);
   add('c', nullptr);
   held.release();
   CHECK(proposed.empty());
-  led = late = true;
+  has_leader = expired = true;
   held.release();
   CHECK(proposed == "ac");
   CHECK(held.empty());
@@ -32,14 +32,16 @@ TEST_CASE("held proposals: released in order up to the first refusal; expired on
 TEST_CASE("held proposals: proposals beyond a bound are dropped; expired ones free their space") {
   HeldProposals held;
   size_t proposed = 0;
-  bool late = false;
-  const auto add = [&](size_t bytes) { held.add({bytes, [&late] { return !late; }, [&proposed] { return ++proposed > 0; }}); };
+  bool expired = false;
+  const auto add = [&](size_t bytes) {
+    held.add({bytes, [&expired] { return !expired; }, [&proposed] { return ++proposed > 0; }});
+  };
   add(kHeldBytesMax);
   add(1);
-  late = true;
+  expired = true;
   held.drop_late();
   CHECK(held.empty());
-  late = false;
+  expired = false;
   for (size_t i = 0; i < kHeldProposalsMax + 1; ++i) add(1);
   held.release();
   CHECK(proposed == kHeldProposalsMax);
@@ -47,12 +49,12 @@ TEST_CASE("held proposals: proposals beyond a bound are dropped; expired ones fr
 
 TEST_CASE("held proposals: request ids are listed until they are proposed") {
   HeldProposals held;
-  bool led = false;
-  const auto add = [&](uint64_t id) { held.add({1, [] { return true; }, [&led] { return led; }, id}); };
+  bool has_leader = false;
+  const auto add = [&](uint64_t id) { held.add({1, [] { return true; }, [&has_leader] { return has_leader; }, id}); };
   add(7);
   add(9);
   CHECK(held.ids() == std::unordered_set<uint64_t>{7, 9});
-  led = true;
+  has_leader = true;
   held.release();
   CHECK(held.ids().empty());
 }

@@ -135,8 +135,8 @@ TEST_CASE("index files: rows replace a damaged file and its successors; a foreig
     fixture.put("a", "b");
     REQUIRE(fixture.backend->commit_now().ok());
     member::IndexFiles last(*fixture.backend, disk, "/m", kOptions);
-    const auto whole = last.load();
-    REQUIRE(whole != nullptr);
+    const auto reloaded = last.load();
+    REQUIRE(reloaded != nullptr);
     CHECK(last.rows_behind() == 1);
 
     storage::WriteBatch foreign;

@@ -137,7 +137,7 @@ TEST_CASE("maintainer: a compaction erases nothing while a read holds an older r
 TEST_CASE("maintainer: a hash of the database waits for the end of a partly applied entry") {
   MaintainedStore world;
   std::vector<uint32_t> sums;
-  const auto note = [&sums](const Result<member::DatabaseHashAnswer>& answer) {
+  const auto record_hash = [&sums](const Result<member::DatabaseHashAnswer>& answer) {
     REQUIRE(answer.ok());
     CHECK(answer->current_revision == 2);
     sums.push_back(answer->hash);
@@ -145,13 +145,13 @@ TEST_CASE("maintainer: a hash of the database waits for the end of a partly appl
   mvcc::Store::WriteTxn write(*world.db.store);
   write.put("a", "1", base::LeaseId());
   world.mid_entry = true;
-  world.maintainer->hash_database(note);
+  world.maintainer->hash_database(record_hash);
   world.time.run_for(1s);
   CHECK(sums.empty());
   write.put("b", "2", base::LeaseId());
   write.commit();
   world.mid_entry = false;
-  world.maintainer->hash_database(note);
+  world.maintainer->hash_database(record_hash);
   REQUIRE(world.time.run_until([&sums] { return sums.size() == 2; }));
   CHECK(sums[0] == sums[1]);
 }

@@ -4,10 +4,10 @@
 
 namespace {
 
-struct Place {
+struct MessageFields {
   raft::MessageType type;
   uint64_t from, term, index;
-  bool operator==(const Place&) const = default;
+  bool operator==(const MessageFields&) const = default;
 };
 
 }  // namespace
@@ -15,19 +15,20 @@ struct Place {
 TEST_CASE("messages: the appends of a batch are sorted; other messages keep their positions") {
   constexpr auto kApp = raft::MessageType::kApp, kBeat = raft::MessageType::kHeartbeat;
   std::vector<raft::Message> messages;
-  for (const Place& place : {Place{kApp, 2, 5, 12}, Place{kBeat, 2, 5, 0}, Place{kApp, 2, 5, 11}, Place{kApp, 2, 5, 10},
-                             Place{kBeat, 3, 4, 0}, Place{kApp, 2, 4, 30}}) {
+  for (const MessageFields& fields :
+       {MessageFields{kApp, 2, 5, 12}, MessageFields{kBeat, 2, 5, 0}, MessageFields{kApp, 2, 5, 11},
+        MessageFields{kApp, 2, 5, 10}, MessageFields{kBeat, 3, 4, 0}, MessageFields{kApp, 2, 4, 30}}) {
     raft::Message& m = messages.emplace_back();
-    m.type = place.type;
-    m.from = base::NodeId(place.from);
-    m.term = base::Term(place.term);
-    m.index = base::Index(place.index);
+    m.type = fields.type;
+    m.from = base::NodeId(fields.from);
+    m.term = base::Term(fields.term);
+    m.index = base::Index(fields.index);
   }
   member::put_appends_in_order(messages);
-  std::vector<Place> order;
+  std::vector<MessageFields> order;
   for (const raft::Message& m : messages) order.push_back({m.type, m.from.value(), m.term.value(), m.index.value()});
   CHECK(order ==
-        std::vector<Place>{
+        std::vector<MessageFields>{
             {kApp, 2, 4, 30}, {kBeat, 2, 5, 0}, {kApp, 2, 5, 10}, {kApp, 2, 5, 11}, {kBeat, 3, 4, 0}, {kApp, 2, 5, 12}});
 }
 

@@ -37,7 +37,7 @@ TEST_CASE("quota: an alarm that commits after its proposal timed out is cleared,
   TimingOutConsensus consensus;
   uint64_t used_bytes = 1000;
   Quota quota(machine.config, machine.environment, membership, alarms, consensus, [&] { return used_bytes; });
-  const auto pass_the_delay = [&] {
+  const auto wait_clear_delay = [&] {
     quota.tick(time.clock.now());
     time.run_for(Quota::kClearDelay);
     quota.tick(time.clock.now());
@@ -47,15 +47,15 @@ TEST_CASE("quota: an alarm that commits after its proposal timed out is cleared,
   quota.on_applied(wire::Op::kPut, wire::encode(wire::PutRequest{"key", "value"}));
   REQUIRE(consensus.proposals == 1);
   used_bytes = 0;
-  pass_the_delay();
+  wait_clear_delay();
   alarms.activate(own);
-  pass_the_delay();
+  wait_clear_delay();
   CHECK(consensus.proposals == 2);
 
   alarms.deactivate(own);
-  pass_the_delay();
+  wait_clear_delay();
   alarms.activate(own);
-  pass_the_delay();
+  wait_clear_delay();
   CHECK(consensus.proposals == 2);
 }
 

@@ -18,7 +18,7 @@ struct Rig {
     while (loop.step()) {
     }
   }
-  void ask(char client, bool is_wanted = true) {
+  void request_slot(char client, bool is_wanted = true) {
     pool.take(
         static_cast<member::ClientKey>(client), [is_wanted] { return is_wanted; },
         [this, client](SlotPool::Slot slot) {
@@ -40,7 +40,7 @@ struct Rig {
   std::string served;
 };
 
-TEST_CASE("turns: clients alternate, however many pieces each has queued") {
+TEST_CASE("turns: clients alternate, however many tasks each has queued") {
   Rig rig;
   for (const char client : std::string("aaaabbc")) {
     rig.turns.add(static_cast<member::ClientKey>(client), [&rig, client] { rig.served += client; });
@@ -51,12 +51,12 @@ TEST_CASE("turns: clients alternate, however many pieces each has queued") {
 
 TEST_CASE("read slots: a client cannot take all slots, and waiting clients take turns") {
   Rig rig;
-  for (int i = 0; i < 5; ++i) rig.ask('a');
+  for (int i = 0; i < 5; ++i) rig.request_slot('a');
   rig.run();
   CHECK(rig.served == "aa");
   CHECK(rig.pool.try_take('a') == nullptr);
   CHECK(rig.pool.try_take('b') != nullptr);
-  for (const char client : std::string("bbbc")) rig.ask(client);
+  for (const char client : std::string("bbbc")) rig.request_slot(client);
   rig.run();
   CHECK(rig.served == "aab");
   CHECK(rig.pool.try_take('d') == nullptr);
@@ -69,8 +69,8 @@ TEST_CASE("read slots: a client cannot take all slots, and waiting clients take 
 
 TEST_CASE("read slots: requests that are no longer wanted do not pile up") {
   Rig rig;
-  for (const char client : std::string("aabc")) rig.ask(client);
-  for (int i = 0; i < 1000; ++i) rig.ask(static_cast<char>('a' + i % 20), /*is_wanted=*/false);
+  for (const char client : std::string("aabc")) rig.request_slot(client);
+  for (int i = 0; i < 1000; ++i) rig.request_slot(static_cast<char>('a' + i % 20), /*is_wanted=*/false);
   rig.run();
   CHECK(rig.pool.waiting() < 100);
   rig.release_oldest();

@@ -16,7 +16,7 @@ using Kind = SideWork::Kind;
 using namespace std::chrono_literals;
 
 // Runs one job at a time, on demand.
-struct HandWorker final : base::Worker {
+struct ManualWorker final : base::Worker {
   void submit(std::function<void()> work, std::function<void()> done) override {
     REQUIRE(next == nullptr);
     next = [work = std::move(work), done = std::move(done)] {
@@ -30,9 +30,9 @@ struct HandWorker final : base::Worker {
 };
 
 struct SideWorkFixture {
-  HandWorker workers[3];
+  ManualWorker workers[3];
   SideWork work{{&workers[0], &workers[1], &workers[2]}};
-  std::string ran;  // a letter each
+  std::string ran;  // one letter per job
   std::string failed;
 
   void add(Kind kind, char name, Instant deadline = Instant(10s), std::string_view peer = {}) {
@@ -45,7 +45,7 @@ struct SideWorkFixture {
   int busy() const { return workers[0].busy() + workers[1].busy() + workers[2].busy(); }
   void finish_all() {
     while (busy() > 0) {
-      for (HandWorker& worker : workers) {
+      for (ManualWorker& worker : workers) {
         if (worker.busy()) worker.finish();
       }
     }
@@ -94,15 +94,15 @@ TEST_CASE("side work: a job past its deadline never runs") {
 
 TEST_CASE("side work: the queues are bounded, and end with the member") {
   SideWorkFixture f;
-  const auto come_from = [&f](const std::string& address, size_t count) {
+  const auto add_from = [&f](const std::string& address, size_t count) {
     for (size_t i = 0; i < count; ++i) f.add(Kind::kLong, 'a', Instant(10s), address + ":" + std::to_string(i));
   };
-  come_from("10.0.0.0", SideWork::kOfOneSourceMax + 2);
+  add_from("10.0.0.0", SideWork::kOfOneSourceMax + 2);
   CHECK(f.failed.empty());
   f.add(Kind::kLong, 'y', Instant(10s), "10.0.0.0:99");
   CHECK(f.failed == "y");
   for (size_t i = 1; i < SideWork::kWaitingMax / SideWork::kOfOneSourceMax; ++i) {
-    come_from("10.0.0." + std::to_string(i), SideWork::kOfOneSourceMax);
+    add_from("10.0.0." + std::to_string(i), SideWork::kOfOneSourceMax);
   }
   CHECK(f.failed == "y");
   f.add(Kind::kLong, 'z', Instant(10s), "10.0.1.0:1");

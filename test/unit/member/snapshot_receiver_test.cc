@@ -1,4 +1,4 @@
-// A snapshot that cannot be received whole never reaches Raft, and the leader's next attempt succeeds.
+// A snapshot that cannot be received completely never reaches Raft, and the leader's next attempt succeeds.
 #include "member/replication/snapshot_receiver.h"
 
 #include <doctest/doctest.h>
@@ -37,7 +37,7 @@ class Upload final : public rpc::HttpCall {
  public:
   Upload(std::string body, bool is_complete) : body_(std::move(body)), is_complete_(is_complete) {}
   const rpc::HttpRequest& request() const override { return request_; }
-  void finish(rpc::HttpResponse given) override { response = std::move(given); }
+  void finish(rpc::HttpResponse sent) override { response = std::move(sent); }
   void begin(int, rpc::Metadata) override {}
   asio::awaitable<Status> write(std::string) override { co_return Status(); }
   bool try_write(std::string) override { return false; }
@@ -129,21 +129,21 @@ struct Follower {
                                     [this](const raft::Message&) { return step(); }};
 };
 
-TEST_CASE("snapshot receiver: a cut, corrupt or outdated database is refused and leaves no file") {
+TEST_CASE("snapshot receiver: a truncated, corrupt or outdated database is refused and leaves no file") {
   Follower follower;
   const auto check_refused = [&follower](const rpc::HttpResponse& response, const std::string& reason) {
     CHECK(response.status == 500);
     CHECK_MESSAGE(response.body.starts_with("failed to save KV snapshot (" + reason), response.body);
     CHECK(follower.files().empty());
   };
-  const std::string& whole = follower.database;
-  check_refused(follower.receive(whole, /*is_complete=*/false), "unexpected EOF");
-  check_refused(follower.receive(whole.substr(0, whole.size() - 4096)), "");
-  check_refused(follower.receive(whole.substr(0, 8192) + std::string(whole.size() - 8192, 'x')), "");
+  const std::string& complete = follower.database;
+  check_refused(follower.receive(complete, /*is_complete=*/false), "unexpected EOF");
+  check_refused(follower.receive(complete.substr(0, complete.size() - 4096)), "");
+  check_refused(follower.receive(complete.substr(0, 8192) + std::string(complete.size() - 8192, 'x')), "");
   check_refused(follower.receive(""), "");
   check_refused(follower.receive(database_at(kSnapshotIndex - 1)), "the database ends at entry 49");
   CHECK(follower.steps == 0);
-  CHECK(follower.receive(whole).status == 204);
+  CHECK(follower.receive(complete).status == 204);
   CHECK(follower.steps == 1);
   follower.check_has_database();
 }

@@ -11,18 +11,18 @@ namespace {
 
 using namespace std::chrono_literals;
 
-struct HandClock final : base::Clock {
+struct ManualClock final : base::Clock {
   base::Instant at{1000s};
   base::Instant now() const override { return at; }
   int64_t unix_ns() const override { return 0; }
 };
 
-struct Asked {
-  HandClock clock;
+struct TrafficRig {
+  ManualClock clock;
   member::Traffic traffic{clock};
 
-  Asked() { look(); }
-  void look() {
+  TrafficRig() { start_polling(); }
+  void start_polling() {
     traffic.poll([] {});
   }
   void end_window() {
@@ -40,7 +40,7 @@ struct Asked {
     request.key = key;
     call("/etcdserverpb.KV/Range", wire::encode(request));
   }
-  browsepb::TrafficResponse told() const {
+  browsepb::TrafficResponse report() const {
     browsepb::TrafficResponse response;
     traffic.report(response);
     return response;
@@ -50,25 +50,25 @@ struct Asked {
 }  // namespace
 
 TEST_CASE("traffic: calls are counted by the folder of their first key, a window at a time") {
-  Asked asked;
-  asked.get("/registry/pods/default/web-1");
-  asked.get("/registry/pods/default/deeper/still/web-2");
-  asked.get("top");
+  TrafficRig rig;
+  rig.get("/registry/pods/default/web-1");
+  rig.get("/registry/pods/default/deeper/still/web-2");
+  rig.get("top");
   wire::PutRequest put;
   put.key = "/registry/pods/default/web-1";
-  asked.call("/etcdserverpb.KV/Put", wire::encode(put), "b:1");
+  rig.call("/etcdserverpb.KV/Put", wire::encode(put), "b:1");
   wire::TxnRequest txn;  // as Kubernetes writes
   txn.compare.emplace_back().key = put.key;
   txn.success.emplace_back(put);
   txn.failure.emplace_back(wire::RangeRequest());
-  asked.call("/etcdserverpb.KV/Txn", wire::encode(txn));
-  asked.call("/etcdserverpb.Lease/LeaseGrant", "");
-  CHECK(asked.told().folders_size() == 0);
-  asked.end_window();
+  rig.call("/etcdserverpb.KV/Txn", wire::encode(txn));
+  rig.call("/etcdserverpb.Lease/LeaseGrant", "");
+  CHECK(rig.report().folders_size() == 0);
+  rig.end_window();
   std::map<std::string, browsepb::FolderTraffic> folders;
-  const browsepb::TrafficResponse told = asked.told();
-  for (const browsepb::FolderTraffic& folder : told.folders()) folders[folder.folder()] = folder;
-  CHECK(told.window_ms() == 2000);
+  const browsepb::TrafficResponse report = rig.report();
+  for (const browsepb::FolderTraffic& folder : report.folders()) folders[folder.folder()] = folder;
+  CHECK(report.window_ms() == 2000);
   REQUIRE(folders.size() == 2);
   const browsepb::FolderTraffic& pods = folders.at("/registry/pods/default/");
   CHECK(pods.reads() == 2);
@@ -78,12 +78,12 @@ TEST_CASE("traffic: calls are counted by the folder of their first key, a window
   for (const uint64_t bits : pods.clients()) clients += std::popcount(bits);
   CHECK(clients == 2);
   CHECK(folders.at("").reads() == 1);
-  asked.end_window();
-  CHECK(asked.told().folders_size() == 0);
+  rig.end_window();
+  CHECK(rig.report().folders_size() == 0);
 }
 
 TEST_CASE("traffic: folders are counted only while a client polls") {
-  HandClock clock;
+  ManualClock clock;
   member::Traffic traffic(clock);
   const rpc::CallContext context{"/etcdserverpb.KV/Range"};
   wire::RangeRequest request;
@@ -98,25 +98,25 @@ TEST_CASE("traffic: folders are counted only while a client polls") {
     return response.folders_size() == 0 ? 0 : response.folders(0).reads();
   };
   CHECK(counted() == 0);
-  int told = 0;
-  traffic.poll([&] { ++told; });
+  int notified = 0;
+  traffic.poll([&] { ++notified; });
   // A window that has just begun continues.
   traffic.end_window();
-  CHECK(told == 0);
+  CHECK(notified == 0);
   CHECK(counted() == 3);
-  CHECK(told == 1);
-  traffic.poll([&] { ++told; });
-  CHECK(told == 2);
+  CHECK(notified == 1);
+  traffic.poll([&] { ++notified; });
+  CHECK(notified == 2);
   for (int i = 0; i < 7; ++i) CHECK(counted() == 3);
   CHECK(counted() == 0);
-  traffic.poll([&] { ++told; });
-  CHECK(told == 2);
+  traffic.poll([&] { ++notified; });
+  CHECK(notified == 2);
   traffic.stop();
-  CHECK(told == 3);
+  CHECK(notified == 3);
 }
 
 TEST_CASE("traffic: a transaction inside another one is attributed to its first operation") {
-  Asked asked;
+  TrafficRig rig;
   auto inner = std::make_unique<wire::TxnRequest>();
   inner->compare.emplace_back().key = "/compared/key";
   wire::RangeRequest range;
@@ -124,25 +124,25 @@ TEST_CASE("traffic: a transaction inside another one is attributed to its first 
   inner->success.emplace_back(range);
   wire::TxnRequest outer;
   outer.success.emplace_back(std::move(inner));
-  asked.call("/etcdserverpb.KV/Txn", wire::encode(outer));
-  asked.end_window();
-  const browsepb::TrafficResponse told = asked.told();
-  REQUIRE(told.folders_size() == 1);
-  CHECK(told.folders(0).folder() == "/read/");
-  CHECK(told.folders(0).reads() == 1);
-  CHECK(told.folders(0).writes() == 0);
+  rig.call("/etcdserverpb.KV/Txn", wire::encode(outer));
+  rig.end_window();
+  const browsepb::TrafficResponse report = rig.report();
+  REQUIRE(report.folders_size() == 1);
+  CHECK(report.folders(0).folder() == "/read/");
+  CHECK(report.folders(0).reads() == 1);
+  CHECK(report.folders(0).writes() == 0);
 }
 
 TEST_CASE("traffic: memory stays bounded with many folders, and every call is counted") {
-  Asked asked;
+  TrafficRig rig;
   constexpr int kCalls = 20000;
-  for (int i = 0; i < kCalls; ++i) asked.get("a/" + std::to_string(i) + "/b/" + std::to_string(i % 7) + "/key");
-  for (int i = 0; i < kCalls; ++i) asked.get(std::to_string(i) + "/key");
-  asked.end_window();
-  const browsepb::TrafficResponse told = asked.told();
-  CHECK(told.folders_size() <= static_cast<int>(member::Traffic::kFoldersMax));
+  for (int i = 0; i < kCalls; ++i) rig.get("a/" + std::to_string(i) + "/b/" + std::to_string(i % 7) + "/key");
+  for (int i = 0; i < kCalls; ++i) rig.get(std::to_string(i) + "/key");
+  rig.end_window();
+  const browsepb::TrafficResponse report = rig.report();
+  CHECK(report.folders_size() <= static_cast<int>(member::Traffic::kFoldersMax));
   int64_t below_a = 0, all = 0;
-  for (const browsepb::FolderTraffic& folder : told.folders()) {
+  for (const browsepb::FolderTraffic& folder : report.folders()) {
     all += folder.reads();
     if (folder.folder().starts_with("a/")) below_a += folder.reads();
   }
@@ -152,23 +152,23 @@ TEST_CASE("traffic: memory stays bounded with many folders, and every call is co
 }
 
 TEST_CASE("traffic: under very many calls each folder keeps its share") {
-  Asked asked;
+  TrafficRig rig;
   constexpr int kCalls = 160'000;
-  for (int i = 0; i < kCalls; ++i) asked.get(i % 16 == 0 ? "rare/key" : "often/key");  // the same period as the sampling
-  asked.end_window();
-  const browsepb::TrafficResponse told = asked.told();
-  REQUIRE(told.folders_size() == 2);
-  const int rare = told.folders(0).folder() == "rare/" ? 0 : 1;
-  CHECK(told.folders(rare).reads() == doctest::Approx(kCalls / 16.0).epsilon(0.15));
-  CHECK(told.folders(1 - rare).reads() == doctest::Approx(kCalls * 15 / 16.0).epsilon(0.01));
+  for (int i = 0; i < kCalls; ++i) rig.get(i % 16 == 0 ? "rare/key" : "often/key");  // the same period as the sampling
+  rig.end_window();
+  const browsepb::TrafficResponse report = rig.report();
+  REQUIRE(report.folders_size() == 2);
+  const int rare = report.folders(0).folder() == "rare/" ? 0 : 1;
+  CHECK(report.folders(rare).reads() == doctest::Approx(kCalls / 16.0).epsilon(0.15));
+  CHECK(report.folders(1 - rare).reads() == doctest::Approx(kCalls * 15 / 16.0).epsilon(0.01));
 }
 
 TEST_CASE("traffic: the slowest calls are kept for a minute") {
-  Asked asked;
-  for (int i = 1; i <= 100; ++i) asked.call("/etcdserverpb.Maintenance/Hash", "", "c:" + std::to_string(i), i * 1ms);
-  CHECK(asked.told().slowest_size() == static_cast<int>(member::Traffic::kSlowMax));
-  CHECK(asked.told().slowest(0).client() == "c:100");
-  asked.clock.at += 61s;
-  asked.end_window();
-  CHECK(asked.told().slowest_size() == 0);
+  TrafficRig rig;
+  for (int i = 1; i <= 100; ++i) rig.call("/etcdserverpb.Maintenance/Hash", "", "c:" + std::to_string(i), i * 1ms);
+  CHECK(rig.report().slowest_size() == static_cast<int>(member::Traffic::kSlowMax));
+  CHECK(rig.report().slowest(0).client() == "c:100");
+  rig.clock.at += 61s;
+  rig.end_window();
+  CHECK(rig.report().slowest_size() == 0);
 }

@@ -47,7 +47,7 @@ TEST_CASE("versions: a downgrade lowers the version by one, and it is not raised
                          Row{"done already", v36, {{NodeId(1), v37}, {NodeId(2), v37}}, v36, {}},
                          Row{"two versions", v37, {{NodeId(1), v37}}, v35, {}},
                          Row{"a member is below already", v37, {{NodeId(1), v37}, {NodeId(2), v36}}, v36, {}},
-                         Row{"somebody is silent", v37, {{NodeId(1), v37}, {NodeId(2), std::nullopt}}, v36, {}}}) {
+                         Row{"a member is silent", v37, {{NodeId(1), v37}, {NodeId(2), std::nullopt}}, v36, {}}}) {
     CAPTURE(row.rule);
     CHECK(member::decide_cluster_version(row.current, row.servers, row.target) == row.next);
   }

@@ -166,7 +166,7 @@ TEST_CASE("request ids: consecutive, and far from those of any other process") {
 namespace {
 
 // One timer at a time, and a manually advanced clock.
-class HandLoop final : public base::Loop, public base::Clock {
+class ManualLoop final : public base::Loop, public base::Clock {
  public:
   void post(std::function<void()> task) override { task(); }
   base::TimerId at(Instant when, std::function<void()> task) override {
@@ -198,21 +198,21 @@ class HandLoop final : public base::Loop, public base::Clock {
 }  // namespace
 
 TEST_CASE("stall detector: a long wait is reported once, and work between waits does not count") {
-  HandLoop loop;
-  int noticed = 0;
-  const auto watch = member::StallDetector::watch(loop, [&noticed] { ++noticed; });
+  ManualLoop loop;
+  int stalls = 0;
+  const auto watch = member::StallDetector::watch(loop, [&stalls] { ++stalls; });
   loop.run_until(kWaitStart + 100s);  // No request is waiting.
   watch->begin_wait();
   loop.run_until(kWaitStart + 129s);
   watch->end_wait();
   watch->begin_wait();
   loop.run_until(kWaitStart + 158s);
-  CHECK(noticed == 0);
+  CHECK(stalls == 0);
   loop.run_until(kWaitStart + 159s);
-  CHECK(noticed == 1);
+  CHECK(stalls == 1);
   loop.run_until(kWaitStart + 900s);
-  CHECK(noticed == 1);
-  const auto other = member::StallDetector::watch(loop, [&noticed] { ++noticed; });
+  CHECK(stalls == 1);
+  const auto other = member::StallDetector::watch(loop, [&stalls] { ++stalls; });
   other->begin_wait();
   other->stop();
   CHECK(loop.idle());

@@ -11,11 +11,11 @@ namespace {
 //
 //   first written   1..10 (term 1)   11..40 (term 2)
 //   now             1..10 (term 1)   11..20 (term 3)   21..60 (term 4)
-struct Archive {
+struct CatchUpRig {
   static constexpr base::NodeId kFollower{2};
   static uint64_t term_of(uint64_t index) { return index <= 10 ? 1 : index <= 20 ? 3 : 4; }
 
-  Archive() {
+  CatchUpRig() {
     for (uint64_t index = 1; index <= 40; ++index) write(index <= 10 ? 1 : 2, index);
     for (uint64_t index = 11; index <= 60; ++index) write(term_of(index), index);
     const auto start = std::make_shared<raft::Snapshot>(raft::Snapshot{"", {}, base::Index(60), base::Term(4)});
@@ -54,28 +54,28 @@ struct Archive {
 };
 
 TEST_CASE("wal catch-up: entries come in bounded chunks, and never ones that were replaced") {
-  Archive archive;
-  for (uint64_t prev = 5; prev < 60; ++prev) archive.check(prev);
-  CHECK(archive.reads == 14);  // 6 to 21, then three at a time
-  for (const uint64_t prev : {30, 12, 59, 5, 25}) archive.check(prev);
+  CatchUpRig rig;
+  for (uint64_t prev = 5; prev < 60; ++prev) rig.check(prev);
+  CHECK(rig.reads == 14);  // 6 to 21, then three at a time
+  for (const uint64_t prev : {30, 12, 59, 5, 25}) rig.check(prev);
 }
 
 TEST_CASE("wal catch-up: only a tracked follower is served, from its snapshot on, in the same term") {
-  Archive archive;
-  CHECK(archive.covers(5));
-  CHECK_FALSE(archive.covers(4));
-  CHECK_FALSE(archive.catch_up.covers(base::NodeId(3), base::Term(4), base::Index(5)));
-  CHECK_FALSE(archive.catch_up.covers(Archive::kFollower, base::Term(5), base::Index(5)));
-  CHECK(archive.catch_up.needed_from() == base::Index(5));
+  CatchUpRig rig;
+  CHECK(rig.covers(5));
+  CHECK_FALSE(rig.covers(4));
+  CHECK_FALSE(rig.catch_up.covers(base::NodeId(3), base::Term(4), base::Index(5)));
+  CHECK_FALSE(rig.catch_up.covers(CatchUpRig::kFollower, base::Term(5), base::Index(5)));
+  CHECK(rig.catch_up.needed_from() == base::Index(5));
 }
 
 TEST_CASE("wal catch-up: a missing or corrupt segment ends it") {
-  Archive archive;
-  const std::string first = io::join(archive.machine.config.effective_wal_dir(), storage::wal::segment_name({0, 0}));
-  SUBCASE("missing") { REQUIRE(archive.machine.disk.unlink(first).ok()); }
-  SUBCASE("corrupt") { archive.machine.disk.damage_for_test(first, 8000, 1); }
-  CHECK(archive.load(5) == nullptr);
-  CHECK_FALSE(archive.covers(5));
+  CatchUpRig rig;
+  const std::string first = io::join(rig.machine.config.effective_wal_dir(), storage::wal::segment_name({0, 0}));
+  SUBCASE("missing") { REQUIRE(rig.machine.disk.unlink(first).ok()); }
+  SUBCASE("corrupt") { rig.machine.disk.damage_for_test(first, 8000, 1); }
+  CHECK(rig.load(5) == nullptr);
+  CHECK_FALSE(rig.covers(5));
 }
 
 }  // namespace

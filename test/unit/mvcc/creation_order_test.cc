@@ -25,9 +25,9 @@ TEST_CASE("creation order: a waiter waits only for keys that are ahead of it") {
   const mvcc::KeyIndex& index = fixture.store->index();
   fixture.put("l/c", "");
   fixture.put("l/a", "");
-  const int64_t mine = fixture.put("l/b", "");
+  const int64_t own_revision = fixture.put("l/b", "");
   fixture.put("l/aa", "");
-  PlaceInLine place("l/", mine);
+  PlaceInLine place("l/", own_revision);
   const mvcc::KeyRecord* blocker = place.step(index);
   REQUIRE(blocker != nullptr);
   CHECK(blocker->key() == "l/a");
@@ -44,9 +44,9 @@ TEST_CASE("creation order: a waiter waits only for keys that are ahead of it") {
 
 TEST_CASE("creation order: a long queue is scanned in steps") {
   mvcc_test::Fixture fixture;
-  const int64_t mine = fixture.put("l/0", "");
+  const int64_t own_revision = fixture.put("l/0", "");
   for (int i = 100; i < 200; ++i) fixture.put("l/" + std::to_string(i), "");
-  PlaceInLine place("l/", mine);
+  PlaceInLine place("l/", own_revision);
   int steps = 0;
   while (!place.at_front()) {
     CHECK(place.step(fixture.store->index(), 10) == nullptr);

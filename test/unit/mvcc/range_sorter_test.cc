@@ -43,7 +43,7 @@ Run sort_values(const std::vector<std::string>& values, int64_t limit, bool desc
   return run;
 }
 
-std::vector<int64_t> sort_completely(const std::vector<std::string>& values, int64_t limit, bool descending) {
+std::vector<int64_t> reference_sort(const std::vector<std::string>& values, int64_t limit, bool descending) {
   std::vector<int64_t> order(values.size());
   std::iota(order.begin(), order.end(), 0);
   base::sort_as_go(order, [&](int64_t a, int64_t b) {
@@ -66,7 +66,7 @@ TEST_CASE("range sorter: any limit gives the start of the complete order, equal 
     const auto limit = static_cast<int64_t>(rng.below(rng.one_in(2) ? 5 : 320));
     const bool descending = rng.one_in(2);
     const Run run = sort_values(values, limit, descending);
-    REQUIRE(run.order == sort_completely(values, limit, descending));
+    REQUIRE(run.order == reference_sort(values, limit, descending));
     CHECK(run.more == (run.order.size() < values.size()));
   }
 }
@@ -88,7 +88,7 @@ TEST_CASE("range sorter: values beyond the memory bound are read again") {
   for (size_t i = 0; i < 14; ++i) {
     values.push_back(std::string(mvcc::RangeSorter::kKeptBytesMax / 10, 'v') + std::to_string(i * 5 % 14));
   }
-  for (const int64_t limit : {0, 11}) CHECK(sort_values(values, limit, true).order == sort_completely(values, limit, true));
+  for (const int64_t limit : {0, 11}) CHECK(sort_values(values, limit, true).order == reference_sort(values, limit, true));
 }
 
 }  // namespace

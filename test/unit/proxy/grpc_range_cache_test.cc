@@ -7,7 +7,7 @@ TEST_CASE("proxy: range overlap") {
   struct Row {
     const char* rule;
     std::string_view key, range_end, other, other_end;
-    bool meet;
+    bool overlap;
   };
   for (const Row& row :
        {Row{"one key and itself", "a", "", "a", "", true}, Row{"one key and another", "a", "", "b", "", false},
@@ -17,7 +17,7 @@ TEST_CASE("proxy: range overlap") {
         Row{"before an open end", "a", "", "b", "\0"sv, false}, Row{"two open ends", "x", "\0"sv, "b", "\0"sv, true},
         Row{"a key right behind another", "a\0"sv, "", "a", "", false}}) {
     CAPTURE(row.rule);
-    CHECK(proxy::grpc::ranges_meet(row.key, row.range_end, row.other, row.other_end) == row.meet);
-    CHECK(proxy::grpc::ranges_meet(row.other, row.other_end, row.key, row.range_end) == row.meet);
+    CHECK(proxy::grpc::ranges_meet(row.key, row.range_end, row.other, row.other_end) == row.overlap);
+    CHECK(proxy::grpc::ranges_meet(row.other, row.other_end, row.key, row.range_end) == row.overlap);
   }
 }

@@ -31,7 +31,7 @@ pb::WatchResponse created(int64_t revision = 10) {
 }
 
 // A short description of a response, or of how the stream ended.
-std::string told(const Result<std::optional<std::string>>& message) {
+std::string describe(const Result<std::optional<std::string>>& message) {
   if (!message.ok() || !message->has_value()) return message.status().to_string();
   pb::WatchResponse got;
   REQUIRE(got.ParseFromString(**message));
@@ -68,7 +68,7 @@ class Client {
     CHECK(wait_for(loop_, stream_->write(request.SerializeAsString())).ok());
   }
   void half_close() { stream_->half_close(); }
-  std::string next() { return told(wait_for(loop_, stream_->read())); }
+  std::string next() { return describe(wait_for(loop_, stream_->read())); }
 
  private:
   asio::io_context& loop_;
@@ -77,15 +77,15 @@ class Client {
 
 class World {
  public:
-  World() : member(loop, {}, clock, {}), front_(loop, {}, clock, {}) {
+  World() : member(loop, {}, clock, {}), proxy_server_(loop, {}, clock, {}) {
     proxy::grpc::Config config;
     config.members.endpoints.push_back("unix:" + member_path_);
     proxy_.emplace(loop, clock, std::move(config));
-    proxy_->add_services(front_);
-    REQUIRE(front_.listen_tcp("127.0.0.1", 0, {}).ok());
-    rpc::ChannelOptions to_front;
-    to_front.endpoints.push_back("127.0.0.1:" + std::to_string(front_.local_port()));
-    channel_.emplace(loop, clock, std::move(to_front));
+    proxy_->add_services(proxy_server_);
+    REQUIRE(proxy_server_.listen_tcp("127.0.0.1", 0, {}).ok());
+    rpc::ChannelOptions to_proxy;
+    to_proxy.endpoints.push_back("127.0.0.1:" + std::to_string(proxy_server_.local_port()));
+    channel_.emplace(loop, clock, std::move(to_proxy));
     member.add_unary("/etcdserverpb.KV/Range", [](rpc::UnaryCall call) {
       pb::RangeResponse found;
       found.mutable_header()->set_revision(10);
@@ -95,7 +95,7 @@ class World {
   ~World() {  // NOLINT(bugprone-exception-escape): an exception here should end the test program.
     channel_->close();
     proxy_->stop();
-    (void)wait_for(loop, stop(&front_));
+    (void)wait_for(loop, stop(&proxy_server_));
     (void)wait_for(loop, stop(&member));
   }
   void start_member() { REQUIRE(member.listen_unix(member_path_, {}).ok()); }
@@ -113,14 +113,14 @@ class World {
 
   const std::string member_path_ =
       std::filesystem::temp_directory_path().string() + "/proxy-test-" + std::to_string(::getpid()) + ".sock";
-  rpc::Server front_;
+  rpc::Server proxy_server_;
   std::optional<proxy::grpc::Proxy> proxy_;
   std::optional<rpc::Channel> channel_;
 };
 
-// A member's Watch service. `answers` gives all responses to each create request. An empty message ends the stream.
-using Answers = std::function<std::vector<pb::WatchResponse>(const pb::WatchCreateRequest&)>;
-asio::awaitable<Status> serve_watch(const Answers& answers, Stream stream) {
+// A member's Watch service. `respond` gives all responses to each create request. An empty message ends the stream.
+using Responder = std::function<std::vector<pb::WatchResponse>(const pb::WatchCreateRequest&)>;
+asio::awaitable<Status> serve_watch(const Responder& respond, Stream stream) {
   for (;;) {
     const Result<std::optional<std::string>> message = co_await stream->read();
     if (!message.ok()) co_return message.status();
@@ -134,18 +134,18 @@ asio::awaitable<Status> serve_watch(const Answers& answers, Stream stream) {
       (void)stream->try_write(progress.SerializeAsString(), nullptr);
     }
     if (!request.has_create_request()) continue;
-    for (const pb::WatchResponse& answer : answers(request.create_request())) {
+    for (const pb::WatchResponse& answer : respond(request.create_request())) {
       if (answer.ByteSizeLong() == 0) co_return Status(Code::kUnavailable, "the member stops");
       (void)stream->try_write(answer.SerializeAsString(), nullptr);
     }
   }
 }
-void watches(World& world, const Answers& answers) {
-  world.member.add_stream(kWatch, [&answers](Stream stream) { return serve_watch(answers, std::move(stream)); });
+void add_watch_service(World& world, const Responder& respond) {
+  world.member.add_stream(kWatch, [&respond](Stream stream) { return serve_watch(respond, std::move(stream)); });
 }
 
 TEST_CASE("proxy: a watch that is created and cancelled at once does not end the client's other watches") {
-  const Answers answers = [](const pb::WatchCreateRequest& request) {
+  const Responder respond = [](const pb::WatchCreateRequest& request) {
     std::vector<pb::WatchResponse> out(1, created());
     if (request.start_revision() != 1) return out;
     out.emplace_back().set_canceled(true);
@@ -153,7 +153,7 @@ TEST_CASE("proxy: a watch that is created and cancelled at once does not end the
     return out;
   };
   World world;
-  watches(world, answers);
+  add_watch_service(world, respond);
   world.start_member();
   const auto client = world.client(kWatch);
   client->watch("a");
@@ -166,14 +166,14 @@ TEST_CASE("proxy: a watch that is created and cancelled at once does not end the
 }
 
 TEST_CASE("proxy: a watch that a member cancels does not delay progress, and its ID can be reused") {
-  Stream behind;
+  Stream lagging;
   World world;
-  world.member.add_stream(kWatch, [&behind](Stream stream) -> asio::awaitable<Status> {
-    const Answers answers = [&](const pb::WatchCreateRequest& request) {
-      if (request.start_revision() == 5) behind = stream;
+  world.member.add_stream(kWatch, [&lagging](Stream stream) -> asio::awaitable<Status> {
+    const Responder respond = [&](const pb::WatchCreateRequest& request) {
+      if (request.start_revision() == 5) lagging = stream;
       return std::vector<pb::WatchResponse>(1, created());
     };
-    co_return co_await serve_watch(answers, stream);
+    co_return co_await serve_watch(respond, stream);
   });
   world.start_member();
   const auto client = world.client(kWatch);
@@ -181,11 +181,11 @@ TEST_CASE("proxy: a watch that a member cancels does not delay progress, and its
   CHECK(client->next() == "created 0");
   client->watch("b", 5);
   CHECK(client->next() == "created 1");
-  pb::WatchResponse over;
-  over.set_canceled(true);
-  over.set_compact_revision(7);
-  (void)behind->try_write(over.SerializeAsString(), nullptr);
-  behind.reset();
+  pb::WatchResponse cancellation;
+  cancellation.set_canceled(true);
+  cancellation.set_compact_revision(7);
+  (void)lagging->try_write(cancellation.SerializeAsString(), nullptr);
+  lagging.reset();
   CHECK(client->next() == "canceled 1");
   CHECK(client->progress() == 20);
   client->watch("c", 0, 1);
@@ -193,10 +193,10 @@ TEST_CASE("proxy: a watch that a member cancels does not delay progress, and its
 }
 
 TEST_CASE("proxy: clients must recreate a watch that a member refuses after a reconnect") {
-  int asked = 0;
-  const Answers answers = [&asked](const pb::WatchCreateRequest&) {
+  int creates = 0;
+  const Responder respond = [&creates](const pb::WatchCreateRequest&) {
     std::vector<pb::WatchResponse> out(1, created());
-    if (++asked == 1) {
+    if (++creates == 1) {
       out.emplace_back();  // the connection breaks
     } else {
       out[0].set_watch_id(-1);
@@ -206,7 +206,7 @@ TEST_CASE("proxy: clients must recreate a watch that a member refuses after a re
     return out;
   };
   World world;
-  watches(world, answers);
+  add_watch_service(world, respond);
   world.start_member();
   const auto client = world.client(kWatch);
   client->watch("a");
@@ -215,7 +215,7 @@ TEST_CASE("proxy: clients must recreate a watch that a member refuses after a re
 }
 
 TEST_CASE("proxy: a new watch with an expired token ends a stream that has other watches") {
-  const Answers answers = [](const pb::WatchCreateRequest& request) {
+  const Responder respond = [](const pb::WatchCreateRequest& request) {
     std::vector<pb::WatchResponse> out(1, created());
     if (request.key() == "a") return out;
     out[0].set_watch_id(-1);
@@ -224,7 +224,7 @@ TEST_CASE("proxy: a new watch with an expired token ends a stream that has other
     return out;
   };
   World world;
-  watches(world, answers);
+  add_watch_service(world, respond);
   world.start_member();
   const auto client = world.client(kWatch);
   client->watch("b");
@@ -279,35 +279,35 @@ TEST_CASE("proxy: a returning member gets no requests for clients that have disc
 TEST_CASE("proxy: unanswered renewals are dropped with their clients, and fail with the reason") {
   World world;
   constexpr int64_t kLast = 99;
-  std::vector<std::vector<int64_t>> asked;  // on each stream
+  std::vector<std::vector<int64_t>> renewals;  // on each stream
   world.member.add_stream(kKeepAlive, [&](Stream stream) -> asio::awaitable<Status> {
-    const size_t number = asked.size();
-    asked.emplace_back();
+    const size_t number = renewals.size();
+    renewals.emplace_back();
     for (;;) {
       const Result<std::optional<std::string>> message = co_await stream->read();
       if (!message.ok() || !message->has_value()) co_return message.status();
       pb::LeaseKeepAliveRequest request;
       REQUIRE(request.ParseFromString(**message));
-      asked[number].push_back(request.id());
+      renewals[number].push_back(request.id());
       if (request.id() != kLast) continue;
       if (number == 0) co_return Status(Code::kUnavailable, "the member stops");
       co_return Status(Code::kPermissionDenied, "etcdserver: permission denied");
     }
   });
   world.start_member();
-  const auto faithful = world.client(kKeepAlive);
-  faithful->renew(1);
-  run_until(world.loop, [&] { return !asked.empty() && asked[0].size() == 1; });
+  const auto remaining = world.client(kKeepAlive);
+  remaining->renew(1);
+  run_until(world.loop, [&] { return !renewals.empty() && renewals[0].size() == 1; });
   for (int64_t lease = 2; lease < 5; ++lease) {
     const auto other = world.client(kKeepAlive);
     other->renew(lease);
-    run_until(world.loop, [&] { return asked[0].size() == static_cast<size_t>(lease); });
+    run_until(world.loop, [&] { return renewals[0].size() == static_cast<size_t>(lease); });
   }
-  faithful->renew(kLast);
-  faithful->half_close();
-  CHECK(faithful->next() == "PermissionDenied: etcdserver: permission denied");
-  REQUIRE(asked.size() == 2);
-  CHECK(asked[1] == std::vector<int64_t>{1, kLast});
+  remaining->renew(kLast);
+  remaining->half_close();
+  CHECK(remaining->next() == "PermissionDenied: etcdserver: permission denied");
+  REQUIRE(renewals.size() == 2);
+  CHECK(renewals[1] == std::vector<int64_t>{1, kLast});
 }
 
 }  // namespace

@@ -61,7 +61,7 @@ TEST_CASE("raft: a leader whose log contradicts committed entries is not followe
     for (const Row& row : {Row{"the same entries again", append_message(9, 3, 1, {2, 2, 2, 4, 4, 4}), true},
                            Row{"it replaces what is not committed", append_message(9, 8, 4, {9}), true},
                            Row{"entries of a restored cluster", append_message(9, 3, 1, {9, 9}), false},
-                           Row{"they begin before ours end and go on behind", append_message(9, 6, 2, {9, 9, 9, 9}), false},
+                           Row{"they overlap ours and extend past them", append_message(9, 6, 2, {9, 9, 9, 9}), false},
                            Row{"nothing but the entry before", append_message(9, 5, 9, {}), false},
                            Row{"the last committed one differs", append_message(9, 8, 9, {}), false}}) {
       CAPTURE(row.rule);
@@ -69,9 +69,9 @@ TEST_CASE("raft: a leader whose log contradicts committed entries is not followe
       Single member({1, 2, 3}, nullptr, {Term(4), NodeId(0), Index(8)}, entries_from(1, {1, 1, 1, 2, 2, 2, 4, 4, 4}));
       (void)member.work();
       if (compacted > 0) REQUIRE(member.log.compact(Index(compacted)).ok());
-      const std::string said = stopped_by([&] { (void)member.node->step(row.append); });
-      CHECK(said.empty() == row.followed);
-      if (!row.followed) CHECK(said.find("conflict with committed entry") != std::string::npos);
+      const std::string fatal_message = stopped_by([&] { (void)member.node->step(row.append); });
+      CHECK(fatal_message.empty() == row.followed);
+      if (!row.followed) CHECK(fatal_message.find("conflict with committed entry") != std::string::npos);
     }
   }
 }
@@ -83,7 +83,7 @@ TEST_CASE("raft: votes of a member that was just restored from a snapshot") {
     bool granted;
   };
   for (const Row& row : {Row{"another that was restored", 1, 3, true}, Row{"one that still has its old data", 4, 900, false},
-                         Row{"one restored and at work before, some hours ago", kRestored - 9999, 900, false},
+                         Row{"one from an earlier restore, hours ago, with more entries", kRestored - 9999, 900, false},
                          Row{"one that was elected since", kRestored + 2, 4, true},
                          Row{"one restored a minute earlier, and elected", kRestored - 60, 4, true}}) {
     CAPTURE(row.rule);
@@ -104,8 +104,9 @@ TEST_CASE("raft: a member restored alone accepts no entries from the unrestored 
     const uint64_t term = restored ? kRestored : 5;
     Single member({1, 2, 3}, nullptr, {Term(term), NodeId(0), Index(3)}, entries_from(1, {1, 1, 1}));
     (void)member.work();
-    const std::string said = stopped_by([&] { (void)member.node->step(append_message(term + 1, 3, 1, {2, 2, 4, term + 1})); });
-    CHECK((said.find("the cluster goes on without the restore") != std::string::npos) == restored);
+    const std::string fatal_message =
+        stopped_by([&] { (void)member.node->step(append_message(term + 1, 3, 1, {2, 2, 4, term + 1})); });
+    CHECK((fatal_message.find("the cluster goes on without the restore") != std::string::npos) == restored);
     CHECK(member.node->raft().log().last_index() == Index(restored ? 3 : 7));
   }
 }

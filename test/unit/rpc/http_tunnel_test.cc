@@ -10,7 +10,7 @@ TEST_CASE("rpc: which hosts are reached through the proxy from the environment")
     const char* no_proxy;
     const char* host;
     uint16_t port;
-    bool through;
+    bool is_proxied;
   };
   for (const Row& row : {Row{"", "a.org", 1, true},
                          {"", "localhost", 1, false},
@@ -36,13 +36,13 @@ TEST_CASE("rpc: which hosts are reached through the proxy from the environment")
                          {"192.0.2.0/99,/,:,[,1.2.3.4/", "192.0.2.1", 1, true}}) {
     CAPTURE(row.no_proxy);
     CAPTURE(row.host);
-    CHECK((ProxyRules("proxy:3128", row.no_proxy).proxy_for(row.host, row.port) != nullptr) == row.through);
+    CHECK((ProxyRules("proxy:3128", row.no_proxy).proxy_for(row.host, row.port) != nullptr) == row.is_proxied);
   }
 }
 
-TEST_CASE("rpc: where the proxy is") {
+TEST_CASE("rpc: the address and credentials of the proxy are parsed") {
   struct Row {
-    const char* given;
+    const char* url;
     const char* host;
     uint16_t port;
     const char* authorization;
@@ -54,8 +54,8 @@ TEST_CASE("rpc: where the proxy is") {
                          {"http://[::1]:5/", "::1", 5, ""},
                          {"http://me:a%3Ab@p.org:5", "p.org", 5, "Basic bWU6YTpi"},
                          {"http://me@p.org:5", "p.org", 5, "Basic bWU6"}}) {
-    CAPTURE(row.given);
-    const ProxyRules rules(row.given, "");
+    CAPTURE(row.url);
+    const ProxyRules rules(row.url, "");
     const HttpProxy* const proxy = rules.proxy_for("a.org", 1);
     REQUIRE(proxy != nullptr);
     CHECK(proxy->host == row.host);

@@ -17,7 +17,7 @@ using base::Result;
 using base::Status;
 using namespace std::chrono_literals;
 
-class HandLoop final : public base::Loop, public base::Clock {
+class ManualLoop final : public base::Loop, public base::Clock {
  public:
   void post(std::function<void()> task) override { task(); }
   base::TimerId at(Instant when, std::function<void()> task) override {
@@ -53,7 +53,7 @@ class HandLoop final : public base::Loop, public base::Clock {
 constexpr ExportLimits kDefaultLimits;
 
 struct TracerFixture {
-  HandLoop loop;
+  ManualLoop loop;
   base::metrics::Registry registry;
   std::vector<SpanExporter::Batch> batches;
   std::vector<SpanExporter::Done> waiting;  // responses that the collector has not sent yet
@@ -170,7 +170,7 @@ TEST_CASE("tracer: a call's span continues its caller's trace, and child spans e
   CallContext context;
   context.path = "/etcdserverpb.KV/Put";
   context.metadata = &metadata;
-  CHECK_FALSE(tracer->begin(context));  // None of a million.
+  CHECK_FALSE(tracer->begin(context));  // The sampling rate is 0.
   metadata.add("traceparent", "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01");
   metadata.add("tracestate", "a=1");
   std::optional<TraceSpan> span = tracer->begin(context);
@@ -221,15 +221,15 @@ TEST_CASE("tracer: generated ids are sampled at the configured rate") {
 }
 
 TEST_CASE("span exporter: a batch reaches a collector over gRPC") {
-  struct HereWorker final : base::Worker {
+  struct InlineWorker final : base::Worker {
     void submit(std::function<void()> work, std::function<void()> done) override {
       work();
       done();
     }
   } worker;
-  asio::io_context home;
+  asio::io_context context;
   const base::RealClock clock;
-  Server collector(home, {}, clock, ServerOptions());
+  Server collector(context, {}, clock, ServerOptions());
   std::string got;
   collector.add_unary("/opentelemetry.proto.collector.trace.v1.TraceService/Export", [&got](UnaryCall call) {
     got = call.request();
@@ -242,13 +242,13 @@ TEST_CASE("span exporter: a batch reaches a collector over gRPC") {
   SUBCASE("plain") {}
   SUBCASE("gzip") { options.gzip = true; }
   const auto send =
-      SpanExporter::to_collector(home, clock, worker, "127.0.0.1:" + std::to_string(collector.local_port()), options);
+      SpanExporter::to_collector(context, clock, worker, "127.0.0.1:" + std::to_string(collector.local_port()), options);
   const auto batch = std::make_shared<otlp::ExportRequest>();
   batch->add_resource_spans()->add_scope_spans()->add_spans()->set_name("a");
   std::optional<Status> answered;
   send(batch, [&answered](const Result<std::string>& answer) { answered = answer.status(); });
-  const auto give_up = std::chrono::steady_clock::now() + 10s;
-  while (!answered && std::chrono::steady_clock::now() < give_up) home.run_one_for(100ms);
+  const auto deadline = std::chrono::steady_clock::now() + 10s;
+  while (!answered && std::chrono::steady_clock::now() < deadline) context.run_one_for(100ms);
   REQUIRE(answered);
   CHECK(answered->ok());
   CHECK(got == batch->SerializeAsString());

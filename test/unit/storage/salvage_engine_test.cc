@@ -283,8 +283,8 @@ TEST_CASE("salvage engine: an unreadable long value is reported, and can be supp
   REQUIRE_FALSE(parts.empty());
   for (auto& [place, part] : parts) (*remains)->add_part(place, std::move(part));
   Model rows;
-  const auto whole = (*remains)->iterate();
-  for (whole->seek(""); whole->valid(); whole->next()) rows.emplace(whole->key(), whole->value());
+  const auto restored = (*remains)->iterate();
+  for (restored->seek(""); restored->valid(); restored->next()) rows.emplace(restored->key(), restored->value());
   CHECK(rows == models.back());
 }
 

@@ -6,17 +6,17 @@
 #include <future>
 #include <memory>
 
-// LevelDB works in the background on one thread of its own, a step at a time: what is asked for here comes behind a step.
+// LevelDB runs its background work on one thread, a step at a time, so each task scheduled here runs after one more step.
 inline void wait_for_merges(int steps_max = 20) {
   for (int step = 0; step < steps_max; ++step) {
     auto* const reached = new std::promise<void>;
-    const std::future<void> behind = reached->get_future();
+    const std::future<void> done = reached->get_future();
     leveldb::Env::Default()->Schedule(
         [](void* argument) {
-          const std::unique_ptr<std::promise<void>> here(static_cast<std::promise<void>*>(argument));
-          here->set_value();
+          const std::unique_ptr<std::promise<void>> promise(static_cast<std::promise<void>*>(argument));
+          promise->set_value();
         },
         reached);
-    behind.wait();
+    done.wait();
   }
 }

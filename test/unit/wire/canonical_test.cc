@@ -39,16 +39,16 @@ std::vector<const FieldDescriptor*> request_fields() {
 }
 
 // Generates a random message in two encodings at once: the one that Go writes, and an arbitrary legal one.
-class Speller {
+class RandomEncoder {
  public:
-  struct Spellings {
-    std::string canonical, odd;
+  struct Encodings {
+    std::string canonical, arbitrary;
   };
 
-  explicit Speller(uint64_t seed) : rng_(seed) {}
+  explicit RandomEncoder(uint64_t seed) : rng_(seed) {}
 
-  Spellings message(const Descriptor& type, int depth_left) {
-    std::map<int, Spellings> fields;  // in canonical order
+  Encodings message(const Descriptor& type, int depth_left) {
+    std::map<int, Encodings> fields;  // in canonical order
     for (int i = 0; i < type.field_count(); ++i) {
       const FieldDescriptor& field = *type.field(i);
       if (field.containing_oneof() == nullptr && !rng_.one_in(4)) fields[field.number()] = occurrences(field, depth_left);
@@ -57,23 +57,23 @@ class Speller {
       const auto& oneof = *type.oneof_decl(0);
       const FieldDescriptor& replaced = *oneof.field(static_cast<int>(rng_.below(static_cast<uint64_t>(oneof.field_count()))));
       const FieldDescriptor& chosen = *oneof.field(static_cast<int>(rng_.below(static_cast<uint64_t>(oneof.field_count()))));
-      Spellings& last = fields[kOneofPlace] = occurrences(chosen, depth_left);
-      if (&replaced != &chosen) last.odd = occurrences(replaced, 0).odd + last.odd;
+      Encodings& last = fields[kOneofPosition] = occurrences(chosen, depth_left);
+      if (&replaced != &chosen) last.arbitrary = occurrences(replaced, 0).arbitrary + last.arbitrary;
     }
     if (rng_.one_in(3)) {
       const std::string value = padded(rng_.below(1000));
-      fields[kOneofPlace + 1] = {shortest(varint_tag(kUnknownNumber)) + value, padded(varint_tag(kUnknownNumber)) + value};
+      fields[kOneofPosition + 1] = {shortest(varint_tag(kUnknownNumber)) + value, padded(varint_tag(kUnknownNumber)) + value};
     }
-    Spellings out;
+    Encodings out;
     for (const auto& [place, field] : fields) {
       out.canonical += field.canonical;
-      out.odd = rng_.one_in(2) ? out.odd + field.odd : field.odd + out.odd;
+      out.arbitrary = rng_.one_in(2) ? out.arbitrary + field.arbitrary : field.arbitrary + out.arbitrary;
     }
     return out;
   }
 
  private:
-  static constexpr int kOneofPlace = 100'000;
+  static constexpr int kOneofPosition = 100'000;
   static constexpr uint32_t kUnknownNumber = 777;
 
   static std::string shortest(uint64_t value) {
@@ -91,18 +91,18 @@ class Speller {
     return bytes;
   }
 
-  Spellings delimited(uint32_t number, const Spellings& payload) {
+  Encodings delimited(uint32_t number, const Encodings& payload) {
     return {shortest(bytes_tag(number)) + shortest(payload.canonical.size()) + payload.canonical,
-            padded(bytes_tag(number)) + padded(payload.odd.size()) + payload.odd};
+            padded(bytes_tag(number)) + padded(payload.arbitrary.size()) + payload.arbitrary};
   }
 
-  Spellings occurrence(const FieldDescriptor& field, int depth_left) {
+  Encodings occurrence(const FieldDescriptor& field, int depth_left) {
     const auto number = static_cast<uint32_t>(field.number());
     if (field.message_type() != nullptr) {
-      return delimited(number, depth_left > 0 ? message(*field.message_type(), depth_left - 1) : Spellings());
+      return delimited(number, depth_left > 0 ? message(*field.message_type(), depth_left - 1) : Encodings());
     }
     const bool is_zero = rng_.one_in(3);
-    Spellings out;
+    Encodings out;
     if (field.cpp_type() == FieldDescriptor::CPPTYPE_STRING) {
       const std::string text(is_zero ? 0 : 1 + rng_.below(130), 't');
       out = delimited(number, {text, text});
@@ -119,16 +119,16 @@ class Speller {
     return out;
   }
 
-  Spellings occurrences(const FieldDescriptor& field, int depth_left) {
-    Spellings out = occurrence(field, depth_left);
+  Encodings occurrences(const FieldDescriptor& field, int depth_left) {
+    Encodings out = occurrence(field, depth_left);
     if (rng_.one_in(2)) return out;
     if (field.is_repeated()) {
-      const Spellings next = occurrence(field, depth_left);
-      return {out.canonical + next.canonical, out.odd + next.odd};
+      const Encodings next = occurrence(field, depth_left);
+      return {out.canonical + next.canonical, out.arbitrary + next.arbitrary};
     }
     // An earlier scalar is overwritten, and merging an empty message changes nothing.
-    const std::string earlier = occurrence(field, 0).odd;
-    out.odd = field.message_type() != nullptr ? out.odd + earlier : earlier + out.odd;
+    const std::string earlier = occurrence(field, 0).arbitrary;
+    out.arbitrary = field.message_type() != nullptr ? out.arbitrary + earlier : earlier + out.arbitrary;
     return out;
   }
 
@@ -141,8 +141,8 @@ TEST_CASE("canonical: every legal encoding of every request type becomes the one
     for (uint64_t seed = 1; seed <= (op == Op::kTxn ? 300 : 40); ++seed) {
       CAPTURE(field->name());
       CAPTURE(seed);
-      const Speller::Spellings request = Speller(seed).message(*field->message_type(), 8);
-      REQUIRE(base::hex_bytes(canonical_request(op, request.odd, UnknownFields::kKeep).value_or("?")) ==
+      const RandomEncoder::Encodings request = RandomEncoder(seed).message(*field->message_type(), 8);
+      REQUIRE(base::hex_bytes(canonical_request(op, request.arbitrary, UnknownFields::kKeep).value_or("?")) ==
               base::hex_bytes(request.canonical));
       REQUIRE((canonical_request(op, request.canonical, UnknownFields::kKeep) == request.canonical));
     }
@@ -156,7 +156,7 @@ TEST_CASE("canonical: a request passes unchanged only if decoding and encoding i
   for (const FieldDescriptor* field : request_fields()) {
     const auto op = static_cast<Op>(field->number());
     for (uint64_t seed = 1; seed <= (op == Op::kTxn ? 100 : 10); ++seed) {
-      const std::string canonical = Speller(seed).message(*field->message_type(), 3).canonical;
+      const std::string canonical = RandomEncoder(seed).message(*field->message_type(), 3).canonical;
       for (int round = 0; round < 30 && !canonical.empty(); ++round) {
         std::string request = canonical;
         char& byte = request[rng.below(request.size())];
@@ -221,11 +221,11 @@ TEST_CASE("canonical: the innermost request is rewritten at every depth that the
     }
     return bytes;
   };
-  const std::string odd = from_hex("12071a050a01611200"), canonical = from_hex("12051a030a0161");
+  const std::string arbitrary = from_hex("12071a050a01611200"), canonical = from_hex("12051a030a0161");
   for (int levels = 0; levels < kDepthMax / 2; ++levels) {
-    REQUIRE((canonical_request(Op::kTxn, nested(odd, levels), UnknownFields::kKeep) == nested(canonical, levels)));
+    REQUIRE((canonical_request(Op::kTxn, nested(arbitrary, levels), UnknownFields::kKeep) == nested(canonical, levels)));
   }
-  CHECK_FALSE(canonical_request(Op::kTxn, nested(odd, kDepthMax / 2), UnknownFields::kKeep).has_value());
+  CHECK_FALSE(canonical_request(Op::kTxn, nested(arbitrary, kDepthMax / 2), UnknownFields::kKeep).has_value());
 }
 
 TEST_CASE("canonical: requests use only the kinds of fields that the encoder knows") {
