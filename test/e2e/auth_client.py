@@ -43,8 +43,6 @@ class User:
             raise Refused(answer["message"])
         return answer
 
-    ask = call  # the former name
-
     def refusal(self, path, **body):
         """The error text, or None on success."""
         try:

@@ -258,14 +258,14 @@ class GrpcProxyTest(unittest.TestCase):
     def test_who_lost_a_right_hears_no_more(self):
         with harness.Member() as member, Proxy(member) as proxy:
             root = enable(member)
-            root.ask("auth/role/add", name="reader")
+            root.call("auth/role/add", name="reader")
             root.grant("reader", "READ", "k")
             root.add_user("ann", "reader")
             with Watch(proxy.url, b"k", token=root.token) as kept, \
                     Watch(proxy.url, b"k", token=User(member, "ann", "ann").token) as lost:
                 root.put("k", "1")
                 self.assertEqual([kept.value(), lost.value()], [b"1", b"1"])
-                root.ask("auth/user/revoke", name="ann", role="reader")
+                root.call("auth/user/revoke", name="ann", role="reader")
                 root.put("k", "2")
                 self.assertEqual(kept.value(), b"2")
                 self.assertNotIn(11, lost.next())
