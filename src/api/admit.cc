@@ -86,7 +86,7 @@ void serve_unary(member::Node& node, const Method& method, AuditLog* audit, rpc:
     return serve_identified(node, method, audit, *identified, std::move(caller), std::move(call));
   }
   const auto shared = std::make_shared<rpc::UnaryCall>(std::move(call));
-  access.identify_later(shared->context(), [&node, &method, audit, shared](Access::Who identity) {
+  access.identify_later(shared->context(), [&node, &method, audit, shared](Access::IdentityResult identity) {
     Caller late_caller{&shared->context(), identity.ok() ? std::move(*identity) : auth::Identity()};
     serve_identified(node, method, audit, identity.status(), std::move(late_caller), std::move(*shared));
   });
@@ -184,14 +184,14 @@ asio::awaitable<Status> serve_queued_stream(member::Node& node, StreamHandler ha
 // --- streams ----------------------------------------------------------------------------------------------------------------
 
 template <class Token>
-auto identify_async(Access& access, std::shared_ptr<rpc::ServerStream> stream, std::shared_ptr<std::optional<Access::Who>> who,
-                    Token&& token) {
+auto identify_async(Access& access, std::shared_ptr<rpc::ServerStream> stream,
+                    std::shared_ptr<std::optional<Access::IdentityResult>> who, Token&& token) {
   return asio::async_initiate<Token, void()>(
       [&access](auto handler, std::shared_ptr<rpc::ServerStream> owned_stream,
-                std::shared_ptr<std::optional<Access::Who>> result) {
+                std::shared_ptr<std::optional<Access::IdentityResult>> result) {
         const rpc::CallContext& context = owned_stream->context();
         auto shared = std::make_shared<decltype(handler)>(std::move(handler));
-        access.identify_later(context, [owned_stream, result, shared](Access::Who identified) {
+        access.identify_later(context, [owned_stream, result, shared](Access::IdentityResult identified) {
           *result = std::move(identified);
           std::move (*shared)();
         });
@@ -217,7 +217,7 @@ asio::awaitable<Status> serve_stream(member::Node& node, std::shared_ptr<const M
   if (access.enabled() && method->needs != Needs::kNothing) {
     std::optional<Status> identified = access.identify(stream->context(), &caller.who);
     if (!identified) {
-      const auto who = std::make_shared<std::optional<Access::Who>>();
+      const auto who = std::make_shared<std::optional<Access::IdentityResult>>();
       co_await identify_async(access, stream, who, asio::use_awaitable);
       identified = (*who)->status();
       if (identified->ok()) caller.who = std::move(***who);
@@ -232,7 +232,7 @@ asio::awaitable<Status> serve_stream(member::Node& node, std::shared_ptr<const M
     Status allowed = check_requirement(access, method->needs, caller);
     if (!allowed.ok()) co_return allowed;
   }
-  Access::Attention guard;
+  Access::Subscription guard;
   if (method->needs == Needs::kLogin || method->needs == Needs::kRoot) {
     const std::function<Status()> check = [&access, needs = method->needs, owned_caller = Caller(caller)]() mutable {
       return check_requirement(access, needs, owned_caller);
@@ -270,14 +270,14 @@ void run_if_root(member::Node& node, Caller caller, rpc::UnaryCall call, UnaryHa
   if (!node.access().enabled()) return handler(node, std::move(caller), std::move(call));
   const auto owned_caller = std::make_shared<Caller>(std::move(caller));
   const auto shared = std::make_shared<rpc::UnaryCall>(std::move(call));
-  node.access().when_admin(owned_caller, [&node, owned_caller, shared, handler](const Status& allowed) {
+  node.access().check_admin_after_barrier(owned_caller, [&node, owned_caller, shared, handler](const Status& allowed) {
     if (!allowed.ok()) return shared->finish(allowed);
     handler(node, std::move(*owned_caller), std::move(*shared));
   });
 }
 
-Access::Attention end_when_denied(Access& access, const std::shared_ptr<rpc::ServerStream>& stream,
-                                  std::function<Status()> check) {
+Access::Subscription end_when_denied(Access& access, const std::shared_ptr<rpc::ServerStream>& stream,
+                                     std::function<Status()> check) {
   return access.on_change([check = std::move(check), weak = std::weak_ptr<rpc::ServerStream>(stream)]() -> size_t {
     const std::shared_ptr<rpc::ServerStream> open = weak.lock();
     if (open == nullptr) return 0;

@@ -164,7 +164,7 @@ void answer_query(member::Node& node, Caller caller, rpc::UnaryCall call) {
   const auto shared = std::make_shared<rpc::UnaryCall>(std::move(call));
   node.linearizable_barrier([&node, caller, shared](const Status& read) mutable {
     if (!read.ok()) return shared->finish(read);
-    answer_auth(node, *shared, node.access().answer(caller, op, shared->request()));
+    answer_auth(node, *shared, node.access().query(caller, op, shared->request()));
   });
 }
 

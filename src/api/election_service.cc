@@ -250,7 +250,7 @@ class Observer {
   const std::string name_;
   const std::shared_ptr<Signal> signal_;
   member::KeyWatch watch_;
-  const member::Access::Attention on_change_;
+  const member::Access::Subscription on_change_;
 };
 
 asio::awaitable<Status> observe(member::Node& node, member::Caller caller, std::shared_ptr<rpc::ServerStream> stream) {

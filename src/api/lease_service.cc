@@ -245,7 +245,7 @@ class RenewalGuard {
 
  private:
   const std::shared_ptr<std::set<LeaseId>> leases_ = std::make_shared<std::set<LeaseId>>();
-  const member::Access::Attention on_change_;
+  const member::Access::Subscription on_change_;
 };
 
 // Each request is answered before the next is read, as in etcd; answers go out together where the client sends many.

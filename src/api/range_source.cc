@@ -379,7 +379,7 @@ asio::awaitable<Status> serve_range_stream(member::Node& node, member::Caller ca
                                          key = std::string(request.key), end = std::string(request.range_end)]() mutable {
     return access.check_keys(owned_caller, auth::Right::kRead, {key, end});
   };
-  const member::Access::Attention guard = end_when_denied(node.access(), stream, check);
+  const member::Access::Subscription guard = end_when_denied(node.access(), stream, check);
   const std::function<bool()> still_needed = [&node, &stream] { return !node.stopping() && !stream->closed(); };
   if (Status allowed = check(); !allowed.ok()) co_return allowed;
   const member::ClientKey client = client_of(caller);

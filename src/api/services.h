@@ -72,8 +72,8 @@ class Services {
 // Runs `handler` if the caller has the root role according to the cluster's current state.
 void run_if_root(member::Node& node, member::Caller caller, rpc::UnaryCall call, UnaryHandler handler);
 // Ends the stream as soon as `check` fails, even while it is idle, for as long as the returned object lives.
-member::Access::Attention end_when_denied(member::Access& access, const std::shared_ptr<rpc::ServerStream>& stream,
-                                          std::function<base::Status()> check);
+member::Access::Subscription end_when_denied(member::Access& access, const std::shared_ptr<rpc::ServerStream>& stream,
+                                             std::function<base::Status()> check);
 // Waits until this member has applied every write that was acknowledged before the call.
 asio::awaitable<base::Status> read_barrier(member::Node& node);
 

@@ -215,7 +215,7 @@ void WaitQueueEntry::leave() {
     etcdserverpb::LeaseRevokeRequest request;
     request.set_id(lease_);
     // The caller never received it, so it is revoked regardless of the caller's current permissions.
-    return RetriedProposal::propose(node_, node_.access().ourselves(), Op::kLeaseRevoke, request.SerializeAsString(),
+    return RetriedProposal::propose(node_, node_.access().own_identity(), Op::kLeaseRevoke, request.SerializeAsString(),
                                     kLeaveAttemptsMax);
   }
   etcdserverpb::TxnRequest request;

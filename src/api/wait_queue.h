@@ -66,7 +66,7 @@ class WaitQueueEntry {
   const char* const kind_;
   const asio::any_io_executor executor_;
   const std::shared_ptr<Signal> signal_;
-  const member::Access::Attention on_change_;
+  const member::Access::Subscription on_change_;
   std::string key_, value_;
   int64_t lease_ = 0, created_ = 0, revision_ = 0;
   bool granted_lease_ = false;

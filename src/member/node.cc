@@ -447,7 +447,7 @@ void Node::expire_waits(base::Instant now) {
 }
 
 void Node::propose_own(wire::Op op, std::string_view body, std::unique_ptr<Waiter> waiter) {
-  propose(access_->ourselves(), op, body, std::move(waiter));
+  propose(access_->own_identity(), op, body, std::move(waiter));
 }
 
 void Node::propose(const auth::Identity& who, wire::Op op, std::string_view body, std::unique_ptr<Waiter> waiter) {
@@ -460,7 +460,7 @@ void Node::propose_encoded(const auth::Identity& who, wire::Op op, std::string_v
 }
 
 void Node::propose_in_term(wire::Op op, std::string_view body, std::unique_ptr<Waiter> waiter) {
-  submit({.who = access_->ourselves(), .op = op, .body = body, .is_for_this_term = true}, std::move(waiter));
+  submit({.who = access_->own_identity(), .op = op, .body = body, .is_for_this_term = true}, std::move(waiter));
 }
 
 void Node::submit(const Proposal& proposal, std::unique_ptr<Waiter> waiter) {

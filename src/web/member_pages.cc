@@ -128,7 +128,7 @@ void serve_promotion(member::Node& node, const Call& call, std::string_view id_t
     rpc::CallContext context;
   };
   const auto caller = std::make_shared<ForwardedCaller>(call->request().headers.find("authorization"));
-  node.access().when_admin(caller->context, [&node, call, id, caller](const Status& allowed) {
+  node.access().check_admin_after_barrier(caller->context, [&node, call, id, caller](const Status& allowed) {
     if (!allowed.ok()) {
       base::log::warn("refused to promote a member", {{"member-id", base::hex(id)}, {"error", allowed}});
       return send_response(node, *call, 500, "application/json", "{\"message\":\"Internal Server Error\"}");

@@ -451,7 +451,7 @@ void dispatch_by_method(const SitePtr& site, const RestRequestPtr& request) {
 
 Rest::Rest(asio::io_context& home, rpc::LocalCalls& calls, member::Node& node)
     : site_(std::make_shared<RestSite>(
-          RestSite{home, calls, node, BasicLogins(node.environment().secret, node.access().token_life())})) {}
+          RestSite{home, calls, node, BasicLogins(node.environment().secret, node.access().token_ttl())})) {}
 
 Rest::~Rest() = default;
 

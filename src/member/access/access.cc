@@ -104,11 +104,11 @@ std::optional<Status> Access::identify(const rpc::CallContext& context, Identity
   return Status();
 }
 
-void Access::identify_later(const rpc::CallContext& context, std::function<void(Who)> done) {
+void Access::identify_later(const rpc::CallContext& context, std::function<void(IdentityResult)> done) {
   tokens_.find_later(std::string(token_of(context)), context.peer, std::move(done));
 }
 
-Identity Access::ourselves() const { return enabled() ? Identity{std::string(auth::kRoot), store_.revision()} : Identity(); }
+Identity Access::own_identity() const { return enabled() ? Identity{std::string(auth::kRoot), store_.revision()} : Identity(); }
 
 // --- authorization ---
 
@@ -166,7 +166,7 @@ Status Access::check_request(Caller& caller, Op op, std::string_view body) {
   return auth::check_request(store_, caller.who, op, body, host_.lease_keys);
 }
 
-Outcome Access::answer(Caller& caller, Op op, std::string_view body) {
+Outcome Access::query(Caller& caller, Op op, std::string_view body) {
   if (op != Op::kAuthStatus) {
     if (Status status = refresh(caller); !status.ok()) return {status, 0, {}};
   }
@@ -187,7 +187,7 @@ Status Access::check_lease(Caller& caller, Right right, base::LeaseId lease) {
   return auth::check_lease(store_, caller.who, right, lease, host_.lease_keys);
 }
 
-void Access::when_admin(std::shared_ptr<Caller> caller, std::function<void(const Status&)> done) {
+void Access::check_admin_after_barrier(std::shared_ptr<Caller> caller, std::function<void(const Status&)> done) {
   if (!enabled()) return done(Status());
   // A caller that is refused locally does not wait for a barrier.
   if (Status local = check_admin(*caller); !local.ok() || host_.consensus.leader() == base::kNoNode) return done(local);
@@ -197,16 +197,16 @@ void Access::when_admin(std::shared_ptr<Caller> caller, std::function<void(const
   });
 }
 
-void Access::when_admin(const rpc::CallContext& context, std::function<void(const Status&)> done) {
+void Access::check_admin_after_barrier(const rpc::CallContext& context, std::function<void(const Status&)> done) {
   if (!enabled()) return done(Status());
-  auto on_identified = [this, &context, done = std::move(done)](Who who) {
+  auto on_identified = [this, &context, done = std::move(done)](IdentityResult who) {
     if (!who.ok()) return done(who.status());
-    when_admin(std::make_shared<Caller>(Caller{&context, std::move(*who)}), done);
+    check_admin_after_barrier(std::make_shared<Caller>(Caller{&context, std::move(*who)}), done);
   };
   Identity who;
   const std::optional<Status> status = identify(context, &who);
   if (!status) return identify_later(context, std::move(on_identified));
-  on_identified(status->ok() ? Who(std::move(who)) : Who(*status));
+  on_identified(status->ok() ? IdentityResult(std::move(who)) : IdentityResult(*status));
 }
 
 void Access::token_for_members(const Caller& caller, std::function<void(const base::Result<std::string>&)> done) {
@@ -222,9 +222,9 @@ void Access::token_for_members(const Caller& caller, std::function<void(const ba
 
 // --- open streams ---
 
-Access::Attention Access::on_change(Recheck recheck) {
+Access::Subscription Access::on_change(Recheck recheck) {
   rechecks_.emplace(++last_recheck_id_, std::move(recheck));
-  return Attention(*this, last_recheck_id_);
+  return Subscription(*this, last_recheck_id_);
 }
 
 void Access::schedule_rechecks() {

@@ -57,20 +57,20 @@ class Access {
   bool enabled() const { return store_.enabled(); }
   const auth::Store& store() const { return store_; }
   Logins& logins() { return logins_; }
-  base::Duration token_life() const { return tokens_.life(); }
+  base::Duration token_ttl() const { return tokens_.ttl(); }
 
   // --- authentication ---
-  using Who = base::Result<auth::Identity>;
+  using IdentityResult = base::Result<auth::Identity>;
   // Sets `who` from the token, else from the client certificate's name; anonymous without either. nullopt: call
   // identify_later(). kUnauthenticated: an invalid token.
   std::optional<base::Status> identify(const rpc::CallContext& context, auth::Identity* who);
   // REQUIRES: `context` lives until `done`, which runs once.
-  void identify_later(const rpc::CallContext& context, std::function<void(Who)> done);
+  void identify_later(const rpc::CallContext& context, std::function<void(IdentityResult)> done);
   // A token that identifies the caller to another member: the caller's own, or a new one for a certificate's user. Empty while
   // auth is off. REQUIRES: check_login() passed in this step.
   void token_for_members(const Caller& caller, std::function<void(const base::Result<std::string>&)> done);
   // The identity of this member's own requests.
-  auth::Identity ourselves() const;
+  auth::Identity own_identity() const;
 
   // --- authorization: check and act in the same step ---
   // All checks pass while auth is off. They update `caller.who`.
@@ -84,32 +84,32 @@ class Access {
   // Checks everything that a request of type `op` reads and writes.
   base::Status check_request(Caller& caller, wire::Op op, std::string_view body);
   // Answers kAuthStatus and the user and role queries, as a log entry would be answered.
-  Outcome answer(Caller& caller, wire::Op op, std::string_view body);
+  Outcome query(Caller& caller, wire::Op op, std::string_view body);
   // Requires `right` on every key of the lease. O(keys) unless the caller has it on all keys.
   base::Status check_lease(Caller& caller, auth::Right right, base::LeaseId lease);
   // Checks for the root role after a read barrier, because a lagging member may have missed its revocation. Without a leader
   // the local state counts, so that a snapshot can be saved from a broken cluster. `caller` lives until `done`.
-  void when_admin(std::shared_ptr<Caller> caller, std::function<void(const base::Status&)> done);
+  void check_admin_after_barrier(std::shared_ptr<Caller> caller, std::function<void(const base::Status&)> done);
 
   // The same for a caller that has not been identified yet.
-  void when_admin(const rpc::CallContext& context, std::function<void(const base::Status&)> done);
+  void check_admin_after_barrier(const rpc::CallContext& context, std::function<void(const base::Status&)> done);
 
   // Changes whenever a permission may have been revoked.
   uint64_t changes() const { return changes_; }
   // on_change() runs its callback soon after each such change, while the returned handle lives. The callback returns how many
   // checks it made.
   using Recheck = std::function<size_t()>;
-  class Attention {
+  class Subscription {
    public:
-    Attention() = default;
-    Attention(Access& access, uint64_t id) : access_(&access), id_(id) {}
-    Attention(Attention&& other) noexcept : access_(std::exchange(other.access_, nullptr)), id_(other.id_) {}
-    Attention& operator=(Attention&& other) noexcept {
+    Subscription() = default;
+    Subscription(Access& access, uint64_t id) : access_(&access), id_(id) {}
+    Subscription(Subscription&& other) noexcept : access_(std::exchange(other.access_, nullptr)), id_(other.id_) {}
+    Subscription& operator=(Subscription&& other) noexcept {
       std::swap(access_, other.access_);
       std::swap(id_, other.id_);
       return *this;
     }
-    ~Attention() {
+    ~Subscription() {
       if (access_ != nullptr) access_->rechecks_.erase(id_);
     }
 
@@ -117,7 +117,7 @@ class Access {
     Access* access_ = nullptr;
     uint64_t id_ = 0;
   };
-  [[nodiscard]] Attention on_change(Recheck recheck);
+  [[nodiscard]] Subscription on_change(Recheck recheck);
 
   // --- log entries ---
   // Checks the key and lease permissions of the user in the entry's header.

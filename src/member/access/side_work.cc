@@ -26,7 +26,7 @@ void SideWork::run(Kind kind, std::string_view peer, base::Instant deadline, std
 bool SideWork::Queue::has_room(std::string_view source) const {
   if (size >= kWaitingMax) return false;
   const auto found = by_source.find(source);
-  return found == by_source.end() || found->second.size() < kOfOneSourceMax;
+  return found == by_source.end() || found->second.size() < kWaitingPerSourceMax;
 }
 
 void SideWork::Queue::add(std::string_view source, Job job) {

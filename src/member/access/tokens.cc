@@ -53,7 +53,7 @@ class IssueWaiter final : public Waiter {
 Tokens::Tokens(const AccessHost& host, const auth::Store& store, SideWork& side_work)
     : host_(host), store_(store), side_work_(side_work), simple_(store, host.cluster_id, simple_token_ttl(host.config)) {}
 
-base::Duration Tokens::life() const { return kind_ == Kind::kJwt ? jwt_options_.ttl : simple_token_ttl(host_.config); }
+base::Duration Tokens::ttl() const { return kind_ == Kind::kJwt ? jwt_options_.ttl : simple_token_ttl(host_.config); }
 
 Result<Tokens::Keys> Tokens::read_keys(const auth::JwtOptions& options) {
   Keys keys;
@@ -182,7 +182,7 @@ std::optional<Status> Tokens::find(std::string_view token, auth::Identity* who) 
     const auto cached = jwt_cache_.find(token);
     if (cached == jwt_cache_.end()) return std::nullopt;
     if (time_.unix_s < cached->second.expires_s) {
-      Who found = identity_from_claims(cached->second);
+      IdentityResult found = identity_from_claims(cached->second);
       if (found.ok()) *who = std::move(*found);
       return found.status();
     }
@@ -203,7 +203,7 @@ std::optional<Status> Tokens::find(std::string_view token, auth::Identity* who) 
 }
 
 // etcd refuses a JWT once any user or role has changed. Here it is valid until its own user changes.
-Tokens::Who Tokens::identity_from_claims(const auth::JwtClaims& claims) const {
+Tokens::IdentityResult Tokens::identity_from_claims(const auth::JwtClaims& claims) const {
   const std::optional<auth::Store::Credentials> credentials = store_.credentials(claims.user);
   if (!credentials) return auth::errors::bad_token();
   if (claims.revision < credentials->since) return auth::errors::old_revision();
@@ -211,13 +211,13 @@ Tokens::Who Tokens::identity_from_claims(const auth::JwtClaims& claims) const {
   return auth::Identity{claims.user, store_.revision(), claims.expires_s};
 }
 
-void Tokens::find_later(std::string token, std::string_view peer, std::function<void(Who)> done) {
+void Tokens::find_later(std::string token, std::string_view peer, std::function<void(IdentityResult)> done) {
   if (kind_ == Kind::kSimple) {
     // If the token is real, its entry is committed, and the barrier waits until it is applied.
     return host_.consensus.linearizable_barrier([this, token = std::move(token), done = std::move(done)](const Status& read) {
       auth::Identity who;
       const Status status = read.ok() ? find(token, &who).value_or(auth::errors::bad_token()) : read;
-      done(status.ok() ? Who(std::move(who)) : Who(status));
+      done(status.ok() ? IdentityResult(std::move(who)) : IdentityResult(status));
     });
   }
   auto claims = std::make_shared<Result<auth::JwtClaims>>(auth::errors::bad_token());

@@ -25,12 +25,12 @@ class Tokens {
   static constexpr size_t kCachedJwtsMax = 20'000;  // up to 8 KiB each
   static constexpr base::Duration kKeyReloadInterval = std::chrono::seconds(5);
 
-  using Who = base::Result<auth::Identity>;
+  using IdentityResult = base::Result<auth::Identity>;
 
   Tokens(const AccessHost& host, const auth::Store& store, SideWork& side_work);
 
   // The lifetime of a new token.
-  base::Duration life() const;
+  base::Duration ttl() const;
 
   // Reads the keys. Errors have etcd's texts and fail the start.
   base::Status open();
@@ -44,7 +44,7 @@ class Tokens {
   // Sets `who` to the token's user, with the time of the last tick. nullopt: call find_later(). kUnauthenticated: invalid.
   std::optional<base::Status> find(std::string_view token, auth::Identity* who);
   // `peer` is the client's address.
-  void find_later(std::string token, std::string_view peer, std::function<void(Who)> done);
+  void find_later(std::string token, std::string_view peer, std::function<void(IdentityResult)> done);
 
   // Issues a token for an authenticated user, as the fields of an AuthenticateResponse.
   void issue(const std::string& user, std::function<void(Outcome)> done);
@@ -62,7 +62,7 @@ class Tokens {
     bool operator==(const Keys&) const = default;
   };
   static base::Result<Keys> read_keys(const auth::JwtOptions& options);
-  Who identity_from_claims(const auth::JwtClaims& claims) const;
+  IdentityResult identity_from_claims(const auth::JwtClaims& claims) const;
   void set_enabled_at(base::Index index);
   void reload_keys();
   auth::SimpleTokens::Time time() const;

@@ -78,7 +78,7 @@ class WatchSession final : public mvcc::WatchSink, public std::enable_shared_fro
   const std::shared_ptr<rpc::ServerStream> stream_;
   Caller caller_;
   uint64_t permissions_checked_at_ = 0;  // Access::changes() at the last check
-  Access::Attention on_change_;
+  Access::Subscription on_change_;
   std::vector<int64_t> denied_;      // watchers that missed an event; cancelled even if permission returns
   mvcc::WatchStream* watch_stream_;  // null: closed
   uint64_t number_ = 0;              // among the sessions

@@ -97,12 +97,12 @@ TEST_CASE("side work: the queues are bounded, and end with the member") {
   const auto add_from = [&f](const std::string& address, size_t count) {
     for (size_t i = 0; i < count; ++i) f.add(Kind::kLong, 'a', Instant(10s), address + ":" + std::to_string(i));
   };
-  add_from("10.0.0.0", SideWork::kOfOneSourceMax + 2);
+  add_from("10.0.0.0", SideWork::kWaitingPerSourceMax + 2);
   CHECK(f.failed.empty());
   f.add(Kind::kLong, 'y', Instant(10s), "10.0.0.0:99");
   CHECK(f.failed == "y");
-  for (size_t i = 1; i < SideWork::kWaitingMax / SideWork::kOfOneSourceMax; ++i) {
-    add_from("10.0.0." + std::to_string(i), SideWork::kOfOneSourceMax);
+  for (size_t i = 1; i < SideWork::kWaitingMax / SideWork::kWaitingPerSourceMax; ++i) {
+    add_from("10.0.0." + std::to_string(i), SideWork::kWaitingPerSourceMax);
   }
   CHECK(f.failed == "y");
   f.add(Kind::kLong, 'z', Instant(10s), "10.0.1.0:1");
