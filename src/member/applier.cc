@@ -119,7 +119,7 @@ void Applier::apply(base::Index index, base::Term term, const std::shared_ptr<co
   } else if (wire::parse(*data, request) && (request.has_header || is_well_formed(*data))) {
     apply_request(index, term, *data, request);
   } else {
-    apply_old_request(index, term, *data);
+    apply_legacy_request(index, term, *data);
   }
   finish_checksum(index);
 }
@@ -299,9 +299,9 @@ Outcome Applier::set_downgrade(std::string_view body) {
 
 // Applies an entry in the format of etcd 3.5 and older: a v2 key request, a member's attributes or the cluster version. A log
 // that was taken over may hold them, and a lagging member receives them from the leader. Anything else is corruption.
-void Applier::apply_old_request(base::Index index, base::Term term, std::string_view data) {
+void Applier::apply_legacy_request(base::Index index, base::Term term, std::string_view data) {
   if (parts_.v2_store.apply_legacy(data, parts_.membership)) return;
-  const std::optional<OldRequest> request = read_old_request(data);
+  const std::optional<LegacyRequest> request = parse_legacy_request(data);
   if (!request) stop_at(index, term, "failed to unmarshal raft entry");
   if (!request->is_metadata()) stop_at(index, term, "unexpected non-metadata legacy v2 request " + request->text());
   base::log::info("applying legacy v2 WAL request", {{"request", request->text()}});

@@ -91,7 +91,7 @@ class Applier {
  private:
   using OpMetrics = std::array<base::metrics::Histogram*, 2>;  // indexed by success; null until first used
   void apply_request(base::Index index, base::Term term, std::string_view data, wire::InternalRequest& request);
-  void apply_old_request(base::Index index, base::Term term, std::string_view data);
+  void apply_legacy_request(base::Index index, base::Term term, std::string_view data);
   void finish_checksum(base::Index index);
   base::Status check_alarms(const wire::InternalRequest& request) const;
   Outcome execute(base::Index index, const wire::InternalRequest& request, mvcc::Answer answer);

@@ -51,7 +51,7 @@ void EngineCommits::set_applied(Index index, base::Term term) {
 
 void EngineCommits::schedule() {
   if (backend_.commit_running() || !has_uncommitted()) return;
-  if (owner_.may_go_ahead()) return write_ahead();
+  if (owner_.may_write_ahead()) return write_ahead();
   if (!owner_.may_commit()) return;
   const base::Instant now = environment_.loop.clock().now();
   if (backend_.commit_due(now) || backend_.must_wait() || owner_.awaits_commit()) {
@@ -78,7 +78,7 @@ void EngineCommits::write_ahead() {
           base::fatal("store: the state of the disk is unknown after a failed write: " + status->to_string());
         }
         backend_.finish_commit(part, *status);
-        owner_.on_went_ahead();
+        owner_.on_written_ahead();
       });
 }
 
@@ -98,7 +98,7 @@ void EngineCommits::request_commit() {
   schedule();
 }
 
-std::shared_ptr<const storage::View> EngineCommits::whole_view() {
+std::shared_ptr<const storage::View> EngineCommits::applied_view() {
   put_index();
   schedule();
   return backend_.view();

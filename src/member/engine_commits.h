@@ -25,7 +25,7 @@ class EngineCommits {
     // False while an entry is partly applied or a snapshot is being installed.
     virtual bool may_commit() const = 0;
     // An entry is partly applied, and its new rows may be written ahead of the next commit.
-    virtual bool may_go_ahead() const = 0;
+    virtual bool may_write_ahead() const = 0;
     // A request waits for the next commit, so it begins at once.
     virtual bool awaits_commit() const = 0;
     // The last entry in the local WAL. Committed entries are applied before that, but the engine must not get ahead of the WAL,
@@ -34,7 +34,7 @@ class EngineCommits {
     // The engine durably holds everything up to `index`. Begins the next commit, if there should be one.
     virtual void on_committed(base::Index index, base::Term term) = 0;
     // The rows written ahead are in the engine; more may follow.
-    virtual void on_went_ahead() = 0;
+    virtual void on_written_ahead() = 0;
 
    protected:
     ~Owner() = default;
@@ -57,11 +57,11 @@ class EngineCommits {
   // The WAL has grown, which may release a commit that waits for it.
   void on_saved();
   // For entries that do not come from the local WAL, as when a backup is replayed: commits do not wait for it.
-  void wait_for_no_log() { waits_for_wal_ = false; }
+  void disable_wal_wait() { waits_for_wal_ = false; }
   // Schedules a commit even if nothing has changed, so that the rows that every commit writes are updated.
   void request_commit();
   // Everything as of the last applied entry, with its index and term.
-  std::shared_ptr<const storage::View> whole_view();
+  std::shared_ptr<const storage::View> applied_view();
   // A snapshot has replaced the store, including the rows of the applied index and term.
   void on_store_replaced() { index_dirty_ = false; }
   void stop();

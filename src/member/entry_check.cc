@@ -84,7 +84,7 @@ bool can_apply(const raft::Entry& entry) {
   if (data.empty()) return true;
   wire::InternalRequest request;
   if (!wire::parse(data, request) || (!request.has_header && !is_well_formed(data))) {
-    const std::optional<OldRequest> old = read_old_request(data);
+    const std::optional<LegacyRequest> old = parse_legacy_request(data);
     return old && old->is_metadata();
   }
   switch (request.op) {
@@ -118,8 +118,8 @@ bool can_apply(const raft::Entry& entry) {
 
 // --- requests of version 2 --------------------------------------------------------------------------------------------------
 
-std::optional<OldRequest> read_old_request(std::string_view data) {
-  OldRequest out;
+std::optional<LegacyRequest> parse_legacy_request(std::string_view data) {
+  LegacyRequest out;
   wire::Reader in(data, 0);
   for (uint32_t tag = 0; in.next(&tag);) {
     const uint32_t field = tag >> 3;
@@ -138,19 +138,19 @@ std::optional<OldRequest> read_old_request(std::string_view data) {
   return out;
 }
 
-bool OldRequest::is_metadata() const {
+bool LegacyRequest::is_metadata() const {
   const bool is_member_path = path.find(kMembers) != std::string::npos;
   return method == "PUT" && std::string_view(path).ends_with(is_member_path ? kAttributes : kVersion);
 }
 
-std::optional<base::NodeId> OldRequest::member() const {
+std::optional<base::NodeId> LegacyRequest::member() const {
   const size_t at = path.find(kMembers);
   if (at == std::string::npos) return std::nullopt;
   const std::string_view rest = std::string_view(path).substr(at + kMembers.size());
   return base::NodeId(base::parse_hex(rest.substr(0, rest.find('/'))).value_or(0));
 }
 
-std::string OldRequest::text() const {
+std::string LegacyRequest::text() const {
   return "RequestV2{ID:" + std::to_string(id) + " Method:" + base::flags::quote(method) + " Path:" + base::flags::quote(path) +
          "}";
 }

@@ -25,7 +25,7 @@ bool is_well_formed(std::string_view data);
 bool is_decodable(std::string_view data, const wire::InternalRequest& request);
 
 // How members up to 3.5 publish the cluster version, and their own name and client URLs.
-struct OldRequest {
+struct LegacyRequest {
   uint64_t id = 0;
   std::string method, path, value;
 
@@ -35,6 +35,6 @@ struct OldRequest {
   std::optional<base::NodeId> member() const;
   std::string text() const;  // as etcd logs it
 };
-std::optional<OldRequest> read_old_request(std::string_view data);
+std::optional<LegacyRequest> parse_legacy_request(std::string_view data);
 
 }  // namespace member

@@ -197,7 +197,7 @@ void Leases::on_applied() {
 // A quorum's confirmation from before a stall, or from during a leadership transfer, does not prove that we still lead.
 void Leases::tick(Instant now) {
   const auto late = kTicksMissedMax * std::chrono::milliseconds(parts_.config.heartbeat_ms);
-  if ((last_tick_ != Instant() && now - last_tick_ > late) || parts_.hands_over()) {
+  if ((last_tick_ != Instant() && now - last_tick_ > late) || parts_.is_transferring()) {
     stalled_ = true;
     stalled_at_ = now;
   }
@@ -245,7 +245,7 @@ void Leases::wait_applied(Continuation resume) {
 }
 
 bool Leases::leadership_in_doubt() const {
-  if (stalled_ || parts_.hands_over()) return true;
+  if (stalled_ || parts_.is_transferring()) return true;
   const base::Duration span = loop_.clock().now() - last_tick_;
   return span > kTicksMissedMax * std::chrono::milliseconds(parts_.config.heartbeat_ms);
 }

@@ -64,7 +64,7 @@ class Leases final : public mvcc::LeaseHooks {
     std::function<base::Index()> committed_index, applied_index;
     std::function<bool()> is_stopping;
     std::function<bool()> leads;       // RaftDriver::leads()
-    std::function<bool()> hands_over;  // a leadership transfer is in progress
+    std::function<bool()> is_transferring;  // a leadership transfer is in progress
     // Like Consensus::propose_message, but the request is never forwarded or queued: it is refused unless leads().
     std::function<void(wire::Op, const google::protobuf::Message&, Consensus::Done)> propose_in_term;
   };

@@ -150,7 +150,7 @@ Leases::Parts lease_parts(Node& node) {
           .applied_index = [&node] { return node.applied_index(); },
           .is_stopping = [&node] { return node.stopping(); },
           .leads = [&node] { return node.driver().leads(); },
-          .hands_over = [&node] { return node.driver().hands_over(); },
+          .is_transferring = [&node] { return node.driver().is_transferring(); },
           .propose_in_term =
               [&node](wire::Op op, const google::protobuf::Message& request, Consensus::Done done) {
                 node.propose_in_term(op, request.SerializeAsString(), std::make_unique<CallbackWaiter>(std::move(done)));
@@ -607,7 +607,7 @@ void Node::on_committed(Index index, Term term) {
   stopping_ ? continue_shutdown() : commits_.schedule();
 }
 
-void Node::on_went_ahead() {
+void Node::on_written_ahead() {
   ++engine_writes_;
   if (installing()) return installation_.on_commit_finished();
   driver_->wake();
@@ -642,7 +642,7 @@ base::Result<StorePosition> Node::swap_images(Images& images) {
   const int64_t revision_before = store_->current_revision();
   maintainer_->give_up();
   index_->forget();
-  turns_.end_long();
+  turns_.cancel_long();
   backend_.thaw();
   Status status = commits_.recover();
   if (status.ok()) status = membership_.recover();

@@ -154,7 +154,7 @@ class Node final : public Consensus,
   QuotaTable& prefix_quotas() { return *prefix_quotas_; }
   AppliedChecksums& checksums() { return checksums_; }
   const DivergenceMonitor& divergence() const { return *divergence_; }
-  // Exports use commits().whole_view(), which must be released before the node is. REQUIRES: !is_mid_entry().
+  // Exports use commits().applied_view(), which must be released before the node is. REQUIRES: !is_mid_entry().
   EngineCommits& commits() { return commits_; }
   Watchers& watchers() { return *watchers_; }
   RaftDriver& driver() { return *driver_; }
@@ -222,11 +222,11 @@ class Node final : public Consensus,
 
   // EngineCommits::Owner
   bool may_commit() const override { return !installing() && !is_mid_entry(); }
-  bool may_go_ahead() const override { return !installing() && is_mid_entry(); }
+  bool may_write_ahead() const override { return !installing() && is_mid_entry(); }
   bool awaits_commit() const override;
   base::Index saved_index() const override;
   void on_committed(base::Index index, base::Term term) override;
-  void on_went_ahead() override;
+  void on_written_ahead() override;
   void continue_shutdown();
   void read_when_confirmed(std::unique_ptr<Reader> reader, bool is_confirmed);
 

@@ -64,7 +64,7 @@ void Turns::finish(LongTaskIterator task_it) {
   done();
 }
 
-void Turns::end_long() {
+void Turns::cancel_long() {
   while (!long_tasks_.empty()) {
     const LongTaskIterator task_it = long_tasks_.begin();
     task_it->fiber.cancel();

@@ -39,7 +39,7 @@ class Turns {
   void add_long(std::function<void()> work, std::function<bool()> wanted, std::function<void()> done,
                 ClientKey client = kNoClient);
   // Cancels all long work and runs it to completion now, because the data that it reads is about to be replaced.
-  void end_long();
+  void cancel_long();
 
  private:
   struct LongTask {
@@ -62,7 +62,7 @@ class Turns {
   std::deque<ClientKey> rotation_;                                 // the keys of queues_, in the order of service
   size_t queued_ = 0;
   std::list<LongTask> long_tasks_;
-  uint64_t generation_ = 0;  // of long_tasks_: invalidates the queued slices of work that end_long() ended
+  uint64_t generation_ = 0;  // of long_tasks_: invalidates the queued slices of work that cancel_long() ended
   bool scheduled_ = false;
 };
 

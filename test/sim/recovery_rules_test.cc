@@ -247,7 +247,7 @@ TEST_CASE("lease rules: a lookup waits for a long entry, and lists all keys even
     FoundLease found;
     lone.node().leases().find(kHeldLease, true, [&found](Result<member::Leases::Found> answer) { found = std::move(answer); });
     CHECK_FALSE(found.has_value());
-    if (cancels) lone.node().turns().end_long();
+    if (cancels) lone.node().turns().cancel_long();
     lone.run_until([&found] { return found.has_value(); });
     REQUIRE(found->ok());
     CHECK((*found)->keys.size() == kKeptKeys);

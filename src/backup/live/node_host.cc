@@ -46,7 +46,7 @@ class NodeHost final : public Host {
   }
 
   const raft::MemoryLog& log() const override { return node_.driver().log(); }
-  void keep_log_after(base::Index index) override { node_.driver().keep_log_behind(index); }
+  void keep_log_after(base::Index index) override { node_.driver().retain_log_after(index); }
   void catch_up(std::function<void(const Status&)> done) override { node_.linearizable_barrier(std::move(done)); }
   Result<std::unique_ptr<peer::SnapshotBody>> open_snapshot(base::Worker& worker) override {
     return member::open_snapshot_body(node_.maintainer(), node_.divergence(), worker);

@@ -96,7 +96,7 @@ Result<std::unique_ptr<ReplayMember>> ReplayMember::open(std::unique_ptr<Runtime
   Result<std::unique_ptr<member::Node>> node = member::Node::open(runtime->config, environment, std::move(data));
   if (!node.ok()) return node.status();
   runtime->node = std::move(*node);
-  runtime->node->commits().wait_for_no_log();
+  runtime->node->commits().disable_wal_wait();
   runtime->conf_state = runtime->node->driver().conf_state();
   return std::unique_ptr<ReplayMember>(new ReplayMember(std::move(runtime)));
 }

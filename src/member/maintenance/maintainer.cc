@@ -97,7 +97,7 @@ void Maintainer::hash_database(std::function<void(const Result<DatabaseHashAnswe
   }
   if (queue_.size() >= kHashesWaitingMax) return done(errors::too_many_requests());
   auto work = std::make_unique<Work>();
-  auto task = std::make_unique<DatabaseHashTask>(commits_.whole_view());
+  auto task = std::make_unique<DatabaseHashTask>(commits_.applied_view());
   const int64_t revision = store_.current_revision();
   work->done = [done = std::move(done), task = task.get(), revision](const Status& status) {
     if (!status.ok()) return done(status);
@@ -118,7 +118,7 @@ Result<std::shared_ptr<DatabaseExport>> Maintainer::open_export() {
   std::erase_if(exports_, [](const std::weak_ptr<DatabaseExport>& weak) { return weak.expired(); });
   if (exports_.size() >= kExportsMax) return errors::too_many_requests();
   if (owner_.is_mid_entry()) return Status(base::Code::kUnavailable, "etcdserver: an entry is being applied");
-  auto opened = std::make_shared<DatabaseExport>(commits_.whole_view());
+  auto opened = std::make_shared<DatabaseExport>(commits_.applied_view());
   exports_.push_back(opened);
   return opened;
 }

@@ -31,7 +31,7 @@ class HeldProposals {
     held_.push_back(std::move(held));
   }
   // Drops the proposals at the front that are no longer awaited.
-  void drop_late() {
+  void drop_expired() {
     while (!held_.empty() && !held_.front().awaited()) drop_first();
   }
   std::unordered_set<uint64_t> ids() const {
@@ -41,7 +41,7 @@ class HeldProposals {
   }
   // Proposes in order, up to the first that is refused.
   void release() {
-    for (drop_late(); !held_.empty() && held_.front().propose(); drop_late()) drop_first();
+    for (drop_expired(); !held_.empty() && held_.front().propose(); drop_expired()) drop_first();
   }
 
  private:

@@ -300,10 +300,10 @@ bool RaftDriver::full() const {
   return raft.role() == raft::Role::kLeader && raft.uncommitted_bytes() >= kUncommittedBytesMax;
 }
 
-bool RaftDriver::accepts_proposals() const { return raft_->raft().leader() != base::kNoNode && !hands_over() && !full(); }
+bool RaftDriver::accepts_proposals() const { return raft_->raft().leader() != base::kNoNode && !is_transferring() && !full(); }
 
-bool RaftDriver::hands_over() const { return raft_->raft().lead_transferee() != base::kNoNode; }
-bool RaftDriver::leads() const { return raft_->raft().role() == raft::Role::kLeader && !hands_over(); }
+bool RaftDriver::is_transferring() const { return raft_->raft().lead_transferee() != base::kNoNode; }
+bool RaftDriver::leads() const { return raft_->raft().role() == raft::Role::kLeader && !is_transferring(); }
 
 void RaftDriver::propose_or_hold(uint64_t id, std::shared_ptr<const std::string> data, std::function<bool()> awaited) {
   if (held_proposals_.empty() && propose(data).ok()) return;
@@ -370,8 +370,8 @@ std::unordered_set<uint64_t> RaftDriver::held_requests() const {
 }
 
 void RaftDriver::drop_expired_proposals() {
-  held_proposals_.drop_late();
-  held_changes_.drop_late();
+  held_proposals_.drop_expired();
+  held_changes_.drop_expired();
 }
 
 void RaftDriver::request_read_index(std::string context) {

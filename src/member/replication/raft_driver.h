@@ -133,7 +133,7 @@ class RaftDriver final : public peer::Events,
   // A proposal would go into this member's log as the leader's. leader() may lag behind this by a turn.
   bool leads() const;
   // A leadership transfer is in progress, so another member may already be the leader.
-  bool hands_over() const;
+  bool is_transferring() const;
   base::NodeId leader() const override { return leader_; }
   // There is a leader, and a connection to it.
   bool reaches_leader() const;
@@ -176,7 +176,7 @@ class RaftDriver final : public peer::Events,
   const raft::MemoryLog& log() const { return log_; }
   // Keeps the entries after `index` for the backup: in memory up to LogLimits::held_bytes_max, and in the WAL up to
   // storage::kWalSegmentsHeldMax.
-  void keep_log_behind(base::Index index) { snapshots_->retain_after(index); }
+  void retain_log_after(base::Index index) { snapshots_->retain_after(index); }
   // The engine durably holds everything up to `index`, so a snapshot may be due.
   void on_durable(base::Index index, base::Term term);
   // Takes a snapshot as soon as `index` is durable. After a downgrade, the older etcd cannot replay that entry.

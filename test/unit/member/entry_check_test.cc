@@ -68,13 +68,13 @@ TEST_CASE("entries: which entries every member can apply") {
 }
 
 TEST_CASE("entries: decoding a v2 request") {
-  const auto version = member::read_old_request(old_request("PUT", "/0/version"));
+  const auto version = member::parse_legacy_request(old_request("PUT", "/0/version"));
   REQUIRE(version);
   CHECK_FALSE(version->member());
   CHECK(version->value == "3.5.0");
   CHECK(version->text() == R"(RequestV2{ID:7 Method:"PUT" Path:"/0/version"})");
-  CHECK(member::read_old_request(old_request("PUT", "/0/members/2a/attributes"))->member() == base::NodeId(0x2a));
-  CHECK_FALSE(member::read_old_request("\x10\x07"));  // a method that is a number
+  CHECK(member::parse_legacy_request(old_request("PUT", "/0/members/2a/attributes"))->member() == base::NodeId(0x2a));
+  CHECK_FALSE(member::parse_legacy_request("\x10\x07"));  // a method that is a number
 }
 
 TEST_CASE("entries: a forwarded proposal is rewritten in the canonical encoding") {

@@ -39,7 +39,7 @@ TEST_CASE("held proposals: proposals beyond a bound are dropped; expired ones fr
   add(kHeldBytesMax);
   add(1);
   expired = true;
-  held.drop_late();
+  held.drop_expired();
   CHECK(held.empty());
   expired = false;
   for (size_t i = 0; i < kHeldProposalsMax + 1; ++i) add(1);

@@ -52,11 +52,11 @@ struct MaintainedStore final : member::EngineCommits::Owner, member::Maintainer:
   }
 
   bool may_commit() const override { return !mid_entry; }
-  bool may_go_ahead() const override { return mid_entry; }
+  bool may_write_ahead() const override { return mid_entry; }
   bool awaits_commit() const override { return false; }
   base::Index saved_index() const override { return commits->index(); }
   void on_committed(base::Index, base::Term) override { maintainer->on_commit(); }
-  void on_went_ahead() override { ++writes_ahead; }
+  void on_written_ahead() override { ++writes_ahead; }
   bool is_mid_entry() const override { return mid_entry; }
   std::unique_ptr<mvcc::Task> prepare_compaction() override { return nullptr; }
   void on_compacted() override {}
