@@ -10,7 +10,7 @@
 #include "base/bytes.h"
 #include "base/log.h"
 #include "member/access/access.h"
-#include "member/backup_duty.h"
+#include "member/backup_service.h"
 #include "member/errors.h"
 #include "member/maintenance/maintainer.h"
 #include "member/node.h"
@@ -205,7 +205,7 @@ void serve_downgrade(member::Node& node, const Call& call) {
 
 void serve_backup(member::Node& node, const Call& call) {
   if (!require_method(*call, "POST")) return;
-  member::BackupDuty* backup = node.maintainer().backup();
+  member::BackupService* backup = node.maintainer().backup();
   if (backup == nullptr) return send_error(node, *call, 404, "this member keeps no backup");
   const base::Result<std::string> response = backup->answer(call->request().body);
   if (!response.ok()) return send_error(node, *call, 400, response.status().text());

@@ -14,7 +14,7 @@
 #include "raft/memory_log.h"
 
 namespace member {
-class BackupDuty;
+class BackupService;
 }
 
 namespace backup {
@@ -40,8 +40,8 @@ class Host {
   virtual base::NodeId id() const = 0;
   virtual uint64_t cluster_id() const = 0;
   virtual HostState state() const = 0;
-  // Routes status requests and the messages of other members to `duty`; null ends that.
-  virtual void attach(member::BackupDuty* duty) = 0;
+  // Routes status requests and the messages of other members to `service`; null ends that.
+  virtual void attach(member::BackupService* service) = 0;
 
   virtual const raft::MemoryLog& log() const = 0;
   // Keeps the entries after `index` in memory and in the WAL, up to the bounds of those.

@@ -25,7 +25,7 @@ class NodeHost final : public Host {
   base::Loop& loop() override { return node_.environment().loop; }
   NodeId id() const override { return node_.id(); }
   uint64_t cluster_id() const override { return node_.membership().cluster_id(); }
-  void attach(member::BackupDuty* duty) override { node_.maintainer().set_backup(duty); }
+  void attach(member::BackupService* service) override { node_.maintainer().set_backup(service); }
 
   HostState state() const override {
     const member::RaftDriver& driver = node_.driver();

@@ -20,7 +20,7 @@
 #include "backup/live/timeline_writer.h"
 #include "backup/live/writer_role.h"
 #include "base/metrics.h"
-#include "member/backup_duty.h"
+#include "member/backup_service.h"
 
 namespace backup {
 
@@ -35,7 +35,7 @@ inline constexpr auto kBehindLimit = std::chrono::seconds(10);
 inline constexpr auto kStartingTimeMax = std::chrono::seconds(30);
 inline constexpr auto kFlushTimeMax = std::chrono::seconds(3);
 
-class BackupScheduler final : public member::BackupDuty {
+class BackupScheduler final : public member::BackupService {
  public:
   // Separate threads, so that a long copy or merge delays neither chunks nor audits.
   struct Workers {

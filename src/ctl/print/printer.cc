@@ -5,7 +5,7 @@
 #include "base/bytes.h"
 #include "base/log.h"
 #include "cli/text.h"
-#include "member/backup_duty.h"
+#include "member/backup_service.h"
 
 namespace ctl {
 namespace {

@@ -3,7 +3,7 @@
 #include "base/bytes.h"
 #include "base/flags.h"
 #include "ctl/print/printer.h"
-#include "member/backup_duty.h"
+#include "member/backup_service.h"
 
 namespace ctl {
 namespace {

@@ -27,7 +27,7 @@ class Task;
 
 namespace member {
 
-class BackupDuty;
+class BackupService;
 class DatabaseExport;
 class EngineCommits;
 
@@ -100,8 +100,8 @@ class Maintainer {
   bool awaits_commit() const;
 
   // Null: this member makes no backups. `backup` outlives this, or is reset first.
-  void set_backup(BackupDuty* backup) { backup_ = backup; }
-  BackupDuty* backup() const { return backup_; }
+  void set_backup(BackupService* backup) { backup_ = backup; }
+  BackupService* backup() const { return backup_; }
 
  private:
   struct Work;
@@ -122,7 +122,7 @@ class Maintainer {
   mvcc::Store& store_;
   EngineCommits& commits_;
   Owner& owner_;
-  BackupDuty* backup_ = nullptr;
+  BackupService* backup_ = nullptr;
   std::deque<std::unique_ptr<Work>> queue_;
   std::unique_ptr<Work> running_;
   std::vector<Waiting> waiting_;

@@ -10,7 +10,7 @@
 #include "base/debug/process_metrics.h"
 #include "cluster/member_client.h"
 #include "cluster/transport_security.h"
-#include "member/backup_duty.h"
+#include "member/backup_service.h"
 #include "member/errors.h"
 #include "member/maintenance/corruption_checker.h"
 #include "member/maintenance/divergence_monitor.h"
@@ -335,7 +335,7 @@ etcdserverpb::StatusResponse status_of(Node& node) {
     response.add_errors(member + "alarm:" + std::string(alarm_name(alarm.type)));
   }
   if (const std::string problem = node.divergence().state().text(); !problem.empty()) response.add_errors(problem);
-  BackupDuty* backup = node.maintainer().backup();
+  BackupService* backup = node.maintainer().backup();
   const std::optional<browsepb::BackupState> backup_state = backup != nullptr ? backup->state() : std::nullopt;
   if (backup_state) put_backup_state(*backup_state, response);
   return response;

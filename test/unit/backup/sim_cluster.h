@@ -94,7 +94,7 @@ class SimCluster {
     std::string key_file;
     bool running = true;
     bool is_slow = false;  // messages to it time out
-    member::BackupDuty* duty = nullptr;
+    member::BackupService* service = nullptr;
     io::MemDisk disk;
     base::metrics::Registry registry;
     std::vector<std::unique_ptr<sim::SimWorker>> threads;
@@ -198,7 +198,7 @@ class SimCluster {
       state.revision = static_cast<int64_t>(state.applied.value());
       return state;
     }
-    void attach(member::BackupDuty* duty) override { member_.duty = duty; }
+    void attach(member::BackupService* service) override { member_.service = service; }
     const raft::MemoryLog& log() const override { return cluster_.log_; }
     void keep_log_after(base::Index) override {}
     void catch_up(std::function<void(const base::Status&)> done) override {
@@ -219,7 +219,8 @@ class SimCluster {
     void ask(base::NodeId id, std::string message, base::Duration, Reply done) override {
       loop().after(std::chrono::milliseconds(1), [&other = cluster_[id.value() - 1], message, done] {
         if (other.is_slow) return done(base::Status(base::Code::kDeadlineExceeded, "timed out"));
-        done(other.duty != nullptr ? other.duty->answer(message) : base::Status(base::Code::kUnimplemented, "no such page"));
+        done(other.service != nullptr ? other.service->answer(message)
+                                      : base::Status(base::Code::kUnimplemented, "no such page"));
       });
     }
 

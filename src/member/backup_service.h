@@ -13,9 +13,9 @@ namespace member {
 // The page on the peer port for messages about the backup (backup/live/messages.h).
 inline constexpr std::string_view kBackupPage = "/members/backup";
 
-class BackupDuty {
+class BackupService {
  public:
-  virtual ~BackupDuty() = default;
+  virtual ~BackupService() = default;
   // The backup's health as this member sees it. Always has a value.
   virtual std::optional<browsepb::BackupState> state() = 0;
   // The reply to another member's message, both JSON. kInvalidArgument if the message is not understood.
