@@ -97,7 +97,7 @@ class Tree {
 
 }  // namespace
 
-bool contain_backward(const std::vector<KeyRange>& granted, const KeyRange& requested) {
+bool contains_backward(const std::vector<KeyRange>& granted, const KeyRange& requested) {
   VERIFY(is_backward(requested));
   Tree tree;
   for (const KeyRange& range : granted) {

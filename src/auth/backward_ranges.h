@@ -14,6 +14,6 @@ inline bool is_backward(const KeyRange& range) {
 }
 
 // `granted` is a user's permissions, ordered by role and then as in the role's row. O(n log n). REQUIRES: is_backward(asked).
-bool contain_backward(const std::vector<KeyRange>& granted, const KeyRange& requested);
+bool contains_backward(const std::vector<KeyRange>& granted, const KeyRange& requested);
 
 }  // namespace auth

@@ -59,7 +59,7 @@ KeyRanges::KeyRanges(const std::vector<KeyRange>& granted) {
   }
 }
 
-bool KeyRanges::contain(const KeyRange& requested) const {
+bool KeyRanges::contains(const KeyRange& requested) const {
   if (requested.key.empty()) return false;
   // The last interval that begins at or before the key.
   const auto after = std::upper_bound(spans_.begin(), spans_.end(), requested.key,

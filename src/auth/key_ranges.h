@@ -25,7 +25,7 @@ class KeyRanges {
   explicit KeyRanges(const std::vector<KeyRange>& granted);
 
   // Whether every key of `requested` is in the union. A range that ends at or below its key stands for the key alone.
-  bool contain(const KeyRange& requested) const;
+  bool contains(const KeyRange& requested) const;
   // A contiguous, half-open range. An empty end is the end of all keys.
   struct Part {
     std::string_view begin, end;

@@ -54,7 +54,7 @@ base::Result<std::string> hash_password(std::string_view password, int cost, std
   return hashed;
 }
 
-bool matches(std::string_view password, std::string_view hashed, int cost) {
+bool password_matches(std::string_view password, std::string_view hashed, int cost) {
   password = password.substr(0, kPasswordBytesMax);
   const bool usable = check_password(password).ok() && is_bcrypt(hashed);
   if (!usable) {
@@ -65,16 +65,16 @@ bool matches(std::string_view password, std::string_view hashed, int cost) {
   return computed.size() == kHashBytes && CRYPTO_memcmp(computed.data() + 4, hashed.data() + 4, kHashBytes - 4) == 0;
 }
 
-std::string RememberedPasswords::digest(std::string_view user, std::string_view password, std::string_view hashed) const {
+std::string PasswordCache::digest(std::string_view user, std::string_view password, std::string_view hashed) const {
   return mac(secret_, {user, hashed, password});
 }
 
-void RememberedPasswords::remember(std::string_view user, std::string_view password, std::string_view hashed) {
+void PasswordCache::insert(std::string_view user, std::string_view password, std::string_view hashed) {
   if (users_.size() >= kUsersMax && !users_.contains(user)) users_.erase(users_.begin());
   users_.insert_or_assign(std::string(user), digest(user, password, hashed));
 }
 
-bool RememberedPasswords::knows(std::string_view user, std::string_view password, std::string_view hashed) const {
+bool PasswordCache::contains(std::string_view user, std::string_view password, std::string_view hashed) const {
   const auto found = users_.find(user);
   if (found == users_.end()) return false;
   const std::string computed = digest(user, password, hashed);

@@ -6,7 +6,7 @@
 #include <string>
 #include <string_view>
 
-#include "auth/text_map.h"
+#include "auth/string_map.h"
 #include "base/status.h"
 
 namespace auth {
@@ -25,26 +25,26 @@ base::Result<std::string> hash_password(std::string_view password, int cost, std
 // Whether `hashed` is the hash of `password`. Only the first kPasswordBytesMax bytes count, as in etcd, whose versions up to
 // 3.4 accepted longer passwords. An invalid `hashed` never matches but takes as long as a hash of `cost`, so that timing does
 // not reveal which users exist. Blocks; any thread.
-bool matches(std::string_view password, std::string_view hashed, int cost);
+bool password_matches(std::string_view password, std::string_view hashed, int cost);
 
 // Caches a fast, salted hash of each verified password. An entry is bound to the bcrypt hash it was verified against, so a
 // password change invalidates it. Owner: core loop.
-class RememberedPasswords {
+class PasswordCache {
  public:
   static constexpr size_t kUsersMax = 100'000;
 
   // `secret` is random and private to this process.
-  explicit RememberedPasswords(std::string secret) : secret_(std::move(secret)) {}
+  explicit PasswordCache(std::string secret) : secret_(std::move(secret)) {}
 
-  void remember(std::string_view user, std::string_view password, std::string_view hashed);
-  bool knows(std::string_view user, std::string_view password, std::string_view hashed) const;
+  void insert(std::string_view user, std::string_view password, std::string_view hashed);
+  bool contains(std::string_view user, std::string_view password, std::string_view hashed) const;
   size_t size() const { return users_.size(); }
 
  private:
   std::string digest(std::string_view user, std::string_view password, std::string_view hashed) const;
 
   const std::string secret_;
-  TextMap<std::string> users_;
+  StringMap<std::string> users_;
 };
 
 }  // namespace auth

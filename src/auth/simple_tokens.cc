@@ -43,7 +43,7 @@ uint64_t low_bits(std::string_view digest, int count) { return base::load_le64(d
 // Not secret: the same on every member.
 uint32_t hint_of(std::string_view user) { return static_cast<uint32_t>(low_bits(mac("who", {user}), kHintBits)); }
 
-size_t fingerprint(std::string_view password) { return TextHash()(password); }
+size_t fingerprint(std::string_view password) { return StringHash()(password); }
 
 }  // namespace
 

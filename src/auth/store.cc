@@ -278,8 +278,8 @@ Status Store::check_keys(const Identity& caller, Right right, const KeyRange& ra
   if (user == nullptr) return errors::denied();
   if (!is_fresh(*user)) refresh(*user);
   if (user->root) return {};
-  const bool permitted = is_backward(range) ? contain_backward(user->granted(*this, right), range)
-                                            : (right == Right::kRead ? user->reads : user->writes).contain(range);
+  const bool permitted = is_backward(range) ? contains_backward(user->granted(*this, right), range)
+                                            : (right == Right::kRead ? user->reads : user->writes).contains(range);
   return permitted ? Status() : errors::denied();
 }
 

@@ -15,7 +15,7 @@
 
 #include "auth.pb.h"
 #include "auth/key_ranges.h"
-#include "auth/text_map.h"
+#include "auth/string_map.h"
 #include "base/status.h"
 #include "wire/codec.h"
 
@@ -35,7 +35,7 @@ inline constexpr size_t kRowBytesProposedMax = size_t{16} << 20;  // each change
 struct Identity {
   std::string user;
   uint64_t revision = 0;       // auth revision for which the credentials are valid; 0: not logged in
-  int64_t ends_s = INT64_MAX;  // Unix time at which the JWT expires
+  int64_t expires_s = INT64_MAX;  // Unix time at which the JWT expires
 };
 
 enum class Right : uint8_t { kRead, kWrite };
@@ -159,8 +159,8 @@ class Image {
   uint64_t revision_ = 0;
   // Counts changes to roles, to detect stale permission indexes.
   uint64_t changes_ = 0;
-  TextMap<std::unique_ptr<Store::User>> users_;
-  TextMap<std::unique_ptr<Store::Role>> roles_;
+  StringMap<std::unique_ptr<Store::User>> users_;
+  StringMap<std::unique_ptr<Store::Role>> roles_;
 };
 
 }  // namespace auth

@@ -138,7 +138,7 @@ Status Access::check_login(Caller& caller) {
 
 Status Access::check_token(const Caller& caller) const {
   constexpr int64_t kNsPerSecond = 1'000'000'000;
-  const bool expired = enabled() && host_.environment.loop.clock().unix_ns() / kNsPerSecond >= caller.who.ends_s;
+  const bool expired = enabled() && host_.environment.loop.clock().unix_ns() / kNsPerSecond >= caller.who.expires_s;
   return expired ? auth::errors::bad_token() : Status();
 }
 

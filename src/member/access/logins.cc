@@ -77,7 +77,7 @@ void Logins::check(const LoginPtr& login) {
   const std::optional<auth::Store::Credentials> credentials = store_.credentials(login->user);
   if (credentials && credentials->no_password) return refuse(login, auth::errors::no_password_user());
   std::string hashed(credentials ? credentials->password : std::string_view());
-  if (!hashed.empty() && remembered_.knows(login->user, login->password, hashed)) return issue(login, std::move(hashed));
+  if (!hashed.empty() && remembered_.contains(login->user, login->password, hashed)) return issue(login, std::move(hashed));
   compare(login, std::move(hashed));
 }
 
@@ -92,7 +92,9 @@ void Logins::compare(const LoginPtr& login, std::string hashed) {
   auto matches = std::make_shared<bool>(false);
   side_work_.run(
       SideWork::Kind::kLong, login->peer, host_.environment.loop.clock().now() + host_.consensus.request_timeout(),
-      [matches, password = login->password, hashed, cost = cost_] { *matches = auth::matches(password, hashed, cost); },
+      [matches, password = login->password, hashed, cost = cost_] {
+        *matches = auth::password_matches(password, hashed, cost);
+      },
       [this, key, hashed, matches](const Status& status) {
         on_compared(key, hashed, status.ok() ? Result<bool>(*matches) : Result<bool>(status));
       });
@@ -110,7 +112,7 @@ void Logins::on_compared(const std::string& key, const std::string& hashed, cons
       if (!hashed.empty()) base::log::info("invalid password", {{"user-name", login->user}});
       refuse(login, auth::errors::login_failed());
     } else {
-      remembered_.remember(login->user, login->password, hashed);
+      remembered_.insert(login->user, login->password, hashed);
       check(login);
     }
   }

@@ -11,7 +11,7 @@
 
 #include "auth/passwords.h"
 #include "auth/store.h"
-#include "auth/text_map.h"
+#include "auth/string_map.h"
 #include "base/status.h"
 #include "member/access/access_host.h"
 #include "member/waiters.h"
@@ -56,8 +56,8 @@ class Logins {
   Tokens& tokens_;
   const std::string secret_;
   const int cost_;
-  auth::RememberedPasswords remembered_;
-  auth::TextMap<std::vector<LoginPtr>> comparing_;  // by a digest of user, password and hash
+  auth::PasswordCache remembered_;
+  auth::StringMap<std::vector<LoginPtr>> comparing_;  // by a digest of user, password and hash
   size_t waiting_ = 0;                              // in comparing_
   uint64_t salts_ = 0;
 };

@@ -11,7 +11,7 @@
 #include "auth/jwt.h"
 #include "auth/simple_tokens.h"
 #include "auth/store.h"
-#include "auth/text_map.h"
+#include "auth/string_map.h"
 #include "base/status.h"
 #include "member/access/access_host.h"
 #include "member/waiters.h"
@@ -80,7 +80,7 @@ class Tokens {
   uint64_t oldest_revision_ = 0;  // at startup or when auth was enabled; older JWTs are refused
   bool reloading_keys_ = false;
   base::Instant reload_keys_at_{};
-  auth::TextMap<auth::JwtClaims> jwt_cache_;
+  auth::StringMap<auth::JwtClaims> jwt_cache_;
 };
 
 }  // namespace member

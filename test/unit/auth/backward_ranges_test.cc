@@ -40,7 +40,7 @@ TEST_CASE("auth: a backward range gets the same verdict as in etcd's interval tr
     }
     const std::string key = rng.key(), end = rng.key();
     if (end >= key) continue;
-    const bool allowed = auth::contain_backward(granted, {key, end});
+    const bool allowed = auth::contains_backward(granted, {key, end});
     hash = (hash * 1099511628211u) ^ static_cast<uint64_t>(allowed);
     allowed_count += static_cast<int>(allowed);
   }

@@ -25,10 +25,10 @@ TEST_CASE("auth: coverage of a union of permissions") {
         Row{"an open range holds every later key", {"zzz", ""}, true}, Row{"no key", {"", ""}, false},
         Row{"a permission whose end is first grants nothing", {"q", ""}, false}}) {
     CAPTURE(row.rule);
-    CHECK(granted.contain(row.requested) == row.covered);
+    CHECK(granted.contains(row.requested) == row.covered);
   }
   CHECK(granted.size() == 3);
-  CHECK_FALSE(KeyRanges().contain({"a", ""}));
+  CHECK_FALSE(KeyRanges().contains({"a", ""}));
 }
 
 TEST_CASE("auth: the next readable range from a key") {
@@ -75,7 +75,7 @@ TEST_CASE("auth: the index agrees with a scan of all keys") {
           all = all && one;
         }
         const std::string first = key(begin), last = key(end);
-        REQUIRE(index.contain({first, last}) == all);
+        REQUIRE(index.contains({first, last}) == all);
       }
     }
   }

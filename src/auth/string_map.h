@@ -9,12 +9,12 @@
 
 namespace auth {
 
-struct TextHash {
+struct StringHash {
   using is_transparent = void;
   size_t operator()(std::string_view text) const { return absl::Hash<std::string_view>()(text); }
 };
 
 template <class Value>
-using TextMap = absl::flat_hash_map<std::string, Value, TextHash, std::equal_to<>>;
+using StringMap = absl::flat_hash_map<std::string, Value, StringHash, std::equal_to<>>;
 
 }  // namespace auth
