@@ -69,7 +69,7 @@ std::string SimpleTokens::sign(std::string_view user, std::string_view password,
   return to_letters(time << (kHintBits + kSignatureBits) | static_cast<Bits>(hint_of(user)) << kSignatureBits | signature);
 }
 
-std::string SimpleTokens::letters(std::string_view user, int64_t unix_s) const {
+std::string SimpleTokens::make_prefix(std::string_view user, int64_t unix_s) const {
   const std::optional<Store::Credentials> credentials = store_.credentials(user);
   VERIFY(credentials.has_value());
   return sign(user, credentials->password, unix_s);
@@ -122,18 +122,18 @@ void SimpleTokens::erase(Uses::iterator use) {
 bool SimpleTokens::has_same_password(Use& use) const {
   if (use.checked_version == store_.credentials_version()) return true;
   const std::optional<Store::Credentials> credentials = store_.credentials(use.user);
-  if (!credentials || fingerprint(credentials->password) != use.credentials) return false;
+  if (!credentials || fingerprint(credentials->password) != use.hash_fingerprint) return false;
   use.checked_version = store_.credentials_version();
   return true;
 }
 
-SimpleTokens::Found SimpleTokens::find(std::string_view token, Index applied, const Time& time) {
+SimpleTokens::Lookup SimpleTokens::find(std::string_view token, Index applied, const Time& time) {
   if (const auto found = tokens_.find(token); found != tokens_.end()) {
     const Uses::iterator use = found->second;
     if (use->expires_at > time.now && has_same_password(*use)) {
       use->expires_at = time.now + ttl_;
       lru_.splice(lru_.end(), lru_, use);
-      return {State::kGood, use->user, {}};
+      return {State::kValid, use->user, {}};
     }
     erase(use);
     return {};
@@ -148,10 +148,10 @@ SimpleTokens::Found SimpleTokens::find(std::string_view token, Index applied, co
     const std::string user(find_signer(token.substr(0, dot), time.unix_s));
     if (!user.empty()) {
       insert(token, user, time);
-      return {State::kGood, lru_.back().user, {}};
+      return {State::kValid, lru_.back().user, {}};
     }
   }
-  if (issued_at > applied) return {State::kAhead, {}, issued_at};
+  if (issued_at > applied) return {State::kNotApplied, {}, issued_at};
   return {};
 }
 

@@ -47,21 +47,21 @@ class SimpleTokens {
   void clear();
 
   // The prefix of a new token, for the `authenticate` entry. REQUIRES: the user has credentials.
-  std::string letters(std::string_view user, int64_t unix_s) const;
+  std::string make_prefix(std::string_view user, int64_t unix_s) const;
   // Records and returns the token that the entry at `index` issues. Runs on every member.
   std::string issue(std::string_view user, std::string_view prefix, base::Index index, const Time& time);
 
-  enum class State { kGood, kBad, kAhead };
-  struct Found {
-    State state = State::kBad;
-    std::string_view user;  // kGood; valid until the next call
-    base::Index issued_at;  // kAhead: retry when this entry has been applied
+  enum class State { kValid, kInvalid, kNotApplied };
+  struct Lookup {
+    State state = State::kInvalid;
+    std::string_view user;  // kValid; valid until the next call
+    base::Index issued_at;  // kNotApplied: retry when this entry has been applied
   };
   // About 0.1 us for a token in use, and 1 us for an unknown one, valid or not.
-  Found find(std::string_view token, base::Index applied, const Time& time);
+  Lookup find(std::string_view token, base::Index applied, const Time& time);
   // Fast path for the most recently found token, since a connection's requests arrive together. Returns its user; null: call
   // find().
-  const std::string* find_again(std::string_view token, base::Instant now) {
+  const std::string* find_most_recent(std::string_view token, base::Instant now) {
     if (lru_.empty()) return nullptr;
     Use& last = lru_.back();
     if (last.token != token || last.checked_version != store_.credentials_version() || last.expires_at <= now) return nullptr;
@@ -74,7 +74,7 @@ class SimpleTokens {
  private:
   struct Use {
     std::string token, user;
-    size_t credentials = 0;  // fingerprint of the bcrypt hash, to detect a password change
+    size_t hash_fingerprint = 0;  // of the bcrypt hash, to detect a password change
     base::Instant expires_at;
     uint64_t checked_version = 0;  // the credentials_version() at which the fingerprint last matched
   };

@@ -189,14 +189,14 @@ std::optional<Status> Tokens::find(std::string_view token, auth::Identity* who) 
     jwt_cache_.erase(cached);
     return auth::errors::bad_token();
   }
-  if (const std::string* user = simple_.find_again(token, time_.now)) {
+  if (const std::string* user = simple_.find_most_recent(token, time_.now)) {
     who->user = *user;
     who->revision = store_.revision();
     return Status();
   }
-  const auth::SimpleTokens::Found found = simple_.find(token, host_.applied_index(), time_);
-  if (found.state == auth::SimpleTokens::State::kAhead) return std::nullopt;
-  if (found.state == auth::SimpleTokens::State::kBad) return auth::errors::bad_token();
+  const auth::SimpleTokens::Lookup found = simple_.find(token, host_.applied_index(), time_);
+  if (found.state == auth::SimpleTokens::State::kNotApplied) return std::nullopt;
+  if (found.state == auth::SimpleTokens::State::kInvalid) return auth::errors::bad_token();
   who->user = found.user;
   who->revision = store_.revision();
   return Status();
@@ -246,7 +246,7 @@ void Tokens::issue(const std::string& user, std::function<void(Outcome)> done) {
   if (kind_ == Kind::kSimple) {
     etcdserverpb::InternalAuthenticateRequest request;
     request.set_name(user);
-    request.set_simple_token(simple_.letters(user, time().unix_s));
+    request.set_simple_token(simple_.make_prefix(user, time().unix_s));
     return host_.propose_own(wire::Op::kAuthenticate, request.SerializeAsString(),
                              std::make_unique<IssueWaiter>(std::move(done)));
   }
