@@ -363,7 +363,7 @@ void Node::start(std::function<void()> on_ready) {
   }
   defragmenter_->run_at_start();
   value_log_gc_.look();
-  index_->look();
+  index_->schedule_work();
   versions_->start();
   auto_compactor_->start();
   corruption_checker_->start();
@@ -601,7 +601,7 @@ Index Node::saved_index() const { return driver_->saved(); }
 void Node::on_committed(Index index, Term term) {
   ++engine_writes_;
   maintainer_->on_commit();
-  index_->look();
+  index_->schedule_work();
   if (installing()) return installation_.on_commit_finished();
   driver_->on_durable(index, term);
   stopping_ ? continue_shutdown() : commits_.schedule();
@@ -641,7 +641,7 @@ int64_t Node::lease_ttl_min_s() const { return leases_->lessor().ttl_seconds_min
 base::Result<StorePosition> Node::swap_images(Images& images) {
   const int64_t revision_before = store_->current_revision();
   maintainer_->give_up();
-  index_->forget();
+  index_->discard();
   turns_.cancel_long();
   backend_.thaw();
   Status status = commits_.recover();
@@ -756,7 +756,7 @@ std::unique_ptr<mvcc::Task> Node::prepare_compaction() { return index_->prepare_
 
 void Node::on_compacted() {
   quota_->on_space_freed();
-  defragmenter_->run_if_worth();
+  defragmenter_->run_if_worthwhile();
   value_log_gc_.look();
 }
 

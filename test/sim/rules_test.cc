@@ -497,7 +497,7 @@ TEST_CASE("rules: a disk that has no room for a defragmentation ends it, and not
   compaction.set_revision(leader.node().store().current_revision());
   REQUIRE(group.propose(Op::kCompaction, compaction).empty());
   const uint64_t used = io::MemDisk::kDefaultCapacityBytes - *leader.disk().free_bytes("/");
-  leader.disk().set_capacity(used + member::kDefragmentRoomMin / 2);
+  leader.disk().set_capacity(used + member::kDefragmentFreeBytesMin / 2);
   std::optional<base::Status> done;
   group.at(leader, [&](member::Node& node) { node.defragmenter().run([&done](const base::Status& how) { done = how; }); });
   group.cluster.world().run_for(kPatience);

@@ -43,7 +43,7 @@ uint64_t Defragmenter::dead_bytes() const {
   return rows - std::min(rows, in_use - std::min(in_use, apart));
 }
 
-void Defragmenter::run_if_worth() {
+void Defragmenter::run_if_worthwhile() {
   if (running_ || dead_bytes() < std::max(kDeadBytesMax, hooks_.in_use_bytes()) + unreclaimed_bytes_) return;
   run([](const Status&) {});
 }
@@ -97,7 +97,7 @@ void Defragmenter::begin() {
 // Helper thread. Rewritten rows take twice their space for a while, and LevelDB refuses all writes once it runs out of space.
 void Defragmenter::compact(const storage::Slices::Range& range) {
   const base::Result<uint64_t> free_bytes = environment_.files.free_bytes(path_of(config_));
-  lacks_space_ = free_bytes.ok() && *free_bytes < kDefragmentRoomMin;
+  lacks_space_ = free_bytes.ok() && *free_bytes < kDefragmentFreeBytesMin;
   if (!lacks_space_) status_ = engine_.compact(range.begin, range.limit);
 }
 
@@ -124,7 +124,7 @@ void Defragmenter::on_slice() {
   if (stopped_) return;
   if (!more_ && lacks_space_) {
     const Status error(base::Code::kResourceExhausted, "no space left on device: defragmentation needs " +
-                                                           cluster::size_text(kDefragmentRoomMin) + " of free space");
+                                                           cluster::size_text(kDefragmentFreeBytesMin) + " of free space");
     base::log::warn("cannot defragment", {{"path", path_of(config_)}, {"error", error}});
     return fail(error);
   }

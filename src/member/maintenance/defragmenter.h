@@ -21,7 +21,7 @@ inline constexpr uint64_t kDeadBytesMin = 1u << 20;
 // Dead space above both this and the space in use is reclaimed automatically.
 inline constexpr uint64_t kDeadBytesMax = 64u << 20;
 // With less free disk space, rows are not rewritten. Long values are still moved.
-inline constexpr uint64_t kDefragmentRoomMin = 32u << 20;
+inline constexpr uint64_t kDefragmentFreeBytesMin = 32u << 20;
 // The pause between two ranges, for LevelDB's own compactions and for commits.
 inline constexpr base::Duration kDefragmentPause = std::chrono::milliseconds(10);
 // Requests that may wait for the running defragmentation; more are refused.
@@ -48,7 +48,7 @@ class Defragmenter {
   void run(Done done);
   // Starts one if more than half of the store is dead space, which LevelDB reclaims only when it happens to rewrite those
   // files. Call it after a compaction.
-  void run_if_worth();
+  void run_if_worthwhile();
   // Starts one if it can free --bootstrap-defrag-threshold-megabytes.
   void run_at_start();
   void stop();

@@ -54,7 +54,7 @@ std::optional<ChecksumRun> decode_checksums(uint64_t cluster_id, NodeId member, 
 ChecksumVerdict judge_checksums(const ChecksumRun& own, bool is_voter, const std::vector<VoterChecksums>& others) {
   const size_t own_vote = is_voter ? 1 : 0, voters = others.size() + own_vote;
   ChecksumVerdict verdict;
-  verdict.open_from = own.end();
+  verdict.undecided_from = own.end();
   std::vector<uint32_t> differing;
   for (Index index = own.first; index < own.end(); ++index) {
     size_t agreeing = own_vote, lagging = 0, unreachable = 0;
@@ -77,8 +77,8 @@ ChecksumVerdict judge_checksums(const ChecksumRun& own, bool is_voter, const std
     const bool has_majority = agreeing >= quorum_of(voters);
     if (has_majority || (agreeing > own_vote && differing.empty())) verdict.confirmed = true;
     if (has_majority) continue;
-    const bool is_open = lagging > 0 || differing.size() + unreachable >= votes_for_divergence(voters);
-    if (is_open) verdict.open_from = std::min(verdict.open_from, index);
+    const bool is_undecided = lagging > 0 || differing.size() + unreachable >= votes_for_divergence(voters);
+    if (is_undecided) verdict.undecided_from = std::min(verdict.undecided_from, index);
     // A voter that lags will settle the difference soon; one that is down may never.
     if (!differing.empty() && lagging == 0 && !verdict.disputed_at) verdict.disputed_at = index;
   }
@@ -140,7 +140,7 @@ void DivergenceMonitor::check() {
   // same ids.
   if (consensus_.leader() == base::kNoNode) return;
   const bool needs_witnesses = hash_needed_ && checksums_incomplete_;
-  if (!checksums_running_ && (open_from_ < checksums_.end() || needs_witnesses)) request_checksums();
+  if (!checksums_running_ && (undecided_from_ < checksums_.end() || needs_witnesses)) request_checksums();
 
   std::optional<HashPoint> point;
   const int64_t revision = store_.current_revision();
@@ -165,13 +165,13 @@ void DivergenceMonitor::request_checksums() {
   }
   round->pending = round->others.size();
   if (round->pending == 0) {
-    open_from_ = checksums_.end();
+    undecided_from_ = checksums_.end();
     witnesses_.clear();
     return;
   }
   checksums_running_ = true;
   peer::Question question;
-  question.target = std::string(kChecksumsPage) + base::hex(std::max(open_from_, checksums_.first()).value());
+  question.target = std::string(kChecksumsPage) + base::hex(std::max(undecided_from_, checksums_.first()).value());
   for (size_t i = 0; i < round->others.size(); ++i) {
     const auto on_answer = [this, round, i](const Result<peer::Answer>& answer) {
       VoterChecksums& other = round->others[i];
@@ -193,8 +193,8 @@ void DivergenceMonitor::finish_checksums(const std::vector<VoterChecksums>& othe
   // A new member that replays the log still has an old membership, whose majority proves nothing.
   const cluster::Member* self = membership_.find(membership_.self());
   if (self == nullptr) return;
-  const ChecksumVerdict verdict = judge_checksums(checksums_.since(open_from_), !self->is_learner, others);
-  open_from_ = verdict.open_from;
+  const ChecksumVerdict verdict = judge_checksums(checksums_.since(undecided_from_), !self->is_learner, others);
+  undecided_from_ = verdict.undecided_from;
   if (verdict.outvoted_at) {
     set_state({Divergence::kDiverged, *verdict.outvoted_at}, "checksum of applied entry");
   } else if (verdict.disputed_at) {
@@ -261,7 +261,7 @@ void DivergenceMonitor::finish_hashes(const HashRound& round) {
     hash_pause_ = base::Duration(0);
     base::log::info("the stored data matches that of another member", {{"revision", round.point.revision}});
     // If the last entry agrees too, the next check ends the dispute.
-    if (state_.kind == Divergence::kDisputed) open_from_ = std::min(open_from_, checksums_.end() - 1);
+    if (state_.kind == Divergence::kDisputed) undecided_from_ = std::min(undecided_from_, checksums_.end() - 1);
     return;
   }
   if (!differing.empty()) {

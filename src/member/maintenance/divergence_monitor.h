@@ -43,7 +43,7 @@ struct ChecksumVerdict {
   std::optional<base::Index> outvoted_at;  // the first entry at which a majority differs from us
   std::optional<base::Index> disputed_at;  // the first entry at which a voter differs and no majority agrees with us
   bool confirmed = false;                  // on some entry a majority agrees with us, or all that have it do
-  base::Index open_from;                   // later answers cannot change the verdict on the entries before this one
+  base::Index undecided_from;              // later answers cannot change the verdict on the entries before this one
 };
 // `others`: all voters except this member.
 ChecksumVerdict judge_checksums(const ChecksumRun& own, bool is_voter, const std::vector<VoterChecksums>& others);
@@ -117,7 +117,7 @@ class DivergenceMonitor {
   base::TimerId timer_ = base::kNoTimer;
   bool stopped_ = false;
 
-  base::Index open_from_;
+  base::Index undecided_from_;
   bool checksums_running_ = false;
   bool checksums_incomplete_ = false;    // a voter did not answer in the last round
   std::vector<base::NodeId> witnesses_;  // the voters that sent checksums in the last round

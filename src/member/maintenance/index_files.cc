@@ -163,7 +163,7 @@ void IndexFiles::renew_seal() {
   backend_.keep_seal(datadir::encode_index_seal(files_));
 }
 
-void IndexFiles::forget() {
+void IndexFiles::discard() {
   rows_.reset();
   merge_.reset();
   for (const IndexFile& file : files_) unused_.push_back(file.number);
@@ -175,12 +175,12 @@ void IndexFiles::discard_damaged(uint32_t number, const Status& damage) {
   if (std::ranges::count(files_, number, &IndexFile::number) == 0) return;
   base::log::warn("the saved index is damaged; rebuilding it from the store", {{"error", damage}});
   damage_ = damage;
-  forget();
+  discard();
 }
 
 void IndexFiles::discard_after_error(const Status& error) {
   base::log::warn("cannot write the index; the next start reads all keys", {{"path", dir_}, {"error", error}});
-  forget();
+  discard();
 }
 
 void IndexFiles::begin_rows(std::shared_ptr<const storage::View> view, bool is_mid_transaction) {

@@ -48,7 +48,7 @@ class IndexFiles {
   // Loads the index of a store that is being opened and deletes unusable files. Null: the caller must scan the rows.
   std::unique_ptr<mvcc::StoreImage> load();
   // Discards the chain, for example because a snapshot replaced the store. remove_unused() deletes its files.
-  void forget();
+  void discard();
   // The same if the chain includes the file `number`, which is damaged.
   void discard_damaged(uint32_t number, const base::Status& damage);
   // Why damaged files were dropped from the chain since the last call; ok if none were.

@@ -49,7 +49,7 @@ class IndexKeeper::Task final : public mvcc::Task {
       keeper_.rebuild_cause_ = std::move(damage);
       keeper_.has_saved_ = false;
     }
-    // The commit writes the seal, and look() follows it.
+    // The commit writes the seal, and schedule_work() follows it.
     const bool has_more_to_do = keeper_.reported_damage_ || !keeper_.rebuild_cause_.ok() || keeper_.files_.has_unused();
     if (has_rebuilt || has_more_to_do) keeper_.hooks_.request_commit();
     return true;
@@ -102,7 +102,7 @@ void IndexKeeper::begin_rows() {
   files_.begin_rows(store_.backend().view(), /*is_mid_transaction=*/!store_.is_present(store_.current_revision()));
 }
 
-void IndexKeeper::look() {
+void IndexKeeper::schedule_work() {
   if (!load_damage_.ok()) hooks_.on_rebuilt(std::exchange(load_damage_, {}));
   if (tasks_ > 0 || hooks_.is_stopping()) return;
   if (reported_damage_) return hooks_.run_task(std::make_unique<Task>(*this, Task::Kind::kRemoval));
@@ -115,7 +115,7 @@ void IndexKeeper::look() {
     timer_ = loop_.after(kPostponementDelay, [this] {
       timer_ = base::kNoTimer;
       ++postponements_;
-      look();
+      schedule_work();
     });
     return;
   }
@@ -125,7 +125,7 @@ void IndexKeeper::look() {
 
 void IndexKeeper::rebuild(uint32_t number, const base::Status& damage) {
   reported_damage_ = DamagedFile{number, damage};
-  look();
+  schedule_work();
 }
 
 std::unique_ptr<mvcc::Task> IndexKeeper::prepare_compaction() {
@@ -133,8 +133,8 @@ std::unique_ptr<mvcc::Task> IndexKeeper::prepare_compaction() {
   return std::make_unique<Task>(*this, Task::Kind::kRows);
 }
 
-void IndexKeeper::forget() {
-  files_.forget();
+void IndexKeeper::discard() {
+  files_.discard();
   (void)files_.take_damage();
   rebuild_cause_ = {};
   has_saved_ = false;

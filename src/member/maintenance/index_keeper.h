@@ -41,13 +41,13 @@ class IndexKeeper {
   // Null: the caller must scan the rows.
   std::unique_ptr<mvcc::StoreImage> load();
   // Starts a task if one is due. Call it at the start and after each commit.
-  void look();
+  void schedule_work();
   // Replaces the chain, unless the damaged file `number` is no longer part of it.
   void rebuild(uint32_t number, const base::Status& damage);
   // Returns the task that must finish before a compaction erases rows, or null. REQUIRES: no task is running.
   std::unique_ptr<mvcc::Task> prepare_compaction();
   // A snapshot has replaced the store. REQUIRES: no task is running.
-  void forget();
+  void discard();
   // Saves the newest rows at shutdown. Runs on the thread that commits. REQUIRES: the last commit is done and no task runs.
   void finish();
 
@@ -67,8 +67,8 @@ class IndexKeeper {
   IndexFiles files_;
   std::optional<DamagedFile> reported_damage_;  // by rebuild(), until a task takes it
   base::Status rebuild_cause_;                  // the damage for which the chain was discarded, until it is written again
-  base::Status load_damage_;                    // until look() reports it
-  bool has_saved_ = false;                      // rows were saved since load() or forget()
+  base::Status load_damage_;                    // until schedule_work() reports it
+  bool has_saved_ = false;                      // rows were saved since load() or discard()
   uint64_t rows_ = 0;                           // the store's count of written rows at that time
   base::TimerId timer_ = base::kNoTimer;        // ends a postponement
   int postponements_ = 0;                       // postponements in a row

@@ -50,7 +50,7 @@ std::optional<datadir::MinorVersion> decide_cluster_version(
   return std::nullopt;
 }
 
-bool runs_everywhere(datadir::MinorVersion version, const std::map<NodeId, std::optional<datadir::MinorVersion>>& servers) {
+bool all_run_version(datadir::MinorVersion version, const std::map<NodeId, std::optional<datadir::MinorVersion>>& servers) {
   return std::all_of(servers.begin(), servers.end(), [version](const auto& server) { return server.second == version; });
 }
 
@@ -165,7 +165,7 @@ void VersionMonitor::finish(const Round& round) {
       decide_cluster_version(datadir::parse_minor_version(membership_.cluster_version()), round.servers, target);
   if (next) return propose(*next);
   const bool may_end = config_.downgrade_check_time > base::Duration(0);
-  if (target && may_end && runs_everywhere(*target, round.servers)) end_downgrade(*target);
+  if (target && may_end && all_run_version(*target, round.servers)) end_downgrade(*target);
 }
 
 void VersionMonitor::propose(datadir::MinorVersion version) {

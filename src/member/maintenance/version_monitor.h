@@ -32,7 +32,7 @@ std::optional<datadir::MinorVersion> decide_cluster_version(
     std::optional<datadir::MinorVersion> downgrade = std::nullopt);
 
 // All members are servers of this version.
-bool runs_everywhere(datadir::MinorVersion version,
+bool all_run_version(datadir::MinorVersion version,
                      const std::map<base::NodeId, std::optional<datadir::MinorVersion>>& servers);
 
 class VersionMonitor {

@@ -16,7 +16,7 @@ TEST_CASE("divergence: only a majority of at least two voters convicts a member"
     const char* rule;
     bool is_voter;
     std::vector<std::string> others;  // our own checksums are "abc"
-    uint64_t outvoted_at, disputed_at, open_from;
+    uint64_t outvoted_at, disputed_at, undecided_from;
   };
   const Row rows[] = {
       {"all agree", true, {"abc", "abc"}, 0, 0, 4},
@@ -45,7 +45,7 @@ TEST_CASE("divergence: only a majority of at least two voters convicts a member"
     const ChecksumVerdict verdict = judge_checksums(run_of("abc"), row.is_voter, others);
     CHECK(verdict.outvoted_at.value_or(base::Index()).value() == row.outvoted_at);
     CHECK(verdict.disputed_at.value_or(base::Index()).value() == row.disputed_at);
-    CHECK(verdict.open_from.value() == row.open_from);
+    CHECK(verdict.undecided_from.value() == row.undecided_from);
   }
 }
 

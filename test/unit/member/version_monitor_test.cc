@@ -28,9 +28,9 @@ TEST_CASE("versions: the leader proposes the lowest member version and never low
 
 TEST_CASE("versions: a downgrade is done when all members run the target") {
   const MinorVersion v36{3, 6}, v37{3, 7};
-  CHECK(member::runs_everywhere(v36, {{NodeId(1), v36}, {NodeId(2), v36}}));
-  CHECK_FALSE(member::runs_everywhere(v36, {{NodeId(1), v36}, {NodeId(2), v37}}));
-  CHECK_FALSE(member::runs_everywhere(v36, {{NodeId(1), v36}, {NodeId(2), std::nullopt}}));
+  CHECK(member::all_run_version(v36, {{NodeId(1), v36}, {NodeId(2), v36}}));
+  CHECK_FALSE(member::all_run_version(v36, {{NodeId(1), v36}, {NodeId(2), v37}}));
+  CHECK_FALSE(member::all_run_version(v36, {{NodeId(1), v36}, {NodeId(2), std::nullopt}}));
 }
 
 TEST_CASE("versions: a downgrade lowers the version by one, and it is not raised again meanwhile") {
