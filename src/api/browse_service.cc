@@ -403,9 +403,9 @@ void answer_members(member::Node& node, member::Caller caller, rpc::UnaryCall ca
   const auto shared = std::make_shared<rpc::UnaryCall>(std::move(call));
   const auto done = [&node, caller, is_root = root.ok(), shared](std::vector<browsepb::MemberState> states) {
     if (node.stopping()) return shared->finish(member::errors::stopped());
-    finish_members(node, caller, is_root, member::report_on(node, std::move(states)), *shared);
+    finish_members(node, caller, is_root, member::make_members_response(node, std::move(states)), *shared);
   };
-  member::ask_all_states(node, request.compare_data(), done);
+  member::collect_states(node, request.compare_data(), done);
 }
 
 void answer_traffic(member::Node& node, member::Caller /*caller*/, rpc::UnaryCall call) {

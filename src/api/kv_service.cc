@@ -108,7 +108,7 @@ class ReadTxn : public std::enable_shared_from_this<ReadTxn> {
   void record(const Status& status, std::string_view fields) {
     const base::Duration took = node_.environment().loop.clock().now() - began_;
     node_.metrics().record_request("ReadonlyTxn", status.ok(), took);
-    if (!member::is_slow(node_.config(), took) && began_ - arrived_ + took <= member::kTraceFrom) return;
+    if (!member::is_slow(node_.config(), took) && began_ - arrived_ + took <= member::kTraceThreshold) return;
     member::log_slow_read_txn(node_.config(), node_.environment(),
                               {request_, status, fields, status.ok() ? reply_->revision : 0, began_ - arrived_, took});
   }

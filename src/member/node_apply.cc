@@ -83,7 +83,7 @@ void Node::on_request_applied(AppliedEntry entry, std::unique_ptr<Waiter> waiter
   }
   const base::Duration took = environment_.loop.clock().now() - (deadline - request_timeout());
   metrics().record_request(op_name(request.op), true, took);
-  if (took > kTraceFrom) log_slow_write(environment_.loop.clock(), entry, took);
+  if (took > kTraceThreshold) log_slow_write(environment_.loop.clock(), entry, took);
   waiter->done(std::move(entry.outcome));
 }
 

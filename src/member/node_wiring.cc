@@ -40,7 +40,7 @@ bool serve_repair_snapshot(asio::io_context& loop, Node& node, const std::shared
       .health = node.health(),
       .divergence = node.divergence(),
       .maintainer = node.maintainer(),
-      .must_wait = [&node] { return node.is_mid_entry() && !node.stopping(); },
+      .is_mid_entry = [&node] { return node.is_mid_entry() && !node.stopping(); },
       .has_applied = [&node](base::Index index) { return !node.installing() && node.applied_index() >= index; },
       .term = [&node] { return node.term(); }};
   return donate_snapshot(loop, parts, call);

@@ -70,7 +70,7 @@ void HealthMonitor::assess() {
   if (running_ || node_.stopping()) return;
   running_ = true;
   started_ = node_.environment().loop.clock().now();
-  member::ask_all_states(node_, /*compare_data=*/false, [weak = weak_from_this()](std::vector<browsepb::MemberState> states) {
+  member::collect_states(node_, /*compare_data=*/false, [weak = weak_from_this()](std::vector<browsepb::MemberState> states) {
     if (const std::shared_ptr<HealthMonitor> self = weak.lock()) self->publish(std::move(states));
   });
 }
@@ -82,7 +82,7 @@ void HealthMonitor::publish(std::vector<browsepb::MemberState> states) {
     for (const auto& respond : waiting) respond(plain_error(503, "the member is stopping"));
     return;
   }
-  browsepb::MembersResponse report = member::report_on(node_, states);
+  browsepb::MembersResponse report = member::make_members_response(node_, states);
   findings_.clear();
   for (const browsepb::Finding& finding : report.health().findings()) {
     findings_.with({finding.check(), finding.where(), finding.severity()}).set(1);
@@ -91,7 +91,7 @@ void HealthMonitor::publish(std::vector<browsepb::MemberState> states) {
   if (waiting.empty()) return;
   if (node_.access().enabled()) {
     for (browsepb::MemberState& state : states) state = connectivity_of(state);
-    report = member::report_on(node_, std::move(states));
+    report = member::make_members_response(node_, std::move(states));
     report.mutable_header()->clear_revision();
     report.set_auth_enabled(true);
   }

@@ -212,7 +212,7 @@ bool Admission::has_room(const LaneState& state) const {
   if (limits.running_per_flow > 0) return true;  // flow_may_run() decides.
   if (state.running.requests >= limits.running_requests || state.running.bytes >= limits.running_bytes) return false;
   if (state.lane != Lane::kWrite) return true;
-  if (state.running.requests >= kWritesBesideBacklog && owner_.apply_backlog() >= kApplyBacklogMax) return false;
+  if (state.running.requests >= kBackloggedWritesMax && owner_.apply_backlog() >= kApplyBacklogMax) return false;
   return owner_.has_room_for_writes();
 }
 

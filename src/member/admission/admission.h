@@ -52,9 +52,9 @@ inline constexpr size_t kQueuedRequestsMax = 100'000;
 // With this many applied writes whose responses are deferred, a connection and key prefix gets no further write started.
 inline constexpr size_t kDeferredPerFlowMax = 32;
 // When applying is the bottleneck, more writes in progress only lengthen the queue that no client can overtake. So while this
-// many entries wait to be applied, only kWritesBesideBacklog writes are in progress.
+// many entries wait to be applied, only kBackloggedWritesMax writes are in progress.
 inline constexpr uint64_t kApplyBacklogMax = 128;
-inline constexpr size_t kWritesBesideBacklog = 64;
+inline constexpr size_t kBackloggedWritesMax = 64;
 // A full store stops the applying of all writes until its next commit. Writes above kSmallWriteBytes therefore wait in the
 // queue unless the store has room for those in progress and for this reserve.
 inline constexpr size_t kSmallWriteBytes = 4096;

@@ -16,7 +16,7 @@ std::string describe(const cluster::Member& member) {
 
 }  // namespace
 
-const cluster::Member* find_old_self(const std::map<base::NodeId, cluster::Member>& members, const cluster::Member& joiner) {
+const cluster::Member* find_predecessor(const std::map<base::NodeId, cluster::Member>& members, const cluster::Member& joiner) {
   const cluster::Member* by_name = nullptr;
   for (const auto& [id, member] : members) {
     if (datadir::auto_start::share_url(member.peer_urls, joiner.peer_urls)) return &member;
@@ -28,11 +28,11 @@ const cluster::Member* find_old_self(const std::map<base::NodeId, cluster::Membe
 AdmissionStep next_admission_step(const AdmissionFacts& facts, const cluster::Member& joiner) {
   if (facts.members.contains(joiner.id)) return {AdmissionStep::Kind::kDone, base::kNoNode, ""};
   if (facts.removed.contains(joiner.id)) return refuse_admission("its id has been removed");
-  if (const cluster::Member* old = find_old_self(facts.members, joiner)) {
+  if (const cluster::Member* old = find_predecessor(facts.members, joiner)) {
     if (old->name != joiner.name) {
       return refuse_admission("its peer URL belongs to " + describe(*old) + "; correct the name or URL, or remove that member");
     }
-    if (old->id != facts.silent) {
+    if (old->id != facts.unresponsive) {
       return refuse_admission(describe(*old) + " has the same name and is alive; stop one of the two, or rename this one");
     }
     return {AdmissionStep::Kind::kRemove, old->id, ""};

@@ -81,7 +81,7 @@ auto_start::Report AutoMember::report() const {
 
 struct AutoMember::Join {
   cluster::Member joiner;
-  base::NodeId silent;  // its old self, if that did not answer
+  base::NodeId unresponsive;  // its predecessor, if that did not answer
   Done done;
 };
 
@@ -119,17 +119,17 @@ void AutoMember::check_joiner(const std::shared_ptr<Join>& join) {
     if (!report.ok() || report->id != join->joiner.id) {
       return join->done(Status(Code::kFailedPrecondition, "another process answers at its peer URL; stop one of the two"));
     }
-    check_old_self(join);
+    check_predecessor(join);
   });
 }
 
-// The old self may be at another address, and may be starting or run without `auto`.
-void AutoMember::check_old_self(const std::shared_ptr<Join>& join) {
-  const cluster::Member* old = find_old_self(parts_.membership.members(), join->joiner);
+// The predecessor may be at another address, and may be starting or run without `auto`.
+void AutoMember::check_predecessor(const std::shared_ptr<Join>& join) {
+  const cluster::Member* old = find_predecessor(parts_.membership.members(), join->joiner);
   if (old == nullptr) return change_membership(join);
   request_report(*old, [this, join, id = old->id](const Result<peer::Answer>& answer) {
     const Result<auto_start::Report> report = answer.ok() ? auto_start::parse_report(answer->body) : answer.status();
-    if (!answer.ok() || (report.ok() && report->id != id)) join->silent = id;
+    if (!answer.ok() || (report.ok() && report->id != id)) join->unresponsive = id;
     change_membership(join);
   });
 }
@@ -137,10 +137,11 @@ void AutoMember::check_old_self(const std::shared_ptr<Join>& join) {
 void AutoMember::change_membership(const std::shared_ptr<Join>& join) {
   parts_.consensus.linearizable_barrier([this, join](const Status& confirmed) {
     if (!confirmed.ok()) return join->done(retryable_error("waiting for a quorum", confirmed));
-    const bool is_connected = join->silent == self() || parts_.environment.peers->active_since(join->silent).has_value();
+    const bool is_connected =
+        join->unresponsive == self() || parts_.environment.peers->active_since(join->unresponsive).has_value();
     const AdmissionFacts facts{parts_.membership.members(), parts_.membership.removed(),
                                static_cast<size_t>(std::max<int64_t>(parts_.config.max_learners, 0)),
-                               is_connected ? base::kNoNode : join->silent};
+                               is_connected ? base::kNoNode : join->unresponsive};
     const AdmissionStep step = next_admission_step(facts, join->joiner);
     const auto is_expired = [this, deadline = now() + parts_.consensus.request_timeout()] { return now() >= deadline; };
     const auto log_and_answer = [join, step](const Status& changed) {
@@ -148,7 +149,7 @@ void AutoMember::change_membership(const std::shared_ptr<Join>& join) {
         const bool removed = step.kind == AdmissionStep::Kind::kRemove;
         base::log::info(
             removed ? "removed a member that has come back without its data" : "admitted a member as a learner",
-            {{"name", join->joiner.name}, {"member-id", base::hex((removed ? step.old_self : join->joiner.id).value())}});
+            {{"name", join->joiner.name}, {"member-id", base::hex((removed ? step.predecessor : join->joiner.id).value())}});
       }
       join->done(changed.ok() ? changed : retryable_error("the membership change failed", changed));
     };
@@ -158,7 +159,7 @@ void AutoMember::change_membership(const std::shared_ptr<Join>& join) {
       case AdmissionStep::Kind::kRefuse:
         return join->done(Status(Code::kFailedPrecondition, step.refusal));
       case AdmissionStep::Kind::kRemove:
-        return parts_.reconfiguration.remove(step.old_self, log_and_answer, is_expired);
+        return parts_.reconfiguration.remove(step.predecessor, log_and_answer, is_expired);
       case AdmissionStep::Kind::kAddLearner:
         return parts_.reconfiguration.add(join->joiner, log_and_answer, is_expired);
     }

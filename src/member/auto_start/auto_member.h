@@ -59,7 +59,7 @@ class AutoMember {
  private:
   struct Join;
   void check_joiner(const std::shared_ptr<Join>& join);
-  void check_old_self(const std::shared_ptr<Join>& join);
+  void check_predecessor(const std::shared_ptr<Join>& join);
   void change_membership(const std::shared_ptr<Join>& join);
   void request_report(const cluster::Member& member, std::function<void(const base::Result<peer::Answer>&)> done);
 

@@ -92,7 +92,7 @@ bool count_slow(const cluster::Config& config, Metrics& metrics, Duration took) 
   return !base::log::skips(base::log::Level::kWarn, kSlowMessage);
 }
 
-bool wants_trace(Duration took) { return took > kTraceFrom && !base::log::skips(base::log::Level::kInfo, kTraceMessage); }
+bool wants_trace(Duration took) { return took > kTraceThreshold && !base::log::skips(base::log::Level::kInfo, kTraceMessage); }
 
 void warn_slow(const cluster::Config& config, Duration took, std::string_view prefix, const std::string& request,
                const std::string& response, const Status& status) {
@@ -110,10 +110,10 @@ struct Step {
   Duration took;
 };
 
-// Steps that took less than their share of kTraceFrom are left out.
+// Steps that took less than their share of kTraceThreshold are left out.
 void log_trace(const base::Clock& clock, const char* operation, const std::string& detail, Duration took,
                const std::vector<Step>& steps) {
-  const Duration step_from = kTraceFrom / (steps.size() + 1);
+  const Duration step_from = kTraceThreshold / (steps.size() + 1);
   std::vector<std::string> shown;
   for (const Step& step : steps) {
     if (step.took <= step_from) continue;
@@ -142,7 +142,7 @@ std::string detail(std::string_view name, int64_t value) { return detail(name, s
 }  // namespace
 
 bool is_slow(const cluster::Config& config, Duration took) {
-  return took > std::min(config.warning_apply_duration, kTraceFrom);
+  return took > std::min(config.warning_apply_duration, kTraceThreshold);
 }
 
 void log_applied(const cluster::Config& config, Metrics& metrics, const wire::ResponseHeader& header,

@@ -21,7 +21,7 @@ struct Config;
 namespace member {
 
 // A request that takes longer logs a "trace" line.
-inline constexpr base::Duration kTraceFrom = std::chrono::milliseconds(100);
+inline constexpr base::Duration kTraceThreshold = std::chrono::milliseconds(100);
 // Whether a read of this duration logs any line.
 bool is_slow(const cluster::Config& config, base::Duration took);
 
@@ -30,10 +30,10 @@ bool is_slow(const cluster::Config& config, base::Duration took);
 void log_applied(const cluster::Config& config, Metrics& metrics, const wire::ResponseHeader& header,
                  const AppliedEntry& entry);
 
-// Logs the trace of a Put or Txn that this member proposed `took` ago. REQUIRES: `took` exceeds kTraceFrom.
+// Logs the trace of a Put or Txn that this member proposed `took` ago. REQUIRES: `took` exceeds kTraceThreshold.
 void log_slow_write(const base::Clock& clock, const AppliedEntry& entry, base::Duration took);
 
-// A Range that took longer than --warning-apply-duration or kTraceFrom.
+// A Range that took longer than --warning-apply-duration or kTraceThreshold.
 struct FinishedRange {
   std::string_view request;
   base::Status status;

@@ -345,11 +345,11 @@ void read_state(Node& node, std::function<void(MemberState)> done) {
   std::make_shared<LocalStateReader>(node, std::move(done))->start();
 }
 
-void ask_all_states(Node& node, bool compare_data, std::function<void(std::vector<MemberState>)> done) {
+void collect_states(Node& node, bool compare_data, std::function<void(std::vector<MemberState>)> done) {
   std::make_shared<ClusterStateCollector>(node, compare_data, std::move(done))->start();
 }
 
-browsepb::MembersResponse report_on(const Node& node, std::vector<MemberState> states) {
+browsepb::MembersResponse make_members_response(const Node& node, std::vector<MemberState> states) {
   ClusterFacts facts;
   facts.members = std::move(states);
   facts.unix_s = unix_ms_of(node) / 1000;

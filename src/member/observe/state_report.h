@@ -27,8 +27,8 @@ etcdserverpb::StatusResponse status_of(Node& node);
 void read_state(Node& node, std::function<void(browsepb::MemberState)> done);
 // The states of all members, sorted by id. Calls `done` once: within a few seconds, or with `compare_data` when every member
 // has hashed its keys or timed out.
-void ask_all_states(Node& node, bool compare_data, std::function<void(std::vector<browsepb::MemberState>)> done);
+void collect_states(Node& node, bool compare_data, std::function<void(std::vector<browsepb::MemberState>)> done);
 // The header, the states and their assessment.
-browsepb::MembersResponse report_on(const Node& node, std::vector<browsepb::MemberState> states);
+browsepb::MembersResponse make_members_response(const Node& node, std::vector<browsepb::MemberState> states);
 
 }  // namespace member

@@ -91,7 +91,7 @@ asio::awaitable<void> donate(DonorParts parts, std::shared_ptr<Donation> donatio
 
 void begin_donation(asio::io_context& loop, const DonorParts& parts, const std::shared_ptr<rpc::HttpCall>& call,
                     base::NodeId to, base::Index applied_min) {
-  if (parts.must_wait()) {
+  if (parts.is_mid_entry()) {
     parts.environment.loop.after(kMidEntryRetry, [&loop, parts, call, to, applied_min] {
       if (!call->closed()) begin_donation(loop, parts, call, to, applied_min);
     });

@@ -23,7 +23,7 @@ struct DonorParts {
   const Health& health;
   const DivergenceMonitor& divergence;
   Maintainer& maintainer;
-  std::function<bool()> must_wait;               // an entry is partly applied, and will be completed
+  std::function<bool()> is_mid_entry;            // an entry is partly applied, and will be completed
   std::function<bool(base::Index)> has_applied;  // false while a snapshot is being installed
   std::function<base::Term()> term;
 };

@@ -120,7 +120,7 @@ TEST_CASE("admission: few writes are in progress while applying is behind") {
   rig.backlog = member::kApplyBacklogMax;
   const AdmissionRig::Client& flood = rig.send("a:1", Lane::kWrite, 10'000);
   rig.run_for(std::chrono::seconds(1));
-  CHECK(flood.running.size() == member::kWritesBesideBacklog);
+  CHECK(flood.running.size() == member::kBackloggedWritesMax);
   --rig.backlog;
   rig.run_for(std::chrono::seconds(1));
   CHECK(flood.running.size() == kWriteLimits.running_requests);
