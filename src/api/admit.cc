@@ -80,7 +80,7 @@ void serve_unary(member::Node& node, const Method& method, AuditLog* audit, rpc:
   }
   Caller caller{&call.context(), {}};
   if (const std::optional<Status> identified = access.identify(call.context(), &caller.who)) {
-    if (identified->ok() && method.needs == Needs::kRights && audit == nullptr) {  // most calls
+    if (identified->ok() && method.needs == Needs::kPermission && audit == nullptr) {  // most calls
       return method.unary(node, std::move(caller), std::move(call));
     }
     return serve_identified(node, method, audit, *identified, std::move(caller), std::move(call));
@@ -223,8 +223,8 @@ asio::awaitable<Status> serve_stream(member::Node& node, std::shared_ptr<const M
       if (identified->ok()) caller.who = std::move(***who);
     }
     if (user != nullptr) *user = caller.who.user;
-    // With kRights the handler reports the error itself; Watch does so in a response.
-    if (!identified->ok() && method->needs != Needs::kRights) co_return *identified;
+    // With kPermission the handler reports the error itself; Watch does so in a response.
+    if (!identified->ok() && method->needs != Needs::kPermission) co_return *identified;
     if (method->needs == Needs::kRoot && node.leader() != base::kNoNode) {
       Status read = co_await read_barrier(node);
       if (!read.ok() && (node.stopping() || node.leader() != base::kNoNode)) co_return read;

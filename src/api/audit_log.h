@@ -54,7 +54,7 @@ class AuditLog {
 
   // These wrap a call, so that it is recorded when it is answered.
   rpc::UnaryCall wrap(rpc::UnaryCall call, std::string user);
-  std::shared_ptr<rpc::HttpCall> follow_v2(std::shared_ptr<rpc::HttpCall> call, std::string path);
+  std::shared_ptr<rpc::HttpCall> wrap_v2(std::shared_ptr<rpc::HttpCall> call, std::string path);
   // Watch and LeaseKeepAlive are recorded per response, other streams when the caller reports their end.
   class Stream;
   std::shared_ptr<Stream> wrap(std::shared_ptr<rpc::ServerStream> stream);

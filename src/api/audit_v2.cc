@@ -67,7 +67,7 @@ class AuditedV2Call final : public rpc::HttpCall {
 
 }  // namespace
 
-std::shared_ptr<rpc::HttpCall> AuditLog::follow_v2(std::shared_ptr<rpc::HttpCall> call, std::string path) {
+std::shared_ptr<rpc::HttpCall> AuditLog::wrap_v2(std::shared_ptr<rpc::HttpCall> call, std::string path) {
   return std::make_shared<AuditedV2Call>(*this, std::move(call), std::move(path));
 }
 

@@ -175,25 +175,26 @@ void add_auth_service(Services& services) {
     services.unary("/etcdserverpb.Auth/" + name, needs, handler);
   };
   using namespace etcdserverpb;
-  add("AuthStatus", Needs::kRights, answer_query<AuthStatusRequest, Op::kAuthStatus>);
+  add("AuthStatus", Needs::kPermission, answer_query<AuthStatusRequest, Op::kAuthStatus>);
   add("Authenticate", Needs::kNothing, log_in);
   // The root role is checked when the entry is applied.
-  add("AuthEnable", Needs::kRights, propose_change<AuthEnableRequest, Op::kAuthEnable>);
-  add("AuthDisable", Needs::kRights, propose_change<AuthDisableRequest, Op::kAuthDisable>);
-  add("UserAdd", Needs::kRights, add_user);
-  add("UserDelete", Needs::kRights, propose_change<AuthUserDeleteRequest, Op::kAuthUserDelete>);
-  add("UserChangePassword", Needs::kRights, change_password);
-  add("UserGrantRole", Needs::kRights, propose_change<AuthUserGrantRoleRequest, Op::kAuthUserGrantRole>);
-  add("UserRevokeRole", Needs::kRights, propose_change<AuthUserRevokeRoleRequest, Op::kAuthUserRevokeRole>);
-  add("RoleAdd", Needs::kRights, propose_change<AuthRoleAddRequest, Op::kAuthRoleAdd>);
-  add("RoleDelete", Needs::kRights, propose_change<AuthRoleDeleteRequest, Op::kAuthRoleDelete>);
-  add("RoleGrantPermission", Needs::kRights, grant_permission);
-  add("RoleRevokePermission", Needs::kRights, propose_change<AuthRoleRevokePermissionRequest, Op::kAuthRoleRevokePermission>);
+  add("AuthEnable", Needs::kPermission, propose_change<AuthEnableRequest, Op::kAuthEnable>);
+  add("AuthDisable", Needs::kPermission, propose_change<AuthDisableRequest, Op::kAuthDisable>);
+  add("UserAdd", Needs::kPermission, add_user);
+  add("UserDelete", Needs::kPermission, propose_change<AuthUserDeleteRequest, Op::kAuthUserDelete>);
+  add("UserChangePassword", Needs::kPermission, change_password);
+  add("UserGrantRole", Needs::kPermission, propose_change<AuthUserGrantRoleRequest, Op::kAuthUserGrantRole>);
+  add("UserRevokeRole", Needs::kPermission, propose_change<AuthUserRevokeRoleRequest, Op::kAuthUserRevokeRole>);
+  add("RoleAdd", Needs::kPermission, propose_change<AuthRoleAddRequest, Op::kAuthRoleAdd>);
+  add("RoleDelete", Needs::kPermission, propose_change<AuthRoleDeleteRequest, Op::kAuthRoleDelete>);
+  add("RoleGrantPermission", Needs::kPermission, grant_permission);
+  add("RoleRevokePermission", Needs::kPermission,
+      propose_change<AuthRoleRevokePermissionRequest, Op::kAuthRoleRevokePermission>);
   // Users may query themselves and their own roles.
-  add("UserGet", Needs::kRights, answer_query<AuthUserGetRequest, Op::kAuthUserGet>);
-  add("RoleGet", Needs::kRights, answer_query<AuthRoleGetRequest, Op::kAuthRoleGet>);
-  add("UserList", Needs::kRights, answer_query<AuthUserListRequest, Op::kAuthUserList>);
-  add("RoleList", Needs::kRights, answer_query<AuthRoleListRequest, Op::kAuthRoleList>);
+  add("UserGet", Needs::kPermission, answer_query<AuthUserGetRequest, Op::kAuthUserGet>);
+  add("RoleGet", Needs::kPermission, answer_query<AuthRoleGetRequest, Op::kAuthRoleGet>);
+  add("UserList", Needs::kPermission, answer_query<AuthUserListRequest, Op::kAuthUserList>);
+  add("RoleList", Needs::kPermission, answer_query<AuthRoleListRequest, Op::kAuthRoleList>);
 }
 
 }  // namespace api

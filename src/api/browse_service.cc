@@ -281,7 +281,7 @@ class UsageScan : public std::enable_shared_from_this<UsageScan> {
     const int64_t revision = node_.store().current_revision();
     if (std::exchange(revision_, revision) != revision || now - posted_at > kIdleTurnTime) busy_until_ = now + kBusyHoldTime;
     if (now >= busy_until_) return step();
-    loop_.after(std::min(took, kStepTimeMax) * kThrottleFactor * std::min(node_.big_reads, kConcurrentScansCounted),
+    loop_.after(std::min(took, kStepTimeMax) * kThrottleFactor * std::min(node_.usage_scans, kConcurrentScansCounted),
                 [self = shared_from_this()] { self->step(); });
   }
 
@@ -367,7 +367,7 @@ class UsageScan : public std::enable_shared_from_this<UsageScan> {
   member::Node& node_;
   member::Caller caller_;
   base::Loop& loop_;
-  const BigRead slot_;
+  const UsageScanSlot slot_;
   const std::string prefix_, end_;
   const uint64_t depth_;
   rpc::UnaryCall call_;
@@ -380,7 +380,7 @@ class UsageScan : public std::enable_shared_from_this<UsageScan> {
 };
 
 void answer_usage(member::Node& node, member::Caller& caller, const browsepb::UsageRequest& request, rpc::UnaryCall& call) {
-  if (node.big_reads >= kBigReadsMax) return call.finish(member::errors::too_many_requests());
+  if (node.usage_scans >= kUsageScansMax) return call.finish(member::errors::too_many_requests());
   std::make_shared<UsageScan>(node, caller, request, std::move(call))->step();
 }
 
@@ -447,10 +447,11 @@ void add_browse_service(Services& services) {
   using browsepb::HistoryRequest;
   using browsepb::ListRequest;
   using browsepb::UsageRequest;
-  services.unary("/browsepb.Browse/List", Needs::kRights, serve_read<ListRequest, answer_browse_list>, OnLearner::kServed);
-  services.unary("/browsepb.Browse/History", Needs::kRights, serve_read<HistoryRequest, answer_history>, OnLearner::kServed);
+  services.unary("/browsepb.Browse/List", Needs::kPermission, serve_read<ListRequest, answer_browse_list>, OnLearner::kServed);
+  services.unary("/browsepb.Browse/History", Needs::kPermission, serve_read<HistoryRequest, answer_history>,
+                 OnLearner::kServed);
   services.unary("/browsepb.Browse/Members", Needs::kLogin, answer_members, OnLearner::kServed);
-  services.unary("/browsepb.Browse/Usage", Needs::kRights, serve_read<UsageRequest, answer_usage>, OnLearner::kServed);
+  services.unary("/browsepb.Browse/Usage", Needs::kPermission, serve_read<UsageRequest, answer_usage>, OnLearner::kServed);
   services.unary("/browsepb.Browse/Traffic", Needs::kRoot, answer_traffic, OnLearner::kServed);
 }
 

@@ -60,7 +60,7 @@ asio::awaitable<Status> run_campaign(member::Node& node, member::Caller& caller,
 
 asio::awaitable<Status> campaign(member::Node& node, member::Caller caller, std::shared_ptr<rpc::ServerStream> stream) {
   v3electionpb::CampaignRequest request;
-  Status status = co_await read_only_request(stream, &request);
+  Status status = co_await read_single_request(stream, &request);
   if (!status.ok()) co_return status;
   WaitQueueEntry queue_entry(node, caller, stream, request.name(), "election", co_await asio::this_coro::executor);
   status = co_await run_campaign(node, caller, queue_entry, request);
@@ -255,7 +255,7 @@ class Observer {
 
 asio::awaitable<Status> observe(member::Node& node, member::Caller caller, std::shared_ptr<rpc::ServerStream> stream) {
   v3electionpb::LeaderRequest request;
-  Status status = co_await read_only_request(stream, &request);
+  Status status = co_await read_single_request(stream, &request);
   if (!status.ok()) co_return status;
   Observer observer(node, caller, stream, request.name(), co_await asio::this_coro::executor);
   status = co_await observer.run();
@@ -265,11 +265,11 @@ asio::awaitable<Status> observe(member::Node& node, member::Caller caller, std::
 }  // namespace
 
 void add_election_service(Services& services) {
-  services.stream("/v3electionpb.Election/Campaign", Needs::kRights, campaign);
-  services.unary("/v3electionpb.Election/Proclaim", Needs::kRights, proclaim);
-  services.unary("/v3electionpb.Election/Leader", Needs::kRights, leader);
-  services.stream("/v3electionpb.Election/Observe", Needs::kRights, observe);
-  services.unary("/v3electionpb.Election/Resign", Needs::kRights, resign);
+  services.stream("/v3electionpb.Election/Campaign", Needs::kPermission, campaign);
+  services.unary("/v3electionpb.Election/Proclaim", Needs::kPermission, proclaim);
+  services.unary("/v3electionpb.Election/Leader", Needs::kPermission, leader);
+  services.stream("/v3electionpb.Election/Observe", Needs::kPermission, observe);
+  services.unary("/v3electionpb.Election/Resign", Needs::kPermission, resign);
 }
 
 }  // namespace api

@@ -55,7 +55,7 @@ class Subscription {
 
 asio::awaitable<Status> serve_health_watch(member::Node& node, member::Caller, std::shared_ptr<rpc::ServerStream> stream) {
   HealthCheckRequest request;
-  const Status read = co_await read_only_request(stream, &request);
+  const Status read = co_await read_single_request(stream, &request);
   if (!read.ok()) co_return read;
   asio::any_io_executor executor = co_await asio::this_coro::executor;
   const auto subscription = std::make_shared<Subscription>(node.health(), std::move(executor));

@@ -227,10 +227,10 @@ void write(member::Node& node, member::Caller caller, rpc::UnaryCall call) {
 }  // namespace
 
 void add_kv_service(Services& services) {
-  services.unary("/etcdserverpb.KV/Range", Needs::kRights, range, OnLearner::kServed, rpc::Pace::kPrompt, Op::kRange);
-  services.stream("/etcdserverpb.KV/RangeStream", Needs::kRights, serve_range_stream);
+  services.unary("/etcdserverpb.KV/Range", Needs::kPermission, range, OnLearner::kServed, rpc::Pace::kPrompt, Op::kRange);
+  services.stream("/etcdserverpb.KV/RangeStream", Needs::kPermission, serve_range_stream);
   const auto add_write = [&services](const char* path, Op op, UnaryHandler handler) {
-    services.unary(path, Needs::kRights, handler, OnLearner::kRefused, rpc::Pace::kPatient, op);
+    services.unary(path, Needs::kPermission, handler, OnLearner::kRefused, rpc::Pace::kPatient, op);
   };
   add_write("/etcdserverpb.KV/Put", Op::kPut, write<Op::kPut>);
   add_write("/etcdserverpb.KV/DeleteRange", Op::kDeleteRange, write<Op::kDeleteRange>);

@@ -12,7 +12,7 @@ using base::Status;
 // One request, a wait for as long as others hold the lock, then one response.
 asio::awaitable<Status> lock(member::Node& node, member::Caller caller, std::shared_ptr<rpc::ServerStream> stream) {
   v3lockpb::LockRequest request;
-  Status status = co_await read_only_request(stream, &request);
+  Status status = co_await read_single_request(stream, &request);
   if (!status.ok()) co_return status;
   WaitQueueEntry queue_entry(node, caller, stream, request.name(), "mutex", co_await asio::this_coro::executor);
   status = co_await queue_entry.enter(request.lease(), std::string());
@@ -54,8 +54,8 @@ void unlock(member::Node& node, member::Caller caller, rpc::UnaryCall call) {
 }  // namespace
 
 void add_lock_service(Services& services) {
-  services.stream("/v3lockpb.Lock/Lock", Needs::kRights, lock);
-  services.unary("/v3lockpb.Lock/Unlock", Needs::kRights, unlock);
+  services.stream("/v3lockpb.Lock/Lock", Needs::kPermission, lock);
+  services.unary("/v3lockpb.Lock/Unlock", Needs::kPermission, unlock);
 }
 
 }  // namespace api

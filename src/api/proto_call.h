@@ -22,8 +22,8 @@ inline bool read_request(rpc::UnaryCall& call, google::protobuf::Message* reques
 }
 
 // Reads the single request of a server-streaming method, or of a unary method whose handler must notice a disconnect.
-inline asio::awaitable<base::Status> read_only_request(std::shared_ptr<rpc::ServerStream> stream,
-                                                       google::protobuf::Message* request) {
+inline asio::awaitable<base::Status> read_single_request(std::shared_ptr<rpc::ServerStream> stream,
+                                                         google::protobuf::Message* request) {
   const base::Result<std::optional<std::string>> first = co_await stream->read();
   if (!first.ok()) co_return first.status();
   if (!first->has_value()) co_return base::Status(base::Code::kUnknown, "EOF");

@@ -14,14 +14,14 @@
 namespace api {
 
 // Usage scans in progress at once; more are refused.
-inline constexpr size_t kBigReadsMax = 4096;
+inline constexpr size_t kUsageScansMax = 4096;
 // Holds one of those slots for its lifetime.
-class BigRead {
+class UsageScanSlot {
  public:
-  explicit BigRead(member::Node& node) : node_(&node) { ++node.big_reads; }
-  ~BigRead() { --node_->big_reads; }
-  BigRead(const BigRead&) = delete;
-  BigRead& operator=(const BigRead&) = delete;
+  explicit UsageScanSlot(member::Node& node) : node_(&node) { ++node.usage_scans; }
+  ~UsageScanSlot() { --node_->usage_scans; }
+  UsageScanSlot(const UsageScanSlot&) = delete;
+  UsageScanSlot& operator=(const UsageScanSlot&) = delete;
 
  private:
   member::Node* const node_;

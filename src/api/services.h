@@ -26,7 +26,7 @@ enum class OnLearner : uint8_t { kRefused, kServed };
 // What a caller must have while authentication is on.
 enum class Needs : uint8_t {
   kNothing,
-  kRights,  // to keys, leases or users; checked by the handler, or when the entry is applied
+  kPermission,  // to keys, leases or users; checked by the handler, or when the entry is applied
   kLogin,
   kRoot,
 };
@@ -55,7 +55,7 @@ class Services {
   // `kv_op`: the request of a KV method, so that a network thread can check it (prepared_request.h).
   void unary(std::string path, Needs needs, UnaryHandler handler, OnLearner on_learner = OnLearner::kRefused,
              rpc::Pace pace = rpc::Pace::kPrompt, wire::Op kv_op = wire::Op::kNone);
-  // The stream ends when its caller loses what it needs; with kRights, the handler is responsible for that.
+  // The stream ends when its caller loses what it needs; with kPermission, the handler is responsible for that.
   void stream(std::string path, Needs needs, StreamHandler handler, OnLearner on_learner = OnLearner::kRefused);
 
   const std::vector<std::shared_ptr<const Method>>& methods() const { return methods_; }

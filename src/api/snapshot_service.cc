@@ -87,7 +87,7 @@ std::function<void()> end_still(std::weak_ptr<rpc::ServerStream> weak) {
 asio::awaitable<Status> send_snapshot(member::Node& node, std::shared_ptr<rpc::ServerStream> stream,
                                       std::shared_ptr<member::StallDetector> still) {
   etcdserverpb::SnapshotRequest request;
-  const Status read = co_await read_only_request(stream, &request);
+  const Status read = co_await read_single_request(stream, &request);
   if (!read.ok()) co_return read;
   asio::steady_timer pause(co_await asio::this_coro::executor);
   while (node.is_mid_entry() && !node.stopping()) {

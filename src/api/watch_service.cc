@@ -77,6 +77,6 @@ asio::awaitable<Status> serve_watch(member::Node& node, member::Caller caller, s
 
 }  // namespace
 
-void add_watch_service(Services& services) { services.stream("/etcdserverpb.Watch/Watch", Needs::kRights, serve_watch); }
+void add_watch_service(Services& services) { services.stream("/etcdserverpb.Watch/Watch", Needs::kPermission, serve_watch); }
 
 }  // namespace api

@@ -169,7 +169,7 @@ class Node final : public Consensus,
   const Access& access() const { return *access_; }
   VersionMonitor& versions() { return *versions_; }
   cluster::V2Store& v2_store() { return *v2_store_; }
-  size_t big_reads = 0;  // usage scans in progress
+  size_t usage_scans = 0;  // usage scans in progress
   Turns& turns() { return turns_; }
   ReadSlots& read_slots() { return read_slots_; }
 

@@ -43,10 +43,10 @@ void Audit::observe(member::Leases& leases) {
   });
 }
 
-std::shared_ptr<rpc::HttpCall> Audit::follow_v2(std::shared_ptr<rpc::HttpCall> call) {
+std::shared_ptr<rpc::HttpCall> Audit::wrap_v2(std::shared_ptr<rpc::HttpCall> call) {
   std::string path = web::parse_target(call->request().target).path;
   if (!web::V2Keys::owns(path)) return call;
-  return log_.follow_v2(std::move(call), std::move(path));
+  return log_.wrap_v2(std::move(call), std::move(path));
 }
 
 }  // namespace cli

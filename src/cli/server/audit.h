@@ -27,7 +27,7 @@ class Audit {
   // Logs the leases that expire while this member leads.
   void observe(member::Leases& leases);
   // Wraps a request of the v2 API, so that it is logged. Returns other requests unchanged.
-  std::shared_ptr<rpc::HttpCall> follow_v2(std::shared_ptr<rpc::HttpCall> call);
+  std::shared_ptr<rpc::HttpCall> wrap_v2(std::shared_ptr<rpc::HttpCall> call);
 
  private:
   const std::unique_ptr<base::log::SideLog> lines_;

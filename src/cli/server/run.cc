@@ -560,7 +560,7 @@ void Process::serve(Frontend& frontend) {
     server.set_http_handler([this, port = frontend.port, site = frontend.site](std::shared_ptr<rpc::HttpCall> call) {
       if (port == web::Port::kPeer && peer_port_->serve(call)) return;
       if (port == web::Port::kPeer && member::serve_repair_snapshot(home_, *node_, call)) return;
-      if (port == web::Port::kClient && audit_ != nullptr && config_.enable_v2) call = audit_->follow_v2(std::move(call));
+      if (port == web::Port::kClient && audit_ != nullptr && config_.enable_v2) call = audit_->wrap_v2(std::move(call));
       pages_->serve(port, *site, std::move(call));
     });
   }
