@@ -58,8 +58,8 @@ void CopyOrders::begin(const CopyOrder& order, bool locally, Done done) {
 void CopyOrders::dispatch(const std::shared_ptr<Job>& job) {
   if (job != job_) return;
   if (!job->members.empty()) {
-    return host_.ask(job->members.front(), to_json(job->order), kOrderTimeout,
-                     [this, job](const Result<std::string>& reply) { on_reply(job, reply); });
+    return host_.send_request(job->members.front(), to_json(job->order), kOrderTimeout,
+                              [this, job](const Result<std::string>& reply) { on_reply(job, reply); });
   }
   writer_.cancel();  // a copy that the previous writer had ordered
   writer_.begin({job->order.timeline, job->order.after == Index(0), std::nullopt},

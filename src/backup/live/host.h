@@ -56,7 +56,7 @@ class Host {
   // Posts JSON to a member's backup page. `done` runs later with the reply; kUnimplemented if the member keeps no backup or
   // does not understand the message.
   using Reply = std::function<void(const base::Result<std::string>&)>;
-  virtual void ask(base::NodeId member, std::string message, base::Duration timeout, Reply done) = 0;
+  virtual void send_request(base::NodeId member, std::string message, base::Duration timeout, Reply done) = 0;
 
   base::Instant now() { return loop().clock().now(); }
 };

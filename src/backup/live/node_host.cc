@@ -62,7 +62,7 @@ class NodeHost final : public Host {
     return ids;
   }
 
-  void ask(NodeId id, std::string message, base::Duration timeout, Reply done) override {
+  void send_request(NodeId id, std::string message, base::Duration timeout, Reply done) override {
     const cluster::Member* member = node_.membership().find(id);
     if (member == nullptr) {
       return loop().post([done = std::move(done)] { done(Status(Code::kUnimplemented, "the member has been removed")); });

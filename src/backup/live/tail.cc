@@ -91,21 +91,21 @@ void read_wal_entries(const WalLocation& wal, Tail& tail) {
   }
 }
 
-Kinship compare_with_log(const Tail& tail, const raft::MemoryLog& log, base::Index applied) {
+HistoryMatch compare_with_log(const Tail& tail, const raft::MemoryLog& log, base::Index applied) {
   VERIFY(tail.unreadable.ok());
   const Header& last = tail.position.last;
-  if (last.last > applied) return Kinship::kForeign;
+  if (last.last > applied) return HistoryMatch::kForeign;
   const std::string unknown(kDigestBytes, '\0');
   std::string own_fingerprint = fingerprint_of(log, last.last, tail.fingerprint_entries);
   if (own_fingerprint == unknown && tail.wal_entries.size() == std::min(tail.fingerprint_entries, last.last.value())) {
     own_fingerprint = fingerprint_of(tail.wal_entries);
   }
   if (own_fingerprint != unknown && tail.fingerprint != unknown && own_fingerprint != tail.fingerprint)
-    return Kinship::kForeign;
+    return HistoryMatch::kForeign;
   if (const std::optional<base::Term> term = log.term(last.last)) {
-    return *term == last.last_term ? Kinship::kOurs : Kinship::kForeign;
+    return *term == last.last_term ? HistoryMatch::kOurs : HistoryMatch::kForeign;
   }
-  return tail.wal_entries.empty() ? Kinship::kUnknown : Kinship::kOurs;
+  return tail.wal_entries.empty() ? HistoryMatch::kUnknown : HistoryMatch::kOurs;
 }
 
 }  // namespace backup

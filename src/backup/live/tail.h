@@ -41,13 +41,13 @@ base::Result<std::optional<Tail>> read_tail(Archive& archive, uint64_t cluster_i
 // Blocking. Fills tail.wal_entries.
 void read_wal_entries(const WalLocation& wal, Tail& tail);
 
-enum class Kinship {
+enum class HistoryMatch {
   kOurs,     // the tail is part of this member's log, which can continue it
   kForeign,  // another history: this cluster was restored, or another cluster has the same id
   kUnknown,  // the log does not reach back to the tail
 };
 // REQUIRES: the tail is readable. A tail beyond `applied` counts as foreign, so the member must have caught up after reading
 // it.
-Kinship compare_with_log(const Tail& tail, const raft::MemoryLog& log, base::Index applied);
+HistoryMatch compare_with_log(const Tail& tail, const raft::MemoryLog& log, base::Index applied);
 
 }  // namespace backup

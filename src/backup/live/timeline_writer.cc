@@ -153,9 +153,9 @@ void TimelineWriter::resolve(const Tail& tail, size_t age) {
   if (age == 0 && tail.unreadable.code() == Code::kDataLoss) return restart_timeline(tail.unreadable);
   const Index applied = host_.state().applied;
   // A timeline under an unknown key may be another cluster's.
-  const Kinship match = tail.unreadable.ok() ? compare_with_log(tail, host_.log(), applied) : Kinship::kForeign;
+  const HistoryMatch match = tail.unreadable.ok() ? compare_with_log(tail, host_.log(), applied) : HistoryMatch::kForeign;
   const Header& last = tail.position.last;
-  if (match == Kinship::kOurs) {
+  if (match == HistoryMatch::kOurs) {
     VERIFY(last.last <= applied && last.cluster_id == host_.cluster_id());  // invariant 2
     position_ = tail.position;
     marks_.adopt_loaded();
@@ -164,7 +164,7 @@ void TimelineWriter::resolve(const Tail& tail, size_t age) {
     base::log::info("continuing the backup", {{"index", last.last.value()}, {"revision", last.revision}});
     return step();
   }
-  if (age == 0 && match == Kinship::kUnknown) {
+  if (age == 0 && match == HistoryMatch::kUnknown) {
     return restart_timeline(Status(Code::kOutOfRange, "the backup ends at entry " + std::to_string(last.last.value()) +
                                                           ", which this member's log no longer has"));
   }

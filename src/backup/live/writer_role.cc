@@ -48,7 +48,7 @@ void WriterRole::announce(const Announcement& own) {
   sent_to_ = peers;
   sent_at_ = host_.now();
   for (const base::NodeId peer : peers) {
-    host_.ask(peer, to_json(own), kAnnounceTimeout, [this, peer](const base::Result<std::string>& reply) {
+    host_.send_request(peer, to_json(own), kAnnounceTimeout, [this, peer](const base::Result<std::string>& reply) {
       if (reply.ok() && reply_has_key(*reply)) {
         peer_has_key_until_ = host_.now() + kPeerKeyTimeout;
       } else if (reply.ok() || reply.status().code() == base::Code::kUnimplemented) {

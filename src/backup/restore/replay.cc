@@ -100,7 +100,7 @@ class Replay {
     reached_.unix_ms = copy_.unix_ms;
   }
 
-  const Replayed& reached() const { return reached_; }
+  const ReplayResult& reached() const { return reached_; }
   // True if the replay found the moment, and not only the end of the timeline.
   bool found_moment() const { return ended_ || (moment_.unix_ms && *moment_.unix_ms <= covered_ms_); }
   int64_t covered_ms() const { return covered_ms_; }
@@ -330,7 +330,7 @@ class Replay {
   const std::string scratch_;
   const datadir::Progress& progress_;
   std::unique_ptr<ReplayMember> member_;
-  Replayed reached_;
+  ReplayResult reached_;
   int64_t covered_ms_;   // until this time, the cluster had no state later than reached_
   Index certain_index_;  // entries up to here belong to the moment, whatever their marks say
   bool ended_ = false;
@@ -340,7 +340,7 @@ class Replay {
 
 // The timeline ended before the moment. Its last state is acceptable only if the next timeline starts with the same one.
 Status check_end(Archive& archive, const Cluster& cluster, const Moment& moment, const Replay& replay) {
-  const Replayed& reached = replay.reached();
+  const ReplayResult& reached = replay.reached();
   const std::string target = moment.revision ? "revision " + std::to_string(*moment.revision) : "that moment";
   const std::string end = revision_text(reached.revision, reached.unix_ms);
   for (const Timeline& timeline : cluster.timelines) {
@@ -383,7 +383,7 @@ void remove_scratch(const std::string& folder) {
 
 Status run_to_moment(Archive& archive, const Cluster& cluster, const Moment& moment, Replay& replay) {
   Status done = replay.run();
-  const Replayed& reached = replay.reached();
+  const ReplayResult& reached = replay.reached();
   const bool is_damage = is_unreadable(done) || done.code() == Code::kNotFound;
   if (is_damage && replay.replaceable_file().empty()) return with_hint(done, reached.revision);
   if (!done.ok() || moment.is_newest()) return done;
@@ -396,8 +396,8 @@ Status run_to_moment(Archive& archive, const Cluster& cluster, const Moment& mom
 using UseStore = std::function<Status(Replay&)>;
 
 // Replays into `scratch` and calls `use` with the result. Starts again without a damaged file while others may replace it.
-Result<Replayed> replay_into(Archive& archive, const Cluster& cluster, const Moment& moment, const std::string& scratch,
-                             const datadir::Progress& progress, const UseStore& use) {
+Result<ReplayResult> replay_into(Archive& archive, const Cluster& cluster, const Moment& moment, const std::string& scratch,
+                                 const datadir::Progress& progress, const UseStore& use) {
   const LogSuppressor suppressor;
   const Result<const Timeline*> chosen = choose_timeline(archive, cluster, moment);
   if (!chosen.ok()) return chosen.status();
@@ -416,7 +416,7 @@ Result<Replayed> replay_into(Archive& archive, const Cluster& cluster, const Mom
     Status done = run_to_moment(archive, cluster, moment, replay);
     if (done.ok()) done = use(replay);
     if (done.ok()) {
-      Replayed replayed = replay.reached();
+      ReplayResult replayed = replay.reached();
       replayed.skipped = std::move(skipped);
       return replayed;
     }
@@ -456,18 +456,18 @@ Status replay_between(Archive& archive, const Header& copy, Index until, const s
 
 }  // namespace
 
-Result<Replayed> replay(Archive& archive, const Cluster& cluster, const Moment& moment, const std::string& scratch,
-                        io::Disk& disk, const std::string& snapshot_path, const datadir::Progress& progress) {
-  Result<Replayed> replayed =
+Result<ReplayResult> replay(Archive& archive, const Cluster& cluster, const Moment& moment, const std::string& scratch,
+                            io::Disk& disk, const std::string& snapshot_path, const datadir::Progress& progress) {
+  Result<ReplayResult> replayed =
       replay_into(archive, cluster, moment, scratch, progress, [&](Replay& run) { return run.save(disk, snapshot_path); });
   remove_scratch(scratch);
   return replayed;
 }
 
-Result<Replayed> replay_store(Archive& archive, const Cluster& cluster, const Moment& moment, const std::string& folder,
-                              const datadir::Progress& progress) {
+Result<ReplayResult> replay_store(Archive& archive, const Cluster& cluster, const Moment& moment, const std::string& folder,
+                                  const datadir::Progress& progress) {
   std::string digest;
-  Result<Replayed> replayed = replay_into(archive, cluster, moment, folder, progress, [&](Replay& run) {
+  Result<ReplayResult> replayed = replay_into(archive, cluster, moment, folder, progress, [&](Replay& run) {
     const Result<std::unique_ptr<ReplayMember>> replay_member = run.take_member();
     if (!replay_member.ok()) return replay_member.status();
     const Result<std::string> rows = (*replay_member)->digest_unversioned_rows();
@@ -499,7 +499,7 @@ Status replay_range(Archive& archive, const Range& range, const std::string& scr
 Result<std::unique_ptr<RestoredStore>> RestoredStore::open(Archive& archive, const Cluster& cluster, const Moment& moment,
                                                            const std::string& scratch, const datadir::Progress& progress) {
   std::unique_ptr<RestoredStore> restored(new RestoredStore(scratch));
-  Result<Replayed> replayed = replay_into(archive, cluster, moment, scratch, progress, [&restored](Replay& run) {
+  Result<ReplayResult> replayed = replay_into(archive, cluster, moment, scratch, progress, [&restored](Replay& run) {
     Result<std::unique_ptr<ReplayMember>> replay_member = run.take_member();
     if (replay_member.ok()) restored->member_ = std::move(*replay_member);
     return replay_member.status();

@@ -20,7 +20,7 @@
 
 namespace backup {
 
-struct Replayed {
+struct ReplayResult {
   TimelineId timeline;
   base::Index index;
   int64_t revision = 0;
@@ -32,12 +32,13 @@ struct Replayed {
 
 // Writes a snapshot file, as `etcdctl snapshot save` does, through `disk`. The folder `scratch` is created and removed, and
 // needs as much space as the store. Errors name the missing or damaged file, or the moments that the backup has.
-base::Result<Replayed> replay(Archive& archive, const Cluster& cluster, const Moment& moment, const std::string& scratch,
-                              io::Disk& disk, const std::string& snapshot_path, const datadir::Progress& progress = nullptr);
+base::Result<ReplayResult> replay(Archive& archive, const Cluster& cluster, const Moment& moment, const std::string& scratch,
+                                  io::Disk& disk, const std::string& snapshot_path,
+                                  const datadir::Progress& progress = nullptr);
 
 // Writes the store of a stopped member into the new folder FOLDER/member/store.
-base::Result<Replayed> replay_store(Archive& archive, const Cluster& cluster, const Moment& moment, const std::string& folder,
-                                    const datadir::Progress& progress = nullptr);
+base::Result<ReplayResult> replay_store(Archive& archive, const Cluster& cluster, const Moment& moment,
+                                        const std::string& folder, const datadir::Progress& progress = nullptr);
 
 // Verifies a range: replays from each of its full copies up to the next one, and from the last one to the end of the range.
 base::Status replay_range(Archive& archive, const Range& range, const std::string& scratch,
@@ -53,14 +54,14 @@ class RestoredStore {
   RestoredStore(const RestoredStore&) = delete;
   RestoredStore& operator=(const RestoredStore&) = delete;
 
-  const Replayed& reached() const { return reached_; }
+  const ReplayResult& reached() const { return reached_; }
   const ReplayMember& store() const { return *member_; }
 
  private:
   explicit RestoredStore(std::string scratch) : scratch_(std::move(scratch)) {}
   const std::string scratch_;
   std::unique_ptr<ReplayMember> member_;
-  Replayed reached_;
+  ReplayResult reached_;
 };
 
 }  // namespace backup

@@ -46,7 +46,7 @@ uint64_t bump_above(int64_t highest, int64_t restored) {
 }
 
 struct FromBackup {
-  backup::Replayed replayed;
+  backup::ReplayResult replayed;
   int64_t highest_revision = 0;
   bool has_other_timelines = false;
 };
@@ -66,7 +66,7 @@ base::Result<FromBackup> replay(const Invocation& invocation, const RestoreFlags
   if (base::Status waited = backup::await_coverage(archive, moment, base::RealClock(), &*cluster); !waited.ok()) return waited;
   ProgressLine line(invocation.terminal.err, "replaying");
   const std::string& file = flags.output;
-  const base::Result<backup::Replayed> done =
+  const base::Result<backup::ReplayResult> done =
       file.empty() ? backup::replay_store(archive, *cluster, moment, folder, line.progress())
                    : backup::replay(archive, *cluster, moment, file + ".replaying", disk, file, line.progress());
   if (!done.ok()) return done.status();
@@ -84,7 +84,7 @@ base::Result<FromBackup> replay(const Invocation& invocation, const RestoreFlags
 
 // Sets the options that depend on the replay. Returns the flags that give another member the same state.
 std::string adopt_replay(const FromBackup& from, bool bump_is_given, datadir::RestoreOptions& options) {
-  const backup::Replayed& replayed = from.replayed;
+  const backup::ReplayResult& replayed = from.replayed;
   options.store_revision = replayed.revision;
   if (!bump_is_given) {
     options.bump_revision = bump_above(from.highest_revision, replayed.revision);

@@ -74,7 +74,7 @@ class Restore {
     return status.ok() ? send() : status;
   }
 
-  void report(const backup::Replayed& reached) const {
+  void report(const backup::ReplayResult& reached) const {
     std::ostream& out = terminal_.out;
     if (is_json_) {
       if (options_.dry_run) return;  // the printed changes are the whole output

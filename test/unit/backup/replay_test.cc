@@ -38,7 +38,7 @@ void fill(TestBackup& backup, const std::vector<int64_t>& seconds,
   }
 }
 
-base::Result<Replayed> replay_to(TestBackup& backup, const Moment& moment) {
+base::Result<ReplayResult> replay_to(TestBackup& backup, const Moment& moment) {
   const TemporaryFolder folder;
   const auto restored = RestoredStore::open(backup.archive, *backup.archive.cluster(""), moment, folder.path + "/scratch");
   if (!restored.ok()) return restored.status();
@@ -90,8 +90,8 @@ TEST_CASE("replay: the state of a time is the last one that existed by then") {
       fill(backup, row.seconds);
       const TemporaryFolder folder;
       io::RealDisk disk;
-      const base::Result<Replayed> replayed = replay(backup.archive, *backup.archive.cluster(""), {{}, 1000 * row.at},
-                                                     folder.path + "/scratch", disk, folder.path + "/out.db");
+      const base::Result<ReplayResult> replayed = replay(backup.archive, *backup.archive.cluster(""), {{}, 1000 * row.at},
+                                                         folder.path + "/scratch", disk, folder.path + "/out.db");
       REQUIRE_MESSAGE(replayed.ok(), replayed.status().to_string());
       CHECK(replayed->entries == row.entries);
       CHECK(std::filesystem::exists(folder.path + "/out.db"));
@@ -194,7 +194,7 @@ TEST_CASE("replay: an older full copy replaces a damaged one") {
     add_copy(backup, 104, 102);
     CHECK(replay_to(backup, {})->entries == 2);
     backup.store->files[backup.name(Kind::kCopy, 104)][offset] ^= 1;
-    const base::Result<Replayed> replayed = replay_to(backup, {});
+    const base::Result<ReplayResult> replayed = replay_to(backup, {});
     REQUIRE_MESSAGE(replayed.ok(), replayed.status().to_string());
     CHECK(replayed->entries == 6);
     REQUIRE(replayed->skipped.size() == 1);
@@ -210,7 +210,7 @@ TEST_CASE("replay: the inputs of a merged chunk replace it if it is damaged") {
   const std::atomic<bool> keep_running{true};
   REQUIRE(Merger().run(backup.archive, *backup.archive.cluster(""), backup.timeline, keep_running)->merged == kMergedFiles);
   backup.store->files[backup.archive.cluster("")->timelines[0].chunks[0].name].back() ^= 1;
-  const base::Result<Replayed> replayed = replay_to(backup, {});
+  const base::Result<ReplayResult> replayed = replay_to(backup, {});
   REQUIRE_MESSAGE(replayed.ok(), replayed.status().to_string());
   CHECK(replayed->entries == 2 * (kMergedFiles + 1));
   CHECK(replayed->skipped.size() == 1);

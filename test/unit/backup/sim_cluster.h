@@ -167,7 +167,7 @@ class SimCluster {
     const base::Result<Report> report = cluster.ok() ? check(*archive, *cluster) : cluster.status();
     if (!report.ok() || !report->restores_newest || report->ranges.back().to.last != applied()) return false;
     const base::Result<std::optional<Tail>> tail = read_tail(*archive, kId, 0);
-    return tail.ok() && compare_with_log(tail->value(), log_, applied()) == Kinship::kOurs;
+    return tail.ok() && compare_with_log(tail->value(), log_, applied()) == HistoryMatch::kOurs;
   }
 
  private:
@@ -216,7 +216,7 @@ class SimCluster {
       }
       return ids;
     }
-    void ask(base::NodeId id, std::string message, base::Duration, Reply done) override {
+    void send_request(base::NodeId id, std::string message, base::Duration, Reply done) override {
       loop().after(std::chrono::milliseconds(1), [&other = cluster_[id.value() - 1], message, done] {
         if (other.is_slow) return done(base::Status(base::Code::kDeadlineExceeded, "timed out"));
         done(other.service != nullptr ? other.service->answer(message)
