@@ -179,11 +179,12 @@ Status StoppedMember::rewrite_store(const Progress& progress) {
     if (!range.has_value()) break;
     done = engine_->compact(range->begin, range->limit);
   }
-  (void)engine_->check_value_files();  // Marks damaged files, so that tidy() rewrites them even if they are mostly live.
+  (void)engine_->check_value_files();  // Marks damaged files, so that collect_value_garbage() rewrites them even if they are
+                                       // mostly live.
   for (bool more = true; done.ok() && more;) {
-    const Result<bool> tidied = engine_->tidy(storage::Engine::Tidiness::kAll);
-    done = tidied.status();
-    more = tidied.ok() && *tidied;
+    const Result<bool> collected = engine_->collect_value_garbage(storage::Engine::GcLevel::kFull);
+    done = collected.status();
+    more = collected.ok() && *collected;
   }
   return done;
 }

@@ -119,15 +119,15 @@ class Engine {
   virtual base::Status compact(std::string_view begin, std::string_view limit) = 0;
   // Of size_bytes(), what long values take that are kept apart, dead and alive.
   virtual uint64_t apart_bytes() const { return 0; }
-  // How much may stay dead on disk among the long values that are kept apart.
-  enum class Tidiness : uint8_t {
-    kBusy,    // as much as lives: while more is written, less would cost more than it gives back
-    kAtRest,  // a quarter of what lives
-    kAll,     // about nothing
+  // How much garbage may remain in the value files.
+  enum class GcLevel : uint8_t {
+    kBusy,  // as much as is live: under writes, collecting more would cost more than it reclaims
+    kIdle,  // a quarter of the live bytes
+    kFull,  // almost none
   };
-  // Does one bounded step, some megabytes, towards that; false: there is nothing to do, or the disk has no room for it. From
+  // Does one step of garbage collection, a few megabytes. False: there is nothing to do, or the disk is too full. From
   // the thread that writes. Errors as with write().
-  virtual base::Result<bool> tidy(Tidiness /*how*/) { return false; }
+  virtual base::Result<bool> collect_value_garbage(GcLevel /*level*/) { return false; }
   // For damage that only the reader of a row can see. The engine treats it like a failed checksum. Any thread.
   virtual void report_damage(const base::Status& /*damage*/) const {}
 };

@@ -112,7 +112,7 @@ void Defragmenter::next() {
       [this] {
         const std::optional<storage::Slices::Range> range = lacks_space_ ? std::nullopt : slices_->next();
         if (range.has_value()) return compact(*range);
-        const base::Result<bool> collected = engine_.tidy(storage::Engine::Tidiness::kAll);
+        const base::Result<bool> collected = engine_.collect_value_garbage(storage::Engine::GcLevel::kFull);
         status_ = collected.status();
         more_ = collected.ok() && *collected;
       },

@@ -49,7 +49,9 @@ void ValueLogGc::step() {
   const base::Instant began = environment_.loop.clock().now();
   const auto more = std::make_shared<base::Result<bool>>(false);
   environment_.helper.submit(
-      [engine = &engine_, more, idle] { *more = engine->tidy(idle ? Engine::Tidiness::kAtRest : Engine::Tidiness::kBusy); },
+      [engine = &engine_, more, idle] {
+        *more = engine->collect_value_garbage(idle ? Engine::GcLevel::kIdle : Engine::GcLevel::kBusy);
+      },
       [this, more, idle, began] {
         if (!more->ok()) base::fatal("store: cannot move values: " + more->status().to_string());
         if (stopped_) return;

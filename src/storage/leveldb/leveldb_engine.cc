@@ -697,11 +697,11 @@ Status LevelDbEngine::commit(leveldb::WriteBatch& batch) {
   return values.reuse_or_remove();
 }
 
-Result<bool> LevelDbEngine::tidy(Tidiness how) {
+Result<bool> LevelDbEngine::collect_value_garbage(GcLevel level) {
   if (!impl_->failure.ok()) return impl_->failure;
   ValueFiles& values = impl_->values;
   if (Status done = values.reuse_or_remove(); !done.ok()) return done;
-  if (how != Tidiness::kBusy) {
+  if (level != GcLevel::kBusy) {
     const Result<bool> removed = values.remove_spare();
     if (!removed.ok() || *removed) return removed;
   }
@@ -709,9 +709,9 @@ Result<bool> LevelDbEngine::tidy(Tidiness how) {
   if (mover && !values.has(mover->file())) mover.reset();  // the file's last value was erased meanwhile
   if (!mover) {
     const uint64_t file_bytes = impl_->options.value_file_bytes;
-    const auto [dead_max, live_divisor] = how == Tidiness::kBusy     ? std::pair(file_bytes, 1)
-                                          : how == Tidiness::kAtRest ? std::pair(file_bytes / 16, 4)
-                                                                     : std::pair(file_bytes / 64, 16);
+    const auto [dead_max, live_divisor] = level == GcLevel::kBusy   ? std::pair(file_bytes, 1)
+                                          : level == GcLevel::kIdle ? std::pair(file_bytes / 16, 4)
+                                                                    : std::pair(file_bytes / 64, 16);
     const std::optional<uint32_t> file = values.choose_gc_victim(dead_max, live_divisor);
     if (!file) return false;
     mover.emplace(impl_->db, values, *file);

@@ -64,11 +64,11 @@ class LevelDbEngine final : public Engine {
   uint64_t range_bytes(std::string_view begin, std::string_view limit) const override;
   base::Status compact(std::string_view begin, std::string_view limit) override;
   uint64_t apart_bytes() const override;
-  base::Result<bool> tidy(Tidiness how) override;
+  base::Result<bool> collect_value_garbage(GcLevel level) override;
   void report_damage(const base::Status& damage) const override;
 
-  // Reads every record of every value file, live or dead, and describes the first damage in each file. tidy() then collects
-  // these files first. From the thread that writes.
+  // Reads every record of every value file, live or dead, and describes the first damage in each file. collect_value_garbage()
+  // then collects these files first. From the thread that writes.
   std::vector<std::string> check_value_files();
   // Reads go through open descriptors, so they do not notice a deleted file. Any thread.
   base::Status check_value_files_exist() const;

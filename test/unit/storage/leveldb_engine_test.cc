@@ -351,7 +351,7 @@ TEST_CASE("leveldb: after a power cut at any change the database is an exact pre
             durable = model;
             any_durable = true;
           }
-          if (done.ok() && rng.one_in(3)) done = (*engine)->tidy(Engine::Tidiness::kAll).status();
+          if (done.ok() && rng.one_in(3)) done = (*engine)->collect_value_garbage(Engine::GcLevel::kFull).status();
         }
       }
       REQUIRE((disk.lost_power() || !engine.ok()));
@@ -624,9 +624,9 @@ Status erase(Engine& engine, uint64_t from, uint64_t to, uint64_t step = 1) {
   return engine.write(batch, true);
 }
 
-void tidy(Engine& engine) {
+void collect_all_garbage(Engine& engine) {
   for (base::Result<bool> more = true; *more;) {
-    more = engine.tidy(Engine::Tidiness::kAll);
+    more = engine.collect_value_garbage(Engine::GcLevel::kFull);
     REQUIRE_MESSAGE(more.ok(), more.status().to_string());
   }
 }
@@ -735,7 +735,7 @@ TEST_CASE("leveldb: readers of one view move independently, whatever is written 
       if (cursors[i]->valid()) REQUIRE((cursors[i]->key() == expected[i]->first && cursors[i]->value() == expected[i]->second));
     }
     write();
-    tidy(*engine);
+    collect_all_garbage(*engine);
     REQUIRE(engine->compact("", "\xff").ok());
   }
 }
@@ -749,7 +749,7 @@ TEST_CASE("leveldb: a view finds the revisions of its moment after later ones ar
   const auto view = engine->snapshot();
   REQUIRE(put(*engine, 40, 50).ok());
   REQUIRE(erase(*engine, 2, 40, 3).ok());
-  tidy(*engine);
+  collect_all_garbage(*engine);
   for (uint64_t i = 1; i < 50; ++i) {
     const std::string key = "f" + number(i);
     std::string value;
@@ -877,21 +877,21 @@ TEST_CASE("long values: an outline has everything but the value, and knows the s
   CHECK_FALSE(outline->valid());
 }
 
-TEST_CASE("long values: what was erased gives its space back when it is tidied") {
+TEST_CASE("long values: what was erased gives its space back through garbage collection") {
   io::MemDisk disk;
   auto engine = open(disk);
   REQUIRE(put(*engine, 0, 100).ok());
   CHECK(value_files(disk) > 10);
   REQUIRE(erase(*engine, 0, 60).ok());
-  tidy(*engine);
+  collect_all_garbage(*engine);
   CHECK(engine->size_bytes() < 300'000);
   REQUIRE(erase(*engine, 60, 100, 2).ok());
   const auto before = engine->snapshot();
   const Model rows = rows_of(*engine);
   CHECK(rows.size() == 20);
-  tidy(*engine);
+  collect_all_garbage(*engine);
   REQUIRE(erase(*engine, 61, 80).ok());
-  tidy(*engine);
+  collect_all_garbage(*engine);
   CHECK(rows_of(*engine, before.get()) == rows);  // a view keeps what it reads
   CHECK(rows_of(*engine).size() == 10);
 }
@@ -913,7 +913,7 @@ TEST_CASE("long values: files in which nothing lives take the next values, and g
   CHECK(rows_of(*engine).size() == 100);
   std::string read;
   for (uint64_t i = 900; i < 1000; ++i) CHECK((*engine->get("f" + number(i), &read) && read == long_value(i)));
-  tidy(*engine);
+  collect_all_garbage(*engine);
   CHECK(value_files(disk) <= files + 1);
 }
 
@@ -954,7 +954,7 @@ TEST_CASE("long values: no file has the number of an earlier one, whatever is le
     CHECK(newest() > before);
     before = newest();
     REQUIRE(erase(*engine, from, from + 20).ok());
-    tidy(*engine);
+    collect_all_garbage(*engine);
   }
 }
 
@@ -970,7 +970,7 @@ TEST_CASE("long values: files that only a view needs go with it, or with the nex
   CHECK(rows_of(*engine, view.get()) == rows);
   SUBCASE("the view ends") {
     view.reset();
-    tidy(*engine);
+    collect_all_garbage(*engine);
   }
   SUBCASE("the process ends") {
     view.reset();
@@ -994,7 +994,7 @@ TEST_CASE("long values: a full disk stops moving them and nothing else") {
     for (const std::string& name : names) used += disk.stat(io::join(kDir, name))->size_bytes;
     disk.set_capacity(used + room);
     for (int i = 0; i < 100; ++i) {
-      const auto more = engine->tidy(Engine::Tidiness::kAll);
+      const auto more = engine->collect_value_garbage(Engine::GcLevel::kFull);
       if (!more.ok() || !*more) break;  // a commit that finds no room is an error as ever
     }
     CHECK(rows_of(*engine) == rows);
@@ -1010,7 +1010,7 @@ TEST_CASE("long values: a disk that is nearly full gets back what is dead, if wh
   for (uint64_t from = 0; from < 3; ++from) REQUIRE(erase(*engine, from, 60, 4).ok());  // some live in each file
   const uint64_t before = engine->size_bytes(), used = io::MemDisk::kDefaultCapacityBytes - *disk.free_bytes(kDir);
   disk.set_capacity(used + small().value_file_bytes - 1000);
-  tidy(*engine);
+  collect_all_garbage(*engine);
   CHECK(engine->size_bytes() < before / 2);
 }
 
@@ -1035,11 +1035,11 @@ TEST_CASE("long values: a disk that has no room for one more file stops moving t
   REQUIRE(erase(*engine, 0, 60, 2).ok());
   const Model rows = rows_of(*engine);
   disk.is_full = true;
-  const auto moved = engine->tidy(Engine::Tidiness::kAll);
+  const auto moved = engine->collect_value_garbage(Engine::GcLevel::kFull);
   REQUIRE_MESSAGE(moved.ok(), moved.status().to_string());
   CHECK_FALSE(*moved);
   disk.is_full = false;
-  tidy(*engine);
+  collect_all_garbage(*engine);
   CHECK(rows_of(*engine) == rows);
   CHECK(engine->size_bytes() < 250'000);
 }
@@ -1125,7 +1125,7 @@ TEST_CASE("long values: damage outside live values is reported, loses nothing an
         REQUIRE(damage.size() == 1);
         CHECK(damage[0].find(path) != std::string::npos);
       }
-      tidy(*engine);
+      collect_all_garbage(*engine);
       CHECK_FALSE(*io::exists(disk, path));
       engine.reset();
       engine = open(disk, options);
@@ -1145,7 +1145,7 @@ TEST_CASE("long values: a missing file without live values does not prevent a st
   engine = open(disk, LevelDbOptions());
   CHECK(engine->check_value_files().size() == 1);
   REQUIRE(put(*engine, 1, 2).ok());
-  tidy(*engine);
+  collect_all_garbage(*engine);
   CHECK(engine->check_value_files().empty());
   CHECK(rows_of(*engine) == Model{{"f" + number(1), long_value(1)}});
 }
@@ -1159,10 +1159,10 @@ TEST_CASE("long values: a collection that fails at a damaged live value leaves t
   REQUIRE((put(*engine, 0, 10).ok() && erase(*engine, 2, 10).ok()));
   const std::string path = io::join(kDir, "00000001.values");
   disk.damage_for_test(path, 6000, 1);
-  CHECK(engine->tidy(Engine::Tidiness::kAll).status().code() == Code::kDataLoss);
+  CHECK(engine->collect_value_garbage(Engine::GcLevel::kFull).status().code() == Code::kDataLoss);
   // A commit that was already queued runs before the member stops.
   REQUIRE(erase(*engine, 1, 2).ok());
-  tidy(*engine);
+  collect_all_garbage(*engine);
   engine.reset();
   CHECK(rows_of(*open(disk, options)) == Model{{"f" + number(0), long_value(0)}});
 }
@@ -1266,7 +1266,7 @@ TEST_CASE("engine: rows that never change are found in any order, wherever they 
     WriteBatch erased;
     for (size_t i = 0; i < 3000; i += i % 10 == 0 ? 4 : 1) erased.erase(keys[i]);
     REQUIRE(engine->write(erased, true).ok());
-    tidy(*engine);
+    collect_all_garbage(*engine);
     REQUIRE(engine->compact("", "\xff").ok());
     check_finds(*it, rows, keys);
     Rng rng(7);

@@ -127,7 +127,7 @@ struct ModelStore {
   }
   void collect_garbage() {
     for (Result<bool> more = true; *more;) {
-      more = engine->tidy(storage::Engine::Tidiness::kAll);
+      more = engine->collect_value_garbage(storage::Engine::GcLevel::kFull);
       REQUIRE_MESSAGE(more.ok(), more.status().to_string());
     }
     CHECK_FALSE(*io::exists(disk, io::join(kStore, "00000001.values")));
