@@ -220,7 +220,7 @@ Status Salvage::survey(const Progress& progress, const FindRows& find_rows) {
     finished_compact_ = compactions.finished_compact;
     scheduled_compact_ = std::max(finished_compact_, compactions.scheduled_compact);
   }
-  const std::unique_ptr<storage::SalvageEngine::Walk> row = remains_->walk();
+  const std::unique_ptr<storage::SalvageEngine::OutlineIterator> row = remains_->walk();
   const uint64_t total = remains_->size_bytes();
   std::string value;
   uint64_t scanned = 0;
@@ -237,7 +237,7 @@ Status Salvage::survey(const Progress& progress, const FindRows& find_rows) {
   return {};
 }
 
-Status Salvage::scan_row(storage::SalvageEngine::Walk& row, std::string& value) {
+Status Salvage::scan_row(storage::SalvageEngine::OutlineIterator& row, std::string& value) {
   Status read;
   if (const size_t bytes = row.value_bytes(); bytes != row.value().size()) {  // the value is in a value file
     if (value.size() < bytes) value.resize(bytes);
@@ -249,7 +249,7 @@ Status Salvage::scan_row(storage::SalvageEngine::Walk& row, std::string& value) 
   if (parsed) track_revision(*parsed);
   if (read.ok() && is_well_formed) return {};
   if (parsed && is_well_formed) {
-    unreadable_values_[parsed->revision] = {std::string(pair.key), row.damage(), row.place()};
+    unreadable_values_[parsed->revision] = {std::string(pair.key), row.damage(), row.location()};
     return {};
   }
   unreadable_rows_.emplace(row.key());
@@ -372,7 +372,7 @@ void Salvage::find_values(const std::string& wal_dir) {
 // If `value` matches the checksum of the unreadable row at `revision`, makes that row readable and returns true.
 bool Salvage::try_recover_value(Revision revision, std::string_view value) {
   const auto row = unreadable_values_.find(revision);
-  const storage::ValuePlace& place = row->second.place;
+  const storage::ValueLocation& place = row->second.place;
   if (place.bytes <= value.size() || recovered_bytes_ + place.bytes > kRecoveredBytesMax) return false;
   std::string part;
   wire::append(wire::KeyValue{{}, 0, 0, 0, value, 0}, part);

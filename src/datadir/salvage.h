@@ -107,7 +107,7 @@ class Salvage {
 
   Salvage(io::Disk& disk, std::string store_dir) : disk_(disk), store_dir_(std::move(store_dir)) {}
   bool try_recover_value(mvcc::Revision revision, std::string_view value);
-  base::Status scan_row(storage::SalvageEngine::Walk& row, std::string& value);
+  base::Status scan_row(storage::SalvageEngine::OutlineIterator& row, std::string& value);
   void track_revision(const mvcc::ParsedRowKey& row);
   void add_rows(const KnownRows& known);
   void assess_lost_rows();
@@ -129,7 +129,7 @@ class Salvage {
   struct UnreadableValue {
     std::string key;
     storage::Damage damage;
-    storage::ValuePlace place;
+    storage::ValueLocation place;
   };
   std::map<mvcc::Revision, UnreadableValue> unreadable_values_;  // rows whose value cannot be read
   std::set<std::string> unreadable_rows_;                        // of other buckets

@@ -117,13 +117,13 @@ class Snapshot final : public EngineSnapshot {
 // False if `row` refers to a value file that is not in `files`.
 bool is_readable_with(const ValueFiles::Set& files, std::string_view row) {
   const std::optional<Reference> reference = parse_reference(row);
-  return !reference || reference->place.bytes == 0 || files.contains(reference->place.file);
+  return !reference || reference->location.bytes == 0 || files.contains(reference->location.file);
 }
 
 // REQUIRES: room for reference.value_bytes().
 Status read_full_value(const ValueFiles& values, const ValueFiles::Set& files, const Reference& reference, char* value) {
   char* const part = reference.copy_inline_bytes(value);
-  return reference.place.bytes == 0 ? Status() : values.read(files, reference.place, part);
+  return reference.location.bytes == 0 ? Status() : values.read(files, reference.location, part);
 }
 Status read_full_value(const ValueFiles& values, const ValueFiles::Set& files, const Reference& reference, std::string* value) {
   value->resize(reference.value_bytes());
@@ -529,8 +529,8 @@ Result<bool> LevelDbEngine::get(std::string_view key, std::string* value, const 
     const ValueFiles::SetPointer files =
         snapshot != nullptr ? static_cast<const Snapshot*>(snapshot)->files() : impl_->values.pin([] {});
     // GC may have moved the value and dropped its file since the row was read. Then read the row again.
-    const uint32_t file = reference->place.file;
-    if (snapshot == nullptr && reference->place.bytes > 0 && !files->contains(file) && missing_file != file) {
+    const uint32_t file = reference->location.file;
+    if (snapshot == nullptr && reference->location.bytes > 0 && !files->contains(file) && missing_file != file) {
       missing_file = file;
       continue;
     }
@@ -598,7 +598,7 @@ Status LevelDbEngine::write_changes(const Changes& changes) {
       const leveldb::Status found = impl_->db.get(change.key, &before);
       if (!found.ok() && !found.IsNotFound()) return from_leveldb(found);
       const std::optional<Reference> old = found.ok() ? parse_reference(before) : std::nullopt;
-      if (old) values.release(change.key, old->place);
+      if (old) values.release(change.key, old->location);
     }
     if (change.is_erase) {
       batch.Delete(to_slice(change.key));
@@ -609,13 +609,13 @@ Status LevelDbEngine::write_changes(const Changes& changes) {
       put_inline(change.key, change.value, batch);
       continue;
     }
-    const Result<ValuePlace> place =
+    const Result<ValueLocation> location =
         values.add(ValueFiles::Source::kNew, change.key, change.value.substr(part.begin, part.bytes));
-    if (!place.ok()) return place.status();
+    if (!location.ok()) return location.status();
     has_long = true;
     std::string rest(change.value.substr(0, part.begin));
     rest += change.value.substr(part.begin + part.bytes);
-    batch.Put(to_slice(change.key), encode_reference({*place, part.begin, rest}));
+    batch.Put(to_slice(change.key), encode_reference({*location, part.begin, rest}));
   }
   if (std::exchange(impl_->is_sealed, seals) && !seals) batch.Delete(to_slice(kSealKey));
   if (std::exchange(impl_->is_unfinished, false)) batch.Delete(to_slice(kUnfinishedKey));

@@ -36,7 +36,7 @@ inline bool take_varint32(const char** at, const char* end, uint32_t* number) {
 // The entries of a block, without restarts and trailer. Empty if it is corrupt or compressed.
 std::string_view entries_of(std::string_view block) {
   constexpr size_t kCountBytes = sizeof(uint32_t);
-  if (block.size() < kBlockTailBytes + kCountBytes || !is_whole_block(block)) return {};
+  if (block.size() < kBlockTailBytes + kCountBytes || !has_valid_block_checksum(block)) return {};
   if (block[block.size() - kBlockTailBytes] != 0) return {};
   block.remove_suffix(kBlockTailBytes);
   const uint64_t tail = (uint64_t{base::load_le32(block.data() + block.size() - kCountBytes)} + 1) * kCountBytes;
@@ -45,13 +45,13 @@ std::string_view entries_of(std::string_view block) {
 
 }  // namespace
 
-bool is_whole_block(std::string_view block) {
+bool has_valid_block_checksum(std::string_view block) {
   if (block.size() < kBlockTailBytes) return false;
   const uint32_t crc = base::crc32c(block.substr(0, block.size() - sizeof(uint32_t)));
   return base::load_le32(block.data() + block.size() - sizeof(uint32_t)) == masked_crc(crc);
 }
 
-std::optional<BlockPlace> find_index(const io::File& table) {
+std::optional<BlockLocation> find_index(const io::File& table) {
   const Result<uint64_t> size = table.size();
   char footer[kFooterBytes];
   if (!size.ok() || *size < kFooterBytes) return std::nullopt;
@@ -66,16 +66,16 @@ std::optional<BlockPlace> find_index(const io::File& table) {
   }
   const auto [unused_offset, unused_bytes, offset, bytes] = handles;
   if (bytes > kIndexBytesMax) return std::nullopt;
-  return BlockPlace{offset, bytes + kBlockTailBytes};
+  return BlockLocation{offset, bytes + kBlockTailBytes};
 }
 
 std::unique_ptr<LevelDbRows> LevelDbRows::open(io::Disk& disk, const std::string& path) {
   Result<std::unique_ptr<io::File>> file = disk.open(path, io::OpenMode::kRead);
   if (!file.ok()) return nullptr;
-  const std::optional<BlockPlace> place = find_index(**file);
-  if (!place) return nullptr;
-  std::string index(place->bytes, '\0');
-  const Result<size_t> read = (*file)->read_at(place->offset, index.data(), index.size());
+  const std::optional<BlockLocation> location = find_index(**file);
+  if (!location) return nullptr;
+  std::string index(location->bytes, '\0');
+  const Result<size_t> read = (*file)->read_at(location->offset, index.data(), index.size());
   if (!read.ok() || *read != index.size()) return nullptr;
   std::unique_ptr<LevelDbRows> rows(new LevelDbRows(std::move(*file), std::move(index)));
   return rows->read_index() ? std::move(rows) : nullptr;

@@ -27,14 +27,14 @@ namespace storage {
 inline constexpr size_t kBlockTailBytes = 5;
 
 // Whether the checksum of a block matches.
-bool is_whole_block(std::string_view block);
+bool has_valid_block_checksum(std::string_view block);
 
-struct BlockPlace {
+struct BlockLocation {
   uint64_t offset = 0;
   size_t bytes = 0;  // including the trailer
 };
 // The location of a table's index block; nullopt if the footer is corrupt.
-std::optional<BlockPlace> find_index(const io::File& table);
+std::optional<BlockLocation> find_index(const io::File& table);
 
 class LevelDbRows {
  public:

@@ -27,7 +27,8 @@ class CheckedFile final : public leveldb::RandomAccessFile {
 
   leveldb::Status Read(uint64_t offset, size_t n, leveldb::Slice* result, char* scratch) const override {
     leveldb::Status done = file_->Read(offset, n, result, scratch);
-    if (!damaged_at_ && done.ok() && offset < blocks_end_ && (result->size() != n || !is_whole_block({result->data(), n}))) {
+    if (!damaged_at_ && done.ok() && offset < blocks_end_ &&
+        (result->size() != n || !has_valid_block_checksum({result->data(), n}))) {
       damaged_at_ = offset;
     }
     return done;

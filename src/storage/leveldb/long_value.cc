@@ -17,13 +17,13 @@ constexpr uint32_t kValueField = 5;  // of mvccpb.KeyValue
 
 uint32_t Reference::extend_crc(uint32_t crc) const {
   crc = base::crc32c_extend(crc, rest.substr(0, part_offset));
-  if (place.bytes > 0) crc = base::crc32c_join(crc, place.crc, place.bytes);
+  if (location.bytes > 0) crc = base::crc32c_join(crc, location.crc, location.bytes);
   return base::crc32c_extend(crc, rest.substr(part_offset));
 }
 
 char* Reference::copy_inline_bytes(char* value) const {
   rest.copy(value, part_offset);
-  rest.copy(value + part_offset + place.bytes, std::string_view::npos, part_offset);
+  rest.copy(value + part_offset + location.bytes, std::string_view::npos, part_offset);
   return value + part_offset;
 }
 
@@ -41,9 +41,9 @@ std::string encode_reference(const Reference& reference) {
   std::string row;
   row.reserve(kReferenceBytes + reference.rest.size());
   row = kMark;
-  const ValuePlace& place = reference.place;
+  const ValueLocation& location = reference.location;
   for (const uint32_t number :
-       {place.file, place.offset, place.bytes, place.crc, static_cast<uint32_t>(reference.part_offset)}) {
+       {location.file, location.offset, location.bytes, location.crc, static_cast<uint32_t>(reference.part_offset)}) {
     char bytes[sizeof number];
     base::store_le32(bytes, number);
     row.append(bytes, sizeof bytes);

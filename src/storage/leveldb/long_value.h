@@ -14,7 +14,7 @@
 namespace storage {
 
 // The location of a part (value_files.h).
-struct ValuePlace {
+struct ValueLocation {
   uint32_t file = 0;
   uint32_t offset = 0;
   uint32_t bytes = 0;  // 0: no part
@@ -23,11 +23,11 @@ struct ValuePlace {
 
 // A parsed reference. `rest` points into the row.
 struct Reference {
-  ValuePlace place;
+  ValueLocation location;
   size_t part_offset = 0;  // where in the rest the part belongs
   std::string_view rest;
 
-  size_t value_bytes() const { return rest.size() + place.bytes; }
+  size_t value_bytes() const { return rest.size() + location.bytes; }
   // Extends the checksum `crc` by the whole value, without reading it.
   uint32_t extend_crc(uint32_t crc) const;
   // Writes the value except for its long part, and returns where that part belongs.

@@ -204,10 +204,10 @@ Status ValueFiles::check_records_of(uint32_t file) const {
   for (;;) {
     const Result<bool> more = scanner.next();
     if (!more.ok() || !*more) return more.status();
-    part.resize(scanner.place().bytes);
-    if (!read(*set_, scanner.place(), part.data()).ok()) {
+    part.resize(scanner.location().bytes);
+    if (!read(*set_, scanner.location(), part.data()).ok()) {
       return Status(Code::kDataLoss,
-                    "damaged value in " + path_of(file) + " at offset " + std::to_string(scanner.place().offset));
+                    "damaged value in " + path_of(file) + " at offset " + std::to_string(scanner.location().offset));
     }
   }
 }
@@ -225,16 +225,16 @@ std::vector<std::string> ValueFiles::check_records() {
 
 // --- reading ---
 
-Status ValueFiles::read(const Set& set, const ValuePlace& place, char* into) const {
-  const std::string path = path_of(place.file);
-  const std::string where = path + " at offset " + std::to_string(place.offset);
-  if (!set.contains(place.file)) return corrupt_value_file("file " + path + " is missing");
+Status ValueFiles::read(const Set& set, const ValueLocation& location, char* into) const {
+  const std::string path = path_of(location.file);
+  const std::string where = path + " at offset " + std::to_string(location.offset);
+  if (!set.contains(location.file)) return corrupt_value_file("file " + path + " is missing");
   const auto open_max = static_cast<size_t>(std::max(options_.open_files_max / 4, 1));  // LevelDB has the other three quarters
-  const Result<std::shared_ptr<const io::File>> file = handles_->get(disk_, path, place.file, open_max);
+  const Result<std::shared_ptr<const io::File>> file = handles_->get(disk_, path, location.file, open_max);
   if (!file.ok()) return file.status();
-  const Result<size_t> got = (*file)->read_at(place.offset, into, place.bytes);
+  const Result<size_t> got = (*file)->read_at(location.offset, into, location.bytes);
   if (!got.ok()) return got.status();
-  if (*got == place.bytes && base::crc32c({into, place.bytes}) == place.crc) return {};
+  if (*got == location.bytes && base::crc32c({into, location.bytes}) == location.crc) return {};
   return corrupt_value_file("damaged value in " + where);
 }
 
@@ -295,7 +295,7 @@ Status ValueFiles::flush(Target& target) {
   return {};
 }
 
-Result<ValuePlace> ValueFiles::add(Source source, std::string_view key, std::string_view part) {
+Result<ValueLocation> ValueFiles::add(Source source, std::string_view key, std::string_view part) {
   Target& target = targets_[static_cast<size_t>(source)];
   if (Status done = open_target(target); !done.ok()) return done;
   State& state = change(target.number);
@@ -303,8 +303,8 @@ Result<ValuePlace> ValueFiles::add(Source source, std::string_view key, std::str
   const std::string header = record_header(key, part, crc);
   state.last_record = static_cast<uint32_t>(state.size);
   state.last_crc = base::load_le32(header.data());
-  const ValuePlace place{target.number, static_cast<uint32_t>(state.size + header.size()), static_cast<uint32_t>(part.size()),
-                         crc};
+  const ValueLocation location{target.number, static_cast<uint32_t>(state.size + header.size()),
+                               static_cast<uint32_t>(part.size()), crc};
   target.buffer.append(header);
   target.is_dirty = true;
   const bool is_direct = part.size() >= options_.value_direct_write_bytes;
@@ -328,7 +328,7 @@ Result<ValuePlace> ValueFiles::add(Source source, std::string_view key, std::str
     last = key;
     last_keys_changed_ = true;
   }
-  return place;
+  return location;
 }
 
 bool ValueFiles::may_have(std::string_view key) const {
@@ -337,10 +337,10 @@ bool ValueFiles::may_have(std::string_view key) const {
   return last != last_keys_.end() && key <= last->second;
 }
 
-void ValueFiles::release(std::string_view key, const ValuePlace& place) {
-  if (place.bytes == 0 || !files_.contains(place.file)) return;
-  State& state = change(place.file);
-  const uint64_t bytes = record_bytes(key, place.bytes);
+void ValueFiles::release(std::string_view key, const ValueLocation& location) {
+  if (location.bytes == 0 || !files_.contains(location.file)) return;
+  State& state = change(location.file);
+  const uint64_t bytes = record_bytes(key, location.bytes);
   VERIFY(state.live >= bytes);  // invariant 2
   state.live -= bytes;
 }
@@ -515,7 +515,7 @@ Result<std::unique_ptr<ValueFileScanner>> ValueFileScanner::open(const ValueFile
 // Reads ahead only while values are short; long ones are skipped.
 Result<std::string_view> ValueFileScanner::read(uint64_t offset, size_t bytes) {
   if (offset < window_at_ || offset + bytes > window_at_ + window_.size()) {
-    const size_t ahead = place_.bytes < window_bytes_ / 4 ? window_bytes_ : kValueHeaderBytes;
+    const size_t ahead = location_.bytes < window_bytes_ / 4 ? window_bytes_ : kValueHeaderBytes;
     window_.resize(std::max(bytes, static_cast<size_t>(std::min<uint64_t>(ahead, end_ - offset))));
     window_at_ = offset;
     const Result<size_t> got = opened_->read_at(offset, window_.data(), window_.size());
@@ -540,7 +540,7 @@ Result<bool> ValueFileScanner::next() {
   if (!header.ok()) return header.status();
   if (header->size() < kValueHeaderBytes + key_bytes || base::crc32c(header->substr(4)) != crc) return damaged();
   key_ = header->substr(kValueHeaderBytes);
-  place_ = {file_, static_cast<uint32_t>(next_ + kValueHeaderBytes + key_bytes), part_bytes, part_crc};
+  location_ = {file_, static_cast<uint32_t>(next_ + kValueHeaderBytes + key_bytes), part_bytes, part_crc};
   next_ += kValueHeaderBytes + key_bytes + uint64_t{part_bytes};
   return true;
 }

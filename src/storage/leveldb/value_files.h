@@ -68,18 +68,18 @@ class ValueFiles {
     pin_rows();
     return set_;
   }
-  // Reads `place.bytes` bytes. kDataLoss names the file and offset.
-  base::Status read(const Set& set, const ValuePlace& place, char* into) const;
+  // Reads `location.bytes` bytes. kDataLoss names the file and offset.
+  base::Status read(const Set& set, const ValueLocation& location, char* into) const;
   // Bytes on disk, including files that only views still need.
   uint64_t size_bytes() const { return size_bytes_.load(std::memory_order_relaxed); }
 
   // --- the thread that writes: a round of changes, which ends with committed() or roll_back() ---
   enum class Source : uint8_t { kNew, kMoved };  // each has its own file, since values that survived GC tend to live long
-  base::Result<ValuePlace> add(Source source, std::string_view key, std::string_view part);
+  base::Result<ValueLocation> add(Source source, std::string_view key, std::string_view part);
   // False if the row of `key` certainly has no part here.
   bool may_have(std::string_view key) const;
-  // The row of `key` no longer refers to `place`.
-  void release(std::string_view key, const ValuePlace& place);
+  // The row of `key` no longer refers to `location`.
+  void release(std::string_view key, const ValueLocation& location);
   // Makes the added records durable.
   base::Status sync();
   using VisitRow = std::function<void(std::string_view key, std::string_view row, bool is_erase)>;
@@ -173,7 +173,7 @@ class ValueFileScanner {
   // False at the end. kDataLoss names the file and offset.
   base::Result<bool> next();
   std::string_view key() const { return key_; }
-  const ValuePlace& place() const { return place_; }
+  const ValueLocation& location() const { return location_; }
 
  private:
   ValueFileScanner(uint32_t file, std::string path, uint64_t end, size_t window_bytes, std::unique_ptr<io::File> opened)
@@ -187,7 +187,7 @@ class ValueFileScanner {
   const std::unique_ptr<io::File> opened_;
   uint64_t next_ = 0;
   std::string key_;
-  ValuePlace place_;
+  ValueLocation location_;
   std::string window_;
   uint64_t window_at_ = 0;
 };

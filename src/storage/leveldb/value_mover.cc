@@ -18,7 +18,7 @@ namespace {
 // The reference in a row, if it points into `file`.
 std::optional<Reference> reference_into(uint32_t file, std::string_view row) {
   const std::optional<Reference> reference = parse_reference(row);
-  return reference && reference->place.bytes > 0 && reference->place.file == file ? reference : std::nullopt;
+  return reference && reference->location.bytes > 0 && reference->location.file == file ? reference : std::nullopt;
 }
 
 bool is_at_user_row(const leveldb::Iterator& row) { return row.Valid() && !to_view(row.key()).starts_with(kLedgerByte); }
@@ -60,7 +60,7 @@ Result<bool> ValueMover::copy_by_records(size_t records_max, uint64_t bytes_max,
     if (found.IsNotFound()) continue;
     if (!found.ok()) return from_leveldb(found);
     const std::optional<Reference> reference = reference_into(file_, row);
-    if (!reference || reference->place.offset != scanner_->place().offset) continue;
+    if (!reference || reference->location.offset != scanner_->location().offset) continue;
     if (Status copied = copy(scanner_->key(), *reference, batch); !copied.ok()) return copied;
   }
   return true;
@@ -81,13 +81,13 @@ Result<bool> ValueMover::copy_by_rows(size_t rows_max, uint64_t bytes_max, level
 }
 
 Status ValueMover::copy(std::string_view key, Reference reference, leveldb::WriteBatch& batch) {
-  part_.resize(reference.place.bytes);
-  if (Status read = values_.read(*values_.pin([] {}), reference.place, part_.data()); !read.ok()) return read;
-  const Result<ValuePlace> place = values_.add(ValueFiles::Source::kMoved, key, part_);
-  if (!place.ok()) return place.status();
-  VERIFY(place->file != file_ && place->crc == reference.place.crc);
-  values_.release(key, reference.place);
-  reference.place = *place;
+  part_.resize(reference.location.bytes);
+  if (Status read = values_.read(*values_.pin([] {}), reference.location, part_.data()); !read.ok()) return read;
+  const Result<ValueLocation> location = values_.add(ValueFiles::Source::kMoved, key, part_);
+  if (!location.ok()) return location.status();
+  VERIFY(location->file != file_ && location->crc == reference.location.crc);
+  values_.release(key, reference.location);
+  reference.location = *location;
   batch.Put(to_slice(key), encode_reference(reference));
   copied_bytes_ += part_.size();
   return {};
@@ -100,8 +100,8 @@ Status verify_live_values(const LevelDbHandle& db, const ValueFiles& values, uin
   for (row->SeekToFirst(); is_at_user_row(*row); row->Next()) {
     const std::optional<Reference> reference = reference_into(file, to_view(row->value()));
     if (!reference) continue;
-    part.resize(reference->place.bytes);
-    if (Status read = values.read(*files, reference->place, part.data()); !read.ok()) return read;
+    part.resize(reference->location.bytes);
+    if (Status read = values.read(*files, reference->location, part.data()); !read.ok()) return read;
   }
   return from_leveldb(row->status());
 }

@@ -88,7 +88,7 @@ bool correct_one_byte(std::string& block) {
 
 // The entries of a raw block; nullopt if it is corrupt.
 std::optional<std::string> unpack(std::string block, bool* is_repaired) {
-  *is_repaired = !is_whole_block(block);
+  *is_repaired = !has_valid_block_checksum(block);
   if (*is_repaired && !correct_one_byte(block)) return std::nullopt;
   const char compression = block[block.size() - kBlockTailBytes];
   block.resize(block.size() - kBlockTailBytes);
@@ -125,7 +125,7 @@ class OpenTable {
  public:
   struct Block {
     std::string last;  // an upper bound of its keys
-    BlockPlace place;
+    BlockLocation location;
   };
 
   static Result<std::unique_ptr<OpenTable>> open(io::Disk& disk, const std::string& path) {
@@ -146,14 +146,14 @@ class OpenTable {
   // Without an index: the offset after the last block that was found, if more bytes follow.
   const std::optional<uint64_t>& unreadable_from() const { return unreadable_from_; }
   // Empty if the block cannot be read.
-  std::string read_raw(const BlockPlace& place) const {
-    std::string block(place.bytes, '\0');
-    const Result<size_t> got = file_->read_at(place.offset, block.data(), block.size());
+  std::string read_raw(const BlockLocation& location) const {
+    std::string block(location.bytes, '\0');
+    const Result<size_t> got = file_->read_at(location.offset, block.data(), block.size());
     return got.ok() && *got == block.size() ? block : std::string();
   }
   // Like unpack().
-  std::optional<std::string> read(const BlockPlace& place, bool* is_repaired) const {
-    std::string block = read_raw(place);
+  std::optional<std::string> read(const BlockLocation& location, bool* is_repaired) const {
+    std::string block = read_raw(location);
     if (block.empty()) return std::nullopt;
     return unpack(std::move(block), is_repaired);
   }
@@ -162,10 +162,10 @@ class OpenTable {
   explicit OpenTable(std::unique_ptr<io::File> file) : file_(std::move(file)) {}
 
   bool read_index() {
-    const std::optional<BlockPlace> place = find_index(*file_);
-    if (!place) return false;
+    const std::optional<BlockLocation> location = find_index(*file_);
+    if (!location) return false;
     bool is_repaired = false;
-    const std::optional<std::string> index = read(*place, &is_repaired);
+    const std::optional<std::string> index = read(*location, &is_repaired);
     if (!index) return false;
     BlockEntries entries(*index);
     while (entries.next()) {
@@ -290,12 +290,12 @@ class SalvageEngine::TableRows final : public SalvageEngine::Rows {
   void read_block() {
     const OpenTable::Block& block = open_->blocks()[block_];
     bool is_repaired = false;
-    std::optional<std::string> entries = open_->read(block.place, &is_repaired);
+    std::optional<std::string> entries = open_->read(block.location, &is_repaired);
     if (!entries) {
-      record_loss(block.place.offset, "damaged block");
-      engine_.note_corrupt_block(open_->read_raw(block.place));
+      record_loss(block.location.offset, "damaged block");
+      engine_.note_corrupt_block(open_->read_raw(block.location));
     }
-    if (entries && is_repaired) engine_.note_repaired(tables_[table_].path, block.place.offset, "one byte was changed");
+    if (entries && is_repaired) engine_.note_repaired(tables_[table_].path, block.location.offset, "one byte was changed");
     bytes_ = std::move(entries).value_or("");
     entries_ = BlockEntries(bytes_);
     ++block_;
@@ -323,7 +323,7 @@ class SalvageEngine::TableRows final : public SalvageEngine::Rows {
 
 // --- the newest copies ---
 
-class SalvageEngine::Iterator final : public SalvageEngine::Walk {
+class SalvageEngine::Iterator final : public SalvageEngine::OutlineIterator {
  public:
   enum class ReadMode : uint8_t { kValues, kOutlines };
 
@@ -365,7 +365,7 @@ class SalvageEngine::Iterator final : public SalvageEngine::Walk {
   }
   Status status() const override { return {}; }
   const Damage& damage() const override { return damage_; }
-  const ValuePlace& place() const override { return reference_->place; }
+  const ValueLocation& location() const override { return reference_->location; }
 
  private:
   // Skips all copies of the current row.
@@ -398,22 +398,22 @@ class SalvageEngine::Iterator final : public SalvageEngine::Walk {
   }
 
   Status read(char* to) const {
-    const ValuePlace& place = reference_->place;
+    const ValueLocation& location = reference_->location;
     char* const part = reference_->copy_inline_bytes(to);
-    if (place.bytes == 0) return {};
-    if (const auto found = engine_.parts_.find({place.file, place.offset}); found != engine_.parts_.end()) {
-      found->second.copy(part, place.bytes);
+    if (location.bytes == 0) return {};
+    if (const auto found = engine_.parts_.find({location.file, location.offset}); found != engine_.parts_.end()) {
+      found->second.copy(part, location.bytes);
       return {};
     }
-    damage_ = {engine_.path(value_file_name(place.file)), place.offset, "damaged value"};
-    std::unique_ptr<io::File>& file = files_[place.file];
+    damage_ = {engine_.path(value_file_name(location.file)), location.offset, "damaged value"};
+    std::unique_ptr<io::File>& file = files_[location.file];
     if (file == nullptr) {
       Result<std::unique_ptr<io::File>> opened = engine_.disk_.open(damage_.path, io::OpenMode::kRead);
       if (opened.ok()) file = std::move(*opened);
       if (!opened.ok()) damage_.what = opened.status().code() == Code::kNotFound ? "missing file" : opened.status().text();
     }
-    const Result<size_t> got = file != nullptr ? file->read_at(place.offset, part, place.bytes) : Result<size_t>(0);
-    const bool is_intact = got.ok() && *got == place.bytes && base::crc32c({part, place.bytes}) == place.crc;
+    const Result<size_t> got = file != nullptr ? file->read_at(location.offset, part, location.bytes) : Result<size_t>(0);
+    const bool is_intact = got.ok() && *got == location.bytes && base::crc32c({part, location.bytes}) == location.crc;
     if (files_.size() > kOpenValueFilesMax) files_.clear();
     if (is_intact) return {};
     return Status(Code::kDataLoss, damage_.what + " " + damage_.path + " at offset " + std::to_string(damage_.offset));
@@ -471,7 +471,7 @@ Status SalvageEngine::list() {
       const Result<std::unique_ptr<OpenTable>> opened = OpenTable::open(disk_, table.path);
       if (opened.ok() && !(*opened)->blocks().empty()) {
         bool is_repaired = false;
-        const std::optional<std::string> block = (*opened)->read((*opened)->blocks().front().place, &is_repaired);
+        const std::optional<std::string> block = (*opened)->read((*opened)->blocks().front().location, &is_repaired);
         BlockEntries entries(block ? std::string_view(*block) : std::string_view());
         if (entries.next()) table.first = entries.key();
         if (!(*opened)->unreadable_from()) table.last = (*opened)->blocks().back().last;
@@ -609,9 +609,9 @@ bool SalvageEngine::read_log(uint64_t number, std::optional<uint64_t>& next_sequ
   return is_torn ? false : end_here("damaged record");
 }
 
-void SalvageEngine::add_part(const ValuePlace& place, std::string part) {
-  VERIFY(part.size() == place.bytes && base::crc32c(part) == place.crc);
-  parts_[{place.file, place.offset}] = std::move(part);
+void SalvageEngine::add_part(const ValueLocation& location, std::string part) {
+  VERIFY(part.size() == location.bytes && base::crc32c(part) == location.crc);
+  parts_[{location.file, location.offset}] = std::move(part);
 }
 
 void SalvageEngine::add_row(std::string_view key, std::optional<std::string> value) {
@@ -657,20 +657,20 @@ void SalvageEngine::note_repaired(const std::string& path, uint64_t offset, std:
 std::vector<LostRows> SalvageEngine::lost() const {
   const std::lock_guard hold(mutex_);
   std::vector<LostRows> all;
-  for (const auto& [place, rows] : lost_) all.push_back(rows);
+  for (const auto& [location, rows] : lost_) all.push_back(rows);
   return all;
 }
 
 std::vector<Damage> SalvageEngine::repaired() const {
   const std::lock_guard hold(mutex_);
   std::vector<Damage> all;
-  for (const auto& [place, what] : repaired_) all.push_back({place.first, place.second, what});
+  for (const auto& [location, what] : repaired_) all.push_back({location.first, location.second, what});
   return all;
 }
 
 // --- the engine ---
 
-std::unique_ptr<SalvageEngine::Walk> SalvageEngine::walk() const {
+std::unique_ptr<SalvageEngine::OutlineIterator> SalvageEngine::walk() const {
   return std::make_unique<Iterator>(*this, Iterator::ReadMode::kOutlines);
 }
 

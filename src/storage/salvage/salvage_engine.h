@@ -46,16 +46,16 @@ class SalvageEngine final : public Engine {
   ~SalvageEngine() override;
 
   // Iterates over outlines (Engine::iterate_outlines).
-  class Walk : public EngineIterator {
+  class OutlineIterator : public EngineIterator {
    public:
     // The damage that the last failed copy_value() found.
     virtual const Damage& damage() const = 0;
     // Where the long part of that value should be.
-    virtual const ValuePlace& place() const = 0;
+    virtual const ValueLocation& location() const = 0;
   };
-  std::unique_ptr<Walk> walk() const;
+  std::unique_ptr<OutlineIterator> walk() const;
   // Supplies a lost long part from another source. Call it before the engine is shared.
-  void add_part(const ValuePlace& place, std::string part);
+  void add_part(const ValueLocation& location, std::string part);
   // Supplies a row from another source, likewise; nullopt means erased.
   void add_row(std::string_view key, std::optional<std::string> value);
 

@@ -272,7 +272,7 @@ TEST_CASE("salvage engine: an unreadable long value is reported, and can be supp
   REQUIRE(remains.ok());
   const auto row = (*remains)->walk();
   std::string value;
-  std::vector<std::pair<storage::ValuePlace, std::string>> parts;
+  std::vector<std::pair<storage::ValueLocation, std::string>> parts;
   for (row->seek(""); row->valid(); row->next()) {
     if (row->read_value(&value).ok()) continue;
     CHECK(row->damage().what == "missing file");
