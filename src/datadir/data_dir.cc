@@ -127,7 +127,7 @@ Result<DataDir> reopen(const cluster::Config& config, io::Disk& disk, const AskP
   etcdserverpb::Metadata metadata;
   if (!metadata.ParseFromString(out.log.metadata) || metadata.nodeid() == 0) {
     return Status(Code::kDataLoss, "wal: the metadata record in " + config.effective_wal_dir() + " does not name a member; " +
-                                       std::string(storage::kWayOut));
+                                       std::string(storage::kRecoveryAdvice));
   }
   out.self = NodeId(metadata.nodeid());
   out.cluster_id = metadata.clusterid();
@@ -194,7 +194,7 @@ Status refuse_store_without_log(const cluster::Config& config, io::Disk& disk, c
   if (store.kind == FoundStore::Kind::kNone && read_damage_mark(disk, config.member_dir())) {
     return Status(Code::kDataLoss, "no log in " + config.effective_wal_dir() + " though " + store.path +
                                        " is marked as damaged: this member has lost its files; mount its disk, or " +
-                                       std::string(storage::kWayOut));
+                                       std::string(storage::kRecoveryAdvice));
   }
   if (store.kind == FoundStore::Kind::kNone) return {};
   if (store.kind == FoundStore::Kind::kDatabase && !store.head.holds_data()) return {};

@@ -39,7 +39,9 @@ Result<StoreHead> head_of_database(io::Disk& disk, const std::string& path) {
 
 std::string text(Index index) { return std::to_string(index.value()); }
 
-Status mismatch(std::string what) { return Status(Code::kDataLoss, std::move(what) + "; " + std::string(storage::kWayOut)); }
+Status mismatch(std::string what) {
+  return Status(Code::kDataLoss, std::move(what) + "; " + std::string(storage::kRecoveryAdvice));
+}
 
 // The store must know the members that the log names up to its applied index. Some may be missing because their conf change was
 // rejected; if all are, the log belongs to another cluster. Snapshot records of 3.4 and older name no members, so they cannot

@@ -128,8 +128,8 @@ Status finish_installation(storage::Engine& engine, io::Disk& disk, const std::s
   if (!there.ok()) return there.status();
   if (!*there) {
     if (!*marked) return {};
-    return Status(Code::kDataLoss, "the store is in the middle of installing a snapshot and " + path +
-                                       " is not there; " + std::string(storage::kWayOut));
+    return Status(Code::kDataLoss, "the store is in the middle of installing a snapshot and " + path + " is not there; " +
+                                       std::string(storage::kRecoveryAdvice));
   }
   base::log::info("Recovering from snapshot backend", {{"path", path}, {"snapshot-index", index.value()}});
   SnapshotInstaller installer(engine, disk, path, index);

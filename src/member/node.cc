@@ -301,7 +301,7 @@ Status Node::recover(datadir::DataDir& data) {
     return Status(base::Code::kDataLoss, "the store of " + config_.member_dir() + " ends at entry " +
                                              std::to_string(applied.value()) + ", before the snapshot of the log at " +
                                              std::to_string(data.snapshot.index.value()) +
-                                             ": the store was damaged or replaced; " + std::string(storage::kWayOut));
+                                             ": the store was damaged or replaced; " + std::string(storage::kRecoveryAdvice));
   }
 
   // 2. Membership, versions, alarms and auth.

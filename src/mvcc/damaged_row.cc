@@ -11,7 +11,7 @@ namespace mvcc {
 
 base::Status report_damaged_row(const Store& store, int64_t main) {
   base::Status damage(base::Code::kDataLoss, "a row needed for revision " + std::to_string(main) +
-                                                 " is missing or malformed; " + std::string(storage::kWayOut));
+                                                 " is missing or malformed; " + std::string(storage::kRecoveryAdvice));
   store.backend().engine().report_damage(damage);
   return damage;
 }

@@ -6,7 +6,7 @@
 
 namespace storage {
 
-inline constexpr std::string_view kWayOut =
+inline constexpr std::string_view kRecoveryAdvice =
     "restore its data directory from a backup, or, if the other members are healthy, remove this one from the cluster and add "
     "it again with a new data directory; if it is the only member and there is no backup, 'etcdutl salvage' saves what can "
     "still be read; keep the old directory until then, it may be the only copy";

@@ -87,7 +87,7 @@ void RepairMode::finish_attempt(const base::Status& result, base::Duration took)
                     {{"cause", plan_.cause},
                      {"error", result},
                      {"advice", "start a member whose data is sound; if there is none, stop this one and " +
-                                    std::string(storage::kWayOut)}});
+                                    std::string(storage::kRecoveryAdvice)}});
   }
   pause_ = std::clamp(2 * pause_, kRepairPauseMin, kRepairPauseMax);
   // An attempt that fails late, as on a full disk, has cost a peer a whole snapshot.

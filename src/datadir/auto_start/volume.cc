@@ -49,7 +49,8 @@ Result<bool> has_member_files(const cluster::Config& config, io::Disk& disk) {
 void mark_damaged(LocalState* local, std::string_view problem) {
   local->volume = VolumeState::kDamaged;
   local->damage = problem;
-  if (problem.find(storage::kWayOut) == std::string_view::npos) local->damage += "; " + std::string(storage::kWayOut);
+  if (problem.find(storage::kRecoveryAdvice) == std::string_view::npos)
+    local->damage += "; " + std::string(storage::kRecoveryAdvice);
 }
 
 Status inspect_without_log(const cluster::Config& config, io::Disk& disk, LocalState* local) {

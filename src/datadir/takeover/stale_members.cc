@@ -60,7 +60,7 @@ Status drop_stale_members(const DataDir& data) {
     if (!saved->contains(id) || head->members.contains(id) || head->removed.contains(id)) continue;
     return Status(base::Code::kDataLoss, "member " + base::hex(id.value()) +
                                              " is in Raft's configuration but missing in the store's member list; " +
-                                             std::string(storage::kWayOut));
+                                             std::string(storage::kRecoveryAdvice));
   }
   storage::WriteBatch batch;
   bool dropped = false;

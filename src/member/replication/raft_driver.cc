@@ -122,7 +122,7 @@ Status RaftDriver::restore_log(datadir::DataDir& data) {
     return Status(base::Code::kDataLoss, "the store of " + config_.member_dir() + " holds entry " +
                                              std::to_string(applied().value()) + " but the log ends at " +
                                              std::to_string(last.value()) + ": the log was damaged or replaced; " +
-                                             std::string(storage::kWayOut));
+                                             std::string(storage::kRecoveryAdvice));
   }
   log_.append(entries);
   // Raft needs the configuration as of the last applied entry, because earlier conf changes are not applied again.

@@ -20,7 +20,7 @@ leveldb::ReadOptions verified_reads(bool fill_cache) {
 
 base::Status leveldb_data_loss(const std::string& what) {
   return base::Status(base::Code::kDataLoss,
-                      "leveldb: " + what + "; this member's database is damaged: " + std::string(kWayOut));
+                      "leveldb: " + what + "; this member's database is damaged: " + std::string(kRecoveryAdvice));
 }
 
 base::Status from_leveldb(const leveldb::Status& status) {

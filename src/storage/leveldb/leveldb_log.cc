@@ -24,7 +24,7 @@ namespace {
 constexpr uint64_t kSequenceStepMax = 1ULL << 40;
 
 Status corrupt_log(const std::string& what) {
-  return Status(Code::kDataLoss, "leveldb: " + what + "; this member's database is damaged: " + std::string(kWayOut));
+  return Status(Code::kDataLoss, "leveldb: " + what + "; this member's database is damaged: " + std::string(kRecoveryAdvice));
 }
 
 std::vector<std::string> find_split_keys(const Manifest& manifest) {

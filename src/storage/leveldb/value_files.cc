@@ -32,7 +32,7 @@ constexpr std::string_view kFileRow =
                                "last";
 
 Status corrupt_value_file(const std::string& what) {
-  return Status(Code::kDataLoss, what + "; this member's database is damaged: " + std::string(kWayOut));
+  return Status(Code::kDataLoss, what + "; this member's database is damaged: " + std::string(kRecoveryAdvice));
 }
 
 std::string file_row(uint32_t number) {

@@ -78,6 +78,6 @@ class LogReader {
   std::optional<uint64_t> state_offset_;  // of the newest state behind such an entry
 };
 
-inline std::string damage_advice() { return "this member's log is damaged: " + std::string(kWayOut); }
+inline std::string damage_advice() { return "this member's log is damaged: " + std::string(kRecoveryAdvice); }
 
 }  // namespace storage::wal
