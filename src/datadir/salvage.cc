@@ -21,7 +21,7 @@
 #include "storage/bolt/buckets.h"
 #include "storage/bolt/writer.h"
 #include "storage/keyspace.h"
-#include "storage/wal/remains.h"
+#include "storage/wal/salvage_reader.h"
 #include "wire/codec.h"
 
 namespace datadir {
@@ -359,7 +359,7 @@ void Salvage::find_values(const std::string& wal_dir) {
   };
   std::map<std::string, uint64_t> before;  // files, and how many of their values cannot be read
   for (const auto& [revision, row] : unreadable_values_) ++before[row.damage.path];
-  (void)storage::wal::visit_remains(disk_, wal_dir, {on_entry});  // errors are reported when the log is applied
+  (void)storage::wal::visit_salvaged(disk_, wal_dir, {on_entry});  // errors are reported when the log is applied
   std::map<std::string, uint64_t> after;
   for (const auto& [revision, row] : unreadable_values_) ++after[row.damage.path];
   for (const auto& [path, count] : before) {

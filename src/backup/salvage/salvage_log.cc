@@ -18,7 +18,7 @@
 #include "storage/keyspace.h"
 #include "storage/leveldb/leveldb_engine.h"
 #include "storage/salvage/overlay_engine.h"
-#include "storage/wal/remains.h"
+#include "storage/wal/salvage_reader.h"
 
 namespace backup {
 namespace {
@@ -134,10 +134,10 @@ class LogRebuilder {
 
   // Returns false if an entry is missing or the store did not start empty.
   bool run(io::Disk& disk, const std::string& wal_dir) {
-    const Status read = storage::wal::visit_remains(disk, wal_dir,
-                                                    {[this](const storage::WalEntry& entry) { on_entry(entry); },
-                                                     [this](const storage::HardState& state) { apply_to(state.commit); },
-                                                     [this](const storage::WalSnapshot& snapshot) { on_snapshot(snapshot); }});
+    const Status read = storage::wal::visit_salvaged(disk, wal_dir,
+                                                     {[this](const storage::WalEntry& entry) { on_entry(entry); },
+                                                      [this](const storage::HardState& state) { apply_to(state.commit); },
+                                                      [this](const storage::WalSnapshot& snapshot) { on_snapshot(snapshot); }});
     if (is_complete_) apply_to(Index(UINT64_MAX));
     return read.ok() && is_complete_;
   }
@@ -211,7 +211,7 @@ bool rebuild(datadir::Salvage& salvage, io::Disk& disk, const std::string& wal_d
   if (!rebuilt.ok() || !contains_salvaged_rows(**rebuilt, salvage)) return false;
   salvage.take_instead(std::move(*rebuilt));
   salvage.add_harmless("the Raft log still has its first entry: the store was rebuilt from it");
-  const Result<storage::wal::LogRemains> end = storage::wal::read_remains(disk, wal_dir, Index(UINT64_MAX));
+  const Result<storage::wal::SalvagedWal> end = storage::wal::read_salvaged(disk, wal_dir, Index(UINT64_MAX));
   if (!end.ok()) salvage.add_loss(unreadable_text(end.status()));
   if (end.ok() && end->damaged_end) salvage.add_loss(damaged_end_text(*end->damaged_end));
   const std::optional<datadir::StoreHead> head = find_position(salvage.remains());
@@ -241,7 +241,7 @@ void collect_writes(const etcdserverpb::TxnRequest& txn, datadir::Salvage::Outda
 void report_outdated(datadir::Salvage& salvage, io::Disk& disk, const std::string& wal_dir, Index applied) {
   datadir::Salvage::Outdated outdated;
   outdated.why = {wal_dir, 0, "an entry is left out"};
-  (void)storage::wal::visit_remains(
+  (void)storage::wal::visit_salvaged(
       disk, wal_dir, {[&](const storage::WalEntry& entry) {
         etcdserverpb::InternalRaftRequest request;
         if (entry.index <= applied || entry.type != storage::kEntryNormal || entry.data == nullptr) return;
@@ -258,7 +258,7 @@ void report_outdated(datadir::Salvage& salvage, io::Disk& disk, const std::strin
 std::vector<std::string> roll_forward(datadir::Salvage& salvage, io::Disk& disk, const std::string& wal_dir,
                                       const std::string& scratch) {
   const std::optional<datadir::StoreHead> head = find_position(salvage.remains());
-  const Result<storage::wal::LogRemains> log = storage::wal::read_remains(disk, wal_dir, head ? head->index + 1 : Index(1));
+  const Result<storage::wal::SalvagedWal> log = storage::wal::read_salvaged(disk, wal_dir, head ? head->index + 1 : Index(1));
   if (!log.ok()) return {unreadable_text(log.status())};
   if (!head) return {"it is unknown which entries of the Raft log the store has" + std::string(kLastWritesWarning)};
   if (log->last < head->index) return {early_end_text()};

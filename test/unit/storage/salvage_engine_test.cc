@@ -13,7 +13,7 @@
 #include "io/mem_disk.h"
 #include "storage/leveldb/leveldb_engine.h"
 #include "storage/leveldb/leveldb_records.h"
-#include "storage/wal/remains.h"
+#include "storage/wal/salvage_reader.h"
 #include "storage/wal/wal.h"
 #include "unit/quiet_log.h"
 #include "unit/storage/wait_for_merges.h"
@@ -305,7 +305,7 @@ TEST_CASE("salvage engine: a corrupt WAL record loses itself and at most the nex
     }
   }
   const auto last = [&disk](uint64_t first) {
-    const auto log = storage::wal::read_remains(disk, "/wal", Index(first));
+    const auto log = storage::wal::read_salvaged(disk, "/wal", Index(first));
     REQUIRE(log.ok());
     CHECK(log->last == Index(kEntries));
     return log->entries.empty() ? Index(0) : log->entries.back().index;
@@ -322,7 +322,7 @@ TEST_CASE("salvage engine: a corrupt WAL record loses itself and at most the nex
     damage(disk, segment, at, 1, rng);
     std::map<uint64_t, int> seen;
     const auto see = [&seen](const storage::WalEntry& entry) { ++seen[entry.index.value()]; };
-    REQUIRE(storage::wal::visit_remains(disk, "/wal", {see}).ok());
+    REQUIRE(storage::wal::visit_salvaged(disk, "/wal", {see}).ok());
     CHECK(seen.size() >= kEntries - 3);
     CHECK((last(1) == Index(kEntries)) == (seen.size() == kEntries));
     CHECK(last(300) == Index(kEntries));

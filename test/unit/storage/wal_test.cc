@@ -11,7 +11,7 @@
 #include "base/rng.h"
 #include "io/mem_disk.h"
 #include "storage/wal/record.h"
-#include "storage/wal/remains.h"
+#include "storage/wal/salvage_reader.h"
 #include "unit/quiet_log.h"
 
 using base::Code;
@@ -512,7 +512,7 @@ TEST_CASE("wal: nothing is left of a log that another member's snapshot took the
     const auto is_new = [](std::span<const WalEntry> read) { return read.back().term == Term(5); };
     CHECK(Wal::entries_from(disk, kWalDir, Index(2), is_new).status().code() == Code::kNotFound);
     CHECK(Wal::entries_from(disk, kWalDir, Index(4), is_new).ok() == goes_on);
-    const base::Result<storage::wal::LogRemains> remains = storage::wal::read_remains(disk, kWalDir, Index(4));
+    const base::Result<storage::wal::SalvagedWal> remains = storage::wal::read_salvaged(disk, kWalDir, Index(4));
     REQUIRE(remains.ok());
     CHECK(remains->entries.size() == (goes_on ? 1 : 0));
     CHECK(remains->last == Index(goes_on ? 4 : 3));

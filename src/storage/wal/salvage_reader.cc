@@ -1,4 +1,4 @@
-#include "storage/wal/remains.h"
+#include "storage/wal/salvage_reader.h"
 
 #include <algorithm>
 #include <utility>
@@ -84,9 +84,9 @@ Status visit_records(io::Disk& disk, const std::string& dir, Index first, const 
 
 }  // namespace
 
-Result<LogRemains> read_remains(io::Disk& disk, const std::string& dir, Index first) {
-  LogRemains remains;
-  std::vector<WalEntry>& entries = remains.entries;
+Result<SalvagedWal> read_salvaged(io::Disk& disk, const std::string& dir, Index first) {
+  SalvagedWal salvaged;
+  std::vector<WalEntry>& entries = salvaged.entries;
   base::Term previous_term;  // of the entry before the first; 0: not seen
   const auto replaces_log = [&](const WalSnapshot& snapshot) {
     if (snapshot.index + 1 == first) return previous_term != base::Term() && previous_term != snapshot.term;
@@ -96,13 +96,13 @@ Result<LogRemains> read_remains(io::Disk& disk, const std::string& dir, Index fi
       disk, dir, Index(std::max<uint64_t>(first.value(), 1) - 1),
       [&](const Record& record) {
         if (record.type == kState) {
-          if (const Result<HardState> state = decode_hard_state(record.data); state.ok()) remains.state = *state;
+          if (const Result<HardState> state = decode_hard_state(record.data); state.ok()) salvaged.state = *state;
         }
         if (record.type == kSnapshot) {
           const Result<WalSnapshot> snapshot = decode_wal_snapshot(record.data);
           if (snapshot.ok() && replaces_log(*snapshot)) {
             entries.clear();
-            remains.last = snapshot->index;
+            salvaged.last = snapshot->index;
           }
         }
         Result<WalEntry> entry = record.type == kEntry ? decode_entry(record.data) : Status(base::Code::kNotFound, "no entry");
@@ -110,17 +110,17 @@ Result<LogRemains> read_remains(io::Disk& disk, const std::string& dir, Index fi
         // An entry replaces all from its index on: a new leader overwrote them.
         const Index index = entry->index;
         if (index + 1 == first) previous_term = entry->term;
-        remains.last = index;
-        remains.damaged_end.reset();
+        salvaged.last = index;
+        salvaged.damaged_end.reset();
         if (index > first + entries.size()) return;
         entries.resize(index < first ? 0 : index - first);
         if (index >= first) entries.push_back(std::move(*entry));
       },
-      &remains.damaged_end);
-  return read.ok() ? Result<LogRemains>(std::move(remains)) : read;
+      &salvaged.damaged_end);
+  return read.ok() ? Result<SalvagedWal>(std::move(salvaged)) : read;
 }
 
-Status visit_remains(io::Disk& disk, const std::string& dir, const RecordVisitor& visitor) {
+Status visit_salvaged(io::Disk& disk, const std::string& dir, const RecordVisitor& visitor) {
   std::optional<std::string> damage;
   const auto visit_if_ok = [](const auto& visit, const auto& decoded) {
     if (visit && decoded.ok()) visit(*decoded);

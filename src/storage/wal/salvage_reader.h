@@ -14,7 +14,7 @@
 
 namespace storage::wal {
 
-struct LogRemains {
+struct SalvagedWal {
   std::vector<WalEntry> entries;  // without a gap
   HardState state;                // the last one
   base::Index last;               // of all entries, even after a gap; 0: there are none
@@ -23,7 +23,7 @@ struct LogRemains {
 };
 
 // The entries from `first` on. Errors: those of listing and reading files.
-base::Result<LogRemains> read_remains(io::Disk& disk, const std::string& dir, base::Index first);
+base::Result<SalvagedWal> read_salvaged(io::Disk& disk, const std::string& dir, base::Index first);
 
 // Visits all salvaged records in the order in which they were written.
 struct RecordVisitor {
@@ -31,6 +31,6 @@ struct RecordVisitor {
   std::function<void(const HardState&)> state = nullptr;
   std::function<void(const WalSnapshot&)> snapshot = nullptr;
 };
-base::Status visit_remains(io::Disk& disk, const std::string& dir, const RecordVisitor& visitor);
+base::Status visit_salvaged(io::Disk& disk, const std::string& dir, const RecordVisitor& visitor);
 
 }  // namespace storage::wal
