@@ -5,7 +5,7 @@
 
 #include "base/verify.h"
 #include "datadir/data_dir.h"
-#include "io/disk_above.h"
+#include "io/disk_wrappers.h"
 #include "io/real_disk.h"
 #include "member/applier.h"
 #include "member/metrics.h"

@@ -10,7 +10,7 @@
 #include "cli/utl/commands.h"
 #include "cli/utl/lock_wait.h"
 #include "datadir/restore.h"
-#include "io/disk_above.h"
+#include "io/disk_wrappers.h"
 #include "io/real_disk.h"
 #include "io/tree.h"
 #include "net/interruption.h"

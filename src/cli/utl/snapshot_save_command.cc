@@ -5,7 +5,7 @@
 #include "cli/utl/commands.h"
 #include "cli/utl/lock_wait.h"
 #include "datadir/stopped_member.h"
-#include "io/disk_above.h"
+#include "io/disk_wrappers.h"
 #include "io/real_disk.h"
 #include "net/interruption.h"
 

@@ -19,7 +19,7 @@
 #include "base/crc32c.h"
 #include "base/log.h"
 #include "base/rng.h"
-#include "io/disk_above.h"
+#include "io/disk_wrappers.h"
 #include "io/mem_disk.h"
 #include "io/real_disk.h"
 #include "storage/backend.h"
@@ -759,12 +759,12 @@ TEST_CASE("leveldb: a view finds the revisions of its moment after later ones ar
 }
 
 TEST_CASE("leveldb: a new manifest waits for readers, and the directory stays locked") {
-  class LockCounter final : public io::DiskAbove {
+  class LockCounter final : public io::ForwardingDisk {
    public:
-    using DiskAbove::DiskAbove;
+    using ForwardingDisk::ForwardingDisk;
     base::Result<std::unique_ptr<io::File>> open(const std::string& path, io::OpenMode how, uint32_t mode) override {
       if (path.ends_with("/LOCK")) ++opens;
-      return DiskAbove::open(path, how, mode);
+      return ForwardingDisk::open(path, how, mode);
     }
     int opens = 0;
 
@@ -793,20 +793,21 @@ TEST_CASE("leveldb: a new manifest waits for readers, and the directory stays lo
 // LevelDB's public API cannot end a table at a chosen key, so one table per level has both kinds of rows. It overlaps all new
 // revisions, which must not make merges rewrite them again and again.
 TEST_CASE("leveldb: the rows behind the revisions do not multiply the writes of revisions") {
-  class CountedFile final : public io::FileAbove {
+  class CountedFile final : public io::ForwardingFile {
    public:
-    CountedFile(std::unique_ptr<io::File> file, std::atomic<uint64_t>& bytes) : FileAbove(std::move(file)), bytes_(bytes) {}
+    CountedFile(std::unique_ptr<io::File> file, std::atomic<uint64_t>& bytes)
+        : ForwardingFile(std::move(file)), bytes_(bytes) {}
     Status write_at(uint64_t offset, std::string_view bytes) override {
       bytes_ += bytes.size();
-      return FileAbove::write_at(offset, bytes);
+      return ForwardingFile::write_at(offset, bytes);
     }
 
    private:
     std::atomic<uint64_t>& bytes_;
   };
-  class CountedDisk final : public io::DiskAbove {
+  class CountedDisk final : public io::ForwardingDisk {
    public:
-    using DiskAbove::DiskAbove;
+    using ForwardingDisk::ForwardingDisk;
     std::atomic<uint64_t> bytes = 0;
 
    private:
@@ -1015,12 +1016,12 @@ TEST_CASE("long values: a disk that is nearly full gets back what is dead, if wh
 }
 
 TEST_CASE("long values: a disk that has no room for one more file stops moving them only as long as that is so") {
-  class Crowded final : public io::DiskAbove {
+  class Crowded final : public io::ForwardingDisk {
    public:
-    using DiskAbove::DiskAbove;
+    using ForwardingDisk::ForwardingDisk;
     base::Result<std::unique_ptr<io::File>> open(const std::string& path, io::OpenMode how, uint32_t mode) override {
       if (is_full && how == io::OpenMode::kTruncate) return Status(Code::kResourceExhausted, "no space left on device");
-      return DiskAbove::open(path, how, mode);
+      return ForwardingDisk::open(path, how, mode);
     }
     bool is_full = false;
 

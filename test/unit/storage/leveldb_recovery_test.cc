@@ -11,7 +11,7 @@
 #include "base/bytes.h"
 #include "base/crc32c.h"
 #include "base/rng.h"
-#include "io/disk_above.h"
+#include "io/disk_wrappers.h"
 #include "io/mem_disk.h"
 #include "storage/bolt/buckets.h"
 #include "storage/leveldb/leveldb_engine.h"
@@ -33,27 +33,27 @@ constexpr const char* kStore = "/store";
 // Runs once, before this thread's next read of a file. LevelDB's own thread is not affected.
 thread_local std::function<void()> before_next_read;
 
-class HookedDisk final : public io::DiskAbove {
+class HookedDisk final : public io::ForwardingDisk {
  public:
-  using DiskAbove::DiskAbove;
+  using ForwardingDisk::ForwardingDisk;
   Result<std::unique_ptr<io::File>> open(const std::string& path, io::OpenMode how, uint32_t mode) override {
     if (path.ends_with(".values") && how == io::OpenMode::kRead) {
       ++value_opens;
       if (std::exchange(fails_value_open, false)) return Status(Code::kResourceExhausted, "too many open files");
     }
-    return DiskAbove::open(path, how, mode);
+    return ForwardingDisk::open(path, how, mode);
   }
 
   size_t value_opens = 0;
   bool fails_value_open = false;
 
  private:
-  class HookedFile final : public io::FileAbove {
+  class HookedFile final : public io::ForwardingFile {
    public:
-    using FileAbove::FileAbove;
+    using ForwardingFile::ForwardingFile;
     Result<size_t> read_at(uint64_t offset, char* into, size_t n) const override {
       if (before_next_read) std::exchange(before_next_read, nullptr)();
-      return FileAbove::read_at(offset, into, n);
+      return ForwardingFile::read_at(offset, into, n);
     }
   };
   std::unique_ptr<io::File> wrap(std::unique_ptr<io::File> file) override {

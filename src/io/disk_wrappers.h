@@ -11,9 +11,9 @@
 
 namespace io {
 
-class FileAbove : public File {
+class ForwardingFile : public File {
  public:
-  explicit FileAbove(std::unique_ptr<File> inner) : inner_(std::move(inner)) {}
+  explicit ForwardingFile(std::unique_ptr<File> inner) : inner_(std::move(inner)) {}
   base::Result<size_t> read_at(uint64_t offset, char* into, size_t n) const override {
     return inner_->read_at(offset, into, n);
   }
@@ -28,9 +28,9 @@ class FileAbove : public File {
   const std::unique_ptr<File> inner_;
 };
 
-class DiskAbove : public Disk {
+class ForwardingDisk : public Disk {
  public:
-  explicit DiskAbove(Disk& inner) : inner_(inner) {}
+  explicit ForwardingDisk(Disk& inner) : inner_(inner) {}
   base::Result<std::unique_ptr<File>> open(const std::string& path, OpenMode how, uint32_t mode = kPrivateFileMode) override {
     base::Result<std::unique_ptr<File>> file = inner_.open(path, how, mode);
     return file.ok() ? wrap(std::move(*file)) : std::move(file);
@@ -52,24 +52,24 @@ class DiskAbove : public Disk {
 };
 
 // After stop(), reads and writes fail with kCancelled. The running operation then ends as on a disk error and cleans up.
-class StoppableDisk final : public DiskAbove {
+class StoppableDisk final : public ForwardingDisk {
  public:
-  using DiskAbove::DiskAbove;
+  using ForwardingDisk::ForwardingDisk;
   // Any thread. Cannot be undone.
   void stop() { stopped_ = true; }
 
  private:
-  class StoppableFile final : public FileAbove {
+  class StoppableFile final : public ForwardingFile {
    public:
     StoppableFile(std::unique_ptr<File> file, const std::atomic<bool>& stopped)
-        : FileAbove(std::move(file)), stopped_(stopped) {}
+        : ForwardingFile(std::move(file)), stopped_(stopped) {}
     base::Result<size_t> read_at(uint64_t offset, char* into, size_t n) const override {
-      return stopped_ ? interrupted() : FileAbove::read_at(offset, into, n);
+      return stopped_ ? interrupted() : ForwardingFile::read_at(offset, into, n);
     }
     base::Status write_at(uint64_t offset, std::string_view bytes) override {
-      return stopped_ ? interrupted() : FileAbove::write_at(offset, bytes);
+      return stopped_ ? interrupted() : ForwardingFile::write_at(offset, bytes);
     }
-    base::Status sync() override { return stopped_ ? interrupted() : FileAbove::sync(); }
+    base::Status sync() override { return stopped_ ? interrupted() : ForwardingFile::sync(); }
 
    private:
     static base::Status interrupted() { return base::Status(base::Code::kCancelled, "interrupted"); }
@@ -83,15 +83,15 @@ class StoppableDisk final : public DiskAbove {
 };
 
 // For output that is discarded if the process dies. Call io::sync_tree() at the end to make it durable.
-class UnsyncedDisk final : public DiskAbove {
+class UnsyncedDisk final : public ForwardingDisk {
  public:
-  using DiskAbove::DiskAbove;
+  using ForwardingDisk::ForwardingDisk;
   base::Status sync_dir(const std::string&) override { return {}; }
 
  private:
-  class UnsyncedFile final : public FileAbove {
+  class UnsyncedFile final : public ForwardingFile {
    public:
-    using FileAbove::FileAbove;
+    using ForwardingFile::ForwardingFile;
     base::Status sync() override { return {}; }
   };
   std::unique_ptr<File> wrap(std::unique_ptr<File> file) override { return std::make_unique<UnsyncedFile>(std::move(file)); }
