@@ -33,8 +33,8 @@ member::IndexOptions draw_index_options(base::Rng& rng) {
   options.run_key_bytes = draw_size(rng, 64, 5);
   options.step_rows = draw_size(rng, 8, 4);
   options.step_records = draw_size(rng, 8, 4);
-  options.load.piece_bytes = draw_size(rng, 64, 5);
-  options.load.parallel_pieces_min = 2 + rng.below(8);
+  options.load.block_bytes = draw_size(rng, 64, 5);
+  options.load.parallel_blocks_min = 2 + rng.below(8);
   return options;
 }
 

@@ -37,7 +37,7 @@ struct KeyRangeImage {
   std::vector<std::pair<std::string_view, int64_t>> leased;
   std::optional<size_t> damaged;
 
-  void read(const std::vector<mvcc::IndexPieces>& files, int64_t finished_compact, const std::string& begin,
+  void read(const std::vector<mvcc::IndexReader>& files, int64_t finished_compact, const std::string& begin,
             const std::string& end) {
     mvcc::IndexMerge merge(files, finished_compact, begin, end);
     while (mvcc::KeyRecord* record = merge.next()) {
@@ -49,13 +49,13 @@ struct KeyRangeImage {
 };
 
 // A key that splits the work into two similar halves; empty if there is too little for two threads.
-std::string find_middle_key(const std::vector<mvcc::IndexPieces>& files, size_t pieces_min) {
-  const auto largest = std::max_element(files.begin(), files.end(), [](const mvcc::IndexPieces& a, const mvcc::IndexPieces& b) {
-    return a.pieces().size() < b.pieces().size();
+std::string find_middle_key(const std::vector<mvcc::IndexReader>& files, size_t blocks_min) {
+  const auto largest = std::max_element(files.begin(), files.end(), [](const mvcc::IndexReader& a, const mvcc::IndexReader& b) {
+    return a.blocks().size() < b.blocks().size();
   });
-  const size_t pieces = largest->pieces().size();
-  if (pieces == 0 || pieces < pieces_min) return {};
-  return largest->pieces()[pieces / 2].first_key.value_or(std::string());
+  const size_t blocks = largest->blocks().size();
+  if (blocks == 0 || blocks < blocks_min) return {};
+  return largest->blocks()[blocks / 2].first_key.value_or(std::string());
 }
 
 class IndexLoader {
@@ -100,27 +100,27 @@ class IndexLoader {
   // Sets the image, or shortens the chain.
   void read_chain() {
     const std::vector<IndexFile>& files = result_.files;
-    std::vector<mvcc::IndexPieces> pieces;
+    std::vector<mvcc::IndexReader> readers;
     for (size_t i = 0; i < files.size(); ++i) {
-      Result<mvcc::IndexPieces> opened = open_index_file(disk_, dir_, files[i]);
+      Result<mvcc::IndexReader> opened = open_index_file(disk_, dir_, files[i]);
       if (!opened.ok()) return drop_from(i, opened.status());
-      pieces.push_back(std::move(*opened));
+      readers.push_back(std::move(*opened));
     }
     std::optional<base::HugePages> huge;
     if (files.front().versions >= options_.huge_pages_versions_min) huge.emplace();
     auto image = std::make_unique<mvcc::StoreImage>();
     image->scheduled_compact = compactions_.scheduled_compact;
     image->finished_compact = compactions_.finished_compact;
-    Result<mvcc::IndexPieces> behind = read_rows_behind(image.get());
+    Result<mvcc::IndexReader> behind = read_rows_behind(image.get());
     if (!behind.ok()) return result_.files.clear();
-    pieces.push_back(std::move(*behind));
+    readers.push_back(std::move(*behind));
 
-    const std::string middle = find_middle_key(pieces, options_.parallel_pieces_min);
+    const std::string middle = find_middle_key(readers, options_.parallel_blocks_min);
     KeyRangeImage low, high;
     {
       std::optional<std::jthread> reader;
-      if (!middle.empty()) reader.emplace([&] { high.read(pieces, image->finished_compact, middle, {}); });
-      low.read(pieces, image->finished_compact, {}, middle);
+      if (!middle.empty()) reader.emplace([&] { high.read(readers, image->finished_compact, middle, {}); });
+      low.read(readers, image->finished_compact, {}, middle);
     }
     for (KeyRangeImage* part : {&low, &high}) {
       if (part->damaged == files.size()) {
@@ -136,7 +136,7 @@ class IndexLoader {
 
   // Encodes the rows after the last file as one more file, in memory. Merging it is much faster than looking up each of its
   // keys among millions.
-  Result<mvcc::IndexPieces> read_rows_behind(mvcc::StoreImage* image) {
+  Result<mvcc::IndexReader> read_rows_behind(mvcc::StoreImage* image) {
     mvcc::StoreImage behind;
     mvcc::RowReader rows(view_, result_.files.back().last, behind);
     if (const Result<bool> read = rows.read(SIZE_MAX); !read.ok()) return read.status();
@@ -144,16 +144,16 @@ class IndexLoader {
     result_.rows_behind = rows.rows();
     image->newest = rows.last().main;
     const auto bytes = std::make_shared<std::string>();
-    const auto write = [&](std::string_view piece) {
-      *bytes += piece;
+    const auto write = [&](std::string_view block) {
+      *bytes += block;
       return Status();
     };
-    mvcc::IndexWriter writer(write, /*compress=*/false, options_.piece_bytes);
+    mvcc::IndexWriter writer(write, /*compress=*/false, options_.block_bytes);
     Status written = mvcc::ImageCursor(behind).add_to(writer, SIZE_MAX);
     if (written.ok()) written = writer.finish();
     if (!written.ok()) return written;
     const auto read = [bytes](uint64_t offset, char* into, size_t size) { return bytes->copy(into, size, offset); };
-    return mvcc::IndexPieces::open(read, writer.digest());
+    return mvcc::IndexReader::open(read, writer.digest());
   }
 
   const storage::View& view_;
@@ -204,20 +204,20 @@ std::string index_file_path(const std::string& dir, uint32_t number) {
   return io::join(dir, std::string(kIndexFilePrefix) + std::string(digits.size() < 8 ? 8 - digits.size() : 0, '0') + digits);
 }
 
-Result<mvcc::IndexPieces> open_index_file(io::Disk& disk, const std::string& dir, const IndexFile& file) {
+Result<mvcc::IndexReader> open_index_file(io::Disk& disk, const std::string& dir, const IndexFile& file) {
   Result<std::unique_ptr<io::File>> opened = disk.open(index_file_path(dir, file.number), io::OpenMode::kRead);
   if (!opened.ok()) return opened.status();
   const std::shared_ptr<const io::File> shared = std::move(*opened);
-  return mvcc::IndexPieces::open(
+  return mvcc::IndexReader::open(
       [shared](uint64_t offset, char* into, size_t bytes) { return shared->read_at(offset, into, bytes); }, file.digest);
 }
 
 Status check_index_file(io::Disk& disk, const std::string& dir, const IndexFile& file) {
-  const Result<mvcc::IndexPieces> opened = open_index_file(disk, dir, file);
+  const Result<mvcc::IndexReader> opened = open_index_file(disk, dir, file);
   if (!opened.ok()) return name_index_file(dir, file, opened.status());
   std::string body;
-  for (const mvcc::IndexPieces::Piece& piece : opened->pieces()) {
-    if (!opened->read(piece, &body)) return name_index_file(dir, file, Status(Code::kDataLoss, "corrupt index file"));
+  for (const mvcc::IndexReader::Block& block : opened->blocks()) {
+    if (!opened->read(block, &body)) return name_index_file(dir, file, Status(Code::kDataLoss, "corrupt index file"));
   }
   return {};
 }

@@ -55,16 +55,16 @@ std::string encode_index_seal(const std::vector<IndexFile>& files);
 IndexSeal parse_index_seal(std::string_view seal);
 
 std::string index_file_path(const std::string& dir, uint32_t number);
-// Checks the piece headers against the seal. `disk` outlives the result.
-base::Result<mvcc::IndexPieces> open_index_file(io::Disk& disk, const std::string& dir, const IndexFile& file);
+// Checks the block headers against the seal. `disk` outlives the result.
+base::Result<mvcc::IndexReader> open_index_file(io::Disk& disk, const std::string& dir, const IndexFile& file);
 // Reads the whole file and verifies its checksums. An error names the path.
 base::Status check_index_file(io::Disk& disk, const std::string& dir, const IndexFile& file);
 // `error`, with the file's path in front.
 base::Status name_index_file(const std::string& dir, const IndexFile& file, const base::Status& error);
 
 struct IndexLoadOptions {
-  size_t piece_bytes = mvcc::kIndexPieceBytes;
-  size_t parallel_pieces_min = 4;              // a file with this many pieces is read by two threads
+  size_t block_bytes = mvcc::kIndexBlockBytes;
+  size_t parallel_blocks_min = 4;              // a file with this many blocks is read by two threads
   uint64_t huge_pages_versions_min = 200'000;  // an index with this many versions fills huge pages
 };
 

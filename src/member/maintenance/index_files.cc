@@ -17,10 +17,10 @@ using datadir::IndexFile;
 // A file that is being written. The destructor deletes it unless keep() was called.
 class IndexFiles::Output {
  public:
-  Output(io::Disk& disk, std::string path, size_t piece_bytes)
+  Output(io::Disk& disk, std::string path, size_t block_bytes)
       : disk_(disk),
         path_(std::move(path)),
-        writer_([this](std::string_view bytes) { return write(bytes); }, /*compress=*/true, piece_bytes) {}
+        writer_([this](std::string_view bytes) { return write(bytes); }, /*compress=*/true, block_bytes) {}
   ~Output() {
     if (file_ != nullptr && !kept_) (void)disk_.unlink(path_);
   }
@@ -37,7 +37,7 @@ class IndexFiles::Output {
   void keep() { kept_ = true; }
 
  private:
-  // Syncs each piece, so that a commit never waits behind one large sync.
+  // Syncs each block, so that a commit never waits behind one large sync.
   Status write(std::string_view bytes) {
     if (file_ == nullptr) {
       Result<std::unique_ptr<io::File>> opened = disk_.open(path_, io::OpenMode::kTruncate);
@@ -84,7 +84,7 @@ struct IndexFiles::Rows {
 struct IndexFiles::Merge {
   size_t first = 0;        // the files from this position to the newest become one
   int64_t compacted = -1;  // versions that a compaction at this revision erases are left out
-  std::vector<mvcc::IndexPieces> pieces;
+  std::vector<mvcc::IndexReader> readers;
   std::unique_ptr<mvcc::IndexMerge> records;
   std::unique_ptr<Output> output;
 };
@@ -103,9 +103,9 @@ std::optional<IndexFiles::Sealed> IndexFiles::open_sealed(io::Disk& disk, const 
   if (files.empty()) return std::nullopt;
   Sealed sealed;
   for (const IndexFile& file : files) {
-    Result<mvcc::IndexPieces> opened = datadir::open_index_file(disk, dir, file);
+    Result<mvcc::IndexReader> opened = datadir::open_index_file(disk, dir, file);
     if (!opened.ok()) return std::nullopt;
-    sealed.pieces.push_back(std::move(*opened));
+    sealed.readers.push_back(std::move(*opened));
   }
   sealed.last = files.back().last;
   return sealed;
@@ -199,7 +199,7 @@ bool IndexFiles::begin_merge() {
   auto merge = std::make_unique<Merge>();
   merge->first = first;
   for (size_t i = first; i < files_.size(); ++i) {
-    Result<mvcc::IndexPieces> opened = datadir::open_index_file(disk_, dir_, files_[i]);
+    Result<mvcc::IndexReader> opened = datadir::open_index_file(disk_, dir_, files_[i]);
     if (!opened.ok()) {
       if (storage::is_unreadable(opened.status())) {
         discard_damaged(files_[i].number, datadir::name_index_file(dir_, files_[i], opened.status()));
@@ -208,7 +208,7 @@ bool IndexFiles::begin_merge() {
       }
       return false;
     }
-    merge->pieces.push_back(std::move(*opened));
+    merge->readers.push_back(std::move(*opened));
   }
   // Only a merge of the whole chain may drop versions: a tombstone may be the only record that a key of an older file is gone.
   if (first == 0) {
@@ -217,8 +217,8 @@ bool IndexFiles::begin_merge() {
     if (const Status read = mvcc::read_compactions(view, &compactions); !read.ok()) return false;
     merge->compacted = compactions.finished_compact;
   }
-  merge->records = std::make_unique<mvcc::IndexMerge>(merge->pieces, merge->compacted);
-  merge->output = std::make_unique<Output>(disk_, path_of(next_number_), options_.load.piece_bytes);
+  merge->records = std::make_unique<mvcc::IndexMerge>(merge->readers, merge->compacted);
+  merge->output = std::make_unique<Output>(disk_, path_of(next_number_), options_.load.block_bytes);
   merge_ = std::move(merge);
   return true;
 }
@@ -257,7 +257,7 @@ Result<bool> IndexFiles::read_rows() {
   }
   rows.reader->finish();
   rows.keys.emplace(rows.image);
-  rows.output = std::make_unique<Output>(disk_, path_of(next_number_), options_.load.piece_bytes);
+  rows.output = std::make_unique<Output>(disk_, path_of(next_number_), options_.load.block_bytes);
   return true;
 }
 

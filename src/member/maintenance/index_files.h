@@ -39,7 +39,7 @@ class IndexFiles {
 
   // For salvage: the files that a seal lists, and the last row that they cover.
   struct Sealed {
-    std::vector<mvcc::IndexPieces> pieces;
+    std::vector<mvcc::IndexReader> readers;
     mvcc::Revision last;
   };
   // nullopt if the seal lists no files or one of them is damaged. `disk` outlives the result.

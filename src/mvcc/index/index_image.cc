@@ -19,9 +19,9 @@ using base::Code;
 using base::Result;
 using base::Status;
 
-constexpr size_t kPieceBytesMax = 64u << 20;  // a key may be long
+constexpr size_t kBlockBytesMax = 64u << 20;  // a key may be long
 constexpr size_t kHeaderBytes = 8;
-constexpr uint32_t kCompressedFlag = 1u << 31;  // flag in the length of a piece
+constexpr uint32_t kCompressedFlag = 1u << 31;  // flag in the length of a block
 constexpr size_t kPlainBytes = 512;             // stay uncompressed, so that open() can read the first key
 constexpr uint64_t kTombstone = 1, kHasLease = 2;
 constexpr int kFlagBits = 2;
@@ -33,29 +33,29 @@ size_t shared_bytes(std::string_view a, std::string_view b) {
   return static_cast<size_t>(std::mismatch(a.begin(), a.begin() + static_cast<ptrdiff_t>(common), b.begin()).first - a.begin());
 }
 
-// Compresses a piece, header included, unless that does not make it shorter.
-std::string compress_piece(std::string piece) {
+// Compresses a block, header included, unless that does not make it shorter.
+std::string compress_block(std::string block) {
   const size_t plain = kHeaderBytes + kPlainBytes;
-  if (piece.size() <= plain) return piece;
-  std::string out(plain + snappy::MaxCompressedLength(piece.size() - plain), '\0');
-  piece.copy(out.data(), plain);
+  if (block.size() <= plain) return block;
+  std::string out(plain + snappy::MaxCompressedLength(block.size() - plain), '\0');
+  block.copy(out.data(), plain);
   size_t compressed_bytes = 0;
-  snappy::RawCompress(piece.data() + plain, piece.size() - plain, out.data() + plain, &compressed_bytes);
+  snappy::RawCompress(block.data() + plain, block.size() - plain, out.data() + plain, &compressed_bytes);
   out.resize(plain + compressed_bytes);
-  return out.size() < piece.size() ? out : piece;
+  return out.size() < block.size() ? out : block;
 }
 
 // False: the bytes are malformed.
-bool decompress_piece(std::string_view bytes, std::string* body) {
+bool decompress_block(std::string_view bytes, std::string* body) {
   const std::string_view compressed = bytes.substr(std::min(kPlainBytes, bytes.size()));
   size_t size = 0;
-  if (!snappy::GetUncompressedLength(compressed.data(), compressed.size(), &size) || size > kPieceBytesMax) return false;
+  if (!snappy::GetUncompressedLength(compressed.data(), compressed.size(), &size) || size > kBlockBytesMax) return false;
   body->resize(kPlainBytes + size);
   bytes.copy(body->data(), kPlainBytes);
   return snappy::RawUncompress(compressed.data(), compressed.size(), body->data() + kPlainBytes);
 }
 
-// Reads the body of a piece. Like wire::Reader, but faster for multi-byte varints, of which each key has several.
+// Reads the body of a block. Like wire::Reader, but faster for multi-byte varints, of which each key has several.
 class BodyReader {
  public:
   explicit BodyReader(std::string_view bytes) : at_(bytes.data()), end_(bytes.data() + bytes.size()) {}
@@ -112,43 +112,43 @@ std::optional<Version> take_version(BodyReader& in) {
 // --- writing ---
 
 Status IndexWriter::add(const KeyRecord& record, int64_t lease) {
-  if (piece_.empty()) {
-    piece_.assign(kHeaderBytes, '\0');
+  if (block_.empty()) {
+    block_.assign(kHeaderBytes, '\0');
     last_key_.clear();
   }
   const std::string_view key = record.key();
   const size_t shared = shared_bytes(last_key_, key);
-  append_varint(piece_, uint64_t{shared});
-  append_varint(piece_, uint64_t{key.size() - shared});
-  piece_.append(key.substr(shared));
+  append_varint(block_, uint64_t{shared});
+  append_varint(block_, uint64_t{key.size() - shared});
+  block_.append(key.substr(shared));
   last_key_ = key;
   const Located first = record.locate(0);
-  append_varint(piece_, uint64_t{record.versions()});
-  append_varint(piece_, first.create_revision);
-  append_varint(piece_, first.version.tombstone ? 1 : first.key_version);
+  append_varint(block_, uint64_t{record.versions()});
+  append_varint(block_, first.create_revision);
+  append_varint(block_, first.version.tombstone ? 1 : first.key_version);
   for (size_t i = 0; i < record.versions(); ++i) {
     const Version& version = record.version(i);
-    append_varint(piece_, version.main);
-    append_varint(piece_, uint64_t{version.sub});
-    append_varint(piece_, uint64_t{version.size} << kFlagBits | (version.tombstone ? kTombstone : 0) |
+    append_varint(block_, version.main);
+    append_varint(block_, uint64_t{version.sub});
+    append_varint(block_, uint64_t{version.size} << kFlagBits | (version.tombstone ? kTombstone : 0) |
                               (version.has_lease ? kHasLease : 0));
   }
-  if (record.newest.has_lease && record.live()) append_varint(piece_, lease);
+  if (record.newest.has_lease && record.live()) append_varint(block_, lease);
   versions_ += record.versions();
-  return piece_.size() < piece_bytes_ ? Status() : finish();
+  return block_.size() < block_bytes_ ? Status() : finish();
 }
 
 Status IndexWriter::finish() {
-  if (piece_.empty()) return {};
-  const size_t plain_bytes = piece_.size();
-  if (compress_) piece_ = compress_piece(std::move(piece_));
-  const std::string_view bytes = std::string_view(piece_).substr(kHeaderBytes);
-  base::store_le32(piece_.data(), static_cast<uint32_t>(bytes.size()) | (piece_.size() < plain_bytes ? kCompressedFlag : 0));
-  base::store_le32(piece_.data() + 4, base::crc32c(bytes));
-  digest_.crc = base::crc32c_extend(digest_.crc, std::string_view(piece_).substr(0, kHeaderBytes));
-  digest_.bytes += piece_.size();
-  const Status written = write_(piece_);
-  piece_.clear();
+  if (block_.empty()) return {};
+  const size_t plain_bytes = block_.size();
+  if (compress_) block_ = compress_block(std::move(block_));
+  const std::string_view bytes = std::string_view(block_).substr(kHeaderBytes);
+  base::store_le32(block_.data(), static_cast<uint32_t>(bytes.size()) | (block_.size() < plain_bytes ? kCompressedFlag : 0));
+  base::store_le32(block_.data() + 4, base::crc32c(bytes));
+  digest_.crc = base::crc32c_extend(digest_.crc, std::string_view(block_).substr(0, kHeaderBytes));
+  digest_.bytes += block_.size();
+  const Status written = write_(block_);
+  block_.clear();
   return written;
 }
 
@@ -165,8 +165,8 @@ Status ImageCursor::add_to(IndexWriter& writer, size_t count) {
 
 // --- reading ---
 
-Result<IndexPieces> IndexPieces::open(Read read, const IndexDigest& digest) {
-  IndexPieces file(std::move(read));
+Result<IndexReader> IndexReader::open(Read read, const IndexDigest& digest) {
+  IndexReader file(std::move(read));
   IndexDigest found;
   char bytes[kHeaderBytes + kPlainBytes];
   while (found.bytes < digest.bytes) {
@@ -174,28 +174,28 @@ Result<IndexPieces> IndexPieces::open(Read read, const IndexDigest& digest) {
     if (!got.ok()) return got.status();
     if (*got < kHeaderBytes) break;
     const uint32_t size = base::load_le32(bytes);
-    Piece piece{
+    Block block{
         found.bytes + kHeaderBytes, size & ~kCompressedFlag, (size & kCompressedFlag) != 0, base::load_le32(bytes + 4), {}};
-    if (piece.bytes > kPieceBytesMax) break;
-    wire::Reader body({bytes + kHeaderBytes, std::min<size_t>(*got - kHeaderBytes, piece.bytes)}, 0);
+    if (block.bytes > kBlockBytesMax) break;
+    wire::Reader body({bytes + kHeaderBytes, std::min<size_t>(*got - kHeaderBytes, block.bytes)}, 0);
     const uint64_t shared = body.take_varint();
     const std::string_view key = body.take_bytes();
-    if (body.ok() && shared == 0) piece.first_key = key;
+    if (body.ok() && shared == 0) block.first_key = key;
     found.crc = base::crc32c_extend(found.crc, {bytes, kHeaderBytes});
-    found.bytes = piece.offset + piece.bytes;
-    file.pieces_.push_back(std::move(piece));
+    found.bytes = block.offset + block.bytes;
+    file.blocks_.push_back(std::move(block));
   }
   if (found == digest) return file;
   return Status(Code::kDataLoss, "the index file is corrupt or does not belong to this store");
 }
 
-bool IndexPieces::read(const Piece& piece, std::string* body) const {
+bool IndexReader::read(const Block& block, std::string* body) const {
   std::string compressed;
-  std::string& bytes = piece.compressed ? compressed : *body;
-  bytes.resize(piece.bytes);
-  const Result<size_t> got = read_(piece.offset, bytes.data(), piece.bytes);
-  const bool is_intact = got.ok() && *got == piece.bytes && base::crc32c(bytes) == piece.crc;
-  return is_intact && (!piece.compressed || decompress_piece(compressed, body));
+  std::string& bytes = block.compressed ? compressed : *body;
+  bytes.resize(block.bytes);
+  const Result<size_t> got = read_(block.offset, bytes.data(), block.bytes);
+  const bool is_intact = got.ok() && *got == block.bytes && base::crc32c(bytes) == block.crc;
+  return is_intact && (!block.compressed || decompress_block(compressed, body));
 }
 
 // --- merging ---
@@ -204,18 +204,18 @@ bool IndexPieces::read(const Piece& piece, std::string* body) const {
 class IndexMerge::Source {
  public:
   // `age` is the file's position in the chain.
-  Source(const IndexPieces& file, size_t age, const std::string& begin) : file_(file), age_(age) {
-    const std::vector<IndexPieces::Piece>& pieces = file.pieces();
-    for (size_t i = 1; i < pieces.size(); ++i) {
-      if (pieces[i].first_key && *pieces[i].first_key <= begin) next_piece_ = i;
+  Source(const IndexReader& file, size_t age, const std::string& begin) : file_(file), age_(age) {
+    const std::vector<IndexReader::Block>& blocks = file.blocks();
+    for (size_t i = 1; i < blocks.size(); ++i) {
+      if (blocks[i].first_key && *blocks[i].first_key <= begin) next_block_ = i;
     }
   }
 
   // False at the end, or if damaged().
   bool next() {
     while (!in_.more()) {
-      if (!in_.ok() || next_piece_ == file_.pieces().size()) return false;
-      if (!file_.read(file_.pieces()[next_piece_++], &body_)) return fail();
+      if (!in_.ok() || next_block_ == file_.blocks().size()) return false;
+      if (!file_.read(file_.blocks()[next_block_++], &body_)) return fail();
       in_ = BodyReader(body_);
       key_.clear();
       is_first_ = true;
@@ -265,9 +265,9 @@ class IndexMerge::Source {
     return false;
   }
 
-  const IndexPieces& file_;
+  const IndexReader& file_;
   const size_t age_;
-  size_t next_piece_ = 0;
+  size_t next_block_ = 0;
   std::string body_;
   BodyReader in_{{}};
   bool is_first_ = true;
@@ -277,7 +277,7 @@ class IndexMerge::Source {
   int64_t created_ = 0, key_version_ = 0, lease_ = 0;
 };
 
-IndexMerge::IndexMerge(const std::vector<IndexPieces>& files, int64_t finished_compact, std::string begin, std::string end)
+IndexMerge::IndexMerge(const std::vector<IndexReader>& files, int64_t finished_compact, std::string begin, std::string end)
     : finished_compact_(finished_compact), end_(std::move(end)) {
   for (size_t i = files.size(); i > 0; --i) {
     auto source = std::make_unique<Source>(files[i - 1], i - 1, begin);

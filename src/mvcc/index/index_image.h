@@ -1,7 +1,7 @@
 // The file format of the saved key index, in key order. One file holds the versions of one run of rows; IndexMerge reads a
 // chain of files as one. No I/O happens here: the caller supplies read and write functions.
 //
-//   file         pieces, each readable alone: u32 length, top bit set if compressed | u32 crc32c of the bytes | bytes
+//   file         blocks, each readable alone: u32 length, top bit set if compressed | u32 crc32c of the bytes | bytes
 //   compressed   the first 512 bytes of the body | snappy of the rest
 //   body         records, each: varint bytes shared with the previous key, varint length of the rest, the rest; varint number
 //                of versions; varint create revision and version of the first one; for each version: varint main, varint sub,
@@ -22,9 +22,9 @@
 
 namespace mvcc {
 
-inline constexpr size_t kIndexPieceBytes = 1u << 20;
+inline constexpr size_t kIndexBlockBytes = 1u << 20;
 
-// Identifies a file. The checksum covers all piece headers, which hold the checksums of the pieces.
+// Identifies a file. The checksum covers all block headers, which hold the checksums of the blocks.
 struct IndexDigest {
   uint64_t bytes = 0;
   uint32_t crc = 0;
@@ -33,14 +33,14 @@ struct IndexDigest {
 
 class IndexWriter {
  public:
-  using Write = std::function<base::Status(std::string_view bytes)>;  // appends one piece
+  using Write = std::function<base::Status(std::string_view bytes)>;  // appends one block
   // Compression leaves a fifth to a half of the bytes, and costs about a millisecond per MB in each direction.
-  IndexWriter(Write write, bool compress, size_t piece_bytes = kIndexPieceBytes)
-      : write_(std::move(write)), compress_(compress), piece_bytes_(piece_bytes) {}
+  IndexWriter(Write write, bool compress, size_t block_bytes = kIndexBlockBytes)
+      : write_(std::move(write)), compress_(compress), block_bytes_(block_bytes) {}
 
   // `lease` is that of the newest version, if it has one. REQUIRES: keys ascend.
   base::Status add(const KeyRecord& record, int64_t lease);
-  // Writes the last piece.
+  // Writes the last block.
   base::Status finish();
   const IndexDigest& digest() const { return digest_; }
   uint64_t versions() const { return versions_; }
@@ -48,8 +48,8 @@ class IndexWriter {
  private:
   const Write write_;
   const bool compress_;
-  const size_t piece_bytes_;
-  std::string piece_;
+  const size_t block_bytes_;
+  std::string block_;
   std::string last_key_;
   IndexDigest digest_;
   uint64_t versions_ = 0;
@@ -69,11 +69,11 @@ class ImageCursor {
   size_t next_leased_ = 0;
 };
 
-// The pieces of one file.
-class IndexPieces {
+// The blocks of one file.
+class IndexReader {
  public:
   using Read = std::function<base::Result<size_t>(uint64_t offset, char* into, size_t bytes)>;
-  struct Piece {
+  struct Block {
     uint64_t offset = 0;  // of the bytes after the header
     uint32_t bytes = 0;
     bool compressed = false;
@@ -81,23 +81,23 @@ class IndexPieces {
     std::optional<std::string> first_key;  // nullopt if it is too long for the uncompressed part
   };
 
-  // Reads all piece headers. kDataLoss: the file does not match `digest`.
-  static base::Result<IndexPieces> open(Read read, const IndexDigest& digest);
-  const std::vector<Piece>& pieces() const { return pieces_; }
-  // False: the piece is unreadable or corrupt.
-  bool read(const Piece& piece, std::string* body) const;
+  // Reads all block headers. kDataLoss: the file does not match `digest`.
+  static base::Result<IndexReader> open(Read read, const IndexDigest& digest);
+  const std::vector<Block>& blocks() const { return blocks_; }
+  // False: the block is unreadable or corrupt.
+  bool read(const Block& block, std::string* body) const;
 
  private:
-  explicit IndexPieces(Read read) : read_(std::move(read)) {}
+  explicit IndexReader(Read read) : read_(std::move(read)) {}
   Read read_;
-  std::vector<Piece> pieces_;
+  std::vector<Block> blocks_;
 };
 
 // Yields the keys of a chain of files in order, each with the versions that survive a compaction. Any thread.
 class IndexMerge {
  public:
   // `files` are oldest first and outlive this object. Only keys in [begin, end) are read; an empty bound means none.
-  IndexMerge(const std::vector<IndexPieces>& files, int64_t finished_compact, std::string begin = {}, std::string end = {});
+  IndexMerge(const std::vector<IndexReader>& files, int64_t finished_compact, std::string begin = {}, std::string end = {});
   ~IndexMerge();
   IndexMerge(const IndexMerge&) = delete;
   IndexMerge& operator=(const IndexMerge&) = delete;

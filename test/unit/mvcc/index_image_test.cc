@@ -40,8 +40,8 @@ File write_rows(const storage::View& view, bool packs, mvcc::Revision* last) {
   return file;
 }
 
-base::Result<mvcc::IndexPieces> open(const File& file) {
-  return mvcc::IndexPieces::open(
+base::Result<mvcc::IndexReader> open(const File& file) {
+  return mvcc::IndexReader::open(
       [&file](uint64_t offset, char* into, size_t n) -> base::Result<size_t> {
         return offset > file.bytes.size() ? 0 : file.bytes.copy(into, n, offset);
       },
@@ -50,16 +50,16 @@ base::Result<mvcc::IndexPieces> open(const File& file) {
 
 // False: a file is damaged.
 bool read_files(const std::vector<File>& files, const storage::View& view, const std::string& split, mvcc::StoreImage* image) {
-  std::vector<mvcc::IndexPieces> pieces;
+  std::vector<mvcc::IndexReader> readers;
   for (const File& file : files) {
     auto opened = open(file);
     if (!opened.ok()) return false;
-    pieces.push_back(std::move(*opened));
+    readers.push_back(std::move(*opened));
   }
   REQUIRE(mvcc::read_compactions(view, image).ok());
   for (const auto& [begin, end] : {std::pair(std::string(), split), std::pair(split, std::string())}) {
     if (begin.empty() && end.empty()) continue;
-    mvcc::IndexMerge merge(pieces, image->finished_compact, begin, end);
+    mvcc::IndexMerge merge(readers, image->finished_compact, begin, end);
     mvcc::KeyIndex part;
     while (mvcc::KeyRecord* record = merge.next()) {
       if (merge.lease() != 0) image->leased.emplace_back(record->key(), merge.lease());
