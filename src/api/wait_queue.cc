@@ -173,7 +173,7 @@ asio::awaitable<Status> WaitQueueEntry::wait_until_first() {
   member::KeyWatch watch(node_.watchers(), [signal = signal_] { signal->notify(); });
   mvcc::WatchRequest deletion;
   deletion.no_put = true;
-  mvcc::PlaceInLine position(prefix_, created_);
+  mvcc::QueuePosition position(prefix_, created_);
   for (;;) {
     if (stream_->closed()) co_return co_await close_status(*stream_);
     if (Status allowed = check_read_permission(); !allowed.ok()) co_return allowed;

@@ -59,7 +59,7 @@ base::LeaseId OutlineReader::lease(const KeyRecord& record, const Version& versi
 
 size_t OutlineReader::take_units() { return std::exchange(units_, 0); }
 
-void OutlineReader::rest() {
+void OutlineReader::release() {
   rows_.reset();
   full_pair_.reset();
   full_read_bytes_ = 0;

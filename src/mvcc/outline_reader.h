@@ -37,7 +37,7 @@ class OutlineReader {
   // The cost of the engine reads since the last call (read_cost.h).
   size_t take_units();
   // Releases the engine's files and memory until the next read.
-  void rest();
+  void release();
 
  private:
   base::Result<std::string_view> find(const KeyRecord* record, const Version& version);
@@ -46,7 +46,7 @@ class OutlineReader {
   const std::shared_ptr<const storage::View> view_;
   std::unique_ptr<storage::EngineIterator> rows_;
   std::shared_ptr<const std::string> full_pair_;  // the last pair, if it was read whole
-  size_t full_read_bytes_ = 0;                    // of long pairs that were read whole since rest()
+  size_t full_read_bytes_ = 0;                    // of long pairs that were read whole since release()
   size_t units_ = 0;
 };
 

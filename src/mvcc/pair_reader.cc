@@ -64,7 +64,7 @@ size_t PairReader::copy_run(size_t from, size_t count, const TargetOf& target_of
   for (size_t run = kFirstRunPairs; from < count; from += run) {
     const size_t requested = std::min({count - from, 2 * run, kRunPairs});
     for (size_t i = 0; i < requested; ++i) {
-      const Place pair = target_of(from + i);
+      const Target pair = target_of(from + i);
       char* const key = keys.data() + i * RowKey::kPutBytes;
       RowKey::write(pair.revision, key);
       rows[i] = {{key, RowKey::kPutBytes}, pair.bytes, pair.to};
@@ -83,7 +83,7 @@ Result<size_t> PairReader::copy_all(size_t count, const TargetOf& target_of) {
       if (copied > before) last_ = target_of(copied - 1).revision;
     }
     if (copied == count) return copied;
-    const Place pair = target_of(copied);
+    const Target pair = target_of(copied);
     const Result<bool> found = find(pair.revision);
     if (!found.ok()) return found.status();
     if (!*found || size() != pair.bytes) return copied;
@@ -92,14 +92,14 @@ Result<size_t> PairReader::copy_all(size_t count, const TargetOf& target_of) {
   }
 }
 
-Result<size_t> PairReader::copy(std::span<const Wanted> pairs, char* to) {
+Result<size_t> PairReader::copy(std::span<const Slot> pairs, char* to) {
   return copy_all(pairs.size(), [pairs, to](size_t i) {
-    const Wanted& pair = pairs[i];
-    return Place{pair.version.revision(), pair.version.size, to + pair.at};
+    const Slot& pair = pairs[i];
+    return Target{pair.version.revision(), pair.version.size, to + pair.at};
   });
 }
 
-Result<size_t> PairReader::copy(std::span<const Place> pairs) {
+Result<size_t> PairReader::copy(std::span<const Target> pairs) {
   return copy_all(pairs.size(), [pairs](size_t i) { return pairs[i]; });
 }
 

@@ -38,19 +38,19 @@ class PairReader {
   base::Result<bool> read(Revision revision, std::string* out);
   // Copies pairs, in the given order, to their slots in `to`, which are sized according to their versions. Stops early at a
   // pair that is missing or has a different size. Returns the number of pairs copied.
-  struct Wanted {
+  struct Slot {
     const KeyRecord* record;  // for the caller's use
     Version version;
     size_t at;
   };
-  base::Result<size_t> copy(std::span<const Wanted> pairs, char* to);
+  base::Result<size_t> copy(std::span<const Slot> pairs, char* to);
   // The same, with a separate destination for each pair.
-  struct Place {
+  struct Target {
     Revision revision;
     size_t bytes;
     char* to;
   };
-  base::Result<size_t> copy(std::span<const Place> pairs);
+  base::Result<size_t> copy(std::span<const Target> pairs);
 
  private:
   template <class TargetOf>

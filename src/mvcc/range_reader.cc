@@ -385,7 +385,7 @@ Result<bool> RangeReader::measure() {
   const bool through = walk(&place_, kMeasureStep, visit);
   units_ += (through ? visited : kMeasureStep) / kRecordsPerUnit;
   outlines_.reset();
-  if (status.ok() && sorter_ != nullptr) status = sorter_->digest();
+  if (status.ok() && sorter_ != nullptr) status = sorter_->process_added();
   if (!status.ok()) return status;
   const bool enough = !count_on && more_;
   if (!through && !enough) return false;
@@ -541,7 +541,7 @@ Result<bool> RangeReader::read_rows(std::string* out, size_t bytes_max) {
   const size_t begin = out->size();
   size_t end = begin;
   wanted_.resize(std::min<uint64_t>(kReadStep, pairs_ - produced_));
-  PairReader::Wanted* next = wanted_.data();
+  PairReader::Slot* next = wanted_.data();
   const bool through = advance(kReadStep, [&]<class From>(const From& from) {
     const Version& version = version_of(from);
     *next++ = {from.record, version, end};
@@ -550,7 +550,7 @@ Result<bool> RangeReader::read_rows(std::string* out, size_t bytes_max) {
   });
   out->resize(end);
   size_t stored = 0;
-  for (PairReader::Wanted pair : std::span(wanted_.data(), next)) {
+  for (PairReader::Slot pair : std::span(wanted_.data(), next)) {
     char* const to = wire::put_kv_prefix(out->data() + pair.at, pair.version.size);
     if (layout_ == Layout::kDeletePrevKvs) (*out)[pair.at] = static_cast<char>(wire::bytes_tag(kPrevKvsField));
     if (pair.record != nullptr && store_.has_hot(*pair.record, pair.version)) {
@@ -569,12 +569,12 @@ Status RangeReader::read_stored(std::string* out) {
   if (wanted_.empty()) return {};
   const bool is_pinned = view_ != nullptr;
   if (!is_pinned && wanted_.size() < kViewedPairsMin) {
-    for (const PairReader::Wanted& pair : wanted_) {
+    for (const PairReader::Slot& pair : wanted_) {
       store_.load(*pair.record, pair.version)->copy(out->data() + pair.at, pair.version.size);
     }
     return {};
   }
-  const auto is_earlier = [](const PairReader::Wanted& a, const PairReader::Wanted& b) {
+  const auto is_earlier = [](const PairReader::Slot& a, const PairReader::Slot& b) {
     return a.version.revision() < b.version.revision();
   };
   if (!std::is_sorted(wanted_.begin(), wanted_.end(), is_earlier)) std::sort(wanted_.begin(), wanted_.end(), is_earlier);
@@ -586,7 +586,7 @@ Status RangeReader::read_stored(std::string* out) {
   if (*copied < wanted_.size()) return report_damaged_row(store_, wanted_[*copied].version.main);
   if (size_ > kKeptAnswerBytesMax) return {};
   int64_t last = 0;
-  for (const PairReader::Wanted& pair : wanted_) {
+  for (const PairReader::Slot& pair : wanted_) {
     const bool is_near = pair.version.main - std::exchange(last, pair.version.main) <= kNearRevisions;
     if ((is_pinned && is_near) || pair.record == nullptr) continue;
     store_.keep_hot(*pair.record, pair.version, std::make_shared<const std::string>(*out, pair.at, pair.version.size));

@@ -199,7 +199,7 @@ class RangeReader {
 
   mutable std::unique_ptr<OutlineReader> outlines_;  // null: at rest
   mutable std::unique_ptr<PairReader> stored_;  // from the view; null: at rest
-  std::vector<PairReader::Wanted> wanted_;      // of one call of read(); records are null if the index no longer has them
+  std::vector<PairReader::Slot> wanted_;        // of one call of read(); records are null if the index no longer has them
 
   Place place_;
   uint64_t produced_ = 0;

@@ -109,7 +109,7 @@ void RangeSorter::offer(Item item) {
   std::push_heap(items_.begin(), items_.end(), order());
 }
 
-base::Status RangeSorter::digest() {
+base::Status RangeSorter::process_added() {
   items_.reserve(keeps_all_ || limit_ >= pairs_expected_ ? pairs_expected_ : limit_ + 1);
   for (Item& item : added_) keeps_all_ ? keep(std::move(item)) : offer(std::move(item));
   added_.clear();

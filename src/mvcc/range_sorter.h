@@ -4,7 +4,7 @@
 // all differ. Otherwise the order of equal pairs is that of Go's unstable sort, which depends on the whole input
 // (base/sort_as_go.h): the sorter then asks for the input again and keeps 64 bytes for every pair.
 //
-//   do { for each step { add() the pairs in key order; digest(); } } while (!finish());
+//   do { for each step { add() the pairs in key order; process_added(); } } while (!finish());
 #pragma once
 
 #include <cstddef>
@@ -41,7 +41,7 @@ class RangeSorter {
   // Never pauses. `response_bytes`: the size of the pair in the response. `encoded`: the pair, for a sort by value.
   void add(const KeyRecord* record, const Located& at, size_t response_bytes, Bytes encoded);
   // Compares what was added. This and finish() pause on a fiber, and fail with Load's errors or kCancelled.
-  base::Status digest();
+  base::Status process_added();
   // Ends the input. False: the same input must be added again.
   base::Result<bool> finish();
   // Key records may be freed from now on.

@@ -236,7 +236,7 @@ void Store::WriteTxn::commit() {
   VERIFY(!committed_);
   committed_ = true;
   store_.in_write_ = false;
-  store_.outlines_.rest();
+  store_.outlines_.release();
   if (!wrote()) return;
   FAILPOINT(beforeWritebackBuf);
   store_.current_ = main_;

@@ -21,7 +21,7 @@ const KeyRecord* first_created(const KeyIndex& index, std::string_view prefix) {
   return first;
 }
 
-const KeyRecord* PlaceInLine::step(const KeyIndex& index, size_t keys_max) {
+const KeyRecord* QueuePosition::step(const KeyIndex& index, size_t keys_max) {
   KeyIndex::Cursor at = first_live(index, next_);
   for (size_t keys = 0; at.valid() && at.record().key().starts_with(prefix_); at.next_live(), ++keys) {
     const KeyRecord& record = at.record();

@@ -16,12 +16,12 @@ const KeyRecord* first_created(const KeyIndex& index, std::string_view prefix);
 
 // A waiter in the queue, which looks for a key ahead of its own. It examines each key once, because a key that is not ahead now
 // never will be.
-class PlaceInLine {
+class QueuePosition {
  public:
   static constexpr size_t kStepKeys = 4096;
 
   // `created` is the create revision of the waiter's key.
-  PlaceInLine(std::string prefix, int64_t created) : prefix_(std::move(prefix)), next_(prefix_), created_(created) {}
+  QueuePosition(std::string prefix, int64_t created) : prefix_(std::move(prefix)), next_(prefix_), created_(created) {}
 
   // Returns a key that is ahead, and the same one until it is deleted. Null means at_front(), or that the step's limit was
   // reached and the caller should call again.

@@ -326,7 +326,7 @@ void WatchCatchUp::begin_long() {
   rows_.reset();
   const bool with_prevs = std::any_of(interests_.begin(), interests_.end(),
                                       [](const Interest& one) { return (one.variant & Watcher::kPrevKv) != 0 && !one.idle; });
-  long_ = std::make_shared<LongRevision>(hub_.store_, view_, begin_, with_prevs, hub_.page_room_);
+  long_ = std::make_shared<LongRevision>(hub_.store_, view_, begin_, with_prevs, hub_.page_budget_);
   pages_.assign(interests_.size(), nullptr);
   phase_ = Phase::kLong;
 }

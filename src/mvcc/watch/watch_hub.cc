@@ -83,7 +83,7 @@ struct WatchHub::Commit {
 };
 
 WatchHub::WatchHub(Store& store, uint64_t seed, const WatchLimits& limits)
-    : store_(store), limits_(limits), index_(seed), page_room_(std::make_shared<PageRoom>(limits.pages_bytes)) {}
+    : store_(store), limits_(limits), index_(seed), page_budget_(std::make_shared<PageBudget>(limits.pages_bytes)) {}
 
 WatchHub::~WatchHub() {
   VERIFY(catch_up_ == nullptr);
@@ -204,7 +204,7 @@ void WatchSink::long_events(const LongWatchEvents& in) {
 bool WatchHub::rest_long_revisions() {
   std::erase_if(long_revisions_, [](const std::weak_ptr<LongRevision>& one) { return one.expired(); });
   for (const std::weak_ptr<LongRevision>& one : long_revisions_) {
-    if (const std::shared_ptr<LongRevision> alive = one.lock()) alive->rest();
+    if (const std::shared_ptr<LongRevision> alive = one.lock()) alive->release_if_idle();
   }
   return !long_revisions_.empty();
 }

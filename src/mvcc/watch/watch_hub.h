@@ -196,7 +196,7 @@ class WatchHub final : public Observer {
   WatchCatchUp* catch_up_ = nullptr;                         // the one under way
   int64_t long_main_ = 0;                                    // the last revision that came without its events
   std::vector<std::weak_ptr<LongRevision>> long_revisions_;  // that were handed out
-  const std::shared_ptr<PageRoom> page_room_;
+  const std::shared_ptr<PageBudget> page_budget_;
 
   struct Touched {
     WatchedRange* range = nullptr;

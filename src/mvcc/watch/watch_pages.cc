@@ -91,7 +91,7 @@ class SequentialLookup {
 // --- LongRevision -----------------------------------------------------------------------------------------------------------
 
 LongRevision::LongRevision(const Store& store, std::shared_ptr<const storage::View> view, int64_t main, bool with_prevs,
-                           std::shared_ptr<PageRoom> budget)
+                           std::shared_ptr<PageBudget> budget)
     : store_(store), main_(main), with_prevs_(with_prevs), budget_(std::move(budget)), view_(std::move(view)) {}
 
 LongRevision::~LongRevision() { budget_->spare = {}; }
@@ -107,7 +107,7 @@ Status LongRevision::open() {
   return {};
 }
 
-void LongRevision::rest() {
+void LongRevision::release_if_idle() {
   if (std::exchange(used_, false)) return;
   for (const WatchPages* pages : pages_) {
     while (!pages->windows_.empty()) pages->release(pages->windows_.back().get());
@@ -291,7 +291,7 @@ WatchPages::Window* WatchPages::begin_window(size_t page, bool may_wait) const {
   const auto before = std::ranges::find(windows_, page, [](const std::unique_ptr<Window>& window) { return window->end; });
   const size_t pages_max = before == windows_.end() ? 1 : ((*before)->end - (*before)->begin) * kWindowGrowth;
   release_unneeded(page);
-  PageRoom& budget = *revision_->budget_;
+  PageBudget& budget = *revision_->budget_;
   if (may_wait && budget.left() < budget.bytes_max / 4 * 3) return nullptr;
   const size_t bytes_max = std::max(budget.left(), budget.bytes_max / kWindowBudgetDivisor);
   auto window = std::make_unique<Window>();
@@ -418,7 +418,7 @@ Status WatchPages::fill_gaps(Window& window) const {
   LongRevision& revision = *revision_;
   if (revision.prevs_ == nullptr) revision.prevs_ = std::make_unique<PairReader>(*revision.view_);
   std::array<const Gap*, kPrevsPerBatch> gaps;
-  std::array<PairReader::Place, kPrevsPerBatch> targets;
+  std::array<PairReader::Target, kPrevsPerBatch> targets;
   for (size_t left = kPrevsPerCall / kPrevsPerBatch; left > 0 && !window.runs.empty(); --left) {
     size_t count = 0;
     for (; count < kPrevsPerBatch && !window.runs.empty(); ++count) {

@@ -34,7 +34,7 @@ class WatchPages;
 using WatchBody = std::shared_ptr<const std::string>;
 
 // The memory budget for the pages of all long revisions of a hub.
-struct PageRoom {
+struct PageBudget {
   size_t bytes_max;
   size_t used = 0;
   // Buffers of fully delivered pages, which the next window reuses.
@@ -61,7 +61,7 @@ class LongRevision {
 
   // `view` has the rows of `main`. `with_prevs`: a watcher asked for prev_kv. `store` outlives this object.
   LongRevision(const Store& store, std::shared_ptr<const storage::View> view, int64_t main, bool with_prevs,
-               std::shared_ptr<PageRoom> budget);
+               std::shared_ptr<PageBudget> budget);
   ~LongRevision();
   LongRevision(const LongRevision&) = delete;
   LongRevision& operator=(const LongRevision&) = delete;
@@ -70,7 +70,7 @@ class LongRevision {
   // Visits up to `rows_max` more rows; false at the end. kDataLoss: a row is corrupt.
   base::Result<bool> walk(size_t rows_max, const std::function<void(const Row&)>& visit);
   // Call periodically. If no page was read since the last call, releases what can be recreated.
-  void rest();
+  void release_if_idle();
 
  private:
   friend class PageReader;
@@ -92,7 +92,7 @@ class LongRevision {
   const Store& store_;
   const int64_t main_;
   const bool with_prevs_;
-  const std::shared_ptr<PageRoom> budget_;
+  const std::shared_ptr<PageBudget> budget_;
   // For each row, the version that it replaced, as varints: 0 for none, or the distance from the previous note's main (zigzag,
   // plus 1), the sub, the size, and the key's size if the row is a delete.
   std::string notes_;
@@ -104,7 +104,7 @@ class LongRevision {
   int64_t rows_sub_ = -1;  // rows_ is at the first row with at least this sub
   std::unique_ptr<PairReader> prevs_;
   size_t open_calls_ = 0;
-  bool used_ = true;  // since the last rest()
+  bool used_ = true;  // since the last release_if_idle()
   std::vector<const WatchPages*> pages_;
 };
 

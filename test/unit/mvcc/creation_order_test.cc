@@ -2,7 +2,7 @@
 
 #include "fixture.h"
 
-using mvcc::PlaceInLine;
+using mvcc::QueuePosition;
 
 TEST_CASE("creation order: the first key under a prefix is the oldest, regardless of name and updates") {
   mvcc_test::Fixture fixture;
@@ -27,7 +27,7 @@ TEST_CASE("creation order: a waiter waits only for keys that are ahead of it") {
   fixture.put("l/a", "");
   const int64_t own_revision = fixture.put("l/b", "");
   fixture.put("l/aa", "");
-  PlaceInLine place("l/", own_revision);
+  QueuePosition place("l/", own_revision);
   const mvcc::KeyRecord* blocker = place.step(index);
   REQUIRE(blocker != nullptr);
   CHECK(blocker->key() == "l/a");
@@ -46,7 +46,7 @@ TEST_CASE("creation order: a long queue is scanned in steps") {
   mvcc_test::Fixture fixture;
   const int64_t own_revision = fixture.put("l/0", "");
   for (int i = 100; i < 200; ++i) fixture.put("l/" + std::to_string(i), "");
-  PlaceInLine place("l/", own_revision);
+  QueuePosition place("l/", own_revision);
   int steps = 0;
   while (!place.at_front()) {
     CHECK(place.step(fixture.store->index(), 10) == nullptr);

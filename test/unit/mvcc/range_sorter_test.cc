@@ -33,7 +33,7 @@ Run sort_values(const std::vector<std::string>& values, int64_t limit, bool desc
     for (size_t i = 0; i < values.size(); ++i) {
       const mvcc::Version version = mvcc::make_version({static_cast<int64_t>(i), 0}, 1, false, false);
       sorter.add(nullptr, {version, 0, 0}, 1, load({version, nullptr}));
-      if (i % 50 == 49 || i + 1 == values.size()) REQUIRE(sorter.digest().ok());
+      if (i % 50 == 49 || i + 1 == values.size()) REQUIRE(sorter.process_added().ok());
     }
     run.pairs_held = sorter.pairs_held_for_test();
   }
