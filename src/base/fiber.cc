@@ -129,7 +129,7 @@ bool Fiber::resume() {
   return context_->ended;
 }
 
-bool Fiber::hurry() {
+bool Fiber::resume_unbounded() {
   context_->ignores_budget = true;
   const bool ended = resume();
   context_->ignores_budget = false;

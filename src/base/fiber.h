@@ -26,7 +26,7 @@ class Fiber {
   // Runs the work for one turn and returns true if it has finished. REQUIRES: not inside a fiber, and not finished.
   bool resume();
   // Like resume(), but runs until the work finishes or calls pause().
-  bool hurry();
+  bool resume_unbounded();
   // Makes cancelled() true inside the fiber: the result is no longer needed.
   void cancel();
 

@@ -29,7 +29,7 @@ void enable_huge_pages(bool enabled) {
 HugePages::HugePages() { enable_huge_pages(!has_reserved_huge_pages()); }
 HugePages::~HugePages() { enable_huge_pages(false); }
 
-void give_back_memory() {
+void release_free_memory() {
   if (mi_collect != nullptr) mi_collect(/*force=*/false);
 }
 

@@ -20,7 +20,7 @@ class SpareBuffer {
     thread_buffer() = std::move(buffer);
   }
   // Shares `buffer`. When the last reference is dropped, the buffer is kept for reuse.
-  static std::shared_ptr<const std::string> lend(std::string buffer) {
+  static std::shared_ptr<const std::string> share(std::string buffer) {
     const auto shared = std::make_shared<SharedBuffer>(std::move(buffer));
     return {shared, &shared->bytes};
   }

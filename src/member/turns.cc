@@ -68,7 +68,7 @@ void Turns::cancel_long() {
   while (!long_tasks_.empty()) {
     const LongTaskIterator task_it = long_tasks_.begin();
     task_it->fiber.cancel();
-    while (!task_it->fiber.hurry()) {
+    while (!task_it->fiber.resume_unbounded()) {
     }
     finish(task_it);
   }

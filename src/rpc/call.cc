@@ -477,7 +477,7 @@ void Call::end_stream() {
 //                            ^ piece_offset_: so much of the first is sent
 void Call::queue(Piece piece) {
   if (piece.shared == nullptr && piece.own.size() >= kLentBytesMin) {
-    piece.shared = base::SpareBuffer::lend(std::exchange(piece.own, {}));
+    piece.shared = base::SpareBuffer::share(std::exchange(piece.own, {}));
   }
   queued_ += piece.size();
   pieces_.push_back(std::move(piece));

@@ -590,7 +590,7 @@ void Process::schedule_traffic_window() {
 
 void Process::schedule_memory_release() {
   loop_.after(kMemoryReleaseInterval, [this] {
-    side_threads_.back()->submit(base::give_back_memory, [] {});
+    side_threads_.back()->submit(base::release_free_memory, [] {});
     schedule_memory_release();
   });
 }

@@ -32,7 +32,7 @@ bool ApplyLoop::run_turn() {
 }
 
 void ApplyLoop::drain() {
-  if (std::exchange(mid_entry_, false)) (void)fiber_.hurry();
+  if (std::exchange(mid_entry_, false)) (void)fiber_.resume_unbounded();
   VERIFY(!in_entry_);
   while (!empty()) {
     Request& request = queue_.front();

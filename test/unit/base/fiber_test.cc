@@ -50,8 +50,8 @@ TEST_CASE("fiber: a hurried fiber yields only explicitly; a cancelled one can de
   CHECK_FALSE(fiber.resume());
   CHECK(steps == 1);
   fiber.cancel();
-  CHECK_FALSE(fiber.hurry());
-  CHECK(fiber.hurry());
+  CHECK_FALSE(fiber.resume_unbounded());
+  CHECK(fiber.resume_unbounded());
   Fiber never([] {});
   Fiber half([] { Fiber::pause(); });
   CHECK_FALSE(half.resume());

@@ -59,7 +59,7 @@ TEST_CASE("spare buffer: the larger one is kept, cleared, and handed out once") 
 
 TEST_CASE("spare buffer: a lent one is reclaimed when its last reader releases it") {
   (void)base::SpareBuffer::take();
-  std::shared_ptr<const std::string> shared = base::SpareBuffer::lend(std::string(5000, 'a')), other = shared;
+  std::shared_ptr<const std::string> shared = base::SpareBuffer::share(std::string(5000, 'a')), other = shared;
   shared.reset();
   CHECK(*other == std::string(5000, 'a'));
   CHECK(base::SpareBuffer::take().capacity() < 100);
