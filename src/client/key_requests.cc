@@ -11,13 +11,14 @@ std::string prefix_range_end(const std::string& prefix) {
   return end.empty() ? std::string(1, '\0') : end;
 }
 
-int64_t keys_a_page(const etcdserverpb::RangeResponse& last, int64_t keys_max) {
+int64_t keys_per_page(const etcdserverpb::RangeResponse& last, int64_t keys_max) {
   constexpr size_t kPageBytes = 4 << 20;
   const size_t pair_bytes = last.ByteSizeLong() / static_cast<size_t>(last.kvs_size()) + 1;
   return std::clamp<int64_t>(static_cast<int64_t>(kPageBytes / pair_bytes), 1, keys_max);
 }
 
-void set_first(const std::string& prefix, etcdserverpb::RangeRequest::SortOrder order, etcdserverpb::RangeRequest& request) {
+void select_by_age(const std::string& prefix, etcdserverpb::RangeRequest::SortOrder order,
+                   etcdserverpb::RangeRequest& request) {
   set_prefix(prefix, request);
   request.set_sort_target(etcdserverpb::RangeRequest::CREATE);
   request.set_sort_order(order);
@@ -36,9 +37,9 @@ etcdserverpb::TxnRequest queue_request(const std::string& prefix, const std::str
   put.set_key(key);
   put.set_value(value);
   put.set_lease(lease);
-  set_first(prefix, etcdserverpb::RangeRequest::ASCEND, *request.add_success()->mutable_request_range());
+  select_by_age(prefix, etcdserverpb::RangeRequest::ASCEND, *request.add_success()->mutable_request_range());
   request.add_failure()->mutable_request_range()->set_key(key);
-  set_first(prefix, etcdserverpb::RangeRequest::ASCEND, *request.add_failure()->mutable_request_range());
+  select_by_age(prefix, etcdserverpb::RangeRequest::ASCEND, *request.add_failure()->mutable_request_range());
   return request;
 }
 

@@ -18,10 +18,10 @@ void set_prefix(const std::string& prefix, Request& request) {
 }
 
 // How many keys make a page of about 4 MiB, estimated from the last page. REQUIRES: `last` is not empty.
-int64_t keys_a_page(const etcdserverpb::RangeResponse& last, int64_t keys_max);
+int64_t keys_per_page(const etcdserverpb::RangeResponse& last, int64_t keys_max);
 
 // Selects the oldest key under `prefix` by create revision, or with DESCEND the newest.
-void set_first(const std::string& prefix, etcdserverpb::RangeRequest::SortOrder order, etcdserverpb::RangeRequest& request);
+void select_by_age(const std::string& prefix, etcdserverpb::RangeRequest::SortOrder order, etcdserverpb::RangeRequest& request);
 // Queues for a lock or an election: puts `key` unless it exists. The last response holds the oldest key under `prefix`.
 etcdserverpb::TxnRequest queue_request(const std::string& prefix, const std::string& key, const std::string& value,
                                        int64_t lease);

@@ -34,7 +34,7 @@ class LeaseKeeper {
   void start(base::Duration first_response_timeout, OnRenewed on_renewed);
   void stop() { stopped_ = true; }
   // Whether renewing has ended: it was stopped, or the lease is lost.
-  bool over() const { return stopped_; }
+  bool stopped() const { return stopped_; }
 
  private:
   void renew_if_due();

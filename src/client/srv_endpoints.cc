@@ -12,7 +12,7 @@ std::string SrvEndpoint::url() const {
   return (tls ? "https://" : "http://") + record.target + ":" + std::to_string(record.port);
 }
 
-std::string service_of(bool tls, const std::string& service_name) {
+std::string srv_service_name(bool tls, const std::string& service_name) {
   return std::string(tls ? "etcd-client-ssl" : "etcd-client") + (service_name.empty() ? "" : "-" + service_name);
 }
 
@@ -23,7 +23,7 @@ asio::awaitable<Result<std::vector<SrvEndpoint>>> srv_endpoints(net::Dns& dns, s
   std::string errors;
   bool any = false;
   for (const bool tls : {true, false}) {
-    const std::string name = "_" + service_of(tls, service_name) + "._tcp." + domain;
+    const std::string name = "_" + srv_service_name(tls, service_name) + "._tcp." + domain;
     auto records = co_await dns.srv(name);
     if (!records.ok()) {
       errors += (errors.empty() ? "" : " and ") + std::string(records.status().text());

@@ -19,7 +19,7 @@ struct SrvEndpoint {
 };
 
 // "etcd-client", "etcd-client-ssl", "etcd-client-ssl-blue".
-std::string service_of(bool tls, const std::string& service_name);
+std::string srv_service_name(bool tls, const std::string& service_name);
 
 // TLS endpoints come first; each kind is sorted by priority. If neither name has records: `dns lookup errors: X and Y`.
 asio::awaitable<base::Result<std::vector<SrvEndpoint>>> srv_endpoints(net::Dns& dns, std::string domain,

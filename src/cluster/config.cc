@@ -517,7 +517,7 @@ Status check_start(Config& config) {
   exit_without_descriptors();
   if (config.net_threads > kNetThreadsMax) return invalid("--net-threads must be at most " + std::to_string(kNetThreadsMax));
   if (Status status = parse_compaction(config); !status.ok()) return status;
-  if (Status status = bring_within_limits(config); !status.ok()) return status;
+  if (Status status = enforce_limits(config); !status.ok()) return status;
   return check_auth_token(config.auth_token);
 }
 

@@ -49,7 +49,7 @@ void clamp_intervals(Config& config) {
 
 }  // namespace
 
-Status bring_within_limits(Config& config) {
+Status enforce_limits(Config& config) {
   const Duration period = config.auto_compaction_period;
   if (period.count() < 0 || config.auto_compaction_revisions < 0 || (period.count() > 0 && period < kCompactionPeriodMin)) {
     return Status(base::Code::kInvalidArgument, "--auto-compaction-retention must be 0 or at least " +

@@ -16,6 +16,6 @@ inline constexpr base::Duration kDurationMax = std::chrono::hours(24 * 3650);
 inline constexpr base::Duration kCompactionPeriodMin = std::chrono::seconds(1);
 
 // Call it after the compaction retention is parsed. kInvalidArgument names the flag.
-base::Status bring_within_limits(Config& config);
+base::Status enforce_limits(Config& config);
 
 }  // namespace cluster

@@ -11,8 +11,8 @@ inline constexpr size_t kDescriptorsReserved = 150;
 
 struct DescriptorShares {
   int store_files;           // tables that the store keeps open
-  size_t kept_from_members;  // reserve that incoming peer connections cannot use
-  size_t kept_from_clients;  // larger reserve that client connections cannot use
+  size_t reserved_from_peers;    // reserve that incoming peer connections cannot use
+  size_t reserved_from_clients;  // larger reserve that client connections cannot use
 };
 
 // REQUIRES: limit > kDescriptorsReserved.

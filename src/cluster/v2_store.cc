@@ -164,21 +164,21 @@ bool matches(const Event& event, const V2Store::Wait& wait) {
 
 }  // namespace
 
-std::string V2Answer::packed() const { return std::to_string(status) + body; }
+std::string V2Response::encode() const { return std::to_string(status) + body; }
 
-V2Answer V2Answer::unpacked(std::string_view packed, uint64_t index) {
-  VERIFY(packed.size() >= 3);
-  V2Answer out;
-  out.status = (packed[0] - '0') * 100 + (packed[1] - '0') * 10 + (packed[2] - '0');
+V2Response V2Response::decode(std::string_view encoded, uint64_t index) {
+  VERIFY(encoded.size() >= 3);
+  V2Response out;
+  out.status = (encoded[0] - '0') * 100 + (encoded[1] - '0') * 10 + (encoded[2] - '0');
   out.index = index;
-  out.body = packed.substr(3);
+  out.body = encoded.substr(3);
   return out;
 }
 
-V2Answer v2_error(int code, std::string cause, uint64_t index) {
+V2Response v2_error(int code, std::string cause, uint64_t index) {
   const auto* row = std::ranges::find(kErrors, code, &ErrorRow::code);
   VERIFY(row != std::end(kErrors));
-  V2Answer out;
+  V2Response out;
   out.status = row->status;
   out.index = index;
   out.body = "{\"errorCode\":" + std::to_string(code) + ",\"message\":\"" + row->message + "\"";
@@ -283,7 +283,7 @@ void V2Store::record(Event event) {
 
 // --- changes ---
 
-V2Answer V2Store::apply(const Request& request, int64_t now_ns) {
+V2Response V2Store::apply(const Request& request, int64_t now_ns) {
   if (request.method() == "SYNC") {
     expire(request.time());
     return {200, index_, ""};
@@ -292,7 +292,7 @@ V2Answer V2Store::apply(const Request& request, int64_t now_ns) {
   const Outcome failure = change(without_keys_root(base::clean_path(request.path())), request, &event);
   if (failure) return v2_error(failure->code, failure->cause, index_);
   const bool created = event.action() == "create" || (event.action() == "set" && !event.has_prev_node());
-  V2Answer answer{created ? 201 : 200, event.node().modified_index(), event_json(event, now_ns)};
+  V2Response answer{created ? 201 : 200, event.node().modified_index(), event_json(event, now_ns)};
   record(std::move(event));
   if (on_change_) on_change_();
   return answer;
@@ -562,7 +562,7 @@ std::string V2Store::list(const std::string& folder, bool recursive, int64_t now
   return out;
 }
 
-V2Answer V2Store::get(std::string_view raw_path, bool recursive, int64_t now_ns) const {
+V2Response V2Store::get(std::string_view raw_path, bool recursive, int64_t now_ns) const {
   const std::string path = base::clean_path(raw_path);
   V2Node root;
   root.set_dir(true);

@@ -62,18 +62,18 @@ inline constexpr size_t kV2EventsMax = 1000;  // history that a wait can start f
 inline constexpr size_t kV2EventBytesMax = 16u << 20;
 
 // The response to a v2 request.
-struct V2Answer {
+struct V2Response {
   int status = 200;    // of HTTP
   uint64_t index = 0;  // X-Etcd-Index
   std::string body;    // JSON with a line end
 
   // The encoding in which the applier passes the response to the waiting request.
-  std::string packed() const;
-  static V2Answer unpacked(std::string_view packed, uint64_t index);
+  std::string encode() const;
+  static V2Response decode(std::string_view encoded, uint64_t index);
 };
 
 // {"errorCode":100,"message":"Key not found","cause":"/a","index":7} with its HTTP status.
-V2Answer v2_error(int code, std::string cause, uint64_t index);
+V2Response v2_error(int code, std::string cause, uint64_t index);
 
 class V2Store {
  public:
@@ -81,8 +81,8 @@ class V2Store {
   base::Status recover();
 
   // Applies a PUT, POST, DELETE or SYNC entry. `now_ns` only affects the remaining TTL in the response.
-  V2Answer apply(const etcdserverpb::Request& request, int64_t now_ns);
-  V2Answer get(std::string_view path, bool recursive, int64_t now_ns) const;
+  V2Response apply(const etcdserverpb::Request& request, int64_t now_ns);
+  V2Response get(std::string_view path, bool recursive, int64_t now_ns) const;
 
   // --- entries and snapshots of etcd 3.5 and older ---
   // Applies `entry` and returns true if it is a legacy key or user request, SYNC or QGET. Otherwise returns false; a write of

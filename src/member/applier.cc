@@ -236,8 +236,8 @@ Outcome Applier::execute_kv(const wire::InternalRequest& request, mvcc::Answer a
 Outcome Applier::execute_v2(std::string_view body) {
   etcdserverpb::Request request;
   if (!read(body, &request)) return malformed();
-  const cluster::V2Answer answer = parts_.v2_store.apply(request, parts_.clock.unix_ns());
-  return {Status(), static_cast<int64_t>(answer.index), answer.packed()};
+  const cluster::V2Response answer = parts_.v2_store.apply(request, parts_.clock.unix_ns());
+  return {Status(), static_cast<int64_t>(answer.index), answer.encode()};
 }
 
 Outcome Applier::execute_alarm(std::string_view body) {

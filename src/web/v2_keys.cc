@@ -18,7 +18,7 @@ namespace web {
 namespace {
 
 using cluster::v2_error;
-using cluster::V2Answer;
+using cluster::V2Response;
 using etcdserverpb::Request;
 using rpc::HttpCall;
 using rpc::HttpResponse;
@@ -133,7 +133,7 @@ std::vector<std::string> read_peer_urls(const std::string& body) {
 
 std::string message_json(std::string_view why) { return nlohmann::json{{"message", why}}.dump() + "\n"; }
 
-V2Answer unauthorized() { return v2_error(cluster::v2::kUnauthorized, "Insufficient credentials", 0); }
+V2Response unauthorized() { return v2_error(cluster::v2::kUnauthorized, "Insufficient credentials", 0); }
 
 int http_status_of(const base::Status& status) {
   if (status.code() == base::Code::kNotFound) return 404;
@@ -151,7 +151,7 @@ class V2Keys::Waiter final : public member::Waiter {
     if (!outcome.status.ok()) {
       return keys_.answer(call_, v2_error(cluster::v2::kRaftInternal, std::string(outcome.status.text()), 0));
     }
-    V2Answer answer = V2Answer::unpacked(outcome.fields, static_cast<uint64_t>(outcome.revision));
+    V2Response answer = V2Response::decode(outcome.fields, static_cast<uint64_t>(outcome.revision));
     keys_.stats_.count_write(call_.request, answer.status < 300);
     if (call_.no_value && answer.status < 300) {
       answer.body.resize(answer.body.find(",\"node\""));
@@ -200,7 +200,7 @@ void V2Keys::add_headers(const V2Call& v2_call, uint64_t index, rpc::Metadata* h
   headers->add("X-Raft-Term", std::to_string(node_.term().value()));
 }
 
-void V2Keys::answer(const V2Call& v2_call, V2Answer answer) const {
+void V2Keys::answer(const V2Call& v2_call, V2Response answer) const {
   HttpResponse response;
   response.status = answer.status;
   add_headers(v2_call, answer.index, &response.headers);
@@ -362,7 +362,7 @@ void V2Keys::run(V2Call v2_call, bool writes, member::Admission::Slot slot) {
 void V2Keys::read(const V2Call& v2_call) {
   if (node_.access().enabled()) return answer(v2_call, unauthorized());  // enabled since the request arrived
   const int64_t now_ns = node_.environment().loop.clock().unix_ns();
-  V2Answer found = store_.get(v2_call.request.path(), v2_call.request.recursive(), now_ns);
+  V2Response found = store_.get(v2_call.request.path(), v2_call.request.recursive(), now_ns);
   stats_.count_read(found.status < 300);
   answer(v2_call, std::move(found));
 }

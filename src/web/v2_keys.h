@@ -67,7 +67,7 @@ class V2Keys {
   void read(const V2Call& v2_call);
   void wait(const V2Call& v2_call);
   void propose(V2Call v2_call);
-  void answer(const V2Call& v2_call, cluster::V2Answer answer) const;
+  void answer(const V2Call& v2_call, cluster::V2Response answer) const;
   void add_headers(const V2Call& v2_call, uint64_t index, rpc::Metadata* headers) const;
   // Sends the events that are due. False: the wait continues.
   bool notify(PendingWatch& watch) const;

@@ -114,7 +114,7 @@ class ClientLock final : public Locker {
   asio::awaitable<Status> wait_for_those_before(int64_t mine) {
     for (;;) {
       etcdserverpb::RangeRequest request;
-      client::set_first(kName + "/", etcdserverpb::RangeRequest::DESCEND, request);
+      client::select_by_age(kName + "/", etcdserverpb::RangeRequest::DESCEND, request);
       request.set_max_create_revision(mine - 1);
       etcdserverpb::RangeResponse response;
       Status status = co_await session_.call("/etcdserverpb.KV/Range", request.SerializeAsString(), &response);

@@ -251,7 +251,7 @@ Status Process::bind(web::Port port, const net::Urls& urls, bool grpc, bool http
   const cluster::DescriptorShares shares = cluster::share_descriptors(net::descriptor_limit());
   net::ListenOptions options;
   options.reuse_port = config_.socket_reuse_port;
-  options.descriptors_kept = port == web::Port::kClient ? shares.kept_from_clients : shares.kept_from_members;
+  options.descriptors_kept = port == web::Port::kClient ? shares.reserved_from_clients : shares.reserved_from_peers;
   for (const net::Url& url : urls) {
     const auto same = std::ranges::find(frontend.listeners, url.address(), &Frontend::BoundListener::address);
     if (port == web::Port::kClient && same != frontend.listeners.end()) {

@@ -10,7 +10,7 @@ using base::Code;
 using base::Status;
 using client::queue_request;
 using client::Retry;
-using client::set_first;
+using client::select_by_age;
 using etcdserverpb::RangeRequest;
 
 namespace {
@@ -89,7 +89,7 @@ Status Contender::enqueue(const std::string& name, const std::string& value, int
 Status Contender::wait_until_first() {
   for (;;) {
     RangeRequest request;
-    set_first(prefix_, RangeRequest::DESCEND, request);
+    select_by_age(prefix_, RangeRequest::DESCEND, request);
     request.set_max_create_revision(create_revision_ - 1);
     etcdserverpb::RangeResponse response;
     Status status = call(kRange, request, Retry::kRead, response);

@@ -36,7 +36,7 @@ class Contender {
   int64_t revision() const { return revision_; }
   // The key as acquire() last read it.
   const etcdserverpb::RangeResponse& pair() const { return pair_; }
-  bool lost() const { return keeper_ == nullptr || keeper_->over() || key_deleted_; }
+  bool lost() const { return keeper_ == nullptr || keeper_->stopped() || key_deleted_; }
   // From now on lost() also becomes true as soon as the key is deleted, not only at the next renewal. REQUIRES: acquire()
   // succeeded.
   void watch_own_key();

@@ -13,7 +13,7 @@ using cli::fail;
 using cli::kExitBadArguments;
 using cli::kExitError;
 using cli::kExitOk;
-using client::set_first;
+using client::select_by_age;
 using client::set_prefix;
 using etcdserverpb::RangeRequest;
 using etcdserverpb::RangeResponse;
@@ -73,7 +73,7 @@ class LeaderObserver {
   Exit read_leader() {
     must_reread_ = false;
     RangeRequest request;
-    set_first(prefix_, RangeRequest::ASCEND, request);
+    select_by_age(prefix_, RangeRequest::ASCEND, request);
     RangeResponse response;
     const Status status = call_interruptible(connection_.loop, *connection_.client, interrupts_, "/etcdserverpb.KV/Range",
                                              request, client::Retry::kRead, response);

@@ -173,7 +173,7 @@ Exit run_keep_alive(const Invocation& invocation, const KeepAliveOptions& option
                  invocation.terminal.out << std::flush;
                  return exit.code == kExitOk;
                });
-  run_loop(connection.loop, [&keeper] { return keeper.over(); });
+  run_loop(connection.loop, [&keeper] { return keeper.stopped(); });
   if (exit.code == kExitOk && setup.printer->format() == Format::kSimple) {
     invocation.terminal.out << "lease " << lease_text(id) << " expired or revoked.\n" << std::flush;
   }

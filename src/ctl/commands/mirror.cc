@@ -20,7 +20,7 @@ using base::Code;
 using base::Status;
 using cli::parse_int;
 using cli::ProgressLine;
-using client::keys_a_page;
+using client::keys_per_page;
 using client::Retry;
 using client::set_prefix;
 using client::WatchUpdate;
@@ -397,7 +397,7 @@ Status Mirror::copy_pages(int64_t at, absl::flat_hash_set<uint64_t>& seen, Witne
     }
     if (!page.more()) return send();
     request.set_key(page.kvs().rbegin()->key() + '\0');
-    request.set_limit(keys_a_page(page, kPageKeysMax));
+    request.set_limit(keys_per_page(page, kPageKeysMax));
   }
 }
 

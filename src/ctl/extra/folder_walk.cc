@@ -9,7 +9,7 @@
 namespace ctl {
 
 using base::Status;
-using client::keys_a_page;
+using client::keys_per_page;
 using client::set_prefix;
 
 namespace {
@@ -60,7 +60,7 @@ Status walk_folders(const WalkOptions& options, const RangeReader& read_range,
     }
     if (!page.more() || page.kvs().empty()) return close();
     limit = std::min(limit * 2, kWalkKeysMax);
-    if (options.sizes) limit = keys_a_page(page, limit);
+    if (options.sizes) limit = keys_per_page(page, limit);
     request.set_key(page.kvs().rbegin()->key() + '\0');
     if (!open || options.sizes) continue;
     // The page ended inside a folder. Let the server count its keys, and start the next page after it.

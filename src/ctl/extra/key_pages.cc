@@ -8,7 +8,7 @@ namespace ctl {
 using base::Code;
 using base::Result;
 using base::Status;
-using client::keys_a_page;
+using client::keys_per_page;
 using client::set_prefix;
 
 namespace {
@@ -49,7 +49,7 @@ Status KeyPages::next(etcdserverpb::RangeResponse& page) {
   ended_ = !page.more() || page.kvs().empty();
   if (ended_) return Status();
   request_.set_key(page.kvs().rbegin()->key() + '\0');
-  request_.set_limit(keys_a_page(page, kPageKeysMax));
+  request_.set_limit(keys_per_page(page, kPageKeysMax));
   request_page();
   return Status();
 }

@@ -10,7 +10,7 @@
 
 namespace {
 
-using cluster::V2Answer;
+using cluster::V2Response;
 using cluster::V2Store;
 using etcdserverpb::Request;
 
@@ -21,14 +21,14 @@ struct V2Fixture {
   storage::Backend backend{engine};
   V2Store store{backend};
 
-  V2Answer apply(const char* method, const char* path, const std::function<void(Request&)>& fill = nullptr) {
+  V2Response apply(const char* method, const char* path, const std::function<void(Request&)>& fill = nullptr) {
     Request request;
     request.set_method(method);
     request.set_path(std::string("/1") + path);
     if (fill) fill(request);
     return store.apply(request, kNow);
   }
-  V2Answer set(const char* path, const char* value) {
+  V2Response set(const char* path, const char* value) {
     return apply("PUT", path, [value](Request& request) { request.set_val(value); });
   }
 };
@@ -40,7 +40,7 @@ TEST_CASE("v2 store: responses match etcd's byte for byte") {
   CHECK(
       f.set("/a", "<1>").body ==
       "{\"action\":\"set\",\"node\":{\"key\":\"/a\",\"value\":\"\\u003c1\\u003e\",\"modifiedIndex\":1,\"createdIndex\":1}}\n");
-  const V2Answer again = f.set("/a", "2");
+  const V2Response again = f.set("/a", "2");
   CHECK(again.status == 200);
   CHECK(again.index == 2);
   CHECK(again.body ==
@@ -106,7 +106,7 @@ TEST_CASE("v2 store: a rejected request changes nothing") {
   for (const Row& row : rows) {
     CAPTURE(row.method);
     CAPTURE(row.path);
-    const V2Answer answer = f.apply(row.method, row.path, row.fill);
+    const V2Response answer = f.apply(row.method, row.path, row.fill);
     CHECK(answer.status == row.status);
     CHECK(answer.body.starts_with("{\"errorCode\":" + std::to_string(row.code)));
     CHECK(answer.body.find("\"cause\":\"" + std::string(row.cause) + "\",\"index\":2}") != std::string::npos);
@@ -117,7 +117,7 @@ TEST_CASE("v2 store: a rejected request changes nothing") {
 
 TEST_CASE("v2 store: keys with a TTL expire through the log, and a restart changes nothing") {
   V2Fixture f;
-  const V2Answer with_ttl = f.apply("PUT", "/t", [](Request& request) { request.set_expiration(kNow + 5 * kSecond / 2); });
+  const V2Response with_ttl = f.apply("PUT", "/t", [](Request& request) { request.set_expiration(kNow + 5 * kSecond / 2); });
   CHECK(with_ttl.body.find("\"expiration\":\"2023-11-14T22:13:22.5Z\",\"ttl\":3") != std::string::npos);
   f.apply("POST", "/queue", [](Request& request) { request.set_val("job"); });
   V2Store restarted(f.backend);

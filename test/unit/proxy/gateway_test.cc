@@ -60,7 +60,7 @@ TEST_CASE("gateway: shares are as the weights") {
 }
 
 TEST_CASE("gateway: names of services") {
-  CHECK(client::service_of(true, "") == "etcd-client-ssl");
-  CHECK(client::service_of(false, "") == "etcd-client");
-  CHECK(client::service_of(true, "blue") == "etcd-client-ssl-blue");
+  CHECK(client::srv_service_name(true, "") == "etcd-client-ssl");
+  CHECK(client::srv_service_name(false, "") == "etcd-client");
+  CHECK(client::srv_service_name(true, "blue") == "etcd-client-ssl-blue");
 }
