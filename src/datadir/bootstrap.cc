@@ -45,19 +45,21 @@ std::vector<std::string> others_urls(const std::vector<cluster::Member>& members
   return urls;
 }
 
-Result<peer::Answer> ask_text_url(const AskPeer& ask, const std::string& url, const std::string& path, base::Duration timeout) {
+Result<peer::Answer> ask_text_url(const PeerGetter& ask, const std::string& url, const std::string& path,
+                                  base::Duration timeout) {
   Result<net::Url> parsed = net::parse_url(url);
   if (!parsed.ok()) return parsed.status();
   return ask(*parsed, path, timeout);
 }
 
 struct MembersAnswer {
-  ClusterAnswer cluster;
+  PeerMemberList cluster;
   bool confirmed = false;  // false: the member has no contact with a leader, so its list may be outdated
 };
 
 // nullopt: the member cannot be reached or sends no list.
-std::optional<MembersAnswer> ask_members(const AskPeer& ask, const std::string& url, base::Duration timeout, bool log_errors) {
+std::optional<MembersAnswer> ask_members(const PeerGetter& ask, const std::string& url, base::Duration timeout,
+                                         bool log_errors) {
   const std::string address = url + "/members";
   Result<peer::Answer> answer = ask_text_url(ask, url, "/members", timeout);
   if (!answer.ok()) {
@@ -65,7 +67,7 @@ std::optional<MembersAnswer> ask_members(const AskPeer& ask, const std::string& 
     if (log_errors) base::log::warn("failed to get cluster response", {{"address", address}, {"error", why}});
     return std::nullopt;
   }
-  Result<ClusterAnswer> cluster = parse_members_answer(*answer);
+  Result<PeerMemberList> cluster = parse_members_response(*answer);
   if (!cluster.ok()) {
     if (log_errors)
       base::log::warn("failed to unmarshal cluster response", {{"address", address}, {"error", cluster.status()}});
@@ -74,14 +76,14 @@ std::optional<MembersAnswer> ask_members(const AskPeer& ask, const std::string& 
   return MembersAnswer{std::move(*cluster), answer->status == 200};
 }
 
-std::string cluster_text(const ClusterAnswer& cluster) {
+std::string cluster_text(const PeerMemberList& cluster) {
   std::string out = "{ClusterID:" + base::hex(cluster.cluster_id) + " Members:[";
   for (size_t i = 0; i < cluster.members.size(); ++i) out += (i > 0 ? " &" : "&") + cluster::go_text(cluster.members[i]);
   return out + "] RemovedMemberIDs:[]}";
 }
 
 // Copies the ids of the running members into the configured list. The configured names are kept.
-Status assign_ids(const ClusterAnswer& existing, std::vector<cluster::Member>* ours, const cluster::ResolveHost& resolve) {
+Status assign_ids(const PeerMemberList& existing, std::vector<cluster::Member>* ours, const cluster::ResolveHost& resolve) {
   if (existing.members.size() != ours->size()) return invalid("member count is unequal");
   for (const cluster::Member& theirs : existing.members) {
     std::string why = "<nil>";
@@ -114,8 +116,8 @@ Status assign_ids(const ClusterAnswer& existing, std::vector<cluster::Member>* o
 
 // Returns the first valid response to `path` from the member's peer URLs.
 template <class Parse>
-auto ask_member(const AskPeer& ask, const cluster::Member& member, const std::string& path, base::Duration timeout, Parse parse)
-    -> decltype(parse(peer::Answer())) {
+auto ask_member(const PeerGetter& ask, const cluster::Member& member, const std::string& path, base::Duration timeout,
+                Parse parse) -> decltype(parse(peer::Answer())) {
   Status last(Code::kUnavailable, "the member has no peer URL");
   for (const std::string& url : member.peer_urls) {
     Result<peer::Answer> answer = ask_text_url(ask, url, path, timeout);
@@ -134,7 +136,8 @@ auto ask_member(const AskPeer& ask, const cluster::Member& member, const std::st
   return last;
 }
 
-bool downgrade_enabled(const AskPeer& ask, const std::vector<cluster::Member>& members, NodeId self, base::Duration timeout) {
+bool downgrade_enabled(const PeerGetter& ask, const std::vector<cluster::Member>& members, NodeId self,
+                       base::Duration timeout) {
   const auto parse = [](const peer::Answer& answer) -> Result<bool> {
     if (answer.body == "true" || answer.body == "false") return answer.body == "true";
     return Status(Code::kInvalidArgument, "strconv.ParseBool: parsing \"" + answer.body + "\": invalid syntax");
@@ -150,11 +153,11 @@ bool downgrade_enabled(const AskPeer& ask, const std::vector<cluster::Member>& m
 }
 
 // True if at least one other member reports a cluster version that we support, and none reports one that we do not.
-bool is_compatible(const AskPeer& ask, const std::vector<cluster::Member>& members, NodeId self, base::Duration timeout) {
+bool is_compatible(const PeerGetter& ask, const std::vector<cluster::Member>& members, NodeId self, base::Duration timeout) {
   std::vector<std::pair<NodeId, std::string>> versions;
   for (const cluster::Member& member : members) {
     if (member.id == self) continue;
-    Result<PeerVersions> told = ask_versions(ask, member, timeout);
+    Result<PeerVersions> told = fetch_versions(ask, member, timeout);
     if (told.ok()) {
       versions.emplace_back(member.id, told->cluster);
     } else {
@@ -193,7 +196,7 @@ bool is_compatible(const AskPeer& ask, const std::vector<cluster::Member>& membe
 }
 
 // Returns this member if it has run before: only then has it published client URLs.
-const cluster::Member* find_started(const ClusterAnswer& known, NodeId self) {
+const cluster::Member* find_started(const PeerMemberList& known, NodeId self) {
   const auto found = std::find_if(known.members.begin(), known.members.end(), [&](const cluster::Member& member) {
     return member.id == self && !member.client_urls.empty();
   });
@@ -210,8 +213,8 @@ Status lost_voter(NodeId self) {
                  "cluster and add it again");
 }
 
-Result<Bootstrap> found_cluster(const cluster::Config& config, std::vector<cluster::Member> members, const AskPeer& ask,
-                                Begun begun) {
+Result<Bootstrap> found_cluster(const cluster::Config& config, std::vector<cluster::Member> members, const PeerGetter& ask,
+                                LogState log_state) {
   Bootstrap out;
   std::vector<NodeId> ids;
   for (const cluster::Member& member : members) {
@@ -221,9 +224,9 @@ Result<Bootstrap> found_cluster(const cluster::Config& config, std::vector<clust
   VERIFY(out.self != base::kNoNode);  // initial_members() looked for it
   out.cluster_id = cluster::cluster_id(ids);
   for (const std::string& url : others_urls(members, config.name)) {
-    const std::optional<MembersAnswer> known = ask_members(ask, url, kBootstrapAskTimeout, false);
+    const std::optional<MembersAnswer> known = ask_members(ask, url, kBootstrapPeerTimeout, false);
     if (!known) continue;
-    if (begun == Begun::kNo && find_started(known->cluster, out.self) != nullptr) return lost_voter(out.self);
+    if (log_state == LogState::kAbsent && find_started(known->cluster, out.self) != nullptr) return lost_voter(out.self);
     if (known->confirmed) break;
   }
   out.founders = std::move(members);
@@ -233,11 +236,11 @@ Result<Bootstrap> found_cluster(const cluster::Config& config, std::vector<clust
 // Checks the member lists of a running cluster against --initial-cluster.
 class JoinCheck {
  public:
-  JoinCheck(const std::string& name, const cluster::ResolveHost& resolve, Begun begun)
-      : name_(name), resolve_(resolve), begun_(begun) {}
+  JoinCheck(const std::string& name, const cluster::ResolveHost& resolve, LogState log_state)
+      : name_(name), resolve_(resolve), log_state_(log_state) {}
 
   // On success, `members` has the ids of `existing`.
-  Status check(const ClusterAnswer& existing, std::vector<cluster::Member>* members) {
+  Status check(const PeerMemberList& existing, std::vector<cluster::Member>* members) {
     if (existing.members.empty()) {
       return invalid("cannot fetch cluster info from peer urls: failed to get raft cluster member(s) from the given URLs");
     }
@@ -247,14 +250,14 @@ class JoinCheck {
     }
     const cluster::Member* self = find_by_name(with_ids, name_);
     VERIFY(self != nullptr);
-    if (begun_ == Begun::kNo && started_voters_.contains(self->id)) return lost_voter(self->id);
+    if (log_state_ == LogState::kAbsent && started_voters_.contains(self->id)) return lost_voter(self->id);
     *members = std::move(with_ids);
     return {};
   }
 
   // Every list is noted before it is checked. Once a voter is known to have run, an older list cannot undo that. What a learner
   // has acknowledged does not count.
-  void note(const ClusterAnswer& existing) {
+  void note(const PeerMemberList& existing) {
     for (const cluster::Member& member : existing.members) {
       if (!member.client_urls.empty() && !member.is_learner) started_voters_.insert(member.id);
     }
@@ -263,20 +266,20 @@ class JoinCheck {
  private:
   const std::string& name_;
   const cluster::ResolveHost& resolve_;
-  const Begun begun_;
+  const LogState log_state_;
   std::set<NodeId> started_voters_;
 };
 
 // The first member list that this member can join with; `members` gets its ids. A list that does not fit may be outdated,
 // because etcd answers from local state even when it is partitioned, so the next member is asked. Unconfirmed lists are tried
 // last.
-Result<ClusterAnswer> find_cluster(const cluster::Config& config, std::vector<cluster::Member>* members, const AskPeer& ask,
-                                   const cluster::ResolveHost& resolve, Begun begun) {
-  JoinCheck join(config.name, resolve, begun);
-  std::vector<ClusterAnswer> unconfirmed;
+Result<PeerMemberList> find_cluster(const cluster::Config& config, std::vector<cluster::Member>* members, const PeerGetter& ask,
+                                    const cluster::ResolveHost& resolve, LogState log_state) {
+  JoinCheck join(config.name, resolve, log_state);
+  std::vector<PeerMemberList> unconfirmed;
   Status first_error;
   for (const std::string& url : others_urls(*members, config.name)) {
-    std::optional<MembersAnswer> answer = ask_members(ask, url, kJoinAskTimeout, true);
+    std::optional<MembersAnswer> answer = ask_members(ask, url, kJoinPeerTimeout, true);
     if (!answer) continue;
     join.note(answer->cluster);
     const Status fits = answer->confirmed ? join.check(answer->cluster, members)
@@ -290,7 +293,7 @@ Result<ClusterAnswer> find_cluster(const cluster::Config& config, std::vector<cl
     }
   }
   if (!first_error.ok()) return first_error;
-  for (ClusterAnswer& existing : unconfirmed) {
+  for (PeerMemberList& existing : unconfirmed) {
     const Status fits = join.check(existing, members);
     if (fits.ok()) return std::move(existing);
     if (first_error.ok()) first_error = fits;
@@ -299,9 +302,9 @@ Result<ClusterAnswer> find_cluster(const cluster::Config& config, std::vector<cl
   return invalid("cannot fetch cluster info from peer urls: could not retrieve cluster information from the given URLs");
 }
 
-Result<Bootstrap> join_cluster(const cluster::Config& config, std::vector<cluster::Member> members, const AskPeer& ask,
-                               const cluster::ResolveHost& resolve, Begun begun) {
-  Result<ClusterAnswer> existing = find_cluster(config, &members, ask, resolve, begun);
+Result<Bootstrap> join_cluster(const cluster::Config& config, std::vector<cluster::Member> members, const PeerGetter& ask,
+                               const cluster::ResolveHost& resolve, LogState log_state) {
+  Result<PeerMemberList> existing = find_cluster(config, &members, ask, resolve, log_state);
   if (!existing.ok()) return existing.status();
   const cluster::Member* self = find_by_name(members, config.name);
   const base::Duration timeout = std::chrono::seconds(5) + 2 * std::chrono::milliseconds(config.election_ms);
@@ -318,7 +321,7 @@ Result<Bootstrap> join_cluster(const cluster::Config& config, std::vector<cluste
 
 }  // namespace
 
-AskPeer ask_over_http(peer::DialOptions how) {
+PeerGetter make_peer_getter(peer::DialOptions how) {
   return [how = std::move(how)](const net::Url& url, const std::string& path, base::Duration timeout) -> Result<peer::Answer> {
     std::optional<peer::PeerUrl> where = peer::parse_peer_url(url.text);
     if (!where) return invalid("invalid peer URL: " + url.text);
@@ -329,8 +332,8 @@ AskPeer ask_over_http(peer::DialOptions how) {
   };
 }
 
-Result<Bootstrap> bootstrap(const cluster::Config& config, const AskPeer& ask, const cluster::ResolveHost& resolve,
-                            Begun begun) {
+Result<Bootstrap> bootstrap(const cluster::Config& config, const PeerGetter& ask, const cluster::ResolveHost& resolve,
+                            LogState log_state) {
   // With `auto` the log is created earlier. If it has vanished since, founding a cluster here would bypass every check.
   if (auto_start::is_enabled(config)) return invalid("the log in " + config.effective_wal_dir() + " is gone; start again");
   if (cluster::wants_discovery(config)) {
@@ -341,20 +344,20 @@ Result<Bootstrap> bootstrap(const cluster::Config& config, const AskPeer& ask, c
     as_told.initial_cluster_token = found->token;
     as_told.discovery = {};
     as_told.discovery_srv.clear();
-    return bootstrap(as_told, ask, found->resolve ? found->resolve : resolve, begun);
+    return bootstrap(as_told, ask, found->resolve ? found->resolve : resolve, log_state);
   }
   Result<std::vector<cluster::Member>> members = configured_members(config, resolve);
   if (!members.ok()) return members.status();
-  return config.existing_cluster ? join_cluster(config, std::move(*members), ask, resolve, begun)
-                                 : found_cluster(config, std::move(*members), ask, begun);
+  return config.existing_cluster ? join_cluster(config, std::move(*members), ask, resolve, log_state)
+                                 : found_cluster(config, std::move(*members), ask, log_state);
 }
 
-Result<ClusterAnswer> parse_members_answer(const peer::Answer& answer) {
+Result<PeerMemberList> parse_members_response(const peer::Answer& answer) {
   nlohmann::json list = nlohmann::json::parse(answer.body, nullptr, false);
   // The error of a member without a leader includes the list that it last knew.
   if (answer.status == 503 && list.contains("lastKnownMembers")) list = nlohmann::json(list["lastKnownMembers"]);
   if (!list.is_array()) return invalid("the answer is not a list of members: " + answer.body.substr(0, 200));
-  ClusterAnswer out;
+  PeerMemberList out;
   for (const nlohmann::json& item : list) {
     Result<cluster::ConfChangeContext> member = cluster::parse_conf_change_context(item.dump());
     if (!member.ok()) return member.status();
@@ -390,7 +393,7 @@ std::optional<MinorVersion> parse_minor_version(std::string_view text) {
   return MinorVersion{parts[0], parts[1]};
 }
 
-Result<PeerVersions> parse_version_answer(const peer::Answer& answer) {
+Result<PeerVersions> parse_version_response(const peer::Answer& answer) {
   const nlohmann::json object = nlohmann::json::parse(answer.body, nullptr, false);
   const auto text = [&](const char* key) {
     const auto found = object.find(key);
@@ -400,8 +403,8 @@ Result<PeerVersions> parse_version_answer(const peer::Answer& answer) {
   return PeerVersions{text("etcdserver"), text("etcdcluster")};
 }
 
-Result<PeerVersions> ask_versions(const AskPeer& ask, const cluster::Member& member, base::Duration timeout) {
-  return ask_member(ask, member, "/version", timeout, parse_version_answer);
+Result<PeerVersions> fetch_versions(const PeerGetter& ask, const cluster::Member& member, base::Duration timeout) {
+  return ask_member(ask, member, "/version", timeout, parse_version_response);
 }
 
 }  // namespace datadir

@@ -15,8 +15,8 @@
 
 namespace datadir {
 
-inline constexpr base::Duration kBootstrapAskTimeout = std::chrono::seconds(1);  // founders may all be down
-inline constexpr base::Duration kJoinAskTimeout = std::chrono::seconds(10);
+inline constexpr base::Duration kBootstrapPeerTimeout = std::chrono::seconds(1);  // founders may all be down
+inline constexpr base::Duration kJoinPeerTimeout = std::chrono::seconds(10);
 
 struct Bootstrap {
   base::NodeId self;
@@ -26,22 +26,23 @@ struct Bootstrap {
 };
 
 // GET `path` at a peer URL.
-using AskPeer = std::function<base::Result<peer::Answer>(const net::Url& url, const std::string& path, base::Duration timeout)>;
-AskPeer ask_over_http(peer::DialOptions how);
+using PeerGetter =
+    std::function<base::Result<peer::Answer>(const net::Url& url, const std::string& path, base::Duration timeout)>;
+PeerGetter make_peer_getter(peer::DialOptions how);
 
-// kLogIsEmpty: the log names this member but has no entries. The first start ended early, so the member never acknowledged
+// kEmpty: the log names this member but has no entries. The first start ended early, so the member never acknowledged
 // anything, even if its peers have seen it.
-enum class Begun { kNo, kLogIsEmpty };
+enum class LogState { kAbsent, kEmpty };
 // kInvalidArgument: the error text of the `discovery failed` log line.
-base::Result<Bootstrap> bootstrap(const cluster::Config& config, const AskPeer& ask,
-                                  const cluster::ResolveHost& resolve = nullptr, Begun begun = Begun::kNo);
+base::Result<Bootstrap> bootstrap(const cluster::Config& config, const PeerGetter& ask,
+                                  const cluster::ResolveHost& resolve = nullptr, LogState log_state = LogState::kAbsent);
 
 // The response to GET /members.
-struct ClusterAnswer {
+struct PeerMemberList {
   uint64_t cluster_id = 0;
   std::vector<cluster::Member> members;
 };
-base::Result<ClusterAnswer> parse_members_answer(const peer::Answer& answer);
+base::Result<PeerMemberList> parse_members_response(const peer::Answer& answer);
 
 // The major and minor number of a version such as "3.7.1". Parsing gives nullopt for anything else.
 struct MinorVersion {
@@ -55,8 +56,8 @@ std::optional<MinorVersion> parse_minor_version(std::string_view text);
 struct PeerVersions {
   std::string server, cluster;
 };
-base::Result<PeerVersions> parse_version_answer(const peer::Answer& answer);
+base::Result<PeerVersions> parse_version_response(const peer::Answer& answer);
 // Tries the member's peer URLs in order.
-base::Result<PeerVersions> ask_versions(const AskPeer& ask, const cluster::Member& member, base::Duration timeout);
+base::Result<PeerVersions> fetch_versions(const PeerGetter& ask, const cluster::Member& member, base::Duration timeout);
 
 }  // namespace datadir

@@ -108,7 +108,7 @@ bool repair_needs_replay(const cluster::Config& config, io::Disk& disk) {
   return !history.recent.empty() && history.recent.back().replays_log;
 }
 
-Result<DataDir> reopen(const cluster::Config& config, io::Disk& disk, const AskPeer& ask, const FoundStore& store,
+Result<DataDir> reopen(const cluster::Config& config, io::Disk& disk, const PeerGetter& ask, const FoundStore& store,
                        LegacyStore* legacy) {
   DataDir out;
   const auto validate = [&](const storage::WalContents& log) {
@@ -134,7 +134,7 @@ Result<DataDir> reopen(const cluster::Config& config, io::Disk& disk, const AskP
   if (out.log.entries.empty() && out.log.state.empty() && out.snapshot.index == base::Index(0)) {
     // The first start ended before any entry was durable. Nothing was acknowledged, so the bootstrap can be repeated.
     Result<Bootstrap> identity = auto_start::is_enabled(config) ? auto_start::read_first_start(config, disk)
-                                                                : bootstrap(config, ask, nullptr, Begun::kLogIsEmpty);
+                                                                : bootstrap(config, ask, nullptr, LogState::kEmpty);
     if (!identity.ok()) return identity.status();
     if (identity->self != out.self || identity->cluster_id != out.cluster_id) {
       return Status(Code::kInvalidArgument,
@@ -280,7 +280,7 @@ Result<bool> has_log(const cluster::Config& config, io::Disk& disk) {
   return storage::Wal::exists(disk, config.effective_wal_dir());
 }
 
-Result<DataDir> open_data_dir(const cluster::Config& config, io::Disk& disk, const AskPeer& ask, const WaitForLock& wait) {
+Result<DataDir> open_data_dir(const cluster::Config& config, io::Disk& disk, const PeerGetter& ask, const WaitForLock& wait) {
   Result<bool> initialized = has_log(config, disk);
   if (!initialized.ok()) return initialized.status();
   Result<FoundStore> store = find_store(disk, config.member_dir(), wait);

@@ -47,7 +47,7 @@ storage::LevelDbOptions store_options();
 base::Result<bool> has_log(const cluster::Config& config, io::Disk& disk);
 // Errors have etcd's texts; for corruption they name the file and the remedy. `ask` queries other members; `wait` is called
 // while another process has the store open.
-base::Result<DataDir> open_data_dir(const cluster::Config& config, io::Disk& disk, const AskPeer& ask,
+base::Result<DataDir> open_data_dir(const cluster::Config& config, io::Disk& disk, const PeerGetter& ask,
                                     const WaitForLock& wait = nullptr);
 
 }  // namespace datadir

@@ -160,7 +160,7 @@ std::vector<std::string> name_peers(const std::array<SrvResult, 2>& results, siz
 // Asks for both services until no lookup fails. A member that skipped a record would found a smaller cluster than the others,
 // with a quorum of its own. Without any record there is nothing to wait for.
 Result<std::array<SrvResult, 2>> look_up_until_complete(const cluster::Config& config, const std::array<Service, 2>& services,
-                                                        Founding founding) {
+                                                        DiscoveryRole role) {
   const base::RealClock clock;
   const base::Instant deadline = clock.now() + kSrvWaitMax;
   for (;;) {
@@ -173,7 +173,7 @@ Result<std::array<SrvResult, 2>> look_up_until_complete(const cluster::Config& c
     }
     const auto incomplete = std::ranges::find(results, false, &SrvResult::is_complete);
     const bool has_records = results[0].has_records || results[1].has_records;
-    if (incomplete == results.end() || !has_records || founding == Founding::kObserves) return results;
+    if (incomplete == results.end() || !has_records || role == DiscoveryRole::kObserver) return results;
     if (clock.now() >= deadline) {
       return Status(Code::kUnavailable,
                     "the DNS answer is still incomplete, and the members that did resolve must not form a smaller cluster: " +
@@ -184,11 +184,11 @@ Result<std::array<SrvResult, 2>> look_up_until_complete(const cluster::Config& c
   }
 }
 
-Result<Discovered> discover_by_srv(const cluster::Config& config, Founding founding) {
+Result<Discovered> discover_by_srv(const cluster::Config& config, DiscoveryRole role) {
   constexpr std::string_view kErrorPrefix = "error setting up initial cluster: ";
   const std::string suffix = config.discovery_srv_name.empty() ? "" : "-" + config.discovery_srv_name;
   const std::array services{Service{"https", "etcd-server-ssl" + suffix}, Service{"http", "etcd-server" + suffix}};
-  const Result<std::array<SrvResult, 2>> results = look_up_until_complete(config, services, founding);
+  const Result<std::array<SrvResult, 2>> results = look_up_until_complete(config, services, role);
   if (!results.ok()) return invalid_discovery(std::string(kErrorPrefix) + std::string(results.status().text()));
   std::string cluster, errors;
   std::map<std::string, size_t> numbers;
@@ -214,7 +214,7 @@ Result<Discovered> discover_by_srv(const cluster::Config& config, Founding found
   if (cluster.empty()) return invalid_discovery(std::string(kErrorPrefix) + errors);
   const Result<net::UrlsMap> members = net::parse_urls_map(cluster);
   if (!members.ok()) return invalid_discovery(std::string(kErrorPrefix) + std::string(members.status().text()));
-  if (founding == Founding::kJoins && !members->contains(config.name)) {
+  if (role == DiscoveryRole::kFounder && !members->contains(config.name)) {
     return invalid_discovery(std::string(kErrorPrefix) + "cannot find local etcd member " + base::flags::quote(config.name) +
                              " in SRV records");
   }
@@ -488,10 +488,10 @@ class HttpRegistry final : public Registry {
   peer::MakeDialer make_dialer_;
 };
 
-Result<std::string> join(const cluster::Config& config, const std::string& id, Founding founding) {
+Result<std::string> join(const cluster::Config& config, const std::string& id, DiscoveryRole role) {
   const std::string own = net::urls_map_text({{config.name, config.advertise_peer_urls}});
   const auto find_founders = [&](Registry& registry) {
-    return founding == Founding::kObserves ? read_registry(registry, sleep_for) : join_registry(registry, id, own, sleep_for);
+    return role == DiscoveryRole::kObserver ? read_registry(registry, sleep_for) : join_registry(registry, id, own, sleep_for);
   };
   if (!config.discovery.endpoints.empty()) {
     base::log::info("Bootstrapping cluster using v3 discovery.");
@@ -505,13 +505,13 @@ Result<std::string> join(const cluster::Config& config, const std::string& id, F
 
 }  // namespace
 
-Result<Discovered> discover(const cluster::Config& config, Founding founding) {
-  if (!config.discovery_srv.empty()) return discover_by_srv(config, founding);
+Result<Discovered> discover(const cluster::Config& config, DiscoveryRole role) {
+  if (!config.discovery_srv.empty()) return discover_by_srv(config, role);
   if (config.existing_cluster)
     return invalid_discovery("discovery URL should not be set when joining existing initial cluster");
   const std::string& token = config.discovery.endpoints.empty() ? config.discovery.v2_url : config.discovery.token;
   const base::NodeId self = cluster::member_id(net::texts(config.advertise_peer_urls), token);
-  Result<std::string> cluster = join(config, base::hex(self.value()), founding);
+  Result<std::string> cluster = join(config, base::hex(self.value()), role);
   if (!cluster.ok()) return invalid_discovery(std::string(kFailurePrefix) + std::string(cluster.status().text()) + ")");
   return Discovered{std::move(*cluster), token, nullptr};
 }

@@ -19,10 +19,10 @@ struct Discovered {
   std::string initial_cluster, token;
   cluster::ResolveHost resolve;  // uses the DNS servers that named the hosts; null: the system's resolver
 };
-enum class Founding { kJoins, kObserves };  // a proxy reads the founders without being one
+enum class DiscoveryRole { kFounder, kObserver };  // a proxy reads the founders without being one
 // REQUIRES: cluster::wants_discovery(config). Errors: `failed to join discovery cluster (X)`,
 // `error setting up initial cluster: X`.
-base::Result<Discovered> discover(const cluster::Config& config, Founding founding = Founding::kJoins);
+base::Result<Discovered> discover(const cluster::Config& config, DiscoveryRole role = DiscoveryRole::kFounder);
 // Whether a start failed at the discovery service, and whether that was because the cluster is full.
 bool is_discovery_failure(const base::Status& status);
 bool is_full_cluster(const base::Status& status);

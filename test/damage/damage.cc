@@ -80,7 +80,7 @@ class Machine {
   Status boot() {
     using namespace std::chrono_literals;
     metrics_ = std::make_unique<member::Metrics>(config_);
-    Result<datadir::DataDir> data = datadir::open_data_dir(config_, disk_, datadir::AskPeer());
+    Result<datadir::DataDir> data = datadir::open_data_dir(config_, disk_, datadir::PeerGetter());
     if (!data.ok()) return data.status();
     auto node =
         member::Node::open(config_, {loop_, disk_worker_, helper_worker_, disk_, rng_.next(), *metrics_}, std::move(*data));

@@ -25,8 +25,8 @@ void fuzz_answer(uint8_t which, std::string_view in) {
   answer.status = which & 0x80 ? 400 : 200;
   answer.fields.emplace_back("x-etcd-cluster-id", take_line(&in));
   answer.body = in;
-  (void)datadir::parse_members_answer(answer);
-  (void)datadir::parse_version_answer(answer);
+  (void)datadir::parse_members_response(answer);
+  (void)datadir::parse_version_response(answer);
   (void)member::parse_hash_answer(answer);
 }
 

@@ -122,7 +122,7 @@ void Host::on_starter_done(const Status& status) {
 }
 
 void Host::run_member() {
-  Result<datadir::DataDir> data = datadir::open_data_dir(config_, *volume_.disk, datadir::AskPeer());
+  Result<datadir::DataDir> data = datadir::open_data_dir(config_, *volume_.disk, datadir::PeerGetter());
   if (!data.ok()) {
     site_.fail(config_.name + " cannot open its data: " + data.status().to_string());
     return kill();

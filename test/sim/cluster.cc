@@ -239,7 +239,7 @@ bool Machine::start(std::string* why) {
   helper_worker_ = std::make_unique<MachineWorker>(world, loop_.get(), 10ms);
   set_slowness(disk_slowness_, helper_slowness_);
   metrics_ = std::make_unique<member::Metrics>(config_);
-  const datadir::AskPeer ask = [this](const net::Url& url, const std::string& path, Duration) -> base::Result<peer::Answer> {
+  const datadir::PeerGetter ask = [this](const net::Url& url, const std::string& path, Duration) -> base::Result<peer::Answer> {
     Machine* other = cluster_.by_url(url.text);
     // Time stands still meanwhile: what does not answer at once counts as no answer.
     const auto got = std::make_shared<std::optional<rpc::HttpResponse>>();

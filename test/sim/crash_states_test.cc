@@ -129,7 +129,7 @@ class CrashMachine final : public sim::SimMember {
     disk_worker_ = std::make_unique<sim::SimWorker>(*loop_, rng_, 2ms);
     helper_worker_ = std::make_unique<sim::SimWorker>(*loop_, rng_, 30ms);
     metrics_ = std::make_unique<member::Metrics>(config_);
-    base::Result<datadir::DataDir> data = datadir::open_data_dir(config_, disk_, datadir::AskPeer());
+    base::Result<datadir::DataDir> data = datadir::open_data_dir(config_, disk_, datadir::PeerGetter());
     if (!data.ok()) return false;
     const member::Environment environment{*loop_, *disk_worker_, *helper_worker_, disk_, rng_.next(), *metrics_};
     auto node = member::Node::open(config_, environment, std::move(*data));

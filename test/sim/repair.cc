@@ -79,7 +79,7 @@ base::Status repair_if_damaged(Cluster& cluster, Machine& machine) {
   base::Status opened;
   std::optional<datadir::RepairPlan> plan = datadir::plan_repair(config, disk, opened);
   if (!plan) {
-    const datadir::AskPeer silent = [](const net::Url&, const std::string&, base::Duration) {
+    const datadir::PeerGetter silent = [](const net::Url&, const std::string&, base::Duration) {
       return base::Status(base::Code::kUnavailable, "connection refused");
     };
     opened = datadir::open_data_dir(config, disk, silent).status();

@@ -150,7 +150,7 @@ class Process {
   Status bind(web::Port port, const net::Urls& urls, bool grpc, bool http);
   Status open_audit_log();
   datadir::WaitForLock wait_for_store() const;
-  datadir::AskPeer rejecting_peers_during(datadir::AskPeer query);
+  datadir::PeerGetter rejecting_peers_during(datadir::PeerGetter query);
   net::UrlsMap configured_initial_members() const;
   Status open_or_repair();
   [[noreturn]] void repair(const datadir::RepairPlan& plan);
@@ -332,7 +332,7 @@ datadir::WaitForLock Process::wait_for_store() const {
 
 // The initial members query each other, and none serves before it has the responses. Started simultaneously, all would wait
 // for their timeouts, so each rejects peer connections during a query, as if it had not started.
-datadir::AskPeer Process::rejecting_peers_during(datadir::AskPeer query) {
+datadir::PeerGetter Process::rejecting_peers_during(datadir::PeerGetter query) {
   static constexpr auto kPollInterval = std::chrono::milliseconds(2);
   return [this, query = std::move(query)](const net::Url& url, const std::string& path, base::Duration timeout) {
     const auto task = std::make_shared<std::packaged_task<base::Result<peer::Answer>()>>(
@@ -437,7 +437,7 @@ Status Process::open() {
   // SRV records may be forged, so a peer's certificate must be for the requested domain.
   const bool by_srv = !initialized_ && !config_.discovery_srv.empty();
   if (by_srv && config_.peer_tls.trusted_ca_file.empty()) dial_options->server_name = config_.discovery_srv;
-  datadir::AskPeer query = datadir::ask_over_http(*dial_options);
+  datadir::PeerGetter query = datadir::make_peer_getter(*dial_options);
   if (!initialized_ && !config_.existing_cluster) query = rejecting_peers_during(std::move(query));
   base::Result<datadir::DataDir> data = datadir::open_data_dir(config_, disk_, query, wait_for_store());
   if (!data.ok()) return data.status();

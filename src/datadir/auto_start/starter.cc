@@ -34,7 +34,7 @@ cluster::Member member_with_urls(const std::vector<std::string>& urls) {
 }
 
 Result<Report> plain_report(const peer::Answer& answer) {
-  Result<ClusterAnswer> cluster = parse_members_answer(answer);
+  Result<PeerMemberList> cluster = parse_members_response(answer);
   if (!cluster.ok()) return cluster.status();
   Report out;
   out.state = Report::State::kPlain;

@@ -191,9 +191,9 @@ Result<Term> fetch_through_client_urls(const cluster::Config& config, io::Disk& 
                                        const std::string& peer_url, const SnapshotRequest& request) {
   const Result<net::Url> url = net::parse_url(peer_url);
   if (!url.ok()) return url.status();
-  const Result<peer::Answer> answer = ask_over_http(dial_options)(*url, "/members", kPeerResponseTimeout);
+  const Result<peer::Answer> answer = make_peer_getter(dial_options)(*url, "/members", kPeerResponseTimeout);
   if (!answer.ok()) return answer.status();
-  const Result<ClusterAnswer> listed = parse_members_answer(*answer);
+  const Result<PeerMemberList> listed = parse_members_response(*answer);
   if (!listed.ok()) return listed.status();
   if (listed->cluster_id != request.plan.cluster_id) return Status(Code::kUnavailable, "it belongs to another cluster");
   std::string why = "it has no client URL";

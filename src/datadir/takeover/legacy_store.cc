@@ -110,13 +110,13 @@ Status check_v2_keys(const cluster::Config& config, const cluster::V2Store& keys
 }
 
 // Refuses if another member answers with a version below `oldest`.
-Status check_peer_versions(const AskPeer& ask, const cluster::Membership& membership, const storage::WalContents& log,
+Status check_peer_versions(const PeerGetter& ask, const cluster::Membership& membership, const storage::WalContents& log,
                            MinorVersion oldest) {
   etcdserverpb::Metadata metadata;
   if (!metadata.ParseFromString(log.metadata)) return {};  // reported when the log is opened
   for (const auto& [id, member] : membership.members()) {
     if (id == NodeId(metadata.nodeid())) continue;
-    const Result<PeerVersions> answer = ask_versions(ask, member, kBootstrapAskTimeout);
+    const Result<PeerVersions> answer = fetch_versions(ask, member, kBootstrapPeerTimeout);
     const std::optional<MinorVersion> version = answer.ok() ? parse_minor_version(answer->server) : std::nullopt;
     if (!version || *version >= oldest) continue;
     const char* problem = *version < kFirstLogCompatible ? "cannot read what this version writes to the log"
@@ -202,7 +202,7 @@ Status write_v2_rows(storage::Backend& store, const storage::Backend& rebuilt, b
 
 }  // namespace
 
-Status LegacyStore::inspect(io::Disk& disk, const cluster::Config& config, const AskPeer& ask, const FoundStore& store,
+Status LegacyStore::inspect(io::Disk& disk, const cluster::Config& config, const PeerGetter& ask, const FoundStore& store,
                             const storage::WalContents& log) {
   const StoreHead& head = store.head;
   const storage::WalSnapshot& start = log.start;

@@ -23,7 +23,7 @@ class LegacyStore {
   // Rebuilds the state in memory and decides whether the takeover may proceed. Changes nothing on disk; accepts any store.
   // kFailedPrecondition: there are v2 keys but no --enable-v2, v2 authentication is enabled, or another member still runs a
   // version that cannot share a log with us. kDataLoss: the .snap file is missing or corrupt.
-  base::Status inspect(io::Disk& disk, const cluster::Config& config, const AskPeer& ask, const FoundStore& store,
+  base::Status inspect(io::Disk& disk, const cluster::Config& config, const PeerGetter& ask, const FoundStore& store,
                        const storage::WalContents& log);
   // Writes the rebuilt state into the inspected store. Does nothing for newer stores, or when called again.
   base::Status complete(storage::Engine& engine);

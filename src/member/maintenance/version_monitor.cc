@@ -140,7 +140,7 @@ void VersionMonitor::check() {
       const std::shared_ptr<Round> running = round.lock();
       if (running == nullptr) return;
       Result<datadir::PeerVersions> versions =
-          answer.ok() ? datadir::parse_version_answer(*answer) : Result<datadir::PeerVersions>(answer.status());
+          answer.ok() ? datadir::parse_version_response(*answer) : Result<datadir::PeerVersions>(answer.status());
       if (versions.ok()) {
         running->servers[id] = datadir::parse_minor_version(versions->server);
       } else {

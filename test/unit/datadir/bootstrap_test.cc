@@ -37,7 +37,7 @@ peer::Answer answer(std::string body, std::string cluster = "2f") {
 }
 
 // Peers that all say the same; a body of "" is a member that cannot be reached.
-datadir::AskPeer told(std::string members, std::string version = R"({"etcdserver":"3.7.1","etcdcluster":"3.7.0"})") {
+datadir::PeerGetter told(std::string members, std::string version = R"({"etcdserver":"3.7.1","etcdcluster":"3.7.0"})") {
   return [=](const net::Url&, const std::string& path, base::Duration) -> Result<peer::Answer> {
     const std::string body = path == "/members" ? members : path == "/version" ? version : "false";
     if (body.empty()) return Status(Code::kUnavailable, "connect: connection refused");
@@ -80,7 +80,7 @@ TEST_CASE("bootstrap: refusals have etcd's texts") {
     const char* rule;
     const char* initial_cluster;
     bool existing;
-    datadir::AskPeer ask;
+    datadir::PeerGetter ask;
     const char* error;
   };
   const Row rows[] = {
@@ -117,18 +117,19 @@ TEST_CASE("bootstrap: a voter that has run cannot restart without its data") {
   struct Row {
     const char* rule;
     const char* self;  // as the others know it
-    datadir::Begun begun;
+    datadir::LogState log_state;
     bool joins;
   };
   constexpr const char* kVoter = R"("clientURLs":["http://x:2"])";
-  for (const Row& row : {Row{"a voter that has published itself", kVoter, datadir::Begun::kNo, false},
-                         Row{"its log is there, and empty: it never got further", kVoter, datadir::Begun::kLogIsEmpty, true},
-                         Row{"a voter that was added and never started", R"("name":"")", datadir::Begun::kNo, true},
-                         Row{"a learner", R"("clientURLs":["http://x:2"],"isLearner":true)", datadir::Begun::kNo, true}}) {
+  for (const Row& row :
+       {Row{"a voter that has published itself", kVoter, datadir::LogState::kAbsent, false},
+        Row{"its log is there, and empty: it never got further", kVoter, datadir::LogState::kEmpty, true},
+        Row{"a voter that was added and never started", R"("name":"")", datadir::LogState::kAbsent, true},
+        Row{"a learner", R"("clientURLs":["http://x:2"],"isLearner":true)", datadir::LogState::kAbsent, true}}) {
     CAPTURE(row.rule);
     const std::string known = R"([{"id":8,"peerURLs":["http://127.0.0.1:2"],"name":"b","clientURLs":["http://x:1"]},)"
                               R"({"id":7,"peerURLs":["http://127.0.0.1:1"],)" + std::string(row.self) + "}]";
-    const Result<Bootstrap> done = datadir::bootstrap(config_of(kTwo, true), told(known), nullptr, row.begun);
+    const Result<Bootstrap> done = datadir::bootstrap(config_of(kTwo, true), told(known), nullptr, row.log_state);
     CHECK(done.ok() == row.joins);
     if (!row.joins) CHECK(done.status().text().starts_with("member 7 has already been bootstrapped"));
   }
@@ -156,7 +157,7 @@ TEST_CASE("bootstrap: a joiner asks the next member when a list is outdated or u
                          Row{"an older list does not hide that we have run", has_run, added, false},
                          Row{"an unconfirmed list proves that we have run", unconfirmed(has_run), added, false}}) {
     CAPTURE(row.rule);
-    const datadir::AskPeer ask = [&](const net::Url& url, const std::string& path, base::Duration timeout) {
+    const datadir::PeerGetter ask = [&](const net::Url& url, const std::string& path, base::Duration timeout) {
       const std::string& members = url.text.ends_with('2') ? row.first : row.second;
       Result<peer::Answer> got = told(members)(url, path, timeout);
       if (path == "/members" && members.starts_with('{')) got->status = 503;

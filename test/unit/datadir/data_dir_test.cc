@@ -30,7 +30,7 @@ Result<DataDir> start(io::Disk& disk, bool force_new_cluster = false) {
   cluster::Config config = cluster::Config::defaults();
   config.data_dir = kDataDir;
   config.force_new_cluster = force_new_cluster;
-  return datadir::open_data_dir(config, disk, datadir::AskPeer());
+  return datadir::open_data_dir(config, disk, datadir::PeerGetter());
 }
 
 void change_store(io::Disk& disk, const std::function<void(storage::WriteBatch&)>& change) {

@@ -25,7 +25,7 @@ cluster::Config config_with_wal(const std::string& wal_dir = "") {
 }
 
 Status start_with_wal(io::Disk& disk, const std::string& wal_dir = "") {
-  return datadir::open_data_dir(config_with_wal(wal_dir), disk, datadir::AskPeer()).status();
+  return datadir::open_data_dir(config_with_wal(wal_dir), disk, datadir::PeerGetter()).status();
 }
 
 constexpr std::string_view kTooNew = "invalid downgrade; server version is lower than determined cluster version";
