@@ -148,14 +148,14 @@ bool lists_the_founders(const LocalState& local, const Report& report) {
 
 // A founder that is late writes the same first entries as the others, so that it does not depend on the one that answered.
 Decision bootstrap_as(const LocalState& local, const Report& report, base::NodeId id) {
-  Decision out = act(Action::kTakePlace);
-  out.place.self = id;
-  out.place.cluster_id = report.cluster_id;
+  Decision out = act(Action::kBootstrap);
+  out.bootstrap.self = id;
+  out.bootstrap.cluster_id = report.cluster_id;
   if (lists_the_founders(local, report)) {
-    out.place.founders = report.members;
-    for (cluster::Member& founder : out.place.founders) founder.client_urls.clear();
+    out.bootstrap.founders = report.members;
+    for (cluster::Member& founder : out.bootstrap.founders) founder.client_urls.clear();
   } else {
-    out.place.existing = report.members;
+    out.bootstrap.existing = report.members;
   }
   return out;
 }
@@ -213,7 +213,7 @@ Decision request_join(const Responders& running) {
     return wait_for("waiting for a quorum: " + cluster + " has no leader" + missing_voters(*with_auto->answer, running),
                     kQuorumRemedy);
   }
-  Decision out = act(Action::kAskToJoin);
+  Decision out = act(Action::kRequestJoin);
   out.cluster_id = best->answer->cluster_id;
   out.urls = best->urls;
   return out;
@@ -270,8 +270,8 @@ std::optional<Decision> founding_blocker(const LocalState& local, const Contact&
 }
 
 Decision decide_founding(const LocalState& local, const Contacts& contacts) {
-  Bootstrap place;
-  place.self = local.id;
+  Bootstrap bootstrap;
+  bootstrap.self = local.id;
   std::vector<base::NodeId> ids;
   for (const Contact& contact : contacts) {
     if (std::optional<Decision> wait = founding_blocker(local, contact)) return std::move(*wait);
@@ -281,10 +281,10 @@ Decision decide_founding(const LocalState& local, const Contacts& contacts) {
     founder.name = contact.founder_name;
     founder.peer_urls = contact.urls;
     ids.push_back(founder.id);
-    place.founders.push_back(std::move(founder));
+    bootstrap.founders.push_back(std::move(founder));
   }
-  std::ranges::sort(place.founders, {}, &cluster::Member::id);
-  if (std::ranges::adjacent_find(place.founders, {}, &cluster::Member::id) != place.founders.end()) {
+  std::ranges::sort(bootstrap.founders, {}, &cluster::Member::id);
+  if (std::ranges::adjacent_find(bootstrap.founders, {}, &cluster::Member::id) != bootstrap.founders.end()) {
     return wait_for("two founders have the same id", "do not copy one member's data directory to another");
   }
   if (!local.has_listened) return wait_for("listening for members of an existing cluster", "");
@@ -295,16 +295,16 @@ Decision decide_founding(const LocalState& local, const Contacts& contacts) {
         "restore the backup with 'etcdutl snapshot restore --from', or make it readable; to found an empty cluster instead, "
         "set another --backup-url");
   }
-  place.cluster_id = cluster::cluster_id(ids);
+  bootstrap.cluster_id = cluster::cluster_id(ids);
   for (const Contact& contact : contacts) {
     if (contact.founder_name.empty() || contact.founder_name == local.name) continue;
-    if (contact.answer->proposed_cluster_id == place.cluster_id) continue;
+    if (contact.answer->proposed_cluster_id == bootstrap.cluster_id) continue;
     Decision out = wait_for("waiting for " + label(contact) + " to agree to found the cluster", "see that member's log");
-    out.cluster_id = place.cluster_id;
+    out.cluster_id = bootstrap.cluster_id;
     return out;
   }
-  Decision out = act(Action::kTakePlace);
-  out.place = std::move(place);
+  Decision out = act(Action::kBootstrap);
+  out.bootstrap = std::move(bootstrap);
   return out;
 }
 

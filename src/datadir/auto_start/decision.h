@@ -47,16 +47,16 @@ struct Contact {
 struct Decision {
   enum class Action {
     kWait,
-    kRun,         // start on the existing log
-    kTakePlace,   // set old data aside, create a log for `place`, and start
-    kAskToJoin,   // send a JoinRequest for `cluster_id` to `urls`
-    kNewId,       // go on under a new id, with the volume in state `volume`
-    kReadBackup,  // fill in LocalState::backup and decide again
-    kFail,        // exit with `reason`
+    kRun,          // start on the existing log
+    kBootstrap,    // set old data aside, create a log for `bootstrap`, and start
+    kRequestJoin,  // send a JoinRequest for `cluster_id` to `urls`
+    kNewId,        // go on under a new id, with the volume in state `volume`
+    kReadBackup,   // fill in LocalState::backup and decide again
+    kFail,         // exit with `reason`
   };
   Action action = Action::kWait;
   std::string reason, remedy;
-  Bootstrap place;
+  Bootstrap bootstrap;
   uint64_t cluster_id = 0;  // kWait: the cluster that this member agrees to found; 0: none
   std::vector<std::string> urls;
   VolumeState volume = VolumeState::kEmpty;

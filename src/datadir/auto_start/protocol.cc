@@ -173,16 +173,16 @@ Result<JoinRequest> parse_join_request(std::string_view text) {
   return out;
 }
 
-std::string to_json(const Bootstrap& place) {
+std::string to_json(const Bootstrap& bootstrap) {
   json out;
-  out["id"] = base::hex(place.self.value());
-  out["clusterID"] = base::hex(place.cluster_id);
-  out["founders"] = member_array(place.founders);
-  out["existing"] = member_array(place.existing);
+  out["id"] = base::hex(bootstrap.self.value());
+  out["clusterID"] = base::hex(bootstrap.cluster_id);
+  out["founders"] = member_array(bootstrap.founders);
+  out["existing"] = member_array(bootstrap.existing);
   return dump(out);
 }
 
-Result<Bootstrap> parse_place(std::string_view text) {
+Result<Bootstrap> parse_bootstrap(std::string_view text) {
   FieldReader fields(text);
   Bootstrap out;
   out.self = NodeId(fields.hex("id"));

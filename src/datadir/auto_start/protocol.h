@@ -72,8 +72,8 @@ base::Result<Report> parse_report(std::string_view json);
 std::string to_json(const JoinRequest& request);
 base::Result<JoinRequest> parse_join_request(std::string_view json);
 // For the file in which a member saves the result of its wait.
-std::string to_json(const Bootstrap& place);
-base::Result<Bootstrap> parse_place(std::string_view json);
+std::string to_json(const Bootstrap& bootstrap);
+base::Result<Bootstrap> parse_bootstrap(std::string_view json);
 
 bool share_url(const std::vector<std::string>& a, const std::vector<std::string>& b);
 

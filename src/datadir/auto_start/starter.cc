@@ -166,9 +166,9 @@ void Starter::step() {
       return wait(decision.reason, decision.remedy);
     case Decision::Action::kRun:
       return finish(Status());
-    case Decision::Action::kTakePlace:
-      return finish(prepare_start(decision.place));
-    case Decision::Action::kAskToJoin:
+    case Decision::Action::kBootstrap:
+      return finish(prepare_start(decision.bootstrap));
+    case Decision::Action::kRequestJoin:
       return send_join_request(decision);
     case Decision::Action::kNewId:
       if (Status taken = take_new_id(decision); !taken.ok()) return finish(taken);
@@ -218,10 +218,10 @@ Status Starter::take_new_id(const Decision& decision) {
   return {};
 }
 
-Status Starter::prepare_start(const Bootstrap& place) {
-  base::log::info(place.founders.empty() ? "joining the cluster" : "founding the cluster",
-                  {{"local-member-id", base::hex(place.self.value())}, {"cluster-id", base::hex(place.cluster_id)}});
-  return prepare_first_start(config_, parts_.disk, place);
+Status Starter::prepare_start(const Bootstrap& bootstrap) {
+  base::log::info(bootstrap.founders.empty() ? "joining the cluster" : "founding the cluster",
+                  {{"local-member-id", base::hex(bootstrap.self.value())}, {"cluster-id", base::hex(bootstrap.cluster_id)}});
+  return prepare_first_start(config_, parts_.disk, bootstrap);
 }
 
 void Starter::wait(const std::string& reason, const std::string& remedy) {

@@ -56,7 +56,7 @@ class Starter {
   void step();
   void send_join_request(const Decision& decision);
   base::Status take_new_id(const Decision& decision);
-  base::Status prepare_start(const Bootstrap& place);
+  base::Status prepare_start(const Bootstrap& bootstrap);
   void wait(const std::string& reason, const std::string& remedy);
   void finish(base::Status status);
 

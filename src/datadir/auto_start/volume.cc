@@ -182,18 +182,18 @@ Status discard_next_member_id(const cluster::Config& config, io::Disk& disk) {
   return synced.code() == Code::kNotFound ? Status() : synced;
 }
 
-Status prepare_first_start(const cluster::Config& config, io::Disk& disk, const Bootstrap& place) {
+Status prepare_first_start(const cluster::Config& config, io::Disk& disk, const Bootstrap& bootstrap) {
   Status done = set_member_aside(config, disk);
   if (done.ok()) done = io::make_dirs(disk, config.member_dir());
-  if (done.ok()) done = io::write_file_durably(disk, io::join(config.member_dir(), kFirstStartFile), to_json(place));
-  if (done.ok()) done = create_empty_log(config, disk, place.self, place.cluster_id);
+  if (done.ok()) done = io::write_file_durably(disk, io::join(config.member_dir(), kFirstStartFile), to_json(bootstrap));
+  if (done.ok()) done = create_empty_log(config, disk, bootstrap.self, bootstrap.cluster_id);
   return done;
 }
 
 Result<Bootstrap> read_first_start(const cluster::Config& config, io::Disk& disk) {
   const Result<std::string> text = io::read_file(disk, io::join(config.member_dir(), kFirstStartFile), kFirstStartBytesMax);
   if (!text.ok()) return text.status();
-  return parse_place(*text);
+  return parse_bootstrap(*text);
 }
 
 bool is_own_file(std::string_view name) { return name.starts_with(kIdFile) || !set_aside_suffix(name).empty(); }

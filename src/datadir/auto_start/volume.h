@@ -25,9 +25,9 @@ base::Status inspect_volume(const cluster::Config& config, io::Disk& disk, const
 base::Result<base::NodeId> next_member_id(const cluster::Config& config, io::Disk& disk, base::Rng& rng);
 base::Status discard_next_member_id(const cluster::Config& config, io::Disk& disk);
 
-// Renames what is left of an earlier member, and creates an empty log for `place`. The oldest set-aside copies are pruned.
+// Renames what is left of an earlier member, and creates an empty log for `bootstrap`. The oldest set-aside copies are pruned.
 // REQUIRES: the volume is empty, or a cluster has admitted this member.
-base::Status prepare_first_start(const cluster::Config& config, io::Disk& disk, const Bootstrap& place);
+base::Status prepare_first_start(const cluster::Config& config, io::Disk& disk, const Bootstrap& bootstrap);
 base::Result<Bootstrap> read_first_start(const cluster::Config& config, io::Disk& disk);
 
 // Whether `name`, in the data directory, is one of the above.

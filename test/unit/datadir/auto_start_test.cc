@@ -86,8 +86,8 @@ TEST_CASE("auto start: what a member does after a round") {
     const char* reason;
   };
   const std::vector<Row> rows = {
-      {"all empty and agreed", [](Round&) {}, Action::kTakePlace, ""},
-      {"its own name need not resolve", [](Round& r) { r.time_out(1); }, Action::kTakePlace, ""},
+      {"all empty and agreed", [](Round&) {}, Action::kBootstrap, ""},
+      {"its own name need not resolve", [](Round& r) { r.time_out(1); }, Action::kBootstrap, ""},
       {"a silent founder", [](Round& r) { r.time_out(3); }, Action::kWait, "no answer from m3"},
       {"a silent former peer", [](Round& r) { r.contacts.push_back({.founder_name = "", .urls = {peer_url(4)}}); },
        Action::kWait, "no answer from http"},
@@ -103,15 +103,15 @@ TEST_CASE("auto start: what a member does after a round") {
        "no S3"},
       {"damaged", [](Round& r) { r.local.volume = VolumeState::kDamaged; }, Action::kWait, "can only join"},
       {"not a founder", [](Round& r) { r.local.name = "m4"; }, Action::kWait, "can only join"},
-      {"a late founder", [](Round& r) { r.runs(2, NodeId(1)); }, Action::kTakePlace, ""},
-      {"never under the old id", [](Round& r) { r.runs(2, kOldSelf); }, Action::kAskToJoin, ""},
+      {"a late founder", [](Round& r) { r.runs(2, NodeId(1)); }, Action::kBootstrap, ""},
+      {"never under the old id", [](Round& r) { r.runs(2, kOldSelf); }, Action::kRequestJoin, ""},
       {"no leader", [](Round& r) { r.runs(2, kOldSelf).leader = base::kNoNode; }, Action::kWait, "missing voters: m1, m3"},
       {"its id has run", [](Round& r) { r.runs(2, NodeId(1)).members[0].client_urls = {"x"}; }, Action::kNewId, "used"},
       {"its id was removed", [](Round& r) { r.runs(2, kOldSelf).removed = {NodeId(1)}; }, Action::kNewId, "used"},
       {"a foreign cluster", [](Round& r) { r.runs(2, kOldSelf).token_digest = "x"; }, Action::kWait, "another cluster"},
       {"two clusters", [](Round& r) { r.runs(2, kOldSelf), r.runs(3, kOldSelf).cluster_id = 5; }, Action::kWait,
        "two clusters"},
-      {"added, says the leader", [](Round& r) { r.runs(2, kOldSelf).members[0].name = ""; }, Action::kTakePlace, ""},
+      {"added, says the leader", [](Round& r) { r.runs(2, kOldSelf).members[0].name = ""; }, Action::kBootstrap, ""},
       {"added, says a follower", [](Round& r) { r.runs(3, kOldSelf).members[0].name = ""; }, Action::kWait, "to confirm"},
       {"a restart needs no answer", [](Round& r) { r.has_log(), r.time_out(2), r.time_out(3); }, Action::kRun, ""},
       {"a complete log", [](Round& r) { r.has_log(), r.leader_has_acknowledgement(5, 100); }, Action::kRun, ""},
@@ -138,13 +138,13 @@ TEST_CASE("auto start: what a member does after a round") {
 
 TEST_CASE("auto start: a late founder writes the same first entries as the first one") {
   Round round;
-  const Bootstrap first = decide(round.local, round.contacts).place;
+  const Bootstrap first = decide(round.local, round.contacts).bootstrap;
   round.runs(2, NodeId(1));
-  const Bootstrap late = decide(round.local, round.contacts).place;
+  const Bootstrap late = decide(round.local, round.contacts).bootstrap;
   CHECK(first.founders.size() == 3);
   CHECK(late.founders == first.founders);
   CHECK(late.cluster_id == first.cluster_id);
-  CHECK(parse_place(to_json(late))->founders == first.founders);
+  CHECK(parse_bootstrap(to_json(late))->founders == first.founders);
 }
 
 TEST_CASE("auto start: messages survive encoding, and malformed ones are errors") {
@@ -157,7 +157,7 @@ TEST_CASE("auto start: messages survive encoding, and malformed ones are errors"
   for (const std::string& text : {std::string(), std::string("[]"), std::string(R"({"state":"empty"})"), nested}) {
     CHECK(!parse_report(text).ok());
     CHECK(!parse_join_request(text).ok());
-    CHECK(!parse_place(text).ok());
+    CHECK(!parse_bootstrap(text).ok());
   }
   JoinRequest request{1, token_proof("token"), {NodeId(1), "m1", {peer_url(1)}, {}, false}};
   CHECK(parse_join_request(to_json(request))->member == request.member);
