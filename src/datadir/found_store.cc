@@ -95,7 +95,7 @@ Result<FoundStore> find_store(io::Disk& disk, const std::string& member_dir, con
   return database;
 }
 
-Result<bool> is_ours_newer(io::Disk& disk, const std::string& member_dir, const WaitForLock& wait) {
+Result<bool> is_leveldb_store_newer(io::Disk& disk, const std::string& member_dir, const WaitForLock& wait) {
   Result<bool> present = io::exists(disk, member_dir + "/store/CURRENT");
   if (!present.ok() || !*present) return present;
   present = io::exists(disk, member_dir + "/snap/db");

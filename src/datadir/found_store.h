@@ -26,7 +26,7 @@ struct FoundStore {
 base::Result<FoundStore> find_store(io::Disk& disk, const std::string& member_dir, const WaitForLock& wait);
 
 // For tools. True: use member/store. False: use member/snap/db, which may not exist. Errors as above.
-base::Result<bool> is_ours_newer(io::Disk& disk, const std::string& member_dir, const WaitForLock& wait);
+base::Result<bool> is_leveldb_store_newer(io::Disk& disk, const std::string& member_dir, const WaitForLock& wait);
 
 // Checks that the log, read from `snapshot` on, belongs to the store. Changes neither. With `force_new_cluster`, a log that
 // ends too early is reported with etcd's text. kDataLoss: they do not match.

@@ -184,7 +184,7 @@ Result<std::unique_ptr<Salvage>> Salvage::open(io::Disk& disk, const std::string
   }
   if (is_ours && *database) {
     io::OverlayDisk overlay(disk);
-    const Result<bool> newer = is_ours_newer(overlay, member, wait);
+    const Result<bool> newer = is_leveldb_store_newer(overlay, member, wait);
     is_ours = !newer.ok() || *newer;
   }
   if (!is_ours) {
@@ -343,7 +343,7 @@ void Salvage::assess_lost_rows() {
 
 // --- recovering values from the log ---
 
-void Salvage::find_values(const std::string& wal_dir) {
+void Salvage::recover_values_from_log(const std::string& wal_dir) {
   if (unreadable_values_.empty()) return;
   std::multimap<std::string, Revision, std::less<>> unresolved;
   for (const auto& [revision, row] : unreadable_values_) unresolved.emplace(row.key, revision);
@@ -389,7 +389,7 @@ std::set<std::string> Salvage::keys_without_value() const {
   return keys;
 }
 
-void Salvage::take_instead(std::unique_ptr<storage::Engine> store) {
+void Salvage::replace_with_intact_store(std::unique_ptr<storage::Engine> store) {
   report_.other_losses.clear();
   for (const storage::LostRows& rows : remains_->lost()) add_harmless(rows.damage.text());
   unreadable_values_.clear();
@@ -409,7 +409,7 @@ bool Salvage::Outdated::has(std::string_view key, int64_t lease) const {
 
 void Salvage::list_lost_keys(bool keep_older) {
   const std::set<std::string> names = keys_without_value();
-  const bool needs_all = lacks_names();
+  const bool needs_all = has_unidentified_rows();
   absl::flat_hash_map<std::string, KeyState> states;
   std::set<int64_t> leases;
   int64_t newest = 0, newest_kept = 0;
@@ -481,7 +481,8 @@ void Salvage::recreate_leases(const std::set<int64_t>& known) {
 }
 
 Status Salvage::save(const std::string& path, bool keep_older, const Progress& progress) {
-  if (!unreadable_values_.empty() || lacks_names() || has_lost_leases_ || !outdated_.empty()) list_lost_keys(keep_older);
+  if (!unreadable_values_.empty() || has_unidentified_rows() || has_lost_leases_ || !outdated_.empty())
+    list_lost_keys(keep_older);
   bool is_measured = false;
   storage::bolt::Writer writer(storage::bolt::bucket_names(), [&] {
     return std::make_unique<Rows>(*this, /*with_values=*/std::exchange(is_measured, true), keep_older);

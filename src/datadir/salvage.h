@@ -55,19 +55,19 @@ class Salvage {
   // Reads the whole store once; call it first. `find_rows` is called if rows are lost.
   base::Status survey(const Progress& progress, const FindRows& find_rows = nullptr);
   // Looks for unreadable values in the Raft log, by their checksums. Call it after survey().
-  void find_values(const std::string& wal_dir);
+  void recover_values_from_log(const std::string& wal_dir);
   // The store as it was found. Values that cannot be read are empty in it.
   const storage::SalvageEngine& remains() const { return *remains_; }
   // Whether rows were lost whose keys are unknown.
-  bool lacks_names() const { return !unidentified_.empty(); }
-  bool lacks_anything() const { return lacks_names() || !unreadable_values_.empty() || !report_.other_losses.empty(); }
-  bool lacks_value(mvcc::Revision revision) const { return unreadable_values_.contains(revision); }
+  bool has_unidentified_rows() const { return !unidentified_.empty(); }
+  bool has_losses() const { return has_unidentified_rows() || !unreadable_values_.empty() || !report_.other_losses.empty(); }
+  bool is_value_unreadable(mvcc::Revision revision) const { return unreadable_values_.contains(revision); }
   // The keys of all rows with unreadable values, including older revisions.
   std::set<std::string> keys_without_value() const;
   // Continues with `store`, which holds the salvaged rows and later changes.
-  void go_on_from(std::unique_ptr<storage::Engine> store) { store_ = std::move(store); }
-  // Continues with an intact copy of the store from another source. Null after go_on_from(): it is no longer needed.
-  void take_instead(std::unique_ptr<storage::Engine> store);
+  void continue_with_store(std::unique_ptr<storage::Engine> store) { store_ = std::move(store); }
+  // Continues with an intact copy of the store from another source. Null after continue_with_store(): it is no longer needed.
+  void replace_with_intact_store(std::unique_ptr<storage::Engine> store);
   // Keys that were written, or may have been deleted, after the state in the store.
   struct Outdated {
     std::set<std::string, std::less<>> keys;

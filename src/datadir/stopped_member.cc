@@ -91,7 +91,7 @@ Result<std::unique_ptr<StoppedMember>> StoppedMember::open(io::Disk& disk, const
 
 Status StoppedMember::try_open() {
   const std::string store = data_dir_ + "/member/store";
-  Result<bool> ours = is_ours_newer(disk_, data_dir_ + "/member", nullptr);
+  Result<bool> ours = is_leveldb_store_newer(disk_, data_dir_ + "/member", nullptr);
   if (!ours.ok()) return ours.status();
   if (*ours) {
     Result<std::unique_ptr<storage::LevelDbEngine>> engine = storage::LevelDbEngine::open(disk_, store);

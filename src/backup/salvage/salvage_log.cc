@@ -113,7 +113,7 @@ Result<Index> apply(datadir::Salvage& salvage, const datadir::StoreHead& head, c
     last = entry.index;
   }
   (*replay_member)->close();
-  salvage.go_on_from(std::make_unique<storage::OverlayEngine>(salvage.remains(), changes));
+  salvage.continue_with_store(std::make_unique<storage::OverlayEngine>(salvage.remains(), changes));
   return last;
 }
 
@@ -182,7 +182,7 @@ bool contains_salvaged_rows(const storage::Engine& rebuilt, const datadir::Salva
   for (row->seek(begin); row->valid() && row->key() < end; row->next()) {
     while (rebuilt_row->valid() && rebuilt_row->key() < row->key()) rebuilt_row->next();
     const std::optional<mvcc::ParsedRowKey> parsed = mvcc::parse_row_key(row->key());
-    if (parsed && !parsed->tombstone && salvage.lacks_value(parsed->revision)) continue;
+    if (parsed && !parsed->tombstone && salvage.is_value_unreadable(parsed->revision)) continue;
     if (rebuilt_row->valid() && rebuilt_row->key() == row->key()) {
       if (rebuilt_row->value_bytes() != row->value_bytes() || rebuilt_row->extend_crc(0) != row->extend_crc(0)) return false;
       continue;
@@ -209,7 +209,7 @@ bool rebuild(datadir::Salvage& salvage, io::Disk& disk, const std::string& wal_d
   }
   Result<std::unique_ptr<storage::LevelDbEngine>> rebuilt = storage::LevelDbEngine::open(disk, scratch + "/member/store");
   if (!rebuilt.ok() || !contains_salvaged_rows(**rebuilt, salvage)) return false;
-  salvage.take_instead(std::move(*rebuilt));
+  salvage.replace_with_intact_store(std::move(*rebuilt));
   salvage.add_harmless("the Raft log still has its first entry: the store was rebuilt from it");
   const Result<storage::wal::SalvagedWal> end = storage::wal::read_salvaged(disk, wal_dir, Index(UINT64_MAX));
   if (!end.ok()) salvage.add_loss(unreadable_text(end.status()));
@@ -266,7 +266,7 @@ std::vector<std::string> roll_forward(datadir::Salvage& salvage, io::Disk& disk,
   std::string reason = "one of them is damaged, or missing";
   if (scratch.empty()) {
     reason = "as requested";
-  } else if (!log->entries.empty() && salvage.lacks_names()) {
+  } else if (!log->entries.empty() && salvage.has_unidentified_rows()) {
     reason = "their effects may depend on rows that are lost";
   } else if (!log->entries.empty()) {
     const Result<Index> done = apply(salvage, *head, log->entries, scratch);
@@ -287,7 +287,7 @@ std::vector<std::string> roll_forward(datadir::Salvage& salvage, io::Disk& disk,
 }  // namespace
 
 void apply_log(datadir::Salvage& salvage, io::Disk& disk, const std::string& wal_dir, const std::string& scratch) {
-  if (!scratch.empty() && salvage.lacks_anything()) {
+  if (!scratch.empty() && salvage.has_losses()) {
     if (rebuild(salvage, disk, wal_dir, scratch)) return;
     remove_scratch(disk, scratch);
   }

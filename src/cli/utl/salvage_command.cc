@@ -125,7 +125,7 @@ Exit run_salvage(const Invocation& invocation, SalvageFlags flags) {
     status = salvage.survey(line.progress(), [&](const storage::SalvageEngine& engine) {
       return backup::find_lost_rows(engine, disk, flags.data_dir + "/member");
     });
-    if (status.ok()) salvage.find_values(flags.wal_dir);
+    if (status.ok()) salvage.recover_values_from_log(flags.wal_dir);
   }
   if (status.ok()) {
     const std::string scratch = path + ".salvaging";
@@ -133,7 +133,7 @@ Exit run_salvage(const Invocation& invocation, SalvageFlags flags) {
     backup::apply_log(salvage, disk, flags.wal_dir, flags.without_log ? "" : scratch);
     ProgressLine line(invocation.terminal.err, "saving");
     status = salvage.save(path, flags.keep_older, line.progress());
-    salvage.go_on_from(nullptr);
+    salvage.continue_with_store(nullptr);
     (void)io::remove_tree(real_disk, scratch);
   }
   if (!status.ok()) return failed(status);

@@ -93,7 +93,7 @@ class IndexLoader {
  private:
   // Drops the file at `position` and all later ones.
   void drop_from(size_t position, const Status& why) {
-    result_.damage.push_back(name_index_file(dir_, result_.files[position], why));
+    result_.damage.push_back(with_index_file_path(dir_, result_.files[position], why));
     result_.files.resize(position);
   }
 
@@ -214,15 +214,15 @@ Result<mvcc::IndexReader> open_index_file(io::Disk& disk, const std::string& dir
 
 Status check_index_file(io::Disk& disk, const std::string& dir, const IndexFile& file) {
   const Result<mvcc::IndexReader> opened = open_index_file(disk, dir, file);
-  if (!opened.ok()) return name_index_file(dir, file, opened.status());
+  if (!opened.ok()) return with_index_file_path(dir, file, opened.status());
   std::string body;
   for (const mvcc::IndexReader::Block& block : opened->blocks()) {
-    if (!opened->read(block, &body)) return name_index_file(dir, file, Status(Code::kDataLoss, "corrupt index file"));
+    if (!opened->read(block, &body)) return with_index_file_path(dir, file, Status(Code::kDataLoss, "corrupt index file"));
   }
   return {};
 }
 
-Status name_index_file(const std::string& dir, const IndexFile& file, const Status& error) {
+Status with_index_file_path(const std::string& dir, const IndexFile& file, const Status& error) {
   return Status(error.code(), index_file_path(dir, file.number) + ": " + std::string(error.text()));
 }
 

@@ -60,7 +60,7 @@ base::Result<mvcc::IndexReader> open_index_file(io::Disk& disk, const std::strin
 // Reads the whole file and verifies its checksums. An error names the path.
 base::Status check_index_file(io::Disk& disk, const std::string& dir, const IndexFile& file);
 // `error`, with the file's path in front.
-base::Status name_index_file(const std::string& dir, const IndexFile& file, const base::Status& error);
+base::Status with_index_file_path(const std::string& dir, const IndexFile& file, const base::Status& error);
 
 struct IndexLoadOptions {
   size_t block_bytes = mvcc::kIndexBlockBytes;

@@ -202,7 +202,7 @@ bool IndexFiles::begin_merge() {
     Result<mvcc::IndexReader> opened = datadir::open_index_file(disk_, dir_, files_[i]);
     if (!opened.ok()) {
       if (storage::is_unreadable(opened.status())) {
-        discard_damaged(files_[i].number, datadir::name_index_file(dir_, files_[i], opened.status()));
+        discard_damaged(files_[i].number, datadir::with_index_file_path(dir_, files_[i], opened.status()));
       } else {
         discard_after_error(opened.status());
       }
