@@ -20,7 +20,7 @@
 #include "cluster/descriptors.h"
 #include "cluster/version.h"
 #include "net/sys.h"
-#include "net/tls/tls_as_go.h"
+#include "net/tls/go_compat.h"
 
 namespace cluster {
 namespace {

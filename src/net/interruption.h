@@ -27,7 +27,7 @@ class Interruption {
   Interruption(const Interruption&) = delete;
   Interruption& operator=(const Interruption&) = delete;
 
-  bool came() const { return interrupted_; }
+  bool interrupted() const { return interrupted_; }
 
  private:
   asio::io_context loop_{1};

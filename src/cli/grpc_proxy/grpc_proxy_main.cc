@@ -5,7 +5,7 @@
 #include "base/flags.h"
 #include "base/log.h"
 #include "cli/command.h"
-#include "net/tls/tls_as_go.h"
+#include "net/tls/go_compat.h"
 
 namespace cli {
 namespace {

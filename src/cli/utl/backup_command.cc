@@ -102,7 +102,7 @@ Status replay_ranges(const Invocation& invocation, backup::Archive& archive, bac
   }
   io::RealDisk disk;
   (void)io::remove_tree(disk, folder);
-  return interruption.came() ? Status(base::Code::kCancelled, "interrupted") : status;
+  return interruption.interrupted() ? Status(base::Code::kCancelled, "interrupted") : status;
 }
 
 Exit verify(const Invocation& invocation, backup::Archive& archive, const BackupFlags& flags) {

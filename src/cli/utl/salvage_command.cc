@@ -112,7 +112,7 @@ Exit run_salvage(const Invocation& invocation, SalvageFlags flags) {
   }
   const net::Interruption interruption([&disk] { disk.stop(); });
   const auto failed = [&](const base::Status& cause) {
-    if (interruption.came()) return fail(kExitInterrupted, "interrupted");
+    if (interruption.interrupted()) return fail(kExitInterrupted, "interrupted");
     return fail(kExitError, "cannot salvage " + flags.data_dir + " (" + std::string(cause.text()) + ")");
   };
   base::Result<std::unique_ptr<datadir::Salvage>> opened =

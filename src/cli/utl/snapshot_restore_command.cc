@@ -71,7 +71,7 @@ base::Result<FromBackup> replay(const Invocation& invocation, const RestoreFlags
                    : backup::replay(archive, *cluster, moment, file + ".replaying", disk, file, line.progress());
   if (!done.ok()) return done.status();
   const base::Result<int64_t> highest = file.empty() ? backup::highest_revision(archive) : 0;
-  if (interruption.came() && file.empty()) return base::Status(base::Code::kCancelled, "interrupted");
+  if (interruption.interrupted() && file.empty()) return base::Status(base::Code::kCancelled, "interrupted");
   if (!highest.ok()) return highest.status();
   for (const std::string& why : done->skipped) {
     base::log::warn("skipped a backup file that cannot be read, and used older files instead", {{"error", why}});

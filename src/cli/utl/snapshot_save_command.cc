@@ -29,7 +29,7 @@ Exit run_save(const Invocation& invocation, const std::string& data_dir) {
     ProgressLine line(invocation.terminal.err, "saving");
     saved = (*member)->save_snapshot(path, line.progress());
   }
-  if (!saved.ok() && interruption.came()) return fail(kExitInterrupted, "interrupted");
+  if (!saved.ok() && interruption.interrupted()) return fail(kExitInterrupted, "interrupted");
   if (!saved.ok()) return fail(kExitError, "cannot save " + path + " (" + std::string(saved.text()) + ")");
   const base::Result<uint64_t> unapplied = (*member)->entries_not_applied();
   if (!unapplied.ok()) {

@@ -92,7 +92,7 @@ class Restore {
 
  private:
   Status next_page() {
-    if (interruption_.came()) return Status(Code::kCancelled, "interrupted");
+    if (interruption_.interrupted()) return Status(Code::kCancelled, "interrupted");
     at_ = 0;
     return pages_.next(page_);
   }
@@ -145,7 +145,7 @@ class Restore {
     request.mutable_compare()->Swap(guards_.mutable_compare());
     batch_.clear();
     guards_.Clear();
-    if (interruption_.came()) return Status(Code::kCancelled, "interrupted");
+    if (interruption_.interrupted()) return Status(Code::kCancelled, "interrupted");
     // A change is applied only after it has been printed.
     if (!terminal_.out.flush()) return Status(Code::kUnknown, "cannot write to standard output");
     if (!options_.dry_run) {
@@ -220,7 +220,7 @@ Exit run_restore(const Invocation& invocation, const RestoreOptions& options) {
   const net::Interruption interruption([&archive] { (*archive)->store().abort(); });
   const Result<std::unique_ptr<backup::RestoredStore>> restored =
       open_restored(invocation, options, *moment, **archive, connection, setup, scratch);
-  if (interruption.came()) return fail(kExitInterrupted, "interrupted");
+  if (interruption.interrupted()) return fail(kExitInterrupted, "interrupted");
   if (!restored.ok()) return failed(restored.status());
   for (const std::string& reason : (*restored)->reached().skipped) {
     invocation.terminal.err << "warning: used older backup files, because " << reason << "\n";
@@ -229,7 +229,7 @@ Exit run_restore(const Invocation& invocation, const RestoreOptions& options) {
   const Status status = restore.run(**restored);
   if (!status.ok()) {
     const std::string so_far = restore.changed() > 0 ? "; " + std::to_string(restore.changed()) + " keys are back already" : "";
-    return fail(interruption.came() ? kExitInterrupted : kExitError, std::string(status.text()) + so_far);
+    return fail(interruption.interrupted() ? kExitInterrupted : kExitError, std::string(status.text()) + so_far);
   }
   restore.report((*restored)->reached());
   return exit;

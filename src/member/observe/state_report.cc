@@ -94,10 +94,10 @@ MemberState state_on_disk(const cluster::Config& config, io::Disk& disk) {
   MemberState state;
   const auto add_certificates = [&state](const std::string& use, const std::string& path) {
     if (path.empty()) return;
-    const std::vector<net::CertificateEnd> ends = net::ends_in_file(path);
+    const std::vector<net::CertificateExpiry> ends = net::read_certificate_expiries(path);
     // A CA file is read only at startup, and may have been a pipe.
     if (ends.empty() && !use.ends_with("(authority)")) state.add_unreadable_certificates(use);
-    for (const net::CertificateEnd& end : ends) {
+    for (const net::CertificateExpiry& end : ends) {
       browsepb::Certificate& certificate = *state.add_certificates();
       certificate.set_use(use);
       certificate.set_name(end.common_name);

@@ -73,7 +73,7 @@ bool name_matches_host(std::string_view name, std::string_view host) {
   return equals_ignore_case(name.substr(2), host.substr(dot + 1));
 }
 
-TlsPeer names_of(const X509* certificate) {
+TlsPeer subject_alt_names(const X509* certificate) {
   TlsPeer out;
   out.has_certificate = true;
   auto* names = static_cast<GENERAL_NAMES*>(X509_get_ext_d2i(certificate, NID_subject_alt_name, nullptr, nullptr));
@@ -92,15 +92,15 @@ TlsPeer names_of(const X509* certificate) {
   return out;
 }
 
-bool is_for_host(const X509* certificate, const std::string& host) {
-  const TlsPeer names = names_of(certificate);
+bool is_valid_for_host(const X509* certificate, const std::string& host) {
+  const TlsPeer names = subject_alt_names(certificate);
   if (const std::optional<std::string> address = canonical_address(host))
     return std::ranges::count(names.ip_addresses, *address) > 0;
   return std::ranges::any_of(names.dns_names, [&](const std::string& name) { return name_matches_host(name, host); });
 }
 
-std::string other_host_text(const X509* certificate, const std::string& host) {
-  const TlsPeer names = names_of(certificate);
+std::string host_mismatch_text(const X509* certificate, const std::string& host) {
+  const TlsPeer names = subject_alt_names(certificate);
   const bool is_address = canonical_address(host).has_value();
   const std::vector<std::string>& valid = is_address ? names.ip_addresses : names.dns_names;
   if (!valid.empty()) {
@@ -130,8 +130,8 @@ std::string common_name_of(const X509* certificate) {
   return name;
 }
 
-std::vector<CertificateEnd> ends_in_file(const std::string& path) {
-  std::vector<CertificateEnd> out;
+std::vector<CertificateExpiry> read_certificate_expiries(const std::string& path) {
+  std::vector<CertificateExpiry> out;
   const base::Result<std::string> pem = base::read_key_file(path);
   if (!pem.ok()) return out;
   const std::unique_ptr<BIO, decltype(&BIO_free)> file(BIO_new_mem_buf(pem->data(), static_cast<int>(pem->size())), &BIO_free);

@@ -17,19 +17,19 @@ namespace net {
 bool name_matches_host(std::string_view name, std::string_view host);
 
 // The certificate's DNS names and IP addresses.
-TlsPeer names_of(const X509* certificate);
+TlsPeer subject_alt_names(const X509* certificate);
 // `host` is a name or an IP address.
-bool is_for_host(const X509* certificate, const std::string& host);
+bool is_valid_for_host(const X509* certificate, const std::string& host);
 // The error for a mismatch: "x509: certificate is valid for a.org, not b.org".
-std::string other_host_text(const X509* certificate, const std::string& host);
+std::string host_mismatch_text(const X509* certificate, const std::string& host);
 // In UTF-8; empty if it has none.
 std::string common_name_of(const X509* certificate);
 
-struct CertificateEnd {
+struct CertificateExpiry {
   std::string common_name;
   int64_t not_after = 0;  // seconds since 1970
 };
 // Reads the expiry of each certificate in a PEM file. Empty if the file cannot be read.
-std::vector<CertificateEnd> ends_in_file(const std::string& path);
+std::vector<CertificateExpiry> read_certificate_expiries(const std::string& path);
 
 }  // namespace net

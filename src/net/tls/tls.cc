@@ -13,7 +13,7 @@
 #include "net/resolve.h"
 #include "net/sys.h"
 #include "net/tls/certificate.h"
-#include "net/tls/tls_as_go.h"
+#include "net/tls/go_compat.h"
 #include "net/tls/tls_policy.h"
 
 namespace net {
@@ -365,7 +365,7 @@ class TlsStream final : public Stream {
   }
   TlsPeer tls_peer() const override {
     X509* const certificate = SSL_get0_peer_certificate(ssl_);
-    TlsPeer out = certificate != nullptr ? names_of(certificate) : TlsPeer();
+    TlsPeer out = certificate != nullptr ? subject_alt_names(certificate) : TlsPeer();
     if (const char* name = SSL_get_servername(ssl_, TLSEXT_NAMETYPE_host_name)) out.server_name = name;
     return out;
   }
@@ -424,7 +424,8 @@ class TlsStream final : public Stream {
     const long verified = SSL_get_verify_mode(ssl_) == SSL_VERIFY_NONE ? X509_V_OK : SSL_get_verify_result(ssl_);
     if (verified != X509_V_OK) {
       ERR_clear_error();
-      return misnamed_.empty() ? verify_text(verified) + out_of_time(ssl_) : "tls: failed to verify certificate: " + misnamed_;
+      return misnamed_.empty() ? verify_text(verified) + validity_error_detail(ssl_)
+                               : "tls: failed to verify certificate: " + misnamed_;
     }
     if (ERR_peek_last_error() == 0) return "EOF";  // the peer left in the middle, as Go words it
     return ssl_error_text();
@@ -440,14 +441,14 @@ class TlsStream final : public Stream {
       co_return Status(Code::kUnavailable, verify_text(X509_V_ERR_CERT_HAS_EXPIRED));
     }
     if (!material_->options().check_client_names) co_return Status();
-    const TlsPeer names = names_of(certificate);
+    const TlsPeer names = subject_alt_names(certificate);
     if (names.ip_addresses.empty() && names.dns_names.empty()) co_return Status();
     const std::string host = host_of(below_->peer());
     asio::error_code not_an_address;
     const asio::ip::address address = asio::ip::make_address(host, not_an_address);
     if (not_an_address) co_return Status();  // a unix socket
     if (!names.ip_addresses.empty()) {
-      if (is_for_host(certificate, host)) co_return Status();
+      if (is_valid_for_host(certificate, host)) co_return Status();
       if (names.dns_names.empty()) {
         std::string valid;
         for (const std::string& ip : names.ip_addresses) valid += (valid.empty() ? "" : ", ") + ip;
@@ -479,9 +480,9 @@ class TlsStream final : public Stream {
     auto* stream = static_cast<TlsStream*>(SSL_get_app_data(ssl));
     const X509* const certificate = X509_STORE_CTX_get0_cert(chain);
     stream->name_checked_ = true;
-    if (is_for_host(certificate, stream->asked_)) return 1;
-    if (!stream->or_name_.empty() && is_for_host(certificate, stream->or_name_)) return 1;
-    stream->misnamed_ = other_host_text(certificate, stream->asked_);
+    if (is_valid_for_host(certificate, stream->asked_)) return 1;
+    if (!stream->or_name_.empty() && is_valid_for_host(certificate, stream->or_name_)) return 1;
+    stream->misnamed_ = host_mismatch_text(certificate, stream->asked_);
     X509_STORE_CTX_set_error(chain, X509_V_ERR_HOSTNAME_MISMATCH);
     return 0;
   }

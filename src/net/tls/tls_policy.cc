@@ -5,9 +5,9 @@
 
 #include "base/log.h"
 #include "net/tls/certificate.h"
+#include "net/tls/go_compat.h"
 #include "net/tls/system_trust.h"
 #include "net/tls/tls.h"
-#include "net/tls/tls_as_go.h"
 #include "net/tls/tls_files.h"
 
 namespace net {

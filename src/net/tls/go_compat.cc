@@ -1,4 +1,4 @@
-#include "net/tls/tls_as_go.h"
+#include "net/tls/go_compat.h"
 
 #include <openssl/err.h>
 #include <openssl/ssl.h>
@@ -121,7 +121,7 @@ constexpr int kStrengthLevel = 1;     // OpenSSL's level 1: RSA keys of 1024 bit
 constexpr int kSecurityBitsMin = 80;  // the same in bits
 
 bool is_allowed(X509* certificate, const TlsOptions& options) {
-  const auto has_name = [&](const std::string& host) { return is_for_host(certificate, host); };
+  const auto has_name = [&](const std::string& host) { return is_valid_for_host(certificate, host); };
   if (!options.allowed_cns.empty()) return std::ranges::count(options.allowed_cns, common_name_of(certificate)) > 0;
   return options.allowed_hostnames.empty() || std::ranges::any_of(options.allowed_hostnames, has_name);
 }
@@ -198,7 +198,7 @@ int verify_callback(int preverified, X509_STORE_CTX* chain) {
 
 void free_text(void*, void* text, CRYPTO_EX_DATA*, int, long, void*) { delete static_cast<std::string*>(text); }
 
-// The ex_data index under which a connection stores the text for out_of_time().
+// The ex_data index under which a connection stores the text for validity_error_detail().
 int validity_error_index() {
   static const int kIndex = SSL_get_ex_new_index(0, nullptr, nullptr, nullptr, free_text);
   return kIndex;
@@ -247,7 +247,7 @@ int verify_chain(X509_STORE_CTX* chain, void* options) {
 
 }  // namespace
 
-std::string out_of_time(const SSL* connection) {
+std::string validity_error_detail(const SSL* connection) {
   const auto* const text = static_cast<const std::string*>(SSL_get_ex_data(connection, validity_error_index()));
   return text == nullptr ? std::string() : *text;
 }

@@ -30,6 +30,6 @@ void set_go_algorithms(asio::ssl::context& context, const std::vector<std::strin
 // `allowed` lists names of which a certificate must have one, or is null to allow any. It outlives the context.
 void set_go_verification(asio::ssl::context& context, const TlsOptions* allowed = nullptr);
 // If the chain was rejected as expired or not yet valid, returns ": current time T is after T"; otherwise empty.
-std::string out_of_time(const SSL* connection);
+std::string validity_error_detail(const SSL* connection);
 
 }  // namespace net
