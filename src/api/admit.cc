@@ -257,7 +257,7 @@ asio::awaitable<Status> serve_traced(std::shared_ptr<rpc::ServerStream> stream, 
                                      asio::awaitable<Status> serving) {
   Status ended;
   {
-    const rpc::SpanOfCall registration(stream->context(), *span);
+    const rpc::CallSpanRegistration registration(stream->context(), *span);
     ended = co_await std::move(serving);
   }
   span->end_call(ended);
@@ -312,7 +312,7 @@ void Services::unary(std::string path, Needs needs, UnaryHandler handler, OnLear
   methods_.push_back(method);
   const std::optional<member::RequestForm> form = member::request_form(method->path);
   const auto serve = [&node = node_, method, form, audit = audit_, tracer = tracer_](rpc::UnaryCall call) {
-    if (tracer != nullptr) call = tracer->follow(std::move(call));
+    if (tracer != nullptr) call = tracer->trace(std::move(call));
     if (form) return serve_or_enqueue(node, *method, *form, audit, std::move(call));
     serve_unary(node, *method, audit, std::move(call));
   };

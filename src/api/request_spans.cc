@@ -47,14 +47,14 @@ void describe_txn(TraceSpan& span, const etcdserverpb::TxnRequest& request, bool
     break;
   }
   const auto compared = [](const etcdserverpb::Compare& compare) -> const std::string& { return compare.key(); };
-  span.text("compare_first_key", first_key(request.compare(), compared));
-  span.text("success_first_key", first_key(ops, key_of));
-  span.text("success_first_type", type_of(ops));
-  span.number("success_first_lease", lease);
-  span.number("compare_len", request.compare_size());
-  span.number("success_len", ops.size());
-  span.number("failure_len", request.failure_size());
-  span.truth("read_only", read_only);
+  span.set_string("compare_first_key", first_key(request.compare(), compared));
+  span.set_string("success_first_key", first_key(ops, key_of));
+  span.set_string("success_first_type", type_of(ops));
+  span.set_int("success_first_lease", lease);
+  span.set_int("compare_len", request.compare_size());
+  span.set_int("success_len", ops.size());
+  span.set_int("failure_len", request.failure_size());
+  span.set_bool("read_only", read_only);
 }
 
 // nullopt: etcd has no span for this operation.
@@ -63,28 +63,28 @@ std::optional<TraceSpan> begin_write(const TraceSpan& call, Op op, std::string_v
   const auto begin = [&](const char* name) { span.emplace(call.begin(name)); };
   if (op == Op::kPut) {
     begin("put");
-    span->text("key", parse<etcdserverpb::PutRequest>(body).key());
+    span->set_string("key", parse<etcdserverpb::PutRequest>(body).key());
   } else if (op == Op::kDeleteRange) {
     const auto request = parse<etcdserverpb::DeleteRangeRequest>(body);
     begin("delete_range");
-    span->text("range_begin", request.key());
-    span->text("range_end", request.range_end());
+    span->set_string("range_begin", request.key());
+    span->set_string("range_end", request.range_end());
   } else if (op == Op::kTxn) {
     begin("txn");
     describe_txn(*span, parse<etcdserverpb::TxnRequest>(body), false);
   } else if (op == Op::kCompaction) {
     const auto request = parse<etcdserverpb::CompactionRequest>(body);
     begin("compact");
-    span->truth("is_physical", request.physical());
-    span->number("rev", request.revision());
+    span->set_bool("is_physical", request.physical());
+    span->set_int("rev", request.revision());
   } else if (op == Op::kLeaseGrant) {
     const auto request = parse<etcdserverpb::LeaseGrantRequest>(body);
     begin("lease_grant");
-    span->number("id", request.id());
-    span->number("ttl", request.ttl());
+    span->set_int("id", request.id());
+    span->set_int("ttl", request.ttl());
   } else if (op == Op::kLeaseRevoke) {
     begin("lease_revoke");
-    span->number("id", parse<etcdserverpb::LeaseRevokeRequest>(body).id());
+    span->set_int("id", parse<etcdserverpb::LeaseRevokeRequest>(body).id());
   }
   return span;
 }
@@ -106,11 +106,11 @@ class TracedWaiter final : public member::Waiter {
   void done(member::Outcome outcome) override {
     TraceSpan& span = own_span_ ? *own_span_ : call_;
     const Instant now = clock_.now();
-    if (!*proposing_) span.event("Send raft proposal", sent_);
+    if (!*proposing_) span.add_event("Send raft proposal", sent_);
     if (*proposing_ || outcome.status.code() == base::Code::kUnavailable) {  // No entry was applied.
-      span.failed(outcome.status, now);
+      span.record_error(outcome.status, now);
     } else {
-      span.event("Receive raft result", now);
+      span.add_event("Receive raft result", now);
     }
     if (ends_with_call_) call_.hold(std::move(*own_span_));
     own_span_.reset();
@@ -148,12 +148,12 @@ void trace_read(TraceSpan& call, Op op, std::string_view body, bool streamed) {
     describe_txn(span, parse<etcdserverpb::TxnRequest>(body), true);
   } else {
     const auto request = parse<etcdserverpb::RangeRequest>(body);
-    span.text("range_begin", request.key());
-    span.text("range_end", request.range_end());
-    span.number("rev", request.revision());
-    span.number("limit", request.limit());
-    span.truth("count_only", request.count_only());
-    if (!streamed) span.truth("keys_only", request.keys_only());
+    span.set_string("range_begin", request.key());
+    span.set_string("range_end", request.range_end());
+    span.set_int("rev", request.revision());
+    span.set_int("limit", request.limit());
+    span.set_bool("count_only", request.count_only());
+    if (!streamed) span.set_bool("keys_only", request.keys_only());
   }
   call.hold(std::move(span));
 }
@@ -162,7 +162,7 @@ std::optional<TraceSpan> trace_renewal(const rpc::CallContext& context, int64_t 
   const TraceSpan* const call = rpc::span_of(context);
   if (call == nullptr) return std::nullopt;
   TraceSpan span = call->begin("lease_renew");
-  span.number("id", lease);
+  span.set_int("id", lease);
   return span;
 }
 
@@ -175,12 +175,12 @@ void WatchSpans::update(std::string_view request, std::string_view response) {
     return;
   const etcdserverpb::WatchCreateRequest& create = parsed_request.create_request();
   TraceSpan span = call_->begin("watch");
-  span.text("key", create.key());
-  span.text("range_end", create.range_end());
-  span.number("start_rev", create.start_revision());
-  span.truth("progress_notify", create.progress_notify());
-  span.truth("prev_kv", create.prev_kv());
-  span.truth("fragment", create.fragment());
+  span.set_string("key", create.key());
+  span.set_string("range_end", create.range_end());
+  span.set_int("start_rev", create.start_revision());
+  span.set_bool("progress_notify", create.progress_notify());
+  span.set_bool("prev_kv", create.prev_kv());
+  span.set_bool("fragment", create.fragment());
   open_.emplace(parsed_response.watch_id(), std::move(span));
 }
 

@@ -346,7 +346,7 @@ class ProxyDialer final : public peer::Dialer {
 
   asio::awaitable<Result<std::unique_ptr<net::Stream>>> dial(peer::PeerUrl url, base::Instant deadline) override {
     Result<std::unique_ptr<net::Stream>> stream =
-        co_await rpc::connect_through(loop_, proxy_, url.host, url.port, "etcd", deadline);
+        co_await rpc::connect_via_proxy(loop_, proxy_, url.host, url.port, "etcd", deadline);
     if (!stream.ok() || !url.is_tls()) co_return stream;
     co_return net::make_tls_client(std::move(*stream), tls_->current(), url.host);
   }

@@ -324,7 +324,7 @@ bool GrpcConnection::should_narrow_windows() const {
   constexpr size_t kWindowsMax = 16, kWindowsMaxIfShortOfMemory = 2;
   if (first_window_bytes_ < stream_window_bytes_) return false;
   if (incomplete_bytes_ <= kWindowsMaxIfShortOfMemory * stream_window_bytes_) return false;
-  return incomplete_bytes_ > kWindowsMax * stream_window_bytes_ || peer_->account->requests_are_short_of_memory();
+  return incomplete_bytes_ > kWindowsMax * stream_window_bytes_ || peer_->account->should_throttle_requests();
 }
 
 // Clients send a frame of each request in turn, so thousands of requests would all fill their windows before one is complete.
@@ -339,7 +339,7 @@ void GrpcConnection::narrow_windows() {
 // Only complete requests count: they are answered without further input, so the pause ends. A client with unread responses is
 // not paused, because they may need its window updates.
 bool GrpcConnection::should_pause() const {
-  return unanswered_bytes_ > kLightConnectionBytes && peer_->account->requests_are_short_of_memory() &&
+  return unanswered_bytes_ > kLightConnectionBytes && peer_->account->should_throttle_requests() &&
          peer_->account->has_few_responses();
 }
 

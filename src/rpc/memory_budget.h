@@ -49,7 +49,7 @@ class MemoryBudget {
   std::atomic<uint64_t> refusals_{0};
 };
 
-// What one connection holds. Owner: the connection's loop, except for must_read_first().
+// What one connection holds. Owner: the connection's loop, except for has_response_backlog().
 class MemoryAccount {
  public:
   explicit MemoryAccount(std::shared_ptr<MemoryBudget> budget) : budget_(std::move(budget)) {}
@@ -65,10 +65,12 @@ class MemoryAccount {
   void hold_response(size_t bytes, size_t& held);
 
   // Whether the client has to read its responses before more are made for it. Any thread.
-  bool must_read_first() const { return !has_few_responses() && budget_->response_bytes() >= budget_->response_bytes_max(); }
+  bool has_response_backlog() const {
+    return !has_few_responses() && budget_->response_bytes() >= budget_->response_bytes_max();
+  }
   bool has_few_responses() const { return response_bytes_.load(std::memory_order_relaxed) <= kLightConnectionBytes; }
   // Whether connections should be slowed down now, so that none has to be refused later.
-  bool requests_are_short_of_memory() const { return budget_->request_bytes() > budget_->request_bytes_max() / 4; }
+  bool should_throttle_requests() const { return budget_->request_bytes() > budget_->request_bytes_max() / 4; }
 
  private:
   const std::shared_ptr<MemoryBudget> budget_;

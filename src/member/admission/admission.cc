@@ -217,7 +217,7 @@ bool Admission::has_room(const LaneState& state) const {
 }
 
 bool Admission::flow_may_run(const LaneState& state, const Demand& demand) const {
-  if (state.lane != Lane::kRevoke && demand.connection != nullptr && demand.connection->must_read_first()) return false;
+  if (state.lane != Lane::kRevoke && demand.connection != nullptr && demand.connection->has_response_backlog()) return false;
   const bool is_large_write = state.lane == Lane::kWrite && demand.bytes > kSmallWriteBytes;
   if (is_large_write && owner_.store_room_bytes() < state.running.bytes + kStoreReserveBytes) return false;
   if (state.lane == Lane::kWrite && !deferred_by_flow_.empty()) {

@@ -76,8 +76,8 @@ asio::awaitable<Result<std::unique_ptr<net::Stream>>> ClientConnection::dial() {
   static const std::shared_ptr<const ProxyRules> proxies = ProxyRules::from_environment();
   const HttpProxy* const proxy = proxies == nullptr ? nullptr : proxies->proxy_for(endpoint_.host, endpoint_.port);
   if (proxy == nullptr) co_return co_await net::connect_tcp(shared_->loop, endpoint_.host, endpoint_.port, dial_deadline_);
-  co_return co_await connect_through(shared_->loop, *proxy, endpoint_.host, endpoint_.port, shared_->options.user_agent,
-                                     dial_deadline_);
+  co_return co_await connect_via_proxy(shared_->loop, *proxy, endpoint_.host, endpoint_.port, shared_->options.user_agent,
+                                       dial_deadline_);
 }
 
 // Empty when the connection is made: TCP, TLS, our first frames queued.

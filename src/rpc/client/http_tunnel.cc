@@ -173,9 +173,9 @@ asio::awaitable<Result<std::string>> request_tunnel(net::Stream& stream, std::st
 
 }  // namespace
 
-asio::awaitable<Result<std::unique_ptr<net::Stream>>> connect_through(asio::io_context& loop, HttpProxy proxy, std::string host,
-                                                                      uint16_t port, std::string user_agent,
-                                                                      base::Instant deadline) {
+asio::awaitable<Result<std::unique_ptr<net::Stream>>> connect_via_proxy(asio::io_context& loop, HttpProxy proxy,
+                                                                        std::string host, uint16_t port, std::string user_agent,
+                                                                        base::Instant deadline) {
   Result<std::unique_ptr<net::Stream>> stream = co_await net::connect_tcp(loop, proxy.host, proxy.port, deadline);
   if (!stream.ok()) co_return stream.status();
   const std::string target = net::join_host_port(host, port);

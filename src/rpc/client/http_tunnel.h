@@ -53,8 +53,8 @@ inline constexpr size_t kTunnelResponseBytesMax = 16 * 1024;
 
 // Opens a CONNECT tunnel to `host`. Fails with the error of connecting to the proxy, or with its response: `failed to do
 // connect handshake, response: "HTTP/1.1 403 Forbidden..."`.
-asio::awaitable<base::Result<std::unique_ptr<net::Stream>>> connect_through(asio::io_context& loop, HttpProxy proxy,
-                                                                            std::string host, uint16_t port,
-                                                                            std::string user_agent, base::Instant deadline);
+asio::awaitable<base::Result<std::unique_ptr<net::Stream>>> connect_via_proxy(asio::io_context& loop, HttpProxy proxy,
+                                                                              std::string host, uint16_t port,
+                                                                              std::string user_agent, base::Instant deadline);
 
 }  // namespace rpc

@@ -90,7 +90,7 @@ class TracedCall final : public detail::UnaryState {
   const base::Clock& clock_;
   UnaryCall call_;
   TraceSpan span_;
-  std::optional<SpanOfCall> registration_;
+  std::optional<CallSpanRegistration> registration_;
 };
 
 absl::flat_hash_map<const CallContext*, TraceSpan*>& call_spans() {
@@ -108,12 +108,12 @@ TraceSpan* find_span(const CallContext& context) {
   return found == call_spans().end() ? nullptr : found->second;
 }
 
-SpanOfCall::SpanOfCall(const CallContext& context, TraceSpan& span) : context_(&context) {
+CallSpanRegistration::CallSpanRegistration(const CallContext& context, TraceSpan& span) : context_(&context) {
   call_spans()[context_] = &span;
   traced_calls = call_spans().size();
 }
 
-SpanOfCall::~SpanOfCall() {
+CallSpanRegistration::~CallSpanRegistration() {
   call_spans().erase(context_);
   traced_calls = call_spans().size();
 }
@@ -126,25 +126,25 @@ TraceSpan::TraceSpan(std::weak_ptr<Tracer> tracer, const char* scope, otlp::Span
       span_(std::make_unique<otlp::Span>(std::move(span))),
       started_at_(started_at) {}
 
-void TraceSpan::text(const char* key, std::string_view value) {
+void TraceSpan::set_string(const char* key, std::string_view value) {
   attribute(*span_->mutable_attributes(), key).set_string_value(attribute_text(value));
 }
-void TraceSpan::number(const char* key, int64_t value) { attribute(*span_->mutable_attributes(), key).set_int_value(value); }
-void TraceSpan::truth(const char* key, bool value) { attribute(*span_->mutable_attributes(), key).set_bool_value(value); }
+void TraceSpan::set_int(const char* key, int64_t value) { attribute(*span_->mutable_attributes(), key).set_int_value(value); }
+void TraceSpan::set_bool(const char* key, bool value) { attribute(*span_->mutable_attributes(), key).set_bool_value(value); }
 
 // Uses the monotonic clock, so that a clock adjustment cannot make a span end before it starts.
 uint64_t TraceSpan::to_unix_ns(Instant at) const {
   return span_->start_time_unix_nano() + static_cast<uint64_t>(std::max<int64_t>(0, (at - started_at_).count()));
 }
 
-void TraceSpan::event(const char* name, Instant at) {
+void TraceSpan::add_event(const char* name, Instant at) {
   otlp::Span::Event& event = *span_->add_events();
   event.set_name(name);
   event.set_time_unix_nano(to_unix_ns(at));
 }
 
-void TraceSpan::failed(const Status& why, Instant at) {
-  event("exception", at);
+void TraceSpan::record_error(const Status& why, Instant at) {
+  add_event("exception", at);
   auto& attributes = *span_->mutable_events(span_->events_size() - 1)->mutable_attributes();
   attribute(attributes, "exception.type").set_string_value(status_name(why.code()));
   attribute(attributes, "exception.message").set_string_value(attribute_text(why.text()));
@@ -178,7 +178,7 @@ void TraceSpan::end() {
 
 void TraceSpan::end_call(const Status& status) {
   if (span_ == nullptr) return;
-  text("rpc.response.status_code", status_name(status.code()));
+  set_string("rpc.response.status_code", status_name(status.code()));
   if (is_server_error(status.code())) {
     span_->mutable_status()->set_code(otlp::Span::Status::ERROR);
     span_->mutable_status()->set_message(attribute_text(status.text()));
@@ -228,14 +228,14 @@ std::optional<TraceSpan> Tracer::begin(const CallContext& context) {
   span.set_kind(otlp::Span::SERVER);
   span.set_start_time_unix_nano(static_cast<uint64_t>(clock_.unix_ns()));
   TraceSpan out(weak_from_this(), kCallScope, std::move(span), clock_.now());
-  out.text("rpc.method", method);
-  out.text("rpc.system.name", "grpc");
-  out.text("server.address", server_host_);
-  if (server_port_ > 0) out.number("server.port", server_port_);
+  out.set_string("rpc.method", method);
+  out.set_string("rpc.system.name", "grpc");
+  out.set_string("server.address", server_host_);
+  if (server_port_ > 0) out.set_int("server.port", server_port_);
   return out;
 }
 
-UnaryCall Tracer::follow(UnaryCall call) {
+UnaryCall Tracer::trace(UnaryCall call) {
   std::optional<TraceSpan> span = begin(call.context());
   if (!span) return call;
   return UnaryCall(detail::UnaryHold(new TracedCall(clock_, std::move(call), std::move(*span))));

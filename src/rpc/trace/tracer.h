@@ -30,12 +30,12 @@ class TraceSpan {
   ~TraceSpan() { end(); }
 
   // Invalid UTF-8 is escaped.
-  void text(const char* key, std::string_view value);
-  void number(const char* key, int64_t value);
-  void truth(const char* key, bool value);
-  void event(const char* name, base::Instant at);
+  void set_string(const char* key, std::string_view value);
+  void set_int(const char* key, int64_t value);
+  void set_bool(const char* key, bool value);
+  void add_event(const char* name, base::Instant at);
   // Records an exception event, in addition to the call's status.
-  void failed(const base::Status& why, base::Instant at);
+  void record_error(const base::Status& why, base::Instant at);
 
   // Starts a child span.
   TraceSpan begin(const char* name) const;
@@ -62,12 +62,12 @@ extern size_t traced_calls;  // in flight; an untraced call pays only for testin
 inline TraceSpan* span_of(const CallContext& context) { return traced_calls == 0 ? nullptr : find_span(context); }
 
 // Registers `span` as a call's span for the lifetime of this object.
-class SpanOfCall {
+class CallSpanRegistration {
  public:
-  SpanOfCall(const CallContext& context, TraceSpan& span);
-  ~SpanOfCall();
-  SpanOfCall(const SpanOfCall&) = delete;
-  SpanOfCall& operator=(const SpanOfCall&) = delete;
+  CallSpanRegistration(const CallContext& context, TraceSpan& span);
+  ~CallSpanRegistration();
+  CallSpanRegistration(const CallSpanRegistration&) = delete;
+  CallSpanRegistration& operator=(const CallSpanRegistration&) = delete;
 
  private:
   const CallContext* const context_;
@@ -85,7 +85,7 @@ class Tracer : public std::enable_shared_from_this<Tracer> {
   // Starts the span of a new call; nullopt if the call is not sampled.
   std::optional<TraceSpan> begin(const CallContext& context);
   // Returns the call. If it is sampled, it has a span that ends when the call finishes.
-  UnaryCall follow(UnaryCall call);
+  UnaryCall trace(UnaryCall call);
   SpanExporter& exporter() { return *exporter_; }
 
  private:

@@ -175,7 +175,7 @@ TEST_CASE("memory budget: unread responses and cancelled requests are counted un
 
     client->reading = false;
     for (int i = 0; i < 20; ++i) client->call("/t.T/Big", rpc_test::framed(""));
-    REQUIRE(client->pump([&] { return account.must_read_first(); }));
+    REQUIRE(client->pump([&] { return account.has_response_backlog(); }));
     CHECK(rig.answer_held() == 1);
     client->reading = true;
     REQUIRE(client->pump([&] { return rig.budget->response_bytes() == 0 && rig.budget->request_bytes() == 0; }));

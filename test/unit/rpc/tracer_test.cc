@@ -177,9 +177,9 @@ TEST_CASE("tracer: a call's span continues its caller's trace, and child spans e
   REQUIRE(span);
   fixture.loop.pass(1ms);
   TraceSpan inner = span->begin("put");
-  inner.text("key", "a\xff");
-  inner.text("long", std::string(TraceSpan::kTextBytesMax - 1, 'x') + "\xc3\xa9");
-  inner.event("sent", fixture.loop.now() + 1ms);
+  inner.set_string("key", "a\xff");
+  inner.set_string("long", std::string(TraceSpan::kTextBytesMax - 1, 'x') + "\xc3\xa9");
+  inner.add_event("sent", fixture.loop.now() + 1ms);
   span->hold(std::move(inner));
   fixture.loop.pass(2ms);
   span->end_call(Status(Code::kUnavailable, "etcdserver: no leader"));
