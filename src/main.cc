@@ -12,10 +12,10 @@
 #include "base/debug/stacks_on_quit.h"
 #include "base/signals.h"
 #include "cli/benchmark/benchmark_main.h"
-#include "cli/first_words.h"
 #include "cli/gateway/gateway_main.h"
 #include "cli/grpc_proxy/grpc_proxy_main.h"
 #include "cli/server/server_main.h"
+#include "cli/subcommands.h"
 #include "cli/utl/utl_main.h"
 #include "ctl/ctl_main.h"
 
@@ -48,7 +48,7 @@ constexpr Word kWords[] = {
 constexpr Mode kParts[] = {{"gateway", "forward TCP connections to members", cli::gateway_main},
                            {"grpc-proxy", "proxy gRPC requests to members", cli::grpc_proxy_main}};
 
-static_assert(std::size(cli::kFirstWords) == std::size(kWords) + std::size(kParts) + 2);  // and server, help
+static_assert(std::size(cli::kSubcommands) == std::size(kWords) + std::size(kParts) + 2);  // and server, help
 
 const Mode* find_mode(std::string_view name) {
   for (const Mode& mode : kModes) {

@@ -66,10 +66,11 @@ bool looks_like_flag(std::string_view word) { return word.size() > 1 && word[0] 
 
 class ArgumentParser : CLI::App {
  public:
-  ArgumentParser(std::span<const KnownFlag> flags, Dashes dashes, PlainWords plain, char mark) : dashes_(dashes), mark_(mark) {
+  ArgumentParser(std::span<const KnownFlag> flags, Dashes dashes, Positionals positionals, char mark)
+      : dashes_(dashes), mark_(mark) {
     set_help_flag();
     allow_extras();
-    prefix_command(plain == PlainWords::kLast);
+    prefix_command(positionals == Positionals::kLast);
     std::set<std::string_view> names;
     std::set<char> shorthands;
     for (size_t i = 0; i < flags.size(); ++i) {
@@ -130,9 +131,9 @@ class ArgumentParser : CLI::App {
         positional_only = true;
       } else if (positional_only || (kind == Kind::NONE && !looks_like_flag(word))) {
         // All later words are left over after "--", and with prefix_command() from the first positional argument on.
-        if (get_prefix_command() && !positional_only) out.first_plain = index;
+        if (get_prefix_command() && !positional_only) out.first_positional = index;
         positional_only = positional_only || get_prefix_command();
-        out.plain.push_back(std::move(word));
+        out.positional.push_back(std::move(word));
       } else if (out.unknown.empty()) {
         out.unknown = std::move(word);
       }
@@ -146,8 +147,9 @@ class ArgumentParser : CLI::App {
 
 }  // namespace
 
-Arguments read_arguments(std::span<const KnownFlag> flags, std::span<const std::string> line, Dashes dashes, PlainWords plain) {
-  return ArgumentParser(flags, dashes, plain, choose_mark(line)).read(line);
+Arguments read_arguments(std::span<const KnownFlag> flags, std::span<const std::string> line, Dashes dashes,
+                         Positionals positionals) {
+  return ArgumentParser(flags, dashes, positionals, choose_mark(line)).read(line);
 }
 
 }  // namespace cli

@@ -22,7 +22,7 @@ enum class Dashes {
   kGo,     // --name or -name; no shorthands
 };
 
-enum class PlainWords {
+enum class Positionals {
   kAnywhere,  // flags may follow them
   kLast,      // the first one ends flag parsing
 };
@@ -35,13 +35,14 @@ struct Arguments {
     std::string text;
   };
   std::vector<Value> values;       // in command-line order; "true" for a boolean without a value
-  std::vector<std::string> plain;  // positional arguments, including everything after "--"
-  size_t first_plain = kNone;      // index of the first positional argument; only with PlainWords::kLast, and not after "--"
+  std::vector<std::string> positional;  // positional arguments, including everything after "--"
+  size_t first_positional = kNone;  // index of the first positional argument; only with Positionals::kLast, and not after "--"
   std::string unknown;             // the first unknown or malformed flag: "--foo=1", "-x", "---"
   bool lacks_value = false;        // the last word is a flag without its value
 };
 
 // If two known flags have the same name or shorthand, the first wins.
-Arguments read_arguments(std::span<const KnownFlag> flags, std::span<const std::string> line, Dashes dashes, PlainWords plain);
+Arguments read_arguments(std::span<const KnownFlag> flags, std::span<const std::string> line, Dashes dashes,
+                         Positionals positionals);
 
 }  // namespace cli

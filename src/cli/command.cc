@@ -49,8 +49,8 @@ size_t find_word(Command& command, const std::vector<std::string>& arguments) {
   // A switch of one subcommand may take a value in another; which one is meant is not known yet. cobra expects a value, too.
   std::stable_partition(known.begin() + visible, known.end(), [](const KnownFlag& flag) { return !flag.is_boolean; });
   for (std::span<const std::string> rest = arguments; !rest.empty();) {
-    const Arguments read = read_arguments(known, rest, Dashes::kPosix, PlainWords::kLast);
-    const size_t at = read.first_plain;
+    const Arguments read = read_arguments(known, rest, Dashes::kPosix, Positionals::kLast);
+    const size_t at = read.first_positional;
     if (at == Arguments::kNone) break;
     const std::string_view flag = read.unknown;
     const bool may_take_value = flag.find('=') == flag.npos && (flag.starts_with("--") || flag.size() == 2);
@@ -246,7 +246,7 @@ std::string flag_hint(Command& command, std::string_view error) {
   for (const FlagSet* set : command.visible_flags()) {
     for (const auto& [name, flag] : set->all()) names.push_back(name);
   }
-  const std::string meant = closest(error.substr(kUnknown.size()), names);
+  const std::string meant = closest_match(error.substr(kUnknown.size()), names);
   return meant.empty() ? meant : "Did you mean --" + meant + "?\n";
 }
 
@@ -257,7 +257,7 @@ std::string subcommand_hint(const Command& command, const std::vector<std::strin
   for (const auto& child : command.children()) {
     if (!child->hidden) names.push_back(child->name());
   }
-  const std::string meant = closest(arguments[0], names);
+  const std::string meant = closest_match(arguments[0], names);
   return meant.empty() ? meant : "Did you mean \"" + command.path() + " " + meant + "\"?\n";
 }
 

@@ -288,12 +288,12 @@ void add_known_flags(const FlagSet& flags, std::vector<KnownFlag>& known) {
 Status parse_flags(const FlagSets& sets, const std::vector<std::string>& arguments, std::vector<std::string>& rest) {
   std::vector<KnownFlag> known;
   for (const FlagSet* set : sets) add_known_flags(*set, known);
-  Arguments read = read_arguments(known, arguments, Dashes::kPosix, PlainWords::kAnywhere);
+  Arguments read = read_arguments(known, arguments, Dashes::kPosix, Positionals::kAnywhere);
   for (const Arguments::Value& value : read.values) {
     const Status set = set_flag(*find_flag(sets, known[value.flag].name), value.text);
     if (!set.ok()) return set;
   }
-  rest.insert(rest.end(), std::make_move_iterator(read.plain.begin()), std::make_move_iterator(read.plain.end()));
+  rest.insert(rest.end(), std::make_move_iterator(read.positional.begin()), std::make_move_iterator(read.positional.end()));
   if (!read.unknown.empty()) return unknown_flag(read.unknown);
   return read.lacks_value ? value_missing(arguments.back()) : Status();
 }

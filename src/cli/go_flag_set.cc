@@ -48,7 +48,7 @@ Status GoFlagSet::set(std::string_view name, std::string_view value) {
 Parsed GoFlagSet::parse(std::span<const std::string> arguments) {
   std::vector<KnownFlag> known;
   for (const auto& [name, flag] : flags_) known.push_back({name, 0, flag.is_boolean});
-  Arguments parsed = read_arguments(known, arguments, Dashes::kGo, PlainWords::kLast);
+  Arguments parsed = read_arguments(known, arguments, Dashes::kGo, Positionals::kLast);
   if (!parsed.unknown.empty()) return undefined_flag(parsed.unknown);
   for (const Arguments::Value& value : parsed.values) {
     const KnownFlag& flag = known[value.flag];
@@ -58,7 +58,7 @@ Parsed GoFlagSet::parse(std::span<const std::string> arguments) {
                        (flag.is_boolean ? " for -" : " for flag -") + flag.name + ": " + std::string(status.text()));
   }
   if (parsed.lacks_value) return parse_error("flag needs an argument: -" + std::string(flag_name(arguments.back())));
-  return Parsed{Outcome::kOk, {}, {}, std::move(parsed.plain)};
+  return Parsed{Outcome::kOk, {}, {}, std::move(parsed.positional)};
 }
 
 }  // namespace cli

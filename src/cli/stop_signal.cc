@@ -21,7 +21,7 @@ asio::awaitable<int> wait_for_stop_signal() {
   co_return signal;
 }
 
-void die_of(int signal) {
+void terminate_by_signal(int signal) {
   if (signal == 0 || ::getpid() == 1) return;
   std::signal(signal, SIG_DFL);
   std::raise(signal);
@@ -30,7 +30,7 @@ void die_of(int signal) {
 void end_process(int signal, int exit_code) {
   base::log::flush();
   (void)std::fflush(nullptr);
-  die_of(signal);
+  terminate_by_signal(signal);
   ::_exit(exit_code);
 }
 

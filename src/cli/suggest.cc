@@ -35,7 +35,7 @@ size_t edit_distance(std::string_view a, std::string_view b) {
   return row[b.size()];
 }
 
-std::string closest(std::string_view word, std::span<const std::string> candidates) {
+std::string closest_match(std::string_view word, std::span<const std::string> candidates) {
   if (word.empty() || word.size() > kWordMax) return {};
   size_t best = word.size() <= kShortWord ? 2 : 3;  // the limit plus one
   std::string found;

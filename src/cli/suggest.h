@@ -13,6 +13,6 @@ namespace cli {
 size_t edit_distance(std::string_view a, std::string_view b);
 
 // The closest candidate within two edits (one for short words), or "" if there is none.
-std::string closest(std::string_view word, std::span<const std::string> candidates);
+std::string closest_match(std::string_view word, std::span<const std::string> candidates);
 
 }  // namespace cli

@@ -22,7 +22,7 @@ using base::Code;
 using base::Result;
 using base::Status;
 using base::flags::quote;
-using Kind = FileValue::Kind;
+using Kind = YamlValue::Kind;
 
 Status invalid_file(std::string text) { return Status(Code::kInvalidArgument, std::move(text)); }
 
@@ -126,7 +126,7 @@ class ConfigReader {
   ConfigReader(cluster::Config& config, std::vector<Note>& notes) : config_(config), notes_(notes) {}
 
   // Go decodes everything and reports the first type that did not fit, before any other mistake.
-  Status read(const FileValue& root, bool& plain) {
+  Status read(const YamlValue& root, bool& plain) {
     read_map(root, "");
     if (!swallowed_.empty()) return invalid_file(swallowed_);
     if (!type_error_.empty()) return invalid_file(type_error_);
@@ -136,14 +136,14 @@ class ConfigReader {
   }
 
  private:
-  void read_map(const FileValue& map, const std::string& prefix) {
+  void read_map(const YamlValue& map, const std::string& prefix) {
     // In key order, whatever the file's; of two that are equal but for the case the later counts.
     for (const auto& [key, value] : map.entries) read_entry(prefix, key, *value);
   }
 
-  void read_entry(const std::string& prefix, const std::string& key, const FileValue& value) {
+  void read_entry(const std::string& prefix, const std::string& key, const YamlValue& value) {
     look_for_swallowed(value);
-    for (const FileValue::Shared& item : value.items) look_for_swallowed(*item);
+    for (const YamlValue::Shared& item : value.items) look_for_swallowed(*item);
     const std::string path = prefix + lower(key);
     if (const Block* block = find_block(path)) {
       if (value.kind == Kind::kMap) return read_map(value, path + ".");
@@ -169,7 +169,7 @@ class ConfigReader {
   }
 
   // Go's reader takes the lines as text, and the member starts without what they say.
-  void look_for_swallowed(const FileValue& value) {
+  void look_for_swallowed(const YamlValue& value) {
     if (value.end_line <= value.line || !swallowed_.empty()) return;
     const std::string_view key = swallowed_key(value.text);
     if (key.empty()) return;
@@ -179,9 +179,9 @@ class ConfigReader {
   }
 
   // etcd passes over what it does not know; so the member starts, and the log has the line.
-  void tell_unknown(const std::string& prefix, const std::string& key, const FileValue& value) {
+  void tell_unknown(const std::string& prefix, const std::string& key, const YamlValue& value) {
     std::vector<base::log::Field> fields{{"key", prefix + key}, {"line", uint64_t{value.line}}};
-    const std::string meant = closest(key, names_in(prefix));
+    const std::string meant = closest_match(key, names_in(prefix));
     if (!meant.empty()) fields.emplace_back("did-you-mean", prefix + meant);
     Note& note = notes_.emplace_back();
     note.level = base::log::Level::kWarn;
@@ -196,7 +196,7 @@ class ConfigReader {
     return std::string(block->owner) + "." + std::string(block->inside) + path.substr(dot);
   }
 
-  void fail_type(const std::string& text, const FileValue& value) {
+  void fail_type(const std::string& text, const YamlValue& value) {
     if (type_error_.empty()) type_error_ = text + " (line " + std::to_string(value.line) + ")";
   }
 
@@ -258,7 +258,7 @@ Status read_config_text(std::string_view text, cluster::Config& config, bool& pl
   plain = false;
   if (text.size() > kConfigFileBytesMax) return too_large();
   const std::string default_cluster = config.initial_cluster;
-  const Result<FileValue::Shared> root = read_yaml(text);
+  const Result<YamlValue::Shared> root = read_yaml(text);
   if (!root.ok()) return invalid_file("error converting YAML to JSON: " + std::string(root.status().text()));
   if ((*root)->kind == Kind::kMap) {
     if (Status status = ConfigReader(config, notes).read(**root, plain); !status.ok()) return status;

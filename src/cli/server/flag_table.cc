@@ -20,7 +20,7 @@ using base::Status;
 using base::flags::quote;
 using cluster::Config;
 using cluster::TlsConfig;
-using Kind = FileValue::Kind;
+using Kind = YamlValue::Kind;
 
 // --- bindings: how a word or a value of the file becomes a field -------------------------------------------------------------
 
@@ -32,7 +32,7 @@ auto& field(Config& config) {
   return (config.*....*Path);
 }
 
-FileProblem mismatch(const FileValue& value, bool wants_number = false) {
+FileProblem mismatch(const YamlValue& value, bool wants_number = false) {
   std::string text(value.kind_name());
   if (wants_number && value.kind == Kind::kNumber) text += " " + value.text;
   return {FileProblem::Kind::kMismatch, std::move(text)};
@@ -49,7 +49,7 @@ constexpr Binding text_field() {
             field<Path...>(config) = word;
             return Status();
           },
-          [](Config& config, const FileValue& value) {
+          [](Config& config, const YamlValue& value) {
             if (value.kind == Kind::kNull) return FileProblem();
             if (value.kind != Kind::kString) return mismatch(value);
             field<Path...>(config) = value.text;
@@ -65,7 +65,7 @@ constexpr Binding switch_field() {
             if (value.ok()) field<Path...>(config) = *value;
             return value.status();
           },
-          [](Config& config, const FileValue& value) {
+          [](Config& config, const YamlValue& value) {
             if (value.kind == Kind::kNull) return FileProblem();
             if (value.kind != Kind::kBool) return mismatch(value);
             field<Path...>(config) = value.text == "true";
@@ -75,7 +75,7 @@ constexpr Binding switch_field() {
 }
 
 template <class Number>
-FileProblem number_from_file(const FileValue& value, Number& out) {
+FileProblem number_from_file(const YamlValue& value, Number& out) {
   if (value.kind == Kind::kNull) return {};
   if (value.kind != Kind::kNumber) return mismatch(value);
   Number number = 0;
@@ -93,7 +93,7 @@ constexpr Binding unsigned_field(std::string_view go_type = "uint") {
             if (value.ok()) field<Path...>(config) = *value;
             return value.status();
           },
-          [](Config& config, const FileValue& value) { return number_from_file<uint64_t>(value, field<Path...>(config)); },
+          [](Config& config, const YamlValue& value) { return number_from_file<uint64_t>(value, field<Path...>(config)); },
           go_type};
 }
 
@@ -109,7 +109,7 @@ constexpr Binding unsigned32_field() {
             const char* why = value.status().text() == "value out of range" ? "value out of range" : "invalid syntax";
             return invalid("strconv.ParseUint: parsing " + quote(word) + ": " + why);
           },
-          [](Config& config, const FileValue& value) { return number_from_file<uint32_t>(value, field<Path...>(config)); },
+          [](Config& config, const YamlValue& value) { return number_from_file<uint32_t>(value, field<Path...>(config)); },
           "uint32"};
 }
 
@@ -120,7 +120,7 @@ Status set_net_threads(Config& config, std::string_view word) {
   return {};
 }
 
-FileProblem net_threads_from_file(Config& config, const FileValue& value) {
+FileProblem net_threads_from_file(Config& config, const YamlValue& value) {
   const bool is_default = value.kind == Kind::kNull || (value.kind == Kind::kString && value.text == "auto");
   return is_default ? problem(set_net_threads(config, "auto")) : number_from_file(value, config.net_threads);
 }
@@ -132,7 +132,7 @@ constexpr Binding signed_field(std::string_view go_type = "int") {
             if (value.ok()) field<Path...>(config) = *value;
             return value.status();
           },
-          [](Config& config, const FileValue& value) { return number_from_file<int64_t>(value, field<Path...>(config)); },
+          [](Config& config, const YamlValue& value) { return number_from_file<int64_t>(value, field<Path...>(config)); },
           go_type};
 }
 
@@ -145,7 +145,7 @@ constexpr Binding duration_field() {
             field<Path...>(config) = Duration(*value);
             return Status();
           },
-          [](Config& config, const FileValue& value) {
+          [](Config& config, const YamlValue& value) {
             if (value.kind == Kind::kString) {
               const Result<int64_t> read = base::flags::parse_duration(value.text);
               if (read.ok()) field<Path...>(config) = Duration(*read);
@@ -170,7 +170,7 @@ constexpr Binding urls_field() {
             field<Path...>(config) = std::move(urls).value();
             return Status();
           },
-          [](Config& config, const FileValue& value) {
+          [](Config& config, const YamlValue& value) {
             if (value.kind == Kind::kNull || (value.kind == Kind::kString && value.text.empty())) return FileProblem();
             if (value.kind != Kind::kString) return mismatch(value);
             Result<net::Urls> urls = net::parse_url_list(value.text);
@@ -182,11 +182,11 @@ constexpr Binding urls_field() {
 }
 
 template <auto... Path>
-FileProblem list_from_file(Config& config, const FileValue& value) {
+FileProblem list_from_file(Config& config, const YamlValue& value) {
   if (value.kind == Kind::kNull) return {};
   if (value.kind != Kind::kList) return mismatch(value);
   std::vector<std::string> list;
-  for (const FileValue::Shared& item : value.items) {
+  for (const YamlValue::Shared& item : value.items) {
     if (item->kind != Kind::kString && item->kind != Kind::kNull) return mismatch(*item);
     list.push_back(item->text);
   }
@@ -258,7 +258,7 @@ Status set_backup_keep(Config& config, std::string_view word) {
 template <Status (*Set)(Config&, std::string_view)>
 constexpr Binding special_field() {
   return {Set,
-          [](Config& config, const FileValue& value) {
+          [](Config& config, const YamlValue& value) {
             if (value.kind == Kind::kNull || (value.kind == Kind::kString && value.text.empty())) return FileProblem();
             if (value.kind != Kind::kString) return mismatch(value);
             return problem(Set(config, value.text));
@@ -267,7 +267,7 @@ constexpr Binding special_field() {
 }
 
 // The file takes any word here; validate() judges it.
-FileProblem cluster_state_from_file(Config& config, const FileValue& value) {
+FileProblem cluster_state_from_file(Config& config, const YamlValue& value) {
   const FileProblem found = text_field<&Config::initial_cluster_state>().from_file(config, value);
   if (config.initial_cluster_state.empty()) config.initial_cluster_state = "new";
   return found;
@@ -279,7 +279,7 @@ Status set_cluster_state(Config& config, std::string_view word) {
   return {};
 }
 
-FileProblem not_in_file(Config&, const FileValue&) { return {}; }
+FileProblem not_in_file(Config&, const YamlValue&) { return {}; }
 
 Status set_fallback(Config& config, std::string_view word) {
   if (word != "exit" && word != "proxy") return invalid("invalid value");
@@ -296,7 +296,7 @@ Status set_v2_deprecation(Config&, std::string_view word) {
   return {};
 }
 
-FileProblem v2_deprecation_from_file(Config&, const FileValue& value) {
+FileProblem v2_deprecation_from_file(Config&, const YamlValue& value) {
   if (value.kind == Kind::kNull || value.kind == Kind::kString) return {};
   return mismatch(value);
 }
@@ -336,7 +336,7 @@ Status set_gate(Config& config, std::string_view word) {
 template <cluster::Feature Which>
 constexpr Binding gate_switch() {
   return {set_gate<Which>,
-          [](Config& config, const FileValue& value) {
+          [](Config& config, const YamlValue& value) {
             if (value.kind == Kind::kNull) return FileProblem();
             if (value.kind != Kind::kBool) return mismatch(value);
             return problem(set_gate<Which>(config, value.text));

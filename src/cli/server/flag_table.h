@@ -23,7 +23,7 @@ struct FileProblem {
 // Sets one thing from a word or from the file.
 struct Binding {
   base::Status (*from_word)(cluster::Config&, std::string_view);
-  FileProblem (*from_file)(cluster::Config&, const FileValue&);
+  FileProblem (*from_file)(cluster::Config&, const YamlValue&);
   std::string_view go_type;  // in errors about the file
   bool is_boolean = false;   // --flag alone means true
 };

@@ -5,9 +5,9 @@
 #include <set>
 
 #include "base/flags.h"
-#include "cli/first_words.h"
 #include "cli/go_flag_set.h"
 #include "cli/server/flag_table.h"
+#include "cli/subcommands.h"
 #include "cli/suggest.h"
 
 namespace cli {
@@ -114,12 +114,12 @@ class CommandLineReader {
   std::string flag_hint(std::string_view name) const {
     std::vector<std::string> names;
     for (const auto& [known, flag] : flags_.all()) names.push_back(known);
-    const std::string meant = closest(name, names);
+    const std::string meant = closest_match(name, names);
     return meant.empty() ? meant : "Did you mean --" + meant + "?\n";
   }
 
   std::string word_hint(std::string_view word) const {
-    const std::string meant = closest(word, kFirstWords);
+    const std::string meant = closest_match(word, kSubcommands);
     return meant.empty() ? flag_hint(word) : "Did you mean \"etcd " + meant + "\"?\n";
   }
 

@@ -16,7 +16,7 @@ namespace {
 
 using base::Result;
 using base::Status;
-using Kind = FileValue::Kind;
+using Kind = YamlValue::Kind;
 
 Status invalid_line(size_t line, const std::string& text) {
   return Status(base::Code::kInvalidArgument, "yaml: line " + std::to_string(line) + ": " + text);
@@ -36,7 +36,7 @@ std::string number_json(double value) {
 }
 
 // An unquoted scalar: a YAML 1.1 boolean, null or number, or else a string.
-FileValue resolve_plain_scalar(const std::string& word) {
+YamlValue resolve_plain_scalar(const std::string& word) {
   static constexpr std::array<std::string_view, 11> kTrue{"y",    "Y",    "yes", "Yes", "YES", "true",
                                                           "True", "TRUE", "on",  "On",  "ON"};
   static constexpr std::array<std::string_view, 11> kFalse{"n",     "N",     "no",  "No",  "NO", "false",
@@ -87,7 +87,7 @@ class YamlReader {
   YamlReader& operator=(const YamlReader&) = delete;
   ~YamlReader() { yaml_parser_delete(&parser_); }
 
-  Result<FileValue::Shared> read() {
+  Result<YamlValue::Shared> read() {
     for (;;) {
       Event next;
       if (yaml_parser_parse(&parser_, &next.event) == 0) return parser_error();
@@ -95,15 +95,15 @@ class YamlReader {
       if (event.type == YAML_STREAM_END_EVENT || event.type == YAML_DOCUMENT_END_EVENT) break;
       if (Status status = handle_event(event); !status.ok()) return status;
     }
-    if (root_ == nullptr) root_ = std::make_shared<FileValue>();
-    return FileValue::Shared(root_);
+    if (root_ == nullptr) root_ = std::make_shared<YamlValue>();
+    return YamlValue::Shared(root_);
   }
 
  private:
   // A list or map that is being read.
   struct OpenCollection {
-    std::shared_ptr<FileValue> value;
-    FileValue::Shared key;  // in a map: the key whose value comes next
+    std::shared_ptr<YamlValue> value;
+    YamlValue::Shared key;  // in a map: the key whose value comes next
     bool merges = false;    // that key is `<<`
   };
 
@@ -127,7 +127,7 @@ class YamlReader {
         return open(Kind::kMap, event.data.mapping_start.anchor, line);
       case YAML_SEQUENCE_END_EVENT:
       case YAML_MAPPING_END_EVENT: {
-        const std::shared_ptr<FileValue> closed = open_.back().value;
+        const std::shared_ptr<YamlValue> closed = open_.back().value;
         closed->end_line = closed->line;
         open_.pop_back();
         return attach(closed, closed->line, false);
@@ -144,7 +144,7 @@ class YamlReader {
     if (tag == "!") tag = {};  // as if there were none
     constexpr std::string_view kTagPrefix = "tag:yaml.org,2002:";
     const bool needs_resolving = scalar.plain_implicit != 0 || (tag.starts_with(kTagPrefix) && !tag.ends_with(":str"));
-    auto value = std::make_shared<FileValue>(needs_resolving ? resolve_plain_scalar(word) : FileValue{Kind::kString, word});
+    auto value = std::make_shared<YamlValue>(needs_resolving ? resolve_plain_scalar(word) : YamlValue{Kind::kString, word});
     if (needs_resolving && !tag.empty() && !tag.ends_with(tag_of(value->kind))) {
       return invalid_line(
           line, "cannot decode " + base::flags::quote(word) + " as a !!" + std::string(tag.substr(kTagPrefix.size())));
@@ -165,19 +165,19 @@ class YamlReader {
     if (open_.size() >= kYamlDepthMax) {
       return invalid_line(line, "nested more than " + std::to_string(kYamlDepthMax) + " levels deep");
     }
-    auto value = std::make_shared<FileValue>(FileValue{kind, ""});
+    auto value = std::make_shared<YamlValue>(YamlValue{kind, ""});
     value->line = line;
     anchor(name, value);
     open_.push_back({std::move(value), nullptr, false});
     return {};
   }
 
-  void anchor(const yaml_char_t* name, const std::shared_ptr<FileValue>& value) {
+  void anchor(const yaml_char_t* name, const std::shared_ptr<YamlValue>& value) {
     if (name != nullptr) anchors_[std::string(text_of(name))] = value;
   }
 
   // Stores a finished value: as a list item, as the map's next key, or as that key's value.
-  Status attach(const std::shared_ptr<FileValue>& value, size_t line, bool is_merge_key) {
+  Status attach(const std::shared_ptr<YamlValue>& value, size_t line, bool is_merge_key) {
     if (open_.empty()) {
       root_ = value;
       return {};
@@ -194,14 +194,14 @@ class YamlReader {
       parent.merges = is_merge_key;
       return {};
     }
-    const FileValue::Shared key = std::exchange(parent.key, nullptr);
+    const YamlValue::Shared key = std::exchange(parent.key, nullptr);
     if (parent.merges) return merge(*parent.value, *value, line);
     parent.value->entries[key->text] = value;
     return {};
   }
 
   // Merged keys override earlier ones and are overridden by later ones. In a list of merges the first wins.
-  static Status merge(FileValue& map, const FileValue& from, size_t line) {
+  static Status merge(YamlValue& map, const YamlValue& from, size_t line) {
     const Status error = invalid_line(line, "map merge requires map or sequence of maps as the value");
     if (from.kind == Kind::kList) {
       for (auto item = from.items.rbegin(); item != from.items.rend(); ++item) {
@@ -240,15 +240,15 @@ class YamlReader {
 
   const std::string_view text_;
   yaml_parser_t parser_{};
-  std::shared_ptr<FileValue> root_;
+  std::shared_ptr<YamlValue> root_;
   std::vector<OpenCollection> open_;
-  std::map<std::string, std::shared_ptr<FileValue>> anchors_;
-  FileValue::Shared multiline_quote_;  // the last quoted string that spans several lines
+  std::map<std::string, std::shared_ptr<YamlValue>> anchors_;
+  YamlValue::Shared multiline_quote_;  // the last quoted string that spans several lines
 };
 
 }  // namespace
 
-std::string_view FileValue::kind_name() const {
+std::string_view YamlValue::kind_name() const {
   switch (kind) {
     case Kind::kNull:
       return "null";
@@ -266,6 +266,6 @@ std::string_view FileValue::kind_name() const {
   return "null";
 }
 
-Result<FileValue::Shared> read_yaml(std::string_view text) { return YamlReader(text).read(); }
+Result<YamlValue::Shared> read_yaml(std::string_view text) { return YamlReader(text).read(); }
 
 }  // namespace cli

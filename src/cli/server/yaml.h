@@ -15,9 +15,9 @@ namespace cli {
 
 inline constexpr size_t kYamlDepthMax = 1000;  // nesting of lists and maps
 
-struct FileValue {
+struct YamlValue {
   enum class Kind { kNull, kBool, kNumber, kString, kList, kMap };
-  using Shared = std::shared_ptr<const FileValue>;  // an alias shares its anchor's node
+  using Shared = std::shared_ptr<const YamlValue>;  // an alias shares its anchor's node
 
   Kind kind = Kind::kNull;
   std::string text;                            // kBool: "true" or "false"; kNumber: shortest decimal; kString
@@ -30,6 +30,6 @@ struct FileValue {
 };
 
 // The first document of `text`, in UTF-8 or UTF-16. kInvalidArgument: `yaml: line 3: could not find expected ':'`.
-base::Result<FileValue::Shared> read_yaml(std::string_view text);
+base::Result<YamlValue::Shared> read_yaml(std::string_view text);
 
 }  // namespace cli

@@ -260,7 +260,7 @@ Exit run_save(const Invocation& invocation) {
   const Status status =
       save(connection, interrupts, endpoints[0], deadline, invocation.arguments[0], invocation.terminal.err, version);
   if (interrupts.came() && !status.ok()) {
-    cli::die_of(signal);
+    cli::terminate_by_signal(signal);
     leave(invocation, fail(kExitInterrupted, "interrupted"));
   }
   if (!status.ok()) return fail(kExitInterrupted, std::string(status.text()));

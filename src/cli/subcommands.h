@@ -5,6 +5,6 @@
 
 namespace cli {
 
-inline const std::string kFirstWords[] = {"server", "help", "ctl", "utl", "benchmark", "snapshot", "gateway", "grpc-proxy"};
+inline const std::string kSubcommands[] = {"server", "help", "ctl", "utl", "benchmark", "snapshot", "gateway", "grpc-proxy"};
 
 }  // namespace cli
