@@ -29,7 +29,7 @@ constexpr Cause kCauses[] = {
 
 }  // namespace
 
-void DialAdvice::dialed(const std::string& endpoint, const base::Status& outcome) {
+void DialAdvice::record_attempt(const std::string& endpoint, const base::Status& outcome) {
   connected_ = connected_ || outcome.ok();
   const auto cause = std::ranges::find_if(
       kCauses, [&](const Cause& entry) { return outcome.text().find(entry.pattern) != std::string_view::npos; });

@@ -13,7 +13,7 @@ namespace ctl {
 class DialAdvice {
  public:
   // On a terminal, prints the first failure of each endpoint at once.
-  void dialed(const std::string& endpoint, const base::Status& outcome);
+  void record_attempt(const std::string& endpoint, const base::Status& outcome);
   // One line per cause, with its endpoints. Empty if an endpoint was reached or no cause is known.
   std::string text() const;
 

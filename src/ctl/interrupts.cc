@@ -14,7 +14,7 @@ using base::Status;
 void Interrupts::wait() {
   signals_.async_wait(lifetime_.guard([this](const std::error_code& error, int number) {
     if (error) return;
-    came_ = true;
+    interrupted_ = true;
     if (callback_) callback_(number);
     wait();
   }));
@@ -43,7 +43,7 @@ Status call_interruptible(asio::io_context& loop, client::Client& client, const 
   const auto pending = std::make_shared<std::optional<Result<std::string>>>();
   client.unary(method, request.SerializeAsString(), retry, std::nullopt,
                [pending](Result<std::string> result) { *pending = std::move(result); });
-  run_loop(loop, [&] { return pending->has_value() || interrupts.came(); });
+  run_loop(loop, [&] { return pending->has_value() || interrupts.interrupted(); });
   if (!pending->has_value()) return Status(Code::kCancelled, "context canceled");
   if (!(*pending)->ok()) return (*pending)->status();
   return response.ParseFromString(***pending) ? Status()

@@ -14,7 +14,7 @@ namespace ctl {
 class Interrupts {
  public:
   explicit Interrupts(asio::io_context& loop) : signals_(loop, SIGINT, SIGTERM) { wait(); }
-  bool came() const { return came_; }
+  bool interrupted() const { return interrupted_; }
   // `callback` runs for each signal.
   void on_signal(std::function<void(int)> callback) { callback_ = std::move(callback); }
 
@@ -23,7 +23,7 @@ class Interrupts {
   asio::signal_set signals_;
   net::Lifetime lifetime_;
   std::function<void(int)> callback_;
-  bool came_ = false;
+  bool interrupted_ = false;
 };
 
 // Runs the loop until `done` returns true.

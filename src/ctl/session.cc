@@ -195,7 +195,7 @@ Exit prepare(const Invocation& invocation, Setup& setup) {
   config.receive_bytes_max = flags.receive_bytes_max > 0 ? static_cast<size_t>(flags.receive_bytes_max) : 0;
   if (Exit exit = check_files(invocation.command, flags); exit.code != kExitOk) return exit;
   config.on_dialed = [&advice = flags.dial_advice](const std::string& endpoint, const Status& outcome) {
-    advice.dialed(endpoint, outcome);
+    advice.record_attempt(endpoint, outcome);
   };
   config.tls.certificate = flags.certificate;
   config.tls.key = flags.key;

@@ -35,8 +35,8 @@ Exit campaign(Setup& setup, Connection& connection, const std::string& name, con
   Exit exit = setup.printer->range(candidate.pair());
   terminal.out << std::flush;
   if (exit.code == kExitOk) {
-    run_loop(connection.loop, [&] { return candidate.interrupts().came() || candidate.lost(); });
-    if (!candidate.interrupts().came()) return fail(kExitError, "elect: session expired");
+    run_loop(connection.loop, [&] { return candidate.interrupts().interrupted() || candidate.lost(); });
+    if (!candidate.interrupts().interrupted()) return fail(kExitError, "elect: session expired");
   }
   const Status released = candidate.release();
   return exit.code != kExitOk || released.ok() ? exit : failed(released);
@@ -57,12 +57,12 @@ class LeaderObserver {
 
   Exit run() {
     Exit exit;
-    while (exit.code == kExitOk && !interrupts_.came()) {
+    while (exit.code == kExitOk && !interrupts_.interrupted()) {
       exit = read_leader();
       if (exit.code == kExitOk && !watching_) watch();
-      while (exit.code == kExitOk && !must_reread_ && !interrupts_.came()) {
-        run_loop(connection_.loop, [&] { return !updates_.empty() || interrupts_.came(); });
-        if (!interrupts_.came()) exit = handle_next_update();
+      while (exit.code == kExitOk && !must_reread_ && !interrupts_.interrupted()) {
+        run_loop(connection_.loop, [&] { return !updates_.empty() || interrupts_.interrupted(); });
+        if (!interrupts_.interrupted()) exit = handle_next_update();
       }
     }
     return exit;
@@ -77,7 +77,7 @@ class LeaderObserver {
     RangeResponse response;
     const Status status = call_interruptible(connection_.loop, *connection_.client, interrupts_, "/etcdserverpb.KV/Range",
                                              request, client::Retry::kRead, response);
-    if (interrupts_.came()) return Exit();
+    if (interrupts_.interrupted()) return Exit();
     if (!status.ok()) return failed(status);
     read_revision_ = response.header().revision();
     leader_.clear();

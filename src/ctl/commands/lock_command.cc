@@ -83,8 +83,8 @@ Exit hold_until_signal(Setup& setup, Connection& connection, Contender& lock, Te
     return exit;
   }
   if (::isatty(STDERR_FILENO) != 0) terminal.err << "locked, fencing revision " << lock.revision() << "\n" << std::flush;
-  run_loop(connection.loop, [&] { return lock.interrupts().came() || lock.lost(); });
-  if (!lock.interrupts().came()) return fail(kExitError, "session expired");
+  run_loop(connection.loop, [&] { return lock.interrupts().interrupted() || lock.lost(); });
+  if (!lock.interrupts().interrupted()) return fail(kExitError, "session expired");
   const Status released = lock.release();
   return released.ok() ? Exit() : failed(released);
 }

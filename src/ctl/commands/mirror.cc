@@ -76,7 +76,7 @@ std::string mirrored_key(const MirrorOptions& options, std::string_view key) {
 
 // --- MirrorBatch ------------------------------------------------------------------------------------------------------------
 
-bool MirrorBatch::takes(std::string_view key, size_t value_bytes) const {
+bool MirrorBatch::can_add(std::string_view key, size_t value_bytes) const {
   if (keys_.empty()) return true;
   return keys_.size() < ops_max_ && bytes_ + key.size() + value_bytes <= kBytesMax && !keys_.contains(key);
 }
@@ -153,7 +153,7 @@ void MirrorBatch::clear() {
 
 Status with_key_in_error(const Status& error, const std::string& key) {
   if (key.empty() || !(is_too_large(error) || mentions(error, "permission denied"))) return error;
-  return Status(error.code(), "key " + shown_name(key) + ": " + std::string(error.text()));
+  return Status(error.code(), "key " + escape_name(key) + ": " + std::string(error.text()));
 }
 
 // --- Mirror -----------------------------------------------------------------------------------------------------------------
@@ -185,7 +185,7 @@ Status Mirror::run() {
                     << std::flush;
     }
   }
-  while (status.ok() && !interrupts_.came()) {
+  while (status.ok() && !interrupts_.interrupted()) {
     if (copied_revision_ == 0 || compacted_) status = copy_all();
     if (status.ok()) status = follow();
   }
@@ -195,7 +195,7 @@ Status Mirror::run() {
                   << " resumes from there\n"
                   << std::flush;
   }
-  return interrupts_.came() ? Status() : status;
+  return interrupts_.interrupted() ? Status() : status;
 }
 
 void Mirror::pause() {
@@ -210,7 +210,7 @@ Status Mirror::call(client::Client& cluster, std::string_view method, const goog
                     google::protobuf::MessageLite& response) {
   for (;;) {
     Status status = call_interruptible(loop_, cluster, interrupts_, method, request, Retry::kRead, response);
-    if (status.ok() || !is_retryable(status) || interrupts_.came()) return status;
+    if (status.ok() || !is_retryable(status) || interrupts_.interrupted()) return status;
     pause();
   }
 }
@@ -472,8 +472,8 @@ asio::awaitable<void> Mirror::deliver_update(std::optional<WatchUpdate> update, 
 Status Mirror::follow() {
   watch();
   for (;;) {
-    run_loop(loop_, [this] { return update_.has_value() || history_check_due_ || interrupts_.came(); });
-    if (interrupts_.came()) return Status();
+    run_loop(loop_, [this] { return update_.has_value() || history_check_due_ || interrupts_.interrupted(); });
+    if (interrupts_.interrupted()) return Status();
     if (std::exchange(history_check_due_, false)) {
       if (Status status = check_source_history(); !status.ok()) return status;
       continue;
@@ -513,7 +513,7 @@ Status Mirror::handle_update(const WatchUpdate& update) {
     while (end < events.size() && events[end].kv().mod_revision() == events[begin].kv().mod_revision()) {
       const mvccpb::KeyValue& pair = events[end++].kv();
       bytes += pair.key().size() + pair.value().size();
-      fits = fits && ++count <= options_.txn_ops_max && batch_.takes(mirrored_key(options_, pair.key()), bytes);
+      fits = fits && ++count <= options_.txn_ops_max && batch_.can_add(mirrored_key(options_, pair.key()), bytes);
     }
     if (!fits) {
       if (Status status = send(); !status.ok()) return status;
@@ -539,7 +539,7 @@ Status Mirror::add(const mvccpb::KeyValue& pair, bool is_delete, int64_t revisio
     terminal_.err << "skipping the key that equals the prefix: its name at the destination would be empty\n" << std::flush;
     return Status();
   }
-  if (!batch_.takes(key, pair.value().size())) {
+  if (!batch_.can_add(key, pair.value().size())) {
     if (Status status = send(); !status.ok()) return status;
   }
   if (is_delete) {

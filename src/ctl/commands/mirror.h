@@ -44,7 +44,7 @@ class MirrorBatch {
 
   explicit MirrorBatch(size_t ops_max) : ops_max_(ops_max) {}
   // Whether there is room for the write and the key is not in the batch yet; a transaction may write a key only once.
-  bool takes(std::string_view key, size_t value_bytes) const;
+  bool can_add(std::string_view key, size_t value_bytes) const;
   // Consecutive writes with the same non-zero `revision` should stay in one transaction.
   void put(std::string key, std::string value, int64_t revision = 0);
   void erase(std::string key, int64_t revision = 0);

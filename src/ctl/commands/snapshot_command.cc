@@ -77,7 +77,7 @@ class Download {
   // Runs the loop until all is in the file. kCancelled: interrupted, and the loop must not run again.
   Status run(const Interrupts& interrupts) {
     net::spawn(connection_.loop.get_executor(), "snapshot", receive());
-    run_loop(connection_.loop, [&] { return done_ || interrupts.came(); });
+    run_loop(connection_.loop, [&] { return done_ || interrupts.interrupted(); });
     return done_ ? status_ : Status(Code::kCancelled, "interrupted");
   }
   uint64_t size_bytes() const { return size_; }
@@ -259,7 +259,7 @@ Exit run_save(const Invocation& invocation) {
   interrupts.on_signal([&signal](int number) { signal = number; });
   const Status status =
       save(connection, interrupts, endpoints[0], deadline, invocation.arguments[0], invocation.terminal.err, version);
-  if (interrupts.came() && !status.ok()) {
+  if (interrupts.interrupted() && !status.ok()) {
     cli::terminate_by_signal(signal);
     leave(invocation, fail(kExitInterrupted, "interrupted"));
   }

@@ -136,7 +136,7 @@ std::vector<std::string> readable_lines(std::string_view value) {
   const std::string pretty = is_json(value) ? indented(value) : std::string(value);
   for (size_t at = 0;;) {
     const size_t end = pretty.find('\n', at);
-    lines.push_back(shown_line(std::string_view(pretty).substr(at, end - at)));
+    lines.push_back(escape_line(std::string_view(pretty).substr(at, end - at)));
     if (end == std::string::npos) return lines;
     at = end + 1;
   }

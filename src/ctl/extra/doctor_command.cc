@@ -71,7 +71,8 @@ void print_report_json(const member::ClusterFacts& facts, const browsepb::Health
 void print_report(size_t members, const browsepb::HealthReport& report, std::ostream& out) {
   const auto print_all = [&out](const auto& findings, const char* label) {
     for (const browsepb::Finding& finding : findings) {
-      out << label << shown_name(finding.where()) << ": " << shown_name(finding.what()) << "\n    " << finding.advice() << "\n";
+      out << label << escape_name(finding.where()) << ": " << escape_name(finding.what()) << "\n    " << finding.advice()
+          << "\n";
     }
   };
   if (report.findings().empty()) out << members << (members == 1 ? " member" : " members") << ": nothing to be done\n";

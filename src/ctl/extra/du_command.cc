@@ -75,7 +75,7 @@ void print(const std::vector<std::pair<std::string, Usage>>& parts, const Usage&
     if (has_history) header.emplace_back("history");
     std::vector<Row> rows;
     for (const auto& [name, usage] : parts) {
-      rows.push_back({name.empty() ? "(in no folder)" : shown_name(name), humanize_bytes(usage.bytes),
+      rows.push_back({name.empty() ? "(in no folder)" : escape_name(name), humanize_bytes(usage.bytes),
                       std::to_string(usage.keys), std::to_string(usage.versions)});
       if (has_history) rows.back().push_back(humanize_bytes(usage.history_bytes));
     }
@@ -88,7 +88,7 @@ void print(const std::vector<std::pair<std::string, Usage>>& parts, const Usage&
         << (has_history ? formatted("%8s  ", humanize_bytes(usage.history_bytes).c_str()) : "") << name << "\n";
   };
   out << "    BYTES       KEYS   VERSIONS  " << (has_history ? " HISTORY  " : "") << "NAME\n";
-  for (const auto& [name, usage] : parts) line(usage, name.empty() ? "(in no folder)" : shown_name(name));
+  for (const auto& [name, usage] : parts) line(usage, name.empty() ? "(in no folder)" : escape_name(name));
   line(total, "(total)");
   print_quotas(quotas, format, out);
 }

@@ -138,7 +138,7 @@ Exit read_arguments(const std::vector<std::string>& arguments, DiffRange& range)
   if (arguments.empty() || arguments.size() > 3)
     return fail(kExitBadArguments, "diff takes a revision, an optional second revision and an optional prefix");
   const base::Result<int64_t> from = parse_int(arguments[0], 10);
-  if (!from.ok() || *from <= 0) return fail(kExitBadArguments, "bad revision: " + shown_name(arguments[0]));
+  if (!from.ok() || *from <= 0) return fail(kExitBadArguments, "bad revision: " + escape_name(arguments[0]));
   range.from = *from;
   if (arguments.size() == 1) return Exit();
   const base::Result<int64_t> to = parse_int(arguments[1], 10);
@@ -147,7 +147,7 @@ Exit read_arguments(const std::vector<std::string>& arguments, DiffRange& range)
   else if (arguments.size() == 2)
     range.prefix = arguments[1];
   else
-    return fail(kExitBadArguments, "bad revision: " + shown_name(arguments[1]));
+    return fail(kExitBadArguments, "bad revision: " + escape_name(arguments[1]));
   if (arguments.size() == 3) range.prefix = arguments[2];
   return Exit();
 }
@@ -194,7 +194,7 @@ Exit run_diff(const Invocation& invocation) {
     const std::string* const before = change.before ? &*change.before : nullptr;
     const std::string* const after = change.after ? &*change.after : nullptr;
     terminal.out << (setup.printer->format() == Format::kJson ? change_json(key, before, after)
-                                                              : change_text(shown_name(key), before, after, colours));
+                                                              : change_text(escape_name(key), before, after, colours));
   }
   leave(invocation, Exit());
 }

@@ -244,7 +244,7 @@ class Import {
 
   void show(const mvccpb::KeyValue& pair, const std::string* before) const {
     terminal_.out << (is_json_ ? change_json(pair.key(), before, &pair.value())
-                               : change_text(shown_name(pair.key()), before, &pair.value(), colours_));
+                               : change_text(escape_name(pair.key()), before, &pair.value(), colours_));
   }
 
   Connection& connection_;

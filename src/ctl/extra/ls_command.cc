@@ -72,7 +72,7 @@ Exit run_ls(const Invocation& invocation, LsOptions options) {
     } else {
       out << formatted("%10llu  ", static_cast<unsigned long long>(entry.keys));
       if (options.sizes) out << formatted("%7s  ", humanize_bytes(entry.bytes).c_str());
-      out << shown_name(entry.name) << "\n";
+      out << escape_name(entry.name) << "\n";
     }
     first = false;
     return Status();
@@ -94,7 +94,7 @@ class Tree {
     while (begin < end) {
       const Group group = group_at(begin, end, prefix_size);
       const bool top = name_from == 0, last = group.end == end;
-      out_ << indent << (top ? "" : last ? "└── " : "├── ") << shown_name(group.sum.name.substr(name_from));
+      out_ << indent << (top ? "" : last ? "└── " : "├── ") << escape_name(group.sum.name.substr(name_from));
       if (group.sum.is_folder || sizes_) out_ << "  (";
       if (group.sum.is_folder) out_ << group.sum.keys << (sizes_ ? ", " : "");
       if (sizes_) out_ << humanize_bytes(group.sum.bytes);

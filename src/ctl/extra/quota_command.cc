@@ -135,7 +135,7 @@ Exit run_quota_remove(const Invocation& invocation) {
     append_json_bytes(json, "removed", request.prefix());
     invocation.terminal.out << json << "}\n";
   } else {
-    invocation.terminal.out << "Quota of " << shown_name(request.prefix()) << " removed\n";
+    invocation.terminal.out << "Quota of " << escape_name(request.prefix()) << " removed\n";
   }
   return check_output_written(invocation, exit);
 }

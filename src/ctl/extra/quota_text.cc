@@ -71,7 +71,7 @@ std::string quota_mode(const quotapb::State& quota) { return quota.definition().
 
 cli::Row quota_cells(const quotapb::State& quota) {
   const quotapb::Definition& limits = quota.definition();
-  return {shown_name(limits.prefix()),
+  return {escape_name(limits.prefix()),
           cli::humanize_bytes(quota.used_bytes()) + (limits.bytes() == 0 ? "" : " of " + cli::humanize_bytes(limits.bytes())),
           cli::humanize_bytes(quota.history_bytes()),
           std::to_string(quota.used_keys()) + (limits.keys() == 0 ? "" : " of " + std::to_string(limits.keys())),

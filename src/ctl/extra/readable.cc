@@ -53,8 +53,8 @@ std::string escape_for_terminal(std::string_view bytes, bool is_name) {
 
 }  // namespace
 
-std::string shown_name(std::string_view bytes) { return escape_for_terminal(bytes, true); }
-std::string shown_line(std::string_view text) { return escape_for_terminal(text, false); }
+std::string escape_name(std::string_view bytes) { return escape_for_terminal(bytes, true); }
+std::string escape_line(std::string_view text) { return escape_for_terminal(text, false); }
 
 void append_json_bytes(std::string& json, std::string_view name, std::string_view bytes) {
   json.append("\"").append(name);

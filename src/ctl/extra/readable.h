@@ -8,9 +8,9 @@ namespace ctl {
 
 // Escapes a name into one terminal line. Control codes, bidirectional marks and invalid UTF-8 become \x1b, \u202e and the like,
 // and a backslash is doubled.
-std::string shown_name(std::string_view bytes);
+std::string escape_name(std::string_view bytes);
 // The same for one line of a value, but backslashes and tabs are kept. A newline in it is escaped.
-std::string shown_line(std::string_view text);
+std::string escape_line(std::string_view text);
 
 // Appends a JSON member: `"key":"text"`, or `"key_base64":"AP8="` if the bytes are not UTF-8. Only control codes, quotes and
 // backslashes are escaped.

@@ -123,11 +123,11 @@ class Restore {
     }
     const std::string& key = live != nullptr ? live->key() : old->key();
     const std::string *before = live != nullptr ? &live->value() : nullptr, *after = old != nullptr ? &old->value() : nullptr;
-    if (!batch_.takes(key, after != nullptr ? after->size() : 0)) {
+    if (!batch_.can_add(key, after != nullptr ? after->size() : 0)) {
       if (Status sent = send(); !sent.ok()) return sent;
     }
     if (!is_json_ || options_.dry_run) {
-      terminal_.out << (is_json_ ? change_json(key, before, after) : change_text(shown_name(key), before, after, colours_));
+      terminal_.out << (is_json_ ? change_json(key, before, after) : change_text(escape_name(key), before, after, colours_));
     }
     etcdserverpb::Compare& compare = *guards_.add_compare();
     compare.set_key(key);

@@ -214,9 +214,9 @@ std::string slowest_text(const TrafficSample& sample, size_t shown_max) {
     if (i == 0) out += "\n SLOWEST  AGO  CALL\n";
     out +=
         formatted("%5.0f ms %3.0fs  ", static_cast<double>(call.took_us()) / 1000, static_cast<double>(call.ago_ms()) / 1000);
-    out += shown_name(call.method().substr(call.method().rfind('.') + 1)) + " ";
-    if (!call.key().empty()) out += shown_name(call.key()) + " ";
-    out += "from " + shown_name(call.client()) + "\n";
+    out += escape_name(call.method().substr(call.method().rfind('.') + 1)) + " ";
+    if (!call.key().empty()) out += escape_name(call.key()) + " ";
+    out += "from " + escape_name(call.client()) + "\n";
   }
   return out;
 }
@@ -226,7 +226,8 @@ std::string text_of(const TrafficSample& sample, const TopOptions& options, Term
   constexpr size_t kSlowestShown = 10, kRowsMin = 12, kColumnsMin = 72;
   const bool narrow = screen.columns > 0 && screen.columns < kColumnsMin;
   std::string end = slowest_text(sample, screen.rows == 0 ? kSlowestShown : std::min(kSlowestShown, screen.rows / 4));
-  for (const auto& [endpoint, error] : sample.unreachable) end += "\n" + shown_name(endpoint) + ": " + shown_name(error) + "\n";
+  for (const auto& [endpoint, error] : sample.unreachable)
+    end += "\n" + escape_name(endpoint) + ": " + escape_name(error) + "\n";
   std::string out = narrow ? "  READS/S  WRITES/S  NAME\n" : "  READS/S  WRITES/S      IN/S     OUT/S  CLIENTS  NAME\n";
   const auto line = [&out, narrow](const Load& load, const std::string& name) {
     out += formatted("%9.1f %9.1f  ", load.reads, load.writes);
@@ -243,7 +244,7 @@ std::string text_of(const TrafficSample& sample, const TopOptions& options, Term
     const size_t left = std::max(screen.rows, kRowsMin) - std::min(others, kRowsMin - 1);
     limit = limit == 0 ? left : std::min<uint64_t>(limit, left);
   }
-  for (const auto& [name, load] : busiest(sample, limit)) line(*load, name.empty() ? "(in no folder)" : shown_name(name));
+  for (const auto& [name, load] : busiest(sample, limit)) line(*load, name.empty() ? "(in no folder)" : escape_name(name));
   line(sample.total, "(total)");
   return out + end;
 }
@@ -307,7 +308,7 @@ void watch(const Invocation& invocation, const Setup& setup, const TopOptions& o
            Connection& connection, const Members& members, const Interrupts& interrupts) {
   constexpr auto kKeyInterval = std::chrono::milliseconds(100);
   QuitKey quit_key;
-  const auto interrupted = [&] { return interrupts.came() || quit_key.pressed(); };
+  const auto interrupted = [&] { return interrupts.interrupted() || quit_key.pressed(); };
   const auto answered = [&] {
     return interrupted() || std::ranges::none_of(members, [](const auto& member) { return member->in_flight; });
   };
@@ -368,10 +369,10 @@ Exit run_top(const Invocation& invocation, const TopOptions& options) {
   }
   const auto in_flight = [](const std::unique_ptr<Member>& member) { return member->in_flight; };
   const auto has_traffic = [](const std::unique_ptr<Member>& member) { return member->traffic.has_value(); };
-  const auto answered = [&] { return (interrupts && interrupts->came()) || std::ranges::none_of(members, in_flight); };
+  const auto answered = [&] { return (interrupts && interrupts->interrupted()) || std::ranges::none_of(members, in_flight); };
   if (is_interactive) run_loop_for(connection.loop, kFirstPollTimeout, answered);
   run_loop(connection.loop, [&] { return answered() || (is_interactive && std::ranges::any_of(members, has_traffic)); });
-  if (interrupts && interrupts->came()) leave(invocation, Exit());
+  if (interrupts && interrupts->interrupted()) leave(invocation, Exit());
   const TrafficSample sample = gather(members, prefix, options);
   if (sample.answered == 0)
     leave(invocation, fail(kExitError, sample.unreachable[0].first + ": " + sample.unreachable[0].second));

@@ -89,10 +89,10 @@ class MemberOperation {
  private:
   Exit give_up(std::string_view reason) const {
     const bool is_half_done = has_removed_ || new_id_ != 0;
-    return fail(kExitError, shown_line(reason) + (is_half_done ? "; run the command again to resume" : ""));
+    return fail(kExitError, escape_line(reason) + (is_half_done ? "; run the command again to resume" : ""));
   }
 
-  void note(const std::string& text) { terminal_.err << shown_line(text) << "\n" << std::flush; }
+  void note(const std::string& text) { terminal_.err << escape_line(text) << "\n" << std::flush; }
 
   Status resolve(const FitnessResponse& cluster) {
     if (goal_.peer_urls.empty()) {
@@ -301,7 +301,7 @@ CanStopResult check_can_stop(ClusterAccess& access, const std::string& name) {
   const etcdserverpb::Member& subject = (*found)->member();
   const member::QuorumVerdict verdict = member::judge_stop(*cluster, subject.id());
   const std::string reason = "without " + member::display_name(subject) + ", " + verdict.reason();
-  return {verdict.safe() ? Exit() : fail(kExitError, ""), (verdict.safe() ? "yes: " : "no: ") + shown_line(reason),
+  return {verdict.safe() ? Exit() : fail(kExitError, ""), (verdict.safe() ? "yes: " : "no: ") + escape_line(reason),
           member::can_stop_json(subject, verdict), !verdict.safe()};
 }
 

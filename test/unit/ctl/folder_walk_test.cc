@@ -79,8 +79,8 @@ TEST_CASE("folder walk: a folder's cost is independent of its size, and no key i
 
 TEST_CASE("readable: terminal control characters are escaped, and JSON is lossless") {
   using namespace ctl;
-  CHECK(shown_name("a\x1b[31m\n\\ \xff é \xc2\x9b \xe2\x80\xae") == "a\\x1b[31m\\n\\\\ \\xff é \\u009b \\u202e");
-  CHECK(shown_line("a\\b\tc\r") == "a\\b\tc\\x0d");
+  CHECK(escape_name("a\x1b[31m\n\\ \xff é \xc2\x9b \xe2\x80\xae") == "a\\x1b[31m\\n\\\\ \\xff é \\u009b \\u202e");
+  CHECK(escape_line("a\\b\tc\r") == "a\\b\tc\\x0d");
   std::string json;
   append_json_bytes(json, "key", "\"é\\\x1b\n\xc2\x9b");
   CHECK(json == R"("key":"\"é\\\u001b\n\u009b")");

@@ -31,20 +31,20 @@ TEST_CASE("mirror: the name of a key at the destination") {
 
 TEST_CASE("mirror: a batch is bounded and holds each key once") {
   MirrorBatch batch(3);
-  CHECK(batch.takes("a", 10 << 20));  // a single write of any size is left to the destination to refuse
+  CHECK(batch.can_add("a", 10 << 20));  // a single write of any size is left to the destination to refuse
   batch.put("a", "1");
-  CHECK(!batch.takes("a", 1));
-  CHECK(batch.takes("b", 1));
-  CHECK(!batch.takes("b", MirrorBatch::kBytesMax));
+  CHECK(!batch.can_add("a", 1));
+  CHECK(batch.can_add("b", 1));
+  CHECK(!batch.can_add("b", MirrorBatch::kBytesMax));
   batch.erase("b");
-  CHECK(!batch.takes("b", 1));
+  CHECK(!batch.can_add("b", 1));
   batch.put("c", "2");
-  CHECK(!batch.takes("d", 1));
+  CHECK(!batch.can_add("d", 1));
   CHECK(batch.request().success_size() == 3);
   CHECK(batch.request().success(1).request_delete_range().key() == "b");
   batch.clear();
   CHECK(batch.empty());
-  CHECK(batch.takes("a", 1));
+  CHECK(batch.can_add("a", 1));
 }
 
 TEST_CASE("mirror: a refused batch is split between revisions first, and within one only if necessary") {
