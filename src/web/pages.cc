@@ -84,13 +84,13 @@ Status run_local_check(const member::Node& node, Check::Kind kind) {
 
 }  // namespace
 
-bool Pages::admit_host(const Visit& visit) const {
-  const rpc::HttpRequest& request = visit.call->request();
+bool Pages::admit_host(const HttpExchange& exchange) const {
+  const rpc::HttpRequest& request = exchange.call->request();
   if (request.secure || config_.host_whitelist.contains("*")) return true;
   const std::string host = host_name(request.headers.find("host"));
   if (host_allowed(config_.host_whitelist, host)) return true;
   base::log::warn("rejecting HTTP request to prevent DNS rebinding attacks", {{"host", host}});
-  visit.finish(plain_error(421, refused_host_text(host)));
+  exchange.finish(plain_error(421, refused_host_text(host)));
   return false;
 }
 
@@ -102,17 +102,17 @@ bool Pages::is_trusted(const rpc::Metadata& headers) const {
          (config_.cors.contains("*") || config_.cors.contains(std::string(origin)));
 }
 
-bool Pages::admit_origin(Visit& visit) const {
-  const rpc::HttpRequest& request = visit.call->request();
+bool Pages::admit_origin(HttpExchange& exchange) const {
+  const rpc::HttpRequest& request = exchange.call->request();
   if (!is_trusted(request.headers)) {
-    visit.finish(plain_error(403, "cross-origin requests are allowed only if --cors lists the origin"));
+    exchange.finish(plain_error(403, "cross-origin requests are allowed only if --cors lists the origin"));
     return false;
   }
-  if (is_cross_origin(request.headers)) visit.cors = named_origin_headers(request.headers.find("origin"));
+  if (is_cross_origin(request.headers)) exchange.cors = named_origin_headers(request.headers.find("origin"));
   if (request.method != "OPTIONS") return true;
   HttpResponse response;
   response.status = 204;
-  visit.finish(std::move(response));
+  exchange.finish(std::move(response));
   return false;
 }
 
@@ -124,108 +124,108 @@ Pages::Pages(asio::io_context& home, member::Node& node, const cluster::Config& 
 Pages::~Pages() = default;
 
 // The checks before a client request is routed: etcd's access controller, and ServeMux's path cleaning.
-bool Pages::admit_http(const ClientSite& site, Visit& visit) const {
-  const rpc::HttpRequest& request = visit.call->request();
+bool Pages::admit_http(const ClientSite& site, HttpExchange& exchange) const {
+  const rpc::HttpRequest& request = exchange.call->request();
   for (const std::string_view old : {"/v3beta/", "/v3alpha/"}) {  // the gateway's prefixes in etcd 3.3 and 3.2
-    if (visit.target.path.starts_with(old)) visit.target.path.replace(0, old.size(), "/v3/");
+    if (exchange.target.path.starts_with(old)) exchange.target.path.replace(0, old.size(), "/v3/");
   }
-  if (!admit_host(visit)) return false;
+  if (!admit_host(exchange)) return false;
   // Routes that etcd does not have follow the stricter policy of /kv/.
-  if (visit.target.path.starts_with("/v3/browse/") || visit.target.path == "/openapi.json") {
-    return admit_origin(visit) && !send_to_clean_path(visit, false);
+  if (exchange.target.path.starts_with("/v3/browse/") || exchange.target.path == "/openapi.json") {
+    return admit_origin(exchange) && !redirect_to_clean_path(exchange, false);
   }
-  visit.cors = cors_headers(config_.cors, request.headers.find("origin"));
+  exchange.cors = cors_headers(config_.cors, request.headers.find("origin"));
   if (request.method == "OPTIONS") {
-    visit.finish(HttpResponse());
+    exchange.finish(HttpResponse());
     return false;
   }
-  const std::string& path = visit.target.path;
+  const std::string& path = exchange.target.path;
   const bool is_folder = (path == "/v3" && site.gateway != nullptr) || (path == "/kv" && site.rest != nullptr) ||
                          (path == "/ui" && site.console != nullptr) || (path == "/debug/pprof" && profiles_enabled(config_));
-  return !send_to_clean_path(visit, is_folder);
+  return !redirect_to_clean_path(exchange, is_folder);
 }
 
 // Like Go's ServeMux, redirects an unclean path, or a folder's name without its trailing slash.
-bool Pages::send_to_clean_path(const Visit& visit, bool is_folder) {
-  const std::string& path = visit.target.path;
-  const std::string& method = visit.call->request().method;
+bool Pages::redirect_to_clean_path(const HttpExchange& exchange, bool is_folder) {
+  const std::string& path = exchange.target.path;
+  const std::string& method = exchange.call->request().method;
   const std::string clean = is_folder ? path + "/" : method == "CONNECT" ? path : clean_path(path);
   if (clean == path) return false;
   std::string location = escape_path(clean);
-  if (!visit.target.raw_query.empty()) location += "?" + visit.target.raw_query;
-  visit.finish(redirect(method, location));
+  if (!exchange.target.raw_query.empty()) location += "?" + exchange.target.raw_query;
+  exchange.finish(redirect(method, location));
   return true;
 }
 
 void Pages::serve(Port port, const ClientSite& site, std::shared_ptr<HttpCall> call) {
-  Visit visit{std::move(call), {}, {}};
-  const rpc::HttpRequest& request = visit.call->request();
-  visit.target = parse_target(request.target);
-  if (visit.target.bad_escape) return visit.finish(bad_request("400 Bad Request"));
+  HttpExchange exchange{std::move(call), {}, {}};
+  const rpc::HttpRequest& request = exchange.call->request();
+  exchange.target = parse_target(request.target);
+  if (exchange.target.bad_escape) return exchange.finish(bad_request("400 Bad Request"));
   if (request.version_minor > 0 && request.headers.find("host").data() == nullptr) {
-    return visit.finish(bad_request("400 Bad Request: missing required Host header"));
+    return exchange.finish(bad_request("400 Bad Request: missing required Host header"));
   }
   if (request.target == "*") {  // as in Go's net/http, valid only for OPTIONS
     HttpResponse response;
     response.status = request.method == "OPTIONS" ? 200 : 400;
     response.closes = response.status == 400;
-    return visit.finish(std::move(response));
+    return exchange.finish(std::move(response));
   }
-  const std::string& path = visit.target.path;
-  if (port == Port::kClient) return serve_client(site, std::move(visit));
-  if (port == Port::kMetrics) return serve_checked_pages(visit);
-  if (send_to_clean_path(visit, path == "/members/promote" || path == "/raft/stream")) return;
+  const std::string& path = exchange.target.path;
+  if (port == Port::kClient) return serve_client(site, std::move(exchange));
+  if (port == Port::kMetrics) return serve_monitoring_pages(exchange);
+  if (redirect_to_clean_path(exchange, path == "/members/promote" || path == "/raft/stream")) return;
   if (path == "/version") {
-    return visit.finish(visit.is_get() ? with_body("application/json", version_json(node_)) : method_not_allowed("GET"));
+    return exchange.finish(exchange.is_get() ? with_body("application/json", version_json(node_)) : method_not_allowed("GET"));
   }
-  if (path == "/leases" || path == "/leases/internal") return serve_leases(std::move(visit.call), path == "/leases");
-  if (!serve_member_page(node_, visit.call, path)) visit.finish(not_found());
+  if (path == "/leases" || path == "/leases/internal") return serve_leases(std::move(exchange.call), path == "/leases");
+  if (!serve_member_page(node_, exchange.call, path)) exchange.finish(not_found());
 }
 
-void Pages::serve_client(const ClientSite& site, Visit visit) {
-  const std::string& path = visit.target.path;
+void Pages::serve_client(const ClientSite& site, HttpExchange exchange) {
+  const std::string& path = exchange.target.path;
   if (site.rest != nullptr && path.starts_with(kRestRoot)) {  // Before path cleaning: a key may contain anything.
-    if (!admit_host(visit) || !admit_origin(visit)) return;
-    return site.rest->serve(std::move(visit.call), std::move(visit.target), std::move(visit.cors));
+    if (!admit_host(exchange) || !admit_origin(exchange)) return;
+    return site.rest->serve(std::move(exchange.call), std::move(exchange.target), std::move(exchange.cors));
   }
   if (site.console != nullptr && path.starts_with(kConsoleRoot)) {
-    if (!admit_host(visit) || !admit_origin(visit)) return;
-    return site.console->serve(std::move(visit.call), std::move(visit.target), std::move(visit.cors));
+    if (!admit_host(exchange) || !admit_origin(exchange)) return;
+    return site.console->serve(std::move(exchange.call), std::move(exchange.target), std::move(exchange.cors));
   }
   if (v2_keys_ != nullptr && V2Keys::owns(path)) {
-    if (!admit_host(visit) || !admit_origin(visit)) return;
+    if (!admit_host(exchange) || !admit_origin(exchange)) return;
     if (const Status& failure = node_.health().failure(); !failure.ok()) {
-      return visit.finish(plain_error(503, std::string(failure.text())));
+      return exchange.finish(plain_error(503, std::string(failure.text())));
     }
-    return v2_keys_->serve(visit.call, visit.target, visit.cors);
+    return v2_keys_->serve(exchange.call, exchange.target, exchange.cors);
   }
-  if (!admit_http(site, visit)) return;
+  if (!admit_http(site, exchange)) return;
   if (site.rest != nullptr && path == "/openapi.json") {
     const PageFile* file = find_page_file("openapi.json");
-    if (!visit.is_get()) return visit.finish(method_not_allowed("GET"));
-    return visit.finish(with_body(std::string(file->type), std::string(file->text)));
+    if (!exchange.is_get()) return exchange.finish(method_not_allowed("GET"));
+    return exchange.finish(with_body(std::string(file->type), std::string(file->text)));
   }
   if (site.gateway != nullptr && path.starts_with("/v3/")) {
     // A browser also presents its client certificate for other origins' pages, which must not act as that user.
-    const bool by_certificate = is_trusted(visit.call->request().headers);
-    return site.gateway->serve(std::move(visit.call), visit.target, std::move(visit.cors), by_certificate);
+    const bool by_certificate = is_trusted(exchange.call->request().headers);
+    return site.gateway->serve(std::move(exchange.call), exchange.target, std::move(exchange.cors), by_certificate);
   }
   if (path == "/version") {
-    return visit.finish(visit.is_get() ? with_body("application/json", version_json(node_)) : method_not_allowed("GET"));
+    return exchange.finish(exchange.is_get() ? with_body("application/json", version_json(node_)) : method_not_allowed("GET"));
   }
   if (path == kHealthReportPage) {
-    visit.cors = {};
-    if (!admit_origin(visit)) return;
-    if (!visit.is_get()) return visit.finish(method_not_allowed("GET"));
-    return health_monitor_->serve_report([visit](HttpResponse response) { visit.finish(std::move(response)); });
+    exchange.cors = {};
+    if (!admit_origin(exchange)) return;
+    if (!exchange.is_get()) return exchange.finish(method_not_allowed("GET"));
+    return health_monitor_->serve_report([exchange](HttpResponse response) { exchange.finish(std::move(response)); });
   }
   // Only browsers ask for HTML; scripts keep getting etcd's 404.
-  if (path == "/" && site.console != nullptr && visit.is_get() &&
-      visit.call->request().headers.find("accept").find("text/html") != std::string_view::npos) {
-    return visit.finish(redirect("GET", std::string(kConsoleRoot)));
+  if (path == "/" && site.console != nullptr && exchange.is_get() &&
+      exchange.call->request().headers.find("accept").find("text/html") != std::string_view::npos) {
+    return exchange.finish(redirect("GET", std::string(kConsoleRoot)));
   }
-  if (path.starts_with("/debug/")) return serve_debug(std::move(visit));
-  serve_checked_pages(visit);
+  if (path.starts_with("/debug/")) return serve_debug(std::move(exchange));
+  serve_monitoring_pages(exchange);
 }
 
 // Followers forward lease renewals and TTL queries to the leader here (wire-and-disk 3.8).
@@ -280,47 +280,47 @@ void Pages::serve_leases(std::shared_ptr<HttpCall> call, bool renew) {
   node_.leases().find_here(base::LeaseId(inner.id()), inner.keys(), tell);
 }
 
-void Pages::serve_checked_pages(const Visit& visit) {
-  const std::string& path = visit.target.path;
+void Pages::serve_monitoring_pages(const HttpExchange& exchange) {
+  const std::string& path = exchange.target.path;
   if (path == "/metrics") {
     health_monitor_->on_scrape();
     HttpResponse page = with_body("text/plain; version=0.0.4; charset=utf-8; escaping=underscores", node_.metrics_text());
-    return visit.finish(rpc::gzip_if_accepted(visit.call->request(), std::move(page)));
+    return exchange.finish(rpc::gzip_if_accepted(exchange.call->request(), std::move(page)));
   }
-  if (path == "/health") return serve_health(visit);
+  if (path == "/health") return serve_health(exchange);
   if (path == kCanStopPage) {
-    if (!visit.is_get()) return visit.finish(method_not_allowed("GET"));
+    if (!exchange.is_get()) return exchange.finish(method_not_allowed("GET"));
     // Without CORS headers: the page names members, which other origins must not read.
-    return serve_can_stop(node_, visit.target, [call = visit.call](HttpResponse page) { call->finish(std::move(page)); });
+    return serve_can_stop(node_, exchange.target, [call = exchange.call](HttpResponse page) { call->finish(std::move(page)); });
   }
   for (const std::string_view root : {"/livez", "/readyz"}) {
-    if (path == root || (path.starts_with(root) && path[root.size()] == '/')) return serve_checks(visit, root);
+    if (path == root || (path.starts_with(root) && path[root.size()] == '/')) return serve_checks(exchange, root);
   }
-  visit.finish(not_found());
+  exchange.finish(not_found());
 }
 
-void Pages::serve_debug(Visit visit) {
-  const std::string& path = visit.target.path;
+void Pages::serve_debug(HttpExchange exchange) {
+  const std::string& path = exchange.target.path;
   if (path == "/debug/vars") {
-    if (!visit.is_get()) return visit.finish(method_not_allowed("GET"));
-    return visit.finish(with_body("application/json; charset=utf-8", variables_json(node_.raft_status_json())));
+    if (!exchange.is_get()) return exchange.finish(method_not_allowed("GET"));
+    return exchange.finish(with_body("application/json; charset=utf-8", variables_json(node_.raft_status_json())));
   }
   if (path == "/debug/requests" && config_.log.level == "debug") {
-    if (!admit_origin(visit)) return;  // The page shows keys, and any site could make a local browser request it.
-    return visit.finish(recent_requests_.page(visit.call->request(), visit.target));
+    if (!admit_origin(exchange)) return;  // The page shows keys, and any site could make a local browser request it.
+    return exchange.finish(recent_requests_.page(exchange.call->request(), exchange.target));
   }
   constexpr std::string_view kProfiles = "/debug/pprof/";
   if (profiles_enabled(config_) && path.starts_with(kProfiles)) {
-    return profiles_.serve(visit.call, visit.target, path.substr(kProfiles.size()), visit.cors);
+    return profiles_.serve(exchange.call, exchange.target, path.substr(kProfiles.size()), exchange.cors);
   }
-  visit.finish(not_found());
+  exchange.finish(not_found());
 }
 
-void Pages::serve_health(const Visit& visit) {
-  const Target& target = visit.target;
-  if (!visit.is_get()) {
+void Pages::serve_health(const HttpExchange& exchange) {
+  const Target& target = exchange.target;
+  if (!exchange.is_get()) {
     base::log::warn("/health error", {{"status-code", 405}});
-    return visit.finish(method_not_allowed("GET"));
+    return exchange.finish(method_not_allowed("GET"));
   }
   bool serializable = false, seen_serializable = false;
   const auto excluded = [&](member::AlarmType type) {
@@ -330,13 +330,13 @@ void Pages::serve_health(const Visit& visit) {
   for (const auto& [name, value] : target.query) {
     if (name == "serializable" && !seen_serializable) serializable = value == "true", seen_serializable = true;
   }
-  const auto answer = [this, visit](const std::string& reason) {
+  const auto answer = [this, exchange](const std::string& reason) {
     const bool healthy = reason.empty();
     std::string json = health_json(healthy, reason);
     (healthy ? node_.metrics().health_success : node_.metrics().health_failures).add();
-    if (healthy) return visit.finish(with_body("text/plain; charset=utf-8", std::move(json)));
+    if (healthy) return exchange.finish(with_body("text/plain; charset=utf-8", std::move(json)));
     base::log::warn("/health error", {{"output", json}, {"status-code", 503}});
-    visit.finish(plain_error(503, std::move(json)));
+    exchange.finish(plain_error(503, std::move(json)));
   };
   for (const member::Alarm& alarm : node_.alarms().all()) {
     if (excluded(alarm.type)) continue;
@@ -359,8 +359,8 @@ void Pages::serve_health(const Visit& visit) {
   counted(node_, began, on_read)(node_.serializable_read_check());
 }
 
-void Pages::serve_checks(const Visit& visit, std::string_view root) {
-  const Target& target = visit.target;
+void Pages::serve_checks(const HttpExchange& exchange, std::string_view root) {
+  const Target& target = exchange.target;
   std::vector<Check> checks;
   if (root == "/livez")
     checks.assign(std::begin(kLivezChecks), std::end(kLivezChecks));
@@ -371,7 +371,7 @@ void Pages::serve_checks(const Visit& visit, std::string_view root) {
   if (target.path != root) {
     const std::string_view name = std::string_view(target.path).substr(root.size() + 1);
     std::erase_if(checks, [&](const Check& check) { return check.name != name; });
-    if (checks.empty()) return visit.finish(not_found());
+    if (checks.empty()) return exchange.finish(not_found());
   } else {
     std::string unknown;
     for (const auto& [key, value] : target.query) {
@@ -382,11 +382,11 @@ void Pages::serve_checks(const Visit& visit, std::string_view root) {
     }
     if (!unknown.empty()) base::log::warn("some health checks cannot be excluded", {{"missing-health-checks", unknown}});
   }
-  if (!visit.is_get()) {
+  if (!exchange.is_get()) {
     base::log::warn("Health request error", {{"path", target.path}, {"status-code", 405}});
-    return visit.finish(method_not_allowed("GET"));
+    return exchange.finish(method_not_allowed("GET"));
   }
-  const auto answer = [this, visit, checks, path = target.path, verbose = target.has("verbose"),
+  const auto answer = [this, exchange, checks, path = target.path, verbose = target.has("verbose"),
                        type = std::string(root.substr(1))](const Status& linearizable) {
     std::string lines;
     bool healthy = true;
@@ -401,11 +401,11 @@ void Pages::serve_checks(const Visit& visit, std::string_view root) {
     }
     if (!healthy) {
       base::log::error("Health check error", {{"path", path}, {"reason", lines}, {"status-code", 503}});
-      return visit.finish(plain_error(503, std::move(lines)));
+      return exchange.finish(plain_error(503, std::move(lines)));
     }
     HttpResponse response = with_body("text/plain; charset=utf-8", (verbose ? lines : std::string()) + "ok\n");
     response.headers.add("X-Content-Type-Options", "nosniff");
-    visit.finish(std::move(response));
+    exchange.finish(std::move(response));
   };
   const bool wants_read =
       std::any_of(checks.begin(), checks.end(), [](const Check& check) { return check.kind == Check::kLinearizableRead; });

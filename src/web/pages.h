@@ -45,7 +45,7 @@ class Pages {
 
  private:
   // A request in progress; `cors` is added to its response.
-  struct Visit {
+  struct HttpExchange {
     std::shared_ptr<rpc::HttpCall> call;
     Target target;
     rpc::Metadata cors;
@@ -53,19 +53,19 @@ class Pages {
     bool is_get() const { return call->request().method == "GET"; }
   };
   // The admit functions respond to a request that they reject, and return false.
-  bool admit_host(const Visit& visit) const;
-  bool admit_http(const ClientSite& site, Visit& visit) const;
+  bool admit_host(const HttpExchange& exchange) const;
+  bool admit_http(const ClientSite& site, HttpExchange& exchange) const;
   // The request is same-origin, or --cors names its origin.
   bool is_trusted(const rpc::Metadata& headers) const;
   // The stricter origin policy of routes that etcd does not have.
-  bool admit_origin(Visit& visit) const;
+  bool admit_origin(HttpExchange& exchange) const;
   // Returns true if it responded with a redirect.
-  static bool send_to_clean_path(const Visit& visit, bool is_folder);
-  void serve_client(const ClientSite& site, Visit visit);
-  void serve_checked_pages(const Visit& visit);
-  void serve_health(const Visit& visit);
-  void serve_checks(const Visit& visit, std::string_view root);
-  void serve_debug(Visit visit);
+  static bool redirect_to_clean_path(const HttpExchange& exchange, bool is_folder);
+  void serve_client(const ClientSite& site, HttpExchange exchange);
+  void serve_monitoring_pages(const HttpExchange& exchange);
+  void serve_health(const HttpExchange& exchange);
+  void serve_checks(const HttpExchange& exchange, std::string_view root);
+  void serve_debug(HttpExchange exchange);
   void serve_leases(std::shared_ptr<rpc::HttpCall> call, bool renew);
 
   member::Node& node_;
