@@ -147,7 +147,7 @@ class RightsClient final : public Client {
 
   void grant_again() {
     if (stopped_) return;
-    probe("a right was taken away");
+    probe("a permission was revoked");
     next_ = history_.user;
     if (revocation_ == Revocation::kPermission || revocation_ == Revocation::kRole) {
       // Revisions after the newest applied one may include the new grant.
@@ -158,7 +158,7 @@ class RightsClient final : public Client {
     }
     if (revocation_ == Revocation::kUserIsDeleted && !next_.password.empty()) {
       // A new user with the same name. The tokens of the deleted one must stay invalid.
-      probe("a user came back as another");
+      probe("a deleted user was created again");
       next_.password += "'";
       next_.label += "'";
       steps_ = {step("UserAdd", new_user(next_.name, next_.password)),
