@@ -10,11 +10,11 @@
 #include "cluster/config.h"
 #include "rpc/server.h"
 #include "web/console.h"
+#include "web/debug/profiles.h"
+#include "web/debug/recent_requests.h"
 #include "web/gateway.h"
 #include "web/http_access.h"
-#include "web/profiles.h"
-#include "web/recent_requests.h"
-#include "web/rest.h"
+#include "web/rest/rest.h"
 
 namespace member {
 class Node;

@@ -12,7 +12,7 @@
 #include "member/node.h"
 #include "member/replication/reconfiguration.h"
 #include "net/url.h"
-#include "web/rest_request.h"
+#include "web/rest/rest_request.h"
 
 namespace web {
 namespace {

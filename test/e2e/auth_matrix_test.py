@@ -157,7 +157,7 @@ def routes():
 def page_paths():
     """The paths by which the client port routes requests."""
     text = "".join((harness.TOP / "src/web" / name).read_text()
-                   for name in ("pages.cc", "rest.h", "console.h", "v2_keys.h", "v2_keys.cc", "gateway.cc"))
+                   for name in ("pages.cc", "rest/rest.h", "console.h", "v2_keys.h", "v2_keys.cc", "gateway.cc"))
     return set(re.findall(r'"(/[a-z][a-z0-9./]*)"', text)) - NON_CLIENT_PATHS
 
 

@@ -17,8 +17,8 @@
 #include "peer/fetch.h"
 #include "proxy/grpc/proxy.h"
 #include "rpc/server.h"
+#include "web/debug/profiles.h"
 #include "web/http_access.h"
-#include "web/profiles.h"
 
 namespace cli::grpc_proxy {
 namespace {

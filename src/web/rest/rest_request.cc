@@ -1,4 +1,4 @@
-#include "web/rest_request.h"
+#include "web/rest/rest_request.h"
 
 #include <charconv>
 

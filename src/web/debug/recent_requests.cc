@@ -1,4 +1,4 @@
-#include "web/recent_requests.h"
+#include "web/debug/recent_requests.h"
 
 #include <charconv>
 #include <cstdio>

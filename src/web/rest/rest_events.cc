@@ -7,7 +7,7 @@
 #include "mvcc/request.h"
 #include "net/spawn.h"
 #include "rpc.pb.h"
-#include "web/rest_request.h"
+#include "web/rest/rest_request.h"
 
 namespace web {
 

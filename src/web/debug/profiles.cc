@@ -1,4 +1,4 @@
-#include "web/profiles.h"
+#include "web/debug/profiles.h"
 
 #include <dlfcn.h>
 #include <sys/resource.h>
@@ -15,7 +15,7 @@
 #include "base/debug/heap_profile.h"
 #include "base/debug/process_metrics.h"
 #include "base/debug/thread_stacks.h"
-#include "web/symbolizer.h"
+#include "web/debug/symbolizer.h"
 
 namespace web {
 

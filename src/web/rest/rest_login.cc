@@ -1,4 +1,4 @@
-#include "web/rest_login.h"
+#include "web/rest/rest_login.h"
 
 #include "auth/errors.h"
 #include "auth/mac.h"

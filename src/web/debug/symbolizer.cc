@@ -1,4 +1,4 @@
-#include "web/symbolizer.h"
+#include "web/debug/symbolizer.h"
 
 #include <cxxabi.h>
 #include <dlfcn.h>

@@ -1,4 +1,4 @@
-#include "web/rest.h"
+#include "web/rest/rest.h"
 
 #include <algorithm>
 #include <set>
@@ -14,7 +14,7 @@
 #include "member/node.h"
 #include "mvcc/request.h"
 #include "net/spawn.h"
-#include "web/rest_request.h"
+#include "web/rest/rest_request.h"
 #include "web/source_reader.h"
 #include "wire/json.h"
 #include "wire/reader.h"

@@ -11,7 +11,7 @@
 #include "member/node.h"
 #include "mvcc/request.h"
 #include "rpc.pb.h"
-#include "web/rest_request.h"
+#include "web/rest/rest_request.h"
 
 namespace web {
 

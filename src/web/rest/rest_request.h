@@ -9,8 +9,8 @@
 #include "rpc/local_call.h"
 #include "rpc/server.h"
 #include "web/http_access.h"
-#include "web/rest.h"
-#include "web/rest_login.h"
+#include "web/rest/rest.h"
+#include "web/rest/rest_login.h"
 #include "web/source_reader.h"
 #include "wire/codec.h"
 
