@@ -34,7 +34,7 @@ inline constexpr size_t kRowBytesProposedMax = size_t{16} << 20;  // each change
 // The caller's identity, determined once per request. A write carries it in the header of its log entry.
 struct Identity {
   std::string user;
-  uint64_t revision = 0;       // auth revision for which the credentials are valid; 0: not logged in
+  uint64_t revision = 0;          // auth revision for which the credentials are valid; 0: not logged in
   int64_t expires_s = INT64_MAX;  // Unix time at which the JWT expires
 };
 

@@ -34,11 +34,11 @@ struct Arguments {
     size_t flag;  // index into the known flags
     std::string text;
   };
-  std::vector<Value> values;       // in command-line order; "true" for a boolean without a value
+  std::vector<Value> values;            // in command-line order; "true" for a boolean without a value
   std::vector<std::string> positional;  // positional arguments, including everything after "--"
   size_t first_positional = kNone;  // index of the first positional argument; only with Positionals::kLast, and not after "--"
-  std::string unknown;             // the first unknown or malformed flag: "--foo=1", "-x", "---"
-  bool lacks_value = false;        // the last word is a flag without its value
+  std::string unknown;              // the first unknown or malformed flag: "--foo=1", "-x", "---"
+  bool lacks_value = false;         // the last word is a flag without its value
 };
 
 // If two known flags have the same name or shorthand, the first wins.

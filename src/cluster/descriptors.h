@@ -10,7 +10,7 @@ namespace cluster {
 inline constexpr size_t kDescriptorsReserved = 150;
 
 struct DescriptorShares {
-  int store_files;           // tables that the store keeps open
+  int store_files;               // tables that the store keeps open
   size_t reserved_from_peers;    // reserve that incoming peer connections cannot use
   size_t reserved_from_clients;  // larger reserve that client connections cannot use
 };

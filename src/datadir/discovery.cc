@@ -40,7 +40,7 @@ constexpr auto kHttpTimeout = std::chrono::seconds(5);
 
 Status invalid_discovery(std::string text) { return Status(Code::kInvalidArgument, std::move(text)); }
 
-void sleep_for(base::Duration duration) {
+void block_for(base::Duration duration) {
   asio::io_context loop{1};
   asio::steady_timer(loop, duration).wait();
 }
@@ -180,7 +180,7 @@ Result<std::array<SrvResult, 2>> look_up_until_complete(const cluster::Config& c
                         std::string(incomplete->error.text()));
     }
     base::log::warn("SRV discovery is incomplete; retrying", {{"error", incomplete->error}});
-    sleep_for(kSrvRetryInterval);
+    block_for(kSrvRetryInterval);
   }
 }
 
@@ -491,7 +491,7 @@ class HttpRegistry final : public Registry {
 Result<std::string> join(const cluster::Config& config, const std::string& id, DiscoveryRole role) {
   const std::string own = net::urls_map_text({{config.name, config.advertise_peer_urls}});
   const auto find_founders = [&](Registry& registry) {
-    return role == DiscoveryRole::kObserver ? read_registry(registry, sleep_for) : join_registry(registry, id, own, sleep_for);
+    return role == DiscoveryRole::kObserver ? read_registry(registry, block_for) : join_registry(registry, id, own, block_for);
   };
   if (!config.discovery.endpoints.empty()) {
     base::log::info("Bootstrapping cluster using v3 discovery.");

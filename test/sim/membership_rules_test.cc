@@ -55,7 +55,7 @@ struct MembershipGroup : sim::Three {
   }
 };
 
-etcdserverpb::PutRequest put_request() {
+etcdserverpb::PutRequest sample_put() {
   etcdserverpb::PutRequest request;
   request.set_key("key");
   return request;
@@ -83,7 +83,7 @@ TEST_CASE("membership rules: concurrent additions keep a quorum of started membe
   group.cluster.world().run_for(kPatience);
   CHECK(std::ranges::count(results, std::string(), [](const auto& one) { return *one; }) == 2);
   CHECK(leader.node().membership().voter_count() == 5);
-  CHECK(group.propose(wire::Op::kPut, put_request()) == "");
+  CHECK(group.propose(wire::Op::kPut, sample_put()) == "");
 }
 
 TEST_CASE("membership rules: a change requested without a leader is made once the next leader has applied its log") {
@@ -91,7 +91,7 @@ TEST_CASE("membership rules: a change requested without a leader is made once th
   Machine& dead = *group.cluster.leader();
   const std::vector<Machine*> others = group.others(dead);
   for (int i = 0; i < 200; ++i) {
-    for (Machine* machine : others) group.ask(*machine, wire::Op::kPut, put_request(), [](const sim::Answer&) {});
+    for (Machine* machine : others) group.ask(*machine, wire::Op::kPut, sample_put(), [](const sim::Answer&) {});
     group.cluster.world().run_for(100us);
   }
   dead.kill();
@@ -146,7 +146,7 @@ TEST_CASE("membership rules: when the leader is removed no write is lost, and no
   Machine& other = group.follower();
   const auto result = group.remove(other, removed.id());
   for (int i = 0; i < kWrites; ++i) {
-    group.ask(other, wire::Op::kPut, put_request(), [&, sent_at = group.cluster.world().now()](const sim::Answer& answer) {
+    group.ask(other, wire::Op::kPut, sample_put(), [&, sent_at = group.cluster.world().now()](const sim::Answer& answer) {
       done += answer.kind == sim::Answer::kOk ? 1 : 0;
       longest = std::max(longest, group.cluster.world().now() - sent_at);
     });

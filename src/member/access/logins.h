@@ -58,7 +58,7 @@ class Logins {
   const int cost_;
   auth::PasswordCache remembered_;
   auth::StringMap<std::vector<LoginPtr>> comparing_;  // by a digest of user, password and hash
-  size_t waiting_ = 0;                              // in comparing_
+  size_t waiting_ = 0;                                // in comparing_
   uint64_t salts_ = 0;
 };
 

@@ -21,7 +21,7 @@ namespace member {
 
 class SideWork {
  public:
-  static constexpr size_t kWaitingMax = 10'000;    // of each kind
+  static constexpr size_t kWaitingMax = 10'000;         // of each kind
   static constexpr size_t kWaitingPerSourceMax = 1000;  // of each kind
 
   enum class Kind : uint8_t { kShort, kLong };
