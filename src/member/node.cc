@@ -362,7 +362,7 @@ void Node::start(std::function<void()> on_ready) {
     });
   }
   defragmenter_->run_at_start();
-  value_log_gc_.look();
+  value_log_gc_.start();
   index_->schedule_work();
   versions_->start();
   auto_compactor_->start();
@@ -601,6 +601,7 @@ Index Node::saved_index() const { return driver_->saved(); }
 void Node::on_committed(Index index, Term term) {
   ++engine_writes_;
   maintainer_->on_commit();
+  value_log_gc_.on_commit();
   index_->schedule_work();
   if (installing()) return installation_.on_commit_finished();
   driver_->on_durable(index, term);
@@ -757,7 +758,7 @@ std::unique_ptr<mvcc::Task> Node::prepare_compaction() { return index_->prepare_
 void Node::on_compacted() {
   quota_->on_space_freed();
   defragmenter_->run_if_worthwhile();
-  value_log_gc_.look();
+  value_log_gc_.on_rows_erased();
 }
 
 int64_t Node::quota_bytes() const { return quota_->limit_bytes(); }

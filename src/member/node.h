@@ -145,7 +145,6 @@ class Node final : public Consensus,
   Maintainer& maintainer() { return *maintainer_; }
   Defragmenter& defragmenter() { return *defragmenter_; }
   IndexKeeper& index() { return *index_; }
-  ValueLogGc& value_log_gc() { return value_log_gc_; }
   Health& health() { return health_; }
   const Health& health() const { return health_; }
   SelfRepair& repair() { return *repair_; }

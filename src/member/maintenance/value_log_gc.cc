@@ -12,7 +12,7 @@ using storage::Engine;
 
 constexpr base::Duration kStepPause = std::chrono::milliseconds(2);  // leaves the helper thread to commits
 constexpr base::Duration kSampleInterval = std::chrono::seconds(1);
-constexpr base::Duration kCommitWait = std::chrono::seconds(1);  // erased rows are committed by then
+constexpr base::Duration kStartDelay = std::chrono::seconds(1);
 
 uint64_t g_value_gc_idle_bytes = kValueGcIdleBytes;
 
@@ -23,9 +23,20 @@ void set_value_gc_idle_bytes_for_test(uint64_t bytes) { g_value_gc_idle_bytes = 
 ValueLogGc::ValueLogGc(const Environment& environment, Engine& engine, std::function<uint64_t()> put_bytes)
     : environment_(environment), engine_(engine), put_bytes_(std::move(put_bytes)) {}
 
-void ValueLogGc::look() {
-  erased_at_ = environment_.loop.clock().now();
-  if (!std::exchange(running_, true)) step_after(kCommitWait);
+void ValueLogGc::start() {
+  if (!std::exchange(running_, true)) step_after(kStartDelay);
+}
+
+void ValueLogGc::on_rows_erased() {
+  commits_awaited_ = 2;  // One may be running already, without the last rows.
+  start();
+}
+
+// Commits and steps run in order on one thread, so a collection that is still running will see this commit.
+void ValueLogGc::on_commit() {
+  if (commits_awaited_ == 0) return;
+  --commits_awaited_;
+  start();
 }
 
 void ValueLogGc::step_after(base::Duration pause) {
@@ -46,18 +57,16 @@ bool ValueLogGc::is_idle() {
 void ValueLogGc::step() {
   VERIFY(running_);
   const bool idle = is_idle();
-  const base::Instant began = environment_.loop.clock().now();
   const auto more = std::make_shared<base::Result<bool>>(false);
   environment_.helper.submit(
       [engine = &engine_, more, idle] {
         *more = engine->collect_value_garbage(idle ? Engine::GcLevel::kIdle : Engine::GcLevel::kBusy);
       },
-      [this, more, idle, began] {
+      [this, more, idle] {
         if (!more->ok()) base::fatal("store: cannot move values: " + more->status().to_string());
         if (stopped_) return;
         if (**more) return step_after(kStepPause);
         if (!idle) return step_after(kSampleInterval);
-        if (began < erased_at_ + kCommitWait) return step_after(kCommitWait);
         running_ = false;
       });
 }

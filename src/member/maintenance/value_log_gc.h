@@ -17,8 +17,11 @@ class ValueLogGc {
   // `put_bytes` returns the total size of all puts so far. `environment` and `engine` outlive this object.
   ValueLogGc(const Environment& environment, storage::Engine& engine, std::function<uint64_t()> put_bytes);
 
-  // Starts a collection, or extends the running one. Call it after rows were erased.
-  void look();
+  // Starts a collection unless one is running.
+  void start();
+  // Erased rows become garbage only once they are committed, so the next commits start a collection.
+  void on_rows_erased();
+  void on_commit();
   void stop() { stopped_ = true; }
 
  private:
@@ -29,7 +32,7 @@ class ValueLogGc {
   const Environment& environment_;
   storage::Engine& engine_;
   const std::function<uint64_t()> put_bytes_;
-  base::Instant erased_at_{};  // the last look()
+  int commits_awaited_ = 0;
   base::Instant sampled_at_{};
   uint64_t sampled_put_bytes_ = 0;
   bool idle_ = false;

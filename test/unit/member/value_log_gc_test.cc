@@ -5,7 +5,7 @@
 #include "storage/memory_engine.h"
 #include "unit/member/replication_world.h"
 
-TEST_CASE("value log GC: rows that are erased just before the last step get a step of their own") {
+TEST_CASE("value log GC: a step follows the commit of erased rows, however late that is") {
   using namespace std::chrono_literals;
   replication_test::Time time;
   replication_test::Machine machine(time);
@@ -16,11 +16,17 @@ TEST_CASE("value log GC: rows that are erased just before the last step get a st
     return uint64_t{0};
   });
   time.run_for(10s);
-  gc.look();
-  time.run_for(999ms);
-  const base::Instant erased = time.clock.now();
-  gc.look();
+  gc.on_rows_erased();
+  for (int commit = 0; commit < 2; ++commit) {  // The first one was running when the rows were erased.
+    time.run_for(10s);
+    const base::Instant committed = time.clock.now();
+    gc.on_commit();
+    time.run_for(10s);
+    CHECK(last_step > committed);
+    CHECK(last_step < committed + 3s);  // Then it has ended.
+  }
+  const base::Instant unrelated = time.clock.now();
+  gc.on_commit();
   time.run_for(10s);
-  CHECK(last_step >= erased + 1s);
-  CHECK(last_step < erased + 3s);  // Then it has ended.
+  CHECK(last_step < unrelated);
 }
