@@ -60,7 +60,7 @@ void drop_superseded(Timeline& timeline) {
   Index covered;
   for (ArchiveFile& chunk : timeline.chunks) {
     if (chunk.first <= covered) {
-      timeline.superseded.push_back(std::move(chunk.name));
+      timeline.superseded.push_back(std::move(chunk));
       continue;
     }
     covered = std::max(covered, chunk.last);

@@ -39,7 +39,7 @@ struct Timeline {
   uint64_t cluster_id = 0;
   TimelineId id;
   std::vector<ArchiveFile> copies, chunks;  // ascending
-  std::vector<std::string> superseded;      // chunks whose entries are also in a merged chunk
+  std::vector<ArchiveFile> superseded;      // chunks whose entries are also in a merged chunk
   std::optional<ArchiveFile> heartbeat;
 
   // The position in `chunks` where a replay continues after entry `index`: the last chunk that starts by the next entry, or 0.

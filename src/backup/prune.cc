@@ -35,7 +35,7 @@ void add_files_before(const Timeline& timeline, Index oldest_copy, std::vector<s
 void add_all_files(const Timeline& timeline, std::vector<std::string>* names) {
   if (timeline.heartbeat) names->push_back(timeline.heartbeat->name);
   for (const ArchiveFile& copy : timeline.copies) names->push_back(copy.name);
-  names->insert(names->end(), timeline.superseded.begin(), timeline.superseded.end());
+  for (const ArchiveFile& file : timeline.superseded) names->push_back(file.name);
   for (const ArchiveFile& chunk : timeline.chunks) names->push_back(chunk.name);
 }
 

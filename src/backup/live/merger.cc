@@ -101,22 +101,38 @@ Result<ArchiveFile> merge_group(Archive& archive, const Timeline& timeline, size
 
 }  // namespace
 
-Result<Merger::Round> Merger::run(Archive& archive, const Cluster& cluster, const TimelineId& id,
-                                  const std::atomic<bool>& keep_running) {
-  Round round;
-  const auto found = std::ranges::find(cluster.timelines, id, &Timeline::id);
-  if (found == cluster.timelines.end()) return round;
-  Timeline timeline = *found;
-  std::set<std::string> superseded(timeline.superseded.begin(), timeline.superseded.end());
+// The read-back may have failed, or the chunk is from a writer that was killed before it.
+Result<bool> Merger::is_sound(Archive& archive, const std::string& name, Round& round) {
+  if (const auto known = verdicts_.find(name); known != verdicts_.end()) return known->second;
+  const Status verified = archive.verify(name).status();
+  if (!verified.ok() && !is_unreadable(verified)) return verified;
+  if (verified.code() == Code::kDataLoss) round.damage = verified;
+  return verdicts_[name] = verified.ok();
+}
+
+Status Merger::remove_superseded(Archive& archive, const Timeline& timeline, const std::atomic<bool>& keep_running,
+                                 Round& round) {
+  std::set<std::string> superseded, replacements;
+  const auto replacement_of = [&timeline](const ArchiveFile& input) -> const std::string& {
+    return timeline.chunks[timeline.chunk_after(input.first - 1)].name;
+  };
+  for (const ArchiveFile& input : timeline.superseded) {
+    superseded.insert(input.name);
+    replacements.insert(replacement_of(input));
+  }
+  std::erase_if(verdicts_, [&replacements](const auto& verdict) { return !replacements.contains(verdict.first); });
   bool is_refused = false;
-  for (const std::string& name : timeline.superseded) {
+  for (const ArchiveFile& input : timeline.superseded) {
     if (!keep_running || round.removed == kRemovalsPerRoundMax) break;
-    if (!superseded_.contains(name)) continue;
-    Status removed = archive.store().remove(name);
+    if (!superseded_.contains(input.name)) continue;
+    const Result<bool> is_replaced = is_sound(archive, replacement_of(input), round);
+    if (!is_replaced.ok()) return is_replaced.status();
+    if (!*is_replaced) continue;
+    Status removed = archive.store().remove(input.name);
     is_refused = removed.code() == Code::kPermissionDenied;
     if (is_refused) break;  // each round retries one removal
     if (!removed.ok() && removed.code() != Code::kNotFound) return removed;
-    superseded.erase(name);
+    superseded.erase(input.name);
     ++round.removed;
   }
   round.append_only = is_refused && !append_only_;
@@ -124,6 +140,16 @@ Result<Merger::Round> Merger::run(Archive& archive, const Cluster& cluster, cons
   // Bound the set in an append-only store. It keeps the oldest names, which become removable first.
   while (is_refused && superseded.size() > kRemovalsPerRoundMax) superseded.erase(std::prev(superseded.end()));
   superseded_ = std::move(superseded);
+  return {};
+}
+
+Result<Merger::Round> Merger::run(Archive& archive, const Cluster& cluster, const TimelineId& id,
+                                  const std::atomic<bool>& keep_running) {
+  Round round;
+  const auto found = std::ranges::find(cluster.timelines, id, &Timeline::id);
+  if (found == cluster.timelines.end() || found->chunks.empty()) return round;
+  Timeline timeline = *found;
+  if (Status removed = remove_superseded(archive, timeline, keep_running, round); !removed.ok()) return removed;
   for (ArchiveFile& chunk : timeline.chunks) {
     if (unmergeable_.contains(chunk.name)) chunk.level = kMergedLevelMax;
   }
@@ -141,6 +167,7 @@ Result<Merger::Round> Merger::run(Archive& archive, const Cluster& cluster, cons
       if (code == Code::kDataLoss) round.damage = merged.status();
       continue;
     }
+    verdicts_[merged->name] = true;
     const auto begin = timeline.chunks.begin() + static_cast<ptrdiff_t>(first);
     *begin = std::move(*merged);
     timeline.chunks.erase(begin + 1, begin + static_cast<ptrdiff_t>(count));

@@ -2,10 +2,13 @@
 // adjacent chunks of one level become one chunk of the next level. Each input is verified and must follow the previous one, and
 // the output is read back. Inputs are removed one round later, which gives concurrent readers time. In an append-only store the
 // inputs remain, and a restore reads only the merged files. Blocking; one thread at a time.
+//
+// Invariant: a chunk is removed only after this object has read the merged chunk that replaces it, and found it sound.
 #pragma once
 
 #include <atomic>
 #include <cstdint>
+#include <map>
 #include <optional>
 #include <set>
 #include <string>
@@ -36,6 +39,12 @@ class Merger {
   bool append_only() const { return append_only_; }
 
  private:
+  base::Status remove_superseded(Archive& archive, const Timeline& timeline, const std::atomic<bool>& keep_running,
+                                 Round& round);
+  // Reads the merged chunk unless its verdict is known. Damage goes into `round`; errors are the store's.
+  base::Result<bool> is_sound(Archive& archive, const std::string& name, Round& round);
+
+  std::map<std::string, bool> verdicts_;  // of the merged chunks that still have inputs; true: sound
   std::set<std::string> superseded_;   // as of the last round
   std::set<std::string> unmergeable_;  // groups with a file that cannot be read
   bool append_only_ = false;

@@ -96,6 +96,29 @@ TEST_CASE("merger: damage is reported once and not touched") {
   CHECK(backup.verify().problems.size() == 1);
 }
 
+TEST_CASE("merger: the inputs of a chunk that another writer merged are removed only if it is sound") {
+  TestBackup backup({1}, 2 * kMergedFiles + 1);
+  const TimelineId timeline = sole_cluster(backup).timelines[0].id;
+  REQUIRE(Merger().run(backup.archive, sole_cluster(backup), timeline, kKeepRunning)->merged == 2 * kMergedFiles);
+  const std::vector<ArchiveFile> merged = sole_cluster(backup).timelines[0].chunks;
+  std::string& damaged = backup.store->files[merged[1].name];
+  damaged[damaged.size() / 2] ^= 1;
+  Merger merger;
+  const auto run = [&] { return merger.run(backup.archive, sole_cluster(backup), timeline, kKeepRunning); };
+  REQUIRE(run()->removed == 0);
+  backup.store->busy = merged[0].name;
+  CHECK(run().status().code() == base::Code::kUnavailable);
+  backup.store->busy.clear();
+  const base::Result<Merger::Round> round = run();
+  REQUIRE(round.ok());
+  CHECK(round->removed == kMergedFiles);
+  CHECK(round->damage.code() == base::Code::kDataLoss);
+  CHECK(run()->damage.ok());  // reported once
+  backup.store->files.erase(merged[1].name);
+  CHECK(sole_cluster(backup).timelines[0].chunks.size() == 1 + kMergedFiles + 1);
+  CHECK(backup.verify().problems.empty());
+}
+
 TEST_CASE("merger: in an append-only store, a restore still reads few files") {
   TestBackup backup({1}, kMergedFiles + 1);
   backup.store->append_only = true;
