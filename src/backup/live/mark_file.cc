@@ -25,8 +25,8 @@ std::vector<Mark> MarkFile::read() {
     if (base::crc32c({at, kMarkFileBytes - 4}) != base::load_le32(at + kMarkFileBytes - 4)) break;
     const Mark mark{Index(base::load_le64(at)), static_cast<int64_t>(base::load_le64(at + 16)),
                     static_cast<int64_t>(base::load_le64(at + 24)), Term(base::load_le64(at + 8))};
-    if (!marks.empty() && mark.index <= marks.back().index) break;
-    marks.push_back(mark);
+    // A restarted member may save a mark again. The earlier time is the true one.
+    if (marks.empty() || mark.index > marks.back().index) marks.push_back(mark);
   }
   return marks;
 }

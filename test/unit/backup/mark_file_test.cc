@@ -37,4 +37,15 @@ TEST_CASE("mark file: marks are read back up to the first damaged one") {
   CHECK(indexes() == std::vector<uint64_t>{9, 12});
 }
 
+TEST_CASE("mark file: a repeated mark does not hide later ones") {
+  io::MemDisk disk;
+  REQUIRE(io::make_dirs(disk, "/data").ok());
+  const std::vector<Mark> marks{{Index(3), 1000, 2, Term(1)}, {Index(3), 2000, 2, Term(1)}, {Index(9), 3000, 8, Term(2)}};
+  REQUIRE(MarkFile(disk, "/data/marks").write(marks, false).ok());
+  const std::vector<Mark> read = MarkFile(disk, "/data/marks").read();
+  REQUIRE(read.size() == 2);
+  CHECK(read[0].unix_ms == 1000);
+  CHECK(read[1].index == Index(9));
+}
+
 }  // namespace backup
