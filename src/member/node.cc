@@ -171,6 +171,12 @@ Defragmenter::Hooks defragmenter_hooks(Node& node) {
           .when_compacted = [&node](Defragmenter::Done done) { node.maintainer().when_compacted(std::move(done)); }};
 }
 
+void set_alarm_gauges(const Alarms& alarms, Metrics& metrics, bool active) {
+  for (const Alarm& alarm : alarms.all()) {
+    metrics.set_alarm(base::hex(alarm.member.value()), std::string(alarm_name(alarm.type)), active);
+  }
+}
+
 }  // namespace
 
 Node::Node(const cluster::Config& config, Environment environment, datadir::DataDir& data)
@@ -349,9 +355,7 @@ void Node::start(std::function<void()> on_ready) {
        {"cluster-id", base::hex(membership_.cluster_id())},
        {"cluster-version", membership_.cluster_version().empty() ? "to_be_decided" : membership_.cluster_version()}});
   environment_.metrics.set_server_id(base::hex(id().value()));
-  for (const Alarm& alarm : alarms_.all()) {
-    environment_.metrics.set_alarm(base::hex(alarm.member.value()), std::string(alarm_name(alarm.type)), true);
-  }
+  set_alarm_gauges(alarms_, metrics(), true);
   next_tick_ = environment_.loop.clock().now();
   maintainer_->start();
   std::string seal;
@@ -648,7 +652,9 @@ base::Result<StorePosition> Node::swap_images(Images& images) {
   Status status = commits_.recover();
   if (status.ok()) status = membership_.recover();
   if (status.ok()) status = versions_->recover();
+  set_alarm_gauges(alarms_, metrics(), false);
   if (status.ok()) status = alarms_.recover();
+  set_alarm_gauges(alarms_, metrics(), true);
   if (status.ok()) status = v2_store_->recover();
   if (!status.ok()) return status;
   log_recovered(membership_, id());

@@ -97,7 +97,13 @@ TEST_CASE("rules: what an alarm forbids and what it leaves") {
 
 TEST_CASE("rules: who gets the store of another member has its alarms, no more and no less") {
   Three group;
-  const auto has = [](Machine& machine, member::AlarmType type) { return machine.node().alarms().any(type); };
+  const auto has = [](Machine& machine, member::AlarmType type) {
+    const bool is_active = machine.node().alarms().any(type);
+    std::string gauges;
+    machine.node().metrics().alarms.print(gauges);
+    CHECK((gauges.find("} 1\n") != std::string::npos) == is_active);
+    return is_active;
+  };
   Machine& late = group.follower();
   const auto miss = [&](etcdserverpb::AlarmRequest::AlarmAction action) {
     late.kill();
