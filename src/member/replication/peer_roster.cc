@@ -1,7 +1,5 @@
 #include "member/replication/peer_roster.h"
 
-#include "base/bytes.h"
-#include "member/metrics.h"
 #include "peer/transport.h"
 
 namespace member {
@@ -19,16 +17,12 @@ void PeerRoster::sync() {
     }
     return;
   }
-  const auto set_known = [&](base::NodeId id, double known) {
-    environment_.metrics.known_peers.with({base::hex(self.value()), base::hex(id.value())}).set(known);
-  };
   for (auto known = peer_urls_.begin(); known != peer_urls_.end();) {
     if (membership_.find(known->first) != nullptr) {
       ++known;
       continue;
     }
     peers->remove_peer(known->first, membership_.is_removed(known->first));
-    set_known(known->first, 0);
     known = peer_urls_.erase(known);
   }
   for (const auto& [id, member] : membership_.members()) {
@@ -36,7 +30,6 @@ void PeerRoster::sync() {
     const auto known = peer_urls_.find(id);
     if (known != peer_urls_.end() && known->second == member.peer_urls) continue;
     peers->add_peer(id, member.peer_urls);
-    set_known(id, 1);
     peer_urls_[id] = member.peer_urls;
   }
   for (const base::NodeId id : membership_.removed()) peers->remove_peer(id, true);
