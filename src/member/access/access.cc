@@ -212,7 +212,7 @@ void Access::check_admin_after_barrier(const rpc::CallContext& context, std::fun
 void Access::token_for_members(const Caller& caller, std::function<void(const base::Result<std::string>&)> done) {
   const std::string_view own_token = token_of(*caller.context);
   if (!enabled() || !own_token.empty()) return done(std::string(own_token));
-  tokens_.issue(caller.who.user, [done = std::move(done)](const Outcome& issued) {
+  tokens_.issue(caller.who.user, caller.context->peer, [done = std::move(done)](const Outcome& issued) {
     etcdserverpb::AuthenticateResponse response;
     if (!issued.status.ok()) return done(issued.status);
     if (!response.ParseFromString(issued.fields)) return done(errors::unmarshal());

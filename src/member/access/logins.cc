@@ -119,7 +119,7 @@ void Logins::on_compared(const std::string& key, const std::string& hashed, cons
 }
 
 void Logins::issue(const LoginPtr& login, std::string hashed) {
-  tokens_.issue(login->user, [this, login, hashed = std::move(hashed)](Outcome outcome) {
+  tokens_.issue(login->user, login->peer, [this, login, hashed = std::move(hashed)](Outcome outcome) {
     const std::optional<auth::Store::Credentials> current = store_.credentials(login->user);
     // The password changed meanwhile, and the token would be valid for the new one.
     if (outcome.status.ok() && (!current || current->password != hashed)) return check(login);

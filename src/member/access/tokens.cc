@@ -241,7 +241,7 @@ void Tokens::find_later(std::string token, std::string_view peer, std::function<
 
 // --- issuing ---
 
-void Tokens::issue(const std::string& user, std::function<void(Outcome)> done) {
+void Tokens::issue(const std::string& user, std::string_view peer, std::function<void(Outcome)> done) {
   if (kind_ == Kind::kNone) return done({auth::errors::login_failed(), 0, {}});
   if (kind_ == Kind::kSimple) {
     etcdserverpb::InternalAuthenticateRequest request;
@@ -254,7 +254,7 @@ void Tokens::issue(const std::string& user, std::function<void(Outcome)> done) {
   const auth::JwtClaims claims{user, store_.revision(), time().unix_s + ttl.count()};
   auto token = std::make_shared<Result<std::string>>(std::string());
   side_work_.run(
-      SideWork::Kind::kShort, {}, deadline(), [claims, token, jwt = jwt_] { *token = jwt->sign(claims); },
+      SideWork::Kind::kShort, peer, deadline(), [claims, token, jwt = jwt_] { *token = jwt->sign(claims); },
       [this, token, done = std::move(done)](const Status& job_status) {
         const Status result = job_status.ok() ? token->status() : job_status;
         if (!result.ok()) return done({result, 0, {}});

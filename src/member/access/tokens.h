@@ -46,8 +46,8 @@ class Tokens {
   // `peer` is the client's address.
   void find_later(std::string token, std::string_view peer, std::function<void(IdentityResult)> done);
 
-  // Issues a token for an authenticated user, as the fields of an AuthenticateResponse.
-  void issue(const std::string& user, std::function<void(Outcome)> done);
+  // Issues a token for an authenticated user, as the fields of an AuthenticateResponse. `peer` is the client's address.
+  void issue(const std::string& user, std::string_view peer, std::function<void(Outcome)> done);
 
   // --- log entries ---
   void on_enable(base::Index index);
