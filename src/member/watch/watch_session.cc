@@ -123,6 +123,7 @@ std::string WatchSession::create(const etcdserverpb::WatchCreateRequest& request
   }
   const Result<int64_t> id = parts_.watchers.hub().watch(watch_stream_, watch);
   if (!id.ok()) return refuse(id.status().text());
+  std::erase(denied_, *id);  // A cancelled watcher may have had the same id.
   if (watch.progress_notify) arm_progress();
   return head({.header = current_header(), .watch_id = *id, .created = true});
 }
