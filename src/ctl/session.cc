@@ -187,7 +187,7 @@ Exit prepare(const Invocation& invocation, Setup& setup) {
   client::ClientConfig& config = setup.config;
   for (const std::string& endpoint : flags.endpoints) config.endpoints.emplace_back(base::trimmed(endpoint));
   // etcd's commands log each failed attempt, as its etcdctl does. Our own commands print only their error.
-  config.quiet = invocation.command.group == cli::kFullNamesGroup && !flags.debug;
+  config.quiet = cli::is_own_command(invocation.command) && !flags.debug;
   config.dial_timeout = flags.dial_timeout;
   config.keepalive_time = flags.keepalive_time;
   config.keepalive_timeout = flags.keepalive_timeout;

@@ -11,7 +11,7 @@ namespace ctl {
 // Returns `exit`, or an error if the command succeeded but writing its output failed.
 inline cli::Exit check_output_written(const cli::Invocation& invocation, cli::Exit exit) {
   const bool write_failed = !invocation.terminal.out.flush();
-  if (!write_failed || exit.code != cli::kExitOk || invocation.command.group != cli::kFullNamesGroup) return exit;
+  if (!write_failed || exit.code != cli::kExitOk || !cli::is_own_command(invocation.command)) return exit;
   return cli::fail(cli::kExitIo, "cannot write to standard output");
 }
 
