@@ -117,6 +117,22 @@ class Mirrors(unittest.TestCase):
         self.wait_until_following()
         self.stop(mirror)
 
+    def test_a_recreated_destination_gets_the_keys_before_rev_too(self):
+        self.source.ctl("put", "old", "o")
+        flags = f"--resume-file={self.source.root / 'resume'}", f"--rev={int(self.source.status()['header']['revision']) + 1}"
+        self.source.ctl("put", "new", "n")
+        mirror = self.mirror(*flags)
+        self.wait_for({"new": "n"})
+        self.wait_until_following("followed")
+        self.stop(mirror)
+        self.destination.stop()
+        shutil.rmtree(self.destination.data_dir)
+        self.destination.start()
+        mirror = self.mirror(*flags)
+        self.wait_for({"old": "o", "new": "n", "followed": "x"})
+        self.wait_until_following()
+        self.stop(mirror)
+
     def test_the_source_is_refused_as_the_destination(self):
         self.source.ctl("put", "a/x", "1")
         before = self.source.status()["header"]["revision"]

@@ -177,7 +177,7 @@ Status Mirror::run() {
   if (status.ok()) status = inspect_destination();
   if (status.ok()) status = read_resume_file();
   if (status.ok() && destination_id_ == cluster_id_) status = check_not_circular();
-  if (status.ok() && copied_revision_ == 0 && options_.revision > 1) {
+  if (status.ok() && copied_revision_ == 0 && options_.revision > 1 && !destination_replaced_) {
     copied_revision_ = options_.revision - 1;
     awaits_first_event_ = copied_revision_ > source_revision_;
     if (awaits_first_event_) {
@@ -317,6 +317,7 @@ Status Mirror::read_resume_file() {
     terminal_.err << "the destination was replaced or restored since " << options_.resume_file
                   << " was written; copying all keys again\n"
                   << std::flush;
+    destination_replaced_ = true;
     return Status();
   }
   copied_revision_ = saved_revision_ = source->revision;

@@ -150,6 +150,7 @@ class Mirror {
   std::optional<std::optional<client::WatchUpdate>> update_;  // waits for follow(); nullopt inside: the watch has ended
   uint64_t watch_number_ = 0;                                 // updates of earlier watches are dropped
   bool destination_readable_ = true;
+  bool destination_replaced_ = false;  // since the resume file was written
   bool compacted_ = false;
   bool knows_copies_ = false;        // copied_ also covers earlier runs
   bool awaits_first_event_ = false;  // --rev lies in the source's future
