@@ -71,16 +71,15 @@ Status read_history(Connection& connection, base::Duration timeout, const RangeR
       if (status.ok() && !at_compaction.kvs().empty() && at_compaction.kvs(0).mod_revision() < from)
         history.oldest = at_compaction.kvs(0);
     }
-    if (status.ok()) {
-      status = events->read(key, "", from, current.header().revision(), [&](const Event& event) {
-        bytes += event.ByteSizeLong();
-        if (bytes > kChangesBytesMax) return too_many_changes();
-        history.events.push_back(event);
-        return Status();
-      });
-    }
-    // Compacted, possibly again since the previous attempt.
-    if (status.code() != Code::kOutOfRange || events->compacted() <= from) return status;
+    if (!status.ok() && status.code() != Code::kOutOfRange) return status;
+    // If that revision has been compacted too, the watch fails and reports the new limit.
+    const Status read = events->read(key, "", from, current.header().revision(), [&](const Event& event) {
+      bytes += event.ByteSizeLong();
+      if (bytes > kChangesBytesMax) return too_many_changes();
+      history.events.push_back(event);
+      return Status();
+    });
+    if (read.code() != Code::kOutOfRange || events->compacted() <= from) return read.ok() ? status : read;
     from = events->compacted();
   }
 }
