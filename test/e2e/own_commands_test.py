@@ -50,6 +50,15 @@ class OwnCommands(unittest.TestCase):
                                       stderr=subprocess.PIPE, text=True, env=harness.clean_environment())
             self.assertEqual((argv, done.returncode), (argv, 6))
 
+    def test_import_keeps_the_lines_before_one_that_is_too_long(self):
+        with harness.Member() as member:
+            member.ctl("put", "first", "1")
+            exported = member.ctl("export").stdout
+            member.ctl("del", "first")
+            done = member.ctl("import", stdin=exported + "x" * (65 << 20), check=False)
+            self.assertIn("line 2: ", done.stderr)
+            self.assertEqual(member.ctl("get", "first", "--print-value-only").stdout, "1\n")
+
     def test_an_input_that_cannot_be_read(self):
         folder = os.open("/", os.O_RDONLY)
         self.addCleanup(os.close, folder)

@@ -80,19 +80,17 @@ class Import {
     ProgressLine progress(terminal_.err, options_.dry_run ? "comparing" : "importing");
     for (uint64_t number = 1;; ++number) {
       if (number % kKeysPerProgressUpdate == 0) progress.count(number, "keys");
-      const auto at_line = [&](const Status& status) {
+      const auto fail_at_line = [&](const Status& status) {
+        if (Status put = finish(); !put.ok()) return put;  // the lines before it are imported
         return Status(status.code(), "line " + std::to_string(number) + ": " + std::string(status.text()));
       };
       std::string_view line;
       const Result<bool> has_line = lines.next(line);
-      if (!has_line.ok()) return at_line(has_line.status());
+      if (!has_line.ok()) return fail_at_line(has_line.status());
       if (!*has_line) break;
       if (line.find_first_not_of(" \t\r") == std::string_view::npos) continue;
       Result<mvccpb::KeyValue> pair = parse_record(line, encoding);
-      if (!pair.ok()) {
-        const Status put = finish();  // the lines before it are imported
-        return put.ok() ? at_line(pair.status()) : put;
-      }
+      if (!pair.ok()) return fail_at_line(pair.status());
       if (!pair->key().starts_with(options_.prefix)) continue;
       if (Status status = add(std::move(*pair)); !status.ok()) return status;
     }
