@@ -122,6 +122,8 @@ class Rest(unittest.TestCase):
         self.assertEqual(self.client.get("/kv/lock")[2], b"still mine")
         self.assertEqual(self.client.put("/kv/none", "x", If_Match="*")[0], 412)
         self.assertEqual(self.client.request("DELETE", "/kv/lock", If_Match=second[1]["ETag"])[0], 200)
+        for condition in ("*", '"7"'):
+            self.assertEqual(self.client.request("DELETE", "/kv/lock", If_None_Match=condition)[0], 404)
         for nonsense in ("abc", '"', '"7", "8"', "", "-1", '"99999999999999999999"'):
             with self.subTest(nonsense):
                 self.assertEqual(self.client.put("/kv/lock", "x", If_Match=nonsense)[0], 400)

@@ -14,6 +14,7 @@
 #include "member/node.h"
 #include "mvcc/request.h"
 #include "net/spawn.h"
+#include "rpc.pb.h"
 #include "web/rest/rest_request.h"
 #include "web/source_reader.h"
 #include "wire/json.h"
@@ -407,6 +408,12 @@ void put(const SitePtr& site, const RestRequestPtr& request) {
   });
 }
 
+int64_t deleted_by_txn(std::string_view txn_response) {
+  etcdserverpb::TxnResponse response;
+  const bool is_parsed = response.ParseFromArray(txn_response.data(), static_cast<int>(txn_response.size()));
+  return is_parsed && response.responses_size() > 0 ? response.responses(0).response_delete_range().deleted() : 0;
+}
+
 void send_delete_response(const RestRequest& request, int64_t deleted, int64_t revision) {
   if (deleted == 0 && !request.flag("prefix")) {
     return request.fail(404, Status(Code::kNotFound, "etcdserver: key not found"));
@@ -425,7 +432,8 @@ void remove(const SitePtr& site, const RestRequestPtr& request) {
                 [request](const LocalAnswer& answer) {
                   if (!answer.status.ok()) return request->fail(answer.status);
                   int64_t revision = 0;
-                  if (check_condition_result(*request, answer.message, &revision)) send_delete_response(*request, 1, revision);
+                  if (!check_condition_result(*request, answer.message, &revision)) return;
+                  send_delete_response(*request, deleted_by_txn(answer.message), revision);
                 });
   }
   const KeySpan span = span_of_prefix(request->key);
