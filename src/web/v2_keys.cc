@@ -234,7 +234,8 @@ void V2Keys::serve_new(const V2Call& v2_call, const Target& target) {
   const bool only_size = target.query.size() == (target.has("size") ? 1U : 0U) && check_query_decodes(target.raw_query).ok();
   if (!only_size) return finish_with(*v2_call.call, v2_call.cors, plain_error(400, "size is the only parameter"));
   const std::string_view size = target.has("size") ? target.value("size") : "3";
-  const bool is_valid = !size.empty() && size.size() <= 2 && size != "0" && size.find_first_not_of("0123456789") == size.npos;
+  const bool is_valid =
+      size.size() <= 2 && size.find_first_not_of('0') != size.npos && size.find_first_not_of("0123456789") == size.npos;
   if (!is_valid) return finish_with(*v2_call.call, v2_call.cors, plain_error(400, "size must be a number from 1 to 99"));
   const auto random_hex = [this] { return base::hex(static_cast<uint64_t>(node_.new_lease_id().value())); };
   const std::string path = "/discovery/" + random_hex() + random_hex();

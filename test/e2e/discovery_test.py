@@ -123,6 +123,7 @@ class Discovery(unittest.TestCase):
                 self.assertTrue(ready, proxy.log.text())
                 self.assertEqual(proxy.ctl("get", "k", "--print-value-only").stdout, "v\n")
                 proxy.stop()
+            self.assertEqual([service.get(f"/new?size={size}")[0] for size in ("", "0", "00", "100", "x")], [400] * 5)
             code, _, token = service.get("/new?size=1")
             self.assertTrue(token.decode().startswith(f"{service.client_url}/v2/keys/discovery/"), token)
             alone, = self.managed(founder("alone", f"--discovery={token.decode()}"))
