@@ -19,7 +19,9 @@ base::Status write_damage_mark(io::Disk& disk, const std::string& member_dir, st
 
 std::optional<std::string> read_damage_mark(io::Disk& disk, const std::string& member_dir) {
   const std::string path = damage_mark_path(member_dir);
-  if (!disk.stat(path).ok()) return std::nullopt;
+  // An I/O error may hide a mark. Wrong permissions are no damage, and opening the store reports them.
+  const base::Code code = disk.stat(path).status().code();
+  if (code == base::Code::kNotFound || code == base::Code::kPermissionDenied) return std::nullopt;
   const base::Result<std::string> cause = io::read_file(disk, path, kCauseBytesMax);
   return cause.ok() && !cause->empty() ? *cause : "the store is marked as damaged by " + path;
 }

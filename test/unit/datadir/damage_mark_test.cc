@@ -1,0 +1,32 @@
+// The file that marks a store as damaged.
+#include "datadir/repair/damage_mark.h"
+
+#include <doctest/doctest.h>
+
+#include "io/disk_wrappers.h"
+#include "io/mem_disk.h"
+
+namespace {
+
+class FailingStatDisk final : public io::ForwardingDisk {
+ public:
+  using ForwardingDisk::ForwardingDisk;
+  base::Result<io::FileInfo> stat(const std::string&) override {
+    return base::Status(base::Code::kInternal, "input/output error");
+  }
+
+ private:
+  std::unique_ptr<io::File> wrap(std::unique_ptr<io::File> file) override { return file; }
+};
+
+}  // namespace
+
+TEST_CASE("damage mark: an I/O error does not hide it") {
+  io::MemDisk disk;
+  CHECK_FALSE(datadir::read_damage_mark(disk, "/member").has_value());
+  REQUIRE(datadir::write_damage_mark(disk, "/member", "bad checksum").ok());
+  FailingStatDisk failing(disk);
+  CHECK(datadir::read_damage_mark(failing, "/member").has_value());
+  REQUIRE(datadir::remove_damage_mark(disk, "/member").ok());
+  CHECK_FALSE(datadir::read_damage_mark(disk, "/member").has_value());
+}
