@@ -159,7 +159,10 @@ asio::awaitable<Result<std::string>> request_tunnel(net::Stream& stream, std::st
   const Status written = co_await stream.write_all(request);
   if (!written.ok()) co_return Status(written.code(), "failed to write the HTTP request: " + std::string(written.text()));
   std::string response;
-  while (!response.ends_with("\r\n\r\n") && !response.ends_with("\n\n") && response.size() < kTunnelResponseBytesMax) {
+  while (!response.ends_with("\r\n\r\n") && !response.ends_with("\n\n")) {
+    if (response.size() == kTunnelResponseBytesMax) {
+      co_return Status(Code::kUnavailable, "reading server HTTP response: the header is too long");
+    }
     char byte = 0;
     const Result<size_t> received = co_await stream.read_some(&byte, 1);
     if (!received.ok()) {
