@@ -4,6 +4,7 @@
 #include <cstdlib>
 
 #include "base/bytes.h"
+#include "base/log.h"
 #include "base/text/percent.h"
 #include "base/text/trimmed.h"
 #include "http1/writer.h"
@@ -65,10 +66,12 @@ ProxyRules::ProxyRules(std::string_view https_proxy, std::string_view no_proxy) 
   if (https_proxy.empty()) return;
   Result<net::Url> url = net::parse_url(https_proxy);
   if (https_proxy.find("://") == https_proxy.npos) url = net::parse_url("http://" + std::string(https_proxy));
-  if (!url.ok() || url->hostname().empty()) return;
+  const Result<uint16_t> port = url.ok() ? url->port_number() : Result<uint16_t>(url.status());
+  if (!port.ok() || url->hostname().empty()) {
+    base::log::warn("HTTPS_PROXY is not a valid URL; connecting without a proxy");  // The value may contain a password.
+    return;
+  }
   proxy_.host = url->hostname();
-  const Result<uint16_t> port = url->port_number();
-  if (!port.ok()) return;
   proxy_.port = *port == 0 ? kDefaultPort : *port;
   proxy_.authorization = proxy_authorization(url->userinfo);
   all_direct_ = false;
