@@ -20,7 +20,7 @@ using base::Result;
 using base::Status;
 using Names = std::vector<std::string>;
 
-constexpr std::string_view kIdFile = "next-member-id", kFirstStartFile = "first-start.json", kSetAside = ".set-aside-";
+constexpr std::string_view kIdFile = "next-member-id", kFirstStartFile = "first-start.json";
 constexpr size_t kIdFileBytesMax = 64, kFirstStartBytesMax = 1 << 20;
 
 Result<Names> list_if_present(io::Disk& disk, const std::string& dir) {
@@ -31,7 +31,7 @@ Result<Names> list_if_present(io::Disk& disk, const std::string& dir) {
 
 // ".set-aside-N" of "name.set-aside-N"; empty for other names.
 std::string set_aside_suffix(std::string_view name) {
-  const size_t at = name.rfind(kSetAside);
+  const size_t at = name.rfind(kSetAsideInfix);
   return at == std::string_view::npos ? std::string() : std::string(name.substr(at));
 }
 

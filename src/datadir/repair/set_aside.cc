@@ -10,8 +10,6 @@
 namespace datadir {
 namespace {
 
-constexpr const char* kSetAsideInfix = ".set-aside-";
-
 std::string set_aside_path(const std::string& path, uint64_t number) { return path + kSetAsideInfix + std::to_string(number); }
 
 // Ascending.

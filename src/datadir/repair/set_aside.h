@@ -11,6 +11,7 @@
 namespace datadir {
 
 inline constexpr size_t kSetAsideCopiesMax = 2;
+inline constexpr const char* kSetAsideInfix = ".set-aside-";
 
 // Durably renames `path` to `path`.set-aside-N, with N above that of all earlier copies, and returns the new path.
 base::Result<std::string> set_aside(io::Disk& disk, const std::string& path);

@@ -7,6 +7,7 @@
 #include "base/log.h"
 #include "client/client.h"
 #include "datadir/bootstrap.h"
+#include "datadir/restore.h"
 #include "datadir/sha256.h"
 #include "net/spawn.h"
 #include "peer/http_client.h"
@@ -26,7 +27,6 @@ constexpr base::Duration kTransferStallMax = std::chrono::seconds(60);
 constexpr base::Duration kClientTransferMax = std::chrono::hours(1);
 constexpr base::Duration kClientKeepalive = std::chrono::seconds(15);
 constexpr size_t kDownloadWriteBytes = 1u << 20;
-constexpr size_t kTrailingDigestBytes = 32;
 constexpr size_t kErrorBodyBytesMax = 512;
 
 // Writes a snapshot file without its trailing digest, and verifies that digest. The file is not synced: no start relies on it.
@@ -40,7 +40,7 @@ class Download {
   }
 
   Status finish() {
-    if (buffer_.size() < kTrailingDigestBytes) return Status(Code::kDataLoss, "the snapshot is incomplete");
+    if (buffer_.size() < kSnapshotDigestBytes) return Status(Code::kDataLoss, "the snapshot is incomplete");
     if (Status written = write(); !written.ok()) return written;
     return digest_.finish() == buffer_ ? Status() : Status(Code::kDataLoss, "the snapshot does not match its digest");
   }
@@ -52,7 +52,7 @@ class Download {
       if (!file.ok()) return file.status();
       file_ = std::move(*file);
     }
-    const std::string_view bytes(buffer_.data(), buffer_.size() - kTrailingDigestBytes);
+    const std::string_view bytes(buffer_.data(), buffer_.size() - kSnapshotDigestBytes);
     digest_.add(bytes);
     Status written = file_->write_at(size_bytes_, bytes);
     size_bytes_ += bytes.size();

@@ -21,6 +21,7 @@
 #include "storage/leveldb/leveldb_env.h"
 #include "storage/leveldb/leveldb_handle.h"
 #include "storage/leveldb/leveldb_log.h"
+#include "storage/leveldb/leveldb_records.h"
 #include "storage/leveldb/leveldb_rows.h"
 #include "storage/leveldb/leveldb_table.h"
 #include "storage/leveldb/long_value.h"
@@ -39,8 +40,6 @@ namespace {
 constexpr int kBloomBitsPerKey = 10;
 // Its value is the highest revision of which the tables may hold different copies.
 constexpr std::string_view kRewrittenKey = "\xffrewritten";
-// Its value is the first key of a write_ahead() whose write() has not come yet.
-constexpr std::string_view kUnfinishedKey = "\xffunfinished";
 constexpr size_t kMarkTailBytes = 32;         // of the marker key at the end of a range that compact() rewrites
 constexpr size_t kGcStepsPerFile = 16;        // one GC step moves this fraction of a value file
 constexpr uint64_t kRunRows = 8;              // this many adjacent hits count as a run

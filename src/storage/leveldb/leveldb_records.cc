@@ -11,7 +11,6 @@ namespace {
 
 constexpr size_t kBlockBytes = 32768;
 constexpr size_t kHeaderBytes = 7;   // u32 masked crc of type and data, u16 length, u8 type
-constexpr size_t kKeyTailBytes = 8;  // after a row's key: its sequence number and type
 constexpr uint64_t kSearchChecksumBytesMax = 1ULL << 30;
 
 enum FragmentType : uint8_t { kFull = 1, kFirst = 2, kMiddle = 3, kLast = 4 };

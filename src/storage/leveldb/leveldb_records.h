@@ -10,6 +10,11 @@
 
 namespace storage {
 
+// In logs and tables, a row's key is followed by u64le sequence << 8 | type.
+inline constexpr size_t kKeyTailBytes = 8;
+// The value of this row is the first key of a write_ahead() whose write() has not come yet.
+inline constexpr std::string_view kUnfinishedKey = "\xffunfinished";
+
 // LevelDB masks stored checksums, because a CRC over data with embedded CRCs is weak.
 inline constexpr uint32_t kCrcOffset = 0xa282ead8u;
 constexpr uint32_t masked_crc(uint32_t crc) { return (crc >> 15 | crc << 17) + kCrcOffset; }

@@ -20,6 +20,7 @@
 
 #include "io/disk.h"
 #include "storage/engine.h"
+#include "storage/leveldb/leveldb_records.h"
 
 namespace storage {
 
@@ -68,7 +69,6 @@ class LevelDbRows {
   const std::string index_;
   std::vector<Block> blocks_;  // views into index_
 
-  static constexpr size_t kKeyTailBytes = 8;
   static constexpr size_t kKeyBytesMax = 64;
   static constexpr size_t kCopiedBytes = 32;  // keys are copied with this fixed size, which is faster
   size_t block_ = 0;

@@ -25,11 +25,9 @@ using base::Status;
 
 namespace {
 
-constexpr size_t kKeyTailBytes = 8;  // after a row's key: u64le sequence << 8 | type
 constexpr size_t kCrcBytes = 4;
 constexpr size_t kTableBytesMax = 1u << 30;
 constexpr size_t kOpenValueFilesMax = 32;
-constexpr std::string_view kUnfinishedKey = "\xffunfinished";  // as in leveldb_engine.cc
 
 Status read_only() { return Status(Code::kFailedPrecondition, "the store is read-only"); }
 
