@@ -120,6 +120,7 @@ PUBLIC_PAGES = ["/health", "/livez", "/readyz", "/version", "/metrics", "/debug/
 # Other routes of the client port: (required permission, method, path).
 PAGES = [
     *((OPEN, "GET", page) for page in [*PUBLIC_PAGES, "/debug/requests", "/openapi.json", "/v3/rpc.swagger.json", "/ui/"]),
+    (OPEN, "GET", "/health/can-stop"), (CLOSED, "GET", "/health/report"),
     (READ, "GET", f"/kv/{IN}"), (READ, "HEAD", f"/kv/{IN}"), (READ, "GET", f"/kv/{IN}?rev=1"),
     (READ, "GET", f"/kv/{IN}?prefix"), (READ, "GET", f"/kv/{IN}/?watch"),
     (BOTH, "GET", "/kv/?prefix"), (BOTH, "GET", "/kv/?watch"), (USER, "GET", "/kv/"),
@@ -157,7 +158,8 @@ def routes():
 def page_paths():
     """The paths by which the client port routes requests."""
     text = "".join((harness.TOP / "src/web" / name).read_text()
-                   for name in ("pages.cc", "rest/rest.h", "console.h", "v2_keys.h", "v2_keys.cc", "gateway.cc"))
+                   for name in ("pages.cc", "rest/rest.h", "console.h", "v2_keys.h", "v2_keys.cc", "gateway.cc",
+                                "can_stop_page.h", "health_monitor.h"))
     return set(re.findall(r'"(/[a-z][a-z0-9./]*)"', text)) - NON_CLIENT_PATHS
 
 
@@ -262,6 +264,7 @@ class Matrix(unittest.TestCase):
 
     def test_every_rpc_and_route(self):
         table = routes()
+        self.assertGreaterEqual(len(table), 60)
         self.assertEqual(set(rpcs()), set(ROWS), "each RPC has its rows")
         self.assertLessEqual(set(table.values()), set(ROWS))
         self.assertEqual([path for path in page_paths() if not any(page.startswith(path) for _, _, page in PAGES)], [],

@@ -246,7 +246,9 @@ class Rest(unittest.TestCase):
     def test_the_openapi_document_has_every_query_parameter(self):
         described = self.client.json("/openapi.json")["paths"]["/kv/{key}"]
         code = (harness.TOP / "src/web/rest/rest.cc").read_text()
-        for name, methods in re.findall(r'\{"(\w+)", +"([A-Z ]+)"\}', code):
+        table = re.findall(r'\{"(\w+)", +"([A-Z ]+)"(?:, true)?\}', code)
+        self.assertGreaterEqual(len(table), 10)
+        for name, methods in table:
             for method in set(methods.split()) - {"HEAD"}:
                 parameters = [p["name"] for p in described[method.lower()]["parameters"] if p["in"] == "query"]
                 self.assertIn(name, parameters)
