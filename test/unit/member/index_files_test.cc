@@ -148,16 +148,17 @@ TEST_CASE("index files: rows replace a damaged file and its successors; a foreig
 }
 
 TEST_CASE("index files: a seal of another format is ignored") {
-  io::MemDisk disk;
-  REQUIRE(io::make_dirs(disk, "/m").ok());
-  Fixture fixture;
-  member::IndexFiles files(*fixture.backend, disk, "/m", kOptions);
-  for (int i = 0; i < 10; ++i) fixture.put("key" + std::to_string(i), "value");
-  run(files, fixture);
-  REQUIRE(fixture.backend->commit_now().ok());
-  std::string seal;
-  REQUIRE(fixture.engine.get(storage::kSealKey, &seal).ok());
   for (const char format : {'r', 's', 't', 'u'}) {
+    CAPTURE(format);
+    io::MemDisk disk;
+    REQUIRE(io::make_dirs(disk, "/m").ok());
+    Fixture fixture;
+    member::IndexFiles files(*fixture.backend, disk, "/m", kOptions);
+    for (int i = 0; i < 10; ++i) fixture.put("key" + std::to_string(i), "value");
+    run(files, fixture);
+    REQUIRE(fixture.backend->commit_now().ok());
+    std::string seal;
+    REQUIRE(fixture.engine.get(storage::kSealKey, &seal).ok());
     seal[0] = format;
     storage::WriteBatch sealing;
     sealing.put(storage::kSealKey, seal);

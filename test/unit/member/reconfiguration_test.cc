@@ -33,7 +33,7 @@ TEST_CASE("reconfiguration: only started voters count for adding, removing and p
   for (const Row& row :
        {Row{"alone: may always grow", 1, 0, 0, true, true, true}, Row{"alone with a learner", 1, 0, 1, true, true, true},
         Row{"two", 2, 0, 0, true, true, true}, Row{"one of two has started", 1, 1, 0, false, false, true},
-        Row{"two of three", 2, 1, 0, false, false, true},
+        Row{"one of three", 1, 2, 0, false, false, false}, Row{"two of three", 2, 1, 0, false, false, true},
         Row{"two of three; learners do not help", 2, 1, 2, false, false, true}}) {
     CAPTURE(row.rule);
     ReconfigurationFixture f;
