@@ -214,14 +214,17 @@ class Writer(threading.Thread):
             else:
                 data = None
                 status, answer = self.api.ask("DELETE", path)
+            possible = [data]
             if status in (200, 201):
                 self.done += 1
             else:
                 self.failed += 1
-                wait_until("an answer", lambda: self.api.ask("GET", path)[0] in (200, 404), 60)
-            status, answer = self.api.ask("GET", path)
+                possible.append(self.known.get(name))
+            reads = []
+            wait_until("an answer", lambda: reads.append(self.api.ask("GET", path)) or reads[-1][0] in (200, 404), 60)
+            status, answer = reads[-1]
             stored = answer["data"] if status == 200 else None
-            if status in (200, 404) and stored != data and stored != self.known.get(name):
+            if stored not in possible:
                 self.wrong.append(f"{name}: {stored} instead of {data}")
             self.known[name] = stored
             if stored is None:
