@@ -94,6 +94,9 @@
 # The caught-up member with the highest priority becomes the leader (0: lead only if no other member can).
 #leader-priority: 1
 
+# Memory for requests in flight, responses and watch queues (0: a quarter of the memory limit, at most 1 GiB).
+#memory-budget-bytes: 0
+
 # Number of network threads (0: use the main thread; auto: half of the usable CPUs, at most 8, or 0 below three CPUs).
 #net-threads: auto
 
@@ -119,7 +122,8 @@
 # Members of the cluster at the first start, as comma-separated name=url pairs.
 #initial-cluster: default=http://localhost:2380
 
-# 'new' to bootstrap a cluster, 'existing' to join one. Used only at the first start.
+# 'new' to bootstrap a cluster, 'existing' to join one; both are used only at the first start.
+# 'auto' founds, restarts, joins or replaces a member that lost its data, as the other members' answers require.
 #initial-cluster-state: new
 
 # Token from which the ids of a new cluster are derived. Different tokens keep clusters with the same URLs apart.
@@ -253,6 +257,12 @@
 
 # Interval between full corruption checks across the members (0: disabled).
 #corrupt-check-time: 0s
+
+# Replace a damaged or diverged store by a snapshot from another member.
+#self-repair: true
+
+# Interval between background checks of the stored files (0: disabled).
+#scrub-interval: 24h
 
 # Interval between comparisons of the members' compaction hashes.
 #compact-hash-check-time: 1m
