@@ -44,7 +44,8 @@ class OwnCommands(unittest.TestCase):
         self.assertEqual((refused.returncode, refused.stderr), (4, "Error: table not supported as output format\n"))
 
     def test_full_disk(self):
-        for argv in (["ls"], ["tree"], ["du"], ["export"], ["diff", "1"], ["history", "config"], ["quota", "list", "-w", "json"]):
+        for argv in (["ls"], ["tree"], ["du"], ["export"], ["diff", "1"], ["history", "config"],
+                     ["quota", "list", "-w", "json"]):
             with open("/dev/full", "w") as full:
                 done = subprocess.run([harness.CTL, f"--endpoints={self.member.client_url}", *argv], stdout=full,
                                       stderr=subprocess.PIPE, text=True, env=harness.clean_environment())

@@ -45,8 +45,8 @@ class Merger {
   base::Result<bool> is_sound(Archive& archive, const std::string& name, Round& round);
 
   std::map<std::string, bool> verdicts_;  // of the merged chunks that still have inputs; true: sound
-  std::set<std::string> superseded_;   // as of the last round
-  std::set<std::string> unmergeable_;  // groups with a file that cannot be read
+  std::set<std::string> superseded_;      // as of the last round
+  std::set<std::string> unmergeable_;     // groups with a file that cannot be read
   bool append_only_ = false;
 };
 

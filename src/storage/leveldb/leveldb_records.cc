@@ -10,7 +10,7 @@ namespace storage {
 namespace {
 
 constexpr size_t kBlockBytes = 32768;
-constexpr size_t kHeaderBytes = 7;   // u32 masked crc of type and data, u16 length, u8 type
+constexpr size_t kHeaderBytes = 7;  // u32 masked crc of type and data, u16 length, u8 type
 constexpr uint64_t kSearchChecksumBytesMax = 1ULL << 30;
 
 enum FragmentType : uint8_t { kFull = 1, kFirst = 2, kMiddle = 3, kLast = 4 };
