@@ -25,7 +25,7 @@ std::optional<KnownRows> find_lost_rows(const storage::SalvageEngine& remains, i
   known.last = index->last;
   const std::vector<storage::LostRows> lost = remains.lost();
   const auto free = [](mvcc::KeyRecord* record) { mvcc::KeyRecord::free(record); };
-  mvcc::IndexMerge keys(index->pieces, compactions.finished_compact);
+  mvcc::IndexMerge keys(index->readers, compactions.finished_compact);
   while (const std::unique_ptr<mvcc::KeyRecord, decltype(free)> key{keys.next(), free}) {
     for (size_t i = 0; i < key->versions(); ++i) {
       const mvcc::Version& version = key->version(i);

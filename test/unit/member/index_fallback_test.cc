@@ -114,7 +114,7 @@ TEST_CASE("index files: salvage gets the sealed files only if all of them are th
   REQUIRE(sealed.has_value());
   CHECK(sealed->last.main == store.db.store->current_revision());
   size_t versions = 0;
-  mvcc::IndexMerge records(sealed->pieces, -1);
+  mvcc::IndexMerge records(sealed->readers, -1);
   while (mvcc::KeyRecord* record = records.next()) {
     versions += record->versions();
     mvcc::KeyRecord::free(record);
