@@ -430,7 +430,7 @@ Status Client::read_stream(std::string_view method, const google::protobuf::Mess
                            std::function<Status(std::string)> on_message) {
   Download download{std::string(method), request.SerializeAsString(), deadline, std::move(on_message), false, false, {}};
   net::spawn(impl_->loop().get_executor(), "ctl stream", run_download(*this, download));
-  run_until(impl_->loop(), download.finished);
+  net::run_until(impl_->loop(), [&] { return download.finished; });
   return in_words(download.result, deadline.has_value());
 }
 
