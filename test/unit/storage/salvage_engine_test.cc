@@ -276,7 +276,7 @@ TEST_CASE("salvage engine: an unreadable long value is reported, and can be supp
   for (row->seek(""); row->valid(); row->next()) {
     if (row->read_value(&value).ok()) continue;
     CHECK(row->damage().what == "missing file");
-    parts.emplace_back(row->place(), bytes.substr(row->place().offset, row->place().bytes));
+    parts.emplace_back(row->location(), bytes.substr(row->location().offset, row->location().bytes));
     CHECK(*(*remains)->get(row->key(), &value));
     CHECK(value.size() < row->value_bytes());
   }
