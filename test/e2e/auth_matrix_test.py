@@ -286,7 +286,10 @@ class Matrix(unittest.TestCase):
             for caller, (token, _) in self.callers.items():
                 with self.subTest(page=path, method=method, caller=caller):
                     status, answer = self.call_page(method, path, caller, token)
-                    if required == OPEN:
+                    if path == "/health/can-stop":  # The only member cannot stop, and the reason names no address.
+                        self.assertEqual(status, 503)
+                        self.assertNotIn("127.0.0.1", answer)
+                    elif required == OPEN:
                         self.assertEqual(status, 200)
                     elif caller in ALLOWED[required]:
                         self.assertIn(status, (200, 201, 204, 404))
