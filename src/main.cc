@@ -10,7 +10,7 @@
 #include <vector>
 
 #include "base/debug/stacks_on_quit.h"
-#include "base/signals.h"
+#include "base/os/signals.h"
 #include "cli/benchmark/benchmark_main.h"
 #include "cli/gateway/gateway_main.h"
 #include "cli/grpc_proxy/grpc_proxy_main.h"

@@ -10,9 +10,9 @@
 #include <optional>
 #include <thread>
 
-#include "base/cgroup.h"
 #include "base/flags.h"
 #include "base/log.h"
+#include "base/os/cgroup.h"
 #include "base/text/split.h"
 #include "base/text/utf8.h"
 #include "cluster/config_limits.h"

@@ -5,8 +5,8 @@
 #include <set>
 #include <string>
 
-#include "base/cgroup.h"
 #include "base/flags.h"
+#include "base/os/cgroup.h"
 #include "base/text/split.h"
 #include "cli/server/net_threads.h"
 

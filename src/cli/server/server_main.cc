@@ -14,9 +14,9 @@
 #include <string>
 #include <vector>
 
-#include "base/cgroup.h"
 #include "base/failpoint/failpoint.h"
 #include "base/log.h"
+#include "base/os/cgroup.h"
 #include "cli/server/flag_table.h"
 #include "cli/server/flags.h"
 #include "cli/server/net_threads.h"

@@ -4,7 +4,7 @@
 #include <thread>
 #include <utility>
 
-#include "base/huge_pages.h"
+#include "base/os/huge_pages.h"
 #include "base/varint.h"
 #include "base/verify.h"
 #include "storage/backend.h"

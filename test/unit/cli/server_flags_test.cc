@@ -3,8 +3,8 @@
 #include <algorithm>
 #include <set>
 
-#include "base/cgroup.h"
 #include "base/flags.h"
+#include "base/os/cgroup.h"
 #include "cli/server/flag_table.h"
 #include "cli/server/flags.h"
 #include "cli/server/net_threads.h"

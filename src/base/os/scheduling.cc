@@ -1,4 +1,4 @@
-#include "base/scheduling.h"
+#include "base/os/scheduling.h"
 
 #include <sched.h>
 #include <sys/syscall.h>
