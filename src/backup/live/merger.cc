@@ -1,6 +1,7 @@
 #include "backup/live/merger.h"
 
 #include <algorithm>
+#include <utility>
 
 #include "backup/records.h"
 
@@ -102,11 +103,11 @@ Result<ArchiveFile> merge_group(Archive& archive, const Timeline& timeline, size
 }  // namespace
 
 // The read-back may have failed, or the chunk is from a writer that was killed before it.
-Result<bool> Merger::is_sound(Archive& archive, const std::string& name, Round& round) {
+Result<bool> Merger::is_sound(Archive& archive, const std::string& name) {
   if (const auto known = verdicts_.find(name); known != verdicts_.end()) return known->second;
   const Status verified = archive.verify(name).status();
   if (!verified.ok() && !is_unreadable(verified)) return verified;
-  if (verified.code() == Code::kDataLoss) round.damage = verified;
+  if (verified.code() == Code::kDataLoss) unreported_damage_ = verified;
   return verdicts_[name] = verified.ok();
 }
 
@@ -125,7 +126,7 @@ Status Merger::remove_superseded(Archive& archive, const Timeline& timeline, con
   for (const ArchiveFile& input : timeline.superseded) {
     if (!keep_running || round.removed == kRemovalsPerRoundMax) break;
     if (!superseded_.contains(input.name)) continue;
-    const Result<bool> is_replaced = is_sound(archive, replacement_of(input), round);
+    const Result<bool> is_replaced = is_sound(archive, replacement_of(input));
     if (!is_replaced.ok()) return is_replaced.status();
     if (!*is_replaced) continue;
     Status removed = archive.store().remove(input.name);
@@ -149,7 +150,7 @@ Result<Merger::Round> Merger::run(Archive& archive, const Cluster& cluster, cons
   const auto found = std::ranges::find(cluster.timelines, id, &Timeline::id);
   if (found == cluster.timelines.end() || found->chunks.empty()) return round;
   Timeline timeline = *found;
-  if (Status removed = remove_superseded(archive, timeline, keep_running, round); !removed.ok()) return removed;
+  const Status removal = remove_superseded(archive, timeline, keep_running, round);  // Merging does not depend on it.
   for (ArchiveFile& chunk : timeline.chunks) {
     if (unmergeable_.contains(chunk.name)) chunk.level = kMergedLevelMax;
   }
@@ -164,7 +165,7 @@ Result<Merger::Round> Merger::run(Archive& archive, const Cluster& cluster, cons
       if (!merged.ok()) timeline.chunks[i].level = kMergedLevelMax;
     }
     if (!merged.ok()) {
-      if (code == Code::kDataLoss) round.damage = merged.status();
+      if (code == Code::kDataLoss) unreported_damage_ = merged.status();
       continue;
     }
     verdicts_[merged->name] = true;
@@ -173,6 +174,8 @@ Result<Merger::Round> Merger::run(Archive& archive, const Cluster& cluster, cons
     timeline.chunks.erase(begin + 1, begin + static_cast<ptrdiff_t>(count));
     round.merged += count;
   }
+  if (!removal.ok()) return removal;
+  round.damage = std::exchange(unreported_damage_, Status());
   return round;
 }
 

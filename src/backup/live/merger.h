@@ -41,12 +41,13 @@ class Merger {
  private:
   base::Status remove_superseded(Archive& archive, const Timeline& timeline, const std::atomic<bool>& keep_running,
                                  Round& round);
-  // Reads the merged chunk unless its verdict is known. Damage goes into `round`; errors are the store's.
-  base::Result<bool> is_sound(Archive& archive, const std::string& name, Round& round);
+  // Reads the merged chunk unless its verdict is known. Errors: the store's.
+  base::Result<bool> is_sound(Archive& archive, const std::string& name);
 
   std::map<std::string, bool> verdicts_;  // of the merged chunks that still have inputs; true: sound
   std::set<std::string> superseded_;      // as of the last round
   std::set<std::string> unmergeable_;     // groups with a file that cannot be read
+  base::Status unreported_damage_;        // kept until a round succeeds
   bool append_only_ = false;
 };
 

@@ -101,21 +101,23 @@ TEST_CASE("merger: the inputs of a chunk that another writer merged are removed 
   const TimelineId timeline = sole_cluster(backup).timelines[0].id;
   REQUIRE(Merger().run(backup.archive, sole_cluster(backup), timeline, kKeepRunning)->merged == 2 * kMergedFiles);
   const std::vector<ArchiveFile> merged = sole_cluster(backup).timelines[0].chunks;
-  std::string& damaged = backup.store->files[merged[1].name];
+  std::string& damaged = backup.store->files[merged[0].name];
   damaged[damaged.size() / 2] ^= 1;
   Merger merger;
   const auto run = [&] { return merger.run(backup.archive, sole_cluster(backup), timeline, kKeepRunning); };
   REQUIRE(run()->removed == 0);
-  backup.store->busy = merged[0].name;
+  backup.store->busy = merged[1].name;
+  for (size_t i = 0; i < kMergedFiles; ++i) backup.add_chunk();
   CHECK(run().status().code() == base::Code::kUnavailable);
+  CHECK(sole_cluster(backup).timelines[0].chunks.size() == 4);  // The new chunks were merged all the same.
   backup.store->busy.clear();
   const base::Result<Merger::Round> round = run();
   REQUIRE(round.ok());
-  CHECK(round->removed == kMergedFiles);
+  CHECK(round->removed == 2 * kMergedFiles);
   CHECK(round->damage.code() == base::Code::kDataLoss);
   CHECK(run()->damage.ok());  // reported once
-  backup.store->files.erase(merged[1].name);
-  CHECK(sole_cluster(backup).timelines[0].chunks.size() == 1 + kMergedFiles + 1);
+  backup.store->files.erase(merged[0].name);
+  CHECK(sole_cluster(backup).timelines[0].chunks.size() == kMergedFiles + 3);
   CHECK(backup.verify().problems.empty());
 }
 
