@@ -23,6 +23,7 @@ std::optional<std::string> read_damage_mark(io::Disk& disk, const std::string& m
   const base::Code code = disk.stat(path).status().code();
   if (code == base::Code::kNotFound || code == base::Code::kPermissionDenied) return std::nullopt;
   const base::Result<std::string> cause = io::read_file(disk, path, kCauseBytesMax);
+  if (cause.status().code() == base::Code::kNotFound) return std::nullopt;
   return cause.ok() && !cause->empty() ? *cause : "the store is marked as damaged by " + path;
 }
 

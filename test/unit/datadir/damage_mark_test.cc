@@ -28,5 +28,5 @@ TEST_CASE("damage mark: an I/O error does not hide it") {
   FailingStatDisk failing(disk);
   CHECK(datadir::read_damage_mark(failing, "/member").has_value());
   REQUIRE(datadir::remove_damage_mark(disk, "/member").ok());
-  CHECK_FALSE(datadir::read_damage_mark(disk, "/member").has_value());
+  CHECK_FALSE(datadir::read_damage_mark(failing, "/member").has_value());
 }
