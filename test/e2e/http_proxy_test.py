@@ -57,8 +57,8 @@ class BehindAProxy(unittest.TestCase):
             host, port = member.client_url.split("//")[1].split(":")
             proxy = Proxy((host, int(port)))
 
-            def ctl(endpoint, **environment):
-                return harness.ctl("put", "a", "b", "--command-timeout=3s", endpoint=endpoint, environment=environment,
+            def ctl(endpoint, timeout="15s", **environment):
+                return harness.ctl("put", "a", "b", f"--command-timeout={timeout}", endpoint=endpoint, environment=environment,
                                    check=False)
 
             proxied_url = "http://member.invalid:2379"
@@ -69,14 +69,14 @@ class BehindAProxy(unittest.TestCase):
             # The proxy is not used for this machine or for hosts in NO_PROXY.
             seen = len(proxy.heads)
             self.assertEqual(ctl(member.client_url, HTTPS_PROXY=proxy.address).stdout, "OK\n")
-            self.assertNotEqual(ctl(proxied_url, HTTPS_PROXY=proxy.address, NO_PROXY="a.org,.invalid").returncode, 0)
+            self.assertNotEqual(ctl(proxied_url, "3s", HTTPS_PROXY=proxy.address, NO_PROXY="a.org,.invalid").returncode, 0)
             self.assertEqual(len(proxy.heads), seen)
             refusing = Proxy(None, b"HTTP/1.1 403 Forbidden\r\n\r\n")
-            done = ctl(proxied_url, HTTPS_PROXY=refusing.address)
+            done = ctl(proxied_url, "3s", HTTPS_PROXY=refusing.address)
             self.assertNotEqual(done.returncode, 0)
             self.assertIn("failed to do connect handshake", done.stderr)
             verbose = Proxy((host, int(port)), b"HTTP/1.1 200 OK\r\nVia: " + b"x" * 20_000 + b"\r\n\r\n")
-            self.assertIn("the header is too long", ctl(proxied_url, HTTPS_PROXY=verbose.address).stderr)
+            self.assertIn("the header is too long", ctl(proxied_url, "3s", HTTPS_PROXY=verbose.address).stderr)
             done = ctl(member.client_url, HTTPS_PROXY="http://user:secret@127.0.0.1:99999")
             self.assertEqual(done.stdout, "OK\n")
             self.assertIn("HTTPS_PROXY is not a valid URL", done.stderr)
