@@ -21,7 +21,8 @@ namespace {
 
 constexpr int kStepsMax = 400;
 constexpr size_t kEntriesMax = 4;  // of a message
-constexpr size_t kMessagesMax = 2000;
+constexpr size_t kMessagesMax = 2000;      // in one Ready, besides those that ticks cause
+constexpr size_t kMessagesPerTickMax = 8;  // a heartbeat or a vote request to each peer
 constexpr size_t kLogEntriesMax = 2000;
 const raft::NodeId kSelf{1};
 
@@ -118,7 +119,7 @@ class Member {
     const uint8_t what = in_.byte();
     switch (what % 20) {
       case 0:
-        for (int ticks = 1 + what / 20; ticks > 0; --ticks) node_->tick();
+        for (int ticks = 1 + what / 20; ticks > 0; --ticks, ++ticks_since_ready_) node_->tick();
         break;
       case 1:
         node_->campaign();
@@ -225,7 +226,7 @@ class Member {
   void take() {
     if (!node_->has_ready()) return;
     raft::Ready ready = node_->take_ready();
-    require(ready.messages.size() <= kMessagesMax);
+    require(ready.messages.size() <= kMessagesMax + std::exchange(ticks_since_ready_, 0) * kMessagesPerTickMax);
     for (raft::Message& message : ready.messages) {
       require(message.to != kSelf);
       if (message.to == raft::kLocalAppendThread)
@@ -331,6 +332,7 @@ class Member {
   raft::Config config_;
   std::unique_ptr<raft::RawNode> node_;
   std::vector<raft::Message> appends_, applies_;
+  size_t ticks_since_ready_ = 0;
   raft::ConfState conf_state_;
   bool has_conf_state_ = false;
   raft::Index applied_, committed_;
