@@ -32,9 +32,11 @@ void require(bool condition) {
 
 struct Stopped {};
 
-// What two contradicting leaders, or one that counts entries which we never had, lead to.
+// The deliberate stops: two leaders contradict each other, a leader counts entries that we never had, or it continues the
+// history from before our restore.
 [[noreturn]] void stop(const std::string& text) {
-  const bool lied_to = text.starts_with("tocommit(") || text.find("conflict with committed entry") != std::string::npos;
+  const bool lied_to = text.starts_with("tocommit(") || text.find("conflict with committed entry") != std::string::npos ||
+                       text.find("the cluster goes on without the restore") != std::string::npos;
   if (!lied_to) {
     fprintf(stderr, "stopped: %s\n", text.c_str());
     std::abort();
