@@ -5,6 +5,8 @@
 #include <memory>
 #include <optional>
 
+#include "net/run_until.h"
+
 namespace ctl {
 
 using base::Code;
@@ -22,10 +24,7 @@ void Interrupts::wait() {
 
 void run_loop(asio::io_context& loop, const std::function<bool()>& done) {
   const auto work = asio::make_work_guard(loop);
-  while (!done()) {
-    if (loop.stopped()) loop.restart();
-    loop.run_one();
-  }
+  net::run_until(loop, done);
 }
 
 bool run_loop_for(asio::io_context& loop, base::Duration timeout, const std::function<bool()>& done) {
