@@ -11,7 +11,7 @@ import unittest
 
 import harness
 from auth_client import User, enable, text
-from ctl_watch_test import Running
+from background_ctl import Running
 
 FAST_BCRYPT = "--bcrypt-cost=4"
 INVALID_TOKEN = "etcdserver: invalid auth token"

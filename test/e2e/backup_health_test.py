@@ -16,8 +16,8 @@ from datetime import datetime, timedelta, timezone
 from pathlib import Path
 
 import harness
-from backup_test import Writers, backup_lag
-from restore_test import utl
+from backup_load import Writers, backup_lag
+from etcdutl import utl
 
 SEED = int(os.environ.get("SEED", "1"))
 KEY_ID_AT = 96  # the offset in a backup file; four zero bytes mean clear text

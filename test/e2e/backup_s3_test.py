@@ -13,8 +13,8 @@ from datetime import datetime, timezone
 from pathlib import Path
 
 import harness
-from backup_test import Writers, backup_lag
-from restore_test import UTL, utl
+from backup_load import Writers, backup_lag
+from etcdutl import UTL, utl
 from s3_mock import KEY_ID, SECRET, Bucket
 
 

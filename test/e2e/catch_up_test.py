@@ -9,7 +9,7 @@ from pathlib import Path
 
 import harness
 from harness import Cluster, wait_until
-from snapshot_install_test import FLAGS, Writer, compacted_to
+from lagging_member import FLAGS, Writer, compacted_to
 
 
 class SnapshotGate:

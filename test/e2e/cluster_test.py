@@ -12,7 +12,7 @@ import harness
 from harness import STEADY_3S, Cluster
 from raw_grpc import field
 from retrying_client import RetryingClient
-from snapshot_install_test import compacted_to
+from lagging_member import compacted_to
 
 
 class ClusterTest(unittest.TestCase):

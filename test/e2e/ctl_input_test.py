@@ -8,7 +8,7 @@ import unittest
 import harness
 from auth_client import Refused, User, enable
 from certificates import Authority
-from lock_test import BackgroundCtl
+from background_ctl import BackgroundCtl
 
 API_V2 = {"ETCDCTL_API": "2"}
 

@@ -15,38 +15,7 @@ import unittest
 from pathlib import Path
 
 import harness
-
-WAIT_S = 15
-
-
-class Running:
-    """A client that goes on until it is stopped; its lines are gathered."""
-
-    def __init__(self, member, *arguments, environment=None):
-        self.process = subprocess.Popen([harness.CTL, f"--endpoints={member.client_url}", *arguments], stdin=subprocess.PIPE,
-                                        stdout=subprocess.PIPE, stderr=subprocess.STDOUT,
-                                        env=harness.clean_environment(environment))
-        self.output = harness.Output(self.process.stdout)
-
-    def type(self, line):
-        self.process.stdin.write(line.encode() + b"\n")
-        self.process.stdin.flush()
-
-    def expect(self, text):
-        found = self.output.wait_for(text, WAIT_S)
-        if found is None:
-            raise AssertionError(f"no {text!r} in:\n{self.output.text()}")
-        return found
-
-    def __enter__(self):
-        return self
-
-    def __exit__(self, *_):
-        if self.process.poll() is None:
-            self.process.send_signal(signal.SIGINT)
-        self.process.stdin.close()
-        self.process.wait(WAIT_S)
-        self.output.thread.join(WAIT_S)
+from background_ctl import Running, WAIT_S
 
 
 class Watch(unittest.TestCase):

@@ -6,7 +6,7 @@ import shutil
 import unittest
 
 import harness
-from restore_test import utl
+from etcdutl import utl
 
 
 class EditedStore(unittest.TestCase):

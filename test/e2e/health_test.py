@@ -1,39 +1,17 @@
 #!/usr/bin/env python3
 """The health model on running clusters: doctor, the console's report and the metrics must have the same findings."""
 
-import contextlib
 import json
 import re
 import shutil
-import socket
-import socketserver
 import subprocess
 import tempfile
-import threading
-import unittest
 
 import harness
 from certificates import Authority, openssl
 from faulty_disk import FaultyDisk
 from harness import Cluster, Member, wait_until
-
-# These depend on the machine that runs the tests.
-MACHINE_DEPENDENT = {"slow_disk", "disk_nearly_full"}
-
-
-def findings(report):
-    return {(one["check"], one["where"]) for one in report.get("findings", []) if one["check"] not in MACHINE_DEPENDENT}
-
-
-def doctor(target, *flags):
-    done = target.ctl("doctor", "-w", "json", *flags, check=False)
-    report = json.loads(done.stdout) if done.stdout else {"findings": [{"check": "error", "where": done.stderr}]}
-    assert done.returncode != 0 if report["findings"] else done.returncode == 0, done
-    return report
-
-
-def console(member, **request):
-    return json.loads(member.get("/v3/browse/members", "POST", json.dumps(request))[2])["health"]
+from health_reports import Forwarder, HealthCase, console, doctor, findings, partitionable_cluster
 
 
 def metrics(member):
@@ -42,67 +20,6 @@ def metrics(member):
     tolerated = re.search(r"^etcd_server_failures_tolerated (\S+)$", page, re.M)
     return {"findings": [{"check": check, "where": where} for check, where in found],
             "failures_tolerated": int(tolerated[1]) if tolerated else None}
-
-
-class Forwarder(socketserver.ThreadingTCPServer):
-    """A mapped port in front of one of the test's members. It can cut connections by their first bytes."""
-    daemon_threads = allow_reuse_address = True
-
-    def __init__(self, url):
-        self.target = ("127.0.0.1", int(url.rsplit(":", 1)[1]))
-        super().__init__(("127.0.0.1", harness.free_port()), None)
-        self.url = f"http://127.0.0.1:{self.server_address[1]}"
-        self.blocked = None
-        threading.Thread(target=self.serve_forever, daemon=True).start()
-
-    def finish_request(self, request, _):
-        def pump(source, sink, data):
-            with contextlib.suppress(OSError):
-                while (data := data or source.recv(65536)) and (self.blocked is None or self.blocked not in head):
-                    sink.sendall(data)
-                    data = b""
-            with contextlib.suppress(OSError):
-                sink.shutdown(socket.SHUT_RDWR)
-        with contextlib.suppress(OSError), socket.create_connection(self.target) as server:
-            head = request.recv(65536)
-            threading.Thread(target=pump, args=(request, server, head), daemon=True).start()
-            pump(server, request, b"")
-
-    def __exit__(self, *_):
-        self.shutdown()
-        self.server_close()
-
-
-@contextlib.contextmanager
-def partitionable_cluster(**options):
-    """Yields a running cluster and a function that cuts one member off from its peers."""
-    cluster = Cluster(**options)
-    with contextlib.ExitStack() as stack:
-        ports = {member: stack.enter_context(Forwarder(member.peer_url)) for member in cluster.members}
-        initial = ",".join(f"{member.name}={port.url}" for member, port in ports.items())
-        for member, port in ports.items():
-            member.flags = [f"--initial-cluster={initial}", f"--initial-advertise-peer-urls={port.url}"]
-
-        def cut_off(victim):
-            sender = f"{int(victim.status()['header']['member_id']):x}".encode()
-            for member, port in ports.items():
-                port.blocked = b"" if member is victim else sender
-        yield stack.enter_context(cluster), cut_off
-
-
-class HealthCase(unittest.TestCase):
-    def expect(self, get_report, expected, tolerated):
-        """Waits until the report is exactly this, and returns it."""
-        seen = []
-
-        def matches():
-            seen[:] = [get_report()]
-            return (findings(seen[0]), seen[0].get("failures_tolerated", 0)) == (expected, tolerated)
-        try:
-            wait_until("the expected report", matches)
-        except AssertionError:
-            self.fail(f"expected {expected} and {tolerated} failures tolerated, got {seen}")
-        return seen[0]
 
 
 class Health(HealthCase):

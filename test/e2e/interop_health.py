@@ -6,7 +6,7 @@ from pathlib import Path
 
 import harness
 from harness import Cluster
-from health_test import HealthCase, console, doctor, partitionable_cluster
+from health_reports import HealthCase, console, doctor, partitionable_cluster
 
 GO = str(Path(os.environ["ETCD_REFERENCE"]) / "etcd")
 

@@ -8,7 +8,7 @@ from pathlib import Path
 import harness
 from auth_client import User
 from harness import Cluster
-from prefix_quota_test import exceeded, quotas, refusal
+from prefix_quotas import exceeded, quotas, refusal
 
 GO_ETCD = str(Path(os.environ.get("ETCD_REFERENCE", harness.TOP / "build/reference")) / "etcd")
 

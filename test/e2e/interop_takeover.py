@@ -10,7 +10,7 @@ from pathlib import Path
 
 import harness
 from harness import wait_until
-from restore_test import utl
+from etcdutl import utl
 
 REFERENCE = Path(os.environ.get("ETCD_REFERENCE", harness.TOP / "build/reference"))
 OLD_SERVERS = os.environ.get("OLD_ETCD", "").split()

@@ -12,8 +12,8 @@ import unittest
 from pathlib import Path
 
 import harness
-from interop_snapshot import Real, hash_kv, write_history
-from restore_test import UTL
+from go_snapshots import Real, hash_kv, write_history
+from etcdutl import UTL
 
 REFERENCE = Path(os.environ["ETCD_REFERENCE"])
 SERVERS = [str(REFERENCE / "etcd"), *os.environ.get("OLD_ETCD", "").split()]

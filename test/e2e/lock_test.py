@@ -5,12 +5,12 @@ import base64
 import http.client
 import json
 import signal
-import subprocess
 import threading
 import unittest
 
 import harness
 from auth_client import User, enable
+from background_ctl import BackgroundCtl
 
 FAST = ["--heartbeat-interval=20", "--election-timeout=200"]
 
@@ -48,29 +48,6 @@ class BackgroundCall(threading.Thread):
         self.join(20)
         assert self.answer is not None, "no answer"
         return self.answer
-
-
-class BackgroundCtl:
-    """An etcdctl that runs until it is stopped."""
-
-    def __init__(self, member, *arguments):
-        self.process = subprocess.Popen([harness.CTL, f"--endpoints={member.client_url}", *arguments], stdin=subprocess.DEVNULL,
-                                        stdout=subprocess.PIPE, stderr=subprocess.STDOUT, env=harness.clean_environment())
-        self.output = harness.Output(self.process.stdout)
-
-    def line(self, expected, start=0):
-        found = self.output.wait_for(expected, 20, start)
-        assert found is not None, f"no {expected!r} in:\n{self.output.text()}"
-        return found
-
-    def stop(self, number=signal.SIGINT):
-        self.process.send_signal(number)
-        return self.wait()
-
-    def wait(self):
-        code = self.process.wait(20)
-        self.output.thread.join(20)
-        return code
 
 
 class Locks(unittest.TestCase):

@@ -14,7 +14,7 @@ import unittest
 
 import harness
 from raw_grpc import HEADERS, RST_STREAM, WINDOW_UPDATE, Connection, field, fields, frame
-from snapshot_install_test import BULK_BYTES, FLAGS, Writer, left_behind
+from lagging_member import BULK_BYTES, FLAGS, Writer, left_behind
 
 RANGE, STREAM, PUT, TXN, DELETE, COMPACT = (
     f"/etcdserverpb.KV/{name}" for name in ("Range", "RangeStream", "Put", "Txn", "DeleteRange", "Compact"))

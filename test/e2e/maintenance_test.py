@@ -3,25 +3,15 @@
 
 import hashlib
 import json
-import struct
 import unittest
 
 import harness
 import raw_grpc
+from maintenance_client import MAINTENANCE, messages
 
-MAINTENANCE = "/etcdserverpb.Maintenance/"
 HEALTH = "/grpc.health.v1.Health/"
 PAGE_BYTES = 4096
 CHUNK_BYTES = 32 * 1024
-
-
-def messages(data):
-    """The gRPC messages in the bytes of a stream."""
-    at = 0
-    while at < len(data):
-        size = struct.unpack(">I", data[at + 1:at + 5])[0]
-        yield data[at + 5:at + 5 + size]
-        at += 5 + size
 
 
 class Maintenance(unittest.TestCase):

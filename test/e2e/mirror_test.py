@@ -10,7 +10,7 @@ import unittest
 
 import harness
 from auth_client import User, enable
-from restore_test import utl
+from etcdutl import utl
 
 FAST = ["--heartbeat-interval=20", "--election-timeout=200"]
 

@@ -11,27 +11,14 @@ from auth_client import User, text
 from grpc_proxy import Proxy
 from harness import Cluster, Member, wait_until
 from raw_grpc import call_at_once, field
-from restore_test import utl
+from etcdutl import utl
+from prefix_quotas import exceeded, quotas, refusal
 
 DENIED = "etcdserver: permission denied"
 
 
-def quotas(server, *arguments):
-    listed = json.loads(server.ctl("quota", "list", "-w", "json", *arguments).stdout)["quotas"]
-    return {quota["prefix"]: quota for quota in listed}
-
-
-def exceeded(prefix):
-    return f'etcdserver: quota exceeded for prefix "{prefix}"'
-
-
 def put_op(key, value="v"):
     return {"request_put": {"key": text(key), "value": text(value)}}
-
-
-def refusal(member, key, value="v"):
-    """The error text of a put; empty on success."""
-    return User(member).refusal("kv/put", key=text(key), value=text(value)) or ""
 
 
 def compact(member):

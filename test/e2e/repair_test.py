@@ -16,14 +16,10 @@ import harness
 from harness import STEADY_3S, Cluster, Member, wait_until
 from store_damage import (DAMAGES, REPAIRED, SMALL_LOG, WAITING, contents, damage_value, fill, metric, overwrite, put,
                           set_aside, stop, store_of, wait_for_line, wait_until_idle, wait_until_repaired)
+from store_damage import doctor
 
 SNAPSHOT_PAGE = "/members/snapshot/v1/0"
 DEFAULT_SEED = 56  # three rounds with every kind of damage and a kill at every step
-
-
-def doctor(member):
-    report = json.loads(member.ctl("doctor", "--skip-hash", "-w", "json", check=False).stdout)
-    return {(item["check"], item["where"]): item for item in (report.get("findings") or []) + (report.get("notes") or [])}
 
 
 def time_of(line):

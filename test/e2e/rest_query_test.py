@@ -6,7 +6,7 @@ import re
 import unittest
 
 import harness
-from rest_test import Client
+from rest_client import Client
 
 
 class RestQuery(unittest.TestCase):

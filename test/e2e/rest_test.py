@@ -11,31 +11,9 @@ import unittest
 import harness
 from auth_client import User, enable
 from raw_grpc import DATA, END_HEADERS, END_STREAM, HEADERS, Connection, field, frame, http_headers
+from rest_client import Client
 
 ORIGIN = "http://elsewhere.example:8080"
-
-
-class Client:
-    """One keep-alive connection; responses are (status, headers, body)."""
-
-    def __init__(self, member):
-        self.connection = http.client.HTTPConnection(member.client_url.split("//")[1], timeout=harness.COMMAND_SECONDS_MAX)
-
-    def request(self, method, path, body=None, **headers):
-        self.connection.request(method, path, body, {name.replace("_", "-"): value for name, value in headers.items()})
-        response = self.connection.getresponse()
-        return response.status, response.headers, response.read()
-
-    def get(self, path, **headers):
-        return self.request("GET", path, **headers)
-
-    def put(self, path, body, **headers):
-        return self.request("PUT", path, body, **headers)
-
-    def json(self, path, **headers):
-        status, _, body = self.get(path, **headers)
-        assert status == 200, (path, status, body)
-        return json.loads(body)
 
 
 class Events:

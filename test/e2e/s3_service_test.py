@@ -18,7 +18,7 @@ from urllib.parse import parse_qsl
 import harness
 from certificates import Authority
 from object_store_driver import Store
-from restore_test import utl
+from etcdutl import utl
 from s3_mock import KEY_ID, SECRET, Bucket
 
 LARGE = os.urandom(17 << 20)  # three parts

@@ -14,7 +14,7 @@ import unittest
 from pathlib import Path
 
 import harness
-from restore_test import utl
+from etcdutl import utl
 
 LONG = 3000  # bytes: such values go to the value log
 

@@ -1,53 +1,21 @@
 #!/usr/bin/env python3
 """Deleted keys stay deleted, whatever happens to the saved index, and `etcdutl check` reports a damaged index."""
 
-import base64
-import json
-import re
 import shutil
 import subprocess
 import unittest
 
 import harness
-
-KEYS = 10_500  # enough for a stopping member to save its index
-
-
-def encoded(text):
-    return base64.b64encode(text.encode()).decode()
-
-
-def count(member):
-    return int(re.search(r'"Count" : (\d+)', member.ctl("get", "", "--from-key", "--count-only", "-w", "fields").stdout)[1])
-
-
-def transact(member, operations):
-    code, _, body = member.get("/v3/kv/txn", "POST", json.dumps({"success": operations}))
-    assert code == 200, body
-    return int(json.loads(body)["header"]["revision"])
-
-
-def put(key):
-    return {"request_put": {"key": encoded(key), "value": encoded("v")}}
+from saved_index import KEYS, count, encoded, flip_a_byte, index_files, put, transact
 
 
 def delete(key, end):
     return {"request_delete_range": {"key": encoded(key), "range_end": encoded(end)}}
 
 
-def index_files(member):
-    return sorted((member.data_dir / "member").glob("index-*"))
-
-
 def check(member):
     done = subprocess.run([harness.BIN / "etcdutl", "check", member.data_dir], capture_output=True, text=True, check=False)
     return done.returncode, done.stdout + done.stderr
-
-
-def flip_a_byte(path):
-    data = bytearray(path.read_bytes())
-    data[len(data) // 2] ^= 1
-    path.write_bytes(data)
 
 
 class SavedIndex(unittest.TestCase):

@@ -9,8 +9,8 @@ import unittest
 
 import harness
 from harness import STEADY_5S, Cluster, Member, wait_until
-from repair_test import doctor
-from saved_index_test import KEYS, count, flip_a_byte, index_files, put, transact
+from store_damage import doctor
+from saved_index import KEYS, count, flip_a_byte, index_files, put, transact
 from store_damage import SMALL_LOG, contents, fill, metric, stop, store_of, wait_for_line, wait_until_repaired
 
 REBUILT = '"rebuilt the index"'

@@ -113,3 +113,8 @@ def wait_until_repaired(member):
 
 def metric(member, name):
     return float(re.search(rf"^{name} (\S+)$", member.get("/metrics")[2].decode(), re.MULTILINE)[1])
+
+
+def doctor(member):
+    report = json.loads(member.ctl("doctor", "--skip-hash", "-w", "json", check=False).stdout)
+    return {(item["check"], item["where"]): item for item in (report.get("findings") or []) + (report.get("notes") or [])}

@@ -11,7 +11,7 @@ import harness
 import legacy_log
 from harness import STEADY_5S, wait_until
 from legacy_log import request
-from restore_test import utl
+from etcdutl import utl
 
 FORM = {"Content-Type": "application/x-www-form-urlencoded"}
 

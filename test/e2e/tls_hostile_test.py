@@ -13,7 +13,7 @@ from pathlib import Path
 
 import certificates
 import harness
-from tls_test import LOCAL, REQUEST_SECONDS_MAX, TlsMember, context_for, version_page
+from tls_client import LOCAL, REQUEST_SECONDS_MAX, TlsMember, context_for, version_page
 
 HANDSHAKE_SECONDS = 10
 CLOSED_SECONDS_MAX = 60  # of a slow machine

@@ -12,7 +12,7 @@ import unittest
 from pathlib import Path
 
 import harness
-from restore_test import UTL, utl
+from etcdutl import UTL, utl
 
 
 def contents(folder):
