@@ -110,7 +110,7 @@ $(OUT)/bin/etcd: $(PROGRAM)
 # OWN_GROUPS are compiled apart from their modules, to bound the compiler's memory or to be left out of the program.
 UNITY ?= $(if $(DEV),folder,module)
 OWN_GROUPS := src/base/failpoint src/member/replication src/member/maintenance src/cli/benchmark
-GROUPS_module := $(OWN_GROUPS) $(MODULES:%=src/%)
+GROUPS_module := $(OWN_GROUPS) $(MODULES:%=src/%) test/sim
 sources = $(sort $(shell find $(1) -name '*.cc'))
 group_of = $(firstword $(foreach g,$(GROUPS_$(UNITY)),$(if $(filter $(g)/%,$(1)),$(g))) $(patsubst %/,%,$(dir $(1))))
 grouped = $(filter-out $(ALONE),$(call sources,$(1)))

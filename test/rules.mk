@@ -28,8 +28,10 @@ $(SIM): $(DOCTEST_MAIN) $(call objects,test/sim) $(LIBS)
 DAMAGE := $(OUT)/test/damage
 $(DAMAGE): $(OUT)/obj/test/damage/damage.o $(LIBS)
 	$(link)
-CLIENTS := $(patsubst test/e2e/%.cc,$(OUT)/test/%,$(wildcard test/e2e/*_client.cc))
-$(CLIENTS): $(OUT)/test/%: $(OUT)/obj/test/e2e/%.o $(LIBS)
+CLIENT_SOURCES := $(wildcard test/e2e/*/*_client.cc)
+CLIENTS := $(patsubst %.cc,$(OUT)/test/%,$(notdir $(CLIENT_SOURCES)))
+$(foreach file,$(CLIENT_SOURCES),$(eval $(OUT)/test/$(notdir $(file:.cc=)): $(OUT)/obj/$(file:.cc=.o) $(LIBS)))
+$(CLIENTS):
 	$(link)
 BENCHES := $(patsubst test/bench/%.cc,$(OUT)/test/bench_%,$(wildcard test/bench/*.cc))
 $(BENCHES): $(OUT)/test/bench_%: $(OUT)/obj/test/bench/%.o $(LIBS)
@@ -49,10 +51,10 @@ TEXT_TESTS := test/tidy/tidy test/tidy/canary test/torture/history_test.py
 MODULE_TESTS := $(UNIT_MODULES:%=$(OUT)/test/unit_%) $(SCRIPT_MODULES:%=$(OUT)/test/script_%)
 UNIT_PROGRAMS := $(SIM) $(MODULE_TESTS) $(DAMAGE)
 # The stalled disk is a preloaded library, which a sanitizer does not allow.
-E2E_TESTS := $(filter-out $(if $(SAN),%/stalled_disk_test.py),$(sort $(wildcard test/e2e/*_test.py)))
+E2E_TESTS := $(filter-out $(if $(SAN),%/stalled_disk_test.py),$(sort $(wildcard test/e2e/*/*_test.py)))
 # End-to-end tests that also run at a follower of three distant members. `make test` runs the sample.
-ZONES_SAMPLE := "test/e2e/in_zones test/e2e/kv_test.py KeyValue"
-ZONES_TESTS := $(ZONES_SAMPLE) $(foreach name,watch lock auth,"test/e2e/in_zones test/e2e/$(name)_test.py")
+ZONES_SAMPLE := "test/e2e/in_zones test/e2e/api/kv_test.py KeyValue"
+ZONES_TESTS := $(ZONES_SAMPLE) $(foreach name,api/watch api/lock auth/auth,"test/e2e/in_zones test/e2e/$(name)_test.py")
 # Options of the sanitizers. test/run adds a folder for their reports and counts each report as a failure.
 SAN_ENV = $(if $(SAN),SANITIZER=$(SAN) UBSAN_OPTIONS=print_stacktrace=1 \
   ASAN_OPTIONS=detect_stack_use_after_return=1:strict_string_checks=1:check_initialization_order=1 \
@@ -74,13 +76,13 @@ lint: deps-clang  ## clang-tidy over new files; takes minutes
 	$(Q)test/tidy/lint --tidy
 unit: $(UNIT_MODULES:%=unit-%)  ## unit tests; unit-MOD runs those of one module
 script: $(SCRIPT_MODULES:%=script-%)  ## script tests; script-MOD runs those of one module
-e2e: all $(CLIENTS)  ## end-to-end tests; for one: make e2e E2E_TESTS=test/e2e/kv_test.py
+e2e: all $(CLIENTS)  ## end-to-end tests; for one: make e2e E2E_TESTS=test/e2e/api/kv_test.py
 	@$(E2E_ENV) test/run $(E2E_TESTS)
 e2e-zones: all $(CLIENTS)  ## some of them at a follower of three members: ROUND_TRIP_MS=20 apart, SYNC_MS=10 more per sync
 	@$(E2E_ENV) test/run $(ZONES_TESTS)
 
 # Members that start, stop and crash find the bugs of object lifetimes.
-SANITIZED_E2E := $(patsubst %,test/e2e/%_test.py,process restart shutdown crash embed)
+SANITIZED_E2E := $(patsubst %,test/e2e/%_test.py,cli/process datadir/restart lifecycle/shutdown storage/crash lifecycle/embed)
 .PHONY: sanitize sanitized-tests
 sanitize: deps-clang  ## unit and script tests, a short simulation, starts, stops and crashes under ASan and UBSan
 	@$(MAKE) --no-print-directory DEV=1 UNITY=module SAN=address,undefined sanitized-tests
@@ -99,7 +101,7 @@ EMULATOR = qemu-$(firstword $(subst -, ,$(CROSS))) -L $(SYSROOT)
 NOT_EMULATED := --test-case-exclude=metrics:*own?figures
 emulated-tests: all $(MODULE_TESTS)
 	@$(E2E_ENV) ETCD_EMULATOR='$(EMULATOR)' test/run -t 3600 $(MODULE_TESTS:%='$(EMULATOR) % $(NOT_EMULATED)') \
-	  test/e2e/emulated.py
+	  test/e2e/packaging/emulated.py
 
 PROFILES := $(abspath $(OUT)/profiles)
 .PHONY: coverage coverage-report
@@ -164,18 +166,18 @@ rewriting: all  ## overwrite values of 10 KB while the member is killed: SECONDS
 	  $(if $(SEED),--seed $(SEED)) $(ARGS)
 failpoints:  ## a build with etcd's failpoints in build/failpoints, and their tests
 	@$(MAKE) --no-print-directory FAILPOINTS=1 all
-	@ETCD_BIN=$(abspath build/failpoints/bin) test/e2e/failpoints.py
+	@ETCD_BIN=$(abspath build/failpoints/bin) test/e2e/storage/failpoints.py
 
 # --- comparison with real etcd ---
 .PHONY: reference interop interop-quick raft-scripts bench bench-cluster bench-zones callgrind-gate fresh-machine
 reference:  ## build real etcd 3.7.5, 3.6 and 3.5 with Go into build/reference, for interop and bench
-	@test/e2e/build_reference $(REFERENCE)
+	@test/e2e/interop/build_reference $(REFERENCE)
 interop: deps-interop  ## what needs Go and Python: real etcdctl, differential runs, client libraries, the fresh machine
 	@$(MAKE) --no-print-directory all $(CLIENTS) $(filter %/script_raft,$(UNIT_PROGRAMS)) reference
-	@$(E2E_ENV) test/e2e/interop all
+	@$(E2E_ENV) test/e2e/interop/run all
 interop-quick:  ## the part of interop that fits in ten minutes and installs nothing
 	@$(MAKE) --no-print-directory all $(CLIENTS) $(filter %/script_raft,$(UNIT_PROGRAMS)) reference
-	@$(E2E_ENV) test/e2e/interop quick
+	@$(E2E_ENV) test/e2e/interop/run quick
 raft-scripts: $(OUT)/test/script_raft  ## the Raft test scripts of etcd-io/raft 3.7.0, fetched by Go, against src/raft
 	@dir=$$(GOFLAGS=-mod=mod go mod download -json go.etcd.io/raft/v3@v3.7.0 | sed -n 's/.*"Dir": "\(.*\)",*/\1/p'); \
 	  RAFT_TESTDATA=$$dir/testdata $<
@@ -192,6 +194,6 @@ callgrind-gate: deps-bench  ## instructions per Range and per Put against their 
 	@$(MAKE) --no-print-directory all
 	@$(E2E_ENV) test/bench/callgrind_gate
 fresh-machine: deps-interop  ## the README's commands in a bare Debian, the package in a booted one (debootstrap; needs root)
-	@test/e2e/interop_fresh_machine.py
+	@test/e2e/interop/interop_fresh_machine.py
 	@$(MAKE) --no-print-directory deb
-	@$(E2E_ENV) test/e2e/interop_service.py
+	@$(E2E_ENV) test/e2e/interop/interop_service.py

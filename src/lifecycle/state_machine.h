@@ -1,5 +1,5 @@
 // The life of a member, as a pure state machine. Each state is a step that a shell carries out, and the step's result is the
-// event that selects the next state. The shell is runner.cc, or test/sim/repair.cc in the simulator.
+// event that selects the next state. The shell is runner.cc, or test/sim/harness/repair.cc in the simulator.
 //
 //        +-> waiting --> inspecting <--> opening --> serving --> stopped
 //        |  (only auto)      |                          |

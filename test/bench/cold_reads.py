@@ -10,8 +10,8 @@ from pathlib import Path
 from time import monotonic
 
 import harness
-from auth_client import User
-from raw_grpc import DATA, END_STREAM, HEADERS, Connection, field
+from harness.auth_client import User
+from harness.raw_grpc import DATA, END_STREAM, HEADERS, Connection, field
 from secure_load import enable_authentication, finish_load, start_load
 
 READ_MS = 2

@@ -5,7 +5,7 @@ The core loop is the main thread, so its time is that thread's CPU time. The ser
 import statistics
 from pathlib import Path
 
-from raw_grpc import field
+from harness.raw_grpc import field
 from servers import Server, cell, ratio, table
 
 CONNECTIONS, STREAMS = 10, 50

@@ -19,8 +19,8 @@ from typing import Callable
 
 import harness
 import loop_turns
-from raw_grpc import ACK, DATA, END_HEADERS, END_STREAM, GOAWAY, HEADERS, PING, RST_STREAM, SETTINGS
-from raw_grpc import Connection, call_headers, field, frame, grpc
+from harness.raw_grpc import ACK, DATA, END_HEADERS, END_STREAM, GOAWAY, HEADERS, PING, RST_STREAM, SETTINGS
+from harness.raw_grpc import Connection, call_headers, field, frame, grpc
 from servers import Server, cell, pinned, table
 
 PUT, RANGE, TXN = (f"/etcdserverpb.KV/{method}" for method in ("Put", "Range", "Txn"))

@@ -5,9 +5,9 @@ import re
 import subprocess
 from typing import NamedTuple
 
-import certificates
+from harness import certificates
 import harness
-from auth_client import User
+from harness.auth_client import User
 
 USER = "ann"  # may read and write nearly all keys, but not all, so that each one is checked
 

@@ -7,7 +7,7 @@ import time
 from pathlib import Path
 
 import harness
-from raw_grpc import grpc
+from harness.raw_grpc import grpc
 
 CPUS = sorted(os.sched_getaffinity(0))
 SERVER_CPU, LOAD_CPU = CPUS[0], CPUS[-1]

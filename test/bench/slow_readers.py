@@ -10,7 +10,7 @@ import time
 from pathlib import Path
 
 sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "e2e"))
-from watch_client import Watch, create  # noqa: E402
+from harness.watch_client import Watch, create  # noqa: E402
 
 WINDOW = 2 ** 20
 SOCKET_BYTES = 4096

@@ -12,8 +12,8 @@ import sys
 from pathlib import Path
 
 sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "e2e"))
-from raw_grpc import DATA, END_HEADERS, HEADERS, WINDOW_UPDATE, Connection, call_headers, frame, grpc  # noqa: E402
-from watch_client import WATCH, create  # noqa: E402
+from harness.raw_grpc import DATA, END_HEADERS, HEADERS, WINDOW_UPDATE, Connection, call_headers, frame, grpc  # noqa: E402
+from harness.watch_client import WATCH, create  # noqa: E402
 
 WINDOW, WINDOW_GIVEN = 2 ** 31 - 1, 2 ** 26
 

@@ -19,10 +19,10 @@ import time
 import traceback
 from pathlib import Path
 
-import container_image
+from harness import container_image
 import harness
-from dns_server import DnsServer
-from interop_kubernetes import MERGE
+from harness.dns_server import DnsServer
+from interop.interop_kubernetes import MERGE
 
 NETWORK = "10.244.0"
 GATEWAY = f"{NETWORK}.1"

@@ -27,8 +27,8 @@ sys.path[:0] = [str(Path(__file__).resolve().parents[1] / folder) for folder in 
 if shutil.which("kube-apiserver"):
     os.environ.setdefault("KUBERNETES", str(Path(shutil.which("kube-apiserver")).parent))
 import harness  # noqa: E402
-import interop_kubernetes as kubernetes  # noqa: E402
-from certificates import Authority  # noqa: E402
+from interop import interop_kubernetes as kubernetes  # noqa: E402
+from harness.certificates import Authority  # noqa: E402
 from gateway import Gateway, Refused, Unknown, decode, encode  # noqa: E402
 from node import DNS_LAG_SECONDS, Node  # noqa: E402
 

@@ -15,7 +15,7 @@ from pathlib import Path
 from helm import EVERYTHING, of_kind, render, require
 
 sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "e2e"))
-import container_image  # noqa: E402
+from harness import container_image  # noqa: E402
 import harness  # noqa: E402
 
 RELEASE = Path(os.environ.get("RELEASE", harness.TOP / "build/release")).resolve()

@@ -14,7 +14,7 @@ import yaml
 from helm import CHART, EVERYTHING, RELEASED_VALUES, helm, hooks, of_kind, released_chart, render, require
 
 sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "e2e"))
-import container_image  # noqa: E402
+from harness import container_image  # noqa: E402
 import harness  # noqa: E402
 
 # (values, a word of the error)

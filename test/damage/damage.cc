@@ -29,7 +29,7 @@
 #include "member/metrics.h"
 #include "member/node.h"
 #include "rpc.pb.h"
-#include "sim/sim_loop.h"
+#include "sim/harness/sim_loop.h"
 #include "storage/bolt/buckets.h"
 
 namespace {

@@ -25,7 +25,7 @@
 #include "membership.pb.h"
 #include "raft.pb.h"
 #include "rpc.pb.h"
-#include "sim/sim_loop.h"
+#include "sim/harness/sim_loop.h"
 #include "storage/keyspace.h"
 #include "storage/memory_engine.h"
 #include "wire/codec.h"

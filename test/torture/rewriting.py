@@ -20,9 +20,9 @@ from pathlib import Path
 
 sys.dont_write_bytecode = True
 sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "e2e"))
-import disk_figures  # noqa: E402
+from harness import disk_figures  # noqa: E402
 import harness  # noqa: E402
-from raw_grpc import Connection, field, fields  # noqa: E402
+from harness.raw_grpc import Connection, field, fields  # noqa: E402
 
 KV = "/etcdserverpb.KV/"
 CLIENTS = 8

@@ -22,7 +22,7 @@ from pathlib import Path
 
 TOP = Path(__file__).resolve().parents[2]
 sys.path.insert(0, str(TOP / "test/e2e"))
-import certificates  # noqa: E402
+from harness import certificates  # noqa: E402
 import harness  # noqa: E402
 
 HANDSHAKE_SECONDS = 10

@@ -32,7 +32,7 @@ from history import FOR_EVER, Event, Operation, Story, Watcher, check
 from members import Loopback, Member, Namespaces
 
 sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "e2e"))
-import faulty_disk  # noqa: E402
+from harness import faulty_disk  # noqa: E402
 
 CLIENTS = 8
 WATCHERS = 3

@@ -11,7 +11,7 @@
 #include "backup/live/scheduler.h"
 #include "io/mem_disk.h"
 #include "memory_store.h"
-#include "sim/sim_loop.h"
+#include "sim/harness/sim_loop.h"
 #include "unit/quiet_log.h"
 
 namespace backup {

@@ -10,7 +10,7 @@
 #include "member/errors.h"
 #include "member/metrics.h"
 #include "rpc.pb.h"
-#include "sim/sim_loop.h"
+#include "sim/harness/sim_loop.h"
 
 namespace {
 

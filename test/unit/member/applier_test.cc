@@ -10,7 +10,7 @@
 #include "member/errors.h"
 #include "member/metrics.h"
 #include "rpc.pb.h"
-#include "sim/sim_loop.h"
+#include "sim/harness/sim_loop.h"
 #include "storage/backend.h"
 #include "storage/memory_engine.h"
 #include "unit/quiet_log.h"

@@ -6,7 +6,7 @@
 #include "base/rng.h"
 #include "member/quota/admission.h"
 #include "member/quota/quota_table.h"
-#include "sim/sim_loop.h"
+#include "sim/harness/sim_loop.h"
 #include "unit/mvcc/fixture.h"
 #include "unit/quiet_log.h"
 

@@ -5,7 +5,7 @@
 #include <string>
 #include <vector>
 
-#include "sim/sim_loop.h"
+#include "sim/harness/sim_loop.h"
 
 namespace read_slots_test {
 namespace {

@@ -16,7 +16,7 @@
 #include "member/environment.h"
 #include "member/metrics.h"
 #include "raft/types.h"
-#include "sim/sim_loop.h"
+#include "sim/harness/sim_loop.h"
 #include "storage/wal/wal.h"
 
 namespace replication_test {

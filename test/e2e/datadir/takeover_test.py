@@ -1,0 +1,136 @@
+#!/usr/bin/env python3
+"""Data directories with what etcd 3.5 and older leave behind, and the way back after a crash. interop_takeover.py does the same
+with the real programs."""
+
+import json
+import shutil
+import time
+import unittest
+
+import harness
+from harness import STEADY_5S, legacy_log, wait_until
+from harness.etcdutl import utl
+from harness.legacy_log import request
+
+FORM = {"Content-Type": "application/x-www-form-urlencoded"}
+
+
+def v2_node(member, path):
+    code, _, body = member.get("/v2/keys" + path)
+    return json.loads(body)["node"] if code == 200 else None
+
+
+class Takeover(unittest.TestCase):
+    def leave_as_go_directory(self, member, version):
+        member.stop()
+        done = utl("migrate", "--data-dir", member.data_dir, "--target-version", version)
+        self.assertEqual(done.returncode, 0, done.stderr)
+        shutil.rmtree(member.data_dir / "member/store")
+
+    def test_the_database_is_current_or_absent(self):
+        with harness.Member() as member:
+            database = member.data_dir / "member/snap/db"
+            self.leave_as_go_directory(member, "3.7")
+            for value in ("first run", "second run"):
+                member.start().ctl("put", "k", value)
+                self.assertFalse(database.exists())
+                member.stop()
+                self.assertIn(value.encode(), database.read_bytes())
+                self.assertEqual(utl("hashkv", database).stdout, utl("hashkv", member.data_dir).stdout)
+            member.start().kill()
+            self.assertFalse(database.exists())
+            # After a snapshot of the log, Go etcd could not have resumed from the old database either.
+            member.flags.append("--snapshot-count=1")
+            member.start().ctl("put", "k", "third run")
+            self.assertTrue(member.log.wait_for("saved snapshot", harness.COMMAND_SECONDS_MAX))
+            member.stop()
+            self.assertFalse(database.exists())
+            self.assertIn(b"second run", database.with_name("db.outdated").read_bytes())
+
+    def test_tools_refuse_the_outdated_database_that_an_earlier_release_left(self):
+        with harness.Member() as member:
+            database = member.data_dir / "member/snap/db"
+            self.leave_as_go_directory(member, "3.7")
+            old = database.read_bytes()
+            member.start().ctl("put", "k", "new")
+            member.stop()
+            database.write_bytes(old)
+            (member.root / "link").symlink_to(database)
+            restore = ["snapshot", "restore", "--skip-hash-check", f"--data-dir={member.root}/restored"]
+            for command in (restore, ["snapshot", "status"], ["hashkv"], ["bbolt", "buckets"]):
+                for path in (database, "db", "../snap//db", member.root / "link"):
+                    done = utl(*command, path, cwd=database.parent)
+                    self.assertEqual(done.returncode, 1, (command, path))
+                    self.assertIn("is not this member's current store", done.stderr)
+            self.assertEqual(member.start().ctl("get", "k").stdout, "k\nnew\n")
+            self.assertFalse(database.exists())
+
+    def test_health_checks_and_time_signals_in_the_log(self):
+        with harness.Member() as member:
+            member.ctl("put", "k", "v")
+            self.leave_as_go_directory(member, "3.5")
+            legacy_log.append(member.data_dir, request("SYNC", time=time.time_ns()), request("QGET", "/2/enabled"),
+                              request("DELETE", "/1/absent"), request("QGET"))
+            member.start()
+            self.assertEqual(member.ctl("get", "k", "--print-value-only").stdout, "v\n")
+
+    def test_v2_keys_need_the_flag_and_survive_a_crash(self):
+        hour, now = 3600 * 10**9, time.time_ns()
+        for version in ("3.5", "3.7"):
+            with self.subTest(version), harness.Member() as member:
+                self.leave_as_go_directory(member, version)
+                legacy_log.append(member.data_dir, request("PUT", "/1/app/version", value="9.9.9"),
+                                  request("PUT", "/1/app/members/a/attributes", value="x", expiration=now + hour),
+                                  request("PUT", "/1/expired", dir=True, expiration=now - hour), request("POST", "/1/queue"))
+                member.launch()
+                self.assertEqual(member.wait(), 1)
+                self.assertIn("--enable-v2", member.log.text())
+                self.assertFalse((member.data_dir / "member/store").exists())
+                member.flags.append("--enable-v2")
+                member.start()
+                wait_until("the expiry", lambda: v2_node(member, "/expired") is None)
+                member.restart()
+                self.assertEqual(v2_node(member, "/app/version")["value"], "9.9.9")
+                self.assertLessEqual(v2_node(member, "/app/members/a/attributes")["ttl"], 3600)
+                self.assertEqual(len(v2_node(member, "/queue")["nodes"]), 1)
+                self.assertEqual(json.loads(member.get("/version")[2])["etcdcluster"], "3.7.0")
+
+    def test_a_crash_during_a_downgrade_leaves_instructions(self):
+        with harness.Member() as member:
+            def guards():
+                return [path.name for path in (member.data_dir / "member/snap").glob("db.tmp*/README")]
+            wait_until("a downgrade", lambda: member.ctl("downgrade", "enable", "3.6", check=False).returncode == 0)
+            member.restart()
+            self.assertTrue(guards())
+            wait_until("version 3.6", lambda: json.loads(member.get("/version")[2])["etcdcluster"] == "3.6.0")
+            member.kill()
+            self.assertTrue(guards())
+            self.assertEqual(utl("check", member.data_dir).returncode, 0)
+            member.start().stop()
+            self.assertFalse(guards())
+            self.assertTrue((member.data_dir / "member/snap/db").exists())
+
+    def test_a_duration_as_a_number_of_revisions_gives_a_warning(self):
+        with harness.Member("--auto-compaction-mode=revision", "--auto-compaction-retention=5m") as member:
+            self.assertIn("needs a number of revisions", member.log.text())
+
+    def test_v2_statistics_name_the_leader(self):
+        with harness.Cluster("--enable-v2", STEADY_5S, size=2) as cluster:
+            leader, follower = cluster.leader(), cluster.followers()[0]
+            own = json.loads(follower.get("/v2/stats/self")[2])
+            self.assertEqual((own["name"], own["state"], own["leaderInfo"]["leader"]),
+                             (follower.name, "StateFollower", cluster.id_of(leader)))
+            self.assertEqual(list(json.loads(leader.get("/v2/stats/leader")[2])["followers"]), [own["id"]])
+            self.assertEqual(follower.get("/v2/stats/leader")[0], 403)
+            leader.get("/v2/keys/a", "PUT", "value=1", FORM)
+            leader.get("/v2/keys/a?prevValue=2", "PUT", "value=3", FORM)
+            self.assertEqual(leader.get("/v2/keys/a?prevValue=%zz", "PUT", "value=4", FORM)[0], 400)
+            self.assertEqual(v2_node(leader, "/a")["value"], "1")
+            counts = json.loads(leader.get("/v2/stats/store")[2])
+            self.assertEqual({name for name, count in counts.items() if count},
+                             {"setsSuccess", "compareAndSwapFail", "getsSuccess"})
+            self.assertEqual(leader.get("/new?szie=5")[0], 400)
+
+
+if __name__ == "__main__":
+    harness.main(at_a_time=3)

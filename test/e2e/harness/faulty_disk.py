@@ -1,0 +1,42 @@
+"""A disk that slows down, stalls or is full on demand, for members started with its environment (test/torture/faults.c). It
+does not work with real etcd, whose programs load no shared libraries."""
+
+import os
+import subprocess
+from pathlib import Path
+
+SOURCE = Path(__file__).resolve().parents[2] / "torture/faults.c"
+CONTROL_BYTES, FULL, SLOW = 3, 1, 2
+SLOW_UNIT_MS = 10
+STALLED = 255
+
+
+def build(library):
+    subprocess.run([os.environ.get("CC", "cc"), "-O2", "-shared", "-fPIC", "-o", library, SOURCE, "-ldl"], check=True)
+
+
+class FaultyDisk:
+    def __init__(self, folder):
+        library, self.control = Path(folder, "faults.so"), Path(folder, "faults")
+        build(library)
+        self.control.write_bytes(bytes(CONTROL_BYTES))
+        self.environment = {"LD_PRELOAD": str(library), "TORTURE_FAULTS": str(self.control)}
+
+    def stall(self):
+        """Blocks every sync until slow_down()."""
+        self.set_delay(STALLED)
+
+    def slow_down(self, milliseconds=0):
+        """Delays each sync by this much, in steps of SLOW_UNIT_MS."""
+        self.set_delay(min(milliseconds // SLOW_UNIT_MS, STALLED - 1))
+
+    def set_full(self, is_full):
+        self.set_control(FULL, is_full)
+
+    def set_delay(self, units):
+        self.set_control(SLOW, units)
+
+    def set_control(self, offset, value):
+        with open(self.control, "r+b") as file:
+            file.seek(offset)
+            file.write(bytes([value]))

@@ -1,0 +1,61 @@
+#!/usr/bin/env python3
+"""A member with a damaged store repairs it among Go members, by each of the three ways that they allow."""
+
+import os
+import unittest
+from pathlib import Path
+
+import harness
+from harness import Cluster
+from harness.store_damage import DAMAGES, SMALL_LOG, fill, stop, wait_until_repaired
+
+GO = Path(os.environ.get("ETCD_REFERENCE", harness.TOP / "build/reference")) / "etcd"
+ROOT = "--user=root:secret"
+
+
+class AmongGoMembers(unittest.TestCase):
+    def repair(self, cluster, member, data, *login):
+        stop(member)
+        DAMAGES["no CURRENT"](member)
+        cluster.members[0].ctl(*login, "put", "meanwhile", "written")
+        member.launch()
+        source = wait_until_repaired(member)["source"]
+        member.ctl(*login, "put", "after", "the repair")
+        for key, value in (("key5", data[b"key5"].decode()), ("meanwhile", "written")):
+            self.assertEqual(member.ctl(*login, "get", key, "--print-value-only").stdout.strip(), value)
+        return source
+
+    def enable_auth(self, cluster):
+        for command in ("user add root:secret", "user grant-role root root", "auth enable"):
+            cluster.ctl(*command.split())
+
+    def test_two_of_three_are_repaired_from_the_client_port(self):
+        with Cluster(*SMALL_LOG, programs=[GO, None, None]) as cluster:
+            fill(cluster)
+            for member in cluster.members[1:]:
+                member.kill()
+                DAMAGES["no CURRENT"](member)
+            cluster.start()
+            self.assertEqual([wait_until_repaired(member)["source"] for member in cluster.members[1:]], ["member m0"] * 2)
+            cluster.put("after", "the repair")
+            cluster.wait_for_equal_hashes()
+
+    def test_with_authentication_from_its_own_log(self):
+        with Cluster(*SMALL_LOG, "--bcrypt-cost=4", programs=[GO, GO, None]) as cluster:
+            data = fill(cluster)
+            self.enable_auth(cluster)
+            self.assertEqual(self.repair(cluster, cluster.members[2], data, ROOT), "its own log")
+
+    def test_with_authentication_and_a_gap_in_its_log_from_the_leader(self):
+        with Cluster(*SMALL_LOG, "--bcrypt-cost=4", programs=[GO, GO, None]) as cluster:
+            member = cluster.members[2]
+            stop(member)
+            data = fill(cluster, 130)
+            member.start()  # It receives a snapshot.
+            self.enable_auth(cluster)
+            self.assertIn(self.repair(cluster, member, data, ROOT), ("member m0", "member m1"))
+            self.assertIn("requesting a leadership transfer", member.log.text())
+
+
+if __name__ == "__main__":
+    harness.main()

@@ -1,0 +1,90 @@
+#!/usr/bin/env python3
+"""Snapshots between ours and real etcd: saved from ours, checked and restored by real etcdutl, served by real etcd with the
+same keys, leases and hashes; and the hash over everything is real etcd's for the same history."""
+
+import json
+import subprocess
+import tempfile
+import unittest
+from pathlib import Path
+
+import harness
+from harness.go_snapshots import REFERENCE, Real, call, hash_kv, write_history
+from harness.maintenance_client import MAINTENANCE
+
+
+def etcdutl(*arguments):
+    done = subprocess.run([REFERENCE / "etcdutl", *arguments], capture_output=True, text=True, timeout=120,
+                          env=harness.clean_environment())
+    if done.returncode != 0:
+        raise AssertionError(f"etcdutl {' '.join(map(str, arguments))}: {done.stdout}{done.stderr}")
+    return done.stdout
+
+
+class Snapshot(unittest.TestCase):
+    def test_ours_is_restored_and_served_by_real_etcd(self):
+        scratch = Path(self.enterContext(tempfile.TemporaryDirectory(prefix="etcd-e2e-")))
+        with harness.Member() as ours:
+            write_history(ours)
+            pairs = json.loads(ours.ctl("get", "", "--prefix", "-w", "json").stdout)["kvs"]
+            revision = call(ours, MAINTENANCE + "HashKV")[4]
+            hashed = hash_kv(ours)
+            ours.ctl("snapshot", "save", str(scratch / "ours.db"))
+            leases = ours.ctl("lease", "list", check=False).stdout
+        status = json.loads(etcdutl("snapshot", "status", scratch / "ours.db", "-w", "json"))
+        self.assertEqual((status["revision"], status["totalKey"], status["version"]), (revision, len(pairs), "3.7.0"))
+        restored = Real(data_dir=scratch / "restored")
+        etcdutl("snapshot", "restore", scratch / "ours.db", "--data-dir", restored.data_dir, "--initial-cluster",
+                f"default={restored.peer_url}", "--initial-advertise-peer-urls", restored.peer_url)
+        with restored as real:
+            self.assertEqual(json.loads(real.ctl("get", "", "--prefix", "-w", "json").stdout)["kvs"], pairs)
+            self.assertEqual(hash_kv(real), hashed)
+            self.assertEqual(real.ctl("lease", "list", check=False).stdout, leases)
+            # bbolt goes on in our file: writes, deletions that empty pages, a compaction, a defragmentation, its own check.
+            write_history(real)
+            real.ctl("del", "key/", "--prefix")
+            real.ctl("compaction", "--physical", str(call(real, MAINTENANCE + "HashKV")[4]))
+            real.ctl("defrag")
+            real.ctl("snapshot", "save", str(scratch / "again.db"))
+            hashed = hash_kv(real)
+        status = json.loads(etcdutl("snapshot", "status", scratch / "again.db", "-w", "json"))
+        self.assertEqual(status["revision"], hashed[1])
+
+    def test_ours_starts_again_and_again_on_what_real_etcdutl_restored(self):
+        scratch = Path(self.enterContext(tempfile.TemporaryDirectory(prefix="etcd-e2e-")))
+        with harness.Member() as ours:
+            ours.ctl("put", "a", "1")
+            ours.ctl("snapshot", "save", str(scratch / "ours.db"))
+        etcdutl("snapshot", "restore", scratch / "ours.db", "--data-dir", scratch / "restored")
+        for _ in range(3):
+            with harness.Member(data_dir=scratch / "restored") as restored:
+                restored.ctl("put", "a", "2")
+        self.assertEqual(subprocess.run([harness.BIN / "etcdutl", "check", scratch / "restored"], check=False).returncode, 0)
+
+    def test_a_snapshot_is_sound_at_every_size(self):
+        scratch = Path(self.enterContext(tempfile.TemporaryDirectory(prefix="etcd-e2e-")))
+        with harness.Member() as ours:
+            for size in (1, 900, 4000, 4100, 100_000, 1_400_000):
+                ours.ctl("put", f"size/{size}", stdin="v" * size)
+                ours.ctl("snapshot", "save", str(scratch / f"{size}.db"))
+                etcdutl("snapshot", "status", scratch / f"{size}.db")  # bbolt's whole check is in it
+
+    def test_hash_of_everything_is_that_of_real_etcd(self):
+        hashes = []
+        for kind in (harness.Member, Real):
+            member = kind(name="same")
+            # The same cluster twice: ids come from these URLs, and they are rows too.
+            if hashes:
+                member.peer_url, member.client_url = urls
+            urls = member.peer_url, member.client_url
+            with member:
+                for i in range(100):
+                    member.ctl("put", f"key{i % 30}", str(i))
+                member.ctl("del", "key7")
+                hashes.append((call(member, MAINTENANCE + "Hash")[2], hash_kv(member)))
+        self.assertEqual(hashes[0][1], hashes[1][1])
+        self.assertEqual(hashes[0][0], hashes[1][0])
+
+
+if __name__ == "__main__":
+    harness.main()

@@ -1,0 +1,156 @@
+#!/usr/bin/env python3
+"""Takes over the directories of real etcd 3.4 or 3.5, and hands one back to 3.6 after a crash. OLD_ETCD names the old servers
+(Debian 12's etcd-server package has 3.4); ETCD_REFERENCE holds etcd-last-release."""
+
+import json
+import os
+import random
+import unittest
+from pathlib import Path
+
+import harness
+from harness import wait_until
+from harness.etcdutl import utl
+
+REFERENCE = Path(os.environ.get("ETCD_REFERENCE", harness.TOP / "build/reference"))
+OLD_SERVERS = os.environ.get("OLD_ETCD", "").split()
+FORM = {"Content-Type": "application/x-www-form-urlencoded"}
+
+
+def v2_tree(member):
+    """{path: node} of all v2 keys, without the remaining TTL."""
+    def flatten(node):
+        below = node.pop("nodes", [])
+        node.pop("ttl", None)
+        return {node.get("key"): node, **{path: child for one in below for path, child in flatten(one).items()}}
+    return flatten(json.loads(member.get("/v2/keys/?recursive=true&quorum=true")[2])["node"])
+
+
+def write_randomly(member, rng, count):
+    for _ in range(count):
+        path = "/v2/keys/" + "/".join(rng.choices(["a", "b", "members", "version"], k=rng.randint(1, 3)))
+        index = json.loads(member.get(path)[2]).get("node", {}).get("modifiedIndex", 1)
+        method, form = rng.choice([
+            ("PUT", "value=v"), ("PUT", "value=%C3%A9&ttl=900"), ("PUT", "dir=true&ttl=900"), ("POST", "value=queued"),
+            ("PUT", f"value=swapped&prevIndex={index}"), ("PUT", "prevExist=true&dir=true&ttl=800"),
+            ("PUT", "prevExist=false&value=new"), ("PUT", "refresh=true&ttl=700"), ("DELETE", "recursive=true"),
+            ("DELETE", "dir=true"), ("DELETE", f"prevIndex={index}")])
+        member.get(f"{path}?{form}", method)
+
+
+class ThereAndBack(unittest.TestCase):
+    def test_twice_without_migrate_after_a_clean_stop_and_with_it_after_a_crash(self):
+        for go in (REFERENCE / "etcd", REFERENCE / "etcd-last-release"):
+            with self.subTest(go.name), harness.Cluster(programs=[go] * 3) as cluster:
+                member, keys = cluster.members[0], []
+
+                def run(program, *flags):
+                    member.program, member.flags = program, [f"--initial-cluster={cluster.initial()}", *flags]
+                    member.start()
+                    self.assertEqual(member.ctl("get", "k", "--prefix", "--keys-only").stdout.split(), keys)
+                    for _ in range(3):
+                        keys.append(f"k{len(keys):02}")
+                        cluster.put(keys[-1], "v", at=member)
+                member.stop()
+                for _ in range(2):
+                    run(go, "--snapshot-count=2")  # Go cannot rebuild its database from such a log.
+                    member.stop()
+                    run(harness.SERVER)
+                    member.stop()
+                run(harness.SERVER)
+                member.kill()
+                member.program = go
+                self.assertNotEqual(member.launch().wait(), 0)
+                done = utl("migrate", "--data-dir", member.data_dir, "--target-version", "3.7" if go.name == "etcd" else "3.6")
+                self.assertEqual(done.returncode, 0, done.stderr)
+                run(go)
+                cluster.wait_for_equal_hashes()
+
+
+@unittest.skipUnless(OLD_SERVERS, "OLD_ETCD is not set")
+class OldServers(unittest.TestCase):
+    def test_all_members_take_over_the_same_v2_keys(self):
+        for server in OLD_SERVERS:
+            cluster = harness.Cluster("--enable-v2", programs=[server] * 3)
+            cluster.members[0].flags.append("--snapshot-count=40")  # the others have everything in their logs
+            with self.subTest(server), cluster:
+                rng, (first, second, lagging) = random.Random(1), cluster.members
+                write_randomly(first, rng, 100)
+                cluster.put("v3", "moves the consistent index")
+                lagging.stop()
+                cluster.put("v3", "without one member", at=first)
+                second.stop()
+                second.start()  # publishes itself again, which consumes an index
+                cluster.put("v3", "again", at=first)
+                write_randomly(first, rng, 100)
+                first.get("/v2/keys/_hidden", "PUT", "value=h", FORM)
+                expected, index = v2_tree(first), int(first.get("/v2/keys/")[1]["X-Etcd-Index"])
+                first.kill()
+                second.stop()
+                for member in cluster.members:
+                    member.program = harness.SERVER
+                cluster.start()
+                for member in cluster.members:
+                    self.assertEqual(v2_tree(member), expected)
+                    self.assertEqual(member.get("/v2/keys/_hidden")[0], 200)
+                created = json.loads(lagging.get("/v2/keys/after", "PUT", "value=x", FORM)[2])["node"]
+                self.assertEqual(created["modifiedIndex"], index + 1)
+                newcomer = cluster.add()
+                newcomer.start()
+                second.get("/v2/keys/queue", "POST", "value=x", FORM)
+                for member in cluster.members:
+                    self.assertEqual(v2_tree(member), v2_tree(second))
+
+    def test_a_health_check_as_the_last_request(self):
+        for server in OLD_SERVERS:
+            with self.subTest(server), harness.Member(program=server) as member:
+                member.ctl("put", "k", "v")
+                member.get("/health")
+                member.stop()
+                member.program = harness.SERVER
+                self.assertEqual(member.start().ctl("get", "k", "--print-value-only").stdout, "v\n")
+
+    def test_v2_authentication_is_not_dropped(self):
+        as_json = {"Content-Type": "application/json"}
+        for server in OLD_SERVERS:
+            with self.subTest(server), harness.Member("--enable-v2", program=server) as member:
+                member.get("/v2/keys/secret", "PUT", "value=x", FORM)
+                member.get("/v2/auth/users/root", "PUT", '{"user":"root","password":"p"}', as_json)
+                self.assertEqual(member.get("/v2/auth/enable", "PUT")[0], 200)
+                member.stop()
+                member.program = harness.SERVER
+                self.assertEqual(member.launch().wait(), 1)
+                self.assertIn("v2 authentication is enabled", member.log.text())
+
+
+class Downgrade(unittest.TestCase):
+    def test_the_steps_work_after_a_crash_right_after_the_command(self):
+        with harness.Member() as member:
+            member.ctl("put", "k", "v")
+            wait_until("a downgrade", lambda: member.ctl("downgrade", "enable", "3.6", check=False).returncode == 0)
+            member.kill()
+            migrated = utl("migrate", "--data-dir", member.data_dir, "--target-version", "3.6")
+            if migrated.returncode != 0:
+                self.assertIn("start the member again", migrated.stderr)
+                member.start()
+                wait_until("version 3.6", lambda: json.loads(member.get("/version")[2])["etcdcluster"] == "3.6.0")
+                member.stop()
+            member.program = REFERENCE / "etcd-last-release"
+            self.assertEqual(member.start().ctl("get", "k", "--print-value-only").stdout, "v\n")
+
+    def test_3_6_names_the_missing_step_after_a_crash(self):
+        with harness.Member() as member:
+            member.ctl("put", "k", "v")
+            wait_until("a downgrade", lambda: member.ctl("downgrade", "enable", "3.6", check=False).returncode == 0)
+            self.assertTrue(member.log.wait_for("saved snapshot to disk", harness.START_SECONDS_MAX))
+            member.kill()
+            member.program = REFERENCE / "etcd-last-release"
+            self.assertEqual(member.launch().wait(), 1)
+            self.assertIn("run-etcdutl-migrate", member.log.lines[-1])
+            self.assertNotIn("panic", member.log.text())
+            self.assertEqual(utl("migrate", "--data-dir", member.data_dir, "--target-version", "3.6").returncode, 0)
+            self.assertEqual(member.start().ctl("get", "k", "--print-value-only").stdout, "v\n")
+
+
+if __name__ == "__main__":
+    harness.main()

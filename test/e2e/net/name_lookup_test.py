@@ -1,0 +1,157 @@
+#!/usr/bin/env python3
+"""Host names that resolve slowly or not at all delay nothing else, and the addresses that a member can listen on.
+
+The tests run in mount and network namespaces of their own, with an empty hosts file and a DNS server on the loopback. That
+server never answers for SILENT, and the system's resolver is set to wait longer for it than any test does."""
+
+import os
+import socket
+import subprocess
+import sys
+import tempfile
+import unittest
+from pathlib import Path
+
+import harness
+from harness import certificates, dns_server
+
+SILENT = "pending.example.test"
+UNSHARE = ["unshare", "--map-root-user", "--mount", "--net"]
+IS_ISOLATED = "NAME_LOOKUP_TEST_ISOLATED" in os.environ
+FILES = {"hosts": "", "nsswitch.conf": "hosts: files dns\n",
+         "resolv.conf": "nameserver 127.0.0.1\noptions timeout:30 attempts:5\n"}
+
+
+class PartlySilentDns(dns_server.DnsServer):
+    """Does not answer for SILENT or for reverse lookups."""
+
+    def answer(self, query):
+        answer = super().answer(query)
+        name = self.asked[-1][0]
+        return None if name == SILENT or name.endswith(".arpa") else answer
+
+
+def with_host(url, host):
+    return url.replace("127.0.0.1", host)
+
+
+class Processes(unittest.TestCase):
+    def managed(self, member):
+        self.addCleanup(member.remove)
+        return member
+
+    def expect_ready(self, member, text=harness.READY):
+        self.assertTrue(member.log.wait_for(text, harness.START_SECONDS_MAX), member.log.text())
+
+    def proxy(self, ready, *arguments):
+        proxy = self.managed(harness.Member())
+        proxy.command = lambda: [harness.SERVER, *(argument.format(proxy.client_url[7:]) for argument in arguments)]
+        self.expect_ready(proxy.launch(), ready)
+        return proxy
+
+
+@unittest.skipUnless(IS_ISOLATED, "needs mount and network namespaces")
+class Names(Processes):
+    dns = None
+
+    def cluster(self, hosts, *flags, **options):
+        """Not started. Each member advertises one of the host names."""
+        cluster = harness.Cluster(*flags, size=len(hosts), **options)
+        self.addCleanup(cluster.__exit__)
+        listen = [f"--listen-peer-urls={member.peer_url}" for member in cluster.members]
+        for member, host in zip(cluster.members, hosts):
+            self.dns.hosts[host] = ["127.0.0.1"]
+            member.peer_url = with_host(member.peer_url, host)
+        for member, flag in zip(cluster.members, listen):
+            member.flags = [f"--initial-cluster={cluster.initial()}", flag, *flags]
+        return cluster
+
+    def test_peers_reconnect_while_another_name_hangs(self):
+        cluster = self.cluster(["a.example.test", "b.example.test", SILENT])
+        a, b, _ = cluster.members
+        for member in (a.launch(), b.launch()):
+            self.expect_ready(member)
+        b.restart()
+        cluster.put("k", "v", at=a)
+        self.assertEqual(b.ctl("get", "k").stdout, "k\nv\n")
+        self.assertTrue(a.log.wait_for(f"lookup {SILENT}", harness.START_SECONDS_MAX), a.log.text())
+        a.stop()  # The lookup that still runs does not keep the process.
+
+    def test_a_member_joins_while_another_name_does_not_resolve(self):
+        cluster = self.cluster(["c.example.test", "d.example.test", "gone.example.test"], "--strict-reconfig-check=false")
+        cluster.start()
+        cluster.members[2].stop()
+        del self.dns.hosts["gone.example.test"]
+        cluster.put("k", "v")
+        joiner = cluster.add(learner=True)
+        # One URL is spelled differently, and only that one needs a lookup.
+        joiner.flags[0] = joiner.flags[0].replace("c.example.test", "127.0.0.1")
+        joiner.start()
+        self.assertNotIn("failed to resolve URL Host", joiner.log.text())
+        harness.wait_until("the key", lambda: joiner.ctl("get", "k", "--consistency=s").stdout == "k\nv\n")
+
+    def test_a_peer_certificate_matches_by_one_name_while_others_hang(self):
+        folder = tempfile.TemporaryDirectory()
+        self.addCleanup(folder.cleanup)
+        authority = certificates.Authority(folder.name)
+        certificate, key = authority.sign("peer", "peer", f"DNS:{SILENT},DNS:e.example.test,DNS:f.example.test")
+        flags = [f"--peer-cert-file={certificate}", f"--peer-key-file={key}", f"--peer-trusted-ca-file={authority.file}"]
+        cluster = self.cluster(["e.example.test", "f.example.test"], *flags, "--peer-client-cert-auth", peer_scheme="https")
+        cluster.start()
+        cluster.put("k", "v")
+        self.assertNotIn("does not match any of DNSNames", cluster.members[0].log.text())
+
+    def test_clients_use_the_endpoint_that_resolves(self):
+        self.dns.hosts["g.example.test"] = ["127.0.0.1"]
+        member = self.managed(harness.Member()).start()
+        endpoints = ",".join(with_host(member.client_url, host) for host in (SILENT, "g.example.test"))
+        harness.ctl("put", "k", "v", endpoint=endpoints)
+        proxy = self.proxy("started gRPC proxy", "grpc-proxy", "start", f"--endpoints={endpoints}", "--listen-addr={}")
+        self.assertEqual(proxy.ctl("get", "k").stdout, "k\nv\n")
+        alone = harness.ctl("get", "k", "--dial-timeout=1s", "--command-timeout=1s", endpoint=f"{SILENT}:1", check=False)
+        self.assertIn("deadline exceeded", alone.stderr)
+
+    def test_localhost_needs_no_hosts_file_and_no_dns(self):
+        member = self.managed(harness.Member())
+        member.client_url, member.peer_url = with_host(member.client_url, "localhost"), with_host(member.peer_url, "localhost")
+        member.start().ctl("put", "k", "v")
+        gateway = self.proxy("ready to proxy", "gateway", "start", f"--endpoints={member.client_url}", "--listen-addr={}")
+        self.assertEqual(gateway.ctl("get", "k").stdout, "k\nv\n")
+        self.assertEqual([name for name, _ in self.dns.asked if name.startswith("localhost")], [])
+
+
+class Wildcards(Processes):
+    def test_a_member_listens_on_both_wildcard_addresses(self):
+        with socket.socket(socket.AF_INET6) as probe:
+            try:
+                probe.bind(("::1", 0))
+            except OSError:
+                self.skipTest("needs IPv6")
+        member = self.managed(harness.Member())
+        urls = {"client": member.client_url, "peer": member.peer_url, "metrics": f"http://127.0.0.1:{harness.free_port()}"}
+        member.flags = [f"--listen-{kind}-urls={with_host(url, '0.0.0.0')},{with_host(url, '[::]')}"
+                        for kind, url in urls.items()]
+        member.start()
+        for host in ("127.0.0.1", "[::1]"):
+            for kind, path in (("client", "/version"), ("peer", "/members"), ("metrics", "/metrics")):
+                self.assertEqual(harness.http_request(with_host(urls[kind], host), path)[0], 200, (host, kind))
+
+
+def run_isolated():
+    with tempfile.TemporaryDirectory() as folder:
+        tempfile.tempdir = folder
+        harness.leave_network()  # brings the loopback up
+        for name, text in FILES.items():
+            Path(folder, name).write_text(text)
+            subprocess.run(["mount", "--bind", Path(folder, name), f"/etc/{name}"], check=True)
+        with PartlySilentDns(listen=("127.0.0.1", 53)) as Names.dns:
+            harness.main(at_a_time=3)
+
+
+if __name__ == "__main__":
+    if IS_ISOLATED:
+        run_isolated()
+    elif subprocess.run([*UNSHARE, "true"], check=False).returncode == 0:
+        os.execvpe(UNSHARE[0], [*UNSHARE, sys.executable, *sys.argv], {**os.environ, "NAME_LOOKUP_TEST_ISOLATED": "1"})
+    else:
+        harness.main()

@@ -1,0 +1,101 @@
+#!/usr/bin/env python3
+"""A client that stops reading gets its whole response later, and delays no other request, not even on its own connection."""
+
+import unittest
+
+import harness
+from harness.raw_grpc import DATA, Connection, field, fields
+from harness.stalled_clients import MB, grpc_messages, metric, open_window, put_values, wait_for_headers
+
+RANGE, STREAM, PUT, TXN, DELETE, COMPACT = (
+    f"/etcdserverpb.KV/{name}" for name in ("Range", "RangeStream", "Put", "Txn", "DeleteRange", "Compact"))
+ALL = field(1, b"k") + field(2, b"l")
+RESPONSE_BYTES = 'etcd_server_memory_budget_used_bytes{kind="responses"}'
+WINDOW = 1 << 30
+
+
+def repeated(message, number):
+    return [value for found, value in fields(message) if found == number]
+
+
+def values_of(response, number=2):
+    return [dict(fields(pair))[5] for pair in repeated(response, number)]
+
+
+class SlowReaders(unittest.TestCase):
+    NET_THREADS = 0
+
+    def setUp(self):
+        flags = [f"--net-threads={self.NET_THREADS}", f"--memory-budget-bytes={64 * MB}"] if harness.is_ours() else []
+        self.member = self.enterContext(harness.Member(*flags))
+        self.client = self.connect(WINDOW)
+
+    def connect(self, window):
+        return self.enterContext(Connection(self.member.client_url, window=window, seconds=120))
+
+    def compact(self):
+        header = repeated(self.client.call(PUT, field(1, b"x"))[5:], 1)[0]
+        self.assertTrue(self.client.call(COMPACT, field(1, dict(fields(header))[3]) + field(2, 1)))
+
+    def test_unread_range_streams_delay_no_other_call_of_their_connection(self):
+        values = put_values(self.member, b"k", 12, 100_000)
+        merger = self.connect(1000)
+        open_window(merger, 0)
+        streams = [merger.start(STREAM, ALL) for _ in range(40)]
+        received = dict.fromkeys(streams, b"")
+        while any(len(data) < 1000 for data in received.values()):
+            kind, _, stream, payload = merger.read_frame()
+            if kind == DATA:
+                received[stream] += payload
+        plain = merger.start(RANGE, ALL)
+        open_window(merger, plain)
+        self.assertEqual(values_of(merger.finish(plain)[5:]), values)
+        open_window(merger, streams[-1])
+        chunks = grpc_messages(received[streams[-1]] + merger.finish(streams[-1]))
+        self.assertEqual([value for chunk in chunks for value in values_of(repeated(chunk, 1)[0])], values)
+
+    def test_a_paused_client_gets_the_pairs_that_it_deleted(self):
+        values = put_values(self.member, b"k", 4, MB)
+        paused = self.connect(0)
+        stream = paused.start(DELETE, ALL + field(3, 1))
+        open_window(paused, 0)
+        open_window(paused, stream, 100_000)
+        begun = b""
+        while len(begun) < 100_000:
+            kind, _, _, payload = paused.read_frame()
+            begun += payload if kind == DATA else b""
+        if harness.is_ours():
+            harness.wait_until("the response holds no memory", lambda: metric(self.member, RESPONSE_BYTES) == 0)
+        self.compact()
+        open_window(paused, stream)
+        self.assertEqual(values_of((begun + paused.finish(stream))[5:], 3), values)
+
+    def test_responses_are_the_same_when_their_connection_has_no_room(self):
+        values = put_values(self.member, b"k", 3, MB)
+        full = self.connect(0)
+        for _ in range(4):
+            full.start(RANGE, field(1, b"k00000"))
+            wait_for_headers(full)
+        replace = field(1, b"k00001") + field(2, b"new") + field(4, 1)
+        calls = ((RANGE, field(1, b"k00000"), values_of, values[0]),
+                 (PUT, replace, values_of, values[1]),
+                 (TXN, field(2, field(2, field(1, b"w"))) + field(2, field(1, field(1, b"k00002"))),
+                  lambda response: values_of(repeated(repeated(response, 3)[1], 1)[0]), values[2]))
+        streams = []
+        for path, request, _, _ in calls:
+            streams.append(full.start(path, request))
+            wait_for_headers(full)
+        self.client.call(DELETE, ALL)
+        self.compact()
+        open_window(full, 0)
+        for stream, (path, _, extract, expected) in zip(streams, calls):
+            open_window(full, stream)
+            self.assertTrue(extract(full.finish(stream)[5:]) == [expected], path)
+
+
+class SlowReadersWithNetThreads(SlowReaders):
+    NET_THREADS = 2
+
+
+if __name__ == "__main__":
+    harness.main()

@@ -1,0 +1,151 @@
+// Hosts that run members with --initial-cluster-state auto, in virtual time: the production Starter, then the production Node
+// with its AutoMember. Unlike a Machine of cluster.h, a host keeps its address while its volume and member id change.
+#pragma once
+
+#include <map>
+#include <memory>
+#include <string>
+#include <vector>
+
+#include "datadir/auto_start/starter.h"
+#include "io/mem_disk.h"
+#include "member/auto_start/auto_member.h"
+#include "member/metrics.h"
+#include "member/node.h"
+#include "sim/harness/network.h"
+#include "sim/harness/world.h"
+
+namespace sim {
+
+class Site;
+
+struct Volume {
+  std::unique_ptr<io::MemDisk> disk = std::make_unique<io::MemDisk>();
+  base::NodeId id;           // of the member that last ran on it
+  bool log_is_lost = false;  // that member must not run again
+  uint64_t cluster_id = 0;
+  int incarnation = 0;  // how many restores and forced starts its cluster has had
+};
+
+struct Backup {
+  std::string database;
+  std::vector<std::string> keys;  // that were acknowledged, and are in it
+};
+
+class Host {
+ public:
+  Host(Site& site, cluster::Config config) : site_(site), config_(std::move(config)) {}
+  ~Host() { stop(); }
+
+  // `changes_until_power_cut`: the power fails in that disk operation, unless the Starter has finished by then.
+  void start(uint64_t changes_until_power_cut = io::MemDisk::kNever);
+  void kill();
+  void cut_power();
+  // These cut the power first.
+  Volume replace_volume(Volume volume = {});
+  void delete_log();
+  void corrupt_log();
+  Volume copy_volume();
+  // What an operator does. Each starts the member, and tells the site that writes may be lost by choice.
+  void restore(const Backup& backup);
+  // Returns the error if the start refuses.
+  std::string force();
+
+  bool is_up() const { return process_ != nullptr; }
+  bool is_waiting() const { return is_up() && node() == nullptr; }
+  bool is_voter() const;
+  member::Node* node() const { return is_up() ? process_->node.get() : nullptr; }
+  datadir::auto_start::Starter& starter() const { return *process_->starter; }
+  MachineLoop& loop() const { return process_->loop; }
+  const Volume& volume() const { return volume_; }
+  cluster::Config& config() { return config_; }  // may be changed while the host is down
+  const std::string& url() const { return config_.advertise_peer_urls.front().text; }
+
+  int partition = 0;     // hosts reach each other only if this is equal
+  bool is_held = false;  // the supervisor does not start it
+
+ private:
+  class Client;
+  struct Process {
+    explicit Process(Host& host);
+    MachineLoop loop;
+    MachineWorker disk_worker, helper_worker;
+    member::Metrics metrics;
+    std::unique_ptr<cluster::MemberClient> client;
+    std::unique_ptr<datadir::auto_start::Starter> starter;
+    std::unique_ptr<SimTransport> transport;
+    std::unique_ptr<member::AutoMember> auto_member;
+    std::unique_ptr<member::Node> node;  // last: its waiters use the members above
+    bool is_ready = false;
+  };
+
+  void on_starter_done(const base::Status& status);
+  void run_member();
+  void take_snapshot(const raft::Message& message, const std::string& database, const std::function<void(bool)>& done);
+  void answer(const peer::Question& question, const std::function<void(peer::Answer)>& done);
+  void stop();
+
+  Site& site_;
+  cluster::Config config_;
+  Volume volume_;
+  std::unique_ptr<Process> process_;
+  std::string refusal_;  // of the last forced start
+};
+
+// The hosts, their network and backup, a supervisor that restarts processes, a client, and the checks that hold in every run.
+class Site {
+ public:
+  Site(uint64_t seed, size_t founders, bool has_backup);
+  ~Site();
+
+  World& world() { return world_; }
+  const std::vector<std::unique_ptr<Host>>& hosts() const { return hosts_; }
+  Host& random_host() { return *hosts_[world_.rng().below(hosts_.size())]; }
+  Host& add_host(const std::string& name);
+  // --initial-cluster with all hosts.
+  std::string all_hosts() const;
+  // Call after changing Host::partition.
+  void apply_partitions();
+
+  // Every host is a voter of the one cluster, and it has no other members.
+  bool is_complete() const;
+  bool has_cluster() const { return cluster_id_ != 0; }
+  // Fails the run unless `host` has every acknowledged write.
+  void check_data(Host& host);
+  // Stops the client and lets its last write finish.
+  void stop_writing();
+  void resume_writing() { is_writing_ = true; }
+  size_t acknowledged() const { return acknowledged_.size(); }
+  Backup save_backup(Host& host);
+  Host* leader() const;
+
+  bool has_slow_answers = true;
+  bool tolerates_old_members = false;  // volumes of an earlier incarnation may start, because the new one is out of reach
+
+  void fail(const std::string& what);
+  const std::string& failure() const { return failure_; }
+
+ private:
+  friend class Host;
+  Host* find(const std::string& url) const;
+  void tick();
+  void write();
+  void read_backup(Host& host, datadir::auto_start::Starter::Done done);
+  static bool has_key(Host& host, const std::string& key);
+  void check_start(Host& host, const datadir::DataDir& data);
+
+  World world_;
+  Network network_{world_};
+  const bool has_backup_;
+  std::vector<std::unique_ptr<Host>> hosts_;
+  uint64_t cluster_id_ = 0;  // of the cluster that has acknowledged a write
+  int incarnation_ = 0;
+  std::map<base::NodeId, base::Instant> first_started_;
+  std::map<base::NodeId, bool> must_catch_up_;  // true: it has joined as a learner
+  std::vector<std::string> acknowledged_;
+  uint64_t writes_ = 0;
+  bool is_writing_ = true;
+  std::string failure_;
+};
+
+}  // namespace sim

@@ -1,0 +1,144 @@
+#include "sim/harness/repair.h"
+
+#include <algorithm>
+#include <map>
+
+#include "datadir/data_dir.h"
+#include "datadir/repair/damage_mark.h"
+#include "datadir/repair/store_repair.h"
+#include "io/tree.h"
+#include "lifecycle/steps.h"
+#include "member/maintenance/database_export.h"
+#include "sim/harness/files.h"
+#include "sim/harness/probe.h"
+
+namespace sim {
+namespace {
+
+base::Result<base::Term> copy_database(Cluster& cluster, Machine& to, const datadir::SnapshotRequest& request) {
+  Machine* donor = request.peer.peer_urls.empty() ? nullptr : cluster.by_url(request.peer.peer_urls.front());
+  if (donor == nullptr || !donor->up() || donor->paused() || donor->damaged() || donor->fault_planned()) {
+    return base::Status(base::Code::kUnavailable, "connection refused");
+  }
+  member::Node& node = donor->node();
+  if (base::Status verdict = node.divergence().check_verdict(); !verdict.ok()) return verdict;
+  if (!node.health().failure().ok() || node.installing() || node.applied_index() < request.applied_min) {
+    return base::Status(base::Code::kUnavailable, "it has no usable store");
+  }
+  const base::Result<std::shared_ptr<member::DatabaseExport>> opened = node.maintainer().open_export();
+  if (!opened.ok()) return opened.status();
+  member::DatabaseExport& database = **opened;
+  while (database.more() && database.status().ok()) database.step();
+  if (!database.status().ok()) return database.status();
+  const base::Status written = io::write_file_durably(to.disk(), request.path, database.buffer());
+  return written.ok() ? base::Result<base::Term>(node.term()) : written;
+}
+
+// Names and sizes, without the files that a repair adds.
+std::map<std::string, uint64_t> store_files(io::Disk& disk, const std::string& dir) {
+  std::map<std::string, uint64_t> files;
+  for (const std::string& path : list_files(disk, dir)) {
+    const std::string name = io::base_name(path);
+    if (name != "LOCK" && !name.starts_with("DAMAGED")) files[name] = disk.stat(path)->size_bytes;
+  }
+  return files;
+}
+
+bool has_copy(io::Disk& disk, const std::string& member_dir, const std::map<std::string, uint64_t>& files) {
+  const base::Result<std::vector<std::string>> names = disk.list(member_dir);
+  return files.empty() || std::ranges::any_of(*names, [&](const std::string& name) {
+           return name.starts_with("store.set-aside-") && store_files(disk, io::join(member_dir, name)) == files;
+         });
+}
+
+base::Status repair_once(Cluster& cluster, Machine& machine, const datadir::RepairPlan& plan) {
+  const cluster::Config& config = machine.config();
+  io::MemDisk& disk = machine.disk();
+  const std::map<std::string, uint64_t> before = store_files(disk, config.member_dir() + "/store");
+  const auto fetch = [&](const datadir::SnapshotRequest& request) { return copy_database(cluster, machine, request); };
+  // A later attempt than the first, which also accepts the database of a peer that lags.
+  const datadir::RepairResult repaired =
+      datadir::repair_store(config, disk, machine.loop().clock(), plan, fetch, /*attempt=*/1);
+  if (!repaired.ok()) return repaired.error;
+  if (disk.lost_power()) return {base::Code::kUnavailable, "the power has failed"};
+  probe("a store was repaired from a peer");
+  if (!has_copy(disk, config.member_dir(), before)) {
+    cluster.fail("member " + std::to_string(machine.number()) + " deleted its damaged store instead of setting it aside");
+  }
+  return {};
+}
+
+lifecycle::Event done_or_failed(const base::Status& status) {
+  return status.ok() ? lifecycle::Event(lifecycle::event::Done()) : lifecycle::Failure{status};
+}
+
+}  // namespace
+
+base::Status run_until_serving(lifecycle::StateMachine& machine, const cluster::Config& config, io::Disk& disk,
+                               const StartSteps& steps) {
+  using lifecycle::State;
+  for (;;) {
+    switch (machine.state()) {
+      case State::kInspecting:
+        machine.step(lifecycle::inspect(config, disk, nullptr, machine.open_error()));
+        break;
+      case State::kOpening: {
+        const base::Status opened = steps.open();
+        machine.step(opened.ok() ? lifecycle::Event(lifecycle::event::Done()) : lifecycle::event::OpenFailed{opened});
+        break;
+      }
+      case State::kRecording:
+        machine.step(done_or_failed(datadir::write_damage_mark(disk, config.member_dir(), machine.verdict())));
+        break;
+      case State::kRepairing:
+        machine.step(done_or_failed(steps.repair(machine.plan())));
+        break;
+      case State::kServing:
+      case State::kFailed:
+        return machine.failure().error;
+      case State::kWaiting:
+      case State::kStopped:
+        VERIFY(false);
+    }
+  }
+}
+
+base::Status start_member(cluster::Config config, io::Disk& disk, const StartSteps& steps) {
+  config.self_repair = config.self_repair && steps.repair != nullptr;
+  lifecycle::StateMachine machine(config);
+  return run_until_serving(machine, config, disk, steps);
+}
+
+std::string damage_store(io::MemDisk& disk, const std::string& member_dir, base::Rng& rng) {
+  const std::string store = member_dir + "/store";
+  std::vector<std::string> files = list_files(disk, store);
+  std::erase_if(files, [](const std::string& path) {
+    return !path.ends_with("/CURRENT") && !io::base_name(path).starts_with("MANIFEST-");
+  });
+  if (files.empty() || rng.one_in(5)) {
+    VERIFY(io::remove_tree(disk, store).ok() && disk.sync_dir(member_dir).ok());
+    return store + " is deleted";
+  }
+  const std::string& path = files[rng.below(files.size())];
+  if (rng.one_in(3) || disk.stat(path)->size_bytes == 0) {
+    VERIFY(disk.unlink(path).ok() && disk.sync_dir(store).ok());
+    return path + " is deleted";
+  }
+  const base::Result<std::unique_ptr<io::File>> file = disk.open(path, io::OpenMode::kReadWrite);
+  const bool truncates = rng.one_in(2);
+  if (truncates) VERIFY((*file)->truncate(0).ok());
+  VERIFY((*file)->sync().ok());
+  if (!truncates) disk.damage_for_test(path, 0, static_cast<uint8_t>(1u << rng.below(8)));
+  return path + (truncates ? " is truncated" : " has a flipped bit");
+}
+
+base::Status repair_if_damaged(Cluster& cluster, Machine& machine) {
+  const datadir::PeerGetter silent = [](const net::Url&, const std::string&, base::Duration) {
+    return base::Status(base::Code::kUnavailable, "connection refused");
+  };
+  const StartSteps steps{[&] { return datadir::open_data_dir(machine.config(), machine.disk(), silent).status(); },
+                         [&](const datadir::RepairPlan& plan) { return repair_once(cluster, machine, plan); }};
+  return start_member(machine.config(), machine.disk(), steps);
+}
+
+}  // namespace sim

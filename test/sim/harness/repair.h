@@ -1,0 +1,34 @@
+// Starts and repairs members with the production state machine (lifecycle/state_machine.h), and damages the store of a member
+// that is down. The transfer over HTTP is not simulated: a peer's database is copied at once.
+#pragma once
+
+#include <functional>
+#include <string>
+
+#include "base/rng.h"
+#include "lifecycle/state_machine.h"
+#include "sim/harness/cluster.h"
+
+namespace sim {
+
+// How a simulated member carries out the steps that need its machine.
+struct StartSteps {
+  std::function<base::Status()> open;
+  // One attempt. Null: the member runs as with --self-repair=false.
+  std::function<base::Status(const datadir::RepairPlan&)> repair = nullptr;
+};
+
+// Steps `machine` until the member serves or has failed. REQUIRES: it is not waiting.
+base::Status run_until_serving(lifecycle::StateMachine& machine, const cluster::Config& config, io::Disk& disk,
+                               const StartSteps& steps);
+// The same for a new process.
+base::Status start_member(cluster::Config config, io::Disk& disk, const StartSteps& steps);
+
+// Deletes, truncates or alters a file that every start reads, or removes the whole store. Returns what was done.
+std::string damage_store(io::MemDisk& disk, const std::string& member_dir, base::Rng& rng);
+
+// What a server does before it opens its data: one attempt to repair, if the store needs it. Ok: nothing stands in the way of
+// a start. Fails the run if a file of the old store is gone afterwards.
+base::Status repair_if_damaged(Cluster& cluster, Machine& machine);
+
+}  // namespace sim

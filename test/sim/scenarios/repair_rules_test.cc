@@ -1,0 +1,250 @@
+// Repairs of a store from a peer, and what leads to them, in virtual time.
+#include <doctest/doctest.h>
+
+#include "datadir/repair/damage_mark.h"
+#include "datadir/repair/repair_history.h"
+#include "datadir/repair/set_aside.h"
+#include "member/leases.h"
+#include "member/repair/disk_liveness.h"
+#include "member/repair/self_repair.h"
+#include "member/replication/raft_driver.h"
+#include "sim/harness/files.h"
+#include "sim/harness/repair.h"
+#include "sim/harness/three.h"
+
+namespace sim {
+namespace {
+
+using namespace std::chrono_literals;
+
+struct RepairGroup : Three {
+  void put_keys(int count) {
+    for (int i = 0; i < count; ++i) {
+      etcdserverpb::PutRequest put;
+      put.set_key("key" + std::to_string(++keys));
+      put.set_value(put.key() + std::string(keys % 8 == 0 ? 2000 : 20, 'v'));  // The oracle needs unique values.
+      REQUIRE(propose(wire::Op::kPut, put).empty());
+    }
+    cluster.world().run_for(1s);
+  }
+  static void lose_current_file(Machine& machine) {
+    if (machine.up()) machine.kill();
+    const std::string store = machine.config().member_dir() + "/store";
+    REQUIRE(machine.disk().unlink(store + "/CURRENT").ok());
+    REQUIRE(machine.disk().sync_dir(store).ok());
+  }
+  void repair_and_start(Machine& machine) {
+    REQUIRE(repair_if_damaged(cluster, machine).to_string() == base::Status().to_string());
+    cluster.start(machine);
+    REQUIRE(cluster.failure() == "");
+  }
+  void check_all_have_the_keys() {
+    settle();
+    for (const auto& machine : cluster.machines()) CHECK(machine->node().store().keys() == keys);
+    CHECK(cluster.failure() == "");
+  }
+  size_t keys = 0;
+};
+
+std::string file_ending_in(Machine& machine, std::string_view suffix) {
+  const std::vector<std::string> files = list_files(machine.disk(), machine.config().member_dir());
+  const auto found = std::ranges::find_if(files, [suffix](const std::string& path) { return path.ends_with(suffix); });
+  REQUIRE(found != files.end());
+  return *found;
+}
+
+TEST_CASE("repair: a power cut at any step leaves a member that repairs itself and keeps its term and vote") {
+  RepairGroup group;
+  group.put_keys(8);
+  Machine& damaged = group.follower();
+  const raft::HardState before = damaged.node().driver().status().hard_state;
+  RepairGroup::lose_current_file(damaged);
+  group.put_keys(2);  // The database is ahead of the log.
+  const std::unique_ptr<io::MemDisk> original = damaged.disk().clone();
+  bool was_cut = true;
+  for (uint64_t step = 0; was_cut; ++step) {
+    CAPTURE(step);
+    damaged.replace_disk(original->clone());
+    damaged.disk().lose_power_after(step);
+    try {
+      (void)repair_if_damaged(group.cluster, damaged);
+    } catch (const MemberStopped& stopped) {
+      REQUIRE_MESSAGE(!stopped.broken, stopped.what());
+    }
+    was_cut = damaged.disk().lost_power();
+    damaged.cut_power();
+    group.repair_and_start(damaged);
+    const raft::HardState after = damaged.node().driver().status().hard_state;
+    CHECK((after.term == before.term && after.vote == before.vote));
+    CHECK(damaged.node().store().keys() == group.keys);
+    CHECK(damaged.disk().stat(damaged.config().member_dir() + "/store.set-aside-1").ok());
+    if (was_cut) damaged.kill();
+  }
+  group.check_all_have_the_keys();
+}
+
+TEST_CASE("repair: two members keep the writes that only they acknowledged, although the third lags behind their snapshots") {
+  RepairGroup group;
+  group.put_keys(3);
+  Machine& lagging = group.follower();
+  lagging.kill();
+  group.put_keys(120);
+  for (Machine* machine : group.others(lagging)) RepairGroup::lose_current_file(*machine);
+  for (Machine* machine : group.others(lagging)) CHECK_FALSE(repair_if_damaged(group.cluster, *machine).ok());
+  group.cluster.start(lagging);
+  group.cluster.world().run_for(1s);
+  for (Machine* machine : group.others(lagging)) {
+    group.repair_and_start(*machine);
+    CHECK(machine->node().repair().history().recent.back().replays_log);
+  }
+  group.check_all_have_the_keys();
+}
+
+TEST_CASE("repair: entries that were never committed give way to the fetched database") {
+  RepairGroup group;
+  group.put_keys(2);
+  Machine& deposed = *group.cluster.leader();
+  group.cut_off(deposed);
+  etcdserverpb::PutRequest lost;
+  lost.set_key("lost");
+  for (int i = 0; i < 10; ++i) group.ask(deposed, wire::Op::kPut, lost, [](const Answer&) {});
+  group.cluster.world().run_for(200ms);
+  RepairGroup::lose_current_file(deposed);
+  group.cluster.network().heal();
+  group.settle();
+  group.put_keys(2);
+  group.repair_and_start(deposed);
+  CHECK(deposed.node().term().value() == group.cluster.leader()->node().term().value());
+  group.put_keys(1);
+  group.check_all_have_the_keys();
+}
+
+TEST_CASE("repair: a member whose log is damaged too is not repaired") {
+  RepairGroup group;
+  group.put_keys(5);
+  Machine& damaged = group.follower();
+  RepairGroup::lose_current_file(damaged);
+  damaged.disk().damage_for_test(file_ending_in(damaged, ".wal"), 300, 1);
+  CHECK(repair_if_damaged(group.cluster, damaged).code() == base::Code::kDataLoss);
+  CHECK(datadir::load_repair_history(damaged.disk(), damaged.config().member_dir()).total == 0);
+}
+
+TEST_CASE("repair: the verdict on a diverged member outlasts a restart, until the store is replaced") {
+  RepairGroup group;
+  Machine& altered = group.follower();
+  etcdserverpb::LeaseGrantRequest grant;
+  grant.set_id(99);
+  grant.set_ttl(1000);
+  group.at(altered, [&grant](member::Node& node) { REQUIRE(node.leases().grant(grant.SerializeAsString()).status.ok()); });
+  group.put_keys(1);
+  REQUIRE(group.cluster.world().run_while_not(10s, [&] { return altered.node().divergence().has_diverged(); }));
+  altered.cut_power();
+  group.cluster.start(altered);
+  CHECK_FALSE(altered.node().health().serving());
+  altered.kill();
+  group.repair_and_start(altered);
+  CHECK(altered.node().health().serving());
+  CHECK(altered.node().leases().lessor().size() == 0);
+  group.check_all_have_the_keys();
+}
+
+TEST_CASE("scrub: it finds a damaged value that no client reads, and a damaged log") {
+  RepairGroup group;
+  Machine& machine = group.follower();
+  machine.kill();
+  machine.next_config().scrub_interval = 2s;
+  group.bring_back();
+  group.put_keys(20);
+  group.cluster.world().run_for(5s);
+  member::SelfRepair& repair = machine.node().repair();
+  REQUIRE(machine.node().metrics().scrub_read_bytes.value() > 0);
+  REQUIRE(repair.store_damage() + repair.log_damage() == "");
+
+  machine.disk().damage_for_test(file_ending_in(machine, ".wal"), 300, 1);
+  CHECK(group.cluster.world().run_while_not(10s, [&] { return !repair.log_damage().empty(); }));
+  CHECK(machine.node().health().serving());
+
+  bool restarts = false;
+  group.at(machine, [&](member::Node&) { repair.set_restart([&restarts] { restarts = true; }); });
+  const std::string values = file_ending_in(machine, ".values");
+  machine.disk().damage_for_test(values, 1000, 1);
+  CHECK(group.cluster.world().run_while_not(10s, [&] { return restarts; }));
+  CHECK_FALSE(machine.node().health().serving());
+  CHECK(datadir::read_damage_mark(machine.disk(), machine.config().member_dir()).value().cause.find(values) !=
+        std::string::npos);
+}
+
+TEST_CASE("repair: a verdict that cannot be written holds in memory, and is written once the disk has room") {
+  RepairGroup group;
+  group.put_keys(3);
+  Machine& machine = group.follower();
+  group.cluster.world().run_for(5s);
+  const auto is_marked = [&] { return datadir::read_damage_mark(machine.disk(), machine.config().member_dir()).has_value(); };
+  bool restarts = false;
+  group.at(machine, [&](member::Node& node) {
+    node.repair().set_restart([&restarts] { restarts = true; });
+    machine.disk().set_capacity(0);
+    node.repair().on_damage({base::Code::kDataLoss, "a bad checksum"});
+  });
+  group.cluster.world().run_for(3s);
+  CHECK_FALSE(is_marked());
+  CHECK_FALSE(machine.node().health().serving());
+  CHECK(restarts);
+  machine.disk().set_capacity(io::MemDisk::kDefaultCapacityBytes);
+  REQUIRE(group.cluster.world().run_while_not(3s, is_marked));
+  machine.cut_power();
+  group.repair_and_start(machine);
+  CHECK(machine.node().repair().history().recent.back().cause == "a bad checksum");
+  group.check_all_have_the_keys();
+}
+
+TEST_CASE("liveness: a disk counts as stalled after 20 seconds, with or without writes, and until it recovers") {
+  for (const bool writes : {true, false}) {
+    CAPTURE(writes);
+    RepairGroup group;
+    group.cluster.world().run_for(5s);
+    Machine& machine = group.follower();
+    const auto is_live = [&] {
+      bool live = false;
+      group.at(machine, [&live](member::Node& node) { live = node.disk_liveness().check().ok(); });
+      return live;
+    };
+    machine.disk_worker().stall(30s);
+    if (writes) group.put_keys(1);
+    if (!writes) CHECK(is_live());
+    group.cluster.world().run_for(17s);
+    CHECK(is_live());
+    group.cluster.world().run_for(4s);
+    CHECK_FALSE(is_live());
+    group.cluster.world().run_for(12s);
+    CHECK(is_live());
+  }
+}
+
+TEST_CASE("repair: set-aside copies are bounded, and the newest stay") {
+  io::MemDisk disk;
+  for (int i = 1; i <= 11; ++i) {
+    REQUIRE(io::make_dirs(disk, "/member/store").ok());
+    CHECK(datadir::set_aside(disk, "/member/store").value() == "/member/store.set-aside-" + std::to_string(i));
+    datadir::prune_set_aside(disk, "/member/store");
+  }
+  CHECK(disk.list("/member").value() == std::vector<std::string>{"store.set-aside-10", "store.set-aside-11"});
+}
+
+TEST_CASE("repair: the back-off doubles, is bounded, and ends after an hour") {
+  constexpr int64_t kNowMs = 1'700'000'000'000;
+  datadir::RepairHistory history;
+  CHECK((history.backoff(kNowMs) == 0s));
+  for (const base::Duration expected : {10s, 20s, 40s, 80s, 160s, 320s, 320s}) {
+    history.add({kNowMs, 10'000, "cause", "source", false});
+    CHECK((history.backoff(kNowMs) == expected));
+  }
+  CHECK((history.backoff(kNowMs + 300'000) == 20s));
+  CHECK((history.backoff(kNowMs - 300'000) == 320s));
+  history.add({kNowMs, 100'000, "cause", "source", false});
+  CHECK((history.backoff(kNowMs) == datadir::kRepairBackoffMax));
+  CHECK((history.backoff(kNowMs + 3'600'000) == 0s));
+}
+
+}  // namespace
+}  // namespace sim

@@ -1,0 +1,190 @@
+// Watch sessions of a member: the memory that their streams may take together, and watches whose permission changes.
+#include <doctest/doctest.h>
+
+#include <algorithm>
+#include <memory>
+#include <string>
+#include <vector>
+
+#include "member/node_wiring.h"
+#include "member/watch/watch_session.h"
+#include "sim/harness/three.h"
+#include "sim/harness/users.h"
+
+namespace {
+
+using base::Duration;
+using base::Status;
+using sim::Machine;
+using wire::Op;
+using namespace std::chrono_literals;
+
+constexpr size_t kValueBytes = 200'000;
+
+// A client that is sent responses and reads them when it is told to. Only their size is kept.
+class Unread final : public rpc::ServerStream {
+ public:
+  explicit Unread(std::string user = {}) { context_.tls_common_name = std::move(user); }
+  const rpc::CallContext& context() const override { return context_; }
+  asio::awaitable<base::Result<std::optional<std::string>>> read() override { co_return std::nullopt; }
+  asio::awaitable<Status> write(std::string) override { co_return Status(); }
+  bool try_write(std::string prefix, std::shared_ptr<const std::string> shared) override {
+    const size_t bytes = prefix.size() + (shared == nullptr ? 0 : shared->size());
+    queued_ += bytes;
+    values_ += bytes / kValueBytes;
+    return true;
+  }
+  bool try_write_long(std::string, std::unique_ptr<rpc::PartSource>) override { return false; }
+  size_t queued_bytes() const override { return queued_; }
+  void on_drained(std::function<void()>) override {}
+  void on_closed(std::function<void()>) override {}
+  bool closed() const override { return false; }
+  void end(Status) override {}
+
+  // True: there was so much that the stream says that it has drained.
+  bool read_all() { return std::exchange(queued_, 0) > rpc::kStreamQueuedBytesMax; }
+  size_t values() const { return values_; }
+
+ private:
+  rpc::CallContext context_;
+  size_t queued_ = 0, values_ = 0;
+};
+
+struct Crowd : sim::Three {
+  struct One {
+    std::shared_ptr<Unread> stream;
+    std::shared_ptr<member::WatchSession> session;
+  };
+  explicit Crowd(size_t count) : leader(*cluster.leader()) {
+    etcdserverpb::WatchRequest request;
+    request.mutable_create_request()->set_key("key");
+    at(leader, [&, bytes = request.SerializeAsString()](member::Node& node) {
+      for (size_t i = 0; i < count; ++i) {
+        const auto stream = std::make_shared<Unread>();
+        const auto session = member::make_watch_session(node, stream, member::Caller{&stream->context(), {}});
+        REQUIRE(session->handle(bytes).ok());
+        all.push_back({stream, session});
+      }
+    });
+  }
+  ~Crowd() {
+    for (const One& one : all) one.session->close();
+  }
+  void put(int count) {
+    etcdserverpb::PutRequest put;
+    put.set_key("key");
+    put.set_value(std::string(kValueBytes, 'v'));
+    for (int i = 0; i < count; ++i) REQUIRE(propose(Op::kPut, put).empty());
+  }
+  // Everybody reads what there is, again and again.
+  void read_for(Duration span) {
+    for (Duration spent{}; spent < span; spent += 50ms) {
+      at(leader, [this](member::Node&) {
+        for (const One& one : all) {
+          if (one.stream->read_all()) one.session->drained();
+        }
+      });
+    }
+  }
+  size_t queued() const {
+    size_t bytes = 0;
+    for (const One& one : all) bytes += one.stream->queued_bytes();
+    return bytes;
+  }
+  bool everybody_has(size_t values) const {
+    return std::ranges::all_of(all, [values](const One& one) { return one.stream->values() == values; });
+  }
+
+  Machine& leader;
+  std::vector<One> all;
+};
+
+// Applies a change of users or roles on this member alone, without a turn of its loop.
+void apply_as_root(member::Node& node, Op op, const google::protobuf::Message& request) {
+  const std::string bytes = request.SerializeAsString();
+  wire::InternalRequest entry;
+  entry.header.username = "root";
+  entry.header.auth_revision = node.access().store().revision();
+  entry.op = op;
+  entry.body = bytes;
+  REQUIRE(node.access().apply(node.applied_index(), entry).status.ok());
+}
+
+}  // namespace
+
+TEST_CASE("watch rules: streams nobody reads share what room there is; who reads again gets all, then as much as before") {
+  constexpr int kMany = 12;  // more than a stream's room
+  constexpr size_t kCount = member::kWatchQueuedBytesTotalMax / member::kWatchQueuedBytesMax * 3 / 2;
+  Crowd crowd(kCount);
+  crowd.put(kMany);
+  crowd.cluster.world().run_for(2s);
+  CHECK(crowd.queued() > member::kWatchQueuedBytesTotalMax / 2);
+  CHECK(crowd.queued() <= member::kWatchQueuedBytesTotalMax + kCount * kValueBytes);
+  CHECK(crowd.queued() < kCount * member::kWatchQueuedBytesMax);
+  crowd.read_for(10s);
+  CHECK(crowd.everybody_has(kMany));
+  // The room of each is its own again.
+  constexpr int kFew = 3;  // for all together, too
+  static_assert(kFew * kValueBytes < member::kWatchQueuedBytesMax);
+  static_assert(kFew * kValueBytes * kCount < member::kWatchQueuedBytesTotalMax);
+  crowd.put(kFew);
+  crowd.cluster.world().run_for(100ms);
+  CHECK(crowd.everybody_has(kMany + kFew));
+}
+
+TEST_CASE("watch rules: a watch that reuses the id of one that was denied an event is not cancelled for it") {
+  constexpr int64_t kId = 7;
+  sim::Three group;
+  REQUIRE(sim::enable_users(group.cluster));
+  const auto stream = std::make_shared<Unread>("ann");
+  std::shared_ptr<member::WatchSession> session;
+  // Returns the reason if the watch is refused.
+  const auto create = [&session](const std::string& key) {
+    etcdserverpb::WatchRequest request;
+    request.mutable_create_request()->set_key(key);
+    request.mutable_create_request()->set_watch_id(kId);
+    const base::Result<std::string> answer = session->handle(request.SerializeAsString());
+    etcdserverpb::WatchResponse response;
+    REQUIRE((answer.ok() && response.ParseFromString(*answer) && response.created()));
+    return response.cancel_reason();
+  };
+  const mvcc::WatchBody event = std::make_shared<const std::string>(kValueBytes, 'v');
+  group.at(*group.cluster.leader(), [&](member::Node& node) {
+    etcdserverpb::AuthRoleAddRequest role;
+    role.set_name("r");
+    apply_as_root(node, Op::kAuthRoleAdd, role);
+    for (const char* key : {"lost", "kept"}) {
+      etcdserverpb::AuthRoleGrantPermissionRequest permission;
+      permission.set_name("r");
+      permission.mutable_perm()->set_key(key);
+      apply_as_root(node, Op::kAuthRoleGrantPermission, permission);
+    }
+    etcdserverpb::AuthUserAddRequest user;
+    user.set_name("ann");
+    user.mutable_options()->set_no_password(true);
+    apply_as_root(node, Op::kAuthUserAdd, user);
+    etcdserverpb::AuthUserGrantRoleRequest grant;
+    grant.set_user("ann");
+    grant.set_role("r");
+    apply_as_root(node, Op::kAuthUserGrantRole, grant);
+    member::Caller ann{&stream->context(), {"ann", node.access().store().revision()}};
+    session = member::make_watch_session(node, stream, std::move(ann));
+    REQUIRE(create("lost") == "");
+
+    // All of this happens before the session's next permission check.
+    etcdserverpb::AuthRoleRevokePermissionRequest revoke;
+    revoke.set_role("r");
+    revoke.set_key("lost");
+    apply_as_root(node, Op::kAuthRoleRevokePermission, revoke);
+    session->events({kId, 2, event, 1, false});
+    etcdserverpb::WatchRequest cancel;
+    cancel.mutable_cancel_request()->set_watch_id(kId);
+    REQUIRE(session->handle(cancel.SerializeAsString()).ok());
+    REQUIRE(create("kept") == "");
+  });
+  CHECK(stream->queued_bytes() == 0);  // neither the forbidden event nor a cancellation
+  group.at(*group.cluster.leader(), [&](member::Node&) {
+    CHECK(create("kept") == "mvcc: duplicate watch ID provided on the WatchStream");  // it is still open
+    session->close();
+  });
+}
