@@ -478,7 +478,7 @@ TEST_CASE("rpc: messages go both ways on a stream, large ones too, until the cli
   }
 }
 
-TEST_CASE("rpc: a stream's writer waits for a slow client, and learns when it drains or goes") {
+TEST_CASE("rpc: a stream's writer waits for a slow client, and learns when it goes") {
   for (const bool split : {false, true}) {
     CAPTURE(split);
     World world(split);
@@ -523,7 +523,7 @@ TEST_CASE("rpc: a stream's writer waits for a slow client, and learns when it dr
     bool at_once = false;
     stream->on_closed([&] { at_once = true; });
     CHECK(at_once);
-    (void)drained;
+    CHECK_FALSE(drained);  // The writer kept the queue full, and the end of a stream is no drain.
     stream.reset();
     world.turn();
   }

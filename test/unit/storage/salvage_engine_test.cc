@@ -254,8 +254,12 @@ TEST_CASE("salvage engine: a damaged log yields exactly the writes before the da
       damage(disk, path, rng.below(disk.stat(path)->size_bytes), 1 + rng.below(40), rng);
     }
     const Found found = read(disk);
-    CHECK(std::find(models.begin(), models.end(), found.rows) != models.end());
-    CHECK((found.ends_early || !found.rows.empty()));
+    const auto state = std::find(models.begin(), models.end(), found.rows);
+    REQUIRE(state != models.end());
+    // Damage to the last record looks like a write that a power cut tore, and is not reported. Any greater loss is.
+    const auto lost_writes = models.end() - state - 1;
+    CHECK(lost_writes >= 1);
+    if (lost_writes > 1) CHECK(found.ends_early);
   }
 }
 
