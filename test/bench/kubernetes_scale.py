@@ -1,16 +1,20 @@
 """The largest Kubernetes cluster that a member holds under `benchmark kubernetes`, and its CPU time per write.
 
 A member holds N nodes if nothing fails and the p99 of write latency and of watch delay are at most P99_MS_MAX. N doubles until
-the member fails, and the last step is then halved twice. Each N gets a fresh member, pinned to one CPU."""
+the member fails, and the last step is then halved twice. Each N gets a fresh member, pinned to one CPU. With
+`--members 3` it gets three members with TLS instead, which share all CPUs with the load; CPU time is then that of all three."""
 
+import contextlib
 import re
 import subprocess
 import sys
+import tempfile
 import time
 from dataclasses import dataclass
 
 import harness
-from servers import Server, cell, pinned, table
+from secure_load import Security
+from servers import Server, cell, cpu_ns, pinned, rss_kb, table
 
 P99_MS_MAX = 50
 BISECTIONS = 2
@@ -37,18 +41,37 @@ def add_options(parser):
     parser.add_argument("--kubernetes-seconds", type=float, default=20, help="length of the load at each size")
 
 
-def measure(server, nodes, options):
+@contextlib.contextmanager
+def deployment(name, program, size):
+    """(the members, the command of the load up to its subcommand, the Server if there is only one member)"""
+    quota, benchmark = f"--quota-backend-bytes={QUOTA_BYTES}", str(harness.BIN / "benchmark")
+    if size == 3:
+        with tempfile.TemporaryDirectory(prefix="etcd-bench-") as folder:
+            security = Security(folder)
+            with harness.Cluster(quota, *security.flags, programs=[program] * 3, peer_scheme="https",
+                                 credentials=security.credentials) as cluster:
+                flags = [f"--endpoints={cluster.endpoints()}", "--conns=3", *security.credentials.ctl_flags]
+                yield cluster.members, [benchmark, *flags], None
+        return
+    server = Server(name, program, flags=[quota])
+    try:
+        yield [server.start().member], pinned([benchmark, f"--endpoints={server.member.client_url}"]), server
+    finally:
+        server.member.remove()
+
+
+def measure(members, load, server, nodes, options):
     trial = Trial(nodes)
-    command = [str(harness.BIN / "benchmark"), f"--endpoints={server.member.client_url}", "kubernetes", f"--nodes={nodes}",
-               f"--pods-per-node={options.pods_per_node}", f"--duration={options.kubernetes_seconds}s", "--timeout=10s"]
-    with subprocess.Popen(pinned(command), stdout=subprocess.PIPE, text=True) as benchmark:
+    command = [*load, "kubernetes", f"--nodes={nodes}", f"--pods-per-node={options.pods_per_node}",
+               f"--duration={options.kubernetes_seconds}s", "--timeout=10s"]
+    with subprocess.Popen(command, stdout=subprocess.PIPE, text=True) as benchmark:
         if not any(line.startswith("Measuring") for line in benchmark.stdout):
             return trial
-        before = server.cpu_ns()
+        before = cpu_ns(members)
         report = benchmark.stdout.read()
-    if not server.member.runs():
+    if not all(member.runs() for member in members):
         return trial
-    used_ns = server.cpu_ns() - before
+    used_ns = cpu_ns(members) - before
     found = re.findall(r"^([a-z][a-z ]*?) +(\d+) +(\d+) +\S+ +(\S+) +\S+$", report, re.MULTILINE)
     rows = {name: (int(count), int(errors), float(p99)) for name, count, errors, p99 in found}
     writes, _, trial.write_p99_ms = rows["write"]
@@ -56,8 +79,8 @@ def measure(server, nodes, options):
     trial.held = max(trial.write_p99_ms, trial.watch_p99_ms) <= P99_MS_MAX and not any(row[1] for row in rows.values())
     trial.writes_per_second = writes / options.kubernetes_seconds
     trial.cpu_us_per_write = used_ns / max(writes, 1) / 1000
-    trial.peak_mb = server.rss_kb("VmHWM") / 1024
-    if trial.held:
+    trial.peak_mb = max(rss_kb(member, "VmHWM") for member in members) / 1024
+    if trial.held and server:
         server.member.stop()
         began = time.monotonic()
         server.start()
@@ -70,11 +93,8 @@ def search(name, program, options):
     trials = {}
 
     def holds(nodes):
-        server = Server(name, program, flags=[f"--quota-backend-bytes={QUOTA_BYTES}"])
-        try:
-            trials[nodes] = measure(server.start(), nodes, options)
-        finally:
-            server.member.remove()
+        with deployment(name, program, options.members) as parts:
+            trials[nodes] = measure(*parts, nodes, options)
         print(f"  {name}: {trials[nodes]}", file=sys.stderr, flush=True)
         return trials[nodes].held
 

@@ -85,7 +85,8 @@ NEIGHBOURS = [
 def add_options(parser):
     parser.add_argument("--neighbour", action="append", choices=[neighbour.name for neighbour in NEIGHBOURS],
                         help="only this neighbour; may be repeated")
-    parser.add_argument("--members", type=int, choices=(1, 3), help="only this cluster size beside the neighbours")
+    parser.add_argument("--members", type=int, choices=(1, 3),
+                        help="only this cluster size beside the neighbours; 3: also for kubernetes")
     parser.add_argument("--load-seconds", type=float, default=8, help="time beside each neighbour")
 
 

@@ -13,6 +13,16 @@ CPUS = sorted(os.sched_getaffinity(0))
 SERVER_CPU, LOAD_CPU = CPUS[0], CPUS[-1]
 
 
+def cpu_ns(members):
+    """The time that all their threads have run, in user and kernel mode."""
+    return sum(int((task / "schedstat").read_text().split()[0])
+               for member in members for task in Path(f"/proc/{member.process.pid}/task").iterdir())
+
+
+def rss_kb(member, name="VmRSS"):
+    return int(re.search(rf"{name}:\s+(\d+)", Path(f"/proc/{member.process.pid}/status").read_text())[1])
+
+
 class Server:
     def __init__(self, name, program, environment=None, flags=(), pin=True):
         self.name = name
@@ -44,10 +54,10 @@ class Server:
         return self.member.process.pid
 
     def cpu_ns(self):
-        return sum(int((task / "schedstat").read_text().split()[0]) for task in Path(f"/proc/{self.pid}/task").iterdir())
+        return cpu_ns([self.member])
 
     def rss_kb(self, name="VmRSS"):
-        return int(re.search(rf"{name}:\s+(\d+)", Path(f"/proc/{self.pid}/status").read_text())[1])
+        return rss_kb(self.member, name)
 
     def memory_kb(self):
         """(RSS, its anonymous part). The rest of RSS is mostly mapped files, which the kernel can drop."""
