@@ -35,23 +35,31 @@ constexpr const char* kInstanceMetadataUrlV6 = "http://[fd00:ec2::254]";
 
 Status misconfigured(const std::string& text) { return Status(Code::kUnauthenticated, text); }
 
-std::optional<CredentialSource> static_source(Credentials keys) {
-  if (keys.key_id.empty() || keys.secret.empty()) return std::nullopt;
+// A key id without its secret is refused, because the next source would be another identity.
+Result<CredentialSource> static_source(Credentials keys, const std::string& missing_secret) {
+  if (keys.secret.empty()) return misconfigured(missing_secret);
   CredentialSource source;
   source.keys = std::move(keys);
   return source;
 }
 
-Credentials keys_in(const IniSection& section) {
-  return {setting(section, "aws_access_key_id"), setting(section, "aws_secret_access_key"),
-          setting(section, "aws_session_token")};
+Result<CredentialSource> keys_of_profile(const IniSection& section, const std::string& name) {
+  const std::string token = setting(section, "aws_session_token");
+  Credentials keys{setting(section, "aws_access_key_id"), setting(section, "aws_secret_access_key"),
+                   token.empty() ? setting(section, "aws_security_token") : token};
+  return static_source(std::move(keys), "profile " + name + " has aws_access_key_id, but no aws_secret_access_key beside it");
 }
 
-// A variable overrides the credentials file, which overrides the config file.
-std::string profile_value(const Variable& variable, const AwsProfile& profile, const char* name, const std::string& key) {
-  std::string value = name == nullptr ? "" : variable(name);
-  if (value.empty()) value = setting(profile.credentials, key);
-  return value.empty() ? setting(profile.config, key) : value;
+// Refuses a profile that has one of `keys`. Falling through to the next source would use another identity than it asks for.
+Status refuse_settings(const Variable& variable, const AwsProfile& profile, std::initializer_list<const char*> keys) {
+  for (const char* key : keys) {
+    if (profile_value(variable, profile, nullptr, key).empty()) continue;
+    return misconfigured("profile " + profile.name + " uses " + key +
+                         ", which is not supported; use another profile with `credential_process = aws configure "
+                         "export-credentials --profile " +
+                         profile.name + "`");
+  }
+  return {};
 }
 
 Result<CredentialSource> remote_source(SourceKind kind, const std::string& url, const std::string& description) {
@@ -66,7 +74,11 @@ Result<CredentialSource> remote_source(SourceKind kind, const std::string& url, 
 Result<CredentialSource> web_identity_source(const Variable& variable, const AwsProfile& profile, const std::string& region,
                                              const std::string& token_file) {
   std::string url = configured_endpoint(variable, profile, "sts", "AWS_ENDPOINT_URL_STS");
-  if (url.empty()) url = "https://" + amazon_host("sts", region);
+  if (url.empty()) {
+    const Result<std::string> host = amazon_host(variable, profile, "sts", region);
+    if (!host.ok()) return misconfigured(std::string(host.status().text()));
+    url = "https://" + *host;
+  }
   Result<CredentialSource> source = remote_source(SourceKind::kWebIdentity, url, "the STS endpoint");
   if (!source.ok()) return source;
   source->token_file = token_file;
@@ -249,32 +261,38 @@ std::optional<int64_t> parse_aws_time(const std::string& text) {
 }
 
 Result<CredentialSource> find_credential_source(const Variable& variable, const S3Settings& settings) {
-  const Credentials exported{variable("AWS_ACCESS_KEY_ID"), variable("AWS_SECRET_ACCESS_KEY"), variable("AWS_SESSION_TOKEN")};
-  if (std::optional<CredentialSource> source = static_source(exported)) return *source;
   const Result<AwsProfile> profile = read_aws_profile(variable);
   if (!profile.ok()) return profile.status();
+  if (!profile->selection.ok()) return profile->selection;
+  if (!variable("AWS_ACCESS_KEY_ID").empty()) {
+    const std::string token = variable("AWS_SESSION_TOKEN");
+    Credentials keys{variable("AWS_ACCESS_KEY_ID"), variable("AWS_SECRET_ACCESS_KEY"),
+                     token.empty() ? variable("AWS_SECURITY_TOKEN") : token};
+    return static_source(std::move(keys), "AWS_ACCESS_KEY_ID is set, but AWS_SECRET_ACCESS_KEY is not");
+  }
   const auto configured = [&](const char* name, const std::string& key) {
     return profile_value(variable, *profile, name, key);
   };
 
-  if (const std::string file = configured("AWS_WEB_IDENTITY_TOKEN_FILE", "web_identity_token_file"); !file.empty()) {
-    return web_identity_source(variable, *profile, settings.region, file);
+  if (configured(nullptr, "web_identity_token_file").empty()) {
+    if (Status refused = refuse_settings(variable, *profile, {"role_arn"}); !refused.ok()) return refused;
   }
-  if (std::optional<CredentialSource> source = static_source(keys_in(profile->credentials))) return *source;
+  if (const std::string file = configured("AWS_WEB_IDENTITY_TOKEN_FILE", "web_identity_token_file"); !file.empty()) {
+    return web_identity_source(variable, *profile, settings.given_region, file);
+  }
+  if (Status refused = refuse_settings(variable, *profile, {"sso_role_name", "sso_account_id"}); !refused.ok()) return refused;
+  if (profile->credentials.contains("aws_access_key_id")) return keys_of_profile(profile->credentials, profile->name);
+  if (Status refused = refuse_settings(variable, *profile, {"login_session"}); !refused.ok()) return refused;
   if (const std::string command = configured(nullptr, "credential_process"); !command.empty()) {
     CredentialSource source;
     source.kind = SourceKind::kProcess;
     source.command = command;
     return source;
   }
-  if (std::optional<CredentialSource> source = static_source(keys_in(profile->config))) return *source;
-  // Falling through to the machine's role would use another identity than the profile asks for.
-  for (const char* key : {"role_arn", "sso_session", "sso_start_url"}) {
-    if (configured(nullptr, key).empty()) continue;
-    return misconfigured("profile " + profile->name + " uses " + key +
-                         ", which is not supported; use another profile with `credential_process = aws configure "
-                         "export-credentials --profile " +
-                         profile->name + "`");
+  if (profile->config.contains("aws_access_key_id")) return keys_of_profile(profile->config, profile->name);
+  if (Status refused = refuse_settings(variable, *profile, {"sso_session", "sso_start_url"}); !refused.ok()) return refused;
+  for (const char* name : {"AWS_CREDENTIAL_FILE", "BOTO_CONFIG"}) {
+    if (!variable(name).empty()) return misconfigured(std::string(name) + " is not supported; use AWS_SHARED_CREDENTIALS_FILE");
   }
   if (const std::string path = variable("AWS_CONTAINER_CREDENTIALS_RELATIVE_URI"); !path.empty()) {
     return container_source(variable, kEcsAgentUrl + path);

@@ -22,9 +22,11 @@ struct CredentialSource {
   std::string role_arn, session_name;  // kWebIdentity
 };
 
-// The first source that is configured; makes no request. The order is: keys in the environment, web identity, keys in the
-// credentials file, credential_process, keys in the config file, container, instance role. The instance role counts only with
-// instance-role=true in the URL or AWS_EC2_METADATA_DISABLED=false. kUnauthenticated if there is no source.
+// The first source that is configured; makes no request. The order is botocore's: keys in the environment, an assumed role*,
+// web identity, SSO*, keys in the credentials file, a console login*, credential_process, keys in the config file, legacy
+// files*, container, instance role. The instance role counts only with instance-role=true in the URL or
+// AWS_EC2_METADATA_DISABLED=false. kUnauthenticated if there is no source, if the first is incomplete or unsupported (*), or if
+// the profile does not exist.
 base::Result<CredentialSource> find_credential_source(const Variable& variable, const S3Settings& settings);
 
 // Seconds since 1970 for an RFC 3339 time, as AWS writes them.

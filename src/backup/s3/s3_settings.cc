@@ -104,8 +104,9 @@ Result<S3Settings> read_s3_settings(const std::string& url, const Variable& vari
   if (!profile.ok()) return profile.status();
   const IniSection& config = profile->config;
 
-  out.region = first_set({setting(*options, "region"), variable("AWS_REGION"), variable("AWS_DEFAULT_REGION"),
-                          setting(config, "region"), "us-east-1"});
+  out.given_region = first_set({setting(*options, "region"), variable("AWS_REGION"), variable("AWS_DEFAULT_REGION"),
+                                setting(config, "region"), "us-east-1"});
+  out.region = out.given_region;
   out.ca_file = first_set({variable("AWS_CA_BUNDLE"), setting(config, "ca_bundle")});
   out.instance_role = setting(*options, "instance-role") == "true";
   if (Status read = read_encryption(*options, out); !read.ok()) return read;
@@ -114,7 +115,10 @@ Result<S3Settings> read_s3_settings(const std::string& url, const Variable& vari
   const std::string endpoint =
       first_set({setting(*options, "endpoint"), configured_endpoint(variable, *profile, "s3", "AWS_ENDPOINT_URL_S3")});
   if (endpoint.empty()) {
-    out.host = amazon_host("s3", out.region);
+    const Result<std::string> host = amazon_host(variable, *profile, "s3", out.given_region);
+    if (!host.ok()) return host.status();
+    out.host = *host;
+    out.region = plain_region(out.given_region);
   } else if (Status read = read_endpoint(endpoint, out); !read.ok()) {
     return read;
   }

@@ -20,6 +20,7 @@ struct S3Settings {
   std::string host;        // with its port, if one was given
   std::string path = "/";  // what precedes a key in a request, encoded: "/" or "/bucket/"
   std::string region;
+  std::string given_region;    // the same as it was configured, which may ask for FIPS endpoints
   std::string ca_file;         // empty: the system's certificate authorities
   Pairs encryption_headers;    // server-side encryption, sent when an object is created
   bool instance_role = false;  // the URL allows credentials from EC2 instance metadata

@@ -170,6 +170,84 @@ TEST_CASE("s3: instance metadata is a source only when it is enabled") {
   CHECK(source_of(variables).status().text().find("role_arn") != std::string::npos);
 }
 
+// The expected hosts are those of botocore 1.43.
+TEST_CASE("s3: FIPS and dual-stack settings select the endpoints of S3 and STS") {
+  struct Row {
+    const char *region, *fips, *dual_stack, *config, *s3, *sts;
+  };
+  for (const Row& row : {
+           Row{"us-east-2", "true", "", "", "b.s3-fips.us-east-2.amazonaws.com", "sts-fips.us-east-2.amazonaws.com"},
+           Row{"us-east-2", "", "TRUE", "", "b.s3.dualstack.us-east-2.amazonaws.com", "sts.us-east-2.api.aws"},
+           Row{"us-east-2", "", "", "use_fips_endpoint = true\nuse_dualstack_endpoint: true",
+               "b.s3-fips.dualstack.us-east-2.amazonaws.com", "sts-fips.us-east-2.api.aws"},
+           Row{"us-east-2", "false", "false", "use_fips_endpoint = true\ns3 =\n  use_dualstack_endpoint = true",
+               "b.s3.dualstack.us-east-2.amazonaws.com", "sts.us-east-2.amazonaws.com"},
+           Row{"fips-us-east-2", "", "", "", "b.s3-fips.us-east-2.amazonaws.com", "sts-fips.us-east-2.amazonaws.com"},
+           Row{"us-gov-west-1", "true", "", "", "b.s3-fips.us-gov-west-1.amazonaws.com", "sts.us-gov-west-1.amazonaws.com"},
+           Row{"cn-north-1", "", "true", "", "b.s3.dualstack.cn-north-1.amazonaws.com.cn",
+               "sts.cn-north-1.api.amazonwebservices.com.cn"},
+           Row{"us-east-2", "true", "true", "endpoint_url = http://own", "own", "own"},
+           Row{"us-east-2", "", "", "endpoint_url = http://own\nignore_configured_endpoint_urls = true",
+               "b.s3.us-east-2.amazonaws.com", "sts.us-east-2.amazonaws.com"},
+       }) {
+    const File config(std::string("[default]\n") + row.config + "\n");
+    const Variables variables{{"AWS_REGION", row.region},
+                              {"AWS_USE_FIPS_ENDPOINT", row.fips},
+                              {"AWS_USE_DUALSTACK_ENDPOINT", row.dual_stack},
+                              {"AWS_CONFIG_FILE", config.path},
+                              {"AWS_WEB_IDENTITY_TOKEN_FILE", "/token"},
+                              {"AWS_ROLE_ARN", "arn"}};
+    CHECK(read_s3_settings("s3://b", from(variables))->host == row.s3);
+    CHECK(source_of(variables)->endpoint.address.host == row.sts);
+  }
+  CHECK(read_s3_settings("s3://b?region=fips-us-east-2", from({}))->region == "us-east-2");
+  CHECK(read_s3_settings("s3://b?region=cn-north-1", from({{"AWS_USE_FIPS_ENDPOINT", "true"}})).status().text() ==
+        "region cn-north-1 has no FIPS endpoints");
+  CHECK(read_s3_settings("s3://b", from({{"AWS_USE_FIPS_ENDPOINT", "1"}})).status().text() ==
+        "AWS_USE_FIPS_ENDPOINT must be true or false");
+}
+
+TEST_CASE("s3: a source that is unsupported or incomplete is refused, and no later one is used") {
+  struct Row {
+    std::string config, credentials;
+    Variables variables;
+    std::string error;
+  };
+  const std::string keys = "aws_access_key_id = A\naws_secret_access_key = B\n", role = "role_arn = arn\nsource_profile = p\n";
+  const Variables exported{{"AWS_ACCESS_KEY_ID", "X"}, {"AWS_SECRET_ACCESS_KEY", "Y"}};
+  for (const Row& row : std::vector<Row>{
+           {role, keys, {}, "uses role_arn"},
+           {role + keys, "", {}, "uses role_arn"},
+           {"", role + keys, {}, "uses role_arn"},
+           {"role_arn: arn:aws:iam::1:role/r\n", keys, {}, "uses role_arn"},
+           {role + "credential_process = tool\n", "", {}, "uses role_arn"},
+           {role, "", {{"AWS_WEB_IDENTITY_TOKEN_FILE", "/token"}, {"AWS_ROLE_ARN", "other"}}, "uses role_arn"},
+           {"sso_session = s\nsso_account_id = 1\nsso_role_name = r\n", keys, {}, "uses sso_role_name"},
+           {"login_session = s\n" + keys, "", {}, "uses login_session"},
+           {"", keys, {{"AWS_PROFILE", "q"}}, "AWS_PROFILE names a profile that does not exist"},
+           {"", keys, {{"AWS_PROFILE", "q"}, *exported.begin(), *exported.rbegin()}, "does not exist"},
+           {"", keys, {{"AWS_PROFILE", ""}, {"AWS_DEFAULT_PROFILE", "q"}}, "AWS_DEFAULT_PROFILE names a profile"},
+           {"", keys, {{"AWS_DEFAULT_PROFILE", "default"}}, "name different profiles"},
+           {"", keys, {{"AWS_ACCESS_KEY_ID", "X"}}, "AWS_SECRET_ACCESS_KEY is not"},
+           {keys, "aws_access_key_id = A\n", {}, "no aws_secret_access_key"},
+           {"", "", {{"BOTO_CONFIG", "/boto"}}, "BOTO_CONFIG is not supported"},
+       }) {
+    const File config("[profile p]\n" + row.config), credentials("[default]\n" + keys + "[p]\n" + row.credentials);
+    Variables variables = row.variables;
+    variables.insert({{"AWS_PROFILE", "p"},
+                      {"AWS_CONFIG_FILE", config.path},
+                      {"AWS_SHARED_CREDENTIALS_FILE", credentials.path},
+                      {"AWS_CONTAINER_CREDENTIALS_FULL_URI", "http://127.0.0.1:1/"}});
+    const std::string error(source_of(variables).status().text());
+    CHECK_MESSAGE(error.find(row.error) != std::string::npos, row.error, " / ", error);
+  }
+  // Exported keys come before the profile, as in botocore.
+  const File config("[default]\n" + role);
+  Variables variables = exported;
+  variables["AWS_CONFIG_FILE"] = config.path;
+  CHECK(source_of(variables)->keys.key_id == "X");
+}
+
 TEST_CASE("s3: container credentials need https or a local agent") {
   for (const char* url : {"http://127.0.0.1:9/c", "http://localhost/c", "http://[::1]/c", "https://agent.invalid/c"}) {
     CAPTURE(url);
