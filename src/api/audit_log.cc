@@ -1,5 +1,6 @@
 #include "api/audit_log.h"
 
+#include <absl/strings/match.h>
 #include <google/protobuf/descriptor.h>
 #include <google/protobuf/message.h>
 
@@ -11,6 +12,7 @@
 #include "base/flags.h"
 #include "base/log.h"
 #include "base/log_time.h"
+#include "base/text/trimmed.h"
 #include "quota.pb.h"
 #include "rpc.pb.h"
 #include "rpc/unnamed_certificate.h"
@@ -131,6 +133,26 @@ std::vector<std::string> all_audited_methods() {
   return all;
 }
 
+// Words of etcdctl and of the v2 API, and the v3 methods that they stand for.
+constexpr auto kV3Methods = std::to_array<std::pair<std::string_view, std::string_view>>(
+    {{"Delete", "DeleteRange"}, {"Del", "DeleteRange"}, {"Get", "Range"}, {"Post", "Put"}, {"Compaction", "Compact"}});
+
+// The name that `name` differs from only in letter case, blanks, a gRPC path or such a word; empty if there is none.
+std::string intended_name(std::string_view name, const std::vector<std::string>& all) {
+  const std::string plain(base::trimmed(short_method(name), " \t/"));
+  const auto is_plain = [&plain](std::string_view other) { return absl::EqualsIgnoreCase(plain, std::string(other)); };
+  for (const auto& [word, method] : kV3Methods) {
+    if (is_plain(word) || is_plain("KV/" + std::string(word))) return std::string(method);
+  }
+  for (const std::string& method : all) {
+    const size_t slash = method.find('/');
+    for (const std::string& form : {method, method.substr(0, slash), method.substr(slash + 1)}) {
+      if (is_plain(form)) return form;
+    }
+  }
+  return {};
+}
+
 }  // namespace
 
 // --- filter ---
@@ -142,10 +164,36 @@ Status AuditLog::check(const Filter& filter) {
       return names_service(name, method) || names_method(name, method);
     };
     if (std::ranges::none_of(all, is_named)) {
-      return Status(Code::kInvalidArgument, "--audit-log-methods: no method or service " + base::flags::quote(name));
+      const std::string meant = intended_name(name, all);
+      return Status(Code::kInvalidArgument, "--audit-log-methods: no method or service " + base::flags::quote(name) +
+                                                (meant.empty() ? "" : "; did you mean " + meant + "?"));
     }
   }
   return {};
+}
+
+std::vector<std::string> AuditLog::likely_mistakes(const Filter& filter) {
+  const auto is_selected = [&filter](std::string_view method) {
+    return std::ranges::any_of(
+        filter.methods, [method](std::string_view name) { return names_service(name, method) || names_method(name, method); });
+  };
+  std::vector<std::string> found;
+  for (const auto& [word, method] : kV3Methods) {
+    if (!is_one_of(filter.methods, word) || is_selected("KV/" + std::string(method))) continue;
+    found.push_back("--audit-log-methods: " + std::string(word) + " selects only V2/" + std::string(word) +
+                    " of the v2 API; did you mean " + std::string(method) + "?");
+  }
+  if ((is_selected("KV/Put") || is_selected("KV/DeleteRange")) && !is_selected("KV/Txn")) {
+    found.emplace_back("--audit-log-methods: puts and deletes inside transactions are not logged; add Txn to include them");
+  }
+  for (const std::string& prefix : filter.prefixes) {
+    const std::string_view meant = base::trimmed(prefix, " \t\r\"'*");
+    if (meant == prefix) continue;
+    found.push_back("--audit-log-prefixes: " + base::flags::quote(prefix) +
+                    " is matched literally, with its blanks, quotes and asterisks; did you mean " + base::flags::quote(meant) +
+                    "?");
+  }
+  return found;
 }
 
 bool AuditLog::selects(std::string_view method) const {

@@ -30,6 +30,8 @@ class AuditLog {
   };
   // Error: an unknown method or service.
   static base::Status check(const Filter& filter);
+  // A warning for each part of a valid filter that probably selects less than intended.
+  static std::vector<std::string> likely_mistakes(const Filter& filter);
 
   struct Output {
     std::function<void(std::string_view line)> write;

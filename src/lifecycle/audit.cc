@@ -12,9 +12,17 @@ base::Result<std::unique_ptr<Audit>> Audit::open(cluster::AuditConfig config, co
     return base::Status(cause.code(), flag + ": " + std::string(cause.text()));
   };
   for (auto* list : {&config.outputs, &config.methods, &config.prefixes}) std::erase(*list, "");
-  if (config.outputs.empty()) return std::unique_ptr<Audit>();
+  if (config.outputs.empty()) {
+    if (!config.methods.empty() || !config.prefixes.empty()) {
+      base::log::warn("no audit log is written: --audit-log-methods and --audit-log-prefixes need --audit-log-outputs");
+    }
+    return std::unique_ptr<Audit>();
+  }
   api::AuditLog::Filter filter{config.methods, config.prefixes};
   if (base::Status valid = api::AuditLog::check(filter); !valid.ok()) return valid;
+  for (const std::string& mistake : api::AuditLog::likely_mistakes(filter)) {
+    base::log::warn("the audit log may record less than intended", {{"reason", mistake}});
+  }
   base::log::Options options;
   options.outputs = config.outputs;
   if (!config.rotation_json.empty()) {

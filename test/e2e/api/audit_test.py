@@ -226,8 +226,20 @@ class Audit(unittest.TestCase):
         self.assertLessEqual(self.file.stat().st_size, 1 << 20)
         self.assertEqual(len(list(member.root.glob("audit-*.log"))), 1)
 
+    def test_a_filter_that_selects_less_than_intended_is_a_warning(self):
+        log = self.start("--audit-log-methods=Put,Delete", "--audit-log-prefixes=/app/*").log.text()
+        for advice in ("did you mean DeleteRange?", "add Txn", 'did you mean \\"/app/\\"?'):
+            self.assertIn(advice, log)
+        log = self.start("--audit-log-methods=Put,Delete,DeleteRange,Txn", "--audit-log-prefixes=/app/").log.text()
+        self.assertNotIn("less than intended", log)
+        with harness.Member("--audit-log-methods=KV") as member:
+            self.assertIn("need --audit-log-outputs", member.log.text())
+
     def test_invalid_flags(self):
         for flag, error in (("--audit-log-methods=Foo", 'no method or service \\"Foo\\"'),
+                            ("--audit-log-methods=put", "did you mean Put?"),
+                            ("--audit-log-methods=KV/Delete", "did you mean DeleteRange?"),
+                            ("--audit-log-methods=/etcdserverpb.KV/Txn", "did you mean KV/Txn?"),
                             ("--audit-log-rotation-config-json=x", "improperly formatted log rotation config"),
                             ("--audit-log-outputs=/nonexistent/x", "no such file or directory")):
             done = harness.run_server("--audit-log-outputs=stdout", flag)
