@@ -26,6 +26,19 @@ std::string modification_time(const std::string& path) {
   return std::to_string(int64_t{info.st_mtim.tv_sec} * 1'000'000'000 + info.st_mtim.tv_nsec);
 }
 
+// For file systems that cannot refuse an existing name, such as many FUSE and SMB mounts. The check is not atomic.
+Status check_and_rename(io::Disk& disk, const std::string& from, const std::string& to) {
+  static std::atomic<bool> is_logged = false;
+  if (!is_logged.exchange(true)) {
+    base::log::warn(
+        "the backup's file system has neither hard links nor an exclusive rename; two members that write at once can overwrite "
+        "each other's file, so run `etcdutl backup verify` regularly");
+  }
+  const Result<bool> taken = io::exists(disk, to);
+  if (!taken.ok()) return taken.status();
+  return *taken ? Status(Code::kAlreadyExists, "create " + to + ": file exists") : disk.rename(from, to);
+}
+
 class FileSource final : public Source {
  public:
   FileSource(std::unique_ptr<io::File> file, std::shared_ptr<const std::atomic<bool>> aborted)
@@ -67,6 +80,7 @@ class FileSink final : public Sink {
     io::RealDisk disk;
     Status done = file_->sync();
     if (done.ok()) done = disk.rename_new(unfinished_, path_);
+    if (done.code() == Code::kUnimplemented) done = check_and_rename(disk, unfinished_, path_);
     if (!done.ok()) return done;
     finished_ = true;
     return disk.sync_dir(io::parent(path_));

@@ -215,9 +215,12 @@ Status RealDisk::rename(const std::string& from, const std::string& to) {
 Status RealDisk::rename_new(const std::string& from, const std::string& to) {
   // A second name excludes as well, on file systems (NFS) that cannot rename so.
   int error = ::renameat2(AT_FDCWD, from.c_str(), AT_FDCWD, to.c_str(), RENAME_NOREPLACE) == 0 ? 0 : errno;
-  if (error == EINVAL || error == ENOSYS) {
+  if (error == EINVAL || error == ENOSYS || error == EOPNOTSUPP) {
     error = ::link(from.c_str(), to.c_str()) == 0 ? 0 : errno;
     if (error == 0) return unlink(from);
+    if (error == EPERM || error == ENOSYS || error == EOPNOTSUPP || error == EMLINK) {
+      return Status(Code::kUnimplemented, std::string(trouble("link", from + " " + to, error).text()));
+    }
   }
   return error == 0 ? Status() : trouble("rename", from + " " + to, error);
 }
