@@ -1,6 +1,8 @@
 #include <absl/strings/str_join.h>
 #include <openssl/evp.h>
+#include <unistd.h>
 
+#include <functional>
 #include <ostream>
 
 #include "base/log.h"
@@ -40,6 +42,9 @@ constexpr const char* kExamples =
     "  # Save from a remote member over TLS\n"
     "  etcdctl --endpoints=https://10.0.0.1:2379 --cacert=ca.crt --cert=client.crt --key=client.key snapshot save etcd.db\n"
     "  \n"
+    "  # Write to standard output\n"
+    "  etcdctl snapshot save - | gzip > etcd.db.gz\n"
+    "  \n"
     "  # Save with authentication and a time limit\n"
     "  etcdctl --user=root:secret --command-timeout=10m snapshot save etcd.db";
 
@@ -68,12 +73,15 @@ class Digest {
   std::string tail_;
 };
 
+// Receives the bytes of the snapshot in order.
+using WriteAt = std::function<Status(uint64_t offset, std::string_view bytes)>;
+
 // One download. Errors are worded as the Go client words them.
 class Download {
  public:
-  Download(Connection& connection, const std::string& endpoint, io::File& file, client::Client::Deadline deadline,
+  Download(Connection& connection, const std::string& endpoint, const WriteAt& write, client::Client::Deadline deadline,
            ProgressLine& line)
-      : connection_(connection), endpoint_(endpoint), file_(file), deadline_(deadline), line_(line) {}
+      : connection_(connection), endpoint_(endpoint), write_(write), deadline_(deadline), line_(line) {}
 
   // Runs the loop until all is in the file. kCancelled: interrupted, and the loop must not run again.
   Status run(const Interrupts& interrupts) {
@@ -83,7 +91,13 @@ class Download {
   }
   uint64_t size_bytes() const { return size_; }
   const std::string& version() const { return version_; }
-  bool hash_matches() { return digest_.matches(); }
+  Status verify() {
+    if (size_ % io::kSectorBytes != kHashBytes) {
+      return Status(Code::kDataLoss, "sha256 checksum not found [bytes: " + std::to_string(size_) + "]");
+    }
+    // More than etcdctl looks at, which leaves it to the restore.
+    return digest_.matches() ? Status() : Status(Code::kDataLoss, "sha256 checksum does not match the snapshot's content");
+  }
 
  private:
   asio::awaitable<void> receive() {
@@ -147,7 +161,7 @@ class Download {
       version_ = response.version();
       base::log::info("fetching snapshot", {{"endpoint", endpoint_}});
     }
-    const Status written = file_.write_at(size_, response.blob());
+    const Status written = write_(size_, response.blob());
     if (!written.ok()) return Status(Code::kDataLoss, "could not write snapshot: " + std::string(written.text()));
     size_ += response.blob().size();
     line_.show(size_, size_ + response.remaining_bytes());
@@ -157,7 +171,7 @@ class Download {
 
   Connection& connection_;
   const std::string& endpoint_;
-  io::File& file_;
+  const WriteAt& write_;
   const client::Client::Deadline deadline_;
   ProgressLine& line_;
   Digest digest_;
@@ -189,15 +203,12 @@ Status download(Connection& connection, const Interrupts& interrupts, const std:
   base::log::info("created temporary db file", {{"path", part}});
   const base::Instant began = connection.clock.now();
   std::optional<ProgressLine> line(std::in_place, err, "saving");
-  Download download(connection, endpoint, **file, deadline, *line);
+  const WriteAt write = [&file](uint64_t offset, std::string_view bytes) { return (*file)->write_at(offset, bytes); };
+  Download download(connection, endpoint, write, deadline, *line);
   if (Status status = download.run(interrupts); !status.ok()) return status;
   line.reset();
   version = download.version();
-  if (download.size_bytes() % io::kSectorBytes != kHashBytes) {
-    return Status(Code::kDataLoss, "sha256 checksum not found [bytes: " + std::to_string(download.size_bytes()) + "]");
-  }
-  // More than etcdctl looks at, which leaves it to the restore.
-  if (!download.hash_matches()) return Status(Code::kDataLoss, "sha256 checksum does not match the snapshot's content");
+  if (Status verified = download.verify(); !verified.ok()) return verified;
   if (const Status synced = (*file)->sync(); !synced.ok()) {
     return Status(Code::kInternal, "could not fsync snapshot: " + std::string(synced.text()));
   }
@@ -232,11 +243,36 @@ Status save(Connection& connection, const Interrupts& interrupts, const std::str
   return status;
 }
 
+// The digest is held back until it is verified, so that a restore refuses the output of a failed download.
+Status save_to_output(Connection& connection, const Interrupts& interrupts, const std::string& endpoint,
+                      client::Client::Deadline deadline, Terminal& terminal) {
+  std::string held;
+  const auto release = [&](size_t count) {
+    terminal.out.write(held.data(), static_cast<std::streamsize>(count)).flush();
+    held.erase(0, count);
+    return terminal.out.good() ? Status() : Status(Code::kUnknown, "cannot write to standard output");
+  };
+  const WriteAt write = [&](uint64_t /*offset*/, std::string_view bytes) {
+    held += bytes;
+    return release(held.size() - std::min(held.size(), kHashBytes));
+  };
+  ProgressLine line(terminal.err, "saving");
+  Download download(connection, endpoint, write, deadline, line);
+  Status status = download.run(interrupts);
+  if (status.ok()) status = download.verify();
+  return status.ok() ? release(held.size()) : status;
+}
+
 Exit run_save(const Invocation& invocation) {
   if (invocation.arguments.size() != 1) return fail(kExitBadArguments, "snapshot save expects one argument <filename>");
+  const bool to_output = invocation.arguments[0] == "-";
+  if (to_output && ::isatty(STDOUT_FILENO) == 1) {
+    return fail(kExitBadArguments, "standard output is a terminal; redirect it, and use kubectl exec or docker exec without -t");
+  }
   Setup setup;
   Connection connection;
-  Exit exit = prepare(invocation, setup);
+  Terminal prompts{invocation.terminal.in, to_output ? invocation.terminal.err : invocation.terminal.out, invocation.terminal.err};
+  Exit exit = prepare({invocation.command, invocation.arguments, prompts, invocation.raw}, setup);
   if (exit.code != kExitOk) return exit;
   // Without --command-timeout there is no limit: a snapshot may be large.
   const FlagSet& global = const_cast<Command&>(invocation.command.root()).handed_down();
@@ -254,12 +290,14 @@ Exit run_save(const Invocation& invocation) {
   Interrupts interrupts(connection.loop);
   interrupts.on_signal([&signal](int number) { signal = number; });
   const Status status =
-      save(connection, interrupts, endpoints[0], deadline, invocation.arguments[0], invocation.terminal.err, version);
+      to_output ? save_to_output(connection, interrupts, endpoints[0], deadline, invocation.terminal)
+                : save(connection, interrupts, endpoints[0], deadline, invocation.arguments[0], invocation.terminal.err, version);
   if (interrupts.interrupted() && !status.ok()) {
     cli::terminate_by_signal(signal);
     leave(invocation, fail(kExitInterrupted, "interrupted"));
   }
   if (!status.ok()) return fail(kExitInterrupted, std::string(status.text()));
+  if (to_output) return Exit();
   invocation.terminal.out << "Snapshot saved at " << invocation.arguments[0] << "\n";
   if (!version.empty()) invocation.terminal.out << "Server version " << version << "\n";
   return Exit();
@@ -270,7 +308,7 @@ Exit run_save(const Invocation& invocation) {
 std::unique_ptr<Command> make_snapshot_command() {
   auto command = std::make_unique<Command>("snapshot <subcommand>", "Manages snapshots");
   command->examples = kExamples;
-  auto save = std::make_unique<Command>("save <filename>", "Saves a snapshot of a member's data to a file");
+  auto save = std::make_unique<Command>("save <filename>", "Saves a snapshot of a member's data to a file, or with - to standard output");
   save->examples = kExamples;
   save->run = run_save;
   command->add(std::move(save));
