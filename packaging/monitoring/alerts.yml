@@ -147,6 +147,13 @@ groups:
         annotations:
           summary: "{{ $labels.instance }}: a restore from the backup would not give the current data"
           action: "etcdctl doctor shows the error (check backup_failing). Repair the storage, then run etcdutl backup verify."
+      - alert: EtcdClusterBehindBackup
+        expr: max by (job, namespace) (etcd_server_backup_rewound{job="etcd"}) == 1
+        for: 30s
+        labels: {severity: critical}
+        annotations:
+          summary: "The cluster started over without data that its backup has"
+          action: "etcdctl doctor names the timeline with the data. Restore it, or give it up with etcdutl backup dismiss."
       - alert: EtcdBackupBehind
         expr: etcd_server_backup_behind_seconds{job="etcd"} > 30
         for: 30s

@@ -92,8 +92,12 @@ std::optional<TimelineId> parse_timeline(std::string_view text) {
   return TimelineId{Term(*term), Index(*start)};
 }
 
+std::string file_name(uint64_t cluster_id, const TimelineId& timeline, std::string_view name) {
+  return padded_hex(cluster_id) + "/" + timeline_text(timeline) + "/" + std::string(name);
+}
+
 std::string file_name(const Header& header) {
-  std::string name = padded_hex(header.cluster_id) + "/" + timeline_text(header.timeline) + "/";
+  std::string name = file_name(header.cluster_id, header.timeline, "");
   if (header.kind == Kind::kHeartbeat) return name += kHeartbeatName;
   name += padded_hex(header.first.value());
   if (header.kind == Kind::kCopy) return name += kCopySuffix;
@@ -139,8 +143,9 @@ Result<std::vector<Cluster>> Archive::clusters(const Names& excluded) {
     const std::optional<uint64_t> cluster = parse_padded_hex(parts[0]);
     const std::optional<TimelineId> id = parse_timeline(parts[1]);
     const bool is_heartbeat = parts[2] == kHeartbeatName;
+    const bool is_marker = parts[2] == kUnrelatedMarker || parts[2] == kDismissedMarker;
     bool is_copy = false;
-    std::optional<ArchiveFile> parsed = is_heartbeat ? ArchiveFile() : parse_file_name(parts[2], &is_copy);
+    std::optional<ArchiveFile> parsed = is_heartbeat || is_marker ? ArchiveFile() : parse_file_name(parts[2], &is_copy);
     if (!cluster || !id || !parsed) continue;
     parsed->name = std::move(file.name);
     parsed->size_bytes = file.size_bytes;
@@ -148,7 +153,9 @@ Result<std::vector<Cluster>> Archive::clusters(const Names& excluded) {
     Timeline& timeline = found[*cluster][*id];
     timeline.cluster_id = *cluster;
     timeline.id = *id;
-    if (is_heartbeat) {
+    if (is_marker) {
+      (parts[2] == kUnrelatedMarker ? timeline.is_unrelated : timeline.is_dismissed) = true;
+    } else if (is_heartbeat) {
       timeline.heartbeat = std::move(parsed);
     } else {
       (is_copy ? timeline.copies : timeline.chunks).push_back(std::move(*parsed));
@@ -159,7 +166,7 @@ Result<std::vector<Cluster>> Archive::clusters(const Names& excluded) {
     Cluster cluster{id, {}};
     for (auto& [timeline_id, timeline] : timelines) {
       if (timeline.copies.empty() && timeline.chunks.empty()) {
-        cluster.emptied = std::move(timeline);
+        if (timeline.heartbeat) cluster.emptied = std::move(timeline);
         continue;
       }
       cluster.emptied.reset();

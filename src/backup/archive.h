@@ -5,6 +5,7 @@
 //   CLUSTER/TERM-INDEX/FIRST.piece          log chunk: the entries from FIRST up to the next chunk
 //   CLUSTER/TERM-INDEX/FIRST-LAST.merged1   many chunks in one file; merged2 holds many merged1 (live/merger.h)
 //   CLUSTER/TERM-INDEX/heartbeat            until when the timeline is known to be complete (coverage.h)
+//   CLUSTER/TERM-INDEX/unrelated, dismissed markers, of which only the name counts (lineage.h)
 //
 // A folder is a timeline. Each of its chunks contains the digest of the previous one, whichever member wrote it. A new timeline
 // starts when the log cannot be continued: entries are missing, or the cluster was restored. Its id is greater than all earlier
@@ -34,6 +35,8 @@ struct ArchiveFile {
   std::string version = {};  // see StoredFile
 };
 
+inline constexpr std::string_view kUnrelatedMarker = "unrelated", kDismissedMarker = "dismissed";
+
 // Has at least one full copy or chunk, except in Cluster::emptied.
 struct Timeline {
   uint64_t cluster_id = 0;
@@ -41,6 +44,7 @@ struct Timeline {
   std::vector<ArchiveFile> copies, chunks;  // ascending
   std::vector<ArchiveFile> superseded;      // chunks whose entries are also in a merged chunk
   std::optional<ArchiveFile> heartbeat;
+  bool is_unrelated = false, is_dismissed = false;  // it has that marker
 
   // The position in `chunks` where a replay continues after entry `index`: the last chunk that starts by the next entry, or 0.
   size_t chunk_after(base::Index index) const;
@@ -113,6 +117,8 @@ base::Status check_first_chunk(const Header& copy, const Header& chunk);
 base::Status check_same_history(const Header& copy, base::Term term, const std::string& chunk);
 
 std::string file_name(const Header& header);
+// The name of a file in a timeline's folder.
+std::string file_name(uint64_t cluster_id, const TimelineId& timeline, std::string_view name);
 // The name of a timeline's folder, and its inverse.
 std::string timeline_text(const TimelineId& id);
 std::optional<TimelineId> parse_timeline(std::string_view text);

@@ -65,12 +65,14 @@ Result<std::optional<Header>> end_header(Archive& archive, const std::vector<Arc
   return std::optional<Header>();
 }
 
+}  // namespace
+
 std::string span_text(const Span& span) {
   return timeline_text(span.id) + " from " + revision_text(span.first_revision, span.start_ms) + " to " +
          revision_text(span.last_revision, span.end_ms);
 }
 
-}  // namespace
+bool has_ended(const Span& span, int64_t now_ms) { return span.stopped || now_ms - span.end_ms >= to_ms(kAbandonedAfter); }
 
 Status write_heartbeat(Archive& archive, const Heartbeat& heartbeat) {
   const Header header = heartbeat_header(heartbeat);
@@ -90,7 +92,10 @@ Result<Heartbeat> read_heartbeat(Archive& archive, uint64_t cluster_id, const Ti
 
 Result<Span> read_span(Archive& archive, const Timeline& timeline) {
   Span span;
+  span.cluster_id = timeline.cluster_id;
   span.id = timeline.id;
+  span.is_unrelated = timeline.is_unrelated;
+  span.is_dismissed = timeline.is_dismissed;
   Result<std::optional<Header>> first = end_header(archive, timeline.copies, false, &span.encrypted);
   span.has_copy = first.ok() && first->has_value();
   if (first.ok() && !span.has_copy) first = end_header(archive, timeline.chunks, false, &span.encrypted);
@@ -98,10 +103,11 @@ Result<Span> read_span(Archive& archive, const Timeline& timeline) {
   if (const std::optional<Header>& header = *first) {
     span.start_ms = header->unix_ms;
     span.first_revision = header->revision;
+    span.first_index = header->last;
+    span.first_term = std::max(header->writer_term, header->last_term);
   }
   std::vector<ArchiveFile> heartbeats;
   if (timeline.heartbeat) heartbeats.push_back(*timeline.heartbeat);
-  base::Index last;
   for (const std::vector<ArchiveFile>* files : {&timeline.copies, &timeline.chunks, &std::as_const(heartbeats)}) {
     const Result<std::optional<Header>> read = end_header(archive, *files, true, &span.encrypted);
     if (!read.ok()) return read.status();
@@ -111,10 +117,11 @@ Result<Span> read_span(Archive& archive, const Timeline& timeline) {
     span.last_revision = std::max(span.last_revision, header->revision);
     if (header->kind == Kind::kHeartbeat) {
       const Heartbeat heartbeat = heartbeat_of(*header);
-      span.stopped = heartbeat.stopped && heartbeat.index >= last;
+      span.stopped = heartbeat.stopped && heartbeat.index >= span.last_index;
       span.previous_end_ms = heartbeat.previous_end_ms;
     }
-    last = std::max(last, header->last);
+    span.last_index = std::max(span.last_index, header->last);
+    span.last_term = std::max({span.last_term, header->writer_term, header->last_term});
   }
   return span;
 }

@@ -30,14 +30,22 @@ base::Result<Heartbeat> read_heartbeat(Archive& archive, uint64_t cluster_id, co
 
 // The extent of a timeline according to the headers at its two ends. Says nothing about the files in between.
 struct Span {
+  uint64_t cluster_id = 0;
   TimelineId id;
   bool has_copy = false;  // otherwise the start is that of the first chunk
   int64_t start_ms = 0, end_ms = 0;
   int64_t first_revision = 0, last_revision = 0;
+  base::Index first_index, last_index;
+  base::Term first_term, last_term;
   bool stopped = false;
   bool encrypted = false;  // any of the files that were read
+  bool is_unrelated = false, is_dismissed = false;
   int64_t previous_end_ms = 0;
 };
+// "TIMELINE from revision 1 (TIME) to revision 7 (TIME)".
+std::string span_text(const Span& span);
+// True if it has no writer at `now_ms`.
+bool has_ended(const Span& span, int64_t now_ms);
 
 // Needs no key, and skips damaged files. About four requests. Errors: the store's.
 base::Result<Span> read_span(Archive& archive, const Timeline& timeline);

@@ -2,7 +2,7 @@
 
 #include <map>
 
-#include "backup/coverage.h"
+#include "backup/lineage.h"
 
 namespace backup {
 namespace {
@@ -37,11 +37,18 @@ void add_all_files(const Timeline& timeline, std::vector<std::string>* names) {
   for (const ArchiveFile& copy : timeline.copies) names->push_back(copy.name);
   for (const ArchiveFile& file : timeline.superseded) names->push_back(file.name);
   for (const ArchiveFile& chunk : timeline.chunks) names->push_back(chunk.name);
+  if (timeline.is_unrelated) names->push_back(file_name(timeline.cluster_id, timeline.id, kUnrelatedMarker));
+  if (timeline.is_dismissed) names->push_back(file_name(timeline.cluster_id, timeline.id, kDismissedMarker));
 }
 
 }  // namespace
 
 Result<uint64_t> prune(Archive& archive, const Cluster& cluster, int64_t unix_ms) {
+  const Result<std::optional<Rewind>> rewind = find_rewind(archive, cluster.id);
+  if (!rewind.ok()) return rewind.status();
+  if (const std::optional<Rewind>& found = *rewind) {
+    return Status(base::Code::kFailedPrecondition, "nothing is pruned while " + rewind_text(*found));
+  }
   std::map<TimelineId, Index> keep;
   Status read_error;
   for (const Timeline& timeline : cluster.timelines) {

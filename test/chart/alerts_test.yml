@@ -31,6 +31,19 @@ tests:
           - {labels: '{alertname="EtcdInsufficientMembers", severity="critical"}', value: 1}
           - {labels: '{alertname="EtcdMemberDown", severity="warning"}', value: 1}
 
+  - name: a cluster that is behind its backup raises one alert
+    interval: 1m
+    input_series:
+      - {series: 'up{job="etcd", instance="m0"}', values: 1x10}
+      - {series: 'etcd_server_backup_rewound{job="etcd", instance="m0"}', values: 0 0 1x8}
+      - {series: 'etcd_server_backup_rewound{job="etcd", instance="m1"}', values: 0 0 1x8}
+    promql_expr_test:
+      - {eval_time: 1m, expr: *firing, exp_samples: []}
+      - eval_time: 4m
+        expr: *firing
+        exp_samples:
+          - {labels: '{alertname="EtcdClusterBehindBackup", severity="critical"}', value: 1}
+
   - name: the only member is healthy, and then its target disappears
     interval: 1m
     input_series:

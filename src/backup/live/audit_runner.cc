@@ -13,6 +13,7 @@ using base::Status;
 base::Duration AuditRunner::interval(bool is_busy, bool is_writer) const {
   base::Duration interval = is_busy ? kBusyAuditInterval : is_writer ? kWriterAuditInterval : kOtherAuditInterval;
   if (!verdict_.ok()) interval = std::min(interval, retry_);
+  if (is_rewound_) interval = std::min<base::Duration>(interval, kBusyAuditInterval);
   if (has_unread_copy_) interval = kAuditRetry;
   return std::max(interval, listing_time_);
 }
@@ -24,13 +25,14 @@ void AuditRunner::step(AuditRequest request) {
   is_due_ = false;
   audited_reach_ = request.reach;
   request.now = began_ = host_.now();
+  request.unix_ms = unix_ms(host_.loop().clock());
   request.scrubbed_files_max = is_busy ? kBusyScrubbedFilesMax : kIdleScrubbedFilesMax;
   const auto result = std::make_shared<AuditResult>();
   io_.submit([auditor = auditor_, request, result](Archive& archive) { *result = auditor->run(archive, request); },
-             [this, request, result, began_ms = unix_ms(host_.loop().clock())] {
+             [this, request, result] {
                running_ = false;
                finished_ = host_.now();
-               if (!is_due_) finish(request, *result, began_ms);
+               if (!is_due_) finish(request, *result);
              });
 }
 
@@ -39,7 +41,7 @@ void AuditRunner::invalidate() {
   retry_ = kAuditRetry;
 }
 
-void AuditRunner::finish(const AuditRequest& request, const AuditResult& result, int64_t began_ms) {
+void AuditRunner::finish(const AuditRequest& request, const AuditResult& result) {
   Status verdict = result.damage.ok() && result.conflicting_timeline ? second_writer_error() : result.damage;
   if (!result.failure.ok()) {
     verdict = Status(result.failure.code(), "cannot read the backup back: " + std::string(result.failure.text()));
@@ -52,7 +54,8 @@ void AuditRunner::finish(const AuditRequest& request, const AuditResult& result,
     base::log::info("read the backup back; it is restorable", {{"revision", result.end.revision}});
   retry_ = verdict.ok() || verdict_.ok() ? kAuditRetry : std::min<base::Duration>(2 * retry_, kAuditRetryMax);
   verdict_ = std::move(verdict);
-  if (verdict_.ok()) passed_at_ms_ = began_ms;
+  if (verdict_.ok()) passed_at_ms_ = request.unix_ms;
+  is_rewound_ = result.rewind.has_value();
   has_unread_copy_ = result.has_unread_copy;
   listing_time_ = static_cast<int64_t>(result.listed_files) * kAuditTimePerFile;
   on_result_(request, result);

@@ -39,7 +39,7 @@ class AuditRunner {
 
  private:
   base::Duration interval(bool is_busy, bool is_writer) const;
-  void finish(const AuditRequest& request, const AuditResult& result, int64_t began_ms);
+  void finish(const AuditRequest& request, const AuditResult& result);
 
   Host& host_;
   IoWorker& io_;
@@ -47,7 +47,7 @@ class AuditRunner {
   const std::shared_ptr<Auditor> auditor_ = std::make_shared<Auditor>();  // used on the worker's thread
   base::Status verdict_{base::Code::kUnavailable, "the backup has not been read back yet"};
   int64_t passed_at_ms_ = 0;
-  bool running_ = false, is_due_ = true, has_unread_copy_ = false;
+  bool running_ = false, is_due_ = true, has_unread_copy_ = false, is_rewound_ = false;
   base::Instant began_{}, finished_{};
   base::Duration retry_{kAuditRetry}, listing_time_{};
   base::Index audited_reach_;

@@ -20,9 +20,12 @@ std::vector<ArchiveFile> needed_files(const Timeline& timeline) {
   return files;
 }
 
-// Changes whenever the timeline grows.
+// Changes whenever the timeline is pruned or gets its first full copy.
+std::string start_of_listing(const Timeline& timeline) { return timeline.copies.empty() ? "" : timeline.copies.front().name; }
+
+// Changes whenever the timeline grows or is dismissed.
 std::string end_of_listing(const Timeline& timeline) {
-  return (timeline.copies.empty() ? "" : timeline.copies.back().name) +
+  return (timeline.is_dismissed ? "dismissed" : "") + (timeline.copies.empty() ? "" : timeline.copies.back().name) +
          (timeline.chunks.empty() ? "" : timeline.chunks.back().name) + (timeline.heartbeat ? timeline.heartbeat->version : "");
 }
 
@@ -45,8 +48,15 @@ AuditResult Auditor::run(Archive& archive, const AuditRequest& request) {
 }
 
 Status Auditor::audit(Archive& archive, const AuditRequest& request, AuditResult& result) {
-  const Result<Cluster> cluster = archive.list_cluster(request.cluster_id);
-  if (!cluster.ok()) return cluster.status();
+  const Result<std::vector<Cluster>> clusters = archive.clusters();
+  if (!clusters.ok()) return clusters.status();
+  std::erase_if(spans_, [&clusters](const auto& cached) {
+    const auto listed = std::ranges::find(*clusters, cached.first.first, &Cluster::id);
+    return listed == clusters->end() || listed->find(cached.first.second) == nullptr;
+  });
+  const auto own = std::ranges::find(*clusters, request.cluster_id, &Cluster::id);
+  const Cluster none{request.cluster_id, {}};
+  const Cluster* cluster = own == clusters->end() ? &none : &*own;
   for (const Timeline& each : cluster->timelines) result.listed_files += each.chunks.size() + each.superseded.size();
   const Timeline* timeline = cluster->timelines.empty() ? nullptr : &cluster->timelines.back();
   if (request.timeline) timeline = cluster->find(*request.timeline);
@@ -68,6 +78,11 @@ Status Auditor::audit(Archive& archive, const AuditRequest& request, AuditResult
     if (complete.code() != Code::kDataLoss) return complete;
     result.damage = std::move(complete);
   }
+  // Only the start of our own timeline matters, so its span is not read again as it grows.
+  const Result<Span> span = span_of(archive, *timeline, start_of_listing(*timeline));
+  if (!span.ok()) return span.status();
+  result.span = *span;
+  if (Status checked = check_ancestry(archive, *clusters, request.unix_ms, result); !checked.ok()) return checked;
   return find_conflicting_timeline(archive, *cluster, *timeline, result);
 }
 
@@ -197,27 +212,38 @@ void Auditor::check_restorable(const Timeline& timeline, const std::vector<Archi
 }
 
 Result<Span> Auditor::span_of(Archive& archive, const Timeline& timeline, const std::string& listing) {
-  const auto cached = spans_.find(timeline.id);
+  const auto cached = spans_.find({timeline.cluster_id, timeline.id});
   if (cached != spans_.end() && cached->second.listing == listing) return cached->second.span;
   Result<Span> span = read_span(archive, timeline);
-  if (span.ok()) spans_[timeline.id] = {listing, *span};
+  if (span.ok()) spans_[{timeline.cluster_id, timeline.id}] = {listing, *span};
   return span;
+}
+
+Status Auditor::check_ancestry(Archive& archive, const std::vector<Cluster>& clusters, int64_t now_ms, AuditResult& result) {
+  const Span& own = result.span;
+  const auto is_own = [&own](const auto& other) { return other.cluster_id == own.cluster_id && other.id == own.id; };
+  Result<std::vector<Span>> spans = read_spans(clusters, [&](const Timeline& timeline) -> Result<Span> {
+    return is_own(timeline) ? Result<Span>(own) : span_of(archive, timeline, end_of_listing(timeline));
+  });
+  if (!spans.ok()) return spans.status();
+  while (!is_own(spans->back())) spans->pop_back();
+  // An idle neighbour at this URL looks like a predecessor until its next heartbeat.
+  std::erase_if(*spans, [&](const Span& span) { return span.cluster_id != own.cluster_id && !has_ended(span, now_ms); });
+  result.rewind = find_rewind(*spans);
+  return {};
 }
 
 // Applies the rule by which a restore chooses its timeline (restore/moment.h).
 Status Auditor::find_conflicting_timeline(Archive& archive, const Cluster& cluster, const Timeline& own, AuditResult& result) {
-  std::erase_if(spans_, [&cluster](const auto& cached) { return cluster.find(cached.first) == nullptr; });
   const size_t count = cluster.timelines.size();
   for (size_t age = 0; age < std::min(count, kConflictCandidatesMax); ++age) {
     const Timeline& other = cluster.timelines[count - 1 - age];
     if (other.id == own.id) continue;
-    // Only the start of our own timeline matters, so its span is not read again as it grows.
-    const Result<Span> own_span = span_of(archive, own, own.copies.empty() ? "" : own.copies.front().name);
-    const Result<Span> span = own_span.ok() ? span_of(archive, other, end_of_listing(other)) : own_span;
+    const Result<Span> span = span_of(archive, other, end_of_listing(other));
     if (!span.ok()) return span.status();
-    if (other.id < own.id && !were_concurrent(*span, *own_span)) continue;
+    if (other.id < own.id && !were_concurrent(*span, result.span)) continue;
     result.conflicting_timeline = *span;
-    spans_.erase(other.id);  // a listing without versions would hide its heartbeats
+    spans_.erase({cluster.id, other.id});  // a listing without versions would hide its heartbeats
     break;
   }
   return {};

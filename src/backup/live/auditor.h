@@ -12,7 +12,7 @@
 #include <string>
 #include <vector>
 
-#include "backup/coverage.h"
+#include "backup/lineage.h"
 
 namespace backup {
 
@@ -32,6 +32,7 @@ struct AuditRequest {
   bool reads_contents = false;
   size_t scrubbed_files_max = 0;
   base::Instant now{};
+  int64_t unix_ms = 0;
 };
 
 struct AuditResult {
@@ -41,6 +42,8 @@ struct AuditResult {
   bool is_tail_sound = false;
   std::optional<Span> conflicting_timeline;  // a timeline that makes a restore choose wrongly, or ask which one to use
   Header end;                                // where a restore ends
+  Span span;                                 // of the audited timeline; only its start is current
+  std::optional<Rewind> rewind;
   base::Index newest_copy, last_chunk_entry;
   bool has_unread_copy = false;  // part of the full copy has never been read
   size_t listed_files = 0;
@@ -73,10 +76,11 @@ class Auditor {
                         AuditResult& result);
   base::Result<Span> span_of(Archive& archive, const Timeline& timeline, const std::string& listing);
   base::Status find_conflicting_timeline(Archive& archive, const Cluster& cluster, const Timeline& own, AuditResult& result);
+  base::Status check_ancestry(Archive& archive, const std::vector<Cluster>& clusters, int64_t now_ms, AuditResult& result);
 
-  std::map<std::string, File> files_;     // those that the last audit needed
-  std::unique_ptr<Reader> scrub_reader_;  // the file that the last audit did not finish
-  std::map<TimelineId, CachedSpan> spans_;
+  std::map<std::string, File> files_;                            // those that the last audit needed
+  std::unique_ptr<Reader> scrub_reader_;                         // the file that the last audit did not finish
+  std::map<std::pair<uint64_t, TimelineId>, CachedSpan> spans_;  // by cluster and timeline
 };
 
 }  // namespace backup

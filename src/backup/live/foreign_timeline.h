@@ -28,7 +28,7 @@ class ForeignTimeline {
     }
     span_ = span;
     const base::Duration unchanged = clock.now() - unchanged_since_;
-    const bool looks_ended = span.stopped || unix_ms(clock) - span.end_ms >= to_ms(kAbandonedAfter);
+    const bool looks_ended = has_ended(span, unix_ms(clock));
     return unchanged >= kAbandonedAfter || (looks_ended && !has_grown_ && unchanged >= kForeignWatchMin);
   }
   // True if it has changed while it was watched.

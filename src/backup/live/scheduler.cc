@@ -36,6 +36,8 @@ BackupScheduler::BackupScheduler(std::unique_ptr<Host> host, Workers workers, co
                     "When the newest write in the backup was applied."),
       last_check_(registry_, "etcd_server_backup_last_check_timestamp_seconds",
                   "When this member last read the backup back and found it restorable."),
+      rewound_(registry_, "etcd_server_backup_rewound",
+               "Whether the cluster is behind its backup, because it started over without being restored (1) or not (0)."),
       failures_(registry_, "etcd_server_backup_failures_total", "Failed writes to the backup storage, and damage found in it."),
       marks_(*host_, setup.disk, setup.helper, setup.mark_file),
       role_(*host_, workers_.chunks->key_id() != 0),
@@ -81,6 +83,7 @@ void BackupScheduler::tick() {
     }
   }
   audit_if_due();
+  log_rewind();
   log_lag();
 }
 
@@ -204,7 +207,19 @@ void BackupScheduler::audit_if_due() {
 }
 
 void BackupScheduler::on_audit(const AuditRequest& request, const AuditResult& result) {
+  restorable_.Clear();
   if (stopping_ || !result.failure.ok()) return;
+  if (result.damage.ok()) {
+    restorable_.set_restorable_from_revision(result.span.first_revision);
+    restorable_.set_restorable_from_unix_ms(result.span.start_ms);
+    restorable_.set_restorable_to_revision(result.end.revision);
+    restorable_.set_restorable_to_unix_ms(result.end.unix_ms);
+  }
+  // Unless a writer has named the timeline, it may be one from before a restore.
+  if (request.timeline.has_value() && result.span.has_copy) {
+    audited_rewind_ = result.rewind;
+    writer_.forget_rewind();
+  }
   const Position* position = writer_.position();
   if (position == nullptr) {
     // The reach is also what this member finds, but only in its own history. Unless a writer has named the timeline, the audit
@@ -295,10 +310,14 @@ browsepb::BackupState BackupScheduler::health() {
              : is_writing_           ? "the storage is slow or does not answer"
                                      : "its writer is behind or gone";
   }
-  browsepb::BackupState state;
+  browsepb::BackupState state = restorable_;
+  if (const std::optional<Rewind>& found = rewind()) {
+    state.set_rewound(true);
+    error = rewind_text(*found) + (error.empty() ? "" : "; also, " + error);
+  }
   state.set_behind_ms(behind_ms);
   state.set_error(error);
-  if (error.empty() || failures_.value() > 0) starting_until_ = {};
+  if (error.empty() || failures_.value() > 0 || state.rewound()) starting_until_ = {};
   state.set_starting(host_->now() < starting_until_);
   if (newest_write_ms_ != 0) state.set_newest_age_ms(std::max<int64_t>(unix_ms(host_->loop().clock()) - newest_write_ms_, 0));
   return state;
@@ -308,10 +327,18 @@ void BackupScheduler::refresh_metrics() {
   const auto seconds = [](int64_t ms) { return static_cast<double>(ms) / 1000; };
   const browsepb::BackupState now = health();
   healthy_.set(now.error().empty() ? 1 : 0);
+  rewound_.set(now.rewound() ? 1 : 0);
   is_writer_.set(is_writing_ ? 1 : 0);
   behind_.set(seconds(now.behind_ms()));
   newest_write_.set(seconds(newest_write_ms_));
   last_check_.set(seconds(audits_.passed_at_ms()));
+}
+
+void BackupScheduler::log_rewind() {
+  const std::optional<Rewind>& found = rewind();
+  if (std::exchange(is_rewind_logged_, found.has_value()) == found.has_value()) return;
+  if (!found) return base::log::info("the cluster is no longer behind its backup");
+  base::log::error("the cluster has lost data that its backup has; nothing is pruned", {{"error", rewind_text(*found)}});
 }
 
 // Logs at kBehindLimit, and again each time the lag has doubled.

@@ -6,7 +6,7 @@
 //   the writer:    TimelineWriter (chunks, heartbeats), CopyOrders (full copies), Housekeeper (merging, pruning)
 //
 // Healthy means that a restore with this member's URL and keys would now give the cluster's data: the last audit passed, the
-// writer reports no problem, and no write has been missing from the backup for kBehindLimit.
+// writer reports no problem, no write has been missing from the backup for kBehindLimit, and there is no rewind (lineage.h).
 #pragma once
 
 #include <functional>
@@ -81,7 +81,9 @@ class BackupScheduler final : public member::BackupService {
   void pause_repairs();
 
   std::string problem() const;
+  const std::optional<Rewind>& rewind() const { return writer_.rewind() ? writer_.rewind() : audited_rewind_; }
   browsepb::BackupState health();
+  void log_rewind();
   void log_lag();
   void refresh_metrics();
 
@@ -93,7 +95,7 @@ class BackupScheduler final : public member::BackupService {
   const Workers workers_;
   base::metrics::Registry& registry_;
   const base::Duration election_timeout_;
-  Gauge healthy_, is_writer_, behind_, newest_write_, last_check_;
+  Gauge healthy_, is_writer_, behind_, newest_write_, last_check_, rewound_;
   base::metrics::Single<base::metrics::Counter> failures_;
 
   Marks marks_;
@@ -117,6 +119,9 @@ class BackupScheduler final : public member::BackupService {
   base::Index verified_copy_;
   base::Status copy_failure_;
 
+  browsepb::BackupState restorable_;  // only the range, from the last audit
+  std::optional<Rewind> audited_rewind_;
+  bool is_rewind_logged_ = false;
   std::optional<base::Instant> problem_since_;
   base::Instant starting_until_{}, had_leader_at_{};
   int64_t log_lag_at_ms_ = to_ms(kBehindLimit);

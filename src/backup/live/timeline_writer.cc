@@ -18,7 +18,7 @@ constexpr size_t kOwnTimelineAgeMax = 3;  // how many foreign timelines may lie 
 constexpr int kCollisionsMax = 5, kFlushFailuresMax = 3;
 
 // Gives `position` a timeline id above all others, and creates that timeline's heartbeat.
-Status create_timeline(Archive& archive, Position& position) {
+Status create_timeline(Archive& archive, Position& position, bool is_unrelated) {
   Header& last = position.last;
   const Result<Cluster> cluster = archive.list_cluster(last.cluster_id);
   if (!cluster.ok()) return cluster.status();
@@ -29,6 +29,10 @@ Status create_timeline(Archive& archive, Position& position) {
     if (last.timeline <= timeline.id) last.timeline.term = timeline.id.term + 1;
   }
   VERIFY(cluster->timelines.empty() || cluster->timelines.back().id < last.timeline);  // invariant 4
+  if (is_unrelated) {
+    Status marked = archive.store().replace(file_name(last.cluster_id, last.timeline, kUnrelatedMarker), "\n");
+    if (!marked.ok()) return marked;
+  }
   return write_heartbeat(archive,
                          {last.cluster_id, last.timeline, last.last, last.revision, 0, false, position.previous_end_ms});
 }
@@ -53,6 +57,7 @@ void TimelineWriter::drop_position() {
 void TimelineWriter::release() {
   drop_position();
   foreign_ = {};
+  rewind_.reset();
   failure_ = {};
   next_step_ = {};
 }
@@ -160,6 +165,7 @@ void TimelineWriter::resolve(const Tail& tail, size_t age) {
     position_ = tail.position;
     marks_.adopt_loaded();
     foreign_ = {};
+    rewind_.reset();
     next_heartbeat_ = {};
     base::log::info("continuing the backup", {{"index", last.last.value()}, {"revision", last.revision}});
     return step();
@@ -180,7 +186,10 @@ void TimelineWriter::resolve(const Tail& tail, size_t age) {
 }
 
 void TimelineWriter::wait_for_foreign(const Tail& tail) {
-  if (foreign_.observe(tail.span, host_.loop().clock())) {
+  const bool is_abandoned = foreign_.observe(tail.span, host_.loop().clock());
+  rewind_.reset();
+  if (tail.unreadable.ok() && (is_abandoned || !foreign_.has_grown())) check_for_rewind(tail);
+  if (is_abandoned) {
     foreign_ = {};
     const Status restored(Code::kFailedPrecondition,
                           "the backup there is of another history of this cluster, as after a restore");
@@ -189,6 +198,19 @@ void TimelineWriter::wait_for_foreign(const Tail& tail) {
   if (foreign_.has_grown()) return record_failure(tail.unreadable.ok() ? second_writer_error() : tail.unreadable);
   failure_ = Status(Code::kUnavailable, "waiting to see whether another cluster still writes the backup at this URL");
   next_step_ = host_.now() + kRetryMin;
+}
+
+// Compares the foreign timeline with the one that this member would start now.
+void TimelineWriter::check_for_rewind(const Tail& tail) {
+  const HostState state = host_.state();
+  if (state.installing) return;
+  Span own;
+  own.cluster_id = host_.cluster_id();
+  own.first_revision = state.revision;
+  own.first_index = state.applied;
+  own.first_term = state.term;
+  own.is_unrelated = true;
+  if (loses_data(tail.span, own)) rewind_ = Rewind{tail.span, own};
 }
 
 // Everything before the new timeline's start is only in its first full copy.
@@ -204,7 +226,8 @@ void TimelineWriter::start_timeline() {
   position->last.timeline = {state.term, state.applied};
   move_to_applied(*position);
   const auto created = std::make_shared<Status>();
-  run([position, created](Archive& archive) { *created = create_timeline(archive, *position); },
+  run([position, created,
+       is_unrelated = rewind_.has_value()](Archive& archive) { *created = create_timeline(archive, *position, is_unrelated); },
       [this, position, created] {
         if (!created->ok()) return record_failure(*created);
         needs_new_timeline_ = false;

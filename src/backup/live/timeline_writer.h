@@ -14,6 +14,7 @@
 #include <memory>
 #include <optional>
 
+#include "backup/lineage.h"
 #include "backup/live/foreign_timeline.h"
 #include "backup/live/host.h"
 #include "backup/live/io_worker.h"
@@ -57,6 +58,10 @@ class TimelineWriter {
   // Why the last operation failed, or what the writer waits for; ok after a success.
   const base::Status& failure() const { return failure_; }
 
+  // Set if the backup ends with data that this cluster has lost. An audit can see that only once the new timeline exists.
+  const std::optional<Rewind>& rewind() const { return rewind_; }
+  void forget_rewind() { rewind_.reset(); }
+
   // --- shutdown: there is no quorum to ask any more ---
   // From now on, step() writes without pauses. It starts a new timeline only with `may_start_timeline`.
   void begin_flush(bool may_start_timeline);
@@ -76,6 +81,7 @@ class TimelineWriter {
   void compare(const std::shared_ptr<Tail>& tail, size_t age);
   void resolve(const Tail& tail, size_t age);
   void wait_for_foreign(const Tail& tail);
+  void check_for_rewind(const Tail& tail);
   void start_timeline();
   void move_to_applied(Position& position);
 
@@ -100,6 +106,7 @@ class TimelineWriter {
   bool catching_up_ = false;
   bool needs_new_timeline_ = false;
   ForeignTimeline foreign_;
+  std::optional<Rewind> rewind_;
   int collisions_ = 0;  // consecutive chunks that another member had written first
   int64_t heartbeat_ms_ = 0;
   base::Instant chunk_begun_{}, next_step_{}, next_heartbeat_{}, failure_logged_{};

@@ -3,8 +3,9 @@
 #include <algorithm>
 #include <asio.hpp>
 
-#include "backup/coverage.h"
+#include "backup/lineage.h"
 #include "backup/time_text.h"
+#include "base/bytes.h"
 
 namespace backup {
 namespace {
@@ -36,6 +37,39 @@ size_t best_span(const std::vector<Span>& spans, const Moment& moment) {
   return oldest == spans.end() ? 0 : static_cast<size_t>(oldest - spans.begin());
 }
 
+Status ambiguity_error(const std::string& reason, std::span<const Span> choices) {
+  const bool has_several_clusters =
+      std::ranges::any_of(choices, [&choices](const Span& span) { return span.cluster_id != choices.front().cluster_id; });
+  std::string text = reason + "; choose one with " + (has_several_clusters ? "--cluster-id and " : "") + "--timeline:";
+  for (const Span& span : choices) {
+    text += "\n  " + (has_several_clusters ? base::hex(span.cluster_id) + " " : "") + span_text(span);
+  }
+  return Status(Code::kInvalidArgument, std::move(text));
+}
+
+// The position of best_span(), unless the user may have meant another timeline.
+Result<size_t> choose_span(const std::vector<Span>& spans, const Moment& moment) {
+  const size_t best = best_span(spans, moment);
+  const Span& chosen = spans[best];
+  const std::optional<Rewind> rewind = find_rewind(std::span(spans).first(best + 1));
+  std::vector<Span> holders;
+  for (size_t i = 0; i < best; ++i) {
+    if (!may_hold(spans[i], moment)) continue;
+    if (spans[i].cluster_id == chosen.cluster_id && were_concurrent(spans[i], chosen))
+      return two_writers_error(spans[i], chosen);
+    holders.push_back(spans[i]);
+  }
+  if (rewind && !moment.revision) {
+    return ambiguity_error(
+        "the cluster started over without the data of timeline " + timeline_text(rewind->lost.id) + ", and was not restored",
+        spans);
+  }
+  // A timeline that continues another, or was restored from it, shares its first revision with it.
+  if (!moment.revision || holders.empty() || (!rewind && *moment.revision == chosen.first_revision)) return best;
+  holders.push_back(chosen);
+  return ambiguity_error("several timelines have revision " + std::to_string(*moment.revision), holders);
+}
+
 }  // namespace
 
 Result<Moment> Moment::parse(const MomentFlags& flags, int64_t now_ms) {
@@ -48,7 +82,8 @@ Result<Moment> Moment::parse(const MomentFlags& flags, int64_t now_ms) {
   if (flags.index != 0) moment.index = base::Index(flags.index);
   if (!flags.timeline.empty()) {
     moment.timeline = parse_timeline(flags.timeline);
-    if (!moment.timeline) return invalid("--timeline is the name of a timeline's folder, not \"" + flags.timeline + "\"");
+    if (!moment.timeline)
+      return invalid("--timeline is a name that `etcdutl backup list` prints, not \"" + flags.timeline + "\"");
   }
   if (flags.at.empty()) return moment;
   moment.unix_ms = parse_time(flags.at);
@@ -57,24 +92,42 @@ Result<Moment> Moment::parse(const MomentFlags& flags, int64_t now_ms) {
   return invalid("--at is a time like 2026-12-18T03:00:00Z, 2026-12-18T08:30:00+0530 or -10m, not \"" + flags.at + "\"");
 }
 
-Result<const Timeline*> choose_timeline(Archive& archive, const Cluster& cluster, const Moment& moment) {
+Result<Cluster> choose_cluster(Archive& archive, const std::string& id, const Moment& moment, uint64_t expected_id) {
+  if (!id.empty()) return archive.cluster(id);
+  const Result<std::vector<Cluster>> clusters = archive.clusters();
+  if (!clusters.ok()) return clusters.status();
+  const std::string fallback = expected_id == 0 ? "" : base::hex(expected_id);
+  if (clusters->size() < 2) return archive.cluster(fallback);
+  const Result<std::vector<Span>> spans = read_spans(archive, *clusters);
+  if (!spans.ok()) return spans.status();
+  const bool has_successor = has_one_successor(*spans);
+  if (expected_id != 0 && (!has_successor || spans->back().cluster_id != expected_id)) return archive.cluster(fallback);
   if (moment.timeline) {
-    if (const Timeline* named = cluster.find(*moment.timeline)) return named;
-    return Status(Code::kNotFound, "the backup has no timeline " + timeline_text(*moment.timeline));
+    const bool is_unique = std::ranges::count(*spans, *moment.timeline, &Span::id) == 1;
+    return archive.cluster(is_unique ? base::hex(std::ranges::find(*spans, *moment.timeline, &Span::id)->cluster_id)
+                                     : fallback);
   }
-  if (Status complete = moment.is_newest() ? check_not_emptied(archive, cluster) : Status(); !complete.ok()) return complete;
-  if (cluster.timelines.size() == 1) return &cluster.timelines.front();
-  std::vector<Span> spans;
-  for (const Timeline& timeline : cluster.timelines) {
-    const Result<Span> span = read_span(archive, timeline);
-    if (!span.ok()) return span.status();
-    spans.push_back(*span);
+  if (!has_successor) return archive.cluster(fallback);
+  const Result<size_t> chosen = choose_span(*spans, moment);
+  if (!chosen.ok()) return chosen.status();
+  return archive.cluster(base::hex((*spans)[*chosen].cluster_id));
+}
+
+Result<const Timeline*> choose_timeline(Archive& archive, const Cluster& cluster, const Moment& moment) {
+  if (const Timeline* named = moment.timeline ? cluster.find(*moment.timeline) : nullptr) return named;
+  if (!moment.timeline) {
+    if (Status complete = moment.is_newest() ? check_not_emptied(archive, cluster) : Status(); !complete.ok()) return complete;
+    if (cluster.timelines.size() == 1) return &cluster.timelines.front();
   }
-  const size_t best = best_span(spans, moment);
-  for (size_t i = best; i-- > 0;) {
-    if (may_hold(spans[i], moment) && were_concurrent(spans[i], spans[best])) return two_writers_error(spans[i], spans[best]);
+  const Result<std::vector<Span>> spans = read_spans(archive, std::span(&cluster, 1));
+  if (!spans.ok()) return spans.status();
+  if (moment.timeline) {
+    return Status(Code::kNotFound,
+                  std::string(ambiguity_error("the backup has no timeline " + timeline_text(*moment.timeline), *spans).text()));
   }
-  return &cluster.timelines[best];
+  const Result<size_t> chosen = choose_span(*spans, moment);
+  if (!chosen.ok()) return chosen.status();
+  return &cluster.timelines[*chosen];
 }
 
 Status await_coverage(Archive& archive, const Moment& moment, const base::Clock& clock, Cluster* cluster) {
@@ -85,8 +138,7 @@ Status await_coverage(Archive& archive, const Moment& moment, const base::Clock&
     if (timeline == nullptr) return {};
     const Result<Span> span = read_span(archive, *timeline);
     if (!span.ok()) return span.status();
-    const bool is_growing = !span->stopped && unix_ms(clock) < span->end_ms + to_ms(kAbandonedAfter);
-    if (span->end_ms >= *moment.unix_ms || !is_growing) return {};
+    if (span->end_ms >= *moment.unix_ms || has_ended(*span, unix_ms(clock))) return {};
     asio::steady_timer(loop, kCoveragePoll).wait();
     Result<Cluster> listed = archive.list_cluster(cluster->id);
     if (!listed.ok()) return listed.status();

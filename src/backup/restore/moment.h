@@ -29,7 +29,13 @@ struct Moment {
   bool is_newest() const { return !revision && !unix_ms && !index; }
 };
 
-// The timeline to restore from. It may not reach the moment. kInvalidArgument if two clusters wrote the backup at that moment.
+// The cluster to restore from: the one with the hexadecimal `id`, if that is given. A restore may have changed the id, so
+// otherwise it is the current cluster (lineage.h) or, if the moment is before its start, a predecessor. `expected_id`, unless
+// 0, must be that current cluster; if it is not, only its own backup is used. Errors: those of Archive::cluster().
+base::Result<Cluster> choose_cluster(Archive& archive, const std::string& id, const Moment& moment, uint64_t expected_id = 0);
+
+// The timeline to restore from. It may not reach the moment. kInvalidArgument, with the timelines to choose from, if two
+// clusters wrote the backup at that moment, if several histories have that revision, or if the moment is after a rewind.
 base::Result<const Timeline*> choose_timeline(Archive& archive, const Cluster& cluster, const Moment& moment);
 
 // A backup that is being written covers a very recent time only with its next chunk or heartbeat. Waits for that, at most

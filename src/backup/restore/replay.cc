@@ -54,7 +54,10 @@ Result<Header> choose_copy(Archive& archive, const Timeline& timeline, const Mom
     oldest = *header;
   }
   if (!read_error.ok()) return read_error;
-  if (oldest) return Status(Code::kOutOfRange, "the backup begins at " + revision_text(oldest->revision, oldest->unix_ms));
+  if (oldest) {
+    return Status(Code::kOutOfRange, "the backup begins at " + revision_text(oldest->revision, oldest->unix_ms) +
+                                         "; choose that or a later moment (`etcdutl backup list` shows all ranges)");
+  }
   return Status(Code::kNotFound,
                 "timeline " + timeline_text(timeline.id) + " has no full copy: nothing can be restored from it");
 }

@@ -3,7 +3,7 @@
 #include <ostream>
 
 #include "backup/check.h"
-#include "backup/coverage.h"
+#include "backup/lineage.h"
 #include "backup/prune.h"
 #include "backup/restore/replay.h"
 #include "backup/time_text.h"
@@ -28,10 +28,21 @@ struct BackupFlags {
   bool headers_only = false;
 };
 
+// A cluster that a restored one has replaced cannot be behind its backup any more.
 Result<backup::Report> check_files(const Invocation& invocation, backup::Archive& archive, const backup::Cluster& cluster,
-                                   backup::Depth depth) {
+                                   backup::Depth depth, bool is_replaced = false) {
   ProgressLine line(invocation.terminal.err, "checking");
-  return backup::check(archive, cluster, depth, line.progress());
+  Result<backup::Report> report = backup::check(archive, cluster, depth, line.progress());
+  if (!report.ok() || is_replaced) return report;
+  const Result<std::optional<backup::Rewind>> rewind = backup::find_rewind(archive, cluster.id);
+  if (!rewind.ok()) return rewind.status();
+  // Another cluster at this URL may still be running, and a restore asks for --cluster-id in any case.
+  if (const std::optional<backup::Rewind>& found = *rewind;
+      found && (found->lost.cluster_id == cluster.id || backup::has_ended(found->lost, backup::unix_ms(base::RealClock())))) {
+    report->problems.push_back(backup::rewind_text(*found));
+    report->restores_newest = false;
+  }
+  return report;
 }
 
 // The files cannot show whether the cluster has been stopped or its backup has stalled.
@@ -42,9 +53,10 @@ void warn_if_stale(const Invocation& invocation, const backup::Report& report) {
                           << "; if the cluster has run since then, its later writes are not in the backup\n";
 }
 
-void print_row(std::ostream& out, const std::array<std::string, 7>& cells) {
+void print_row(std::ostream& out, const std::array<std::string, 8>& cells) {
   out << std::left << std::setw(18) << cells[0] << std::setw(14) << cells[1] << std::setw(26) << cells[2] << std::setw(14)
-      << cells[3] << std::setw(26) << cells[4] << std::right << std::setw(7) << cells[5] << std::setw(14) << cells[6] << "\n";
+      << cells[3] << std::setw(26) << cells[4] << std::right << std::setw(7) << cells[5] << std::setw(14) << cells[6] << "  "
+      << cells[7] << "\n";
 }
 
 void print_ranges(const Invocation& invocation, const backup::Report& report) {
@@ -54,7 +66,7 @@ void print_ranges(const Invocation& invocation, const backup::Report& report) {
     print_row(invocation.terminal.out,
               {base::hex(from.cluster_id), std::to_string(from.revision), backup::time_text(from.unix_ms),
                std::to_string(range.to.revision), backup::time_text(range.to.unix_ms), std::to_string(range.files),
-               std::to_string(range.bytes)});
+               std::to_string(range.bytes), backup::timeline_text(from.timeline)});
     // After a restore, a range may also start at a lower revision than the one before.
     if (before != nullptr && from.revision > before->revision) {
       invocation.terminal.err << "a gap: nothing can be restored between revisions " << before->revision << " and "
@@ -68,14 +80,18 @@ Exit list(const Invocation& invocation, backup::Archive& archive, const BackupFl
   const Result<std::vector<backup::Cluster>> clusters = archive.clusters();
   if (!clusters.ok()) return fail(kExitError, std::string(clusters.status().text()));
   if (clusters->empty()) return fail(kExitError, "there is no backup at this URL");
-  print_row(invocation.terminal.out, {"CLUSTER", "REVISION FROM", "WRITTEN AT", "TO", "WRITTEN AT", "FILES", "BYTES"});
+  print_row(invocation.terminal.out,
+            {"CLUSTER", "REVISION FROM", "WRITTEN AT", "TO", "WRITTEN AT", "FILES", "BYTES", "TIMELINE"});
+  const Result<backup::Cluster> current = backup::current_cluster(archive, "");
   std::string broken;
   for (const backup::Cluster& cluster : *clusters) {
-    const Result<backup::Report> report =
-        check_files(invocation, archive, cluster, flags.headers_only ? backup::Depth::kHeaders : backup::Depth::kContents);
+    const bool is_replaced = current.ok() && current->id != cluster.id;
+    const backup::Depth depth = flags.headers_only ? backup::Depth::kHeaders : backup::Depth::kContents;
+    const Result<backup::Report> report = check_files(invocation, archive, cluster, depth, is_replaced);
     if (!report.ok()) return fail(kExitError, std::string(report.status().text()));
     print_ranges(invocation, *report);
     for (const std::string& problem : report->problems) invocation.terminal.err << "problem: " << problem << "\n";
+    if (is_replaced) continue;
     warn_if_stale(invocation, *report);
     if (!report->restores_newest) broken += (broken.empty() ? "" : ", ") + base::hex(cluster.id);
   }
@@ -97,7 +113,7 @@ Status replay_ranges(const Invocation& invocation, backup::Archive& archive, bac
 }
 
 Exit verify(const Invocation& invocation, backup::Archive& archive, const BackupFlags& flags) {
-  const Result<backup::Cluster> cluster = archive.cluster(flags.cluster_id);
+  const Result<backup::Cluster> cluster = backup::current_cluster(archive, flags.cluster_id);
   if (!cluster.ok()) return fail(kExitError, std::string(cluster.status().text()));
   Result<backup::Report> report = check_files(invocation, archive, *cluster, backup::Depth::kContents);
   if (!report.ok()) return fail(kExitError, std::string(report.status().text()));
@@ -118,12 +134,25 @@ Exit verify(const Invocation& invocation, backup::Archive& archive, const Backup
 
 Exit prune(const Invocation& invocation, backup::Archive& archive, const BackupFlags& flags) {
   if (flags.keep_days < 0) return fail(kExitBadArguments, "--keep-days must not be negative");
-  const Result<backup::Cluster> cluster = archive.cluster(flags.cluster_id);
+  const Result<backup::Cluster> cluster = backup::current_cluster(archive, flags.cluster_id);
   if (!cluster.ok()) return fail(kExitError, std::string(cluster.status().text()));
   const int64_t since_ms = backup::unix_ms(base::RealClock()) - std::min(flags.keep_days, kKeepDaysMax) * kMsPerDay;
   const Result<uint64_t> removed = backup::prune(archive, *cluster, since_ms);
   if (!removed.ok()) return fail(kExitError, std::string(removed.status().text()));
   invocation.terminal.out << "removed " << *removed << " files\n";
+  return Exit();
+}
+
+Exit dismiss(const Invocation& invocation, backup::Archive& archive, const BackupFlags& flags) {
+  const Result<backup::Cluster> cluster = backup::current_cluster(archive, flags.cluster_id);
+  if (!cluster.ok()) return fail(kExitError, std::string(cluster.status().text()));
+  const Result<std::vector<backup::Span>> dismissed = backup::dismiss_lost_timelines(archive, cluster->id);
+  if (!dismissed.ok()) return fail(kExitError, std::string(dismissed.status().text()));
+  if (dismissed->empty()) {
+    return fail(kExitError, "cluster " + base::hex(cluster->id) + " has no timeline that started without earlier data; if a " +
+                                "member reports that it is behind its backup, try again in half a minute");
+  }
+  for (const backup::Span& span : *dismissed) invocation.terminal.out << "dismissed " << backup::span_text(span) << "\n";
   return Exit();
 }
 
@@ -158,6 +187,7 @@ std::unique_ptr<Command> make_backup_command() {
   command->add(
       make_backup_subcommand("verify <url>", "Replays a whole backup and reports damaged, missing or foreign files", verify));
   command->add(make_backup_subcommand("prune <url>", "Removes the files that are older than the retention period", prune));
+  command->add(make_backup_subcommand("dismiss <url>", "Gives up the data that a cluster lost when it started over", dismiss));
   return command;
 }
 

@@ -6,6 +6,7 @@
 #include <cstdlib>
 #include <fstream>
 
+#include "backup/prune.h"
 #include "sim_cluster.h"
 #include "temporary_folder.h"
 
@@ -307,6 +308,7 @@ TEST_CASE("scheduler: a follower does not count the longer log from before a res
   original.start_all();
   original.run_with_load(30);
   original.stop_all();
+  restored.mark_restored();
   restored.start_all();
   world.run(60s);
   check_all_healthy(restored);
@@ -322,12 +324,62 @@ TEST_CASE("scheduler: a restored cluster is not healthy before it has a backup o
   original.start_all();
   original.run_with_load(30);
   original.stop_all();
-  restored.elect(base::NodeId(1));
+  restored.mark_restored();
   restored.start(1);
   world.run(1s);
   check_unhealthy(restored, 1, "no member has confirmed yet");
   world.run(60s);
   check_all_healthy(restored);
+}
+
+TEST_CASE("scheduler: a cluster that started over is behind its backup until the lost data is dismissed") {
+  for (const int early_writes : {0, 100}) {  // the second overtakes the old revision before its timeline starts
+    CAPTURE(early_writes);
+    SimWorld world;
+    SimCluster original(world, world.storage, 1), empty(world, world.storage, 3, 2);
+    original.start_all();
+    original.run_with_load(30);
+    original.stop_all();
+    for (int i = 0; i < early_writes; ++i) empty.put();
+    empty.start_all();
+    world.run(2s);
+    CHECK(empty[0].scheduler->state()->rewound());
+    CHECK_FALSE(empty[0].scheduler->state()->starting());
+    empty.run_with_load(120);
+    for (size_t i = 0; i < 3; ++i) {
+      CHECK(empty[i].error().starts_with("the cluster is behind its backup"));
+      CHECK(empty[i].has_metric("etcd_server_backup_rewound 1"));
+      CHECK(empty[i].has_metric("etcd_server_backup_healthy 0"));
+    }
+    Archive archive(std::make_unique<SimConnection>(world.storage), Keys());
+    CHECK(prune(archive, *archive.cluster(""), unix_ms(world.clock)).status().code() == base::Code::kFailedPrecondition);
+    CHECK(archive.cluster("")->timelines.size() == 2);
+    CHECK(dismiss_lost_timelines(archive, SimCluster::kId)->size() == 1);
+    world.run(kBusyAuditInterval + 2s);
+    check_all_healthy(empty);
+    CHECK(prune(archive, *archive.cluster(""), unix_ms(world.clock)).ok());
+    CHECK(archive.cluster("")->timelines.size() == 1);
+    CHECK(world.storage.names(kDismissedMarker).empty());
+  }
+}
+
+TEST_CASE("scheduler: every member reports the range that it found restorable") {
+  SimWorld world;
+  SimCluster cluster(world, world.storage, 3);
+  const auto first = static_cast<int64_t>(cluster.applied().value());
+  cluster.start_all();
+  world.run(5s);
+  cluster.run_with_load(20);
+  world.run(20s);
+  for (size_t i = 0; i < 3; ++i) {
+    const browsepb::BackupState state = *cluster[i].scheduler->state();
+    CHECK(state.restorable_from_revision() == first);
+    CHECK(state.restorable_to_revision() == first + 20);
+    CHECK(state.restorable_to_unix_ms() - state.restorable_from_unix_ms() > 20'000);
+  }
+  world.storage.unreachable = true;
+  world.run(60s);
+  CHECK(cluster[1].scheduler->state()->restorable_to_revision() == 0);
 }
 
 TEST_CASE("scheduler: a stop flushes the last write, also when no member leads") {

@@ -11,6 +11,7 @@
 #include "backup/live/scheduler.h"
 #include "io/mem_disk.h"
 #include "memory_store.h"
+#include "raft/raft.h"
 #include "sim/harness/sim_loop.h"
 #include "unit/quiet_log.h"
 
@@ -141,6 +142,11 @@ class SimCluster {
     while (stopping > 0) REQUIRE(time_.loop.step());
   }
 
+  // Gives the cluster a term as a restore does.
+  void mark_restored() {
+    term_ = std::max(raft::kRestoredTermMin, base::Term(static_cast<uint64_t>(time_.clock.unix_ns() / 1'000'000'000)));
+    elect(leader_);
+  }
   // kNoNode: there is no leader.
   void elect(base::NodeId leader) {
     leader_ = leader;

@@ -1,0 +1,164 @@
+#include "backup/lineage.h"
+
+#include <algorithm>
+
+#include "backup/time_text.h"
+#include "base/bytes.h"
+#include "raft/raft.h"
+
+namespace backup {
+namespace {
+
+using base::Result;
+using base::Status;
+
+// Without the marker, only the times tell a rewind from a former writer that finished a chunk late. Another history starts
+// at least kForeignWatchMin after the end of the previous one.
+constexpr int64_t kPauseBeforeRewindMs = 2000;
+constexpr int64_t kEmptyRevision = 1;
+
+// An entry raises the revision by at most one, so a higher revision came from a snapshot.
+bool has_imported_data(int64_t revision, base::Index index) {
+  return revision > kEmptyRevision && static_cast<uint64_t>(revision - kEmptyRevision) > index.value();
+}
+
+// Our restores set the term to the time in seconds. Go's etcdutl does not, and is recognized by the data that it imported.
+bool is_restored(const Span& older, const Span& newer) {
+  if (newer.first_term >= raft::kRestoredTermMin) {
+    return newer.first_term > older.last_term && newer.first_term.value() >= static_cast<uint64_t>(older.start_ms / 1000);
+  }
+  return has_imported_data(newer.first_revision, newer.first_index) &&
+         !has_imported_data(older.last_revision, older.last_index);
+}
+
+bool starts_over(const Span& older, const Span& newer) {
+  const bool is_behind = newer.first_revision < older.last_revision;
+  if (newer.is_unrelated) return is_behind || !has_imported_data(newer.first_revision, newer.first_index);
+  return is_behind && (older.cluster_id != newer.cluster_id || newer.start_ms > older.end_ms + kPauseBeforeRewindMs);
+}
+
+// The position of the timeline that the last one follows. A second writer's timeline may lie between the two.
+std::optional<size_t> predecessor_of_last(std::span<const Span> spans) {
+  const Span& newer = spans.back();
+  const Span* previous = nullptr;  // of the same cluster
+  for (size_t i = spans.size() - 1; i-- > 0;) {
+    if (spans[i].cluster_id != newer.cluster_id) continue;
+    if (previous != nullptr && !were_concurrent(spans[i], *previous)) break;
+    if (previous == nullptr) previous = &spans[i];
+    if (!is_restored(spans[i], newer) && !starts_over(spans[i], newer)) return i;
+  }
+  for (size_t i = spans.size() - 1; i-- > 0;) {
+    if (!were_concurrent(spans[i], newer)) return i;
+  }
+  return std::nullopt;
+}
+
+// All timelines up to the cluster's newest one. Empty if there is nothing to compare.
+Result<std::vector<Span>> read_ancestry(Archive& archive, uint64_t cluster_id) {
+  const Result<std::vector<Cluster>> clusters = archive.clusters();
+  if (!clusters.ok()) return clusters.status();
+  if (clusters->size() == 1 && clusters->front().timelines.size() == 1) return std::vector<Span>();
+  Result<std::vector<Span>> spans = read_spans(archive, *clusters);
+  while (spans.ok() && !spans->empty() && spans->back().cluster_id != cluster_id) spans->pop_back();
+  return spans;
+}
+
+}  // namespace
+
+Result<std::vector<Span>> read_spans(std::span<const Cluster> clusters, const SpanReader& span_of) {
+  // Within a cluster the ids give the order, whatever the clocks said.
+  std::vector<std::pair<int64_t, Span>> by_start;
+  for (const Cluster& cluster : clusters) {
+    int64_t start_ms = 0;
+    for (const Timeline& timeline : cluster.timelines) {
+      const Result<Span> span = span_of(timeline);
+      if (!span.ok()) return span.status();
+      start_ms = std::max(start_ms, span->start_ms);
+      by_start.emplace_back(start_ms, *span);
+    }
+  }
+  std::ranges::stable_sort(by_start, {}, &std::pair<int64_t, Span>::first);
+  std::vector<Span> spans;
+  spans.reserve(by_start.size());
+  for (const auto& [start_ms, span] : by_start) spans.push_back(span);
+  return spans;
+}
+
+Result<std::vector<Span>> read_spans(Archive& archive, std::span<const Cluster> clusters) {
+  return read_spans(clusters, [&archive](const Timeline& timeline) { return read_span(archive, timeline); });
+}
+
+bool loses_data(const Span& older, const Span& newer) {
+  return older.last_revision > kEmptyRevision && !older.is_dismissed && !is_restored(older, newer) && starts_over(older, newer);
+}
+
+std::optional<Rewind> find_rewind(std::span<const Span> spans) {
+  std::optional<Rewind> found;
+  while (spans.size() > 1) {
+    const std::optional<size_t> before = predecessor_of_last(spans);
+    if (!before) break;
+    const Span &older = spans[*before], &newer = spans.back();
+    if (older.is_dismissed || is_restored(older, newer)) break;
+    if (loses_data(older, newer) && (!found || older.last_revision > found->lost.last_revision)) found = Rewind{older, newer};
+    spans = spans.first(*before + 1);
+  }
+  return found;
+}
+
+Result<std::optional<Rewind>> find_rewind(Archive& archive, uint64_t cluster_id) {
+  const Result<std::vector<Span>> spans = read_ancestry(archive, cluster_id);
+  if (!spans.ok()) return spans.status();
+  return find_rewind(*spans);
+}
+
+std::string rewind_text(const Rewind& rewind) {
+  const Span& lost = rewind.lost;
+  const std::string cluster =
+      lost.cluster_id == rewind.start_over.cluster_id ? "" : " --cluster-id " + base::hex(lost.cluster_id);
+  return "the cluster is behind its backup: it started over without the data that the backup has up to " +
+         revision_text(lost.last_revision, lost.end_ms) + "; restore that with" + cluster + " --timeline " +
+         timeline_text(lost.id) + ", or give it up with `etcdutl backup dismiss`";
+}
+
+Result<std::vector<Span>> dismiss_lost_timelines(Archive& archive, uint64_t cluster_id) {
+  Result<std::vector<Span>> spans = read_ancestry(archive, cluster_id);
+  if (!spans.ok()) return spans;
+  std::vector<Span> dismissed;
+  while (const std::optional<Rewind> rewind = find_rewind(*spans)) {
+    // The earlier ones too, or they would count as lost once this one is pruned.
+    for (Span& span : *spans) {
+      const bool is_lost = span.cluster_id == rewind->lost.cluster_id && span.id == rewind->lost.id;
+      if (!span.is_dismissed && (is_lost || !were_concurrent(span, rewind->start_over))) {
+        const std::string name = file_name(span.cluster_id, span.id, kDismissedMarker);
+        if (Status written = archive.store().replace(name, "\n"); !written.ok()) return written;
+        span.is_dismissed = true;
+        dismissed.push_back(span);
+      }
+      if (is_lost) break;
+    }
+  }
+  return dismissed;
+}
+
+bool has_one_successor(std::span<const Span> spans) {
+  size_t first = spans.size();  // of the last cluster's timelines at the end
+  while (first > 0 && spans[first - 1].cluster_id == spans.back().cluster_id) --first;
+  if (first == 0) return true;
+  const Span &older = spans[first - 1], &newer = spans[first];
+  const auto is_rival = [&newer](const Span& span) {
+    return span.cluster_id != newer.cluster_id && were_concurrent(span, newer);
+  };
+  return (older.is_dismissed || is_restored(older, newer)) && std::ranges::none_of(spans, is_rival);
+}
+
+Result<Cluster> current_cluster(Archive& archive, const std::string& id) {
+  Result<Cluster> named = archive.cluster(id);
+  if (!id.empty() || named.status().code() != base::Code::kInvalidArgument) return named;
+  const Result<std::vector<Cluster>> clusters = archive.clusters();
+  if (!clusters.ok()) return clusters.status();
+  const Result<std::vector<Span>> spans = read_spans(archive, *clusters);
+  if (!spans.ok()) return spans.status();
+  return !spans->empty() && has_one_successor(*spans) ? archive.cluster(base::hex(spans->back().cluster_id)) : named;
+}
+
+}  // namespace backup

@@ -1,0 +1,52 @@
+// How the timelines at one URL descend from each other. A timeline starts in one of three ways:
+//
+//   it continues an earlier one   after a gap or damage; the cluster kept its data
+//   it was restored               someone chose its state, so it replaces the earlier ones, also under a new cluster id
+//   it rewinds an earlier one     the cluster lost data that the backup has, for example because all members restarted empty
+//
+// A rewind lasts until the cluster is restored or an operator dismisses the lost data. Meanwhile the members report it, nothing
+// is pruned, and a restore asks which timeline to use.
+//
+// Two markers record what the headers cannot show. `unrelated`: the writer found that the previous timeline was not part of its
+// log, so it is a rewind even if clients had already raised the revision. `dismissed`: this timeline's data is not missed.
+#pragma once
+
+#include <functional>
+#include <optional>
+#include <span>
+#include <string>
+#include <vector>
+
+#include "backup/coverage.h"
+
+namespace backup {
+
+// The timelines of `clusters`, oldest first. Errors: those of `span_of`.
+using SpanReader = std::function<base::Result<Span>(const Timeline&)>;
+base::Result<std::vector<Span>> read_spans(std::span<const Cluster> clusters, const SpanReader& span_of);
+// Blocking. Errors: the store's.
+base::Result<std::vector<Span>> read_spans(Archive& archive, std::span<const Cluster> clusters);
+
+// True if `newer`, which follows `older`, lacks data of it although nobody restored it or dismissed that data.
+bool loses_data(const Span& older, const Span& newer);
+
+struct Rewind {
+  Span lost;        // the timeline with the data
+  Span start_over;  // the timeline that began without it
+};
+// The rewind that the last of `spans` descends from; of several, the one that lost the highest revision.
+std::optional<Rewind> find_rewind(std::span<const Span> spans);
+// The same for the newest timeline of a cluster. Blocking. Errors: the store's.
+base::Result<std::optional<Rewind>> find_rewind(Archive& archive, uint64_t cluster_id);
+// Names the lost timeline and both remedies.
+std::string rewind_text(const Rewind& rewind);
+// Ends the rewinds of a cluster by dismissing the timelines before them, which it returns. Blocking. Errors: the store's.
+base::Result<std::vector<Span>> dismiss_lost_timelines(Archive& archive, uint64_t cluster_id);
+
+// True if the last of `spans` is the only candidate for "the cluster at this URL": all other clusters preceded it, and it was
+// restored after them, or their data was dismissed.
+bool has_one_successor(std::span<const Span> spans);
+// As Archive::cluster(), but without an `id` it also gives that successor. Blocking.
+base::Result<Cluster> current_cluster(Archive& archive, const std::string& id);
+
+}  // namespace backup
