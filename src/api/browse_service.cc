@@ -9,6 +9,7 @@
 #include "api/usage.h"
 #include "base/loop.h"
 #include "base/text/prefix.h"
+#include "base/text/utf8.h"
 #include "browse.pb.h"
 #include "member/observe/state_report.h"
 #include "member/observe/traffic.h"
@@ -390,6 +391,11 @@ void finish_members(member::Node& node, const member::Caller& caller, bool is_ro
   response.set_auth_enabled(node.access().enabled());
   response.set_user(caller.who.user);
   response.set_is_root(is_root);
+  // A string field must be UTF-8, which a path need not be.
+  if (const cluster::Config& config = node.config(); is_root && base::valid_utf8(config.backup_url + config.backup_key_file)) {
+    response.set_backup_url(config.backup_url);
+    response.set_backup_key_file(config.backup_key_file);
+  }
   call.finish(response.SerializeAsString());
 }
 

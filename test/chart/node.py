@@ -231,6 +231,14 @@ class Pod(threading.Thread):
         output = process.communicate(timeout=harness.COMMAND_SECONDS_MAX)[0]
         return process.returncode, output
 
+    def execute_beside_member(self, *command):
+        """`kubectl exec` in the namespaces of the running container, whose program is process 1. The output is in bytes."""
+        user = self.spec["securityContext"]
+        enter = [TOOLS["nsenter"], f"--target={child_of(self.process)}", "--net", "--pid", "--mount", "--root", "--wd",
+                 f"--setuid={user['runAsUser']}", f"--setgid={user['runAsGroup']}"]
+        return subprocess.run(enter + list(command), env=container_image.ENVIRONMENT | self.variables, capture_output=True,
+                              stdin=subprocess.DEVNULL, timeout=harness.COMMAND_SECONDS_MAX)
+
     def run_container(self, container):
         """Restarts it as the pod's policy says. True if it has completed, false if the pod was deleted."""
         while not self.deleted.is_set():
@@ -238,7 +246,7 @@ class Pod(threading.Thread):
                 self.variables = variables
                 with open(self.log_path, "a") as log:
                     command = [expand(word, self.variables) for word in container["command"]]
-                    process = self.spawn(command, self.variables, stdout=log, stderr=log)
+                    self.process = process = self.spawn(command, self.variables, stdout=log, stderr=log)
                 self.supervise(container, process)
                 if process.returncode == 0 and self.spec["restartPolicy"] == "OnFailure":
                     return True

@@ -7,6 +7,7 @@
 
 import base64
 import concurrent.futures
+import hashlib
 import itertools
 import json
 import os
@@ -272,6 +273,10 @@ class Plain(Release):
         self.wait_until_waiting(["etcd-0", "etcd-1"])
         self.wait("no member is ready", lambda: not any(pod.is_ready for pod in self.members()))
 
+        (save,) = re.findall(r"kubectl exec etcd-2 -- (etcdctl snapshot save .*) > ", MANUAL)
+        saved = self.members()[2].execute_beside_member(*shlex.split(save))
+        self.assertEqual(saved.returncode, 0, saved.stderr)
+        self.assertEqual(hashlib.sha256(saved.stdout[:-32]).digest(), saved.stdout[-32:])
         ((name, key, value),) = re.findall(r"kubectl create configmap (\S+) --from-literal (\S+)=(\S+)", MANUAL)
         self.create(f"{self.objects}/configmaps", {"metadata": {"name": name}, "data": {key: value}})
         self.delete_pod(self.members()[2])
@@ -459,12 +464,9 @@ class Secure(Release):
 
         self.lose_volumes(*self.members())
         self.wait_until_waiting(["etcd-0", "etcd-1", "etcd-2"])
-        (restore,) = re.findall(r"kubectl exec etcd-0 -- (etcdutl snapshot restore (?:.*\\\n)*.*)", MANUAL)
-        restore = restore.replace("\\\n", " ").replace(".default.", f".{self.namespace}.")
-        restore = restore.replace("etcd.default", f"etcd.{self.namespace}")
-        code, output = self.members()[0].execute(*shlex.split(restore))
-        self.assertEqual(code, 0, output)
-        self.delete_pod(self.members()[0])
+        (restore,) = re.findall(r"kubectl exec etcd-0 -- (etcdutl restore .*)", MANUAL)
+        done = self.members()[0].execute_beside_member(*shlex.split(restore))
+        self.assertEqual(done.returncode, 0, done.stderr)
         self.wait_for_cluster(3)
         for pod in self.members():
             self.assertEqual(self.ctl("get", "key", "--print-value-only", pod=pod), "value\n")

@@ -32,6 +32,7 @@ Exit defragment_directory(const Invocation& invocation, const std::string& data_
 std::unique_ptr<Command> make_backup_command();
 std::unique_ptr<Command> make_bbolt_command();
 std::unique_ptr<Command> make_check_command();
+std::unique_ptr<Command> make_cluster_restore_command();
 std::unique_ptr<Command> make_defrag_command();
 std::unique_ptr<Command> make_hashkv_command();
 std::unique_ptr<Command> make_migrate_command();

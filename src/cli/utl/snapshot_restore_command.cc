@@ -4,11 +4,13 @@
 #include "backup/coverage.h"
 #include "backup/restore/replay.h"
 #include "backup/time_text.h"
+#include "base/bytes.h"
 #include "base/log.h"
 #include "base/text/split.h"
 #include "cli/progress_line.h"
 #include "cli/utl/commands.h"
 #include "cli/utl/lock_wait.h"
+#include "cli/utl/restore_flags.h"
 #include "datadir/restore.h"
 #include "io/disk_wrappers.h"
 #include "io/real_disk.h"
@@ -17,26 +19,6 @@
 
 namespace cli::utl {
 namespace {
-
-constexpr uint64_t kInitialMemoryMapBytes = uint64_t{10} << 30;
-constexpr const char* kDefaultPeerUrl = "http://localhost:2380";
-
-struct RestoreFlags {
-  std::string data_dir, wal_dir;
-  std::string initial_cluster = std::string("default=") + kDefaultPeerUrl;
-  std::string initial_cluster_token = "etcd-cluster";
-  std::string peer_urls = kDefaultPeerUrl;
-  std::string name = "default";
-  bool skip_hash_check = false, mark_compacted = false;
-  uint64_t initial_memory_map_bytes = kInitialMemoryMapBytes;
-  uint64_t bump_revision = 0;
-  // --- with --from ---
-  std::string from, output, key_file, cluster_id;
-  backup::MomentFlags moment;
-};
-
-// A restore from a backup raises the revision by a multiple of this step, so that clients never see a revision twice.
-constexpr int64_t kBumpStep = 1'000'000'000;
 
 // Leaves at least half a step above `highest` for writes that the backup lacks. Whole steps give all members the same result,
 // even if the backup grows between their restores.
@@ -49,6 +31,7 @@ struct FromBackup {
   backup::ReplayResult replayed;
   int64_t highest_revision = 0;
   bool has_other_timelines = false;
+  uint64_t cluster_id = 0;  // 0: the URL has no other cluster
 };
 
 // Writes the snapshot file --output, or without that flag the store `folder`.
@@ -57,7 +40,7 @@ base::Result<FromBackup> replay(const Invocation& invocation, const RestoreFlags
   const base::Result<std::unique_ptr<backup::Archive>> opened = backup::Archive::open(flags.from, flags.key_file);
   if (!opened.ok()) return opened.status();
   backup::Archive& archive = **opened;
-  base::Result<backup::Cluster> cluster = archive.cluster(flags.cluster_id);
+  base::Result<backup::Cluster> cluster = backup::choose_cluster(archive, flags.cluster_id, moment);
   if (!cluster.ok()) return cluster.status();
   const net::Interruption interruption([&] {
     disk.stop();
@@ -78,8 +61,9 @@ base::Result<FromBackup> replay(const Invocation& invocation, const RestoreFlags
   }
   base::log::info(
       "replayed the backup",
-      {{"revision", done->revision}, {"written-at", backup::time_text(done->unix_ms)}, {"entries-applied", done->entries}});
-  return FromBackup{*done, *highest, cluster->timelines.size() > 1};
+      {{"revision", done->revision}, {"written-at", backup::time_text(done->unix_ms)}, {"entries-applied", done->entries},
+       {"cluster-id", base::hex(cluster->id)}, {"timeline", backup::timeline_text(done->timeline)}});
+  return FromBackup{*done, *highest, cluster->timelines.size() > 1, archive.cluster("").ok() ? 0 : cluster->id};
 }
 
 // Sets the options that depend on the replay. Returns the flags that give another member the same state.
@@ -94,11 +78,14 @@ std::string adopt_replay(const FromBackup& from, bool bump_is_given, datadir::Re
   }
   options.state_id = replayed.fingerprint + "/" + std::to_string(options.bump_revision);
   return "--revision " + std::to_string(replayed.revision) + " --index " + std::to_string(replayed.index.value()) +
+         (from.cluster_id != 0 ? " --cluster-id " + base::hex(from.cluster_id) : "") +
          (from.has_other_timelines ? " --timeline " + backup::timeline_text(replayed.timeline) : "") + " --bump-revision " +
          std::to_string(options.bump_revision) + (options.mark_compacted ? " --mark-compacted" : "");
 }
 
-Exit run_restore(const Invocation& invocation, const RestoreFlags& flags) {
+}  // namespace
+
+Exit run_snapshot_restore(const Invocation& invocation, const RestoreFlags& flags) {
   const bool from_backup = !flags.from.empty();
   if (from_backup && !invocation.arguments.empty()) {
     return fail(kExitBadArguments, "snapshot restore takes a file or --from, not both");
@@ -141,7 +128,7 @@ Exit run_restore(const Invocation& invocation, const RestoreFlags& flags) {
     if (!moment.ok()) return fail(kExitBadArguments, std::string(moment.status().text()));
     const std::string made = flags.output.empty() ? options.data_dir + "/member" : flags.output;
     const base::Result<bool> there = io::exists(disk, made);
-    if (!there.ok() || *there) return fail(kExitError, made + " exists or cannot be accessed");
+    if (!there.ok() || (*there && !flags.make_room)) return fail(kExitError, made + " exists or cannot be accessed");
     const base::Result<bool> had_folder = io::exists(disk, options.data_dir);
     const std::string replayed_dir = options.data_dir + "/" + datadir::kReplayedFolder;
     const base::Result<FromBackup> replayed = replay(invocation, flags, *moment, disk, replayed_dir);
@@ -158,7 +145,8 @@ Exit run_restore(const Invocation& invocation, const RestoreFlags& flags) {
   // The remaining work on a replayed store is short, so a signal does not interrupt it.
   const net::Interruption interruption([&] { from_backup ? void() : disk.stop(); });
   ProgressLine line(invocation.terminal.err, "restoring");
-  const base::Status restored = datadir::restore_snapshot(disk, options, line.progress());
+  base::Status restored = flags.make_room ? flags.make_room() : base::Status();
+  if (restored.ok()) restored = datadir::restore_snapshot(disk, options, line.progress());
   if (from_backup) {
     const base::Status removed = io::remove_tree(disk, options.data_dir + "/" + datadir::kReplayedFolder);
     if (!removed.ok()) base::log::warn("cannot remove the temporary files of the restore", {{"error", removed}});
@@ -170,12 +158,10 @@ Exit run_restore(const Invocation& invocation, const RestoreFlags& flags) {
   return Exit();
 }
 
-}  // namespace
-
 std::unique_ptr<Command> make_snapshot_restore_command() {
   auto command = std::make_unique<Command>("restore <filename> --data-dir {output dir} [options]",
                                            "Creates a member's data directory from a snapshot file or a backup");
-  RestoreFlags& values = command->run_with(run_restore);
+  RestoreFlags& values = command->run_with(run_snapshot_restore);
   FlagSet& flags = command->flags();
   flags.add("data-dir", &values.data_dir, "the data directory to create (default: NAME.etcd)");
   flags.add("wal-dir", &values.wal_dir, "the WAL directory (default: inside --data-dir)");
@@ -195,7 +181,7 @@ std::unique_ptr<Command> make_snapshot_restore_command() {
   flags.add("revision", &values.moment.revision, "with --from: as of this revision (default: the newest)");
   flags.add("at", &values.moment.at, "with --from: as of this time, like 2026-12-18T03:00:00Z or -10m");
   flags.add("index", &values.moment.index, "with --revision: as of this log entry, as the first member's restore prints it");
-  flags.add("timeline", &values.moment.timeline, "with --from: which timeline, if two clusters wrote to the URL at once");
+  flags.add("timeline", &values.moment.timeline, "with --from: which timeline, as 'etcdutl backup list' names it");
   flags.add("output", &values.output, "with --from: only write this snapshot file, which Go etcd can restore too");
   flags.add("backup-key-file", &values.key_file, "with --from: file with the keys that the backup is encrypted with");
   flags.add("cluster-id", &values.cluster_id, "with --from: which cluster's backup, if the URL has several");

@@ -62,6 +62,7 @@ std::unique_ptr<Command> make_utl_commands() {
   root->add(make_hashkv_command());
   root->add(make_migrate_command());
   root->add(make_rehearse_command());
+  root->add(make_cluster_restore_command());
   root->add(make_salvage_command());
   root->add(make_version_command());
   add_complete_commands(*root);

@@ -1,9 +1,14 @@
+#include <absl/strings/match.h>
+#include <unistd.h>
+
 #include <csignal>
 #include <ostream>
 
 #include "backup/restore/replay.h"
 #include "backup/time_text.h"
 #include "base/bytes.h"
+#include "base/text/trimmed.h"
+#include "browse.pb.h"
 #include "cli/progress_line.h"
 #include "client/key_requests.h"
 #include "ctl/commands/mirror.h"
@@ -89,6 +94,7 @@ class Restore {
     out << "\n";
   }
   uint64_t changed() const { return changed_; }
+  bool matched_nothing() const { return changed_ + unchanged_ + skipped_leased_ == 0; }
 
  private:
   Status next_page() {
@@ -176,14 +182,72 @@ class Restore {
   uint64_t changed_ = 0, unchanged_ = 0, skipped_leased_ = 0;
 };
 
-// The backup of the cluster that --cluster-id names, or else of the connected cluster, so that no other is used by accident.
-Result<backup::Cluster> find_cluster(backup::Archive& archive, const RestoreOptions& options, Connection& connection,
-                                     const Setup& setup) {
+// A prefix of a restored key that differs from `prefix` only in letter case, leading slashes, or blanks, quotes, slashes and
+// wildcards at its ends. Empty if there is none. Reads all keys in that case.
+std::string similar_prefix(const backup::RestoredStore& restored, std::string_view prefix) {
+  const std::string_view wanted = base::trimmed(prefix, " \t\r\n\"'/*");
+  std::string found;
+  if (wanted.empty()) return found;
+  const bool is_folder = base::trimmed(prefix, " \t\r\n\"'*").ends_with('/');
+  etcdserverpb::RangeRequest all;
+  set_prefix("", all);
+  (void)restored.store().read(all.key(), all.range_end(), [&](std::string_view bytes) {
+    mvccpb::KeyValue pair;
+    if (!pair.ParseFromArray(bytes.data(), static_cast<int>(bytes.size()))) return Status();
+    const std::string& key = pair.key();
+    const size_t start = std::min(key.find_first_not_of('/'), key.size()), end = start + wanted.size();
+    if (!absl::EqualsIgnoreCase(key.substr(start, wanted.size()), std::string(wanted))) return Status();
+    const bool has_slash = is_folder && end < key.size() && key[end] == '/';
+    if (found.empty() || has_slash) found = key.substr(0, end + (has_slash ? 1 : 0));
+    return has_slash || !is_folder ? Status(Code::kCancelled, "found") : Status();
+  });
+  return found;
+}
+
+void warn_of_no_match(const backup::RestoredStore& restored, const std::string& prefix, Terminal& terminal) {
+  const std::string similar = similar_prefix(restored, prefix);
+  terminal.err << "warning: no key starts with \"" << escape_name(prefix) << "\", either now or at revision "
+               << restored.reached().revision << "; "
+               << (similar.empty() ? "if the keys were already deleted by then, choose an earlier moment"
+                                   : "did you mean --prefix \"" + escape_name(similar) + "\"?")
+               << "\n";
+}
+
+// Without --from, takes the URL from the member, and the path of its key file if this machine has that file. Members send both
+// only to root, and never send a key.
+Status default_to_own_backup(RestoreOptions& options, Connection& connection, const Setup& setup, Terminal& terminal) {
+  if (!options.from.empty()) return {};
+  browsepb::MembersRequest request;
+  request.set_caller_only(true);
+  browsepb::MembersResponse member;
+  const Status status =
+      connection.client->call("/browsepb.Browse/Members", request, client::Retry::kRead, connection.deadline(setup), member);
+  if (!status.ok() && status.code() != Code::kUnimplemented) return status;
+  if (member.backup_url().empty()) {
+    const bool is_withheld = member.auth_enabled() && !member.is_root();
+    return Status(Code::kInvalidArgument, std::string("restore needs --from, the URL of a backup: ") +
+                                              (is_withheld ? "only root may ask the member for it" : "the member names none"));
+  }
+  options.from = member.backup_url();
+  terminal.err << "using the backup at " << escape_name(options.from) << "\n";
+  if (!options.key_file.empty() || member.backup_key_file().empty()) return {};
+  if (::access(member.backup_key_file().c_str(), R_OK) != 0) {
+    return Status(Code::kInvalidArgument, "the backup is encrypted: pass a copy of the member's " +
+                                              escape_name(member.backup_key_file()) + " as --backup-key-file");
+  }
+  options.key_file = member.backup_key_file();
+  return {};
+}
+
+// The backup of the cluster that --cluster-id names, or else of the connected cluster or the one that it was restored from, so
+// that no other is used by accident.
+Result<backup::Cluster> find_cluster(backup::Archive& archive, const RestoreOptions& options, const backup::Moment& moment,
+                                     Connection& connection, const Setup& setup) {
   if (!options.cluster_id.empty()) return archive.cluster(options.cluster_id);
   etcdserverpb::StatusResponse response;
   const Status status = connection.client->call("/etcdserverpb.Maintenance/Status", etcdserverpb::StatusRequest(),
                                                 client::Retry::kRead, connection.deadline(setup), response);
-  return status.ok() ? archive.cluster(base::hex(response.header().cluster_id())) : status;
+  return status.ok() ? backup::choose_cluster(archive, "", moment, response.header().cluster_id()) : status;
 }
 
 // `scratch` must outlive the result.
@@ -191,7 +255,7 @@ Result<std::unique_ptr<backup::RestoredStore>> open_restored(const Invocation& i
                                                              const backup::Moment& moment, backup::Archive& archive,
                                                              Connection& connection, const Setup& setup,
                                                              ScratchFolder& scratch) {
-  Result<backup::Cluster> cluster = find_cluster(archive, options, connection, setup);
+  Result<backup::Cluster> cluster = find_cluster(archive, options, moment, connection, setup);
   if (!cluster.ok()) return cluster.status();
   if (Status waited = backup::await_coverage(archive, moment, base::RealClock(), &*cluster); !waited.ok()) return waited;
   if (Status created = scratch.make("restore"); !created.ok()) return created;
@@ -200,9 +264,8 @@ Result<std::unique_ptr<backup::RestoredStore>> open_restored(const Invocation& i
   return backup::RestoredStore::open(archive, *cluster, moment, scratch.path() + "/store", line.progress());
 }
 
-Exit run_restore(const Invocation& invocation, const RestoreOptions& options) {
+Exit run_restore(const Invocation& invocation, RestoreOptions options) {
   if (!invocation.arguments.empty()) return fail(kExitBadArguments, "restore takes no arguments, only flags");
-  if (options.from.empty()) return fail(kExitBadArguments, "restore needs --from, the URL of a backup");
   if (!invocation.command.flags().changed("prefix")) {
     return fail(kExitBadArguments, "restore needs --prefix, which keys to put back; --prefix '' takes all");
   }
@@ -213,6 +276,9 @@ Exit run_restore(const Invocation& invocation, const RestoreOptions& options) {
   Connection connection;
   Exit exit = open_session(invocation, setup, connection, {Format::kSimple, Format::kJson});
   if (exit.code != kExitOk) return exit;
+  if (const Status found = default_to_own_backup(options, connection, setup, invocation.terminal); !found.ok()) {
+    return found.code() == Code::kInvalidArgument ? fail(kExitBadArguments, std::string(found.text())) : failed(found);
+  }
   const Result<std::unique_ptr<backup::Archive>> archive = backup::Archive::open(options.from, options.key_file);
   if (!archive.ok()) return failed(archive.status());
   std::signal(SIGPIPE, SIG_IGN);  // a closed pipe becomes a write error, so that the scratch folder is still removed
@@ -232,25 +298,26 @@ Exit run_restore(const Invocation& invocation, const RestoreOptions& options) {
     return fail(interruption.interrupted() ? kExitInterrupted : kExitError, std::string(status.text()) + so_far);
   }
   restore.report((*restored)->reached());
+  if (restore.matched_nothing()) warn_of_no_match(**restored, options.prefix, invocation.terminal);
   return exit;
 }
 
 }  // namespace
 
 std::unique_ptr<Command> make_restore_command() {
-  auto command = std::make_unique<Command>("restore --from {url} --at {time} --prefix {prefix} [options]",
+  auto command = std::make_unique<Command>("restore --at {time} --prefix {prefix} [options]",
                                            "Reverts keys to their values at a moment in the backup");
   RestoreOptions& options = command->run_with(run_restore);
   FlagSet& flags = command->flags();
-  flags.add("from", &options.from, "the backup: the members' --backup-url");
+  flags.add("from", &options.from, "the URL of the backup (default: the member's --backup-url)");
   flags.add("at", &options.moment.at, "as of this time, like 2026-12-18T03:00:00Z or -10m");
   flags.add("revision", &options.moment.revision, "as of this revision");
-  flags.add("timeline", &options.moment.timeline, "which timeline, if two clusters wrote to the URL at once");
+  flags.add("timeline", &options.moment.timeline, "which timeline, as 'etcdutl backup list' names it");
   flags.add("prefix", &options.prefix, "prefix of the keys to restore");
   flags.add("dry-run", &options.dry_run, "change nothing; show what would change");
   flags.add("leased", &options.leased, "include keys with a lease; they are written without it");
   flags.add("max-txn-ops", &options.txn_ops_max, "changes in one transaction");
-  flags.add("backup-key-file", &options.key_file, "file with the keys that the backup is encrypted with");
+  flags.add("backup-key-file", &options.key_file, "file with the backup's keys (default without --from: the member's)");
   flags.add("cluster-id", &options.cluster_id, "which cluster's backup (default: that of the connected cluster)");
   command->details = kRestoreDetails;
   return command;

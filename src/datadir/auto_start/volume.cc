@@ -80,6 +80,8 @@ std::string unfinished_suffix(const cluster::Config& config, io::Disk& disk) {
   return std::ranges::any_of(*names, would_be_overwritten) ? std::string() : suffix;
 }
 
+}  // namespace
+
 Status set_member_aside(const cluster::Config& config, io::Disk& disk) {
   const Result<bool> has_files = has_member_files(config, disk), has_wal = has_log(config, disk);
   if (!has_files.ok()) return has_files.status();
@@ -95,8 +97,6 @@ Status set_member_aside(const cluster::Config& config, io::Disk& disk) {
   if (config.wal_dir.empty()) return {};
   return rename_log_files(disk, config.wal_dir, set_aside_suffix(*aside));
 }
-
-}  // namespace
 
 Status inspect_volume(const cluster::Config& config, io::Disk& disk, const WaitForLock& wait, LocalState* local) {
   const Result<DirectoryState> state = classify_directory(config, disk, wait);

@@ -28,6 +28,8 @@ base::Status inspect_volume(const cluster::Config& config, io::Disk& disk, const
 base::Result<base::NodeId> next_member_id(const cluster::Config& config, io::Disk& disk, base::Rng& rng);
 base::Status discard_next_member_id(const cluster::Config& config, io::Disk& disk);
 
+// Renames the member directory and the files of a separate --wal-dir, if there are any.
+base::Status set_member_aside(const cluster::Config& config, io::Disk& disk);
 // Renames what is left of an earlier member, and creates an empty log for `bootstrap`.
 // REQUIRES: the volume is empty, or a cluster has admitted this member.
 base::Status prepare_first_start(const cluster::Config& config, io::Disk& disk, const Bootstrap& bootstrap);

@@ -237,6 +237,32 @@ class Manual(unittest.TestCase):
         self.restore_cluster()
         self.assertEqual(self.get("/app/a", 3), "good")
 
+    def test_restore_a_cluster_with_one_command(self):
+        def has_value(number):
+            return self.attempt("etcdctl --endpoints http://10.0.0.1:2379 get key --print-value-only", number).stdout == "good\n"
+
+        (start,) = block("start")
+        start = re.sub(r"--data-dir \S+", "--data-dir /var/lib/etcd/default", start)
+        start += " --initial-cluster-state auto --max-learners 2"
+        self.start((1, 2, 3), start, block("backup-settings"))
+        self.put("key", "good")
+        self.once_accepted("etcdctl restore --revision 2 --prefix key --dry-run")
+        self.values[EXAMPLE_TIME] = datetime.datetime.now(datetime.timezone.utc).strftime("%Y-%m-%dT%H:%M:%S.%fZ")
+        self.put("key", "bad")
+        self.once_accepted("etcdctl restore --revision 3 --prefix key --dry-run")
+        service = self.scratch / "default"
+        service.write_text(self.localize("\n".join([*block("backup-settings"), f'DAEMON_ARGS="{start.removeprefix("etcd")}"'])))
+        self.values["etcdutl restore"] = f"etcdutl restore --env-file {service}"
+
+        for number in (1, 2, 3):
+            self.hosts[number].stop()
+        self.run_all(block("restore-cluster"))
+        for number in (2, 3):
+            self.run_all(block("move-away"), number)
+        for number in (1, 2, 3):
+            self.launch(number, start, block("backup-settings"))
+        wait_until("all members have the old value", lambda: all(map(has_value, (1, 2, 3))), 90)
+
     def test_recover_from_one_member(self):
         self.start_alone()
         self.put("first")

@@ -1,0 +1,37 @@
+// The work of `etcdutl snapshot restore`. `etcdutl restore` fills in the same flags from a member's configuration.
+#pragma once
+
+#include <cstdint>
+#include <functional>
+#include <string>
+
+#include "backup/restore/moment.h"
+#include "cli/command.h"
+
+namespace cli::utl {
+
+inline constexpr uint64_t kInitialMemoryMapBytes = uint64_t{10} << 30;
+inline constexpr const char* kDefaultPeerUrl = "http://localhost:2380";
+// A restore from a backup raises the revision by a multiple of this step, so that clients never see a revision twice.
+inline constexpr int64_t kBumpStep = 1'000'000'000;
+
+struct RestoreFlags {
+  std::string data_dir, wal_dir;
+  std::string initial_cluster = std::string("default=") + kDefaultPeerUrl;
+  std::string initial_cluster_token = "etcd-cluster";
+  std::string peer_urls = kDefaultPeerUrl;
+  std::string name = "default";
+  bool skip_hash_check = false, mark_compacted = false;
+  uint64_t initial_memory_map_bytes = kInitialMemoryMapBytes;
+  uint64_t bump_revision = 0;
+  // --- with --from ---
+  std::string from, output, key_file, cluster_id;
+  backup::MomentFlags moment;
+  // If set, the data directory may hold a member. This moves it away, and is called only after the replay has succeeded.
+  std::function<base::Status()> make_room;
+};
+
+// The only argument of `invocation` is the snapshot file; with `from` there is none.
+Exit run_snapshot_restore(const Invocation& invocation, const RestoreFlags& flags);
+
+}  // namespace cli::utl

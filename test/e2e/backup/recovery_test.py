@@ -1,0 +1,250 @@
+#!/usr/bin/env python3
+"""Emergencies: members that restart empty, `etcdutl restore`, and commands whose input probably means something else."""
+
+import json
+import os
+import pty
+import re
+import shutil
+import subprocess
+import tempfile
+import unittest
+from pathlib import Path
+
+import harness
+from harness import Cluster, Member, wait_until
+from harness.backup_load import backup_lag
+from harness.etcdutl import UTL, utl
+
+AUTO = "--initial-cluster-state=auto"
+SECONDS_MAX = 90
+NOBODY = 65534
+
+# A file system with neither an exclusive rename nor hard links.
+NO_LINKS_SHIM = """
+#include <errno.h>
+int renameat2(int a, const char* b, int c, const char* d, unsigned flags) { errno = EINVAL; return -1; }
+int link(const char* from, const char* to) { errno = EOPNOTSUPP; return -1; }
+"""
+
+
+def backup_metric(member, name):
+    return float(re.search(rf"(?m)^etcd_server_backup_{name} (\S+)", member.get("/metrics")[2].decode())[1])
+
+
+def wait_until_backed_up(member):
+    wait_until("the backup is healthy", lambda: backup_lag(member) == 0 and backup_metric(member, "healthy"), SECONDS_MAX)
+
+
+def value_at(member, key="key"):
+    return member.ctl("get", key, "--print-value-only", check=False).stdout.strip()
+
+
+class RecoveryCase(unittest.TestCase):
+    def setUp(self):
+        self.dir = Path(self.enterContext(tempfile.TemporaryDirectory(prefix="etcd-e2e-")))
+        self.url = f"file://{self.dir}/kept"
+        self.flag = f"--backup-url={self.url}"
+
+    def config_of(self, member):
+        """A flag that names a file with the settings of `member`; JSON is YAML."""
+        path = self.dir / f"{member.name}.yml"
+        settings = dict(flag[2:].split("=", 1) for flag in member.command()[1:])
+        path.write_text(json.dumps({name: int(value) if value.isdigit() else value for name, value in settings.items()}))
+        return f"--config-file={path}"
+
+    def succeeds(self, *arguments):
+        done = utl(*arguments)
+        self.assertEqual(done.returncode, 0, done.stderr)
+        return done.stdout
+
+    def refusal(self, *arguments):
+        done = utl(*arguments)
+        self.assertNotEqual(done.returncode, 0, done.stdout)
+        return done.stderr
+
+    def timelines(self):
+        return [line.split()[-1] for line in utl("backup", "list", self.url).stdout.splitlines()[1:]]
+
+
+class StartedOver(RecoveryCase):
+    def start_over(self, member):
+        member.ctl("put", "key", "value")
+        wait_until_backed_up(member)
+        member.stop()
+        shutil.rmtree(member.data_dir)
+        member.start()
+        member.ctl("put", "later", "1")  # It reaches the old revision, and then passes it.
+        member.ctl("put", "later", "2")
+        self.assertTrue(member.log.wait_for("the cluster has lost data that its backup has", SECONDS_MAX), member.log.text())
+        self.assertTrue(member.log.wait_for("the backup has a new full copy", SECONDS_MAX), member.log.text())
+
+    def test_is_reported_and_no_restore_chooses_silently(self):
+        with Member(self.flag, "--backup-keep=1ms") as member:
+            self.start_over(member)
+            self.assertEqual((backup_metric(member, "rewound"), backup_metric(member, "healthy")), (1, 0))
+            old, new = self.timelines()
+            doctor = member.ctl("doctor", check=False)
+            self.assertNotEqual(doctor.returncode, 0)
+            self.assertIn(f"--timeline {old}", doctor.stdout)
+            restore = ["snapshot", "restore", "--from", self.url, "--output", self.dir / "saved.db"]
+            for moment in ((), ("--at", "now")):
+                self.assertRegex(self.refusal(*restore, *moment), rf"choose one with --timeline:\n  {old} .*\n  {new} ")
+            for command in (("list",), ("prune", "--keep-days=0")):
+                self.assertIn("is behind its backup", self.refusal("backup", *command, self.url))
+            member.stop()
+            self.assertIn("choose one with --timeline", self.refusal("restore", self.config_of(member)))
+            self.assertEqual(sorted(path.name for path in member.data_dir.iterdir()), ["member"])
+            self.succeeds("restore", self.config_of(member), "--timeline", old)
+            member.start()
+            self.assertEqual(member.ctl("get", "", "--prefix").stdout, "key\nvalue\n")
+            wait_until_backed_up(member)
+            self.assertNotIn("has lost data", member.log.text())
+            self.succeeds(*restore)
+
+    def test_ends_when_the_lost_data_is_dismissed(self):
+        with Member(self.flag) as member:
+            self.start_over(member)
+            old, _ = self.timelines()
+            self.assertIn(f"dismissed {old}", self.succeeds("backup", "dismiss", self.url))
+            wait_until_backed_up(member)
+            self.succeeds("snapshot", "restore", "--from", self.url, "--output", self.dir / "saved.db")
+            self.assertEqual(json.loads(utl("hashkv", self.dir / "saved.db", "-w", "json").stdout)["hash"], member.hash()[0])
+            self.refusal("backup", "dismiss", self.url)
+
+    def test_a_restore_to_a_lower_revision_is_no_alert(self):
+        with Member(self.flag) as member:
+            wait_until_backed_up(member)
+            for value in "abc":
+                member.ctl("put", "key", value)
+            member.stop()
+            saved = self.dir / "saved.db"
+            self.succeeds("snapshot", "restore", "--from", self.url, "--revision=2", "--output", saved)
+            shutil.rmtree(member.data_dir)
+            self.succeeds("snapshot", "restore", saved, f"--data-dir={member.data_dir}",
+                          f"--initial-cluster=default={member.peer_url}", f"--initial-advertise-peer-urls={member.peer_url}")
+            member.start()
+            wait_until_backed_up(member)
+            member.ctl("put", "key", "new")
+            wait_until_backed_up(member)
+            self.assertNotIn("has lost data", member.log.text())
+            self.succeeds("snapshot", "restore", "--from", self.url, "--output", self.dir / "newest.db")
+            self.assertIn("several timelines have revision 3",
+                          self.refusal("snapshot", "restore", "--from", self.url, "--revision=3", "--output", self.dir / "3.db"))
+
+
+class OneCommand(RecoveryCase):
+    def test_all_volumes_lost_twice(self):
+        key = self.dir / "key"
+        key.write_text("5e" * 32 + "\n")
+        with Cluster(AUTO, "--max-learners=2", self.flag, f"--backup-key-file={key}") as cluster:
+            first, second, _ = cluster.members
+            wait_until_backed_up(cluster.leader())
+            cluster.put("key", "old")
+            cluster.put("key", "value")
+            self.assertIn("is running", self.refusal("restore", self.config_of(first)))
+            for member in cluster.members:
+                member.stop()
+                shutil.rmtree(member.data_dir)
+            for member in cluster.members:
+                member.launch()
+            self.assertTrue(first.log.wait_for("the backup holds cluster", SECONDS_MAX), first.log.text())
+            self.succeeds("restore", f"--pid={first.process.pid}")
+            wait_until("all have the key", lambda: all(value_at(member) == "value" for member in cluster.members), SECONDS_MAX)
+            # The cluster has a new id now. Neither its own backup nor that of its predecessor needs --cluster-id.
+            wait_until_backed_up(first)
+            self.assertIn("changed 1 keys", first.ctl("restore", "--revision=2", "--prefix=key").stdout)
+            wait_until_backed_up(first)
+            self.assertNotIn("has lost data", first.log.text())
+            for member in cluster.members:
+                member.kill()
+                shutil.rmtree(member.data_dir)
+            self.succeeds("backup", "verify", self.url, f"--backup-key-file={key}")
+            self.succeeds("restore", self.config_of(second))
+            second.start()
+            self.assertEqual(value_at(second), "old")
+
+    def test_a_snapshot_without_a_quorum_is_piped_to_the_restore(self):
+        with Cluster(AUTO) as cluster:
+            *lost, survivor = cluster.members
+            cluster.put("key", "value", at=survivor)
+            for member in lost:
+                member.kill()
+            wait_until("no leader", lambda: "leader" not in survivor.status())
+            save = [harness.CTL, f"--endpoints={survivor.client_url}", "snapshot", "save", "-"]
+            saved = subprocess.run(save, capture_output=True, check=True, cwd=self.dir, timeout=SECONDS_MAX).stdout
+            self.assertEqual(list(self.dir.iterdir()), [])
+            with open("/dev/full", "wb") as full:
+                self.assertIn(b"cannot write", subprocess.run(save, stdout=full, stderr=subprocess.PIPE).stderr)
+            terminal = pty.openpty()
+            self.assertIn(b"is a terminal", subprocess.run(save, stdout=terminal[1], stderr=subprocess.PIPE).stderr)
+            for end in terminal:
+                os.close(end)
+            survivor.kill()
+            restore = [UTL, "restore", self.config_of(lost[0]), "-"]
+            before = sorted(lost[0].data_dir.iterdir())
+            self.assertEqual(subprocess.run(restore, input=saved[:-32], capture_output=True).returncode, 1)
+            self.assertEqual(sorted(lost[0].data_dir.iterdir()), before)
+            done = subprocess.run(restore, input=saved, capture_output=True)
+            self.assertEqual(done.returncode, 0, done.stderr)
+            self.assertTrue((lost[0].data_dir / "member.set-aside-1/wal").is_dir())
+            lost[0].start()
+            self.assertEqual(value_at(lost[0]), "value")
+
+    def test_a_separate_wal_directory_and_its_owner(self):
+        with Member(f"--wal-dir={self.dir}/wal") as member:
+            member.ctl("put", "key", "value")
+            member.ctl("snapshot", "save", str(self.dir / "saved.db"))
+            member.ctl("put", "key", "later")
+            member.stop()
+            owner = os.geteuid() or NOBODY
+            for path in (member.root, *member.root.rglob("*"), self.dir, *self.dir.glob("wal/**/"), *self.dir.glob("wal/*")):
+                os.chown(path, owner, -1)
+            self.assertIn("has no backup URL", self.refusal("restore", self.config_of(member)))
+            self.succeeds("restore", self.config_of(member), self.dir / "saved.db")
+            self.assertEqual({path.stat().st_uid for path in (*member.data_dir.rglob("*"), *self.dir.glob("wal/*"))}, {owner})
+            member.start()
+            self.assertEqual(value_at(member), "value")
+
+    def test_members_that_would_not_join_are_refused(self):
+        cluster = Cluster(self.flag)
+        self.addCleanup(cluster.__exit__)
+        self.assertIn("does not set initial-cluster-state to auto", self.refusal("restore", self.config_of(cluster.members[0])))
+
+
+class Keys(RecoveryCase):
+    def test_the_default_backup_and_a_prefix_that_matches_nothing(self):
+        with Member(self.flag, "--bcrypt-cost=4") as member:
+            member.ctl("put", "/app/a", "1")
+            member.ctl("put", "jobs/a", "1")
+            wait_until_backed_up(member)
+            for prefix, advice in (("app/", '"/app/"'), ("/APP/*", '"/app/"'), ("/jobs", '"jobs"'), ("/x", "an earlier moment")):
+                done = member.ctl("restore", "--revision=3", "--prefix", prefix)
+                self.assertIn("changed 0 keys", done.stdout)
+                self.assertRegex(done.stderr, f"warning: no key starts with .*{advice}")
+            self.assertNotIn("warning", member.ctl("restore", "--revision=3", "--prefix=/app/").stderr)
+            self.assertIn("choose that or a later moment", member.ctl("restore", "--at=-1h", "--prefix=/", check=False).stderr)
+            for command in ("user add root:pw", "user add app:pw", "auth enable"):
+                member.ctl(*command.split())
+            self.assertIn(self.url, member.ctl("--user=root:pw", "restore", "--revision=3", "--prefix=/").stderr)
+            refused = member.ctl("--user=app:pw", "restore", "--revision=3", "--prefix=/", check=False).stderr
+            self.assertIn("only root may ask", refused)
+            self.assertNotIn(str(self.dir), refused)
+            # The prompt for a password must not end up in the snapshot.
+            saved = member.ctl("--user=root", "snapshot", "save", "-", stdin="pw\n").stdout
+            self.assertNotIn("Password", saved[:100])
+
+    def test_a_folder_without_hard_links(self):
+        shim = self.dir / "shim.so"
+        subprocess.run(["cc", "-shared", "-fPIC", "-x", "c", "-o", shim, "-"], input=NO_LINKS_SHIM, text=True, check=True)
+        with Member(self.flag, environment={"LD_PRELOAD": str(shim), "ASAN_OPTIONS": "verify_asan_link_order=0"}) as member:
+            wait_until_backed_up(member)
+            member.ctl("put", "key", "value")
+            wait_until_backed_up(member)
+            self.assertEqual(member.log.text().count("neither hard links nor an exclusive rename"), 1)
+            self.succeeds("snapshot", "restore", "--from", self.url, "--output", self.dir / "saved.db")
+            self.assertEqual(json.loads(utl("hashkv", self.dir / "saved.db", "-w", "json").stdout)["hash"], member.hash()[0])
+
+
+if __name__ == "__main__":
+    harness.main(at_a_time=4)
