@@ -8,6 +8,7 @@
 #include <filesystem>
 #include <fstream>
 #include <iterator>
+#include <utility>
 
 #include "base/log.h"
 #include "base/text/split.h"
@@ -24,6 +25,7 @@ using Words = std::vector<std::string>;
 
 // As in packaging/etcd.service.
 constexpr const char* kServiceDataDir = "/var/lib/etcd/default";
+constexpr const char* kServiceOverrideFile = "/etc/etcd/member/service.env";
 constexpr const char* kServiceWorkingDir = "/var/lib/etcd";
 constexpr std::string_view kBlanks = " \t\r\n";
 
@@ -84,14 +86,17 @@ void assign(Words& variables, const std::string& name, const std::string& value)
   variables.push_back(name + "=" + value);
 }
 
-Result<Launch> launch_of_service(const std::string& path) {
-  const Result<std::string> text = read_config_file(path);
-  if (!text.ok()) return text.status();
+// Later files override earlier ones.
+Result<Launch> launch_of_service(const Words& paths) {
   std::array<char, 256> host{};
   (void)::gethostname(host.data(), host.size() - 1);
-  Launch launch{{}, {}, kServiceWorkingDir, path};
-  launch.variables =
-      parse_environment_file(std::string("ETCD_NAME=") + host.data() + "\nETCD_DATA_DIR=" + kServiceDataDir + "\n" + *text);
+  std::string all = std::string("ETCD_NAME=") + host.data() + "\nETCD_DATA_DIR=" + kServiceDataDir;
+  for (const std::string& path : paths) {
+    const Result<std::string> text = read_config_file(path);
+    if (!text.ok()) return text.status();
+    all += "\n" + *text;
+  }
+  Launch launch{{}, parse_environment_file(all), kServiceWorkingDir, paths.back()};
   constexpr std::string_view kArguments = "DAEMON_ARGS=";
   for (const std::string& entry : launch.variables) {
     if (entry.starts_with(kArguments)) launch.arguments = split_arguments(std::string_view(entry).substr(kArguments.size()));
@@ -125,7 +130,7 @@ Result<Launch> launch_of_process(int64_t pid) {
 
 Result<Launch> find_launch(SettingsSource source) {
   if (source.pid != 0) return launch_of_process(source.pid);
-  if (!source.env_file.empty()) return launch_of_service(source.env_file);
+  if (!source.env_file.empty()) return launch_of_service({source.env_file});
   if (const char* named = std::getenv("ETCD_CONFIG_FILE"); source.config_file.empty() && named != nullptr) {
     source.config_file = named;
   }
@@ -133,7 +138,12 @@ Result<Launch> find_launch(SettingsSource source) {
   if (!source.config_file.empty()) {
     return Launch{{"--config-file", source.config_file}, {}, std::filesystem::current_path(error), source.config_file};
   }
-  if (std::filesystem::exists(kServiceEnvironmentFile, error)) return launch_of_service(kServiceEnvironmentFile);
+  Words paths;
+  for (const char* path : {kServiceEnvironmentFile, kServiceOverrideFile}) {
+    // A file that may exist counts, so that a lack of permission is reported.
+    if (std::filesystem::exists(path, error) || error) paths.emplace_back(path);
+  }
+  if (!paths.empty()) return launch_of_service(paths);
   return Status(Code::kNotFound, std::string("there is no ") + kServiceEnvironmentFile +
                                      "; name the member's configuration with --config-file, --env-file or --pid");
 }

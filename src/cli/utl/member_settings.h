@@ -14,7 +14,7 @@ namespace cli::utl {
 
 inline constexpr const char* kServiceEnvironmentFile = "/etc/default/etcd";
 
-// At most one is set. With none: the file that ETCD_CONFIG_FILE names, or else kServiceEnvironmentFile.
+// At most one is set. With none: the file that ETCD_CONFIG_FILE names, or else the files of the service.
 struct SettingsSource {
   std::string config_file, env_file;
   int64_t pid = 0;
