@@ -83,7 +83,7 @@ Result<IniFile> read_ini(const Variable& variable, const char* name, const char*
   return Status(Code::kInvalidArgument, std::string(name) + ": " + std::string(text.status().text()));
 }
 
-bool is_true(const std::string& value) { return absl::AsciiStrToLower(value) == "true"; }
+bool says_true(const std::string& value) { return absl::AsciiStrToLower(value) == "true"; }
 
 // AWS's tools disagree on values such as 1, and a wrong guess would bypass a FIPS endpoint.
 Result<bool> read_switch(const Variable& variable, const AwsProfile& profile, const char* name, const std::string& key) {
@@ -145,7 +145,7 @@ std::string profile_value(const Variable& variable, const AwsProfile& profile, c
 
 std::string configured_endpoint(const Variable& variable, const AwsProfile& profile, const std::string& service,
                                 const char* service_variable) {
-  if (is_true(profile_value(variable, profile, "AWS_IGNORE_CONFIGURED_ENDPOINT_URLS", "ignore_configured_endpoint_urls")))
+  if (says_true(profile_value(variable, profile, "AWS_IGNORE_CONFIGURED_ENDPOINT_URLS", "ignore_configured_endpoint_urls")))
     return {};
   const std::string nested = service + ".endpoint_url";
   for (const std::string& url : {variable(service_variable), variable("AWS_ENDPOINT_URL"), setting(profile.services, nested),
@@ -166,7 +166,7 @@ Result<std::string> amazon_host(const Variable& variable, const AwsProfile& prof
   if (is_fips && is_china) return Status(Code::kInvalidArgument, "region " + place + " has no FIPS endpoints");
   const std::string name = service + (is_fips ? "-fips." : "."), domain = is_china ? ".amazonaws.com.cn" : ".amazonaws.com";
   if (service == "s3") {
-    const bool is_dual_stack = *dual_stack || is_true(setting(profile.config, "s3.use_dualstack_endpoint"));
+    const bool is_dual_stack = *dual_stack || says_true(setting(profile.config, "s3.use_dualstack_endpoint"));
     return name + (is_dual_stack ? "dualstack." : "") + place + domain;
   }
   if (*dual_stack) return name + place + (is_china ? ".api.amazonwebservices.com.cn" : ".api.aws");

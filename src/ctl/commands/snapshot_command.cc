@@ -267,11 +267,13 @@ Exit run_save(const Invocation& invocation) {
   if (invocation.arguments.size() != 1) return fail(kExitBadArguments, "snapshot save expects one argument <filename>");
   const bool to_output = invocation.arguments[0] == "-";
   if (to_output && ::isatty(STDOUT_FILENO) == 1) {
-    return fail(kExitBadArguments, "standard output is a terminal; redirect it, and use kubectl exec or docker exec without -t");
+    return fail(kExitBadArguments,
+                "standard output is a terminal; redirect it, and use kubectl exec or docker exec without -t");
   }
   Setup setup;
   Connection connection;
-  Terminal prompts{invocation.terminal.in, to_output ? invocation.terminal.err : invocation.terminal.out, invocation.terminal.err};
+  Terminal prompts{invocation.terminal.in, to_output ? invocation.terminal.err : invocation.terminal.out,
+                   invocation.terminal.err};
   Exit exit = prepare({invocation.command, invocation.arguments, prompts, invocation.raw}, setup);
   if (exit.code != kExitOk) return exit;
   // Without --command-timeout there is no limit: a snapshot may be large.
@@ -289,9 +291,9 @@ Exit run_save(const Invocation& invocation) {
   int signal = 0;
   Interrupts interrupts(connection.loop);
   interrupts.on_signal([&signal](int number) { signal = number; });
-  const Status status =
-      to_output ? save_to_output(connection, interrupts, endpoints[0], deadline, invocation.terminal)
-                : save(connection, interrupts, endpoints[0], deadline, invocation.arguments[0], invocation.terminal.err, version);
+  const Status status = to_output ? save_to_output(connection, interrupts, endpoints[0], deadline, invocation.terminal)
+                                  : save(connection, interrupts, endpoints[0], deadline, invocation.arguments[0],
+                                         invocation.terminal.err, version);
   if (interrupts.interrupted() && !status.ok()) {
     cli::terminate_by_signal(signal);
     leave(invocation, fail(kExitInterrupted, "interrupted"));
@@ -308,7 +310,8 @@ Exit run_save(const Invocation& invocation) {
 std::unique_ptr<Command> make_snapshot_command() {
   auto command = std::make_unique<Command>("snapshot <subcommand>", "Manages snapshots");
   command->examples = kExamples;
-  auto save = std::make_unique<Command>("save <filename>", "Saves a snapshot of a member's data to a file, or with - to standard output");
+  auto save = std::make_unique<Command>("save <filename>",
+                                        "Saves a snapshot of a member's data to a file, or with - to standard output");
   save->examples = kExamples;
   save->run = run_save;
   command->add(std::move(save));

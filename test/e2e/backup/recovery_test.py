@@ -129,8 +129,8 @@ class StartedOver(RecoveryCase):
             wait_until_backed_up(member)
             self.assertNotIn("has lost data", member.log.text())
             self.succeeds("snapshot", "restore", "--from", self.url, "--output", self.dir / "newest.db")
-            self.assertIn("several timelines have revision 3",
-                          self.refusal("snapshot", "restore", "--from", self.url, "--revision=3", "--output", self.dir / "3.db"))
+            refused = self.refusal("snapshot", "restore", "--from", self.url, "--revision=3", "--output", self.dir / "3.db")
+            self.assertIn("several timelines have revision 3", refused)
 
 
 class OneCommand(RecoveryCase):
@@ -218,7 +218,7 @@ class Keys(RecoveryCase):
             member.ctl("put", "/app/a", "1")
             member.ctl("put", "jobs/a", "1")
             wait_until_backed_up(member)
-            for prefix, advice in (("app/", '"/app/"'), ("/APP/*", '"/app/"'), ("/jobs", '"jobs"'), ("/x", "an earlier moment")):
+            for prefix, advice in (("app/", '"/app/"'), ("/APP/*", '"/app/"'), ("/jobs", '"jobs"'), ("/x", "earlier moment")):
                 done = member.ctl("restore", "--revision=3", "--prefix", prefix)
                 self.assertIn("changed 0 keys", done.stdout)
                 self.assertRegex(done.stderr, f"warning: no key starts with .*{advice}")

@@ -239,7 +239,8 @@ class Manual(unittest.TestCase):
 
     def test_restore_a_cluster_with_one_command(self):
         def has_value(number):
-            return self.attempt("etcdctl --endpoints http://10.0.0.1:2379 get key --print-value-only", number).stdout == "good\n"
+            done = self.attempt("etcdctl --endpoints http://10.0.0.1:2379 get key --print-value-only", number)
+            return done.stdout == "good\n"
 
         (start,) = block("start")
         start = re.sub(r"--data-dir \S+", "--data-dir /var/lib/etcd/default", start)
@@ -251,7 +252,8 @@ class Manual(unittest.TestCase):
         self.put("key", "bad")
         self.once_accepted("etcdctl restore --revision 3 --prefix key --dry-run")
         service = self.scratch / "default"
-        service.write_text(self.localize("\n".join([*block("backup-settings"), f'DAEMON_ARGS="{start.removeprefix("etcd")}"'])))
+        settings = [*block("backup-settings"), f'DAEMON_ARGS="{start.removeprefix("etcd")}"']
+        service.write_text(self.localize("\n".join(settings)))
         self.values["etcdutl restore"] = f"etcdutl restore --env-file {service}"
 
         for number in (1, 2, 3):
