@@ -26,6 +26,7 @@ constexpr HealthCheck kHealthChecks[] = {
     {"damaged", Severity::kCritical},
     {"disk_stalled", Severity::kCritical},
     {"backup_failing", Severity::kCritical},
+    {"behind_backup", Severity::kCritical},
     {"certificate_expired", Severity::kCritical},
     {"other_cluster", Severity::kCritical, false},
     {"member_down", Severity::kWarning},
@@ -392,6 +393,10 @@ class Assessment {
           "`etcdutl backup verify`";
       if (backup.starting()) {
         add("unchecked", name_of(state), "the backup is starting and has not been checked yet", "check again in a minute");
+      } else if (backup.rewound()) {
+        add("behind_backup", name_of(state), backup.error(),
+            "stop the members and restore that timeline with `etcdutl restore` or `etcdutl snapshot restore`, unless the "
+            "cluster was meant to start over");
       } else if (!backup.error().empty()) {
         add("backup_failing", name_of(state), "the backup is failing: " + backup.error(), advice);
       } else if (backup.behind_ms() > kBackupBehindMsMax) {  // older releases report no error

@@ -86,7 +86,7 @@ class StartedOver(RecoveryCase):
             old, new = self.timelines()
             doctor = member.ctl("doctor", check=False)
             self.assertNotEqual(doctor.returncode, 0)
-            self.assertIn(f"--timeline {old}", doctor.stdout)
+            self.assertRegex(doctor.stdout, f"(?s)--timeline {old}.*stop the members and restore")
             restore = ["snapshot", "restore", "--from", self.url, "--output", self.dir / "saved.db"]
             for moment in ((), ("--at", "now")):
                 self.assertRegex(self.refusal(*restore, *moment), rf"choose one with --timeline:\n  {old} .*\n  {new} ")

@@ -185,7 +185,7 @@ class Health(HealthCase):
         rules = (harness.TOP / "packaging/monitoring/alerts.yml").read_text()
         alerted = {name for names in re.findall(r'check=~"([\w|]+)"', rules) for name in names.split("|")}
         self.assertGreater(len(table), 20)
-        self.assertEqual(set(table) - {"backup_failing"}, alerted)  # The backup has faster metrics of its own.
+        self.assertEqual(set(table) - {"backup_failing", "behind_backup"}, alerted)  # The backup has faster metrics.
 
 
 if __name__ == "__main__":
