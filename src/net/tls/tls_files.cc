@@ -179,6 +179,18 @@ Result<Key> parse_key(const PemBlock& block) {
 
 }  // namespace
 
+Result<Certificate> parse_pem_certificate(std::string_view pem) {
+  const Result<std::vector<PemBlock>> blocks = certificate_blocks(pem);
+  if (!blocks.ok()) return blocks.status();
+  return parse_certificate(blocks->front().bytes);
+}
+
+Result<Key> parse_pem_key(std::string_view pem) {
+  const Result<PemBlock> block = key_block(pem);
+  if (!block.ok()) return block.status();
+  return parse_key(*block);
+}
+
 Status load_key_pair(asio::ssl::context& context, const std::string& cert_file, const std::string& key_file) {
   if (cert_file.empty() || key_file.empty()) {
     return unusable("KeyFile and CertFile must both be present[key: " + key_file + ", cert: " + cert_file + "]");

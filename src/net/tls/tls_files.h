@@ -7,10 +7,16 @@
 #include <asio/ssl/context.hpp>
 #include <set>
 #include <string>
+#include <string_view>
 
 #include "base/status.h"
+#include "net/tls/openssl_types.h"
 
 namespace net {
+
+// The first certificate, or the first private key, in PEM text.
+base::Result<Certificate> parse_pem_certificate(std::string_view pem);
+base::Result<Key> parse_pem_key(std::string_view pem);
 
 // Loads a certificate chain and its key into `context`. Fails if a file holds neither, or if the key does not match, is
 // encrypted, or is of a type that no handshake can use.
