@@ -2,6 +2,10 @@
 # When this file is used, flags and environment variables (such as ETCD_NAME) are ignored, except
 # --hold-cluster-version and --ready-file.
 
+# Resolve the relative paths of the data, TLS and backup key files from this file's folder instead of the working directory. If
+# that folder is below /etc, data-dir and wal-dir are resolved from /var/lib/etcd.
+#paths-relative-to-file: false
+
 # --- member ---
 
 # Human-readable name of this member, as used in --initial-cluster.

@@ -9,6 +9,7 @@
 #include <array>
 #include <cerrno>
 #include <cstring>
+#include <filesystem>
 
 #include "base/flags.h"
 #include "cli/server/flag_table.h"
@@ -24,6 +25,9 @@ using base::Result;
 using base::Status;
 using base::flags::quote;
 using Kind = YamlValue::Kind;
+
+// No flag has this key's meaning, so it is not in the flag table.
+constexpr std::string_view kRelativePathsKey = "paths-relative-to-file";
 
 Status invalid_file(std::string text) { return Status(Code::kInvalidArgument, std::move(text)); }
 
@@ -130,6 +134,8 @@ class ConfigReader {
     return {};
   }
 
+  bool has_relative_paths() const { return has_relative_paths_; }
+
  private:
   void read_map(const YamlValue& map, const std::string& prefix) {
     // In key order, whatever the file's; of two that are equal but for the case the later counts.
@@ -148,6 +154,11 @@ class ConfigReader {
         const std::string where = "struct field " + std::string(outer) + "." + std::string(block->inside);
         fail_type(type_error(std::string(value.kind_name()), where, block->go_type), value);
       }
+      return;
+    }
+    if (path == kRelativePathsKey) {
+      if (value.kind != Kind::kBool) fail_type(path + " must be true or false", value);
+      has_relative_paths_ = value.text == "true";
       return;
     }
     const ServerFlag* flag = find_key(path);
@@ -216,7 +227,7 @@ class ConfigReader {
   cluster::Config& config_;
   std::vector<Note>& notes_;
   std::string swallowed_, type_error_, error_;
-  bool plain_error_ = false;
+  bool plain_error_ = false, has_relative_paths_ = false;
   std::ptrdiff_t url_rank_ = 0;
 };
 
@@ -225,6 +236,28 @@ std::string system_error(std::string_view call, const std::string& path) {
   std::string why = strerror_r(errno, buffer, sizeof buffer);
   if (!why.empty() && why[0] >= 'A' && why[0] <= 'Z') why[0] = static_cast<char>(why[0] + 32);
   return std::string(call) + " " + path + ": " + why;
+}
+
+// Makes the paths independent of the working directory. /etc is read-only for the service, so data goes to its state directory.
+Status resolve_paths(const std::string& file, cluster::Config& config) {
+  namespace fs = std::filesystem;
+  std::error_code error;
+  fs::path folder = fs::absolute(file, error).parent_path();
+  if (!error) folder = fs::weakly_canonical(folder, error);
+  if (error) return invalid_file(std::string(kRelativePathsKey) + ": cannot find the file's folder: " + error.message());
+  const auto resolve = [](const fs::path& start, std::initializer_list<std::string*> paths) {
+    for (std::string* path : paths) {
+      if (!path->empty()) *path = start / *path;  // An absolute path stays as it is.
+    }
+  };
+  if (config.data_dir.empty()) config.data_dir = config.name + ".etcd";
+  resolve((folder / "").string().starts_with("/etc/") ? "/var/lib/etcd" : folder, {&config.data_dir, &config.wal_dir});
+  resolve(folder, {&config.backup_key_file});
+  for (cluster::TlsConfig* tls : {&config.client_tls, &config.peer_tls}) {
+    resolve(folder, {&tls->cert_file, &tls->key_file, &tls->client_cert_file, &tls->client_key_file, &tls->trusted_ca_file,
+                     &tls->crl_file});
+  }
+  return {};
 }
 
 Status too_large() {
@@ -249,14 +282,18 @@ Result<std::string> read_config_file(const std::string& path) {
   return text;
 }
 
-Status read_config_text(std::string_view text, cluster::Config& config, bool& plain, std::vector<Note>& notes) {
+Status read_config_text(std::string_view text, cluster::Config& config, bool& plain, std::vector<Note>& notes,
+                        const std::string& file) {
   plain = false;
   if (text.size() > kConfigFileBytesMax) return too_large();
   const std::string default_cluster = config.initial_cluster;
   const Result<YamlValue::Shared> root = read_yaml(text);
   if (!root.ok()) return invalid_file("error converting YAML to JSON: " + std::string(root.status().text()));
   if ((*root)->kind == Kind::kMap) {
-    if (Status status = ConfigReader(config, notes).read(**root, plain); !status.ok()) return status;
+    ConfigReader reader(config, notes);
+    Status status = reader.read(**root, plain);
+    if (status.ok() && reader.has_relative_paths()) status = resolve_paths(file, config);
+    if (!status.ok()) return status;
   } else if ((*root)->kind != Kind::kNull) {
     return invalid_file(type_error(std::string((*root)->kind_name()), "value", "embed.configYAML"));
   }

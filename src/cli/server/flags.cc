@@ -192,7 +192,7 @@ class CommandLineReader {
     const base::Result<std::string> text = read_file_(out_.config_file);
     bool plain = false;
     out_.notes.clear();
-    const Status status = text.ok() ? read_config_text(*text, config, plain, out_.notes) : text.status();
+    const Status status = text.ok() ? read_config_text(*text, config, plain, out_.notes, out_.config_file) : text.status();
     // Ignoring this one setting would raise the cluster version for good.
     config.hold_cluster_version |= out_.config.hold_cluster_version;
     out_.config = std::move(config);

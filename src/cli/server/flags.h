@@ -51,8 +51,9 @@ CommandLine read_command_line(std::span<const std::string> arguments, std::span<
                               const ReadFile& read_file = read_config_file);
 
 // Fills `config` from YAML or JSON text; `notes` tell of keys nobody knows. `plain` is set when etcd prints the error to
-// stderr, before there are logs.
-base::Status read_config_text(std::string_view text, cluster::Config& config, bool& plain, std::vector<Note>& notes);
+// stderr, before there are logs. `file` is where the text came from, which the key `paths-relative-to-file` needs.
+base::Status read_config_text(std::string_view text, cluster::Config& config, bool& plain, std::vector<Note>& notes,
+                              const std::string& file = "");
 
 // Deprecated names (R4.14), and flags given whose part this version does not have: one line each.
 std::vector<Note> warnings(const cluster::Config& config);

@@ -539,3 +539,22 @@ TEST_CASE("flags: the backup's variables count once there is a backup URL") {
   CHECK(read({}, {"ETCD_BACKUP_URL=file:///b", "ETCD_BACKUP_KEEP=2d"}).config.backup_keep == std::chrono::hours(48));
   CHECK(read({"--backup-url=s3://b"}, {"ETCD_BACKUP_KEY_FILE=/k"}).config.backup_key_file == "/k");
 }
+
+TEST_CASE("server flags: paths-relative-to-file") {
+  const auto read_at = [](const std::string& file, const std::string& value) {
+    const std::string text = "paths-relative-to-file: " + value +
+                             "\nname: m1\nbackup-key-file: /keys\npeer-transport-security: {key-file: peer.key}\n";
+    const std::vector<std::string> arguments{"--config-file=" + file};
+    return cli::read_command_line(arguments, {}, [&](const std::string&) -> Result<std::string> { return text; });
+  };
+  const cluster::Config copy = read_at("/etcd-copy/m1/etcd.yml", "true").config;
+  CHECK(copy.data_dir == "/etcd-copy/m1/m1.etcd");
+  CHECK(copy.peer_tls.key_file == "/etcd-copy/m1/peer.key");
+  CHECK(copy.backup_key_file == "/keys");
+  CHECK(copy.wal_dir.empty());
+  const cluster::Config service = read_at("/etc/etcd/member/etcd.yml", "true").config;
+  CHECK(service.data_dir == "/var/lib/etcd/m1.etcd");
+  CHECK(service.peer_tls.key_file == "/etc/etcd/member/peer.key");
+  CHECK(read_at("/etc/etcd/etcd.yml", "false").config.peer_tls.key_file == "peer.key");
+  CHECK(read_at("/etc/etcd/etcd.yml", "'true'").error == "paths-relative-to-file must be true or false (line 1)");
+}
