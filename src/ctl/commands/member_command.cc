@@ -6,6 +6,7 @@
 #include "base/text/split.h"
 #include "cli/text.h"
 #include "ctl/commands/commands.h"
+#include "ctl/membership/member_argument.h"
 #include "ctl/membership/member_operations.h"
 #include "ctl/requests.h"
 #include "ctl/session.h"
@@ -65,15 +66,15 @@ void take_urls_argument(std::vector<std::string>& arguments, ChangeOptions& opti
   arguments.pop_back();
 }
 
-// The one argument of remove, update and promote.
-Exit read_member_id(const std::vector<std::string>& arguments, uint64_t& id) {
-  if (arguments.size() != 1) return fail(kExitBadArguments, "member ID is not provided");
-  const base::Result<uint64_t> parsed = parse_hex_id(arguments[0]);
-  if (!parsed.ok()) {
-    return fail(kExitBadArguments, "bad member ID arg (" + std::string(parsed.status().text()) + "), expecting ID in Hex");
-  }
-  id = *parsed;
-  return Exit();
+// Go's error for an argument of remove, update or promote that is not hexadecimal.
+Exit bad_member_id(const std::string& text) {
+  const base::Result<uint64_t> parsed = parse_hex_id(text);
+  if (parsed.ok()) return Exit();
+  return fail(kExitBadArguments, "bad member ID arg (" + std::string(parsed.status().text()) + "), expecting ID in Hex");
+}
+
+Exit check_one_member(const std::vector<std::string>& arguments) {
+  return arguments.size() == 1 ? Exit() : fail(kExitBadArguments, "member ID is not provided");
 }
 
 // The client looks at the URLs before it sends them.
@@ -125,42 +126,45 @@ Exit run_member_add(const Invocation& invocation, ChangeOptions options) {
 }
 
 template <class Request, class Response>
-Exit change_member(const Invocation& invocation, const char* method, const char* what, uint64_t id, Request request) {
+Exit change_member(const Invocation& invocation, const char* method, const char* what, Request request) {
   Setup setup;
-  Response response;
-  request.set_id(id);
-  const Exit exit = send(invocation, method, request, client::Retry::kWrite, setup, response);
+  Connection connection;
+  uint64_t id = 0;
+  const std::string& text = invocation.arguments[0];
+  Exit exit = open_session(invocation, setup, connection);
+  if (exit.code == kExitOk) exit = find_member_id(text, bad_member_id(text), connection, invocation.terminal, id);
   if (exit.code != kExitOk) return exit;
+  request.set_id(id);
+  Response response;
+  const base::Status status = connection.client->call(method, request, client::Retry::kWrite, connection.end, response);
+  if (!status.ok()) return failed(status);
   return setup.printer->member_change({id, what, response.header(), response.members(), nullptr, response});
 }
 
 Exit run_remove(const Invocation& invocation) {
-  uint64_t id = 0;
-  if (Exit exit = read_member_id(invocation.arguments, id); exit.code != kExitOk) return exit;
+  if (Exit exit = check_one_member(invocation.arguments); exit.code != kExitOk) return exit;
   return change_member<etcdserverpb::MemberRemoveRequest, etcdserverpb::MemberRemoveResponse>(
-      invocation, "/etcdserverpb.Cluster/MemberRemove", "removed from", id, {});
+      invocation, "/etcdserverpb.Cluster/MemberRemove", "removed from", {});
 }
 
 Exit run_update(const Invocation& invocation, ChangeOptions options) {
   std::vector<std::string> arguments = invocation.arguments;
   take_urls_argument(arguments, options);
-  uint64_t id = 0;
   std::vector<std::string> urls;
-  Exit exit = read_member_id(arguments, id);
+  Exit exit = check_one_member(arguments);
   if (exit.code == kExitOk) exit = read_peer_urls(options, urls);
   if (exit.code == kExitOk) exit = check_urls(urls);
   if (exit.code != kExitOk) return exit;
   etcdserverpb::MemberUpdateRequest request;
   for (const std::string& url : urls) request.add_peerurls(url);
   return change_member<etcdserverpb::MemberUpdateRequest, etcdserverpb::MemberUpdateResponse>(
-      invocation, "/etcdserverpb.Cluster/MemberUpdate", "updated in", id, std::move(request));
+      invocation, "/etcdserverpb.Cluster/MemberUpdate", "updated in", std::move(request));
 }
 
 Exit run_promote(const Invocation& invocation) {
-  uint64_t id = 0;
-  if (Exit exit = read_member_id(invocation.arguments, id); exit.code != kExitOk) return exit;
+  if (Exit exit = check_one_member(invocation.arguments); exit.code != kExitOk) return exit;
   return change_member<etcdserverpb::MemberPromoteRequest, etcdserverpb::MemberPromoteResponse>(
-      invocation, "/etcdserverpb.Cluster/MemberPromote", "promoted in", id, {});
+      invocation, "/etcdserverpb.Cluster/MemberPromote", "promoted in", {});
 }
 
 std::unique_ptr<Command> make_member_add_command() {
@@ -174,7 +178,7 @@ std::unique_ptr<Command> make_member_add_command() {
 }
 
 std::unique_ptr<Command> make_update_command() {
-  auto command = std::make_unique<Command>("update <memberID> [options]", "Changes the peer URLs of a member");
+  auto command = std::make_unique<Command>("update <memberID> [options]", "Changes the peer URLs of a member (ID or name)");
   ChangeOptions& options = command->run_with(run_update);
   command->flags().add("peer-urls", &options.peer_urls, "comma-separated new peer URLs of the member");
   return command;
@@ -189,8 +193,8 @@ std::unique_ptr<Command> make_member_command() {
   command->add(make_member_add_command());
   command->add(make_can_stop_command());
   command->add(make_list_command());
-  command->add(make_plain_command("promote <memberID>", "Promotes a learner to a voting member", run_promote));
-  command->add(make_plain_command("remove <memberID>", "Removes a member from the cluster", run_remove));
+  command->add(make_plain_command("promote <memberID>", "Promotes a learner (ID or name) to a voting member", run_promote));
+  command->add(make_plain_command("remove <memberID>", "Removes a member (ID or name) from the cluster", run_remove));
   command->add(make_replace_command());
   command->add(make_retire_command());
   command->add(make_update_command());

@@ -2,6 +2,7 @@
 
 #include "cli/text.h"
 #include "ctl/commands/commands.h"
+#include "ctl/membership/member_argument.h"
 #include "ctl/session.h"
 
 namespace ctl {
@@ -15,12 +16,15 @@ using cli::parse_hex_id;
 // Asks each endpoint whether it leads; the first that does is told.
 Exit run_move_leader(const Invocation& invocation) {
   if (invocation.arguments.size() != 1) return fail(kExitBadArguments, "move-leader command needs 1 argument");
-  const base::Result<uint64_t> target = parse_hex_id(invocation.arguments[0]);
-  if (!target.ok()) return fail(kExitBadArguments, std::string(target.status().text()));
+  const std::string& text = invocation.arguments[0];
+  const Exit not_an_id = fail(kExitBadArguments, std::string(parse_hex_id(text).status().text()));
   Setup setup;
-  Exit exit = prepare(invocation, setup);
+  Connection lookup;
+  uint64_t target = 0;
+  Exit exit = open_session(invocation, setup, lookup);
+  if (exit.code == kExitOk) exit = find_member_id(text, not_an_id, lookup, invocation.terminal, target);
   if (exit.code != kExitOk) return exit;
-  const client::Client::Deadline deadline = base::RealClock().now() + setup.command_timeout;
+  const client::Client::Deadline deadline = lookup.deadline(setup);
   for (const std::string& endpoint : setup.config.endpoints) {
     Connection connection;
     exit = connect(config_for(setup, endpoint), connection);
@@ -31,11 +35,11 @@ Exit run_move_leader(const Invocation& invocation) {
     if (!called.ok()) return failed(called);
     if (status.header().member_id() != status.leader()) continue;
     etcdserverpb::MoveLeaderRequest request;
-    request.set_targetid(*target);
+    request.set_targetid(target);
     etcdserverpb::MoveLeaderResponse response;
     called =
         connection.client->call("/etcdserverpb.Maintenance/MoveLeader", request, client::Retry::kWrite, deadline, response);
-    return called.ok() ? setup.printer->move_leader(status.leader(), *target, response) : failed(called);
+    return called.ok() ? setup.printer->move_leader(status.leader(), target, response) : failed(called);
   }
   return fail(kExitBadArguments, "no leader endpoint given at [" + absl::StrJoin(setup.config.endpoints, " ") + "]");
 }
@@ -43,7 +47,8 @@ Exit run_move_leader(const Invocation& invocation) {
 }  // namespace
 
 std::unique_ptr<Command> make_move_leader_command() {
-  auto command = std::make_unique<Command>("move-leader <transferee-member-id>", "Transfers leadership to another member");
+  auto command =
+      std::make_unique<Command>("move-leader <transferee-member-id>", "Transfers leadership to another member (ID or name)");
   command->run = run_move_leader;
   return command;
 }
