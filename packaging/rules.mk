@@ -58,7 +58,7 @@ UNITDIR ?= $(PREFIX)/lib/systemd/system
 COMPLETIONS := $(foreach p,etcdctl etcdutl,$(p):bash:bash-completion/completions/$(p) $(p):zsh:zsh/site-functions/_$(p) \
   $(p):fish:fish/vendor_completions.d/$(p).fish)
 
-.PHONY: install uninstall deb dist
+.PHONY: install uninstall deb deb-package dist
 install: all  ## install below PREFIX (default /usr/local) and DESTDIR: programs, manual, completions, systemd unit, its user
 	install -d $(BINDIR) $(MANDIR)/man1 $(DOCDIR) $(DESTDIR)$(UNITDIR) $(DESTDIR)$(PREFIX)/lib/sysusers.d $(SHARE)/etcd
 	install -m 755 -s $(OUT)/bin/etcd $(BINDIR)/etcd
@@ -79,7 +79,9 @@ uninstall:  ## remove what install and install-library put there
 	rm -f $(foreach c,$(COMPLETIONS),$(SHARE)/$(lastword $(subst :, ,$(c))))
 	rm -rf $(SHARE)/etcd $(DOCDIR) $(INCLUDEDIR)
 	rm -f $(LIBDIR)/libetcd.a $(LIBDIR)/pkgconfig/etcd.pc
-deb: all  ## a Debian package of the programs: build/etcd_VERSION_ARCH.deb
+deb: deps  ## install dependencies, build, and make a Debian package of the programs: build/etcd_VERSION_ARCH.deb
+	@$(MAKE) --no-print-directory deb-package
+deb-package: all
 	@packaging/deb $(OUT) $(VERSION)
 
 # The modules' archives are thin, and some of their objects have the same name. The allocator is the host's choice, so our
@@ -108,7 +110,7 @@ dist-tarball: $(OUT)/obj/packaging/static_libs.o $(PROGRAM)
 .PHONY: release test-release
 release: deps  ## the Debian package, the tarball, the chart package and an OCI image archive, with checksums: build/release
 	$(call install,python3 git)
-	@$(MAKE) --no-print-directory deb dist-tarball
+	@$(MAKE) --no-print-directory deb-package dist-tarball
 	@packaging/release $(OUT) $(VERSION)
 test-release: deps-chart  ## make a release, check its files and run a member from its image; needs root and Helm
 	@$(MAKE) --no-print-directory release

@@ -35,6 +35,7 @@ std::unique_ptr<Command> make_check_command();
 std::unique_ptr<Command> make_cluster_restore_command();
 std::unique_ptr<Command> make_defrag_command();
 std::unique_ptr<Command> make_hashkv_command();
+std::unique_ptr<Command> make_init_command();
 std::unique_ptr<Command> make_migrate_command();
 std::unique_ptr<Command> make_rehearse_command();
 std::unique_ptr<Command> make_salvage_command();

@@ -60,6 +60,7 @@ std::unique_ptr<Command> make_utl_commands() {
   root->add(make_completion_command("etcdutl"));
   root->add(make_defrag_command());
   root->add(make_hashkv_command());
+  root->add(make_init_command());
   root->add(make_migrate_command());
   root->add(make_rehearse_command());
   root->add(make_cluster_restore_command());

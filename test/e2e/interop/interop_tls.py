@@ -15,6 +15,7 @@ from pathlib import Path
 
 import harness
 from harness import certificates
+from harness.initialized import InitializedCluster
 
 REFERENCE = Path(os.environ["ETCD_REFERENCE"])
 SERVERS = {"ours": harness.SERVER, "real": str(REFERENCE / "etcd")}
@@ -131,6 +132,15 @@ class Tls(unittest.TestCase):
             views[name] = [line for line in text.splitlines() if not any(re.search(may, line) for may in SCAN_MAY_DIFFER)]
         self.assertIn("TLSv1.1   disabled", views["ours"])
         self.assertEqual(views["ours"], views["real"])
+
+
+class Init(unittest.TestCase):
+    def test_real_etcdctl_is_root_with_new_and_renewed_certificates(self):
+        with InitializedCluster("localhost") as cluster:
+            cluster.ctl("put", "key", "value", program=CTLS["real"])
+            cluster.init("renew")
+            shutil.copy(cluster.folder / "members/m1/server.crt", cluster.members[0].root)
+            self.assertEqual(cluster.ctl("user", "list", program=CTLS["real"]).stdout, "root\n")
 
 
 if __name__ == "__main__":

@@ -15,7 +15,6 @@ from pathlib import Path
 import harness
 from harness import wait_until
 
-EXAMPLE_ID = "8211f1d0f64f3269"
 EXAMPLE_TIME = "2026-12-18T03:00:00Z"
 PROGRAMS = {"etcd": harness.SERVER, "etcdctl": harness.CTL, "etcdutl": str(harness.BIN / "etcdutl")}
 # (page, the line before the block, its text)
@@ -51,7 +50,7 @@ class Manual(unittest.TestCase):
     def setUp(self):
         self.scratch = Path(tempfile.mkdtemp(prefix="etcd-e2e-"))
         self.addCleanup(shutil.rmtree, self.scratch, ignore_errors=True)
-        self.values = {}  # real values for EXAMPLE_ID and EXAMPLE_TIME
+        self.values = {}  # real values for examples, such as EXAMPLE_TIME
         self.hosts = {}
         self.add_hosts(1, 2, 3, 4)
 
@@ -72,7 +71,7 @@ class Manual(unittest.TestCase):
         text = re.sub(r"10\.0\.0\.(\d+):2379", lambda found: self.hosts[int(found[1])].client, text)
         paths = {"/var/lib/etcd": host.folder / "data", "/var/log/etcd": host.folder, "/etc/etcd": self.scratch,
                  "/backups/etcd": self.scratch / "backup"}
-        for example, value in {"IP:10.0.0.1,": "", **paths, **self.values}.items():
+        for example, value in {**paths, **self.values}.items():
             text = text.replace(example, str(value))
         self.assertNotRegex(text, r"10\.0\.0\.|:23(79|80)\b", "an example address is left")
         return text
@@ -126,9 +125,6 @@ class Manual(unittest.TestCase):
     def get(self, key, number=1):
         return self.shell(f"etcdctl --endpoints http://10.0.0.1:2379 get {key} --print-value-only", number).strip()
 
-    def member_id(self, listing, text):
-        return next(line.split(",")[0] for line in listing.splitlines() if text in line)
-
     def check_status(self, commands, members=3):
         (table,) = self.run_all(commands)
         self.assertEqual(table.count(" http://127.0.0.1:"), members, table)
@@ -158,8 +154,7 @@ class Manual(unittest.TestCase):
 
         self.hosts[3].kill()
         self.put("second")
-        listing, remove, add = block("replace")
-        self.values[EXAMPLE_ID] = self.member_id(self.shell(listing), ", m3, ")
+        remove, add = block("replace")
         self.once_accepted(remove)
         printed = re.search(r'ETCD_INITIAL_CLUSTER="(.*)"', self.once_accepted(add))[1]
         written = re.search(r"--initial-cluster (\S+)", self.localize(*block("join"), 4))[1]
@@ -181,7 +176,6 @@ class Manual(unittest.TestCase):
         self.put("first")
         printed = re.search(r'ETCD_INITIAL_CLUSTER="(.*)"', self.once_accepted(*block("add-learner")))[1]
         self.start([4], re.sub(r"--initial-cluster \S+", f"--initial-cluster {printed}", *block("join")))
-        self.values[EXAMPLE_ID] = self.member_id(self.shell("etcdctl member list"), self.hosts[4].peer)
         self.once_accepted(*block("promote"))
         self.assertNotIn("true", self.shell("etcdctl member list"))
         self.once_accepted("etcdctl --endpoints http://10.0.0.4:2379 get first")  # refused until m4 has applied its promotion
@@ -274,11 +268,40 @@ class Manual(unittest.TestCase):
         self.restore_cluster()
         self.assertEqual(self.get("first", 2), "value")
 
-    def test_tls(self):
-        self.run_all(block("certificates"))
-        self.start((1, 2, 3), "etcd", block("tls-settings"))
-        done = self.attempt(*block("tls-client"))
-        self.assertEqual((done.stdout + done.stderr).count(" is healthy"), 3, done.stderr)
+    def test_secure_cluster(self):
+        """The build is given, the machines are folders, and the test starts the members that the service would."""
+        (self.scratch / "build").mkdir()
+        (self.scratch / "build/bin").symlink_to(harness.BIN.resolve())
+        (self.scratch / "build/etcd_1.deb").touch()
+        for number, host in self.hosts.items():
+            self.values[f"=10.0.0.{number}"] = f"={host.client}:{host.peer.split(':')[1]}:{harness.free_port()}"
+            for folder in ("tmp", "settings"):
+                (self.scratch / f"host{number}" / folder).mkdir(parents=True)
+        self.values |= {"root@10.0.0.": "host", f"{self.scratch}/member": "/settings/member"}
+        tools = 'make() { :; }; ssh() { :; }; scp() { cp "${@/:/}"; }; '
+
+        def start(number):
+            self.launch(number, f"etcd --config-file {self.scratch}/host{number}/settings/member/etcd.yml")
+
+        *install, environment, enable_auth = block("secure-cluster")
+        self.assertEqual(len(install), 3)
+        self.run_all(tools + command for command in install)
+        for number in (1, 2, 3):
+            start(number)
+        self.run_all(f"{environment}; {command}" for command in (enable_auth, *block("secure-client")))
+        self.assertIn("Authentication Status: true", self.shell(f"{environment}; etcdctl auth status"))
+        self.assertIn("permission denied", self.attempt(f"{environment.replace('root', 'app')}; etcdctl get a").stderr)
+
+        self.run_all(block("secure-member"))
+        self.shell(tools + install[2].replace("1 2 3", "4"))
+        start(4)
+        wait_until("m4 joins", lambda: ", m4, " in self.shell(f"{environment}; etcdctl member list"))
+
+        installed = self.scratch / "host3/settings/member/server.crt"
+        old = installed.read_text()
+        self.run_all(tools + command for command in block("secure-renew"))
+        self.assertNotEqual(installed.read_text(), old)
+        self.shell(f"{environment}; etcdctl member list")
 
     def test_users_and_audit_log(self):
         self.start_alone([*block("audit-settings"), "ETCD_BCRYPT_COST=4"])
