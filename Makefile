@@ -18,6 +18,8 @@ SHELL := /bin/bash
 .SECONDARY:
 MAKEFLAGS += --no-builtin-rules $(if $(filter 0,$(MAKELEVEL)),-j$(shell nproc))
 VERSION := 3.7.5
+# etcd's version and the number of our own release: the version of the Debian package and the tag of the image.
+PACKAGE_VERSION := $(VERSION)-$(shell sed -n 's/.* kRelease = \([0-9]*\);/\1/p' src/cluster/version.h)
 
 # --- compiler and flags ---
 KIND := $(if $(DEV),/dev)$(if $(COVERAGE),/coverage)$(if $(SAN),$(if $(findstring thread,$(SAN)),/tsan,/asan))

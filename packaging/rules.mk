@@ -79,10 +79,10 @@ uninstall:  ## remove what install and install-library put there
 	rm -f $(foreach c,$(COMPLETIONS),$(SHARE)/$(lastword $(subst :, ,$(c))))
 	rm -rf $(SHARE)/etcd $(DOCDIR) $(INCLUDEDIR)
 	rm -f $(LIBDIR)/libetcd.a $(LIBDIR)/pkgconfig/etcd.pc
-deb: deps  ## install dependencies, build, and make a Debian package of the programs: build/etcd_VERSION_ARCH.deb
+deb: deps  ## install dependencies, build, and make a Debian package of the programs: build/etcd_VERSION-RELEASE_ARCH.deb
 	@$(MAKE) --no-print-directory deb-package
 deb-package: all
-	@packaging/deb $(OUT) $(VERSION)
+	@packaging/deb $(OUT) $(PACKAGE_VERSION)
 
 # The modules' archives are thin, and some of their objects have the same name. The allocator is the host's choice, so our
 # operators new and delete are made weak, and mimalloc is left out.
@@ -105,13 +105,13 @@ dist: deps  ## static programs that run on any Linux: build/etcd-vVERSION-linux-
 .PHONY: dist-tarball
 dist-tarball: $(OUT)/obj/packaging/static_libs.o $(PROGRAM)
 	$(call begin,DIST,$(OUT)/etcd-v$(VERSION)-linux.tar.gz)
-	$(Q)packaging/dist $(OUT) $(VERSION) -Wl,--whole-archive $^ -Wl,--no-whole-archive $(if $(LLHTTP_SRC),,-lllhttp)
+	$(Q)packaging/dist $(OUT) $(PACKAGE_VERSION) -Wl,--whole-archive $^ -Wl,--no-whole-archive $(if $(LLHTTP_SRC),,-lllhttp)
 
 .PHONY: release test-release
 release: deps  ## the Debian package, the tarball, the chart package and an OCI image archive, with checksums: build/release
 	$(call install,python3 git)
 	@$(MAKE) --no-print-directory deb-package dist-tarball
-	@packaging/release $(OUT) $(VERSION)
+	@packaging/release $(OUT) $(PACKAGE_VERSION)
 test-release: deps-chart  ## make a release, check its files and run a member from its image; needs root and Helm
 	@$(MAKE) --no-print-directory release
 	@RELEASE=$(OUT)/release $(E2E_ENV) test/run test/chart/release_test.py

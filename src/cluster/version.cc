@@ -42,9 +42,11 @@ std::string architecture() {
 #endif
 }
 
+std::string release_line() { return "C++ release: " + std::to_string(kRelease) + "\n"; }
+
 std::string version_text() {
   return "etcd Version: " + std::string(kVersion) + "\nGit SHA: " + git_sha() + "\nGo Version: " + compiler_text() +
-         "\nGo OS/Arch: " + os_name() + "/" + architecture() + "\n";
+         "\nGo OS/Arch: " + os_name() + "/" + architecture() + "\n" + release_line();
 }
 
 }  // namespace cluster

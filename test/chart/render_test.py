@@ -199,12 +199,9 @@ class Chart(unittest.TestCase):
         for rule in (rule for group in rules["spec"]["groups"] for rule in group["rules"]):
             self.assertIn('job="apps/etcd"', rule["expr"], "the rule would also match other releases")
 
-    def test_all_deployments_name_the_image_of_this_version(self):
-        version = re.search(r"^VERSION := (.*)", (harness.TOP / "Makefile").read_text(), re.MULTILINE)[1]
-        image = member_pod(render({}))["spec"]["containers"][0]["image"]
-        self.assertEqual(image, f"localhost/etcd:{version}")
-        for file in ("compose.yaml", "kubeadm/etcd.yaml"):
-            self.assertIn(image, (harness.TOP / "packaging" / file).read_text())
+    def test_the_default_tag_is_the_app_version(self):
+        version = re.search('appVersion: "(.*)"', (harness.TOP / "packaging/helm/etcd/Chart.yaml").read_text())[1]
+        self.assertEqual(member_pod(render({}))["spec"]["containers"][0]["image"], f"localhost/etcd:{version}")
 
 
 class Alerts(unittest.TestCase):

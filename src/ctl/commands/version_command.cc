@@ -1,6 +1,7 @@
 #include <ostream>
 
 #include "cluster/config.h"
+#include "cluster/version.h"
 #include "ctl/commands/commands.h"
 
 namespace ctl {
@@ -8,7 +9,8 @@ namespace ctl {
 std::unique_ptr<Command> make_version_command() {
   auto command = std::make_unique<Command>("version", "Shows the version of etcdctl");
   command->run = [](const Invocation& invocation) {
-    invocation.terminal.out << "etcdctl version: " << cluster::kVersion << "\nAPI version: " << cluster::kMinorVersion << "\n";
+    invocation.terminal.out << "etcdctl version: " << cluster::kVersion << "\nAPI version: " << cluster::kMinorVersion << "\n"
+                            << cluster::release_line();
     return Exit();
   };
   return command;

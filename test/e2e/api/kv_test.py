@@ -141,7 +141,7 @@ class Cluster(OneMember):
         self.assertNotEqual(self.json("endpoint", "hashkv")[0]["HashKV"]["hash"], first)
 
     def test_versions(self):
-        self.assertEqual(self.ctl("version").stdout, "etcdctl version: 3.7.5\nAPI version: 3.7\n")
+        self.assertEqual(self.ctl("version").stdout.splitlines()[:2], ["etcdctl version: 3.7.5", "API version: 3.7"])
 
 
 class Restart(unittest.TestCase):

@@ -385,7 +385,7 @@ def without_noise(text, base_revision, case):
     if case.fresh:
         relative = lambda m: f"R+{int(m[0]) - base_revision}" if 0 < int(m[0]) - base_revision < 50 else m[0]
         text = re.sub(r"(?<![\w.])\d+(?![\w.])", relative, text)
-    return without_prose(text)
+    return without_prose(re.sub(r"(?m)^C\+\+ release: \d+\n", "", text))
 
 
 def without_prose(text):

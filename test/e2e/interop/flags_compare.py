@@ -247,7 +247,7 @@ def summary(folder, code, started, stdout, lines):
         own = (r'    |  --(?:net-threads|leader-priority|enable-(?:rest|console|v2) |audit-log-|backup-|compaction-batch-'
                r'|memory-budget-bytes|discovery-server-name|client-cert-allowed-cn|hold-cluster-version|self-repair'
                r'|scrub-interval|ready-file)|CAUTIOUS|The unsafe')
-        if re.match(own, line):
+        if re.match(own, line) or line.startswith('C++ release'):
             continue  # descriptions are each program's own, and so are some flags
         if re.match(r'(Git SHA|Go Version):', line):
             line = line.split(':')[0]

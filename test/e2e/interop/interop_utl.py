@@ -29,7 +29,7 @@ def run(program, *arguments, cwd):
 
 def without_prose(text):
     """Of a usage text only names and types of flags count."""
-    lines = [line for line in text.splitlines() if not line.startswith(("20", "goroutine"))]
+    lines = [line for line in text.splitlines() if not line.startswith(("20", "goroutine", "C++ release"))]
     if "--target-version" in text:  # Only our migrate has this flag.
         lines = [line for line in lines if "--wal-dir" not in line]
     named = [FLAG.match(line) or COMMAND.match(line) for line in lines]

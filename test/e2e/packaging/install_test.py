@@ -77,6 +77,19 @@ class Install(unittest.TestCase):
             shown = subprocess.run([Path(folder, "etcd-3.7.5"), "--version"], capture_output=True, text=True, check=True).stdout
             self.assertTrue(shown.startswith("etcd Version: "), shown)
 
+    def test_programs_deployments_and_the_manual_name_one_release(self):
+        *etcd_lines, line = harness.run_server("--version").stdout.splitlines()
+        self.assertEqual([text.split(":")[0] for text in etcd_lines], ["etcd Version", "Git SHA", "Go Version", "Go OS/Arch"])
+        self.assertRegex(line, r"^C\+\+ release: \d+$")
+        for program in ("etcdctl", "etcdutl"):
+            self.assertEqual(subprocess.check_output([harness.BIN / program, "version"], text=True).splitlines()[2:], [line])
+        tag = f"{etcd_lines[0].split()[-1]}-{line.split()[-1]}"
+        for file in ("packaging/compose.yaml", "packaging/kubeadm/etcd.yaml", "packaging/helm/etcd/Chart.yaml",
+                     "man/kubernetes.md"):
+            named = re.findall(r'(?:/etcd:|appVersion: ")(\d[\d.-]*)', (harness.TOP / file).read_text())
+            self.assertEqual(set(named), {tag}, file)
+        self.assertIn(f"`{tag}`", (harness.TOP / "man/operations.md").read_text())
+
     def test_settings_name_every_flag(self):
         said = subprocess.run([harness.BIN / "etcd", "--help"], capture_output=True, text=True)
         described = (said.stdout + said.stderr).split("\nMember:")[1].split("\nUnsafe")[0]
@@ -117,6 +130,8 @@ class Install(unittest.TestCase):
             self.assertEqual(stat.S_IMODE(program.stat().st_mode), 0o755)
             version = subprocess.run([program, "--version"], capture_output=True, text=True, check=True).stdout
             self.assertIn("etcd Version: 3.7.5", version)
+        self.assertEqual(subprocess.check_output(["dpkg-deb", "--field", packages[0], "Version"], text=True),
+                         f"3.7.5-{version.split()[-1]}\n")
 
 
 if __name__ == "__main__":
