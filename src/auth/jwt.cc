@@ -15,6 +15,7 @@
 
 #include "base/bytes.h"
 #include "base/flags.h"
+#include "base/json/writer.h"
 #include "base/key_file.h"
 #include "base/log.h"
 #include "base/verify.h"
@@ -194,9 +195,10 @@ Jwt::~Jwt() { EVP_PKEY_free(key_); }
 
 Result<std::string> Jwt::sign(const JwtClaims& claims) const {
   if (verify_only_) return Status(Code::kUnknown, "auth: token signing attempted with verify-only key");
-  const nlohmann::json header = {{"alg", method_->name}, {"typ", "JWT"}};
-  const nlohmann::json body = {{"username", claims.user}, {"revision", claims.revision}, {"exp", claims.expires_s}};
-  const std::string text = base64url_encode(header.dump()) + "." + base64url_encode(body.dump());
+  const std::string header = base::flat_json({{"alg", method_->name}, {"typ", "JWT"}});
+  const std::string body =
+      base::flat_json({{"exp", claims.expires_s}, {"revision", claims.revision}, {"username", claims.user}});
+  const std::string text = base64url_encode(header) + "." + base64url_encode(body);
   if (method_->kind == Method::kHmac) return text + "." + base64url_encode(hmac(method_->digest(), secret_, text));
   const DigestContext context(EVP_MD_CTX_new());
   EVP_PKEY_CTX* key_context = nullptr;

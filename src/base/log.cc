@@ -24,11 +24,11 @@
 #include <nlohmann/json.hpp>
 
 #include "base/flags.h"
+#include "base/json/writer.h"
 #include "base/log_handler.h"
 #include "base/log_sinks.h"
 #include "base/log_time.h"
 #include "base/side_log.h"
-#include "base/text/utf8.h"
 
 namespace base::log {
 namespace {
@@ -54,39 +54,13 @@ std::string_view level_name(Level level) {
   return "info";
 }
 
-// As zap: bytes that are no UTF-8 become U+FFFD; '<', '>', '&' and DEL stay.
-void append_json_string(std::string& out, std::string_view text) {
-  out += '"';
-  const size_t whole = text.size();
-  text = text.substr(0, kTextBytesMax);
-  while (!text.empty()) {
-    const auto byte = static_cast<uint8_t>(text[0]);
-    if (byte >= 0x80) {
-      const Rune rune = decode_rune(text);
-      if (rune.valid) out += text.substr(0, rune.bytes);
-      else out += "\\ufffd";
-      text.remove_prefix(rune.bytes);
-      continue;
-    }
-    switch (text[0]) {
-      case '"': out += "\\\""; break;
-      case '\\': out += "\\\\"; break;
-      case '\n': out += "\\n"; break;
-      case '\r': out += "\\r"; break;
-      case '\t': out += "\\t"; break;
-      default:
-        if (byte < 0x20) {
-          out += "\\u00";
-          out += "0123456789abcdef"[byte >> 4];
-          out += "0123456789abcdef"[byte & 15];
-        } else {
-          out += text[0];
-        }
-    }
-    text.remove_prefix(1);
-  }
-  if (whole > kTextBytesMax) out += "... (" + std::to_string(whole) + " bytes)";
-  out += '"';
+// A long text is cut to kTextBytesMax, with a note of its size.
+std::string truncated_text(std::string_view text) {
+  return std::string(text.substr(0, kTextBytesMax)) + "... (" + std::to_string(text.size()) + " bytes)";
+}
+
+JsonWriter& write_log_text(JsonWriter& json, std::string_view text) {
+  return text.size() <= kTextBytesMax ? json.value(text) : json.value(truncated_text(text));
 }
 
 // "folder/file.cc:12"
@@ -353,7 +327,10 @@ Result<std::vector<std::unique_ptr<Sink>>> open_outputs(const Options& options, 
 
 // --- fields ------------------------------------------------------------------------------------------------------------------
 
-Field::Field(std::string_view key, std::string_view text) : key_(key) { append_json_string(json_, text); }
+Field::Field(std::string_view key, std::string_view text) : key_(key) {
+  JsonWriter writer(kZapJson);
+  json_ = write_log_text(writer, text).take();
+}
 
 Field::Field(std::string_view key, double value) : key_(key) {
   if (std::isnan(value)) {
@@ -368,12 +345,10 @@ Field::Field(std::string_view key, double value) : key_(key) {
 }
 
 Field::Field(std::string_view key, const std::vector<std::string>& texts) : key_(key) {
-  json_ = "[";
-  for (size_t i = 0; i < texts.size(); ++i) {
-    if (i > 0) json_ += ',';
-    append_json_string(json_, texts[i]);
-  }
-  json_ += ']';
+  JsonWriter writer(kZapJson);
+  writer.begin_array();
+  for (const std::string& text : texts) write_log_text(writer, text);
+  json_ = writer.end_array().take();
 }
 
 Field::Field(std::string_view key, const Status& status) : Field(key, status.text()) {}
@@ -415,27 +390,13 @@ std::string duration_text(int64_t ns) {
 // --- lines -------------------------------------------------------------------------------------------------------------------
 
 std::string json_line(const Line& line, const Field* fields, size_t count) {
-  std::string out = "{\"level\":\"";
-  out += level_name(line.level);
-  out += "\",\"ts\":\"";
-  out += timestamp(line.unix_ns);
-  out += '"';
-  if (!line.logger.empty()) {
-    out += ",\"logger\":";
-    append_json_string(out, line.logger);
-  }
-  out += ",\"caller\":";
-  append_json_string(out, line.caller);
-  out += ",\"msg\":";
-  append_json_string(out, line.msg);
-  for (size_t i = 0; i < count; ++i) {
-    out += ',';
-    append_json_string(out, fields[i].key());
-    out += ':';
-    out += fields[i].value_json();
-  }
-  out += '}';
-  return out;
+  JsonWriter json(kZapJson);
+  json.begin_object().field("level", level_name(line.level)).field("ts", timestamp(line.unix_ns));
+  if (!line.logger.empty()) json.field("logger", line.logger);
+  json.field("caller", line.caller);
+  write_log_text(json.key("msg"), line.msg);
+  for (size_t i = 0; i < count; ++i) json.key(fields[i].key()).raw(fields[i].value_json());
+  return json.end_object().take();
 }
 
 std::string console_line(const Line& line, const Field* fields, size_t count) {
@@ -454,7 +415,7 @@ std::string console_line(const Line& line, const Field* fields, size_t count) {
   out += "\t{";
   for (size_t i = 0; i < count; ++i) {
     if (i > 0) out += ", ";
-    append_json_string(out, fields[i].key());
+    append_json_string(out, fields[i].key(), kZapJson);
     out += ": ";
     append_spaced(out, fields[i].value_json());
   }

@@ -2,21 +2,25 @@
 
 #include <nlohmann/json.hpp>
 
+#include "base/json/writer.h"
+
 namespace cluster {
 
 using base::NodeId;
 
 std::string conf_state_json(const raft::ConfState& state) {
-  const auto list = [](const std::vector<NodeId>& ids) {
-    std::string out = "[";
-    for (size_t i = 0; i < ids.size(); ++i) out += (i > 0 ? "," : "") + std::to_string(ids[i].value());
-    return out + "]";
+  base::JsonWriter json;
+  const auto add = [&json](std::string_view name, const std::vector<NodeId>& ids) {
+    json.key(name).begin_array();
+    for (const NodeId id : ids) json.value(id.value());
+    json.end_array();
   };
-  std::string json = "{\"voters\":" + list(state.voters);
-  if (!state.voters_outgoing.empty()) json += ",\"voters_outgoing\":" + list(state.voters_outgoing);
-  if (!state.learners.empty()) json += ",\"learners\":" + list(state.learners);
-  if (!state.learners_next.empty()) json += ",\"learners_next\":" + list(state.learners_next);
-  return json + ",\"auto_leave\":" + (state.auto_leave ? "true}" : "false}");
+  json.begin_object();
+  add("voters", state.voters);
+  if (!state.voters_outgoing.empty()) add("voters_outgoing", state.voters_outgoing);
+  if (!state.learners.empty()) add("learners", state.learners);
+  if (!state.learners_next.empty()) add("learners_next", state.learners_next);
+  return json.field("auto_leave", state.auto_leave).end_object().take();
 }
 
 base::Result<raft::ConfState> parse_conf_state(std::string_view json) {

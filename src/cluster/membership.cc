@@ -6,6 +6,7 @@
 #include <nlohmann/json.hpp>
 
 #include "base/bytes.h"
+#include "base/json/writer.h"
 #include "base/log.h"
 #include "cluster/conf_state_json.h"
 #include "cluster/config.h"
@@ -31,35 +32,7 @@ uint64_t sha1_prefix(std::string_view text) {
 
 // Go's encoding/json writes <, >, & and the two line separators as \u escapes; readers take both forms, hashes of the backend
 // do not.
-std::string go_json_string(std::string_view text) {
-  const std::string plain = nlohmann::json(std::string(text)).dump(-1, ' ', false, nlohmann::json::error_handler_t::replace);
-  std::string out;
-  for (size_t i = 0; i < plain.size(); ++i) {
-    const std::string_view rest = std::string_view(plain).substr(i);
-    if (plain[i] == '<') {
-      out += "\\u003c";
-    } else if (plain[i] == '>') {
-      out += "\\u003e";
-    } else if (plain[i] == '&') {
-      out += "\\u0026";
-    } else if (rest.starts_with("\u2028") || rest.starts_with("\u2029")) {
-      out += rest[2] == '\xa8' ? "\\u2028" : "\\u2029";
-      i += 2;
-    } else {
-      out += plain[i];
-    }
-  }
-  return out;
-}
-
-std::string json_list(const std::vector<std::string>& texts) {
-  std::string out = "[";
-  for (const std::string& text : texts) {
-    if (out.size() > 1) out += ',';
-    out += go_json_string(text);
-  }
-  return out + "]";
-}
+constexpr base::JsonEscaping kRowEscaping{.extra = base::JsonEscaping::Extra::kHtml};
 
 // A JSON array of strings, or null, or absent.
 bool read_strings(const nlohmann::json& object, const char* key, std::vector<std::string>* out) {
@@ -132,13 +105,24 @@ base::Result<std::vector<Member>> founding_members(const net::UrlsMap& by_name, 
   return members;
 }
 
-std::string member_json(const Member& member) {
-  std::string out = "{\"id\":" + std::to_string(member.id.value()) + ",\"peerURLs\":";
-  out += member.peer_urls.empty() ? "null" : json_list(member.peer_urls);
-  if (member.is_learner) out += ",\"isLearner\":true";
-  if (!member.name.empty()) out += ",\"name\":" + go_json_string(member.name);
-  if (!member.client_urls.empty()) out += ",\"clientURLs\":" + json_list(member.client_urls);
-  return out + "}";
+std::string member_json(const Member& member, std::optional<int64_t> learners_max) {
+  base::JsonWriter json(kRowEscaping);
+  json.begin_object().field("id", member.id.value()).key("peerURLs");
+  if (member.peer_urls.empty()) {
+    json.null();
+  } else {
+    json.array(member.peer_urls);
+  }
+  if (member.is_learner) json.field("isLearner", true);
+  if (!member.name.empty()) json.field("name", member.name);
+  if (!member.client_urls.empty()) json.key("clientURLs").array(member.client_urls);
+  if (learners_max) json.field("maxLearners", *learners_max);
+  return json.end_object().take();
+}
+
+std::string promotion_json(NodeId id) {
+  base::JsonWriter json;
+  return json.begin_object().field("id", id.value()).key("peerURLs").null().field("isPromote", true).end_object().take();
 }
 
 std::string go_text(const Member& member) {
@@ -350,9 +334,9 @@ void Membership::set_cluster_version(std::string version) {
 
 void Membership::set_downgrade_target(std::string target) {
   downgrade_target_ = std::move(target);
-  const char* enabled = downgrade_target_.empty() ? "false" : "true";
-  storage::put_row(backend_, Bucket::kCluster, kDowngradeRow,
-                   "{\"target-version\":" + go_json_string(downgrade_target_) + ",\"enabled\":" + enabled + "}");
+  base::JsonWriter json(kRowEscaping);
+  json.begin_object().field("target-version", downgrade_target_).field("enabled", !downgrade_target_.empty()).end_object();
+  storage::put_row(backend_, Bucket::kCluster, kDowngradeRow, json.take());
 }
 
 void Membership::write(const Member& member) {

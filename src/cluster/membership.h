@@ -39,7 +39,10 @@ uint64_t cluster_id(std::vector<base::NodeId> ids);
 base::Result<std::vector<Member>> founding_members(const net::UrlsMap& by_name, std::string_view token);
 
 // etcd's JSON of a member, as in ConfChange contexts and `members` rows: {"id":N,"peerURLs":[...],"name":"..."}.
-std::string member_json(const Member& member);
+// A conf change that adds a learner also records `learners_max`, for Membership::validate(). Go etcd ignores that field.
+std::string member_json(const Member& member, std::optional<int64_t> learners_max = std::nullopt);
+// The context of a conf change that promotes a learner.
+std::string promotion_json(base::NodeId id);
 // As Go prints a Member: {ID:.. RaftAttributes:{PeerURLs:[..] IsLearner:false} Attributes:{Name:.. ClientURLs:[]}}.
 std::string go_text(const Member& member);
 struct ConfChangeContext {

@@ -6,11 +6,10 @@
 #include <ctime>
 
 #include "base/bytes.h"
+#include "base/json/writer.h"
 #include "base/text/clean_path.h"
-#include "base/text/utf8.h"
 #include "etcdserver.pb.h"
 #include "storage/keyspace.h"
-#include "wire/json.h"
 
 namespace cluster {
 namespace {
@@ -95,20 +94,7 @@ bool consumes_legacy_index(std::string_view path, const Membership& membership) 
 
 // --- JSON ---
 
-// Invalid UTF-8 becomes U+FFFD.
-std::string json_text(std::string_view text) {
-  std::string out;
-  if (wire::append_json_string(text, {.escape_html = true}, &out)) return out;
-  std::string valid;
-  while (!text.empty()) {
-    const base::Rune rune = base::decode_rune(text);
-    valid += rune.valid ? text.substr(0, rune.bytes) : "\uFFFD";
-    text.remove_prefix(rune.bytes);
-  }
-  out.clear();
-  VERIFY(wire::append_json_string(valid, {.escape_html = true}, &out));
-  return out;
-}
+constexpr base::JsonEscaping kV2Escaping{base::JsonEscaping::Extra::kHtml, base::JsonEscaping::InvalidUtf8::kReplaceBytes};
 
 // As Go prints a time.Time: 2026-01-02T03:04:05.5Z.
 std::string time_text(int64_t ns) {
@@ -127,25 +113,23 @@ std::string time_text(int64_t ns) {
 
 // `nodes`: the JSON of its children, or empty.
 std::string node_json(const V2Node& node, int64_t now_ns, const std::string& nodes = {}, bool has_value = true) {
-  std::string out;
-  const auto add = [&out](const char* key, const std::string& json) {
-    out += (out.empty() ? "{\"" : ",\"") + std::string(key) + "\":" + json;
-  };
-  if (!node.path().empty()) add("key", json_text(node.path()));
+  base::JsonWriter json(kV2Escaping);
+  json.begin_object();
+  if (!node.path().empty()) json.field("key", node.path());
   if (node.dir()) {
-    add("dir", "true");
+    json.field("dir", true);
   } else if (has_value) {
-    add("value", json_text(node.value()));
+    json.field("value", node.value());
   }
   if (node.expiration() != 0) {
-    add("expiration", "\"" + time_text(node.expiration()) + "\"");
+    json.field("expiration", time_text(node.expiration()));
     const int64_t left = (node.expiration() - now_ns + kSecond - 1) / kSecond;
-    if (left > 0) add("ttl", std::to_string(left));
+    if (left > 0) json.field("ttl", left);
   }
-  if (!nodes.empty()) add("nodes", "[" + nodes + "]");
-  if (node.modified_index() != 0) add("modifiedIndex", std::to_string(node.modified_index()));
-  if (node.created_index() != 0) add("createdIndex", std::to_string(node.created_index()));
-  return out.empty() ? "{}" : out + "}";
+  if (!nodes.empty()) json.key("nodes").begin_array().raw(nodes).end_array();
+  if (node.modified_index() != 0) json.field("modifiedIndex", node.modified_index());
+  if (node.created_index() != 0) json.field("createdIndex", node.created_index());
+  return json.end_object().take();
 }
 
 bool deletes(const Event& event) {
@@ -181,9 +165,10 @@ V2Response v2_error(int code, std::string cause, uint64_t index) {
   V2Response out;
   out.status = row->status;
   out.index = index;
-  out.body = "{\"errorCode\":" + std::to_string(code) + ",\"message\":\"" + row->message + "\"";
-  if (!cause.empty()) out.body += ",\"cause\":" + json_text(cause);
-  out.body += ",\"index\":" + std::to_string(index) + "}\n";
+  base::JsonWriter json(kV2Escaping);
+  json.begin_object().field("errorCode", code).field("message", row->message);
+  if (!cause.empty()) json.field("cause", cause);
+  out.body = json.field("index", index).end_object().take() + "\n";
   return out;
 }
 
@@ -538,10 +523,11 @@ bool V2Store::has_legacy_auth() const {
 // --- responses ---
 
 std::string V2Store::event_json(const Event& event, int64_t now_ns) {
-  std::string out = "{\"action\":\"" + event.action() + "\",\"node\":" + node_json(event.node(), now_ns, {}, !deletes(event));
-  if (event.has_prev_node()) out += ",\"prevNode\":" + node_json(event.prev_node(), now_ns);
-  if (event.refresh()) out += ",\"refresh\":true";
-  return out + "}\n";
+  base::JsonWriter json;
+  json.begin_object().field("action", event.action()).key("node").raw(node_json(event.node(), now_ns, {}, !deletes(event)));
+  if (event.has_prev_node()) json.key("prevNode").raw(node_json(event.prev_node(), now_ns));
+  if (event.refresh()) json.field("refresh", true);
+  return json.end_object().take() + "\n";
 }
 
 // The visible nodes right below `folder` ("" is the root), with their descendants if `recursive`.
@@ -571,7 +557,9 @@ V2Response V2Store::get(std::string_view raw_path, bool recursive, int64_t now_n
     if (const Outcome absent = find(path, &found)) return v2_error(absent->code, absent->cause, index_);
   }
   const std::string below = found->dir() ? list(path == "/" ? "" : path, recursive, now_ns) : "";
-  return {200, index_, "{\"action\":\"get\",\"node\":" + node_json(*found, now_ns, below) + "}\n"};
+  base::JsonWriter json;
+  json.begin_object().field("action", "get").key("node").raw(node_json(*found, now_ns, below)).end_object();
+  return {200, index_, json.take() + "\n"};
 }
 
 Result<const Event*> V2Store::find_event(const Wait& wait) const {

@@ -6,65 +6,99 @@
 #include <nlohmann/json.hpp>
 
 #include "base/bytes.h"
+#include "base/json/writer.h"
 
 namespace cluster {
 namespace {
 
-using Json = nlohmann::ordered_json;
-
 constexpr int kEventHistoryCapacity = 1000;  // as in etcd; readers allocate this many events
 
-Json node(const std::string& path, const Json& value, const Json& children) {
-  return Json{{"Path", path},   {"CreatedIndex", 1},   {"ModifiedIndex", 1}, {"ExpireTime", "0001-01-01T00:00:00Z"},
-              {"Value", value}, {"Children", children}};
+// Leaves the node open, before the value of "Children".
+void begin_v2_node(const std::string& path, std::string_view value, base::JsonWriter& json) {
+  json.key(path == "/" ? "Root" : std::string_view(path).substr(path.rfind('/') + 1));
+  json.begin_object().field("Path", path).field("CreatedIndex", 1).field("ModifiedIndex", 1);
+  json.field("ExpireTime", "0001-01-01T00:00:00Z").field("Value", value).key("Children");
 }
-Json directory(const std::string& path, const Json& children) { return node(path, "", children); }
-Json leaf(const std::string& path, const std::string& value) { return node(path, value, nullptr); }
 
-Json member_node(const Member& member) {
+void write_v2_leaf(const std::string& path, std::string_view value, base::JsonWriter& json) {
+  begin_v2_node(path, value, json);
+  json.null().end_object();
+}
+
+void begin_v2_directory(const std::string& path, base::JsonWriter& json) {
+  begin_v2_node(path, "", json);
+  json.begin_object();
+}
+
+void end_v2_directory(base::JsonWriter& json) { json.end_object().end_object(); }
+
+void write_v2_member(const Member& member, base::JsonWriter& json) {
   const std::string path = "/0/members/" + base::hex(member.id.value());
-  Json attributes = Json::object();
-  if (!member.name.empty()) attributes["name"] = member.name;
-  if (!member.client_urls.empty()) attributes["clientURLs"] = member.client_urls;
-  Json raft_attributes = Json::object();
-  raft_attributes["peerURLs"] = member.peer_urls;
-  if (member.is_learner) raft_attributes["isLearner"] = true;
-  Json children = Json::object();
-  if (!attributes.empty()) children["attributes"] = leaf(path + "/attributes", attributes.dump());
-  children["raftAttributes"] = leaf(path + "/raftAttributes", raft_attributes.dump());
-  return directory(path, children);
+  begin_v2_directory(path, json);
+  if (!member.name.empty() || !member.client_urls.empty()) {
+    base::JsonWriter attributes;
+    attributes.begin_object();
+    if (!member.name.empty()) attributes.field("name", member.name);
+    if (!member.client_urls.empty()) attributes.key("clientURLs").array(member.client_urls);
+    write_v2_leaf(path + "/attributes", attributes.end_object().take(), json);
+  }
+  base::JsonWriter raft_attributes;
+  raft_attributes.begin_object().key("peerURLs").array(member.peer_urls);
+  if (member.is_learner) raft_attributes.field("isLearner", true);
+  write_v2_leaf(path + "/raftAttributes", raft_attributes.end_object().take(), json);
+  end_v2_directory(json);
 }
 
-// Reading uses sorted objects: ordered_json looks up each key in linear time, and a directory may hold many.
-using SortedJson = nlohmann::json;
+void write_v2_cluster(const Membership& membership, base::JsonWriter& json) {
+  begin_v2_directory("/0", json);
+  begin_v2_directory("/0/members", json);
+  for (const auto& [id, member] : membership.members()) write_v2_member(member, json);
+  end_v2_directory(json);
+  if (!membership.removed().empty()) {
+    begin_v2_directory("/0/removed_members", json);
+    for (const base::NodeId id : membership.removed()) write_v2_leaf("/0/removed_members/" + base::hex(id.value()), "", json);
+    end_v2_directory(json);
+  }
+  if (!membership.cluster_version().empty()) write_v2_leaf("/0/version", membership.cluster_version(), json);
+  end_v2_directory(json);
+}
+
+void write_empty_watcher_hub(base::JsonWriter& json) {
+  json.begin_object().key("EventHistory").begin_object();
+  json.key("Queue").begin_object().key("Events").begin_array();
+  for (int i = 0; i < kEventHistoryCapacity; ++i) json.null();
+  json.end_array().field("Size", 0).field("Front", 0).field("Back", 0).field("Capacity", kEventHistoryCapacity).end_object();
+  json.field("StartIndex", 0).field("LastIndex", 0);
+  json.end_object().end_object();
+}
 
 // A leaf below a member's node, whose value is itself JSON.
-base::Result<Member> read_leaf(const SortedJson& member, const char* name) {
-  const SortedJson::json_pointer value(std::string("/Children/") + name + "/Value");
+base::Result<Member> read_leaf(const nlohmann::json& member, const char* name) {
+  const nlohmann::json::json_pointer value(std::string("/Children/") + name + "/Value");
   const bool is_present = member.contains(value) && member.at(value).is_string();
   return parse_attributes(is_present ? member.at(value).get<std::string>() : "{}");
 }
 
 // Null if there is no such field.
-const SortedJson& field_at(const SortedJson& json, const std::string& pointer) {
-  static const SortedJson kNull;
-  const SortedJson::json_pointer at(pointer);
+const nlohmann::json& field_at(const nlohmann::json& json, const std::string& pointer) {
+  static const nlohmann::json kNull;
+  const nlohmann::json::json_pointer at(pointer);
   return json.contains(at) ? json.at(at) : kNull;
 }
 
-std::string text_at(const SortedJson& json, const std::string& pointer) {
-  const SortedJson& text = field_at(json, pointer);
+std::string text_at(const nlohmann::json& json, const std::string& pointer) {
+  const nlohmann::json& text = field_at(json, pointer);
   return text.is_string() ? text.get<std::string>() : std::string();
 }
 
-uint64_t number_at(const SortedJson& json, const std::string& pointer) {
-  const SortedJson& number = field_at(json, pointer);
+uint64_t number_at(const nlohmann::json& json, const std::string& pointer) {
+  const nlohmann::json& number = field_at(json, pointer);
   return number.is_number_unsigned() ? number.get<uint64_t>() : 0;
 }
 
 // Appends the nodes below `root`, which has the path `root_path`. False: an expiration time does not parse.
-bool read_tree(const SortedJson& root, const std::string& root_path, std::vector<v2storepb::Node>* out) {
-  std::vector<std::pair<const SortedJson*, std::string>> directories{{&root, root_path}};
+bool read_tree(const nlohmann::json& root, const std::string& root_path, std::vector<v2storepb::Node>* out) {
+  std::vector<std::pair<const nlohmann::json*, std::string>> directories{{&root, root_path}};
   while (!directories.empty()) {
     const auto [parent, parent_path] = directories.back();
     directories.pop_back();
@@ -85,9 +119,9 @@ bool read_tree(const SortedJson& root, const std::string& root_path, std::vector
   return true;
 }
 
-bool has_write_event(const SortedJson& store) {
-  const SortedJson& events = field_at(store, "/WatcherHub/EventHistory/Queue/Events");
-  return std::any_of(events.begin(), events.end(), [](const SortedJson& event) {
+bool has_write_event(const nlohmann::json& store) {
+  const nlohmann::json& events = field_at(store, "/WatcherHub/EventHistory/Queue/Events");
+  return std::any_of(events.begin(), events.end(), [](const nlohmann::json& event) {
     const std::string key = text_at(event, "/node/key");
     return key.starts_with("/1") || key.starts_with("/2");
   });
@@ -96,44 +130,27 @@ bool has_write_event(const SortedJson& store) {
 }  // namespace
 
 std::string v2_store_json(const Membership& membership) {
-  Json members = Json::object(), removed = Json::object();
-  for (const auto& [id, member] : membership.members()) members[base::hex(id.value())] = member_node(member);
-  for (base::NodeId id : membership.removed()) {
-    removed[base::hex(id.value())] = leaf("/0/removed_members/" + base::hex(id.value()), "");
-  }
-  Json cluster = Json::object();
-  cluster["members"] = directory("/0/members", members);
-  if (!removed.empty()) cluster["removed_members"] = directory("/0/removed_members", removed);
-  if (!membership.cluster_version().empty()) cluster["version"] = leaf("/0/version", membership.cluster_version());
-  Json root = Json::object();
-  root["0"] = directory("/0", cluster);
-  root["1"] = directory("/1", Json::object());
-
-  Json queue = {{"Events", Json(std::vector<std::nullptr_t>(kEventHistoryCapacity))},
-                {"Size", 0},
-                {"Front", 0},
-                {"Back", 0},
-                {"Capacity", kEventHistoryCapacity}};
-  Json history = {{"Queue", queue}, {"StartIndex", 0}, {"LastIndex", 0}};
-  Json hub = {{"EventHistory", history}};
-  Json store = {{"Root", directory("/", root)},
-                {"WatcherHub", hub},
-                {"CurrentIndex", 1},
-                {"Stats", Json::object()},
-                {"CurrentVersion", 2}};
-  return store.dump(-1, ' ', false, Json::error_handler_t::replace);
+  base::JsonWriter json;
+  begin_v2_directory("/", json.begin_object());
+  write_v2_cluster(membership, json);
+  begin_v2_directory("/1", json);
+  end_v2_directory(json);
+  end_v2_directory(json);
+  write_empty_watcher_hub(json.key("WatcherHub"));
+  json.field("CurrentIndex", 1).key("Stats").begin_object().end_object().field("CurrentVersion", 2);
+  return json.end_object().take();
 }
 
 base::Result<V2Snapshot> parse_v2_store_json(std::string_view json) {
-  const SortedJson store = SortedJson::parse(json, nullptr, false);
+  const nlohmann::json store = nlohmann::json::parse(json, nullptr, false);
   const auto damaged = [](const std::string& what) {
     return base::Status(base::Code::kDataLoss, "the JSON of the v2 store has no readable " + what.substr(0, 200));
   };
-  const SortedJson& top = field_at(store, "/Root/Children");
+  const nlohmann::json& top = field_at(store, "/Root/Children");
   if (!top.is_object()) return damaged("root");
   V2Snapshot out;
-  const SortedJson& members = field_at(top, "/0/Children/members/Children");
-  const SortedJson& removed = field_at(top, "/0/Children/removed_members/Children");
+  const nlohmann::json& members = field_at(top, "/0/Children/members/Children");
+  const nlohmann::json& removed = field_at(top, "/0/Children/removed_members/Children");
   for (const auto& [name, node] : members.items()) {
     const std::optional<uint64_t> id = base::parse_hex(name);
     base::Result<Member> member = read_leaf(node, "raftAttributes"), published = read_leaf(node, "attributes");

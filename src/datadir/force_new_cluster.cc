@@ -109,7 +109,7 @@ std::vector<raft::ConfChange> changes_to_be_alone(const raft::ConfState& state, 
   const auto holds = [self](const std::vector<NodeId>& ids) { return std::count(ids.begin(), ids.end(), self) > 0; };
   // First, since a cluster is never without a voter.
   if (holds(state.learners)) {
-    const std::string context = "{\"id\":" + std::to_string(self.value()) + ",\"peerURLs\":null,\"isPromote\":true}";
+    const std::string context = cluster::promotion_json(self);
     out.push_back({0, raft::ConfChangeType::kAddNode, self, context});
   } else if (!holds(state.voters)) {
     cluster::Member member;

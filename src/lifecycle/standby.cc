@@ -1,8 +1,8 @@
 #include "lifecycle/standby.h"
 
-#include <nlohmann/json.hpp>
 #include <utility>
 
+#include "base/json/writer.h"
 #include "lifecycle/ports.h"
 #include "member/metrics.h"
 #include "net/spawn.h"
@@ -34,8 +34,7 @@ rpc::HttpResponse answer_probe(const cluster::Config& config, const Condition& c
     return web::with_body("text/plain; version=0.0.4; charset=utf-8", metrics.expose());
   }
   if (path != "/health") return web::plain_error(503, condition.reason);
-  const nlohmann::json health = {{"health", "false"}, {"reason", condition.reason}};
-  return web::plain_error(503, health.dump(-1, ' ', false, nlohmann::json::error_handler_t::replace));
+  return web::plain_error(503, base::flat_json({{"health", "false"}, {"reason", condition.reason}}));
 }
 
 base::Status Standby::serve_probes(Probes where, std::function<Condition()> condition) {

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <iterator>
 
+#include "base/json/writer.h"
 #include "base/verify.h"
 #include "raft/describe.h"
 
@@ -234,17 +235,24 @@ NodeStatus RawNode::status() const {
 }
 
 std::string to_json(const NodeStatus& status) {
-  std::string out =
-      text_of("{\"id\":\"", status.id, "\",\"term\":", status.hard_state.term, ",\"vote\":\"", status.hard_state.vote,
-              "\",\"commit\":", status.hard_state.commit, ",\"lead\":\"", status.soft_state.leader, "\",\"raftState\":\"",
-              name_of(status.soft_state.role), "\",\"applied\":", status.applied, ",\"progress\":{");
-  bool first = true;
+  base::JsonWriter json;
+  json.begin_object();
+  json.field("id", text_of(status.id));
+  json.field("term", status.hard_state.term.value());
+  json.field("vote", text_of(status.hard_state.vote));
+  json.field("commit", status.hard_state.commit.value());
+  json.field("lead", text_of(status.soft_state.leader));
+  json.field("raftState", name_of(status.soft_state.role));
+  json.field("applied", status.applied.value());
+  json.key("progress").begin_object();
   for (const auto& [id, progress] : status.progress) {
-    out += text_of(first ? "\"" : ",\"", id, "\":{\"match\":", progress.match, ",\"next\":", progress.next, ",\"state\":\"",
-                   name_of(progress.state), "\"}");
-    first = false;
+    json.key(text_of(id)).begin_object();
+    json.field("match", progress.match.value()).field("next", progress.next.value()).field("state", name_of(progress.state));
+    json.end_object();
   }
-  return out + text_of("},\"leadtransferee\":\"", status.lead_transferee, "\"}");
+  json.end_object();
+  json.field("leadtransferee", text_of(status.lead_transferee));
+  return json.end_object().take();
 }
 
 }  // namespace raft

@@ -6,6 +6,8 @@
 #include <array>
 #include <charconv>
 
+#include "base/json/writer.h"
+#include "base/text/utf8.h"
 #include "base/verify.h"
 #include "browse.pb.h"
 #include "cluster/config.h"
@@ -417,13 +419,12 @@ int http_status(Code code) {
 }
 
 bool append_status_json(const Status& status, wire::JsonStyle style, std::string* json) {
-  *json += '{';
-  if (!status.ok()) *json += "\"code\":" + std::to_string(static_cast<int>(status.code()));
-  if (!status.text().empty()) {
-    *json += status.ok() ? "\"message\":" : ",\"message\":";
-    if (!wire::append_json_string(status.text(), style, json)) return false;
-  }
-  *json += '}';
+  if (!base::valid_utf8(status.text())) return false;
+  base::JsonWriter writer(style.escape_html ? base::kGoJson : base::JsonEscaping());
+  writer.begin_object();
+  if (!status.ok()) writer.field("code", static_cast<int>(status.code()));
+  if (!status.text().empty()) writer.field("message", status.text());
+  *json += writer.end_object().take();
   return true;
 }
 

@@ -32,7 +32,7 @@ class JsonPieces {
  private:
   const std::shared_ptr<SourceReader> source_;
   const JsonFormat format_;
-  wire::JsonWriter writer_;
+  wire::JsonStreamer writer_;
   bool has_begun_ = false;
 };
 

@@ -8,6 +8,7 @@
 #include <optional>
 
 #include "base/bytes.h"
+#include "base/json/writer.h"
 #include "base/log.h"
 #include "member/access/access.h"
 #include "member/backup_service.h"
@@ -169,12 +170,13 @@ void serve_hash(member::Node& node, const Call& call) {
       base::log::warn("failed to get hashKV", {{"error", text}});
       return send_error_without_cluster_id(*call, 400, text);
     }
-    nlohmann::ordered_json json;
-    json["header"] = {{"revision", hash->current_revision}};
-    if (hash->hash != 0) json["hash"] = hash->hash;
-    if (hash->compact_revision != 0) json["compact_revision"] = hash->compact_revision;
-    if (hash->revision != 0) json["hash_revision"] = hash->revision;
-    send_response(node, *call, 200, "application/json", json.dump());
+    base::JsonWriter json;
+    json.begin_object();
+    json.key("header").begin_object().field("revision", hash->current_revision).end_object();
+    if (hash->hash != 0) json.field("hash", hash->hash);
+    if (hash->compact_revision != 0) json.field("compact_revision", hash->compact_revision);
+    if (hash->revision != 0) json.field("hash_revision", hash->revision);
+    send_response(node, *call, 200, "application/json", json.end_object().take());
   });
 }
 

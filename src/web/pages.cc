@@ -1,10 +1,10 @@
 #include "web/pages.h"
 
 #include <algorithm>
-#include <nlohmann/json.hpp>
 
 #include "base/bytes.h"
 #include "base/failpoint/failpoint.h"
+#include "base/json/writer.h"
 #include "base/log.h"
 #include "lease.pb.h"
 #include "member/access/access.h"
@@ -58,19 +58,17 @@ std::function<void(const Status&)> counted(const member::Node& node, base::Insta
 }
 
 std::string version_json(const member::Node& node) {
-  nlohmann::ordered_json json;
-  json["etcdserver"] = cluster::kVersion;
-  json["etcdcluster"] = node.cluster_version().empty() ? "not_decided" : node.cluster_version();
-  json["storage"] = node.storage_version().empty() ? "unknown" : node.storage_version();
-  if (node.config().hold_cluster_version) json["holdsClusterVersion"] = true;
-  return json.dump();
+  base::JsonWriter json;
+  json.begin_object();
+  json.field("etcdserver", cluster::kVersion);
+  json.field("etcdcluster", node.cluster_version().empty() ? "not_decided" : node.cluster_version());
+  json.field("storage", node.storage_version().empty() ? "unknown" : node.storage_version());
+  if (node.config().hold_cluster_version) json.field("holdsClusterVersion", true);
+  return json.end_object().take();
 }
 
 std::string health_json(bool healthy, const std::string& reason) {
-  nlohmann::ordered_json json;
-  json["health"] = healthy ? "true" : "false";
-  json["reason"] = reason;
-  return json.dump();
+  return base::flat_json({{"health", healthy ? "true" : "false"}, {"reason", reason}});
 }
 
 struct Check {

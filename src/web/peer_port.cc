@@ -3,6 +3,7 @@
 #include <ctime>
 
 #include "base/bytes.h"
+#include "base/json/writer.h"
 #include "member/auto_start/auto_member.h"
 #include "member/replication/snapshot_receiver.h"
 #include "net/spawn.h"
@@ -107,7 +108,7 @@ void PeerPort::refuse(HttpCall& call, const peer::Refusal& refusal, bool stream)
   }
   if (refusal.status == 403) {
     response.headers.append("Content-Type", "application/json");
-    response.body = "{\"message\":\"" + refusal.text + "\"}";
+    response.body = base::flat_json({{"message", refusal.text}});
     return call.finish(std::move(response));
   }
   response.headers.append("Content-Type", "text/plain; charset=utf-8");
@@ -146,7 +147,7 @@ void PeerPort::serve_snapshot(std::shared_ptr<HttpCall> call, const peer::Reques
 void PeerPort::serve_probe(HttpCall& call) {
   rpc::HttpResponse response;
   response.headers.append("Content-Type", "text/plain; charset=utf-8");
-  response.body = "{\"OK\":true,\"Now\":\"" + time_text(clock_.unix_ns()) + "\"}\n";
+  response.body = base::flat_json({{"OK", true}, {"Now", time_text(clock_.unix_ns())}}) + "\n";
   call.finish(std::move(response));
 }
 

@@ -7,6 +7,7 @@
 
 #include "base/bytes.h"
 #include "base/flags.h"
+#include "base/json/writer.h"
 #include "base/text/clean_path.h"
 #include "member/access/access.h"
 #include "member/node.h"
@@ -111,13 +112,11 @@ void read_form(Form& form, int64_t now_ns, Request* request) {
   }
 }
 
-nlohmann::ordered_json v2_member(const cluster::Member& member) {
-  nlohmann::ordered_json object;
-  object["id"] = base::hex(member.id.value());
-  object["name"] = member.name;
-  object["peerURLs"] = member.peer_urls;
-  object["clientURLs"] = member.client_urls;
-  return object;
+std::string v2_member(const cluster::Member& member) {
+  base::JsonWriter json;
+  json.begin_object().field("id", base::hex(member.id.value())).field("name", member.name);
+  json.key("peerURLs").array(member.peer_urls).key("clientURLs").array(member.client_urls);
+  return json.end_object().take();
 }
 
 // Parses {"peerURLs": [...]}. Empty: the body is invalid.
@@ -131,7 +130,7 @@ std::vector<std::string> read_peer_urls(const std::string& body) {
   return urls.ok() ? net::texts(*urls) : std::vector<std::string>();
 }
 
-std::string message_json(std::string_view why) { return nlohmann::json{{"message", why}}.dump() + "\n"; }
+std::string message_json(std::string_view why) { return base::flat_json({{"message", why}}) + "\n"; }
 
 V2Response unauthorized() { return v2_error(cluster::v2::kUnauthorized, "Insufficient credentials", 0); }
 
@@ -290,22 +289,20 @@ void V2Keys::serve_members(const V2Call& v2_call, std::string_view subpath) {
   if (removes) return node_.reconfiguration().remove(target, responder(204, ""), is_abandoned);
   if (updates) return node_.reconfiguration().update(target, member.peer_urls, responder(204, ""), is_abandoned);
   member.id = cluster::member_id(member.peer_urls, "", node_.environment().loop.clock().unix_ns() / kSecond);
-  node_.reconfiguration().add(member, responder(201, v2_member(member).dump() + "\n"), is_abandoned);
+  node_.reconfiguration().add(member, responder(201, v2_member(member) + "\n"), is_abandoned);
 }
 
 void V2Keys::list_members(const V2Call& v2_call, std::string_view subpath) const {
-  const auto respond = [&](int status, const nlohmann::ordered_json& json) {
-    respond_members(v2_call, status, json.dump() + "\n");
-  };
   if (subpath.empty() || subpath == "/") {
-    nlohmann::ordered_json list = nlohmann::ordered_json::array();
-    for (const auto& [id, member] : node_.membership().members()) list.push_back(v2_member(member));
-    return respond(200, {{"members", std::move(list)}});
+    base::JsonWriter json;
+    json.begin_object().key("members").begin_array();
+    for (const auto& [id, member] : node_.membership().members()) json.raw(v2_member(member));
+    return respond_members(v2_call, 200, json.end_array().end_object().take() + "\n");
   }
-  if (subpath != "/leader") return respond(404, {{"message", "Not found"}});
+  if (subpath != "/leader") return respond_members(v2_call, 404, message_json("Not found"));
   const cluster::Member* leader = node_.membership().find(node_.leader());
-  if (leader == nullptr) return respond(503, {{"message", "During election"}});
-  respond(200, v2_member(*leader));
+  if (leader == nullptr) return respond_members(v2_call, 503, message_json("During election"));
+  respond_members(v2_call, 200, v2_member(*leader) + "\n");
 }
 
 void V2Keys::serve_stats(const V2Call& v2_call, std::string_view which) {

@@ -2,9 +2,8 @@
 
 #include <absl/time/time.h>
 
-#include <nlohmann/json.hpp>
-
 #include "base/bytes.h"
+#include "base/json/writer.h"
 
 namespace web {
 namespace {
@@ -36,39 +35,45 @@ void V2Stats::count_write(const etcdserverpb::Request& request, bool succeeded) 
 }
 
 std::string V2Stats::self_json(const cluster::Membership& membership, const std::string& name, int64_t now_ns) const {
-  nlohmann::ordered_json json;
-  json["name"] = name;
-  json["id"] = base::hex(membership.self().value());
-  json["state"] = leader_ == membership.self() ? "StateLeader" : "StateFollower";
-  json["startTime"] = rfc3339(started_ns_);
-  json["leaderInfo"]["leader"] = leader_ == base::kNoNode ? "" : base::hex(leader_.value());
-  json["leaderInfo"]["uptime"] = absl::FormatDuration(absl::Nanoseconds(now_ns - leader_since_ns_));
-  json["leaderInfo"]["startTime"] = rfc3339(leader_since_ns_);
-  return json.dump(-1, ' ', false, nlohmann::ordered_json::error_handler_t::replace);
+  base::JsonWriter json;
+  json.begin_object();
+  json.field("name", name);
+  json.field("id", base::hex(membership.self().value()));
+  json.field("state", leader_ == membership.self() ? "StateLeader" : "StateFollower");
+  json.field("startTime", rfc3339(started_ns_));
+  json.key("leaderInfo").begin_object();
+  json.field("leader", leader_ == base::kNoNode ? "" : base::hex(leader_.value()));
+  json.field("uptime", absl::FormatDuration(absl::Nanoseconds(now_ns - leader_since_ns_)));
+  json.field("startTime", rfc3339(leader_since_ns_));
+  json.end_object();
+  return json.end_object().take();
 }
 
 std::string V2Stats::leader_json(const cluster::Membership& membership) {
-  nlohmann::ordered_json json;
-  json["leader"] = base::hex(membership.self().value());
-  json["followers"] = nlohmann::ordered_json::object();
+  base::JsonWriter json;
+  json.begin_object();
+  json.field("leader", base::hex(membership.self().value()));
+  json.key("followers").begin_object();
   for (const auto& [id, member] : membership.members()) {
-    if (id != membership.self()) json["followers"][base::hex(id.value())] = nlohmann::ordered_json::object();
+    if (id != membership.self()) json.key(base::hex(id.value())).begin_object().end_object();
   }
-  return json.dump();
+  json.end_object();
+  return json.end_object().take();
 }
 
 std::string V2Stats::store_json(uint64_t expired, size_t watchers) const {
-  nlohmann::ordered_json json;
+  base::JsonWriter json;
+  json.begin_object();
   for (const char* operation : {"gets", "sets", "delete", "update", "create", "compareAndSwap", "compareAndDelete"}) {
     for (const bool succeeded : {true, false}) {
       const std::string name = counter_name(operation, succeeded);
       const auto count = counts_.find(name);
-      json[name] = count == counts_.end() ? 0 : count->second;
+      json.field(name, count == counts_.end() ? 0 : count->second);
     }
   }
-  json["expireCount"] = expired;
-  json["watchers"] = watchers;
-  return json.dump();
+  json.field("expireCount", expired);
+  json.field("watchers", watchers);
+  return json.end_object().take();
 }
 
 }  // namespace web

@@ -84,9 +84,9 @@ size_t whole_fields(std::string_view begin);
 
 // The same for a message that comes in pieces: what of it is known is printed at once, and only a short field or a string that
 // is not whole yet is kept. REQUIRES: fields come in the order of their declaration.
-class JsonWriter {
+class JsonStreamer {
  public:
-  explicit JsonWriter(const JsonType& type, JsonStyle style = {}) : style_(style), levels_{{&type, UINT64_MAX}} {}
+  explicit JsonStreamer(const JsonType& type, JsonStyle style = {}) : style_(style), levels_{{&type, UINT64_MAX}} {}
   base::Status write(std::string_view piece, std::string* json);
   base::Status finish(std::string* json);
 

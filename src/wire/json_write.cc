@@ -3,6 +3,7 @@
 #include <array>
 #include <charconv>
 
+#include "base/json/writer.h"
 #include "base/text/utf8.h"
 #include "wire/json.h"
 #include "wire/reader.h"
@@ -14,7 +15,6 @@ using base::Status;
 
 namespace {
 
-constexpr std::string_view kHexDigits = "0123456789abcdef";
 constexpr std::string_view kBase64Digits = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
 
 Status not_a_message() { return Status(Code::kInternal, "proto: cannot parse invalid wire-format data"); }
@@ -49,20 +49,6 @@ void append_number(Integer value, bool quoted, std::string* json) {
   to = std::to_chars(to, text.data() + text.size() - 1, value).ptr;
   if (quoted) *to++ = '"';
   json->append(text.data(), static_cast<size_t>(to - text.data()));
-}
-
-void append_escape(uint32_t code, std::string* json) {
-  json->append("\\u");
-  for (int shift = 12; shift >= 0; shift -= 4) json->push_back(kHexDigits[code >> shift & 15]);
-}
-
-void append_special(char c, std::string* json) {
-  constexpr std::string_view kNamed = "\b\f\n\r\t\"\\";
-  constexpr std::string_view kNames = "bfnrt\"\\";
-  const size_t named = kNamed.find(c);
-  if (named == std::string_view::npos) return append_escape(static_cast<uint8_t>(c), json);
-  json->push_back('\\');
-  json->push_back(kNames[named]);
 }
 
 bool is_varint(JsonKind kind) { return kind != JsonKind::kString && kind != JsonKind::kBytes && kind != JsonKind::kMessage; }
@@ -240,25 +226,7 @@ class FieldPrinter {
 
 bool append_json_string(std::string_view text, JsonStyle style, std::string* json) {
   if (!base::valid_utf8(text)) return false;
-  json->push_back('"');
-  size_t plain = 0;  // from here on nothing had to be changed
-  for (size_t i = 0; i < text.size(); ++i) {
-    const char c = text[i];
-    const bool special = static_cast<uint8_t>(c) < ' ' || c == '"' || c == '\\';
-    const bool html = style.escape_html && (c == '<' || c == '>' || c == '&');
-    const bool separator = style.escape_html && c == '\xe2' && (text.substr(i, 3) == "\u2028" || text.substr(i, 3) == "\u2029");
-    if (!special && !html && !separator) continue;
-    json->append(text.substr(plain, i - plain));
-    if (special) {
-      append_special(c, json);
-    } else {
-      append_escape(html ? static_cast<uint8_t>(c) : text[i + 2] == '\xa8' ? 0x2028 : 0x2029, json);
-    }
-    if (separator) i += 2;
-    plain = i + 1;
-  }
-  json->append(text.substr(plain));
-  json->push_back('"');
+  base::append_json_string(*json, text, style.escape_html ? base::kGoJson : base::JsonEscaping());
   return true;
 }
 
@@ -278,7 +246,7 @@ size_t whole_fields(std::string_view begin) {
   return whole;
 }
 
-bool JsonWriter::print_long_bytes(std::string_view* input, std::string* json) {
+bool JsonStreamer::print_long_bytes(std::string_view* input, std::string* json) {
   const size_t size = input->size() >= bytes_left_ ? bytes_left_ : input->size() / 3 * 3;
   append_base64(input->substr(0, size), json);
   input->remove_prefix(size);
@@ -288,7 +256,7 @@ bool JsonWriter::print_long_bytes(std::string_view* input, std::string* json) {
 }
 
 // Prints the whole fields of the innermost message, or begins its next field if that is long.
-base::Result<bool> JsonWriter::print_fields(std::string_view* input, std::string* json) {
+base::Result<bool> JsonStreamer::print_fields(std::string_view* input, std::string* json) {
   constexpr uint64_t kLongFieldBytes = 1024;
   Level& level = levels_.back();
   if (level.bytes_left == 0) {
@@ -328,7 +296,7 @@ base::Result<bool> JsonWriter::print_fields(std::string_view* input, std::string
   return true;
 }
 
-Status JsonWriter::write(std::string_view piece, std::string* json) {
+Status JsonStreamer::write(std::string_view piece, std::string* json) {
   if (!std::exchange(begun_, true)) json->push_back('{');
   if (!rest_.empty()) piece = rest_.append(piece);
   for (bool goes_on = true; goes_on;) {
@@ -340,7 +308,7 @@ Status JsonWriter::write(std::string_view piece, std::string* json) {
   return Status();
 }
 
-Status JsonWriter::finish(std::string* json) {
+Status JsonStreamer::finish(std::string* json) {
   if (!rest_.empty() || bytes_left_ > 0 || levels_.size() > 1) return not_a_message();
   if (!std::exchange(begun_, true)) json->push_back('{');
   json->append(levels_.back().open != nullptr ? "]}" : "}");

@@ -47,6 +47,12 @@ inline bool valid_utf8(std::string_view text) {
   return true;
 }
 
+// Control codes, Unicode line separators and bidirectional marks.
+inline bool is_control(uint32_t rune) {
+  return rune < 0x20 || (rune >= 0x7f && rune < 0xa0) || rune == 0x200e || rune == 0x200f ||
+         (rune >= 0x2028 && rune <= 0x202e) || (rune >= 0x2066 && rune <= 0x2069) || rune == 0x61c || rune == 0xfeff;
+}
+
 // REQUIRES: `rune` is at most U+10FFFF.
 inline void append_utf8(std::string& out, uint32_t rune) {
   constexpr uint32_t kLeadBits[] = {0x00, 0xc0, 0xe0, 0xf0};

@@ -6,9 +6,9 @@
 
 #include <cerrno>
 #include <charconv>
-#include <nlohmann/json.hpp>
 #include <string_view>
 
+#include "base/json/writer.h"
 #include "net/sys.h"
 
 namespace cli {
@@ -64,11 +64,13 @@ base::Status ReadyFile::prepare() {
 base::Status ReadyFile::write(const lifecycle::BoundUrls& urls) {
   const std::string path = std::exchange(path_, {});
   if (path.empty()) return {};
-  const nlohmann::json object{{"client_urls", urls.client},
-                              {"client_http_urls", urls.client_http},
-                              {"peer_urls", urls.peer},
-                              {"metrics_urls", urls.metrics}};
-  const std::string line = object.dump(-1, ' ', false, nlohmann::json::error_handler_t::replace) + "\n";
+  base::JsonWriter json;
+  json.begin_object();
+  json.key("client_http_urls").array(urls.client_http);
+  json.key("client_urls").array(urls.client);
+  json.key("metrics_urls").array(urls.metrics);
+  json.key("peer_urls").array(urls.peer);
+  const std::string line = json.end_object().take() + "\n";
   const std::string target = is_regular_ ? path + ".tmp" : path;
   const int fd = descriptor_ ? *descriptor_ : ::open(target.c_str(), O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0644);
   const bool is_written = fd >= 0 && write_all(fd, line) && (!is_regular_ || ::rename(target.c_str(), path.c_str()) == 0);

@@ -1,6 +1,6 @@
-#include <nlohmann/json.hpp>
 #include <ostream>
 
+#include "base/json/writer.h"
 #include "cli/table.h"
 #include "cli/utl/commands.h"
 #include "cli/utl/lock_wait.h"
@@ -23,11 +23,12 @@ Exit show_hash(const mvcc::KeyHash& hash, const std::string& format, std::ostrea
   } else if (format == "fields") {
     out << "\"Hash\" : " << cells[0] << "\n\"Hash revision\" : " << cells[1] << "\n\"Compact revision\" : " << cells[2] << "\n";
   } else if (format == "json") {
-    nlohmann::ordered_json json;
-    json["hash"] = hash.hash;
-    json["hashRevision"] = hash.revision;
-    json["compactRevision"] = hash.compact_revision;
-    out << json.dump() << "\n";
+    base::JsonWriter json;
+    json.begin_object();
+    json.field("hash", hash.hash);
+    json.field("hashRevision", hash.revision);
+    json.field("compactRevision", hash.compact_revision);
+    out << json.end_object().take() << "\n";
   } else {
     return fail(kExitBadFeature, "protobuf not supported as output format");
   }

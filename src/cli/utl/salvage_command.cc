@@ -1,11 +1,11 @@
 #include <filesystem>
-#include <nlohmann/json.hpp>
 #include <ostream>
 
 #include "backup/salvage/salvage_log.h"
 #include "backup/salvage/salvage_rows.h"
 #include "base/bytes.h"
 #include "base/flags.h"
+#include "base/json/writer.h"
 #include "base/log.h"
 #include "cli/progress_line.h"
 #include "cli/utl/commands.h"
@@ -67,23 +67,26 @@ void show_text(const datadir::SalvageReport& report, const std::string& path, bo
 }
 
 void show_json(const datadir::SalvageReport& report, const std::string& path, std::ostream& out) {
-  nlohmann::ordered_json json;
-  json["path"] = path;
-  json["revision"] = report.revision;
-  json["keys"] = report.keys;
-  json["lostKeys"] = nlohmann::ordered_json::array();
+  base::JsonWriter json;
+  json.begin_object();
+  json.field("path", path);
+  json.field("revision", report.revision);
+  json.field("keys", report.keys);
+  json.key("lostKeys").begin_array();
   for (const datadir::LostKey& lost : report.lost) {
-    nlohmann::ordered_json& key = json["lostKeys"].emplace_back();
-    key["key"] = base::base64_encode(lost.key);
-    key["revision"] = lost.revision;
-    key["readableRevision"] = lost.readable;
-    key["damage"] = lost.damage.what;
-    key["file"] = lost.damage.path;
-    key["offset"] = lost.damage.offset;
+    json.begin_object();
+    json.field("key", base::base64_encode(lost.key));
+    json.field("revision", lost.revision);
+    json.field("readableRevision", lost.readable);
+    json.field("damage", lost.damage.what);
+    json.field("file", lost.damage.path);
+    json.field("offset", lost.damage.offset);
+    json.end_object();
   }
-  json["otherLosses"] = report.other_losses;
-  json["harmless"] = report.harmless;
-  out << json.dump(-1, ' ', false, nlohmann::ordered_json::error_handler_t::replace) << "\n";
+  json.end_array();
+  json.key("otherLosses").array(report.other_losses);
+  json.key("harmless").array(report.harmless);
+  out << json.end_object().take() << "\n";
 }
 
 // The output must not be written into the directory being salvaged.

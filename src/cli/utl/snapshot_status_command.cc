@@ -1,6 +1,6 @@
-#include <nlohmann/json.hpp>
 #include <ostream>
 
+#include "base/json/writer.h"
 #include "cli/table.h"
 #include "cli/text.h"
 #include "cli/utl/commands.h"
@@ -28,13 +28,14 @@ Exit show_status(const datadir::SnapshotFileStatus& status, const std::string& f
     out << "\"Hash\" : " << status.hash << "\n\"Revision\" : " << status.revision << "\n\"Keys\" : " << status.keys
         << "\n\"Size\" : " << status.size_bytes << "\n\"Version\" : " << status.version << "\n";
   } else {
-    nlohmann::ordered_json json;
-    json["hash"] = status.hash;
-    json["revision"] = status.revision;
-    json["totalKey"] = status.keys;
-    json["totalSize"] = status.size_bytes;
-    json["version"] = status.version;
-    out << json.dump() << "\n";
+    base::JsonWriter json;
+    json.begin_object();
+    json.field("hash", status.hash);
+    json.field("revision", status.revision);
+    json.field("totalKey", status.keys);
+    json.field("totalSize", status.size_bytes);
+    json.field("version", status.version);
+    out << json.end_object().take() << "\n";
   }
   return Exit();
 }

@@ -4,10 +4,11 @@
 #include <fmt/format.h>
 
 #include <algorithm>
-#include <nlohmann/json.hpp>
 
 #include "base/bytes.h"
 #include "base/flags.h"
+#include "base/json/document.h"
+#include "base/json/writer.h"
 #include "cli/text.h"
 #include "cluster/go_releases.h"
 #include "datadir/bootstrap.h"
@@ -175,34 +176,35 @@ void print_report(const SwitchReport& report, std::ostream& out) {
 
 void print_report_json(const SwitchReport& report, std::ostream& out) {
   const backup::Rehearsal& rehearsal = report.rehearsal;
-  nlohmann::ordered_json json;
-  json["safe"] = report.obstacles.empty();
-  json["obstacles"] = report.obstacles;
-  json["equal"] = !rehearsal.difference;
-  if (rehearsal.difference) json["difference"] = *rehearsal.difference;
-  if (rehearsal.differing_entry > base::Index(0)) json["differingEntry"] = rehearsal.differing_entry.value();
-  json["clusterVersion"] = rehearsal.cluster_version;
-  json["authEnabled"] = rehearsal.use.auth;
-  json["firstIndex"] = rehearsal.first_index.value();
-  json["laterIndex"] = rehearsal.later_index.value();
-  json["revision"] = rehearsal.replayed_hash.revision;
-  json["hash"] = rehearsal.replayed_hash.hash;
-  json["goHash"] = rehearsal.go_hash.hash;
-  json["keyRevisions"] = rehearsal.comparison.revisions;
-  json["leases"] = rehearsal.comparison.leases;
-  json["users"] = rehearsal.comparison.users;
-  json["roles"] = rehearsal.comparison.roles;
-  if (rehearsal.v2_keys) json["v2Keys"] = *rehearsal.v2_keys;
-  json["v2Writes"] = rehearsal.v2_writes;
-  json["takeoverSeconds"] = seconds_of(rehearsal.takeover_time);
-  json["diskBytes"] = rehearsal.store_bytes;
-  json["memoryBytes"] = rehearsal.peak_memory_bytes;
-  if (report.flags) json["refusedFlags"] = report.flags->refused;
-  if (report.flags) json["flagsWithoutEffect"] = report.flags->no_effect;
-  json["notChecked"] = report.not_checked;
-  json["switchCommands"] = report.there;
-  json["returnCommands"] = report.back;
-  out << json.dump(-1, ' ', false, nlohmann::ordered_json::error_handler_t::replace) << "\n";
+  base::JsonWriter json;
+  json.begin_object();
+  json.field("safe", report.obstacles.empty());
+  json.key("obstacles").array(report.obstacles);
+  json.field("equal", !rehearsal.difference);
+  if (rehearsal.difference) json.field("difference", *rehearsal.difference);
+  if (rehearsal.differing_entry > base::Index(0)) json.field("differingEntry", rehearsal.differing_entry.value());
+  json.field("clusterVersion", rehearsal.cluster_version);
+  json.field("authEnabled", rehearsal.use.auth);
+  json.field("firstIndex", rehearsal.first_index.value());
+  json.field("laterIndex", rehearsal.later_index.value());
+  json.field("revision", rehearsal.replayed_hash.revision);
+  json.field("hash", rehearsal.replayed_hash.hash);
+  json.field("goHash", rehearsal.go_hash.hash);
+  json.field("keyRevisions", rehearsal.comparison.revisions);
+  json.field("leases", rehearsal.comparison.leases);
+  json.field("users", rehearsal.comparison.users);
+  json.field("roles", rehearsal.comparison.roles);
+  if (rehearsal.v2_keys) json.field("v2Keys", *rehearsal.v2_keys);
+  json.field("v2Writes", rehearsal.v2_writes);
+  json.key("takeoverSeconds").raw(base::dump_json(seconds_of(rehearsal.takeover_time)));
+  json.field("diskBytes", rehearsal.store_bytes);
+  json.field("memoryBytes", rehearsal.peak_memory_bytes);
+  if (report.flags) json.key("refusedFlags").array(report.flags->refused);
+  if (report.flags) json.key("flagsWithoutEffect").array(report.flags->no_effect);
+  json.key("notChecked").array(report.not_checked);
+  json.key("switchCommands").array(report.there);
+  json.key("returnCommands").array(report.back);
+  out << json.end_object().take() << "\n";
 }
 
 }  // namespace cli::utl

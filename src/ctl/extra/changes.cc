@@ -11,6 +11,7 @@
 #include <nlohmann/json.hpp>
 
 #include "base/bytes.h"
+#include "base/json/writer.h"
 #include "base/text/trimmed.h"
 #include "base/text/utf8.h"
 #include "cli/text.h"
@@ -185,11 +186,11 @@ std::string change_text(std::string_view title, const std::string* before, const
 }
 
 std::string change_json(std::string_view key, const std::string* before, const std::string* after) {
-  std::string json = "{";
-  append_json_bytes(json, "key", key);
-  if (before != nullptr) append_json_bytes(json += ',', "before", *before);
-  if (after != nullptr) append_json_bytes(json += ',', "after", *after);
-  return json + "}\n";
+  base::JsonWriter json(base::kTerminalJson);
+  json.begin_object().bytes_field("key", key);
+  if (before != nullptr) json.bytes_field("before", *before);
+  if (after != nullptr) json.bytes_field("after", *after);
+  return json.end_object().take() + "\n";
 }
 
 }  // namespace ctl

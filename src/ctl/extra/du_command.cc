@@ -3,6 +3,7 @@
 #include <ostream>
 
 #include "api/usage.h"
+#include "base/json/writer.h"
 #include "browse.pb.h"
 #include "cli/text.h"
 #include "ctl/extra/folder_walk.h"
@@ -54,20 +55,22 @@ void print_du(const std::vector<std::pair<std::string, Usage>>& parts, const Usa
               Format format, std::ostream& out) {
   const bool has_history = total.history_bytes > 0;
   if (format == Format::kJson) {
-    const auto members = [has_history](const Usage& usage) {
-      return "\"bytes\":" + std::to_string(usage.bytes) + ",\"keys\":" + std::to_string(usage.keys) +
-             ",\"versions\":" + std::to_string(usage.versions) +
-             (has_history ? ",\"history_bytes\":" + std::to_string(usage.history_bytes) : "") + "}";
+    base::JsonWriter json(base::kTerminalJson);
+    const auto write_usage = [&json, has_history](const Usage& usage) {
+      json.field("bytes", usage.bytes).field("keys", usage.keys).field("versions", usage.versions);
+      if (has_history) json.field("history_bytes", usage.history_bytes);
     };
-    std::string json = "{\"parts\":[";
+    json.begin_object().key("parts").begin_array();
     for (const auto& [name, usage] : parts) {
-      if (!json.ends_with('[')) json += ',';
-      append_json_bytes(json += '{', "name", name);
-      json += "," + members(usage);
+      json.begin_object().bytes_field("name", name);
+      write_usage(usage);
+      json.end_object();
     }
-    out << json << "],\"total\":{" << members(total);
-    if (quotas.count > 0) out << ",\"quotas\":" << quotas_json(quotas.fullest) << ",\"quota_count\":" << quotas.count;
-    out << "}\n";
+    json.end_array().key("total").begin_object();
+    write_usage(total);
+    json.end_object();
+    if (quotas.count > 0) json.key("quotas").raw(quotas_json(quotas.fullest)).field("quota_count", quotas.count);
+    out << json.end_object().take() << "\n";
     return;
   }
   if (format == Format::kTable) {

@@ -7,6 +7,7 @@
 #include <cstdlib>
 #include <ostream>
 
+#include "base/json/writer.h"
 #include "base/os/signals.h"
 #include "base/text/trimmed.h"
 #include "base/text/utf8.h"
@@ -162,7 +163,7 @@ Exit run_edit(const Invocation& invocation) {
     return fail(kExitError, std::string(status.text()) + "; your text is in " + file.path());
   }
   if (is_json) {
-    invocation.terminal.out << "{\"changed\":" << (changed ? "true" : "false") << ",\"revision\":" << revision << "}\n";
+    invocation.terminal.out << base::flat_json({{"changed", changed}, {"revision", revision}}) << "\n";
   } else {
     invocation.terminal.out << (changed ? "changed, revision " + std::to_string(revision) : "not changed") << "\n";
   }

@@ -2,6 +2,7 @@
 #include <map>
 #include <ostream>
 
+#include "base/json/writer.h"
 #include "client/key_requests.h"
 #include "ctl/extra/changes.h"
 #include "ctl/extra/folder_walk.h"
@@ -88,10 +89,10 @@ void print_event(const Event& event, const std::string*& before, bool is_json, b
   const KeyValue& pair = event.kv();
   const bool deleted = event.type() == Event::DELETE;
   if (is_json) {
-    std::string json =
-        "{\"revision\":" + std::to_string(pair.mod_revision()) + ",\"type\":" + (deleted ? "\"DELETE\"" : "\"PUT\"");
-    if (!deleted) append_json_bytes(json += ",\"version\":" + std::to_string(pair.version()) + ",", "value", pair.value());
-    out << json << "}\n";
+    base::JsonWriter json(base::kTerminalJson);
+    json.begin_object().field("revision", pair.mod_revision()).field("type", deleted ? "DELETE" : "PUT");
+    if (!deleted) json.field("version", pair.version()).bytes_field("value", pair.value());
+    out << json.end_object().take() << "\n";
   } else {
     const std::string title = "revision " + std::to_string(pair.mod_revision()) +
                               (deleted ? ", deleted" : ", version " + std::to_string(pair.version()));

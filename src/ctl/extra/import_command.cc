@@ -5,6 +5,7 @@
 #include <span>
 
 #include "base/flags.h"
+#include "base/json/writer.h"
 #include "cli/progress_line.h"
 #include "ctl/commands/mirror.h"
 #include "ctl/extra/changes.h"
@@ -113,7 +114,7 @@ class Import {
     std::ostream& out = terminal_.out;
     if (is_json_) {
       if (options_.dry_run) return;  // the changes are the whole output
-      out << "{\"imported\":" << imported_ << ",\"unchanged\":" << unchanged_ << ",\"left_out\":" << skipped_leased_ << "}\n";
+      out << base::flat_json({{"imported", imported_}, {"unchanged", unchanged_}, {"left_out", skipped_leased_}}) << "\n";
       return;
     }
     out << (options_.dry_run ? "would import " : "imported ") << imported_ << " keys";

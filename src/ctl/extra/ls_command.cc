@@ -3,6 +3,7 @@
 #include <ostream>
 
 #include "api/usage.h"
+#include "base/json/writer.h"
 #include "cli/text.h"
 #include "ctl/extra/folder_walk.h"
 #include "ctl/extra/own_commands.h"
@@ -49,13 +50,10 @@ Exit walk(const Invocation& invocation, LsOptions options, bool& is_json, const 
   return status.ok() ? Exit() : failed(status);
 }
 
-// Omits the closing brace, so that tree can append a folder's entries.
-std::string json_entry(std::string_view name, const FolderEntry& entry, bool sizes) {
-  std::string json = "{";
-  append_json_bytes(json, "name", name);
-  json += ",\"folder\":" + std::string(entry.is_folder ? "true" : "false") + ",\"keys\":" + std::to_string(entry.keys);
-  if (sizes) json += ",\"bytes\":" + std::to_string(entry.bytes);
-  return json;
+// Leaves the object open, so that tree can add a folder's entries.
+void begin_json_entry(std::string_view name, const FolderEntry& entry, bool sizes, base::JsonWriter& json) {
+  json.begin_object().bytes_field("name", name).field("folder", entry.is_folder).field("keys", entry.keys);
+  if (sizes) json.field("bytes", entry.bytes);
 }
 
 Exit run_ls(const Invocation& invocation, LsOptions options) {
@@ -63,24 +61,25 @@ Exit run_ls(const Invocation& invocation, LsOptions options) {
   std::ostream& out = invocation.terminal.out;
   bool is_json = false;
   FolderEntry total;
-  bool first = true;
+  base::JsonWriter json(base::kTerminalJson);
+  json.begin_object().key("entries").begin_array();
   const Exit exit = walk(invocation, options, is_json, [&](const FolderEntry& entry) {
     total.keys += entry.keys;
     total.bytes += entry.bytes;
     if (is_json) {
-      out << (first ? "{\"entries\":[" : ",") << json_entry(entry.name, entry, options.sizes) << "}";
+      begin_json_entry(entry.name, entry, options.sizes, json);
+      out << json.end_object().take();
     } else {
       out << formatted("%10llu  ", static_cast<unsigned long long>(entry.keys));
       if (options.sizes) out << formatted("%7s  ", humanize_bytes(entry.bytes).c_str());
       out << escape_name(entry.name) << "\n";
     }
-    first = false;
     return Status();
   });
   if (exit.code != kExitOk || !is_json) return exit;
-  out << (first ? "{\"entries\":[" : "") << "],\"keys\":" << total.keys;
-  if (options.sizes) out << ",\"bytes\":" << total.bytes;
-  out << "}\n";
+  json.end_array().field("keys", total.keys);
+  if (options.sizes) json.field("bytes", total.bytes);
+  out << json.end_object().take() << "\n";
   return exit;
 }
 
@@ -107,19 +106,16 @@ class Tree {
     }
   }
 
-  void write_json(size_t begin, size_t end, size_t prefix_size, size_t name_from) const {
-    out_ << "[";
+  void write_json(size_t begin, size_t end, size_t prefix_size, size_t name_from, base::JsonWriter& json) const {
+    json.begin_array();
     while (begin < end) {
       const Group group = group_at(begin, end, prefix_size);
-      out_ << json_entry(std::string_view(group.sum.name).substr(name_from), group.sum, sizes_);
-      if (group.has_entries) {
-        out_ << ",\"entries\":";
-        write_json(begin, group.end, group.sum.name.size(), group.sum.name.size());
-      }
-      out_ << (group.end == end ? "}" : "},");
+      begin_json_entry(std::string_view(group.sum.name).substr(name_from), group.sum, sizes_, json);
+      if (group.has_entries) write_json(begin, group.end, group.sum.name.size(), group.sum.name.size(), json.key("entries"));
+      out_ << json.end_object().take();
       begin = group.end;
     }
-    out_ << "]";
+    json.end_array();
   }
 
  private:
@@ -166,9 +162,9 @@ Exit run_tree(const Invocation& invocation, LsOptions options) {
     tree.draw(0, entries.size(), prefix_size, 0, "");
     return exit;
   }
-  out << "{\"entries\":";
-  tree.write_json(0, entries.size(), prefix_size, 0);
-  out << "}\n";
+  base::JsonWriter json(base::kTerminalJson);
+  tree.write_json(0, entries.size(), prefix_size, 0, json.begin_object().key("entries"));
+  out << json.end_object().take() << "\n";
   return exit;
 }
 

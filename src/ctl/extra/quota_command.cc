@@ -1,6 +1,7 @@
 #include <ostream>
 
 #include "base/flags.h"
+#include "base/json/writer.h"
 #include "base/text/trimmed.h"
 #include "ctl/extra/checked_output.h"
 #include "ctl/extra/own_commands.h"
@@ -113,8 +114,12 @@ Exit run_quota_list(const Invocation& invocation) {
     request.set_after(page.quotas().rbegin()->definition().prefix());
   }
   const Format format = setup.printer->format();
-  invocation.terminal.out << (format == Format::kJson ? "{\"quotas\":" + quotas_json(quotas) + "}\n"
-                                                      : quotas_text(quotas, format));
+  if (format == Format::kJson) {
+    base::JsonWriter json;
+    invocation.terminal.out << json.begin_object().key("quotas").raw(quotas_json(quotas)).end_object().take() << "\n";
+  } else {
+    invocation.terminal.out << quotas_text(quotas, format);
+  }
   return check_output_written(invocation, exit);
 }
 

@@ -7,6 +7,7 @@
 #include <cstdlib>
 #include <optional>
 
+#include "base/json/writer.h"
 #include "base/text/split.h"
 #include "base/text/trimmed.h"
 #include "cli/table.h"
@@ -114,24 +115,25 @@ bool is_over_quota(const quotapb::State& quota) {
 }
 
 std::string quota_json(const quotapb::State& quota) {
-  std::string json = "{";
-  const auto add = [&json](const std::string& name, uint64_t value) { json += ",\"" + name + "\":" + std::to_string(value); };
-  append_json_bytes(json, "prefix", quota.definition().prefix());
-  add("bytes", quota.definition().bytes());
-  add("keys", quota.definition().keys());
-  add("write_rate", quota.definition().write_rate());
-  json += ",\"mode\":\"" + quota_mode(quota) + "\"";
-  add("used_bytes", quota.used_bytes());
-  add("history_bytes", quota.history_bytes());
-  add("used_keys", quota.used_keys());
-  add("exceeded", quota.exceeded());
-  return json + "}";
+  base::JsonWriter json(base::kTerminalJson);
+  json.begin_object();
+  json.bytes_field("prefix", quota.definition().prefix());
+  json.field("bytes", quota.definition().bytes());
+  json.field("keys", quota.definition().keys());
+  json.field("write_rate", quota.definition().write_rate());
+  json.field("mode", quota_mode(quota));
+  json.field("used_bytes", quota.used_bytes());
+  json.field("history_bytes", quota.history_bytes());
+  json.field("used_keys", quota.used_keys());
+  json.field("exceeded", quota.exceeded());
+  return json.end_object().take();
 }
 
 std::string quotas_json(const QuotaStates& quotas) {
-  std::string json = "[";
-  for (const quotapb::State& quota : quotas) json += (json.size() == 1 ? "" : ",") + quota_json(quota);
-  return json + "]";
+  base::JsonWriter json;
+  json.begin_array();
+  for (const quotapb::State& quota : quotas) json.raw(quota_json(quota));
+  return json.end_array().take();
 }
 
 std::string quotas_text(const QuotaStates& quotas, Format format) {

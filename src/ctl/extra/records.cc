@@ -4,10 +4,10 @@
 #include <nlohmann/json.hpp>
 
 #include "base/bytes.h"
+#include "base/json/writer.h"
 #include "base/text/trimmed.h"
 #include "base/text/utf8.h"
 #include "cli/line_reader.h"
-#include "ctl/extra/readable.h"
 
 namespace ctl {
 
@@ -78,12 +78,10 @@ Result<mvccpb::KeyValue> parse_encoded(const Record& record) {
 }  // namespace
 
 void append_record(std::string& out, const mvccpb::KeyValue& pair) {
-  out += '{';
-  append_json_bytes(out, "key", pair.key());
-  out += ',';
-  append_json_bytes(out, "value", pair.value());
-  if (pair.lease() != 0) out += ",\"lease\":\"" + base::hex(static_cast<uint64_t>(pair.lease())) + "\"";
-  out += "}\n";
+  base::JsonWriter json(base::kTerminalJson, std::move(out));
+  json.begin_object().bytes_field("key", pair.key()).bytes_field("value", pair.value());
+  if (pair.lease() != 0) json.field("lease", base::hex(static_cast<uint64_t>(pair.lease())));
+  out = json.end_object().take() + "\n";
 }
 
 Result<mvccpb::KeyValue> parse_record(std::string_view line, RecordEncoding encoding) {

@@ -7,6 +7,7 @@
 #include "backup/restore/replay.h"
 #include "backup/time_text.h"
 #include "base/bytes.h"
+#include "base/json/writer.h"
 #include "base/text/trimmed.h"
 #include "browse.pb.h"
 #include "cli/progress_line.h"
@@ -83,8 +84,11 @@ class Restore {
     std::ostream& out = terminal_.out;
     if (is_json_) {
       if (options_.dry_run) return;  // the printed changes are the whole output
-      out << "{\"restored\":" << changed_ << ",\"unchanged\":" << unchanged_ << ",\"left_out\":" << skipped_leased_
-          << ",\"revision\":" << reached.revision << "}\n";
+      out << base::flat_json({{"restored", changed_},
+                              {"unchanged", unchanged_},
+                              {"left_out", skipped_leased_},
+                              {"revision", reached.revision}})
+          << "\n";
       return;
     }
     out << (options_.dry_run ? "would change " : "changed ") << changed_ << " keys to what they were at revision "

@@ -1,3 +1,4 @@
+#include <fmt/core.h>
 #include <poll.h>
 #include <sys/ioctl.h>
 #include <termios.h>
@@ -12,6 +13,7 @@
 #include <ostream>
 
 #include "api/usage.h"
+#include "base/json/writer.h"
 #include "base/text/utf8.h"
 #include "browse.pb.h"
 #include "cli/text.h"
@@ -164,34 +166,35 @@ std::vector<Folder> busiest(const TrafficSample& sample, uint64_t limit) {
   return folders;
 }
 
+void write_load(const Load& load, base::JsonWriter& json) {
+  json.key("reads").raw(fmt::format("{:.1f}", load.reads));
+  json.key("writes").raw(fmt::format("{:.1f}", load.writes));
+  json.key("bytes_in").raw(fmt::format("{:.0f}", load.bytes_in));
+  json.key("bytes_out").raw(fmt::format("{:.0f}", load.bytes_out));
+  json.field("clients", static_cast<int64_t>(load.client_count()));
+}
+
 std::string json_of(const TrafficSample& sample, const TopOptions& options) {
-  const auto members = [](const Load& load) {
-    return formatted("\"reads\":%.1f,\"writes\":%.1f,\"bytes_in\":%.0f,\"bytes_out\":%.0f,\"clients\":%lld}", load.reads,
-                     load.writes, load.bytes_in, load.bytes_out, static_cast<long long>(load.client_count()));
-  };
-  std::string json = "{\"folders\":[";
+  base::JsonWriter json(base::kTerminalJson);
+  json.begin_object().key("folders").begin_array();
   for (const auto& [name, load] : busiest(sample, options.limit)) {
-    if (!json.ends_with('[')) json += ',';
-    append_json_bytes(json += '{', "name", name);
-    json += "," + members(*load);
+    write_load(*load, json.begin_object().bytes_field("name", name));
+    json.end_object();
   }
-  json += "],\"total\":{" + members(sample.total) + ",\"slowest\":[";
+  write_load(sample.total, json.end_array().key("total").begin_object());
+  json.end_object().key("slowest").begin_array();
   for (const SlowCall& call : sample.slowest) {
-    if (!json.ends_with('[')) json += ',';
-    append_json_bytes(json += '{', "method", call.method());
-    append_json_bytes(json += ',', "key", call.key());
-    append_json_bytes(json += ',', "client", call.client());
-    json += formatted(",\"ms\":%.3f,\"seconds_ago\":%.1f}", static_cast<double>(call.took_us()) / 1000,
-                      static_cast<double>(call.ago_ms()) / 1000);
+    json.begin_object().bytes_field("method", call.method()).bytes_field("key", call.key());
+    json.bytes_field("client", call.client());
+    json.key("ms").raw(fmt::format("{:.3f}", static_cast<double>(call.took_us()) / 1000));
+    json.key("seconds_ago").raw(fmt::format("{:.1f}", static_cast<double>(call.ago_ms()) / 1000));
+    json.end_object();
   }
-  json += "],\"silent\":[";
+  json.end_array().key("silent").begin_array();
   for (const auto& [endpoint, error] : sample.unreachable) {
-    if (!json.ends_with('[')) json += ',';
-    append_json_bytes(json += '{', "endpoint", endpoint);
-    append_json_bytes(json += ',', "why", error);
-    json += '}';
+    json.begin_object().bytes_field("endpoint", endpoint).bytes_field("why", error).end_object();
   }
-  return json + "]}\n";
+  return json.end_array().end_object().take() + "\n";
 }
 
 // The terminal's size; 0: unlimited.

@@ -3,7 +3,8 @@
 #pragma once
 
 #include <string>
-#include <string_view>
+
+#include "base/json/writer.h"
 
 namespace google::protobuf {
 class Message;
@@ -11,10 +12,9 @@ class Message;
 
 namespace ctl {
 
-// "text" with quotes; also escapes <, > and &, and replaces invalid UTF-8.
-std::string json_string(std::string_view text);
-
 // {"header":{...},"count":1}
 std::string json_object(const google::protobuf::Message& message);
+// The same without the braces, so that the caller can add fields. `json` must escape as base::kGoJson.
+void write_json_fields(const google::protobuf::Message& message, base::JsonWriter& json);
 
 }  // namespace ctl

@@ -8,53 +8,77 @@
 namespace ctl {
 namespace {
 
-std::string quoted_hex(uint64_t id) { return "\"" + base::hex(id) + "\""; }
+using base::JsonWriter;
 
-template <class Strings>
-std::string list(const Strings& strings) {
-  std::string out;
-  for (const std::string& text : strings) out += (out.empty() ? "[" : ",") + json_string(text);
-  return out + "]";
+// A writer inside a new object.
+JsonWriter begin_go_object() {
+  JsonWriter json(base::kGoJson);
+  json.begin_object();
+  return json;
 }
 
-std::string hex_header(const etcdserverpb::ResponseHeader& header) {
-  std::string out = "{\"cluster_id\":" + quoted_hex(header.cluster_id()) + ",\"member_id\":" + quoted_hex(header.member_id());
-  if (header.revision() != 0) out += ",\"revision\":" + std::to_string(header.revision());
-  if (header.raft_term() != 0) out += ",\"raft_term\":" + std::to_string(header.raft_term());
-  return out + "}";
+// Go prints a slice without elements as null.
+template <class Items, class Write>
+void write_go_slice(const Items& items, JsonWriter& json, Write write_item) {
+  if (items.empty()) {
+    json.null();
+    return;
+  }
+  json.begin_array();
+  for (const auto& item : items) write_item(item);
+  json.end_array();
 }
 
-std::string hex_member(const etcdserverpb::Member& member) {
-  std::string out = "{\"ID\":" + quoted_hex(member.id());
-  if (!member.name().empty()) out += ",\"name\":" + json_string(member.name());
-  if (member.peerurls_size() > 0) out += ",\"peerURLs\":" + list(member.peerurls());
-  if (member.clienturls_size() > 0) out += ",\"clientURLs\":" + list(member.clienturls());
-  if (member.islearner()) out += ",\"isLearner\":true";
-  return out + "}";
+void write_hex_header(const etcdserverpb::ResponseHeader& header, JsonWriter& json) {
+  json.begin_object().field("cluster_id", base::hex(header.cluster_id())).field("member_id", base::hex(header.member_id()));
+  if (header.revision() != 0) json.field("revision", header.revision());
+  if (header.raft_term() != 0) json.field("raft_term", header.raft_term());
+  json.end_object();
+}
+
+void write_hex_member(const etcdserverpb::Member& member, JsonWriter& json) {
+  json.begin_object().field("ID", base::hex(member.id()));
+  if (!member.name().empty()) json.field("name", member.name());
+  if (member.peerurls_size() > 0) json.key("peerURLs").array(member.peerurls());
+  if (member.clienturls_size() > 0) json.key("clientURLs").array(member.clienturls());
+  if (member.islearner()) json.field("isLearner", true);
+  json.end_object();
+}
+
+template <class Members>
+std::string hex_members(const etcdserverpb::ResponseHeader& header, const etcdserverpb::Member* added, const Members& members) {
+  JsonWriter json = begin_go_object();
+  write_hex_header(header, json.key("header"));
+  if (added != nullptr) write_hex_member(*added, json.key("member"));
+  json.key("members").begin_array();
+  for (const etcdserverpb::Member& member : members) write_hex_member(member, json);
+  return json.end_array().end_object().take();
 }
 
 // Go's lease answers are structures of its client, which has the header's fields beside its own.
-std::string lease_object(const etcdserverpb::ResponseHeader& header, std::string_view rest) {
-  std::string out = json_object(header);
-  out.pop_back();
-  return out.append(out.size() > 1 ? "," : "").append(rest) + "}";
+JsonWriter begin_lease_object(const etcdserverpb::ResponseHeader& header) {
+  JsonWriter json = begin_go_object();
+  write_json_fields(header, json);
+  return json;
 }
 
 // Go has the steps' answers behind one more name, "Response". Depth is bounded by the parser of the message.
 std::string txn_object(const etcdserverpb::TxnResponse& response) {
-  std::string out;
-  if (response.has_header()) out += ",\"header\":" + json_object(response.header());
-  if (response.succeeded()) out += ",\"succeeded\":true";
-  std::string steps;
+  JsonWriter json = begin_go_object();
+  if (response.has_header()) json.key("header").raw(json_object(response.header()));
+  if (response.succeeded()) json.field("succeeded", true);
+  if (response.responses().empty()) return json.end_object().take();
+  json.key("responses").begin_array();
   for (const etcdserverpb::ResponseOp& op : response.responses()) {
-    steps += steps.empty() ? "[" : ",";
-    const std::string step =
-        op.has_response_txn() ? "{\"response_txn\":" + txn_object(op.response_txn()) + "}" : json_object(op);
-    steps += "{\"Response\":" + step + "}";
+    json.begin_object().key("Response").begin_object();
+    if (op.has_response_txn()) {
+      json.key("response_txn").raw(txn_object(op.response_txn()));
+    } else {
+      write_json_fields(op, json);
+    }
+    json.end_object().end_object();
   }
-  if (!steps.empty()) out += ",\"responses\":" + steps + "]";
-  if (!out.empty()) out.erase(0, 1);
-  return "{" + out + "}";
+  return json.end_array().end_object().take();
 }
 
 class JsonPrinter final : public Printer {
@@ -72,44 +96,39 @@ class JsonPrinter final : public Printer {
   }
 
   Exit watch(const etcdserverpb::WatchResponse& response) override {
-    std::string events;
-    for (const mvccpb::Event& event : response.events()) events += (events.empty() ? "[" : ",") + json_object(event);
-    events += events.empty() ? "null" : "]";
-    const auto flag = [](bool value) { return value ? "true" : "false"; };
-    return print("{\"Header\":" + json_object(response.header()) + ",\"Events\":" + events +
-                 ",\"CompactRevision\":" + std::to_string(response.compact_revision()) +
-                 ",\"Canceled\":" + flag(response.canceled()) + ",\"Created\":" + flag(response.created()) +
-                 ",\"CancelReason\":" + json_string(response.cancel_reason()) + "}");
+    JsonWriter json = begin_go_object();
+    json.key("Header").raw(json_object(response.header()));
+    write_go_slice(response.events(), json.key("Events"), [&](const mvccpb::Event& event) { json.raw(json_object(event)); });
+    json.field("CompactRevision", response.compact_revision());
+    json.field("Canceled", response.canceled()).field("Created", response.created());
+    json.field("CancelReason", response.cancel_reason());
+    return print(json.end_object().take());
   }
 
   Exit lease_grant(const etcdserverpb::LeaseGrantResponse& response) override {
-    return print(lease_object(response.header(), "\"ID\":" + std::to_string(response.id()) +
-                                                     ",\"TTL\":" + std::to_string(response.ttl()) +
-                                                     ",\"Error\":" + json_string(response.error())));
+    JsonWriter json = begin_lease_object(response.header());
+    json.field("ID", response.id()).field("TTL", response.ttl()).field("Error", response.error());
+    return print(json.end_object().take());
   }
 
   Exit lease_keep_alive(const etcdserverpb::LeaseKeepAliveResponse& response) override {
-    return print(lease_object(response.header(),
-                              "\"ID\":" + std::to_string(response.id()) + ",\"TTL\":" + std::to_string(response.ttl())));
+    JsonWriter json = begin_lease_object(response.header());
+    json.field("ID", response.id()).field("TTL", response.ttl());
+    return print(json.end_object().take());
   }
 
   Exit lease_time_to_live(const etcdserverpb::LeaseTimeToLiveResponse& response, bool) override {
-    std::string keys;
-    for (const std::string& key : response.keys()) {
-      keys += (keys.empty() ? "[\"" : ",\"") + base::base64_encode(key) + "\"";
-    }
-    keys += keys.empty() ? "null" : "]";
-    return print(lease_object(response.header(),
-                              "\"id\":" + std::to_string(response.id()) + ",\"ttl\":" + std::to_string(response.ttl()) +
-                                  ",\"granted-ttl\":" + std::to_string(response.grantedttl()) + ",\"keys\":" + keys));
+    JsonWriter json = begin_lease_object(response.header());
+    json.field("id", response.id()).field("ttl", response.ttl()).field("granted-ttl", response.grantedttl());
+    write_go_slice(response.keys(), json.key("keys"), [&](const std::string& key) { json.value(base::base64_encode(key)); });
+    return print(json.end_object().take());
   }
 
   Exit lease_list(const etcdserverpb::LeaseLeasesResponse& response) override {
-    std::string leases;
-    for (const etcdserverpb::LeaseStatus& lease : response.leases()) {
-      leases += (leases.empty() ? "{\"id\":" : ",{\"id\":") + std::to_string(lease.id()) + "}";
-    }
-    return print(lease_object(response.header(), "\"leases\":[" + leases + "]"));
+    JsonWriter json = begin_lease_object(response.header());
+    json.key("leases").begin_array();
+    for (const etcdserverpb::LeaseStatus& lease : response.leases()) json.begin_object().field("id", lease.id()).end_object();
+    return print(json.end_array().end_object().take());
   }
 
   Exit auth_change(const AuthChange& change) override { return print(json_object(change.response)); }
@@ -125,18 +144,11 @@ class JsonPrinter final : public Printer {
 
   // --hex changes ids only, and only here.
   Exit member_list(const etcdserverpb::MemberListResponse& response) override {
-    if (!hex()) return print(json_object(response));
-    std::string members;
-    for (const etcdserverpb::Member& member : response.members()) members += (members.empty() ? "" : ",") + hex_member(member);
-    return print("{\"header\":" + hex_header(response.header()) + ",\"members\":[" + members + "]}");
+    return print(hex() ? hex_members(response.header(), nullptr, response.members()) : json_object(response));
   }
 
   Exit member_change(const MemberChange& change) override {
-    if (!hex()) return print(json_object(change.response));
-    std::string members;
-    for (const etcdserverpb::Member& member : change.members) members += (members.empty() ? "" : ",") + hex_member(member);
-    const std::string added = change.added == nullptr ? "" : ",\"member\":" + hex_member(*change.added);
-    return print("{\"header\":" + hex_header(change.header) + added + ",\"members\":[" + members + "]}");
+    return print(hex() ? hex_members(change.header, change.added, change.members) : json_object(change.response));
   }
 
   Exit move_leader(uint64_t, uint64_t, const etcdserverpb::MoveLeaderResponse& response) override {
@@ -148,49 +160,44 @@ class JsonPrinter final : public Printer {
   }
 
   Exit endpoint_health(const std::vector<EndpointHealth>& list) override {
-    std::string out;
-    for (const EndpointHealth& health : list) {
-      out += ",{\"endpoint\":" + json_string(health.endpoint) + ",\"health\":" + (health.healthy ? "true" : "false") +
-             ",\"took\":" + json_string(health.took);
-      if (!health.error.empty()) out += ",\"error\":" + json_string(health.error);
-      out += "}";
-    }
-    return print_list(std::move(out));
+    JsonWriter json(base::kGoJson);
+    write_go_slice(list, json, [&](const EndpointHealth& health) {
+      json.begin_object().field("endpoint", health.endpoint).field("health", health.healthy).field("took", health.took);
+      if (!health.error.empty()) json.field("error", health.error);
+      json.end_object();
+    });
+    return print(json.take());
   }
 
   Exit endpoint_status(const std::vector<EndpointStatus>& list) override {
-    std::string out;
-    for (const auto& [endpoint, status] : list) {
-      std::string object = json_object(status);
+    JsonWriter json(base::kGoJson);
+    write_go_slice(list, json, [&](const EndpointStatus& item) {
+      const auto& [endpoint, status] = item;
+      json.begin_object().field("Endpoint", endpoint).key("Status").begin_object();
+      write_json_fields(status, json);
       if (const std::optional<browsepb::BackupState> backup = member::find_backup_state(status)) {
-        object.pop_back();
-        object += ",\"backup\":{\"behindMs\":" + std::to_string(backup->behind_ms()) +
-                  ",\"newestAgeMs\":" + std::to_string(backup->newest_age_ms()) +
-                  (backup->error().empty() ? "" : ",\"error\":" + json_string(backup->error())) + "}}";
+        json.key("backup").begin_object().field("behindMs", backup->behind_ms()).field("newestAgeMs", backup->newest_age_ms());
+        if (!backup->error().empty()) json.field("error", backup->error());
+        json.end_object();
       }
-      out += ",{\"Endpoint\":" + json_string(endpoint) + ",\"Status\":" + object + "}";
-    }
-    return print_list(std::move(out));
+      json.end_object().end_object();
+    });
+    return print(json.take());
   }
 
   Exit endpoint_hash(const std::vector<EndpointHash>& list) override {
-    std::string out;
-    for (const auto& [endpoint, hash] : list) {
-      out += ",{\"Endpoint\":" + json_string(endpoint) + ",\"HashKV\":" + json_object(hash) + "}";
-    }
-    return print_list(std::move(out));
+    JsonWriter json(base::kGoJson);
+    write_go_slice(list, json, [&](const EndpointHash& item) {
+      const auto& [endpoint, hash] = item;
+      json.begin_object().field("Endpoint", endpoint).key("HashKV").raw(json_object(hash)).end_object();
+    });
+    return print(json.take());
   }
 
  private:
   Exit print(std::string_view json) {
     out() << json << "\n";
     return Exit();
-  }
-  // `elements` each begin with a comma. A list without any is Go's nil.
-  Exit print_list(std::string elements) {
-    if (elements.empty()) return print("null");
-    elements[0] = '[';
-    return print(elements + "]");
   }
 };
 

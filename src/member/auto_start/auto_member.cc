@@ -202,7 +202,7 @@ void AutoMember::propose_promotion() {
     if (promoted.ok()) return base::log::info("promoted this member to a voter", {{"local-member-id", id}});
     base::log::warn("failed to promote this member; will retry", {{"local-member-id", id}, {"error", promoted}});
   };
-  const std::string context = "{\"id\":" + std::to_string(self().value()) + ",\"peerURLs\":null,\"isPromote\":true}";
+  const std::string context = cluster::promotion_json(self());
   parts_.propose_conf_change(
       {0, raft::ConfChangeType::kAddNode, self(), context},
       std::make_unique<PromotionWaiter>(parts_.environment.loop.clock(), parts_.consensus.request_timeout(), done));

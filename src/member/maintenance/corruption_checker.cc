@@ -5,6 +5,7 @@
 #include <nlohmann/json.hpp>
 
 #include "base/bytes.h"
+#include "base/json/writer.h"
 #include "base/log.h"
 #include "cluster/member_client.h"
 #include "member/errors.h"
@@ -44,7 +45,7 @@ peer::Question hash_question(uint64_t cluster_id, int64_t revision) {
   question.target = "/members/hashkv";
   question.fields.emplace_back("Content-Type", "application/json");
   question.fields.emplace_back("X-Etcd-Cluster-ID", base::hex(cluster_id));
-  question.body = revision == 0 ? "{}" : "{\"revision\":" + std::to_string(revision) + "}";
+  question.body = revision == 0 ? "{}" : base::flat_json({{"revision", revision}});
   return question;
 }
 

@@ -8,6 +8,7 @@
 
 #include "base/bytes.h"
 #include "base/debug/process_metrics.h"
+#include "base/json/writer.h"
 #include "cluster/member_client.h"
 #include "cluster/transport_security.h"
 #include "member/backup_service.h"
@@ -273,7 +274,7 @@ class ClusterStateCollector : public std::enable_shared_from_this<ClusterStateCo
     peer::Question question = get_page("/members/hashkv");
     question.fields.emplace_back("Content-Type", "application/json");
     question.fields.emplace_back("X-Etcd-Cluster-ID", base::hex(node_.membership().cluster_id()));
-    question.body = "{\"revision\":" + std::to_string(revision) + "}";
+    question.body = base::flat_json({{"revision", revision}});
     send_request(slot, std::move(question), kHashRequestTimeout, [on_hash](const base::Result<peer::Answer>& answer) {
       on_hash(answer.ok() ? parse_hash_answer(*answer) : base::Result<HashAnswer>(answer.status()));
     });

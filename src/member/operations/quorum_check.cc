@@ -1,10 +1,10 @@
 #include "member/operations/quorum_check.h"
 
 #include <algorithm>
-#include <nlohmann/json.hpp>
 #include <optional>
 
 #include "base/bytes.h"
+#include "base/json/writer.h"
 #include "base/text/trimmed.h"
 
 namespace member {
@@ -44,10 +44,6 @@ QuorumVerdict judge(const FitnessResponse& cluster, Operation operation, uint64_
   return verdict;
 }
 
-std::string dump_json(const nlohmann::ordered_json& json) {
-  return json.dump(-1, ' ', false, nlohmann::json::error_handler_t::replace);
-}
-
 }  // namespace
 
 std::vector<const MemberFitness*> members_named(const FitnessResponse& cluster, std::string_view text) {
@@ -84,22 +80,18 @@ QuorumVerdict judge_removal(const FitnessResponse& cluster, uint64_t id) { retur
 QuorumVerdict judge_promotion(const FitnessResponse& cluster, uint64_t id) { return judge(cluster, Operation::kPromote, id); }
 
 std::string can_stop_json(const etcdserverpb::Member& member, const QuorumVerdict& verdict) {
-  nlohmann::ordered_json json;
-  json["can_stop"] = verdict.safe();
-  json["reason"] = verdict.reason();
-  json["id"] = base::hex(member.id());
-  json["name"] = member.name();
-  json["voters"] = verdict.voters;
-  json["quorum"] = verdict.quorum();
-  json["available"] = verdict.available;
-  return dump_json(json);
+  base::JsonWriter json;
+  json.begin_object();
+  json.field("can_stop", verdict.safe());
+  json.field("reason", verdict.reason());
+  json.field("id", base::hex(member.id()));
+  json.field("name", member.name());
+  json.field("voters", verdict.voters);
+  json.field("quorum", verdict.quorum());
+  json.field("available", verdict.available);
+  return json.end_object().take();
 }
 
-std::string cannot_stop_json(std::string_view reason) {
-  nlohmann::ordered_json json;
-  json["can_stop"] = false;
-  json["reason"] = std::string(reason);
-  return dump_json(json);
-}
+std::string cannot_stop_json(std::string_view reason) { return base::flat_json({{"can_stop", false}, {"reason", reason}}); }
 
 }  // namespace member

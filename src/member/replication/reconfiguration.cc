@@ -161,11 +161,9 @@ Status Reconfiguration::check_add(const cluster::Member& member) const {
 void Reconfiguration::add(const cluster::Member& member, Done done, Gone gone) {
   if (Status allowed = check_add(member); !allowed.ok()) return done(allowed);
   const auto type = member.is_learner ? raft::ConfChangeType::kAddLearnerNode : raft::ConfChangeType::kAddNode;
-  std::string context = cluster::member_json(member);
-  // For Membership::validate(). Go etcd ignores the field.
-  if (member.is_learner) {
-    context.insert(context.size() - 1, ",\"maxLearners\":" + std::to_string(std::max<int64_t>(config_.max_learners, 0)));
-  }
+  std::optional<int64_t> learners_max;
+  if (member.is_learner) learners_max = std::max<int64_t>(config_.max_learners, 0);
+  std::string context = cluster::member_json(member, learners_max);
   propose({0, type, member.id, std::move(context)}, std::move(done), std::move(gone));
 }
 
@@ -235,7 +233,7 @@ Status Reconfiguration::check_promote(NodeId id) const {
 void Reconfiguration::promote_as_leader(NodeId id, base::Instant deadline, Done done) {
   if (!consensus_.is_leader()) return done(errors::not_leader());
   if (Status allowed = check_promote(id); !allowed.ok()) return done(allowed);
-  const std::string context = "{\"id\":" + std::to_string(id.value()) + ",\"peerURLs\":null,\"isPromote\":true}";
+  const std::string context = cluster::promotion_json(id);
   const base::Clock& clock = environment_.loop.clock();
   propose({0, raft::ConfChangeType::kAddNode, id, context}, std::move(done),
           [&clock, deadline] { return clock.now() >= deadline; });

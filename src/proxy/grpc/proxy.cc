@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "base/json/writer.h"
 #include "base/log.h"
 #include "net/spawn.h"
 #include "quota.pb.h"
@@ -218,12 +219,8 @@ asio::awaitable<Status> Proxy::check_health(bool watches_too) {
 asio::awaitable<void> Proxy::answer_health(std::shared_ptr<rpc::HttpCall> call, bool watches_too) {
   const Status health = co_await check_health(watches_too);
   std::string reason;
-  for (const char c : health.text()) {
-    if (c == '"' || c == '\\') reason += '\\';
-    reason += static_cast<uint8_t>(c) < 0x20 ? ' ' : c;
-  }
-  const std::string body =
-      std::string("{\"health\":\"") + (health.ok() ? "true" : "false") + "\",\"reason\":\"" + reason + "\"}";
+  for (const char c : health.text()) reason += static_cast<uint8_t>(c) < 0x20 ? ' ' : c;
+  const std::string body = base::flat_json({{"health", health.ok() ? "true" : "false"}, {"reason", reason}});
   call->finish(page(health.ok() ? 200 : 503, "text/plain; charset=utf-8", body));
 }
 

@@ -4,6 +4,7 @@
 
 #include <nlohmann/json.hpp>
 
+#include "base/json/writer.h"
 #include "base/log.h"
 #include "client/key_requests.h"
 #include "rpc.pb.h"
@@ -31,12 +32,7 @@ std::string host_name() {
 
 // {"Op":0,"Addr":"127.0.0.1:23790","Metadata":"{\"name\":\"host\"}"}
 std::string entry_text(const std::string& address) {
-  const std::string metadata = json{{"name", host_name()}}.dump(-1, ' ', false, json::error_handler_t::replace);
-  nlohmann::ordered_json entry;
-  entry["Op"] = 0;
-  entry["Addr"] = address;
-  entry["Metadata"] = metadata;
-  return entry.dump(-1, ' ', false, json::error_handler_t::replace);
+  return base::flat_json({{"Op", 0}, {"Addr", address}, {"Metadata", base::flat_json({{"name", host_name()}})}});
 }
 
 // False if the value is not a proxy's registration.

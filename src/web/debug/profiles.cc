@@ -9,12 +9,12 @@
 #include <cstdio>
 #include <cstdlib>
 #include <fstream>
-#include <nlohmann/json.hpp>
 #include <sstream>
 
 #include "base/debug/heap_profile.h"
 #include "base/debug/process_metrics.h"
 #include "base/debug/thread_stacks.h"
+#include "base/json/writer.h"
 #include "web/debug/symbolizer.h"
 
 namespace web {
@@ -225,42 +225,42 @@ void Profiles::serve_cpu(std::shared_ptr<HttpCall> call, const Target& target, c
 }
 
 std::string variables_json(const std::string& raft_status) {
-  nlohmann::ordered_json arguments = nlohmann::ordered_json::array();
+  base::JsonWriter arguments;
+  arguments.begin_array();
   const std::string line = command_line();
   for (size_t from = 0; from <= line.size();) {
     const size_t end = std::min(line.find('\0', from), line.size());
-    arguments.push_back(line.substr(from, end - from));
+    arguments.value(line.substr(from, end - from));
     from = end + 1;
   }
   const base::metrics::ProcessFigures figures = base::metrics::read_process_figures();
   const uint64_t in_use = figures.heap_used_bytes, mapped = figures.heap_mapped_bytes;
   // The fields of Go's runtime.MemStats that apply without a garbage collector. The others are present as 0.
-  nlohmann::ordered_json memory;
-  memory["Alloc"] = in_use;
-  for (const char* name : {"TotalAlloc"}) memory[name] = 0;
-  memory["Sys"] = mapped;
-  for (const char* name : {"Lookups", "Mallocs", "Frees"}) memory[name] = 0;
-  memory["HeapAlloc"] = in_use;
-  memory["HeapSys"] = mapped;
-  memory["HeapIdle"] = figures.heap_free_bytes;
-  memory["HeapInuse"] = in_use;
+  base::JsonWriter memory;
+  memory.begin_object();
+  memory.field("Alloc", in_use);
+  for (const char* name : {"TotalAlloc"}) memory.field(name, 0);
+  memory.field("Sys", mapped);
+  for (const char* name : {"Lookups", "Mallocs", "Frees"}) memory.field(name, 0);
+  memory.field("HeapAlloc", in_use);
+  memory.field("HeapSys", mapped);
+  memory.field("HeapIdle", figures.heap_free_bytes);
+  memory.field("HeapInuse", in_use);
   for (const char* name :
        {"HeapReleased", "HeapObjects", "StackInuse", "StackSys", "MSpanInuse", "MSpanSys", "MCacheInuse", "MCacheSys",
         "BuckHashSys", "GCSys", "OtherSys", "NextGC", "LastGC", "PauseTotalNs", "NumGC", "NumForcedGC", "GCCPUFraction"}) {
-    memory[name] = 0;
+    memory.field(name, 0);
   }
   constexpr size_t kPausesKept = 256;
-  memory["PauseNs"] = std::vector<int>(kPausesKept, 0);
-  memory["PauseEnd"] = std::vector<int>(kPausesKept, 0);
-  memory["EnableGC"] = memory["DebugGC"] = false;
-  memory["BySize"] = nlohmann::ordered_json::array();
+  memory.key("PauseNs").array(std::vector<int>(kPausesKept, 0));
+  memory.key("PauseEnd").array(std::vector<int>(kPausesKept, 0));
+  memory.field("DebugGC", false).field("EnableGC", false);
+  memory.key("BySize").begin_array().end_array();
   rlimit files = {};
   (void)getrlimit(RLIMIT_NOFILE, &files);
-  const auto text = [](const nlohmann::ordered_json& json) {
-    return json.dump(-1, ' ', false, nlohmann::ordered_json::error_handler_t::replace);
-  };
-  return "{\n\"cmdline\": " + text(arguments) + ",\n\"file_descriptor_limit\": " + std::to_string(files.rlim_cur) +
-         ",\n\"memstats\": " + text(memory) + ",\n\"raft.status\": " + raft_status + "\n}\n";
+  // The layout of Go's expvar.
+  return "{\n\"cmdline\": " + arguments.end_array().take() + ",\n\"file_descriptor_limit\": " + std::to_string(files.rlim_cur) +
+         ",\n\"memstats\": " + memory.end_object().take() + ",\n\"raft.status\": " + raft_status + "\n}\n";
 }
 
 }  // namespace web

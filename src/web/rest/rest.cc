@@ -190,13 +190,14 @@ class PairPrinter {
     const size_t complete_bytes = wire::whole_fields(unparsed_);
     const bool is_valid = print(std::string_view(unparsed_).substr(0, complete_bytes), out);
     unparsed_.erase(0, complete_bytes);
+    *out += json_.take();
     return is_valid;
   }
   void finish(std::string* out) {
     if (as_text_) return;
-    begin(out);
-    out->append(first_ ? "" : "\n").append("],\"more\":").append(more_ ? "true" : "false");
-    out->append(",\"count\":").append(std::to_string(count_)).append("}\n");
+    begin();
+    if (has_pairs_) json_.new_line();
+    *out += json_.end_array().field("more", more_).field("count", count_).end_object().take() + "\n";
   }
 
  private:
@@ -226,20 +227,20 @@ class PairPrinter {
       out->append(escape_path(pair.key)).push_back('\n');
       return;
     }
-    begin(out);
-    out->append(std::exchange(first_, false) ? "\n{" : ",\n{");
-    append_pair_fields(pair, with_values_, out);
-    out->push_back('}');
+    begin();
+    write_pair(pair, with_values_, json_.new_line());
+    has_pairs_ = true;
   }
-  void begin(std::string* out) {
+  void begin() {
     if (std::exchange(header_written_, true)) return;
-    out->append("{\"revision\":").append(std::to_string(header_.revision)).append(",\"entries\":[");
+    json_.begin_object().field("revision", header_.revision).key("entries").begin_array();
   }
 
   const bool as_text_, with_values_;
   std::string unparsed_;
   wire::ResponseHeader header_;
-  bool header_written_ = false, first_ = true, more_ = false;
+  base::JsonWriter json_;
+  bool header_written_ = false, has_pairs_ = false, more_ = false;
   int64_t count_ = 0;
 };
 
@@ -293,33 +294,28 @@ void list_pairs(const SitePtr& site, const RestRequestPtr& request, int64_t revi
 }
 
 std::string print_folder(const browsepb::ListResponse& list, bool as_text) {
-  std::string out;
-  if (!as_text) out = "{\"revision\":" + std::to_string(list.header().revision()) + ",\"entries\":[";
-  bool first = true;
+  if (as_text) {
+    std::string out;
+    for (const browsepb::Entry& entry : list.entries()) out.append(escape_path(entry.name())).push_back('\n');
+    return out;
+  }
+  base::JsonWriter json;
+  json.begin_object().field("revision", list.header().revision()).key("entries").begin_array();
   for (const browsepb::Entry& entry : list.entries()) {
-    if (as_text) {
-      out.append(escape_path(entry.name())).push_back('\n');
-      continue;
-    }
-    out += std::exchange(first, false) ? "\n{" : ",\n{";
+    json.new_line();
     if (entry.folder()) {
-      append_bytes_field("folder", entry.name(), &out);
-      out += ",\"keys\":" + std::to_string(entry.keys());
+      json.begin_object().bytes_field("folder", entry.name()).field("keys", entry.keys()).end_object();
     } else {
       wire::KeyValue pair;
       pair.key = entry.name();
       pair.create_revision = entry.create_revision();
       pair.mod_revision = entry.mod_revision();
       pair.version = entry.version();
-      append_pair_fields(pair, false, &out);
+      write_pair(pair, false, json);
     }
-    out += '}';
   }
-  if (!as_text) {
-    out += std::string(first ? "" : "\n") + "],\"more\":" + (list.more() ? "true" : "false");
-    out += ",\"count\":" + std::to_string(list.keys()) + "}\n";
-  }
-  return out;
+  if (!list.entries().empty()) json.new_line();
+  return json.end_array().field("more", list.more()).field("count", list.keys()).end_object().take() + "\n";
 }
 
 browsepb::ListRequest folder_request(const RestRequest& request, int64_t limit) {
@@ -430,7 +426,7 @@ void send_delete_response(const RestRequest& request, int64_t deleted, int64_t r
   if (deleted == 0 && !request.flag("prefix")) {
     return request.fail(404, Status(Code::kNotFound, "etcdserver: key not found"));
   }
-  const std::string json = "{\"deleted\":" + std::to_string(deleted) + ",\"revision\":" + std::to_string(revision) + "}\n";
+  const std::string json = base::flat_json({{"deleted", deleted}, {"revision", revision}}) + "\n";
   request.finish(with_body("application/json", json));
 }
 

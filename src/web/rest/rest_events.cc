@@ -51,10 +51,10 @@ Status parse_cancel_reason(const std::string& text) {
 }
 
 std::string status_event(std::string_view type, const Status& status, int64_t compact_revision) {
-  std::string out = "event: " + std::string(type) + "\ndata: {";
-  append_bytes_field("message", status.text(), &out);
-  if (compact_revision != 0) out += ",\"compact_revision\":" + std::to_string(compact_revision);
-  return out + "}\n\n";
+  base::JsonWriter json;
+  json.begin_object().bytes_field("message", status.text());
+  if (compact_revision != 0) json.field("compact_revision", compact_revision);
+  return "event: " + std::string(type) + "\ndata: " + json.end_object().take() + "\n\n";
 }
 
 std::string id_line(int64_t revision) { return "id: " + std::to_string(revision) + "\n"; }
@@ -70,7 +70,7 @@ std::string print_events(const etcdserverpb::WatchResponse& response, bool is_pa
     const bool last = i + 1 == response.events_size() || response.events(i + 1).kv().mod_revision() != revision;
     const bool put = event.type() == mvccpb::Event::PUT;
     if (last) out += id_line(revision);
-    out += put ? "event: put\ndata: {" : "event: delete\ndata: {";
+    out += put ? "event: put\ndata: " : "event: delete\ndata: ";
     wire::KeyValue pair;
     pair.key = event.kv().key();
     pair.value = event.kv().value();
@@ -78,8 +78,9 @@ std::string print_events(const etcdserverpb::WatchResponse& response, bool is_pa
     pair.mod_revision = revision;
     pair.version = event.kv().version();
     pair.lease = event.kv().lease();
-    append_pair_fields(pair, put, &out);
-    out += "}\n\n";
+    base::JsonWriter json(base::JsonEscaping(), std::move(out));
+    write_pair(pair, put, json);
+    out = json.take() + "\n\n";
   }
   return out;
 }

@@ -226,27 +226,14 @@ void RestRequest::fail(int http_status, const Status& status, int64_t revision) 
 
 std::string etag(int64_t revision) { return '"' + std::to_string(revision) + '"'; }
 
-void append_bytes_field(std::string_view name, std::string_view bytes, std::string* json) {
-  const size_t before = json->size();
-  json->append("\"").append(name).append("\":");
-  if (wire::append_json_string(bytes, {}, json)) return;
-  json->resize(before);
-  json->append("\"").append(name).append("_base64\":\"").append(base::base64_encode(bytes)).append("\"");
-}
-
-void append_pair_fields(const wire::KeyValue& pair, bool with_value, std::string* json) {
-  append_bytes_field("key", pair.key, json);
-  if (with_value) {
-    json->push_back(',');
-    append_bytes_field("value", pair.value, json);
-  }
-  const auto number = [json](std::string_view name, int64_t value) {
-    if (value != 0) json->append(",\"").append(name).append("\":").append(std::to_string(value));
-  };
-  number("create_revision", pair.create_revision);
-  number("mod_revision", pair.mod_revision);
-  number("version", pair.version);
-  if (pair.lease != 0) json->append(",\"lease\":\"" + base::hex(static_cast<uint64_t>(pair.lease)) + "\"");
+void write_pair(const wire::KeyValue& pair, bool with_value, base::JsonWriter& json) {
+  json.begin_object().bytes_field("key", pair.key);
+  if (with_value) json.bytes_field("value", pair.value);
+  if (pair.create_revision != 0) json.field("create_revision", pair.create_revision);
+  if (pair.mod_revision != 0) json.field("mod_revision", pair.mod_revision);
+  if (pair.version != 0) json.field("version", pair.version);
+  if (pair.lease != 0) json.field("lease", base::hex(static_cast<uint64_t>(pair.lease)));
+  json.end_object();
 }
 
 // --- conditional writes ---
@@ -303,7 +290,7 @@ bool check_condition_result(const RestRequest& request, std::string_view txn_res
 }
 
 void send_put_response(const RestRequest& request, int64_t revision) {
-  rpc::HttpResponse response = with_body("application/json", "{\"revision\":" + std::to_string(revision) + "}\n");
+  rpc::HttpResponse response = with_body("application/json", base::flat_json({{"revision", revision}}) + "\n");
   response.headers.add("ETag", etag(revision));
   request.finish(std::move(response));
 }

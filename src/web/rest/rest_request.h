@@ -6,6 +6,7 @@
 #include <string>
 #include <string_view>
 
+#include "base/json/writer.h"
 #include "rpc/local_call.h"
 #include "rpc/server.h"
 #include "web/http_access.h"
@@ -64,10 +65,8 @@ struct KeySpan {
 KeySpan span_of_prefix(const std::string& prefix);
 
 std::string etag(int64_t revision);
-// Appends `"name":"text"`, or `"name_base64":"..."` if the bytes are not valid UTF-8.
-void append_bytes_field(std::string_view name, std::string_view bytes, std::string* json);
-// `"key":...,"value":...,"mod_revision":...` and so on, without braces; `with_value` false: without the value.
-void append_pair_fields(const wire::KeyValue& pair, bool with_value, std::string* json);
+// {"key":...,"value":...,"mod_revision":...} and so on.
+void write_pair(const wire::KeyValue& pair, bool with_value, base::JsonWriter& json);
 
 // A watch as server-sent events.
 void serve_events(std::shared_ptr<RestSite> site, RestRequestPtr request);

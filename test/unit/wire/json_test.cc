@@ -210,14 +210,14 @@ TEST_CASE("json: a message in pieces reads like the whole") {
   range.set_count(20);
   const std::string bytes = range.SerializeAsString(), whole = print(range);
   for (const size_t piece : {1, 2, 7, 100, 100000}) {
-    wire::JsonWriter writer(types().get(*etcdserverpb::RangeResponse::descriptor()));
+    wire::JsonStreamer writer(types().get(*etcdserverpb::RangeResponse::descriptor()));
     std::string json;
     for (size_t i = 0; i < bytes.size(); i += piece)
       REQUIRE(writer.write(std::string_view(bytes).substr(i, piece), &json).ok());
     REQUIRE(writer.finish(&json).ok());
     CHECK(json == whole);
   }
-  wire::JsonWriter cut(types().get(*etcdserverpb::RangeResponse::descriptor()));
+  wire::JsonStreamer cut(types().get(*etcdserverpb::RangeResponse::descriptor()));
   std::string json;
   REQUIRE(cut.write(std::string_view(bytes).substr(0, bytes.size() - 1), &json).ok());
   CHECK_FALSE(cut.finish(&json).ok());
@@ -240,7 +240,7 @@ TEST_CASE("json: long nested messages and values are printed as their pieces com
   REQUIRE(wire::message_to_json(bytes, type, {}, &whole).ok());
   for (const size_t piece : {size_t{1}, size_t{100}, size_t{4099}}) {
     CAPTURE(piece);
-    wire::JsonWriter writer(type);
+    wire::JsonStreamer writer(type);
     std::string json;
     bool keeps_up = true;
     for (size_t i = 0; i < bytes.size(); i += piece) {
@@ -250,7 +250,7 @@ TEST_CASE("json: long nested messages and values are printed as their pieces com
     REQUIRE(writer.finish(&json).ok());
     CHECK((json == whole));
   }
-  wire::JsonWriter cut(type);
+  wire::JsonStreamer cut(type);
   std::string json;
   REQUIRE(cut.write(std::string_view(bytes).substr(0, 10'000), &json).ok());
   CHECK_FALSE(cut.finish(&json).ok());
