@@ -1,9 +1,9 @@
 // Audit log lines for the v2 API. It is plain HTTP and does not pass the gRPC services, so a line is made from the request's
 // method and path and from the response. Query and form are left out, because they hold values.
-#include <nlohmann/json.hpp>
 
 #include "api/audit_log.h"
 #include "api/audit_text.h"
+#include "base/json/document.h"
 #include "base/text/clean_path.h"
 
 namespace api {
@@ -82,7 +82,7 @@ void AuditLog::record_v2(const rpc::HttpRequest& request, std::string_view path,
   entry.common_name = request.tls_common_name;
   entry.address = request.peer;
   entry.outcome = http_status == kPreconditionFailed ? kCompareFailed : std::string_view(base::code_name(code));
-  const nlohmann::json response = nlohmann::json::parse(is_read && is_ok ? std::string_view() : body, nullptr, false);
+  const nlohmann::json response = base::parse_json(is_read && is_ok ? std::string_view() : body);
   if (!is_ok) entry.error = "HTTP " + std::to_string(http_status) + " " + string_field(response, "message");
   if (entry.error.ends_with(' ')) entry.error.pop_back();
 
@@ -104,7 +104,7 @@ void AuditLog::record_v2(const rpc::HttpRequest& request, std::string_view path,
     const std::string written_key = has_node && request.method == "POST" ? string_field(*node, "key") : key;
     audit::Object written = audit::write_of(request.method == "DELETE" ? "delete" : "put", written_key);
     for (const char* name : {"dir", "ttl"}) {
-      if (has_node && node->contains(name)) written.add(base::log::Field::json(name, node->at(name).dump()));
+      if (has_node && node->contains(name)) written.add(base::log::Field::json(name, base::dump_json(node->at(name))));
     }
     entry.written.push_back(written.text());
   }

@@ -11,10 +11,10 @@
 
 #include <cmath>
 #include <map>
-#include <nlohmann/json.hpp>
 
 #include "base/bytes.h"
 #include "base/flags.h"
+#include "base/json/document.h"
 #include "base/json/writer.h"
 #include "base/key_file.h"
 #include "base/log.h"
@@ -259,8 +259,8 @@ Result<JwtClaims> Jwt::read(std::string_view token, int64_t unix_s) const {
     return invalid_token("token is malformed");
   }
   const auto decode = [](std::string_view text) { return base::base64_decode(text).value_or(""); };
-  const nlohmann::json header = nlohmann::json::parse(decode(token.substr(0, first)), nullptr, false);
-  const nlohmann::json body = nlohmann::json::parse(decode(token.substr(first + 1, last - first - 1)), nullptr, false);
+  const nlohmann::json header = base::parse_json(decode(token.substr(0, first)));
+  const nlohmann::json body = base::parse_json(decode(token.substr(first + 1, last - first - 1)));
   if (!header.is_object() || !body.is_object()) return invalid_token("token is malformed");
   // The token must not choose the algorithm: `none`, or HS256 with the public key as the secret, would allow forgery.
   const auto method = header.find("alg");

@@ -1,7 +1,6 @@
 #include "cluster/conf_state_json.h"
 
-#include <nlohmann/json.hpp>
-
+#include "base/json/document.h"
 #include "base/json/writer.h"
 
 namespace cluster {
@@ -24,7 +23,7 @@ std::string conf_state_json(const raft::ConfState& state) {
 }
 
 base::Result<raft::ConfState> parse_conf_state(std::string_view json) {
-  const nlohmann::json object = nlohmann::json::parse(json, nullptr, false);
+  const nlohmann::json object = base::parse_json(json);
   raft::ConfState state;
   bool good = object.is_object();
   const auto read_ids = [&](const char* key, std::vector<NodeId>* ids) {

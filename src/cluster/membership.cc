@@ -3,9 +3,9 @@
 #include <openssl/evp.h>
 
 #include <algorithm>
-#include <nlohmann/json.hpp>
 
 #include "base/bytes.h"
+#include "base/json/document.h"
 #include "base/json/writer.h"
 #include "base/log.h"
 #include "cluster/conf_state_json.h"
@@ -65,7 +65,7 @@ bool read_string(const nlohmann::json& object, const char* key, std::string* out
 // The limit under which a learner was proposed, so that a changed --max-learners cannot change the result of a replay. Go etcd
 // and earlier releases record none, and apply their own flag.
 size_t learners_max_of(std::string_view context, size_t own) {
-  const nlohmann::json object = nlohmann::json::parse(context, nullptr, false);
+  const nlohmann::json object = base::parse_json(context);
   const auto recorded = object.find("maxLearners");
   return recorded != object.end() && recorded->is_number_unsigned() ? recorded->get<size_t>() : own;
 }
@@ -137,7 +137,7 @@ std::string go_text(const Member& member) {
 }
 
 base::Result<ConfChangeContext> parse_conf_change_context(std::string_view json) {
-  const nlohmann::json object = nlohmann::json::parse(json, nullptr, false);
+  const nlohmann::json object = base::parse_json(json);
   ConfChangeContext context;
   Member& member = context.member;
   if (object.is_object()) {
@@ -192,7 +192,7 @@ Status Membership::recover() {
   cluster_version_ = version->value_or("");
   base::Result<std::optional<std::string>> downgrade = storage::read_row(backend_, Bucket::kCluster, kDowngradeRow);
   if (!downgrade.ok()) return downgrade.status();
-  const nlohmann::json row = nlohmann::json::parse(downgrade->value_or("{}"), nullptr, false);
+  const nlohmann::json row = base::parse_json(downgrade->value_or("{}"));
   bool enabled = false;
   std::string target;
   if (!row.is_object() || !read_bool(row, "enabled", &enabled) || !read_string(row, "target-version", &target)) {

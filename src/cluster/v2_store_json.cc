@@ -3,9 +3,9 @@
 #include <absl/time/time.h>
 
 #include <algorithm>
-#include <nlohmann/json.hpp>
 
 #include "base/bytes.h"
+#include "base/json/document.h"
 #include "base/json/writer.h"
 
 namespace cluster {
@@ -142,7 +142,7 @@ std::string v2_store_json(const Membership& membership) {
 }
 
 base::Result<V2Snapshot> parse_v2_store_json(std::string_view json) {
-  const nlohmann::json store = nlohmann::json::parse(json, nullptr, false);
+  const nlohmann::json store = base::parse_json(json);
   const auto damaged = [](const std::string& what) {
     return base::Status(base::Code::kDataLoss, "the JSON of the v2 store has no readable " + what.substr(0, 200));
   };

@@ -1,11 +1,11 @@
 #include "datadir/bootstrap.h"
 
 #include <algorithm>
-#include <nlohmann/json.hpp>
 #include <optional>
 #include <set>
 
 #include "base/bytes.h"
+#include "base/json/document.h"
 #include "base/log.h"
 #include "datadir/auto_start/protocol.h"
 #include "datadir/discovery.h"
@@ -367,13 +367,13 @@ Result<Bootstrap> bootstrap(const cluster::Config& config, const PeerGetter& ask
 }
 
 Result<PeerMemberList> parse_members_response(const peer::Answer& answer) {
-  nlohmann::json list = nlohmann::json::parse(answer.body, nullptr, false);
+  nlohmann::json list = base::parse_json(answer.body);
   // The error of a member without a leader includes the list that it last knew.
   if (answer.status == 503 && list.contains("lastKnownMembers")) list = nlohmann::json(list["lastKnownMembers"]);
   if (!list.is_array()) return invalid("the answer is not a list of members: " + answer.body.substr(0, 200));
   PeerMemberList out;
   for (const nlohmann::json& item : list) {
-    Result<cluster::ConfChangeContext> member = cluster::parse_conf_change_context(item.dump());
+    Result<cluster::ConfChangeContext> member = cluster::parse_conf_change_context(base::dump_json(item));
     if (!member.ok()) return member.status();
     out.members.push_back(std::move(member->member));
   }
@@ -408,7 +408,7 @@ std::optional<MinorVersion> parse_minor_version(std::string_view text) {
 }
 
 Result<PeerVersions> parse_version_response(const peer::Answer& answer) {
-  const nlohmann::json object = nlohmann::json::parse(answer.body, nullptr, false);
+  const nlohmann::json object = base::parse_json(answer.body);
   const auto text = [&](const char* key) {
     const auto found = object.find(key);
     return found != object.end() && found->is_string() ? found->get<std::string>() : std::string();

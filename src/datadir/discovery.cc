@@ -4,13 +4,13 @@
 #include <array>
 #include <asio.hpp>
 #include <map>
-#include <nlohmann/json.hpp>
 #include <optional>
 #include <set>
 
 #include "base/bytes.h"
 #include "base/clock.h"
 #include "base/flags.h"
+#include "base/json/document.h"
 #include "base/log.h"
 #include "base/text/clean_path.h"
 #include "base/text/percent.h"
@@ -476,7 +476,7 @@ class HttpRegistry final : public Registry {
           answer.status().code() == Code::kInvalidArgument || answer.status().code() == Code::kResourceExhausted;
       return is_not_http ? invalid_discovery("discovery: bad discovery endpoint") : answer.status();
     }
-    const nlohmann::json body = nlohmann::json::parse(answer->body, nullptr, false);
+    const nlohmann::json body = base::parse_json(answer->body);
     const bool succeeded = answer->status == 200 || answer->status == 201;
     const auto part = body.find(succeeded ? "node" : "errorCode");
     if (body.is_object() && part != body.end() && succeeded && part->is_object()) return *part;

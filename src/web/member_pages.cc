@@ -4,10 +4,10 @@
 
 #include <charconv>
 #include <limits>
-#include <nlohmann/json.hpp>
 #include <optional>
 
 #include "base/bytes.h"
+#include "base/json/document.h"
 #include "base/json/writer.h"
 #include "base/log.h"
 #include "member/access/access.h"
@@ -159,7 +159,7 @@ void serve_hash(member::Node& node, const Call& call) {
   if (!cluster.empty() && cluster != base::hex(node.membership().cluster_id())) {
     return send_error_without_cluster_id(*call, 412, "cluster ID mismatch");
   }
-  const nlohmann::json body = nlohmann::json::parse(request.body, nullptr, false);
+  const nlohmann::json body = base::parse_json(request.body);
   const std::optional<int64_t> revision = parse_revision(body);
   if (!revision) return send_error_without_cluster_id(*call, 400, "error unmarshalling request");
   node.maintainer().hash_kv(*revision, [&node, call](const base::Result<member::HashAnswer>& hash) {

@@ -3,7 +3,8 @@
 #include <google/protobuf/descriptor.h>
 
 #include <map>
-#include <nlohmann/json.hpp>
+
+#include "base/json/document.h"
 
 namespace web {
 namespace {
@@ -121,7 +122,7 @@ std::string swagger_document(const std::vector<SwaggerPath>& paths, const std::s
                          {"produces", json::array({"application/json"})},
                          {"paths", path_items},
                          {"definitions", definitions}};
-  return document.dump(2) + "\n";
+  return base::dump_json(document, 2) + "\n";
 }
 
 }  // namespace web

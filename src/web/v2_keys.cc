@@ -3,10 +3,10 @@
 #include <algorithm>
 #include <charconv>
 #include <limits>
-#include <nlohmann/json.hpp>
 
 #include "base/bytes.h"
 #include "base/flags.h"
+#include "base/json/document.h"
 #include "base/json/writer.h"
 #include "base/text/clean_path.h"
 #include "member/access/access.h"
@@ -121,7 +121,7 @@ std::string v2_member(const cluster::Member& member) {
 
 // Parses {"peerURLs": [...]}. Empty: the body is invalid.
 std::vector<std::string> read_peer_urls(const std::string& body) {
-  const nlohmann::json object = nlohmann::json::parse(body, nullptr, false);
+  const nlohmann::json object = base::parse_json(body);
   std::vector<std::string> texts;
   if (!object.is_object() || !object.contains("peerURLs") || !object["peerURLs"].is_array()) return texts;
   for (const nlohmann::json& url : object["peerURLs"])

@@ -1,9 +1,8 @@
 #include "backup/live/messages.h"
 
-#include <nlohmann/json.hpp>
-
 #include "backup/archive.h"
 #include "base/bytes.h"
+#include "base/json/document.h"
 
 namespace backup {
 namespace {
@@ -30,8 +29,6 @@ bool is_true(const Json& json, const char* name) {
 }
 
 // Error texts contain paths, which need not be UTF-8.
-std::string dump(const Json& json) { return json.dump(-1, ' ', false, Json::error_handler_t::replace); }
-
 }  // namespace
 
 std::string to_json(const Announcement& announcement) {
@@ -44,11 +41,11 @@ std::string to_json(const Announcement& announcement) {
             {"error", announcement.error.substr(0, kErrorBytesMax)}};
   if (announcement.key_id) json["key"] = *announcement.key_id;
   if (announcement.timeline) json["timeline"] = timeline_text(*announcement.timeline);
-  return dump(json);
+  return base::dump_json(json);
 }
 
 std::optional<Announcement> parse_announcement(std::string_view text) {
-  const Json json = Json::parse(text, nullptr, false);
+  const Json json = base::parse_json(text);
   const std::optional<uint64_t> cluster = base::parse_hex(text_field(json, "cluster"));
   if (!cluster || !json.contains("reach")) return std::nullopt;
   Announcement out;
@@ -65,15 +62,15 @@ std::optional<Announcement> parse_announcement(std::string_view text) {
 }
 
 std::string to_json(const CopyOrder& order) {
-  return dump({{"cluster", base::hex(order.cluster_id)},
-               {"timeline", timeline_text(order.timeline)},
-               {"after", order.after.value()},
-               {"not_before", order.not_before.value()},
-               {"key", order.key_id}});
+  return base::dump_json({{"cluster", base::hex(order.cluster_id)},
+                          {"timeline", timeline_text(order.timeline)},
+                          {"after", order.after.value()},
+                          {"not_before", order.not_before.value()},
+                          {"key", order.key_id}});
 }
 
 std::optional<CopyOrder> parse_copy_order(std::string_view text) {
-  const Json json = Json::parse(text, nullptr, false);
+  const Json json = base::parse_json(text);
   const std::optional<uint64_t> cluster = base::parse_hex(text_field(json, "cluster"));
   const std::optional<TimelineId> timeline = parse_timeline(text_field(json, "timeline"));
   if (!cluster || !timeline || !json.contains("key") || !json.contains("after")) return std::nullopt;
@@ -82,12 +79,12 @@ std::optional<CopyOrder> parse_copy_order(std::string_view text) {
 }
 
 std::string to_json(const CopyReply& reply) {
-  return dump(
+  return base::dump_json(
       {{"refusal", reply.refusal.substr(0, kErrorBytesMax)}, {"bytes", reply.bytes}, {"written", reply.written.value()}});
 }
 
 std::optional<CopyReply> parse_copy_reply(std::string_view text) {
-  const Json json = Json::parse(text, nullptr, false);
+  const Json json = base::parse_json(text);
   if (!json.contains("written")) return std::nullopt;
   return CopyReply{text_field(json, "refusal"), number_field<uint64_t>(json, "bytes"),
                    base::Index(number_field<uint64_t>(json, "written"))};
@@ -95,6 +92,6 @@ std::optional<CopyReply> parse_copy_reply(std::string_view text) {
 
 std::string announcement_reply(bool has_key) { return has_key ? R"({"has_key":true})" : "{}"; }
 
-bool reply_has_key(std::string_view text) { return is_true(Json::parse(text, nullptr, false), "has_key"); }
+bool reply_has_key(std::string_view text) { return is_true(base::parse_json(text), "has_key"); }
 
 }  // namespace backup

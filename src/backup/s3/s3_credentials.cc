@@ -4,10 +4,10 @@
 #include <absl/time/time.h>
 
 #include <algorithm>
-#include <nlohmann/json.hpp>
 #include <pugixml.hpp>
 
 #include "backup/s3/credential_process.h"
+#include "base/json/document.h"
 #include "base/log.h"
 #include "base/text/trimmed.h"
 #include "io/real_disk.h"
@@ -130,7 +130,7 @@ Result<TemporaryCredentials> make_temporary_credentials(Credentials keys, const 
 
 Result<TemporaryCredentials> from_json(const Result<std::string>& text, SourceKind kind) {
   if (!text.ok()) return text.status();
-  const nlohmann::json object = nlohmann::json::parse(*text, nullptr, false);
+  const nlohmann::json object = base::parse_json(*text);
   if (!object.is_object()) return misconfigured("the response is not a JSON object");
   const auto field = [&](const char* name) {
     const auto found = object.find(name);

@@ -4,8 +4,8 @@
 
 #include <algorithm>
 #include <asio.hpp>
-#include <nlohmann/json.hpp>
 
+#include "base/json/document.h"
 #include "base/log.h"
 #include "cli/gateway/gateway_main.h"
 #include "cli/server/read_only_proxy.h"
@@ -41,7 +41,7 @@ class MemberUrls {
 
   Status open(const cluster::Config& config) {
     const Result<std::string> saved = io::read_file(disk_, file(), kFileBytesMax);
-    const nlohmann::json json = nlohmann::json::parse(saved.ok() ? *saved : std::string(), nullptr, false);
+    const nlohmann::json json = base::parse_json(saved.ok() ? *saved : std::string());
     if (json.is_object() && json.contains(kPeerUrlsField) && json[kPeerUrlsField].is_array()) {
       for (const nlohmann::json& url : json[kPeerUrlsField]) {
         if (url.is_string()) peers_.push_back(url.get<std::string>());
@@ -120,7 +120,7 @@ class MemberUrls {
 
   void save_peer_urls() {
     Status saved = io::make_dirs(disk_, dir_);
-    if (saved.ok()) saved = io::write_file_durably(disk_, file(), nlohmann::json{{kPeerUrlsField, peers_}}.dump());
+    if (saved.ok()) saved = io::write_file_durably(disk_, file(), base::dump_json(nlohmann::json{{kPeerUrlsField, peers_}}));
     if (!saved.ok()) base::log::warn("failed to save the members' URLs", {{"path", file()}, {"error", saved}});
     saved_ = saved.ok();
   }

@@ -2,8 +2,8 @@
 
 #include <algorithm>
 #include <array>
-#include <nlohmann/json.hpp>
 
+#include "base/json/document.h"
 #include "base/log.h"
 #include "cli/server/notify.h"
 #include "cli/stop_signal.h"
@@ -47,7 +47,7 @@ rpc::HttpResponse json_response(int status, const nlohmann::json& body) {
   rpc::HttpResponse out;
   out.status = status;
   out.headers.add("Content-Type", "application/json");
-  out.body = body.dump(-1, ' ', false, nlohmann::json::error_handler_t::replace);
+  out.body = base::dump_json(body);
   return out;
 }
 

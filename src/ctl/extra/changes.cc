@@ -8,9 +8,9 @@
 #include <cstdint>
 #include <cstdlib>
 #include <iostream>
-#include <nlohmann/json.hpp>
 
 #include "base/bytes.h"
+#include "base/json/document.h"
 #include "base/json/writer.h"
 #include "base/text/trimmed.h"
 #include "base/text/utf8.h"
@@ -75,7 +75,7 @@ std::string kubernetes_fields(std::string_view value) {
 
 bool is_json(std::string_view value) {
   const std::string_view text = base::trimmed(value);
-  return !text.empty() && (text[0] == '{' || text[0] == '[') && nlohmann::json::accept(text);
+  return !text.empty() && (text[0] == '{' || text[0] == '[') && base::is_json(text);
 }
 
 // One line of a diff: ' ' if both sides have it, '-' if only `before` has it, '+' if only `after` has it.

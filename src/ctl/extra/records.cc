@@ -1,9 +1,9 @@
 #include "ctl/extra/records.h"
 
 #include <algorithm>
-#include <nlohmann/json.hpp>
 
 #include "base/bytes.h"
+#include "base/json/document.h"
 #include "base/json/writer.h"
 #include "base/text/trimmed.h"
 #include "base/text/utf8.h"
@@ -85,7 +85,7 @@ void append_record(std::string& out, const mvccpb::KeyValue& pair) {
 }
 
 Result<mvccpb::KeyValue> parse_record(std::string_view line, RecordEncoding encoding) {
-  const Record record = Record::parse(line, nullptr, false);
+  const Record record = base::parse_json(line);
   if (!record.is_object()) {
     if (cli::is_utf16(line)) return invalid_record("it is UTF-16 and must be UTF-8");
     const std::string_view text = base::trimmed(line);

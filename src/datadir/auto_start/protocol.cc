@@ -2,9 +2,9 @@
 
 #include <algorithm>
 #include <array>
-#include <nlohmann/json.hpp>
 
 #include "base/bytes.h"
+#include "base/json/document.h"
 #include "datadir/sha256.h"
 
 namespace datadir::auto_start {
@@ -24,18 +24,16 @@ std::string digest(std::string_view purpose, std::string_view text) {
   return base::hex_bytes(hash.finish());
 }
 
-std::string dump(const json& object) { return object.dump(-1, ' ', false, json::error_handler_t::replace); }
-
 json member_array(const std::vector<cluster::Member>& members) {
   json out = json::array();
-  for (const cluster::Member& member : members) out.push_back(json::parse(cluster::member_json(member), nullptr, false));
+  for (const cluster::Member& member : members) out.push_back(base::parse_json(cluster::member_json(member)));
   return out;
 }
 
 // Reads the fields of a JSON object and remembers the first one that is missing or malformed.
 class FieldReader {
  public:
-  explicit FieldReader(std::string_view text) : object_(json::parse(text, limit_depth, false)) {}
+  explicit FieldReader(std::string_view text) : object_(base::parse_json(text, limit_depth)) {}
 
   std::string text(const char* key) {
     const auto found = object_.find(key);
@@ -65,7 +63,7 @@ class FieldReader {
   std::vector<cluster::Member> members(const char* key) {
     std::vector<cluster::Member> out;
     for (const json& item : array(key)) {
-      Result<cluster::ConfChangeContext> parsed = cluster::parse_conf_change_context(dump(item));
+      Result<cluster::ConfChangeContext> parsed = cluster::parse_conf_change_context(base::dump_json(item));
       if (!parsed.ok() || parsed->member.id == base::kNoNode || parsed->member.peer_urls.empty()) {
         reject(key);
         break;
@@ -127,7 +125,7 @@ std::string to_json(const Report& report) {
   out["appliedTerm"] = base::hex(report.applied_term.value());
   out["acknowledged"] = json::object();
   for (const auto& [id, index] : report.acknowledged) out["acknowledged"][base::hex(id.value())] = base::hex(index.value());
-  return dump(out);
+  return base::dump_json(out);
 }
 
 Result<Report> parse_report(std::string_view text) {
@@ -161,7 +159,7 @@ std::string to_json(const JoinRequest& request) {
   out["clusterID"] = base::hex(request.cluster_id);
   out["tokenProof"] = request.token_proof;
   out["members"] = member_array({request.member});
-  return dump(out);
+  return base::dump_json(out);
 }
 
 Result<JoinRequest> parse_join_request(std::string_view text) {
@@ -186,7 +184,7 @@ std::string to_json(const Bootstrap& bootstrap) {
   out["clusterID"] = base::hex(bootstrap.cluster_id);
   out["founders"] = member_array(bootstrap.founders);
   out["existing"] = member_array(bootstrap.existing);
-  return dump(out);
+  return base::dump_json(out);
 }
 
 Result<Bootstrap> parse_bootstrap(std::string_view text) {

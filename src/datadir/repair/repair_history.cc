@@ -1,7 +1,8 @@
 #include "datadir/repair/repair_history.h"
 
 #include <algorithm>
-#include <nlohmann/json.hpp>
+
+#include "base/json/document.h"
 
 namespace datadir {
 namespace {
@@ -55,7 +56,7 @@ RepairHistory load_repair_history(io::Disk& disk, const std::string& member_dir)
   RepairHistory history;
   const base::Result<std::string> bytes = io::read_file(disk, history_path(member_dir), kHistoryBytesMax);
   if (!bytes.ok()) return history;
-  const nlohmann::json file = nlohmann::json::parse(*bytes, nullptr, false);
+  const nlohmann::json file = base::parse_json(*bytes);
   const auto recent = file.find("recent");
   if (recent == file.end() || !recent->is_array()) return history;
   for (const nlohmann::json& item : *recent) {
@@ -77,8 +78,7 @@ base::Status save_repair_history(io::Disk& disk, const std::string& member_dir, 
                       {"replays_log", repair.replays_log}});
   }
   const nlohmann::json file{{"total", history.total}, {"recent", std::move(recent)}};
-  return io::write_file_durably(disk, history_path(member_dir),
-                                file.dump(2, ' ', false, nlohmann::json::error_handler_t::replace) + "\n");
+  return io::write_file_durably(disk, history_path(member_dir), base::dump_json(file, 2) + "\n");
 }
 
 }  // namespace datadir

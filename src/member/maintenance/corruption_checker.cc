@@ -2,9 +2,9 @@
 
 #include <algorithm>
 #include <map>
-#include <nlohmann/json.hpp>
 
 #include "base/bytes.h"
+#include "base/json/document.h"
 #include "base/json/writer.h"
 #include "base/log.h"
 #include "cluster/member_client.h"
@@ -55,7 +55,7 @@ Result<HashAnswer> parse_hash_answer(const peer::Answer& answer) {
   if (answer.status == 400 && says(mvcc::errors::future_revision())) return mvcc::errors::future_revision();
   if (answer.status == 412 && says(errors::cluster_id_mismatch())) return errors::cluster_id_mismatch();
   if (answer.status != 200) return Status(Code::kUnknown, "unknown error: " + answer.body);
-  const nlohmann::json json = nlohmann::json::parse(answer.body, nullptr, false);
+  const nlohmann::json json = base::parse_json(answer.body);
   HashAnswer out;
   // Zero values are left out; hash_revision is known since 3.6.
   const auto read = [](const nlohmann::json& object, const char* name, auto* value) {

@@ -3,11 +3,11 @@
 #include <algorithm>
 #include <cmath>
 #include <memory>
-#include <nlohmann/json.hpp>
 #include <utility>
 
 #include "base/bytes.h"
 #include "base/debug/process_metrics.h"
+#include "base/json/document.h"
 #include "base/json/writer.h"
 #include "cluster/member_client.h"
 #include "cluster/transport_security.h"
@@ -245,7 +245,7 @@ class ClusterStateCollector : public std::enable_shared_from_this<ClusterStateCo
   void request_version(size_t slot) {
     const auto self = shared_from_this();
     send_request(slot, get_page("/version"), kStateRequestTimeout, [self, slot](const base::Result<peer::Answer>& answer) {
-      const auto json = answer.ok() ? nlohmann::json::parse(answer->body, nullptr, false) : nlohmann::json();
+      const auto json = answer.ok() ? base::parse_json(answer->body) : nlohmann::json();
       if (!json.is_object() || !json.contains("etcdserver") || !json["etcdserver"].is_string()) {
         return self->fail(slot, "the server there reports no etcd version");
       }

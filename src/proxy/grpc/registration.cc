@@ -2,8 +2,7 @@
 
 #include <unistd.h>
 
-#include <nlohmann/json.hpp>
-
+#include "base/json/document.h"
 #include "base/json/writer.h"
 #include "base/log.h"
 #include "client/key_requests.h"
@@ -37,11 +36,11 @@ std::string entry_text(const std::string& address) {
 
 // False if the value is not a proxy's registration.
 bool read_entry(const std::string& text, pb::Member& member) {
-  const json entry = json::parse(text, nullptr, /*allow_exceptions=*/false);
+  const json entry = base::parse_json(text);
   if (!entry.is_object() || !entry.contains("Addr") || !entry["Addr"].is_string()) return false;
   member.add_clienturls(entry["Addr"].get<std::string>());
   if (!entry.contains("Metadata") || !entry["Metadata"].is_string()) return true;
-  const json metadata = json::parse(entry["Metadata"].get<std::string>(), nullptr, /*allow_exceptions=*/false);
+  const json metadata = base::parse_json(entry["Metadata"].get<std::string>());
   if (metadata.is_object() && metadata.contains("name") && metadata["name"].is_string()) {
     member.set_name(metadata["name"].get<std::string>());
   }
