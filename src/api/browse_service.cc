@@ -1,5 +1,7 @@
 // browsepb.Browse, an extension of etcd's API: keys as a tree, search, key history, space usage, cluster health and traffic.
 // Keys come from the in-memory index. A listing skips over each folder, so its cost does not depend on the folders' sizes.
+#include <absl/strings/ascii.h>
+
 #include <algorithm>
 #include <map>
 
@@ -37,7 +39,7 @@ int64_t clamp_limit(int64_t limit) { return limit <= 0 ? kListLimitDefault : std
 
 void assign_lower_case(std::string_view text, std::string& out) {
   out.assign(text);
-  for (char& c : out) c = c >= 'A' && c <= 'Z' ? static_cast<char>(c - 'A' + 'a') : c;
+  absl::AsciiStrToLower(&out);
 }
 
 // The smaller of two range ends; an empty end means the end of all keys.

@@ -133,6 +133,12 @@ std::string quote(std::string_view text) {
   return out + "\"";
 }
 
+std::string quote_list(const std::vector<std::string>& texts) {
+  std::string out = "[";
+  for (const std::string& text : texts) out += (out.size() > 1 ? " " : "") + quote(text);
+  return out + "]";
+}
+
 Result<bool> parse_bool(std::string_view text) {
   for (const char* yes : {"1", "t", "T", "true", "TRUE", "True"}) {
     if (text == yes) return true;

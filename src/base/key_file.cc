@@ -4,19 +4,17 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include <cctype>
 #include <cerrno>
 #include <map>
 #include <mutex>
-#include <system_error>
+
+#include "base/text/errno_text.h"
 
 namespace base {
 namespace {
 
 Status key_file_error(std::string_view call, const std::string& path, int number) {
-  std::string reason = std::generic_category().message(number);
-  reason[0] = static_cast<char>(std::tolower(static_cast<unsigned char>(reason[0])));
-  return Status(Code::kInvalidArgument, std::string(call) + " " + path + ": " + reason);
+  return Status(Code::kInvalidArgument, std::string(call) + " " + path + ": " + errno_text(number));
 }
 
 // Does not ask for the size, because pipes and the files of /proc report none.

@@ -1,5 +1,6 @@
 #include "base/log.h"
 
+#include <absl/strings/ascii.h>
 #include <pthread.h>
 #include <signal.h>
 #include <spdlog/async.h>
@@ -464,7 +465,7 @@ void set_handler(std::function<void(std::string_view line)> handler) { host_hand
 Result<Level> parse_level(std::string_view name) {
   std::string lower(name);
   if (std::all_of(lower.begin(), lower.end(), [](char c) { return c < 'a' || c > 'z'; })) {
-    for (char& c : lower) c = c >= 'A' && c <= 'Z' ? static_cast<char>(c + 32) : c;
+    absl::AsciiStrToLower(&lower);
   }
   if (lower.empty()) return Level::kInfo;
   if (lower == "warning") return Level::kWarn;
@@ -513,7 +514,7 @@ Result<Rotation> parse_rotation(std::string_view json) {
   for (const auto& [given, value] : parsed.items()) {
     if (value.is_null()) continue;
     std::string key = given;  // Go matches keys in any case
-    for (char& c : key) c = c >= 'A' && c <= 'Z' ? static_cast<char>(c + 32) : c;
+    absl::AsciiStrToLower(&key);
     for (const Number& n : {Number{"maxsize", &out.size_mb}, {"maxage", &out.age_days}, {"maxbackups", &out.backups}}) {
       if (key != n.key) continue;
       if (!value.is_number_integer()) return mismatch(key, value, "int");

@@ -18,6 +18,8 @@
 #include <utility>
 #include <vector>
 
+#include "base/text/errno_text.h"
+
 namespace base::log {
 namespace {
 
@@ -29,9 +31,7 @@ constexpr size_t kCopyBytes = 64 << 10;
 
 // Go's text of a failed system call on a path.
 std::string system_error(std::string_view call, std::string_view path) {
-  char buffer[128];
-  std::string why = strerror_r(errno, buffer, sizeof buffer);
-  if (!why.empty() && why[0] >= 'A' && why[0] <= 'Z') why[0] = static_cast<char>(why[0] + 32);
+  const std::string why = errno_text(errno);
   return std::string(call) + " " + std::string(path) + ": " + why;
 }
 

@@ -1,5 +1,7 @@
 #include "cli/text.h"
 
+#include <fmt/core.h>
+
 #include <charconv>
 #include <cmath>
 #include <cstdarg>
@@ -82,7 +84,7 @@ std::string humanize_bytes(uint64_t bytes) {
   const double size = static_cast<double>(bytes);
   const double exponent = std::floor(std::log(size) / std::log(1000.0));
   const double value = std::floor(size / std::pow(1000.0, exponent) * 10 + 0.5) / 10;
-  return formatted(value < 10 ? "%.1f %s" : "%.0f %s", value, kUnits[static_cast<size_t>(exponent)]);
+  return fmt::format("{:.{}f} {}", value, value < 10 ? 1 : 0, kUnits[static_cast<size_t>(exponent)]);
 }
 
 base::Result<std::string> unquote(std::string_view literal) {

@@ -27,6 +27,7 @@ using base::Code;
 using base::Result;
 using base::Status;
 using base::flags::quote;
+using base::flags::quote_list;
 using base::log::duration_text;
 
 constexpr std::string_view kDefaultOutput = "default", kJournalOutput = "systemd/journal";
@@ -34,13 +35,6 @@ constexpr int64_t kTracingSamplesMax = 1000000;
 constexpr auto kResolveWait = std::chrono::seconds(30), kResolveRetry = std::chrono::seconds(1);
 
 Status invalid(std::string text) { return Status(Code::kInvalidArgument, std::move(text)); }
-
-// Go's %q of a list: ["a" "b"].
-std::string quoted_list(const std::vector<std::string>& list) {
-  std::string out = "[";
-  for (const std::string& text : list) out += (out.size() > 1 ? " " : "") + quote(text);
-  return out + "]";
-}
 
 bool is_one_of(std::string_view text, std::initializer_list<std::string_view> list) {
   return std::find(list.begin(), list.end(), text) != list.end();
@@ -176,8 +170,8 @@ Status check_tls_versions(const Config& config) {
 // etcd would consult only one of the two lists, so setting both is refused.
 Status check_allowed_names(const TlsConfig& tls) {
   if (tls.cert_file.empty() || tls.allowed_cns.empty() || tls.allowed_hostnames.empty()) return {};
-  return invalid("AllowedCNs and AllowedHostnames are mutually exclusive (cns=" + quoted_list(tls.allowed_cns) +
-                 ", hostnames=" + quoted_list(tls.allowed_hostnames) + ")");
+  return invalid("AllowedCNs and AllowedHostnames are mutually exclusive (cns=" + quote_list(tls.allowed_cns) +
+                 ", hostnames=" + quote_list(tls.allowed_hostnames) + ")");
 }
 
 Status check_ports(const Config& config) {
@@ -328,7 +322,7 @@ Result<std::string> resolved(const net::Url& url, const ResolveHost& resolve) {
 
 // Why the two sorted lists do not mean the same; empty when they do. URLs that are in both are not looked up.
 Result<std::string> difference(const net::Urls& a, const net::Urls& b, const ResolveHost& resolve) {
-  if (a.size() != b.size()) return "len(" + quoted_list(net::texts(a)) + ") != len(" + quoted_list(net::texts(b)) + ")";
+  if (a.size() != b.size()) return "len(" + quote_list(net::texts(a)) + ") != len(" + quote_list(net::texts(b)) + ")";
   net::Urls only_a, only_b;
   std::set_difference(a.begin(), a.end(), b.begin(), b.end(), std::back_inserter(only_a));
   std::set_difference(b.begin(), b.end(), a.begin(), a.end(), std::back_inserter(only_b));
@@ -422,7 +416,7 @@ Status set_up_log(const LogConfig& log) {
     options.rotation = *rotation;
   }
   if (has(kJournalOutput) && outputs.size() > 1) {
-    return invalid("running with systemd/journal but other '--log-outputs' values (" + quoted_list(outputs) +
+    return invalid("running with systemd/journal but other '--log-outputs' values (" + quote_list(outputs) +
                    ") are configured with 'default'; override 'default' value with something else");
   }
   const Result<base::log::Level> level = base::log::parse_level(log.level);

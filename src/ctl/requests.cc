@@ -1,5 +1,7 @@
 #include "ctl/requests.h"
 
+#include <absl/strings/ascii.h>
+
 #include <algorithm>
 #include <asio.hpp>
 #include <cctype>
@@ -28,11 +30,6 @@ using etcdserverpb::RangeRequest;
 constexpr std::chrono::seconds kSecondThoughts(2);
 const std::string kZeroByte(1, '\0');
 
-std::string upper(std::string text) {
-  std::transform(text.begin(), text.end(), text.begin(), [](unsigned char c) { return static_cast<char>(std::toupper(c)); });
-  return text;
-}
-
 Exit check_scope(bool prefix, bool from_key, size_t arguments) {
   if (prefix && from_key) {
     return fail(kExitBadArguments, "`--prefix` and `--from-key` cannot be set at the same time, choose one");
@@ -56,7 +53,7 @@ void set_scope(bool prefix, bool from_key, Request& request) {
 }
 
 Exit set_order(const GetOptions& options, RangeRequest& request) {
-  const std::string order = upper(options.order);
+  const std::string order = absl::AsciiStrToUpper(options.order);
   if (order == "ASCEND") {
     request.set_sort_order(RangeRequest::ASCEND);
   } else if (order == "DESCEND") {
@@ -64,7 +61,7 @@ Exit set_order(const GetOptions& options, RangeRequest& request) {
   } else if (!order.empty()) {
     return fail(kExitBadFeature, "bad sort order " + options.order);
   }
-  const std::string target = upper(options.sort_by);
+  const std::string target = absl::AsciiStrToUpper(options.sort_by);
   if (target == "CREATE") {
     request.set_sort_target(RangeRequest::CREATE);
   } else if (target == "MODIFY") {

@@ -1,5 +1,6 @@
 #include "ctl/session.h"
 
+#include <fmt/core.h>
 #include <unistd.h>
 
 #include <algorithm>
@@ -23,7 +24,6 @@ using base::Status;
 using cli::ask_password;
 using cli::fail;
 using cli::Flag;
-using cli::formatted;
 using cli::kExitBadArguments;
 using cli::kExitBadConnection;
 using cli::kExitBadFeature;
@@ -226,8 +226,8 @@ Exit connect(const client::ClientConfig& config, Connection& connection) {
     return fail(kExitBadConnection, "etcdclient: no available endpoints");
   }
   if (config.receive_bytes_max > 0 && config.send_bytes_max > config.receive_bytes_max) {
-    return fail(kExitBadConnection, formatted("gRPC message recv limit (%zu bytes) must be greater than send limit (%zu bytes)",
-                                              config.receive_bytes_max, config.send_bytes_max));
+    return fail(kExitBadConnection, fmt::format("gRPC message recv limit ({} bytes) must be greater than send limit ({} bytes)",
+                                                config.receive_bytes_max, config.send_bytes_max));
   }
   auto client = client::Client::open(connection.loop, connection.clock, config);
   if (client.ok()) {

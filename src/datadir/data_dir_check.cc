@@ -39,15 +39,7 @@ using storage::Bucket;
 
 std::string number(uint64_t value) { return std::to_string(value); }
 
-std::string hex_text(std::string_view bytes) {
-  constexpr char kDigits[] = "0123456789abcdef";
-  std::string out;
-  for (const char c : bytes.substr(0, 64)) {
-    out += kDigits[static_cast<unsigned char>(c) >> 4];
-    out += kDigits[static_cast<unsigned char>(c) & 15];
-  }
-  return out;
-}
+std::string hex_text(std::string_view bytes) { return base::hex_bytes(bytes.substr(0, 64)); }
 
 class Check {
  public:

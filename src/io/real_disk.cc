@@ -12,6 +12,8 @@
 #include <cstdio>
 #include <cstring>
 
+#include "base/text/errno_text.h"
+
 namespace io {
 namespace {
 
@@ -38,11 +40,9 @@ Code code_of(int error) {
   }
 }
 
-// "open /data/x: no such file or directory": Go's form, which is C's text in lower case.
+// "open /data/x: no such file or directory", as in Go.
 Status trouble(const char* call, const std::string& path, int error) {
-  std::string text = std::strerror(error);
-  if (!text.empty() && text[0] >= 'A' && text[0] <= 'Z') text[0] = static_cast<char>(text[0] + ('a' - 'A'));
-  return Status(code_of(error), std::string(call) + " " + path + ": " + text);
+  return Status(code_of(error), std::string(call) + " " + path + ": " + base::errno_text(error));
 }
 
 template <class Call>

@@ -1,5 +1,7 @@
 #include "lifecycle/otel_environment.h"
 
+#include <absl/strings/ascii.h>
+
 #include <algorithm>
 #include <cctype>
 #include <charconv>
@@ -71,7 +73,7 @@ rpc::Metadata otel_headers(const std::string& variable) {
       continue;
     }
     std::string name(base::trimmed(pair.substr(0, equals)));
-    for (char& c : name) c = static_cast<char>(std::tolower(static_cast<unsigned char>(c)));
+    absl::AsciiStrToLower(&name);
     const std::string value(base::trimmed(base::percent_decoded(pair.substr(equals + 1))));
     if (is_sendable_header(name, value)) {
       headers[name] = value;

@@ -7,6 +7,8 @@
 #include <asio/experimental/as_tuple.hpp>
 #include <string>
 
+#include "base/text/errno_text.h"
+
 namespace net {
 
 #if ASIO_VERSION >= 102400  // since 1.24 it is no experiment
@@ -15,8 +17,7 @@ inline constexpr auto kAwait = asio::as_tuple(asio::use_awaitable);
 inline constexpr auto kAwait = asio::experimental::as_tuple(asio::use_awaitable);
 #endif
 
-// "connection refused".
-std::string errno_text(int error);
+using base::errno_text;
 // "127.0.0.1:2379", "[::1]:2379".
 std::string join_host_port(const std::string& host, uint16_t port);
 // Of a socket address; "@" for an unnamed unix socket.

@@ -1,5 +1,7 @@
 #include "peer/handshake.h"
 
+#include <absl/strings/str_join.h>
+
 #include <algorithm>
 #include <charconv>
 
@@ -9,12 +11,6 @@ namespace peer {
 namespace {
 
 using base::NodeId;
-
-std::string joined(const std::vector<std::string>& parts) {
-  std::string out;
-  for (const std::string& part : parts) out += (out.empty() ? "" : ",") + part;
-  return out;
-}
 
 bool take_number(std::string_view* text, int* number) {
   const auto [end, error] = std::from_chars(text->data(), text->data() + text->size(), *number);
@@ -55,7 +51,7 @@ http1::Fields request_fields(const Identity& us, std::optional<NodeId> to, std::
   fields.emplace_back("X-Min-Cluster-Version", kMinClusterVersion);
   fields.emplace_back("X-Etcd-Cluster-ID", base::hex(us.cluster_id));
   if (to) fields.emplace_back("X-Raft-To", base::hex(to->value()));
-  fields.emplace_back("X-PeerURLs", joined(us.peer_urls));
+  fields.emplace_back("X-PeerURLs", absl::StrJoin(us.peer_urls, ","));
   return fields;
 }
 

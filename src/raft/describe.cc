@@ -2,7 +2,7 @@
 
 #include <charconv>
 
-#include "base/text/utf8.h"
+#include "base/flags.h"
 #include "raft/logger.h"
 
 namespace raft {
@@ -26,56 +26,6 @@ std::string target(NodeId id) {
   if (id == kLocalAppendThread) return "AppendThread";
   if (id == kLocalApplyThread) return "ApplyThread";
   return base::hex(id.value());
-}
-
-void append_escape(std::string& out, const char* prefix, uint32_t value, int digits) {
-  out += prefix;
-  for (int shift = (digits - 1) * 4; shift >= 0; shift -= 4) out += "0123456789abcdef"[value >> shift & 0xf];
-}
-
-void append_quoted(std::string& out, std::string_view bytes, const base::Rune& rune) {
-  if (!rune.valid) {
-    append_escape(out, "\\x", static_cast<uint8_t>(bytes.front()), 2);
-    return;
-  }
-  switch (rune.value) {
-    case '"':
-      out += "\\\"";
-      return;
-    case '\\':
-      out += "\\\\";
-      return;
-    case '\a':
-      out += "\\a";
-      return;
-    case '\b':
-      out += "\\b";
-      return;
-    case '\f':
-      out += "\\f";
-      return;
-    case '\n':
-      out += "\\n";
-      return;
-    case '\r':
-      out += "\\r";
-      return;
-    case '\t':
-      out += "\\t";
-      return;
-    case '\v':
-      out += "\\v";
-      return;
-    default:
-      break;
-  }
-  if (rune.value < 0x20 || rune.value == 0x7f) {
-    append_escape(out, "\\x", rune.value, 2);
-  } else if (rune.value >= 0x80 && rune.value <= 0xa0) {
-    append_escape(out, "\\u", rune.value, 4);
-  } else {
-    out += bytes.substr(0, rune.bytes);
-  }
 }
 
 std::string describe_indented(const std::string& indent, const Message& m, const EntryFormatter& formatter) {
@@ -102,16 +52,6 @@ std::string describe_indented(const std::string& indent, const Message& m, const
 
 }  // namespace
 
-std::string quote(std::string_view bytes) {
-  std::string out = "\"";
-  while (!bytes.empty()) {
-    const base::Rune rune = base::decode_rune(bytes);
-    append_quoted(out, bytes, rune);
-    bytes.remove_prefix(rune.bytes);
-  }
-  return out + "\"";
-}
-
 std::string describe(const HardState& state) {
   std::string out = text_of("Term:", state.term);
   if (state.vote != kNoNode) out += " Vote:" + decimal(state.vote);
@@ -135,7 +75,7 @@ std::string describe(const Snapshot& snapshot) {
 std::string describe(const Entry& entry, const EntryFormatter& formatter) {
   std::string data;
   if (entry.type == EntryType::kNormal) {
-    data = formatter ? formatter(entry.payload()) : quote(entry.payload());
+    data = formatter ? formatter(entry.payload()) : base::flags::quote(entry.payload());
   } else {
     const base::Result<ConfChangeV2> change = decode_conf_change(entry);
     data = change.ok() ? changes_to_string(change->changes) : std::string(change.status().text());
@@ -187,7 +127,7 @@ std::string describe(const ConfChangeV2& change) {
   for (const ConfChangeSingle& one : change.changes) {
     out += text_of(" changes:{type:", name_of(one.type), " node_id:", decimal(one.node_id), "}");
   }
-  if (!change.context.empty()) out += " context:" + quote(change.context);
+  if (!change.context.empty()) out += " context:" + base::flags::quote(change.context);
   return out;
 }
 

@@ -14,9 +14,6 @@ namespace raft {
 // How the data of a normal entry is shown; without one it is quoted.
 using EntryFormatter = std::function<std::string(std::string_view data)>;
 
-// Go's strconv.Quote of bytes.
-std::string quote(std::string_view bytes);
-
 std::string describe(const HardState& state);
 std::string describe(const SoftState& state);
 std::string describe(const ConfState& state);

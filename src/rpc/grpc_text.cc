@@ -1,5 +1,7 @@
 #include "rpc/grpc_text.h"
 
+#include <absl/strings/ascii.h>
+
 #include <array>
 #include <cstdint>
 #include <limits>
@@ -116,9 +118,7 @@ std::string decode_message(std::string_view text) {
 
 std::optional<std::string> content_subtype(std::string_view content_type) {
   std::string lower(content_type);
-  for (char& c : lower) {
-    if (c >= 'A' && c <= 'Z') c = static_cast<char>(c - 'A' + 'a');
-  }
+  absl::AsciiStrToLower(&lower);
   if (!std::string_view(lower).starts_with(kGrpcType)) return std::nullopt;
   if (lower.size() == kGrpcType.size()) return std::string();
   const char next = lower[kGrpcType.size()];
@@ -129,34 +129,6 @@ std::optional<std::string> content_subtype(std::string_view content_type) {
 std::string content_type(std::string_view subtype) {
   std::string out(kGrpcType);
   if (!subtype.empty()) out.append("+").append(subtype);
-  return out;
-}
-
-std::string quote(std::string_view text) {
-  constexpr char kHex[] = "0123456789abcdef";
-  std::string out = "\"";
-  while (!text.empty()) {
-    const auto c = static_cast<unsigned char>(text[0]);
-    const size_t size = utf8_length(text);
-    if (c == '"' || c == '\\') {
-      out += '\\';
-      out += text[0];
-    } else if (c == '\n') {
-      out += "\\n";
-    } else if (c == '\r') {
-      out += "\\r";
-    } else if (c == '\t') {
-      out += "\\t";
-    } else if (size > 1 || printable(c)) {
-      out.append(text.substr(0, size));
-    } else {
-      out += "\\x";
-      out += kHex[c >> 4];
-      out += kHex[c & 15];
-    }
-    text.remove_prefix(size == 0 ? 1 : size);
-  }
-  out += '"';
   return out;
 }
 

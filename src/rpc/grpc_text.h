@@ -6,6 +6,7 @@
 #include <string_view>
 
 #include "base/clock.h"
+#include "base/flags.h"
 #include "base/status.h"
 
 namespace rpc {
@@ -25,8 +26,7 @@ std::optional<std::string> content_subtype(std::string_view content_type);
 // "application/grpc" or "application/grpc+subtype".
 std::string content_type(std::string_view subtype);
 
-// Go's %q.
-std::string quote(std::string_view text);
+using base::flags::quote;
 
 // The value of a "-bin" field; nullopt and the index of the first bad byte when it is not base64.
 std::optional<std::string> decode_binary(std::string_view text, size_t* bad_at);

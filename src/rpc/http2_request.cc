@@ -1,5 +1,7 @@
 #include "rpc/http2_request.h"
 
+#include <absl/strings/ascii.h>
+
 #include "rpc/connection.h"
 #include "rpc/grpc_connection.h"
 
@@ -15,7 +17,7 @@ http1::Fields wire_fields(const http1::Fields& fields) {
   http1::Fields out;
   for (const auto& [name, value] : fields) {
     std::string lower(name), line(value);
-    for (char& c : lower) c = c >= 'A' && c <= 'Z' ? static_cast<char>(c + 32) : c;
+    absl::AsciiStrToLower(&lower);
     for (char& c : line) c = c == '\r' || c == '\n' || c == '\0' ? ' ' : c;
     if (lower == "connection" || lower == "transfer-encoding" || lower == "keep-alive" || lower == "upgrade") continue;
     out.emplace_back(std::move(lower), std::move(line));

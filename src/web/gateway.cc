@@ -1,5 +1,6 @@
 #include "web/gateway.h"
 
+#include <absl/strings/ascii.h>
 #include <google/protobuf/descriptor.h>
 
 #include <algorithm>
@@ -226,7 +227,7 @@ std::string_view without_port(std::string_view peer) {
 
 bool accepts_trailers(const rpc::HttpRequest& request) {
   std::string te(request.headers.find("te"));
-  std::transform(te.begin(), te.end(), te.begin(), [](char c) { return c >= 'A' && c <= 'Z' ? static_cast<char>(c + 32) : c; });
+  absl::AsciiStrToLower(&te);
   return te.find("trailers") != std::string::npos;
 }
 

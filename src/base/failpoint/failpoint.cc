@@ -1,5 +1,6 @@
 #include "base/failpoint/failpoint.h"
 
+#include <absl/strings/ascii.h>
 #include <unistd.h>
 #include <csignal>
 #include <cstdio>
@@ -94,7 +95,7 @@ struct Registry::State {
     std::map<std::string, std::string> all;
     std::string bad;
     std::string lower(name);
-    for (char& c : lower) c = static_cast<char>(std::tolower(static_cast<unsigned char>(c)));
+    absl::AsciiStrToLower(&lower);
     if (lower != "failpoints") {
       all[std::string(name)] = body;
     } else if (!split(body, &all, &bad)) {

@@ -1,4 +1,5 @@
 // GOFAIL_HTTP: one thread, one request a connection, one connection at a time, so that it answers while everything else sleeps.
+#include <absl/strings/ascii.h>
 #include <arpa/inet.h>
 #include <netdb.h>
 #include <netinet/in.h>
@@ -69,7 +70,7 @@ std::string as_http(const Registry::Answer& answer) {
 size_t content_length(std::string_view head) {
   constexpr std::string_view kName = "\r\ncontent-length:";
   std::string lower(head);
-  for (char& c : lower) c = static_cast<char>(c >= 'A' && c <= 'Z' ? c + 32 : c);
+  absl::AsciiStrToLower(&lower);
   size_t at = lower.find(kName);
   size_t length = 0;
   if (at == std::string::npos) return 0;

@@ -1,5 +1,7 @@
 #include "cli/benchmark/load.h"
 
+#include <fmt/core.h>
+
 #include <algorithm>
 #include <cstdlib>
 #include <ctime>
@@ -57,10 +59,10 @@ Load::~Load() = default;
 
 Exit Load::connect() {
   if (flags_.conns == 0 || flags_.conns > kConnsMax) {
-    return fail(kExitError, formatted("expected --conns from 1 to %zu", kConnsMax));
+    return fail(kExitError, fmt::format("expected --conns from 1 to {}", kConnsMax));
   }
   if (flags_.clients == 0 || flags_.clients > kClientsMax) {
-    return fail(kExitError, formatted("expected --clients from 1 to %zu", kClientsMax));
+    return fail(kExitError, fmt::format("expected --clients from 1 to {}", kClientsMax));
   }
   if (flags_.endpoints.empty()) return fail(kExitError, "dial error: etcdclient: no available endpoints");
   client::ClientConfig& config = config_;

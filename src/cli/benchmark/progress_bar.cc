@@ -1,5 +1,6 @@
 #include "cli/benchmark/progress_bar.h"
 
+#include <fmt/core.h>
 #include <sys/ioctl.h>
 #include <unistd.h>
 
@@ -25,8 +26,8 @@ std::string progress_line(uint64_t done, uint64_t total, base::Duration elapsed,
   const double share = total == 0 ? 1 : static_cast<double>(done) / static_cast<double>(total);
   const double seconds = std::chrono::duration<double>(elapsed).count();
   const std::string left = std::to_string(done) + " / " + std::to_string(total) + " ";
-  const std::string speed = seconds > 0 ? formatted("%.0f p/s", static_cast<double>(done) / seconds) : "? p/s";
-  const std::string right = formatted(" %.2f%% ", share * 100) + speed;
+  const std::string speed = seconds > 0 ? fmt::format("{:.0f} p/s", static_cast<double>(done) / seconds) : "? p/s";
+  const std::string right = fmt::format(" {:.2f}% ", share * 100) + speed;
   const size_t used = left.size() + right.size() + 2;
   const size_t cells = width > used + kCellsMin ? width - used : kCellsMin;
   const size_t full = std::min(cells, static_cast<size_t>(share * static_cast<double>(cells)));

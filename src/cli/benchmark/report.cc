@@ -1,5 +1,8 @@
 #include "cli/benchmark/report.h"
 
+#include <absl/strings/ascii.h>
+#include <fmt/core.h>
+
 #include <algorithm>
 #include <array>
 #include <cctype>
@@ -49,7 +52,7 @@ void Report::sort() {
   sorted_ = true;
 }
 
-std::string Report::number(double value) const { return options_.precise ? float_text(value) : formatted("%4.4f", value); }
+std::string Report::number(double value) const { return options_.precise ? float_text(value) : fmt::format("{:4.4f}", value); }
 
 base::Duration Report::percentile(double percent) {
   if (took_ns_.empty()) return base::Duration(0);
@@ -143,7 +146,7 @@ std::string Report::perfdash(std::string_view operation) {
   sort();
   const auto picked = pick_percentiles(took_ns_);
   std::string name(operation);
-  std::transform(name.begin(), name.end(), name.begin(), [](unsigned char c) { return static_cast<char>(std::toupper(c)); });
+  absl::AsciiStrToUpper(&name);
   return "{\n  \"version\": \"v1\",\n  \"dataItems\": [\n    {\n      \"data\": {\n        \"Perc50\": " +
          perfdash_ms(picked[2]) + ",\n        \"Perc90\": " + perfdash_ms(picked[4]) +
          ",\n        \"Perc99\": " + perfdash_ms(picked[6]) +

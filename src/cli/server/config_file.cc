@@ -12,6 +12,7 @@
 #include <filesystem>
 
 #include "base/flags.h"
+#include "base/text/errno_text.h"
 #include "cli/server/flag_table.h"
 #include "cli/server/flags.h"
 #include "cli/server/yaml.h"
@@ -232,9 +233,7 @@ class ConfigReader {
 };
 
 std::string system_error(std::string_view call, const std::string& path) {
-  char buffer[128];
-  std::string why = strerror_r(errno, buffer, sizeof buffer);
-  if (!why.empty() && why[0] >= 'A' && why[0] <= 'Z') why[0] = static_cast<char>(why[0] + 32);
+  const std::string why = base::errno_text(errno);
   return std::string(call) + " " + path + ": " + why;
 }
 

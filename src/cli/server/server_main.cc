@@ -17,6 +17,7 @@
 #include "base/failpoint/failpoint.h"
 #include "base/log.h"
 #include "base/os/cgroup.h"
+#include "base/text/errno_text.h"
 #include "cli/server/flag_table.h"
 #include "cli/server/flags.h"
 #include "cli/server/net_threads.h"
@@ -89,8 +90,7 @@ std::string data_dir_type(const std::string& dir) {
   }
   if (!error) (void)fs::directory_iterator(dir, error);
   if (error) {
-    std::string why = error.message();
-    why[0] = static_cast<char>(std::tolower(static_cast<unsigned char>(why[0])));
+    const std::string why = base::errno_text(error.value());
     base::log::exit_fatal("failed to list data directory", {{"dir", dir}, {"error", "open " + dir + ": " + why}});
   }
   const bool member = fs::exists(dir + "/member", error), proxy = fs::exists(dir + "/proxy", error);

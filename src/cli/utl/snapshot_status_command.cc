@@ -1,3 +1,5 @@
+#include <fmt/core.h>
+
 #include <ostream>
 
 #include "base/json/writer.h"
@@ -17,8 +19,8 @@ constexpr const char* kStatusDetails =
 
 Exit show_status(const datadir::SnapshotFileStatus& status, const std::string& format, std::ostream& out) {
   const Row titles{"hash", "revision", "total keys", "total size", "version"};
-  const Row cells{formatted("%x", status.hash), std::to_string(status.revision), std::to_string(status.keys),
-                       humanize_bytes(status.size_bytes), status.version};
+  const Row cells{fmt::format("{:x}", status.hash), std::to_string(status.revision), std::to_string(status.keys),
+                  humanize_bytes(status.size_bytes), status.version};
   if (format == "simple") {
     for (size_t i = 0; i < cells.size(); ++i) out << (i > 0 ? ", " : "") << cells[i];
     out << "\n";

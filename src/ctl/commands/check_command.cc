@@ -1,3 +1,5 @@
+#include <fmt/core.h>
+
 #include <algorithm>
 #include <csignal>
 #include <deque>
@@ -24,7 +26,6 @@ using base::Result;
 using base::Status;
 using cli::fail;
 using cli::Flag;
-using cli::formatted;
 using cli::kExitBadArguments;
 using cli::kExitBadConnection;
 using cli::kExitBadFeature;
@@ -251,16 +252,16 @@ Exit judge_perf(Writers& writers, int64_t rate, std::ostream& out) {
     out << "PASS: Throughput is " << per_second << " writes/s\n";
   }
   if (numbers.slowest > kSlowestMaxSeconds) {
-    out << formatted("Slowest request took too long: %fs\n", numbers.slowest);
+    out << fmt::format("Slowest request took too long: {:f}s\n", numbers.slowest);
     passed = false;
   } else {
-    out << formatted("PASS: Slowest request took %fs\n", numbers.slowest);
+    out << fmt::format("PASS: Slowest request took {:f}s\n", numbers.slowest);
   }
   if (numbers.stddev > kStddevMaxSeconds) {
-    out << formatted("Stddev too high: %fs\n", numbers.stddev);
+    out << fmt::format("Stddev too high: {:f}s\n", numbers.stddev);
     passed = false;
   } else {
-    out << formatted("PASS: Stddev is %fs\n", numbers.stddev);
+    out << fmt::format("PASS: Stddev is {:f}s\n", numbers.stddev);
   }
   out << (passed ? "PASS\n" : "FAIL\n");
   return passed ? Exit() : fail(kExitError, "");
@@ -395,7 +396,7 @@ Exit run_datascale(const Invocation& invocation, const CheckOptions& options) {
   if (exit.code == kExitOk && options.auto_defrag) exit = defrag(setup, out);
   if (exit.code != kExitOk) return exit;
   if (print_errors(writers.report(), out)) return fail(kExitError, "");
-  out << formatted("PASS: Approximate system memory used : %.2f MB.\n", (after - before) / kMegabyte);
+  out << fmt::format("PASS: Approximate system memory used : {:.2f} MB.\n", (after - before) / kMegabyte);
   return Exit();
 }
 

@@ -1,3 +1,5 @@
+#include <absl/strings/ascii.h>
+
 #include <algorithm>
 #include <cctype>
 #include <ostream>
@@ -92,7 +94,7 @@ std::string argument_error(const std::vector<std::string>& arguments) {
   std::string text = "too many arguments";
   for (const std::string& argument : arguments) {
     std::string lower = argument.substr(0, 4);
-    for (char& c : lower) c = static_cast<char>(std::tolower(static_cast<unsigned char>(c)));
+    absl::AsciiStrToLower(&lower);
     if (lower == "http") text += ", did you mean --peer-urls=" + argument;
   }
   return text;

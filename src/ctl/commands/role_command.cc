@@ -1,3 +1,5 @@
+#include <absl/strings/ascii.h>
+
 #include <algorithm>
 #include <cctype>
 
@@ -89,8 +91,7 @@ Exit read_scope(const ScopeOptions& options, const std::vector<std::string>& arg
 }
 
 bool read_type(std::string text, authpb::Permission::Type& type) {
-  std::transform(text.begin(), text.end(), text.begin(),
-                 [](char c) { return static_cast<char>(std::toupper(static_cast<unsigned char>(c))); });
+  absl::AsciiStrToUpper(&text);
   return authpb::Permission::Type_Parse(text, &type);
 }
 

@@ -41,12 +41,6 @@ progress
 ETCDCTL_WATCH_KEY and ETCDCTL_WATCH_RANGE_END can name what to watch instead of arguments.)";
 
 // ["a" "b"], as Go prints a list of quoted texts.
-std::string quoted_list(const std::vector<std::string>& words) {
-  std::string out;
-  for (const std::string& word : words) out += (out.empty() ? "[" : " ") + quote(word);
-  return out + "]";
-}
-
 // The watches of one run, and how it ends.
 class Session {
  public:
@@ -120,7 +114,7 @@ class Session {
       variables.emplace_back("ETCD_WATCH_VALUE", quote(event.kv().value()));
       const std::string failure = co_await run_child(loop_, *exec, std::move(variables));
       if (failure.empty()) continue;
-      terminal_.err << "command " << quoted_list(*exec) << " error (" << failure << ")\n" << std::flush;
+      terminal_.err << "command " << base::flags::quote_list(*exec) << " error (" << failure << ")\n" << std::flush;
       end(fail(kExitError, ""));
       co_return;
     }

@@ -1,3 +1,5 @@
+#include <fmt/core.h>
+
 #include <algorithm>
 #include <map>
 #include <ostream>
@@ -22,7 +24,6 @@ using base::Code;
 using base::Status;
 using cli::draw_table;
 using cli::fail;
-using cli::formatted;
 using cli::humanize_bytes;
 using cli::kExitBadArguments;
 using cli::kExitOk;
@@ -86,9 +87,8 @@ void print_du(const std::vector<std::pair<std::string, Usage>>& parts, const Usa
     return print_quotas(quotas, format, out);
   }
   const auto line = [&](const Usage& usage, const std::string& name) {
-    out << formatted("%9s %10llu %10llu  ", humanize_bytes(usage.bytes).c_str(), static_cast<unsigned long long>(usage.keys),
-                     static_cast<unsigned long long>(usage.versions))
-        << (has_history ? formatted("%8s  ", humanize_bytes(usage.history_bytes).c_str()) : "") << name << "\n";
+    out << fmt::format("{:>9} {:10} {:10}  ", humanize_bytes(usage.bytes), usage.keys, usage.versions)
+        << (has_history ? fmt::format("{:>8}  ", humanize_bytes(usage.history_bytes)) : "") << name << "\n";
   };
   out << "    BYTES       KEYS   VERSIONS  " << (has_history ? " HISTORY  " : "") << "NAME\n";
   for (const auto& [name, usage] : parts) line(usage, name.empty() ? "(in no folder)" : escape_name(name));

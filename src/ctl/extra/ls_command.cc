@@ -1,4 +1,6 @@
 // ls and tree share one walk. ls prints entries as they arrive; tree collects them first.
+#include <fmt/core.h>
+
 #include <algorithm>
 #include <ostream>
 
@@ -15,7 +17,6 @@ namespace {
 using base::Code;
 using base::Status;
 using cli::fail;
-using cli::formatted;
 using cli::humanize_bytes;
 using cli::kExitBadArguments;
 using cli::kExitOk;
@@ -70,8 +71,8 @@ Exit run_ls(const Invocation& invocation, LsOptions options) {
       begin_json_entry(entry.name, entry, options.sizes, json);
       out << json.end_object().take();
     } else {
-      out << formatted("%10llu  ", static_cast<unsigned long long>(entry.keys));
-      if (options.sizes) out << formatted("%7s  ", humanize_bytes(entry.bytes).c_str());
+      out << fmt::format("{:10}  ", entry.keys);
+      if (options.sizes) out << fmt::format("{:>7}  ", humanize_bytes(entry.bytes));
       out << escape_name(entry.name) << "\n";
     }
     return Status();

@@ -1,5 +1,7 @@
 #include "ctl/extra/readable.h"
 
+#include <fmt/core.h>
+
 #include <algorithm>
 
 #include "base/json/writer.h"
@@ -10,7 +12,6 @@ namespace ctl {
 namespace {
 
 using base::is_control;
-using cli::formatted;
 using cli::hex_escaped;
 
 // The length of the ASCII prefix that needs no escaping.
@@ -35,7 +36,7 @@ std::string escape_for_terminal(std::string_view bytes, bool is_name) {
       else
         out += hex_escaped(bytes.substr(0, 1));
     } else if (is_control(rune.value)) {
-      out += formatted("\\u%04x", rune.value);
+      out += fmt::format("\\u{:04x}", rune.value);
     } else if (is_name && rune.value == '\\') {
       out += "\\\\";
     } else {

@@ -30,7 +30,6 @@ using base::Status;
 using browsepb::FolderTraffic;
 using browsepb::SlowCall;
 using cli::fail;
-using cli::formatted;
 using cli::humanize_bytes;
 using cli::kExitBadArguments;
 using cli::kExitError;
@@ -215,8 +214,8 @@ std::string slowest_text(const TrafficSample& sample, size_t shown_max) {
     const SlowCall& call = sample.slowest[i];
     if (call.took_us() < kSlowFromUs) break;
     if (i == 0) out += "\n SLOWEST  AGO  CALL\n";
-    out +=
-        formatted("%5.0f ms %3.0fs  ", static_cast<double>(call.took_us()) / 1000, static_cast<double>(call.ago_ms()) / 1000);
+    out += fmt::format("{:5.0f} ms {:3.0f}s  ", static_cast<double>(call.took_us()) / 1000,
+                       static_cast<double>(call.ago_ms()) / 1000);
     out += escape_name(call.method().substr(call.method().rfind('.') + 1)) + " ";
     if (!call.key().empty()) out += escape_name(call.key()) + " ";
     out += "from " + escape_name(call.client()) + "\n";
@@ -233,11 +232,10 @@ std::string top_text(const TrafficSample& sample, const TopOptions& options, Ter
     end += "\n" + escape_name(endpoint) + ": " + escape_name(error) + "\n";
   std::string out = narrow ? "  READS/S  WRITES/S  NAME\n" : "  READS/S  WRITES/S      IN/S     OUT/S  CLIENTS  NAME\n";
   const auto line = [&out, narrow](const Load& load, const std::string& name) {
-    out += formatted("%9.1f %9.1f  ", load.reads, load.writes);
+    out += fmt::format("{:9.1f} {:9.1f}  ", load.reads, load.writes);
     if (!narrow) {
-      out +=
-          formatted("%8s %9s %8lld  ", humanize_bytes(static_cast<uint64_t>(load.bytes_in)).c_str(),
-                    humanize_bytes(static_cast<uint64_t>(load.bytes_out)).c_str(), static_cast<long long>(load.client_count()));
+      out += fmt::format("{:>8} {:>9} {:8}  ", humanize_bytes(static_cast<uint64_t>(load.bytes_in)),
+                         humanize_bytes(static_cast<uint64_t>(load.bytes_out)), load.client_count());
     }
     out += name + "\n";
   };

@@ -1,5 +1,8 @@
 #include "ctl/print/printer.h"
 
+#include <absl/strings/str_join.h>
+#include <fmt/core.h>
+
 #include <algorithm>
 
 #include "base/bytes.h"
@@ -11,21 +14,10 @@ namespace ctl {
 namespace {
 
 using cli::fail;
-using cli::formatted;
 using cli::humanize_bytes;
 using cli::kExitBadFeature;
 
 std::string yes_no(bool value) { return value ? "true" : "false"; }
-
-template <class Strings>
-std::string joined(const Strings& strings, std::string_view between) {
-  std::string out;
-  for (const std::string& text : strings) {
-    if (!out.empty()) out += between;
-    out += text;
-  }
-  return out;
-}
 
 // Of the file, how much holds nothing. A server that reports no size yet has nothing unused.
 std::string unused_percent(const etcdserverpb::StatusResponse& status) {
@@ -66,13 +58,14 @@ std::string range_text(const std::string& key, const std::string& range_end) {
   return "[" + key + ", " + (open ? "<open ended>" : range_end + ")");
 }
 
-std::string lease_text(int64_t id) { return formatted("%016llx", static_cast<unsigned long long>(id)); }
+std::string lease_text(int64_t id) { return fmt::format("{:016x}", static_cast<uint64_t>(id)); }
 
 Cells member_cells(const etcdserverpb::MemberListResponse& response) {
   Cells cells{{"ID", "Status", "Name", "Peer Addrs", "Client Addrs", "Is Learner"}, {}};
   for (const etcdserverpb::Member& member : response.members()) {
     cells.rows.push_back({base::hex(member.id()), member.name().empty() ? "unstarted" : "started", member.name(),
-                          joined(member.peerurls(), ","), joined(member.clienturls(), ","), yes_no(member.islearner())});
+                          absl::StrJoin(member.peerurls(), ","), absl::StrJoin(member.clienturls(), ","),
+                          yes_no(member.islearner())});
   }
   return cells;
 }
@@ -96,7 +89,7 @@ Cells status_cells(const std::vector<EndpointStatus>& list) {
          humanize_bytes(static_cast<uint64_t>(status.dbsize())), humanize_bytes(static_cast<uint64_t>(status.dbsizeinuse())),
          unused_percent(status), humanize_bytes(static_cast<uint64_t>(status.dbsizequota())),
          yes_no(status.leader() == status.header().member_id()), yes_no(status.islearner()), std::to_string(status.raftterm()),
-         std::to_string(status.raftindex()), std::to_string(status.raftappliedindex()), joined(status.errors(), ", "),
+         std::to_string(status.raftindex()), std::to_string(status.raftappliedindex()), absl::StrJoin(status.errors(), ", "),
          status.downgradeinfo().targetversion(), yes_no(status.downgradeinfo().enabled())});
   }
   // Whoever parses these lines sees what etcd's own members say, unless a backup is kept.

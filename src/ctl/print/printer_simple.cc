@@ -1,4 +1,5 @@
-#include <cinttypes>
+#include <fmt/core.h>
+
 #include <ostream>
 
 #include "cli/text.h"
@@ -8,7 +9,6 @@
 namespace ctl {
 namespace {
 
-using cli::formatted;
 using cli::hex_escaped;
 using client::prefix_range_end;
 
@@ -109,13 +109,12 @@ class SimplePrinter final : public Printer {
   }
 
   Exit member_change(const MemberChange& change) override {
-    out() << formatted("Member %16" PRIx64 " %s cluster %16" PRIx64 "\n", change.id, change.what.c_str(),
-                       change.header.cluster_id());
+    out() << fmt::format("Member {:16x} {} cluster {:16x}\n", change.id, change.what, change.header.cluster_id());
     return Exit();
   }
 
   Exit move_leader(uint64_t from, uint64_t to, const etcdserverpb::MoveLeaderResponse&) override {
-    out() << formatted("Leadership transferred from %" PRIx64 " to %" PRIx64 "\n", from, to);
+    out() << fmt::format("Leadership transferred from {:x} to {:x}\n", from, to);
     return Exit();
   }
 

@@ -9,6 +9,7 @@
 #include <climits>
 #include <string_view>
 
+#include "base/bytes.h"
 #include "base/verify.h"
 #include "net/resolve.h"
 #include "net/sys.h"
@@ -176,14 +177,6 @@ std::string verify_text(long why) {
     default:
       return std::string("tls: failed to verify certificate: ") + X509_verify_cert_error_string(why);
   }
-}
-
-std::string hex(std::string_view bytes) {
-  std::string out;
-  for (const char c : bytes) {
-    for (const int shift : {4, 0}) out += "0123456789abcdef"[static_cast<unsigned char>(c) >> shift & 15];
-  }
-  return out;
 }
 
 std::string quoted_list(const std::vector<std::string>& names) {
@@ -446,7 +439,7 @@ class TlsStream final : public Stream {
     const int signers = std::max(0, sk_X509_num(chain));  // none of a resumed session
     for (int i = -1; i < signers; ++i) {
       const auto serial = material_->revoked_serial(i < 0 ? certificate : sk_X509_value(chain, i));
-      if (serial) return Status(Code::kUnavailable, "transport: certificate serial " + hex(*serial) + " revoked");
+      if (serial) return Status(Code::kUnavailable, "transport: certificate serial " + base::hex_bytes(*serial) + " revoked");
     }
     return Status();
   }

@@ -1,4 +1,5 @@
 #include "script/raft/interaction.h"
+#include "base/flags.h"
 
 #include <strings.h>
 #include <algorithm>
@@ -208,7 +209,7 @@ Interaction::Failure Interaction::add_nodes(const script::Command& command) {
       if (key == "disable-proposal-forwarding") config.disable_proposal_forwarding = truth(value);
       if (key == "step-down-on-removal") config.step_down_on_removal = truth(value);
       if (key == "read-only") {
-        if (value != "safe" && value != "lease-based") return "invalid read-only option " + quote(value);
+        if (value != "safe" && value != "lease-based") return "invalid read-only option " + base::flags::quote(value);
         config.read_only = value == "safe" ? ReadOnlyOption::kSafe : ReadOnlyOption::kLeaseBased;
       }
     }

@@ -110,7 +110,4 @@ TEST_CASE("types: names and quotes") {
   CHECK(name_of(Role::kPreCandidate) == "StatePreCandidate");
   CHECK(name_of(EntryType::kConfChangeV2) == "EntryConfChangeV2");
   CHECK(name_of(static_cast<MessageType>(99)) == "unknown");
-  using namespace std::string_literals;
-  CHECK(quote("a\"b\\c\n\t\x01\x7f"s) == R"("a\"b\\c\n\t\x01\x7f")");
-  CHECK(quote("\xff\xc3\xa9\xc2\x85"s) == "\"\\xff\xc3\xa9\\u0085\"");
 }

@@ -1,4 +1,6 @@
 // benchmark kubernetes: checks the flags, prepares the cluster, runs the measurement and prints the report.
+#include <fmt/core.h>
+
 #include <algorithm>
 #include <deque>
 #include <functional>
@@ -177,11 +179,11 @@ void Benchmark::print(const Invocation& invocation) {
 
   std::ostream& out = invocation.terminal.out;
   const auto ms = [](base::Duration time) { return std::chrono::duration<double, std::milli>(time).count(); };
-  out << formatted("\n%-14s %10s %10s %10s %10s %10s\n", "Operation", "Count", "Errors", "p50 ms", "p99 ms", "Max ms");
+  out << fmt::format("\n{:<14} {:>10} {:>10} {:>10} {:>10} {:>10}\n", "Operation", "Count", "Errors", "p50 ms", "p99 ms",
+                     "Max ms");
   for (const auto& [name, report] : rows) {
-    out << formatted("%-14s %10s %10s %10.2f %10.2f %10.2f\n", name.c_str(), std::to_string(report->count()).c_str(),
-                     std::to_string(error_count(*report)).c_str(), ms(report->percentile(50)), ms(report->percentile(99)),
-                     ms(report->percentile(100)));
+    out << fmt::format("{:<14} {:>10} {:>10} {:10.2f} {:10.2f} {:10.2f}\n", name, report->count(), error_count(*report),
+                       ms(report->percentile(50)), ms(report->percentile(99)), ms(report->percentile(100)));
   }
   for (const auto& [name, report] : periodic) {
     for (const auto& [text, count] : report->errors()) out << "  [" << count << "]\t" << name << ": " << text << "\n";
@@ -209,7 +211,7 @@ Exit run_kubernetes(const Invocation& invocation, Options options) {
   Benchmark benchmark(options, load);
   if (const base::Status status = benchmark.prepare(); !status.ok()) return fail(kExitError, std::string(status.text()));
   benchmark.start();
-  out << "Measuring " << formatted("%.1f", rate) << " writes per second for "
+  out << "Measuring " << fmt::format("{:.1f}", rate) << " writes per second for "
       << base::log::duration_text(options.duration.count()) << "\n"
       << std::flush;
   benchmark.finish();
