@@ -16,6 +16,7 @@
 #include "quota.pb.h"
 #include "rpc.pb.h"
 #include "rpc/unnamed_certificate.h"
+#include "wire/etcd_errors.h"
 
 namespace api {
 namespace {
@@ -401,12 +402,10 @@ void AuditLog::Stream::inspect_response(std::string_view message, std::string_vi
   if (!response.ParseFromArray(message.data(), static_cast<int>(message.size()))) return;
   if (response.created() && !response.canceled()) return log_.record({context(), user, request, message, Status()});
   // A watch that was refused, or lost its permission, has the text of a gRPC error as its reason.
-  constexpr std::string_view kDescriptionPrefix = " desc = ";
-  const std::string_view reason = response.cancel_reason();
-  const size_t at = reason.find(kDescriptionPrefix);
-  if (at == std::string_view::npos) return;
-  const Code code = reason.find("Unauthenticated") < at ? Code::kUnauthenticated : Code::kPermissionDenied;
-  log_.record({context(), user, request, {}, Status(code, std::string(reason.substr(at + kDescriptionPrefix.size())))});
+  const std::optional<Status> refusal = wire::parse_rpc_error(response.cancel_reason());
+  if (!refusal) return;
+  const Code code = refusal->code() == Code::kUnauthenticated ? Code::kUnauthenticated : Code::kPermissionDenied;
+  log_.record({context(), user, request, {}, Status(code, std::string(refusal->text()))});
 }
 
 }  // namespace api

@@ -96,7 +96,9 @@ Number read_unsigned(std::string_view text, int bits, uint64_t& out) {
   return Number::kOk;
 }
 
-Status number_error(Number what) { return invalid(what == Number::kRange ? "value out of range" : "parse error"); }
+Status number_error(Number what) {
+  return what == Number::kRange ? Status(Code::kOutOfRange, "value out of range") : invalid("parse error");
+}
 
 bool is_digit(char c) { return c >= '0' && c <= '9'; }
 
@@ -163,6 +165,10 @@ Result<uint64_t> parse_uint(std::string_view text, int bits) {
   uint64_t value = 0;
   if (const Number read = read_unsigned(text, bits, value); read != Number::kOk) return number_error(read);
   return value;
+}
+
+std::string_view strconv_reason(const Status& error) {
+  return error.code() == Code::kOutOfRange ? error.text() : "invalid syntax";
 }
 
 Result<int64_t> parse_duration(std::string_view text) {

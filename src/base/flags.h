@@ -18,9 +18,11 @@ std::string quote_list(const std::vector<std::string>& texts);
 
 // 1 t T TRUE true True, 0 f F FALSE false False.
 Result<bool> parse_bool(std::string_view text);
-// Base from the prefix (0x, 0o, 0, 0b), underscores between digits. Errors: `parse error`, `value out of range`.
+// Base from the prefix (0x, 0o, 0, 0b), underscores between digits. Errors: `parse error`; kOutOfRange `value out of range`.
 Result<int64_t> parse_int(std::string_view text);
 Result<uint64_t> parse_uint(std::string_view text, int bits = 64);
+// Those errors have the texts of Go's package flag. This gives strconv's: `invalid syntax`, `value out of range`.
+std::string_view strconv_reason(const Status& error);
 // "1h15m30.5s" in nanoseconds. Errors as Go's: `time: missing unit in duration "5"`.
 Result<int64_t> parse_duration(std::string_view text);
 

@@ -237,14 +237,13 @@ std::string help_text(Command& command) {
 namespace {
 
 // Below the usage: the flag that was probably meant by one that nobody knows.
-std::string flag_hint(Command& command, std::string_view error) {
-  constexpr std::string_view kUnknown = "unknown flag: --";
-  if (!error.starts_with(kUnknown)) return {};
+std::string flag_hint(Command& command, std::string_view unknown) {
+  if (!unknown.starts_with("--") || unknown.starts_with("---") || unknown.starts_with("--=")) return {};
   std::vector<std::string> names;
   for (const FlagSet* set : command.visible_flags()) {
     for (const auto& [name, flag] : set->all()) names.push_back(name);
   }
-  const std::string meant = closest_match(error.substr(kUnknown.size()), names);
+  const std::string meant = closest_match(unknown.substr(0, unknown.find('=')).substr(2), names);
   return meant.empty() ? meant : "Did you mean --" + meant + "?\n";
 }
 
@@ -289,14 +288,15 @@ Executed execute(Command& root, const std::vector<std::string>& arguments, Termi
     invocation.arguments = found->arguments;
     return Executed{command.run(invocation), false};
   }
-  Status parsed = parse_flags(command.visible_flags(), found->arguments, invocation.arguments);
+  std::string unknown;
+  Status parsed = parse_flags(command.visible_flags(), found->arguments, invocation.arguments, &unknown);
   if (parsed.ok() && command.check_arguments && !CommandTree::help_requested(command)) {
     std::string wrong = command.check_arguments(command, invocation.arguments);
     if (!wrong.empty()) parsed = Status(base::Code::kInvalidArgument, std::move(wrong));
   }
   if (!parsed.ok()) {
     if (!root.silent_errors) terminal.err << "Error: " << parsed.text() << "\n";
-    terminal.err << usage_text(command) << "\n" << flag_hint(command, parsed.text());
+    terminal.err << usage_text(command) << "\n" << flag_hint(command, unknown);
     return usage_error(fail(kExitError, std::string(parsed.text())));
   }
   if (CommandTree::help_requested(command) || !command.run) {

@@ -25,11 +25,6 @@ Status number_error(std::string_view function, std::string_view text, std::strin
   return bad_argument("strconv." + std::string(function) + ": parsing " + base::flags::quote(text) + ": " + std::string(why));
 }
 
-// base::flags words a bad number as Go's package flag does; strconv itself says "invalid syntax".
-std::string_view strconv_words(const Status& error) {
-  return error.text() == "value out of range" ? "value out of range" : "invalid syntax";
-}
-
 Result<double> parse_float(std::string_view text) {
   double value = 0;
   const std::string_view digits = text.starts_with('+') ? text.substr(1) : text;
@@ -102,7 +97,7 @@ std::string list_text(const std::vector<std::string>& items) {
 Result<int64_t> parse_int(std::string_view text, int base) {
   if (base == 0) {
     Result<int64_t> value = base::flags::parse_int(text);
-    if (!value.ok()) return number_error("ParseInt", text, strconv_words(value.status()));
+    if (!value.ok()) return number_error("ParseInt", text, base::flags::strconv_reason(value.status()));
     return value;
   }
   std::string_view digits = text;
@@ -168,7 +163,7 @@ Flag& FlagSet::add(std::string name, uint64_t* target, std::string usage, char s
   if (*target != 0) flag.default_text = std::to_string(*target);
   flag.set = [target](std::string_view text) {
     const Result<uint64_t> value = base::flags::parse_uint(text);
-    if (!value.ok()) return number_error("ParseUint", text, strconv_words(value.status()));
+    if (!value.ok()) return number_error("ParseUint", text, base::flags::strconv_reason(value.status()));
     *target = *value;
     return Status();
   };
@@ -285,7 +280,8 @@ void add_known_flags(const FlagSet& flags, std::vector<KnownFlag>& known) {
   for (const auto& [name, flag] : flags.all()) known.push_back({name, flag.shorthand, flag.is_boolean});
 }
 
-Status parse_flags(const FlagSets& sets, const std::vector<std::string>& arguments, std::vector<std::string>& rest) {
+Status parse_flags(const FlagSets& sets, const std::vector<std::string>& arguments, std::vector<std::string>& rest,
+                   std::string* unknown) {
   std::vector<KnownFlag> known;
   for (const FlagSet* set : sets) add_known_flags(*set, known);
   Arguments read = read_arguments(known, arguments, Dashes::kPosix, Positionals::kAnywhere);
@@ -294,6 +290,7 @@ Status parse_flags(const FlagSets& sets, const std::vector<std::string>& argumen
     if (!set.ok()) return set;
   }
   rest.insert(rest.end(), std::make_move_iterator(read.positional.begin()), std::make_move_iterator(read.positional.end()));
+  if (unknown != nullptr) *unknown = read.unknown;
   if (!read.unknown.empty()) return unknown_flag(read.unknown);
   return read.lacks_value ? value_missing(arguments.back()) : Status();
 }

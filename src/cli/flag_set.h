@@ -68,8 +68,10 @@ Flag* find_shorthand(const FlagSets& sets, char shorthand);
 void add_known_flags(const FlagSet& flags, std::vector<KnownFlag>& known);
 
 // Reads `arguments` into the flags; what is no flag is added to `rest`. Error: one mistake of the line in pflag's words. A
-// value that does not fit is told before a flag that nobody knows.
-base::Status parse_flags(const FlagSets& sets, const std::vector<std::string>& arguments, std::vector<std::string>& rest);
+// value that does not fit is told before a flag that nobody knows. If the error is such a flag, `unknown` receives it:
+// "--foo=1".
+base::Status parse_flags(const FlagSets& sets, const std::vector<std::string>& arguments, std::vector<std::string>& rest,
+                         std::string* unknown = nullptr);
 
 // The block of lines below "Flags:", each ended by a newline. With `hidden` the hidden ones too.
 std::string flag_usages(const FlagSet& flags, bool hidden = false);

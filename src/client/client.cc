@@ -13,6 +13,7 @@
 #include "net/wake.h"
 #include "rpc.pb.h"
 #include "rpc/client/channel.h"
+#include "wire/etcd_errors.h"
 
 namespace client {
 
@@ -174,7 +175,7 @@ class Client::Impl : public std::enable_shared_from_this<Client::Impl> {
     Deadline deadline;
     if (config_.dial_timeout.count() > 0) deadline = clock_.now() + config_.dial_timeout;
     auto then = [self = shared_from_this(), done = std::move(done)](Result<std::string> answer) {
-      if (!answer.ok() && answer.status().text() == "etcdserver: authentication is not enabled") {
+      if (!answer.ok() && wire::etcd_errors::kAuthNotEnabled.matches(answer.status())) {
         self->token_.clear();
         return done(std::string());
       }
@@ -200,9 +201,8 @@ class Client::Impl : public std::enable_shared_from_this<Client::Impl> {
 
   bool wants_new_token(const Status& failure) const {
     if (!has_password()) return false;
-    const auto is = [text = failure.text()](std::string_view error) { return text.ends_with(error); };
-    return is("etcdserver: invalid auth token") || is("etcdserver: revision of auth store is old") ||
-           is("etcdserver: user name is empty");
+    return wire::etcd_errors::kInvalidToken.matches(failure) || wire::etcd_errors::kAuthRevisionOld.matches(failure) ||
+           wire::etcd_errors::kUserEmpty.matches(failure);
   }
 
   bool has_password() const { return config_.token.empty() && !config_.user.empty() && !config_.password.empty(); }
@@ -273,10 +273,10 @@ class Client::Impl : public std::enable_shared_from_this<Client::Impl> {
   }
 
   bool is_safe_to_repeat(const Call& call, const Status& failure) const {
-    if (failure.text() == "etcdserver: rpc not supported for learner" && config_.endpoints.size() > 1) return true;
+    if (wire::etcd_errors::kNotForLearner.matches(failure) && config_.endpoints.size() > 1) return true;
     if (failure.code() != Code::kUnavailable) return false;
-    return call.retry == Retry::kRead || failure.text() == "there is no address available" ||
-           failure.text() == "there is no connection available";
+    return call.retry == Retry::kRead || wire::etcd_errors::kNoAddress.matches(failure) ||
+           wire::etcd_errors::kNoConnection.matches(failure);
   }
 
   // A pause after each round over a quorum of the endpoints, none in between.

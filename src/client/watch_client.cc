@@ -7,6 +7,7 @@
 #include "client/client.h"
 #include "net/spawn.h"
 #include "rpc/client/channel.h"
+#include "wire/etcd_errors.h"
 
 namespace client {
 
@@ -19,12 +20,10 @@ namespace {
 
 constexpr int64_t kNoId = -1;
 constexpr std::chrono::milliseconds kPauseMin(1), kPauseMax(100);  // grows by a quarter each time
-constexpr std::string_view kCompacted = "etcdserver: mvcc: required revision has been compacted";
-constexpr std::string_view kFuture = "etcdserver: mvcc: required revision is a future revision";
 
 // True if there is no sense in opening the stream again.
 bool halts(const Status& status) {
-  if (status.text() == "etcdserver: no leader") return true;
+  if (wire::etcd_errors::kNoLeader.matches(status)) return true;
   return status.code() != Code::kUnavailable && status.code() != Code::kInternal;
 }
 
@@ -36,9 +35,9 @@ bool is_progress(const WatchResponse& response) {
 }
 
 std::string cancel_text(const WatchResponse& response) {
-  if (response.compact_revision() != 0) return std::string(kCompacted);
+  if (response.compact_revision() != 0) return std::string(wire::etcd_errors::kCompacted.text);
   const std::string& reason = response.cancel_reason();
-  if (reason.empty()) return std::string(kFuture);
+  if (reason.empty()) return std::string(wire::etcd_errors::kFutureRevision.text);
   return std::string(in_words(Status(Code::kFailedPrecondition, reason), false).text());
 }
 

@@ -10,6 +10,7 @@
 #include "base/log.h"
 #include "cluster/conf_state_json.h"
 #include "cluster/config.h"
+#include "cluster/membership_errors.h"
 #include "storage/keyspace.h"
 
 namespace cluster {
@@ -236,7 +237,7 @@ size_t Membership::voter_count() const {
 
 Status Membership::validate(const raft::ConfChange& change) const {
   const NodeId id = change.node_id;
-  if (is_removed(id)) return Status(Code::kFailedPrecondition, "membership: ID removed");
+  if (is_removed(id)) return membership_errors::id_removed();
   const Member* known = find(id);
   const auto url_taken = [&](const std::vector<std::string>& urls, NodeId except) {
     return std::any_of(members_.begin(), members_.end(), [&](const auto& entry) {
@@ -247,7 +248,7 @@ Status Membership::validate(const raft::ConfChange& change) const {
     });
   };
   if (change.type == raft::ConfChangeType::kRemoveNode) {
-    return known != nullptr ? Status() : Status(Code::kNotFound, "membership: ID not found");
+    return known != nullptr ? Status() : membership_errors::id_not_found();
   }
   base::Result<ConfChangeContext> context = parse_conf_change_context(change.context);
   if (!context.ok()) return context.status();
@@ -256,22 +257,21 @@ Status Membership::validate(const raft::ConfChange& change) const {
     case raft::ConfChangeType::kAddNode:
     case raft::ConfChangeType::kAddLearnerNode: {
       if (context->is_promote) {
-        if (known == nullptr) return Status(Code::kNotFound, "membership: ID not found");
-        if (!known->is_learner) return Status(Code::kFailedPrecondition, "membership: can only promote a learner member");
+        if (known == nullptr) return membership_errors::id_not_found();
+        if (!known->is_learner) return membership_errors::not_learner();
         return {};
       }
-      if (known != nullptr) return Status(Code::kFailedPrecondition, "membership: ID exists");
-      if (url_taken(context->member.peer_urls, base::kNoNode))
-        return Status(Code::kFailedPrecondition, "membership: peerURL exists");
+      if (known != nullptr) return membership_errors::id_exists();
+      if (url_taken(context->member.peer_urls, base::kNoNode)) return membership_errors::peer_url_exists();
       const size_t learners = members_.size() - voter_count();
       if (context->member.is_learner && learners + 1 > learners_max_of(change.context, learners_max_)) {
-        return Status(Code::kFailedPrecondition, "membership: too many learner members in cluster");
+        return membership_errors::too_many_learners();
       }
       return {};
     }
     case raft::ConfChangeType::kUpdateNode:
-      if (known == nullptr) return Status(Code::kNotFound, "membership: ID not found");
-      if (url_taken(context->member.peer_urls, id)) return Status(Code::kFailedPrecondition, "membership: peerURL exists");
+      if (known == nullptr) return membership_errors::id_not_found();
+      if (url_taken(context->member.peer_urls, id)) return membership_errors::peer_url_exists();
       return {};
     default:
       return Status(Code::kInvalidArgument, "membership: unknown conf change type");

@@ -25,6 +25,7 @@
 #include "peer/fetch.h"
 #include "rpc.pb.h"
 #include "rpc/client/http_tunnel.h"
+#include "wire/etcd_errors.h"
 
 namespace datadir {
 namespace {
@@ -273,7 +274,7 @@ class EtcdRegistry final : public Registry {
     Result<std::unique_ptr<client::Client>> client = client::Client::open(loop_, clock_, std::move(config));
     if (!client.ok()) {
       const std::string why(client.status().text());
-      return why.find("invalid user ID or password") != std::string::npos ? invalid_discovery(why) : client.status();
+      return wire::etcd_errors::kAuthFailed.matches(why) ? invalid_discovery(why) : client.status();
     }
     client_ = std::move(*client);
     return {};

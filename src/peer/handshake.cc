@@ -67,14 +67,14 @@ std::optional<Refusal> check_sender(const Identity& us, const Request& request) 
                            too_new = compare_minor(min_version, us.version);
   if (!too_old || !too_new || *too_old < 0 || *too_new > 0) {
     return Refusal{412,
-                   "incompatible version",
+                   kIncompatibleVersion,
                    {},
                    "remote server version " + std::string(version.substr(0, 64)) + ", minimum cluster version " +
                        std::string(min_version.substr(0, 64))};
   }
   const std::string_view cluster = request.header("x-etcd-cluster-id");
   if (cluster != base::hex(us.cluster_id)) {
-    return Refusal{412, "cluster ID mismatch", {}, "remote cluster ID " + std::string(cluster.substr(0, 64))};
+    return Refusal{412, kClusterIdMismatch, {}, "remote cluster ID " + std::string(cluster.substr(0, 64))};
   }
   return std::nullopt;
 }

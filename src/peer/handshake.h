@@ -35,6 +35,10 @@ struct Request {
   std::string_view path;
   std::function<std::string_view(std::string_view)> header;
 };
+// The bodies of status 412, which are Go etcd's.
+inline constexpr const char* kClusterIdMismatch = "cluster ID mismatch";
+inline constexpr const char* kIncompatibleVersion = "incompatible version";
+
 struct Refusal {
   int status = 400;
   std::string text;    // without the line's end

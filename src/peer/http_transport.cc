@@ -147,7 +147,7 @@ void log_refusal(const Identity& us, const Request& request, const Refusal& refu
   if (refusal.status != 412) return;
   const Sender sender = sender_of(request);
   base::log::warn(
-      refusal.text == "cluster ID mismatch" ? "request cluster ID mismatch" : "failed version compatibility check",
+      refusal.text == kClusterIdMismatch ? "request cluster ID mismatch" : "failed version compatibility check",
       {{"local-member-id", base::hex(us.self.value())},
        {"local-member-cluster-id", base::hex(us.cluster_id)},
        {"local-member-server-version", us.version},

@@ -59,14 +59,14 @@ std::optional<int64_t> parse_time(const std::string& text) {
 // A stream request was answered with 412; `body` says why. Start scripts wait for these lines of etcd's.
 Status log_stream_refusal(const Identity& us, NodeId remote, const std::string& their_cluster, std::string_view body) {
   const std::string reason(body.substr(0, body.find('\n')).substr(0, 256));
-  if (reason == "cluster ID mismatch") {
+  if (reason == kClusterIdMismatch) {
     base::log::warn("request sent was ignored by remote peer due to cluster ID mismatch",
                     {{"remote-peer-id", base::hex(remote.value())},
                      {"remote-peer-cluster-id", their_cluster},
                      {"local-member-id", base::hex(us.self.value())},
                      {"local-member-cluster-id", base::hex(us.cluster_id)},
                      {"error", reason}});
-  } else if (reason == "incompatible version") {
+  } else if (reason == kIncompatibleVersion) {
     base::log::warn(
         "request sent was ignored by remote peer due to server version incompatibility",
         {{"local-member-id", base::hex(us.self.value())}, {"remote-peer-id", base::hex(remote.value())}, {"error", reason}});
@@ -443,7 +443,7 @@ asio::awaitable<Status> Peer::post_message(HttpClient& client, const raft::Messa
   if (answer->status == 204) co_return Status();
   if (answer->status == 403 && shared_->events != nullptr) shared_->events->on_self_removed();
   if (answer->status == 412) {
-    const bool version = answer->body.starts_with("incompatible version");
+    const bool version = answer->body.starts_with(kIncompatibleVersion);
     base::log::warn(version ? "request sent was ignored by remote peer due to server version incompatibility"
                             : "request sent was ignored by remote peer due to cluster ID mismatch",
                     {{"remote-peer-id", name()}, {"local-member-cluster-id", base::hex(shared_->us.cluster_id)}});

@@ -106,7 +106,7 @@ constexpr Binding unsigned32_field() {
               field<Path...>(config) = static_cast<uint32_t>(*value);
               return Status();
             }
-            const char* why = value.status().text() == "value out of range" ? "value out of range" : "invalid syntax";
+            const std::string why(base::flags::strconv_reason(value.status()));
             return invalid("strconv.ParseUint: parsing " + quote(word) + ": " + why);
           },
           [](Config& config, const YamlValue& value) { return number_from_file<uint32_t>(value, field<Path...>(config)); },

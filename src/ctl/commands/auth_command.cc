@@ -2,6 +2,7 @@
 
 #include "ctl/commands/commands.h"
 #include "ctl/session.h"
+#include "wire/etcd_errors.h"
 
 namespace ctl {
 namespace {
@@ -28,7 +29,7 @@ Status create_root(const std::string& password, Connection& connection) {
   add.mutable_options()->set_no_password(false);
   etcdserverpb::AuthUserAddResponse added;
   status = connection.client->call("/etcdserverpb.Auth/UserAdd", add, Retry::kWrite, connection.end, added);
-  if (status.text() != "etcdserver: user name already exists") return status;
+  if (!wire::etcd_errors::kUserExists.matches(status)) return status;
   // A password change would leave a user that was added with --no-password unable to log in.
   etcdserverpb::AuthUserDeleteRequest remove;
   remove.set_name("root");
@@ -58,11 +59,11 @@ Exit run_enable(const Invocation& invocation, const EnableOptions& options) {
   };
   using namespace etcdserverpb;
   Status status = call("AuthEnable", AuthEnableRequest(), AuthEnableResponse());
-  if (status.text() == "etcdserver: root user does not have root role") {
+  if (wire::etcd_errors::kRootRoleMissing.matches(status)) {
     AuthRoleAddRequest add;
     add.set_name("root");
     status = call("RoleAdd", add, AuthRoleAddResponse());
-    if (status.text() == "etcdserver: role name already exists") status = Status();
+    if (wire::etcd_errors::kRoleExists.matches(status)) status = Status();
     AuthUserGrantRoleRequest grant;
     grant.set_user("root");
     grant.set_role("root");

@@ -3,6 +3,7 @@
 #include "base/bytes.h"
 #include "base/log.h"
 #include "client/key_requests.h"
+#include "wire/etcd_errors.h"
 
 namespace ctl {
 
@@ -145,7 +146,7 @@ Status Contender::release() {
   etcdserverpb::LeaseRevokeResponse response;
   const client::Client::Deadline deadline = connection_.deadline(setup_);
   const Status status = connection_.client->call("/etcdserverpb.Lease/LeaseRevoke", request, Retry::kRead, deadline, response);
-  return status.text() == "etcdserver: requested lease not found" ? Status() : status;
+  return wire::etcd_errors::kLeaseNotFound.matches(status) ? Status() : status;
 }
 
 }  // namespace ctl

@@ -4,6 +4,7 @@
 #include "ctl/commands/commands.h"
 #include "ctl/interrupts.h"
 #include "ctl/session.h"
+#include "wire/etcd_errors.h"
 
 namespace ctl {
 namespace {
@@ -51,7 +52,7 @@ class HealthCheck {
   void on_range(const Status& status) {
     health_.took = base::log::duration_text((clock_.now() - started_).count());
     // A refused read has been through consensus all the same.
-    if (!status.ok() && status.text() != "etcdserver: permission denied") {
+    if (!status.ok() && !wire::etcd_errors::kPermissionDenied.matches(status)) {
       health_.error = status.text();
       results_.push_back(health_);
       return;

@@ -13,6 +13,7 @@
 #include "ctl/extra/readable.h"
 #include "io/real_disk.h"
 #include "net/spawn.h"
+#include "wire/etcd_errors.h"
 
 namespace ctl {
 
@@ -29,9 +30,6 @@ namespace {
 
 constexpr std::string_view kRangeMethod = "/etcdserverpb.KV/Range";
 constexpr std::string_view kTxnMethod = "/etcdserverpb.KV/Txn";
-constexpr std::string_view kFutureRevision = "etcdserver: mvcc: required revision is a future revision";
-constexpr std::string_view kCompacted = "etcdserver: mvcc: required revision has been compacted";
-constexpr std::string_view kNoLeader = "etcdserver: no leader";
 constexpr auto kReportInterval = std::chrono::seconds(30);
 constexpr auto kReportDelay = std::chrono::seconds(1);           // for changes in flight
 constexpr auto kRetryInterval = std::chrono::milliseconds(500);  // before retrying an unavailable cluster
@@ -42,10 +40,8 @@ constexpr int64_t kProbeLeaseTtlSeconds = 10;
 
 uint64_t hash(std::string_view key) { return std::hash<std::string_view>()(key); }
 
-bool mentions(const Status& status, std::string_view text) { return status.text().find(text) != std::string_view::npos; }
-
 bool is_too_large(const Status& status) {
-  return mentions(status, "request is too large") || mentions(status, "message larger than max");
+  return wire::etcd_errors::kRequestTooLarge.matches(status) || wire::etcd_errors::kMessageTooLarge.matches(status);
 }
 
 bool is_retryable(const Status& status) {
@@ -152,7 +148,7 @@ void MirrorBatch::clear() {
 }
 
 Status with_key_in_error(const Status& error, const std::string& key) {
-  if (key.empty() || !(is_too_large(error) || mentions(error, "permission denied"))) return error;
+  if (key.empty() || !(is_too_large(error) || wire::etcd_errors::kAnyPermissionDenied.matches(error))) return error;
   return Status(error.code(), "key " + escape_name(key) + ": " + std::string(error.text()));
 }
 
@@ -280,8 +276,8 @@ Status Mirror::check_source_history() {
   request.set_revision(copied_revision_);
   etcdserverpb::RangeResponse response;
   const Status status = call(source_, kRangeMethod, request, response);
-  if (status.text() == kCompacted) return Status();  // the watch reports this, and all keys are compared
-  if (!status.ok() && status.text() != kFutureRevision) return status;
+  if (wire::etcd_errors::kCompacted.matches(status)) return Status();  // the watch reports this, and all keys are compared
+  if (!status.ok() && !wire::etcd_errors::kFutureRevision.matches(status)) return status;
   Witness found;
   if (!response.kvs().empty()) found.observe(response.kvs(0), false);
   const bool same = found.mod_revision == witness_.mod_revision && found.value_crc == witness_.value_crc;
@@ -354,7 +350,7 @@ Status Mirror::copy_all() {
     absl::flat_hash_set<uint64_t> seen;
     Witness newest;
     Status status = copy_pages(at, seen, newest);
-    if (status.text() == kCompacted) continue;
+    if (wire::etcd_errors::kCompacted.matches(status)) continue;
     if (status.ok() && !copied_.empty()) status = delete_removed_keys(seen);
     if (!status.ok()) return status;
     if (compacted_ && !knows_copies_) {
@@ -501,7 +497,7 @@ Status Mirror::handle_update(const WatchUpdate& update) {
                   << std::flush;
     return Status();
   }
-  if (update.error == kNoLeader) return Status();  // the watch ends, and run() starts another
+  if (wire::etcd_errors::kNoLeader.matches(update.error)) return Status();  // the watch ends, and run() starts another
   if (!update.error.empty()) return Status(Code::kUnknown, update.error);
   if (events.empty()) {  // a progress notification
     copied_revision_ = std::max(copied_revision_, update.response.header().revision());
@@ -559,7 +555,7 @@ Status Mirror::send() {
   while (!batch_.empty()) {
     etcdserverpb::TxnResponse response;
     const Status status = call(destination_, kTxnMethod, batch_.request(), response);
-    const bool too_many = mentions(status, "too many operations");
+    const bool too_many = wire::etcd_errors::kTooManyOperations.matches(status);
     if ((too_many || is_too_large(status)) && batch_.shrink(too_many)) continue;
     if (!status.ok()) return with_key_in_error(status, batch_.only_key());
     if (response.header().revision() < destination_revision_) {

@@ -50,11 +50,11 @@ Exit read_watch_words(const std::vector<std::string>& words, const WatchEnvironm
   FlagSet flags;
   add_watch_flags(flags, options);
   std::vector<std::string> arguments;
-  const base::Status parsed = parse_flags({&flags}, words, arguments);
+  std::string unknown;
+  const base::Status parsed = parse_flags({&flags}, words, arguments, &unknown);
   if (!parsed.ok()) {
-    const std::string_view text = parsed.text();
-    const bool help = text == "unknown flag: --help" || text.starts_with("unknown shorthand flag: 'h'");
-    return fail(kExitBadArguments, help ? "pflag: help requested" : std::string(text));
+    const bool help = unknown == "--help" || unknown.starts_with("--help=") || unknown.starts_with("-h");
+    return fail(kExitBadArguments, help ? "pflag: help requested" : std::string(parsed.text()));
   }
   if (separator == words.size() && environment.key.empty() && arguments.empty()) return bad_arguments(kBadNumber);
   return split(arguments, words, separator, environment, target);

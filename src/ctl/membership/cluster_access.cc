@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "ctl/interrupts.h"
+#include "wire/etcd_errors.h"
 
 namespace ctl {
 namespace {
@@ -24,11 +25,9 @@ etcdserverpb::MemberListRequest linearizable_list() {
   return request;
 }
 
-// Status lists all alarms of the cluster, as "memberID:7 alarm:CORRUPT".
 bool has_corrupt_alarm(const etcdserverpb::StatusResponse& status, uint64_t id) {
-  return std::ranges::any_of(status.errors(), [id](const std::string& error) {
-    return error.find("CORRUPT") != std::string::npos && error.find(std::to_string(id)) != std::string::npos;
-  });
+  return std::ranges::any_of(status.errors(),
+                             [id](const std::string& error) { return wire::is_corrupt_alarm_text(error, id); });
 }
 
 }  // namespace

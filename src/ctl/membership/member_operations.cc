@@ -17,6 +17,7 @@
 #include "member/errors.h"
 #include "member/operations/quorum_check.h"
 #include "net/url.h"
+#include "wire/etcd_errors.h"
 
 namespace ctl {
 namespace {
@@ -54,8 +55,8 @@ void pause_between_steps() {
 }
 
 bool is_permanent(const Status& error) {
-  return error.code() == Code::kInvalidArgument || error.text().ends_with("permission denied") ||
-         error.text().ends_with("user name not found") || error.text() == member::errors::too_many_learners().text();
+  return error.code() == Code::kInvalidArgument || wire::etcd_errors::kAnyPermissionDenied.matches(error) ||
+         wire::etcd_errors::kUserNotFound.matches(error) || error.text() == member::errors::too_many_learners().text();
 }
 
 // Repeats "survey the cluster, take the next step" until the goal is reached. A change whose outcome is unknown needs no

@@ -12,6 +12,7 @@
 #include "net/spawn.h"
 #include "peer/http_client.h"
 #include "rpc.pb.h"
+#include "wire/etcd_errors.h"
 
 namespace datadir {
 namespace {
@@ -137,9 +138,8 @@ RepairResult fetch_from_peer_port(io::Disk& disk, const peer::DialOptions& dial_
 
 // Maintenance.Status reports problems only as text. These say nothing against the member's own data. Any other may.
 bool is_harmless(std::string_view error, uint64_t member_id) {
-  const auto has = [error](std::string_view part) { return error.find(part) != std::string_view::npos; };
-  if (has("alarm:")) return !has("CORRUPT") || !has(std::to_string(member_id));
-  return error == "etcdserver: no leader";
+  if (wire::is_alarm_text(error)) return !wire::is_corrupt_alarm_text(error, member_id);
+  return wire::etcd_errors::kNoLeader.matches(error);
 }
 
 Result<Term> term_of_healthy_member(client::Client& client, const base::Clock& clock, uint64_t cluster_id) {

@@ -3,6 +3,7 @@
 #include "base/bytes.h"
 #include "base/log.h"
 #include "cluster/member_client.h"
+#include "cluster/membership_errors.h"
 #include "member/errors.h"
 #include "member/replication/raft_driver.h"
 #include "peer/transport.h"
@@ -45,12 +46,12 @@ bool enough(const cluster::Membership& membership, const Counted& counted, const
 
 // Maps the membership's errors to the ones that clients know.
 Status on_the_wire(const Status& status) {
-  const std::string_view text = status.text();
-  if (text == "membership: ID removed" || text == "membership: ID not found") return errors::member_not_found();
-  if (text == "membership: ID exists") return errors::member_exists();
-  if (text == "membership: peerURL exists") return errors::peer_urls_exist();
-  if (text == "membership: can only promote a learner member") return errors::member_not_learner();
-  if (text == "membership: too many learner members in cluster") return errors::too_many_learners();
+  namespace refusals = cluster::membership_errors;
+  if (status == refusals::id_removed() || status == refusals::id_not_found()) return errors::member_not_found();
+  if (status == refusals::id_exists()) return errors::member_exists();
+  if (status == refusals::peer_url_exists()) return errors::peer_urls_exist();
+  if (status == refusals::not_learner()) return errors::member_not_learner();
+  if (status == refusals::too_many_learners()) return errors::too_many_learners();
   return status;
 }
 

@@ -6,6 +6,7 @@
 #include "net/spawn.h"
 #include "net/sys.h"
 #include "rpc.pb.h"
+#include "wire/etcd_errors.h"
 
 namespace proxy::grpc {
 
@@ -17,12 +18,11 @@ namespace {
 constexpr base::Duration kMemberListTimeout = std::chrono::seconds(5);
 constexpr base::Duration kRoleProbeInterval = std::chrono::seconds(1), kRoleProbeTimeout = std::chrono::seconds(1);
 constexpr std::string_view kMemberListMethod = "/etcdserverpb.Cluster/MemberList";
-constexpr std::string_view kLearnerRefusal = "etcdserver: rpc not supported for learner";
 }  // namespace
 
 bool is_final(const Status& status) {
-  if (status.text() == "etcdserver: no leader") return true;
-  if (status.text() == kLearnerRefusal) return false;
+  if (wire::etcd_errors::kNoLeader.matches(status)) return true;
+  if (wire::etcd_errors::kNotForLearner.matches(status)) return false;
   return !status.ok() && status.code() != Code::kUnavailable && status.code() != Code::kInternal;
 }
 
@@ -100,7 +100,7 @@ asio::awaitable<void> Members::probe_role(size_t index) {
     options.deadline = clock_.now() + kRoleProbeTimeout;
     const Result<std::string> answer = co_await channel.unary(kMemberListMethod, std::string(), std::move(options));
     if (roles_.empty()) break;
-    if (answer.status().text() == kLearnerRefusal) {
+    if (wire::etcd_errors::kNotForLearner.matches(answer.status())) {
       roles_[index] = Role::kLearner;
     } else if (answer.status().code() == Code::kUnavailable) {
       roles_[index] = Role::kUnknown;

@@ -10,6 +10,7 @@
 #include "rpc/gzip_response.h"
 #include "v3election.pb.h"
 #include "v3lock.pb.h"
+#include "wire/etcd_errors.h"
 
 namespace proxy::grpc {
 
@@ -198,7 +199,7 @@ asio::awaitable<Status> Proxy::check_health(bool watches_too) {
   range.set_key(keys_.outer("a"));
   pb::RangeResponse found;
   const Status asked = co_await members_.ask("/etcdserverpb.KV/Range", range, found, kHealthTimeout);
-  const bool alive = asked.ok() || asked.code() == Code::kPermissionDenied || asked.text() == "etcdserver: user name is empty";
+  const bool alive = asked.ok() || asked.code() == Code::kPermissionDenied || wire::etcd_errors::kUserEmpty.matches(asked);
   if (!alive) co_return Status(asked.code(), "GET ERROR:" + std::string(asked.text()));
   if (!watches_too || !asked.ok()) co_return Status();
   rpc::CallOptions options;

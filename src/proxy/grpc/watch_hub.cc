@@ -6,6 +6,7 @@
 #include "client/client.h"
 #include "client/go_client.h"
 #include "net/spawn.h"
+#include "wire/etcd_errors.h"
 
 namespace proxy::grpc {
 
@@ -38,8 +39,9 @@ std::string feed_key(pb::WatchCreateRequest request, const rpc::CallContext& con
 // gets the refusal, so that a client with a bad token does not reconnect in a loop. Other clients always get it.
 Status end_for_expired_token(const rpc::ServerStream& stream, bool has_watches, std::string_view refusal) {
   if (!client::is_go_client(stream.context().metadata)) return Status();
-  constexpr std::string_view kInvalidToken = "etcdserver: invalid auth token";
-  return has_watches && refusal.ends_with(kInvalidToken) ? Status(Code::kUnavailable, std::string(kInvalidToken)) : Status();
+  return has_watches && wire::etcd_errors::kInvalidToken.matches(refusal)
+             ? Status(Code::kUnavailable, std::string(wire::etcd_errors::kInvalidToken.text))
+             : Status();
 }
 
 }  // namespace

@@ -165,7 +165,7 @@ asio::awaitable<Result<std::string>> request_tunnel(net::Stream& stream, std::st
     char byte = 0;
     const Result<size_t> received = co_await stream.read_some(&byte, 1);
     if (!received.ok()) {
-      const std::string why(received.status().text() == "EOF" ? "unexpected EOF" : received.status().text());
+      const std::string why(received.status().code() == Code::kOutOfRange ? "unexpected EOF" : received.status().text());
       co_return Status(Code::kUnavailable, "reading server HTTP response: " + why);
     }
     response += byte;

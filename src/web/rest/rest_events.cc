@@ -9,6 +9,7 @@
 #include "rpc.pb.h"
 #include "web/rest/rest_request.h"
 #include "web/source_reader.h"
+#include "wire/etcd_errors.h"
 #include "wire/json.h"
 
 namespace web {
@@ -40,14 +41,9 @@ struct EventFeed {
 
 // Turns "rpc error: code = PermissionDenied desc = etcdserver: permission denied" back into a Status.
 Status parse_cancel_reason(const std::string& text) {
-  constexpr std::string_view kDescriptionMarker = " desc = ";
-  const size_t at = text.find(kDescriptionMarker);
-  const std::string reason = at == std::string::npos ? text : text.substr(at + kDescriptionMarker.size());
-  const bool denied = text.find("PermissionDenied") != std::string::npos;
-  return Status(denied                    ? Code::kPermissionDenied
-                : at == std::string::npos ? Code::kInvalidArgument
-                                          : Code::kUnauthenticated,
-                reason);
+  const std::optional<Status> refusal = wire::parse_rpc_error(text);
+  if (!refusal) return Status(Code::kInvalidArgument, text);
+  return refusal->code() == Code::kPermissionDenied ? *refusal : Status(Code::kUnauthenticated, std::string(refusal->text()));
 }
 
 std::string status_event(std::string_view type, const Status& status, int64_t compact_revision) {

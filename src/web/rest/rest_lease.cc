@@ -12,6 +12,7 @@
 #include "mvcc/request.h"
 #include "rpc.pb.h"
 #include "web/rest/rest_request.h"
+#include "wire/etcd_errors.h"
 
 namespace web {
 
@@ -25,7 +26,6 @@ namespace {
 
 // A lease may expire between two steps. If it does so repeatedly, its TTL is shorter than a round.
 constexpr int kRoundsMax = 5;
-constexpr std::string_view kLeaseExists = "etcdserver: lease already exists";
 constexpr int kDigestBits = 24;
 
 int64_t lease_id(uint64_t random, std::string_view key, int64_t ttl_s) {
@@ -102,8 +102,8 @@ asio::awaitable<void> put_with_ttl(SitePtr site, RestRequestPtr request, Precond
       lease = fresh_lease_id(site->node, request->key, ttl_s);
       is_reused = false;
       const Status granted = co_await grant(site, request, lease, ttl_s);
-      if (granted.text() == kLeaseExists) lease = fresh_lease_id(site->node, request->key, ttl_s);
-      if (!granted.ok() && granted.text() != kLeaseExists) co_return request->fail(granted);
+      if (wire::etcd_errors::kLeaseExists.matches(granted)) lease = fresh_lease_id(site->node, request->key, ttl_s);
+      if (!granted.ok() && !wire::etcd_errors::kLeaseExists.matches(granted)) co_return request->fail(granted);
       continue;
     }
     if (!answer.status.ok()) co_return request->fail(answer.status);

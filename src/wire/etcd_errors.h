@@ -1,0 +1,63 @@
+// The errors of etcd's API that this program reacts to. Their gRPC codes are ambiguous, and the server may be Go etcd, so only
+// the text identifies them. Compare such texts through this table and nowhere else. Pure; any thread.
+#pragma once
+
+#include <cstdint>
+#include <optional>
+#include <string_view>
+
+#include "base/status.h"
+
+namespace wire {
+
+struct EtcdError {
+  enum class Match : uint8_t { kWhole, kEnd, kAnywhere };
+
+  std::string_view text;
+  Match match = Match::kWhole;
+
+  bool matches(std::string_view error) const;
+  bool matches(const base::Status& status) const { return matches(status.text()); }
+};
+
+namespace etcd_errors {
+
+inline constexpr EtcdError kNoLeader{"etcdserver: no leader"};
+inline constexpr EtcdError kNotForLearner{"etcdserver: rpc not supported for learner"};
+inline constexpr EtcdError kCompacted{"etcdserver: mvcc: required revision has been compacted"};
+inline constexpr EtcdError kFutureRevision{"etcdserver: mvcc: required revision is a future revision"};
+inline constexpr EtcdError kLeaseExists{"etcdserver: lease already exists"};
+inline constexpr EtcdError kLeaseNotFound{"etcdserver: requested lease not found"};
+inline constexpr EtcdError kAuthNotEnabled{"etcdserver: authentication is not enabled"};
+inline constexpr EtcdError kPermissionDenied{"etcdserver: permission denied"};
+inline constexpr EtcdError kUserExists{"etcdserver: user name already exists"};
+inline constexpr EtcdError kRoleExists{"etcdserver: role name already exists"};
+inline constexpr EtcdError kRootRoleMissing{"etcdserver: root user does not have root role"};
+
+// A watch's cancel reason has these after "rpc error: code = ... desc = ".
+inline constexpr EtcdError kInvalidToken{"etcdserver: invalid auth token", EtcdError::Match::kEnd};
+inline constexpr EtcdError kAuthRevisionOld{"etcdserver: revision of auth store is old", EtcdError::Match::kEnd};
+inline constexpr EtcdError kUserEmpty{"etcdserver: user name is empty", EtcdError::Match::kEnd};
+
+// These come with other prefixes, or with details after them.
+inline constexpr EtcdError kAnyPermissionDenied{"permission denied", EtcdError::Match::kAnywhere};
+inline constexpr EtcdError kUserNotFound{"user name not found", EtcdError::Match::kEnd};
+inline constexpr EtcdError kAuthFailed{"invalid user ID or password", EtcdError::Match::kAnywhere};
+inline constexpr EtcdError kTooManyOperations{"too many operations", EtcdError::Match::kAnywhere};
+inline constexpr EtcdError kRequestTooLarge{"request is too large", EtcdError::Match::kAnywhere};
+inline constexpr EtcdError kMessageTooLarge{"message larger than max", EtcdError::Match::kAnywhere};
+
+// A Go proxy passes these on from its own client. The request was not sent.
+inline constexpr EtcdError kNoAddress{"there is no address available"};
+inline constexpr EtcdError kNoConnection{"there is no connection available"};
+
+}  // namespace etcd_errors
+
+// Reads "rpc error: code = X desc = Y", which is how a watch's cancel reason carries an error. nullopt: it has another form.
+std::optional<base::Status> parse_rpc_error(std::string_view text);
+
+// Maintenance.Status lists all alarms of the cluster among its errors, as "memberID:7 alarm:CORRUPT".
+bool is_alarm_text(std::string_view error);
+bool is_corrupt_alarm_text(std::string_view error, uint64_t member_id);
+
+}  // namespace wire
