@@ -1,8 +1,7 @@
 #include "cli/arguments.h"
 
 #include <CLI/CLI.hpp>
-#include <algorithm>
-#include <array>
+#include <optional>
 #include <set>
 #include <string_view>
 #include <unordered_map>
@@ -11,145 +10,121 @@
 namespace cli {
 namespace {
 
-// Go spellings that CLI11 would misread get a marker before parsing. The marker is removed from the results, because a word
-// that looks like a flag may be the value of the previous flag.
-//
-// - `--name=` becomes `--name=<mark>`: CLI11 would take the next word as the value.
-// - `-name` becomes `--<mark>name`, an alias of the flag: CLI11 allows only one letter after a single dash.
-// - `-n=value` becomes `-n<mark>=value`: CLI11 would keep the '='.
-//
-// The marker is a byte that occurs in no word that could be a flag or a flag's value. CLI11 2.4 rejects control codes in names,
-// and the value of a put, which is a positional argument, may contain every byte.
-char choose_mark(std::span<const std::string> line) {
-  constexpr int kHighest = 0xff, kLowest = 0x80;
-  std::array<bool, kHighest + 1> taken{};
-  bool follows_flag = false;
-  for (const std::string& word : line) {
-    const bool is_flag = word.starts_with('-');
-    if (is_flag || follows_flag) {
-      for (const char byte : word) taken[static_cast<unsigned char>(byte)] = true;
-    }
-    follows_flag = is_flag;
-  }
-  for (int byte = kHighest; byte >= kLowest; --byte) {
-    if (!taken[static_cast<size_t>(byte)]) return static_cast<char>(byte);
-  }
-  return static_cast<char>(kHighest);
-}
-
-std::string marked(std::string_view word, Dashes dashes, char mark) {
-  std::string out(word);
-  if (word.size() < 2 || word[0] != '-' || word == "--") return out;
-  const size_t equals = word.find('=');
-  if (word[1] != '-' && dashes == Dashes::kPosix) {
-    if (equals != std::string_view::npos && equals >= 2 && equals + 1 < word.size()) out.insert(equals, 1, mark);
-    return out;
-  }
-  if (word[1] != '-') out.insert(0, "-").insert(2, 1, mark);
-  if (equals != std::string_view::npos) out += mark;
-  return out;
-}
-
-std::string unmarked(std::string word, char mark) {
-  if (word.size() > 3 && word.starts_with("--") && word[2] == mark) word.erase(0, 1);
-  word.erase(std::remove(word.begin(), word.end(), mark), word.end());
-  return word;
-}
-
-std::string value_text(std::string value, char mark) {
-  if (value.size() > 1 && value[0] == mark && value[1] == '=') value.erase(0, 2);
-  return unmarked(std::move(value), mark);
-}
-
-// Whether a word starts like a flag. CLI11 treats "---x" and "-5" as positional arguments.
-bool looks_like_flag(std::string_view word) { return word.size() > 1 && word[0] == '-'; }
-
-class ArgumentParser : CLI::App {
+// Finds the flags that one word names: "--name", or shorthands such as "-ab" and "-nvalue". CLI11 does not get the whole
+// command line, because it reads "--name=", "-n=value" and "-name" differently from Go.
+class FlagMatcher {
  public:
-  ArgumentParser(std::span<const KnownFlag> flags, Dashes dashes, Positionals positionals, char mark)
-      : dashes_(dashes), mark_(mark) {
-    set_help_flag();
-    allow_extras();
-    prefix_command(positionals == Positionals::kLast);
+  struct Match {
+    std::vector<Arguments::Value> values;  // a boolean has "true"; another flag has the rest of the word, which may be empty
+    std::string unknown;                   // the rest of the word from the first unknown flag on: "-xb" of "-axb"
+  };
+
+  explicit FlagMatcher(std::span<const KnownFlag> flags) {
+    app_.set_help_flag();
+    app_.allow_extras();
     std::set<std::string_view> names;
     std::set<char> shorthands;
     for (size_t i = 0; i < flags.size(); ++i) {
       const KnownFlag& flag = flags[i];
       if (!names.insert(flag.name).second) continue;
       std::string spellings = "--" + flag.name;
-      if (dashes == Dashes::kGo) spellings += std::string(",--") + mark + flag.name;
       if (flag.shorthand != 0 && shorthands.insert(flag.shorthand).second) spellings += std::string(",-") + flag.shorthand;
-      add(std::move(spellings), flag.is_boolean, i);
+      CLI::Option* option = flag.is_boolean ? app_.add_flag(spellings) : app_.add_option(spellings)->expected(0, 1);
+      option->multi_option_policy(CLI::MultiOptionPolicy::TakeAll);
+      indexes_.emplace(option, i);
     }
-    // For a boolean, "-o=false" is parsed as "-o" followed by this flag.
-    if (dashes == Dashes::kPosix) add(std::string("-") + mark, false, Arguments::kNone);
   }
 
-  Arguments read(std::span<const std::string> line) {
-    std::vector<std::string> reversed;
-    reversed.reserve(line.size());
-    for (size_t i = line.size(); i > 0; --i) reversed.push_back(marked(line[i - 1], dashes_, mark_));
-    Arguments out;
-    try {
-      parse(std::move(reversed));
-    } catch (const CLI::ArgumentMismatch&) {
-      out.lacks_value = true;
+  Match match(const std::string& word) {
+    app_.clear();
+    const size_t earlier = app_.parse_order().size();  // some versions of CLI11 keep it after clear()
+    app_.parse(std::vector<std::string>{word});
+    Match out;
+    for (const CLI::Option* option : std::span(app_.parse_order()).subspan(earlier)) {
+      out.values.push_back({indexes_.at(option), option->results().back()});
     }
-    collect_values(out);
-    collect_remaining(line, out);
+    if (out.values.empty()) {
+      out.unknown = word;
+    } else if (const std::vector<std::string> left_over = app_.remaining(); !left_over.empty()) {
+      out.unknown = left_over.front();
+    }
     return out;
   }
 
  private:
-  void add(std::string spellings, bool is_boolean, size_t flag) {
-    CLI::Option* option = is_boolean ? add_flag(std::move(spellings)) : add_option(std::move(spellings));
-    option->multi_option_policy(CLI::MultiOptionPolicy::TakeAll);
-    flags_.emplace(option, flag);
-  }
-
-  void collect_values(Arguments& out) {
-    std::unordered_map<const CLI::Option*, size_t> taken;
-    for (const CLI::Option* option : parse_order()) {
-      std::string text = value_text(option->results()[taken[option]++], mark_);
-      const size_t flag = flags_.at(option);
-      if (flag != Arguments::kNone) {
-        out.values.push_back({flag, std::move(text)});
-      } else if (!out.values.empty()) {
-        out.values.back().text = text.substr(1);  // after the '='
-      }
-    }
-  }
-
-  void collect_remaining(std::span<const std::string> line, Arguments& out) {
-    using Kind = CLI::detail::Classifier;
-    bool positional_only = false;
-    for (size_t i = 0; i < missing_.size(); ++i) {
-      const auto& [kind, text] = missing_[i];
-      const size_t index = line.size() - (missing_.size() - i);  // valid if all later words are left over, too
-      std::string word = positional_only ? line[index] : looks_like_flag(text) ? unmarked(text, mark_) : text;
-      if (!positional_only && kind == Kind::POSITIONAL_MARK) {
-        positional_only = true;
-      } else if (positional_only || (kind == Kind::NONE && !looks_like_flag(word))) {
-        // All later words are left over after "--", and with prefix_command() from the first positional argument on.
-        if (get_prefix_command() && !positional_only) out.first_positional = index;
-        positional_only = positional_only || get_prefix_command();
-        out.positional.push_back(std::move(word));
-      } else if (out.unknown.empty()) {
-        out.unknown = std::move(word);
-      }
-    }
-  }
-
-  const Dashes dashes_;
-  const char mark_;
-  std::unordered_map<const CLI::Option*, size_t> flags_;  // to the index of the known flag
+  CLI::App app_;
+  std::unordered_map<const CLI::Option*, size_t> indexes_;  // of the known flags
 };
+
+// A word that starts with a dash, split at its first '='.
+struct FlagWord {
+  std::string names;  // "--name" or "-abn"
+  std::optional<std::string> value;
+};
+
+FlagWord split_flag_word(const std::string& word, Dashes dashes) {
+  const bool has_one_dash = word[1] != '-';
+  size_t equals = word.find('=');
+  // For pflag, the value of "-n=" is "=".
+  if (has_one_dash && dashes == Dashes::kPosix && equals == word.size() - 1) equals = std::string::npos;
+  FlagWord out{word.substr(0, equals), std::nullopt};
+  if (equals != std::string::npos) out.value = word.substr(equals + 1);
+  if (has_one_dash && dashes == Dashes::kGo) out.names.insert(0, 1, '-');
+  return out;
+}
+
+// Reads the flags in `words[0]`. Returns the number of words used, which is 2 if the next one is a value.
+size_t read_flag_word(FlagMatcher& matcher, std::span<const KnownFlag> flags, std::span<const std::string> words, Dashes dashes,
+                      Arguments& out) {
+  const FlagWord word = split_flag_word(words[0], dashes);
+  const std::string from_equals = word.value ? "=" + *word.value : "";
+  const FlagMatcher::Match match = matcher.match(word.names);
+  out.values.insert(out.values.end(), match.values.begin(), match.values.end());
+  if (!match.unknown.empty()) {
+    if (out.unknown.empty()) out.unknown = match.values.empty() ? words[0] : match.unknown + from_equals;
+    return 1;
+  }
+  Arguments::Value& last = out.values.back();
+  const bool is_boolean = flags[last.flag].is_boolean;
+  if (!is_boolean && !last.text.empty()) {
+    last.text += from_equals;  // "-nkey=value"
+  } else if (word.value) {
+    last.text = *word.value;
+  } else if (!is_boolean && words.size() > 1) {
+    last.text = words[1];
+    return 2;
+  } else if (!is_boolean) {
+    out.values.pop_back();
+    out.lacks_value = true;
+  }
+  return 1;
+}
 
 }  // namespace
 
 Arguments read_arguments(std::span<const KnownFlag> flags, std::span<const std::string> line, Dashes dashes,
                          Positionals positionals) {
-  return ArgumentParser(flags, dashes, positionals, choose_mark(line)).read(line);
+  FlagMatcher matcher(flags);
+  Arguments out;
+  std::span<const std::string> rest = line;
+  while (!rest.empty()) {
+    const std::string& word = rest.front();
+    if (word == "--") {
+      rest = rest.subspan(1);
+      break;
+    }
+    if (word.size() > 1 && word[0] == '-') {
+      rest = rest.subspan(read_flag_word(matcher, flags, rest, dashes, out));
+    } else if (positionals == Positionals::kLast) {
+      out.first_positional = line.size() - rest.size();
+      break;
+    } else {
+      out.positional.push_back(word);
+      rest = rest.subspan(1);
+    }
+  }
+  out.positional.insert(out.positional.end(), rest.begin(), rest.end());
+  return out;
 }
 
 }  // namespace cli

@@ -1,4 +1,4 @@
-// Splits a command line into flags with their values and positional arguments. CLI11 does the parsing; only arguments.cc
+// Splits a command line into flags with their values and positional arguments. CLI11 matches the names; only arguments.cc
 // includes it, because its header is slow to compile. The meaning of values and the error texts belong to flag_set.h
 // (spf13/pflag) and go_flag_set.h (Go's flag package). Pure; any thread.
 #pragma once
