@@ -28,12 +28,20 @@ struct Binding {
   bool is_boolean = false;   // --flag alone means true
 };
 
+// Whether Go etcd 3.7 has the flag. If not, its variable may be meant for another program that shares the environment.
+enum class FlagOrigin {
+  kEtcd,
+  kOwn,        // a variable with an unsuitable value is ignored with a warning
+  kOwnStrict,  // such a variable stops the start, because it would be unsafe to ignore
+};
+
 struct ServerFlag {
   std::string_view name;
   std::string_view file_key;       // in the configuration file, "a.b" for b in block a; empty: not there
   std::string_view shown_default;  // as the help text shows it behind the name: " 'x'"
   std::string_view help;           // lines; empty: not in the help text
   Binding binding;
+  FlagOrigin origin = FlagOrigin::kEtcd;
 };
 
 // Titles of the help text in order, and the rows under each.

@@ -44,17 +44,19 @@ std::map<std::string, std::string> to_map(std::span<const std::string> environme
 
 // --- variables that Go etcd ignores ---
 // They may be meant for another program that shares the environment, such as a backup script. So they never stop a member, and
-// never override a setting that Go etcd has. Flags that it would be unsafe to ignore, such as --hold-cluster-version and those
-// of the audit log, are not listed.
+// never override a setting that Go etcd has.
 
-// In the order in which their variables are read, after those of Go etcd's flags. Legacy flags are of this kind too.
-constexpr std::string_view kOwnFlags[] = {
-    "backup-url",  "backup-keep",        "backup-key-file",        "discovery",           "enable-console",
-    "enable-rest", "enable-v2",          "leader-priority",        "memory-budget-bytes", "net-threads",
-    "proxy",       "proxy-failure-wait", "proxy-refresh-interval", "scrub-interval",      "self-repair"};
-
+// The flags of such variables, in the order in which they are read, after those of Go etcd's flags.
 std::vector<std::string> flags_that_go_lacks() {
-  std::vector<std::string> names(std::begin(kOwnFlags), std::end(kOwnFlags));
+  std::vector<std::string> names = {"proxy", "proxy-failure-wait", "proxy-refresh-interval"};
+  for (const FlagSection& section : flag_sections()) {
+    for (const ServerFlag& flag : section.flags) {
+      if (flag.origin == FlagOrigin::kOwn) names.emplace_back(flag.name);
+    }
+  }
+  std::ranges::sort(names);
+  // The other backup settings are valid only with a URL.
+  std::ranges::stable_partition(names, [](const std::string& name) { return name == "backup-url"; });
   for (const ServerFlag& flag : legacy_flags()) names.emplace_back(flag.name);
   return names;
 }
