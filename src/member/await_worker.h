@@ -1,5 +1,5 @@
-// Lets a coroutine wait for work on a worker thread, or for long work in turns of the loop. A worker's closure must own its
-// data, because the coroutine may be destroyed before the closure runs.
+// Lets a coroutine wait for work on a worker thread. The closure must own its data, because the coroutine may be destroyed
+// before the closure runs.
 #pragma once
 
 #include <asio.hpp>
@@ -8,7 +8,6 @@
 #include <utility>
 
 #include "base/loop.h"
-#include "member/turns.h"
 
 namespace member {
 
@@ -24,23 +23,6 @@ auto submit_and_wait(base::Worker& worker, std::function<void()> work, Token&& t
 
 inline asio::awaitable<void> await_worker(base::Worker& worker, std::function<void()> work) {
   co_await submit_and_wait(worker, std::move(work), asio::use_awaitable);
-}
-
-// `work` runs on a fiber for as long as it is `wanted`, see Turns::add_long(); the coroutine waits for its end in any case.
-template <class Token>
-auto work_in_turns_and_wait(Turns& turns, ClientKey client, std::function<void()> work, std::function<bool()> wanted,
-                            Token&& token) {
-  return asio::async_initiate<Token, void()>(
-      [&turns, client](auto handler, std::function<void()> job, std::function<bool()> is_wanted) {
-        auto shared = std::make_shared<decltype(handler)>(std::move(handler));
-        turns.add_long(std::move(job), std::move(is_wanted), [shared] { std::move (*shared)(); }, client);
-      },
-      token, std::move(work), std::move(wanted));
-}
-
-inline asio::awaitable<void> await_turns(Turns& turns, std::function<void()> work, std::function<bool()> wanted,
-                                         ClientKey client = kNoClient) {
-  co_await work_in_turns_and_wait(turns, client, std::move(work), std::move(wanted), asio::use_awaitable);
 }
 
 }  // namespace member

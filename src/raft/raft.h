@@ -122,7 +122,6 @@ class Raft {
   std::vector<ReadState> read_states;
 
   void set_randomized_election_timeout_for_test(int ticks) { randomized_timeout_ = ticks; }
-  Progress* progress_for_test(NodeId id) { return group_.find(id); }
 
  private:
   enum class Campaign { kPreElection, kElection, kTransfer };

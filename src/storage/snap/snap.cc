@@ -18,7 +18,6 @@ using base::Term;
 namespace {
 
 constexpr std::string_view kSuffix = ".snap";
-constexpr std::string_view kDbSuffix = ".snap.db";
 
 Status damaged_snap(const std::string& why) { return Status(Code::kDataLoss, "snap: " + why); }
 
@@ -98,13 +97,7 @@ Result<std::vector<std::string>> SnapDir::list() {
   return names;
 }
 
-Result<std::optional<SnapFile>> SnapDir::load_newest() { return load_newest_where(nullptr); }
-
-Result<std::optional<SnapFile>> SnapDir::load_newest_of(std::span<const WalSnapshot> records) {
-  return load_newest_where(&records);
-}
-
-Result<std::optional<SnapFile>> SnapDir::load_newest_where(std::span<const WalSnapshot>* records) {
+Result<std::optional<SnapFile>> SnapDir::load_newest() {
   const Result<std::vector<std::string>> names = list();
   if (!names.ok()) return names.status();
   for (const std::string& name : *names) {
@@ -112,11 +105,7 @@ Result<std::optional<SnapFile>> SnapDir::load_newest_where(std::span<const WalSn
     const Result<std::string> bytes = io::read_file(disk_, path, kSnapFileBytesMax);
     if (!bytes.ok()) return bytes.status();
     Result<SnapFile> snap = decode_snap(*bytes);
-    if (snap.ok()) {
-      const auto matches = [&](const WalSnapshot& record) { return record.index == snap->index && record.term == snap->term; };
-      if (records == nullptr || std::any_of(records->begin(), records->end(), matches)) return std::optional(std::move(*snap));
-      continue;
-    }
+    if (snap.ok()) return std::optional(std::move(*snap));
     const std::string aside = path + ".broken";
     base::log::warn("failed to read a snap file", {{"path", path}, {"error", snap.status()}});
     if (Status done = disk_.rename(path, aside); !done.ok()) return done;
@@ -140,25 +129,6 @@ Result<size_t> SnapDir::purge(size_t keep_count) {
   if (removed == 0) return removed;
   if (Status done = disk_.sync_dir(dir_); !done.ok()) return done;
   return removed;
-}
-
-Status SnapDir::remove_orphans(Index index) {
-  const Result<std::vector<std::string>> names = disk_.list(dir_);
-  if (!names.ok()) return names.status();
-  for (const std::string& name : *names) {
-    bool orphan = name.starts_with("db.tmp") || name.ends_with(".tmp");
-    if (name.ends_with(kDbSuffix)) {
-      const std::string_view digits = std::string_view(name).substr(0, name.size() - kDbSuffix.size());
-      const std::optional<uint64_t> received = base::parse_hex(digits);
-      if (!received.has_value()) base::log::error("failed to parse index from filename", {{"path", name}});
-      orphan = received.has_value() && *received < index.value();
-    }
-    if (!orphan) continue;
-    const std::string path = io::join(dir_, name);
-    base::log::info("found an orphaned file; deleting", {{"path", path}});
-    if (Status done = disk_.unlink(path); !done.ok()) return done;
-  }
-  return {};
 }
 
 }  // namespace storage

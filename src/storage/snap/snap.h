@@ -37,18 +37,12 @@ class SnapDir {
   base::Status save(const SnapFile& snap);
   // The newest file that can be read; damaged ones on the way are renamed to *.broken and logged. nullopt: there is none.
   base::Result<std::optional<SnapFile>> load_newest();
-  // The same among those that match a record of the log (index and term).
-  base::Result<std::optional<SnapFile>> load_newest_of(std::span<const WalSnapshot> records);
   // Names of .snap files, newest (highest term, then index) first.
   base::Result<std::vector<std::string>> list();
   // Keeps the `keep_count` newest .snap files; returns how many were removed.
   base::Result<size_t> purge(size_t keep_count);
-  // Removes received databases ("<index>.snap.db") below `index`, and what interrupted work left ("db.tmp*", "*.tmp").
-  base::Status remove_orphans(base::Index index);
 
  private:
-  base::Result<std::optional<SnapFile>> load_newest_where(std::span<const WalSnapshot>* records);
-
   io::Disk& disk_;
   const std::string dir_;
 };

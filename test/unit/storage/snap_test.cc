@@ -70,10 +70,6 @@ TEST_CASE("snap: the newest readable one is loaded, damaged ones are set aside")
       "0000000000000002-0000000000000064.snap", "0000000000000001-0000000000000384.snap"};
   CHECK(*dir.list() == newest_first);
   CHECK((*dir.load_newest())->index == Index(300));
-  const std::vector<storage::WalSnapshot> records = {
-      {}, {Index(900), Term(1), {}}, {Index(200), Term(2), {}}, {Index(300), Term(1), {}}};
-  CHECK((*dir.load_newest_of(records))->index == Index(200));
-  CHECK_FALSE(dir.load_newest_of({})->has_value());
 
   disk.damage_for_test("/0000000000000002-000000000000012c.snap", 20, 1);
   CHECK((*dir.load_newest())->index == Index(200));
@@ -82,19 +78,6 @@ TEST_CASE("snap: the newest readable one is loaded, damaged ones are set aside")
   CHECK(*dir.purge(2) == 1);
   CHECK(*dir.purge(2) == 0);
   CHECK(dir.list()->back() == "0000000000000002-0000000000000064.snap");
-}
-
-TEST_CASE("snap: orphans") {
-  const QuietLog quiet;
-  io::MemDisk disk;
-  SnapDir dir(disk, "/");
-  REQUIRE(dir.save(snap(1, 5)).ok());
-  for (const char* name : {"/0000000000000004.snap.db", "/0000000000000005.snap.db", "/db.tmp.123", "/db", "/x.tmp"}) {
-    REQUIRE(disk.open(name, io::OpenMode::kCreate).ok());
-  }
-  REQUIRE(dir.remove_orphans(Index(5)).ok());
-  const std::vector<std::string> left = {"0000000000000001-0000000000000005.snap", "0000000000000005.snap.db", "db"};
-  CHECK(*disk.list("/") == left);
 }
 
 TEST_CASE("snap: a saved file survives every power cut, an unsaved one does no harm") {
