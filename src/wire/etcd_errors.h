@@ -47,7 +47,7 @@ inline constexpr EtcdError kTooManyOperations{"too many operations", EtcdError::
 inline constexpr EtcdError kRequestTooLarge{"request is too large", EtcdError::Match::kAnywhere};
 inline constexpr EtcdError kMessageTooLarge{"message larger than max", EtcdError::Match::kAnywhere};
 
-// A Go proxy passes these on from its own client. The request was not sent.
+// The Go client knows from these that the request was not sent.
 inline constexpr EtcdError kNoAddress{"there is no address available"};
 inline constexpr EtcdError kNoConnection{"there is no connection available"};
 
