@@ -58,7 +58,9 @@ UNITDIR ?= $(PREFIX)/lib/systemd/system
 COMPLETIONS := $(foreach p,etcdctl etcdutl,$(p):bash:bash-completion/completions/$(p) $(p):zsh:zsh/site-functions/_$(p) \
   $(p):fish:fish/vendor_completions.d/$(p).fish)
 
-.PHONY: install uninstall deb deb-package dist
+.PHONY: settings install uninstall deb deb-package dist
+settings: all  ## add new server flags to packaging/etcd.default and etcd.conf.yml
+	packaging/settings $(OUT)/bin/etcd packaging
 install: all  ## install below PREFIX (default /usr/local) and DESTDIR: programs, manual, completions, systemd unit, its user
 	install -d $(BINDIR) $(MANDIR)/man1 $(DOCDIR) $(DESTDIR)$(UNITDIR) $(DESTDIR)$(PREFIX)/lib/sysusers.d $(SHARE)/etcd
 	install -m 755 -s $(OUT)/bin/etcd $(BINDIR)/etcd

@@ -19,6 +19,7 @@ import importlib.machinery
 import json
 import os
 import random
+import re
 import shutil
 import signal
 import socket
@@ -52,6 +53,12 @@ STEADY_5S = "--election-timeout=5000"
 def is_ours():
     """Whether the server is ours and not the reference: only ours keeps the promises that go beyond etcd's."""
     return os.path.realpath(SERVER) != os.path.realpath(Path(os.environ.get("ETCD_REFERENCE", "/nonexistent")) / "etcd")
+
+
+def own_flags():
+    """The server flags that Go etcd refuses, from the manual. A unit test compares that list with the flag table."""
+    section = (TOP / "man/migration.md").read_text().split("### Flags that Go etcd refuses")[1].split("\n#")[0]
+    return set(re.findall(r"`(--[a-z0-9-]+)`", section))
 
 
 PORTS = range(15000, 20000)  # below those the kernel gives to clients

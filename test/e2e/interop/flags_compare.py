@@ -5,7 +5,7 @@ usage: flags_compare.py --ours PATH --reference PATH [--show] [--only WORD]
 
 Each case is run with both programs: exit code, what is printed on stdout, lines on stderr that are no JSON, and of the JSON
 lines those at level warn and above (msg and error) must agree. A member that starts is stopped as soon as it says it is ready.
-Python's standard library only. Ports: --port-base and the 20 above it.
+Ports: --port-base and the 20 above it.
 """
 import argparse
 import json
@@ -18,7 +18,11 @@ import sys
 import tempfile
 import threading
 
+import harness
+
 START_WAIT_S = 20
+# Go etcd's help lists these two, although it refuses them.
+ONLY_IN_OUR_HELP = harness.own_flags() - {'--discovery', '--discovery-proxy'}
 # Lines of one program only, by msg: what a later part of ours will say, Go's internals, the shutdown of real etcd.
 IGNORED = {
     'setting up serving from embedded etcd failed.', 'stopping insecure grpc server due to error',
@@ -244,10 +248,8 @@ def summary(folder, code, started, stdout, lines):
         return re.sub(r'(converting YAML to JSON: yaml: ).*', r'\1', text)
     notes = ['exit %d%s' % (code, ' after it was ready' if started else '')]
     for line in stdout.splitlines():
-        own = (r'    |  --(?:net-threads|leader-priority|enable-(?:rest|console|v2) |audit-log-|backup-|compaction-batch-'
-               r'|memory-budget-bytes|discovery-server-name|client-cert-allowed-cn|hold-cluster-version|self-repair'
-               r'|scrub-interval|ready-file)|CAUTIOUS|The unsafe')
-        if re.match(own, line) or line.startswith('C++ release'):
+        own = re.match(r'    |  --compaction-batch-|CAUTIOUS|The unsafe|C\+\+ release', line)
+        if own or line[2:].split(' ')[0] in ONLY_IN_OUR_HELP:
             continue  # descriptions are each program's own, and so are some flags
         if re.match(r'(Git SHA|Go Version):', line):
             line = line.split(':')[0]

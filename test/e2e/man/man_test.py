@@ -13,12 +13,7 @@ LISTED_ONLY = {"--discovery", "--discovery-proxy"}
 # The page names them; a help need not.
 HELP_ITSELF = {"--help", "--version", "--config-file", "--ready-file"}
 # Flags that real etcd does not have: left out when the page is held against it.
-OURS = {"--net-threads", "--enable-v2", "--enable-rest", "--enable-console", "--audit-log-outputs", "--audit-log-methods",
-        "--leader-priority", "--hold-cluster-version",
-        "--self-repair", "--scrub-interval", "--ready-file",
-        "--memory-budget-bytes",
-        "--audit-log-prefixes", "--audit-log-rotation-config-json", "--backup-url", "--backup-keep",
-        "--backup-key-file"} | LISTED_ONLY
+OURS = harness.own_flags()
 
 
 def plain(page):
@@ -50,10 +45,6 @@ def described_flags():
 
 
 class Man(unittest.TestCase):
-    def test_the_way_back_lists_the_flags_that_go_etcd_refuses(self):
-        section = (MAN / "migration.md").read_text().split("### Flags that Go etcd refuses")[1].split("\n#")[0]
-        self.assertEqual(OURS - set(re.findall(r"`(--[a-z0-9-]+)`", section)), set())
-
     def test_etcd(self):
         shown = listed(run(harness.SERVER, "--help")) - (set() if harness.is_ours() else LISTED_ONLY)
         described = described_flags()

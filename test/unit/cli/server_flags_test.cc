@@ -1,7 +1,10 @@
 #include <doctest/doctest.h>
 
 #include <algorithm>
+#include <filesystem>
+#include <fstream>
 #include <set>
+#include <sstream>
 
 #include "base/flags.h"
 #include "base/os/cgroup.h"
@@ -557,4 +560,19 @@ TEST_CASE("server flags: paths-relative-to-file") {
   CHECK(service.peer_tls.key_file == "/etc/etcd/member/peer.key");
   CHECK(read_at("/etc/etcd/etcd.yml", "false").config.peer_tls.key_file == "peer.key");
   CHECK(read_at("/etc/etcd/etcd.yml", "'true'").error == "paths-relative-to-file must be true or false (line 1)");
+}
+
+TEST_CASE("server flags: the manual's list of flags that Go etcd refuses agrees with the table") {
+  std::ostringstream page;
+  page << std::ifstream(std::filesystem::path(__FILE__).parent_path() / "../../../man/migration.md").rdbuf();
+  const size_t begin = page.str().find("### Flags that Go etcd refuses");
+  REQUIRE(begin != std::string::npos);
+  const std::string list = page.str().substr(begin, page.str().find("\n#", begin) - begin);
+  for (const cli::FlagSection& section : cli::flag_sections()) {
+    for (const cli::ServerFlag& flag : section.flags) {
+      const std::string name(flag.name);
+      CAPTURE(name);
+      CHECK((list.find("`--" + name + "`") != std::string::npos) == (flag.origin != cli::FlagOrigin::kEtcd));
+    }
+  }
 }
