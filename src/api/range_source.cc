@@ -168,8 +168,14 @@ class LongRange : public std::enable_shared_from_this<LongRange> {
   }
   void measure(mvcc::RangeAnswer answer) {
     answer_ = std::move(answer);
-    if (answer_.reader->measured()) return finish(Status());  // The index's counts usually suffice.
     const std::shared_ptr<LongRange> self = shared_from_this();
+    // A short answer is fetched before its response begins, so that the call keeps its admission slot and can be cancelled.
+    if (const std::shared_ptr<mvcc::ColdRows> rows = answer_.reader->cold_rows()) {
+      const std::function<bool()> wanted = still_needed();
+      const auto done = [self, wanted] { self->finish(wanted() ? Status() : read_aborted_error(self->node_)); };
+      return node_.read_pool().fetch(client_, rows, done, wanted);
+    }
+    if (answer_.reader->measured()) return finish(Status());  // The index's counts usually suffice.
     node_.turns().add_long([self] { self->status_ = self->answer_.reader->measure_all(); }, still_needed(),
                            [self] { self->finish(self->status_); }, client_);
   }

@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "base/fiber.h"
+#include "base/no_wait.h"
 #include "base/spare_buffer.h"
 #include "member/admission/admission.h"
 
@@ -87,6 +88,11 @@ void ResponseProducer::produce(size_t max, const rpc::ChunkSource::Done& done) {
     const size_t room = max - chunk.size();
     const bool leaves_headroom = undelivered_bytes_ > max && room > 4 * kHeadroomBytes;
     const Result<bool> more = reader_->read(&chunk, leaves_headroom ? room - kHeadroomBytes : room);
+    if (!more.ok() && more.status() == base::NoWait::error()) {
+      buffer_.assign(chunk);
+      return node_.read_pool().fetch(client_, reader_->cold_rows(),
+                                     [self = shared_from_this(), max, done] { self->produce(max, done); });
+    }
     if (!more.ok()) return done(more.status());
     has_more_ = *more;
     buffer_.swap(chunk);

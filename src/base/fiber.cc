@@ -26,6 +26,7 @@ struct Fiber::Context {
   size_t units_left = 0;
   bool ignores_budget = false, is_cancelled = false, ended = false;
   std::exception_ptr exception;
+  std::shared_ptr<std::function<void()>> on_ready;  // not null while the fiber is paused in wait()
 #if defined(ETCD_ASAN)
   void* own_fake_stack = nullptr;
   void* caller_fake_stack = nullptr;
@@ -138,6 +139,12 @@ bool Fiber::resume_unbounded() {
 
 void Fiber::cancel() { context_->is_cancelled = true; }
 
+bool Fiber::notify_when_ready(std::function<void()> on_ready) {
+  if (context_->on_ready == nullptr) return false;
+  *context_->on_ready = std::move(on_ready);
+  return true;
+}
+
 bool Fiber::inside() { return t_current != nullptr; }
 
 void Fiber::worked(size_t units) {
@@ -153,6 +160,18 @@ void Fiber::worked(size_t units) {
 void Fiber::pause() {
   VERIFY(t_current != nullptr);
   t_current->leave();
+}
+
+void Fiber::wait(const std::function<void(std::function<void()> wake)>& start) {
+  Context* const context = t_current;
+  VERIFY(context != nullptr);
+  if (context->ignores_budget) return;
+  context->on_ready = std::make_shared<std::function<void()>>([] {});
+  start([weak = std::weak_ptr(context->on_ready)] {
+    if (const auto on_ready = weak.lock()) (*on_ready)();
+  });
+  context->leave();
+  context->on_ready.reset();
 }
 
 bool Fiber::cancelled() { return t_current != nullptr && t_current->is_cancelled; }

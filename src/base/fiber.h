@@ -29,12 +29,18 @@ class Fiber {
   bool resume_unbounded();
   // Makes cancelled() true inside the fiber: the result is no longer needed.
   void cancel();
+  // If the fiber has paused in wait(), returns true and calls `on_ready` when the wait is over, unless the fiber is resumed or
+  // destroyed before.
+  bool notify_when_ready(std::function<void()> on_ready);
 
   // --- for the code that runs on a fiber ---
   static bool inside();
   // Counts `units` of work, and pauses when the turn is used up.
   static void worked(size_t units);
   static void pause();
+  // Calls `start` and pauses. `start` arranges for `wake` to be called later, on this thread and outside any fiber. The fiber
+  // may be resumed before that, and under resume_unbounded() this does nothing, so the caller checks what has happened.
+  static void wait(const std::function<void(std::function<void()> wake)>& start);
   static bool cancelled();
 
   struct Context;

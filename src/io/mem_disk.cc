@@ -7,6 +7,7 @@
 #include <mutex>
 #include <set>
 
+#include "base/no_wait.h"
 #include "base/verify.h"
 
 namespace io {
@@ -96,6 +97,7 @@ struct MemDisk::State {
   uint64_t fail_change_at = kNever;
   uint64_t fail_sync_at = kNever;
   bool dead = false;
+  std::function<bool()> is_cold;
 
   // --- faults ---
   enum class Fate { kWorks, kFails, kDies };
@@ -297,6 +299,9 @@ class MemDisk::Handle final : public File {
   Result<size_t> read_at(uint64_t offset, char* into, size_t n) const override {
     const std::lock_guard hold(state_->mutex);
     if (dead()) return io_error("read", path_);
+    if (base::NoWait::refused() || (base::NoWait::active() && state_->is_cold && state_->is_cold())) {
+      return base::NoWait::refuse();
+    }
     if (offset >= node_->size) return size_t{0};
     n = static_cast<size_t>(std::min<uint64_t>(n, node_->size - offset));
     for (size_t done = 0; done < n;) {
@@ -568,6 +573,11 @@ void MemDisk::fail_change_after(uint64_t n) {
 void MemDisk::fail_sync_after(uint64_t n) {
   const std::lock_guard hold(state_->mutex);
   state_->fail_sync_at = state_->syncs + n;
+}
+
+void MemDisk::set_cold_reads(std::function<bool()> is_cold) {
+  const std::lock_guard hold(state_->mutex);
+  state_->is_cold = std::move(is_cold);
 }
 
 void MemDisk::set_capacity(uint64_t bytes) {

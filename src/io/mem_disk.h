@@ -53,6 +53,8 @@ class MemDisk final : public Disk {
   void fail_sync_after(uint64_t n);
   // Bytes of all files and reservations together; what would pass it fails with kResourceExhausted.
   void set_capacity(uint64_t bytes);
+  // A read inside a base::NoWait scope is refused if `is_cold` returns true. Null: none is.
+  void set_cold_reads(std::function<bool()> is_cold);
 
   // --- looking from outside, for tests: no faults, not counted ---
   // Flips the bits of `mask` in one byte, durably. REQUIRES: the byte exists.

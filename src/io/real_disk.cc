@@ -5,6 +5,7 @@
 #include <sys/file.h>
 #include <sys/stat.h>
 #include <sys/statvfs.h>
+#include <sys/uio.h>
 #include <unistd.h>
 
 #include <algorithm>
@@ -12,7 +13,9 @@
 #include <cstdio>
 #include <cstring>
 
+#include "base/no_wait.h"
 #include "base/text/errno_text.h"
+#include "io/slow_read_detector.h"
 
 namespace io {
 namespace {
@@ -54,12 +57,36 @@ auto retry(Call call) {
   return result;
 }
 
+// Whether RWF_NOWAIT tells cached reads from others. Most file systems without it fail with EOPNOTSUPP, but some always answer
+// EAGAIN. One answer serves the process, because only the files of the store are read without waiting.
+enum class NoWaitSupport : uint8_t { kUntested, kOnlyRefused, kWorks, kMissing };
+std::atomic<NoWaitSupport> g_no_wait{NoWaitSupport::kUntested};
+SlowReadDetector g_slow_reads;  // in use with kMissing
+
+ssize_t pread_no_wait(int fd, char* into, size_t n, uint64_t offset) {
+  const iovec buffer{into, n};
+  return retry([&] { return ::preadv2(fd, &buffer, 1, static_cast<off_t>(offset), RWF_NOWAIT); });
+}
+
 class RealFile final : public File {
  public:
   RealFile(int fd, std::string path) : fd_(fd), path_(std::move(path)) {}
   ~RealFile() override { ::close(fd_); }
 
   Result<size_t> read_at(uint64_t offset, char* into, size_t n) const override {
+    if (base::NoWait::refused()) return base::NoWait::error();
+    const NoWaitSupport support = g_no_wait.load(std::memory_order_relaxed);
+    if (support == NoWaitSupport::kMissing) return read_timed(offset, into, n);
+    if (base::NoWait::active()) return read_cached(offset, into, n, support);
+    Result<size_t> got = read_waiting(offset, into, n);
+    if (support == NoWaitSupport::kOnlyRefused && got.ok() && *got > 0) {
+      char byte;  // It is cached now.
+      g_no_wait = pread_no_wait(fd_, &byte, 1, offset) == 1 ? NoWaitSupport::kWorks : NoWaitSupport::kMissing;
+    }
+    return got;
+  }
+
+  Result<size_t> read_waiting(uint64_t offset, char* into, size_t n) const {
     size_t done = 0;
     while (done < n) {
       const ssize_t got = retry([&] { return ::pread(fd_, into + done, n - done, static_cast<off_t>(offset + done)); });
@@ -68,6 +95,31 @@ class RealFile final : public File {
       done += static_cast<size_t>(got);
     }
     return done;
+  }
+
+  // An error is a refusal too: the read that waits will report it.
+  Result<size_t> read_cached(uint64_t offset, char* into, size_t n, NoWaitSupport support) const {
+    size_t done = 0;
+    ssize_t got = 0;
+    while (done < n && (got = pread_no_wait(fd_, into + done, n - done, offset + done)) > 0) done += static_cast<size_t>(got);
+    if (got < 0 && (errno == EOPNOTSUPP || errno == ENOSYS || errno == EINVAL || errno == EPERM)) {
+      g_no_wait = NoWaitSupport::kMissing;
+      return read_timed(offset, into, n);
+    }
+    if (support != NoWaitSupport::kWorks) g_no_wait = done > 0 ? NoWaitSupport::kWorks : NoWaitSupport::kOnlyRefused;
+    if (done == n) return done;
+    if (got < 0) return base::NoWait::refuse();
+    // Linux 5.9 and 5.10 may return 0 before the end of the file.
+    const Result<uint64_t> end = size();
+    return end.ok() && offset + done >= *end ? Result<size_t>(done) : base::NoWait::refuse();
+  }
+
+  Result<size_t> read_timed(uint64_t offset, char* into, size_t n) const {
+    if (base::NoWait::active() && g_slow_reads.expects_slow_read()) return base::NoWait::refuse();
+    const auto began = std::chrono::steady_clock::now();
+    Result<size_t> got = read_waiting(offset, into, n);
+    g_slow_reads.record(n, std::chrono::steady_clock::now() - began);
+    return got;
   }
 
   Status write_at(uint64_t offset, std::string_view bytes) override {

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <random>
+#include <system_error>
 
 #include "base/fatal_handler.h"
 
@@ -44,6 +45,14 @@ std::vector<asio::io_context*> Runtime::net_loops() {
 
 base::Worker& Runtime::add_worker(const char* name) {
   return *workers_.emplace_back(std::make_unique<net::WorkerThread>(home_, name));
+}
+
+base::Worker* Runtime::try_add_worker(const char* name) {
+  try {
+    return &add_worker(name);
+  } catch (const std::system_error&) {
+    return nullptr;
+  }
 }
 
 void Runtime::run() {

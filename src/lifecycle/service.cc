@@ -120,9 +120,10 @@ Status Service::open_node() {
   link_ = std::make_unique<PeerLink>(config_, runtime_, metrics_.registry, dial_options, data->self, data->cluster_id);
   start_side_workers();
   tracer_ = start_tracing(config_, runtime_.home(), runtime_.loop(), *side_workers_.back(), metrics_.registry, seed);
-  const member::Environment environment{runtime_.loop(), disk_worker_,    helper_worker_,      runtime_.disk(), seed,
-                                        metrics_,        &member_client_, &link_->transport(), random_secret(), side_workers_,
-                                        &traffic_};
+  member::Environment environment{runtime_.loop(), disk_worker_,        helper_worker_,  runtime_.disk(), seed,     metrics_,
+                                  &member_client_, &link_->transport(), random_secret(), side_workers_,   &traffic_};
+  environment.commit_worker = &commit_worker_;
+  environment.add_read_worker = [this] { return runtime_.try_add_worker("etcd-read"); };
   base::Result<std::unique_ptr<member::Node>> node = member::Node::open(config_, environment, std::move(*data));
   if (node.ok()) node_ = std::move(*node);
   return node.status();
@@ -155,6 +156,7 @@ void Service::start_side_workers() {
   // Commits and compactions do not preempt other threads but keep their full share of CPU time, because a starved commit would
   // block all writes. LevelDB's thread inherits this policy.
   helper_worker_.submit(base::mark_batch_thread, [] {});
+  commit_worker_.submit(base::mark_batch_thread, [] {});
   const unsigned count = std::clamp(base::usable_cpus(), 1u, kSideWorkersMax) + 1;
   for (unsigned i = 0; i < count; ++i) {
     side_workers_.push_back(&runtime_.add_worker("etcd-side"));

@@ -87,6 +87,7 @@ class Service {
   Runtime runtime_;  // first: everything below uses it
   base::Worker& disk_worker_ = runtime_.add_worker("etcd-disk");
   base::Worker& helper_worker_ = runtime_.add_worker("etcd-helper");
+  base::Worker& commit_worker_ = runtime_.add_worker("etcd-commit");
   std::vector<base::Worker*> side_workers_;
 
   member::Metrics metrics_{config_};

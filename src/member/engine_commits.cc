@@ -25,7 +25,7 @@ Result<uint64_t> read_meta_number(const storage::Backend& backend, std::string_v
   return base::load_be64((*row)->data());
 }
 
-// The result of one commit on the helper thread.
+// The result of one commit on the commit thread.
 struct CommitResult {
   Status status;
   base::Duration took{0};
@@ -71,7 +71,7 @@ void EngineCommits::write_ahead() {
   const std::shared_ptr<storage::Commit> part = backend_.begin_ahead();
   if (part == nullptr) return;
   auto status = std::make_shared<Status>();
-  environment_.helper.submit(
+  environment_.engine_writer().submit(
       [this, part, status] { *status = backend_.run(*part); },
       [this, part, status] {
         if (!status->ok()) {
@@ -124,7 +124,7 @@ void EngineCommits::on_saved() {
 void EngineCommits::run(std::shared_ptr<storage::Commit> commit, base::Term term) {
   auto result = std::make_shared<CommitResult>();
   const base::Clock& clock = environment_.loop.clock();
-  environment_.helper.submit(
+  environment_.engine_writer().submit(
       [this, commit, result, &clock] {
         const base::Instant before = clock.now();
         result->status = backend_.run(*commit);

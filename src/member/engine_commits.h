@@ -1,5 +1,5 @@
 // Commits applied entries to the engine. The pending batch and the index of its last entry are written together, in one synced
-// write on the helper thread, one commit at a time. Owner: core loop.
+// write on the commit thread, one commit at a time. Owner: core loop.
 //
 //   applied entries   1 2 3 4 5 | 6 7 8 | 9
 //                      commit 1   running  the pending batch: the next commit, 100 ms after its first change or when it is big

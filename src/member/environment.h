@@ -3,6 +3,8 @@
 #pragma once
 
 #include <cstdint>
+#include <functional>
+#include <optional>
 #include <span>
 #include <string>
 
@@ -25,7 +27,7 @@ class Traffic;
 struct Environment {
   base::Loop& loop;      // the core loop
   base::Worker& disk;    // the log's appends and syncs
-  base::Worker& helper;  // engine commits, compaction walks, hashes
+  base::Worker& helper;  // compaction walks, hashes, index and snapshot files
   io::Disk& files;
   uint64_t seed;
   Metrics& metrics;
@@ -34,6 +36,13 @@ struct Environment {
   std::string secret;                           // random bytes of this process, for salts; empty: made from `seed`
   std::span<base::Worker* const> side_workers;  // passwords and signatures; empty: `helper` does it
   const Traffic* traffic = nullptr;             // statistics of client requests; null: none are kept
+  base::Worker* commit_worker = nullptr;        // null: `helper` does its work
+  // Starts a thread for the ReadPool, or returns null if it cannot. Null: reads wait for the disk on the core loop.
+  std::function<base::Worker*()> add_read_worker = nullptr;
+  std::optional<size_t> value_cache_bytes = std::nullopt;  // nullopt: derived from the memory budget
+
+  // The one thread that writes to the engine: commits, and the short steps of value GC, defragmentation and installation.
+  base::Worker& engine_writer() const { return commit_worker != nullptr ? *commit_worker : helper; }
 };
 
 }  // namespace member

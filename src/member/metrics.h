@@ -140,6 +140,7 @@ struct Metrics {
 
   // --- store (core loop) ---
   Counter range_total{registry, "etcd_mvcc_range_total", "Ranges seen."};
+  Counter cold_reads{registry, "etcd_debugging_mvcc_cold_reads_total", "Rows that reads had to fetch from the disk."};
   Counter put_total{registry, "etcd_mvcc_put_total", "Puts seen."};
   Counter delete_total{registry, "etcd_mvcc_delete_total", "Deletes seen."};
   Counter txn_total{registry, "etcd_mvcc_txn_total", "Transactions seen."};

@@ -63,6 +63,7 @@ constexpr uint64_t kEngineBytesPerRow = 18 + 8 + 4 + 2;
 constexpr uint64_t kEngineBytesPerLease = 9 + 14 + 8 + 4 + 2;  // the same with the row's value
 constexpr uint64_t kSmallBucketsBytes = 4096;          // members, versions, the applied index: used even by an empty store
 constexpr uint64_t kLeaseBytesParallelMin = 1u << 20;  // above this, reading leases on a second thread is faster
+constexpr size_t kValueCacheDivisor = 4;               // the value cache may grow to this fraction of the memory budget
 constexpr base::Duration kPublishRetry = std::chrono::seconds(1);
 constexpr base::Duration kVerifyStoreDelay = std::chrono::milliseconds(500);  // so that the start itself is not delayed
 
@@ -257,10 +258,12 @@ base::Result<raft::ConfState> Node::recover_members(const datadir::DataDir& data
 Status Node::recover_store() {
   mvcc::Options options;
   if (config_.compaction_batch_limit > 0) options.compaction_batch_rows = static_cast<size_t>(config_.compaction_batch_limit);
+  options.hot_bytes_max = environment_.value_cache_bytes.value_or(admission_->budget()->limit_bytes() / kValueCacheDivisor);
   store_ = std::make_unique<mvcc::Store>(backend_, options);
+  if (environment_.add_read_worker) store_->set_fetcher(&read_pool_);
   leases_ = std::make_unique<Leases>(lease_parts(*this));
   store_->set_leases(leases_.get());
-  watchers_ = std::make_unique<Watchers>(environment_, config_, *store_, admission_->budget()->watch_bytes_max());
+  watchers_ = std::make_unique<Watchers>(environment_, config_, *store_, read_pool_, admission_->budget()->watch_bytes_max());
   checksums_.set_next(watchers_.get());
   store_->set_observer(&checksums_);
   index_ = std::make_unique<IndexKeeper>(environment_, *store_, config_.member_dir(), index_hooks(*this));
@@ -656,7 +659,11 @@ void Node::continue_shutdown() {
   if (is_mid_entry()) return;  // The driver's next turn calls this again.
   if (commits_.begin() || !on_stopped_) return;
   // Nothing is applied any more: peers have been stopped, and so have proposals.
-  environment_.helper.submit([this] { index_->finish(); }, std::exchange(on_stopped_, nullptr));
+  // The empty job waits for a step of the index keeper that may still be running.
+  environment_.helper.submit([] {},
+                             [this, done = std::exchange(on_stopped_, nullptr)] {
+                               environment_.engine_writer().submit([this] { index_->finish(); }, done);
+                             });
 }
 
 bool Node::is_mid_entry() const { return driver_ != nullptr && driver_->is_mid_entry(); }

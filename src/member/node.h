@@ -26,6 +26,7 @@
 #include "member/maintenance/maintainer.h"
 #include "member/maintenance/value_log_gc.h"
 #include "member/observe/health.h"
+#include "member/read_pool.h"
 #include "member/read_queue.h"
 #include "member/read_slots.h"
 #include "member/replication/reconfiguration.h"
@@ -174,6 +175,7 @@ class Node final : public Consensus,
   cluster::V2Store& v2_store() { return *v2_store_; }
   size_t usage_scans = 0;  // usage scans in progress
   Turns& turns() { return turns_; }
+  ReadPool& read_pool() { return read_pool_; }
   ReadSlots& read_slots() { return read_slots_; }
 
   base::NodeId id() const { return membership_.self(); }
@@ -302,6 +304,7 @@ class Node final : public Consensus,
   std::unique_ptr<LeaderPriority> leader_priority_;
   Turns turns_;
   ReadSlots read_slots_{turns_};
+  ReadPool read_pool_{environment_, turns_};  // after the store and the slots, which its queued jobs use
 
   EngineCommits commits_{backend_, environment_, *this};
   SnapshotInstallation installation_{backend_, *engine_, environment_, *this};

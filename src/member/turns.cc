@@ -35,10 +35,18 @@ void Turns::add_long(std::function<void()> work, std::function<bool()> wanted, s
 
 void Turns::resume_later(ClientKey client, LongTaskIterator task_it) {
   add(client, [this, client, task_it, generation = generation_] {
-    if (generation != generation_) return;
-    if (!task_it->wanted()) task_it->fiber.cancel();
-    task_it->fiber.resume() ? finish(task_it) : resume_later(client, task_it);
+    if (generation == generation_) resume(client, task_it);
   });
+}
+
+void Turns::resume(ClientKey client, LongTaskIterator task_it) {
+  if (!task_it->wanted()) task_it->fiber.cancel();
+  running_client_ = client;
+  const bool has_ended = task_it->fiber.resume();
+  running_client_ = kNoClient;
+  if (has_ended) return finish(task_it);
+  // After a wait it continues at once, so that fetched rows do not pile up in the queue.
+  if (!task_it->fiber.notify_when_ready([this, client, task_it] { resume(client, task_it); })) resume_later(client, task_it);
 }
 
 void Turns::finish(LongTaskIterator task_it) {

@@ -35,6 +35,8 @@ class Turns {
                 ClientKey client = kNoClient);
   // Cancels all long work and runs it to completion now, because the data that it reads is about to be replaced.
   void cancel_long();
+  // The client of the long work that is running now; else kNoClient.
+  ClientKey running_client() const { return running_client_; }
 
  private:
   struct Task final : FairQueue::Item {
@@ -52,6 +54,7 @@ class Turns {
   void schedule();
   void turn();
   void resume_later(ClientKey client, LongTaskIterator task_it);
+  void resume(ClientKey client, LongTaskIterator task_it);
   void finish(LongTaskIterator task_it);
 
   base::Loop& loop_;
@@ -59,6 +62,7 @@ class Turns {
   FairQueue queue_;
   std::list<LongTask> long_tasks_;
   uint64_t generation_ = 0;  // of long_tasks_: invalidates the queued slices of work that cancel_long() ended
+  ClientKey running_client_;
   bool scheduled_ = false;
 };
 

@@ -35,6 +35,7 @@ class DeferredReply final : public ResponseReader {
   base::Status measure_all() override;
   uint64_t size() const override { return size_; }
   base::Result<bool> read(std::string* out, size_t bytes_max) override;
+  std::shared_ptr<ColdRows> cold_rows() override { return parts_.at(next_).reader->cold_rows(); }
   size_t held_bytes() const override;
   void trim(Trim level) override;
 

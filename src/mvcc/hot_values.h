@@ -1,7 +1,10 @@
 // The newest pairs of keys in use, in memory up to a bound, so that reading them does not ask the engine. A slot belongs to a
 // key record, which holds the slot's number. Replacement: CLOCK (second chance). Owner: core loop.
+//
+// Writes alone fill at most kInitialBytesMax. The cache grows beyond that, up to its limit, only by pairs that reads missed.
 #pragma once
 
+#include <algorithm>
 #include <cstddef>
 #include <cstdint>
 #include <memory>
@@ -20,7 +23,9 @@ class HotValues {
   // A pair above this part of the bound is not kept.
   static constexpr size_t kPairShareMin = 16;
 
-  explicit HotValues(size_t bytes_max) : bytes_max_(bytes_max) {}
+  static constexpr size_t kInitialBytesMax = 32u << 20;
+
+  explicit HotValues(size_t limit_bytes) : limit_bytes_(limit_bytes), bytes_max_(std::min(limit_bytes, kInitialBytesMax)) {}
   HotValues(const HotValues&) = delete;
   HotValues& operator=(const HotValues&) = delete;
 
@@ -28,6 +33,11 @@ class HotValues {
   const Pair& get(const KeyRecord& record);
   // Keeps `pair` for the record, in the place of what it had.
   void set(KeyRecord& record, Pair pair);
+  // The same for a pair that was read from the engine.
+  void set_missed(KeyRecord& record, Pair pair) {
+    bytes_max_ = std::min(limit_bytes_, std::max(bytes_max_, bytes_ + cost(*pair)));
+    set(record, std::move(pair));
+  }
   // The record's newest version changed or the record goes.
   void drop(KeyRecord& record);
   // All records go.
@@ -44,7 +54,8 @@ class HotValues {
   static size_t cost(const std::string& pair) { return pair.size() + kOverheadBytes; }
   void make_room(size_t bytes);
 
-  const size_t bytes_max_;
+  const size_t limit_bytes_;
+  size_t bytes_max_;  // for now
   size_t bytes_ = 0;
   std::vector<Slot> slots_ = std::vector<Slot>(1);  // slot 0 is nobody's
   std::vector<uint32_t> free_;

@@ -2,6 +2,8 @@
 
 #include <utility>
 
+#include "base/fiber.h"
+#include "base/no_wait.h"
 #include "base/verify.h"
 #include "mvcc/damaged_row.h"
 #include "mvcc/read_cost.h"
@@ -30,6 +32,7 @@ base::Result<std::string_view> OutlineReader::find(const KeyRecord* record, cons
     if (!is_short) full_read_bytes_ += version.size;
     units_ += read_units(version.size);
     full_pair_ = store_.load(*record, version);
+    if (full_pair_ == nullptr) return base::NoWait::error();
     return std::string_view(*full_pair_);
   }
   const RowKey key(version.revision(), false);
@@ -50,9 +53,21 @@ base::Result<wire::KeyValue> OutlineReader::read(const KeyRecord* record, const 
   return pair;
 }
 
+base::Result<wire::KeyValue> OutlineReader::read_or_pause(const KeyRecord& record, const Version& version) {
+  if (!store_.has_fetcher() || !base::Fiber::inside()) return read(&record, version);
+  {
+    const base::NoWait no_wait;
+    base::Result<wire::KeyValue> pair = read(&record, version);
+    if (!base::NoWait::refused()) return pair;
+  }
+  rows_.reset();
+  full_pair_ = store_.wait_for(ColdRows::Row{version, /*is_outline=*/version.size >= kPairBytesMin});
+  return full_pair_ != nullptr ? parse_stored_pair(store_, version.main, *full_pair_) : read(&record, version);
+}
+
 base::LeaseId OutlineReader::lease(const KeyRecord& record, const Version& version) {
   if (!version.has_lease) return base::kNoLease;
-  const base::Result<wire::KeyValue> pair = read(&record, version);
+  const base::Result<wire::KeyValue> pair = read_or_pause(record, version);
   if (!pair.ok()) base::fatal("cannot read the store: " + pair.status().to_string());
   return base::LeaseId(pair->lease);
 }

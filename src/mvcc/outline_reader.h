@@ -32,7 +32,8 @@ class OutlineReader {
 
   // The pair with an empty value. Its key is valid until the next call. `record` may be null. kDataLoss from the engine.
   base::Result<wire::KeyValue> read(const KeyRecord* record, const Version& version);
-  // Reads nothing if the version has no lease. An engine error is fatal, because applying an entry must not fail.
+  // Reads nothing if the version has no lease. An engine error is fatal, because applying an entry must not fail. A fiber
+  // pauses instead of waiting for the disk, as in Store::load_or_pause().
   base::LeaseId lease(const KeyRecord& record, const Version& version);
   // The cost of the engine reads since the last call (read_cost.h).
   size_t take_units();
@@ -40,6 +41,7 @@ class OutlineReader {
   void release();
 
  private:
+  base::Result<wire::KeyValue> read_or_pause(const KeyRecord& record, const Version& version);
   base::Result<std::string_view> find(const KeyRecord* record, const Version& version);
 
   const Store& store_;

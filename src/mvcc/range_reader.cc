@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "base/fiber.h"
+#include "base/no_wait.h"
 #include "base/verify.h"
 #include "mvcc/damaged_row.h"
 #include "mvcc/pair_reader.h"
@@ -315,6 +316,96 @@ bool RangeReader::walk_descending(Place* place, size_t records_max, const Visit&
   return false;
 }
 
+// --- steps that need the disk (cold_rows.h) ---
+
+RangeReader::Progress RangeReader::progress() const {
+  Progress now{place_, std::nullopt, count_, pairs_, field_bytes_, sort_inputs_, produced_, more_};
+  if (split_ != nullptr) now.split = *split_;
+  return now;
+}
+
+void RangeReader::roll_back(Progress to) {
+  rest();  // An iterator keeps the error of a refused read.
+  if (sorter_ != nullptr) sorter_->forget_added();
+  place_ = std::move(to.place);
+  split_ = to.split ? std::make_unique<SplitPair>(std::move(*to.split)) : nullptr;
+  count_ = to.count;
+  pairs_ = to.pairs;
+  field_bytes_ = to.field_bytes;
+  sort_inputs_ = to.sort_inputs;
+  produced_ = to.produced;
+  more_ = to.more;
+}
+
+void RangeReader::plan_fetch(size_t bytes_max) {
+  cold_ = std::make_shared<ColdRows>();
+  const bool needs_values =
+      measured_ ? !request_.keys_only : mode_ == Mode::kSorted && request_.sort_target == SortTarget::kValue;
+  uint64_t left = measured_                ? std::min(pairs_, section_end_) - produced_
+                  : mode_ == Mode::kSorted ? UINT64_MAX
+                                           : limit_ - pairs_;
+  size_t bytes = 0;
+  // False: the step ends here.
+  const auto add = [&](const KeyRecord* record, const Version& version, bool needs_row) {
+    const size_t size = needs_values ? version.size : 0;
+    if (bytes > 0 && size > kShortPairBytesMax && bytes + size > bytes_max) return false;
+    bytes += size;
+    const bool is_hot = record != nullptr && store_.has_hot(*record, version);
+    if (needs_row && !is_hot) cold_->rows.push_back({version, !needs_values && version.size >= OutlineReader::kPairBytesMin});
+    return bytes <= bytes_max && cold_->rows.size() < kReadStep;
+  };
+  bool has_room = split_ == nullptr || (add(record_of(*split_), split_->version, true) && split_->offset == 0);
+  if (measured_ && mode_ == Mode::kSorted) {
+    for (uint64_t i = 0; has_room && i < std::min<uint64_t>(left, kReadStep); ++i) {
+      const SortedPair& pair = sorted_[produced_ + i];
+      has_room = add(pair.record, pair.version, needs_values || pair.record == nullptr || pair.version.has_lease);
+    }
+  } else if (has_room && left > 0) {
+    Place place = place_;
+    walk(&place, measured_ ? kReadStep : kMeasureStep, [&](const Pair& pair) {
+      const Version& version = pair.at.version;
+      return !passes_filters(pair) || (add(pair.record, version, needs_values || version.has_lease) && --left > 0);
+    });
+  }
+  std::sort(cold_->rows.begin(), cold_->rows.end(),
+            [](const ColdRows::Row& a, const ColdRows::Row& b) { return a.version.revision() < b.version.revision(); });
+}
+
+std::shared_ptr<ColdRows> RangeReader::cold_rows() {
+  if (cold_ == nullptr || cold_->is_fetched) return nullptr;
+  cold_->view = view_ != nullptr ? view_ : store_.backend().view();
+  return cold_;
+}
+
+PairBytes RangeReader::fetched(const Version& version, bool needs_value) const {
+  return cold_ != nullptr ? cold_->find(version, needs_value) : nullptr;
+}
+
+// `step` does not pause. If one of its reads is refused, it discards its output, and runs a second time.
+template <class Step>
+Result<bool> RangeReader::run_step(size_t bytes_max, const Step& step) {
+  if (!store_.has_fetcher() || (!fails_if_cold_ && !Fiber::inside() && view_ == nullptr)) return step();
+  if (cold_ == nullptr) {
+    Progress before = progress();
+    {
+      const base::NoWait no_wait;
+      Result<bool> result = step();
+      if (!base::NoWait::refused()) return result;
+    }
+    if (fails_if_cold_) return base::NoWait::error();
+    roll_back(std::move(before));
+    plan_fetch(bytes_max);
+  }
+  if (!cold_->is_fetched) {
+    if (!Fiber::inside()) return base::NoWait::error();
+    store_.wait_for(cold_rows());
+    if (Fiber::cancelled()) return nobody_waits();
+  }
+  Result<bool> result = step();
+  cold_.reset();
+  return result;
+}
+
 // --- the size ---
 
 // Bytes of the pair as it will be answered. Not for strip_value_, where that takes reading it.
@@ -374,19 +465,16 @@ Result<bool> RangeReader::measure_briefly() {
   return sorts_again ? measure() : known;
 }
 
-Result<bool> RangeReader::measure() {
-  if (measured_) return true;
-  if (Status resumed = resume(); !resumed.ok()) return resumed;
-  if (!place_.started && !counted_ && measure_by_counts()) {
-    finish_measure();
-    return true;
-  }
+// As in etcd, a sort target without an order or a filter sorts only the first `limit` + 1 keys.
+bool RangeReader::sorter_has_all() const {
+  return request_.sort_order == SortOrder::kNone && !filtered_ && sort_inputs_ > limit_;
+}
+
+// True: the range is through.
+Result<bool> RangeReader::measure_step(bool count_on) {
   Status status;
   size_t visited = 0;
   begin_step();
-  const bool count_on = !counted_ && count_what_ == Count::kRange;
-  // As in etcd, a sort target without an order or a filter sorts only the first `limit` + 1 keys.
-  const auto sorter_has_all = [&] { return request_.sort_order == SortOrder::kNone && !filtered_ && sort_inputs_ > limit_; };
   const auto visit = [&](const Pair& pair) {
     ++visited;
     if (count_on) ++count_;
@@ -410,14 +498,26 @@ Result<bool> RangeReader::measure() {
     more_ = true;
     return count_on;
   };
-  // The walk holds a cursor, so it must not pause. The sorter does, afterwards.
   const bool through = walk(&place_, kMeasureStep, visit);
   units_ += (through ? visited : kMeasureStep) / kRecordsPerUnit;
   outlines_.reset();
-  if (status.ok() && sorter_ != nullptr) status = sorter_->process_added();
-  if (!status.ok()) return status;
+  return status.ok() ? Result<bool>(through) : status;
+}
+
+Result<bool> RangeReader::measure() {
+  if (measured_) return true;
+  if (Status resumed = resume(); !resumed.ok()) return resumed;
+  if (!place_.started && !counted_ && measure_by_counts()) {
+    finish_measure();
+    return true;
+  }
+  const bool count_on = !counted_ && count_what_ == Count::kRange;
+  // The walk holds a cursor, so it must not pause. The sorter does, afterwards.
+  const Result<bool> through = run_step(kStepUnits * kBytesPerUnit, [&] { return measure_step(count_on); });
+  if (!through.ok()) return through;
+  if (Status status = sorter_ != nullptr ? sorter_->process_added() : Status(); !status.ok()) return status;
   const bool enough = !count_on && (more_ || sorter_has_all());
-  if (!through && !enough) return false;
+  if (!*through && !enough) return false;
   if (sorter_ != nullptr) {
     const Result<bool> is_sorted = finish_sort();
     if (!is_sorted.ok() || !*is_sorted) return is_sorted;
@@ -467,7 +567,12 @@ Result<bool> RangeReader::finish_sort() {
 
 Result<PairBytes> RangeReader::fetch(const KeyRecord* record, const Version& version) const {
   units_ += read_units(version.size);
-  if (record != nullptr && (view_ == nullptr || store_.has_hot(*record, version))) return store_.load(*record, version);
+  if (PairBytes pair = fetched(version, /*needs_value=*/true)) return pair;
+  if (record != nullptr && (view_ == nullptr || store_.has_hot(*record, version))) {
+    PairBytes pair = store_.load(*record, version);
+    if (pair == nullptr) return base::NoWait::error();
+    return pair;
+  }
   Result<PairBytes> bytes =
       view_ == nullptr ? PairBytes(store_.load_pair(version.revision())) : fetch_pinned(version.revision());
   if (bytes.ok() && (*bytes == nullptr || (*bytes)->size() != version.size)) return report_damaged_row(store_, version.main);
@@ -489,8 +594,10 @@ Result<PairBytes> RangeReader::fetch_pinned(Revision revision) const {
 
 // The pair without its value.
 Result<PairBytes> RangeReader::fetch_key(const KeyRecord* record, const Version& version) const {
-  if (version.size < OutlineReader::kPairBytesMin) {
-    const Result<PairBytes> whole = fetch(record, version);
+  const PairBytes ready = fetched(version, /*needs_value=*/false);
+  if (ready != nullptr || version.size < OutlineReader::kPairBytesMin) {
+    if (ready != nullptr) units_ += read_units(ready->size());
+    const Result<PairBytes> whole = ready != nullptr ? Result<PairBytes>(ready) : fetch(record, version);
     if (!whole.ok()) return whole;
     const Result<wire::KeyValue> outline = without_value(store_, version, **whole);
     if (!outline.ok()) return outline.status();
@@ -599,6 +706,9 @@ Result<bool> RangeReader::read_rows(std::string* out, size_t bytes_max) {
     if (layout_ == Layout::kDeletePrevKvs) (*out)[pair.at] = static_cast<char>(wire::bytes_tag(kPrevKvsField));
     if (pair.record != nullptr && store_.has_hot(*pair.record, pair.version)) {
       store_.hot(*pair.record).copy(to, pair.version.size);
+    } else if (PairBytes ready = fetched(pair.version, /*needs_value=*/true)) {
+      ready->copy(to, pair.version.size);
+      if (pair.record != nullptr && size_ <= kKeptAnswerBytesMax) store_.keep_hot(*pair.record, pair.version, std::move(ready));
     } else {
       pair.at = static_cast<size_t>(to - out->data());
       wanted_[stored++] = pair;
@@ -620,11 +730,14 @@ Status RangeReader::load(SplitPair& pair) const {
     if (bytes.ok()) pair.bytes = *bytes;
     return bytes.status();
   }
-  auto bytes = std::make_shared<std::string>();
-  const Result<bool> found = view_->get(RowKey(pair.version.revision(), false).view(), bytes.get());
-  if (!found.ok()) return found.status();
-  if (!*found || bytes->size() != pair.version.size) return report_damaged_row(store_, pair.version.main);
-  pair.bytes = std::move(bytes);
+  pair.bytes = fetched(pair.version, /*needs_value=*/true);
+  if (pair.bytes == nullptr) {
+    auto bytes = std::make_shared<std::string>();
+    const Result<bool> found = view_->get(RowKey(pair.version.revision(), false).view(), bytes.get());
+    if (!found.ok()) return found.status();
+    if (!*found || bytes->size() != pair.version.size) return report_damaged_row(store_, pair.version.main);
+    pair.bytes = std::move(bytes);
+  }
   if (record != nullptr && (pairs_ == 1 || size_ <= kKeptAnswerBytesMax)) store_.keep_hot(*record, pair.version, pair.bytes);
   return {};
 }
@@ -683,7 +796,12 @@ Status RangeReader::read_stored(std::string* out) {
 Result<bool> RangeReader::read(std::string* out, size_t bytes_max) {
   VERIFY(!done_);
   if (Status resumed = resume(); !resumed.ok()) return resumed;
-  const Result<bool> through = request_.keys_only ? read_keys(out, bytes_max) : read_rows(out, bytes_max);
+  const size_t begin = out->size();
+  const Result<bool> through = run_step(bytes_max, [&] {
+    Result<bool> result = request_.keys_only ? read_keys(out, bytes_max) : read_rows(out, bytes_max);
+    if (base::NoWait::refused()) out->resize(begin);
+    return result;
+  });
   if (!through.ok() || !*through) return through.ok() ? Result<bool>(true) : through;
   rest();
   if (layout_ == Layout::kRange) wire::append_range_tail(more_, count_, *out);
@@ -722,11 +840,12 @@ Result<RangeReader::Section> RangeReader::begin_section(size_t bytes_max) {
 size_t RangeReader::held_bytes() const {
   return (split_ != nullptr && split_->bytes != nullptr ? split_->bytes->size() : 0) +
          (stored_ != nullptr ? kIteratorBytes : 0) + wanted_.capacity() * sizeof(PairReader::Slot) +
-         sorted_.capacity() * sizeof(SortedPair);
+         sorted_.capacity() * sizeof(SortedPair) + (cold_ != nullptr ? cold_->fetched_bytes() : 0);
 }
 
 void RangeReader::trim(Trim level) {
   rest();
+  cold_.reset();
   if (split_ != nullptr) split_->bytes.reset();
   if (level >= Trim::kView && registered_ && before_.main > store_.compact_revision()) view_.reset();
   if (level < Trim::kOrder || sorted_.empty() || done_) return;
@@ -745,14 +864,19 @@ void RangeReader::rest() {
 Result<bool> RangeReader::read_pairs(std::vector<PairBytes>* pairs, size_t bytes_max) {
   VERIFY(!done_);
   if (Status resumed = resume(); !resumed.ok()) return resumed;
-  size_t bytes = 0;
-  const Result<bool> through = produce(
-      kReadStep, [this](const auto& from) { return encode(from); },
-      [&](PairBytes pair) {
-        bytes += pair->size();
-        pairs->push_back(std::move(pair));
-        return bytes <= bytes_max;
-      });
+  const size_t begin = pairs->size();
+  const Result<bool> through = run_step(bytes_max, [&] {
+    size_t bytes = 0;
+    Result<bool> result = produce(
+        kReadStep, [this](const auto& from) { return encode(from); },
+        [&](PairBytes pair) {
+          bytes += pair->size();
+          pairs->push_back(std::move(pair));
+          return bytes <= bytes_max;
+        });
+    if (base::NoWait::refused()) pairs->resize(begin);
+    return result;
+  });
   rest();
   if (!through.ok()) return through;
   done_ = *through;

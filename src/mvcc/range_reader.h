@@ -83,6 +83,13 @@ class RangeReader final : public ResponseReader {
   // compaction comes.
   void retain();
 
+  // A step that needs the disk then fails with base::NoWait::error(), after which the reader is unusable. Otherwise such a
+  // step pauses a fiber; outside of one, a pinned reader does as ResponseReader::read() says, and any other blocks.
+  void fail_if_cold(bool fails) { fails_if_cold_ = fails; }
+  // Makes cold_rows() return the rows of the next step, which reads up to `bytes_max`.
+  void plan_fetch(size_t bytes_max);
+  std::shared_ptr<ColdRows> cold_rows() override;
+
   SortSize sort_size() const override;
   // Tries to measure in one short step, which may be done outside a fiber.
   base::Result<bool> measure_briefly();
@@ -139,6 +146,14 @@ class RangeReader final : public ResponseReader {
     size_t offset = 0;  // so many of its bytes were read
     PairBytes bytes;    // a cache
   };
+  // What a step changes.
+  struct Progress {
+    Place place;
+    std::optional<SplitPair> split;
+    int64_t count;
+    uint64_t pairs, field_bytes, sort_inputs, produced;
+    bool more;
+  };
   // A pair on the way: `record` is null if the index no longer has it.
   struct Pair {
     std::string_view key;
@@ -172,6 +187,13 @@ class RangeReader final : public ResponseReader {
   bool walk_ascending(Place* place, size_t records_max, const Visit& visit) const;
   template <class Visit>
   bool walk_descending(Place* place, size_t records_max, const Visit& visit) const;
+  Progress progress() const;
+  void roll_back(Progress to);
+  template <class Step>
+  base::Result<bool> run_step(size_t bytes_max, const Step& step);
+  PairBytes fetched(const Version& version, bool needs_value) const;
+  bool sorter_has_all() const;
+  base::Result<bool> measure_step(bool count_on);
   base::Status collect(const Pair& pair);
   base::Result<bool> finish_sort();
   void finish_measure();
@@ -209,6 +231,9 @@ class RangeReader final : public ResponseReader {
   bool filtered_ = false;
   uint64_t limit_ = UINT64_MAX;
   uint64_t sort_inputs_ = 0;  // pairs given to the sorter in this pass
+
+  bool fails_if_cold_ = false;
+  std::shared_ptr<ColdRows> cold_;  // of the next step; null: it tries without waiting
 
   bool measured_ = false;
   bool counted_ = false;  // count_ is known

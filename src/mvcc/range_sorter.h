@@ -40,6 +40,8 @@ class RangeSorter {
 
   // Never pauses. `response_bytes`: the size of the pair in the response. `encoded`: the pair, for a sort by value.
   void add(const KeyRecord* record, const Located& at, size_t response_bytes, Bytes encoded);
+  // Takes back what was added since process_added().
+  void forget_added() { added_.clear(); }
   // Compares what was added. This and finish() pause on a fiber, and fail with Load's errors or kCancelled.
   base::Status process_added();
   // Ends the input. False: the same input must be added again.

@@ -34,6 +34,7 @@ class RangeStream final : public ResponseReader {
   base::Status measure_all() override { return reader_->measure_all(); }
   uint64_t size() const override { return size_; }
   base::Result<bool> read(std::string* out, size_t bytes_max) override;
+  std::shared_ptr<ColdRows> cold_rows() override { return reader_->cold_rows(); }
   size_t held_bytes() const override { return reader_ != nullptr ? reader_->held_bytes() : 0; }
   void trim(Trim level) override {
     if (reader_ != nullptr) reader_->trim(level);

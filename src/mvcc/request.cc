@@ -4,6 +4,7 @@
 #include <optional>
 #include <variant>
 
+#include "base/no_wait.h"
 #include "base/verify.h"
 #include "mvcc/txn.h"
 
@@ -21,10 +22,13 @@ Result<int64_t> resolve(const Store& store, int64_t revision) {
   return revision;
 }
 
-// A reader of the pair that a put is about to replace. Null: the pair is short, or there is none.
-std::unique_ptr<RangeReader> defer_previous(const Store& store, std::string_view key) {
+// A reader of the pair that a put is about to replace. Null: there is none, or it can be read at once.
+std::unique_ptr<RangeReader> defer_previous(const Store& store, std::string_view key, Answer answer) {
+  if (answer != Answer::kDeferrable && answer != Answer::kDeferred) return nullptr;
   const KeyRecord* record = store.index().find(key);
-  if (record == nullptr || !record->live() || record->newest.size <= kShortAnswerBytesMax) return nullptr;
+  if (record == nullptr || !record->live()) return nullptr;
+  const bool is_too_long = answer == Answer::kDeferred && record->newest.size > kShortAnswerBytesMax;
+  if (!is_too_long && !store.is_cold(*record, record->newest)) return nullptr;
   wire::RangeRequest request;
   request.key = key;
   auto reader = std::make_unique<RangeReader>(store, request, store.current_revision());
@@ -40,7 +44,7 @@ Result<Reply> run_put(Store& store, std::string_view body, Answer answer) {
   if (!status.ok() && status == errors::key_not_found()) ++store.counters().ranges;  // It looked.
   if (!status.ok()) return status;
   std::unique_ptr<RangeReader> previous;
-  if (request.prev_kv && answer == Answer::kDeferred) previous = defer_previous(store, request.key);
+  if (request.prev_kv) previous = defer_previous(store, request.key, answer);
   if (previous != nullptr) answer = Answer::kUnread;
   Store::WriteTxn write(store);
   const PutOutcome outcome = run_put(store, write, request, answer);
@@ -157,6 +161,19 @@ void begin_reply(const wire::ResponseHeader* header, size_t field_bytes, RangeAn
   answer.header_bytes = answer.reply.fields.size();
 }
 
+// For a Range whose short answer needs the disk.
+Result<RangeAnswer> open_cold_range(const Store& store, const wire::RangeRequest& request, int64_t revision) {
+  RangeAnswer answer;
+  answer.reply.revision = store.current_revision();
+  answer.reader = std::make_unique<RangeReader>(store, request, revision);
+  if (!request.keys_only && request.sort_target != wire::SortTarget::kValue) {  // Then measuring reads no row.
+    if (Status status = answer.reader->measure_briefly().status(); !status.ok()) return status;
+  }
+  answer.reader->retain();
+  if (answer.reader->measured()) answer.reader->plan_fetch(kInlineAnswerBytesMax);
+  return answer;
+}
+
 }  // namespace
 
 Result<RangeAnswer> open_range(Store& store, const wire::RangeRequest& request, const wire::ResponseHeader* header,
@@ -172,7 +189,8 @@ Result<RangeAnswer> open_range(Store& store, const wire::RangeRequest& request, 
       return answer;
     }
     if (mode != Answer::kDeferred || found->version.size <= kShortAnswerBytesMax) {
-      const PairBytes pair = store.load(*record, found->version);
+      const PairBytes pair = store.try_load(*record, found->version);
+      if (pair == nullptr) return open_cold_range(store, request, answer.reply.revision);
       begin_reply(header, pair->size() + wire::kKvPrefixBytesMax + 2, answer);
       std::string& out = answer.reply.fields;
       wire::append_kv_prefix(pair->size(), out);
@@ -184,14 +202,17 @@ Result<RangeAnswer> open_range(Store& store, const wire::RangeRequest& request, 
   const Result<int64_t> at = resolve(store, request.revision);
   if (!at.ok()) return at.status();
   auto reader = std::make_unique<RangeReader>(store, request, *at);
+  reader->fail_if_cold(true);
   const Result<bool> known = reader->measure_briefly();
+  if (!known.ok() && known.status() == base::NoWait::error()) return open_cold_range(store, request, *at);
   if (!known.ok()) return known.status();
   if (*known && reader->size() <= (mode == Answer::kDeferred ? kShortAnswerBytesMax : kInlineAnswerBytesMax)) {
     begin_reply(header, reader->size(), answer);
     Status status = read_inline(*reader, &answer.reply.fields);
-    if (!status.ok()) return status;
-    return answer;
+    if (status.ok()) return answer;
+    return status == base::NoWait::error() ? open_cold_range(store, request, *at) : status;
   }
+  reader->fail_if_cold(false);
   reader->retain();
   answer.reader = std::move(reader);
   return answer;
@@ -252,11 +273,24 @@ uint64_t compared_bytes(const Store& store, const wire::Compare& compare) {
   return record != nullptr ? record->newest.size : 0;
 }
 
+// Whether the compare may have to wait for the disk.
+bool may_be_cold(const Store& store, const wire::Compare& compare) {
+  const bool reads_value = compare.target == wire::CompareTarget::kValue;
+  if (!store.has_fetcher() || (!reads_value && compare.target != wire::CompareTarget::kLease)) return false;
+  if (!compare.range_end.empty()) return true;
+  const KeyRecord* record = store.index().find(compare.key);
+  if (record == nullptr || !record->live()) return false;
+  if (reads_value) return store.is_cold(*record, record->newest);
+  return record->newest.has_lease && !store.has_hot(*record, record->newest);
+}
+
 // `oldest`: lowered to the oldest revision that is read. `bytes`: raised by the values that compares read.
 bool is_long(const Store& store, const wire::TxnRequest& request, int64_t& oldest, uint64_t& bytes) {
   for (const wire::Compare& compare : request.compare) bytes += compared_bytes(store, compare);
-  bool found = std::ranges::any_of(
-      request.compare, [&store](const wire::Compare& one) { return is_wide(store, one.key, one.range_end); });
+  // The bytes come first, because may_be_cold() reads the values.
+  bool found = bytes > kStepUnits * kBytesPerUnit || std::ranges::any_of(request.compare, [&store](const wire::Compare& one) {
+                 return is_wide(store, one.key, one.range_end) || may_be_cold(store, one);
+               });
   for (const auto* branch : {&request.success, &request.failure}) {
     for (const wire::RequestOp& op : *branch) {
       if (const auto* inner = std::get_if<std::unique_ptr<wire::TxnRequest>>(&op))
@@ -268,7 +302,7 @@ bool is_long(const Store& store, const wire::TxnRequest& request, int64_t& oldes
       found = found || (!range->range_end.empty() && (range->revision > 0 || is_wide(store, range->key, range->range_end)));
     }
   }
-  return found || bytes > kStepUnits * kBytesPerUnit;
+  return found;
 }
 
 uint64_t keys_in(const Store& store, std::string_view key, std::string_view range_end) {

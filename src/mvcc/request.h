@@ -45,8 +45,8 @@ base::Status check_range_stream(std::string_view body, Checked* checked = nullpt
 int64_t request_cost(wire::Op op, std::string_view body);
 
 // Whether somebody reads the answer. With kUnread nothing is read that only the answer needs; effects and errors are the same.
-// With kDeferrable the long reads of a Txn or DeleteRange are left to Reply::deferred. With kDeferred, which is for a client
-// that may hold no more memory, so is everything beyond kShortAnswerBytesMax, also of a Put.
+// With kDeferrable, reads that are long or would wait for the disk are left to Reply::deferred. With kDeferred, which is for a
+// client that may hold no more memory, so is everything beyond kShortAnswerBytesMax.
 enum class Answer { kWanted, kUnread, kDeferrable, kDeferred };
 inline constexpr size_t kShortAnswerBytesMax = 2048;
 
@@ -78,7 +78,8 @@ struct RangeAnswer {
   std::unique_ptr<RangeReader> reader;  // else: reply.revision is set; fields come from here, reader->measure() first
   size_t header_bytes = 0;              // at the start of a complete reply's fields
 };
-// Answers up to this size come at once, and so does a single key; with Answer::kDeferred only short ones do.
+// Answers up to this size come at once, and so does a single key; with Answer::kDeferred only short ones do. An answer that
+// needs the disk comes from a reader, whose cold_rows() may be fetched at once.
 inline constexpr size_t kInlineAnswerBytesMax = 64u << 10;
 // With `header`, a complete reply begins with it, so that it is the whole response and needs no further copy.
 base::Result<RangeAnswer> open_range(Store& store, const wire::RangeRequest& request,

@@ -5,11 +5,14 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <memory>
 #include <string>
 
 #include "base/status.h"
 
 namespace mvcc {
+
+struct ColdRows;
 
 // The memory that sorting a range may need.
 enum class SortSize : uint8_t {
@@ -36,8 +39,11 @@ class ResponseReader {
   // Of all that read() appends. REQUIRES: measured, as for read().
   virtual uint64_t size() const = 0;
   // One bounded step, which may append nothing. It exceeds `bytes_max` by at most one short pair, or by one key of a keys_only
-  // response. False: that was all.
+  // response. False: that was all. If it needs the disk, a fiber pauses. Any other caller gets base::NoWait::error(), keeps
+  // what was appended, has cold_rows() fetched and calls again.
   virtual base::Result<bool> read(std::string* out, size_t bytes_max) = 0;
+  // The rows that the next step waits for; null: none.
+  virtual std::shared_ptr<ColdRows> cold_rows() = 0;
 
   // An estimate of the memory that it holds between two steps.
   virtual size_t held_bytes() const = 0;

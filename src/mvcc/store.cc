@@ -6,6 +6,7 @@
 
 #include "base/failpoint/failpoint.h"
 #include "base/fiber.h"
+#include "base/no_wait.h"
 #include "base/verify.h"
 #include "mvcc/compaction_task.h"
 #include "mvcc/damaged_row.h"
@@ -81,6 +82,7 @@ void Store::adopt(StoreImage& image) {
 PairBytes Store::load_pair(Revision revision) const {
   auto pair = std::make_shared<std::string>();
   const Result<bool> found = backend_.get(RowKey(revision, false).view(), pair.get());
+  if (base::NoWait::refused()) return nullptr;
   if (!found.ok()) base::fatal("cannot read the store: " + found.status().to_string());
   if (!*found) return nullptr;
   return pair;
@@ -94,6 +96,7 @@ PairBytes Store::load(const KeyRecord& record, const Version& version) const {
   }
   ++statistics_.hot_misses;
   PairBytes pair = load_pair(version.revision());
+  if (base::NoWait::refused()) return nullptr;
   if (pair == nullptr || pair->size() != version.size) {
     base::fatal("cannot read the store: " + report_damaged_row(*this, version.main).to_string());
   }
@@ -101,9 +104,46 @@ PairBytes Store::load(const KeyRecord& record, const Version& version) const {
   return pair;
 }
 
+PairBytes Store::try_load(const KeyRecord& record, const Version& version) const {
+  if (!has_fetcher() || has_hot(record, version)) return load(record, version);
+  const base::NoWait no_wait;
+  return load(record, version);
+}
+
+std::optional<PairBytes> Store::try_load_pair(Revision revision) const {
+  if (!has_fetcher()) return load_pair(revision);
+  const base::NoWait no_wait;
+  PairBytes pair = load_pair(revision);
+  if (base::NoWait::refused()) return std::nullopt;
+  return pair;
+}
+
+PairBytes Store::load_or_pause(const KeyRecord& record, const Version& version) const {
+  if (!base::Fiber::inside()) return load(record, version);
+  if (PairBytes cached = try_load(record, version)) return cached;
+  PairBytes pair = wait_for(ColdRows::Row{version});
+  if (pair == nullptr) return load(record, version);
+  keep_hot(record, version, pair);
+  return pair;
+}
+
+void Store::wait_for(const std::shared_ptr<ColdRows>& rows) const {
+  ++statistics_.waits;
+  base::Fiber::wait([&](std::function<void()> wake) { fetcher_->fetch(rows, std::move(wake)); });
+  rows->view.reset();
+}
+
+PairBytes Store::wait_for(const ColdRows::Row& row) const {
+  const auto rows = std::make_shared<ColdRows>();
+  rows->rows.push_back(row);
+  rows->view = backend_.view();
+  wait_for(rows);
+  return rows->find(row.version, !row.is_outline);
+}
+
 // Keeping a value for later is no change that anybody can see.
 void Store::keep_hot(const KeyRecord& record, const Version& version, PairBytes pair) const {
-  if (version.revision() == record.newest.revision()) hot_.set(const_cast<KeyRecord&>(record), std::move(pair));
+  if (version.revision() == record.newest.revision()) hot_.set_missed(const_cast<KeyRecord&>(record), std::move(pair));
 }
 
 // --- compaction ---

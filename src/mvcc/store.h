@@ -22,6 +22,7 @@
 
 #include "base/ids.h"
 #include "base/status.h"
+#include "mvcc/cold_rows.h"
 #include "mvcc/hash_cache.h"
 #include "mvcc/hot_values.h"
 #include "mvcc/index/key_index.h"
@@ -86,6 +87,7 @@ struct Statistics {
   uint64_t compacted_versions = 0;  // rows erased by compactions
   uint64_t hot_hits = 0;
   uint64_t hot_misses = 0;
+  uint64_t waits = 0;  // of fibers, for the disk
 };
 
 // Counts one transaction, from its making to its end, if it did more than one operation.
@@ -118,6 +120,8 @@ class Store {
   // Before recover(). Null: no leases exist; nobody listens.
   void set_leases(LeaseHooks* leases) { leases_ = leases; }
   void set_observer(Observer* observer) { observer_ = observer; }
+  // Null: every read waits for the disk where it is.
+  void set_fetcher(RowFetcher* fetcher) { fetcher_ = fetcher; }
   // At any time. Null: none. restart() replaces the index without reporting any change.
   void set_index_observer(KeyIndex::Observer* observer) { index_.set_observer(observer); }
 
@@ -155,8 +159,23 @@ class Store {
 
   // --- below: for the request level of this module (request.h, range_reader.h) and the lessor's deletes ---------------------
   // The stored pair of a version. fatal() if the row is missing: memory and disk disagree. Null: no such version (compacted).
+  // Both also return null if a base::NoWait scope refuses the read.
   PairBytes load_pair(Revision revision) const;
   PairBytes load(const KeyRecord& record, const Version& version) const;
+  // As load(), but null if it would wait for the disk and there is a fetcher.
+  PairBytes try_load(const KeyRecord& record, const Version& version) const;
+  // As load_pair(); nullopt in that case.
+  std::optional<PairBytes> try_load_pair(Revision revision) const;
+  bool is_cold(const KeyRecord& record, const Version& version) const {
+    return has_fetcher() && !has_hot(record, version) && try_load(record, version) == nullptr;
+  }
+  // As load(), but a fiber pauses instead of waiting for the disk. REQUIRES: a Hold or the applier keeps the version.
+  PairBytes load_or_pause(const KeyRecord& record, const Version& version) const;
+  bool has_fetcher() const { return fetcher_ != nullptr; }
+  // Pauses the fiber until the rows are fetched. It may be resumed earlier. REQUIRES: has_fetcher().
+  void wait_for(const std::shared_ptr<ColdRows>& rows) const;
+  // The same for one row of the store as it is now. Null: it was not fetched.
+  PairBytes wait_for(const ColdRows::Row& row) const;
   // Whether load() needs no engine for it; then hot() is the same pair, which stays where it is until something is written.
   bool has_hot(const KeyRecord& record, const Version& version) const {
     return record.hot != 0 && record.newest.revision() == version.revision();
@@ -203,6 +222,7 @@ class Store {
   const Options options_;
   LeaseHooks* leases_ = nullptr;
   Observer* observer_ = nullptr;
+  RowFetcher* fetcher_ = nullptr;
   KeyIndex index_;
   mutable HotValues hot_;
   HashCache hashes_;

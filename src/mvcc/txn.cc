@@ -8,6 +8,7 @@
 #include <variant>
 
 #include "base/fiber.h"
+#include "base/no_wait.h"
 #include "base/verify.h"
 #include "mvcc/damaged_row.h"
 #include "mvcc/key_intervals.h"
@@ -46,7 +47,8 @@ bool accepts(CompareResult wanted, int order) {
   return true;  // A number etcd does not know says yes.
 }
 
-// Reads what compares need beyond the index. It holds files of the engine, so it must not live across a pause.
+// Reads what compares need beyond the index. It holds files of the engine, so it must not live across a pause, other
+// than its own pauses for the disk.
 class ComparedRows {
  public:
   explicit ComparedRows(const Store& store) : store_(store), outlines_(store) {}
@@ -58,7 +60,7 @@ class ComparedRows {
   // Valid until the next call.
   std::string_view value(const KeyRecord& record, const Version& version) {
     units_ += read_units(version.size);
-    pair_ = store_.load(record, version);
+    pair_ = store_.load_or_pause(record, version);
     return parse_stored_pair_or_stop(store_, version.main, *pair_).value;
   }
   size_t units() const { return units_; }
@@ -160,7 +162,9 @@ bool Txn::holds(const Compare& compare) const {
         ++records;
         if (!found) continue;
         any = true;
+        const uint64_t waits = store_.statistics().waits;
         if (!(holds_so_far = compare_record(*rows, compare, &record, found))) break;
+        if ((more = store_.statistics().waits != waits)) break;  // It paused, so the cursor is invalid.
       }
       const size_t units = records + rows->units();
       rows.reset();
@@ -271,17 +275,18 @@ Result<ResponseReads::Read> ResponseReads::read(const wire::RangeRequest& reques
   Read read;
   RangeReader reader(store_, request, revision);
   const bool may_defer = answer_ == Answer::kDeferrable || answer_ == Answer::kDeferred;
+  reader.fail_if_cold(may_defer);
   const Result<bool> is_inline = may_defer ? fits_inline(reader) : Result<bool>(true);
-  if (!is_inline.ok()) return is_inline.status();
-  if (!*is_inline) {
+  const size_t first = pairs_.size();
+  Status status = is_inline.status();
+  if (status.ok() && *is_inline) status = reader.measure_all();
+  if (status.ok() && *is_inline) status = reader.read_all(&pairs_);
+  if (status.ok() ? !*is_inline : status == base::NoWait::error()) {
     read.deferred = std::make_unique<RangeReader>(store_, request, revision);
     if (write != nullptr && write->next_row().main == revision) read.deferred->read_before(write->next_row());
     read.deferred->set_layout(layout);
     return read;
   }
-  const size_t first = pairs_.size();
-  Status status = reader.measure_all();
-  if (status.ok()) status = reader.read_all(&pairs_);
   if (!status.ok()) return status;
   for (size_t i = first; i < pairs_.size(); ++i) read.pairs.push_back(*pairs_[i]);
   read.more = reader.more();
@@ -355,7 +360,7 @@ PutOutcome run_put(const Store& store, Store::WriteTxn& write, const wire::PutRe
   PairBytes old;
   wire::KeyValue pair;
   if (const KeyRecord* record = store.index().find(request.key); record != nullptr && record->live()) {
-    old = store.load(*record, record->newest);
+    old = store.load_or_pause(*record, record->newest);
     pair = parse_stored_pair_or_stop(store, record->newest.main, *old);
   }
   VERIFY(!keep_old || old != nullptr);  // check() found it, and that nothing on the way takes it.

@@ -279,6 +279,10 @@ std::shared_ptr<Commit> Backend::begin_commit(uint64_t tag) {
   std::shared_ptr<const Rows> rows = take_rows();
   if (rows == nullptr) return nullptr;
   running_ = std::make_shared<Commit>(tag, std::move(rows));
+  {
+    const std::lock_guard hold(seal_mutex_);
+    running_->seal_ = seal_;
+  }
   batch_->start_commit();
   changes_ = erased_ = 0;
   running_row_bytes_ = std::exchange(row_bytes_, 0);
@@ -337,16 +341,26 @@ Status Backend::run(const Commit& commit) {
   // bbolt's own: its file cannot grow, its meta page cannot be written.
   if (const auto text = FAILPOINT_TEXT(lackOfDiskSpace)) return Status(base::Code::kResourceExhausted, *text);
   if (const auto text = FAILPOINT_TEXT(beforeWriteMetaError)) return Status(base::Code::kInternal, *text);
-  Status done = seal_.empty() ? engine_.write(*commit.rows_, /*sync=*/true)
-                              : engine_.write(SealedRows(*commit.rows_, seal_), /*sync=*/true);
-  is_sealed_ = done.ok();
+  const bool has_seal = commit.seal_ != nullptr && !commit.seal_->empty();
+  Status done = has_seal ? engine_.write(SealedRows(*commit.rows_, *commit.seal_), /*sync=*/true)
+                         : engine_.write(*commit.rows_, /*sync=*/true);
+  {
+    const std::lock_guard hold(seal_mutex_);
+    is_sealed_ = done.ok() && commit.seal_ == seal_;
+  }
   FAILPOINT(afterCommit);
   return done;
 }
 
 void Backend::keep_seal(std::string text) {
-  seal_ = std::move(text);
+  const std::lock_guard hold(seal_mutex_);
+  seal_ = std::make_shared<const std::string>(std::move(text));
   is_sealed_ = false;
+}
+
+bool Backend::is_sealed() const {
+  const std::lock_guard hold(seal_mutex_);
+  return is_sealed_;
 }
 
 void Backend::finish_commit(std::shared_ptr<Commit> commit, const Status& done) {

@@ -3,7 +3,7 @@
 // and run(Commit&) leave it. No threads, no clock inside: the commit is driven from outside:
 //
 //   if (backend.commit_due(now)) commit = backend.begin_commit(applied_index);      // core loop
-//   Status done = backend.run(*commit);                                             // helper thread
+//   Status done = backend.run(*commit);                                             // commit thread
 //   backend.finish_commit(std::move(commit), done);                                 // core loop
 //
 // Invariant: a commit is exactly what was put since the one before. The caller puts consistent_index into the same batch as
@@ -17,6 +17,7 @@
 
 #include <cstdint>
 #include <memory>
+#include <mutex>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -76,6 +77,7 @@ class Commit {
   const uint64_t tag_;
   const bool is_ahead_;
   const std::shared_ptr<const pending::Rows> rows_;
+  std::shared_ptr<const std::string> seal_;  // null: none was ever kept
 };
 
 class Backend {
@@ -111,11 +113,11 @@ class Backend {
   // begin, run and finish in place; for start-up, shutdown and tests. REQUIRES: none under way.
   base::Status commit_now(uint64_t tag = 0);
   bool commit_running() const { return running_ != nullptr; }
-  // What each commit that runs from now on puts as the seal of the store (seal.h), until thaw(); empty: nothing. For what was
-  // said of a view() taken before: its rows are there when the seal is. From the thread that runs commits, or while none runs.
+  // What each commit that begins from now on puts as the seal of the store (seal.h), until thaw(); empty: nothing. For what was
+  // said of a view() taken before: its rows are there when the seal is. Any thread.
   void keep_seal(std::string text);
-  // Whether one has put it.
-  bool is_sealed() const { return is_sealed_; }
+  // Whether one has put it. Any thread.
+  bool is_sealed() const;
 
   // --- somebody else writes to the engine: a received snapshot takes the place of everything
   // Readers see the rows of this moment until thaw(). REQUIRES: no commit under way; none may begin until then.
@@ -131,6 +133,7 @@ class Backend {
   // What may be added until must_wait().
   size_t room_bytes() const { return must_wait() ? 0 : options_.pending_bytes_max - pending_bytes(); }
   uint64_t pending_changes() const { return changes_; }
+  uint64_t pending_erasures() const { return erased_; }
 
   Engine& engine() { return engine_; }
   const Engine& engine() const { return engine_; }
@@ -154,7 +157,8 @@ class Backend {
   std::optional<base::Instant> waiting_since_;
   bool failed_ = false;
   bool stays_whole_ = false;  // nothing may go ahead of the next commit
-  std::string seal_;
+  mutable std::mutex seal_mutex_;  // guards the next two
+  std::shared_ptr<const std::string> seal_;
   bool is_sealed_ = false;
 };
 

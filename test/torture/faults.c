@@ -1,12 +1,14 @@
 /* A disk that fails when it is told to, for a process that was not built for it: LD_PRELOAD this. The file named by TORTURE_FAULTS
  * is mapped; while its first byte is 1 every sync fails with EIO, while its second is 1 every write finds the disk full, while its
  * third is n every sync takes n * 10 ms longer, while it is 255 none ends. Only regular files, and not standard output and error:
- * what a process says of it shall be read. */
+ * what a process says of it shall be read. The fourth byte says how value files are read. */
 #define _GNU_SOURCE
 #include <dlfcn.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 #include <sys/mman.h>
 #include <sys/stat.h>
 #include <sys/types.h>
@@ -14,8 +16,10 @@
 #include <time.h>
 #include <unistd.h>
 
-enum { kSyncFails, kDiskFull, kSlow, kBytes };
+enum { kSyncFails, kDiskFull, kSlow, kReads, kBytes };
 enum { kStandsStill = 255 }; /* of kSlow */
+/* Of kReads. With the last two, a read takes 2 ms and RWF_NOWAIT cannot tell. */
+enum { kAsTheyAre, kCached, kBlocked, kSlowUnsupported, kSlowAlwaysRefused };
 
 static volatile unsigned char* control;
 
@@ -52,8 +56,28 @@ static int sync_fails(void) {
   return 1;
 }
 
+static int is_value_file(int file) {
+  char link[32], path[4096] = {0};
+  snprintf(link, sizeof link, "/proc/self/fd/%d", file);
+  return readlink(link, path, sizeof path - 1) > 0 && strstr(path, ".values") != NULL;
+}
+
 #define NEXT(name) ((__typeof__(&name))dlsym(RTLD_NEXT, #name))
 
+ssize_t pread64(int file, void* to, size_t size, off64_t at) {
+  if (told(kReads) >= kBlocked && is_value_file(file)) {
+    do usleep(2000);
+    while (told(kReads) == kBlocked);
+  }
+  return NEXT(pread64)(file, to, size, at);
+}
+ssize_t preadv64v2(int file, const struct iovec* to, int count, off64_t at, int flags) {
+  const int mode = told(kReads);
+  if (mode == kAsTheyAre) return NEXT(preadv64v2)(file, to, count, at, flags);
+  if (mode == kCached || (mode == kBlocked && !is_value_file(file))) return preadv(file, to, count, at);
+  errno = mode == kSlowUnsupported ? EOPNOTSUPP : EAGAIN;
+  return -1;
+}
 int fsync(int file) { return sync_fails() ? -1 : NEXT(fsync)(file); }
 int fdatasync(int file) { return sync_fails() ? -1 : NEXT(fdatasync)(file); }
 ssize_t write(int file, const void* from, size_t size) { return full(file) ? -1 : NEXT(write)(file, from, size); }

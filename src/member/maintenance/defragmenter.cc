@@ -88,7 +88,7 @@ void Defragmenter::begin() {
     return;
   }
   // Flush the memtable first, because range sizes count only rows in tables.
-  environment_.helper.submit(
+  environment_.engine_writer().submit(
       [this] {
         more_ = true;
         compact({});
@@ -96,7 +96,7 @@ void Defragmenter::begin() {
       [this] { on_copied(); });
 }
 
-// Helper thread. Rewritten rows take twice their space for a while, and LevelDB refuses all writes once it runs out of space.
+// Commit thread. Rewritten rows take twice their space for a while, and LevelDB refuses all writes once it runs out of space.
 void Defragmenter::compact(const storage::Slices::Range& range) {
   const base::Result<uint64_t> free_bytes = environment_.files.free_bytes(path_of(config_));
   lacks_space_ = free_bytes.ok() && *free_bytes < kDefragmentFreeBytesMin;
@@ -110,7 +110,7 @@ void Defragmenter::on_copied() {
 
 void Defragmenter::next() {
   if (stopped_) return;
-  environment_.helper.submit(
+  environment_.engine_writer().submit(
       [this] {
         const std::optional<storage::Slices::Range> range = lacks_space_ ? std::nullopt : slices_->next();
         if (range.has_value()) return compact(*range);

@@ -1,4 +1,4 @@
-// Online defragmentation: rewrites the engine range by range on the helper thread while requests continue. A commit waits for
+// Online defragmentation: rewrites the engine range by range on the commit thread while requests continue. A commit waits for
 // at most one range (kDefragmentSliceBytes), and requests do not wait for commits. Log lines and metrics are etcd's.
 // Owner: core loop. Source: etcd storage/backend defrag, v3rpc/maintenance.go.
 #pragma once
@@ -73,7 +73,7 @@ class Defragmenter {
   base::Instant began_{};
   uint64_t size_before_ = 0, in_use_before_ = 0;
   uint64_t unreclaimed_bytes_ = 0;  // dead space that the last run could not free, as when a view held it
-  // Results of the helper thread's last step.
+  // Results of the commit thread's last step.
   bool more_ = false, lacks_space_ = false;
   base::Status status_;
   bool running_ = false;

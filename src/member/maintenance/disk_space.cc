@@ -52,12 +52,12 @@ void DiskSpace::tick(base::Instant now) {
   facts->store_used_bytes = hooks_.store_used_bytes();
   facts->segment_bytes = datadir::wal_options(config_).segment_bytes;
   facts->segment_left_bytes = hooks_.segment_left_bytes();
-  environment_.helper.submit([this, facts] { measure_disk(environment_.files, config_, *facts); },
-                             [this, facts, written = written_since_] {
-                               written_before_ = written;
-                               written_since_ -= written;
-                               on_measured(*facts);
-                             });
+  environment_.engine_writer().submit([this, facts] { measure_disk(environment_.files, config_, *facts); },
+                                      [this, facts, written = written_since_] {
+                                        written_before_ = written;
+                                        written_since_ -= written;
+                                        on_measured(*facts);
+                                      });
 }
 
 void DiskSpace::on_measured(const DiskFacts& facts) {

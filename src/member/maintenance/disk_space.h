@@ -1,5 +1,5 @@
 // Tracks how much more the disk can take, so that writes are refused while the member can still log an alarm, delete and
-// compact. Owner: core loop. It measures on the helper thread, after the commits that were queued before.
+// compact. Owner: core loop. It measures on the commit thread, after the commits that were queued before.
 #pragma once
 
 #include <cstdint>

@@ -3,7 +3,7 @@
 //
 // Invariant: a compaction erases rows only while survives_compaction() is true for its revision. If a caller breaks this, the
 // chain is discarded instead of extended or loaded.
-// Blocking. Owner: the thread that commits, in steps of a few milliseconds. Other threads may call it while no step runs.
+// Blocking. Owner: the helper thread, in steps of a few milliseconds. Other threads may call it while no step runs.
 #pragma once
 
 #include <cstdint>
@@ -71,7 +71,7 @@ class IndexFiles {
   // Deletes the files that the seal no longer lists, once a commit has written that seal.
   void remove_unused();
   bool has_unused() const { return !unused_.empty(); }
-  // Writes the seal. REQUIRES: no commit follows.
+  // Writes the seal. REQUIRES: on the commit thread, and no commit follows.
   void finish();
 
  private:

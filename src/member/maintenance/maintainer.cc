@@ -24,6 +24,12 @@ using base::Status;
 
 constexpr base::Duration kSleepBetweenBatches = std::chrono::milliseconds(1);
 constexpr base::Duration kRetryDelay = std::chrono::milliseconds(5);  // while an entry is applied, or a long read is under way
+// Backpressure: with this many erased rows waiting behind a slow commit, a compaction pauses, so that it cannot fill the store.
+constexpr uint64_t kPendingErasuresMax = 40'000;
+
+bool is_ahead_of_commits(const storage::Backend& backend) {
+  return backend.commit_running() && backend.pending_erasures() >= kPendingErasuresMax;
+}
 
 }  // namespace
 
@@ -195,7 +201,8 @@ void Maintainer::go_on() {
 
 void Maintainer::step() {
   if (stopped_ || holding_) return;
-  if (running_->compaction != nullptr && !store_.may_step_compaction(running_->compaction->revision())) {
+  if (running_->compaction != nullptr &&
+      (!store_.may_step_compaction(running_->compaction->revision()) || is_ahead_of_commits(store_.backend()))) {
     environment_.loop.after(kRetryDelay, [this, at = generation_] {
       if (at == generation_) step();
     });

@@ -10,7 +10,7 @@ namespace {
 
 using storage::Engine;
 
-constexpr base::Duration kStepPause = std::chrono::milliseconds(2);  // leaves the helper thread to commits
+constexpr base::Duration kStepPause = std::chrono::milliseconds(2);  // leaves the thread to commits
 constexpr base::Duration kSampleInterval = std::chrono::seconds(1);
 constexpr base::Duration kStartDelay = std::chrono::seconds(1);
 
@@ -58,7 +58,7 @@ void ValueLogGc::step() {
   VERIFY(running_);
   const bool idle = is_idle();
   const auto more = std::make_shared<base::Result<bool>>(false);
-  environment_.helper.submit(
+  environment_.engine_writer().submit(
       [engine = &engine_, more, idle] {
         *more = engine->collect_value_garbage(idle ? Engine::GcLevel::kIdle : Engine::GcLevel::kBusy);
       },

@@ -1,5 +1,5 @@
 // Garbage collection of value files. It reclaims the space of long values that compactions erased, by calling
-// storage::Engine::collect_value_garbage in short steps on the helper thread while requests continue. Under heavy writes it
+// storage::Engine::collect_value_garbage in short steps on the commit thread while requests continue. Under heavy writes it
 // tolerates more garbage than when idle. storage/leveldb/value_files.h states the invariants. Owner: core loop.
 #pragma once
 

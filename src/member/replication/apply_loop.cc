@@ -27,12 +27,18 @@ void ApplyLoop::enqueue(std::vector<raft::Entry> entries, std::vector<raft::Mess
 
 bool ApplyLoop::run_turn() {
   if (empty()) return true;
+  if (waits_for_disk_) return false;
   (void)fiber_.resume();
+  waits_for_disk_ = fiber_.notify_when_ready([this] {
+    waits_for_disk_ = false;
+    owner_.wake();
+  });
   mid_entry_ = in_entry_;
   return !mid_entry_ && batch_done_;
 }
 
 void ApplyLoop::drain() {
+  waits_for_disk_ = false;
   if (std::exchange(mid_entry_, false)) (void)fiber_.resume_unbounded();
   VERIFY(!in_entry_);
   while (!empty()) {

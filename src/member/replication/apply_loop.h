@@ -26,7 +26,7 @@ class ApplyLoop {
     virtual void deliver(raft::Message response) = 0;
     // Backpressure: the store must commit before it takes more entries.
     virtual bool store_is_full() const = 0;
-    // A failpoint has stopped sleeping; run_turn() should be called again.
+    // A failpoint has stopped sleeping, or a read from the disk is done; run_turn() should be called again.
     virtual void wake() = 0;
 
    protected:
@@ -46,6 +46,8 @@ class ApplyLoop {
   bool empty() const { return queue_.empty(); }
   // An entry that takes several turns is partly applied.
   bool mid_entry() const { return mid_entry_; }
+  // That entry waits for a read from the disk.
+  bool waits_for_disk() const { return waits_for_disk_; }
   // The entry that is being applied counts from inside Owner::apply(), but not while it is paused.
   base::Index applied() const { return mid_entry_ ? base::Index(index_.value() - 1) : index_; }
   // The newest entry that was begun, and its term.
@@ -76,6 +78,7 @@ class ApplyLoop {
   bool in_entry_ = false;   // written by the fiber
   bool mid_entry_ = false;  // in_entry_ as of the fiber's last pause
   bool batch_done_ = false;
+  bool waits_for_disk_ = false;
   [[no_unique_address]] base::failpoint::Gate before_entry_, before_conf_change_;
 };
 

@@ -551,7 +551,7 @@ Index RaftDriver::wal_needed_from() const { return std::min(snapshots_->retained
 void RaftDriver::apply_some() {
   if (installing() || apply_.paused_by_failpoint() || (apply_.mid_entry() && host_->must_pause_entry())) return;
   if (!apply_.run_turn()) {
-    if (apply_.mid_entry()) wake();
+    if (apply_.mid_entry() && (!apply_.waits_for_disk() || raft_->has_ready())) wake();
     return;
   }
   if (raft_->has_ready() || (!apply_.empty() && !host_->store_is_full())) wake();

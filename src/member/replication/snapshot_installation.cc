@@ -68,10 +68,10 @@ void SnapshotInstallation::start_if_idle() {
   write_rows();
 }
 
-// One slice per job, so that other work on the helper thread is not starved.
+// One slice per job, so that other work on the commit thread is not starved.
 void SnapshotInstallation::write_rows() {
   VERIFY(job_->tasks_paused && !backend_.commit_running());
-  environment_.helper.submit(
+  environment_.engine_writer().submit(
       [job = job_] { job->stepped = job->installer->step(); },
       [this] {
         const Result<bool>& stepped = job_->stepped;

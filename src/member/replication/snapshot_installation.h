@@ -3,7 +3,7 @@
 //
 //   1. wait until no background task and no commit uses the store
 //   2. freeze the view that readers see
-//   3. write the received rows over the old ones                 helper thread, datadir/snapshot_installer.h
+//   3. write the received rows over the old ones                 commit thread, datadir/snapshot_installer.h
 //   4. build the in-memory state: key index, leases, auth        helper thread
 //   5. swap that state in and thaw                               the only pause of the core loop
 //

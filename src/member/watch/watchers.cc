@@ -2,6 +2,7 @@
 
 #include "base/log.h"
 #include "member/metrics.h"
+#include "member/read_pool.h"
 #include "member/watch/key_watch.h"
 #include "member/watch/watch_session.h"
 #include "mvcc/watch/watch_catch_up.h"
@@ -23,8 +24,10 @@ base::Duration progress_interval(const cluster::Config& config) {
 
 }  // namespace
 
-Watchers::Watchers(const Environment& environment, const cluster::Config& config, mvcc::Store& store, size_t queued_bytes_max)
+Watchers::Watchers(const Environment& environment, const cluster::Config& config, mvcc::Store& store, ReadPool& read_pool,
+                   size_t queued_bytes_max)
     : environment_(environment),
+      read_pool_(read_pool),
       hub_(store, environment.seed),
       rng_(environment.seed),
       progress_interval_(progress_interval(config)),
@@ -82,7 +85,7 @@ void Watchers::resume() {
   if (stopped_) return;
   mvcc::Task* task = catch_up_.get();
   if (!task->wants_read()) return environment_.loop.post([this] { step(); });
-  environment_.helper.submit([task] { task->read(); }, [this] { step(); });
+  read_pool_.submit(kNoClient, [task] { task->read(); }, [this] { step(); });
 }
 
 void Watchers::step() {

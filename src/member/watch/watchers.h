@@ -21,6 +21,7 @@ struct Config;
 namespace member {
 
 class KeyWatch;
+class ReadPool;
 class WatchSession;
 
 // Bytes queued for one stream before its watchers have to wait; a response is queued whole. REQUIRES: above
@@ -37,7 +38,8 @@ inline constexpr auto kLongRevisionRest = std::chrono::seconds(10);
 
 class Watchers final : public mvcc::Observer {
  public:
-  Watchers(const Environment& environment, const cluster::Config& config, mvcc::Store& store, size_t queued_bytes_max);
+  Watchers(const Environment& environment, const cluster::Config& config, mvcc::Store& store, ReadPool& read_pool,
+           size_t queued_bytes_max);
   ~Watchers() override;
   Watchers(const Watchers&) = delete;
   Watchers& operator=(const Watchers&) = delete;
@@ -80,6 +82,7 @@ class Watchers final : public mvcc::Observer {
   size_t count_queued() const;
 
   Environment environment_;
+  ReadPool& read_pool_;
   mvcc::WatchHub hub_;
   base::Rng rng_;
   const base::Duration progress_interval_;

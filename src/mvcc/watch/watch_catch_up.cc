@@ -435,7 +435,12 @@ void WatchCatchUp::step_tail() {
       if (collected.wants_prev && collected.prev.main != 0) {
         if (collected.prev_pair == nullptr) {
           ++loads;
-          collected.prev_pair = hub_.store_.load_pair(collected.prev);  // Null if a compaction took it.
+          std::optional<PairBytes> cached = hub_.store_.try_load_pair(collected.prev);
+          if (!cached) {  // It needs the disk, so the next step walks a view from end_ on.
+            clear_chunk();
+            return lose_tail();
+          }
+          collected.prev_pair = std::move(*cached);  // Null if a compaction took it.
         }
         if (collected.prev_pair != nullptr) chunk_bytes_ += collected.prev_pair->size();
       }

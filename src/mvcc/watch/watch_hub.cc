@@ -39,7 +39,7 @@ struct WatchHub::Commit {
     return (variant & (event.is_delete ? Watcher::kNoDelete : Watcher::kNoPut)) == 0;
   }
 
-  // False: it would have to be read from the engine, and enough was.
+  // False: it would have to be read from the engine, and enough was or it needs the disk. A catch-up reads it then.
   bool load_prev(uint32_t i, PairBytes* pair) {
     Previous previous = hub.previous_of(main, events[i]);
     if (previous.revision.main == 0) return true;
@@ -49,7 +49,12 @@ struct WatchHub::Commit {
     if (loaded[i] == nullptr) {
       if (loads_left == 0 || load_bytes_left == 0) return false;
       --loads_left;
-      loaded[i] = hub.store_.load_pair(previous.revision);
+      std::optional<PairBytes> cached = hub.store_.try_load_pair(previous.revision);
+      if (!cached) {
+        loads_left = 0;
+        return false;
+      }
+      loaded[i] = std::move(*cached);
       if (loaded[i] != nullptr) load_bytes_left -= std::min(load_bytes_left, loaded[i]->size());
     }
     *pair = loaded[i];

@@ -14,6 +14,7 @@
 
 #include "base/bytes.h"
 #include "base/log.h"
+#include "base/no_wait.h"
 #include "base/verify.h"
 #include "storage/damage.h"
 #include "storage/keyspace.h"
@@ -88,6 +89,7 @@ Status locate_corrupt_table(io::Disk& disk, const std::vector<std::string>& path
 // Passes errors that mean damage to the handler, and returns each status unchanged.
 struct DamageReporter {
   Status check_read(Status result) const {
+    if (base::NoWait::refused()) return base::NoWait::error();  // not damage: the read will be repeated
     if (!result.ok() && handler && is_unreadable(result)) handler(result);
     return result;
   }
@@ -252,7 +254,7 @@ class Iterator final : public EngineIterator {
     how();
     valid_ = it_->Valid();
     damage_ = {};
-    if (!valid_ || LevelDbEnv::reads() != reads) {
+    if (!valid_ || LevelDbEnv::reads() != reads || base::NoWait::refused()) {
       if (const leveldb::Status status = it_->status(); !status.ok()) {
         valid_ = false;  // LevelDB would skip the corrupt block
         damage_ = reporter_.check_read(status.IsCorruption() ? locate_corrupt_table(disk_, LevelDbEnv::recent_files(), status)

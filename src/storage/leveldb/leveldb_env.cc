@@ -9,6 +9,7 @@
 
 #include "base/failpoint/failpoint.h"
 #include "base/log.h"
+#include "base/no_wait.h"
 
 namespace storage {
 
@@ -272,6 +273,8 @@ leveldb::Status LevelDbEnv::NewSequentialFile(const std::string& path, leveldb::
 }
 
 leveldb::Status LevelDbEnv::NewRandomAccessFile(const std::string& path, leveldb::RandomAccessFile** result) {
+  // LevelDB would cache a table without its Bloom filter if only the read of the filter were refused.
+  if (base::NoWait::active()) return to_leveldb(base::NoWait::refuse());
   Result<std::unique_ptr<io::File>> file = disk_.open(path, io::OpenMode::kRead);
   // LevelDB would pass NotFound on to a reader, who would take it for an absent key.
   if (file.status().code() == Code::kNotFound) return leveldb::Status::Corruption(std::string(file.status().text()));

@@ -2,6 +2,7 @@
 
 #include <utility>
 
+#include "base/no_wait.h"
 #include "storage/recovery_advice.h"
 
 namespace storage {
@@ -140,6 +141,12 @@ class LevelDbView::Cursor final : public leveldb::Iterator {
  private:
   template <class Step>
   void move(bool is_relative, const Step& step) {
+    // Another thread may hold the mutex while it waits for the disk, and a refused read would spoil the iterator for all.
+    if (base::NoWait::active()) {
+      valid_ = false;
+      status_ = leveldb::Status::IOError(std::string(base::NoWait::refuse().text()));
+      return;
+    }
     const std::lock_guard hold(pinned_->mutex);
     leveldb::Iterator& rows = *pinned_->rows;
     if (is_relative && pinned_->moves != moves_seen_) rows.Seek(key_);

@@ -6,7 +6,8 @@ import subprocess
 from pathlib import Path
 
 SOURCE = Path(__file__).resolve().parents[2] / "torture/faults.c"
-CONTROL_BYTES, FULL, SLOW = 3, 1, 2
+CONTROL_BYTES, FULL, SLOW, READS = 4, 1, 2, 3
+CACHED, BLOCKED, SLOW_UNSUPPORTED, SLOW_ALWAYS_REFUSED = 1, 2, 3, 4
 SLOW_UNIT_MS = 10
 STALLED = 255
 
@@ -32,6 +33,10 @@ class FaultyDisk:
 
     def set_full(self, is_full):
         self.set_control(FULL, is_full)
+
+    def set_reads(self, mode):
+        """How value files are read. With the SLOW modes, RWF_NOWAIT fails for every file."""
+        self.set_control(READS, mode)
 
     def set_delay(self, units):
         self.set_control(SLOW, units)

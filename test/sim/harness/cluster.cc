@@ -239,6 +239,8 @@ bool Machine::start(std::string* why) {
   loop_ = std::make_unique<MachineLoop>(world, clock_rate_, date);
   disk_worker_ = std::make_unique<MachineWorker>(world, loop_.get(), 1ms);
   helper_worker_ = std::make_unique<MachineWorker>(world, loop_.get(), 10ms);
+  commit_worker_ = std::make_unique<MachineWorker>(world, loop_.get(), 10ms);
+  read_workers_.clear();
   set_slowness(disk_slowness_, helper_slowness_);
   metrics_ = std::make_unique<member::Metrics>(config_);
   const datadir::PeerGetter ask = [this](const net::Url& url, const std::string& path, Duration) -> base::Result<peer::Answer> {
@@ -272,8 +274,14 @@ bool Machine::start(std::string* why) {
         take_snapshot(std::move(message), std::move(database), std::move(done));
       });
   members_ = std::make_unique<Members>(*this);
-  const member::Environment environment{*loop_,    *disk_worker_,  *helper_worker_, *disk_, world.rng().next(),
-                                        *metrics_, members_.get(), transport_.get()};
+  member::Environment environment{*loop_,    *disk_worker_,  *helper_worker_, *disk_, world.rng().next(),
+                                  *metrics_, members_.get(), transport_.get()};
+  environment.commit_worker = commit_worker_.get();
+  environment.add_read_worker = [this, &world] {
+    probe("a read waited for the disk");
+    return read_workers_.emplace_back(std::make_unique<MachineWorker>(world, loop_.get(), 5ms)).get();
+  };
+  draw_cold_reads(*disk_, environment);
   auto node = member::Node::open(config_, environment, std::move(*data));
   let_engines_rest();
   if (!node.ok()) {
@@ -402,6 +410,7 @@ void Machine::fail_a_change() {
   const auto after = [this] { disk_->fail_change_after(io::MemDisk::kNever); };
   disk_worker_->set_around(before, after);
   helper_worker_->set_around(before, after);
+  commit_worker_->set_around(before, after);
 }
 
 void Machine::set_slowness(int64_t disk, int64_t helper) {
@@ -409,6 +418,7 @@ void Machine::set_slowness(int64_t disk, int64_t helper) {
   helper_slowness_ = helper;
   if (disk_worker_ != nullptr) disk_worker_->set_slowness(disk);
   if (helper_worker_ != nullptr) helper_worker_->set_slowness(helper);
+  if (commit_worker_ != nullptr) commit_worker_->set_slowness(helper);
 }
 
 void Machine::fill_disk() {

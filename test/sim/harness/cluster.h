@@ -134,7 +134,8 @@ class Machine {
   uint64_t received_ = 0;
   asio::io_context io_{1};
   std::unique_ptr<MachineLoop> loop_;
-  std::unique_ptr<MachineWorker> disk_worker_, helper_worker_;
+  std::unique_ptr<MachineWorker> disk_worker_, helper_worker_, commit_worker_;
+  std::vector<std::unique_ptr<MachineWorker>> read_workers_;
   int64_t disk_slowness_ = 1, helper_slowness_ = 1;
   std::unique_ptr<member::Metrics> metrics_;
   std::unique_ptr<SimTransport> transport_;

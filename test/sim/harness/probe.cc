@@ -51,6 +51,7 @@ constexpr const char* kExpected[] = {
     "threshold: a WAL segment was purged",
     "threshold: there are several value files",
     "threshold: a value file was removed",
+    "a read waited for the disk",
     "threshold: a follower dropped entries from memory",
     "threshold: the log in memory moved on during a snapshot transfer",
     "threshold: the quota refused a write",

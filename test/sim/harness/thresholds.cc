@@ -19,6 +19,8 @@
 namespace sim {
 namespace {
 
+uint64_t g_cold_one_in = 0;  // 0: no read is cold
+
 // Every power of two in the range is about equally likely.
 uint64_t draw_size(base::Rng& rng, uint64_t smallest, int doublings) {
   const uint64_t low = smallest << rng.below(static_cast<uint64_t>(doublings));
@@ -74,10 +76,19 @@ void draw_thresholds(uint64_t seed) {
         [own_seed = rng.next()](storage::LevelDbOptions& options) { draw_value_options(base::Rng(own_seed), options); });
     member::set_value_gc_idle_bytes_for_test(draw_size(rng, 256, 8));
   }
+  if (!rng.one_in(4)) g_cold_one_in = 1 + rng.below(4);
+}
+
+void draw_cold_reads(io::MemDisk& disk, member::Environment& environment) {
+  if (g_cold_one_in == 0) return;
+  base::Rng rng(environment.seed);
+  environment.value_cache_bytes = rng.one_in(2) ? 0 : draw_size(rng, 2 << 10, 3);
+  disk.set_cold_reads([rng, one_in = g_cold_one_in]() mutable { return rng.one_in(one_in); });
 }
 
 void reset_thresholds() {
   const storage::LevelDbOptions defaults;
+  g_cold_one_in = 0;
   datadir::set_wal_segment_bytes_for_test(storage::kWalSegmentBytes);
   datadir::set_long_values_for_test(defaults.long_value_bytes, defaults.value_file_bytes);
   storage::set_leveldb_options_for_test(nullptr);

@@ -4,6 +4,13 @@
 
 #include <cstdint>
 
+namespace io {
+class MemDisk;
+}
+namespace member {
+struct Environment;
+}
+
 namespace sim {
 
 class Machine;
@@ -13,6 +20,8 @@ inline constexpr uint64_t kSegmentBytesMin = 16 << 10;
 // Sets the thresholds of every member that opens from now on. Each group keeps its production values for some seeds.
 void draw_thresholds(uint64_t seed);
 void reset_thresholds();
+// For most seeds, shrinks the member's value cache and makes some of the disk's reads miss the page cache.
+void draw_cold_reads(io::MemDisk& disk, member::Environment& environment);
 
 // Fires a probe for each threshold that the machine's files and memory show to be crossed. REQUIRES: machine.up().
 void probe_thresholds(Machine& machine);

@@ -66,3 +66,28 @@ TEST_CASE("fiber: an exception propagates to the caller that resumed the work") 
   CHECK_THROWS_WITH(fiber.resume(), "why");
   CHECK_FALSE(Fiber::inside());
 }
+
+TEST_CASE("fiber: the end of a wait is reported, unless the fiber was resumed before") {
+  std::vector<std::function<void()>> wakes;
+  int ready = 0;
+  Fiber fiber([&wakes] {
+    const auto start = [&wakes](std::function<void()> wake) { wakes.push_back(std::move(wake)); };
+    Fiber::wait(start);
+    Fiber::pause();
+    Fiber::wait(start);
+    Fiber::wait(start);
+  });
+  const auto count = [&ready] { ++ready; };
+  CHECK_FALSE(fiber.resume());
+  CHECK(fiber.notify_when_ready(count));
+  wakes.back()();
+  CHECK(ready == 1);
+  CHECK_FALSE(fiber.resume());
+  CHECK_FALSE(fiber.notify_when_ready(count));
+  CHECK_FALSE(fiber.resume());
+  CHECK(fiber.notify_when_ready(count));
+  CHECK(fiber.resume_unbounded());
+  REQUIRE(wakes.size() == 2);
+  wakes.back()();
+  CHECK(ready == 1);
+}

@@ -10,6 +10,7 @@
 #include "base/bytes.h"
 #include "base/rng.h"
 #include "storage/keyspace.h"
+#include "storage/leveldb/seal.h"
 #include "storage/memory_engine.h"
 #include "storage/pending.h"
 
@@ -265,4 +266,22 @@ TEST_CASE("backend: the rows not yet durable are known in bytes, however large t
   CHECK(backend.pending_row_bytes() < one);
   REQUIRE(backend.commit_now().ok());
   CHECK(backend.pending_row_bytes() == 0);
+}
+
+// The seal describes rows that such a commit may lack.
+TEST_CASE("backend: a commit that began before keep_seal() does not write that seal") {
+  storage::MemoryEngine engine;
+  storage::Backend backend(engine);
+  std::string seal;
+  backend.put("a", "1");
+  const std::shared_ptr<storage::Commit> earlier = backend.begin_commit();
+  backend.put("b", "2");
+  backend.keep_seal("covers b");
+  backend.finish_commit(earlier, backend.run(*earlier));
+  CHECK_FALSE(backend.is_sealed());
+  CHECK_FALSE(engine.get(storage::kSealKey, &seal).value());
+  REQUIRE(backend.commit_now().ok());
+  CHECK(backend.is_sealed());
+  CHECK(engine.get(storage::kSealKey, &seal).value());
+  CHECK(seal == "covers b");
 }

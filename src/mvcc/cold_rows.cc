@@ -1,0 +1,41 @@
+#include "mvcc/cold_rows.h"
+
+#include <algorithm>
+
+#include "mvcc/pair_reader.h"
+#include "storage/backend.h"
+
+namespace mvcc {
+
+void ColdRows::read(const storage::View& from, std::span<Row> some) {
+  PairReader pairs(from);
+  std::unique_ptr<storage::EngineIterator> outlines;
+  for (Row& row : some) {
+    auto pair = std::make_shared<std::string>();
+    if (row.is_outline) {
+      if (outlines == nullptr) outlines = from.iterate_outlines();
+      if (!outlines->find(RowKey(row.version.revision(), false).view()) || outlines->value_bytes() != row.version.size) return;
+      *pair = outlines->value();
+    } else if (!pairs.read(row.version.revision(), pair.get()).ok() || pair->size() != row.version.size) {
+      return;
+    }
+    row.pair = std::move(pair);
+  }
+}
+
+std::shared_ptr<const std::string> ColdRows::find(const Version& version, bool needs_value) const {
+  if (!is_fetched) return nullptr;
+  const Revision revision = version.revision();
+  const auto found = std::ranges::partition_point(rows, [&](const Row& row) { return row.version.revision() < revision; });
+  const bool has_row = found != rows.end() && found->version.revision() == revision;
+  return has_row && !(needs_value && found->is_outline) ? found->pair : nullptr;
+}
+
+size_t ColdRows::fetched_bytes() const {
+  if (!is_fetched) return 0;
+  size_t bytes = 0;
+  for (const Row& row : rows) bytes += row.pair != nullptr ? row.pair->size() : 0;
+  return bytes;
+}
+
+}  // namespace mvcc

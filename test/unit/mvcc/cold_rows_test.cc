@@ -1,0 +1,271 @@
+// Requests on a store whose reads miss the page cache: same results as from memory, and the core loop never waits.
+#include "mvcc/cold_rows.h"
+
+#include <deque>
+
+#include "base/fiber.h"
+#include "base/no_wait.h"
+#include "io/disk_wrappers.h"
+#include "io/mem_disk.h"
+#include "mvcc/deferred_reply.h"
+#include "storage/leveldb/leveldb_engine.h"
+#include "unit/mvcc/random_requests.h"
+#include "unit/mvcc/watch_fixture.h"
+
+namespace cold_rows_test {
+namespace {
+
+using namespace mvcc_test;
+using namespace random_requests;
+using mvcc::Answer;
+using wire::Op;
+
+thread_local bool t_is_core_loop = false;
+size_t g_blocking_reads = 0;  // on the core loop
+
+class WatchedDisk final : public io::ForwardingDisk {
+ public:
+  using ForwardingDisk::ForwardingDisk;
+
+ private:
+  struct WatchedFile final : io::ForwardingFile {
+    using ForwardingFile::ForwardingFile;
+    Result<size_t> read_at(uint64_t offset, char* into, size_t n) const override {
+      if (t_is_core_loop && !base::NoWait::active()) ++g_blocking_reads;
+      return ForwardingFile::read_at(offset, into, n);
+    }
+  };
+  std::unique_ptr<io::File> wrap(std::unique_ptr<io::File> file) override {
+    return std::make_unique<WatchedFile>(std::move(file));
+  }
+};
+
+// A store on LevelDB without caches. It plays the core loop and the read pool.
+struct ColdStore final : mvcc::RowFetcher {
+  explicit ColdStore(uint64_t cold_one_in, mvcc::Observer* observer = nullptr) : f(&leases, observer, {0, 0}) {
+    storage::LevelDbOptions options;
+    options.block_cache_bytes = 0;
+    engine = std::move(storage::LevelDbEngine::open(disk, "/store", options).value());
+    engine->set_damage_handler([this](const Status&) { ++damage_reports; });
+    leases.keys[kLease];
+    f.store.reset();
+    f.backend = std::make_unique<storage::Backend>(*engine);
+    f.open();
+    f.store->set_fetcher(this);
+    files.set_cold_reads([rng = base::Rng(1), cold_one_in]() mutable { return rng.one_in(cold_one_in); });
+    g_blocking_reads = 0;
+  }
+  void flush() {
+    REQUIRE(f.backend->commit_now().ok());
+    REQUIRE(engine->compact("", "").ok());
+  }
+
+  void fetch(std::shared_ptr<mvcc::ColdRows> rows, std::function<void()> done) override {
+    jobs.push_back([rows, view = std::exchange(rows->view, nullptr), done] {
+      mvcc::ColdRows::read(*view, rows->rows);
+      rows->is_fetched = true;
+      done();
+    });
+  }
+  void run_jobs() {
+    const bool was_core_loop = std::exchange(t_is_core_loop, false);
+    if (!jobs.empty() && meanwhile) meanwhile();
+    for (; !jobs.empty(); jobs.pop_front(), ++fetches) jobs.front()();
+    t_is_core_loop = was_core_loop;
+  }
+  void run_on_fiber(const std::function<void()>& work) {
+    t_is_core_loop = true;
+    for (base::Fiber fiber(work); !fiber.resume();) run_jobs();
+    t_is_core_loop = false;
+  }
+
+  // As the server streams a response.
+  Result<std::string> drain(mvcc::ResponseReader& reader, size_t chunk_bytes) {
+    Status measured;
+    run_on_fiber([&] { measured = reader.measure_all(); });
+    if (!measured.ok()) return measured;
+    std::string out;
+    for (;;) {
+      t_is_core_loop = true;
+      const Result<bool> more = reader.read(&out, chunk_bytes);
+      t_is_core_loop = false;
+      if (more.status() == base::NoWait::error()) {
+        fetch(reader.cold_rows(), [] {});
+        run_jobs();
+      } else if (!more.ok() || !*more) {
+        return more.ok() ? Result<std::string>(out) : more.status();
+      }
+    }
+  }
+  Result<std::string> range(const RangeRequest& request, size_t chunk_bytes = 16 << 10) {
+    t_is_core_loop = true;
+    Result<mvcc::RangeAnswer> answer = mvcc::open_range(*f.store, request.SerializeAsString());
+    t_is_core_loop = false;
+    if (!answer.ok()) return answer.status();
+    return answer->reader == nullptr ? Result<std::string>(answer->reply.fields) : drain(*answer->reader, chunk_bytes);
+  }
+  Result<std::string> apply(Op op, const std::string& body, Answer answer) {
+    Result<mvcc::Reply> reply = mvcc::Reply();
+    run_on_fiber([&] { reply = mvcc::execute(*f.store, op, body, answer); });
+    if (!reply.ok()) return reply.status();
+    return reply->deferred == nullptr ? Result<std::string>(reply->fields) : drain(*reply->deferred, 16 << 10);
+  }
+
+  io::MemDisk files;
+  WatchedDisk disk{files};
+  std::unique_ptr<storage::LevelDbEngine> engine;
+  FakeLeases leases;
+  Fixture f;
+  std::deque<std::function<void()>> jobs;
+  std::function<void()> meanwhile;  // runs while a read waits
+  size_t fetches = 0, damage_reports = 0;
+};
+
+void check_equal(const Result<std::string>& got, const Result<mvcc::Reply>& expected) {
+  REQUIRE(got.status().to_string() == expected.status().to_string());
+  if (got.ok()) REQUIRE((*got == expected->fields));
+}
+
+RangeRequest range_of(std::string_view key, std::string_view range_end = {}) {
+  RangeRequest request;
+  request.set_key(std::string(key));
+  request.set_range_end(std::string(range_end));
+  return request;
+}
+
+TEST_CASE("cold rows: random requests get the same responses as from memory, without blocking") {
+  for (uint64_t seed = 1; seed <= 4; ++seed) {
+    CAPTURE(seed);
+    Requests requests(seed);
+    ColdStore cold(/*cold_one_in=*/seed);
+    FakeLeases leases;
+    leases.keys[kLease];
+    Fixture warm(&leases);
+    for (int round = 0; round < 80; ++round) {
+      CAPTURE(round);
+      const std::string txn = requests.txn(warm.store->current_revision(), /*only_reads=*/false).SerializeAsString();
+      const Answer answer = requests.rng().one_in(2) ? Answer::kWanted : Answer::kDeferrable;
+      check_equal(cold.apply(Op::kTxn, txn, answer), mvcc::execute(*warm.store, Op::kTxn, txn));
+      if (requests.rng().one_in(2)) cold.flush();
+      for (int i = 0; i < 5; ++i) {
+        const RangeRequest request = requests.range_request(warm.store->current_revision());
+        check_equal(cold.range(request, 1 + requests.rng().below(30'000)),
+                    mvcc::execute_read(*warm.store, Op::kRange, request.SerializeAsString()));
+      }
+    }
+    CHECK((cold.f.rows() == warm.rows()));
+    CHECK(cold.leases.keys == leases.keys);
+    CHECK(cold.fetches > 30);
+    CHECK(cold.damage_reports == 0);
+    CHECK(g_blocking_reads == 0);
+  }
+}
+
+TEST_CASE("cold rows: a list of many steps keeps its revision while it is overwritten, compacted and collected") {
+  for (const size_t value_bytes : {20, 3000}) {
+    for (const bool keys_only : {false, true}) {
+      CAPTURE(value_bytes);
+      CAPTURE(keys_only);
+      ColdStore cold(1);
+      for (int i = 0; i < 1200; ++i) cold.f.put("k" + std::to_string(i * 7 % 1200), std::string(value_bytes, 'v'), kLease);
+      cold.flush();
+      RangeRequest request = range_of("k", "l");
+      request.set_keys_only(keys_only);
+      const Result<mvcc::Reply> expected = mvcc::execute_read(*cold.f.store, Op::kRange, request.SerializeAsString());
+      cold.meanwhile = [&cold] {
+        if (cold.f.erase("k", "l") == 0) return;
+        cold.f.compact(cold.f.store->current_revision());
+        cold.flush();
+        while (cold.engine->collect_value_garbage(storage::Engine::GcLevel::kFull).value()) {
+        }
+      };
+      check_equal(cold.range(request, 128 << 10), expected);
+      CHECK(cold.fetches >= 3);
+      CHECK(cold.f.store->keys() == 0);
+      CHECK(g_blocking_reads == 0);
+    }
+  }
+}
+
+TEST_CASE("cold rows: a put with prev_kv is applied without waiting for the previous value") {
+  ColdStore cold(1);
+  cold.f.put("key", "old");
+  cold.flush();
+  etcdserverpb::PutRequest put;
+  put.set_key("key");
+  put.set_prev_kv(true);
+  Result<mvcc::Reply> reply = mvcc::Reply();
+  base::Fiber fiber([&] { reply = mvcc::execute(*cold.f.store, Op::kPut, put.SerializeAsString(), Answer::kDeferrable); });
+  REQUIRE(fiber.resume());
+  REQUIRE(reply->deferred != nullptr);
+  reply->fields = cold.drain(*reply->deferred, 1000).value();
+  CHECK(parse_reply<etcdserverpb::PutResponse>(*reply).prev_kv().value() == "old");
+  CHECK(g_blocking_reads == 0);
+}
+
+TEST_CASE("cold rows: a fiber that cannot wait any longer reads the row itself") {
+  ColdStore cold(1);
+  cold.f.put("key", "old");
+  cold.flush();
+  etcdserverpb::PutRequest put;
+  put.set_key("key");
+  put.set_ignore_value(true);
+  base::Fiber fiber([&] { CHECK(mvcc::execute(*cold.f.store, Op::kPut, put.SerializeAsString()).ok()); });
+  REQUIRE_FALSE(fiber.resume());
+  CHECK(fiber.resume_unbounded());
+  cold.run_jobs();
+  const etcdserverpb::RangeResponse now = cold.f.range(range_of("key")).value();
+  CHECK(now.kvs(0).version() == 2);
+  CHECK(now.kvs(0).value() == "old");
+}
+
+TEST_CASE("cold rows: a damaged value is reported, and the read fails") {
+  ColdStore cold(1);
+  cold.f.put("key", std::string(5000, 'v'));
+  cold.flush();
+  cold.files.damage_for_test("/store/00000001.values", 2500, 1);
+  CHECK(cold.range(range_of("key")).status().code() == Code::kDataLoss);
+  CHECK(cold.damage_reports > 0);
+}
+
+TEST_CASE("cold rows: previous values reach a watcher through a catch-up, also those written during it") {
+  Forward forward;
+  ColdStore cold(1, &forward);
+  for (const char* key : {"a", "b"}) cold.f.put(key, "old");
+  cold.flush();
+  Sink sink;
+  mvcc::WatchHub hub(*cold.f.store, 1);
+  forward.hub = &hub;
+  mvcc::WatchStream* const stream = hub.open(sink);
+  mvcc::WatchRequest request = watch_of("a", "z");
+  request.prev_kv = true;
+  REQUIRE(hub.watch(stream, request).ok());
+  t_is_core_loop = true;
+  cold.f.put("a", "new");
+  CHECK(sink.queue.empty());
+  const std::unique_ptr<mvcc::WatchCatchUp> catch_up = hub.work();
+  cold.f.put("b", "new");
+  do {
+    t_is_core_loop = false;
+    if (catch_up->wants_read()) catch_up->read();
+    t_is_core_loop = true;
+  } while (!catch_up->step());
+  t_is_core_loop = false;
+  CHECK(sink.take() == std::vector<std::string>{"0@4 PUT a=new/4(old)", "0@5 PUT b=new/5(old)"});
+  CHECK(hub.statistics().slow_watchers == 0);
+  CHECK(g_blocking_reads == 0);
+  hub.close(stream);
+}
+
+TEST_CASE("hot values: only reads make the cache grow beyond its initial size") {
+  constexpr size_t kInitial = mvcc::HotValues::kInitialBytesMax, kLimit = kInitial + (8u << 20);
+  Fixture f(nullptr, nullptr, {kLimit, 0});
+  for (int i = 0; i < 48; ++i) f.put(std::to_string(i), std::string(1u << 20, 'v'));
+  CHECK(f.store->hot_bytes() <= kInitial);
+  for (int i = 0; i < 48; ++i) REQUIRE(mvcc::open_range(*f.store, range_of(std::to_string(i)).SerializeAsString()).ok());
+  CHECK(f.store->hot_bytes() > kInitial + (4u << 20));
+  CHECK(f.store->hot_bytes() <= kLimit);
+}
+
+}  // namespace
+}  // namespace cold_rows_test
