@@ -121,6 +121,16 @@ bool HttpTransport::reaches(NodeId id) const {
   return peer != peers_.end() && (peer->second->active_since() || peer->second->has_writer());
 }
 
+bool HttpTransport::is_linked(NodeId id) const {
+  const auto peer = peers_.find(id);
+  return peer != peers_.end() && peer->second->is_linked();
+}
+
+bool HttpTransport::is_dialed_by(NodeId id) const {
+  const auto peer = peers_.find(id);
+  return peer != peers_.end() && peer->second->has_writer();
+}
+
 size_t HttpTransport::active_peers() const {
   return static_cast<size_t>(
       std::count_if(peers_.begin(), peers_.end(), [](const auto& peer) { return peer.second->active_since().has_value(); }));

@@ -40,6 +40,8 @@ class HttpTransport final : public Transport {
   std::optional<base::Instant> active_since(base::NodeId id) const override;
   size_t active_peers() const override;
   bool reaches(base::NodeId id) const override;
+  bool is_linked(base::NodeId id) const override;
+  bool is_dialed_by(base::NodeId id) const override;
   void stop(std::function<void()> done) override;
 
   // --- for the peer port ---

@@ -239,6 +239,12 @@ bool Peer::has_writer() const {
   return std::any_of(writers_.begin(), writers_.end(), [](const auto& writer) { return writer != nullptr && !writer->ended; });
 }
 
+bool Peer::is_linked() const {
+  const base::Instant now = shared_->now();
+  const Timeouts& timeouts = shared_->timeouts;
+  return heard_at_ && now - *heard_at_ <= timeouts.read && now - responded_at_ <= timeouts.probe_interval() + kProbeTimeout;
+}
+
 // --- what we send -----------------------------------------------------------------------------------------------------------
 
 // Appends have a stream of their own; while it is down they take the other one.
@@ -607,7 +613,9 @@ asio::awaitable<Status> Peer::read_stream(Channel channel, HttpClient& client, s
                   {{"stream-reader-type", stream_name(channel)},
                    {"local-member-id", base::hex(shared_->us.self.value())},
                    {"remote-peer-id", name()}});
+  if (channel == Channel::kMessage) heard_at_ = responded_at_ = shared_->now();
   status = co_await listen(channel, client);
+  if (channel == Channel::kMessage) heard_at_.reset();
   if (!closed_) {
     base::log::warn("lost TCP streaming connection with remote peer", {{"stream-reader-type", stream_name(channel)},
                                                                        {"local-member-id", base::hex(shared_->us.self.value())},
@@ -629,6 +637,7 @@ asio::awaitable<Status> Peer::listen(Channel channel, HttpClient& client) {
     if (!event.ok()) co_return event.status();
     if (*event == http1::Event::kEnd) co_return Status(Code::kOutOfRange, "EOF");
     if (*event != http1::Event::kBody) continue;
+    if (channel == Channel::kMessage) heard_at_ = shared_->now();
     received_bytes_.add(client.bytes_received() - std::exchange(counted, client.bytes_received()));
     Status fed = frames.feed(client.body(), messages);
     if (!messages.empty()) deliver(messages);
@@ -694,7 +703,8 @@ asio::awaitable<Status> Peer::probe_once(HttpClient& client, base::Duration* rou
   if (!sent.ok()) co_return sent;
   Result<Answer> answer = co_await client.answer(kProbeTimeout);
   if (!answer.ok()) co_return answer.status();
-  *round_trip = shared_->now() - began;
+  responded_at_ = shared_->now();
+  *round_trip = responded_at_ - began;
   if (answer->status != 200) co_return Status(Code::kUnavailable, "unexpected http status " + std::to_string(answer->status));
   const size_t at = answer->body.find("\"Now\":\"");
   const std::optional<int64_t> theirs = at == std::string::npos ? std::nullopt : parse_time(answer->body.substr(at + 7));

@@ -107,6 +107,9 @@ class Peer : public std::enable_shared_from_this<Peer> {
   std::optional<base::Instant> active_since() const { return active_since_; }
   // It has a stream open to us: what we send takes that.
   bool has_writer() const;
+  // Its message stream has delivered something, at least a heartbeat, within the read timeout, and it has responded to one of
+  // our last two requests.
+  bool is_linked() const;
 
   void count_received(size_t bytes) { received_bytes_.add(bytes); }
   void count_received_failure();
@@ -159,6 +162,8 @@ class Peer : public std::enable_shared_from_this<Peer> {
   std::vector<HttpClient*> clients_;  // of the coroutines, to close them
   std::vector<Pause*> pauses_;
   std::optional<base::Instant> active_since_;
+  std::optional<base::Instant> heard_at_;  // the last bytes on its message stream; nullopt: that stream is not open
+  base::Instant responded_at_{};           // the last response to a probe or to a request for that stream
   base::Instant asked_{};  // when it last passed on what a client of its own wants
   bool unreachable_posted_ = false;
   bool gone_told_ = true;               // since it was active last

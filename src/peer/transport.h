@@ -71,6 +71,11 @@ class Transport {
   virtual size_t active_peers() const = 0;
   // Whether what is sent to it now has a way: streams that it opened to us count even while ours to it do not come about.
   virtual bool reaches(base::NodeId id) const { return active_since(id).has_value(); }
+  // Whether our connections to it have recently carried traffic in both directions. Unlike the above, this turns false within
+  // seconds when packets are silently dropped, so every decision that relies on another member must use it.
+  virtual bool is_linked(base::NodeId id) const { return reaches(id); }
+  // Whether it has a stream open to this member, so it can dial our peer URL.
+  virtual bool is_dialed_by(base::NodeId id) const { return reaches(id); }
 
   // Cuts everything; no event comes after this. `done` when nothing of it is under way any more.
   virtual void stop(std::function<void()> done) = 0;

@@ -16,6 +16,7 @@ using base::Status;
 
 constexpr const char* kStatusMethod = "/etcdserverpb.Maintenance/Status";
 constexpr const char* kMemberListMethod = "/etcdserverpb.Cluster/MemberList";
+constexpr const char* kFitnessMethod = "/browsepb.Browse/Fitness";
 constexpr base::Duration kSurveyTimeout = std::chrono::seconds(5);  // what a member may spend checking the others
 constexpr int64_t kDefaultLearnersMax = 1;                          // Go etcd does not report its limit
 
@@ -97,7 +98,7 @@ Result<browsepb::FitnessResponse> ClusterAccess::survey() {
 }
 
 Status ClusterAccess::survey_at(EndpointClient& endpoint_client, browsepb::FitnessResponse& cluster) {
-  Status status = endpoint_client.call("/browsepb.Browse/Fitness", browsepb::FitnessRequest(), cluster, kSurveyTimeout);
+  Status status = endpoint_client.call(kFitnessMethod, browsepb::FitnessRequest(), cluster, kSurveyTimeout);
   if (status.code() == Code::kUnimplemented) status = survey_directly(endpoint_client, cluster);
   if (!status.ok()) return status;
   if (cluster_id_ == 0) cluster_id_ = cluster.header().cluster_id();
@@ -124,16 +125,18 @@ Status ClusterAccess::survey_directly(EndpointClient& endpoint_client, browsepb:
     *fitness.mutable_member() = listed;
     fitness.set_problem("has not started");
     for (const std::string& url : listed.clienturls()) {
-      fitness.set_problem(problem_at(url, listed, reference));
+      fitness.set_problem(problem_at(url, fitness, reference));
       if (fitness.problem().empty()) break;
     }
   }
   return {};
 }
 
-// Empty: `member` responds at `url` and has applied what `reference` knew to be committed.
-std::string ClusterAccess::problem_at(const std::string& url, const etcdserverpb::Member& member,
+// Empty: the member responds at `url` and has applied what `reference` knew to be committed. A voter that can report on itself
+// also adds its missing links to `fitness`.
+std::string ClusterAccess::problem_at(const std::string& url, browsepb::MemberFitness& fitness,
                                       const etcdserverpb::StatusResponse& reference) {
+  const etcdserverpb::Member& member = fitness.member();
   if (has_corrupt_alarm(reference, member.id())) return "has a CORRUPT alarm";
   // A learner accepts no login, and does not know the tokens that are older than its snapshot.
   EndpointClient endpoint_client(setup_, url, member.islearner() ? EndpointClient(setup_, endpoints_[current_]).token() : "");
@@ -143,6 +146,16 @@ std::string ClusterAccess::problem_at(const std::string& url, const etcdserverpb
   }
   if (status.header().member_id() != member.id() || status.header().cluster_id() != reference.header().cluster_id()) {
     return "is not the member that responds at " + url;
+  }
+  browsepb::FitnessResponse view;
+  if (!member.islearner()) {
+    const Status surveyed = endpoint_client.call(kFitnessMethod, browsepb::FitnessRequest(), view, kSurveyTimeout);
+    if (!surveyed.ok() && surveyed.code() != Code::kUnimplemented) return "has not caught up with a leader";
+  }
+  for (const browsepb::MemberFitness& own : view.members()) {
+    if (own.member().id() != member.id()) continue;
+    *fitness.mutable_unreached_peers() = own.unreached_peers();
+    return own.problem();
   }
   // A learner serves no linearizable read either.
   etcdserverpb::MemberListResponse list;

@@ -32,7 +32,7 @@ class ClusterAccess {
   class EndpointClient;
   base::Status survey_at(EndpointClient& endpoint_client, browsepb::FitnessResponse& cluster);
   base::Status survey_directly(EndpointClient& endpoint_client, browsepb::FitnessResponse& cluster);
-  std::string problem_at(const std::string& url, const etcdserverpb::Member& member,
+  std::string problem_at(const std::string& url, browsepb::MemberFitness& fitness,
                          const etcdserverpb::StatusResponse& reference);
 
   const Setup& setup_;

@@ -96,7 +96,7 @@ bool Quota::has_recovered() const {
 bool Quota::others_form_quorum() const {
   if (environment_.peers == nullptr) return false;
   const auto is_other_voter = [this](const auto& member) {
-    return member.first != membership_.self() && !member.second.is_learner && environment_.peers->reaches(member.first);
+    return member.first != membership_.self() && !member.second.is_learner && environment_.peers->is_linked(member.first);
   };
   return static_cast<size_t>(std::ranges::count_if(membership_.members(), is_other_voter)) > membership_.voter_count() / 2;
 }

@@ -126,7 +126,7 @@ size_t Reconfiguration::connected_voters() const {
     }
     if (environment_.peers == nullptr) continue;
     const std::optional<base::Instant> active = environment_.peers->active_since(id);
-    if (active && *active < since) ++connected;
+    if (active && *active < since && environment_.peers->is_linked(id)) ++connected;
   }
   return connected;
 }
@@ -178,7 +178,7 @@ Status Reconfiguration::check_remove(NodeId id) const {
     return errors::not_enough_started_members();
   }
   peer::Transport* peers = environment_.peers;
-  const bool is_down = id != membership_.self() && (peers == nullptr || !peers->active_since(id));
+  const bool is_down = id != membership_.self() && (peers == nullptr || !peers->active_since(id) || !peers->is_linked(id));
   if (is_down) return {};  // it is not part of the active quorum
   const size_t active = connected_voters();
   if (active < 2 + (membership_.voter_count() - 1) / 2) {
