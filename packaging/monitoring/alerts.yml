@@ -72,7 +72,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }}: the store uses {{ $value | humanizePercentage }} of its quota; at 100 % the cluster takes no writes"
-          action: "Compact old revisions (etcdctl compaction, --auto-compaction-retention), or raise --quota-backend-bytes."
+          action: "See operations.md#free-space in the manual."
       - alert: EtcdStoreFillsWithinHours
         expr: >-
           predict_linear(etcd_mvcc_db_total_size_in_use_in_bytes{job="etcd"}[4h], 4 * 3600)
@@ -117,7 +117,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} holds different data than the majority and refuses clients"
-          action: "It repairs itself from a peer. If the alert stays, replace the member."
+          action: "See operations.md#a-member-has-different-data in the manual."
       - alert: EtcdRepairStuck
         expr: etcd_server_repairing{job="etcd"} == 1
         for: 5m
@@ -139,7 +139,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} holds different data than another member, and no majority decides"
-          action: "Start any member that is down. Otherwise save a snapshot of each member and decide which one is right."
+          action: "See operations.md#no-majority-agrees in the manual."
       - alert: EtcdBackupNotRestorable
         expr: etcd_server_backup_healthy{job="etcd"} == 0
         for: 30s
@@ -185,7 +185,7 @@ groups:
           action: "Bring the missing members back, or replace them, before anything else."
       - alert: EtcdMemberUnavailable
         expr: >-
-          max by (job, namespace, check, member) (etcd_server_health_finding{job="etcd", check=~"member_down|member_not_started|member_isolated"}
+          max by (job, namespace, check, member) (etcd_server_health_finding{job="etcd", check=~"member_down|member_not_started|member_isolated|not_serving"}
           and on (job, namespace, instance) etcd_server_has_leader == 1)
         for: 3m
         labels: {severity: warning}
@@ -208,7 +208,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.member }}: the members' data differs ({{ $labels.check }})"
-          action: "etcdctl doctor compares the members. Remove the one that differs, delete its data directory and add it again."
+          action: "See operations.md#a-member-has-different-data in the manual."
       - alert: EtcdAlarm
         expr: >-
           max by (job, namespace, check, member) (etcd_server_health_finding{job="etcd", check=~"no_space|unknown_alarm"})
@@ -216,7 +216,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.member }} raised an alarm ({{ $labels.check }}); the cluster refuses writes"
-          action: "For NOSPACE: compact and defrag, or raise --quota-backend-bytes; then etcdctl alarm disarm."
+          action: "For NOSPACE, see operations.md#free-space in the manual."
       - alert: EtcdDiskStalled
         expr: >-
           max by (job, namespace, check, member) (etcd_server_health_finding{job="etcd", check=~"disk_stalled"})
@@ -235,12 +235,12 @@ groups:
           action: "Replace it. etcdctl doctor names the certificate."
       - alert: EtcdCertificateExpiring
         expr: >-
-          max by (job, namespace, check, member) (etcd_server_health_finding{job="etcd", check=~"certificate_expiring|certificate_unreadable"})
+          max by (job, namespace, check, member) (etcd_server_health_finding{job="etcd", check=~"certificate_expiring|certificate_unreadable|reload_failed"})
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.member }}: a certificate or CA expires within 28 days, or its file is unreadable"
-          action: "Replace it. etcdctl doctor names the certificate."
+          summary: "{{ $labels.member }}: a certificate or CA expires soon, or TLS or JWT files cannot be loaded ({{ $labels.check }})"
+          action: "Replace or correct the files. etcdctl doctor names them."
       - alert: EtcdResourcesLow
         expr: >-
           max by (job, namespace, check, member) (etcd_server_health_finding{job="etcd", check=~"quota_nearly_full|disk_nearly_full|fragmented|slow_disk|file_descriptors"})
@@ -251,7 +251,7 @@ groups:
           action: "etcdctl doctor shows the figures and the remedy."
       - alert: EtcdMisconfigured
         expr: >-
-          max by (job, namespace, check, member) (etcd_server_health_finding{job="etcd", check=~"even_voters|mixed_versions|incompatible_release|downgrade_enabled|clock_skew|backup_not_configured"})
+          max by (job, namespace, check, member) (etcd_server_health_finding{job="etcd", check=~"even_voters|mixed_versions|incompatible_release|downgrade_enabled|clock_skew|force_new_cluster|settings_differ"})
         for: 1h
         labels: {severity: warning}
         annotations:

@@ -411,6 +411,12 @@ void answer_members(member::Node& node, member::Caller caller, rpc::UnaryCall ca
   const auto shared = std::make_shared<rpc::UnaryCall>(std::move(call));
   const auto done = [&node, caller, is_root = root.ok(), shared](std::vector<browsepb::MemberState> states) {
     if (node.stopping()) return shared->finish(member::errors::stopped());
+    if (!is_root) {
+      for (browsepb::MemberState& state : states) {
+        state.clear_settings();
+        state.clear_full_quotas();
+      }
+    }
     finish_members(node, caller, is_root, member::make_members_response(node, std::move(states)), *shared);
   };
   member::collect_states(node, request.compare_data(), done);

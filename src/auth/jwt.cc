@@ -193,6 +193,19 @@ Result<std::shared_ptr<const Jwt>> Jwt::make(const JwtOptions& options, const st
 
 Jwt::~Jwt() { EVP_PKEY_free(key_); }
 
+std::string Jwt::fingerprint(std::string_view salt) const {
+  std::string key = secret_;
+  if (key_ != nullptr) {
+    unsigned char* der = nullptr;
+    const int size = i2d_PUBKEY(key_, &der);
+    if (size > 0) key.assign(reinterpret_cast<const char*>(der), static_cast<size_t>(size));
+    OPENSSL_free(der);
+  }
+  // The blanks keep the text from being a token's.
+  const std::string text = "fingerprint " + std::string(method_->name) + " " + std::string(salt);
+  return base::hex_bytes(hmac(EVP_sha256(), key, text).substr(0, 4));
+}
+
 Result<std::string> Jwt::sign(const JwtClaims& claims) const {
   if (verify_only_) return Status(Code::kUnknown, "auth: token signing attempted with verify-only key");
   const std::string header = base::flat_json({{"alg", method_->name}, {"typ", "JWT"}});

@@ -46,6 +46,9 @@ class Jwt {
   base::Result<std::string> sign(const JwtClaims& claims) const;
   // kUnauthenticated, with the reason, unless the token was signed with this key and is valid at `unix_s`.
   base::Result<JwtClaims> read(std::string_view token, int64_t unix_s) const;
+  // Equal for two keys if each accepts the other's tokens. It is 32 bits of an HMAC of `salt`, keyed with the public key or the
+  // shared secret, so it tells less about the key than any token does.
+  std::string fingerprint(std::string_view salt) const;
 
  private:
   struct Method;

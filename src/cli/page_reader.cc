@@ -61,9 +61,9 @@ int facts_index() {
 void on_handshake(const SSL* connection, int where, int) {
   if ((where & SSL_CB_HANDSHAKE_DONE) == 0) return;
   const X509* certificate = SSL_get0_peer_certificate(connection);
-  std::tm end = {};
-  if (certificate == nullptr || ASN1_TIME_to_tm(X509_get0_notAfter(certificate), &end) != 1) return;
-  static_cast<PageFacts*>(SSL_CTX_get_ex_data(SSL_get_SSL_CTX(connection), facts_index()))->certificate_end = ::timegm(&end);
+  if (certificate == nullptr) return;
+  auto* const facts = static_cast<PageFacts*>(SSL_CTX_get_ex_data(SSL_get_SSL_CTX(connection), facts_index()));
+  facts->certificate = net::validity_of(certificate);
 }
 
 // Parses a Date header: "Tue, 15 Nov 1994 08:12:31 GMT".

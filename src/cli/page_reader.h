@@ -9,6 +9,7 @@
 #include "base/clock.h"
 #include "base/status.h"
 #include "client/client_tls.h"
+#include "net/tls/certificate.h"
 
 namespace cli {
 
@@ -16,8 +17,8 @@ inline constexpr size_t kPageBytesMax = 64u << 20;
 
 // What came with a page, in seconds since 1970 where it was told.
 struct PageFacts {
-  std::optional<int64_t> date;             // the server's clock
-  std::optional<int64_t> certificate_end;  // of the server's TLS certificate
+  std::optional<int64_t> date;                          // the server's clock
+  std::optional<net::CertificateValidity> certificate;  // the server's
 };
 
 // The body of http(s)://host:port/path; `endpoint` without a scheme is clear text. Runs the loop. Any answer's body counts,

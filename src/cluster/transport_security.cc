@@ -62,12 +62,6 @@ bool any_client_tls(const Config& config) {
 
 }  // namespace
 
-std::string certificate_file(const Config& config, TlsSide side) {
-  const TlsConfig& tls = side == TlsSide::kMembers ? config.peer_tls : config.client_tls;
-  if (!tls.cert_file.empty() || !tls.auto_tls) return tls.cert_file;
-  return self_signed_dir(config, side) + std::string(kSelfSignedFile);
-}
-
 base::Result<std::shared_ptr<net::TlsPolicy>> open_tls(const Config& config, TlsSide side) {
   const bool members = side == TlsSide::kMembers;
   const TlsConfig& from = members ? config.peer_tls : config.client_tls;

@@ -43,6 +43,7 @@ void Runner::run(StateMachine& machine) {
   // Ports are bound before the data directory is touched, so a member that is started twice fails here and does no harm.
   if (const Failure failure = ports_.bind(config_); !failure.error.ok()) return machine.step(failure);
   ports_.fill_in_advertised(&config_.advertise_client_urls);
+  config_.was_forced = config_.force_new_cluster;
   while (!machine.has_ended()) {
     observer_.on_state(machine.state(), machine.failure());
     config_.force_new_cluster = machine.forces_new_cluster();

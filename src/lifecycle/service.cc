@@ -124,6 +124,8 @@ Status Service::open_node() {
                                   &member_client_, &link_->transport(), random_secret(), side_workers_,   &traffic_};
   environment.commit_worker = &commit_worker_;
   environment.add_read_worker = [this] { return runtime_.try_add_worker("etcd-read"); };
+  environment.client_tls = context_.ports.client_tls().get();
+  environment.peer_tls = dial_options.tls.get();
   base::Result<std::unique_ptr<member::Node>> node = member::Node::open(config_, environment, std::move(*data));
   if (node.ok()) node_ = std::move(*node);
   return node.status();

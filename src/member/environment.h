@@ -14,6 +14,9 @@
 namespace cluster {
 class MemberClient;
 }
+namespace net {
+class TlsPolicy;
+}
 namespace peer {
 class Transport;
 }
@@ -36,6 +39,8 @@ struct Environment {
   std::string secret;                           // random bytes of this process, for salts; empty: made from `seed`
   std::span<base::Worker* const> side_workers;  // passwords and signatures; empty: `helper` does it
   const Traffic* traffic = nullptr;             // statistics of client requests; null: none are kept
+  net::TlsPolicy* client_tls = nullptr;         // for reports; null: that side has no TLS
+  net::TlsPolicy* peer_tls = nullptr;
   base::Worker* commit_worker = nullptr;        // null: `helper` does its work
   // Starts a thread for the ReadPool, or returns null if it cannot. Null: reads wait for the disk on the core loop.
   std::function<base::Worker*()> add_read_worker = nullptr;

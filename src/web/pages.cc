@@ -12,6 +12,7 @@
 #include "member/leases.h"
 #include "member/metrics.h"
 #include "member/node.h"
+#include "member/operations/fitness_check.h"
 #include "member/repair/disk_liveness.h"
 #include "rpc/gzip_response.h"
 #include "web/can_stop_page.h"
@@ -308,6 +309,12 @@ void Pages::serve_monitoring_pages(const HttpExchange& exchange) {
     if (!exchange.is_get()) return exchange.finish(method_not_allowed("GET"));
     // Without CORS headers: the page names members, which other origins must not read.
     return serve_can_stop(node_, exchange.target, [call = exchange.call](HttpResponse page) { call->finish(std::move(page)); });
+  }
+  if (path == "/readyz" && exchange.target.has("peers") && exchange.is_get()) {
+    return node_.fitness().check_joined([this, exchange](const Status& joined) {
+      if (joined.ok()) return serve_checks(exchange, "/readyz");
+      exchange.finish(plain_error(503, "[-]peers failed: " + std::string(joined.text())));
+    });
   }
   for (const std::string_view root : {"/livez", "/readyz"}) {
     if (path == root || (path.starts_with(root) && path[root.size()] == '/')) return serve_checks(exchange, root);

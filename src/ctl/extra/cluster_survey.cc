@@ -133,10 +133,11 @@ class MemberProbe {
     state_ = metrics_.state;
     // The Date header is truncated to whole seconds.
     if (facts.date) state_.set_clock_ahead_ms(member::clock_ahead_ms(*facts.date * 1000, sent_ms - 1000, wall_clock_ms()));
-    if (facts.certificate_end) {
+    if (facts.certificate) {
       browsepb::Certificate& served = *state_.add_certificates();
       served.set_use("clients");
-      served.set_not_after(*facts.certificate_end);
+      served.set_not_before(facts.certificate->not_before);
+      served.set_not_after(facts.certificate->not_after);
     }
   }
 
@@ -274,6 +275,11 @@ class ClusterSurvey {
       const auto certificates = state.certificates();
       state = direct;
       if (!certificates.empty()) *state.mutable_certificates() = certificates;
+    }
+    // Older releases report the file, which may not be what they serve, and omit when its validity began.
+    const auto served = std::ranges::find(*state.mutable_certificates(), "clients", &browsepb::Certificate::use);
+    if (served != state.mutable_certificates()->end() && served->not_before() == 0 && !direct.certificates().empty()) {
+      *served = direct.certificates(0);
     }
     *state.mutable_member() = seen.member();
     state.set_endpoint(probe->url());

@@ -58,6 +58,7 @@ class Access {
   const auth::Store& store() const { return store_; }
   Logins& logins() { return logins_; }
   base::Duration token_ttl() const { return tokens_.ttl(); }
+  const Tokens& tokens() const { return tokens_; }
 
   // --- authentication ---
   using IdentityResult = base::Result<auth::Identity>;

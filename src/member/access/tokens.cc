@@ -55,6 +55,11 @@ Tokens::Tokens(const AccessHost& host, const auth::Store& store, SideWork& side_
 
 base::Duration Tokens::ttl() const { return kind_ == Kind::kJwt ? jwt_options_.ttl : simple_token_ttl(host_.config); }
 
+std::string Tokens::description() const {
+  if (kind_ != Kind::kJwt) return kind_ == Kind::kSimple ? "simple" : "none";
+  return "jwt with the " + jwt_options_.sign_method + " key " + jwt_->fingerprint(base::hex(host_.cluster_id));
+}
+
 Result<Tokens::Keys> Tokens::read_keys(const auth::JwtOptions& options) {
   Keys keys;
   for (const auto& [path, into] :
@@ -156,6 +161,7 @@ void Tokens::reload_keys() {
       [this, reload](const Status& job_status) {
         reloading_keys_ = false;
         if (!job_status.ok()) return;
+        reload_error_ = reload->status;
         if (!reload->status.ok()) {
           return base::log::warn("failed to reload the JWT keys; the previous keys stay in use", {{"error", reload->status}});
         }

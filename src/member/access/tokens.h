@@ -40,6 +40,10 @@ class Tokens {
   base::Status on_snapshot(bool was_enabled, base::Index index);
   // Reloads keys whose files have changed. The previous keys stay in use while the files are invalid.
   void tick(base::Instant now);
+  // Why the key files are not in use; ok if they are.
+  const base::Status& reload_error() const { return reload_error_; }
+  // The kind of tokens, and for JWTs a fingerprint of the key in use. Members accept each other's tokens only if this is equal.
+  std::string description() const;
 
   // Sets `who` to the token's user, with the time of the last tick. nullopt: call find_later(). kUnauthenticated: invalid.
   std::optional<base::Status> find(std::string_view token, auth::Identity* who);
@@ -79,6 +83,7 @@ class Tokens {
   Keys keys_;
   uint64_t oldest_revision_ = 0;  // at startup or when auth was enabled; older JWTs are refused
   bool reloading_keys_ = false;
+  base::Status reload_error_;
   base::Instant reload_keys_at_{};
   auth::StringMap<auth::JwtClaims> jwt_cache_;
 };

@@ -4,22 +4,33 @@
 #include <cstdlib>
 #include <map>
 #include <set>
+#include <string_view>
 #include <utility>
 
 #include "base/bytes.h"
 #include "base/verify.h"
 #include "datadir/repair/repair_history.h"
 #include "member/maintenance/release_monitor.h"
+#include "member/observe/configuration_rules.h"
+#include "member/operations/quorum_check.h"
+#include "member/quota/definition.h"
 
 namespace member {
 namespace {
 
 using browsepb::MemberState;
 
+enum class Severity : uint8_t { kCritical, kWarning, kNote };
+
+struct HealthCheck {
+  std::string_view name;
+  Severity severity;
+};
+
 constexpr HealthCheck kHealthChecks[] = {
     {"no_quorum", Severity::kCritical},
     {"no_leader", Severity::kCritical},
-    {"no_commit", Severity::kCritical, false},
+    {"no_commit", Severity::kCritical},
     {"no_space", Severity::kCritical},
     {"corrupt", Severity::kCritical},
     {"data_mismatch", Severity::kCritical},
@@ -28,10 +39,11 @@ constexpr HealthCheck kHealthChecks[] = {
     {"backup_failing", Severity::kCritical},
     {"behind_backup", Severity::kCritical},
     {"certificate_expired", Severity::kCritical},
-    {"other_cluster", Severity::kCritical, false},
+    {"other_cluster", Severity::kCritical},
     {"member_down", Severity::kWarning},
     {"member_not_started", Severity::kWarning},
     {"member_isolated", Severity::kWarning},
+    {"not_serving", Severity::kWarning},
     {"peer_link_down", Severity::kWarning},
     {"leader_disagreement", Severity::kWarning},
     {"even_voters", Severity::kWarning},
@@ -41,6 +53,7 @@ constexpr HealthCheck kHealthChecks[] = {
     {"unknown_alarm", Severity::kWarning},
     {"lagging", Severity::kWarning},
     {"quota_nearly_full", Severity::kWarning},
+    {"prefix_quota_full", Severity::kWarning},
     {"disk_nearly_full", Severity::kWarning},
     {"fragmented", Severity::kWarning},
     {"slow_disk", Severity::kWarning},
@@ -49,20 +62,25 @@ constexpr HealthCheck kHealthChecks[] = {
     {"clock_skew", Severity::kWarning},
     {"certificate_expiring", Severity::kWarning},
     {"certificate_unreadable", Severity::kWarning},
-    {"backup_not_configured", Severity::kWarning},
-    {"wrong_address", Severity::kWarning, false},
+    {"reload_failed", Severity::kWarning},
+    {"force_new_cluster", Severity::kWarning},
+    {"settings_differ", Severity::kWarning},
+    {"wrong_address", Severity::kWarning},
     {"advertised_url", Severity::kNote},
     {"learner", Severity::kNote},
     {"repaired", Severity::kNote},
     {"mixed_patch_versions", Severity::kNote},
     {"version_held", Severity::kNote},
+    {"no_fsync", Severity::kNote},
     {"expired_authority", Severity::kNote},
     {"unchecked", Severity::kNote},
 };
 
+// Of the errors in a status.
+constexpr std::string_view kDivergedPrefix = "data diverged:", kDisputedPrefix = "data disputed:";
+
 constexpr int64_t kClockSkewMsMax = 2000;
 constexpr int64_t kSecondsPerDay = 86'400;
-constexpr int64_t kCertificateDaysMin = 28;  // a certificate that was just issued for 30 days is fine
 constexpr uint64_t kLagEntriesMax = 5'000;   // beyond this a member refuses writes
 constexpr uint64_t kRepeatedRepairsMin = 3;  // in a day
 constexpr int64_t kRepairShownDays = 7;
@@ -80,6 +98,15 @@ struct SlowDiskRule {
 constexpr SlowDiskRule kSlowDiskRules[] = {{512'000, 1, 3}, {64'000, 5, 5}, {16'000, 25, 10}};
 constexpr int64_t kCommitSlowdown = 4;  // a backend commit writes much more than a WAL sync
 
+// The remedies in the manual.
+constexpr const char* kFreeSpaceAdvice =
+    "delete what you do not need and compact the history, or raise --quota-backend-bytes on all members: see "
+    "operations.md#free-space in the manual";
+constexpr const char* kFreeDiskAdvice = "free up space or enlarge the disk: see operations.md#a-nearly-full-disk in the manual";
+constexpr const char* kDifferentDataSection = ": see operations.md#a-member-has-different-data in the manual";
+constexpr const char* kDisputeAdvice =
+    "no majority agrees: start any member that is down; otherwise see operations.md#no-majority-agrees in the manual";
+
 std::string size_text(int64_t bytes) {
   int64_t tenths = std::max<int64_t>(bytes, 0) / 100;
   for (const char* unit : {" kB", " MB", " GB"}) {
@@ -93,9 +120,7 @@ std::string count_text(int64_t count, const std::string& noun) {
   return std::to_string(count) + " " + noun + (count == 1 ? "" : "s");
 }
 
-std::string name_of(const MemberState& state) {
-  return state.member().name().empty() ? base::hex(state.member().id()) : state.member().name();
-}
+std::string name_of(const MemberState& state) { return display_name(state.member()); }
 
 bool has_details(const MemberState& state) { return state.status().has_header(); }
 
@@ -122,12 +147,18 @@ bool is_disconnected_from(const MemberState& state, const MemberState& peer) {
   return state.peers_known() && std::ranges::count(state.connected_peers(), peer.member().id()) == 0;
 }
 
-// "certificate", "peer CA certificate \"name\"", ...
-std::string certificate_text(std::string_view use, const std::string& name) {
-  const bool is_peer = use.starts_with("members");
-  if (use.ends_with("(authority)")) return std::string(is_peer ? "peer" : "client") + " CA certificate \"" + name + "\"";
-  if (use.ends_with("(dialing)")) return "peer client certificate";
-  return is_peer ? "peer certificate" : "certificate";
+bool has_full_disk(const MemberState& state) {
+  return state.disk_free_bytes() != 0 && state.disk_free_bytes() < kDiskFreeBytesMin;
+}
+
+// Go etcd counts its whole file against the quota; this server counts only the bytes in use.
+int64_t bytes_against_quota(const MemberState& state) {
+  return state.unix_ms() != 0 ? state.status().dbsizeinuse() : state.status().dbsize();
+}
+
+bool is_near_quota(const MemberState& state) {
+  const int64_t quota = state.status().dbsizequota();
+  return quota > 0 && bytes_against_quota(state) > quota / 100 * kQuotaPercentMax;
 }
 
 class Assessment {
@@ -136,12 +167,15 @@ class Assessment {
 
   browsepb::HealthReport run() {
     find_leader();
+    find_alarms();
     check_quorum();
     check_topology();
     check_alarms();
     check_data();
     check_backup();
     for (const MemberState& state : members_) check_member(state);
+    check_prefix_quotas();
+    for (const Observation& one : check_configuration(members_, facts_.unix_s)) add(one.check, one.where, one.what, one.advice);
     for (const AddressProblem& problem : facts_.addresses) check_address(problem);
     for (browsepb::Finding& warning : warnings_) *report_.add_findings() = std::move(warning);
     return std::move(report_);
@@ -162,9 +196,14 @@ class Assessment {
     finding.set_advice(std::move(advice));
   }
 
-  std::string name_by_id(uint64_t id) const {
+  const MemberState* find_member(uint64_t id) const {
     const auto found = std::ranges::find(members_, id, [](const MemberState& state) { return state.member().id(); });
-    return found != members_.end() ? name_of(*found) : id == 0 ? "cluster" : base::hex(id);
+    return found == members_.end() ? nullptr : &*found;
+  }
+
+  std::string name_by_id(uint64_t id) const {
+    const MemberState* found = find_member(id);
+    return found != nullptr ? name_of(*found) : id == 0 ? "cluster" : base::hex(id);
   }
 
   // --- quorum ---
@@ -194,21 +233,42 @@ class Assessment {
     return leader_ != 0 && has_details(state) && state.status().leader() == 0;
   }
 
-  void check_quorum() {
-    int voters = 0, answering = 0, working = 0;
-    for (const MemberState& state : members_) {
-      if (state.member().islearner()) continue;
-      ++voters;
-      if (!state.has_status()) continue;
-      ++answering;
-      // The only voter needs no connection to a learner.
-      const bool is_cut_off = state.member().id() != leader_ && is_isolated(state);
-      if (!is_cut_off && !lacks_leader(state) && !state.wal_stalled()) ++working;
+  // Go etcd and older releases report no condition, so the same facts are also taken from the rest of the state.
+  browsepb::MemberFitness fitness_of(const MemberState& state) const {
+    browsepb::Condition condition = state.condition();
+    for (const std::string& error : state.status().errors()) {
+      if (error.starts_with(kDivergedPrefix)) condition.set_refusal(error);
     }
-    const int quorum = voters / 2 + 1;
+    condition.set_store_damage(state.repair().store_damage());
+    condition.set_corrupt_alarm(alarms_.contains({state.member().id(), "CORRUPT"}));
+    condition.set_disk_stalled(state.wal_stalled());
+    browsepb::MemberFitness fitness =
+        judge_fitness(condition, state.has_status() && !lacks_leader(state) && lag_of(state) == 0);
+    *fitness.mutable_member() = state.member();
+    for (const MemberState& peer : members_) {
+      if (&peer != &state && is_disconnected_from(state, peer)) fitness.add_unreached_peers(peer.member().id());
+    }
+    return fitness;
+  }
+
+  // In log entries; 0 unless it exceeds kLagEntriesMax.
+  uint64_t lag_of(const MemberState& state) const {
+    const uint64_t committed = facts_.committed_index.value_or(newest_index_of(members_)), applied = applied_index_of(state);
+    return applied != 0 && committed > applied + kLagEntriesMax ? committed - applied : 0;
+  }
+
+  void check_quorum() {
+    browsepb::FitnessResponse cluster;
+    int answering = 0;
+    for (const MemberState& state : members_) {
+      *cluster.add_members() = fitness_of(state);
+      if (state.has_status() && !state.member().islearner()) ++answering;
+    }
+    const Resilience resilience = judge_resilience(cluster);
+    const int voters = resilience.voters, working = resilience.available, quorum = voters / 2 + 1;
     // A committed request proves a quorum, even if the observer cannot reach it.
     const bool committed = facts_.commit && facts_.commit->ok();
-    int tolerated = committed ? std::max(working - quorum, 0) : -1;
+    int tolerated = committed ? std::max(resilience.failures_tolerated, 0) : -1;
     if (!committed && answering < quorum) {
       add("no_quorum", "cluster",
           std::to_string(answering) + " of " + std::to_string(voters) + " voters answer: it cannot write",
@@ -222,7 +282,7 @@ class Assessment {
           "it has a leader, but a test request was not committed: " + std::string(facts_.commit->text()),
           "check the leader's disk and log, and the network between the members");
     } else if (!committed) {
-      tolerated = std::max(working - quorum, -1);
+      tolerated = resilience.failures_tolerated;
     }
     report_.set_voters(voters);
     report_.set_working_voters(working);
@@ -288,12 +348,11 @@ class Assessment {
   // --- alarms and data ---
 
   // A status lists alarms as "memberID:123 alarm:NOSPACE". Unlike the Alarm call, that needs no quorum.
-  void check_alarms() {
+  void find_alarms() {
     constexpr std::string_view kMember = "memberID:", kAlarm = "alarm:";
-    std::set<std::pair<uint64_t, std::string>> alarms;
     for (const etcdserverpb::AlarmMember& alarm : facts_.alarms) {
       const bool is_known = etcdserverpb::AlarmType_IsValid(alarm.alarm());
-      alarms.emplace(alarm.memberid(), is_known ? etcdserverpb::AlarmType_Name(alarm.alarm()) : "UNKNOWN");
+      alarms_.emplace(alarm.memberid(), is_known ? etcdserverpb::AlarmType_Name(alarm.alarm()) : "UNKNOWN");
     }
     for (const MemberState& state : members_) {
       for (const std::string& error : state.status().errors()) {
@@ -301,29 +360,34 @@ class Assessment {
         if (at == std::string::npos) continue;
         const uint64_t id = error.starts_with(kMember) ? std::strtoull(error.c_str() + kMember.size(), nullptr, 10) : 0;
         const std::string type = error.substr(at + kAlarm.size());
-        alarms.emplace(id, type.substr(0, type.find(' ')));
+        alarms_.emplace(id, type.substr(0, type.find(' ')));
       }
     }
-    for (const auto& [id, type] : alarms) {
+  }
+
+  void check_alarms() {
+    for (const auto& [id, type] : alarms_) {
       if (type == "NOSPACE") {
+        const MemberState* raiser = find_member(id);
+        const bool is_disk = raiser != nullptr && has_full_disk(*raiser) && !is_near_quota(*raiser);
         add("no_space", name_by_id(id), "alarm NOSPACE: the cluster refuses writes",
-            "compact, defrag, then `etcdctl alarm disarm`; or raise --quota-backend-bytes. `etcdctl du` shows what fills the "
-            "store");
+            is_disk ? kFreeDiskAdvice : kFreeSpaceAdvice);
       } else if (type == "CORRUPT") {
+        // The alarm may name a sound member: etcd's periodic check blames any follower that differs from the leader.
         add("corrupt", name_by_id(id), "alarm CORRUPT: the members' data differs, and the cluster refuses writes",
-            "remove the corrupt member, delete its data directory and add it again, then `etcdctl alarm disarm`");
+            std::string("deal with the member that has different data, then `etcdctl alarm disarm`") + kDifferentDataSection);
       } else if (type != "NONE") {
         add("unknown_alarm", name_by_id(id), "alarm " + type + " is active", "see the documentation of the server's version");
       }
     }
   }
 
-  void report_mismatch(const MemberState& state, bool has_majority, const std::string& evidence) {
+  void report_mismatch(const MemberState& state, bool has_majority, const std::string& evidence, bool repairs_itself = false) {
     if (!mismatched_.insert(&state).second) return;
+    const std::string remedy = repairs_itself ? "it repairs itself, unless a CORRUPT alarm is active" : "replace the member";
     add("data_mismatch", name_of(state),
         std::string("holds different data than ") + (has_majority ? "the majority: " : "another member: ") + evidence,
-        has_majority ? "remove the member, delete its data directory and add it again"
-                     : "no majority agrees: save a snapshot of each member, decide which is right and replace the others");
+        has_majority ? remedy + kDifferentDataSection : kDisputeAdvice);
   }
 
   // Members that must agree, by the value that each of them reported.
@@ -343,11 +407,11 @@ class Assessment {
   // Members of this server compare their data continuously and report the verdict in their status.
   void check_own_verdict(const MemberState& state) {
     for (const std::string& error : state.status().errors()) {
-      const bool is_diverged = error.starts_with("data diverged:");
-      if (!is_diverged && !error.starts_with("data disputed:")) continue;
+      const bool is_diverged = error.starts_with(kDivergedPrefix);
+      if (!is_diverged && !error.starts_with(kDisputedPrefix)) continue;
       const size_t open = error.find('('), close = error.find(')', open);  // "(log index N)"
       const std::string where = close == std::string::npos ? "" : " at " + error.substr(open + 1, close - open - 1);
-      report_mismatch(state, is_diverged, "the member detected it" + where);
+      report_mismatch(state, is_diverged, "the member detected it" + where, state.repair().automatic());
     }
   }
 
@@ -385,7 +449,6 @@ class Assessment {
   }
 
   void check_backup() {
-    const bool any_configured = std::ranges::any_of(members_, &MemberState::backup_configured);
     for (const MemberState& state : members_) {
       const browsepb::BackupState& backup = state.backup();
       const std::string advice =
@@ -404,10 +467,24 @@ class Assessment {
             "the backup is failing: it lacks the writes of the last " + count_text(backup.behind_ms() / 1000, "second"),
             advice);
       }
-      if (any_configured && state.unix_ms() != 0 && !state.backup_configured() && !state.member().islearner()) {
-        add("backup_not_configured", name_of(state), "has no --backup-url: the backup stops whenever this member leads",
-            "give all members the same backup flags");
-      }
+    }
+  }
+
+  // Each member knows only the writes that it has refused itself.
+  void check_prefix_quotas() {
+    std::map<std::string, const quotapb::State*> full;
+    for (const MemberState& state : members_) {
+      for (const quotapb::State& quota : state.full_quotas()) full.emplace(quota.definition().prefix(), &quota);
+    }
+    for (const auto& [prefix, quota] : full) {
+      const auto usage = [](uint64_t used, uint64_t limit, const char* unit) {
+        return limit == 0 ? std::string() : ", " + std::to_string(used) + " of " + std::to_string(limit) + unit;
+      };
+      add("prefix_quota_full", "cluster",
+          "the quota of the prefix " + encoded_quota_prefix(prefix) + " is full or nearly so" +
+              usage(quota->used_bytes(), quota->definition().bytes(), " bytes") +
+              usage(quota->used_keys(), quota->definition().keys(), " keys"),
+          "delete keys and compact the history, or raise the limit with `etcdctl quota set`");
     }
   }
 
@@ -431,7 +508,10 @@ class Assessment {
                  "run `etcdctl doctor` with this member's client URL among the endpoints");
     }
     if (state.files_unchecked()) {
-      add("unchecked", name, "its certificates and free disk space were not read in time", "check again later");
+      add("unchecked", name, "its certificate files and free disk space were not read in time", "check again later");
+    }
+    if (state.condition().stopping() || state.condition().paused()) {
+      add("not_serving", name, fitness_of(state).problem(), "check again when its restart or defragmentation has ended");
     }
     check_links(state);
     check_progress(state);
@@ -440,7 +520,6 @@ class Assessment {
     check_latency(name, state.wal_syncs(), 1, "WAL syncs");
     check_latency(name, state.commits(), kCommitSlowdown, "backend commits");
     check_process(state);
-    check_certificates(state);
   }
 
   void check_links(const MemberState& state) {
@@ -456,7 +535,10 @@ class Assessment {
       if (&peer == &state || !peer.has_status() || !is_disconnected_from(state, peer)) continue;
       // One finding for each fault: not for links of an isolated member, and not from both ends.
       const bool peer_is_cut_off = (is_isolated(peer) && peer.member().id() != leader_) || lacks_leader(peer);
-      if (peer_is_cut_off || (&peer < &state && is_disconnected_from(peer, state))) continue;
+      const bool has_wrong_url = std::ranges::any_of(facts_.addresses, [&peer](const AddressProblem& problem) {
+        return problem.kind == AddressProblem::Kind::kPeer && problem.member_id == peer.member().id();
+      });
+      if (peer_is_cut_off || has_wrong_url || (&peer < &state && is_disconnected_from(peer, state))) continue;
       add("peer_link_down", name_of(state), "has no connection to " + name_of(peer), advice);
     }
   }
@@ -466,31 +548,27 @@ class Assessment {
       add("disk_stalled", name_of(state), "its disk is stalled: a WAL write has not finished for a second",
           "check the disk and the kernel log; if the member leads, `etcdctl move-leader`");
     }
-    const uint64_t committed = facts_.committed_index.value_or(newest_index_of(members_)), applied = applied_index_of(state);
-    if (applied != 0 && committed > applied + kLagEntriesMax) {
-      add("lagging", name_of(state), "lags " + std::to_string(committed - applied) + " entries behind",
-          "check its disk, CPU and network");
+    if (const uint64_t lag = lag_of(state); lag != 0) {
+      add("lagging", name_of(state), "lags " + std::to_string(lag) + " entries behind", "check its disk, CPU and network");
     }
   }
 
   void check_space(const MemberState& state) {
     const int64_t size = state.status().dbsize(), in_use = state.status().dbsizeinuse(), quota = state.status().dbsizequota();
-    // Go etcd counts its whole file against the quota; this server counts only the bytes in use.
-    const int64_t counted = state.unix_ms() != 0 ? in_use : size;
-    if (quota > 0 && counted > quota / 100 * kQuotaPercentMax) {
+    if (is_near_quota(state)) {
       add("quota_nearly_full", name_of(state),
-          "uses " + size_text(counted) + " of its quota of " + size_text(quota) + "; at the quota it refuses writes",
-          "`etcdctl du` shows what fills the store; compact and defrag, or raise --quota-backend-bytes");
+          "uses " + size_text(bytes_against_quota(state)) + " of its quota of " + size_text(quota) +
+              "; at the quota it refuses writes",
+          kFreeSpaceAdvice);
     }
     const int64_t unused = in_use == 0 ? 0 : size - in_use;
     if (unused > kUnusedBytesMin && unused > size / 2) {
       add("fragmented", name_of(state), size_text(unused) + " of its " + size_text(size) + " on disk are unused",
           "`etcdctl defrag`, one member at a time");
     }
-    if (state.disk_free_bytes() != 0 && state.disk_free_bytes() < kDiskFreeBytesMin) {
+    if (has_full_disk(state)) {
       add("disk_nearly_full", name_of(state),
-          "its disk has only " + size_text(static_cast<int64_t>(state.disk_free_bytes())) + " free",
-          "free up space or enlarge the disk: the member stops when it cannot write its log");
+          "its disk has only " + size_text(static_cast<int64_t>(state.disk_free_bytes())) + " free", kFreeDiskAdvice);
     }
   }
 
@@ -549,35 +627,6 @@ class Assessment {
     }
   }
 
-  void check_certificates(const MemberState& state) {
-    for (const browsepb::Certificate& certificate : state.certificates()) {
-      const int64_t left = certificate.not_after() - facts_.unix_s - 1;  // the current second has begun
-      if (left >= kCertificateDaysMin * kSecondsPerDay) continue;
-      const bool is_authority = certificate.use().ends_with("(authority)");
-      const std::string subject = "its " + certificate_text(certificate.use(), certificate.name());
-      const std::string advice =
-          is_authority ? "add a new CA to the trusted CA file of every member and client, restart the members one "
-                         "at a time, then reissue the certificates"
-                       : "replace the certificate and key files; the member reloads them without a restart";
-      const auto is_valid_sibling = [&](const browsepb::Certificate& other) {
-        return other.use() == certificate.use() && other.not_after() > facts_.unix_s;
-      };
-      if (left >= 0) {
-        const std::string when = left < kSecondsPerDay ? "less than a day" : count_text(left / kSecondsPerDay, "day");
-        add("certificate_expiring", name_of(state), subject + " ends in " + when, advice);
-      } else if (is_authority && std::ranges::any_of(state.certificates(), is_valid_sibling)) {  // left over from a rotation
-        add("expired_authority", name_of(state), subject + " has expired", "remove it from the trusted CA file");
-      } else {
-        add("certificate_expired", name_of(state), subject + " has expired", advice);
-      }
-    }
-    for (const std::string& use : state.unreadable_certificates()) {
-      add("certificate_unreadable", name_of(state),
-          "the file of its " + certificate_text(use, "") + " is missing or unreadable",
-          "restore the file: the member needs it for its next start");
-    }
-  }
-
   void check_address(const AddressProblem& problem) {
     const std::string name = name_by_id(problem.member_id),
                       no_response = "does not answer at " + problem.url + ": " + problem.error;
@@ -605,14 +654,13 @@ class Assessment {
   const ClusterFacts& facts_;
   const std::vector<MemberState>& members_;
   uint64_t leader_ = 0, leader_term_ = 0;
+  std::set<std::pair<uint64_t, std::string>> alarms_;  // member and type
   std::set<const MemberState*> mismatched_;
   std::vector<browsepb::Finding> warnings_;  // follow the critical findings
   browsepb::HealthReport report_;
 };
 
 }  // namespace
-
-std::span<const HealthCheck> health_checks() { return kHealthChecks; }
 
 browsepb::HealthReport assess_health(const ClusterFacts& facts) { return Assessment(facts).run(); }
 

@@ -2,14 +2,15 @@
 // can survive. `etcdctl doctor`, the console and the metrics behind packaging/monitoring/alerts.yml all use it; they differ
 // only in how they collect the facts. Pure.
 //
-// Invariant: a fact that was not measured never produces a finding. At most it produces a note.
+// Invariants:
+//   - A fact that was not measured never produces a finding. At most it produces a note.
+//   - Voters are counted by the rules of can-stop (operations/quorum_check.h).
+//   - A remedy of several steps stands in the manual, and the advice names its section.
 #pragma once
 
 #include <cstdint>
 #include <optional>
-#include <span>
 #include <string>
-#include <string_view>
 #include <vector>
 
 #include "base/status.h"
@@ -17,15 +18,6 @@
 #include "rpc.pb.h"
 
 namespace member {
-
-enum class Severity : uint8_t { kCritical, kWarning, kNote };
-
-struct HealthCheck {
-  std::string_view name;
-  Severity severity;
-  bool in_metrics = true;  // false: only doctor, or a comparison on request, can measure it
-};
-std::span<const HealthCheck> health_checks();
 
 // A URL that failed although its member runs.
 struct AddressProblem {

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <cmath>
+#include <map>
 #include <memory>
 #include <utility>
 
@@ -9,8 +10,9 @@
 #include "base/debug/process_metrics.h"
 #include "base/json/document.h"
 #include "base/json/writer.h"
+#include "base/log.h"
 #include "cluster/member_client.h"
-#include "cluster/transport_security.h"
+#include "member/access/access.h"
 #include "member/backup_service.h"
 #include "member/errors.h"
 #include "member/maintenance/corruption_checker.h"
@@ -20,9 +22,13 @@
 #include "member/metrics.h"
 #include "member/node.h"
 #include "member/observe/health_model.h"
+#include "member/operations/fitness_check.h"
+#include "member/quota/quota_report.h"
+#include "member/quota/quota_table.h"
 #include "member/repair/self_repair.h"
 #include "member/replication/raft_driver.h"
 #include "net/tls/certificate.h"
+#include "net/tls/tls_policy.h"
 #include "peer/transport.h"
 
 namespace member {
@@ -35,6 +41,7 @@ constexpr auto kDiskPollInterval = std::chrono::milliseconds(10);
 constexpr auto kStateRequestTimeout = std::chrono::milliseconds(2500);  // kDiskWaitTimeout and a round trip
 constexpr auto kHashRequestTimeout = std::chrono::seconds(60);
 constexpr size_t kStateBytesMax = 256u << 10;
+constexpr int kFullQuotasMax = 10;
 
 int64_t unix_ms_of(const Node& node) { return node.environment().loop.clock().unix_ns() / 1'000'000; }
 
@@ -69,7 +76,74 @@ void fill_repairs(const SelfRepair& repair, int64_t unix_ms, browsepb::RepairSta
   out.set_last_source(printable(history.recent.back().source));
 }
 
-// Everything that needs no disk access.
+void fill_reload_failure(const std::string& use, const base::Status& error, MemberState& state) {
+  if (error.ok()) return;
+  browsepb::ReloadFailure& failure = *state.add_reload_failures();
+  failure.set_use(use);
+  failure.set_error(printable(std::string(error.text())));
+}
+
+// The certificates in use, which are not those in the files if a reload has failed.
+void fill_tls(const std::string& side, net::TlsPolicy* policy, MemberState& state) {
+  if (policy == nullptr) return;
+  const auto add = [&state](const std::string& use, const std::vector<net::CertificateValidity>& loaded) {
+    for (const net::CertificateValidity& validity : loaded) {
+      browsepb::Certificate& certificate = *state.add_certificates();
+      certificate.set_use(use);
+      certificate.set_name(validity.common_name);
+      certificate.set_not_before(validity.not_before);
+      certificate.set_not_after(validity.not_after);
+    }
+  };
+  const std::shared_ptr<const net::TlsMaterial> material = policy->current();
+  const net::TlsOptions& options = policy->options();
+  add(side, material->certificates().served);
+  if (options.client_cert_file != options.cert_file) add(side + " (dialing)", material->certificates().dialing);
+  add(side + " (authority)", material->certificates().authorities);
+  // An empty CA file loads without an error, and trusts no certificate.
+  if (!options.trusted_ca_file.empty() && material->certificates().authorities.empty()) {
+    state.add_unreadable_certificates(side + " (authority)");
+  }
+  fill_reload_failure(side, policy->reload_error(), state);
+}
+
+// The settings with which a cluster behaves differently depending on the member that a client uses, or the member that leads.
+// The quota is part of the status.
+void fill_settings(const Node& node, MemberState& state) {
+  const cluster::Config& config = node.config();
+  const auto text = [](base::Duration duration) { return base::log::duration_text(duration.count()); };
+  const auto on_off = [](bool value) { return value ? "true" : "false"; };
+  std::map<std::string, std::string> settings;
+  settings["auth-token"] = node.access().tokens().description();
+  settings["auto-compaction-retention"] = config.auto_compaction_revisions != 0
+                                              ? std::to_string(config.auto_compaction_revisions) + " revisions"
+                                              : text(config.auto_compaction_period);
+  if (!config.backup_url.empty())
+    settings["backup-url"] = printable(config.backup_url.substr(0, config.backup_url.find_last_not_of('/') + 1));
+  if (node.environment().client_tls != nullptr) settings["client-cert-auth"] = on_off(config.client_tls.client_cert_auth);
+  settings["election-timeout"] = std::to_string(config.election_ms);
+  settings["heartbeat-interval"] = std::to_string(config.heartbeat_ms);
+  settings["max-learners"] = std::to_string(config.max_learners);
+  settings["max-request-bytes"] = std::to_string(config.max_request_bytes);
+  settings["max-txn-ops"] = std::to_string(config.max_txn_ops);
+  settings["pre-vote"] = on_off(config.pre_vote);
+  settings["raft-read-timeout"] = text(config.raft_read_timeout);
+  settings["unsafe-no-fsync"] = on_off(config.unsafe_no_fsync);
+  for (const auto& [flag, value] : settings) {
+    browsepb::Setting& setting = *state.add_settings();
+    setting.set_flag(flag);
+    setting.set_value(value);
+  }
+}
+
+void fill_full_quotas(const QuotaTable& table, MemberState& state) {
+  const base::Instant now = table.now();
+  for (const auto& [prefix, quota] : table.all()) {
+    if (state.full_quotas_size() < kFullQuotasMax && quota->is_full(now)) describe_quota(*quota, *state.add_full_quotas());
+  }
+}
+
+// Everything that the core loop knows.
 MemberState state_in_memory(Node& node) {
   MemberState state;
   *state.mutable_status() = status_of(node);
@@ -77,7 +151,7 @@ MemberState state_in_memory(Node& node) {
   if (const peer::Transport* peers = node.environment().peers) {
     state.set_peers_known(true);
     for (const auto& [id, member] : node.membership().members()) {
-      if (peers->reaches(id)) state.add_connected_peers(id.value());
+      if (peers->is_linked(id)) state.add_connected_peers(id.value());
     }
   }
   fill_latencies(node.metrics().wal_fsync_duration, *state.mutable_wal_syncs());
@@ -86,6 +160,16 @@ MemberState state_in_memory(Node& node) {
   state.set_open_fds(process.open_fds);
   state.set_max_fds(process.max_fds);
   fill_repairs(node.repair(), state.unix_ms(), *state.mutable_repair());
+  state.mutable_repair()->set_automatic(node.config().self_repair);
+  *state.mutable_condition() = node.fitness().condition();
+  state.mutable_condition()->set_refusal(printable(state.condition().refusal()));
+  state.mutable_condition()->set_store_damage(state.repair().store_damage());
+  fill_tls("clients", node.environment().client_tls, state);
+  fill_tls("members", node.environment().peer_tls, state);
+  fill_reload_failure("jwt", node.access().tokens().reload_error(), state);
+  fill_settings(node, state);
+  fill_full_quotas(node.prefix_quotas(), state);
+  state.set_force_new_cluster(node.config().was_forced);
   if (node.config().hold_cluster_version) state.set_held_cluster_version(node.cluster_version());
   state.set_backup_configured(node.maintainer().backup() != nullptr);
   if (const std::optional<browsepb::BackupState> backup = find_backup_state(state.status())) *state.mutable_backup() = *backup;
@@ -93,27 +177,21 @@ MemberState state_in_memory(Node& node) {
 }
 
 // Blocks. Reads only what never changes while the member runs, so any thread may call it.
-MemberState state_on_disk(const cluster::Config& config, io::Disk& disk) {
+MemberState state_on_disk(const cluster::Config& config, const Environment& environment) {
   MemberState state;
-  const auto add_certificates = [&state](const std::string& use, const std::string& path) {
-    if (path.empty()) return;
-    const std::vector<net::CertificateExpiry> ends = net::read_certificate_expiries(path);
-    // A CA file is read only at startup, and may have been a pipe.
-    if (ends.empty() && !use.ends_with("(authority)")) state.add_unreadable_certificates(use);
-    for (const net::CertificateExpiry& end : ends) {
-      browsepb::Certificate& certificate = *state.add_certificates();
-      certificate.set_use(use);
-      certificate.set_name(end.common_name);
-      certificate.set_not_after(end.not_after);
+  const auto check_certificate_files = [&state](const std::string& side, const net::TlsPolicy* policy) {
+    if (policy == nullptr) return;
+    const auto is_unreadable = [](const std::string& path) { return !path.empty() && !net::holds_certificate(path); };
+    const net::TlsOptions& options = policy->options();
+    if (is_unreadable(options.cert_file)) state.add_unreadable_certificates(side);
+    if (options.client_cert_file != options.cert_file && is_unreadable(options.client_cert_file)) {
+      state.add_unreadable_certificates(side + " (dialing)");
     }
   };
-  add_certificates("clients", cluster::certificate_file(config, cluster::TlsSide::kClients));
-  add_certificates("clients (authority)", config.client_tls.trusted_ca_file);
-  add_certificates("members", cluster::certificate_file(config, cluster::TlsSide::kMembers));
-  add_certificates("members (dialing)", config.peer_tls.client_cert_file);
-  add_certificates("members (authority)", config.peer_tls.trusted_ca_file);
+  check_certificate_files("clients", environment.client_tls);
+  check_certificate_files("members", environment.peer_tls);
   for (const std::string& dir : {config.member_dir(), config.effective_wal_dir()}) {
-    const base::Result<uint64_t> bytes = disk.free_bytes(dir);
+    const base::Result<uint64_t> bytes = environment.files.free_bytes(dir);
     if (bytes.ok() && (state.disk_free_bytes() == 0 || *bytes < state.disk_free_bytes())) {
       state.set_disk_free_bytes(std::max<uint64_t>(*bytes, 1));
     }
@@ -136,7 +214,7 @@ class LocalStateReader : public std::enable_shared_from_this<LocalStateReader> {
     const auto files = std::make_shared<MemberState>();
     state_.set_files_unchecked(true);
     node_.environment().helper.submit(
-        [files, &config = node_.config(), &disk = node_.environment().files] { *files = state_on_disk(config, disk); },
+        [files, &config = node_.config(), &environment = node_.environment()] { *files = state_on_disk(config, environment); },
         [self, files] {
           self->state_.MergeFrom(*files);
           self->state_.set_files_unchecked(false);

@@ -1,12 +1,14 @@
 #include "member/operations/fitness_check.h"
 
 #include <memory>
+#include <set>
 #include <utility>
 
 #include "base/bytes.h"
 #include "cluster/member_client.h"
 #include "member/errors.h"
 #include "member/observe/state_report.h"
+#include "member/operations/quorum_check.h"
 #include "member/repair/self_repair.h"
 #include "member/replication/raft_driver.h"
 #include "member/replication/reconfiguration.h"
@@ -23,8 +25,6 @@ using browsepb::MemberFitness;
 constexpr std::string_view kLinearizablePage = "/downgrade/enabled";  // of etcd 3.5 and later
 constexpr base::Duration kWalPollInterval = std::chrono::milliseconds(5);
 constexpr size_t kFitnessBytesMax = 64u << 10;
-constexpr const char* kLagging = "has not caught up with a leader";
-constexpr const char* kCorruptAlarm = "has a CORRUPT alarm";
 
 MemberFitness unfit(const std::string& problem) {
   MemberFitness fitness;
@@ -51,37 +51,34 @@ void FitnessCheck::linearizable_read(Consensus::Done done) {
   });
 }
 
-std::string FitnessCheck::own_defect() const {
-  if (stopped_ || parts_.reconfiguration.leaving()) return "is stopping";
-  if (!parts_.health.failure().ok()) return "refuses clients: " + std::string(parts_.health.failure().text());
-  if (!parts_.repair.store_damage().empty()) return "has a damaged store: " + parts_.repair.store_damage();
-  if (!parts_.health.serving()) return "does not serve clients";
-  if (parts_.alarms.all().contains({parts_.membership.self(), AlarmType::kCorrupt})) return kCorruptAlarm;
-  return "";
+browsepb::Condition FitnessCheck::condition() const {
+  browsepb::Condition own;
+  own.set_stopping(stopped_ || parts_.reconfiguration.leaving());
+  own.set_refusal(std::string(parts_.health.failure().text()));
+  own.set_store_damage(parts_.repair.store_damage());
+  own.set_paused(!parts_.health.serving() && parts_.health.failure().ok());
+  own.set_corrupt_alarm(parts_.alarms.all().contains({parts_.membership.self(), AlarmType::kCorrupt}));
+  return own;
 }
 
-// A defect takes precedence over `problem`.
-MemberFitness FitnessCheck::own_fitness(const std::string& problem, bool unsound) const {
-  const std::string defect = own_defect();
-  MemberFitness fitness;
+MemberFitness FitnessCheck::own_fitness(const browsepb::Condition& own, bool has_caught_up) const {
+  MemberFitness fitness = judge_fitness(own, has_caught_up);
   fitness.mutable_member()->set_id(parts_.membership.self().value());
-  fitness.set_problem(defect.empty() ? problem : defect);
-  fitness.set_unsound(unsound || !defect.empty());
   fitness.set_self_reported(true);
   fitness.set_cluster_id(parts_.membership.cluster_id());
   fitness.set_leader_priority(parts_.config.leader_priority);
   const peer::Transport* peers = parts_.environment.peers;
   for (const auto& [id, member] : parts_.membership.members()) {
-    if (id != parts_.membership.self() && (peers == nullptr || !peers->reaches(id))) fitness.add_unreached_peers(id.value());
+    if (id != parts_.membership.self() && (peers == nullptr || !peers->is_linked(id))) fitness.add_unreached_peers(id.value());
   }
   return fitness;
 }
 
 void FitnessCheck::check_self(Done done) {
-  if (!own_defect().empty()) return done(own_fitness("", true));
+  if (MemberFitness fitness = own_fitness(condition(), true); fitness.unsound()) return done(std::move(fitness));
   const base::Instant deadline = parts_.environment.loop.clock().now() + kSelfCheckTimeout;
   linearizable_read([this, deadline, done = std::move(done)](const Status& read) {
-    if (!read.ok()) return done(own_fitness(kLagging, false));
+    if (!read.ok()) return done(own_fitness(condition(), false));
     wait_for_wal(parts_.driver.applied(), deadline, done);
   });
 }
@@ -89,8 +86,12 @@ void FitnessCheck::check_self(Done done) {
 // A member applies what a quorum has committed, even while its own WAL is stalled.
 void FitnessCheck::wait_for_wal(base::Index index, base::Instant deadline, Done done) {
   base::Loop& loop = parts_.environment.loop;
-  if (stopped_ || parts_.driver.saved() >= index) return done(own_fitness("", false));
-  if (loop.clock().now() >= deadline) return done(own_fitness("has a stalled disk", true));
+  if (stopped_ || parts_.driver.saved() >= index) return done(own_fitness(condition(), true));
+  if (loop.clock().now() >= deadline) {
+    browsepb::Condition own = condition();
+    own.set_disk_stalled(true);
+    return done(own_fitness(own, true));
+  }
   loop.after(kWalPollInterval, [this, index, deadline, done = std::move(done)] { wait_for_wal(index, deadline, done); });
 }
 
@@ -125,10 +126,9 @@ MemberFitness FitnessCheck::read_linearizable_page(NodeId id, const Result<peer:
   if (answer->find("x-etcd-cluster-id") != base::hex(parts_.membership.cluster_id())) {
     return unfit("does not respond as a member of this cluster");
   }
-  if (!parts_.alarms.all().contains({id, AlarmType::kCorrupt})) return unfit(answer->status == 200 ? "" : kLagging);
-  MemberFitness fitness = unfit(kCorruptAlarm);
-  fitness.set_unsound(true);
-  return fitness;
+  browsepb::Condition known;
+  known.set_corrupt_alarm(parts_.alarms.all().contains({id, AlarmType::kCorrupt}));
+  return judge_fitness(known, answer->status == 200);
 }
 
 void FitnessCheck::check(const cluster::Member& member, std::string_view page, Done done) {
@@ -153,6 +153,21 @@ void FitnessCheck::survey(SurveyDone done) {
   if (queued_.size() >= kSurveyWaitersMax) return done(errors::too_many_requests());
   queued_.push_back(std::move(done));
   start_survey();
+}
+
+void FitnessCheck::check_joined(Consensus::Done done) {
+  if (has_joined_) return done(Status());
+  survey([this, done = std::move(done)](const Result<browsepb::FitnessResponse>& cluster) {
+    if (stopped_ || !cluster.ok()) return done(stopped_ ? errors::stopped() : cluster.status());
+    const peer::Transport* peers = parts_.environment.peers;
+    std::set<uint64_t> dialers;
+    for (const auto& [id, member] : parts_.membership.members()) {
+      if (peers != nullptr && peers->is_dialed_by(id)) dialers.insert(id.value());
+    }
+    const Status joined = judge_joining(*cluster, parts_.membership.self().value(), dialers);
+    has_joined_ = has_joined_ || joined.ok();
+    done(joined);
+  });
 }
 
 void FitnessCheck::start_survey() {

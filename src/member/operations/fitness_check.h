@@ -55,6 +55,9 @@ class FitnessCheck {
   // From now on every member is reported as unfit.
   void stop() { stopped_ = true; }
 
+  // This member's, except for its disk, which takes time to check.
+  browsepb::Condition condition() const;
+
   // Each callback runs once, possibly before the function returns.
   void check_self(Done done);
   // Any member, including this one. `page`: kFitnessPage, or another page with the same response.
@@ -62,12 +65,14 @@ class FitnessCheck {
   // All members. kUnavailable: no leader confirms the member list. If the list changes meanwhile, all are checked again.
   // One survey runs at a time; the calls that arrive meanwhile share the next one.
   void survey(SurveyDone done);
+  // Whether this member has joined the others since it started (judge_joining). After the first success the answer is always
+  // ok, so that the restart of another member does not make this one unready.
+  void check_joined(Consensus::Done done);
 
  private:
   void linearizable_read(Consensus::Done done);
   void wait_for_wal(base::Index index, base::Instant deadline, Done done);
-  std::string own_defect() const;
-  browsepb::MemberFitness own_fitness(const std::string& problem, bool unsound) const;
+  browsepb::MemberFitness own_fitness(const browsepb::Condition& own, bool has_caught_up) const;
   void request_page(const cluster::Member& member, std::string_view page, std::function<void(base::Result<peer::Answer>)> done);
   browsepb::MemberFitness read_report(base::NodeId id, const base::Result<peer::Answer>& answer) const;
   browsepb::MemberFitness read_linearizable_page(base::NodeId id, const base::Result<peer::Answer>& answer) const;
@@ -78,6 +83,7 @@ class FitnessCheck {
   const Parts parts_;
   std::vector<SurveyDone> surveying_;  // wait for the running survey; empty: none runs
   std::vector<SurveyDone> queued_;     // wait for the next one
+  bool has_joined_ = false;
   bool stopped_ = false;
 };
 

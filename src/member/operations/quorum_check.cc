@@ -1,6 +1,7 @@
 #include "member/operations/quorum_check.h"
 
 #include <algorithm>
+#include <functional>
 #include <optional>
 
 #include "base/bytes.h"
@@ -15,9 +16,30 @@ using browsepb::MemberFitness;
 
 enum class Operation { kStop, kRemove, kPromote };
 
-bool are_connected(const MemberFitness& a, const MemberFitness& b) {
-  return std::ranges::count(a.unreached_peers(), b.member().id()) == 0 &&
-         std::ranges::count(b.unreached_peers(), a.member().id()) == 0;
+bool reports_link(const MemberFitness& from, const MemberFitness& to) {
+  return std::ranges::count(from.unreached_peers(), to.member().id()) == 0;
+}
+
+bool are_connected(const MemberFitness& a, const MemberFitness& b) { return reports_link(a, b) && reports_link(b, a); }
+
+// For each of the voters, how many of them it could lead, including itself; the largest first.
+std::vector<size_t> group_sizes(const std::vector<const MemberFitness*>& voters) {
+  std::vector<size_t> sizes;
+  for (const MemberFitness* leader : voters) {
+    const auto follows = [leader](const MemberFitness* other) { return other == leader || are_connected(*leader, *other); };
+    sizes.push_back(static_cast<size_t>(std::ranges::count_if(voters, follows)));
+  }
+  std::ranges::sort(sizes, std::greater<>());
+  return sizes;
+}
+
+std::string defect_of(const browsepb::Condition& condition) {
+  if (condition.stopping()) return "is stopping";
+  if (!condition.refusal().empty()) return "refuses clients: " + condition.refusal();
+  if (!condition.store_damage().empty()) return "has a damaged store: " + condition.store_damage();
+  if (condition.paused()) return "does not serve clients";
+  if (condition.corrupt_alarm()) return "has a CORRUPT alarm";
+  return condition.disk_stalled() ? "has a stalled disk" : "";
 }
 
 QuorumVerdict judge(const FitnessResponse& cluster, Operation operation, uint64_t id) {
@@ -36,10 +58,7 @@ QuorumVerdict judge(const FitnessResponse& cluster, Operation operation, uint64_
       add_obstacle(display_name(one.member()) + " " + one.problem());
     }
   }
-  for (const MemberFitness* leader : fit) {
-    const auto followers = std::ranges::count_if(fit, [leader](const auto* other) { return are_connected(*leader, *other); });
-    verdict.available = std::max(verdict.available, static_cast<size_t>(followers));
-  }
+  if (!fit.empty()) verdict.available = group_sizes(fit).front();
   if (verdict.available < fit.size()) add_obstacle("the remaining voters are not all connected to each other");
   return verdict;
 }
@@ -69,6 +88,14 @@ std::string display_name(const etcdserverpb::Member& member) {
   return member.name().empty() ? base::hex(member.id()) : member.name();
 }
 
+MemberFitness judge_fitness(const browsepb::Condition& condition, bool has_caught_up) {
+  MemberFitness fitness;
+  fitness.set_problem(defect_of(condition));
+  fitness.set_unsound(!fitness.problem().empty());
+  if (!fitness.unsound() && !has_caught_up) fitness.set_problem("has not caught up with a leader");
+  return fitness;
+}
+
 std::string QuorumVerdict::reason() const {
   if (voters == 0) return "no voter would remain";
   return std::to_string(available) + " of " + std::to_string(voters) + " voters would be available, and the quorum is " +
@@ -78,6 +105,42 @@ std::string QuorumVerdict::reason() const {
 QuorumVerdict judge_stop(const FitnessResponse& cluster, uint64_t id) { return judge(cluster, Operation::kStop, id); }
 QuorumVerdict judge_removal(const FitnessResponse& cluster, uint64_t id) { return judge(cluster, Operation::kRemove, id); }
 QuorumVerdict judge_promotion(const FitnessResponse& cluster, uint64_t id) { return judge(cluster, Operation::kPromote, id); }
+
+Resilience judge_resilience(const FitnessResponse& cluster) {
+  Resilience resilience;
+  std::vector<const MemberFitness*> fit;
+  for (const MemberFitness& one : cluster.members()) {
+    if (one.member().islearner()) continue;
+    ++resilience.voters;
+    if (one.problem().empty()) fit.push_back(&one);
+  }
+  const std::vector<size_t> sizes = group_sizes(fit);
+  if (!sizes.empty()) resilience.available = static_cast<int>(sizes.front());
+  // After n failures, one of the n + 1 best linked voters remains, and it has lost at most n of its group.
+  const size_t quorum = static_cast<size_t>(resilience.voters) / 2 + 1;
+  for (size_t n = 0; n < sizes.size() && sizes[n] >= quorum + n; ++n) resilience.failures_tolerated = static_cast<int>(n);
+  return resilience;
+}
+
+base::Status judge_joining(const FitnessResponse& cluster, uint64_t id, const std::set<uint64_t>& dialers) {
+  const auto& members = cluster.members();
+  const auto self = std::ranges::find(members, id, [](const MemberFitness& one) { return one.member().id(); });
+  if (self == members.end() || !self->problem().empty()) {
+    return base::Status(base::Code::kUnavailable, "this member has not caught up or is not sound");
+  }
+  std::string missing;
+  for (const MemberFitness& voter : members) {
+    if (voter.member().id() == id || voter.member().islearner()) continue;
+    const auto is_witness = [&voter](const MemberFitness& other) {
+      return other.self_reported() && reports_link(other, voter);
+    };
+    const bool runs = voter.self_reported() || voter.problem().empty() || std::ranges::any_of(members, is_witness);
+    if (!runs || (are_connected(*self, voter) && dialers.contains(voter.member().id()))) continue;
+    missing += (missing.empty() ? "" : ", ") + display_name(voter.member());
+  }
+  return missing.empty() ? base::Status()
+                         : base::Status(base::Code::kUnavailable, "no link in both directions with " + missing);
+}
 
 std::string can_stop_json(const etcdserverpb::Member& member, const QuorumVerdict& verdict) {
   base::JsonWriter json;

@@ -50,6 +50,16 @@ double PrefixQuota::fullness(base::Instant now) const {
                    was_exceeded_recently(now) ? 1.0 : 0.0});
 }
 
+bool PrefixQuota::is_full(base::Instant now) const {
+  const auto lacks_room = [recently = was_exceeded_recently(now)](int64_t signed_used, uint64_t refused, uint64_t limit) {
+    const auto used = static_cast<uint64_t>(signed_used);
+    return limit != 0 && (used >= limit - limit / 10 || (recently && used + refused > limit));
+  };
+  const QuotaDefinition& limits = definition();
+  return !limits.observe && (lacks_room(usage().bytes, last_exceeding_.bytes, limits.bytes) ||
+                             lacks_room(usage().keys, last_exceeding_.keys, limits.keys));
+}
+
 // --- admission ---
 
 std::optional<PrefixQuota::Limit> PrefixQuota::exceeded_limit(const QuotaDemand& demand, base::Instant now) const {
@@ -91,6 +101,7 @@ void PrefixQuota::record_exceeded(Limit limit, const QuotaDemand& demand, base::
                     {{"prefix", encoded_quota_prefix(definition().prefix)}, {"error", refusal(limit, demand)}});
   }
   exceeded_at_ = now;
+  last_exceeding_ = {demand.bytes, demand.keys, {}};
   ++times_exceeded_[static_cast<size_t>(limit)];
 }
 

@@ -54,6 +54,8 @@ class PrefixQuota {
   uint64_t written_bytes() const { return written_bytes_; }
   // The used share of the byte or key limit, whichever is higher; at least 1 if a write exceeded a limit recently.
   double fullness(base::Instant now) const;
+  // Whether an enforced byte or key limit is nine tenths used, or still has no room for a write that it refused recently.
+  bool is_full(base::Instant now) const;
 
   // --- admission ---
   bool is_being_created(std::string_view key) const { return pending_keys_.contains(key); }
@@ -78,6 +80,7 @@ class PrefixQuota {
   std::map<std::string, size_t, std::less<>> pending_keys_;  // new key -> how many puts in flight create it
   std::array<uint64_t, kLimits.size()> times_exceeded_{};
   std::optional<base::Instant> exceeded_at_;
+  QuotaDemand last_exceeding_;  // without the names of its keys
 };
 
 // "bytes", "keys" or "write-rate".

@@ -3,15 +3,16 @@
 #include <absl/strings/ascii.h>
 #include <openssl/err.h>
 #include <openssl/pem.h>
+#include <openssl/ssl.h>
 #include <openssl/x509v3.h>
 
 #include <algorithm>
 #include <asio/ip/address.hpp>
 #include <ctime>
-#include <memory>
 #include <optional>
 
 #include "base/key_file.h"
+#include "net/tls/openssl_types.h"
 
 namespace net {
 namespace {
@@ -57,6 +58,12 @@ std::optional<std::string> address_from_bytes(std::string_view bytes) {
   if (bytes.size() != v6.size()) return std::nullopt;
   std::ranges::copy(bytes, reinterpret_cast<char*>(v6.data()));
   return canonical_address(asio::ip::make_address_v6(v6).to_string());
+}
+
+void append_validities(STACK_OF(X509) * certificates, std::vector<CertificateValidity>& out) {
+  for (int i = 0; i < sk_X509_num(certificates) && out.size() < kCertificatesPerFileMax; ++i) {
+    out.push_back(validity_of(sk_X509_value(certificates, i)));
+  }
 }
 
 }  // namespace
@@ -127,20 +134,39 @@ std::string common_name_of(const X509* certificate) {
   return name;
 }
 
-std::vector<CertificateExpiry> read_certificate_expiries(const std::string& path) {
-  std::vector<CertificateExpiry> out;
-  const base::Result<std::string> pem = base::read_key_file(path);
-  if (!pem.ok()) return out;
-  const std::unique_ptr<BIO, decltype(&BIO_free)> file(BIO_new_mem_buf(pem->data(), static_cast<int>(pem->size())), &BIO_free);
-  while (file != nullptr && out.size() < kCertificatesPerFileMax) {
-    const std::unique_ptr<X509, decltype(&X509_free)> certificate(PEM_read_bio_X509(file.get(), nullptr, nullptr, nullptr),
-                                                                  &X509_free);
-    std::tm end{};
-    if (certificate == nullptr || ASN1_TIME_to_tm(X509_get0_notAfter(certificate.get()), &end) != 1) break;
-    out.push_back({common_name_of(certificate.get()), timegm(&end)});
-  }
-  ERR_clear_error();
+CertificateValidity validity_of(const X509* certificate) {
+  const auto seconds_of = [](const ASN1_TIME* time) -> int64_t {
+    std::tm parts{};
+    return ASN1_TIME_to_tm(time, &parts) == 1 ? timegm(&parts) : 0;
+  };
+  return {common_name_of(certificate), seconds_of(X509_get0_notBefore(certificate)),
+          seconds_of(X509_get0_notAfter(certificate))};
+}
+
+std::vector<CertificateValidity> presented_certificates(SSL_CTX* context) {
+  const X509* const leaf = SSL_CTX_get0_certificate(context);
+  if (leaf == nullptr) return {};
+  std::vector<CertificateValidity> out{validity_of(leaf)};
+  STACK_OF(X509)* chain = nullptr;
+  if (SSL_CTX_get0_chain_certs(context, &chain) == 1) append_validities(chain, out);
   return out;
+}
+
+std::vector<CertificateValidity> trusted_certificates(SSL_CTX* context) {
+  std::vector<CertificateValidity> out;
+  STACK_OF(X509)* const all = X509_STORE_get1_all_certs(SSL_CTX_get_cert_store(context));
+  append_validities(all, out);
+  sk_X509_pop_free(all, X509_free);
+  return out;
+}
+
+bool holds_certificate(const std::string& path) {
+  const base::Result<std::string> pem = base::read_key_file(path);
+  if (!pem.ok()) return false;
+  const Bio text(BIO_new_mem_buf(pem->data(), static_cast<int>(pem->size())));
+  const Certificate first(text == nullptr ? nullptr : PEM_read_bio_X509(text.get(), nullptr, nullptr, nullptr));
+  ERR_clear_error();
+  return first != nullptr;
 }
 
 }  // namespace net

@@ -1,4 +1,4 @@
-// Matches certificates against host names like Go's crypto/x509, by subject alternative names only, and reads their expiry.
+// Matches certificates against host names like Go's crypto/x509, by subject alternative names only, and reads their validity.
 #pragma once
 
 #include <openssl/types.h>
@@ -25,11 +25,16 @@ std::string host_mismatch_text(const X509* certificate, const std::string& host)
 // In UTF-8; empty if it has none.
 std::string common_name_of(const X509* certificate);
 
-struct CertificateExpiry {
+struct CertificateValidity {
   std::string common_name;
-  int64_t not_after = 0;  // seconds since 1970
+  int64_t not_before = 0, not_after = 0;  // seconds since 1970
 };
-// Reads the expiry of each certificate in a PEM file. Empty if the file cannot be read.
-std::vector<CertificateExpiry> read_certificate_expiries(const std::string& path);
+CertificateValidity validity_of(const X509* certificate);
+// Of the certificate that `context` presents, followed by its chain; empty if it has none.
+std::vector<CertificateValidity> presented_certificates(SSL_CTX* context);
+// Of the CAs that were loaded into `context`, at most 100.
+std::vector<CertificateValidity> trusted_certificates(SSL_CTX* context);
+// Whether the file can be read and contains a PEM certificate. Blocks.
+bool holds_certificate(const std::string& path);
 
 }  // namespace net

@@ -80,6 +80,9 @@ Status TlsMaterial::load() {
   }
   if (options_.dials_http2) set_alpn_client(client_);
   SSL_CTX_set_verify(native, options_.skip_verify ? SSL_VERIFY_NONE : SSL_VERIFY_PEER, nullptr);
+  if (server_) certificates_.served = presented_certificates(server_->native_handle());
+  if (has_client_cert) certificates_.dialing = presented_certificates(native);
+  certificates_.authorities = trusted_certificates(native);
   return Status();
 }
 
@@ -142,6 +145,7 @@ TlsPolicy::Marks TlsPolicy::look() const {
     struct stat found{};
     if (path->empty() || stat(path->c_str(), &found) != 0) continue;
     mark.modified_ns = static_cast<int64_t>(found.st_mtim.tv_sec) * 1'000'000'000 + found.st_mtim.tv_nsec;
+    mark.changed_ns = static_cast<int64_t>(found.st_ctim.tv_sec) * 1'000'000'000 + found.st_ctim.tv_nsec;
     mark.size = found.st_size;
     mark.inode = found.st_ino;
   }
@@ -153,9 +157,10 @@ std::shared_ptr<const TlsMaterial> TlsPolicy::current() {
   if (now == marks_) return material_;
   marks_ = now;
   auto fresh = std::make_shared<TlsMaterial>(options_);
-  if (const Status loaded = fresh->load(); !loaded.ok()) {
+  reload_error_ = fresh->load();
+  if (!reload_error_.ok()) {
     base::log::warn("failed to reload TLS files; keeping the previous ones",
-                    {{"cert-file", options_.cert_file}, {"key-file", options_.key_file}, {"error", loaded}});
+                    {{"cert-file", options_.cert_file}, {"key-file", options_.key_file}, {"error", reload_error_}});
     return material_;
   }
   material_ = std::move(fresh);

@@ -14,6 +14,7 @@
 #include <vector>
 
 #include "base/status.h"
+#include "net/tls/certificate.h"
 
 namespace net {
 
@@ -48,6 +49,12 @@ class TlsMaterial {
   // The serial number, big-endian, if the list names it.
   std::optional<std::string> revoked_serial(const X509* certificate) const;
 
+  // Of cert_file, client_cert_file and trusted_ca_file, as they were loaded.
+  struct Certificates {
+    std::vector<CertificateValidity> served, dialing, authorities;
+  };
+  const Certificates& certificates() const { return certificates_; }
+
  private:
   base::Status load_common(asio::ssl::context& context, const std::string& cert_file, const std::string& key_file);
   base::Status load_server();
@@ -57,6 +64,7 @@ class TlsMaterial {
   mutable asio::ssl::context client_;
   mutable std::once_flag authorities_read_;
   std::set<std::string> revoked_;  // big-endian, without leading zeros
+  Certificates certificates_;
 };
 
 class TlsPolicy {
@@ -65,11 +73,14 @@ class TlsPolicy {
   static base::Result<std::shared_ptr<TlsPolicy>> open(const TlsOptions& options);
   // Six stat() calls when nothing has changed.
   std::shared_ptr<const TlsMaterial> current();
+  // Why the last current() returned material that is older than the files; ok if it did not.
+  const base::Status& reload_error() const { return reload_error_; }
   const TlsOptions& options() const { return options_; }
 
  private:
   struct FileMark {
     int64_t modified_ns = 0, size = -1;
+    int64_t changed_ns = 0;  // also of the owner or mode, which may be why the last reload failed
     uint64_t inode = 0;
     friend bool operator==(const FileMark&, const FileMark&) = default;
   };
@@ -81,6 +92,7 @@ class TlsPolicy {
   const TlsOptions options_;
   std::shared_ptr<const TlsMaterial> material_;
   Marks marks_{};  // of the files that material_, or the last failure, came from
+  base::Status reload_error_;
 };
 
 }  // namespace net

@@ -361,7 +361,8 @@ class OwnCommands(unittest.TestCase):
     def test_doctor_sees_certificates_and_members_that_are_gone(self):
         with tempfile.TemporaryDirectory() as folder:
             authority = Authority(folder)
-            pair = authority.sign("server", names="IP:127.0.0.1", days=12)
+            pair = authority.sign("server", names="IP:127.0.0.1")
+            authority.backdate(*pair, days_ago=300, days_left=12)
             flags = [f"--cert-file={pair[0]}", f"--key-file={pair[1]}", *FAST]
             with harness.Member(*flags, credentials=harness.Credentials(authority.file, pair)) as member:
                 answer = member.ctl("doctor", check=False)

@@ -1,6 +1,7 @@
 """Certificates made with openssl, for tests of TLS."""
 
 import subprocess
+import time
 from pathlib import Path
 
 
@@ -58,6 +59,18 @@ class Authority:
         openssl("x509", "-req", "-in", request, "-CA", self.file, "-CAkey", self.key, "-set_serial", self.serial, "-days", days,
                 "-extfile", extensions, "-extensions", "x", "-out", file)
         return file, key
+
+    def backdate(self, file, key, days_ago, days_left):
+        """Signs the certificate in `file` again, so that only a part of its life is left. `key` is its key."""
+        index, config, request = (self.folder / f"backdate.{end}" for end in ("index", "cnf", "csr"))
+        index.write_text("")
+        config.write_text(f"[ca]\ndefault_ca=x\n[x]\ndatabase={index}\ndefault_md=sha256\nrand_serial=yes\npolicy=y\n"
+                          f"new_certs_dir={self.folder}\ncopy_extensions=copyall\n[y]\ncommonName=optional\n")
+        openssl("x509", "-x509toreq", "-copy_extensions", "copyall", "-in", file, "-key", key, "-out", request)
+        start, end = (time.strftime("%Y%m%d%H%M%SZ", time.gmtime(time.time() + days * 86400)) for days in (-days_ago, days_left))
+        signer = ("-selfsign",) if file == self.file else ("-cert", self.file)
+        openssl("ca", "-batch", "-notext", "-preserveDN", "-config", config, *signer, "-keyfile", self.key, "-startdate", start,
+                "-enddate", end, "-in", request, "-out", file)
 
     def revoke(self, *files):
         """A revocation list in DER that names these certificates."""

@@ -2,9 +2,11 @@
 
 import contextlib
 import json
+import re
 import socket
 import socketserver
 import threading
+import time
 import unittest
 
 import harness
@@ -29,21 +31,32 @@ def console(member, **request):
     return json.loads(member.get("/v3/browse/members", "POST", json.dumps(request))[2])["health"]
 
 
+def metrics(member):
+    page = member.get("/metrics")[2].decode()
+    found = re.findall(r'^etcd_server_health_finding\{check="(\w+)",member="(\w+)",severity="\w+"\} 1$', page, re.M)
+    tolerated = re.search(r"^etcd_server_failures_tolerated (\S+)$", page, re.M)
+    return {"findings": [{"check": check, "where": where} for check, where in found],
+            "failures_tolerated": int(tolerated[1]) if tolerated else None}
+
+
 class Forwarder(socketserver.ThreadingTCPServer):
-    """A mapped port in front of one of the test's members. It can cut connections by their first bytes."""
+    """A mapped port in front of one of the test's members. It can cut connections by their first bytes (`blocked`), or keep
+    them open and deliver nothing (`held`), as a network that drops their packets does."""
     daemon_threads = allow_reuse_address = True
 
     def __init__(self, url):
         self.target = ("127.0.0.1", int(url.rsplit(":", 1)[1]))
         super().__init__(("127.0.0.1", harness.free_port()), None)
         self.url = f"http://127.0.0.1:{self.server_address[1]}"
-        self.blocked = None
+        self.blocked = self.held = None
         threading.Thread(target=self.serve_forever, daemon=True).start()
 
     def finish_request(self, request, _):
         def pump(source, sink, data):
             with contextlib.suppress(OSError):
                 while (data := data or source.recv(65536)) and (self.blocked is None or self.blocked not in head):
+                    while (held := self.held) is not None and held in head:
+                        time.sleep(0.05)
                     sink.sendall(data)
                     data = b""
             with contextlib.suppress(OSError):
@@ -54,25 +67,45 @@ class Forwarder(socketserver.ThreadingTCPServer):
             pump(server, request, b"")
 
     def __exit__(self, *_):
+        self.held = None
         self.shutdown()
         self.server_close()
 
 
+def hex_id(member):
+    return f"{int(member.status()['header']['member_id']):x}"
+
+
 @contextlib.contextmanager
-def partitionable_cluster(**options):
-    """Yields a running cluster and a function that cuts one member off from its peers."""
+def forwarded_cluster(*flags, **options):
+    """Yields a running cluster and the Forwarder in front of each member's peer port."""
     cluster = Cluster(**options)
     with contextlib.ExitStack() as stack:
         ports = {member: stack.enter_context(Forwarder(member.peer_url)) for member in cluster.members}
         initial = ",".join(f"{member.name}={port.url}" for member, port in ports.items())
         for member, port in ports.items():
-            member.flags = [f"--initial-cluster={initial}", f"--initial-advertise-peer-urls={port.url}"]
+            member.flags = [f"--initial-cluster={initial}", f"--initial-advertise-peer-urls={port.url}", *flags]
+        yield stack.enter_context(cluster), ports
 
+
+@contextlib.contextmanager
+def partitionable_cluster(**options):
+    """Yields a running cluster and a function that cuts one member off from its peers."""
+    with forwarded_cluster(**options) as (cluster, ports):
         def cut_off(victim):
-            sender = f"{int(victim.status()['header']['member_id']):x}".encode()
+            sender = hex_id(victim).encode()
             for member, port in ports.items():
                 port.blocked = b"" if member is victim else sender
-        yield stack.enter_context(cluster), cut_off
+        yield cluster, cut_off
+
+
+def silence_link(ports, one, other):
+    """Raft's connections between the two stay open and deliver nothing."""
+    ports[one].held, ports[other].held = hex_id(other).encode(), hex_id(one).encode()
+
+
+def can_stop(member, at):
+    return at.ctl("member", "can-stop", member.name, check=False).returncode == 0
 
 
 class HealthCase(unittest.TestCase):
@@ -88,3 +121,8 @@ class HealthCase(unittest.TestCase):
         except AssertionError:
             self.fail(f"expected {expected} and {tolerated} failures tolerated, got {seen}")
         return seen[0]
+
+    def expect_everywhere(self, member, expected, tolerated):
+        self.expect(lambda: console(member), expected, tolerated)
+        self.expect(lambda: metrics(member), expected, tolerated)
+        return self.expect(lambda: doctor(member), expected, tolerated)

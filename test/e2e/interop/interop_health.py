@@ -5,8 +5,17 @@ import os
 from pathlib import Path
 
 import harness
-from harness import Cluster
-from harness.health_reports import HealthCase, console, doctor, partitionable_cluster
+from harness import STEADY_3S, Cluster, wait_until
+from harness.health_reports import (
+    HealthCase,
+    can_stop,
+    console,
+    doctor,
+    forwarded_cluster,
+    hex_id,
+    partitionable_cluster,
+    silence_link,
+)
 
 GO = str(Path(os.environ["ETCD_REFERENCE"]) / "etcd")
 
@@ -40,6 +49,20 @@ class GoMembers(HealthCase):
             ours, go = cluster.members[:2]
             for get_report in (lambda: doctor(ours), lambda: doctor(go), lambda: console(ours, compare_data=True)):
                 self.assertEqual(self.expect(get_report, set(), 1)["members_compared"], 3)
+
+    def test_a_silent_link_with_a_go_follower(self):
+        with forwarded_cluster(STEADY_3S, programs=[GO, GO, None]) as (cluster, ports):
+            leader, go, ours = cluster.members
+            wait_until("the leadership", lambda: cluster.ctl("move-leader", hex_id(leader), check=False).returncode == 0)
+            wait_until("readiness", lambda: ours.get("/readyz?peers")[0] == 200)
+            wait_until("can-stop", lambda: can_stop(leader, leader) and can_stop(leader, ours))
+            silence_link(ports, go, ours)
+            for asked in cluster.members:
+                wait_until(f"a no from {asked.name}", lambda: not can_stop(leader, asked))
+            self.assertIn("not all connected", leader.ctl("member", "can-stop", leader.name, check=False).stdout)
+            self.expect(lambda: doctor(leader), {("peer_link_down", ours.name)}, 0)
+            ports[go].held = ports[ours].held = None
+            wait_until("can-stop", lambda: can_stop(leader, leader))
 
 
 if __name__ == "__main__":

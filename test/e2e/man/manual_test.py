@@ -14,6 +14,7 @@ from pathlib import Path
 
 import harness
 from harness import wait_until
+from harness.health_reports import findings
 
 EXAMPLE_TIME = "2026-12-18T03:00:00Z"
 PROGRAMS = {"etcd": harness.SERVER, "etcdctl": harness.CTL, "etcdutl": str(harness.BIN / "etcdutl")}
@@ -170,6 +171,60 @@ class Manual(unittest.TestCase):
 
         self.hosts[1].kill()
         self.assertIn("nothing is lost", self.run_all(block("salvage"))[0])
+
+    def start_with_different_data(self, *settings):
+        """A cluster in which m3 has another value for the key `first`."""
+        self.start_cluster(settings=settings)
+        self.put("first")
+        self.assertEqual(self.get("first", 3), "value")
+        self.hosts[3].stop()
+        subprocess.run([harness.PROGRAMS / "alter_store_client", self.hosts[3].folder / "data/member/store", "first", "other"],
+                       check=True, capture_output=True)
+        self.start_cluster([3], settings)
+
+    def wait_for_advice(self, *texts):
+        wait_until(f"doctor to say {texts}", lambda: all(map(self.attempt("etcdctl doctor").stdout.__contains__, texts)))
+
+    def check_recovered(self, numbers):
+        def is_sound():
+            report = json.loads(self.attempt("etcdctl doctor -w json").stdout or "{}")
+            return report.get("members_compared") == 3 and not findings(report)
+        wait_until("three equal members and no finding", is_sound)
+        self.put("later")
+        self.assertEqual([self.get(key, number) for number in numbers for key in ("first", "later")], ["value"] * 6)
+
+    def test_different_data_and_a_corrupt_alarm_with_self_repair(self):
+        self.start_with_different_data("ETCD_CORRUPT_CHECK_TIME=1s")
+        self.wait_for_advice("alarm CORRUPT", "m3: holds different data", "it repairs itself", "#a-member-has-different-data")
+
+        def disarm_until_repaired():
+            self.attempt(*block("disarm"))
+            return self.hosts[3].log.wait_for("repaired the store", 1)
+        wait_until("the repair", disarm_until_repaired)
+        wait_until("no alarm", lambda: self.attempt(*block("disarm")).returncode == 0)
+        self.check_recovered((1, 2, 3))
+
+    def test_different_data_and_a_corrupt_alarm_without_self_repair(self):
+        settings = ("ETCD_CORRUPT_CHECK_TIME=1s", "ETCD_SELF_REPAIR=false")
+        self.start_with_different_data(*settings)
+        self.wait_for_advice("alarm CORRUPT", "m3: holds different data", "replace the member", "#a-member-has-different-data")
+        listing, remove, add = block("replace")
+        self.values[EXAMPLE_ID] = self.member_id(self.shell(listing), ", m3, ")
+        self.once_accepted(remove)
+        self.run_all(block("disarm"))
+        self.once_accepted(add)
+        self.start([4], *block("join"), settings)
+        self.check_recovered((1, 2, 4))
+
+    def test_free_space_ends_the_alarm(self):
+        self.start_cluster(settings=["ETCD_QUOTA_BACKEND_BYTES=2000000"])
+        self.put("first")
+        wait_until("a full store", lambda: "space exceeded" in self.attempt("etcdctl put big", stdin="x" * 300_000).stderr)
+        self.wait_for_advice("alarm NOSPACE", "#free-space")
+        self.run_all(block("compact"))
+        self.check_recovered((1, 2, 3))
+        self.assertEqual(len(self.get("big", 2)), 300_000)
+        self.run_all(block("defragment-and-disarm"))
 
     def test_grow_with_a_learner(self):
         self.start_alone()

@@ -9,25 +9,11 @@ import tempfile
 
 import harness
 from harness import Cluster, Member, wait_until
-from harness.certificates import Authority, openssl
 from harness.faulty_disk import FaultyDisk
-from harness.health_reports import Forwarder, HealthCase, console, doctor, findings, partitionable_cluster
-
-
-def metrics(member):
-    page = member.get("/metrics")[2].decode()
-    found = re.findall(r'^etcd_server_health_finding\{check="(\w+)",member="(\w+)",severity="\w+"\} 1$', page, re.M)
-    tolerated = re.search(r"^etcd_server_failures_tolerated (\S+)$", page, re.M)
-    return {"findings": [{"check": check, "where": where} for check, where in found],
-            "failures_tolerated": int(tolerated[1]) if tolerated else None}
+from harness.health_reports import Forwarder, HealthCase, console, doctor, findings, metrics, partitionable_cluster
 
 
 class Health(HealthCase):
-    def expect_everywhere(self, member, expected, tolerated):
-        self.expect(lambda: console(member), expected, tolerated)
-        self.expect(lambda: metrics(member), expected, tolerated)
-        return self.expect(lambda: doctor(member), expected, tolerated)
-
     def test_members_fail_one_after_another(self):
         with Cluster() as cluster:
             first, second, third = cluster.members
@@ -102,19 +88,6 @@ class Health(HealthCase):
             done = harness.ctl("doctor", "-w", "json", endpoint=f"{one.client_url},{other.client_url}", check=False)
             self.assertEqual(findings(json.loads(done.stdout)), {("other_cluster", "cluster")})
 
-    def test_peer_certificate_and_authority_expire(self):
-        with tempfile.TemporaryDirectory() as folder:
-            authority = Authority(folder)
-            openssl("req", "-x509", "-new", "-key", authority.key, "-days", "3", "-subj", "/CN=ca", "-out", authority.file)
-            pair = authority.sign("peer", names="IP:127.0.0.1", days=2)
-            flags = [f"--peer-cert-file={pair[0]}", f"--peer-key-file={pair[1]}", f"--peer-trusted-ca-file={authority.file}"]
-            with Member(*flags, peer_scheme="https") as member:
-                report = self.expect_everywhere(member, {("certificate_expiring", "default")}, 0)
-                self.assertRegex(str(report["findings"]),
-                                 r'peer certificate ends in \d day.*peer CA certificate "ca" ends in \d')
-                pair[0].unlink()
-                wait_until("the finding", lambda: ("certificate_unreadable", "default") in findings(doctor(member)))
-
     def test_a_full_store(self):
         with Member("--quota-backend-bytes=500000") as member:
             wait_until("the alarm", lambda: member.ctl("put", "big", stdin="x" * 300_000, check=False).returncode != 0)
@@ -129,6 +102,13 @@ class Health(HealthCase):
             open(f"{folder}/backup", "w").close()
             member.ctl("put", "a", "2")
             self.expect_everywhere(member, {("backup_failing", "default")}, 0)
+
+    def test_a_follower_that_writes_the_backup_is_no_finding(self):
+        with tempfile.TemporaryDirectory() as folder, Cluster(harness.STEADY_3S) as cluster:
+            writer = cluster.followers()[0]
+            writer.flags.append(f"--backup-url=file://{folder}/backup")
+            writer.restart()
+            self.expect_everywhere(writer, set(), 1)
 
     def test_a_stalled_disk(self):
         with tempfile.TemporaryDirectory() as folder:
@@ -185,7 +165,18 @@ class Health(HealthCase):
         rules = (harness.TOP / "packaging/monitoring/alerts.yml").read_text()
         alerted = {name for names in re.findall(r'check=~"([\w|]+)"', rules) for name in names.split("|")}
         self.assertGreater(len(table), 20)
-        self.assertEqual(set(table) - {"backup_failing", "behind_backup"}, alerted)  # The backup has faster metrics.
+        only_in_doctor = {"no_commit", "other_cluster", "wrong_address"}
+        with_own_metrics = {"backup_failing", "behind_backup", "prefix_quota_full"}
+        self.assertEqual(set(table) - only_in_doctor - with_own_metrics, alerted)
+
+    def test_every_section_that_an_advice_names_is_in_the_manual(self):
+        texts = "".join((harness.TOP / name).read_text()
+                        for name in ("src/member/observe/health_model.cc", "packaging/monitoring/alerts.yml"))
+        named = set(re.findall(r"([\w-]+\.md)#([\w-]+)", texts))
+        self.assertGreaterEqual(len(named), 4)
+        for page, anchor in named:
+            headings = re.findall(r"^#+ (.*)$", (harness.TOP / "man" / page).read_text(), re.M)
+            self.assertIn(anchor, [heading.lower().replace(" ", "-") for heading in headings])
 
 
 if __name__ == "__main__":

@@ -127,6 +127,7 @@ TEST_CASE("health model: healthy clusters have no finding") {
          m.mutable_status()->set_version("3.7.1");
        }},
       {"another patch release", [](ClusterFacts&, MemberState& m) { m.mutable_status()->set_version("3.7.5"); }},
+      {"only a follower has the backup", [](ClusterFacts&, MemberState& m) { m.set_backup_configured(true); }},
       {"a mapped port",
        [](ClusterFacts& f, MemberState&) { f.addresses.push_back({AddressProblem::Kind::kAdvertised, 3, "u", "refused"}); }},
   };
@@ -152,7 +153,7 @@ TEST_CASE("health model: each fault of one member in three is reported exactly o
       {[](ClusterFacts& f, MemberState&) { cut(f, 2, 0), cut(f, 2, 1); },
        "m2: is cut off from its peers: it has no connection to any other member", 0},
       {[](ClusterFacts&, MemberState& m) { m.mutable_status()->set_leader(0); }, "m2: is cut off from the leader, m0", 0},
-      {[](ClusterFacts& f, MemberState&) { cut(f, 1, 2); }, "m1: has no connection to m2"},
+      {[](ClusterFacts& f, MemberState&) { cut(f, 1, 2); }, "m1: has no connection to m2", 0},
       {[](ClusterFacts&, MemberState& m) { m.set_wal_stalled(true); },
        "m2: its disk is stalled: a WAL write has not finished for a second", 0},
       {[](ClusterFacts&, MemberState& m) { m.mutable_hash()->set_hash(8); },
@@ -162,15 +163,16 @@ TEST_CASE("health model: each fault of one member in three is reported exactly o
       {[](ClusterFacts&, MemberState& m) { m.mutable_status()->add_errors("memberID:2 alarm:NOSPACE "); },
        "m1: alarm NOSPACE: the cluster refuses writes"},
       {[](ClusterFacts&, MemberState& m) { m.mutable_status()->add_errors("data diverged: differs (log index 9)"); },
-       "m2: holds different data than the majority: the member detected it at log index 9"},
+       "m2: holds different data than the majority: the member detected it at log index 9", 0},
       {[](ClusterFacts&, MemberState& m) { m.mutable_status()->add_errors("alarm:CORRUPT"); },
        "cluster: alarm CORRUPT: the members' data differs, and the cluster refuses writes"},
       {[](ClusterFacts&, MemberState& m) { m.mutable_status()->set_version("3.6.0"); },
        "cluster: members run different versions: 3.6.0, 3.7.1"},
       {[](ClusterFacts&, MemberState& m) { m.mutable_status()->set_leader(2); }, "cluster: members follow different leaders"},
-      {[](ClusterFacts&, MemberState& m) { m.mutable_status()->set_raftappliedindex(1000); }, "m2: lags 9000 entries behind"},
-      {[](ClusterFacts&, MemberState& m) { m.mutable_status()->set_dbsizequota(1100); },
-       "m2: uses 0.9 kB of its quota of 1.1 kB; at the quota it refuses writes"},
+      {[](ClusterFacts&, MemberState& m) { m.mutable_status()->set_raftappliedindex(1000); }, "m2: lags 9000 entries behind",
+       0},
+      {[](ClusterFacts&, MemberState& m) { m.mutable_status()->set_dbsizeinuse(1'900'000'000); },
+       "m2: uses 1.9 GB of its quota of 2.0 GB; at the quota it refuses writes"},
       {[](ClusterFacts&, MemberState& m) { m.mutable_status()->set_dbsize(1'500'000'900); },
        "m2: 1.5 GB of its 1.5 GB on disk are unused"},
       {[](ClusterFacts&, MemberState& m) { m.set_disk_free_bytes(30'000'000); }, "m2: its disk has only 30.0 MB free"},
@@ -192,10 +194,18 @@ TEST_CASE("health model: each fault of one member in three is reported exactly o
        "m2: the backup is failing: disk full"},
       {[](ClusterFacts&, MemberState& m) { m.mutable_backup()->set_behind_ms(40'000); },
        "m2: the backup is failing: it lacks the writes of the last 40 seconds"},
-      {[](ClusterFacts& f, MemberState&) {
-         f.members[0].set_backup_configured(true), f.members[1].set_backup_configured(true);
+      {[](ClusterFacts&, MemberState& m) { m.mutable_condition()->set_stopping(true); }, "m2: is stopping", 0},
+      {[](ClusterFacts&, MemberState& m) { m.mutable_repair()->set_store_damage("x"); }, "m2: its store is damaged: x", 0},
+      {[](ClusterFacts&, MemberState& m) { m.mutable_status()->add_errors("memberID:3 alarm:CORRUPT "); },
+       "m2: alarm CORRUPT: the members' data differs, and the cluster refuses writes", 0},
+      {[](ClusterFacts& f, MemberState& m) {
+         quotapb::State& quota = *m.add_full_quotas();
+         quota.mutable_definition()->set_prefix("/a/");
+         quota.mutable_definition()->set_keys(10);
+         quota.set_used_keys(10);
+         *f.members[0].add_full_quotas() = quota;
        },
-       "m2: has no --backup-url: the backup stops whenever this member leads"},
+       "cluster: the quota of the prefix /a/ is full or nearly so, 10 of 10 keys"},
       {[](ClusterFacts& f, MemberState&) { f.addresses.push_back({AddressProblem::Kind::kOtherMember, 3, "u", ""}); },
        "m2: another member answers at u"},
       {[](ClusterFacts& f, MemberState&) { f.commit = base::Status(base::Code::kDeadlineExceeded, "timeout"); },
@@ -238,6 +248,20 @@ TEST_CASE("health model: without a majority of equal hashes, no member is truste
   REQUIRE(report.findings_size() == 2);
   CHECK(report.findings(0).advice().starts_with("no majority agrees"));
   CHECK(report.members_compared() == 2);
+}
+
+TEST_CASE("health model: the advice depends on the cause") {
+  const auto advice_of = [](const ClusterFacts& facts) { return member::assess_health(facts).findings(0).advice(); };
+  ClusterFacts facts = healthy(3);
+  facts.members[2].mutable_status()->add_errors("data diverged: differs (log index 9)");
+  CHECK(advice_of(facts).starts_with("replace the member"));
+  facts.members[2].mutable_repair()->set_automatic(true);
+  CHECK(advice_of(facts).starts_with("it repairs itself"));
+  facts = healthy(3);
+  facts.members[0].mutable_status()->add_errors("memberID:3 alarm:NOSPACE ");
+  CHECK(advice_of(facts).find("#free-space") != std::string::npos);
+  facts.members[2].set_disk_free_bytes(1);
+  CHECK(advice_of(facts).find("#a-nearly-full-disk") != std::string::npos);
 }
 
 TEST_CASE("health model: a slow response is not taken for clock skew") {

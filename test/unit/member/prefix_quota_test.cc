@@ -141,6 +141,22 @@ TEST_CASE("prefix quota: the highest version is in force, in whatever order the 
   CHECK(world.table.all().empty());
 }
 
+TEST_CASE("prefix quota: it is full while a refused write would not fit, and not after the limit was raised") {
+  QuotaWorld world;
+  const auto is_full = [&world] { return world.table.find("a")->is_full(world.clock.now()); };
+  world.add_role({"a", 1000, 0, 0, false, 1});
+  world.put("a1", std::string(600, 'v'));
+  CHECK_FALSE(is_full());
+  CHECK_FALSE(world.propose_put("a2", 600).empty());
+  CHECK(is_full());
+  world.add_role({"a", 2000, 0, 0, false, 2});
+  CHECK_FALSE(is_full());
+  world.add_role({"a", 0, 1, 0, false, 3});
+  CHECK(is_full());
+  world.add_role({"a", 0, 1, 0, true, 4});
+  CHECK_FALSE(is_full());
+}
+
 TEST_CASE("prefix quota: a snapshot replaces the definitions and the usage, while a proposal is in flight") {
   QuotaWorld world;
   const QuotaDefinition kept{"kept/", 0, 2, 0, false, 1}, gone{"gone/", 0, 1, 0, false, 2}, added{"added/", 1, 0, 0, false, 3};

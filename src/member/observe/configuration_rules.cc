@@ -1,0 +1,128 @@
+#include "member/observe/configuration_rules.h"
+
+#include <algorithm>
+#include <map>
+
+#include "member/operations/quorum_check.h"
+
+namespace member {
+namespace {
+
+using browsepb::MemberState;
+
+constexpr int64_t kDaySeconds = 86'400;
+constexpr int64_t kRenewalNoticeSecondsMax = 28 * kDaySeconds;
+constexpr int64_t kIssuerClockLeadSecondsMax = 60;
+
+// --- certificates and keys ---
+
+bool is_authority(std::string_view use) { return use.ends_with("(authority)"); }
+
+std::string side_text(std::string_view use) { return use.starts_with("members") ? "peer" : "client"; }
+
+// "certificate", "peer CA certificate", ...
+std::string certificate_text(std::string_view use) {
+  if (is_authority(use)) return side_text(use) + " CA certificate";
+  if (use.ends_with("(dialing)")) return use.starts_with("members") ? "peer client certificate" : "client certificate";
+  return use.starts_with("members") ? "peer certificate" : "certificate";
+}
+
+// A quarter of its life. Automatic issuers such as cert-manager renew when a third is left.
+int64_t renewal_notice_s(const browsepb::Certificate& certificate) {
+  if (certificate.not_before() == 0) return kRenewalNoticeSecondsMax;
+  return std::min((certificate.not_after() - certificate.not_before()) / 4, kRenewalNoticeSecondsMax);
+}
+
+void check_certificates(const MemberState& state, int64_t unix_s, std::vector<Observation>& out) {
+  const std::string name = display_name(state.member());
+  for (const browsepb::Certificate& certificate : state.certificates()) {
+    const bool is_ca = is_authority(certificate.use());
+    const std::string subject = "its " + certificate_text(certificate.use()) + (is_ca ? " \"" + certificate.name() + "\"" : "");
+    const std::string advice =
+        is_ca ? "add a new CA to the trusted CA file of every member and client, then reissue the certificates"
+              : "replace the certificate and key files; the member reloads them without a restart";
+    const auto is_valid_sibling = [&](const browsepb::Certificate& other) {
+      return other.use() == certificate.use() && other.not_after() > unix_s;
+    };
+    const int64_t left = certificate.not_after() - unix_s - 1;                               // the current second has begun
+    if (left < 0 && is_ca && std::ranges::any_of(state.certificates(), is_valid_sibling)) {  // left over from a rotation
+      out.push_back({"expired_authority", name, subject + " has expired", "remove it from the trusted CA file"});
+    } else if (left < 0) {
+      out.push_back({"certificate_expired", name, subject + " has expired", advice});
+    } else if (!is_ca && certificate.not_before() > unix_s + kIssuerClockLeadSecondsMax) {
+      out.push_back({"certificate_expired", name, subject + " is not valid yet", advice});
+    } else if (left < renewal_notice_s(certificate)) {
+      const int64_t days = left / kDaySeconds;
+      const std::string when = days == 0 ? "less than a day" : std::to_string(days) + (days == 1 ? " day" : " days");
+      out.push_back({"certificate_expiring", name, subject + " ends in " + when, advice});
+    }
+  }
+}
+
+void check_key_files(const MemberState& state, std::vector<Observation>& out) {
+  const std::string name = display_name(state.member());
+  for (const std::string& use : state.unreadable_certificates()) {
+    out.push_back({"certificate_unreadable", name,
+                   "the file of its " + certificate_text(use) +
+                       (is_authority(use) ? " holds no certificate" : " is missing or unreadable"),
+                   is_authority(use) ? "restore the file: the member trusts no certificate until then"
+                                     : "restore the file: the member needs it for its next start"});
+  }
+  for (const browsepb::ReloadFailure& failure : state.reload_failures()) {
+    const auto is_cause = [&failure](const std::string& use) { return use.starts_with(failure.use()) && !is_authority(use); };
+    if (std::ranges::any_of(state.unreadable_certificates(), is_cause)) continue;
+    const std::string files = failure.use() == "jwt" ? "JWT key files" : side_text(failure.use()) + " TLS files";
+    out.push_back({"reload_failed", name,
+                   "failed to reload its " + files + ", and still uses the previous ones: " + failure.error(),
+                   "correct the files before the member restarts: it cannot start with them"});
+  }
+}
+
+// --- flags ---
+
+// Only members that report a setting are compared.
+void check_settings(const std::vector<MemberState>& members, std::vector<Observation>& out) {
+  std::map<std::string, std::map<std::string, std::string>> settings;  // flag -> value -> the names of its members
+  for (const MemberState& state : members) {
+    const auto add = [&](const std::string& flag, const std::string& value) {
+      std::string& names = settings[flag][value];
+      names += (names.empty() ? "" : ", ") + display_name(state.member());
+    };
+    for (const browsepb::Setting& setting : state.settings()) add(setting.flag(), setting.value());
+    const int64_t quota = state.status().dbsizequota();
+    if (quota != 0) add("quota-backend-bytes", quota < 0 ? "unlimited" : std::to_string(quota));
+  }
+  for (const auto& [flag, values] : settings) {
+    const bool skips_syncs = flag == "unsafe-no-fsync" && values.contains("true");
+    const std::string advice = skips_syncs ? "remove the flag: a power cut can lose acknowledged writes and corrupt the store"
+                               : flag == "auth-token"
+                                   ? "give all members the same --auth-token and JWT keys: they refuse each other's tokens"
+                                   : "give all members the same value, and restart them one at a time";
+    std::string list;
+    for (const auto& [value, names] : values) list += (list.empty() ? "" : "; ") + value + " on " + names;
+    if (values.size() > 1) {
+      out.push_back({"settings_differ", "cluster", "members differ in --" + flag + ": " + list, advice});
+    } else if (skips_syncs) {
+      out.push_back({"no_fsync", "cluster", "--unsafe-no-fsync is " + list, advice});
+    }
+  }
+}
+
+}  // namespace
+
+std::vector<Observation> check_configuration(const std::vector<MemberState>& members, int64_t unix_s) {
+  std::vector<Observation> out;
+  for (const MemberState& state : members) {
+    check_certificates(state, unix_s, out);
+    check_key_files(state, out);
+    if (state.force_new_cluster()) {
+      out.push_back({"force_new_cluster", display_name(state.member()),
+                     "runs with --force-new-cluster: another start with that flag removes all other members",
+                     "remove the flag from its configuration, then restart it"});
+    }
+  }
+  check_settings(members, out);
+  return out;
+}
+
+}  // namespace member

@@ -1,0 +1,21 @@
+// The rules of the health model (health_model.h) for what an operator configures: certificates, key files and flags. Pure.
+#pragma once
+
+#include <cstdint>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "browse.pb.h"
+
+namespace member {
+
+// A finding or a note; the health model knows the severity of each check.
+struct Observation {
+  std::string_view check;
+  std::string where, what, advice;
+};
+
+std::vector<Observation> check_configuration(const std::vector<browsepb::MemberState>& members, int64_t unix_s);
+
+}  // namespace member
