@@ -102,7 +102,7 @@ class Release(unittest.TestCase):
     def setUp(self):
         self.namespace = next(self.namespaces)
         self.objects = f"/api/v1/namespaces/{self.namespace}"
-        self.values = {"readyDelaySeconds": DNS_LAG_SECONDS}
+        self.values = {}
         labels = {"pod-security.kubernetes.io/enforce": "restricted"}
         self.create("/api/v1/namespaces", {"metadata": {"name": self.namespace, "labels": labels}})
         self.addCleanup(self.remove)

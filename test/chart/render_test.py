@@ -147,9 +147,10 @@ class Chart(unittest.TestCase):
         added = yaml.safe_load((CHART / "values.yaml").read_text()).keys() - known.keys()
         self.assertEqual(render(dict.fromkeys(added)), render({}))
 
-    def test_readiness_waits_for_the_dns_cache(self):
-        self.assertGreater(member_container(render({}))["readinessProbe"]["initialDelaySeconds"], 30)
-        self.assertEqual(member_container(render({"readyDelaySeconds": 0}))["readinessProbe"]["initialDelaySeconds"], 0)
+    def test_readiness_waits_for_the_peers_and_not_for_a_time(self):
+        probe = member_container(render({}))["readinessProbe"]
+        self.assertEqual((probe["httpGet"]["path"], probe.get("initialDelaySeconds")), ("/readyz?peers", None))
+        self.assertEqual(member_container(render({"readyDelaySeconds": 35}))["readinessProbe"]["initialDelaySeconds"], 35)
 
     def test_a_job_that_changes_gets_another_name(self):
         name = {"fullnameOverride": "e" * 52}

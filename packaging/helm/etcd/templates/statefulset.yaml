@@ -144,10 +144,12 @@ spec:
             timeoutSeconds: 10
             failureThreshold: 6
           readinessProbe:
-            httpGet: {path: /readyz, port: metrics}
-            # Two new pods cannot connect while DNS has the old addresses of both. Evictions ignore minReadySeconds.
-            {{- /* --reuse-values leaves out the defaults that the installed chart did not have. */}}
-            initialDelaySeconds: {{ hasKey .Values "readyDelaySeconds" | ternary .Values.readyDelaySeconds 35 | int }}
+            # Two new pods cannot connect while DNS has the old addresses of both, so a member is ready only once the others have
+            # dialed it. That paces evictions too, which ignore minReadySeconds.
+            httpGet: {path: "/readyz?peers", port: metrics}
+            {{- with .Values.readyDelaySeconds }}
+            initialDelaySeconds: {{ int . }}
+            {{- end }}
             periodSeconds: 2
             timeoutSeconds: 5
             failureThreshold: 3
