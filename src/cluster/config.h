@@ -95,7 +95,7 @@ struct Config {
   std::string snap_dir() const { return data_dir + "/member/snap"; }
   std::string effective_wal_dir() const { return wal_dir.empty() ? data_dir + "/member/wal" : wal_dir; }
   bool force_new_cluster = false;
-  bool was_forced = false;                          // the flag as given; force_new_cluster is cleared once it has had its effect
+  bool was_forced = false;                          // the flag as given; force_new_cluster is cleared after its effect
   uint64_t memory_budget_bytes = 0;  // ours: for requests, responses and watch queues; 0: automatic
   bool unsafe_no_fsync = false;
   bool memory_mlock = false;

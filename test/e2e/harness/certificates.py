@@ -67,7 +67,7 @@ class Authority:
         config.write_text(f"[ca]\ndefault_ca=x\n[x]\ndatabase={index}\ndefault_md=sha256\nrand_serial=yes\npolicy=y\n"
                           f"new_certs_dir={self.folder}\ncopy_extensions=copyall\n[y]\ncommonName=optional\n")
         openssl("x509", "-x509toreq", "-copy_extensions", "copyall", "-in", file, "-key", key, "-out", request)
-        start, end = (time.strftime("%Y%m%d%H%M%SZ", time.gmtime(time.time() + days * 86400)) for days in (-days_ago, days_left))
+        start, end = (time.strftime("%Y%m%d%H%M%SZ", time.gmtime(time.time() + n * 86400)) for n in (-days_ago, days_left))
         signer = ("-selfsign",) if file == self.file else ("-cert", self.file)
         openssl("ca", "-batch", "-notext", "-preserveDN", "-config", config, *signer, "-keyfile", self.key, "-startdate", start,
                 "-enddate", end, "-in", request, "-out", file)
