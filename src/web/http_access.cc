@@ -153,6 +153,14 @@ bool is_cross_origin(const rpc::Metadata& headers) {
          !std::ranges::equal(origin.substr(at + kAfterScheme.size()), host, {}, absl::ascii_tolower, absl::ascii_tolower);
 }
 
+bool may_use_certificate(const rpc::Metadata& headers, const std::set<std::string>& allowed) {
+  const std::string_view origin = headers.find("origin");
+  if (origin != "*" && allowed.contains(std::string(origin))) return true;
+  if (is_cross_origin(headers)) return false;
+  // Anyone on the network can forge a page at http:// and this host. Browsers tell such a page from one behind a proxy.
+  return !origin.starts_with("http://") || headers.find("sec-fetch-site") == "same-origin";
+}
+
 rpc::Metadata named_origin_headers(std::string_view origin) {
   rpc::Metadata out;
   out.add("Access-Control-Allow-Origin", std::string(origin));

@@ -45,6 +45,9 @@ rpc::Metadata cors_headers(const std::set<std::string>& allowed, std::string_vie
 
 // Whether a browser sends the request for a page of another origin. Following a link does not count.
 bool is_cross_origin(const rpc::Metadata& headers);
+// Whether a browser's certificate may identify the user of this request. A browser presents it for every page, so the page must
+// be one of this origin, over TLS too, or of an origin that `allowed` lists by name: "*" is not enough.
+bool may_use_certificate(const rpc::Metadata& headers, const std::set<std::string>& allowed);
 // The CORS headers for a trusted `origin` on the routes that etcd does not have: REST, its events and the console.
 rpc::Metadata named_origin_headers(std::string_view origin);
 

@@ -106,7 +106,12 @@ bool Pages::admit_host(const HttpExchange& exchange) const {
 }
 
 // By default --cors allows every origin, as in etcd. That default applies only to etcd's own routes.
-bool Pages::is_trusted(const rpc::Metadata& headers) const {
+bool Pages::is_trusted(const rpc::HttpRequest& request) const {
+  const rpc::Metadata& headers = request.headers;
+  const bool has_token = !request.upgrade && !headers.find("authorization").empty();
+  const bool is_identified_by_certificate = node_.access().enabled() && !request.tls_common_name.empty() &&
+                                            request.method != "OPTIONS" && !has_token;
+  if (is_identified_by_certificate) return may_use_certificate(headers, config_.cors);
   if (!is_cross_origin(headers)) return true;
   const std::string_view origin = headers.find("origin");
   return config_.set_explicitly.contains("cors") && !origin.empty() &&
@@ -115,7 +120,7 @@ bool Pages::is_trusted(const rpc::Metadata& headers) const {
 
 bool Pages::admit_origin(HttpExchange& exchange) const {
   const rpc::HttpRequest& request = exchange.call->request();
-  if (!is_trusted(request.headers)) {
+  if (!is_trusted(request)) {
     exchange.finish(plain_error(403, "cross-origin requests are allowed only if --cors lists the origin"));
     return false;
   }
@@ -218,7 +223,7 @@ void Pages::serve_client(const ClientSite& site, HttpExchange exchange) {
   }
   if (site.gateway != nullptr && path.starts_with("/v3/")) {
     // A browser also presents its client certificate for other origins' pages, which must not act as that user.
-    const bool by_certificate = is_trusted(exchange.call->request().headers);
+    const bool by_certificate = is_trusted(exchange.call->request());
     return site.gateway->serve(std::move(exchange.call), exchange.target, std::move(exchange.cors), by_certificate);
   }
   if (path == "/version") {

@@ -56,7 +56,7 @@ class Pages {
   bool admit_host(const HttpExchange& exchange) const;
   bool admit_http(const ClientSite& site, HttpExchange& exchange) const;
   // The request is same-origin, or --cors names its origin.
-  bool is_trusted(const rpc::Metadata& headers) const;
+  bool is_trusted(const rpc::HttpRequest& request) const;
   // The stricter origin policy of routes that etcd does not have.
   bool admit_origin(HttpExchange& exchange) const;
   // Returns true if it responded with a redirect.
