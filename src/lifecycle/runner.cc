@@ -35,6 +35,7 @@ class Runner {
   io::RealDisk disk_;
   Ports ports_;
   const StepContext context_;
+  member::History history_;           // outlasts a repair
   std::unique_ptr<Service> service_;  // from opening to the end of serving
 };
 
@@ -76,7 +77,7 @@ Event Runner::carry_out(const StateMachine& machine) {
 }
 
 Event Runner::open() {
-  service_ = std::make_unique<Service>(context_);
+  service_ = std::make_unique<Service>(context_, history_);
   Event result = service_->open();
   if (!std::holds_alternative<event::Done>(result)) service_.reset();
   return result;

@@ -63,7 +63,8 @@ void log_serving(const Ports::Group& group, const Ports::Port& port) {
 
 }  // namespace
 
-Service::Service(const StepContext& context) : context_(context), config_(context.config), runtime_(config_.net_threads) {}
+Service::Service(const StepContext& context, member::History& history)
+    : context_(context), history_(history), config_(context.config), runtime_(config_.net_threads) {}
 
 // Whatever holds a call goes before the servers, and whatever uses the node goes before the node.
 Service::~Service() {
@@ -196,6 +197,8 @@ void Service::open_frontends() {
   if (datadir::auto_start::is_enabled(config_)) auto_member_ = member::make_auto_member(*node_);
   peer_port_ = std::make_unique<web::PeerPort>(runtime_.clock(), link_->transport(), receiver_.get(), auto_member_.get());
   pages_ = std::make_unique<web::Pages>(home, *node_, config_);
+  recorder_ = std::make_unique<member::HistoryRecorder>(*node_, history_);
+  history_pages_ = std::make_unique<web::HistoryPages>(*node_, *recorder_);
   metrics_.registry.before_expose([this] {
     uint64_t tasks = calls_.calls_in_flight();
     for (const Frontend& frontend : frontends_) tasks += frontend.server->stats().connections;
@@ -250,6 +253,7 @@ void Service::start() {
     // With `auto`, probes are answered from the start: restarting a member does not help it to catch up or find a quorum.
     if (kind == web::Port::kPeer || (kind == web::Port::kMetrics && auto_member_ != nullptr)) serve_ports(frontend);
   }
+  recorder_->start();
   node_->set_on_removed([this] { on_removed(); });
   node_->start([this] { become_ready(); });
   if (backup_ != nullptr) backup_->start();
@@ -259,6 +263,7 @@ void Service::start() {
 void Service::become_ready() {
   if (result_) return;
   base::log::info("ready to serve client requests");
+  recorder_->on_ready();
   schedule_traffic_window();
   schedule_memory_release();
   for (Frontend& frontend : frontends_) serve_ports(frontend);
@@ -295,12 +300,13 @@ void Service::add_http_handler(Frontend& frontend) {
     const size_t body_bytes_max = frontend.group.options.http_body_bytes_max;
     const auto gateway = std::make_shared<web::Gateway>(home.get_executor(), server.local(), body_bytes_max);
     if (config_.enable_grpc_gateway) site.gateway = gateway;
-    if (config_.enable_console) site.console = std::make_unique<web::Console>(gateway);
+    if (config_.enable_console) site.console = std::make_unique<web::Console>(gateway, server.local(), *history_pages_);
   }
   if (kind == web::Port::kClient && config_.enable_rest) site.rest = std::make_unique<web::Rest>(home, server.local(), *node_);
   server.set_http_handler([this, kind, &site](std::shared_ptr<rpc::HttpCall> call) {
     if (kind == web::Port::kPeer && peer_port_->serve(call)) return;
     if (kind == web::Port::kPeer && member::serve_repair_snapshot(runtime_.home(), *node_, call)) return;
+    if (kind == web::Port::kPeer && history_pages_->serve_peer(call)) return;
     if (kind == web::Port::kClient && audit_ != nullptr && config_.enable_v2) call = audit_->wrap_v2(std::move(call));
     pages_->serve(kind, site, std::move(call));
   });
@@ -401,6 +407,8 @@ void Service::close() {
 // First the clients' calls finish or time out, then the member makes the applied state durable.
 asio::awaitable<void> Service::close_in_order() {
   traffic_.stop();
+  const auto* const damaged = std::get_if<event::Damaged>(&*result_);
+  recorder_->stop(damaged != nullptr ? damaged->cause : std::string());
   context_.ports.refuse(web::Port::kClient);
   // If another step follows, probes queue for it.
   if (std::holds_alternative<event::Stopped>(*result_)) context_.ports.refuse(web::Port::kMetrics);

@@ -19,6 +19,7 @@
 #include "lifecycle/steps.h"
 #include "lifecycle/stoppable_client.h"
 #include "member/auto_start/auto_member.h"
+#include "member/history/recorder.h"
 #include "member/node.h"
 #include "member/replication/snapshot_receiver.h"
 #include "rpc/trace/tracer.h"
@@ -28,7 +29,8 @@ namespace lifecycle {
 
 class Service {
  public:
-  explicit Service(const StepContext& context);
+  // `history` outlives this.
+  Service(const StepContext& context, member::History& history);
   ~Service();
   Service(const Service&) = delete;
   Service& operator=(const Service&) = delete;
@@ -83,6 +85,7 @@ class Service {
   void log_with_addresses(std::string_view message) const;
 
   const StepContext& context_;
+  member::History& history_;
   const cluster::Config config_;
   Runtime runtime_;  // first: everything below uses it
   base::Worker& disk_worker_ = runtime_.add_worker("etcd-disk");
@@ -112,6 +115,8 @@ class Service {
   std::unique_ptr<member::SnapshotReceiver> receiver_;
   std::unique_ptr<web::PeerPort> peer_port_;
   std::unique_ptr<web::Pages> pages_;
+  std::unique_ptr<member::HistoryRecorder> recorder_;
+  std::unique_ptr<web::HistoryPages> history_pages_;
   std::optional<FileWatch> file_watch_;
   std::optional<base::FatalHandler> fatal_handler_;
 

@@ -64,6 +64,9 @@ struct Metrics {
   void record_range(bool good, base::Duration took);
   // A request from its arrival to its answer. `type` is a literal. Of what is proposed only a refused proposal is not good.
   void record_request(std::string_view type, bool good, base::Duration took);
+  // The histograms that record_request() has used, by type and `good`.
+  using RequestDurations = std::map<std::pair<std::string_view, bool>, base::metrics::Histogram*>;
+  const RequestDurations& request_durations() const { return request_; }
   void record_client_request(std::string_view kind, std::string_view client_api_version);  // "unary", "stream"
   void set_server_id(std::string_view hex);
   void set_cluster_version(std::string_view minor);  // "3.7"
@@ -269,7 +272,7 @@ struct Metrics {
 
   std::unordered_map<std::string, GrpcMethodMetrics> grpc_methods_;
   base::metrics::Histogram* range_[2] = {};
-  std::map<std::pair<std::string_view, bool>, base::metrics::Histogram*> request_;
+  RequestDurations request_;
   decltype(request_)::iterator last_request_ = request_.end();
   base::metrics::Counter* last_client_ = nullptr;
   std::string last_client_kind_, last_client_version_;

@@ -1,5 +1,6 @@
-// The web console at /ui/, built from the files in src/web/page, and its private copy of the JSON API at /ui/v3/. Other origins
-// cannot frame it, inject scripts or call it (Pages::admit_origin; calls also need a header that forms and images cannot send).
+// The web console at /ui/, built from the files in src/web/page, with its private copy of the JSON API at /ui/v3/ and the
+// members' history at /ui/history. Other origins cannot frame it, inject scripts or call it (Pages::admit_origin; calls also
+// need a header that forms and images cannot send).
 // Permissions are checked as for every other call. Owner: core loop.
 #pragma once
 
@@ -8,6 +9,7 @@
 
 #include "rpc/server.h"
 #include "web/gateway.h"
+#include "web/history_pages.h"
 #include "web/http_access.h"
 
 namespace web {
@@ -16,12 +18,16 @@ inline constexpr std::string_view kConsoleRoot = "/ui/";
 
 class Console {
  public:
-  explicit Console(std::shared_ptr<Gateway> gateway) : gateway_(std::move(gateway)) {}
+  // `services` and `history` outlive this.
+  Console(std::shared_ptr<Gateway> gateway, rpc::LocalCalls& services, HistoryPages& history)
+      : gateway_(std::move(gateway)), services_(services), history_(history) {}
   // Answers a request for a path below /ui/; `headers` are added to every response.
   void serve(std::shared_ptr<rpc::HttpCall> call, Target target, rpc::Metadata headers) const;
 
  private:
   const std::shared_ptr<Gateway> gateway_;
+  rpc::LocalCalls& services_;
+  HistoryPages& history_;
 };
 
 }  // namespace web

@@ -69,6 +69,16 @@ constexpr PageFile kPageFiles[] = {
 #include "page/cluster.js.inc"
     },
     {
+        "history.js",
+        kScript,
+#include "page/history.js.inc"
+    },
+    {
+        "chart.js",
+        kScript,
+#include "page/chart.js.inc"
+    },
+    {
         "leases.js",
         kScript,
 #include "page/leases.js.inc"

@@ -1,6 +1,6 @@
 // Users, roles and permissions. Root manages all of them; other users see their own permissions. Every change asks first.
-import { ask, button, buttons, bytes_of, call, el, end_of, field, fill, from_text, h, notify, quiet, select, session, show,
-  warning } from './base.js';
+import { ask, button, buttons, bytes_of, call, el, end_of, field, fill, from_text, h, name_of, notify, quiet, select, session,
+  show, warning } from './base.js';
 
 const kRights = { READ: 'read', WRITE: 'write', READWRITE: 'read and write' };
 
@@ -13,7 +13,7 @@ function range_text(key, end) {
 
 const permission = (type, key, end) => [el('span', 'tag', kRights[type]), ' ', el('code', '', range_text(key, end)), ' '];
 const items = (rows, none) => (rows.length ? el('ul', 'bare', rows.map((row) => el('li', '', row))) : quiet(none));
-const card = (title, ...body) => el('article', 'card', el('h3', '', title), body);
+const card = (title, ...body) => el('article', 'card', el('h3', '', name_of(from_text(title))), body);
 const name_field = () => field('Name', 'name', { required: true });
 const password_field = () => field('Password', 'password', { type: 'password', required: true, autocomplete: 'new-password' });
 
@@ -37,7 +37,7 @@ async function user_card(name, roles) {
   const theirs = (await call('auth/user/get', { name })).roles || [];
   const free = roles.filter((role) => !theirs.includes(role)).map((role) => [role, role]);
   return card(name,
-    items(theirs.map((role) => [el('span', 'tag', role), ' ',
+    items(theirs.map((role) => [el('span', 'tag', name_of(from_text(role))), ' ',
       change('Revoke', `Revoke role ${role} from ${name}?`, no_fields, 'user/revoke', () => ({ name, role }))]), 'No roles.'),
     buttons(
       free.length > 0 && change('Grant role', `Grant a role to ${name}`, () => select('Role', 'role', free), 'user/grant',

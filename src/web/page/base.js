@@ -132,12 +132,32 @@ export const href = (view, bytes) => `#/${view}/` + btoa(bytes).replaceAll('+', 
 export const from_address = (text) => atob(text.replaceAll('-', '+').replaceAll('_', '/'));
 
 export const hex2 = (c) => c.charCodeAt(0).toString(16).padStart(2, '0');
-// One line of text. Invisible characters and those that change the text direction are escaped.
-export function show(bytes) {
-  const escape = (c) => (c <= '\xff' ? '\\x' : '\\u') + hex2(c), text = to_text(bytes);
-  if (text === null) return bytes.replace(/[^\x20-\x7e]/g, escape);
-  return text.replace(/[\x00-\x1f\x7f-\x9f\u200b-\u200f\u2028-\u202e\u2060-\u2069\ufeff]/g, escape);
+const kShownMax = 100, kTailLength = 24;
+// Control characters, direction marks, whatever has no glyph, and all spaces except a single one between two words.
+const kInvisible = /((?:(?! )[\p{C}\p{Z}\p{DI}\u2800]|(?<![^\s/]) | (?![^\s/]))+)/u;
+const kNotAscii = /((?:[^ -~]|(?<![^ /]) | (?![^ /]))+)/;
+
+function escape(character) {
+  const code = character.codePointAt(0), hex = code.toString(16);
+  return code <= 0xff ? '\\x' + hex2(character) : code <= 0xffff ? '\\u' + hex.padStart(4, '0') : `\\u{${hex}}`;
 }
+
+// Plain text alternates with notes: escapes, and the place where a long name is cut. Keys often differ only at their end.
+function pieces(bytes, length_max) {
+  const decoded = to_text(bytes), text = decoded ?? bytes;
+  const split = (part) => part.split(decoded === null ? kNotAscii : kInvisible)
+    .map((piece, at) => (at % 2 ? [...piece].map(escape).join('') : piece));
+  if (text.length <= length_max) return split(text);
+  const head = text.slice(0, length_max - kTailLength).replace(/[\ud800-\udbff]$/, '');
+  return [...split(head), '…', ...split(text.slice(-kTailLength).replace(/^[\udc00-\udfff]/, ''))];
+}
+
+// Bytes as one line of text, in which everything is visible.
+export const show = (bytes, length_max = kShownMax) => pieces(bytes, length_max).join('');
+// The same as an element, in which the notes look different from the user's text; null for no bytes.
+export const name_of = (bytes, length_max = kShownMax) => (bytes === '' ? null :
+  h('bdi', { dir: 'ltr' }, pieces(bytes, length_max).map((piece, at) => (at % 2 ? el('span', 'escape', piece) : piece))));
+export const is_cut = (bytes) => (to_text(bytes) ?? bytes).length > kShownMax;
 // The range end of a prefix; "\0" is the end of all keys.
 export function end_of(prefix) {
   const stem = prefix.replace(/\xff+$/, '');
@@ -159,6 +179,7 @@ export function size(bytes) {
   }
 }
 export const id_text = (decimal) => BigInt(decimal || 0).toString(16);
+export const time_text = (ms) => new Date(Number(ms)).toLocaleString('sv'); // as in 2030-01-31 23:59:59
 export function duration(seconds) {
   const parts = [];
   for (const [name, unit] of Object.entries({ d: 86400, h: 3600, min: 60, s: 1 })) {
@@ -182,13 +203,26 @@ function api_error(answer, status) {
   return error;
 }
 
-async function post(path, body, signal, needs_leader) {
-  const headers = { 'Content-Type': 'application/json', 'X-Etcd-Console': '1' };
+// Without a token, the member takes the user from the browser's certificate.
+function send(path, options, headers = {}) {
+  headers['X-Etcd-Console'] = '1';
   if (session.token) headers.Authorization = session.token;
-  if (needs_leader) headers['Grpc-Metadata-Hasleader'] = 'true';
-  return fetch('v3/' + path, { method: 'POST', headers, body: JSON.stringify(body), signal }).catch((error) => {
+  return fetch(path, { ...options, headers }).catch((error) => {
     throw error.name === 'AbortError' ? error : unreachable();
   });
+}
+
+function post(path, body, signal, needs_leader) {
+  const headers = { 'Content-Type': 'application/json' };
+  if (needs_leader) headers['Grpc-Metadata-Hasleader'] = 'true';
+  return send('v3/' + path, { method: 'POST', body: JSON.stringify(body), signal }, headers);
+}
+
+// One of the console's own routes, whose errors are plain text.
+export async function get(path, signal) {
+  const response = await send(path, { signal });
+  if (!response.ok) throw api_error({ message: (await response.text()).trim() }, response.status);
+  return response.json();
 }
 
 // One call of the JSON API. Without a leader it fails at once instead of timing out, unless the member can answer alone.
@@ -277,10 +311,12 @@ export const may_some = (right, key, end) => session.root || granted(right).some
 export async function load_rights() {
   const state = await call('browse/members', { caller_only: true });
   Object.assign(session, { user: state.user || '', auth: Boolean(state.auth_enabled), root: Boolean(state.is_root),
-    rights: [] });
+    rights: [], has_no_role: false });
   if (session.root) return;
   // Roles cannot be read without a quorum; the console is read-only then.
-  for (const role of (await call('auth/user/get', { name: session.user }).catch(() => ({}))).roles || []) {
+  const { roles = [], error } = await call('auth/user/get', { name: session.user }).catch((reason) => ({ error: reason }));
+  session.has_no_role = error ? /user name not found|permission denied/.test(error.message) : roles.length === 0;
+  for (const role of roles) {
     for (const grant of (await call('auth/role/get', { role })).perm || []) {
       session.rights.push({ role, type: grant.permType || 'READ', key: bytes_of(grant.key), end: bytes_of(grant.range_end) });
     }

@@ -1,8 +1,8 @@
 // One key: its value, its history and its editor. A save succeeds only if the key has not changed since it was read; otherwise
 // the user sees the difference and decides.
 import { action, ask, button, buttons, bytes_of, call, download, draft, duration, el, fact, field, fill, from_text, h, href,
-  id_text, is_secret, labeled, may, may_discard, notify, number, quiet, read, repeat, show, size, to_array, to_text, warning,
-  watch } from './base.js';
+  id_text, is_cut, is_secret, labeled, may, may_discard, name_of, notify, number, quiet, read, repeat, show, size, to_array,
+  to_text, warning, watch } from './base.js';
 import { show_diff } from './diff.js';
 import { editable, forms_of, indent_json, json_error } from './values.js';
 
@@ -85,7 +85,9 @@ export function show_key(key, signal) {
   const problem = el('div'), body = el('div', '', quiet('Loading…')), value = el('div'), writes = may('WRITE', key);
   let current = null, editing = false, revealed = false;
 
-  const title = (...all) => el('div', 'title', el('h1', 'code', show(key)), buttons(all));
+  const whole_key = is_cut(key) && el('details', 'whole', el('summary', '', `Whole key, ${size(key.length)}`),
+    el('pre', 'code', show(key, Infinity)));
+  const title = (...all) => [el('div', 'title', el('h1', 'code', name_of(key)), buttons(all)), whole_key];
 
   function draw_value(pair) {
     const is_old = pair.mod !== current.mod, restore = () => edit(pair.value);
@@ -130,7 +132,7 @@ export function show_key(key, signal) {
 
   async function remove() {
     const { mod } = current;
-    if (!(await ask('Delete this key?', el('p', 'code', show(key)), 'Delete', true))) return;
+    if (!(await ask('Delete this key?', el('p', 'code', name_of(key)), 'Delete', true))) return;
     const answer = await call('kv/txn', { compare: unchanged(key, mod),
       success: [{ request_delete_range: { key: btoa(key) } }] });
     if (!answer.succeeded) throw new Error('The key has changed in the meantime and was not deleted.');

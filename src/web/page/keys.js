@@ -1,15 +1,15 @@
 // The keys as a tree: one folder or search at a time, loaded in pages while scrolling, with a detail pane beside it.
-import { button, buttons, bytes_of, count, el, end_of, fact, fill, folder_of, from_address, from_text, h, href, is_secret,
-  lazy, may, may_some, quiet, range_of, read, repeat, show, size, warning, watch } from './base.js';
+import { button, buttons, bytes_of, count, el, end_of, fact, fill, folder_of, from_address, from_text, h, href, is_secret, lazy,
+  may, may_some, name_of, quiet, range_of, read, repeat, show, size, warning, watch } from './base.js';
 
 const kPage = 200;
 const kRefreshMs = 1500;
 const kScansMax = 50; // search calls in a row before the user must ask for more
-const kEventsShown = 300;
+const kEventsShown = 300, kCrumbsMax = 12;
 
 let list = null; // the folder on the screen
 
-const name_in = (folder, name) => show(name.slice(folder.length)) || '(empty name)';
+const name_in = (folder, name) => name_of(name.slice(folder.length)) || '(empty name)';
 
 // The list is a sequence of pages. A page covers the names in (after, end]; the last one has no end. Visible pages are polled:
 // unlike a watch, that transfers no values and works with partial permissions and without a quorum.
@@ -101,6 +101,7 @@ function make_list(folder) {
   const observer = new IntersectionObserver(() => update(false), { rootMargin: '600px' });
   observer.observe(status);
   const parents = ['', ...[...folder.matchAll(/\//g)].map((slash) => folder.slice(0, slash.index + 1))];
+  parents.splice(1, parents.length - kCrumbsMax);
   const crumbs = parents.map((parent, at) => el('li', '', h('a',
     { href: href('keys', parent), 'aria-current': parent === folder && 'location' },
     at ? name_in(parents[at - 1], parent) : 'All keys')));
@@ -172,11 +173,11 @@ function show_watch(folder, signal) {
     }
   }
   follow().catch((error) => fill(status, warning('The watch has stopped: ' + error.message)));
-  return [el('h1', '', 'Changes in ', el('code', '', show(folder) || 'all keys')), status, events];
+  return [el('h1', '', 'Changes in ', el('code', '', name_of(folder) || 'all keys')), status, events];
 }
 
 const kShortcuts = { '/': 'search', '↑ ↓': 'move through the list', '→ ←': 'enter or leave a folder', Esc: 'back to the list' };
-const show_hint = (folder) => el('div', 'hint', el('h1', '', show(folder) || 'All keys'),
+const show_hint = (folder) => el('div', 'hint', el('h1', '', name_of(folder) || 'All keys'),
   el('p', '', 'Select a key to see its value and history.'),
   el('dl', 'facts', Object.entries(kShortcuts).map(([key, does]) => fact(el('kbd', '', key), does))));
 
@@ -189,7 +190,7 @@ export function show_keys(view, address, signal) {
   }
   const pane = view === 'keys' ? show_hint(folder) : view === 'watch' ? show_watch(folder, signal) :
     lazy(import('./key.js'), (module) => (view === 'new' ? module.show_new_key(folder) : module.show_key(bytes, signal)));
-  const back = h('a', { class: 'back', href: href('keys', list.folder) }, '‹ ', show(list.folder) || 'All keys');
+  const back = h('a', { class: 'back', href: href('keys', list.folder) }, '‹ ', name_of(list.folder) || 'All keys');
   mark(view === 'key' ? href('key', bytes) : '');
   return el('div', 'split ' + (view === 'keys' ? 'on-list' : 'on-detail'), list.element,
     h('section', { class: 'detail', 'aria-label': 'Details', tabindex: '-1' }, back, pane));

@@ -1,6 +1,6 @@
 // The leases, soonest to expire first, each with its keys.
-import { ask, button, bytes_of, call, count, duration, el, fill, h, href, id_text, may, notify, quiet, repeat, show, warning }
-  from './base.js';
+import { ask, button, bytes_of, call, count, duration, el, fill, h, href, id_text, may, name_of, notify, quiet, repeat, warning
+  } from './base.js';
 
 const kPage = 50, kKeysShown = 1000;
 const kRefreshMs = 3000;
@@ -22,7 +22,7 @@ export function show_leases(signal) {
     function toggle() {
       if (!element.open) return opened.delete(ID);
       opened.add(ID);
-      const link = (key) => el('li', '', h('a', { class: 'code', href: href('key', key) }, show(key)));
+      const link = (key) => el('li', '', h('a', { class: 'code', href: href('key', key) }, name_of(key)));
       fill(body, el('ul', 'bare', keys.slice(0, kKeysShown).map(link), keys.length > kKeysShown && el('li', '', '…')),
         keys.every((key) => may('WRITE', key)) && button('Revoke', () => revoke(ID, keys), 'danger'));
     }

@@ -1,11 +1,12 @@
 // The frame of the console: navigation and login. Addresses have the form #/view/argument.
 // The overview and the key list load with the page; the other modules load on first use.
-import { action, ask, button, buttons, call, draft, el, field, fill, h, lazy, load_rights, may_discard, report, session,
-  warning } from './base.js';
+import { action, ask, button, buttons, call, draft, el, field, fill, from_text, h, lazy, load_rights, may_discard, name_of,
+  quiet, report, session, warning } from './base.js';
 import { leave_keys, show_keys } from './keys.js';
 import { show_health, show_overview } from './overview.js';
 
-const kSections = { overview: 'Overview', keys: 'Keys', cluster: 'Cluster', leases: 'Leases', access: 'Access' };
+const kSections = { overview: 'Overview', history: 'History', keys: 'Keys', cluster: 'Cluster', leases: 'Leases',
+  access: 'Access' };
 const kKeyViews = ['keys', 'key', 'watch', 'new'];
 const [main, sections, account, stale] = ['main', 'sections', 'session', 'stale'].map((id) => document.getElementById(id));
 
@@ -24,6 +25,7 @@ function leave(section) {
 function make_page(section, view, argument, signal) {
   if (section === 'overview') return show_overview(signal);
   if (section === 'keys') return show_keys(view, argument, signal);
+  if (section === 'history') return lazy(import('./history.js'), (module) => module.show_history(argument, signal));
   if (section === 'cluster') return lazy(import('./cluster.js'), (module) => module.show_cluster(signal));
   if (section === 'leases') return lazy(import('./leases.js'), (module) => module.show_leases(signal));
   if (section === 'access') return lazy(import('./access.js'), (module) => module.show_access());
@@ -37,7 +39,8 @@ function show_page() {
   leave(section);
   fill(sections, Object.entries(kSections).map(([name, title]) =>
     h('a', { href: `#/${name}/`, 'aria-current': name === section && 'page' }, title)));
-  fill(account, session.auth && [el('span', 'user', session.user), session.token && button('Log out', log_out)]);
+  fill(account, session.auth && [el('span', 'user', name_of(from_text(session.user))),
+    !session.token && el('span', 'tag', 'certificate'), button(session.token ? 'Log out' : 'Log in', log_out)]);
   try {
     fill(main, make_page(section, view, argument, leaving.signal));
   } catch (error) {
@@ -73,11 +76,20 @@ const login_fields = () => [
 ];
 const log_in = async (credentials) => set_token((await call('auth/authenticate', credentials)).token);
 
+// Offers the user that the browser's certificate names, if the member accepts it. REQUIRES: there is no token.
+async function offer_certificate(place) {
+  await load_rights();
+  if (!session.auth || session.token) return;
+  const name = () => el('b', '', name_of(from_text(session.user)));
+  fill(place, quiet("This browser's certificate names ", name(), session.has_no_role ? ', who has no role.' : '.'),
+    button('Continue with the certificate', () => start(true)));
+}
+
 function show_login(text) {
   leave();
   fill(sections);
   fill(account);
-  const problem = el('div', '', text && warning(text)), health = el('div', 'page');
+  const problem = el('div', '', text && warning(text)), health = el('div', 'page'), certificate = el('div', 'certificate');
   // A login needs a quorum. Without one, the member serves a reduced health report to everyone.
   async function explain() {
     const response = await fetch('../health/report').catch(() => null);
@@ -94,9 +106,10 @@ function show_login(text) {
     await start();
   });
   const form = h('form', { class: 'login card', onsubmit: submit },
-    el('h1', '', 'Log in'), problem, login_fields(), buttons(el('button', 'primary', 'Log in')));
+    el('h1', '', 'Log in'), problem, login_fields(), buttons(el('button', 'primary', 'Log in')), certificate);
   fill(main, form, health);
   form.elements.name.focus();
+  offer_certificate(certificate).catch(() => {}); // The member refuses the call if there is no certificate.
   explain();
 }
 
@@ -106,12 +119,14 @@ async function log_out() {
   show_login();
 }
 
-async function start() {
+// A certificate that only opens the connection, such as a member's own, leads to the login form unless the user insists.
+async function start(insists) {
   try {
     await load_rights();
-    show_page();
+    if (session.has_no_role && !session.token && !insists) show_login();
+    else show_page();
   } catch (error) {
-    if (!error.reported) fill(main, el('div', 'page', warning(error.message), button('Try again', start)));
+    if (!error.reported) fill(main, el('div', 'page', warning(error.message), button('Try again', () => start())));
   }
 }
 

@@ -1,6 +1,6 @@
 // The start page: the server's health report with remedies, the backup, space, load, and maintenance actions.
-import { ask, button, buttons, bytes_of, call, count, download, duration, el, fact, field, fill, h, href, notify, number, quiet,
-  read, repeat, select, session, show, size, stream, to_array, warning } from './base.js';
+import { ask, button, buttons, bytes_of, call, count, download, duration, el, fact, field, fill, h, href, name_of, notify,
+  number, quiet, read, repeat, select, session, show, size, stream, time_text, to_array, warning } from './base.js';
 
 const kHealthMs = 3000, kUsageMs = 30000, kLoadMs = 2000;
 const kRowsMax = 8;
@@ -25,11 +25,21 @@ function backup_text(members) {
   return backup.behind_ms >= 1000 ? `${duration(backup.behind_ms / 1000)} behind` : 'Up to date';
 }
 
+// The member that has verified the most decides, because any member may be the writer.
+function restorable_range(members) {
+  const reach = (backup) => Number(backup?.restorable_to_revision || 0);
+  const backup = members.map((state) => state.backup).filter(Boolean).sort((a, b) => reach(b) - reach(a))[0];
+  if (!reach(backup)) return null;
+  const end = (revision, ms) => [ms && time_text(ms) + ' ', el('span', 'about', `(revision ${number(revision)})`)];
+  return fact('Restorable', end(backup.restorable_from_revision, backup.restorable_from_unix_ms), ' to ',
+    end(backup.restorable_to_revision, backup.restorable_to_unix_ms));
+}
+
 function show_facts({ members, header }) {
   const own = members.find((state) => state.member.ID === header.member_id)?.status || {}, quota = Number(own.dbSizeQuota);
   return el('dl', 'facts',
     fact('Leader', leader_of(members)?.member.name || 'none'), fact('Revision', number(header.revision)),
-    fact('Backup', backup_text(members)),
+    fact('Backup', backup_text(members)), restorable_range(members),
     fact('Space', `${size(own.dbSizeInUse)} in use`, quota > 0 && [` of ${size(quota)}`,
       h('meter', { max: quota, high: quota * 0.8, optimum: 0, value: own.dbSizeInUse, 'aria-label': 'Quota used' })]));
 }
@@ -37,7 +47,7 @@ function show_facts({ members, header }) {
 const table = (titles, rows) => el('table', '', el('tr', '', titles.map((title) => el('th', '', title))),
   rows.map((row) => el('tr', '', row.map((cell) => el('td', '', cell)))));
 const folder_link = (name) =>
-  h('a', { class: 'code', href: href('keys', bytes_of(name)) }, show(bytes_of(name)) || '(no folder)');
+  h('a', { class: 'code', href: href('keys', bytes_of(name)) }, name_of(bytes_of(name), 60) || '(no folder)');
 const total = (rows, name) => rows.reduce((sum, row) => sum + Number(row[name] || 0), 0);
 const largest = (rows, a, b) => {
   const weight = (row) => Number(row[a] || 0) + Number(row[b] || 0);

@@ -12,7 +12,7 @@ import harness
 from harness.auth_client import text
 from harness.certificates import Authority
 
-PAGE_BYTES_MAX = 100_000
+PAGE_BYTES_MAX = 115_000
 
 
 class Console(unittest.TestCase):

@@ -1,0 +1,23 @@
+// Collects the histories of all members over their peer ports. It needs no quorum. Owner: core loop.
+#pragma once
+
+#include <chrono>
+#include <functional>
+#include <string_view>
+
+#include "history.pb.h"
+
+namespace member {
+
+class HistoryRecorder;
+class Node;
+
+// On the peer port, with the query ?range_s=N; returns a MemberHistory.
+inline constexpr std::string_view kHistoryPage = "/members/history";
+
+// Calls `done` once, within a few seconds. All ages refer to the moment of that call.
+// REQUIRES: the node's environment has a member client.
+void collect_history(Node& node, HistoryRecorder& recorder, std::chrono::seconds range,
+                     std::function<void(const historypb::ClusterHistory&)> done);
+
+}  // namespace member

@@ -1,0 +1,193 @@
+#include "member/history/recorder.h"
+
+#include <algorithm>
+#include <limits>
+#include <memory>
+#include <numeric>
+#include <utility>
+
+#include "base/debug/process_metrics.h"
+#include "member/backup_service.h"
+#include "member/metrics.h"
+#include "member/node.h"
+#include "member/repair/self_repair.h"
+#include "peer/transport.h"
+
+namespace member {
+namespace {
+
+constexpr base::Duration kSampleSpanMin = std::chrono::seconds(1);
+constexpr base::Duration kSampleSpanMax = 2 * History::kSampleInterval;
+constexpr base::Duration kProcessMeasurementLead = std::chrono::seconds(1);  // before the sample ends
+
+template <class Number>
+uint32_t saturated(Number value) {
+  return static_cast<uint32_t>(std::clamp<double>(static_cast<double>(value), 0, std::numeric_limits<uint32_t>::max()));
+}
+
+uint64_t observations_in(std::span<const uint64_t> counts) {
+  return std::accumulate(counts.begin(), counts.end(), uint64_t{0});
+}
+
+void add_bucket_counts(const base::metrics::Histogram& histogram, std::vector<uint64_t>& counts) {
+  counts.resize(histogram.bounds().size() + 1);
+  for (size_t i = 0; i < counts.size(); ++i) counts[i] += histogram.bucket(i);
+}
+
+}  // namespace
+
+uint32_t p99_us_between(std::span<const double> bounds, std::span<const uint64_t> before, std::span<const uint64_t> after) {
+  double rank = 0.99 * static_cast<double>(observations_in(after) - observations_in(before));
+  if (rank == 0) return 0;
+  double lower = 0;
+  for (size_t i = 0; i < bounds.size(); ++i) {
+    const auto count = static_cast<double>(after[i] - (before.empty() ? 0 : before[i]));
+    if (rank <= count) return saturated(1e6 * (lower + (bounds[i] - lower) * rank / count) + 0.5);
+    rank -= count;
+    lower = bounds[i];
+  }
+  return saturated(1e6 * lower + 0.5);
+}
+
+base::Instant HistoryRecorder::now() const { return node_.environment().loop.clock().now(); }
+
+void HistoryRecorder::start() {
+  is_running_ = true;
+  last_ = read_metrics();
+  measure_process();
+  record_repairs();
+  history_.add(now(), {historypb::Event::START, node_.config().name + " started", ""});
+  poll();
+}
+
+void HistoryRecorder::on_ready() {
+  view_ = current_view();
+  // The first leader counts as an election.
+  view_->leader = base::kNoNode;
+  view_->term = 0;
+  record_changes();
+}
+
+void HistoryRecorder::stop(const std::string& damage) {
+  if (!std::exchange(is_running_, false)) return;
+  finish_sample();
+  if (damage.empty()) return;
+  history_.add(now(), {historypb::Event::REPAIR, node_.config().name + " closed for a repair: " + damage, ""});
+}
+
+historypb::MemberHistory HistoryRecorder::report(base::Duration range) {
+  if (is_running_) record_changes();
+  const Reading reading = read_metrics();
+  const std::optional<History::Sample> unfinished = is_running_ ? sample_until(reading) : std::nullopt;
+  historypb::MemberHistory out = history_.report(reading.at, range, unfinished ? &*unfinished : nullptr);
+  out.set_cluster_id(node_.membership().cluster_id());
+  out.set_id(node_.id().value());
+  out.set_has_backup(node_.maintainer().backup() != nullptr);
+  return out;
+}
+
+void HistoryRecorder::poll() {
+  if (!is_running_) return;
+  record_repairs();
+  record_changes();
+  const base::Duration left = last_.at + History::kSampleInterval - now();
+  if (left <= kProcessMeasurementLead && !std::exchange(is_process_measured_, true)) measure_process();
+  if (left <= base::Duration::zero()) finish_sample();
+  node_.environment().loop.after(kPollInterval, [this] { poll(); });
+}
+
+// --- events ---
+
+// The repairs are read from the data directory, so they include those of earlier processes.
+void HistoryRecorder::record_repairs() {
+  const datadir::RepairHistory& repairs = node_.repair().history();
+  if (std::exchange(repairs_recorded_, repairs.total) == repairs.total) return;
+  const std::string& name = node_.config().name;
+  const int64_t unix_ms = node_.environment().loop.clock().unix_ns() / 1'000'000;
+  for (const datadir::RepairRecord& repair : repairs.recent) {
+    const std::chrono::milliseconds age(unix_ms - std::clamp<int64_t>(repair.unix_ms, 0, unix_ms));
+    history_.add(now() - age, {historypb::Event::REPAIR, name + " was repaired from " + repair.source + ": " + repair.cause,
+                               "repair of " + name + " at " + std::to_string(repair.unix_ms)});
+  }
+}
+
+void HistoryRecorder::record_changes() {
+  if (!view_) return;
+  ClusterView view = current_view();
+  for (History::Event& event : events_between(*view_, view)) history_.add(now(), std::move(event));
+  view_ = std::move(view);
+}
+
+ClusterView HistoryRecorder::current_view() {
+  ClusterView view{{}, node_.leader(), node_.term().value(), node_.alarms().all()};
+  if (view.leader == base::kNoNode && view_) view.term = view_->term;
+  const peer::Transport* const peers = node_.environment().peers;
+  for (const auto& [id, member] : node_.membership().members()) {
+    const bool is_reached = id == node_.id() || (peers != nullptr && peers->reaches(id));
+    if (is_reached) ever_reached_.insert(id);
+    view.members[id] = {member.name, member.is_learner, !is_reached && ever_reached_.contains(id)};
+  }
+  return view;
+}
+
+// --- samples ---
+
+// Reading /proc takes milliseconds if there are many connections, so a worker does it.
+void HistoryRecorder::measure_process() {
+  const Environment& environment = node_.environment();
+  base::Worker& worker = environment.side_workers.empty() ? environment.helper : *environment.side_workers.front();
+  const auto figures = std::make_shared<base::metrics::ProcessFigures>();
+  const auto on_measured = [this, figures] {
+    const std::chrono::duration<double> elapsed = now() - measured_at_.value_or(now());
+    if (elapsed >= kSampleSpanMin) cpu_permille_ = saturated(1000 * (figures->cpu_seconds - cpu_seconds_) / elapsed.count());
+    cpu_seconds_ = figures->cpu_seconds;
+    memory_kib_ = saturated(figures->resident_bytes >> 10);
+    measured_at_ = now();
+  };
+  worker.submit([figures] { *figures = base::metrics::read_process_figures(); }, on_measured);
+}
+
+HistoryRecorder::Reading HistoryRecorder::read_metrics() const {
+  Reading reading;
+  reading.at = now();
+  for (const auto& [labels, histogram] : node_.metrics().request_durations()) {
+    const std::string_view type = labels.first;
+    if (type == "Range" || type == "ReadonlyTxn") add_bucket_counts(*histogram, reading.reads);
+    if (type == "Put" || type == "DeleteRange" || type == "Txn") add_bucket_counts(*histogram, reading.writes);
+  }
+  add_bucket_counts(node_.metrics().wal_fsync_duration, reading.syncs);
+  return reading;
+}
+
+std::optional<History::Sample> HistoryRecorder::sample_until(const Reading& reading) const {
+  const base::Duration span = reading.at - last_.at;
+  if (span < kSampleSpanMin || span > kSampleSpanMax) return std::nullopt;
+  const Metrics& metrics = node_.metrics();
+  History::Sample sample;
+  sample.begin = last_.at;
+  sample.end = reading.at;
+  sample.reads = saturated(observations_in(reading.reads) - observations_in(last_.reads));
+  sample.writes = saturated(observations_in(reading.writes) - observations_in(last_.writes));
+  if (!metrics.request_durations().empty()) {
+    const std::vector<double>& bounds = metrics.request_durations().begin()->second->bounds();
+    sample.read_p99_us = p99_us_between(bounds, last_.reads, reading.reads);
+    sample.write_p99_us = p99_us_between(bounds, last_.writes, reading.writes);
+  }
+  sample.sync_p99_us = p99_us_between(metrics.wal_fsync_duration.bounds(), last_.syncs, reading.syncs);
+  sample.store_kib = saturated(node_.db_size_bytes() >> 10);
+  sample.memory_kib = memory_kib_;
+  sample.cpu_permille = cpu_permille_;
+  BackupService* const backup = node_.maintainer().backup();
+  const std::optional<browsepb::BackupState> state = backup != nullptr ? backup->state() : std::nullopt;
+  if (state) sample.backup_lag_ms = saturated(state->behind_ms());
+  return sample;
+}
+
+void HistoryRecorder::finish_sample() {
+  Reading reading = read_metrics();
+  if (const std::optional<History::Sample> sample = sample_until(reading)) history_.add(*sample);
+  last_ = std::move(reading);
+  is_process_measured_ = false;
+}
+
+}  // namespace member

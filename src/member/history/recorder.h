@@ -1,0 +1,72 @@
+// Fills a member's History from the metrics that it keeps anyway, and from its view of the cluster. Both are polled, so
+// requests pay nothing; a change that is undone between two polls is missed. Owner: core loop.
+#pragma once
+
+#include <cstdint>
+#include <optional>
+#include <set>
+#include <span>
+#include <string>
+#include <vector>
+
+#include "base/clock.h"
+#include "member/history/cluster_events.h"
+#include "member/history/history.h"
+
+namespace member {
+
+class Node;
+
+// The 99th percentile of the observations between two readings of a histogram, interpolated within its bucket as by Prometheus;
+// 0 if there were none. `bounds` are in seconds. A reading has a count for each bound and one for +Inf, or is empty if all are
+// 0.
+uint32_t p99_us_between(std::span<const double> bounds, std::span<const uint64_t> before, std::span<const uint64_t> after);
+
+class HistoryRecorder {
+ public:
+  static constexpr base::Duration kPollInterval = std::chrono::milliseconds(250);
+
+  // Both outlive this, and the node's loop does not run once this is gone.
+  HistoryRecorder(Node& node, History& history) : node_(node), history_(history) {}
+
+  void start();
+  // Changes of the cluster are recorded from now on. Earlier ones are old entries that the member catches up with.
+  void on_ready();
+  // `damage`: why the member closes for a repair; empty: it does not.
+  void stop(const std::string& damage);
+
+  historypb::MemberHistory report(base::Duration range);
+
+ private:
+  // Bucket counts since the node was opened.
+  struct Reading {
+    base::Instant at{};
+    std::vector<uint64_t> reads, writes, syncs;
+  };
+
+  base::Instant now() const;
+  void poll();
+  void record_repairs();
+  void record_changes();
+  ClusterView current_view();
+  void measure_process();
+  Reading read_metrics() const;
+  // From the last reading to `reading`; nullopt if that is too short for a rate, or the process was suspended meanwhile.
+  std::optional<History::Sample> sample_until(const Reading& reading) const;
+  void finish_sample();
+
+  Node& node_;
+  History& history_;
+  bool is_running_ = false;
+  Reading last_;
+  std::optional<ClusterView> view_;  // nullopt: not ready yet
+  std::set<base::NodeId> ever_reached_;
+  uint64_t repairs_recorded_ = 0;
+
+  bool is_process_measured_ = false;  // for the current sample
+  std::optional<base::Instant> measured_at_;
+  double cpu_seconds_ = 0;
+  uint32_t memory_kib_ = 0, cpu_permille_ = 0;
+};
+
+}  // namespace member

@@ -1,0 +1,80 @@
+#include "web/history_pages.h"
+
+#include <optional>
+#include <utility>
+
+#include "browse.pb.h"
+#include "member/history/collector.h"
+#include "member/history/recorder.h"
+#include "web/gateway.h"
+#include "web/rest/rest.h"
+#include "web/rest/rest_request.h"
+#include "wire/json.h"
+
+namespace web {
+namespace {
+
+// The range that a request asks for, or nullopt after refusing the request.
+std::optional<std::chrono::seconds> admit_history_request(rpc::HttpCall& call, const Target& target,
+                                                          const rpc::Metadata& headers) {
+  constexpr int64_t kSecondsMax = member::History::kRetention / std::chrono::seconds(1);
+  const base::Result<int64_t> seconds = read_number(target, "range_s", kSecondsMax);
+  if (call.request().method != "GET") {
+    finish_with(call, headers, method_not_allowed("GET"));
+  } else if (!seconds.ok() || *seconds == 0 || *seconds > kSecondsMax) {
+    finish_with(call, headers, plain_error(400, "range_s takes a number from 1 to " + std::to_string(kSecondsMax)));
+  } else {
+    return std::chrono::seconds(*seconds);
+  }
+  return std::nullopt;
+}
+
+rpc::HttpResponse history_error(const base::Status& status) {
+  return plain_error(rest_status(status), std::string(status.text()));
+}
+
+rpc::HttpResponse history_response(const historypb::ClusterHistory& history) {
+  wire::JsonTypes types;
+  std::string json;
+  const base::Status written =
+      wire::message_to_json(history.SerializeAsString(), types.get(*historypb::ClusterHistory::descriptor()), {}, &json);
+  if (!written.ok()) return history_error(written);
+  rpc::HttpResponse response = with_body("application/json", std::move(json));
+  response.headers.add("Cache-Control", "no-store");
+  return response;
+}
+
+}  // namespace
+
+bool HistoryPages::serve_peer(const std::shared_ptr<rpc::HttpCall>& call) {
+  if (!call->request().target.starts_with(member::kHistoryPage)) return false;
+  const Target target = parse_target(call->request().target);
+  if (target.path != member::kHistoryPage) return false;
+  if (const std::optional<std::chrono::seconds> range = admit_history_request(*call, target, {})) {
+    call->finish(with_body("application/protobuf", recorder_.report(*range).SerializeAsString()));
+  }
+  return true;
+}
+
+void HistoryPages::serve_cluster(rpc::LocalCalls& services, const std::shared_ptr<rpc::HttpCall>& call, const Target& target,
+                                 const rpc::Metadata& headers) {
+  const std::optional<std::chrono::seconds> range = admit_history_request(*call, target, headers);
+  if (!range) return;
+  const auto respond = [call, headers](rpc::HttpResponse response) { finish_with(*call, headers, std::move(response)); };
+  base::Result<rpc::LocalCaller> caller = gateway_caller(call->request(), /*by_certificate=*/true);
+  if (!caller.ok()) return respond(history_error(caller.status()));
+  const auto on_checked = [this, respond, seconds = *range](const rpc::LocalAnswer& answer) {
+    if (!answer.status.ok()) return respond(history_error(answer.status));
+    if (collections_ >= kCollectionsMax) return respond(plain_error(429, "too many requests for the history are pending"));
+    ++collections_;
+    member::collect_history(node_, recorder_, seconds, [this, respond](const historypb::ClusterHistory& history) {
+      --collections_;
+      respond(history_response(history));
+    });
+  };
+  browsepb::MembersRequest check;
+  check.set_caller_only(true);
+  (void)services.call("/browsepb.Browse/Members", std::move(*caller), check.SerializeAsString(), on_checked);
+}
+
+}  // namespace web

@@ -1,0 +1,39 @@
+// The members' histories (member/history) over HTTP: this member's own on the peer port, and all of them for the console.
+// Owner: core loop.
+#pragma once
+
+#include <cstddef>
+#include <memory>
+
+#include "rpc/local_call.h"
+#include "rpc/server.h"
+#include "web/http_access.h"
+
+namespace member {
+class HistoryRecorder;
+class Node;
+}  // namespace member
+
+namespace web {
+
+class HistoryPages {
+ public:
+  static constexpr size_t kCollectionsMax = 32;  // in progress; further requests get 429
+
+  // Both outlive this, and this outlives the calls.
+  HistoryPages(member::Node& node, member::HistoryRecorder& recorder) : node_(node), recorder_(recorder) {}
+
+  // Returns false, without responding, if the call is not for member::kHistoryPage.
+  bool serve_peer(const std::shared_ptr<rpc::HttpCall>& call);
+  // A historypb.ClusterHistory as JSON, for a caller whom `services` allow to call Browse/Members. `headers` are added to the
+  // response.
+  void serve_cluster(rpc::LocalCalls& services, const std::shared_ptr<rpc::HttpCall>& call, const Target& target,
+                     const rpc::Metadata& headers);
+
+ private:
+  member::Node& node_;
+  member::HistoryRecorder& recorder_;
+  size_t collections_ = 0;
+};
+
+}  // namespace web
