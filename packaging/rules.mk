@@ -11,6 +11,7 @@ DEPS_TEST := $(DEPS_BUILD) doctest-dev python3 git procps openssl curl clang-for
 DEPS_BENCH := $(DEPS_TEST) nghttp2-client valgrind strace libfuse3-dev e2fsprogs
 DEPS_CLANG := $(DEPS_TEST) clang-19 libclang-rt-19-dev llvm-19 mold clang-tidy-22
 DEPS_CHART := $(DEPS_TEST) python3-yaml iproute2 skopeo umoci
+DEPS_BROWSER := $(DEPS_TEST) chromium chromium-driver python3-selenium libnss3-tools fonts-dejavu-core
 DEPS_ARM64 := $(DEPS_TEST) g++-aarch64-linux-gnu qemu-user
 DEPS_INTEROP := $(DEPS_TEST) python3-etcd3 python3-etcd3gw python3-prometheus-client sslscan debootstrap systemd-container
 
@@ -27,7 +28,7 @@ install = @is_there() { [ "$$(dpkg-query -W -f '$${db:Status-Status}' "$$1" 2>/d
   echo "  DEPS  installing:" $$missing; \
   $$get $$(names) || { $$root apt-get update && $$get $$(names); }
 
-.PHONY: deps deps-test deps-bench deps-clang deps-fuzz deps-chart deps-arm64 deps-interop
+.PHONY: deps deps-test deps-bench deps-clang deps-fuzz deps-chart deps-browser deps-arm64 deps-interop
 deps:  ## install what the build needs and is missing (Debian packages; sudo only if needed)
 	$(call install,$(DEPS_BUILD))
 deps-test:  ## ... and what the tests need
@@ -39,6 +40,8 @@ deps-clang:  ## ... and what DEV=1, lint, sanitize and fuzz need
 deps-fuzz: deps-clang
 deps-chart:  ## ... and what test-chart needs (Helm, promtool, Compose and Kubernetes are not installed)
 	$(call install,$(DEPS_CHART))
+deps-browser:  ## ... and what test-browser needs
+	$(call install,$(DEPS_BROWSER))
 deps-arm64:  ## ... and what arm64 needs
 	$(call install,$(DEPS_ARM64))
 deps-interop:  ## ... and what interop needs (Go itself is not installed)

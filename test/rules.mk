@@ -81,6 +81,11 @@ e2e: all $(CLIENTS)  ## end-to-end tests; for one: make e2e E2E_TESTS=test/e2e/a
 e2e-zones: all $(CLIENTS)  ## some of them at a follower of three members: ROUND_TRIP_MS=20 apart, SYNC_MS=10 more per sync
 	@$(E2E_ENV) test/run $(ZONES_TESTS)
 
+.PHONY: test-browser
+test-browser: deps-browser  ## the console in Chromium, with TLS and authentication; SCREENSHOTS=dir saves pictures
+	@$(MAKE) --no-print-directory all
+	@$(E2E_ENV) test/e2e/web/browser.py
+
 # Members that start, stop and crash find the bugs of object lifetimes.
 SANITIZED_E2E := $(patsubst %,test/e2e/%_test.py,cli/process datadir/restart lifecycle/shutdown storage/crash lifecycle/embed)
 .PHONY: sanitize sanitized-tests

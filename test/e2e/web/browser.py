@@ -1,0 +1,254 @@
+#!/usr/bin/python3
+"""The console in Chromium, against three members with client certificates and authentication: make test-browser.
+SCREENSHOTS=folder saves pictures of the pages, light and dark."""
+
+import base64
+import json
+import os
+import shutil
+import subprocess
+import tempfile
+import unittest
+from pathlib import Path
+
+from selenium import webdriver
+from selenium.webdriver.chrome.service import Service
+from selenium.webdriver.common.by import By
+
+import harness
+from harness import wait_until
+from harness.auth_client import User, enable
+from harness.certificates import Authority, openssl
+
+WAIT_SECONDS = 90
+# Keys below odd/, and how the list shows them.
+ODD_KEYS = {
+    b"plain name": "plain name",
+    b"trailing ": r"trailing\x20",
+    b" leading": r"\x20leading",
+    b"two  spaces": r"two\x20\x20spaces",
+    b"line\nfeed\x1b[31m": r"line\x0afeed\x1b[31m",
+    "invoice\u202egpj.exe".encode(): r"invoice\u202egpj.exe",
+    "arabic\u061c nbsp\u00a0tag\U000e0041".encode(): r"arabic\u061c nbsp\xa0tag\u{e0041}",
+    "größe 日本".encode(): "größe 日本",
+    b"binary\xff ": r"binary\xff\x20",
+    b"<img src=x onerror=alert(1)>": "<img src=x onerror=alert(1)>",
+    b"long" + b"x" * 100_000 + b"end ": "long" + "x" * 72 + "…" + "x" * 20 + r"end\x20",
+}
+
+
+class Browser:
+    """Chromium with a home and a profile of its own. It trusts `authority` and presents the certificate `pair` to 127.0.0.1."""
+
+    def __init__(self, authority=None, pair=None):
+        self.home = Path(tempfile.mkdtemp(prefix="etcd-browser-"))
+        options = webdriver.ChromeOptions()
+        for argument in ("--headless", "--window-size=1280,900", f"--user-data-dir={self.home}/profile", "--no-proxy-server",
+                         "--disable-background-networking", "--disable-component-update",
+                         "--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1"):
+            options.add_argument(argument)
+        if os.geteuid() == 0:
+            options.add_argument("--no-sandbox")  # Chromium does not start as root otherwise.
+        options.set_capability("goog:loggingPrefs", {"browser": "SEVERE"})
+        if authority:
+            self.import_certificates(authority, pair)
+            choice = {"https://127.0.0.1:*,*": {"setting": {"filters": [{}]}}}  # instead of the dialog that asks for one
+            options.add_experimental_option("prefs", {"profile.content_settings.exceptions.auto_select_certificate": choice})
+        service = Service(shutil.which("chromedriver"), env={**os.environ, "HOME": str(self.home)})
+        self.driver = webdriver.Chrome(service=service, options=options)
+        self.driver.set_page_load_timeout(WAIT_SECONDS)
+
+    def import_certificates(self, authority, pair):
+        folder, bundle = self.home / ".pki/nssdb", self.home / "user.p12"
+        folder.mkdir(parents=True)
+        openssl("pkcs12", "-export", "-in", pair[0], "-inkey", pair[1], "-passout", "pass:secret", "-out", bundle)
+        for command in (["certutil", "-N", "--empty-password"],
+                        ["certutil", "-A", "-n", "ca", "-t", "C,,", "-i", authority.file],
+                        ["pk12util", "-i", bundle, "-W", "secret"]):
+            subprocess.run([*command, "-d", f"sql:{folder}"], check=True, capture_output=True)
+
+    def __enter__(self):
+        return self
+
+    def __exit__(self, *_):
+        self.driver.quit()
+        shutil.rmtree(self.home, ignore_errors=True)
+
+    def open(self, member, address=""):
+        self.driver.get(f"{member.client_url}/ui/#/{address}")
+
+    def all(self, selector, attribute=None):
+        """The text, or an attribute, of each matching element."""
+        return self.driver.execute_script(
+            "return [...document.querySelectorAll(arguments[0])]"
+            ".map((one) => arguments[1] ? one.getAttribute(arguments[1]) : one.textContent)", selector, attribute)
+
+    def wait_for(self, selector, text=""):
+        try:
+            wait_until(f"{text!r} in {selector}", lambda: any(text in found for found in self.all(selector)), WAIT_SECONDS)
+        except AssertionError as error:
+            raise AssertionError(f"{error}; the page: {self.all('body')}; errors: {self.errors()}") from None
+
+    def click(self, text):
+        self.wait_for("a, button", text)
+        self.driver.find_element(By.XPATH, f"(//a | //button)[contains(., '{text}')]").click()
+
+    def log_in(self, name, password):
+        self.wait_for(".login")
+        for field, value in (("name", name), ("password", password)):
+            self.driver.find_element(By.NAME, field).clear()
+            self.driver.find_element(By.NAME, field).send_keys(value)
+        self.click("Log in")
+
+    def errors(self):
+        """Those of scripts and of the content security policy; refused calls do not count."""
+        return [entry["message"] for entry in self.driver.get_log("browser") if entry["source"] != "network"]
+
+    def overflows(self):
+        return self.driver.execute_script("return document.documentElement.scrollWidth > innerWidth")
+
+    def screenshot(self, name):
+        for scheme in ("light", "dark") if "SCREENSHOTS" in os.environ else ():
+            features = [{"name": "prefers-color-scheme", "value": scheme}]
+            self.driver.execute_cdp_cmd("Emulation.setEmulatedMedia", {"features": features})
+            picture = self.driver.execute_cdp_cmd("Page.captureScreenshot", {"captureBeyondViewport": True})["data"]
+            Path(os.environ["SCREENSHOTS"], f"{name}-{scheme}.png").write_bytes(base64.b64decode(picture))
+
+
+class SecureCluster(unittest.TestCase):
+    @classmethod
+    def setUpClass(cls):
+        folder = cls.enterClassContext(tempfile.TemporaryDirectory())
+        cls.authority = Authority(folder)
+        cls.pairs = {name: cls.authority.sign(name or "nameless", name, "IP:127.0.0.1") for name in ("root", "m0", "")}
+        flags = [f"--{side}{name}={value}" for side in ("", "peer-") for name, value in (
+            ("cert-file", cls.pairs["m0"][0]), ("key-file", cls.pairs["m0"][1]), ("trusted-ca-file", cls.authority.file),
+            ("client-cert-auth", "true"))]
+        cls.cluster = cls.enterClassContext(harness.Cluster(
+            *flags, "--bcrypt-cost=4", f"--backup-url=file://{folder}/backup", harness.STEADY_3S, peer_scheme="https",
+            credentials=harness.Credentials(cls.authority.file, cls.pairs["root"])))
+        cls.member = cls.cluster.followers()[0]
+        enable(cls.member)
+        cls.root = User(cls.member)  # by its certificate
+        for key in ODD_KEYS:
+            cls.root.call("kv/put", key=base64.b64encode(b"odd/" + key).decode())
+
+    def browser(self, common_name):
+        browser = self.enterContext(Browser(self.authority, self.pairs[common_name]))
+        self.addCleanup(lambda: self.assertEqual(browser.errors(), []))
+        return browser
+
+    def test_the_certificate_of_a_user_logs_in(self):
+        self.root.add_user("ann")
+        browser = self.browser("root")
+        browser.open(self.member)
+        browser.wait_for("#session", "rootcertificate")
+        browser.wait_for("button", "Download snapshot")
+        browser.wait_for(".facts", "Restorable")
+        browser.screenshot("overview")
+        browser.click("Log in")
+        browser.log_in("ann", "ann")
+        browser.wait_for("#session", "annLog out")
+        self.assertNotIn("Download snapshot", browser.all("button"))
+        browser.click("Log out")
+        browser.click("Continue with the certificate")
+        browser.wait_for("#session", "rootcertificate")
+
+    def test_other_certificates_lead_to_the_login_form(self):
+        for common_name in ("m0", ""):
+            browser = self.browser(common_name)
+            browser.open(self.member)
+            if common_name:
+                browser.wait_for(".login", "names m0, who has no role")
+                browser.screenshot("login")
+            browser.log_in("root", "wrong")
+            browser.wait_for(".login", "Wrong user name or password")
+            browser.log_in("root", "root")
+            browser.wait_for("#session", "rootLog out")
+
+    def test_another_origin_cannot_use_the_certificate(self):
+        browser = self.browser("root")
+        other = next(member for member in self.cluster.members if member is not self.member)
+        browser.driver.get(other.client_url + "/version")  # a page without a content security policy
+        put = json.dumps({"key": base64.b64encode(b"forged").decode()})
+
+        def send_put(url):
+            return browser.driver.execute_async_script(
+                "fetch(arguments[0], {method: 'POST', mode: 'no-cors', credentials: 'include', body: arguments[1]})"
+                ".then(() => 'answered', () => 'failed').then(arguments[2])", url, put)
+
+        def is_written():
+            return "kvs" in self.root.call("kv/range", **json.loads(put))
+        self.assertEqual(send_put(self.member.client_url + "/v3/kv/put"), "answered")
+        send_put(self.member.client_url + "/ui/v3/kv/put")
+        self.assertFalse(is_written())
+        send_put(other.client_url + "/v3/kv/put")
+        self.assertTrue(is_written())
+
+    def test_odd_keys_are_visible_and_stay_text(self):
+        browser = self.browser("root")
+        browser.open(self.member, "keys/")
+        browser.click("odd/")
+        browser.wait_for(".rows", "trailing")
+        self.assertEqual(browser.all(".rows .name"), [ODD_KEYS[key] for key in sorted(ODD_KEYS)])
+        self.assertEqual(browser.all("main img"), [])
+        browser.click("longxxx")
+        browser.wait_for(".whole pre", "x" * 100_000)
+        self.assertLess(len(browser.all(".key h1")[0]), 120)
+        self.assertFalse(browser.overflows())
+        browser.screenshot("keys")
+
+    def test_the_history_shows_all_members_and_a_failed_leader(self):
+        browser = self.browser("root")
+        leader = self.cluster.leader()
+        serving = self.cluster.followers()[0]
+        color = f"color{leader.name[1:]}"
+        browser.open(serving, "history/300")
+
+        def has_all_lines():
+            for member in self.cluster.members:
+                User(member).put("load")
+                User(member).get("load")
+            lines = browser.all(".series", "d")
+            return len(lines) == 9 * 3 and all(line.count("L") >= 2 for line in lines)
+        wait_until("a line of each member in each chart", has_all_lines, WAIT_SECONDS)
+        self.assertNotIn("NaN", "".join(browser.all(".series", "d")))
+        self.assertRegex(browser.all(".charts .time")[0], r"^\d\d:\d\d$")
+        self.assertEqual(len(set(browser.all(".charts .time", "x"))), 5)  # All charts have the same axis.
+        browser.wait_for(".log li", f"{leader.name} is the leader in term")
+
+        leader.kill()
+        self.addCleanup(self.cluster.start)
+        browser.wait_for(f".legend .{color}", "down")
+        browser.wait_for(".log li", f"{leader.name} is unreachable")
+        browser.wait_for(".log li", f"{self.cluster.leader().name} is the leader in term")
+        browser.screenshot("history-down")
+        leader.start()
+        wait_until("a gap", lambda: browser.all(f".bar.{color}", "d")[0].count("M") == 2, WAIT_SECONDS)
+        self.assertEqual(browser.all(f".bar.color{serving.name[1:]}", "d")[0].count("M"), 1)
+        self.assertGreaterEqual(len(browser.all(".mark.election")), 2)
+        browser.screenshot("history")
+
+        browser.click("24 h")
+        browser.wait_for(".forms [aria-current]", "24 h")
+        browser.wait_for(".log li", "started")
+        browser.driver.set_window_size(400, 900)
+        wait_until("narrow charts", lambda: int(browser.all(".plot svg", "viewBox")[0].split()[2]) < 500)
+        self.assertFalse(browser.overflows())
+        browser.screenshot("history-narrow")
+
+
+class MixedCluster(unittest.TestCase):
+    def test_a_go_member_is_shown_as_such(self):
+        go_etcd = Path(os.environ.get("ETCD_REFERENCE", "build/reference/bin"), "etcd").absolute()
+        if not go_etcd.exists():
+            self.skipTest("needs Go etcd: make reference")
+        with harness.Cluster(programs=[None, None, go_etcd]) as cluster, Browser() as browser:
+            browser.open(cluster.members[0], "history/")
+            browser.wait_for(".legend .color2", "Go etcd")
+            browser.wait_for(".chart", "No member reports a backup")
+            self.assertEqual(browser.errors(), [])
+
+
+if __name__ == "__main__":
+    harness.main()
