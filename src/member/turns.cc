@@ -42,7 +42,9 @@ void Turns::resume_later(ClientKey client, LongTaskIterator task_it) {
 void Turns::resume(ClientKey client, LongTaskIterator task_it) {
   if (!task_it->wanted()) task_it->fiber.cancel();
   running_client_ = client;
+  running_.splice(running_.end(), long_tasks_, task_it);
   const bool has_ended = task_it->fiber.resume();
+  long_tasks_.splice(long_tasks_.end(), running_, task_it);
   running_client_ = kNoClient;
   if (has_ended) return finish(task_it);
   // After a wait it continues at once, so that fetched rows do not pile up in the queue.

@@ -61,7 +61,8 @@ class Turns {
   const std::shared_ptr<bool> alive_;
   FairQueue queue_;
   std::list<LongTask> long_tasks_;
-  uint64_t generation_ = 0;  // of long_tasks_: invalidates the queued slices of work that cancel_long() ended
+  std::list<LongTask> running_;  // one that base::fatal() unwinds stays here, so that it is never resumed
+  uint64_t generation_ = 0;      // of long_tasks_: invalidates the queued slices of work that cancel_long() ended
   ClientKey running_client_;
   bool scheduled_ = false;
 };

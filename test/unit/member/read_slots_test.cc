@@ -5,6 +5,7 @@
 #include <string>
 #include <vector>
 
+#include "base/fatal_handler.h"
 #include "sim/harness/sim_loop.h"
 
 namespace read_slots_test {
@@ -41,6 +42,14 @@ struct Rig {
   SlotPool pool{turns, 3, 2};
   std::string served;
 };
+
+TEST_CASE("turns: long work that was unwound is not resumed or reported as done") {
+  Rig rig;
+  rig.turns.add_long([] { throw base::TaskAborted(); }, [] { return true; }, [&rig] { rig.served += "done"; });
+  CHECK_THROWS_AS(rig.run(), base::TaskAborted);
+  rig.turns.cancel_long();
+  CHECK(rig.served == "");
+}
 
 TEST_CASE("turns: clients alternate, however many tasks each has queued") {
   Rig rig;
