@@ -261,8 +261,10 @@ void DivergenceMonitor::update_peers(const ChecksumRun& own, const std::vector<V
   for (const VoterChecksums& other : others) {
     if (other.reachable && !other.report) go_voters_.push_back(other.id);
     if (!other.report || other.report->standing == Standing::kDiverged) continue;
-    Peer peer{other.report->standing, compare_checksums(own, other.report->run), other.report->revision};
+    Peer peer{other.report->standing, compare_checksums(own, other.report->run), other.report->revision,
+              other.report->revision != 0};
     const auto known = before.find(other.id);
+    if (known != before.end() && !peer.reports_revision) peer.revision = known->second.revision;
     if (known != before.end() && peer.checksums == Agreement::kUnknown) peer.checksums = known->second.checksums;
     has_news = has_news || known == before.end() || known->second.standing != peer.standing ||
                known->second.checksums != peer.checksums;
@@ -326,15 +328,7 @@ void DivergenceMonitor::request_hashes(HashPoint point) {
   hash_running_ = true;
   // For the compacted revision itself a member may answer with a cached hash from before that compaction; for 0 it never does.
   const int64_t revision = point.revision > store_.compact_revision() ? point.revision : 0;
-  for (const NodeId id : targets) {
-    const auto on_answer = [this, round, id, standing = peers_.at(id).standing](const Result<peer::Answer>& answer) {
-      const Result<HashAnswer> hash = answer.ok() ? parse_hash_answer(*answer) : Result<HashAnswer>(answer.status());
-      if (hash.ok()) round->others.emplace(id, HashRound::Other{standing, *hash});
-      if (--round->pending == 0 && !stopped_) finish_hashes(*round);
-    };
-    environment_.members->ask(*membership_.find(id), hash_question(membership_.cluster_id(), revision), kHashTimeout,
-                              on_answer);
-  }
+  for (const NodeId id : targets) ask_for_hash(round, id, revision);
   owner_.hash_kv(revision, [this, round, began = now()](const Result<HashAnswer>& hash) {
     if (hash.ok() && hash->revision == round->point.revision) round->own = *hash;
     if (stopped_) return;
@@ -343,6 +337,22 @@ void DivergenceMonitor::request_hashes(HashPoint point) {
       if (round->pending > 0) hash_stalled_ = true;
     });
   });
+}
+
+void DivergenceMonitor::ask_for_hash(const std::shared_ptr<HashRound>& round, NodeId id, int64_t revision) {
+  const auto on_answer = [this, round, id, revision, standing = peers_.at(id).standing](const Result<peer::Answer>& answer) {
+    if (stopped_) return;
+    const Result<HashAnswer> hash = answer.ok() ? parse_hash_answer(*answer) : Result<HashAnswer>(answer.status());
+    if (const auto asked = peers_.find(id); asked != peers_.end() && !asked->second.reports_revision) {
+      if (hash.ok()) asked->second.revision = hash->current_revision;
+      // It may lag behind that revision. Its latest hash shows at which one it can be compared.
+      const bool may_lag = answer.ok() && !hash.ok() && revision != 0 && round->step == HashStep::kAllPeers;
+      if (may_lag && membership_.find(id) != nullptr) return ask_for_hash(round, id, 0);
+    }
+    if (hash.ok()) round->others.emplace(id, HashRound::Other{standing, *hash});
+    if (--round->pending == 0) finish_hashes(*round);
+  };
+  environment_.members->ask(*membership_.find(id), hash_question(membership_.cluster_id(), revision), kHashTimeout, on_answer);
 }
 
 void DivergenceMonitor::finish_hashes(const HashRound& round) {

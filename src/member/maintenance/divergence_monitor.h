@@ -106,7 +106,8 @@ class DivergenceMonitor {
   struct Peer {
     Standing standing;
     Agreement checksums;
-    int64_t revision;
+    int64_t revision;       // 0: unknown
+    bool reports_revision;  // An earlier release does not, so its HashKV has to show it.
   };
   // A revision at which keys existed. Without any, HashKV depends on how far a compaction has got.
   struct HashPoint {
@@ -131,6 +132,7 @@ class DivergenceMonitor {
   void update_peers(const ChecksumRun& own, const std::vector<VoterChecksums>& others);
   std::vector<base::NodeId> hash_targets();
   void request_hashes(HashPoint point);
+  void ask_for_hash(const std::shared_ptr<HashRound>& round, base::NodeId id, int64_t revision);
   void finish_hashes(const HashRound& round);
   std::optional<int64_t> older_revision(int64_t below) const;
   bool accept_agreement(const std::set<base::NodeId>& agreeing);

@@ -5,6 +5,7 @@
 #include <array>
 #include <set>
 
+#include "base/bytes.h"
 #include "datadir/data_dir.h"
 #include "datadir/repair/damage_mark.h"
 #include "datadir/verdict.h"
@@ -29,6 +30,7 @@ class Dispute : public Three {
       : Three(seed), wrong(cluster.machine(0)), right(cluster.machine(1)), absent(cluster.machine(2)) {
     put(std::string(kDisputedKey), std::string(kRightValue));
     settle();
+    cluster.world().run_for(1s);  // The store commits, so the absent member can be compared at that revision.
     absent.kill();
     settle();
     for (int i = 0; i < 3; ++i) put("filler", std::to_string(i));
@@ -165,6 +167,22 @@ void repair_from_wrong_member(Dispute& group) {
 }
 
 }  // namespace
+
+TEST_CASE("dispute: a lagging member decides it, also if its release reports no revision") {
+  constexpr size_t kRevisionAt = 24, kHeadBytes = 36;  // member/maintenance/checksum_votes.h
+  Dispute group(1);
+  group.leave_absent_behind(/*compacts=*/false);
+  group.alter_wrong_store();
+  const uint64_t cluster_id = group.right.node().membership().cluster_id();
+  group.cluster.set_on_answer([cluster_id](peer::Answer& answer) {
+    if (answer.body.size() < kHeadBytes || base::load_be64(answer.body.data()) != cluster_id) return;
+    answer.body.replace(kRevisionAt, sizeof(int64_t), sizeof(int64_t), '\0');
+  });
+  REQUIRE(group.run_until(20s, {&group.wrong},
+                          [&] { return Dispute::has_doubts(group.wrong) && Dispute::has_doubts(group.right); }));
+  CHECK(group.run_until(60s, {&group.wrong, &group.right, &group.absent}, [&] { return group.is_resolved(); }));
+  CHECK(group.failure == "");
+}
 
 TEST_CASE("cluster: every dispute ends with three right copies, and none is lost on the way") {
   for (const uint64_t seed : chosen_seeds(kDisputeSeeds)) {
