@@ -26,8 +26,8 @@ base::Status mark_store_as_copy(io::Disk& disk, const std::string& store_dir) {
   return io::write_file_durably(disk, io::join(store_dir, kCopyVerdictFile), kCopyVerdictText);
 }
 
-Verdict::Verdict(io::Disk& disk, base::Loop& loop, std::string path)
-    : disk_(disk), loop_(loop), path_(std::move(path)), text_(read_verdict(disk, path_)) {}
+Verdict::Verdict(io::Disk& disk, base::Loop& loop, std::string path, Directory directory)
+    : disk_(disk), loop_(loop), path_(std::move(path)), directory_(directory), text_(read_verdict(disk, path_)) {}
 
 void Verdict::change(std::optional<std::string> text) {
   if (text == text_) return;
@@ -35,10 +35,17 @@ void Verdict::change(std::optional<std::string> text) {
   save();
 }
 
+void Verdict::rewrite(std::string text) {
+  text_ = std::move(text);
+  save();
+}
+
 void Verdict::save() {
   const base::Status before = saved_;
-  saved_ = text_ ? io::write_file_durably(disk_, path_, *text_) : remove_verdict(disk_, path_);
+  saved_ = text_ && directory_ == Directory::kCreate ? io::make_dirs(disk_, io::parent(path_)) : base::Status();
+  if (saved_.ok()) saved_ = text_ ? io::write_file_durably(disk_, path_, *text_) : remove_verdict(disk_, path_);
   retry_.reset();
+  if (saved_.ok() && on_saved_) on_saved_();
   if (saved_.ok()) return;
   if (before.ok()) base::log::error("cannot save a verdict; it holds, and the write is retried", {{"error", saved_}});
   retry_ = std::make_shared<Verdict*>(this);

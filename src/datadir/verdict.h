@@ -5,6 +5,7 @@
 // the verdict changes. Verdicts are rare, so the writes block. Owner: its loop.
 #pragma once
 
+#include <functional>
 #include <memory>
 #include <optional>
 #include <string>
@@ -30,8 +31,11 @@ base::Status mark_store_as_copy(io::Disk& disk, const std::string& store_dir);
 
 class Verdict {
  public:
+  // kCreate: the verdict may be that the directory is gone.
+  enum class Directory { kExists, kCreate };
+
   // Reads the file. `disk` and `loop` outlive this.
-  Verdict(io::Disk& disk, base::Loop& loop, std::string path);
+  Verdict(io::Disk& disk, base::Loop& loop, std::string path, Directory directory = Directory::kExists);
   Verdict(const Verdict&) = delete;
   Verdict& operator=(const Verdict&) = delete;
 
@@ -43,6 +47,10 @@ class Verdict {
 
   void set(std::string text) { change(std::move(text)); }
   void withdraw() { change(std::nullopt); }
+  // Like set(), but also writes a text that the file has already: a failed write may have left it unsynced.
+  void rewrite(std::string text);
+  // `on_saved` runs after each write that succeeds.
+  void set_on_saved(std::function<void()> on_saved) { on_saved_ = std::move(on_saved); }
 
  private:
   void change(std::optional<std::string> text);
@@ -51,6 +59,8 @@ class Verdict {
   io::Disk& disk_;
   base::Loop& loop_;
   const std::string path_;
+  const Directory directory_;
+  std::function<void()> on_saved_;
   std::optional<std::string> text_;
   base::Status saved_;
   std::shared_ptr<Verdict*> retry_;  // the pending retry does nothing once this is released

@@ -22,21 +22,32 @@ base::Status write_damage_mark(io::Disk& disk, const std::string& member_dir, st
   return io::write_file_durably(disk, path, cause.substr(0, kCauseBytesMax));
 }
 
+std::unique_ptr<Verdict> hold_damage_mark(io::Disk& disk, base::Loop& loop, const std::string& member_dir,
+                                          std::string_view cause) {
+  auto mark = std::make_unique<Verdict>(disk, loop, damage_mark_path(member_dir), Verdict::Directory::kCreate);
+  mark->rewrite(std::string(cause.substr(0, kCauseBytesMax)));
+  return mark;
+}
+
 std::optional<DamageMark> read_damage_mark(io::Disk& disk, const std::string& member_dir) {
   const std::string path = damage_mark_path(member_dir);
-  // An I/O error may hide a mark. Wrong permissions are no damage, and opening the store reports them.
-  const base::Code code = disk.stat(path).status().code();
-  if (code == base::Code::kNotFound || code == base::Code::kPermissionDenied) return std::nullopt;
-  const base::Result<std::string> cause = io::read_file(disk, path, kCauseBytesMax);
-  if (cause.status().code() == base::Code::kNotFound) return std::nullopt;
-  if (!cause.ok() || cause->empty()) return DamageMark{"the store is marked as damaged by " + path};
+  const std::optional<std::string> cause = read_verdict(disk, path);
+  if (!cause) return std::nullopt;
+  if (cause->empty()) return DamageMark{"the store is marked as damaged by " + path};
   return DamageMark{*cause, cause->starts_with(kDivergedCause)};
 }
 
 base::Status remove_damage_mark(io::Disk& disk, const std::string& member_dir) {
-  const std::string path = damage_mark_path(member_dir);
-  const base::Status removed = disk.unlink(path);
-  return removed.ok() ? disk.sync_dir(io::parent(path)) : removed;
+  return remove_verdict(disk, damage_mark_path(member_dir));
+}
+
+bool holds_only_damage_mark(io::Disk& disk, const std::string& member_dir) {
+  const auto holds_only = [&disk](const std::string& path) {
+    const base::Result<std::vector<std::string>> names = disk.list(io::parent(path));
+    return names.ok() && names->size() == 1 && names->front() == io::base_name(path);
+  };
+  const std::string mark = damage_mark_path(member_dir);
+  return holds_only(mark) && holds_only(io::parent(mark));
 }
 
 std::string cause_of(const base::Status& damage) {

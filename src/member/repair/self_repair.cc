@@ -4,13 +4,11 @@
 
 #include "base/bytes.h"
 #include "base/log.h"
-#include "datadir/repair/damage_mark.h"
 #include "member/metrics.h"
 
 namespace member {
 namespace {
 
-constexpr base::Duration kMarkRetryInterval = std::chrono::seconds(1);
 // A small store is repaired within milliseconds, so probes and clients would never see that it had diverged.
 constexpr base::Duration kDivergedRestartDelay = std::chrono::seconds(5);
 // Operators who enable etcd's periodic checks expect their CORRUPT alarm, so those get time to raise it.
@@ -27,6 +25,8 @@ SelfRepair::SelfRepair(const cluster::Config& config, const Environment& environ
       health_(health),
       hooks_(std::move(hooks)),
       history_(datadir::load_repair_history(environment.files, config.member_dir())),
+      earlier_mark_(datadir::read_damage_mark(environment.files, config.member_dir())),
+      was_declined_(earlier_mark_ && !config.force_new_cluster && membership.members().size() > 1),
       scrubber_(config, environment, store, hooks_.saved_index, [this](const ScrubOutcome& outcome) { on_scrubbed(outcome); }) {
   if (store != nullptr) store->set_damage_handler([this](const base::Status& damage) { on_damage(damage); });
   environment.metrics.repairs.set_total(history_.total);
@@ -39,28 +39,22 @@ void SelfRepair::set_restart(std::function<void()> restart) {
 
 bool SelfRepair::start() {
   scrubber_.start();
-  const std::optional<datadir::DamageMark> found = datadir::read_damage_mark(environment_.files, config_.member_dir());
-  if (!found || has_verdict_) return true;
-  // The start could not repair this store, so another one would not either, unless the member was alone and gets peers. Damage
-  // is found again if it is still there, but divergence would be served for some seconds.
-  const bool is_alone = config_.force_new_cluster || membership_.members().size() <= 1;
-  was_declined_ = !is_alone;
-  can_repair_ = false;
-  if (found->is_divergence && !is_alone) return false;
+  if (!earlier_mark_ || has_verdict_) return true;
+  // Damage is found again if it is still there, but divergence would be served for some seconds.
+  if (earlier_mark_->is_divergence && was_declined_) return false;
   const base::Status removed = datadir::remove_damage_mark(environment_.files, config_.member_dir());
-  base::log::warn("starting with a store that was marked as damaged", {{"cause", found->cause}, {"error", removed}});
+  base::log::warn("starting with a store that was marked as damaged", {{"cause", earlier_mark_->cause}, {"error", removed}});
   return true;
 }
 
 void SelfRepair::stop() {
   is_ending_ = true;
   scrubber_.stop();
-  retry_mark(base::Instant::max());
+  if (retried_mark_ != nullptr && !retried_mark_->saved().ok()) retried_mark_->rewrite(*retried_mark_->text());
 }
 
 void SelfRepair::tick(base::Instant now) {
   can_repair_ = config_.self_repair && restart_ != nullptr && !was_declined_ && membership_.members().size() > 1;
-  retry_mark(now);
   restart_if_due(now);
 }
 
@@ -76,24 +70,14 @@ void SelfRepair::restart_if_due(base::Instant now) {
 void SelfRepair::mark(const std::string& cause) {
   std::call_once(marking_, [&] {
     verdict_ = cause;
-    write_mark();
+    const base::Status marked = datadir::write_damage_mark(environment_.files, config_.member_dir(), verdict_);
     has_verdict_ = true;
-  });
-}
-
-void SelfRepair::write_mark() {
-  const base::Status marked = datadir::write_damage_mark(environment_.files, config_.member_dir(), verdict_);
-  if (!marked.ok() && !has_verdict_) {
+    if (marked.ok()) return;
     base::log::error("cannot mark the store for a repair; check the disk", {{"error", marked}});
-  }
-  is_marked_ = marked.ok();
-}
-
-void SelfRepair::retry_mark(base::Instant now) {
-  if (!has_verdict_ || is_marked_ || !retry_mark_at_ || now < *retry_mark_at_) return;
-  retry_mark_at_.reset();
-  environment_.helper.submit([this] { write_mark(); },
-                             [this] { retry_mark_at_ = environment_.loop.clock().now() + kMarkRetryInterval; });
+    environment_.loop.post([this] {
+      retried_mark_ = datadir::hold_damage_mark(environment_.files, environment_.loop, config_.member_dir(), verdict_);
+    });
+  });
 }
 
 void SelfRepair::on_damage(const base::Status& damage) {

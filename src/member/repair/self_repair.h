@@ -11,6 +11,7 @@
 
 #include <atomic>
 #include <functional>
+#include <memory>
 #include <mutex>
 #include <optional>
 #include <string>
@@ -18,6 +19,7 @@
 
 #include "cluster/config.h"
 #include "cluster/membership.h"
+#include "datadir/repair/damage_mark.h"
 #include "datadir/repair/repair_history.h"
 #include "member/alarms.h"
 #include "member/environment.h"
@@ -62,8 +64,6 @@ class SelfRepair {
 
  private:
   void mark(const std::string& cause);
-  void write_mark();
-  void retry_mark(base::Instant now);
   void handle_damage(const base::Status& damage);
   void on_scrubbed(const ScrubOutcome& outcome);
   void replace_snap_file(const ScrubOutcome& outcome);
@@ -76,6 +76,9 @@ class SelfRepair {
   Health& health_;
   const Hooks hooks_;
   datadir::RepairHistory history_;
+  const std::optional<datadir::DamageMark> earlier_mark_;  // from before this member was opened
+  // The start could not repair this store, so another one would not either, unless the member was alone and gets peers.
+  const bool was_declined_;
   Scrubber scrubber_;
 
   std::function<void()> restart_;
@@ -83,10 +86,8 @@ class SelfRepair {
   std::atomic<bool> can_repair_{false};
   std::string verdict_;  // the cause; written once, before has_verdict_
   std::atomic<bool> has_verdict_{false};
-  std::atomic<bool> is_marked_{false};                            // the verdict is durable
-  std::optional<base::Instant> retry_mark_at_ = base::Instant();  // nullopt: an attempt is running
+  std::unique_ptr<datadir::Verdict> retried_mark_;  // null: no write of the verdict has failed
   std::atomic<bool> is_reported_{false};
-  bool was_declined_ = false;  // the start found a mark and did not repair
   bool has_diverged_ = false;
   bool is_ending_ = false;  // restarting or stopping
   base::Instant restart_not_before_{};

@@ -141,6 +141,11 @@ TEST_CASE("repair: the verdict on a diverged member outlasts a restart, until th
   altered.cut_power();
   group.cluster.start(altered);
   CHECK_FALSE(altered.node().health().serving());
+  // This start has not repaired the store, as when the log names no peer. Opening the member again would not either.
+  bool restarts = false;
+  group.at(altered, [&](member::Node& node) { node.repair().set_restart([&restarts] { restarts = true; }); });
+  group.cluster.world().run_for(12s);
+  CHECK_FALSE(restarts);
   altered.kill();
   group.repair_and_start(altered);
   CHECK(altered.node().health().serving());

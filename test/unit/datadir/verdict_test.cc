@@ -62,6 +62,19 @@ TEST_CASE("verdict: on a full disk it holds, and is written once there is room")
   CHECK(world.durable() == "guilty");
 }
 
+TEST_CASE("verdict: a retry creates the directory if asked to, and reports its success") {
+  VerdictDisk world;
+  Verdict verdict(world.disk, world.loop, "/gone/verdict", Verdict::Directory::kCreate);
+  int saves = 0;
+  verdict.set_on_saved([&saves] { ++saves; });
+  world.disk.fail_change_after(0);
+  verdict.set("guilty");
+  CHECK(saves == 0);
+  world.loop.run_timers();
+  CHECK(saves == 1);
+  CHECK(read_verdict(world.disk, "/gone/verdict") == "guilty");
+}
+
 TEST_CASE("verdict: no retry outlives the object") {
   VerdictDisk world;
   world.disk.fail_change_after(0);
