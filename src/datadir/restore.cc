@@ -13,6 +13,8 @@
 #include "cluster/membership.h"
 #include "cluster/v2_store_json.h"
 #include "datadir/auto_start/volume.h"
+#include "datadir/repair/damage_mark.h"
+#include "datadir/repair/set_aside.h"
 #include "datadir/sha256.h"
 #include "etcdserver.pb.h"
 #include "io/tree.h"
@@ -371,6 +373,7 @@ bool is_empty_or_missing(io::Disk& disk, const std::string& dir, const std::stri
   const Result<std::vector<std::string>> names = disk.list(dir);
   return names.ok() && std::all_of(names->begin(), names->end(), [&](const std::string& name) {
            const std::string path = io::join(dir, name);
+           if (name == "member" && holds_only_damage_mark(disk, path)) return true;
            if ((whole_path(wal_dir) + "/").starts_with(whole_path(path) + "/")) return is_empty_or_missing(disk, path, wal_dir);
            return name == "member" + std::string(kUnfinished) || name == "lost+found" || name == kReplayedFolder ||
                   auto_start::is_own_file(name);
@@ -420,6 +423,10 @@ Status restore_snapshot(io::Disk& disk, const RestoreOptions& options, const Pro
     if (Status checked = check_file(disk, options, progress); !checked.ok()) return checked;
   }
 
+  // The copy keeps the directory from counting as empty if the restore fails.
+  if (holds_only_damage_mark(disk, options.data_dir + "/member")) {
+    if (Result<std::string> aside = set_aside(disk, options.data_dir + "/member"); !aside.ok()) return aside.status();
+  }
   Unfinished unfinished(disk);
   Result<std::string> member_dir = unfinished.make(options.data_dir + "/member");
   if (!member_dir.ok()) return member_dir.status();

@@ -5,6 +5,7 @@
 
 #include "base/log.h"
 #include "base/text/clean_path.h"
+#include "datadir/repair/damage_mark.h"
 #include "stopped_data.h"
 #include "storage/wal/wal.h"
 #include "unit/quiet_log.h"
@@ -75,6 +76,17 @@ TEST_CASE("restore: an error of the disk at any step leaves no target behind, or
     CHECK((restored.ok() || datadir::restore_snapshot(*disk, options()).ok()));
   }
   CHECK(refused > 20);
+}
+
+TEST_CASE("restore: the mark of a member whose directory was deleted does not count as data") {
+  const SilentLog quiet;
+  for (const bool has_data : {false, true}) {
+    const auto disk = disk_with_snapshot();
+    REQUIRE(datadir::write_damage_mark(*disk, "/data/member", "the files are gone").ok());
+    if (has_data) write_file(*disk, "/data/member/store/CURRENT", "MANIFEST-000001");
+    CHECK(datadir::restore_snapshot(*disk, options()).ok() != has_data);
+    CHECK(datadir::read_damage_mark(*disk, "/data/member").has_value() == has_data);
+  }
 }
 
 TEST_CASE("restore: the log goes to --wal-dir, however the path is written") {
