@@ -103,6 +103,7 @@ asio::awaitable<RepairResult> read_snapshot_page(peer::HttpClient* client, std::
   if (answer.status != 200) {
     const Outcome outcome = answer.status == 404   ? Outcome::kNoSnapshot
                             : answer.status == 410 ? Outcome::kRemoved
+                            : answer.status == 412 ? Outcome::kOtherCluster
                                                    : Outcome::kFailed;
     co_return RepairResult(outcome, Status(Code::kUnavailable, answer.body.substr(0, answer.body.find('\n'))));
   }
@@ -188,7 +189,9 @@ RepairResult fetch_through_client_urls(const cluster::Config& config, io::Disk& 
   if (!answer.ok()) return answer.status();
   const Result<PeerMemberList> listed = parse_members_response(*answer);
   if (!listed.ok()) return listed.status();
-  if (listed->cluster_id != request.plan.cluster_id) return Status(Code::kUnavailable, "it belongs to another cluster");
+  if (listed->cluster_id != request.plan.cluster_id) {
+    return {Outcome::kOtherCluster, Status(Code::kUnavailable, "it belongs to another cluster")};
+  }
   std::string why = "it has no client URL";
   for (const cluster::Member& member : listed->members) {
     if (member.id != request.peer.id && std::ranges::count(member.peer_urls, peer_url) == 0) continue;
@@ -227,7 +230,7 @@ FetchSnapshot fetch_from_peers(const cluster::Config& config, io::Disk& disk, pe
         fetched = fetch_through_client_urls(config, disk, dial_options, url, request);
       }
       const bool is_unreachable = fetched.error.code() == Code::kUnavailable || fetched.error.code() == Code::kDeadlineExceeded;
-      if (fetched.outcome != Outcome::kFailed || !is_unreachable) break;
+      if (fetched.outcome != Outcome::kOtherCluster && (fetched.outcome != Outcome::kFailed || !is_unreachable)) break;
     }
     return fetched;
   };

@@ -12,6 +12,7 @@
 #include "datadir/repair/repair_history.h"
 #include "datadir/repair/set_aside.h"
 #include "datadir/store_head.h"
+#include "datadir/takeover/downgrade_guard.h"
 #include "datadir/verdict.h"
 #include "io/tree.h"
 #include "raft/raft.h"
@@ -102,7 +103,7 @@ class StoreReplacement {
   }
 
   // The fetched database as a Raft snapshot.
-  Result<storage::SnapFile> describe_database(bool* is_removed) const {
+  Result<storage::SnapFile> describe_database(bool* is_removed) {
     if (Status usable = check_received_database(disk_, fetched_); !usable.ok()) return usable;
     const auto database = storage::bolt::DatabaseEngine::open_unchecked(disk_, fetched_);
     if (!database.ok()) return database.status();
@@ -115,6 +116,7 @@ class StoreReplacement {
     *is_removed = membership.is_removed(plan_.self);
     if (*is_removed) return unusable_snapshot("this member was removed from the cluster");
     if (membership.find(plan_.self) == nullptr) return unusable_snapshot("its snapshot does not list this member");
+    cluster_version_ = membership.cluster_version();
     storage::SnapFile snapshot{head->index, head->term, {}, cluster::v2_store_json(membership)};
     for (const auto& [id, member] : membership.members()) {
       (member.is_learner ? snapshot.conf_state.learners : snapshot.conf_state.voters).push_back(id);
@@ -157,6 +159,7 @@ class StoreReplacement {
     }
     const bool has_entry = term_in_log(log, fetched.index) == fetched.term;
     if (!has_entry) {
+      guard_before_snapshot(disk_, config_, cluster_version_);
       if (Status saved = storage::SnapDir(disk_, config_.snap_dir()).save(fetched); !saved.ok()) return saved;
     }
     const storage::WalSnapshot record{fetched.index, fetched.term, fetched.conf_state};
@@ -199,6 +202,7 @@ class StoreReplacement {
   const std::string store_ = config_.member_dir() + "/store";
   const std::string importing_ = store_ + kImportingSuffix;
   const std::string fetched_ = io::join(config_.member_dir(), kFetchedDatabaseName);
+  std::string cluster_version_;           // in the fetched database
   std::unique_ptr<io::File> store_lock_;  // null: there is no old store
 };
 
@@ -215,12 +219,13 @@ RepairResult repair_store(const cluster::Config& config, io::Disk& disk, const b
                           const FetchSnapshot& fetch, size_t attempt) {
   const Index applied_min = oldest_usable_index(config, disk, plan, attempt);
   std::string reasons;
-  bool has_running_peer = false;
+  bool has_running_peer = false, has_other_cluster = false;
   for (const cluster::Member& peer : plan.peers) {
     const std::string name = peer.name.empty() ? base::hex(peer.id.value()) : peer.name;
     RepairResult done = StoreReplacement(config, disk, clock, plan).from_peer(peer, name, applied_min, fetch);
     if (done.ok() || done.outcome == Outcome::kRemoved) return done;
     has_running_peer = has_running_peer || done.outcome == Outcome::kNoSnapshot;
+    has_other_cluster = has_other_cluster || done.outcome == Outcome::kOtherCluster;
     reasons += (reasons.empty() ? "" : "; ") + name + ": " + std::string(done.error.text());
   }
   // Go members may have applied an entry differently than we do, and a replay would repeat that divergence.
@@ -229,7 +234,10 @@ RepairResult repair_store(const cluster::Config& config, io::Disk& disk, const b
     if (done.ok()) return done;
     reasons += "; " + cause_of(done);
   }
-  return {has_running_peer ? Outcome::kNoSnapshot : Outcome::kFailed, Status(Code::kUnavailable, reasons)};
+  const Outcome outcome = has_running_peer    ? Outcome::kNoSnapshot
+                          : has_other_cluster ? Outcome::kOtherCluster
+                                              : Outcome::kFailed;
+  return {outcome, Status(Code::kUnavailable, reasons)};
 }
 
 }  // namespace datadir

@@ -40,9 +40,10 @@ struct RepairPlan {
 struct RepairResult {
   enum class Outcome {
     kDone,
-    kFailed,      // a later attempt may succeed
-    kNoSnapshot,  // a peer belongs to the cluster and runs, but has no way to give this member a snapshot
-    kRemoved,     // this member was removed from the cluster
+    kFailed,        // a later attempt may succeed
+    kNoSnapshot,    // a peer belongs to the cluster and runs, but has no way to give this member a snapshot
+    kOtherCluster,  // a member of another cluster answers at the address of a peer
+    kRemoved,       // this member was removed from the cluster
   };
   RepairResult(Outcome how, base::Status why) : outcome(how), error(std::move(why)) {}
   RepairResult(base::Status status) : RepairResult(status.ok() ? Outcome::kDone : Outcome::kFailed, status) {}
@@ -64,7 +65,7 @@ struct SnapshotRequest {
 using FetchSnapshot = std::function<RepairResult(const SnapshotRequest&)>;
 
 // Tries each peer once. `attempt` counts the calls from 0. The error gives the reason for each peer. The outcome is kNoSnapshot
-// if it was for any peer.
+// if it was for any peer, and otherwise kOtherCluster if that was.
 RepairResult repair_store(const cluster::Config& config, io::Disk& disk, const base::Clock& clock, const RepairPlan& plan,
                           const FetchSnapshot& fetch, size_t attempt);
 

@@ -14,8 +14,8 @@ constexpr std::string_view kGuardText =
     "Both write the database and remove this directory. Delete it by hand if Go etcd has run here since.\n";
 
 // A new cluster reports 3.0 until all members have answered; that is no sign of older members.
-bool admits_older_members(const cluster::Membership& membership) {
-  const std::optional<MinorVersion> version = parse_minor_version(membership.cluster_version());
+bool admits_older_members(std::string_view cluster_version) {
+  const std::optional<MinorVersion> version = parse_minor_version(cluster_version);
   return version && *version >= MinorVersion{3, 5} && *version < *parse_minor_version(cluster::kVersion);
 }
 
@@ -32,11 +32,15 @@ void place_guard(io::Disk& disk, const std::string& snap_dir) {
 
 void update_downgrade_guard(io::Disk& disk, const cluster::Config& config, const cluster::Membership& membership) {
   if (!membership.downgrade_target().empty()) return place_guard(disk, config.snap_dir());
-  if (!admits_older_members(membership)) remove_downgrade_guard(disk, config.snap_dir());
+  if (!admits_older_members(membership.cluster_version())) remove_downgrade_guard(disk, config.snap_dir());
 }
 
 void guard_before_snapshot(io::Disk& disk, const cluster::Config& config, const cluster::Membership& membership) {
-  if (admits_older_members(membership)) place_guard(disk, config.snap_dir());
+  guard_before_snapshot(disk, config, membership.cluster_version());
+}
+
+void guard_before_snapshot(io::Disk& disk, const cluster::Config& config, std::string_view cluster_version) {
+  if (admits_older_members(cluster_version)) place_guard(disk, config.snap_dir());
 }
 
 bool has_downgrade_guard(io::Disk& disk, const std::string& snap_dir) {

@@ -25,6 +25,7 @@ void update_downgrade_guard(io::Disk& disk, const cluster::Config& config, const
 // Before a snapshot is recorded in the log, and after a received one is installed: places the guard if the cluster's version
 // still admits older members. Up to then an older etcd can catch up from the database that it finds.
 void guard_before_snapshot(io::Disk& disk, const cluster::Config& config, const cluster::Membership& membership);
+void guard_before_snapshot(io::Disk& disk, const cluster::Config& config, std::string_view cluster_version);
 bool has_downgrade_guard(io::Disk& disk, const std::string& snap_dir);
 // After a current database was written.
 void remove_downgrade_guard(io::Disk& disk, const std::string& snap_dir);

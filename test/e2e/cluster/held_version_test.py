@@ -73,6 +73,19 @@ class HeldVersion(unittest.TestCase):
             shutil.rmtree(store_damage.store_of(member))
             self.assertEqual(member.start().ctl("get", "key", "--print-value-only").stdout, "value\n")
 
+    def test_a_repair_that_records_a_snapshot_places_the_guard(self):
+        with DisguisedCluster("3.5.37", HOLD) as cluster:
+            wait_until("version 3.5", lambda: cluster_versions(cluster) == {"3.5.0"})
+            member = cluster.ours
+            member.kill()
+            cluster.put("key", "value")
+            for other in cluster.others:
+                wait_until("the key", lambda: other.ctl("get", "key", check=False).stdout)
+            (store_damage.store_of(member) / "DAMAGED").write_text("a bad checksum")
+            self.assertFalse(guards(member))
+            store_damage.wait_until_repaired(member.launch())
+            self.assertTrue(guards(member))
+
     def test_a_diverged_store_is_not_left_for_go_etcd(self):
         with DisguisedCluster("3.5.37", HOLD) as cluster:
             wait_until("version 3.5", lambda: cluster_versions(cluster) == {"3.5.0"})
