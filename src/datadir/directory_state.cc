@@ -122,6 +122,7 @@ Result<DirectoryState> classify_with_log(const cluster::Config& config, io::Disk
     state.log_start = log.start.index;
     state.last_index = log.entries.empty() ? log.start.index : log.entries.back().index;
     state.log_is_empty = log.entries.empty() && log.state.empty() && log.start.index == base::Index(0);
+    if (log.entries.empty() && log.start.term == base::Term(1)) state.restored_voters = log.start.conf_state.voters;
     state.peers = find_peers(config, disk, log, state.self);
     state.store_damage = find_store_damage(config, disk, store, log, open_error);
     return Status();

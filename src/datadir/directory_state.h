@@ -37,6 +37,8 @@ struct DirectoryState {
   base::Index last_index;
   base::Term last_term;  // of the entry at last_index
   bool log_is_empty = false;
+  // Set if the log is as a restore leaves it: a snapshot of the founders' entries, and nothing after it.
+  std::vector<base::NodeId> restored_voters;
   // The other members, as far as the log, the .snap files and --initial-cluster name them. The id is kNoNode for those that
   // only the flag names. Empty if the log says that this member is alone.
   std::vector<cluster::Member> peers;

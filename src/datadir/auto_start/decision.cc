@@ -48,6 +48,13 @@ Responders responders_where(const LocalState& local, const Contacts& contacts, P
 
 bool is_running(const Report& report) { return report.state == State::kRunning || report.state == State::kPlain; }
 
+bool has_our_token(const LocalState& local, const Report& report) {
+  return report.state == State::kPlain || report.token_digest == local.token_digest;
+}
+
+// Its log goes beyond the founders' entries. A member that does not say is taken to have such a log.
+bool has_begun(const Report& report) { return report.last_term != base::Term(1); }
+
 const cluster::Member* find_member(const Report& report, base::NodeId id) {
   const auto found = std::ranges::find(report.members, id, &cluster::Member::id);
   return found == report.members.end() ? nullptr : &*found;
@@ -79,7 +86,9 @@ bool any_has_seen_running(const Responders& responders, base::NodeId id) {
 std::optional<Decision> avoid_duplicate_id(const LocalState& local, const Contacts& contacts) {
   std::optional<Decision> out;
   for (const Contact& contact : contacts) {
-    if (!contact.answer.ok() || contact.answer->id != local.id || contact.answer->cluster_id != local.cluster_id) continue;
+    if (!contact.answer.ok() || contact.answer->id != local.id) continue;
+    // Each copy of a restored directory draws a cluster id of its own.
+    if (contact.answer->cluster_id != local.cluster_id && local.restored_voters.empty()) continue;
     const std::string reason = label(contact) + " has a copy of the data directory of " + member_text(local.id);
     if (contact.answer->state == State::kRunning) return exclude(VolumeState::kDamaged, reason + ", and is running");
     if (contact.answer->name != local.name) out = wait_for(reason, "stop one of the two, and move its data directory away");
@@ -154,10 +163,28 @@ std::optional<Decision> avoid_earlier_incarnation(const LocalState& local, const
   return std::nullopt;
 }
 
+// Members that were restored together agree on a cluster id before they run (incarnation.h).
+Decision decide_restored(const LocalState& local, const Contacts& contacts, const Responders& same_cluster) {
+  if (const std::optional<uint64_t> cluster_id = find_restored_cluster(local, false, contacts)) {
+    Decision out = act(Action::kRename);
+    out.cluster_id = *cluster_id;
+    return out;
+  }
+  if (std::optional<Decision> earlier = avoid_earlier_incarnation(local, contacts, same_cluster)) return std::move(*earlier);
+  const size_t present = same_cluster.size() + 1, voters = local.restored_voters.size();
+  if (2 * present > voters) return act(Action::kRunFirst);
+  return wait_for("waiting for a quorum of the restored members: " + std::to_string(present) + " of " + std::to_string(voters) +
+                      " are here",
+                  "restore the same snapshot on the other members, with the same --initial-cluster and token, and start them; "
+                  "or, to join a cluster that runs already, move this data directory away");
+}
+
 Decision decide_restart(const LocalState& local, const Contacts& contacts) {
   if (std::optional<Decision> duplicate = avoid_duplicate_id(local, contacts)) return std::move(*duplicate);
   const Responders same_cluster =
       responders_where(local, contacts, [&](const Report& r) { return r.cluster_id == local.cluster_id; });
+  const bool cluster_has_begun = std::ranges::any_of(same_cluster, [](const Contact* c) { return has_begun(*c->answer); });
+  if (local.restored_voters.size() > 1 && !cluster_has_begun) return decide_restored(local, contacts, same_cluster);
   if (any_has_removed(same_cluster, local.id)) {
     return exclude(VolumeState::kRemoved, member_text(local.id) + " was removed from the cluster");
   }
@@ -381,15 +408,38 @@ std::optional<std::string> find_later_incarnation(const LocalState& local, const
   // A restored or forced log names only the members that have joined since, but the next restore may be on any founder.
   const bool may_follow_us = !contact.founder_name.empty() && local.term >= raft::kRestoredTermMin;
   if (!may_follow_us && !is_peer_in_log(local, contact)) return std::nullopt;
-  const bool knows_us = find_member(report, local.id) != nullptr || report.removed.contains(local.id);
+  const cluster::Member* const entry = find_member(report, local.id);
+  // That cluster may be waiting for this very log. And Go's etcdutl leaves no term that could show the order.
+  const bool may_await_us = entry != nullptr && entry->client_urls.empty();
+  if (!local.restored_voters.empty() && (may_await_us || local.term < raft::kRestoredTermMin)) return std::nullopt;
+  const bool knows_us = entry != nullptr || report.removed.contains(local.id);
   // A founding has no such term. So a volume that needs this address for a quorum may be older than ours despite its term.
-  const bool is_viable = report.leader != base::kNoNode || !lists_address(report, local);
+  const bool has_later_entries = local.term >= raft::kRestoredTermMin && report.last_term > local.term;
+  const bool is_viable = has_later_entries || report.leader != base::kNoNode || !lists_address(report, local);
   const bool is_later = report.cluster_id == local.cluster_id
                             ? report.applied_term > local.term && !knows_us
                             : report.term > local.term && report.term >= raft::kRestoredTermMin && is_viable;
   if (!is_later) return std::nullopt;
   return "this data directory is superseded: " + label(contact) + " belongs to cluster " + base::hex(report.cluster_id) +
          ", which was restored or forced without " + member_text(local.id);
+}
+
+// All members rank the ids alike, so they converge. A cluster in which this member id has run is from an earlier restore.
+std::optional<uint64_t> find_restored_cluster(const LocalState& local, bool runs, const std::vector<Contact>& contacts) {
+  using Rank = std::tuple<bool, bool, uint64_t>;  // has begun; runs; the id
+  Rank best{false, runs, local.cluster_id};
+  const Responders others = responders_where(local, contacts, [&](const Report& r) { return has_our_token(local, r); });
+  for (const Contact* contact : others) {
+    const Report& report = *contact->answer;
+    const Responders its_cluster =
+        responders_where(local, contacts, [&](const Report& r) { return r.cluster_id == report.cluster_id; });
+    const bool is_sibling = is_running(report) ? find_member(report, local.id) != nullptr
+                                               : !has_begun(report) && report.last_index == local.last_index &&
+                                                     std::ranges::count(local.restored_voters, report.id) > 0;
+    if (!is_sibling || any_has_seen_running(its_cluster, local.id)) continue;
+    best = std::max(best, Rank{has_begun(report), is_running(report), report.cluster_id});
+  }
+  return std::get<uint64_t>(best) == local.cluster_id ? std::nullopt : std::optional(std::get<uint64_t>(best));
 }
 
 Decision decide(const LocalState& local, const std::vector<Contact>& contacts) {
@@ -401,9 +451,8 @@ Decision decide(const LocalState& local, const std::vector<Contact>& contacts) {
                     "restart; to go back to this data instead, stop that cluster, and restart the old members without the "
                     "file member/EXCLUDED");
   }
-  const auto has_our_token = [&](const Report& r) { return r.state == State::kPlain || r.token_digest == local.token_digest; };
   const Responders running =
-      responders_where(local, contacts, [&](const Report& r) { return is_running(r) && has_our_token(r); });
+      responders_where(local, contacts, [&](const Report& r) { return is_running(r) && has_our_token(local, r); });
   if (!running.empty()) return decide_join(local, running);
   if (const Responders foreign = responders_where(local, contacts, is_running); !foreign.empty()) {
     return wait_for(label(*foreign[0]) + " belongs to another cluster, " + base::hex(foreign[0]->answer->cluster_id) +

@@ -28,13 +28,13 @@ struct LocalState {
   base::NodeId id;          // kLog: from the log; otherwise an id that has never been used in Raft
   uint64_t cluster_id = 0;  // kLog and kRemoved
   bool log_is_empty = false;
-  base::Term term;                     // kLog: the highest in the log
-  base::Term last_term;                // kLog: of the last entry
-  base::Index last_index;              // kLog
-  std::vector<cluster::Member> peers;  // the other members that the log names
-  bool is_restored_alone = false;      // kLog: as a restore of a cluster of one has left it
-  bool is_forced = false;              // --force-new-cluster is set, and there is a log, sound or not
-  std::string damage;                  // kDamaged, kRemoved and kSuperseded: what is wrong
+  base::Term term;                            // kLog: the highest in the log
+  base::Term last_term;                       // kLog: of the last entry
+  base::Index last_index;                     // kLog
+  std::vector<cluster::Member> peers;         // the other members that the log names
+  std::vector<base::NodeId> restored_voters;  // kLog: set while the log has no entry since its restore
+  bool is_forced = false;                     // --force-new-cluster is set, and there is a log, sound or not
+  std::string damage;                         // kDamaged, kRemoved and kSuperseded: what is wrong
 
   bool has_listened = false;  // for long enough that the members of an existing cluster would have connected
   // nullopt: not read yet. Ok: there is no backup URL, or it holds no cluster. Otherwise why it forbids founding.
@@ -52,6 +52,8 @@ struct Decision {
   enum class Action {
     kWait,
     kRun,          // start on the existing log
+    kRunFirst,     // the same, as one of the first of a restored cluster: at the term of a new incarnation
+    kRename,       // give the restored log the id `cluster_id`
     kBootstrap,    // set old data aside, create a log for `bootstrap`, and start
     kRequestJoin,  // send a JoinRequest for `cluster_id` to `urls`
     kExclude,      // the log must never run again: record `volume` and `reason`, and go on under a new id
@@ -78,6 +80,10 @@ inline constexpr std::string_view kQuorumRemedy =
 // Why this log must not run again, if `contact` is at the address of one of its members and belongs to a later incarnation of
 // the cluster. Uses only the id, peer URLs, cluster id, term, token and peers of `local`.
 std::optional<std::string> find_later_incarnation(const LocalState& local, const Contact& contact);
+
+// The cluster id that a member which was restored with others should take instead of its own. Uses only the id, cluster id,
+// token, last index and restored voters of `local`. `runs`: this member runs.
+std::optional<uint64_t> find_restored_cluster(const LocalState& local, bool runs, const std::vector<Contact>& contacts);
 
 // REQUIRES: `contacts` has every founder.
 Decision decide(const LocalState& local, const std::vector<Contact>& contacts);

@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "datadir/data_dir.h"
+#include "datadir/verdict.h"
 #include "etcdserver.pb.h"
 #include "io/mem_disk.h"
 
@@ -13,6 +14,8 @@ using base::Result;
 using base::Status;
 
 constexpr size_t kRestoredLogBytesMax = 64 << 10;
+
+std::string renamed_path(const cluster::Config& config) { return io::join(config.member_dir(), "RENAMED"); }
 
 Result<std::string> first_segment(io::Disk& disk, const std::string& dir) {
   const Result<std::vector<std::string>> names = disk.list(dir);
@@ -57,11 +60,17 @@ Status rename_restored_cluster(const cluster::Config& config, io::Disk& disk, ui
   etcdserverpb::Metadata metadata;
   VERIFY(old.entries.empty() && metadata.ParseFromString(old.metadata));
   metadata.set_clusterid(cluster_id);
-  const storage::HardState state{std::max(term, old.state.term), base::kNoNode, old.start.index};
+  const storage::HardState state{std::max(term, old.state.term), term > old.state.term ? base::kNoNode : old.state.vote,
+                                 old.start.index};
   const Result<std::string> bytes = encode_log(metadata.SerializeAsString(), old.start, state);
   if (!bytes.ok()) return bytes.status();
   const Result<std::string> segment = first_segment(disk, config.effective_wal_dir());
-  return segment.ok() ? io::write_file_durably(disk, *segment, *bytes) : segment.status();
+  const Status written = segment.ok() ? io::write_file_durably(disk, *segment, *bytes) : segment.status();
+  // After a crash in between, the next start draws another id. This one has not been used.
+  if (!written.ok() || was_renamed(config, disk)) return written;
+  return io::write_file_durably(disk, renamed_path(config), "the cluster id has been replaced since the restore\n");
 }
+
+bool was_renamed(const cluster::Config& config, io::Disk& disk) { return read_verdict(disk, renamed_path(config)).has_value(); }
 
 }  // namespace datadir::auto_start

@@ -4,7 +4,9 @@
 //   restored    a random cluster id, which the transport checks        its term, which is the time in seconds
 //   forced      the removal of all other members (force_new_cluster.h)     the same
 //
-// A restore of several members keeps its ids, because they would have to agree on a new one. Blocking; both changes are atomic.
+// Members that were restored together each draw an id, and take a better one (decision.h) for as long as their logs have no new
+// entry. That is safe: such a member has acknowledged nothing, it keeps its term and vote, and a quorum that has stored an
+// entry never changes its id, so only one id can ever commit. Blocking; both changes are atomic.
 #pragma once
 
 #include <cstdint>
@@ -20,5 +22,7 @@ namespace datadir::auto_start {
 base::Status raise_term(const cluster::Config& config, io::Disk& disk, base::Term term);
 // The same, and replaces the cluster id. REQUIRES: the log is as a restore has left it.
 base::Status rename_restored_cluster(const cluster::Config& config, io::Disk& disk, uint64_t cluster_id, base::Term term);
+// Whether that was done since the restore. Kept in the file member/RENAMED.
+bool was_renamed(const cluster::Config& config, io::Disk& disk);
 
 }  // namespace datadir::auto_start

@@ -84,11 +84,12 @@ Status Starter::open(const WaitForLock& wait_for_lock) {
 
 Status Starter::inspect(const WaitForLock& wait_for_lock) {
   if (Status status = inspect_volume(config_, parts_.disk, wait_for_lock, &local_); !status.ok()) return status;
-  if (local_.volume == VolumeState::kLog && local_.is_restored_alone) {
+  if (local_.volume == VolumeState::kLog && !local_.restored_voters.empty()) {
     if (Status begun = begin_incarnation(); !begun.ok()) return begun;
   }
   for (const cluster::Member& peer : local_.peers) add_contact(peer.peer_urls);
-  exclusion_.emplace(parts_.disk, parts_.loop, exclusion_path(config_));
+  // The log may be all that is left, in a separate --wal-dir.
+  exclusion_.emplace(parts_.disk, parts_.loop, exclusion_path(config_), Verdict::Directory::kCreate);
   if (local_.volume == VolumeState::kLog && exclusion_->holds() && !local_.is_forced) {
     Exclusion found = parse_exclusion(*exclusion_->text());
     local_.volume = found.volume;
@@ -109,13 +110,21 @@ base::Term Starter::term_of_the_time() const {
 
 // A restore computes the ids from the flags, so each one would get the same.
 Status Starter::begin_incarnation() {
+  const bool is_alone = local_.restored_voters.size() == 1;
+  if (is_alone) local_.restored_voters.clear();  // There is nobody to agree with.
+  // A forced start finds longer logs by the cluster id.
+  const bool keeps_id =
+      is_alone ? local_.cluster_id != cluster::cluster_id({local_.id}) : local_.is_forced || was_renamed(config_, parts_.disk);
+  if (keeps_id) return {};
   const uint64_t cluster_id = rng_.next() | 1;
-  const base::Term term = term_of_the_time();
+  return rename_cluster(cluster_id, is_alone ? term_of_the_time() : local_.term);
+}
+
+Status Starter::rename_cluster(uint64_t cluster_id, base::Term term) {
   if (Status renamed = rename_restored_cluster(config_, parts_.disk, cluster_id, term); !renamed.ok()) return renamed;
   base::log::info("gave the restored cluster a new id", {{"cluster-id", base::hex(cluster_id)}});
   local_.cluster_id = cluster_id;
   local_.term = term;
-  local_.is_restored_alone = false;
   log_fingerprint_ = log_fingerprint(config_, parts_.disk);
   return {};
 }
@@ -233,6 +242,11 @@ void Starter::step() {
     case Decision::Action::kRun:
       if (!local_.is_forced || local_.volume != VolumeState::kLog || local_.log_is_empty) return finish(Status());
       return finish(raise_term(config_, parts_.disk, term_of_the_time()));
+    case Decision::Action::kRunFirst:
+      return finish(raise_term(config_, parts_.disk, term_of_the_time()));
+    case Decision::Action::kRename:
+      if (Status renamed = rename_cluster(decision.cluster_id, local_.term); !renamed.ok()) return finish(renamed);
+      return begin_round();
     case Decision::Action::kBootstrap:
       return finish(prepare_start(decision.bootstrap));
     case Decision::Action::kRequestJoin:
@@ -246,7 +260,7 @@ void Starter::step() {
       (void)save_verdicts();  // The next step tries again.
       return begin_round();
     case Decision::Action::kReadBackup:
-      reason_ = "reading the backup";
+      set_reason("reading the backup");
       return parts_.read_backup([this](const Status& backup) {
         local_.backup = backup;
         backup_read_at_ = parts_.loop.clock().now();
@@ -281,8 +295,6 @@ void Starter::exclude_log(const Decision& decision) {
   local_.volume = decision.volume;
   local_.damage = decision.reason;
   has_id_of_log_ = decision.volume != VolumeState::kSuperseded;  // That one waits, and needs no id.
-  // The log may be all that is left, in a separate --wal-dir. A failure shows when the verdict is written.
-  (void)io::make_dirs(parts_.disk, config_.member_dir());
   exclusion_->set(to_text(Exclusion{decision.volume, decision.reason}));
 }
 
@@ -309,8 +321,12 @@ Status Starter::prepare_start(const Bootstrap& bootstrap) {
   return prepare_first_start(config_, parts_.disk, bootstrap);
 }
 
+void Starter::set_reason(const std::string& reason) {
+  if (std::exchange(reason_, reason) != reason && parts_.on_reason) parts_.on_reason(reason);
+}
+
 void Starter::wait(const std::string& reason, const std::string& remedy) {
-  reason_ = reason;
+  set_reason(reason);
   const base::Instant now = parts_.loop.clock().now();
   if (logged_reason_.empty() || now - logged_at_ >= (reason == logged_reason_ ? kLogIntervalMax : kLogIntervalMin)) {
     base::log::write(remedy.empty() ? base::log::Level::kInfo : base::log::Level::kWarn, "waiting to start",

@@ -32,6 +32,7 @@ class Starter {
     // Calls back later with a value for LocalState::backup. Null: there is no backup URL.
     std::function<void(Done)> read_backup;
     uint64_t seed;
+    std::function<void(const std::string&)> on_reason = nullptr;  // called when reason() changes
   };
 
   Starter(const cluster::Config& config, Parts parts) : config_(config), parts_(std::move(parts)), rng_(parts_.seed) {}
@@ -52,6 +53,7 @@ class Starter {
  private:
   base::Status inspect(const WaitForLock& wait);
   base::Status begin_incarnation();
+  base::Status rename_cluster(uint64_t cluster_id, base::Term term);
   base::Term term_of_the_time() const;
   void remember_contacts();
   void add_contact(const std::vector<std::string>& urls);
@@ -65,6 +67,7 @@ class Starter {
   base::Status save_verdicts();
   base::Status take_new_id(const std::string& reason);
   base::Status prepare_start(const Bootstrap& bootstrap);
+  void set_reason(const std::string& reason);
   void wait(const std::string& reason, const std::string& remedy);
   void finish(base::Status status);
 

@@ -104,6 +104,7 @@ Status inspect_volume(const cluster::Config& config, io::Disk& disk, const WaitF
   using Log = DirectoryState::Log;
   local->is_forced = config.force_new_cluster && (state->log == Log::kSound || state->log == Log::kDamaged);
   local->log_is_empty = state->log_is_empty;
+  local->restored_voters.clear();
   if (state->log == Log::kNone) {
     local->volume = VolumeState::kEmpty;
   } else if (state->log != Log::kSound) {
@@ -118,8 +119,7 @@ Status inspect_volume(const cluster::Config& config, io::Disk& disk, const WaitF
     local->last_index = state->last_index;
     local->last_term = state->last_term;
     local->peers = state->peers;
-    local->is_restored_alone = state->peers.empty() && state->last_index == state->log_start &&
-                               state->last_term == base::Term(1) && state->cluster_id == cluster::cluster_id({state->self});
+    if (!read_first_start(config, disk).ok()) local->restored_voters = state->restored_voters;
     std::erase_if(local->peers, [](const cluster::Member& peer) { return peer.id == base::kNoNode || peer.peer_urls.empty(); });
   }
   return {};

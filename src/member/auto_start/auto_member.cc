@@ -3,6 +3,7 @@
 #include <openssl/crypto.h>
 
 #include <algorithm>
+#include <utility>
 
 #include "base/bytes.h"
 #include "base/log.h"
@@ -251,6 +252,16 @@ void AutoMember::leave_if_superseded(const std::vector<std::string>& urls, const
   local.term = parts_.driver.term();
   local.token_digest = auto_start::token_digest(parts_.config.initial_cluster_token);
   for (const auto& [id, member] : parts_.membership.members()) local.peers.push_back(member);
+  const raft::MemoryLog& log = parts_.driver.log();
+  local.last_index = log.last_index();
+  if (log.first_index() > local.last_index && log.term(local.last_index) == base::Term(1)) {
+    for (const cluster::Member& member : local.peers) local.restored_voters.push_back(member.id);
+    if (start_over_ && auto_start::find_restored_cluster(local, true, {contact})) {
+      base::log::warn("starting over: the other restored members have agreed on another cluster id",
+                      {{"cluster-id", base::hex(contact.answer->cluster_id)}});
+      return std::exchange(start_over_, nullptr)();
+    }
+  }
   const std::optional<std::string> reason = auto_start::find_later_incarnation(local, contact);
   if (!reason) return;
   auto_start::exclude_running_member(parts_.config, parts_.environment.files, parts_.environment.loop,

@@ -53,6 +53,8 @@ class AutoMember {
   // The core loop must not run after this or one of its parts is destroyed.
   explicit AutoMember(Parts parts);
 
+  // `start_over` closes this member, so that it takes the cluster id that the members which were restored with it have.
+  void set_start_over(std::function<void()> start_over) { start_over_ = std::move(start_over); }
   datadir::auto_start::Report report() const;
   // Makes the next membership change for the member that sent `body`, a JoinRequest. Errors: kInvalidArgument,
   // kPermissionDenied; others may be retried.
@@ -76,6 +78,7 @@ class AutoMember {
   bool is_learner() const { return parts_.membership.is_learner(self()); }
 
   const Parts parts_;
+  std::function<void()> start_over_;  // null once it has run
   size_t joins_ = 0;
   bool promotion_step_running_ = false;
   std::optional<base::Instant> caught_up_since_;

@@ -275,6 +275,43 @@ class AutoStart(unittest.TestCase):
                     self.wait_for_log(member, "promoted this member to a voter" if restores == 1 else harness.READY)
                     self.assertEqual(member.ctl("get", "restores", "--consistency=s").stdout, f"restores\n{restores}\n")
 
+    def test_each_restore_of_several_members_is_a_new_cluster(self):
+        with Cluster(AUTO) as cluster:
+            first, second, late = cluster.members
+            saved = first.root / "saved.db"
+            cluster.put("key", "value", at=first)
+            first.ctl("snapshot", "save", str(saved))
+            cluster_ids = set()
+
+            def restore(member):
+                done = harness.run_server("snapshot", "restore", str(saved), f"--data-dir={member.data_dir}",
+                                          f"--name={member.name}", f"--initial-cluster={cluster.initial()}",
+                                          f"--initial-advertise-peer-urls={member.peer_url}", seconds=SECONDS_MAX)
+                self.assertEqual(done.returncode, 0, done.stderr)
+                return member.launch()
+
+            for restores in (1, 2):
+                term = int(first.status()["raftTerm"])
+                for member in cluster.members:
+                    member.kill()
+                    member.data_dir.rename(member.root / f"before-{restores}")
+                wait_until("a time after that term", lambda: time.time() > term + 1)
+                self.assert_waiting(restore(first), "waiting for a quorum of the restored members")
+                self.wait_for_log(restore(second), harness.READY)
+                cluster.put("restores", str(restores), at=second)
+                self.wait_for_log(restore(late), harness.READY)
+                self.assertEqual(late.ctl("get", "restores").stdout, f"restores\n{restores}\n")
+                self.wait_for_key(late)
+                cluster_ids |= {member.status()["header"]["cluster_id"] for member in cluster.members}
+                self.assertEqual(len(cluster_ids), restores)
+            for member in (second, late):
+                wipe(member)
+                (member.root / "before-2").rename(member.data_dir)
+                member.flags.append(LONG_TIMEOUT)
+            for member in (second, late):
+                self.assert_waiting(member.launch(), "this data directory is superseded")
+            self.assertEqual(first.ctl("get", "restores", "--consistency=s").stdout, "restores\n2\n")
+
     def test_a_restored_or_forced_volume_gives_way_to_a_restore_on_another_host(self):
         with Cluster(AUTO) as cluster:
             first, second, third = cluster.members

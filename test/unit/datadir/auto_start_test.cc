@@ -80,6 +80,29 @@ struct Round {
     report.last_index = base::Index(index);
     return report;
   }
+  // m1 was restored with m2 and m3, has drawn the cluster id 50.
+  void is_restored() {
+    has_log();
+    local.cluster_id = 50;
+    local.term = base::Term(1'800'000'000);
+    local.last_term = base::Term(1);
+    local.last_index = base::Index(3);
+    local.restored_voters = {NodeId(1), NodeId(2), NodeId(3)};
+  }
+  Report& waits_as_restored(size_t n, uint64_t as_cluster) {
+    Report& report = has_entries(n, 1, 3);
+    report.state = State::kHasData;
+    report.leader = base::kNoNode;
+    report.cluster_id = as_cluster;
+    return report;
+  }
+  Report& runs_since(size_t n, uint64_t term, bool with_us) {
+    Report& report = has_entries(n, term, 100);
+    report.cluster_id = 7;
+    report.term = base::Term(term);
+    if (with_us) report.members[0].client_urls = {"http://client"};
+    return report;
+  }
   void is_forced() {
     has_log();
     local.is_forced = true;
@@ -170,6 +193,19 @@ TEST_CASE("auto start: what a member does after a round") {
        [](Round& r) { r.has_log(), r.was_restored(2, 5), r.runs(3, NodeId(1)).removed = {NodeId(2)}; }, Action::kRun, ""},
       {"a restore that waits for a running cluster",
        [](Round& r) { r.has_log(), r.was_restored(2, 5).state = State::kHasData, r.runs(3, NodeId(1)); }, Action::kRun, ""},
+      {"restored, alone so far", [](Round& r) { r.is_restored(); }, Action::kWait, "1 of 3"},
+      {"restored, with a quorum", [](Round& r) { r.is_restored(), r.waits_as_restored(2, 50); }, Action::kRunFirst, ""},
+      {"restored, a higher id", [](Round& r) { r.is_restored(), r.waits_as_restored(2, 51); }, Action::kRename, ""},
+      {"restored, a lower id", [](Round& r) { r.is_restored(), r.waits_as_restored(2, 49); }, Action::kWait, "1 of 3"},
+      {"restored, late", [](Round& r) { r.is_restored(), r.runs_since(2, 1'800'000'100, false); }, Action::kRename, ""},
+      {"restored, late, beside a member that is starting",
+       [](Round& r) { r.is_restored(), r.runs_since(2, 1'800'000'100, false).state = State::kHasData; }, Action::kWait,
+       "1 of 3"},
+      {"restored beside the old cluster", [](Round& r) { r.is_restored(), r.runs_since(2, 1'700'000'000, true); },
+       Action::kWait, "1 of 3"},
+      {"restored, and not started before the next restore",
+       [](Round& r) { r.is_restored(), r.runs_since(2, 1'800'000'100, true), r.waits_as_restored(3, 50); }, Action::kExclude,
+       "superseded"},
       {"a removed log", [](Round& r) { r.has_log(), r.runs(2, kOldSelf).removed = {NodeId(1)}; }, Action::kExclude, "removed"},
       {"a log of another cluster", [](Round& r) { r.has_log(), r.runs(2, kOldSelf).cluster_id = 5; }, Action::kWait, "belongs"},
   };
