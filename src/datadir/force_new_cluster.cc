@@ -226,4 +226,20 @@ Status force_new_cluster(DataDir* data) {
   return {};
 }
 
+void warn_of_running_members(const cluster::Membership& before, const PeerGetter& ask) {
+  for (const auto& [id, member] : before.members()) {
+    const Result<net::Urls> urls = net::parse_urls(member.peer_urls);
+    if (id == before.self() || !urls.ok() || urls->empty()) continue;
+    const Result<peer::Answer> answer = ask(urls->front(), "/members", kBootstrapPeerTimeout);
+    const Result<PeerMemberList> listed = answer.ok() ? parse_members_response(*answer) : answer.status();
+    if (!listed.ok() || listed->cluster_id != before.cluster_id()) continue;
+    base::log::error("forcing a new cluster although a member of the old one is running; writes that only it has are lost",
+                     {{"member-id", base::hex(id.value())},
+                      {"address", urls->front().text},
+                      {"remedy",
+                       "unless this is a copy that is meant to run apart, keep that member's data directory, and compare the "
+                       "revisions before clients write; remove --force-new-cluster after this start"}});
+  }
+}
+
 }  // namespace datadir

@@ -9,6 +9,8 @@
 #include <vector>
 
 #include "base/ids.h"
+#include "cluster/membership.h"
+#include "datadir/bootstrap.h"
 #include "datadir/data_dir.h"
 #include "raft/types.h"
 #include "storage/raft_state.h"
@@ -26,5 +28,9 @@ std::vector<raft::ConfChange> changes_to_be_alone(const raft::ConfState& state, 
 // Changes the log in `data`, on disk and in memory. Blocking. Returns disk errors, and kFailedPrecondition for a member that
 // was removed from its cluster. REQUIRES: the log has entries or a snapshot.
 base::Status force_new_cluster(DataDir* data);
+
+// Logs an error for each member of `before`, the list before the forced start, that still runs. It is no reason to refuse: etcd
+// does not, and a copy of a running cluster's data is commonly started this way. Blocks for a second for each silent member.
+void warn_of_running_members(const cluster::Membership& before, const PeerGetter& ask);
 
 }  // namespace datadir

@@ -47,6 +47,11 @@ bool has_lost_quorum_of(const std::set<base::NodeId>& voters, const std::set<bas
   return !voters.empty() && static_cast<size_t>(left) <= voters.size() / 2;
 }
 
+bool has_term_of_forced_start(base::Term own, base::Term reported) {
+  constexpr uint64_t kMissedElectionsMax = 5;
+  return reported >= raft::kRestoredTermMin && reported > own + kMissedElectionsMax;
+}
+
 void check_forced_out(member::Node& node, std::function<void(bool is_forced_out)> done) {
   if (is_superseded(node)) return done(true);
   const auto& members = node.membership().members();
@@ -56,9 +61,10 @@ void check_forced_out(member::Node& node, std::function<void(bool is_forced_out)
     if (!member.is_learner) inquiry->voters.insert(id);
     if (id != node.id()) ++inquiry->pending;
   }
-  const auto on_answer = [inquiry](const base::Result<peer::Answer>& answer) {
+  const auto on_answer = [inquiry, term = node.term()](const base::Result<peer::Answer>& answer) {
     const auto report = datadir::auto_start::parse_report(answer.ok() ? answer->body : std::string());
-    const bool is_forced_out = report.ok() && has_lost_quorum_of(inquiry->voters, report->removed);
+    const bool is_forced_out =
+        report.ok() && (has_lost_quorum_of(inquiry->voters, report->removed) || has_term_of_forced_start(term, report->term));
     if ((--inquiry->pending == 0 || is_forced_out) && inquiry->done) std::exchange(inquiry->done, nullptr)(is_forced_out);
   };
   peer::Question question;

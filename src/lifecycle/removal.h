@@ -16,6 +16,10 @@ namespace lifecycle {
 // left, it is very unlikely to have been that. `removed` is what another member reports.
 bool has_lost_quorum_of(const std::set<base::NodeId>& voters, const std::set<base::NodeId>& removed);
 
+// A forced start raises the term to the time in seconds, and an election only by one. This shows a forced start that has
+// removed no voter, such as that of a single voter with a learner.
+bool has_term_of_forced_start(base::Term own, base::Term reported);
+
 // Asks the other members, and calls `done` once. Without an answer, a removal counts as an operator's.
 void check_forced_out(member::Node& node, std::function<void(bool is_forced_out)> done);
 

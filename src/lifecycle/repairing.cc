@@ -13,6 +13,7 @@
 #include "lifecycle/leader_snapshot.h"
 #include "lifecycle/peer_link.h"
 #include "lifecycle/ports.h"
+#include "lifecycle/probes.h"
 #include "lifecycle/standby.h"
 #include "lifecycle/steps.h"
 #include "member/metrics.h"
@@ -26,38 +27,10 @@ using datadir::RepairResult;
 
 constexpr base::Duration kRepairPauseMin = std::chrono::milliseconds(100), kRepairPauseMax = std::chrono::seconds(2);
 constexpr base::Duration kRepairLogInterval = std::chrono::seconds(30);
-constexpr base::Duration kRecordRetryInterval = std::chrono::milliseconds(500);
 constexpr const char* kRepairFailed = "cannot repair the store";
-
-class Recording {
- public:
-  Recording(const StepContext& context, const std::string& verdict)
-      : standby_(context), member_dir_(context.config.member_dir()), verdict_(verdict) {}
-
-  Event run() {
-    const uint64_t repairs = datadir::load_repair_history(standby_.runtime().disk(), member_dir_).total;
-    const base::Status served = standby_.serve_probes(Standby::Probes::kPlainClientPorts, [repairs] {
-      return Condition{"etcdserver: this member's store is damaged, and its disk cannot be written; see the log", repairs};
-    });
-    return standby_.run([&] { served.ok() ? attempt() : standby_.finish(Failure{served, kRepairFailed}); });
-  }
-
- private:
-  void attempt() {
-    Runtime& runtime = standby_.runtime();
-    const base::Status written = datadir::write_damage_mark(runtime.disk(), member_dir_, verdict_);
-    if (written.ok()) return standby_.finish(event::Done());
-    if (runtime.clock().now() >= next_log_at_) {
-      next_log_at_ = runtime.clock().now() + kRepairLogInterval;
-      base::log::error("cannot mark the store for a repair; check the disk", {{"cause", verdict_}, {"error", written}});
-    }
-    runtime.loop().after(kRecordRetryInterval, [this] { attempt(); });
-  }
-
-  Standby standby_;
-  const std::string member_dir_, verdict_;
-  base::Instant next_log_at_{};
-};
+constexpr const char* kDisplacedAdvice =
+    "if the cluster was restored without this member, its data is superseded: move the data directory away, and add the "
+    "member to the restored cluster";
 
 // The last resort, with what it needs of a member. The repair's worker is busy with attempts, so this has its own.
 struct LeaderSnapshotSource {
@@ -81,7 +54,7 @@ class Repair {
   Event run();
 
  private:
-  Condition condition() const;
+  web::Outage outage() const;
   void start();
   void attempt();
   void finish_attempt(const RepairResult& result, base::Duration took);
@@ -102,13 +75,13 @@ class Repair {
 };
 
 Event Repair::run() {
-  const base::Status served = standby_.serve_probes(Standby::Probes::kPlainClientPorts, [this] { return condition(); });
+  const base::Status served = context_.probes.answer(Probes::Clients::kReject, outage());
   return standby_.run([&] { served.ok() ? start() : standby_.finish(Failure{served, kRepairFailed}); });
 }
 
-Condition Repair::condition() const {
+web::Outage Repair::outage() const {
   const char* const reason =
-      attempts_ > 1 ? "etcdserver: this member's store is damaged; waiting for a healthy member to repair it from, see the log"
+      attempts_ > 0 ? "etcdserver: this member's store is damaged; waiting for a healthy member to repair it from, see the log"
                     : "etcdserver: this member's store is damaged and is being repaired";
   return {reason, history_.total};
 }
@@ -156,15 +129,21 @@ void Repair::finish_attempt(const RepairResult& result, base::Duration took) {
   if (result.ok()) return standby_.finish(event::Done());
   if (result.outcome == RepairResult::Outcome::kRemoved) return standby_.finish(on_removed(result.error));
   if (result.outcome == RepairResult::Outcome::kNoSnapshot && leader_ == nullptr) request_leader_snapshot();
+  const bool is_displaced = result.outcome == RepairResult::Outcome::kOtherCluster;
+  // The waiting step finds out whether that cluster has superseded this one. If not, it leads back here, so it is not hurried.
+  if (is_displaced && datadir::auto_start::is_enabled(context_.config) && pause_ >= kRepairPauseMax) {
+    return standby_.finish(event::Done());
+  }
+  context_.probes.set_outage(outage());
   const base::Instant now = runtime_.clock().now();
   if (result.error.text() != last_error_ || now >= next_log_at_) {
     last_error_ = result.error.text();
     next_log_at_ = now + kRepairLogInterval;
+    const std::string advice = is_displaced ? kDisplacedAdvice
+                                            : "start a member whose data is sound; if there is none, stop this one and " +
+                                                  std::string(storage::kRecoveryAdvice);
     base::log::warn("waiting for a healthy member to repair the store from",
-                    {{"cause", plan_.cause},
-                     {"error", result.error},
-                     {"advice", "start a member whose data is sound; if there is none, stop this one and " +
-                                    std::string(storage::kRecoveryAdvice)}});
+                    {{"cause", plan_.cause}, {"error", result.error}, {"advice", advice}});
   }
   pause_ = std::clamp(2 * pause_, kRepairPauseMin, kRepairPauseMax);
   // An attempt that fails late, as on a full disk, has cost a peer a whole snapshot.
@@ -194,12 +173,20 @@ void Repair::request_leader_snapshot() {
 }  // namespace
 
 Event record_verdict(const StepContext& context, const std::string& verdict) {
-  io::RealDisk disk;
+  Standby standby(context);
+  Runtime& runtime = standby.runtime();
   const std::string dir = context.config.member_dir();
   // A mark that is there already is durable once its directory is. Writing it again would need space.
-  const bool is_marked = datadir::read_damage_mark(disk, dir) && disk.sync_dir(dir + "/store").ok();
-  if (is_marked || datadir::write_damage_mark(disk, dir, verdict).ok()) return event::Done();
-  return Recording(context, verdict).run();
+  if (datadir::read_damage_mark(runtime.disk(), dir) && runtime.disk().sync_dir(dir + "/store").ok()) return event::Done();
+  const std::unique_ptr<datadir::Verdict> mark = datadir::hold_damage_mark(runtime.disk(), runtime.loop(), dir, verdict);
+  if (mark->saved().ok()) return event::Done();
+  base::log::error("cannot mark the store for a repair; check the disk", {{"cause", verdict}, {"error", mark->saved()}});
+  const web::Outage outage{"etcdserver: this member's store is damaged, and its disk cannot be written; see the log",
+                           datadir::load_repair_history(runtime.disk(), dir).total};
+  const base::Status served = context.probes.answer(Probes::Clients::kReject, outage);
+  if (!served.ok()) return Failure{served, kRepairFailed};
+  mark->set_on_saved([&standby] { standby.finish(event::Done()); });
+  return standby.run([] {});
 }
 
 Event repair(const StepContext& context, const datadir::RepairPlan& plan) { return Repair(context, plan).run(); }

@@ -10,6 +10,7 @@
 #include "datadir/takeover/outdated_database.h"
 #include "io/real_disk.h"
 #include "lifecycle/ports.h"
+#include "lifecycle/probes.h"
 #include "lifecycle/service.h"
 #include "lifecycle/steps.h"
 #include "rpc/memory_budget.h"
@@ -20,11 +21,12 @@ namespace {
 class Runner {
  public:
   Runner(cluster::Config config, const Observer& observer, const std::stop_token& stop)
-      : config_(std::move(config)), observer_(observer), context_{config_, ports_, stop} {}
+      : config_(std::move(config)), observer_(observer), context_{config_, ports_, probes_, stop} {}
   void run(StateMachine& machine);
 
  private:
   Event carry_out(const StateMachine& machine);
+  Failure hold_clients();
   Event open();
   Event serve();
   bool close();
@@ -34,6 +36,7 @@ class Runner {
   const Observer& observer_;
   io::RealDisk disk_;
   Ports ports_;
+  Probes probes_{config_, ports_};
   const StepContext context_;
   member::History history_;           // outlasts a repair
   std::unique_ptr<Service> service_;  // from opening to the end of serving
@@ -45,6 +48,9 @@ void Runner::run(StateMachine& machine) {
   if (const Failure failure = ports_.bind(config_); !failure.error.ok()) return machine.step(failure);
   ports_.fill_in_advertised(&config_.advertise_client_urls);
   config_.was_forced = config_.force_new_cluster;
+  if (machine.state() == State::kInspecting) {
+    if (const Failure failure = hold_clients(); !failure.error.ok()) return machine.step(failure);
+  }
   while (!machine.has_ended()) {
     observer_.on_state(machine.state(), machine.failure());
     config_.force_new_cluster = machine.forces_new_cluster();
@@ -62,6 +68,7 @@ Event Runner::carry_out(const StateMachine& machine) {
     case State::kInspecting:
       return inspect(config_, disk_, context_.wait_for_store(), machine.open_error());
     case State::kOpening:
+      if (Failure failure = hold_clients(); !failure.error.ok()) return failure;
       return open();
     case State::kServing:
       return serve();
@@ -74,6 +81,11 @@ Event Runner::carry_out(const StateMachine& machine) {
       break;
   }
   base::fatal("a member that has ended has no step");
+}
+
+Failure Runner::hold_clients() {
+  const web::Outage outage{"etcdserver: this member is starting; it is opening or importing its data", std::nullopt};
+  return {probes_.answer(Probes::Clients::kHold, outage), "listener failed"};
 }
 
 Event Runner::open() {

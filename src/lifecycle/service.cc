@@ -14,6 +14,8 @@
 #include "base/os/huge_pages.h"
 #include "base/os/scheduling.h"
 #include "datadir/auto_start/volume.h"
+#include "datadir/force_new_cluster.h"
+#include "lifecycle/probes.h"
 #include "lifecycle/removal.h"
 #include "lifecycle/tracing.h"
 #include "member/maintenance/corruption_checker.h"
@@ -91,6 +93,9 @@ Event Service::open() {
     if (Status listening = context_.ports.listen(group.kind); !listening.ok()) return Failure{listening};
   }
   if (Status opened = open_node(); !opened.ok()) return event::OpenFailed{opened};
+  if (had_log_ && config_.force_new_cluster && !datadir::auto_start::is_enabled(config_)) {
+    datadir::warn_of_running_members(node_->membership(), datadir::make_peer_getter(context_.ports.dial_options()));
+  }
   node_->repair().set_restart([this] { on_repair_due(); });
   fatal_handler_.emplace([this] { return on_fatal_error(); });
   if (audit_ != nullptr) audit_->observe(node_->leases());
@@ -248,10 +253,11 @@ void Service::start() {
                                                       {"advertise-client-urls", texts(config_.advertise_client_urls)},
                                                       {"listen-client-urls", texts(config_.listen_client_urls)},
                                                       {"listen-metrics-urls", texts(config_.listen_metrics_urls)}});
+  context_.probes.release(web::Port::kMetrics);
+  context_.probes.set_outage({"etcdserver: this member is starting; it waits for a quorum, or is catching up", std::nullopt});
+  if (auto_member_ != nullptr) auto_member_->set_start_over([this] { hand_over_and_close(event::Removed{true}); });
   for (Frontend& frontend : frontends_) {
-    const web::Port kind = frontend.group.kind;
-    // With `auto`, probes are answered from the start: restarting a member does not help it to catch up or find a quorum.
-    if (kind == web::Port::kPeer || (kind == web::Port::kMetrics && auto_member_ != nullptr)) serve_ports(frontend);
+    if (frontend.group.kind != web::Port::kClient) serve_ports(frontend);
   }
   recorder_->start();
   node_->set_on_removed([this] { on_removed(); });
@@ -266,6 +272,7 @@ void Service::become_ready() {
   recorder_->on_ready();
   schedule_traffic_window();
   schedule_memory_release();
+  context_.probes.release(web::Port::kClient);
   for (Frontend& frontend : frontends_) serve_ports(frontend);
   // The member has caught up with its cluster, so a join is complete.
   if (auto_member_ != nullptr) {
@@ -401,6 +408,7 @@ void Service::halt_and_close(Event result) {
 }
 
 void Service::close() {
+  context_.probes.release(web::Port::kClient);
   if (!std::exchange(is_closing_, true)) net::spawn(runtime_.home().get_executor(), "close", close_in_order());
 }
 
@@ -410,8 +418,12 @@ asio::awaitable<void> Service::close_in_order() {
   const auto* const damaged = std::get_if<event::Damaged>(&*result_);
   recorder_->stop(damaged != nullptr ? damaged->cause : std::string());
   context_.ports.refuse(web::Port::kClient);
-  // If another step follows, probes queue for it.
-  if (std::holds_alternative<event::Stopped>(*result_)) context_.ports.refuse(web::Port::kMetrics);
+  if (std::holds_alternative<event::Stopped>(*result_)) {
+    context_.ports.refuse(web::Port::kMetrics);
+  } else {
+    const web::Outage outage{"etcdserver: this member is closing; see the log", std::nullopt};
+    (void)context_.probes.answer(Probes::Clients::kRefuse, outage);  // The next step reports a lasting error.
+  }
   for (Frontend& frontend : frontends_) {
     const base::Duration patience = is_halted_ ? kShortDrainTimeout : kClientDrainTimeout;
     if (frontend.group.kind != web::Port::kPeer) co_await frontend.server->stop(patience);

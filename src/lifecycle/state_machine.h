@@ -45,7 +45,7 @@ struct Failure {
 
 namespace event {
 
-struct Done {};  // waiting, opening, recording or repairing has succeeded
+struct Done {};  // waiting, opening or recording has succeeded; repairing has, or leaves the member to the waiting step
 struct Inspected {
   std::optional<datadir::DirectoryState> directory;  // nullopt: nothing suggests damage, or it cannot be examined
 };

@@ -13,11 +13,13 @@
 namespace lifecycle {
 
 class Ports;
+class Probes;
 
 // What all steps share. It outlives them.
 struct StepContext {
   const cluster::Config& config;
   Ports& ports;
+  Probes& probes;
   std::stop_token stop;
 
   // As in etcd, waits for a store that another process has open, until a stop is requested.

@@ -8,6 +8,7 @@
 #include "cluster/member_client.h"
 #include "datadir/auto_start/starter.h"
 #include "lifecycle/ports.h"
+#include "lifecycle/probes.h"
 #include "lifecycle/standby.h"
 #include "lifecycle/steps.h"
 #include "peer/handshake.h"
@@ -48,16 +49,22 @@ bool checks_peer_certificates(const cluster::Config& config) {
          std::ranges::all_of(config.listen_peer_urls, &net::Url::is_tls);
 }
 
+web::Outage waiting_outage(const std::string& reason) { return {"waiting to start: " + reason, std::nullopt}; }
+
 class Waiting {
  public:
   explicit Waiting(const StepContext& context)
       : context_(context),
         standby_(context),
-        starter_(context.config, {runtime_.loop(), runtime_.disk(), members_, backup_reader(), random_seed()}) {}
+        starter_(context.config,
+                 {runtime_.loop(), runtime_.disk(), members_, backup_reader(), random_seed(), reason_reporter()}) {}
   Event run();
 
  private:
   std::function<void(Starter::Done)> backup_reader();
+  std::function<void(const std::string&)> reason_reporter() const {
+    return [&probes = context_.probes](const std::string& reason) { probes.set_outage(waiting_outage(reason)); };
+  }
   rpc::HttpResponse handle_peer_request(const rpc::HttpRequest& http);
 
   const StepContext& context_;
@@ -91,14 +98,13 @@ rpc::HttpResponse Waiting::handle_peer_request(const rpc::HttpRequest& http) {
 
 Event Waiting::run() {
   members_.set_dialling(context_.ports.dial_options());
-  Status status = starter_.open(context_.wait_for_store());
+  Status status = context_.probes.answer(Probes::Clients::kRefuse, waiting_outage(starter_.reason()));
+  if (status.ok()) status = starter_.open(context_.wait_for_store());
   if (context_.stop.stop_requested()) return event::Stopped();
-  const auto condition = [this] { return Condition{"waiting to start: " + starter_.reason(), std::nullopt}; };
   const auto handler = [this](const std::shared_ptr<rpc::HttpCall>& call) {
     call->finish(handle_peer_request(call->request()));
   };
   if (status.ok()) status = standby_.serve_peers(handler);
-  if (status.ok()) status = standby_.serve_probes(Standby::Probes::kMetricsPorts, condition);
   const auto finish = [this](const Status& result) { standby_.finish(result.ok() ? Event(event::Done()) : Failure{result}); };
   return standby_.run([&] { status.ok() ? starter_.start(finish) : finish(status); });
 }

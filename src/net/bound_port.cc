@@ -21,6 +21,35 @@ base::Status port_error(const std::string& address, const char* call) {
   return {base::Code::kUnavailable, "listen " + address + ": " + call + ": " + errno_text(errno)};
 }
 
+// Gives the connections that were put back, and then those of `listener`.
+class ResumedListener final : public Listener {
+ public:
+  ResumedListener(std::deque<Accepted> earlier, std::unique_ptr<Listener> listener)
+      : earlier_(std::move(earlier)), listener_(std::move(listener)) {}
+
+  asio::awaitable<base::Result<std::unique_ptr<Stream>>> accept(asio::io_context& owner) override {
+    base::Result<Accepted> accepted = co_await accept_socket();
+    if (!accepted.ok()) co_return accepted.status();
+    co_return make_socket_stream(owner, accepted->socket.release(), std::move(accepted->peer));
+  }
+  asio::awaitable<base::Result<Accepted>> accept_socket() override {
+    if (earlier_.empty()) co_return co_await listener_->accept_socket();
+    base::Result<Accepted> next(std::move(earlier_.front()));
+    earlier_.pop_front();
+    co_return next;
+  }
+  void close() override {
+    earlier_.clear();
+    listener_->close();
+  }
+  uint16_t port() const override { return listener_->port(); }
+  std::string address() const override { return listener_->address(); }
+
+ private:
+  std::deque<Accepted> earlier_;
+  const std::unique_ptr<Listener> listener_;
+};
+
 }  // namespace
 
 base::Result<std::unique_ptr<BoundPort>> BoundPort::bind(const Url& url, const ListenOptions& options) {
@@ -54,6 +83,7 @@ base::Status BoundPort::listen() {
 }
 
 void BoundPort::refuse() {
+  put_back_.clear();
   if (!std::exchange(is_listening_, false)) return;
   if (url_.is_unix()) {
     (void)::unlink(address_.c_str());
@@ -73,7 +103,9 @@ base::Result<std::unique_ptr<Listener>> BoundPort::accept_on(asio::io_context& l
   if (base::Status listening = listen(); !listening.ok()) return listening;
   Socket copy(::fcntl(socket_.fd(), F_DUPFD_CLOEXEC, 0));
   if (copy.fd() < 0) return port_error(address_, "dup");
-  return Listener::adopt(loop, std::move(copy), port_, address_, options_);
+  std::unique_ptr<Listener> listener = Listener::adopt(loop, std::move(copy), port_, address_, options_);
+  if (!put_back_.empty()) listener = std::make_unique<ResumedListener>(std::exchange(put_back_, {}), std::move(listener));
+  return listener;
 }
 
 }  // namespace net

@@ -3,6 +3,7 @@
 #pragma once
 
 #include <asio.hpp>
+#include <deque>
 #include <memory>
 #include <string>
 
@@ -28,6 +29,8 @@ class BoundPort {
   void refuse();
   // Listens, and accepts on `loop`. Closing the result leaves the port listening.
   base::Result<std::unique_ptr<Listener>> accept_on(asio::io_context& loop);
+  // The next listener gives this connection before those in the kernel's queue. refuse() closes it.
+  void put_back(Listener::Accepted connection) { put_back_.push_back(std::move(connection)); }
 
   uint16_t port() const { return port_; }  // as chosen by the system, if the URL has port 0; 0 for a Unix socket
   const std::string& address() const { return address_; }
@@ -42,6 +45,7 @@ class BoundPort {
   uint16_t port_ = 0;
   std::string address_;
   bool is_listening_ = false;
+  std::deque<Listener::Accepted> put_back_;
 };
 
 }  // namespace net

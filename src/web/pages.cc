@@ -72,6 +72,10 @@ std::string health_json(bool healthy, const std::string& reason) {
   return base::flat_json({{"health", healthy ? "true" : "false"}, {"reason", reason}});
 }
 
+bool is_under(std::string_view path, std::string_view root) {
+  return path == root || (path.starts_with(root) && path[root.size()] == '/');
+}
+
 struct Check {
   const char* name;
   enum Kind { kDataCorruption, kSerializableRead, kLinearizableRead, kNonLearner, kDisk } kind;
@@ -94,6 +98,20 @@ Status run_local_check(const member::Node& node, Check::Kind kind) {
 }
 
 }  // namespace
+
+bool is_probe(std::string_view path) { return path == "/health" || is_under(path, "/livez") || is_under(path, "/readyz"); }
+
+HttpResponse answer_during_outage(const cluster::Config& config, const Outage& outage, const rpc::HttpRequest& request) {
+  const std::string path = parse_target(request.target).path;
+  if (is_under(path, "/livez")) return with_body("text/plain; charset=utf-8", "ok\n");
+  if (path == "/metrics" && outage.repairs) {
+    member::Metrics metrics(config);
+    metrics.repairing.set(1);
+    metrics.repairs.set_total(*outage.repairs);
+    return with_body("text/plain; version=0.0.4; charset=utf-8", metrics.expose());
+  }
+  return plain_error(503, path == "/health" ? health_json(false, outage.reason) : outage.reason);
+}
 
 bool Pages::admit_host(const HttpExchange& exchange) const {
   const rpc::HttpRequest& request = exchange.call->request();
@@ -322,7 +340,7 @@ void Pages::serve_monitoring_pages(const HttpExchange& exchange) {
     });
   }
   for (const std::string_view root : {"/livez", "/readyz"}) {
-    if (path == root || (path.starts_with(root) && path[root.size()] == '/')) return serve_checks(exchange, root);
+    if (is_under(path, root)) return serve_checks(exchange, root);
   }
   exchange.finish(not_found());
 }

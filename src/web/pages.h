@@ -4,6 +4,7 @@
 #pragma once
 
 #include <memory>
+#include <optional>
 #include <string>
 #include <string_view>
 
@@ -33,6 +34,18 @@ struct ClientSite {
 };
 
 enum class Port { kClient, kMetrics, kPeer };
+
+// /livez, /readyz, their single checks, and /health.
+bool is_probe(std::string_view path);
+
+// Why no member serves a port. Probes need no login, so a reason should name no file.
+struct Outage {
+  std::string reason;
+  // Set while the store awaits its repair: the number of earlier repairs. /metrics then shows the repair.
+  std::optional<uint64_t> repairs;
+};
+// /livez passes, because a restart would only make the outage longer. All else is 503 with the reason. Any thread.
+rpc::HttpResponse answer_during_outage(const cluster::Config& config, const Outage& outage, const rpc::HttpRequest& request);
 
 class Pages {
  public:

@@ -67,6 +67,17 @@ class ForceNewClusterTest(unittest.TestCase):
             finally:
                 newcomer.remove()
 
+    def test_members_that_still_run_are_reported(self):
+        with Cluster() as cluster:
+            forced, running, down = cluster.members
+            cluster.put("key", "value", at=forced)
+            forced.stop()
+            down.kill()
+            force(forced)
+            warnings = [line for line in forced.log_objects() if "a member of the old one is running" in line["msg"]]
+            self.assertEqual([(line["level"], line["address"]) for line in warnings], [("error", running.peer_url)])
+            self.assertEqual(members(forced), [(forced.name, False)])
+
     def test_a_learner_and_a_member_with_learners(self):
         learner = harness.Member(name="learner")
         with Cluster(size=1) as cluster:

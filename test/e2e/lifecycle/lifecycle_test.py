@@ -245,6 +245,29 @@ class Lifecycle(unittest.TestCase):
                 self.assertEqual(member.wait(), 0)
             self.assertEqual(list(cluster.listed()), ["m0"])
 
+    def restore_alone(self, member, saved):
+        restored = harness.run_server("snapshot", "restore", str(saved), f"--data-dir={member.data_dir}", "--name=m0",
+                                      f"--initial-cluster=m0={member.peer_url}",
+                                      f"--initial-advertise-peer-urls={member.peer_url}", seconds=90)
+        self.assertEqual(restored.returncode, 0, restored.stderr)
+
+    def test_a_restore_into_a_deleted_directory_supersedes_a_member_that_waits_for_a_repair(self):
+        saved = self.folder() / "saved.db"
+        with Cluster(AUTO, "--snapshot-count=10", "--snapshot-catchup-entries=5") as cluster:
+            data = fill(cluster)
+            member, damaged, lost = cluster.members
+            member.ctl("snapshot", "save", saved)
+            stop(damaged)
+            lost.kill()
+            wait_until_idle(member)
+            member.data_dir.rename(member.root / "data.moved")
+            wait_for_line(member, "waiting to start", member.log.lines.index(wait_for_line(member, GONE)))
+            DAMAGES["no CURRENT"](damaged)
+            wait_for_line(damaged.launch(), WAITING)
+            self.restore_alone(member, saved)
+            self.check_data(member, data)
+            wait_for_line(damaged, "this data directory is superseded")
+
     def test_a_waiting_member_with_old_data_starts_on_a_restore(self):
         saved = self.folder() / "saved.db"
         with Cluster(AUTO) as cluster:
@@ -255,10 +278,7 @@ class Lifecycle(unittest.TestCase):
             member = cluster.members[0]
             os.rename(member.data_dir / "member", member.data_dir / "member.set-aside-1")
             wait_for_line(member.launch(), "waiting to start")
-            restored = harness.run_server("snapshot", "restore", str(saved), f"--data-dir={member.data_dir}", "--name=m0",
-                                          f"--initial-cluster=m0={member.peer_url}",
-                                          f"--initial-advertise-peer-urls={member.peer_url}", seconds=90)
-            self.assertEqual(restored.returncode, 0, restored.stderr)
+            self.restore_alone(member, saved)
             wait_for_line(member, harness.READY)
             self.check_data(member, {b"key": b"value"})
 

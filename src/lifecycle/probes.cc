@@ -1,0 +1,195 @@
+#include "lifecycle/probes.h"
+
+#include <poll.h>
+#include <pthread.h>
+#include <sys/socket.h>
+
+#include <array>
+#include <list>
+#include <thread>
+#include <utility>
+
+#include "lifecycle/runtime.h"
+#include "lifecycle/standby.h"
+#include "net/spawn.h"
+
+namespace lifecycle {
+namespace {
+
+constexpr base::Duration kHeldCheckInterval = std::chrono::milliseconds(100);
+// Beyond this many, connections that their clients have closed are dropped. A client may also close only its sending side.
+constexpr size_t kHeldBeforeCleanup = 64;
+constexpr size_t kProbeLineBytesMax = 512;
+
+// Leaves the request in the socket.
+bool has_sent_probe(const net::Socket& socket) {
+  constexpr std::string_view kMethod = "GET ";
+  std::array<char, kProbeLineBytesMax> bytes{};
+  const ssize_t size = ::recv(socket.fd(), bytes.data(), bytes.size(), MSG_PEEK | MSG_DONTWAIT);
+  const std::string_view line(bytes.data(), size > 0 ? static_cast<size_t>(size) : 0);
+  const size_t end = line.starts_with(kMethod) ? line.find(' ', kMethod.size()) : std::string_view::npos;
+  if (end == std::string_view::npos) return false;
+  return web::is_probe(web::parse_target(line.substr(kMethod.size(), end - kMethod.size())).path);
+}
+
+bool has_hung_up(const net::Socket& socket) {
+  pollfd state{socket.fd(), POLLRDHUP, 0};
+  return ::poll(&state, 1, 0) > 0;
+}
+
+}  // namespace
+
+// One thread with its server. Its ports are added before start().
+class Probes::Responder {
+ public:
+  Responder(const cluster::Config& config, web::Outage outage) : outage_(std::move(outage)) {
+    server_.set_http_handler([this, &config](const std::shared_ptr<rpc::HttpCall>& call) {
+      rpc::HttpResponse response = web::answer_during_outage(config, outage_, call->request());
+      response.closes = !held_ports_.empty();  // The next request may be one that waits for the member.
+      call->finish(std::move(response));
+    });
+  }
+  ~Responder();
+  Responder(const Responder&) = delete;
+  Responder& operator=(const Responder&) = delete;
+
+  base::Status serve(const Ports& ports, const Ports::Group& group, const Ports::Port& port) {
+    return ports.serve(group, port, runtime_.home(), server_, standby_options(group));
+  }
+  base::Status hold(const Ports::Group& group, const Ports::Port& port);
+  void start();
+  void set_outage(const web::Outage& outage) {
+    runtime_.loop().post([this, outage] { outage_ = outage; });
+  }
+
+ private:
+  struct Held {
+    net::Listener::Accepted connection;
+    base::Instant since;
+  };
+  struct HeldPort {
+    net::BoundPort* socket;
+    rpc::ServerOptions options;
+    std::unique_ptr<net::Listener> listener;
+    std::list<Held> held;  // limited by the descriptors that the listener leaves to clients
+  };
+  asio::awaitable<void> accept(HeldPort* port);
+  void answer_held_probes();
+  asio::awaitable<void> close();
+
+  Runtime runtime_;  // first: everything below uses it
+  web::Outage outage_;
+  rpc::Server server_{runtime_.home(), {}, runtime_.clock(), rpc::ServerOptions()};
+  std::list<HeldPort> held_ports_;
+  bool is_closing_ = false;
+  std::thread thread_;
+};
+
+// NOLINTNEXTLINE(bugprone-exception-escape): the thread was started, and is not this one.
+Probes::Responder::~Responder() {
+  runtime_.loop().post([this] { net::spawn(runtime_.home().get_executor(), "close the probes' ports", close()); });
+  thread_.join();
+  runtime_.drain();
+  runtime_.discard();
+  for (HeldPort& port : held_ports_) {
+    for (Held& held : port.held) port.socket->put_back(std::move(held.connection));
+  }
+}
+
+base::Status Probes::Responder::hold(const Ports::Group& group, const Ports::Port& port) {
+  base::Result<std::unique_ptr<net::Listener>> listener = port.socket->accept_on(runtime_.home());
+  if (!listener.ok()) return listener.status();
+  held_ports_.push_back({port.socket.get(), standby_options(group), std::move(*listener), {}});
+  net::spawn(runtime_.home().get_executor(), "hold clients", accept(&held_ports_.back()));
+  return {};
+}
+
+void Probes::Responder::start() {
+  if (!held_ports_.empty()) runtime_.loop().post([this] { answer_held_probes(); });
+  thread_ = std::thread([this] { runtime_.run(); });
+  (void)pthread_setname_np(thread_.native_handle(), "etcd-probes");
+}
+
+asio::awaitable<void> Probes::Responder::accept(HeldPort* port) {
+  for (;;) {
+    base::Result<net::Listener::Accepted> accepted = co_await port->listener->accept_socket();
+    if (!accepted.ok()) co_return;
+    port->held.push_back({std::move(*accepted), runtime_.clock().now()});
+  }
+}
+
+void Probes::Responder::answer_held_probes() {
+  if (is_closing_) return;
+  const base::Instant now = runtime_.clock().now();
+  for (HeldPort& port : held_ports_) {
+    for (Held& held : port.held) {
+      net::Socket& socket = held.connection.socket;
+      if (now - held.since >= kProbeHoldTime && has_sent_probe(socket)) {
+        server_.serve(net::make_socket_stream(runtime_.home(), socket.release(), held.connection.peer), port.options);
+      } else if (port.held.size() > kHeldBeforeCleanup && has_hung_up(socket)) {
+        socket.close();
+      }
+    }
+    port.held.remove_if([](const Held& held) { return held.connection.socket.fd() < 0; });
+  }
+  runtime_.loop().after(kHeldCheckInterval, [this] { answer_held_probes(); });
+}
+
+asio::awaitable<void> Probes::Responder::close() {
+  is_closing_ = true;
+  for (HeldPort& port : held_ports_) port.listener->close();
+  co_await server_.stop(kStandbyDrainTimeout);
+  runtime_.stop();
+}
+
+Probes::Probes(const cluster::Config& config, Ports& ports) : config_(config), ports_(ports) {}
+Probes::~Probes() = default;
+
+base::Status Probes::answer(Clients clients, const web::Outage& outage) {
+  set_outage(outage);
+  if (std::exchange(clients_, clients) != clients) release(web::Port::kClient);
+  const base::Status taken = on_client_ports_ == nullptr ? take_client_ports() : base::Status();
+  return taken.ok() && on_metrics_ports_ == nullptr ? take_metrics_ports() : taken;
+}
+
+void Probes::set_outage(const web::Outage& outage) {
+  outage_ = outage;
+  for (Responder* responder : {on_metrics_ports_.get(), on_client_ports_.get()}) {
+    if (responder != nullptr) responder->set_outage(outage);
+  }
+}
+
+void Probes::release(web::Port kind) { (kind == web::Port::kMetrics ? on_metrics_ports_ : on_client_ports_).reset(); }
+
+base::Status Probes::take_metrics_ports() {
+  base::Status status;
+  for (const Ports::Group& group : ports_.groups()) {
+    if (group.kind != web::Port::kMetrics) continue;
+    if (on_metrics_ports_ == nullptr) on_metrics_ports_ = std::make_unique<Responder>(config_, outage_);
+    for (const Ports::Port& port : group.ports) {
+      if (status.ok()) status = on_metrics_ports_->serve(ports_, group, port);
+    }
+  }
+  if (on_metrics_ports_ != nullptr) on_metrics_ports_->start();
+  return status;
+}
+
+base::Status Probes::take_client_ports() {
+  base::Status status;
+  for (const Ports::Group& group : ports_.groups()) {
+    if (group.kind != web::Port::kClient) continue;
+    for (const Ports::Port& port : group.ports) {
+      const bool holds = clients_ == Clients::kHold;
+      if (holds ? port.clear_text && group.options.serve_http : clients_ == Clients::kReject && !port.tls) {
+        if (on_client_ports_ == nullptr) on_client_ports_ = std::make_unique<Responder>(config_, outage_);
+        if (status.ok()) status = holds ? on_client_ports_->hold(group, port) : on_client_ports_->serve(ports_, group, port);
+      } else if (!holds) {
+        port.socket->refuse();
+      }
+    }
+  }
+  if (on_client_ports_ != nullptr) on_client_ports_->start();
+  return status;
+}
+
+}  // namespace lifecycle
