@@ -10,13 +10,19 @@
 #include "base/debug/stop_hook.h"
 #include "datadir/data_dir.h"
 #include "datadir/received_database.h"
+#include "datadir/repair/damage_mark.h"
 #include "datadir/restore.h"
 #include "datadir/small_files.h"
+#include "lifecycle/removal.h"
+#include "lifecycle/steps.h"
 #include "member/maintenance/database_export.h"
 #include "member/node_wiring.h"
+#include "member/repair/self_repair.h"
 #include "member/replication/raft_driver.h"
+#include "member/replication/reconfiguration.h"
 #include "mvcc/request.h"
 #include "rpc.pb.h"
+#include "sim/harness/repair.h"
 #include "sim/harness/thresholds.h"
 
 namespace sim {
@@ -26,6 +32,7 @@ namespace auto_start = datadir::auto_start;
 using base::Code;
 using base::Result;
 using base::Status;
+namespace event = lifecycle::event;
 using namespace std::chrono_literals;
 
 constexpr uint64_t kHostSegmentBytes = 256 << 10;
@@ -64,7 +71,7 @@ class Host::Client final : public cluster::MemberClient {
     host_.loop().after(timeout, [finish] { finish(Status(Code::kDeadlineExceeded, "context deadline exceeded")); });
     Host* other = site.find(member.peer_urls.front());
     if (other != nullptr && other->partition != host_.partition) return;
-    if (other == nullptr || !other->is_up()) {
+    if (other == nullptr || !other->serves_peers()) {
       return host_.loop().post([finish] { finish(Status(Code::kUnavailable, "connection refused")); });
     }
     const auto respond = [&site, &sender = host_, other, finish, alive = alive_](peer::Answer answer) {
@@ -97,6 +104,7 @@ bool Host::is_voter() const {
 }
 
 void Host::answer(const peer::Question& question, const std::function<void(peer::Answer)>& done) {
+  if (!serves_peers()) return;
   member::AutoMember* running = process_->auto_member.get();
   if (question.target == auto_start::kReportPath) {
     return done({200, {}, auto_start::to_json(running != nullptr ? running->report() : starter().report())});
@@ -109,33 +117,89 @@ void Host::answer(const peer::Question& question, const std::function<void(peer:
 
 void Host::start(uint64_t changes_until_power_cut) {
   VERIFY(!is_up());
+  machine_.emplace(config_);
+  volume_.disk->lose_power_after(changes_until_power_cut);
+  begin();
+}
+
+void Host::terminate() {
+  if (node() == nullptr) return is_up() ? finish_step(event::Stopped()) : void();
+  loop().post([this] { close(event::Stopped()); });
+}
+
+// --- the steps ---
+
+void Host::begin() {
+  stop();
   process_ = std::make_unique<Process>(*this);
+  carry_out();
+}
+
+void Host::carry_out() {
+  using lifecycle::State;
+  for (;;) {
+    config_.force_new_cluster = machine_->forces_new_cluster();
+    switch (machine_->state()) {
+      case State::kWaiting:
+        return wait();
+      case State::kInspecting:
+        machine_->step(lifecycle::inspect(config_, *volume_.disk, nullptr, machine_->open_error()));
+        break;
+      case State::kOpening:
+        machine_->step(open());
+        break;
+      case State::kServing:
+        return serve();
+      case State::kRecording: {
+        const Status marked = datadir::write_damage_mark(*volume_.disk, config_.member_dir(), machine_->verdict());
+        return finish_step(marked.ok() ? lifecycle::Event(event::Done()) : lifecycle::Failure{marked});
+      }
+      case State::kRepairing:
+        return attempt_repair(0);
+      case State::kStopped:
+        return kill();
+      case State::kFailed:
+        return on_failed(machine_->failure().error);
+    }
+    wait_for_leveldb();
+  }
+}
+
+// In a later turn, because the step's objects are destroyed.
+void Host::finish_step(lifecycle::Event result) {
+  loop().post([this, step = machine_->state(), result = std::move(result)] {
+    if (volume_.disk->lost_power()) return cut_power();
+    if (step != machine_->state()) return;  // The first result counts.
+    volume_.disk->lose_power_after(io::MemDisk::kNever);
+    machine_->step(result);
+    if (machine_->state() != lifecycle::State::kInspecting) return begin();
+    process_->starter.reset();
+    carry_out();
+  });
+}
+
+void Host::wait() {
   auto_start::Starter::Parts parts{loop(), *volume_.disk, *process_->client, nullptr, site_.world_.rng().next()};
   if (site_.has_backup_) parts.read_backup = [this](auto done) { site_.read_backup(*this, std::move(done)); };
   process_->starter = std::make_unique<auto_start::Starter>(config_, std::move(parts));
-  volume_.disk->lose_power_after(changes_until_power_cut);
+  const auto finish = [this](const Status& status) {
+    finish_step(status.ok() ? lifecycle::Event(event::Done()) : lifecycle::Failure{status});
+  };
   const Status opened = starter().open(nullptr);
   wait_for_leveldb();
-  if (!opened.ok()) return on_starter_done(opened);
-  starter().start([this](const Status& status) { loop().post([this, status] { on_starter_done(status); }); });
+  opened.ok() ? starter().start(finish) : finish(opened);
 }
 
-void Host::on_starter_done(const Status& status) {
-  if (volume_.disk->lost_power()) return cut_power();
-  volume_.disk->lose_power_after(io::MemDisk::kNever);
-  if (status.ok()) return run_member();
-  // A failed start is expected only with a damaged log, when the member knows no peer to rejoin.
-  if (config_.force_new_cluster) refusal_ = status.to_string();
-  if (!volume_.log_is_lost && !config_.force_new_cluster) site_.fail(config_.name + " did not start: " + status.to_string());
+// A failure is expected only of a forced start, or with a damaged log, when the member knows no peer to rejoin.
+void Host::on_failed(const Status& error) {
+  if (config_.force_new_cluster) refusal_ = error.to_string();
+  if (!volume_.log_is_lost && !config_.force_new_cluster) site_.fail(config_.name + " did not start: " + error.to_string());
   kill();
 }
 
-void Host::run_member() {
+lifecycle::Event Host::open() {
   Result<datadir::DataDir> data = datadir::open_data_dir(config_, *volume_.disk, datadir::PeerGetter());
-  if (!data.ok()) {
-    site_.fail(config_.name + " cannot open its data: " + data.status().to_string());
-    return kill();
-  }
+  if (!data.ok()) return event::OpenFailed{data.status()};
   site_.check_start(*this, *data);
   if (config_.force_new_cluster) volume_.incarnation = ++site_.incarnation_;
   if (volume_.id != data->self) volume_.incarnation = site_.incarnation_;
@@ -148,13 +212,54 @@ void Host::run_member() {
   const member::Environment environment{
       loop(),          process.disk_worker,  process.helper_worker,  *volume_.disk, site_.world_.rng().next(),
       process.metrics, process.client.get(), process.transport.get()};
-  process.node = member::Node::open(config_, environment, std::move(*data)).value();
-  wait_for_leveldb();
-  process.auto_member = member::make_auto_member(*process.node);
-  site_.apply_partitions();
-  process.node->set_on_removed([this] { kill(); });
-  process.node->start([&process] { process.is_ready = true; });
+  Result<std::unique_ptr<member::Node>> opened = member::Node::open(config_, environment, std::move(*data));
+  if (!opened.ok()) return event::OpenFailed{opened.status()};
+  process.node = std::move(*opened);
+  return event::Done();
 }
+
+void Host::serve() {
+  Process& process = *process_;
+  process.auto_member = member::make_auto_member(*process.node);
+  process.auto_member->set_start_over([this] { close(event::Removed{true}); });
+  site_.apply_partitions();
+  node()->repair().set_restart([this] { close(event::Damaged{node()->repair().verdict()}); });
+  node()->set_on_removed(
+      [this] { lifecycle::check_forced_out(*node(), [this](bool is_forced_out) { close(event::Removed{is_forced_out}); }); });
+  node()->start([&process] { process.is_ready = !process.is_closing; });
+}
+
+void Host::close(const lifecycle::Event& result) {
+  if (std::exchange(process_->is_closing, true)) return;
+  process_->is_ready = false;
+  node()->reconfiguration().hand_over([this, result](const Status&) {
+    site_.network_.unplug(node()->id(), true);
+    loop().post([this, result] { node()->stop([this, result] { finish_step(result); }); });
+  });
+}
+
+void Host::attempt_repair(size_t attempt) {
+  using Outcome = datadir::RepairResult::Outcome;
+  const datadir::RepairResult result = datadir::repair_store(config_, *volume_.disk, loop().clock(), machine_->plan(),
+                                                             std::bind_front(&Host::fetch, this), attempt);
+  wait_for_leveldb();
+  if (result.ok()) return finish_step(event::Done());
+  loop().after(500ms, [this, attempt, outcome = result.outcome] {
+    outcome == Outcome::kFailed ? attempt_repair(attempt + 1) : finish_step(event::Done());
+  });
+}
+
+datadir::RepairResult Host::fetch(const datadir::SnapshotRequest& request) {
+  using Outcome = datadir::RepairResult::Outcome;
+  const Status refused(Code::kUnavailable, "refused");
+  Host* const donor = request.peer.peer_urls.empty() ? nullptr : site_.find(request.peer.peer_urls.front());
+  if (donor == nullptr || !donor->is_voter() || donor->partition != partition || donor->node()->is_mid_entry()) return refused;
+  if (donor->volume().cluster_id != request.plan.cluster_id) return {Outcome::kOtherCluster, refused};
+  if (donor->node()->membership().is_removed(request.plan.self)) return {Outcome::kRemoved, refused};
+  return copy_database(*donor->node(), *volume_.disk, request);
+}
+
+// --- faults and remedies ---
 
 void Host::take_snapshot(const raft::Message& message, const std::string& database, const std::function<void(bool)>& done) {
   const std::string path = datadir::received_database_path(config_.snap_dir(), message.snapshot->index);
@@ -211,6 +316,12 @@ Volume Host::copy_volume() {
 }
 
 void Host::restore(const Backup& backup) {
+  ++site_.incarnation_;
+  restore_as_one_of(config_.name + "=" + url(), backup);
+  start(site_.world_.rng().one_in(2) ? site_.world_.rng().below(10) : io::MemDisk::kNever);
+}
+
+void Host::restore_as_one_of(const std::string& initial_cluster, const Backup& backup) {
   (void)replace_volume();
   datadir::RestoreOptions options;
   options.snapshot_path = "/saved.db";
@@ -219,16 +330,15 @@ void Host::restore(const Backup& backup) {
   options.data_dir = config_.data_dir;
   options.wal_dir = config_.effective_wal_dir();
   options.peer_urls = {url()};
-  options.initial_cluster = config_.name + "=" + url();
+  options.initial_cluster = initial_cluster;
   options.initial_cluster_token = config_.initial_cluster_token;
   Status done = io::write_file_durably(*volume_.disk, options.snapshot_path, backup.database);
   if (done.ok()) done = datadir::restore_snapshot(*volume_.disk, options);
   if (!done.ok()) return site_.fail("the restore failed: " + done.to_string());
-  volume_.incarnation = ++site_.incarnation_;
+  volume_.incarnation = site_.incarnation_;
   site_.cluster_id_ = 0;
   site_.acknowledged_ = backup.keys;
   site_.first_started_.erase(cluster::member_id({url()}, config_.initial_cluster_token));
-  start(site_.world_.rng().one_in(2) ? site_.world_.rng().below(10) : io::MemDisk::kNever);
 }
 
 std::string Host::force() {
@@ -356,7 +466,9 @@ void Site::check_start(Host& host, const datadir::DataDir& data) {
     if (!tolerates_old_members) fail(name + " runs on a volume from before a restore or a forced start");
     return;
   }
-  if (has_cluster() && data.cluster_id != cluster_id_) fail(name + " has started a second cluster");
+  // Restored members may have agreed on another id meanwhile. This one then starts over.
+  const bool is_only_restored = data.log.entries.empty() && data.snapshot.term == base::Term(1);
+  if (has_cluster() && data.cluster_id != cluster_id_ && !is_only_restored) fail(name + " has started a second cluster");
   const bool is_new_id = first_started_.try_emplace(data.self, world_.now()).second;
   if (!is_new_id && (data.self != volume.id || volume.log_is_lost)) fail(name + " runs under an id whose log it does not have");
   if (is_new_id) {
@@ -400,6 +512,11 @@ Backup Site::save_backup(Host& host) {
   Backup backup{database->buffer(), acknowledged_};
   std::erase_if(backup.keys, [&host](const std::string& key) { return !has_key(host, key); });
   return backup;
+}
+
+void Site::restore_on_all(const Backup& backup) {
+  ++incarnation_;
+  for (const auto& host : hosts_) host->restore_as_one_of(all_hosts(), backup);
 }
 
 Host* Site::leader() const {

@@ -1,14 +1,17 @@
-// Hosts that run members with --initial-cluster-state auto, in virtual time: the production Starter, then the production Node
-// with its AutoMember. Unlike a Machine of cluster.h, a host keeps its address while its volume and member id change.
+// Hosts that run members with --initial-cluster-state auto, in virtual time: the production state machine of a member's life,
+// with the production Starter, repair, Node and AutoMember as its steps. Unlike a Machine of cluster.h, a host keeps its
+// address while its volume and member id change.
 #pragma once
 
 #include <map>
 #include <memory>
+#include <optional>
 #include <string>
 #include <vector>
 
 #include "datadir/auto_start/starter.h"
 #include "io/mem_disk.h"
+#include "lifecycle/state_machine.h"
 #include "member/auto_start/auto_member.h"
 #include "member/metrics.h"
 #include "member/node.h"
@@ -39,6 +42,7 @@ class Host {
 
   // `changes_until_power_cut`: the power fails in that disk operation, unless the Starter has finished by then.
   void start(uint64_t changes_until_power_cut = io::MemDisk::kNever);
+  void terminate();  // as SIGTERM
   void kill();
   void cut_power();
   // These cut the power first.
@@ -52,7 +56,8 @@ class Host {
   std::string force();
 
   bool is_up() const { return process_ != nullptr; }
-  bool is_waiting() const { return is_up() && node() == nullptr; }
+  bool is_waiting() const { return is_up() && process_->starter != nullptr; }
+  bool is_repairing() const { return is_up() && machine_->state() == lifecycle::State::kRepairing; }
   bool is_voter() const;
   member::Node* node() const { return is_up() ? process_->node.get() : nullptr; }
   datadir::auto_start::Starter& starter() const { return *process_->starter; }
@@ -65,7 +70,9 @@ class Host {
   bool is_held = false;  // the supervisor does not start it
 
  private:
+  friend class Site;
   class Client;
+  // What the steps from one beginning of the state machine to the next use.
   struct Process {
     explicit Process(Host& host);
     MachineLoop loop;
@@ -76,11 +83,23 @@ class Host {
     std::unique_ptr<SimTransport> transport;
     std::unique_ptr<member::AutoMember> auto_member;
     std::unique_ptr<member::Node> node;  // last: its waiters use the members above
-    bool is_ready = false;
+    bool is_ready = false, is_closing = false;
   };
 
-  void on_starter_done(const base::Status& status);
-  void run_member();
+  void restore_as_one_of(const std::string& initial_cluster, const Backup& backup);
+  // --- the steps, as in lifecycle/runner.cc ---
+  void begin();
+  void carry_out();
+  void finish_step(lifecycle::Event result);
+  void wait();
+  lifecycle::Event open();
+  void serve();
+  void close(const lifecycle::Event& result);
+  void attempt_repair(size_t attempt);
+  datadir::RepairResult fetch(const datadir::SnapshotRequest& request);
+  void on_failed(const base::Status& error);
+
+  bool serves_peers() const { return is_waiting() || (node() != nullptr && !process_->is_closing); }
   void take_snapshot(const raft::Message& message, const std::string& database, const std::function<void(bool)>& done);
   void answer(const peer::Question& question, const std::function<void(peer::Answer)>& done);
   void stop();
@@ -88,6 +107,7 @@ class Host {
   Site& site_;
   cluster::Config config_;
   Volume volume_;
+  std::optional<lifecycle::StateMachine> machine_;
   std::unique_ptr<Process> process_;
   std::string refusal_;  // of the last forced start
 };
@@ -117,6 +137,8 @@ class Site {
   void resume_writing() { is_writing_ = true; }
   size_t acknowledged() const { return acknowledged_.size(); }
   Backup save_backup(Host& host);
+  // Restores the backup on every host, as one cluster. The supervisor starts them.
+  void restore_on_all(const Backup& backup);
   Host* leader() const;
 
   bool has_slow_answers = true;

@@ -15,23 +15,12 @@
 namespace sim {
 namespace {
 
-base::Result<base::Term> copy_database(Cluster& cluster, Machine& to, const datadir::SnapshotRequest& request) {
+base::Result<base::Term> fetch_database(Cluster& cluster, Machine& to, const datadir::SnapshotRequest& request) {
   Machine* donor = request.peer.peer_urls.empty() ? nullptr : cluster.by_url(request.peer.peer_urls.front());
   if (donor == nullptr || !donor->up() || donor->paused() || donor->damaged() || donor->fault_planned()) {
     return base::Status(base::Code::kUnavailable, "connection refused");
   }
-  member::Node& node = donor->node();
-  if (base::Status verdict = node.divergence().check_verdict(); !verdict.ok()) return verdict;
-  if (!node.health().failure().ok() || node.installing() || node.applied_index() < request.applied_min) {
-    return base::Status(base::Code::kUnavailable, "it has no usable store");
-  }
-  const base::Result<std::shared_ptr<member::DatabaseExport>> opened = node.maintainer().open_export();
-  if (!opened.ok()) return opened.status();
-  member::DatabaseExport& database = **opened;
-  while (database.more() && database.status().ok()) database.step();
-  if (!database.status().ok()) return database.status();
-  const base::Status written = io::write_file_durably(to.disk(), request.path, database.buffer());
-  return written.ok() ? base::Result<base::Term>(node.term()) : written;
+  return copy_database(donor->node(), to.disk(), request);
 }
 
 // Names and sizes, without the files that a repair adds.
@@ -55,7 +44,7 @@ base::Status repair_once(Cluster& cluster, Machine& machine, const datadir::Repa
   const cluster::Config& config = machine.config();
   io::MemDisk& disk = machine.disk();
   const std::map<std::string, uint64_t> before = store_files(disk, config.member_dir() + "/store");
-  const auto fetch = [&](const datadir::SnapshotRequest& request) { return copy_database(cluster, machine, request); };
+  const auto fetch = [&](const datadir::SnapshotRequest& request) { return fetch_database(cluster, machine, request); };
   // A later attempt than the first, which also accepts the database of a peer that lags.
   const datadir::RepairResult repaired =
       datadir::repair_store(config, disk, machine.loop().clock(), plan, fetch, /*attempt=*/1);
@@ -73,6 +62,20 @@ lifecycle::Event done_or_failed(const base::Status& status) {
 }
 
 }  // namespace
+
+base::Result<base::Term> copy_database(member::Node& donor, io::Disk& to, const datadir::SnapshotRequest& request) {
+  if (base::Status verdict = donor.divergence().check_verdict(); !verdict.ok()) return verdict;
+  if (!donor.health().failure().ok() || donor.installing() || donor.applied_index() < request.applied_min) {
+    return base::Status(base::Code::kUnavailable, "it has no usable store");
+  }
+  const base::Result<std::shared_ptr<member::DatabaseExport>> opened = donor.maintainer().open_export();
+  if (!opened.ok()) return opened.status();
+  member::DatabaseExport& database = **opened;
+  while (database.more() && database.status().ok()) database.step();
+  if (!database.status().ok()) return database.status();
+  const base::Status written = io::write_file_durably(to, request.path, database.buffer());
+  return written.ok() ? base::Result<base::Term>(donor.term()) : written;
+}
 
 base::Status run_until_serving(lifecycle::StateMachine& machine, const cluster::Config& config, io::Disk& disk,
                                const StartSteps& steps) {

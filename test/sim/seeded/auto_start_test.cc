@@ -5,7 +5,10 @@
 #include <array>
 #include <functional>
 
+#include "datadir/repair/damage_mark.h"
+#include "member/repair/self_repair.h"
 #include "sim/harness/auto_start_hosts.h"
+#include "sim/harness/repair.h"
 #include "sim/harness/seeds.h"
 
 namespace sim {
@@ -13,7 +16,7 @@ namespace {
 
 using namespace std::chrono_literals;
 
-constexpr uint64_t kAutoStartSeeds = 52;
+constexpr uint64_t kAutoStartSeeds = 68;
 constexpr base::Duration kRecoveryMax = 180s;
 
 void end_partitions(Site& site) {
@@ -21,7 +24,7 @@ void end_partitions(Site& site) {
   site.apply_partitions();
 }
 
-// Kills, power cuts and partitions at random moments. One in three follows the one before at once.
+// Stops, kills, power cuts and partitions at random moments. One in three follows the one before at once.
 void inject_faults(Site& site, base::Duration span) {
   World& world = site.world();
   for (const base::Instant end = world.now() + span; world.now() < end && site.failure().empty();) {
@@ -29,7 +32,7 @@ void inject_faults(Site& site, base::Duration span) {
     Host& host = site.random_host();
     switch (world.rng().below(5)) {
       case 0:
-        host.kill();
+        world.rng().one_in(2) ? host.kill() : host.terminate();
         break;
       case 1:
         host.cut_power();
@@ -336,12 +339,95 @@ void force_and_follow_refusals(Site& site) {
   expect_all_data(site);
 }
 
+// One member finds damage while it serves, and later another one at its start. Neither needs the supervisor or a new id.
+void damage_stores(Site& site) {
+  for (const bool is_serving : {true, false}) {
+    if (!settle(site)) return;
+    Host& host = site.random_host();
+    const base::NodeId id = host.volume().id;
+    const uint64_t repairs = host.node()->repair().history().total;
+    host.is_held = true;
+    if (is_serving) {
+      host.node()->repair().on_damage({base::Code::kDataLoss, "a bad checksum"});
+      const auto is_repaired = [&] { return host.is_voter() && host.node()->repair().history().total > repairs; };
+      if (!expect(site, "a repair", is_repaired)) return;
+    } else {
+      host.cut_power();
+      (void)damage_store(*host.volume().disk, host.config().member_dir(), site.world().rng());
+    }
+    release_all(site);
+    inject_faults(site, 8s);
+    if (settle(site) && host.volume().id != id) site.fail("a damaged store has cost a member its id");
+  }
+  expect_all_data(site);
+}
+
+// All members are restored from one backup, twice, and start under faults. Then a quorum of the first restore's volumes
+// returns.
+void restore_all_twice(Site& site) {
+  if (!settle(site)) return;
+  const auto& hosts = site.hosts();
+  const Backup backup = site.save_backup(*hosts[0]);
+  std::vector<Volume> other;
+  for (int restores = 0; restores < 2; ++restores) {
+    other.clear();
+    for (const auto& host : hosts) other.push_back(host->replace_volume());
+    site.restore_on_all(backup);
+    site.random_host().is_held = site.world().rng().one_in(2);
+    inject_faults(site, site.world().random(8s));
+    release_all(site);
+    if (!write_more(site) || !settle(site)) return;
+    site.world().run_for(5s);
+  }
+  if (other[0].cluster_id == hosts[0]->volume().cluster_id) return site.fail("two restores have one cluster id");
+  site.has_slow_answers = false;
+  const auto swap_volumes = [&] {
+    for (size_t i = 1; i < hosts.size(); ++i) other[i] = hosts[i]->replace_volume(std::move(other[i]));
+  };
+  swap_volumes();
+  const auto is_superseded = [](const auto& host) { return waits_for(*host, "superseded"); };
+  if (!expect(site, "superseded volumes", [&] { return std::all_of(hosts.begin() + 1, hosts.end(), is_superseded); })) return;
+  swap_volumes();
+  expect_all_data(site);
+}
+
+// A member waits for a repair, and the operator restores the cluster on another host instead.
+void restore_beside_a_repair(Site& site) {
+  if (!settle(site)) return;
+  const auto& hosts = site.hosts();
+  const Backup backup = site.save_backup(*hosts[0]);
+  for (const auto& host : hosts) hold_down(*host);
+  Host& damaged = *hosts[1];
+  VERIFY(datadir::write_damage_mark(*damaged.volume().disk, damaged.config().member_dir(), "damaged by the test").ok());
+  damaged.start();
+  if (!expect(site, "a wait for a repair", [&] { return damaged.is_repairing(); })) return;
+  hosts[0]->restore(backup);
+  hosts[0]->is_held = false;
+  if (!expect(site, "a superseded volume", [&] { return waits_for(damaged, "superseded"); })) return;
+  for (size_t i = 1; i < hosts.size(); ++i) (void)hosts[i]->replace_volume();  // The logged remedy.
+  release_all(site);
+  expect_all_data(site);
+}
+
+// The only voter is forced. Its learner joins again without the supervisor.
+void force_beside_a_learner(Site& site) {
+  if (!settle(site)) return;
+  Host& learner = site.add_host("m1");
+  learner.config().initial_cluster = site.all_hosts();
+  const auto follows = [&] { return learner.node() != nullptr && learner.node()->membership().members().size() == 2; };
+  if (!expect(site, "a learner", follows)) return;
+  learner.is_held = true;
+  site.has_slow_answers = false;
+  if (const std::string refusal = site.hosts()[0]->force(); !refusal.empty()) return site.fail("not forced: " + refusal);
+  expect_all_data(site);
+}
+
 struct Scenario {
   const char* name;
   void (*run)(Site&);
   size_t founders = 0;  // 0: three or five
 };
-constexpr std::array<Scenario, 13> kScenarios = {{{"founding under faults", found_under_faults},
+constexpr std::array<Scenario, 17> kScenarios = {{{"founding under faults", found_under_faults},
                                                   {"a minority lost", lose_minority},
                                                   {"a majority lost", lose_majority},
                                                   {"all volumes lost", lose_all_volumes},
@@ -353,7 +439,11 @@ constexpr std::array<Scenario, 13> kScenarios = {{{"founding under faults", foun
                                                   {"a restore", restore_and_return_old_volumes, 3},
                                                   {"a founder waits", restart_founder_that_waits, 1},
                                                   {"a forced start", force_and_follow_refusals, 3},
-                                                  {"another restore", restore_and_return_old_volumes, 3}}};
+                                                  {"another restore", restore_and_return_old_volumes, 3},
+                                                  {"damaged stores", damage_stores},
+                                                  {"a restore of all members", restore_all_twice},
+                                                  {"a restore beside a repair", restore_beside_a_repair, 3},
+                                                  {"a forced start beside a learner", force_beside_a_learner, 1}}};
 
 }  // namespace
 
