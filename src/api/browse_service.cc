@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <map>
 
+#include "api/long_read.h"
 #include "api/proto_call.h"
 #include "api/range_source.h"
 #include "api/services.h"
@@ -30,7 +31,8 @@ using base::Status;
 
 constexpr int64_t kListLimitDefault = 200;
 constexpr int64_t kListLimitMax = 1000;
-constexpr size_t kListBytesMax = 2u << 20;  // names may be long
+constexpr size_t kListBytesMax = 2u << 20;        // names may be long
+constexpr size_t kShortListBytesMax = 64u << 10;  // while responses are short of memory
 // The work of one search call: about a millisecond of the core loop.
 constexpr size_t kSearchKeysMax = 20'000, kSearchBytesMax = 1u << 20;
 constexpr size_t kSearchTextBytesMax = 256;
@@ -68,7 +70,7 @@ class Listing {
       const mvcc::KeyRecord* record = nullptr;
       if (Status found = next_readable(at, &record); !found.ok()) return found;
       if (record == nullptr) return {};
-      if (response_.entries_size() >= limit || bytes >= kListBytesMax) {
+      if (response_.entries_size() >= limit || bytes >= page_bytes_max()) {
         response_.set_more(true);
         return {};
       }
@@ -81,6 +83,10 @@ class Listing {
   }
 
  private:
+  size_t page_bytes_max() const {
+    return answer_mode(*caller_.context) == mvcc::Answer::kDeferred ? kShortListBytesMax : kListBytesMax;
+  }
+
   // Scans keys in order until a bound is reached. Invariant: last_scanned is a key that the caller may read.
   Status search() {
     if (request_.contains().size() > kSearchTextBytesMax) {
@@ -98,7 +104,8 @@ class Listing {
       for (mvcc::KeyIndex::Cursor cursor = index_.lower_bound((*part)->begin); cursor.valid(); cursor.next()) {
         const mvcc::KeyRecord& record = cursor.record();
         if (!end.empty() && record.key() >= end) break;
-        if (keys == kSearchKeysMax || bytes >= kSearchBytesMax || response_.entries_size() >= clamp_limit(request_.limit())) {
+        if (keys == kSearchKeysMax || bytes >= std::min(kSearchBytesMax, page_bytes_max()) ||
+            response_.entries_size() >= clamp_limit(request_.limit())) {
           response_.set_more(true);
           response_.set_last_scanned(std::string(last));
           return {};

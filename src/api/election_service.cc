@@ -1,10 +1,14 @@
 // v3electionpb.Election: Campaign, Proclaim, Leader, Observe, Resign. Source: feature map 3.13; etcd v3election/election.go,
 // client/v3/concurrency/election.go.
+#include "api/long_read.h"
 #include "api/proto_call.h"
+#include "api/range_source.h"
 #include "api/wait_queue.h"
 #include "member/errors.h"
+#include "mvcc/deferred_reply.h"
 #include "mvcc/index/creation_order.h"
 #include "v3election.pb.h"
+#include "wire/watch.h"
 
 namespace api {
 namespace {
@@ -130,10 +134,31 @@ Status check_election_readable(member::Node& node, member::Caller& caller, const
   return node.access().check_keys(caller, auth::Right::kRead, {queue_prefix(name), queue_range_end(name)});
 }
 
-// Reads the leader's pair from the store. Returns false if there is no leader.
-bool find_leader(const member::Node& node, const std::string& name, mvccpb::KeyValue* pair) {
-  const mvcc::KeyRecord* first = mvcc::first_created(node.store().index(), queue_prefix(name));
-  return first != nullptr && pair->ParseFromString(*node.store().load(*first, first->newest));
+// Null: there is no leader.
+const mvcc::KeyRecord* find_leader(const member::Node& node, const std::string& name) {
+  return mvcc::first_created(node.store().index(), queue_prefix(name));
+}
+
+// A LeaderResponse, which has its pair in the same field as a RangeResponse.
+std::string leader_response(const member::Node& node, int64_t revision, std::string_view pair) {
+  std::string out = header_only_response(node, revision);
+  wire::append_kv_prefix(pair.size(), out);
+  out += pair;
+  return out;
+}
+
+std::string leader_response(const member::Node& node, const mvcc::KeyRecord& first) {
+  return leader_response(node, node.store().current_revision(), *node.store().load(first, first.newest));
+}
+
+// The same without the header, read from the store as the client takes it.
+std::shared_ptr<mvcc::DeferredReply> deferred_leader(const mvcc::Store& store, const mvcc::KeyRecord& first) {
+  wire::RangeRequest request;
+  request.key = first.key();
+  auto reader = std::make_unique<mvcc::RangeReader>(store, request, store.current_revision());
+  reader->set_layout(mvcc::RangeReader::Layout::kRangePairs);
+  reader->retain();
+  return std::make_shared<mvcc::DeferredReply>(std::string(), std::move(reader));
 }
 
 class LeaderReader final : public member::Reader {
@@ -143,10 +168,13 @@ class LeaderReader final : public member::Reader {
   void read(const Status& status) override {
     if (!status.ok()) return call_.finish(status);
     if (Status allowed = check_election_readable(node_, caller_, name_); !allowed.ok()) return call_.finish(std::move(allowed));
-    v3electionpb::LeaderResponse response;
-    if (!find_leader(node_, name_, response.mutable_kv())) return call_.finish(no_leader_error());
-    fill_header(node_, node_.store().current_revision(), response.mutable_header());
-    call_.finish(response.SerializeAsString());
+    const mvcc::KeyRecord* first = find_leader(node_, name_);
+    if (first == nullptr) return call_.finish(no_leader_error());
+    if (first->newest.size <= mvcc::kShortAnswerBytesMax || answer_mode(call_.context()) != mvcc::Answer::kDeferred) {
+      return call_.finish(leader_response(node_, *first));
+    }
+    answer_deferred_read(node_, client_of(caller_), std::move(call_), node_.store().current_revision(),
+                         deferred_leader(node_.store(), *first), nullptr);
   }
 
  private:
@@ -186,16 +214,17 @@ class Observer {
     while (status.ok()) {
       status = check_election_readable(node_, caller_, name_);
       if (!status.ok()) break;
-      v3electionpb::LeaderResponse response;
-      const bool found = find_leader(node_, name_, response.mutable_kv());
-      const std::string begin = found ? response.kv().key() : queue_prefix(name_),
+      const mvcc::KeyRecord* first = find_leader(node_, name_);
+      const bool found = first != nullptr;
+      std::string response = found ? leader_response(node_, *first) : std::string();
+      const std::string begin = found ? std::string(first->key()) : queue_prefix(name_),
                         end = found ? std::string() : queue_range_end(name_);
       mvcc::WatchRequest request;
       request.range = {begin, end};
       const Result<int64_t> id = watch_.add(request);
       if (!id.ok()) co_return id.status();
       if (found) {
-        status = co_await send(response, node_.store().current_revision());
+        status = co_await stream_->write(std::move(response));
         if (status.ok()) status = co_await stream_proclamations();
       } else {
         status = co_await wait_for_change();
@@ -206,12 +235,14 @@ class Observer {
   }
 
  private:
-  asio::awaitable<Status> send(const v3electionpb::LeaderResponse& current, int64_t revision) {
-    v3electionpb::LeaderResponse response = current;
-    fill_header(node_, revision, response.mutable_header());
-    std::string bytes = response.SerializeAsString();
-    Status written = co_await stream_->write(std::move(bytes));
-    co_return written;
+  // Takes the next event of the leader's key, as a response. Empty: the key was deleted.
+  std::string take_proclamation(const member::KeyWatch::Events& events, std::string_view* rest) const {
+    const std::string_view field = wire::first_watch_event(*rest);
+    rest->remove_prefix(field.size());
+    etcdserverpb::WatchResponse one;
+    if (!one.ParseFromArray(field.data(), static_cast<int>(field.size()))) return {};
+    if (one.events(0).type() == mvccpb::Event::DELETE) return {};
+    return leader_response(node_, events.revision, one.events(0).kv().SerializeAsString());
   }
 
   // An error means that the stream has ended.
@@ -224,21 +255,20 @@ class Observer {
   // Sends each value that the leader proclaims, until its key is deleted.
   asio::awaitable<Status> stream_proclamations() {
     for (;;) {
-      const std::optional<member::KeyWatch::Events> events = watch_.take();
+      std::optional<member::KeyWatch::Events> events = watch_.take();
       if (!events) {
         Status woken = co_await wait_for_change();
         if (woken.ok()) woken = check_election_readable(node_, caller_, name_);
         if (!woken.ok()) co_return woken;
         continue;
       }
-      etcdserverpb::WatchResponse watch_response;
-      if (events->body == nullptr || !watch_response.ParseFromString(*events->body)) co_return Status();
-      for (mvccpb::Event& event : *watch_response.mutable_events()) {
-        if (event.type() == mvccpb::Event::DELETE) co_return Status();
+      if (events->body == nullptr) co_return Status();
+      for (std::string_view rest = *events->body; !rest.empty();) {
+        std::string response = take_proclamation(*events, &rest);
+        if (response.empty()) co_return Status();
         if (Status allowed = check_election_readable(node_, caller_, name_); !allowed.ok()) co_return allowed;
-        v3electionpb::LeaderResponse response;
-        response.mutable_kv()->Swap(event.mutable_kv());
-        Status sent = co_await send(response, events->revision);
+        if (rest.empty()) events->body.reset();  // The wait for the client may be long.
+        Status sent = co_await stream_->write(std::move(response));
         if (!sent.ok()) co_return sent;
       }
     }

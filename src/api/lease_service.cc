@@ -26,6 +26,8 @@ using base::Status;
 
 // A longer list of leases or keys is encoded off the core loop.
 constexpr size_t kInlineListSizeMax = 2000;
+// A list of keys that takes more memory waits for a slot before it is collected.
+constexpr size_t kUnreservedListBytesMax = 64 << 10;
 
 constexpr auth::KeyRange kAllKeys{{"\0", 1}, {"\0", 1}};
 
@@ -70,30 +72,59 @@ Status check_keys_readable(member::Node& node, member::Caller& caller, const std
   return {};
 }
 
+// Long lists are built whole, so only a few are built at a time.
+void wait_for_list_slot(member::Node& node, const member::Caller& caller, rpc::UnaryCall call,
+                        void (*answer)(member::Node&, member::Caller, rpc::UnaryCall, ReadPermit)) {
+  const auto waiting = std::make_shared<rpc::UnaryCall>(std::move(call));
+  const auto still_needed = [&node, waiting] { return !node.stopping() && !waiting->cancelled(); };
+  admit_read(node, client_of(caller), mvcc::SortSize::kLargeInput, still_needed,
+             [&node, caller, waiting, answer](ReadPermit granted) {
+               if (!granted) return waiting->finish(read_aborted_error(node));
+               answer(node, caller, std::move(*waiting), std::move(granted));
+             });
+}
+
+bool has_long_key_list(const lease::Lessor& lessor, LeaseId id) {
+  size_t bytes = 0;
+  lessor.for_each_key(id, [&bytes](std::string_view key) {
+    bytes += sizeof(std::string) + key.size();
+    return bytes <= kUnreservedListBytesMax;
+  });
+  return bytes > kUnreservedListBytesMax;
+}
+
 void answer_with_keys(member::Node& node, const std::shared_ptr<rpc::UnaryCall>& call,
-                      const etcdserverpb::LeaseTimeToLiveResponse& head, std::vector<std::string> keys) {
+                      const etcdserverpb::LeaseTimeToLiveResponse& head, std::vector<std::string> keys, ReadPermit permit) {
   struct Job {
     etcdserverpb::LeaseTimeToLiveResponse response;
     std::vector<std::string> keys;
     std::string encoded;
+    ReadPermit permit;
     void encode() {
       for (std::string& key : keys) response.add_keys(std::move(key));
       encoded = response.SerializeAsString();
     }
   };
-  auto job = std::make_shared<Job>(Job{head, std::move(keys), {}});
-  const auto finish = [call, job] { call->finish(std::move(job->encoded)); };
+  auto job = std::make_shared<Job>(Job{head, std::move(keys), {}, std::move(permit)});
+  const auto finish = [call, job] {
+    job->permit = {};  // here, because the helper thread may be the last to hold the job
+    call->finish(std::move(job->encoded));
+  };
   if (job->keys.size() > kInlineListSizeMax) return node.environment().helper.submit([job] { job->encode(); }, finish);
   job->encode();
   finish();
 }
 
-void time_to_live(member::Node& node, member::Caller caller, rpc::UnaryCall call) {
+// If `permit` is empty, a long list waits for one first.
+void answer_time_to_live(member::Node& node, member::Caller caller, rpc::UnaryCall call, ReadPermit permit) {
   etcdserverpb::LeaseTimeToLiveRequest request;
   if (!read_request(call, &request)) return;
+  if (request.keys() && !permit && has_long_key_list(node.leases().lessor(), LeaseId(request.id()))) {
+    return wait_for_list_slot(node, caller, std::move(call), answer_time_to_live);
+  }
   auto shared = std::make_shared<rpc::UnaryCall>(std::move(call));
   node.leases().find(LeaseId(request.id()), request.keys(),
-                     [&node, caller, shared, id = request.id()](Result<member::Leases::Found> found) mutable {
+                     [&node, caller, shared, permit, id = request.id()](Result<member::Leases::Found> found) mutable {
                        if (!found.ok() && found.status().code() != Code::kNotFound) return shared->finish(found.status());
                        // Check the keys that are about to be returned, also if the leader supplied the list.
                        if (found.ok()) {
@@ -106,8 +137,12 @@ void time_to_live(member::Node& node, member::Caller caller, rpc::UnaryCall call
                        response.set_ttl(found.ok() ? found->remaining_s : -1);
                        if (!found.ok()) return shared->finish(response.SerializeAsString());
                        response.set_grantedttl(found->granted_ttl_s);
-                       answer_with_keys(node, shared, response, std::move(found->keys));
+                       answer_with_keys(node, shared, response, std::move(found->keys), std::move(permit));
                      });
+}
+
+void time_to_live(member::Node& node, member::Caller caller, rpc::UnaryCall call) {
+  answer_time_to_live(node, std::move(caller), std::move(call), {});
 }
 
 // Encodes a LeaseLeasesResponse.
@@ -135,15 +170,7 @@ void answer_lease_list(member::Node& node, member::Caller caller, rpc::UnaryCall
     std::string encoded;
     ReadPermit permit;
   };
-  if (!permit) {
-    const auto waiting = std::make_shared<rpc::UnaryCall>(std::move(call));
-    return admit_read(
-        node, client_of(caller), mvcc::SortSize::kSmall, [&node, waiting] { return !node.stopping() && !waiting->cancelled(); },
-        [&node, caller, waiting](ReadPermit granted) {
-          if (!granted) return waiting->finish(read_aborted_error(node));
-          answer_lease_list(node, caller, std::move(*waiting), std::move(granted));
-        });
-  }
+  if (!permit) return wait_for_list_slot(node, caller, std::move(call), answer_lease_list);
   auto job = std::make_shared<Job>(Job{std::move(call), node.header(), lessor.unsorted(now), {}, std::move(permit)});
   node.environment().helper.submit(
       [job] {
@@ -159,8 +186,7 @@ void answer_lease_list(member::Node& node, member::Caller caller, rpc::UnaryCall
 void list(member::Node& node, member::Caller caller, rpc::UnaryCall call) {
   etcdserverpb::LeaseLeasesRequest request;
   if (!read_request(call, &request)) return;
-  ReadPermit permit = try_admit_read(node, client_of(caller), mvcc::SortSize::kSmall);
-  answer_lease_list(node, std::move(caller), std::move(call), std::move(permit));
+  answer_lease_list(node, std::move(caller), std::move(call), {});
 }
 
 // --- LeaseKeepAlive ---------------------------------------------------------------------------------------------------------

@@ -5,6 +5,7 @@
 #include "api/proto_call.h"
 #include "api/services.h"
 #include "base/log.h"
+#include "member/admission/admission.h"
 #include "member/await_worker.h"
 #include "member/errors.h"
 #include "member/maintenance/database_export.h"
@@ -20,6 +21,8 @@ using base::Status;
 
 constexpr size_t kChunkBytes = 32u << 10;                      // etcd's
 constexpr auto kRetryInterval = std::chrono::milliseconds(5);  // while an entry is applied or all exports are in use
+// An export holds its rows as a leaf, as pages and in its buffer.
+constexpr size_t kCopiesPerExport = 3;
 
 std::string encode(uint64_t remaining_bytes, std::string_view blob, const std::string& version) {
   etcdserverpb::SnapshotResponse response;
@@ -112,10 +115,12 @@ asio::awaitable<Status> send_snapshot(member::Node& node, std::shared_ptr<rpc::S
   const uint64_t total = database->size();
   log_begin(total, version);
   TransferWatch watch(clock, total);
+  rpc::HeldBytes held(node.admission().budget());
   uint64_t sent = 0;
   while (sent < total) {
     co_await member::await_worker(node.environment().helper, step);
     if (!database->status().ok()) co_return database->status();
+    held.resize(kCopiesPerExport * database->buffer().capacity());
     size_t taken = 0;
     while (database->buffer().size() - taken >= kChunkBytes || (!database->more() && taken < database->buffer().size())) {
       const std::string_view chunk = std::string_view(database->buffer()).substr(taken, kChunkBytes);

@@ -37,6 +37,8 @@ class WebSocketParser {
   // Valid until the next call of next(); may be moved away.
   std::string& payload() { return payload_; }
   uint16_t code() const { return code_; }
+  // Of a message that has not arrived completely.
+  size_t buffered_bytes() const { return message_.size(); }
 
  private:
   enum class State { kHead, kBody, kClosed };

@@ -66,15 +66,18 @@ struct ReadSlots {
   static constexpr size_t kReadsMax = 4096, kClientReadsMax = 1024;
   static constexpr size_t kSortedResponsesMax = 16, kClientSortedResponsesMax = 4;
   static constexpr size_t kSortsMax = 3, kClientSortsMax = 2;
+  static constexpr size_t kWholeValuesMax = 4, kClientWholeValuesMax = 2;
 
   explicit ReadSlots(Turns& turns)
       : reads(turns, kReadsMax, kClientReadsMax),
         sorted_responses(turns, kSortedResponsesMax, kClientSortedResponsesMax),
-        sorts(turns, kSortsMax, kClientSortsMax) {}
+        sorts(turns, kSortsMax, kClientSortsMax),
+        whole_values(turns, kWholeValuesMax, kClientWholeValuesMax) {}
 
   SlotPool reads;             // every long read, until it is measured: each runs on a fiber
   SlotPool sorted_responses;  // mvcc::SortSize::kLargeOutput, for as long as the order is kept
   SlotPool sorts;             // kLargeInput and kLargeOutput, until the pairs are sorted
+  SlotPool whole_values;      // while REST collects a long value, which it needs whole to choose its encoding
   size_t open_responses = 0;  // that are being streamed; they need no slot
 };
 

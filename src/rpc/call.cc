@@ -791,6 +791,12 @@ void Call::receive_at_owner(CallMessage message) {
     case Kind::kChunkError:
     case Kind::kEnd:
       if (connection_ != nullptr) set_ahead(0, promised_bytes_);
+      if (open && has_source_ && !unbegun_ && message.status.code() == Code::kUnavailable) {
+        // Clients report no status inside of a message, but they take this reset for kUnavailable and repeat the call.
+        ended_ = true;
+        connection_->session().reset(id_, ErrorCode::kRefusedStream);
+        return connection_->mark_dirty();
+      }
       if (open && message.status.code() == Code::kPermissionDenied) drop_unsent();
       if (open) end_with(std::move(message.status));
       break;

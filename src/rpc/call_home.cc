@@ -6,6 +6,7 @@
 #include "net/spawn.h"
 #include "rpc/call.h"
 #include "rpc/server_stream.h"
+#include "rpc/shared_response.h"
 
 namespace rpc {
 
@@ -79,6 +80,10 @@ void Call::receive_at_home(CallMessage message) try {
 
 void Call::finish(std::string message) {
   observe_end(Status(), message, nullptr);
+  if (SharedResponse::is_needed(context_.connection, message.size())) {
+    source_ = std::make_unique<SharedResponse>(*context_.connection, message);
+    return send_to_owner(Kind::kSource, message.size());
+  }
   CallMessage out;
   out.call = this;
   out.kind = Kind::kReply;
@@ -234,7 +239,12 @@ asio::awaitable<Result<std::optional<std::string>>> StreamHandle::read() {
 
 asio::awaitable<Status> StreamHandle::write(std::string message) {
   if (closed_) co_return why_;
-  send({std::move(message), nullptr, nullptr});
+  if (message.size() > kStreamWholeBytesMax && SharedResponse::is_needed(context_.connection, message.size())) {
+    (void)try_write_long(std::string(), std::make_unique<SharedResponse>(*context_.connection, message));
+    std::string().swap(message);
+  } else {
+    send({std::move(message), nullptr, nullptr});
+  }
   while (!closed_ && queued_ > write_limit()) co_await writable_.wait();
   co_return closed_ ? why_ : Status();
 }

@@ -153,8 +153,8 @@ void Http2Request::answer(HttpExchange* from, HttpResponse response) {
   send_head(response.status, response.headers.copy(), length);
 }
 
-void Http2Request::answer_head(HttpExchange* from, int status, http1::Fields fields) {
-  if (from == exchange_.get() && connection_ != nullptr && !answered_) send_head(status, fields, std::nullopt);
+void Http2Request::answer_head(HttpExchange* from, int status, http1::Fields fields, std::optional<size_t> length) {
+  if (from == exchange_.get() && connection_ != nullptr && !answered_) send_head(status, fields, length);
 }
 
 void Http2Request::answer_chunk(HttpExchange* from, std::string chunk, bool) {

@@ -32,7 +32,7 @@ class Http2Request final : public http2::Body, public HttpCarrier, public std::e
 
  private:
   void answer(HttpExchange* from, HttpResponse response) override;
-  void answer_head(HttpExchange* from, int status, http1::Fields fields) override;
+  void answer_head(HttpExchange* from, int status, http1::Fields fields, std::optional<size_t> length) override;
   void answer_chunk(HttpExchange* from, std::string chunk, bool at_once) override;
   void answer_end(HttpExchange* from) override;
   void answer_upgrade(HttpExchange* from, http1::Fields fields) override;

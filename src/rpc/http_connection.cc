@@ -275,7 +275,7 @@ void HttpConnection::count_streamed_body() {
 // The client learns the reason unless the response has begun.
 void HttpConnection::fail_streamed_body(int status, const std::string& text) {
   if (answer_done_) return;
-  if (answer_begun_) return abort();
+  if (answer_begun_ || upgraded_) return abort();
   refuse(status, text);
   keep_alive_ = false;
   answer_done_ = true;
@@ -367,13 +367,15 @@ void HttpConnection::answer(HttpExchange* from, HttpResponse response) {
   wake_.notify();
 }
 
-void HttpConnection::answer_head(HttpExchange* from, int status, http1::Fields fields) {
+void HttpConnection::answer_head(HttpExchange* from, int status, http1::Fields fields, std::optional<size_t> length) {
   if (!is_answering(from)) return;
   fields.emplace_back("Date", http1::http_date(loop_->clock().unix_ns() / 1000000000));
-  chunked_ = parser_.head().version_minor >= 1;
-  if (!chunked_) keep_alive_ = false;
-  const http1::Framing framing = chunked_ ? http1::Framing::kChunked : http1::Framing::kUntilClose;
-  http1::append_response_head(status, fields, framing, 0, keep_alive_, output_, parser_.head().version_minor);
+  chunked_ = !length && parser_.head().version_minor >= 1;
+  if (!chunked_ && !length) keep_alive_ = false;
+  const http1::Framing framing = length     ? http1::Framing::kLength
+                                 : chunked_ ? http1::Framing::kChunked
+                                            : http1::Framing::kUntilClose;
+  http1::append_response_head(status, fields, framing, length.value_or(0), keep_alive_, output_, parser_.head().version_minor);
   answer_begun_ = true;
   answer_done_ = head_only();
   wake_.notify();

@@ -34,7 +34,7 @@ class HttpConnection final : public Connection, public HttpCarrier {
 
  private:
   void answer(HttpExchange* from, HttpResponse response) override;
-  void answer_head(HttpExchange* from, int status, http1::Fields fields) override;
+  void answer_head(HttpExchange* from, int status, http1::Fields fields, std::optional<size_t> length) override;
   void answer_chunk(HttpExchange* from, std::string chunk, bool at_once) override;
   void answer_joined_chunks(HttpExchange* from, uint64_t bytes) override;
   void answer_end(HttpExchange* from) override;

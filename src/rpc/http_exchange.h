@@ -3,6 +3,7 @@
 #pragma once
 
 #include <functional>
+#include <list>
 #include <memory>
 #include <optional>
 #include <string>
@@ -14,6 +15,7 @@
 #include "rpc/memory_budget.h"
 #include "rpc/net_loop.h"
 #include "rpc/server.h"
+#include "rpc/shared_response.h"
 
 namespace rpc {
 
@@ -26,7 +28,8 @@ class HttpExchange;
 class HttpCarrier {
  public:
   virtual void answer(HttpExchange* from, HttpResponse response) = 0;
-  virtual void answer_head(HttpExchange* from, int status, http1::Fields fields) = 0;
+  // `length`: of the body, if it is known.
+  virtual void answer_head(HttpExchange* from, int status, http1::Fields fields, std::optional<size_t> length) = 0;
   // `at_once`: nothing more is said in this turn.
   virtual void answer_chunk(HttpExchange* from, std::string chunk, bool at_once) = 0;
   virtual void answer_joined_chunks(HttpExchange* /*from*/, uint64_t /*bytes*/) {}
@@ -62,6 +65,7 @@ class HttpExchange final : public HttpCall, public std::enable_shared_from_this<
   void finish(HttpResponse response) override {
     if (stage_ != Stage::kNothing) return;
     stage_ = Stage::kDone;
+    if (must_share(response)) return finish_shared(response);
     set_queued(response.body.size());
     const auto self = shared_from_this();
     loop_->on_owner(
@@ -71,10 +75,7 @@ class HttpExchange final : public HttpCall, public std::enable_shared_from_this<
   void begin(int status, Metadata headers) override {
     if (stage_ != Stage::kNothing) return;
     stage_ = Stage::kBegun;
-    const auto self = shared_from_this();
-    loop_->on_owner([self, status, fields = headers.copy()]() mutable {
-      self->carrier_->answer_head(self.get(), status, std::move(fields));
-    });
+    send_head(status, headers, std::nullopt);
   }
 
   asio::awaitable<base::Status> write(std::string chunk) override {
@@ -82,36 +83,35 @@ class HttpExchange final : public HttpCall, public std::enable_shared_from_this<
       co_return base::Status(base::Code::kCancelled, "context canceled");
     }
     if (chunk.empty()) co_return base::Status();
-    set_queued(queued_ + chunk.size());
     const auto self = shared_from_this();
-    send_chunk(std::move(chunk), /*at_once=*/false);
-    while (!closed_ && queued_ > write_limit()) co_await room_.wait();
+    add_chunk(std::move(chunk), /*at_once=*/false);
+    while (!closed_ && !has_room()) co_await room_.wait();
     co_return closed_ ? base::Status(base::Code::kCancelled, "context canceled") : base::Status();
   }
 
   bool try_write(std::string chunk) override {
     const bool open = !closed_ && (stage_ == Stage::kBegun || stage_ == Stage::kUpgraded);
-    if (!open || queued_ > kHttpQueuedBytesMax) return false;
+    if (!open || queued_ + waiting_bytes_ > kHttpQueuedBytesMax) return false;
     if (chunk.empty()) return true;
-    set_queued(queued_ + chunk.size());
-    send_chunk(std::move(chunk), /*at_once=*/true);
+    add_chunk(std::move(chunk), /*at_once=*/true);
     return true;
   }
 
   void join_chunks(uint64_t bytes) override {
-    loop_->on_owner([self = shared_from_this(), bytes] { self->carrier_->answer_joined_chunks(self.get(), bytes); });
+    joined_bytes_left_ = bytes;
+    send_chunk_size(bytes);
   }
 
   void end() override {
     if (stage_ != Stage::kBegun && stage_ != Stage::kUpgraded) return;
     stage_ = Stage::kDone;
     arrived_.notify();
-    const auto self = shared_from_this();
-    loop_->on_owner([self] { self->carrier_->answer_end(self.get()); });
+    if (waiting_.empty()) send_end();
   }
 
   void break_off() override {
     if (std::exchange(stage_, Stage::kDone) == Stage::kDone) return;
+    waiting_.clear();
     arrived_.notify();
     loop_->on_owner([self = shared_from_this()] { self->carrier_->answer_broken(self.get()); });
   }
@@ -136,7 +136,7 @@ class HttpExchange final : public HttpCall, public std::enable_shared_from_this<
   }
 
   void hold_body_bytes(size_t bytes) override {
-    if (std::exchange(held_, bytes) == bytes || !request_.streamed) return;
+    if (std::exchange(held_, bytes) == bytes || !(request_.streamed || stage_ == Stage::kUpgraded)) return;
     loop_->on_owner([self = shared_from_this(), bytes] { self->carrier_->bytes_held(self.get(), bytes); });
   }
 
@@ -167,12 +167,15 @@ class HttpExchange final : public HttpCall, public std::enable_shared_from_this<
   }
   void sent(size_t bytes) {
     set_queued(queued_ - std::min(bytes, queued_));
-    if (queued_ <= write_limit() && room_.waiting()) room_.notify();
+    send_waiting();
+    if (has_room() && room_.waiting()) room_.notify();
   }
   // The exchange is over: nothing will happen to it any more. A handler that is still at work, for a client that asked for the
   // head alone, hears that nobody listens.
   void over() {
     if (stage_ == Stage::kDone) callback_ = nullptr;
+    is_over_ = true;
+    waiting_.clear();
     set_queued(0);
     peer_gone();
   }
@@ -192,7 +195,23 @@ class HttpExchange final : public HttpCall, public std::enable_shared_from_this<
  private:
   enum class Stage { kNothing, kBegun, kUpgraded, kDone };
 
-  size_t write_limit() const { return request_.connection->has_response_room() ? kHttpQueuedBytesMax : 0; }
+  // A chunk that the connection has no room for. It is sent in pieces as the client reads.
+  struct WaitingChunk {
+    std::unique_ptr<SharedResponse> bytes;
+    bool needs_size;  // its pieces must form one HTTP chunk, whose size has not been sent
+  };
+
+  bool has_room() const {
+    return waiting_.empty() && queued_ <= (request_.connection->has_response_room() ? kHttpQueuedBytesMax : 0);
+  }
+  bool must_share(const HttpResponse& response) const;
+  void finish_shared(const HttpResponse& response);
+  void add_chunk(std::string chunk, bool at_once);
+  void add_waiting(std::string_view bytes, bool needs_size);
+  void send_waiting();
+  void send_head(int status, const Metadata& headers, std::optional<size_t> length);
+  void send_chunk_size(uint64_t bytes);
+  void send_end();
   void set_queued(size_t bytes) {
     queued_ = bytes;
     request_.connection->hold_response(bytes, counted_);
@@ -211,9 +230,13 @@ class HttpExchange final : public HttpCall, public std::enable_shared_from_this<
   std::string received_;
   std::function<void()> callback_;
   size_t queued_ = 0, counted_ = 0;
+  std::list<WaitingChunk> waiting_;
+  size_t waiting_bytes_ = 0;
+  uint64_t joined_bytes_left_ = 0;  // see join_chunks()
   size_t held_ = 0;
   Stage stage_ = Stage::kNothing;
   bool closed_ = false;
+  bool is_over_ = false;
   bool body_complete_ = false;
 };
 

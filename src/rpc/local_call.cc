@@ -5,6 +5,7 @@
 #include "net/spawn.h"
 #include "rpc/connection.h"
 #include "rpc/registry.h"
+#include "rpc/shared_response.h"
 
 namespace rpc {
 
@@ -125,6 +126,28 @@ class LocalUnaryCall final : public detail::UnaryState, public LocalUnary, publi
 
 }  // namespace
 
+asio::awaitable<Result<std::string>> read_whole(asio::io_context& home, ChunkSource& source) {
+  struct Chunk {
+    explicit Chunk(asio::io_context& loop) : here(loop) {}
+    net::Wake here;
+    Result<std::string> bytes = std::string();
+  };
+  const auto chunk = std::make_shared<Chunk>(home);
+  const auto take = [chunk](Result<std::string> bytes) {
+    chunk->bytes = std::move(bytes);
+    chunk->here.notify();
+  };
+  std::string message;
+  message.reserve(source.size());
+  while (message.size() < source.size()) {
+    source.next(kChunkBytesMax, take);
+    co_await chunk->here.wait();
+    if (!chunk->bytes.ok()) co_return chunk->bytes.status();
+    message += *chunk->bytes;
+  }
+  co_return message;
+}
+
 // --- LocalStream ------------------------------------------------------------------------------------------------------------
 
 LocalStream::LocalStream(asio::io_context& home, std::shared_ptr<ServerCore> core, const Method* method, LocalCaller caller,
@@ -240,23 +263,11 @@ asio::awaitable<std::optional<LocalAnswer>> LocalStream::receive_in_chunks(std::
 asio::awaitable<std::optional<std::string>> LocalStream::receive() {
   std::optional<LocalAnswer> answer = co_await receive_in_chunks();
   if (!answer) co_return std::nullopt;
-  struct Chunk {
-    explicit Chunk(asio::io_context& home) : here(home) {}
-    net::Wake here;
-    Result<std::string> bytes = std::string();
-  };
-  while (answer->source != nullptr && answer->message.size() < answer->source->size()) {
-    const auto chunk = std::make_shared<Chunk>(home_);
-    answer->source->next(kChunkBytesMax, [chunk](Result<std::string> bytes) {
-      chunk->bytes = std::move(bytes);
-      chunk->here.notify();
-    });
-    co_await chunk->here.wait();
-    if (!chunk->bytes.ok()) fail(chunk->bytes.status());
-    if (cancelled_) co_return std::nullopt;
-    answer->message += *chunk->bytes;
-  }
-  co_return std::optional<std::string>(std::move(answer->message));
+  if (answer->source == nullptr) co_return std::optional<std::string>(std::move(answer->message));
+  Result<std::string> message = co_await read_whole(home_, *answer->source);
+  if (!message.ok()) fail(message.status());
+  if (cancelled_ || !message.ok()) co_return std::nullopt;
+  co_return std::optional<std::string>(std::move(*message));
 }
 
 void LocalStream::fail(Status why) {
@@ -322,7 +333,13 @@ asio::awaitable<Result<std::optional<std::string>>> LocalStream::read() {
 
 asio::awaitable<Status> LocalStream::write(std::string message) {
   if (closed_) co_return why_;
-  queue({std::move(message), nullptr, nullptr});
+  // Even if the connection has room, because the outbox is not counted against it.
+  if (message.size() > kStreamWholeBytesMax && context_.connection != nullptr) {
+    (void)try_write_long(std::string(), std::make_unique<SharedResponse>(*context_.connection, message));
+    std::string().swap(message);
+  } else {
+    queue({std::move(message), nullptr, nullptr});
+  }
   while (!closed_ && queued_ > kStreamQueuedBytesMax) co_await writable_.wait();
   co_return closed_ ? why_ : Status();
 }

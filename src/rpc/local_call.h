@@ -39,6 +39,9 @@ struct LocalAnswer {
   std::unique_ptr<ChunkSource> source;
 };
 
+// All bytes of `source`, which outlives the coroutine.
+asio::awaitable<base::Result<std::string>> read_whole(asio::io_context& home, ChunkSource& source);
+
 // A unary call under way, as its caller sees it.
 class LocalUnary {
  public:

@@ -6,11 +6,12 @@
 //   responses   1/4   see below
 //   watches     1/4   beyond it, events are read from the store later
 //
-// A response gets its memory before it is made, in one of three ways:
+// A response gets its memory before it is made, in one of four ways:
 //
 //   whole     if MemoryAccount::has_response_room(), or if it is short
 //   chunks    otherwise: one MemoryBudget::chunk_bytes() at a time, and only when the client can receive it
 //   caches    what speeds up the next chunk is kept only if a CacheReservation covers it
+//   shared    what can only be built whole, and has no room, is kept once for all its clients (shared_response.h)
 //
 // No response waits for another connection, and none fails for lack of memory. When half of the share is used, responses come
 // in small chunks, so a client that does not read holds about one such chunk.
@@ -20,6 +21,8 @@
 #include <cstddef>
 #include <cstdint>
 #include <memory>
+#include <string_view>
+#include <unordered_map>
 #include <utility>
 
 namespace rpc {
@@ -33,21 +36,26 @@ inline constexpr size_t kChunkBytesMax = size_t{128} << 10, kChunkBytesMin = siz
 // The budget for a process that may use `memory_bytes`.
 size_t default_memory_budget(uint64_t memory_bytes);
 
+class ResponseBlock;
+
 // Any thread.
 class MemoryBudget {
  public:
   // `limit_bytes` 0: kMemoryBudgetDefaultMax. Other values below kMemoryBudgetMin are raised to it.
-  explicit MemoryBudget(size_t limit_bytes = 0);
+  // `response_share_max` lowers the share of responses.
+  explicit MemoryBudget(size_t limit_bytes = 0, size_t response_share_max = SIZE_MAX);
 
   size_t limit_bytes() const { return limit_bytes_; }
   size_t request_bytes_max() const { return limit_bytes_ / 2; }
-  size_t response_bytes_max() const { return limit_bytes_ / 4; }
+  size_t response_bytes_max() const { return response_bytes_max_; }
   size_t watch_bytes_max() const { return limit_bytes_ / 4; }
   // The part of the request share for messages that are larger than a stream's window.
   size_t reserved_bytes_max() const { return limit_bytes_ / 16; }
 
   size_t request_bytes() const { return request_bytes_.load(std::memory_order_relaxed); }
-  size_t response_bytes() const { return unsent_bytes_.load(std::memory_order_relaxed) + cached_bytes(); }
+  size_t response_bytes() const {
+    return unsent_bytes_.load(std::memory_order_relaxed) + cached_bytes() + held_bytes_.load(std::memory_order_relaxed);
+  }
   uint64_t refusals() const { return refusals_.load(std::memory_order_relaxed); }
 
   bool is_short_of_response_room() const { return unsent_bytes_.load(std::memory_order_relaxed) >= response_bytes_max() / 2; }
@@ -55,14 +63,18 @@ class MemoryBudget {
 
  private:
   friend class CacheReservation;
+  friend class HeldBytes;
   friend class MemoryAccount;
+  friend class ResponseBlock;
   size_t cached_bytes() const { return cached_bytes_.load(std::memory_order_relaxed); }
 
-  const size_t limit_bytes_;
+  const size_t limit_bytes_, response_bytes_max_;
   std::atomic<size_t> request_bytes_{0};
   std::atomic<size_t> unsent_bytes_{0}, cached_bytes_{0};  // of responses; half of the share each
   std::atomic<size_t> heavy_connections_{0};               // that hold more than kLightConnectionBytes of requests
+  std::atomic<size_t> held_bytes_{0};
   std::atomic<uint64_t> refusals_{0};
+  std::unordered_map<std::string_view, std::weak_ptr<const ResponseBlock>> blocks_;  // by content; home loop only
 };
 
 // Memory that a response keeps between two chunks.
@@ -81,8 +93,23 @@ class CacheReservation {
   size_t bytes_ = 0;
 };
 
+// Memory of a response that has a bound of its own and cannot be released. It is reported, but slows no other response down.
+class HeldBytes {
+ public:
+  explicit HeldBytes(std::shared_ptr<MemoryBudget> budget) : budget_(std::move(budget)) {}
+  ~HeldBytes() { resize(0); }
+  HeldBytes(const HeldBytes&) = delete;
+  HeldBytes& operator=(const HeldBytes&) = delete;
+
+  void resize(size_t bytes) { budget_->held_bytes_.fetch_add(bytes - std::exchange(bytes_, bytes), std::memory_order_relaxed); }
+
+ private:
+  const std::shared_ptr<MemoryBudget> budget_;
+  size_t bytes_ = 0;
+};
+
 // What one connection holds. Requests are counted on the connection's loop, responses on any thread.
-class MemoryAccount {
+class MemoryAccount : public std::enable_shared_from_this<MemoryAccount> {
  public:
   explicit MemoryAccount(std::shared_ptr<MemoryBudget> budget) : budget_(std::move(budget)) {}
   ~MemoryAccount();
@@ -103,19 +130,22 @@ class MemoryAccount {
     return !budget_->is_short_of_response_room() && response_bytes() < budget_->response_bytes_max() / 8;
   }
   // Whether the client has to read before it gets another response that cannot be made in chunks.
-  bool has_response_backlog() const { return !has_few_responses() && !has_response_room(); }
-  bool has_few_responses() const { return response_bytes() <= kLightConnectionBytes; }
+  bool has_response_backlog() const { return backlog_bytes() > budget_->response_bytes_max() / 8; }
+  bool has_few_responses() const { return response_bytes() + backlog_bytes() <= kLightConnectionBytes; }
   // Whether connections should be slowed down now, so that none has to be refused later: first by their streams' windows, then
   // by pausing their reads.
   bool should_throttle_requests() const { return budget_->request_bytes() > budget_->request_bytes_max() / 4; }
   bool should_pause_requests() const { return budget_->request_bytes() > budget_->request_bytes_max() / 2; }
 
  private:
+  friend class SharedResponse;
+  size_t backlog_bytes() const { return backlog_bytes_.load(std::memory_order_relaxed); }
   size_t response_bytes() const { return response_bytes_.load(std::memory_order_relaxed); }
 
   const std::shared_ptr<MemoryBudget> budget_;
   size_t request_bytes_ = 0;
   mutable std::atomic<size_t> response_bytes_{0};
+  mutable std::atomic<size_t> backlog_bytes_{0};  // of the blocks that its unread SharedResponses added
 };
 
 }  // namespace rpc

@@ -5,6 +5,7 @@
 #include <cstdint>
 #include <string>
 #include <string_view>
+#include <utility>
 
 #include "base/status.h"
 
@@ -39,6 +40,11 @@ class MessageReader {
   // A prefix has arrived, but not all of its message. (grpc-go takes a cut prefix for a clean end.)
   bool mid_message() const { return prefix_bytes_ == kMessagePrefixBytes && !complete_; }
   size_t buffered_bytes() const { return message_.size(); }
+  // Removes what has arrived of the message. What follows is then read as a shorter message. REQUIRES: mid_message().
+  std::string take_arrived() {
+    size_ -= static_cast<uint32_t>(message_.size());
+    return std::exchange(message_, std::string());
+  }
   // "grpc: received message larger than max (N vs. MAX)".
   std::string error_text() const;
 

@@ -33,7 +33,8 @@ class ChunkSource {
   // Bytes of the whole message.
   virtual uint64_t size() const = 0;
   // Hands over the next 1..max bytes (at most `max`), at once or later, on the home loop. Never called while one is under
-  // way, nor after size() bytes. An error ends the stream with that status in the trailers.
+  // way, nor after size() bytes. An error ends the stream with that status in the trailers. kUnavailable tells the client
+  // that the call is safe to repeat.
   virtual void next(size_t max, Done done) = 0;
   // How many things the message tells of, for logs.
   virtual int64_t count() const { return 0; }
@@ -219,7 +220,7 @@ class HttpCall {
   virtual asio::awaitable<std::optional<std::string>> read() = 0;
   // Of a streamed request: all of its body was read. nullopt without it: the body was cut.
   virtual bool body_complete() const = 0;
-  // Of a duplex request: the handler now keeps this much of the body. Beyond the memory budget, the request is closed.
+  // Of a duplex or upgraded request: the handler keeps this much input. Beyond the memory budget, the request is closed.
   virtual void hold_body_bytes(size_t /*bytes*/) {}
   virtual bool closed() const = 0;  // the client has gone
   virtual void on_closed(std::function<void()> callback) = 0;

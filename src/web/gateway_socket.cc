@@ -94,6 +94,7 @@ class GatewaySocket : public std::enable_shared_from_this<GatewaySocket> {
         open = co_await self->pass_documents();
       }
       if (!open) break;
+      self->call_->hold_body_bytes(self->frames_.buffered_bytes() + self->documents_.buffered_bytes());
     }
     if (self->stream_) self->stream_->cancel(cancelled());
     if (self->unary_) self->unary_->cancel();
@@ -107,6 +108,7 @@ class GatewaySocket : public std::enable_shared_from_this<GatewaySocket> {
     switch (event) {
       case Event::kMessage:
         documents_.append(frames_.payload());
+        std::string().swap(frames_.payload());
         documents_.append("\n");
         return true;
       case Event::kPing:
@@ -181,6 +183,8 @@ class GatewaySocket : public std::enable_shared_from_this<GatewaySocket> {
     }
     std::string frame;
     http1::append_websocket_frame(WebSocketOpcode::kText, json, &frame);
+    std::string().swap(json);  // The wait may be long.
+    std::string().swap(answer.message);
     const Status written = co_await self->call_->write(std::move(frame));
     if (written.ok()) self->close(http1::kWebSocketNormal, "");
   }

@@ -24,10 +24,11 @@ class SourceReader {
         left_(source_->size()) {}
   uint64_t left() const { return left_; }
   // The next bytes, at least one. REQUIRES: left() > 0; `self` is this object, kept alive for a late callback.
-  static asio::awaitable<base::Result<std::string>> read(std::shared_ptr<SourceReader> self) {
+  // `has_slot`: the caller has reserved memory in another way.
+  static asio::awaitable<base::Result<std::string>> read(std::shared_ptr<SourceReader> self, bool has_slot = false) {
     self->chunk_.reset();
     // The text that is made of a chunk is longer than the chunk.
-    const size_t bytes_max = (self->account_->has_response_room() ? rpc::kChunkBytesMax : rpc::kChunkBytesMin) / 2;
+    const size_t bytes_max = (has_slot || self->account_->has_response_room() ? rpc::kChunkBytesMax : rpc::kChunkBytesMin) / 2;
     const size_t bytes = std::min<uint64_t>(bytes_max, self->left_);
     size_t reserved = 0;
     self->account_->hold_response(bytes, reserved);

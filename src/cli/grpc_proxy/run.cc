@@ -3,6 +3,7 @@
 #include <cstdio>
 
 #include "base/log.h"
+#include "base/os/cgroup.h"
 #include "cli/grpc_proxy/grpc_proxy_main.h"
 #include "cli/server/notify.h"
 #include "cli/stop_signal.h"
@@ -16,6 +17,7 @@
 #include "net/url.h"
 #include "peer/fetch.h"
 #include "proxy/grpc/proxy.h"
+#include "rpc/memory_budget.h"
 #include "rpc/server.h"
 #include "web/debug/profiles.h"
 #include "web/http_access.h"
@@ -225,6 +227,9 @@ Status Process::open() {
   config.member_metrics = [this] { return member_metrics(); };
   proxy_ = std::make_unique<proxy::grpc::Proxy>(loop_, clock_, std::move(config));
   server_ = std::make_unique<rpc::Server>(loop_, std::vector<asio::io_context*>(), clock_, server_options());
+  // The proxy relays long responses, so it needs little room for whole ones.
+  server_->set_memory_budget(
+      std::make_shared<rpc::MemoryBudget>(rpc::default_memory_budget(base::usable_memory_bytes()), rpc::kMemoryBudgetMin / 4));
   proxy_->add_services(*server_);
   server_->set_http_handler([this](std::shared_ptr<rpc::HttpCall> call) { serve_page(std::move(call)); });
   server_->listen(std::move(*listener), server_options());

@@ -30,7 +30,15 @@ base::Result<int64_t> KeyWatch::add(const mvcc::WatchRequest& request) {
 
 void KeyWatch::remove(int64_t watch_id) {
   if (stream_ != nullptr) (void)watchers_.hub().cancel(stream_, watch_id);
+  const bool was_full = full();
   std::erase_if(events_, [watch_id](const Events& events) { return events.watch_id == watch_id; });
+  if (was_full && stream_ != nullptr) watchers_.hub().drained(stream_);
+}
+
+bool KeyWatch::full() const {
+  size_t bytes = 0;
+  for (const Events& queued : events_) bytes += queued.body != nullptr ? queued.body->size() : 0;
+  return events_.size() >= kQueuedEventsMax || bytes >= kQueuedBytesMax;
 }
 
 std::optional<KeyWatch::Events> KeyWatch::take() {

@@ -16,7 +16,7 @@ class Watchers;
 class KeyWatch final : public mvcc::WatchSink {
  public:
   // Bound on events that wait for take(). Beyond it the hub remembers the position and resumes later.
-  static constexpr size_t kQueuedEventsMax = 64;
+  static constexpr size_t kQueuedEventsMax = 64, kQueuedBytesMax = 64 << 10;
 
   struct Events {
     int64_t watch_id;
@@ -38,7 +38,7 @@ class KeyWatch final : public mvcc::WatchSink {
   // Cancels all watches. Watchers calls it when the member stops.
   void close();
 
-  bool full() const override { return events_.size() >= kQueuedEventsMax; }
+  bool full() const override;
   void events(const mvcc::WatchEvents& events) override;
   void progress(int64_t, int64_t) override {}
   void compacted(int64_t watch_id, int64_t compact_revision) override;

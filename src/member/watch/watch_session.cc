@@ -143,16 +143,21 @@ std::string WatchSession::head(const wire::WatchHead& head) const {
 
 // --- responses ---
 
-void WatchSession::send(std::string prefix, mvcc::WatchBody body, size_t count) {
+void WatchSession::send(std::string prefix, const mvcc::WatchBody& body, size_t count) {
   FAILPOINT(beforeSendWatchResponse);
   const size_t bytes = prefix.size() + (body ? body->size() : 0);
   count_queued(bytes, count);
-  (void)stream_->try_write(std::move(prefix), std::move(body));  // A dead stream is noticed by its reader.
-  parts_.watchers.queued(bytes);
+  if (std::unique_ptr<rpc::PartSource> shared = parts_.watchers.share(stream_->context().connection, body)) {
+    (void)stream_->try_write_long(std::move(prefix), std::move(shared));
+    return;
+  }
+  queue_body_bytes_ += bytes - prefix.size();
+  (void)stream_->try_write(std::move(prefix), body);  // A dead stream is noticed by its reader.
+  parts_.watchers.queued(bytes, body);
 }
 
 void WatchSession::count_queued(size_t bytes, size_t count) {
-  if (queued_bytes() == 0) queue_events_ = queue_bytes_ = 0;
+  if (queued_bytes() == 0) queue_events_ = queue_bytes_ = queue_body_bytes_ = 0;
   queue_events_ += count;
   queue_bytes_ += bytes;
 }
@@ -267,6 +272,12 @@ void WatchSession::progress(int64_t watch_id, int64_t revision) {
 void WatchSession::compacted(int64_t watch_id, int64_t compact_revision) {
   send(head({.header = parts_.header(0), .watch_id = watch_id, .canceled = true, .compact_revision = compact_revision}),
        nullptr, 0);
+}
+
+size_t WatchSession::own_bytes() const {
+  if (queue_bytes_ == 0) return held_bytes();
+  const double own_part = 1 - static_cast<double>(queue_body_bytes_) / static_cast<double>(queue_bytes_);
+  return static_cast<size_t>(static_cast<double>(held_bytes()) * own_part);
 }
 
 double WatchSession::pending_events() const {

@@ -53,6 +53,8 @@ class WatchSession final : public mvcc::WatchSink, public std::enable_shared_fro
   size_t queued_bytes() const { return stream_->queued_bytes(); }
   // The part of queued_bytes() that is in memory.
   size_t held_bytes() const { return stream_->queued_bytes() - stream_->unmade_bytes(); }
+  // About how much of held_bytes() is not in bodies of events, which streams share.
+  size_t own_bytes() const;
   // About how many events wait in the queue.
   double pending_events() const;
   void drained();
@@ -67,7 +69,7 @@ class WatchSession final : public mvcc::WatchSink, public std::enable_shared_fro
   bool has_missed(int64_t watch_id) const;
   wire::ResponseHeader current_header() const;
   std::string head(const wire::WatchHead& head) const;
-  void send(std::string prefix, mvcc::WatchBody body, size_t count);
+  void send(std::string prefix, const mvcc::WatchBody& body, size_t count);
   void count_queued(size_t bytes, size_t count);
   void send_pages(const wire::WatchHead& head, const std::shared_ptr<const mvcc::WatchPages>& pages, size_t begin, size_t end);
   void send_in_fragments(const mvcc::WatchEvents& events, wire::WatchHead head);
@@ -84,6 +86,7 @@ class WatchSession final : public mvcc::WatchSink, public std::enable_shared_fro
   uint64_t number_ = 0;              // among the sessions
   bool ticking_ = false;
   uint64_t queue_events_ = 0, queue_bytes_ = 0;  // put into the queue since it was last seen empty
+  uint64_t queue_body_bytes_ = 0;                // of queue_bytes_
 };
 
 }  // namespace member

@@ -1,5 +1,8 @@
 #include "member/watch/watchers.h"
 
+#include <algorithm>
+#include <unordered_set>
+
 #include "base/log.h"
 #include "member/metrics.h"
 #include "member/read_pool.h"
@@ -20,6 +23,10 @@ base::Duration progress_interval(const cluster::Config& config) {
   base::log::warn("adjusting watch progress notify interval to minimum period",
                   {base::log::Field::duration("min-watch-progress-notify-interval", kProgressIntervalMin.count())});
   return kProgressIntervalMin;
+}
+
+bool is_same_body(const std::weak_ptr<const std::string>& known, const mvcc::WatchBody& body) {
+  return !known.owner_before(body) && !body.owner_before(known);
 }
 
 }  // namespace
@@ -58,6 +65,7 @@ void Watchers::stop() {
   stopped_ = true;
   environment_.loop.cancel(relief_timer_);
   environment_.loop.cancel(rest_timer_);
+  last_shared_.reset();
   while (!sessions_.empty()) sessions_.begin()->second->close();  // close() removes it from the map.
   while (!own_.empty()) (*own_.begin())->close();
 }
@@ -104,7 +112,38 @@ size_t Watchers::count_queued() const {
   return bytes;
 }
 
-void Watchers::queued(size_t bytes) {
+// Unlike count_queued(), counts a body once however many streams have queued it.
+size_t Watchers::count_held() const {
+  size_t bytes = 0;
+  for (const auto& [number, session] : sessions_) bytes += session->own_bytes();
+  std::unordered_set<const std::string*> counted;
+  for (const WeakBody& weak : bodies_) {
+    if (const mvcc::WatchBody body = weak.lock(); body != nullptr && counted.insert(body.get()).second) bytes += body->size();
+  }
+  return bytes;
+}
+
+void Watchers::note_body(const mvcc::WatchBody& body) {
+  constexpr size_t kPruneFrom = 64;
+  if (!bodies_.empty() && is_same_body(bodies_.back(), body)) return;
+  if (bodies_.size() >= prune_bodies_at_) {
+    std::erase_if(bodies_, [](const WeakBody& weak) { return weak.expired(); });
+    prune_bodies_at_ = std::max(kPruneFrom, 2 * bodies_.size());
+  }
+  bodies_.push_back(body);
+}
+
+std::unique_ptr<rpc::PartSource> Watchers::share(const rpc::MemoryAccount* account, const mvcc::WatchBody& body) {
+  if (!throttled_ || account == nullptr || body == nullptr || body->size() <= rpc::kStreamWholeBytesMax) return nullptr;
+  if (last_shared_ == nullptr || !is_same_body(last_shared_body_, body)) {
+    last_shared_ = std::make_unique<rpc::SharedResponse>(*account, *body);
+    last_shared_body_ = body;
+  }
+  return last_shared_->copy();
+}
+
+void Watchers::queued(size_t bytes, const mvcc::WatchBody& body) {
+  if (body != nullptr) note_body(body);
   queued_bytes_ += bytes;
   if (queued_bytes_ <= queued_bytes_max_ || throttled_) return;
   queued_bytes_ = count_queued();
@@ -115,6 +154,7 @@ void Watchers::queued(size_t bytes) {
 
 // Polls while throttled, because a stream below its own queue limit never reports that it has drained.
 void Watchers::relieve() {
+  last_shared_.reset();
   queued_bytes_ = count_queued();
   throttled_ = queued_bytes_ > queued_bytes_max_ / 4;
   for (const auto& [number, session] : sessions_) {
@@ -148,7 +188,7 @@ void Watchers::refresh_metrics() {
   double pending = 0;
   for (const auto& [number, session] : sessions_) pending += session->pending_events();
   metrics.pending_events.set(pending);
-  metrics.memory_budget_used.with({"watches"}).set(static_cast<double>(count_queued()));
+  metrics.memory_budget_used.with({"watches"}).set(static_cast<double>(count_held()));
 }
 
 }  // namespace member

@@ -6,6 +6,7 @@
 #include <set>
 #include <string>
 #include <string_view>
+#include <vector>
 
 #include "base/loop.h"
 #include "base/rng.h"
@@ -13,6 +14,7 @@
 #include "mvcc/task.h"
 #include "mvcc/watch/watch_hub.h"
 #include "rpc/memory_budget.h"
+#include "rpc/shared_response.h"
 
 namespace cluster {
 struct Config;
@@ -69,7 +71,11 @@ class Watchers final : public mvcc::Observer {
   // --watch-progress-notify-interval and up to a tenth more.
   base::Duration next_progress_interval();
   size_t queue_limit() const { return throttled_ ? kWatchQueuedBytesShort : kWatchQueuedBytesMax; }
-  void queued(size_t bytes);
+  // A stream has queued `bytes`, which include `body` unless that is null.
+  void queued(size_t bytes, const mvcc::WatchBody& body);
+  // While the queues are over their share, watchers that catch up one after the other must not each hold a copy of a long body.
+  // Null: queue the body as it is.
+  std::unique_ptr<rpc::PartSource> share(const rpc::MemoryAccount* account, const mvcc::WatchBody& body);
   // Call after long revisions were handed to a stream.
   void arm_long_revision_timer();
 
@@ -80,6 +86,8 @@ class Watchers final : public mvcc::Observer {
   void step();
   void relieve();
   size_t count_queued() const;
+  void note_body(const mvcc::WatchBody& body);
+  size_t count_held() const;
 
   Environment environment_;
   ReadPool& read_pool_;
@@ -95,6 +103,11 @@ class Watchers final : public mvcc::Observer {
   bool stopped_ = false;
   size_t queued_bytes_ = 0;  // an upper bound; recounted when it exceeds the limit
   bool throttled_ = false;
+  using WeakBody = std::weak_ptr<const std::string>;
+  std::vector<WeakBody> bodies_;  // that streams have queued; with repetitions and expired ones
+  size_t prune_bodies_at_ = 0;
+  WeakBody last_shared_body_;  // and its blocks, until the next poll
+  std::unique_ptr<rpc::SharedResponse> last_shared_;
   base::TimerId relief_timer_ = base::kNoTimer;
   base::TimerId rest_timer_ = base::kNoTimer;  // for long revisions
 };

@@ -1,7 +1,10 @@
 #include "proxy/grpc/forwarder.h"
 
+#include <algorithm>
+
 #include "net/spawn.h"
 #include "rpc.pb.h"
+#include "rpc/local_call.h"
 
 namespace proxy::grpc {
 
@@ -16,6 +19,7 @@ constexpr std::string_view kPut = "/etcdserverpb.KV/Put";
 constexpr std::string_view kDeleteRange = "/etcdserverpb.KV/DeleteRange";
 constexpr std::string_view kTxn = "/etcdserverpb.KV/Txn";
 constexpr std::string_view kAuthEnable = "/etcdserverpb.Auth/AuthEnable";
+constexpr size_t kCollectorsMax = 4;
 
 Status unreadable() { return Status(Code::kInternal, "grpc: error unmarshalling request: not a message of this method"); }
 
@@ -30,6 +34,29 @@ std::string coalescing_key(const rpc::CallContext& context, const std::string& r
   }
   add(request);
   return out;
+}
+
+// The response to a call that may have written. If it breaks off, the client must not repeat the call.
+class WriteResponse final : public rpc::ChunkSource {
+ public:
+  explicit WriteResponse(std::unique_ptr<rpc::ChunkSource> source) : source_(std::move(source)) {}
+  uint64_t size() const override { return source_->size(); }
+  void next(size_t max, Done done) override {
+    source_->next(max, [done = std::move(done)](Result<std::string> chunk) {
+      if (chunk.ok()) return done(std::move(chunk));
+      done(Status(Code::kUnknown, "the member's response is incomplete: " + std::string(chunk.status().text())));
+    });
+  }
+
+ private:
+  const std::unique_ptr<rpc::ChunkSource> source_;
+};
+
+bool is_read(std::string_view method, std::string_view request) {
+  wire::TxnRequest txn;
+  if (method != kTxn || !wire::parse(request, txn)) return method == kRange;
+  const auto is_range = [](const wire::RequestOp& operation) { return std::holds_alternative<wire::RangeRequest>(operation); };
+  return std::ranges::all_of(txn.success, is_range) && std::ranges::all_of(txn.failure, is_range);
 }
 
 }  // namespace
@@ -49,12 +76,47 @@ void Forwarder::unary(rpc::UnaryCall call) {
 void Forwarder::start(std::shared_ptr<rpc::UnaryCall> call, std::string request) {
   const std::string_view method = call->context().path;
   rpc::CallOptions options = Members::options_for(call->context());
-  members_.channel().unary(method, std::move(request), std::move(options), [this, call, method](Result<std::string> answer) {
+  const auto done = [this, call, method](Result<std::string> answer) {
     forget_written(method, call->request());
-    if (!answer.ok()) return call->finish(answer.status());
-    if (!keys_.to_client(method, *answer)) return call->finish(unreadable());
-    call->finish(std::move(*answer));
-  });
+    finish(*call, method, std::move(answer));
+  };
+  options.on_long_response = [this, call, method](std::unique_ptr<rpc::ChunkSource> source) {
+    forget_written(method, call->request());
+    if (may_relay(method) && !is_read(method, call->request())) {
+      source = std::make_unique<WriteResponse>(std::move(source));
+    }
+    if (may_relay(method)) return call->finish(std::move(source));
+    collect(std::move(source), [this, call, method](Result<std::string> answer) { finish(*call, method, std::move(answer)); });
+  };
+  members_.channel().unary(method, std::move(request), std::move(options), done);
+}
+
+void Forwarder::finish(rpc::UnaryCall& call, std::string_view method, Result<std::string> answer) {
+  if (!answer.ok()) return call.finish(answer.status());
+  if (!keys_.to_client(method, *answer)) return call.finish(unreadable());
+  call.finish(std::move(*answer));
+}
+
+// A member builds other responses whole. Left unread, they would delay those of the proxy's other clients.
+bool Forwarder::may_relay(std::string_view method) const {
+  return method.starts_with("/etcdserverpb.KV/") && !keys_.translates(method);
+}
+
+void Forwarder::collect(std::unique_ptr<rpc::ChunkSource> source, rpc::Channel::UnaryDone done) {
+  uncollected_.push_back({std::move(source), std::move(done)});
+  if (collectors_ == kCollectorsMax) return;
+  ++collectors_;
+  net::spawn(loop_.get_executor(), "response collector", run_collector());
+}
+
+asio::awaitable<void> Forwarder::run_collector() {
+  while (!uncollected_.empty()) {
+    const Uncollected next = std::move(uncollected_.front());
+    uncollected_.pop_front();
+    Result<std::string> answer = co_await rpc::read_whole(loop_, *next.source);
+    next.done(std::move(answer));
+  }
+  --collectors_;
 }
 
 // Invalidates the cache before the client gets the result of a write, even a failed one, so that it reads its own writes.
@@ -136,9 +198,22 @@ void Forwarder::range(rpc::UnaryCall call) {
   reading->cacheable = cacheable;
   reading->calls.push_back(std::move(shared_call));
   shared_reads_[question] = reading;
+  options.on_long_response = [this, question](std::unique_ptr<rpc::ChunkSource> source) {
+    on_long_shared_read(question, std::move(source));
+  };
   members_.channel().unary(
       kRange, std::move(wide), std::move(options),
       [this, question = std::move(question)](const Result<std::string>& answer) { answered(question, answer); });
+}
+
+void Forwarder::on_long_shared_read(const std::string& question, std::unique_ptr<rpc::ChunkSource> source) {
+  const std::shared_ptr<SharedRead> reading = shared_reads_.at(question);
+  const bool may_be_cached = reading->cacheable && source->size() <= RangeCache::kAnswerBytesMax;
+  if (reading->calls.size() > 1 || may_be_cached || config_.ordered_reads || !may_relay(kRange)) {
+    return collect(std::move(source), [this, question](const Result<std::string>& answer) { answered(question, answer); });
+  }
+  shared_reads_.erase(question);
+  reading->calls.front()->finish(std::move(source));
 }
 
 void Forwarder::answered(const std::string& question, const Result<std::string>& answer) {

@@ -1,7 +1,9 @@
 // Forwards calls to the members and responses back, changing only the keys of a namespace. Errors keep their code and text, so
-// clients retry exactly what they would retry against a member. Owner: one loop.
+// clients retry exactly what they would retry against a member. A long response with keys is relayed as its client reads it,
+// so a client that does not read holds one stream window. Owner: one loop.
 #pragma once
 
+#include <deque>
 #include <map>
 #include <memory>
 #include <optional>
@@ -49,6 +51,16 @@ class Forwarder {
     std::vector<std::shared_ptr<rpc::UnaryCall>> calls;
     bool cacheable = false;  // in the cache
   };
+  struct Uncollected {
+    std::unique_ptr<rpc::ChunkSource> source;
+    rpc::Channel::UnaryDone done;
+  };
+  void finish(rpc::UnaryCall& call, std::string_view method, base::Result<std::string> answer);
+  bool may_relay(std::string_view method) const;
+  // Reads a long response that is needed whole. Only a few are read at a time; the others wait at their members.
+  void collect(std::unique_ptr<rpc::ChunkSource> source, rpc::Channel::UnaryDone done);
+  asio::awaitable<void> run_collector();
+  void on_long_shared_read(const std::string& question, std::unique_ptr<rpc::ChunkSource> source);
   void start(std::shared_ptr<rpc::UnaryCall> call, std::string request);
   bool lease(rpc::UnaryCall& call);
   asio::awaitable<void> answer_by_leasing(std::shared_ptr<rpc::UnaryCall> call);
@@ -67,6 +79,8 @@ class Forwarder {
   ReadMetrics& metrics_;
   std::map<std::string, std::shared_ptr<SharedRead>> shared_reads_;  // by metadata and request
   int64_t newest_revision_ = 0;                                      // the highest that a serializable read has returned
+  std::deque<Uncollected> uncollected_;
+  size_t collectors_ = 0;
 };
 
 }  // namespace proxy::grpc

@@ -4,6 +4,7 @@
 
 #include "base/log.h"
 #include "net/spawn.h"
+#include "rpc/shared_response.h"
 
 namespace proxy::grpc {
 
@@ -209,6 +210,7 @@ void WatchFeed::tell(const pb::WatchResponse& response) {
       if (listener.client->queued_bytes() > kUnreadBytesMax) too_slow.push_back(listener.client);
     }
   }
+  std::unique_ptr<rpc::SharedResponse> blocks;  // of `all`, if it is long: feeds that catch up get the same responses
   for (Listener& listener : listeners_) {
     // Progress below a listener's start would make its client resume too early.
     if (is_progress(response) && (!listener.wants_progress || response.header().revision() + 1 < listener.next_revision)) {
@@ -226,7 +228,13 @@ void WatchFeed::tell(const pb::WatchResponse& response) {
     }
     pb::WatchResponse own;
     own.set_watch_id(listener.watch_id);
-    (void)listener.client->try_write(own.SerializeAsString(), std::move(body));
+    const rpc::MemoryAccount* account = listener.client->context().connection;
+    if (body != all || all->size() <= rpc::kStreamWholeBytesMax || account == nullptr) {
+      (void)listener.client->try_write(own.SerializeAsString(), std::move(body));
+      continue;
+    }
+    if (blocks == nullptr) blocks = std::make_unique<rpc::SharedResponse>(*account, *all);
+    (void)listener.client->try_write_long(own.SerializeAsString(), blocks->copy());
   }
   for (const auto& client : too_slow) client->end(Status(Code::kUnavailable, "the client is not reading its watch events"));
 }

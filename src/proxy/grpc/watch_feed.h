@@ -30,7 +30,7 @@ struct Listener {
 
 inline constexpr int64_t kNoWatch = -1;  // the watch ID of responses about no watch, or about all watches of a stream
 // A feed stops reading while each of its clients has more than this unread.
-inline constexpr size_t kUnreadBytesPause = 4 << 20;
+inline constexpr size_t kUnreadBytesPause = 1 << 20;
 
 class WatchFeed : public std::enable_shared_from_this<WatchFeed> {
  public:

@@ -20,6 +20,8 @@ class TlsPolicy;
 
 namespace rpc {
 
+class ChunkSource;
+
 struct ChannelOptions {
   // "127.0.0.1:2379", "http://host:port", "https://host:port", "unix:///path", "unixs:///path".
   std::vector<std::string> endpoints;
@@ -53,6 +55,9 @@ struct CallOptions {
   Metadata metadata;  // with `grpc-encoding: gzip`, the caller has compressed the request of a unary call
   std::shared_ptr<CallPeer> peer;  // filled in before the call is done, unless null
   bool wait_for_ready = false;     // false: kUnavailable at once when no connection can be had (after one dial round)
+  // Of a unary call; may be null. Gets a long response instead of `done`, as soon as it begins. The server can then send only
+  // as fast as the source is read. An error of the call comes from the source, and destroying the source cancels the call.
+  std::function<void(std::unique_ptr<ChunkSource>)> on_long_response = nullptr;
 };
 
 // A streaming call. Destroying it resets the stream.

@@ -71,6 +71,29 @@ void ClientCall::on_data(std::string_view data) {
 
 // --- unary --------------------------------------------------------------------------------------------------------------
 
+class UnaryClientCall::LongResponse final : public ChunkSource {
+ public:
+  LongResponse(std::shared_ptr<UnaryClientCall> call, uint64_t bytes) : call_(std::move(call)), size_(bytes) {}
+  ~LongResponse() override {
+    call_->on_chunk_ = nullptr;
+    call_->abort(Status(Code::kCancelled, "context canceled"));
+  }
+  LongResponse(const LongResponse&) = delete;
+  LongResponse& operator=(const LongResponse&) = delete;
+
+  uint64_t size() const override { return size_; }
+  void next(size_t max, Done done) override {
+    const std::shared_ptr<UnaryClientCall> call = call_;  // `done` may destroy this object.
+    call->chunk_bytes_max_ = max;
+    call->on_chunk_ = std::move(done);
+    call->deliver_chunk();
+  }
+
+ private:
+  const std::shared_ptr<UnaryClientCall> call_;
+  const uint64_t size_;
+};
+
 UnaryClientCall::UnaryClientCall(std::shared_ptr<net::TimerQueue> timers, std::string_view path, std::string request,
                                  CallOptions options, size_t message_bytes_max, Channel::UnaryDone done)
     : ClientCall(std::move(timers), path, std::move(options), message_bytes_max),
@@ -100,7 +123,40 @@ void UnaryClientCall::on_message(std::string message) {
   answer_ = std::move(message);
 }
 
+size_t UnaryClientCall::credit_now(size_t bytes) {
+  const size_t size = response().partial_message_size();
+  if (!is_long_ && (size <= kLongResponseBytes || answer_ || options().on_long_response == nullptr)) return bytes;
+  withheld_bytes_ += bytes;
+  if (size > 0 && !answer_) arrived_ += response().take_arrived();
+  if (std::exchange(is_long_, true)) {
+    deliver_chunk();
+  } else {
+    done_ = nullptr;
+    options().on_long_response(
+        std::make_unique<LongResponse>(std::static_pointer_cast<UnaryClientCall>(shared_from_this()), size));
+  }
+  return 0;
+}
+
+void UnaryClientCall::deliver_chunk() {
+  if (on_chunk_ == nullptr) return;
+  if (!failure_.ok()) return std::exchange(on_chunk_, nullptr)(failure_);
+  if (arrived_.empty()) return;
+  std::string chunk = arrived_.size() > chunk_bytes_max_ ? arrived_.substr(chunk_bytes_max_) : std::string();
+  chunk.swap(arrived_);
+  chunk.resize(std::min(chunk.size(), chunk_bytes_max_));
+  const size_t credit = withheld_bytes_ - std::min(withheld_bytes_, arrived_.size());
+  withheld_bytes_ -= credit;
+  if (!finished()) give_back(credit);
+  std::exchange(on_chunk_, nullptr)(std::move(chunk));
+}
+
 void UnaryClientCall::on_finished(Status status) {
+  if (is_long_) {
+    failure_ = status.ok() && !answer_ ? Status(Code::kInternal, "unexpected EOF") : std::move(status);
+    if (failure_.ok()) arrived_ += *answer_;
+    return deliver_chunk();
+  }
   const Channel::UnaryDone done = std::move(done_);
   done_ = nullptr;
   if (!status.ok()) return done(std::move(status));
@@ -153,11 +209,11 @@ void StreamClientCall::half_close() {
 }
 
 asio::awaitable<Result<std::optional<std::string>>> StreamClientCall::read() {
+  if (incoming_.empty()) give_back(std::exchange(withheld_bytes_, 0));
   while (incoming_.empty() && !final_) co_await read_wake_.wait();
   if (!incoming_.empty()) {
     std::string message = std::move(incoming_.front());
     incoming_.pop_front();
-    if (incoming_.empty()) give_back(std::exchange(withheld_bytes_, 0));
     co_return std::optional<std::string>(std::move(message));
   }
   if (!final_->ok()) co_return *final_;
@@ -208,11 +264,10 @@ void StreamClientCall::on_message(std::string message) {
   read_wake_.notify();
 }
 
-// The window opens again when the reader has taken everything; a message longer than the window must not starve it, so what
-// belongs to an unfinished message is given back while nothing else waits.
+// The window opens only while the reader waits for a message, which may be longer than the window.
 size_t StreamClientCall::credit_now(size_t bytes) {
   withheld_bytes_ += bytes;
-  return incoming_.empty() ? std::exchange(withheld_bytes_, 0) : 0;
+  return incoming_.empty() && read_wake_.waiting() ? std::exchange(withheld_bytes_, 0) : 0;
 }
 
 void StreamClientCall::on_finished(Status status) {

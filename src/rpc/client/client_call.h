@@ -13,6 +13,7 @@
 #include "rpc/client/channel.h"
 #include "rpc/client/client_response.h"
 #include "rpc/message_reader.h"
+#include "rpc/server.h"
 
 namespace rpc {
 
@@ -20,6 +21,8 @@ class ClientCall;
 
 inline constexpr size_t kClientQueuedBytesMax = 64 * 1024;  // ClientStream::write() waits above it
 inline constexpr size_t kReplayBytesMax = 256 * 1024;       // a stream that has sent more is not tried again
+// Longer responses go to CallOptions::on_long_response.
+inline constexpr uint32_t kLongResponseBytes = 32 * 1024;
 
 // Where a call is. All of it is safe to ask from inside an event of the connection.
 class ClientCallPlace {
@@ -113,17 +116,28 @@ class UnaryClientCall final : public ClientCall {
   bool body_sent() const override { return unsent_bytes() == 0; }
 
  private:
+  class LongResponse;
   size_t unsent_bytes() const { return kMessagePrefixBytes + request_.size() - sent_bytes_; }
   Ready body_ready() const override { return {unsent_bytes(), true}; }
   void on_message(std::string message) override;
   void on_finished(base::Status status) override;
   bool rewind_body() override;
+  size_t credit_now(size_t bytes) override;
+  void deliver_chunk();
 
   const std::string request_;
   char prefix_[kMessagePrefixBytes];
   size_t sent_bytes_ = 0;
   std::optional<std::string> answer_;
   Channel::UnaryDone done_;
+
+  // Of a long response. Its last bytes are delivered only once the call has succeeded.
+  bool is_long_ = false;
+  std::string arrived_;        // not yet delivered
+  size_t withheld_bytes_ = 0;  // received, not given back to the server's window
+  size_t chunk_bytes_max_ = 0;
+  ChunkSource::Done on_chunk_;  // null: no chunk is wanted
+  base::Status failure_;
 };
 
 // Many messages each way. The face for the user is ClientStream (see make_client_stream).

@@ -31,6 +31,9 @@ class ClientResponse {
   // Something has arrived: the server has begun to work, the call must not be tried again.
   bool begun() const { return begun_; }
   bool mid_message() const { return reader_.mid_message(); }
+  // The size of the message that has arrived in part; 0 if there is none, or it is compressed.
+  size_t partial_message_size() const { return mid_message() && reader_.format() == 0 ? reader_.size() : 0; }
+  std::string take_arrived() { return reader_.take_arrived(); }
 
   static constexpr size_t kForeignBodyBytesMax = 1024;  // of an answer that is not gRPC, kept for the error text
 

@@ -144,20 +144,20 @@ void send_value(const RestRequest& request, const Precondition& precondition, st
   request.finish(std::move(response));
 }
 
-// The headers depend on the whole value, so it cannot be sent in chunks. It waits while its connection has unread responses.
+// The headers depend on the whole value, so it is collected first. That waits while the connection has unread values.
 asio::awaitable<void> collect_value(RestRequestPtr request, Precondition precondition, std::shared_ptr<SourceReader> source) {
   constexpr auto kBacklogPollInterval = std::chrono::milliseconds(20);
   const rpc::MemoryAccount& account = *request->http().connection;
   asio::steady_timer pause(request->site->home);
+  member::SlotPool::Slot slot = co_await take_value_slot(request);
   while (account.has_response_backlog()) {
+    slot.reset();
     if (request->call->closed()) co_return;
     pause.expires_after(kBacklogPollInterval);
     co_await pause.async_wait(asio::use_awaitable);
+    if (!account.has_response_backlog()) slot = co_await take_value_slot(request);
   }
-  size_t reserved = 0;
-  account.hold_response(source->left(), reserved);
   const Result<std::string> message = co_await read_all_chunks(std::move(source));
-  account.hold_response(0, reserved);
   message.ok() ? send_value(*request, precondition, *message) : request->fail(message.status());
 }
 
@@ -184,23 +184,13 @@ class PairPrinter {
  public:
   PairPrinter(bool as_text, bool with_values) : as_text_(as_text), with_values_(with_values) {}
 
-  // Returns false if the bytes are not a RangeResponse.
-  bool write(std::string_view chunk, std::string* out) {
-    unparsed_ += chunk;
-    const size_t complete_bytes = wire::whole_fields(unparsed_);
-    const bool is_valid = print(std::string_view(unparsed_).substr(0, complete_bytes), out);
-    unparsed_.erase(0, complete_bytes);
-    *out += json_.take();
-    return is_valid;
-  }
   void finish(std::string* out) {
     if (as_text_) return;
     begin();
     if (has_pairs_) json_.new_line();
     *out += json_.end_array().field("more", more_).field("count", count_).end_object().take() + "\n";
   }
-
- private:
+  // Returns false if the bytes are not whole fields of a RangeResponse.
   bool print(std::string_view fields, std::string* out) {
     wire::Reader reader(fields, 2);
     uint32_t tag = 0;
@@ -220,8 +210,11 @@ class PairPrinter {
         return false;
       }
     }
+    *out += json_.take();
     return reader.ok();
   }
+
+ private:
   void print_pair(const wire::KeyValue& pair, std::string* out) {
     if (as_text_) {
       out->append(escape_path(pair.key)).push_back('\n');
@@ -237,7 +230,6 @@ class PairPrinter {
   }
 
   const bool as_text_, with_values_;
-  std::string unparsed_;
   wire::ResponseHeader header_;
   base::JsonWriter json_;
   bool header_written_ = false, has_pairs_ = false, more_ = false;
@@ -251,10 +243,12 @@ std::string_view list_content_type(const RestRequest& request) {
 // After a failure the connection is aborted, so that the list does not look complete.
 asio::awaitable<void> send_pairs(RestRequestPtr request, std::shared_ptr<SourceReader> source, PairPrinter printer) {
   request->call->begin(200, request->stream_headers(list_content_type(*request)));
-  while (source->left() > 0) {
-    const Result<std::string> chunk = co_await SourceReader::read(source);
+  for (std::string unparsed; source->left() > 0;) {
     std::string out;
-    if (!chunk.ok() || !printer.write(*chunk, &out)) co_return;
+    {  // The fields are released before the wait for the client.
+      const Result<std::string> fields = co_await read_fields(request, source, &unparsed);
+      if (!fields.ok() || !printer.print(*fields, &out)) co_return;
+    }
     const Status written = co_await request->call->write(std::move(out));
     if (!written.ok()) co_return;
   }
@@ -286,7 +280,7 @@ void list_pairs(const SitePtr& site, const RestRequestPtr& request, int64_t revi
       return net::spawn(site->home.get_executor(), "rest list", send_pairs(request, std::move(source), std::move(printer)));
     }
     HttpResponse response;
-    if (!printer.write(answer.message, &response.body)) return request->fail(mvcc::errors::malformed());
+    if (!printer.print(answer.message, &response.body)) return request->fail(mvcc::errors::malformed());
     printer.finish(&response.body);
     response.headers.append("Content-Type", list_content_type(*request));
     request->finish(std::move(response));

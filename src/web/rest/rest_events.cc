@@ -7,6 +7,7 @@
 #include "mvcc/request.h"
 #include "net/spawn.h"
 #include "rpc.pb.h"
+#include "rpc/shared_response.h"
 #include "web/rest/rest_request.h"
 #include "web/source_reader.h"
 #include "wire/etcd_errors.h"
@@ -152,21 +153,30 @@ asio::awaitable<bool> start_response(std::shared_ptr<EventFeed> feed) {
   co_return written.ok();
 }
 
+// Prints the next fields of a long WatchResponse. `unsent` keeps the last event, whose id depends on the one that follows.
+asio::awaitable<Result<std::string>> print_next_events(RestRequestPtr request, std::shared_ptr<SourceReader> reader,
+                                                       std::string* unparsed, std::unique_ptr<rpc::SharedResponse>* unsent) {
+  const Result<std::string> fields = co_await read_fields(request, reader, unparsed);
+  if (!fields.ok()) co_return fields.status();
+  etcdserverpb::WatchResponse part;
+  if (!part.ParseFromString(*unsent ? (*unsent)->take(SIZE_MAX) + *fields : *fields)) co_return mvcc::errors::malformed();
+  std::string out = print_events(part, /*is_part=*/reader->left() > 0);
+  if (part.events_size() > 1) part.mutable_events()->DeleteSubrange(0, part.events_size() - 1);
+  unsent->reset();
+  if (reader->left() > 0)
+    *unsent = std::make_unique<rpc::SharedResponse>(*request->http().connection, part.SerializeAsString());
+  co_return out;
+}
+
 // Sends the events of a long WatchResponse as they are read.
 asio::awaitable<Status> send_long_response(std::shared_ptr<EventFeed> feed, std::unique_ptr<rpc::ChunkSource> source) {
   const auto reader = std::make_shared<SourceReader>(feed->site->home.get_executor(), std::move(source), feed->request->http());
-  etcdserverpb::WatchResponse unsent;
+  std::unique_ptr<rpc::SharedResponse> unsent;
   std::string unparsed;
   while (reader->left() > 0) {
-    const Result<std::string> chunk = co_await SourceReader::read(reader);
-    if (!chunk.ok()) co_return chunk.status();
-    const size_t whole = wire::whole_fields(unparsed.append(*chunk));
-    if (whole == 0) continue;
-    if (!unsent.MergeFromString(unparsed.substr(0, whole))) co_return mvcc::errors::malformed();
-    unparsed = unparsed.substr(whole);
-    std::string out = print_events(unsent, /*is_part=*/reader->left() > 0);
-    if (unsent.events_size() > 1) unsent.mutable_events()->DeleteSubrange(0, unsent.events_size() - 1);
-    Status written = co_await feed->request->call->write(std::move(out));
+    Result<std::string> out = co_await print_next_events(feed->request, reader, &unparsed, &unsent);
+    if (!out.ok()) co_return out.status();
+    Status written = co_await feed->request->call->write(std::move(*out));
     if (!written.ok()) co_return written;
   }
   co_return Status();

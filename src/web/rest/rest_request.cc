@@ -8,6 +8,7 @@
 #include "base/text/prefix.h"
 #include "base/text/split.h"
 #include "member/errors.h"
+#include "member/node.h"
 #include "mvcc/request.h"
 #include "net/wake.h"
 #include "rpc.pb.h"
@@ -138,14 +139,50 @@ rpc::LocalCaller rest_caller(const RestRequest& request) {
   return caller;
 }
 
+asio::awaitable<member::SlotPool::Slot> take_value_slot(RestRequestPtr request) {
+  struct Grant {
+    explicit Grant(asio::io_context& home) : given(home) {}
+    net::Wake given;
+    member::SlotPool::Slot slot;
+  };
+  const rpc::HttpRequest& http = request->http();
+  const member::ClientKey client = member::ClientKey::of(http.tls_common_name, http.peer, http.connection.get());
+  const auto grant = std::make_shared<Grant>(request->site->home);
+  const auto granted = [grant](member::SlotPool::Slot slot) {
+    grant->slot = std::move(slot);
+    grant->given.notify();
+  };
+  request->site->node.read_slots().whole_values.take(client, [] { return true; }, granted);
+  co_await grant->given.wait();
+  co_return std::move(grant->slot);
+}
+
 asio::awaitable<Result<std::string>> read_all_chunks(std::shared_ptr<SourceReader> source) {
   std::string message;
+  message.reserve(source->left());
   while (source->left() > 0) {
-    const Result<std::string> chunk = co_await SourceReader::read(source);
+    const Result<std::string> chunk = co_await SourceReader::read(source, /*has_slot=*/true);
     if (!chunk.ok()) co_return chunk.status();
     message += *chunk;
   }
   co_return message;
+}
+
+asio::awaitable<Result<std::string>> read_fields(RestRequestPtr request, std::shared_ptr<SourceReader> source,
+                                                 std::string* unparsed) {
+  member::SlotPool::Slot slot;
+  while (source->left() > 0) {
+    if (slot == nullptr && unparsed->size() >= rpc::kChunkBytesMin) slot = co_await take_value_slot(request);
+    const Result<std::string> chunk = co_await SourceReader::read(source, slot != nullptr);
+    if (!chunk.ok()) co_return chunk.status();
+    const size_t whole_bytes = wire::whole_fields(unparsed->append(*chunk));
+    if (whole_bytes == 0) continue;
+    std::string fields = unparsed->substr(whole_bytes);
+    fields.swap(*unparsed);
+    fields.resize(whole_bytes);
+    co_return fields;
+  }
+  co_return mvcc::errors::malformed();
 }
 
 asio::awaitable<rpc::LocalAnswer> call_service(std::shared_ptr<RestSite> site, RestRequestPtr request, std::string method,

@@ -7,6 +7,7 @@
 #include <string_view>
 
 #include "base/json/writer.h"
+#include "member/read_slots.h"
 #include "rpc/local_call.h"
 #include "rpc/server.h"
 #include "web/http_access.h"
@@ -53,7 +54,13 @@ rpc::LocalCaller rest_caller(const RestRequest& request);
 // Makes a unary call as that client. A large response is collected into `message`.
 asio::awaitable<rpc::LocalAnswer> call_service(std::shared_ptr<RestSite> site, RestRequestPtr request, std::string method,
                                                std::string message);
+// Waits for the right to hold a long value in memory. The caller must not wait for its client while it has the slot.
+asio::awaitable<member::SlotPool::Slot> take_value_slot(RestRequestPtr request);
 asio::awaitable<base::Result<std::string>> read_all_chunks(std::shared_ptr<SourceReader> source);
+// The next whole fields of a message, at least one. `unparsed` keeps the beginning of the following field between calls.
+// REQUIRES: source->left() > 0.
+asio::awaitable<base::Result<std::string>> read_fields(RestRequestPtr request, std::shared_ptr<SourceReader> source,
+                                                       std::string* unparsed);
 // Fails with kInvalidArgument if a query or form has a pair that parse_target() would skip.
 base::Status check_query_decodes(std::string_view raw_query);
 // A numeric query parameter, or `fallback` if it is absent. kInvalidArgument: not a number, or negative.

@@ -2,25 +2,32 @@
 """The memory budget holds for every call that can return much, through every front end, while the clients do not read.
 
 Each row opens readers that would hold several budgets if their responses were built in advance, and compares the growth of the
-member's anonymous memory with the budget and with the metrics. Then one of the readers goes on and must get everything."""
+member's anonymous memory with the budget and with the metrics. Then the last of the readers goes on and must get everything."""
 
+import collections
 import contextlib
 import http.client
 import json
 import os
 import re
 import socket
+import struct
 import subprocess
 import unittest
 
 import harness
-from harness.raw_grpc import DATA, END_HEADERS, END_STREAM, HEADERS, Connection, call_headers, field, frame, grpc, http_headers
+from harness.raw_grpc import (DATA, END_HEADERS, END_STREAM, HEADERS, RST_STREAM, Connection, call_at_once, call_headers, field,
+                              frame, grpc, http_headers)
 from harness.stalled_clients import MB, metric, open_window, put_values, text, wait_for_headers
 
 BUDGET = 64 * MB
 UNREPORTED_MAX = 40 * MB  # calls, connections, the store's caches, and what the allocator keeps
-VALUES = 12  # of 1 MB
-KV = "/etcdserverpb.KV/"
+VALUES = 4  # of 1 MB
+READERS = 48
+KV, LEASE, ELECTION = "/etcdserverpb.KV/", "/etcdserverpb.Lease/", "/v3electionpb.Election/"
+WATCH, SNAPSHOT = "/etcdserverpb.Watch/Watch", "/etcdserverpb.Maintenance/Snapshot"
+REFUSED_STREAM = struct.pack(">I", 7)  # which clients report as Unavailable
+WATCHERS = "etcd_debugging_mvcc_watcher_total"
 OPEN_READS = "etcd_mvcc_db_open_read_transactions"
 ALL, ONE = field(1, b"k") + field(2, b"l"), field(1, b"k00003")
 ALL_JSON = {"key": text(b"k"), "range_end": text(b"l")}
@@ -36,29 +43,13 @@ def reported_bytes(member):
     return sum(map(float, re.findall(r"^etcd_server_memory_budget_used_bytes\S+ (\S+)$", page, re.M)))
 
 
-class Http2Readers:
-    """Streams that have received the beginning of their responses, or all of a short first message, and read no further."""
-
-    def __init__(self, url, headers, body, connections=8, streams=32, ends=True):
-        self.connections = [Connection(url, window=1000, seconds=300) for _ in range(connections)]
-        self.streams, flags = range(1, 2 * streams, 2), END_STREAM if ends else 0
-        for connection in self.connections:
-            open_window(connection, 0)
-            connection.send(*(frame(HEADERS, END_HEADERS, stream, headers) + frame(DATA, flags, stream, body)
-                              for stream in self.streams))
-
-    def wait_until_begun(self):
-        for connection in self.connections[1:]:
-            wait_for_headers(connection, len(self.streams))
-
-    def read_one(self, size):
-        """How much one stream receives once it reads, up to `size`."""
-        connection, received = self.connections[0], 0
-        open_window(connection, 1)
-        while received < size:
-            kind, flags, stream, payload = connection.read_frame()
-            received += len(payload) if (kind, stream) == (DATA, 1) else 0
-            if stream == 1 and kind in (DATA, HEADERS) and flags & END_STREAM:
+class Readers:
+    def read_until(self, last):
+        """What the last reader receives once it reads, up to the bytes `last` or the end of its response."""
+        received = bytearray()
+        for piece in self.pieces():
+            received += piece
+            if last in received[-len(last) - len(piece):]:
                 break
         return received
 
@@ -67,36 +58,71 @@ class Http2Readers:
             connection.close()
 
 
+class Http2Readers(Readers):
+    """Streams that have received the beginning of their responses, or all of a short first message, and read no further."""
+
+    def __init__(self, url, headers, body, connections=READERS, streams=2, ends=True):
+        self.connections = [Connection(url, window=1000, seconds=300) for _ in range(connections)]
+        self.streams, flags = range(1, 2 * streams, 2), END_STREAM if ends else 0
+        for connection in self.connections:
+            open_window(connection, 0)
+            connection.send(*(frame(HEADERS, END_HEADERS, stream, headers) + frame(DATA, flags, stream, body)
+                              for stream in self.streams))
+
+    def wait_until_begun(self):
+        for connection in self.connections[:-1]:
+            wait_for_headers(connection, len(self.streams))
+
+    def pieces(self, wanted=1):
+        connection = self.connections[-1]
+        open_window(connection, wanted)
+        while True:
+            kind, flags, stream, payload = connection.read_frame()
+            if (kind, stream) == (DATA, wanted):
+                yield payload
+            if stream == wanted and kind in (DATA, HEADERS) and flags & END_STREAM:
+                return
+
+
 def grpc_readers(url, path, request, **options):
     return Http2Readers(url, call_headers(path), grpc(request), **options)
 
 
-class Http1Readers:
+class Http1Readers(Readers):
     """Connections whose kernel buffers are small, so that their responses stay in the member."""
 
-    def __init__(self, url, request, connections=16):
+    def __init__(self, url, request, connections=READERS):
         host, port = url.split("//")[1].split(":")
-        self.sockets = [socket.socket() for _ in range(connections)]
-        for one in self.sockets:
-            one.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 64 << 10)
-            one.setsockopt(socket.IPPROTO_TCP, socket.TCP_MAXSEG, 1400)
+        self.connections = [socket.socket() for _ in range(connections)]
+        for one in self.connections:
+            one.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 16 << 10)
+            one.setsockopt(socket.IPPROTO_TCP, socket.TCP_MAXSEG, 536)
             one.settimeout(300)
             one.connect((host, int(port)))
             one.sendall(request)
 
-    def wait_until_begun(self, marker=b"HTTP/1.1"):
-        for one in self.sockets:
-            harness.wait_until("the response has begun", lambda: marker in one.recv(8192, socket.MSG_PEEK), 300)
+    def wait_until_begun(self, marker=b"HTTP/1.1", size=4000):
+        def has_begun(one):
+            received = one.recv(8192, socket.MSG_PEEK)
+            return marker in received and len(received) >= size
 
-    def read_one(self, size):
-        received = 0
-        while received < size and (piece := self.sockets[0].recv(1 << 20)):
-            received += len(piece)
-        return received
+        for one in self.connections:
+            harness.wait_until("the response has begun", lambda: has_begun(one), 300)
 
-    def close(self):
-        for one in self.sockets:
-            one.close()
+    def pieces(self):
+        with http.client.HTTPResponse(self.connections[-1]) as response:
+            response.begin()
+            while piece := response.read1(MB):
+                yield piece
+
+
+class WebSocketReaders(Http1Readers):
+    def pieces(self):
+        with self.connections[-1].makefile("rb") as stream:
+            stream.readline()
+            http.client.parse_headers(stream)
+            while True:
+                yield read_websocket_message(stream)
 
 
 def http_request(method, path, document=None):
@@ -121,105 +147,204 @@ def read_websocket_message(stream):
     return message
 
 
+# `parts`: what the response must contain, in this order. `route` and `document`: the same call at the gateway.
+Call = collections.namedtuple("Call", "name parts method request route document", defaults=(None, None))
+
+
+def in_json(part):
+    return text(part).encode()
+
+
 @unittest.skipUnless(harness.is_ours(), "etcd has no memory budget")
 class MemoryBudget(unittest.TestCase):
-    def start(self, *flags):
+    def start(self, *flags, values=VALUES):
         self.member = self.enterContext(harness.Member(f"--memory-budget-bytes={BUDGET}", *flags))
         self.url = self.member.client_url
-        self.values = put_values(self.member, b"k", VALUES, MB)
+        self.values = put_values(self.member, b"k", values, MB)
+        self.processes = [self.member.process]
 
-    def start_proxy(self):
+    def start_proxy(self, *flags):
         address = f"127.0.0.1:{harness.free_port()}"
         proxy = subprocess.Popen([harness.SERVER, "grpc-proxy", "start", f"--endpoints={self.url}", f"--listen-addr={address}",
-                                  f"--data-dir={self.member.root / 'proxy'}"],
+                                  f"--data-dir={self.member.root / 'proxy'}", *flags],
                                  stderr=subprocess.DEVNULL, env=harness.clean_environment())
         self.addCleanup(proxy.wait)
         self.addCleanup(proxy.kill)
         harness.wait_until("the proxy serves", lambda: harness.ctl("get", "x", endpoint=address, check=False).returncode == 0)
+        self.processes.append(proxy)
         return f"http://{address}"
 
+    def post(self, route, document):
+        self.assertEqual(self.member.get(route, "POST", json.dumps(document))[0], 200)
+
     @contextlib.contextmanager
-    def bounded(self, name):
+    def bounded(self, name, reported_max=BUDGET // 2):
         """Yields a function to call while readers are stalled."""
-        before = anonymous_bytes(self.member.process)
+        before = list(map(anonymous_bytes, self.processes))
 
         def check():
             # This also takes some turns of the member's loop, in which the stalled responses get as far as they can.
-            self.assertEqual(self.member.get("/v3/kv/range", "POST", json.dumps(dict(ALL_JSON, limit=2)))[0], 200)
-            growth, reported = anonymous_bytes(self.member.process) - before, reported_bytes(self.member)
-            print(f"{name}: grew by {growth // MB} MB, reported {reported / MB:.1f} MB", flush=True)
+            self.post("/v3/kv/range", dict(ALL_JSON, limit=2, keys_only=True))
+            growth, *proxies = (anonymous_bytes(process) - was for process, was in zip(self.processes, before))
+            reported, of_proxy = reported_bytes(self.member), max(proxies, default=0)
+            print(f"{name}: grew by {growth // MB} MB, reported {reported / MB:.1f} MB; proxy {of_proxy // MB} MB", flush=True)
+            self.assertLess(reported, reported_max)
             if not harness.SANITIZED:
-                self.assertLess(growth, 2 * BUDGET)
-            if not harness.SANITIZED and name != "gRPC snapshot":  # Downloads are limited by their number, and not counted.
                 self.assertLess(growth, reported + UNREPORTED_MAX)
+                self.assertLess(of_proxy, BUDGET)
+            return reported
 
         with self.subTest(name):
             yield check
             harness.wait_until("the memory is returned", lambda: reported_bytes(self.member) < MB, 120)
 
-    def check_rows(self, rows):
-        for name, size, open_readers in rows:
-            with self.bounded(name) as check, contextlib.closing(open_readers()) as readers:
-                readers.wait_until_begun()
-                check()
-                self.assertGreaterEqual(readers.read_one(size), size)
+    def check_row(self, name, parts, open_readers):
+        with self.bounded(name) as check, contextlib.closing(open_readers()) as readers:
+            readers.wait_until_begun()
+            check()
+            received, at = readers.read_until(parts[-1]), 0
+            for part in parts:
+                at = received.find(part, at)
+                self.assertGreaterEqual(at, 0, part[:40])
 
-    def test_reads(self):
-        self.start("--net-threads=2", "--enable-v2", f"--audit-log-outputs={os.devnull}")
-        url, proxy, everything = self.url, self.start_proxy(), VALUES * MB
-        form = {"Content-Type": "application/x-www-form-urlencoded"}
-        self.assertEqual(self.member.get("/v2/keys/big", "PUT", "value=" + "v" * MB, form)[0], 201)
+    def check_calls(self, calls, proxy):
+        url = self.url
+        for call in calls:
+            options = {"ends": call.method != WATCH}
+            self.check_row(f"gRPC {call.name}", call.parts, lambda: grpc_readers(url, call.method, call.request, **options))
+            if not call.method.endswith(("RangeStream", "Browse/List")):
+                self.check_row(
+                    f"proxy {call.name}", call.parts, lambda: grpc_readers(proxy, call.method, call.request, **options))
+            if call.route:
+                parts, route = list(map(in_json, call.parts)), "/v3/" + call.route
+                self.check_row(
+                    f"gateway {call.name}", parts, lambda: Http1Readers(url, http_request("POST", route, call.document)))
+                self.check_row(
+                    f"WebSocket {call.name}", parts, lambda: WebSocketReaders(url, websocket_request(route, call.document)))
+
+    def check_pages(self, rows):
+        for name, parts, path in rows:
+            self.check_row(name, parts, lambda: Http1Readers(self.url, http_request("GET", path)))
+
+    def test_responses_from_the_store(self):
+        self.start("--net-threads=2", f"--audit-log-outputs={os.devnull}")
+        url, proxy, values, one = self.url, self.start_proxy(), self.values, self.values[3:]
         read_in_txn, write_in_txn = field(2, field(1, ALL)), field(2, field(2, field(1, b"w")))
-        txn_json = {"success": [{"request_range": ALL_JSON}]}
-        self.check_rows((
-            ("gRPC get", MB, lambda: grpc_readers(url, KV + "Range", ONE, connections=2, streams=750)),
-            ("gRPC range", everything, lambda: grpc_readers(url, KV + "Range", ALL)),
-            ("gRPC sorted range", everything, lambda: grpc_readers(url, KV + "Range", ALL + field(5, 2) + field(6, 3))),
-            ("gRPC RangeStream", everything, lambda: grpc_readers(url, KV + "RangeStream", ALL)),
-            ("gRPC get in a txn", MB, lambda: grpc_readers(url, KV + "Txn", field(2, field(1, ONE)))),
-            ("gRPC range in a txn", everything, lambda: grpc_readers(url, KV + "Txn", read_in_txn)),
-            ("gRPC get in a write", MB, lambda: grpc_readers(url, KV + "Txn", write_in_txn + field(2, field(1, ONE)))),
-            ("gRPC range in a write", everything, lambda: grpc_readers(url, KV + "Txn", write_in_txn + read_in_txn)),
-            ("gRPC snapshot", everything,
-             lambda: grpc_readers(url, "/etcdserverpb.Maintenance/Snapshot", b"", connections=2, streams=4)),
-            ("gateway get over HTTP/2", MB, lambda: Http2Readers(url, http_headers(b"POST", "/v3/kv/range"),
-                                                                 json.dumps({"key": text(b"k00003")}).encode())),
-            ("gateway range", everything, lambda: Http1Readers(url, http_request("POST", "/v3/kv/range", ALL_JSON))),
-            ("gateway txn", everything, lambda: Http1Readers(url, http_request("POST", "/v3/kv/txn", txn_json))),
-            ("WebSocket range", everything, lambda: Http1Readers(url, websocket_request("/v3/kv/range", ALL_JSON))),
-            ("REST list", everything, lambda: Http1Readers(url, http_request("GET", "/kv/k?prefix"))),
-            ("REST get", MB, lambda: Http1Readers(url, http_request("GET", "/kv/k00003"))),
-            ("v2 get", MB, lambda: Http1Readers(url, http_request("GET", "/v2/keys/big"))),
-            ("proxy range", everything, lambda: grpc_readers(proxy, KV + "Range", ALL, connections=2, streams=3)),
-        ))
+        self.check_calls((
+            Call("range", values, KV + "Range", ALL, "kv/range", ALL_JSON),
+            Call("serializable range", values, KV + "Range", ALL + field(7, 1)),
+            Call("sorted range", values[::-1], KV + "Range", ALL + field(5, 2) + field(6, 3)),
+            Call("RangeStream", values, KV + "RangeStream", ALL),
+            Call("get in a txn", one, KV + "Txn", field(2, field(1, ONE))),
+            Call("range in a txn", values, KV + "Txn", read_in_txn, "kv/txn", {"success": [{"request_range": ALL_JSON}]}),
+            Call("get in a write", one, KV + "Txn", write_in_txn + field(2, field(1, ONE))),
+            Call("range in a write", values, KV + "Txn", write_in_txn + read_in_txn),
+            Call("watch from the past", values, WATCH, field(1, ALL + field(3, 1))),
+        ), proxy)
+        self.check_row("gRPC get", one, lambda: grpc_readers(url, KV + "Range", ONE, connections=2, streams=750))
+        self.check_row("proxy get", one, lambda: grpc_readers(proxy, KV + "Range", ONE, connections=2, streams=64))
+        namespace = self.start_proxy("--namespace=k")
+        self.check_row("proxy get in a namespace", one, lambda: grpc_readers(namespace, KV + "Range", field(1, b"00003")))
+        self.check_row("gateway get over HTTP/2", [in_json(values[3])], lambda: Http2Readers(
+            url, http_headers(b"POST", "/v3/kv/range"), json.dumps({"key": text(b"k00003")}).encode()))
+        self.check_pages((("REST get", one, "/kv/k00003"), ("REST list", values, "/kv/k?prefix"),
+                          ("REST watch", values, "/kv/k?prefix&watch&rev=1")))
+
+    def test_responses_that_are_built_whole(self):
+        self.start("--enable-v2", values=1)
+        proxy, value = self.start_proxy(), self.values
+        keys = [b"l/%04d" % i + b"x" * 9996 for i in range(100)]
+        self.post("/v3/lease/grant", {"ID": 7, "TTL": 1000})
+        self.post("/v3/kv/txn", {"success": [{"request_put": {"key": text(key), "lease": 7}} for key in keys]})
+        self.post("/v3/kv/put", {"key": text(b"e/1"), "value": text(value[0])})
+        leases = range(1 << 60, (1 << 60) + 2500)
+        call_at_once(
+            self.member, LEASE + "LeaseGrant", [field(1, 1000 * (i + 2)) + field(2, one) for i, one in enumerate(leases)])
+        form = {"Content-Type": "application/x-www-form-urlencoded"}
+        self.assertEqual(self.member.get("/v2/keys/d/big", "PUT", b"value=" + value[0], form)[0], 201)
+        election = field(1, b"e"), {"name": text(b"e")}
+        self.check_calls((
+            Call("keys of a lease", keys, LEASE + "LeaseTimeToLive", field(1, 7) + field(2, 1), "lease/timetolive",
+                 {"ID": 7, "keys": True}),
+            Call("leases", [field(1, one) for one in leases], LEASE + "LeaseLeases", b""),
+            Call("leader", value, ELECTION + "Leader", election[0], "election/leader", election[1]),
+            Call("observe", value, ELECTION + "Observe", election[0], "election/observe", election[1]),
+            Call("listing", keys[:6], "/browsepb.Browse/List", field(1, b"l/"), "browse/list", {"prefix": text(b"l/")}),
+        ), proxy)
+        self.check_pages((("REST folder", keys[:6], "/kv/l/"), ("v2 get", value, "/v2/keys/d/big"),
+                          ("v2 directory", value, "/v2/keys/d"), ("v2 wait", value, "/v2/keys/d/big?wait=true&waitIndex=1")))
 
     def test_rest_values_of_one_connection_wait_until_it_reads(self):
-        self.start()
-        count = 300
-        with self.bounded("REST gets over HTTP/2") as check, contextlib.closing(
-                Http2Readers(self.url, http_headers(b"GET", "/kv/k00003"), b"", connections=1, streams=count)) as readers:
-            harness.wait_until("the others wait", lambda: metric(self.member, OPEN_READS) > count - 20)
+        self.start(values=24)
+        with self.bounded("REST gets over HTTP/2", BUDGET // 4) as check, contextlib.closing(
+                Http2Readers(self.url, b"", b"", connections=1, streams=0)) as readers:
+            readers.connections[0].send(
+                *(frame(HEADERS, END_HEADERS | END_STREAM, 2 * i + 1, http_headers(b"GET", f"/kv/k{i:05}"))
+                  for i in range(24)))
+            wait_for_headers(readers.connections[0], 4)
             check()
-            self.assertEqual(readers.read_one(MB), MB)
+            self.assertGreater(metric(self.member, OPEN_READS), 10)
+            for i in range(24):
+                open_window(readers.connections[0], 2 * i + 1)
+            ended = 0
+            while ended < 24:
+                kind, flags, _, _ = readers.connections[0].read_frame()
+                ended += kind == DATA and flags & END_STREAM
+
+    def test_only_a_read_may_be_repeated_when_the_proxy_loses_its_member_in_mid_response(self):
+        self.start(values=2)
+        with Connection(self.start_proxy(), window=1000) as client:
+            read, write = client.start(KV + "Range", ALL), client.start(KV + "Put", field(1, b"k00001") + field(4, 1))
+            begun, ends = set(), {}
+            while len(begun) < 2:
+                kind, _, stream, _ = client.read_frame()
+                begun |= {stream} if kind == DATA else set()
+            self.member.process.kill()
+            for stream in 0, read, write:
+                open_window(client, stream)
+            while len(ends) < 2:
+                kind, flags, stream, payload = client.read_frame()
+                if kind == RST_STREAM or kind == HEADERS and flags & END_STREAM:
+                    ends[stream] = payload if kind == RST_STREAM else "trailers"
+        self.assertEqual(ends, {read: REFUSED_STREAM, write: "trailers"})
+
+    def test_events_that_watchers_share_are_reported_once(self):
+        self.start(values=0)
+        with self.bounded("shared events", 4 * MB) as check, contextlib.closing(
+                grpc_readers(self.url, WATCH, field(1, ALL), connections=2, streams=6, ends=False)) as readers:
+            readers.wait_until_begun()
+            harness.wait_until("all watch", lambda: metric(self.member, WATCHERS) == 12)
+            put_values(self.member, b"k", 1, MB)
+            self.assertGreaterEqual(check(), MB)
+
+    def test_websocket_messages_that_stall_are_counted(self):
+        self.start(values=0)
+        handshake = websocket_request("/v3/watch", {})[:-8]
+        with self.bounded("WebSocket uploads", BUDGET) as check, contextlib.closing(
+                Http1Readers(self.url, handshake, 20)) as senders:
+            for one in senders.connections:
+                one.sendall(b"\x81\xff" + struct.pack(">QI", 2 * MB, 0) + b" " * MB)
+            harness.wait_until("they are counted", lambda: reported_bytes(self.member) >= 20 * MB)
+            check()
 
     def test_a_large_revision_reaches_stalled_watchers_of_every_front_end(self):
-        self.start()
+        self.start(values=12)
         create = {"create_request": dict(ALL_JSON, prev_kv=True)}
         with self.bounded("watches") as check, contextlib.ExitStack() as stack:
             by_grpc, by_gateway, by_websocket, by_rest = (stack.enter_context(contextlib.closing(readers)) for readers in (
-                grpc_readers(self.url, "/etcdserverpb.Watch/Watch", field(1, ALL + field(6, 1)), streams=2, ends=False),
+                grpc_readers(self.url, WATCH, field(1, ALL + field(6, 1)), connections=8, ends=False),
                 Http1Readers(self.url, http_request("POST", "/v3/watch", create), 10),
                 Http1Readers(self.url, websocket_request("/v3/watch", create), 10),
                 Http1Readers(self.url, http_request("GET", "/kv/k?prefix&watch"), 2)))
-            harness.wait_until("all watch", lambda: metric(self.member, "etcd_debugging_mvcc_watcher_total") == 38)
+            harness.wait_until("all watch", lambda: metric(self.member, WATCHERS) == 38)
             self.member.ctl("del", "k", "--prefix")
             for readers in by_gateway, by_websocket:
                 readers.wait_until_begun(b'"prev_kv"')
             check()
-            self.assertGreaterEqual(by_grpc.read_one(VALUES * MB), VALUES * MB)
-            by_rest.wait_until_begun(b"k%05d" % (VALUES - 1))
+            self.assertTrue(self.values[-1] in by_grpc.read_until(self.values[-1]))
+            by_rest.wait_until_begun(b"k00011", size=0)
 
-            chunks, frames = (stack.enter_context(one.sockets[0].makefile("rb")) for one in (by_gateway, by_websocket))
+            chunks, frames = (stack.enter_context(one.connections[0].makefile("rb")) for one in (by_gateway, by_websocket))
             for stream in chunks, frames:
                 stream.readline()
                 http.client.parse_headers(stream)
@@ -243,19 +368,49 @@ class MemoryBudget(unittest.TestCase):
                          [str(i) * 100_000 for i in range(5)])
 
     def test_stalled_lists_share_what_a_compaction_removes(self):
-        self.member = self.enterContext(harness.Member(f"--memory-budget-bytes={BUDGET}"))
+        self.start(values=0)
         with Connection(self.member.client_url, window=1 << 30, seconds=120) as client:
             for start in range(0, 10_000, 100):
                 puts = (field(2, field(2, field(1, b"k%060d" % i))) for i in range(start, start + 100))
                 self.assertTrue(client.call(KV + "Txn", b"".join(puts)))
         url = self.member.client_url
-        with self.bounded("lists") as check, contextlib.closing(grpc_readers(url, KV + "Range", ALL)) as readers:
+        with self.bounded("lists") as check, contextlib.closing(
+                grpc_readers(url, KV + "Range", ALL, connections=8, streams=32)) as readers:
             readers.wait_until_begun()
             harness.wait_until("all read", lambda: metric(self.member, OPEN_READS) == 257)
             self.member.ctl("del", "k", "--prefix")
             self.member.ctl("compact", self.member.status()["header"]["revision"], "--physical", "--command-timeout=60s")
             check()
-            self.assertGreaterEqual(readers.read_one(690_000), 690_000)
+            self.assertTrue(b"k%060d" % 9999 in readers.read_until(b"k%060d" % 9999))
+
+
+@unittest.skipUnless(harness.is_ours(), "etcd has no limit on downloads")
+class StalledSnapshots(unittest.TestCase):
+    """The downloads stall while the other tests run, because they are aborted only after 30 s."""
+
+    member = growth = reported = None
+
+    def test_they_are_counted_and_make_room_for_another(self):
+        saved = self.member.root / "saved.db"
+        self.member.ctl("snapshot", "save", saved, "--command-timeout=120s")
+        self.assertGreater(saved.stat().st_size, VALUES * MB)
+        self.assertGreater(self.reported, self.growth - 16 * MB if not harness.SANITIZED else 8 * MB)
+        self.assertIn("aborted a database snapshot because the client stopped reading", self.member.log.text())
+
+
+def setUpModule():
+    if not harness.is_ours():
+        return
+    member = StalledSnapshots.member = unittest.enterModuleContext(harness.Member())
+    put_values(member, b"k", VALUES, MB)
+    before = anonymous_bytes(member.process)
+    readers = unittest.enterModuleContext(contextlib.closing(
+        grpc_readers(member.client_url, SNAPSHOT, b"", connections=8, streams=1)))
+    for connection in readers.connections:
+        wait_for_headers(connection)
+    StalledSnapshots.growth, StalledSnapshots.reported = anonymous_bytes(member.process) - before, reported_bytes(member)
+    print(
+        f"snapshots: grew by {StalledSnapshots.growth // MB} MB, reported {StalledSnapshots.reported / MB:.1f} MB", flush=True)
 
 
 if __name__ == "__main__":

@@ -4,12 +4,14 @@
 
 #include <algorithm>
 #include <deque>
+#include <list>
 #include <map>
 
 #include "cluster/config.h"
 #include "member/errors.h"
 #include "member/metrics.h"
 #include "rpc.pb.h"
+#include "rpc/shared_response.h"
 #include "sim/harness/sim_loop.h"
 
 namespace {
@@ -161,11 +163,12 @@ TEST_CASE("admission: range reads that never finish do not block those of others
 
 TEST_CASE("admission: only the responses that are built whole wait for a client that does not read") {
   AdmissionRig rig;
-  rpc::MemoryAccount stuck(rig.admission.budget()), reading(rig.admission.budget());
-  rig.clients["a:1"].account = &stuck;
+  const auto stuck = std::make_shared<rpc::MemoryAccount>(rig.admission.budget());
+  rpc::MemoryAccount reading(rig.admission.budget());
+  rig.clients["a:1"].account = stuck.get();
   rig.clients["a:2"].account = &reading;
-  size_t held = 0;
-  stuck.hold_response(rig.admission.budget()->response_bytes_max(), held);
+  std::list<rpc::SharedResponse> unread;
+  while (!stuck->has_response_backlog()) unread.emplace_back(*stuck, std::to_string(unread.size()) + std::string(16'000, 'a'));
   AdmissionRig::Client& first = rig.send("a:1", Lane::kGet, 10);
   CHECK(first.running.size() == 10);
   first.running.clear();
@@ -175,7 +178,7 @@ TEST_CASE("admission: only the responses that are built whole wait for a client 
   rig.run_for(std::chrono::seconds(1));
   CHECK(first.running.empty());
   CHECK(second.running.size() == member::kBuiltWholePerFlowMax);
-  stuck.hold_response(0, held);
+  unread.clear();
   rig.run_for(std::chrono::seconds(1));
   CHECK(first.running.size() == member::kBuiltWholePerFlowMax);
 }

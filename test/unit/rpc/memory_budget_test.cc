@@ -178,11 +178,10 @@ TEST_CASE("memory budget: unread responses and cancelled requests are counted un
     client->session().reset(id, http2::ErrorCode::kCancel);
     REQUIRE(client->pump([&] { return rig.held[0].cancelled(); }));
     CHECK(rig.budget->request_bytes() >= 50'000);
-    const rpc::MemoryAccount& account = *rig.held[0].context().connection;
 
     client->reading = false;
     for (int i = 0; i < 20; ++i) client->call("/t.T/Big", rpc_test::framed(""));
-    REQUIRE(client->pump([&] { return account.has_response_backlog(); }));
+    REQUIRE(client->pump([&] { return rig.budget->response_bytes() >= kMiB; }));
     CHECK(rig.answer_held() == 1);
     client->reading = true;
     REQUIRE(client->pump([&] { return rig.budget->response_bytes() == 0 && rig.budget->request_bytes() == 0; }));

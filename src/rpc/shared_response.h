@@ -1,0 +1,64 @@
+// Holds a response that had to be built whole, such as a list of leases, while its client reads it in chunks. The bytes are
+// kept in blocks that all responses of a MemoryBudget share by content, so any number of clients that wait for the same
+// response hold one copy. Blocks are cut from the end, because equal responses often differ in their headers:
+//
+//   [header 1 ..][ block ][ block ][ block ]
+//     [header 2 ]    "        "        "
+//
+// Owner: the home loop.
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <memory>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "rpc/memory_budget.h"
+#include "rpc/server.h"
+
+namespace rpc {
+
+// A stream has backpressure, so it may queue a message up to this size as it is, even without room.
+inline constexpr size_t kStreamWholeBytesMax = 40 << 10;
+
+class SharedResponse final : public ChunkSource, public PartSource {
+ public:
+  static constexpr size_t kBlockBytes = 16 << 10;
+  static constexpr size_t kUnsharedBytesMax = 4 << 10;
+
+  // Whether a response of this size may not be handed to the connection in one piece. `account` may be null.
+  static bool is_needed(const MemoryAccount* account, size_t bytes) {
+    return bytes > kUnsharedBytesMax && account != nullptr && !account->has_response_room();
+  }
+
+  // The blocks that no other response has count as the backlog of `account`. REQUIRES: a std::shared_ptr owns `account`.
+  SharedResponse(const MemoryAccount& account, std::string_view bytes);
+  ~SharedResponse() override;
+  SharedResponse(const SharedResponse&) = delete;
+  SharedResponse& operator=(const SharedResponse&) = delete;
+
+  uint64_t size() const override { return size_; }
+  uint64_t left() const { return left_; }
+  // The next `max` bytes, or all that are left.
+  std::string take(size_t max);
+
+  void next(size_t max, ChunkSource::Done done) override { done(take(max)); }
+  void next(size_t max, PartSource::Done done) override { done(std::make_shared<const std::string>(take(max))); }
+  // The copy is in no connection's backlog.
+  std::unique_ptr<PartSource> copy() const override;
+
+ private:
+  using Blocks = std::vector<std::shared_ptr<const ResponseBlock>>;
+  SharedResponse(Blocks blocks, uint64_t bytes) : blocks_(std::move(blocks)), size_(bytes), left_(bytes) {}
+
+  const std::shared_ptr<const MemoryAccount> account_;  // null in a copy
+  size_t backlog_bytes_ = 0;
+  Blocks blocks_;      // the next to be read is at the back
+  size_t offset_ = 0;  // in that block
+  const uint64_t size_;
+  uint64_t left_;
+};
+
+}  // namespace rpc
