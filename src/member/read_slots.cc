@@ -6,16 +6,12 @@
 namespace member {
 
 struct SlotPool::SlotGuard {
-  SlotGuard(SlotPool& p, ClientKey k) : pool(p), alive(p.alive_), key(k) {}
-  ~SlotGuard() {
-    if (*alive) pool.release(key);
-  }
+  SlotGuard(SlotPool& pool, ClientKey key) : release(pool.lifetime_.guard([&pool, key] { pool.release(key); })) {}
+  ~SlotGuard() { release(); }
   SlotGuard(const SlotGuard&) = delete;
   SlotGuard& operator=(const SlotGuard&) = delete;
 
-  SlotPool& pool;
-  const std::shared_ptr<bool> alive;
-  const ClientKey key;
+  const std::function<void()> release;
 };
 
 SlotPool::Slot SlotPool::try_take(ClientKey client) {

@@ -8,6 +8,7 @@
 #include <memory>
 
 #include "member/turns.h"
+#include "net/lifetime.h"
 
 namespace member {
 
@@ -20,7 +21,6 @@ class SlotPool {
   // `turns` outlives the pool.
   SlotPool(Turns& turns, size_t slots_max, size_t client_slots_max)
       : turns_(turns), slots_max_(slots_max), client_slots_max_(client_slots_max) {}
-  ~SlotPool() { *alive_ = false; }
   SlotPool(const SlotPool&) = delete;
   SlotPool& operator=(const SlotPool&) = delete;
 
@@ -54,11 +54,11 @@ class SlotPool {
 
   Turns& turns_;
   const size_t slots_max_, client_slots_max_;
-  const std::shared_ptr<bool> alive_ = std::make_shared<bool>(true);
   std::map<ClientKey, size_t> used_by_client_;  // none is 0
   FairQueue queue_;                             // the clients at their own limit are suspended
   size_t used_ = 0;
   size_t sweep_at_ = kSweepFrom;
+  net::Lifetime lifetime_;  // last, because a request in the queue may hold a slot
 };
 
 // A read takes the slots that it needs in this order, so that reads cannot deadlock.

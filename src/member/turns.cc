@@ -12,9 +12,7 @@ void Turns::add(ClientKey client, std::function<void()> task) {
 
 void Turns::schedule() {
   if (std::exchange(scheduled_, true)) return;
-  loop_.post([this, alive = alive_] {
-    if (*alive) turn();
-  });
+  loop_.post(lifetime_.guard([this] { turn(); }));
 }
 
 void Turns::turn() {

@@ -12,6 +12,7 @@
 #include "base/loop.h"
 #include "member/admission/client.h"
 #include "member/admission/fair_queue.h"
+#include "net/lifetime.h"
 
 namespace member {
 
@@ -20,8 +21,7 @@ class Turns {
   static constexpr base::Duration kTurnMax = std::chrono::milliseconds(1);
   static constexpr size_t kTasksPerTurnMax = 8;  // per turn: their output is encoded and sent afterwards
 
-  explicit Turns(base::Loop& loop) : loop_(loop), alive_(std::make_shared<bool>(true)) {}
-  ~Turns() { *alive_ = false; }
+  explicit Turns(base::Loop& loop) : loop_(loop) {}
   Turns(const Turns&) = delete;
   Turns& operator=(const Turns&) = delete;
 
@@ -58,13 +58,13 @@ class Turns {
   void finish(LongTaskIterator task_it);
 
   base::Loop& loop_;
-  const std::shared_ptr<bool> alive_;
   FairQueue queue_;
   std::list<LongTask> long_tasks_;
   std::list<LongTask> running_;  // one that base::fatal() unwinds stays here, so that it is never resumed
   uint64_t generation_ = 0;      // of long_tasks_: invalidates the queued slices of work that cancel_long() ended
   ClientKey running_client_;
   bool scheduled_ = false;
+  net::Lifetime lifetime_;
 };
 
 }  // namespace member

@@ -186,7 +186,7 @@ Admission::Admission(base::Loop& loop, Metrics& metrics, Owner owner, size_t bud
   }
 }
 
-Admission::~Admission() { *alive_ = false; }
+Admission::~Admission() = default;
 
 bool Admission::has_room(const LaneState& state) const {
   const LaneLimits& limits = state.limits;
@@ -240,11 +240,10 @@ void Admission::enqueue(const Demand& demand, std::string_view name, std::unique
 
 void Admission::schedule() {
   if (std::exchange(scheduled_, true)) return;
-  loop_.post([this, alive = alive_] {
-    if (!*alive) return;
+  loop_.post(lifetime_.guard([this] {
     scheduled_ = false;
     for (LaneState& state : lanes_) dispatch(state);
-  });
+  }));
 }
 
 void Admission::dispatch(LaneState& state) {
@@ -281,9 +280,7 @@ void Admission::dispatch(LaneState& state) {
 
 void Admission::schedule_poll() {
   if (std::exchange(polling_, true)) return;
-  loop_.after(kPollInterval, [this, alive = alive_] {
-    if (*alive) poll();
-  });
+  loop_.after(kPollInterval, lifetime_.guard([this] { poll(); }));
 }
 
 void Admission::poll() {

@@ -22,6 +22,7 @@
 #include "base/status.h"
 #include "member/admission/demand.h"
 #include "member/admission/fair_queue.h"
+#include "net/lifetime.h"
 #include "rpc/memory_budget.h"
 #include "rpc/server.h"
 
@@ -192,7 +193,6 @@ class Admission {
   const Owner owner_;
   const base::Duration wait_timeout_;
   const std::shared_ptr<rpc::MemoryBudget> budget_;
-  const std::shared_ptr<bool> alive_ = std::make_shared<bool>(true);
   std::vector<std::unique_ptr<AttachedCall>> idle_calls_;
   std::vector<AttachedCall*> writes_;  // the unfinished calls that were attached in the write lane
   absl::flat_hash_map<uint64_t, size_t> deferred_by_flow_;
@@ -201,6 +201,7 @@ class Admission {
   bool scheduled_ = false;
   bool polling_ = false;
   bool stopped_ = false;
+  net::Lifetime lifetime_;
 };
 
 }  // namespace member
