@@ -33,7 +33,7 @@
 #include "member/metrics.h"
 #include "member/operations/fitness_check.h"
 #include "member/operations/leader_priority.h"
-#include "member/quota/admission.h"
+#include "member/quota/quota_check.h"
 #include "member/quota/quota_report.h"
 #include "member/repair/disk_liveness.h"
 #include "member/repair/self_repair.h"

@@ -11,7 +11,7 @@
 #include "cluster/member_client.h"
 #include "datadir/auto_start/decision.h"
 #include "datadir/auto_start/exclusion.h"
-#include "member/auto_start/admission.h"
+#include "member/auto_start/join_step.h"
 #include "member/observe/health.h"
 #include "member/replication/raft_driver.h"
 #include "member/replication/reconfiguration.h"

@@ -4,7 +4,7 @@
 #include <map>
 
 #include "base/rng.h"
-#include "member/quota/admission.h"
+#include "member/quota/quota_check.h"
 #include "member/quota/quota_table.h"
 #include "sim/harness/sim_loop.h"
 #include "unit/mvcc/fixture.h"

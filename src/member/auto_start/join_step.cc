@@ -1,4 +1,4 @@
-#include "member/auto_start/admission.h"
+#include "member/auto_start/join_step.h"
 
 #include <algorithm>
 

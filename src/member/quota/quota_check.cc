@@ -1,4 +1,4 @@
-#include "member/quota/admission.h"
+#include "member/quota/quota_check.h"
 
 #include <algorithm>
 #include <map>
