@@ -7,7 +7,7 @@
 
 namespace member {
 
-void AppliedChecksums::on_commit(int64_t main, std::span<const mvcc::Event> events) {
+void AppliedChecksums::on_commit(int64_t /*main*/, std::span<const mvcc::Event> events) {
   for (const mvcc::Event& event : events) {
     const std::string_view pair = *event.pair;
     uint32_t crc = base::crc32c(pair.substr(0, kPairHeadBytes));
@@ -15,11 +15,6 @@ void AppliedChecksums::on_commit(int64_t main, std::span<const mvcc::Event> even
     add(uint64_t{pair.size()} << 32 | crc);
     add(static_cast<uint64_t>(event.prev.main));
   }
-  if (next_ != nullptr) next_->on_commit(main, events);
-}
-
-void AppliedChecksums::on_compact(int64_t revision) {
-  if (next_ != nullptr) next_->on_compact(revision);
 }
 
 // Both steps are invertible, so a single differing number always changes `current_`.

@@ -37,10 +37,8 @@ class AppliedChecksums final : public mvcc::Observer {
   // Of a longer key-value pair only the start, the end and the size are covered, which bounds the cost of a put.
   static constexpr size_t kPairHeadBytes = 512, kPairTailBytes = 32;
 
-  // The store's events are passed on to `next`, which outlives this.
-  void set_next(mvcc::Observer* next) { next_ = next; }
   void on_commit(int64_t main, std::span<const mvcc::Event> events) override;
-  void on_compact(int64_t revision) override;
+  void on_compact(int64_t) override {}
 
   // Adds to the checksum of the entry that is being applied.
   void add(uint64_t number);
@@ -55,7 +53,6 @@ class AppliedChecksums final : public mvcc::Observer {
   void add_membership_to(ChecksumRun& run) const;
 
  private:
-  mvcc::Observer* next_ = nullptr;
   uint64_t current_ = 0;
   base::Index first_;
   std::deque<uint32_t> checksums_;

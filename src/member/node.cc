@@ -264,8 +264,7 @@ Status Node::recover_store() {
   leases_ = std::make_unique<Leases>(lease_parts(*this));
   store_->set_leases(leases_.get());
   watchers_ = std::make_unique<Watchers>(environment_, config_, *store_, read_pool_, admission_->budget()->watch_bytes_max());
-  checksums_.set_next(watchers_.get());
-  store_->set_observer(&checksums_);
+  store_->set_observers({&checksums_, watchers_.get()});
   index_ = std::make_unique<IndexKeeper>(environment_, *store_, config_.member_dir(), index_hooks(*this));
   base::Result<std::unique_ptr<lease::LessorImage>> leases = Status(base::Code::kInternal, "not read");
   std::unique_ptr<mvcc::StoreImage> image;

@@ -157,7 +157,7 @@ Status Store::compact(int64_t revision) {
   pin_readers(revision);
   storage::put_row(backend_, Bucket::kMeta, kScheduledCompactRow, RowKey({revision, 0}, false).in_bucket());
   FAILPOINT(compactBeforeCommitScheduledCompact);
-  if (observer_ != nullptr) observer_->on_compact(revision);
+  for (Observer* observer : observers_) observer->on_compact(revision);
   return {};
 }
 
@@ -276,7 +276,7 @@ int64_t Store::WriteTxn::delete_range(std::string_view key, std::string_view ran
 }
 
 bool Store::WriteTxn::tells_events() {
-  if (store_.observer_ == nullptr || too_many_events_) return false;
+  if (store_.observers_.empty() || too_many_events_) return false;
   if (events_.size() < kEventsMax) return true;
   too_many_events_ = true;
   events_ = {};
@@ -310,7 +310,7 @@ void Store::WriteTxn::commit() {
   FAILPOINT(beforeWritebackBuf);
   store_.current_ = main_;
   FAILPOINT(afterWritebackBuf);
-  if (store_.observer_ != nullptr) store_.observer_->on_commit(main_, events_);
+  for (Observer* observer : store_.observers_) observer->on_commit(main_, events_);
 }
 
 }  // namespace mvcc

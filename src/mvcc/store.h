@@ -117,11 +117,11 @@ class Store {
   // Of one transaction that are told one by one.
   static constexpr size_t kEventsMax = 10'000;
 
-  // Before recover(). Null: no leases exist; nobody listens.
+  // Before recover(). Null: no leases exist. Observers are called in their order.
   void set_leases(LeaseHooks* leases) { leases_ = leases; }
-  void set_observer(Observer* observer) { observer_ = observer; }
   // Null: every read waits for the disk where it is.
   void set_fetcher(RowFetcher* fetcher) { fetcher_ = fetcher; }
+  void set_observers(std::vector<Observer*> observers) { observers_ = std::move(observers); }
   // At any time. Null: none. restart() replaces the index without reporting any change.
   void set_index_observer(KeyIndex::Observer* observer) { index_.set_observer(observer); }
 
@@ -221,8 +221,8 @@ class Store {
   storage::Backend& backend_;
   const Options options_;
   LeaseHooks* leases_ = nullptr;
-  Observer* observer_ = nullptr;
   RowFetcher* fetcher_ = nullptr;
+  std::vector<Observer*> observers_;
   KeyIndex index_;
   mutable HotValues hot_;
   HashCache hashes_;

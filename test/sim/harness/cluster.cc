@@ -148,9 +148,8 @@ class Machine::Tap final : public mvcc::Observer {
       cluster.fail("member " + std::to_string(machine_.number_) + " reports: " + problem);
     }
     cluster.world().trace(static_cast<uint64_t>(main));
-    machine_.node_->checksums().on_commit(main, events);
   }
-  void on_compact(int64_t revision) override { machine_.node_->checksums().on_compact(revision); }
+  void on_compact(int64_t) override {}
 
  private:
   Machine& machine_;
@@ -291,7 +290,7 @@ bool Machine::start(std::string* why) {
   }
   node_ = std::move(*node);
   tap_ = std::make_unique<Tap>(*this);
-  node_->store().set_observer(tap_.get());
+  node_->store().set_observers({tap_.get(), &node_->checksums(), &node_->watchers()});
   pages_ = std::make_unique<web::Pages>(io_, *node_, config_);
   server_ = std::make_unique<rpc::Server>(io_, std::vector<asio::io_context*>(), *loop_, rpc::ServerOptions());
   api::Services services(*server_, *node_);

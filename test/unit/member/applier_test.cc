@@ -22,7 +22,7 @@ namespace {
 class ApplierRig final : public Applier::Owner {
  public:
   ApplierRig() {
-    store.set_observer(&checksums);
+    store.set_observers({&checksums});
     REQUIRE(store.recover().ok());
   }
 

@@ -45,7 +45,7 @@ class Fixture {
   void open() {
     store = std::make_unique<mvcc::Store>(*backend, options_);
     store->set_leases(leases_);
-    store->set_observer(observer_);
+    if (observer_ != nullptr) store->set_observers({observer_});
     const Status status = store->recover();
     REQUIRE_MESSAGE(status.ok(), status.to_string());
   }
