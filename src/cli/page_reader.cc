@@ -6,7 +6,6 @@
 #include <memory>
 #include <optional>
 
-#include "base/flags.h"
 #include "net/spawn.h"
 #include "net/sys.h"
 #include "net/tls/tls_policy.h"
@@ -20,31 +19,15 @@ using base::Status;
 
 namespace {
 
-constexpr uint16_t kHttpPort = 80, kHttpsPort = 443;
-
-struct Address {
-  bool tls = false;
-  std::string host;
-  uint16_t port = 0;
-};
-
-Result<Address> parse_address(std::string_view endpoint) {
-  Address address;
-  address.tls = endpoint.starts_with("https://");
-  if (const size_t scheme = endpoint.find("://"); scheme != std::string_view::npos) endpoint.remove_prefix(scheme + 3);
-  endpoint = endpoint.substr(0, endpoint.find('/'));
-  const size_t colon = endpoint.rfind(':');
-  const bool has_port = colon != std::string_view::npos && endpoint.find(']', colon) == std::string_view::npos;
-  std::string_view host = endpoint.substr(0, has_port ? colon : endpoint.size());
-  if (host.starts_with('[') && host.ends_with(']')) host = host.substr(1, host.size() - 2);
-  address.host = host.empty() ? "127.0.0.1" : host;
-  address.port = address.tls ? kHttpsPort : kHttpPort;
-  if (has_port) {
-    const Result<uint64_t> port = base::flags::parse_uint(endpoint.substr(colon + 1));
-    if (!port.ok() || *port > UINT16_MAX) return Status(Code::kInvalidArgument, "invalid port in " + std::string(endpoint));
-    address.port = static_cast<uint16_t>(*port);
-  }
-  return address;
+// An endpoint needs no scheme, and its host defaults to this machine.
+Result<peer::PeerUrl> parse_address(const std::string& endpoint) {
+  Result<net::Url> url = net::parse_url(endpoint.find("://") == std::string::npos ? "http://" + endpoint : endpoint);
+  if (!url.ok()) return url.status();
+  if (url->scheme != "https") url->scheme = "http";
+  if (url->hostname().empty()) url->host.insert(0, "127.0.0.1");
+  const std::optional<peer::PeerUrl> address = peer::http_address(*url);
+  if (!address) return Status(Code::kInvalidArgument, "invalid port in " + url->host);
+  return *address;
 }
 
 struct Answer {
@@ -88,10 +71,10 @@ asio::awaitable<void> fetch_page(asio::io_context& loop, peer::DialOptions how, 
 
 Result<std::string> read_page(asio::io_context& loop, const base::Clock& clock, const std::string& endpoint,
                               const std::string& path, const client::TlsFiles& tls, base::Duration timeout, PageFacts* facts) {
-  Result<Address> address = parse_address(endpoint);
+  const Result<peer::PeerUrl> address = parse_address(endpoint);
   if (!address.ok()) return address.status();
   peer::DialOptions how;
-  if (address->tls) {
+  if (address->is_tls()) {
     const Result<std::shared_ptr<net::TlsPolicy>> opened = client::open_tls(tls, "https://" + address->host, false);
     if (!opened.ok()) return opened.status();
     how.tls = *opened;
@@ -104,8 +87,7 @@ Result<std::string> read_page(asio::io_context& loop, const base::Clock& clock, 
   }
   const base::Instant deadline = clock.now() + timeout;
   peer::Question question;
-  question.address = {address->tls ? "https" : "http", address->host, address->port,
-                      net::join_host_port(address->host, address->port)};
+  question.address = *address;
   question.target = path;
   question.answer_bytes_max = kPageBytesMax;
   net::spawn(loop.get_executor(), "page", fetch_page(loop, std::move(how), std::move(question), deadline, answer));

@@ -370,12 +370,7 @@ class ProxyDialer final : public peer::Dialer {
 
 Result<peer::PeerUrl> to_peer_url(const net::Url& url, const std::string& original) {
   if (url.scheme != "http" && url.scheme != "https") return invalid_discovery("unsupported protocol scheme in " + original);
-  std::string authority = url.host;
-  if (url.port().empty()) {
-    if (authority.ends_with(':')) authority.pop_back();
-    authority += url.scheme == "http" ? ":80" : ":443";
-  }
-  const std::optional<peer::PeerUrl> parsed = peer::parse_peer_url(url.scheme + "://" + authority);
+  const std::optional<peer::PeerUrl> parsed = peer::http_address(url);
   if (!parsed) return invalid_discovery("no host in " + original);
   return *parsed;
 }

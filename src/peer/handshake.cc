@@ -121,29 +121,23 @@ StreamAnswer judge_stream_answer(int status) {
   return status == 200 ? StreamAnswer::kOpen : status == 410 ? StreamAnswer::kRemoved : StreamAnswer::kNo;
 }
 
+std::optional<PeerUrl> http_address(const net::Url& url) {
+  constexpr uint16_t kHttpPort = 80, kHttpsPort = 443;
+  const base::Result<uint16_t> port = url.port_number();
+  if ((url.scheme != "http" && url.scheme != "https") || url.hostname().empty() || !port.ok()) return std::nullopt;
+  const uint16_t default_port = url.is_tls() ? kHttpsPort : kHttpPort;
+  return PeerUrl{url.scheme, url.hostname(), url.port().empty() ? default_port : *port, url.host};
+}
+
 std::optional<PeerUrl> parse_peer_url(std::string_view url) {
-  const size_t scheme_end = url.find("://");
-  if (scheme_end == std::string_view::npos) return std::nullopt;
-  PeerUrl out;
-  out.scheme = url.substr(0, scheme_end);
-  url.remove_prefix(scheme_end + 3);
-  if (out.is_unix()) {
-    if (url.empty()) return std::nullopt;
-    out.authority = url;
-    out.host = url.substr(0, url.rfind(':'));
-    return out;
+  // The name of a socket file is taken as it is written.
+  for (const std::string scheme : {"unix", "unixs"}) {
+    if (!url.starts_with(scheme + "://")) continue;
+    const std::string path(url.substr(scheme.size() + 3));
+    return path.empty() ? std::nullopt : std::optional(PeerUrl{scheme, path.substr(0, path.rfind(':')), 0, path});
   }
-  const std::string_view authority = url.substr(0, url.find('/'));
-  const size_t colon = authority.rfind(':');
-  if (colon == std::string_view::npos) return std::nullopt;
-  std::string_view host = authority.substr(0, colon), port = authority.substr(colon + 1);
-  if (host.size() > 2 && host.front() == '[' && host.back() == ']') host = host.substr(1, host.size() - 2);
-  int number = 0;
-  if (host.empty() || !take_number(&port, &number) || !port.empty() || number > 65535) return std::nullopt;
-  out.host = host;
-  out.port = static_cast<uint16_t>(number);
-  out.authority = authority;
-  return out;
+  const base::Result<net::Url> parsed = net::parse_url(url);
+  return parsed.ok() && !parsed->port().empty() ? http_address(*parsed) : std::nullopt;
 }
 
 }  // namespace peer

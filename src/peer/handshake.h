@@ -11,6 +11,7 @@
 
 #include "base/ids.h"
 #include "http1/parser.h"
+#include "net/url.h"
 #include "peer/frames.h"
 
 namespace peer {
@@ -76,5 +77,7 @@ struct PeerUrl {
   bool is_tls() const { return scheme == "https" || scheme == "unixs"; }
 };
 std::optional<PeerUrl> parse_peer_url(std::string_view url);
+// The address of an http or https URL, whose port may be left out. nullopt: another scheme, no host, or an invalid port.
+std::optional<PeerUrl> http_address(const net::Url& url);
 
 }  // namespace peer

@@ -18,7 +18,6 @@ using base::Code;
 using base::Result;
 using base::Status;
 
-constexpr uint16_t kHttpPort = 80, kHttpsPort = 443;
 
 std::string variable_in_either_case(const Variable& variable, const std::string& name) {
   const std::string value = variable(name.c_str());
@@ -58,12 +57,10 @@ bool no_proxy_matches(std::string entry, const std::string& host, uint16_t port)
 
 std::optional<HttpUrl> parse_http_url(std::string_view text) {
   const Result<net::Url> url = net::parse_url(text);
-  if (!url.ok() || (url->scheme != "http" && url->scheme != "https") || url->hostname().empty()) return std::nullopt;
-  const Result<uint16_t> port =
-      url->port().empty() ? Result<uint16_t>(url->is_tls() ? kHttpsPort : kHttpPort) : url->port_number();
-  if (!port.ok() || *port == 0) return std::nullopt;
+  const std::optional<peer::PeerUrl> address = url.ok() ? peer::http_address(*url) : std::nullopt;
+  if (!address || address->port == 0) return std::nullopt;
   HttpUrl out;
-  out.address = {url->scheme, url->hostname(), *port, url->host};
+  out.address = *address;
   out.userinfo = url->userinfo;
   text = text.substr(0, text.find('#'));
   if (const size_t path = text.find_first_of("/?", text.find("://") + 3); path != std::string_view::npos) {
