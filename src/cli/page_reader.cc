@@ -6,6 +6,7 @@
 #include <memory>
 #include <optional>
 
+#include "net/run_until.h"
 #include "net/spawn.h"
 #include "net/sys.h"
 #include "net/tls/tls_policy.h"
@@ -91,10 +92,7 @@ Result<std::string> read_page(asio::io_context& loop, const base::Clock& clock, 
   question.target = path;
   question.answer_bytes_max = kPageBytesMax;
   net::spawn(loop.get_executor(), "page", fetch_page(loop, std::move(how), std::move(question), deadline, answer));
-  while (!answer->page && clock.now() < deadline) {
-    if (loop.stopped()) loop.restart();
-    loop.run_one_until(deadline);
-  }
+  net::run_until(loop, [&answer] { return answer->page.has_value(); }, deadline);
   if (facts != nullptr) *facts = answer->facts;
   return answer->page ? *answer->page : Status(Code::kDeadlineExceeded, "context deadline exceeded");
 }

@@ -1,7 +1,7 @@
 #include "client/srv_endpoints.h"
 
 #include "base/clock.h"
-#include "net/spawn.h"
+#include "net/run_until.h"
 
 namespace client {
 
@@ -37,24 +37,12 @@ asio::awaitable<Result<std::vector<SrvEndpoint>>> srv_endpoints(net::Dns& dns, s
   co_return std::move(found);
 }
 
-namespace {
-
-asio::awaitable<void> look_up(net::Dns& dns, std::string domain, std::string service_name,
-                              Result<std::vector<SrvEndpoint>>& found) {
-  const auto seed = static_cast<uint64_t>(base::RealClock().unix_ns());
-  found = co_await srv_endpoints(dns, std::move(domain), std::move(service_name), seed);
-}
-
-}  // namespace
-
 Result<std::vector<SrvEndpoint>> look_up_srv_endpoints(const std::string& domain, const std::string& service_name) {
   asio::io_context loop{1};
   Result<std::unique_ptr<net::Dns>> dns = net::Dns::open(loop);
   if (!dns.ok()) return dns.status();
-  Result<std::vector<SrvEndpoint>> found = std::vector<SrvEndpoint>();
-  net::spawn(loop.get_executor(), "srv", look_up(**dns, domain, service_name, found));
-  loop.run();
-  return found;
+  const auto seed = static_cast<uint64_t>(base::RealClock().unix_ns());
+  return net::run_blocking(loop, "srv", srv_endpoints(**dns, domain, service_name, seed));
 }
 
 }  // namespace client

@@ -19,7 +19,7 @@
 #include "cluster/membership.h"
 #include "datadir/registry.h"
 #include "net/dns.h"
-#include "net/spawn.h"
+#include "net/run_until.h"
 #include "net/tls/tls.h"
 #include "net/tls/tls_policy.h"
 #include "peer/fetch.h"
@@ -54,13 +54,7 @@ Result<Value> query_dns(Query query) {
   asio::io_context loop{1};
   Result<std::unique_ptr<net::Dns>> dns = net::Dns::open(loop);
   if (!dns.ok()) return dns.status();
-  Result<Value> answer = Status(Code::kInternal, "no answer");
-  const auto run = [](net::Dns* resolver, Query* lookup, Result<Value>* out) -> asio::awaitable<void> {
-    *out = co_await (*lookup)(*resolver);
-  };
-  net::spawn(loop.get_executor(), "dns", run(dns->get(), &query, &answer));
-  loop.run();
-  return answer;
+  return net::run_blocking(loop, "dns", query(**dns));
 }
 
 // "10.0.0.1:2380" for "infra0.example.com.:2380".

@@ -16,7 +16,7 @@
 
 #include "net/dns.h"
 #include "net/lifetime.h"
-#include "net/spawn.h"
+#include "net/run_until.h"
 #include "net/sys.h"
 
 namespace net {
@@ -247,10 +247,6 @@ class Lookups {
   Lifetime lifetime_;
 };
 
-asio::awaitable<void> resolve_into(std::string host, base::Instant deadline, Result<Addresses>* out) {
-  *out = co_await resolve(std::move(host), deadline);
-}
-
 }  // namespace
 
 asio::awaitable<Result<Addresses>> resolve(std::string host, base::Instant deadline) {
@@ -268,10 +264,7 @@ asio::awaitable<Result<Addresses>> resolve(std::string host, base::Instant deadl
 
 Result<Addresses> resolve_blocking(const std::string& host, base::Instant deadline) {
   asio::io_context loop{1};
-  Result<Addresses> addresses = Addresses();
-  spawn(loop.get_executor(), "resolve", resolve_into(host, deadline, &addresses));
-  loop.run();
-  return addresses;
+  return run_blocking(loop, "resolve", resolve(host, deadline));
 }
 
 asio::awaitable<bool> address_has_name(asio::ip::address address, std::vector<std::string> names, base::Instant deadline) {

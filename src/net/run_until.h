@@ -1,17 +1,41 @@
-// Runs an event loop on the calling thread, for the commands and load generators that wait for a result.
+// Runs an event loop on the calling thread, for the commands and the steps of a start that wait for a result.
 #pragma once
 
-#include <asio/io_context.hpp>
+#include <asio.hpp>
+#include <optional>
+#include <utility>
+
+#include "base/clock.h"
+#include "base/verify.h"
+#include "net/spawn.h"
 
 namespace net {
 
-// Runs handlers until `is_done()`. REQUIRES: the loop is not running, and has pending work until then.
+// Runs handlers until `is_done()` or the deadline. REQUIRES: the loop is not running, and has pending work until then.
 template <typename Condition>
-void run_until(asio::io_context& loop, const Condition& is_done) {
-  while (!is_done()) {
+void run_until(asio::io_context& loop, const Condition& is_done, base::Instant deadline = base::Instant::max()) {
+  const bool has_deadline = deadline != base::Instant::max();
+  while (!is_done() && (!has_deadline || base::RealClock().now() < deadline)) {
     if (loop.stopped()) loop.restart();
-    loop.run_one();
+    has_deadline ? loop.run_one_until(deadline) : loop.run_one();
   }
+}
+
+namespace detail {
+template <typename Value>
+asio::awaitable<void> store_result(asio::awaitable<Value> work, std::optional<Value>* result) {
+  result->emplace(co_await std::move(work));
+}
+}  // namespace detail
+
+// Runs `work`, and the loop until it has nothing left to do. REQUIRES: the loop has not run before.
+template <typename Value>
+Value run_blocking(asio::io_context& loop, const char* name, asio::awaitable<Value> work) {
+  std::optional<Value> result;
+  spawn(loop.get_executor(), name, detail::store_result(std::move(work), &result));
+  loop.run();
+  VERIFY(result.has_value());
+  return std::move(*result);
 }
 
 }  // namespace net

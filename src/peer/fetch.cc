@@ -1,9 +1,8 @@
 #include "peer/fetch.h"
 
 #include <algorithm>
-#include <optional>
 
-#include "net/spawn.h"
+#include "net/run_until.h"
 #include "net/timer_queue.h"
 #include "peer/http_client.h"
 
@@ -39,11 +38,6 @@ asio::awaitable<Result<Answer>> fetch_by(asio::io_context& loop, std::unique_ptr
   co_return answer;
 }
 
-asio::awaitable<void> fetch_into(asio::io_context* loop, std::unique_ptr<Dialer> dialer, Question question,
-                                 base::Instant deadline, std::optional<Result<Answer>>* out) {
-  out->emplace(co_await fetch_by(*loop, std::move(dialer), std::move(question), deadline, deadline));
-}
-
 }  // namespace
 
 asio::awaitable<Result<Answer>> fetch(asio::io_context& loop, DialOptions how, Question question, base::Instant deadline,
@@ -53,13 +47,9 @@ asio::awaitable<Result<Answer>> fetch(asio::io_context& loop, DialOptions how, Q
 
 Result<Answer> fetch_blocking(DialOptions how, Question question, base::Duration timeout, const MakeDialer& make) {
   asio::io_context loop{1};
-  std::optional<Result<Answer>> answer;
   const base::Instant deadline = base::RealClock().now() + timeout;
   std::unique_ptr<Dialer> dialer = make ? make(loop) : make_dialer(loop, std::move(how));
-  net::spawn(loop.get_executor(), "fetch", fetch_into(&loop, std::move(dialer), std::move(question), deadline, &answer));
-  loop.run();
-  VERIFY(answer.has_value());
-  return std::move(*answer);
+  return net::run_blocking(loop, "fetch", fetch_by(loop, std::move(dialer), std::move(question), deadline, deadline));
 }
 
 }  // namespace peer

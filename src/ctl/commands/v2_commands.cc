@@ -13,7 +13,7 @@
 #include "client/client_tls.h"
 #include "ctl/commands/commands.h"
 #include "ctl/session.h"
-#include "net/spawn.h"
+#include "net/run_until.h"
 #include "net/tls/tls_policy.h"
 #include "peer/fetch.h"
 #include "rpc.pb.h"
@@ -260,11 +260,6 @@ Exit run_v2_watch(const Invocation& invocation, const V2Options& options, V2Clie
   });
 }
 
-asio::awaitable<void> run_v2_program(asio::io_context& loop, std::vector<std::string> command_line,
-                                     std::vector<std::pair<std::string, std::string>> variables, std::string* error) {
-  *error = co_await run_child(loop, std::move(command_line), std::move(variables));
-}
-
 Exit run_exec_watch(const Invocation& invocation, const V2Options& options, V2Client& v2_client) {
   const std::vector<std::string> command_line(invocation.arguments.begin() + 1, invocation.arguments.end());
   if (command_line.empty()) return fail(kExitBadArguments, "key and command to exec required");
@@ -274,10 +269,8 @@ Exit run_exec_watch(const Invocation& invocation, const V2Options& options, V2Cl
                                                                {"ETCD_WATCH_MODIFIED_INDEX", text_of(node, "modifiedIndex")},
                                                                {"ETCD_WATCH_KEY", text_of(node, "key")},
                                                                {"ETCD_WATCH_VALUE", text_of(node, "value")}};
-    std::string error;
     asio::io_context loop{1};
-    net::spawn(loop.get_executor(), "exec-watch", run_v2_program(loop, command_line, std::move(variables), &error));
-    loop.run();
+    const std::string error = net::run_blocking(loop, "exec-watch", run_child(loop, command_line, std::move(variables)));
     if (!error.empty()) invocation.terminal.err << error << "\n" << std::flush;
     return false;
   });

@@ -9,7 +9,7 @@
 #include "datadir/bootstrap.h"
 #include "datadir/restore.h"
 #include "datadir/sha256.h"
-#include "net/spawn.h"
+#include "net/run_until.h"
 #include "peer/http_client.h"
 #include "rpc.pb.h"
 #include "wire/etcd_errors.h"
@@ -114,11 +114,12 @@ asio::awaitable<RepairResult> read_snapshot_page(peer::HttpClient* client, std::
   co_return Term(*term);
 }
 
-asio::awaitable<void> read_snapshot_page_into(peer::HttpClient* client, net::TimerQueue* timers, std::string url,
-                                              const SnapshotRequest* request, Download* download, RepairResult* result) {
-  *result = co_await read_snapshot_page(client, std::move(url), request, download);
+asio::awaitable<RepairResult> read_snapshot_and_close(peer::HttpClient* client, net::TimerQueue* timers, std::string url,
+                                                      const SnapshotRequest* request, Download* download) {
+  RepairResult result = co_await read_snapshot_page(client, std::move(url), request, download);
   client->close();
   timers->stop();
+  co_return result;
 }
 
 RepairResult fetch_from_peer_port(io::Disk& disk, const peer::DialOptions& dial_options, const std::string& url,
@@ -129,10 +130,7 @@ RepairResult fetch_from_peer_port(io::Disk& disk, const peer::DialOptions& dial_
   const std::unique_ptr<peer::Dialer> dialer = peer::make_dialer(loop, dial_options);
   peer::HttpClient client(*dialer, timers);
   Download download(disk, request.path);
-  RepairResult result = Status(Code::kInternal, "not fetched");
-  net::spawn(loop.get_executor(), "repair", read_snapshot_page_into(&client, &timers, url, &request, &download, &result));
-  loop.run();
-  return result;
+  return net::run_blocking(loop, "repair", read_snapshot_and_close(&client, &timers, url, &request, &download));
 }
 
 // --- the client port ---

@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "base/log.h"
+#include "net/run_until.h"
 #include "net/spawn.h"
 #include "net/sys.h"
 #include "rpc.pb.h"
@@ -86,7 +87,7 @@ void Members::avoid_learners() {
   roles_.assign(count, Role::kUnknown);
   for (size_t i = 0; i < count; ++i) net::spawn(loop_.get_executor(), "role probe", probe_role(i));
   const base::Instant deadline = clock_.now() + kRoleProbeTimeout;
-  while (std::ranges::count(roles_, Role::kVoter) == 0 && clock_.now() < deadline) loop_.run_one_until(deadline);
+  net::run_until(loop_, [this] { return std::ranges::count(roles_, Role::kVoter) > 0; }, deadline);
 }
 
 // A learner refuses MemberList before it checks the caller's login, so any other answer comes from a voter. An endpoint that is

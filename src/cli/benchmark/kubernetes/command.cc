@@ -12,6 +12,7 @@
 #include "cli/benchmark/kubernetes/watcher.h"
 #include "cli/benchmark/kubernetes/writer.h"
 #include "cli/text.h"
+#include "net/run_until.h"
 #include "rpc.pb.h"
 
 namespace cli::benchmark {
@@ -95,8 +96,7 @@ class Benchmark {
 
 void Benchmark::run_until(const std::function<bool()>& condition, base::Instant deadline) {
   const auto work = asio::make_work_guard(run_.loop);
-  if (run_.loop.stopped()) run_.loop.restart();
-  while (!condition() && run_.clock.now() < deadline) run_.loop.run_one_until(deadline);
+  net::run_until(run_.loop, condition, deadline);
 }
 
 base::Status Benchmark::prepare() {
