@@ -18,7 +18,6 @@ using base::Code;
 using base::Result;
 using base::Status;
 
-
 std::string variable_in_either_case(const Variable& variable, const std::string& name) {
   const std::string value = variable(name.c_str());
   return std::string(base::trimmed(value.empty() ? variable(absl::AsciiStrToUpper(name).c_str()) : value));
