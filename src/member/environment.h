@@ -41,7 +41,7 @@ struct Environment {
   const Traffic* traffic = nullptr;             // statistics of client requests; null: none are kept
   net::TlsPolicy* client_tls = nullptr;         // for reports; null: that side has no TLS
   net::TlsPolicy* peer_tls = nullptr;
-  base::Worker* commit_worker = nullptr;        // null: `helper` does its work
+  base::Worker* commit_worker = nullptr;  // null: `helper` does its work
   // Starts a thread for the ReadPool, or returns null if it cannot. Null: reads wait for the disk on the core loop.
   std::function<base::Worker*()> add_read_worker = nullptr;
   std::optional<size_t> value_cache_bytes = std::nullopt;  // nullopt: derived from the memory budget

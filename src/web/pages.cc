@@ -127,8 +127,8 @@ bool Pages::admit_host(const HttpExchange& exchange) const {
 bool Pages::is_trusted(const rpc::HttpRequest& request) const {
   const rpc::Metadata& headers = request.headers;
   const bool has_token = !request.upgrade && !headers.find("authorization").empty();
-  const bool is_identified_by_certificate = node_.access().enabled() && !request.tls_common_name.empty() &&
-                                            request.method != "OPTIONS" && !has_token;
+  const bool is_identified_by_certificate =
+      node_.access().enabled() && !request.tls_common_name.empty() && request.method != "OPTIONS" && !has_token;
   if (is_identified_by_certificate) return may_use_certificate(headers, config_.cors);
   if (!is_cross_origin(headers)) return true;
   const std::string_view origin = headers.find("origin");

@@ -94,7 +94,7 @@ class Watchers final : public mvcc::Observer {
   mvcc::WatchHub hub_;
   base::Rng rng_;
   const base::Duration progress_interval_;
-  const size_t queued_bytes_max_;  // of all streams
+  const size_t queued_bytes_max_;               // of all streams
   std::map<uint64_t, WatchSession*> sessions_;  // in order of creation
   uint64_t last_session_ = 0;
   std::set<KeyWatch*> own_;
