@@ -173,17 +173,23 @@ TEST_CASE("index files: files that are ahead of the last commit are dropped") {
   Fixture fixture;
   member::IndexFiles files(*fixture.backend, disk, "/m", kOptions);
   for (int i = 0; i < 40; ++i) fixture.put("key" + std::to_string(i), "value");
-  const auto commit = fixture.backend->begin_commit();
   for (int i = 0; i < 40; ++i) fixture.put("key" + std::to_string(i), "more");
   run(files, fixture);
-  REQUIRE(fixture.backend->run(*commit).ok());
+  REQUIRE(fixture.backend->commit_now().ok());
 
-  storage::Backend after(fixture.engine);
+  // Release 3 could write a seal with a commit that had begun before the rows that the seal covers.
+  std::string seal;
+  REQUIRE(*fixture.engine.get(storage::kSealKey, &seal));
+  Fixture behind;
+  for (int i = 0; i < 40; ++i) behind.put("key" + std::to_string(i), "value");
+  behind.backend->keep_seal(seal);
+  REQUIRE(behind.backend->commit_now().ok());
+
+  storage::Backend after(behind.engine);
   member::IndexFiles left(after, disk, "/m", kOptions);
   const auto image = left.load();
   REQUIRE(image != nullptr);
   CHECK(mvcc_test::text(*image) == mvcc_test::text(**mvcc::StoreImage::read(*after.view())));
-  fixture.backend->finish_commit(commit, base::Status());
 }
 
 TEST_CASE("index files: intact files always load, and damage to any file never changes the index") {
