@@ -4,7 +4,6 @@
 
 #include <charconv>
 #include <cmath>
-#include <cstdarg>
 #include <cstdio>
 #include <cstdlib>
 
@@ -134,16 +133,6 @@ base::Result<uint64_t> parse_hex_id(std::string_view text) {
   if (error == std::errc::invalid_argument || end != text.data() + text.size()) why = "invalid syntax";
   if (why == nullptr) return value;
   return base::Status(base::Code::kInvalidArgument, "strconv.ParseUint: parsing " + base::flags::quote(text) + ": " + why);
-}
-
-std::string formatted(const char* format, ...) {
-  char buffer[400];
-  va_list values;
-  va_start(values, format);
-  const int size = std::vsnprintf(buffer, sizeof buffer, format, values);
-  va_end(values);
-  VERIFY(size >= 0 && static_cast<size_t>(size) < sizeof buffer);
-  return std::string(buffer, static_cast<size_t>(size));
 }
 
 }  // namespace cli

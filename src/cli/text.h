@@ -24,7 +24,4 @@ std::string float_text(double value);
 // An id in hexadecimal, as Go's strconv.ParseUint reads it: `strconv.ParseUint: parsing "x": invalid syntax`.
 base::Result<uint64_t> parse_hex_id(std::string_view text);
 
-// printf into a string; for numbers of bounded width.
-std::string formatted(const char* format, ...) __attribute__((format(printf, 1, 2)));
-
 }  // namespace cli
