@@ -13,7 +13,7 @@ using google::protobuf::Descriptor;
 using google::protobuf::EnumDescriptor;
 using google::protobuf::FieldDescriptor;
 using google::protobuf::MethodDescriptor;
-using nlohmann::json;
+using Json = nlohmann::json;
 
 // "etcdserverpbRangeRequest", "WatchCreateRequestFilterType": as grpc-gateway names them.
 std::string type_name(const std::string& full_name) {
@@ -24,19 +24,19 @@ std::string type_name(const std::string& full_name) {
   return out;
 }
 
-json reference(const std::string& full_name) { return {{"$ref", "#/definitions/" + type_name(full_name)}}; }
+Json reference(const std::string& full_name) { return {{"$ref", "#/definitions/" + type_name(full_name)}}; }
 
 class SchemaRegistry {
  public:
-  json schema_of(const Descriptor& message) {
+  Json schema_of(const Descriptor& message) {
     add(message);
     return reference(message.full_name());
   }
-  json take_definitions() { return std::move(definitions_); }
+  Json take_definitions() { return std::move(definitions_); }
 
  private:
   // 64-bit integers are strings in JSON, because many clients parse numbers as doubles.
-  json schema_of(const FieldDescriptor& field) {
+  Json schema_of(const FieldDescriptor& field) {
     switch (field.type()) {
       case FieldDescriptor::TYPE_MESSAGE:
         return schema_of(*field.message_type());
@@ -63,7 +63,7 @@ class SchemaRegistry {
   }
 
   void add(const EnumDescriptor& type) {
-    json names = json::array();
+    Json names = Json::array();
     for (int i = 0; i < type.value_count(); ++i) names.push_back(type.value(i)->name());
     definitions_[type_name(type.full_name())] = {{"type", "string"}, {"default", names[0]}, {"enum", names}};
   }
@@ -72,54 +72,54 @@ class SchemaRegistry {
     const std::string name = type_name(message.full_name());
     if (definitions_.contains(name)) return;
     definitions_[name] = {{"type", "object"}};  // first, because a message may contain itself
-    json properties = json::object();
+    Json properties = Json::object();
     for (int i = 0; i < message.field_count(); ++i) {
       const FieldDescriptor& field = *message.field(i);
-      json schema = schema_of(field);
+      Json schema = schema_of(field);
       if (field.is_repeated()) schema = {{"type", "array"}, {"items", schema}};
       properties[field.name()] = schema;
     }
     if (!properties.empty()) definitions_[name]["properties"] = properties;
   }
 
-  json definitions_ = json::object();
+  Json definitions_ = Json::object();
 };
 
 }  // namespace
 
 std::string swagger_document(const std::vector<SwaggerPath>& paths, const std::string& version) {
   SchemaRegistry schemas;
-  json path_items = json::object();
+  Json path_items = Json::object();
   std::map<std::string, int> ids;
   for (const SwaggerPath& path : paths) {
     const MethodDescriptor& method = *path.method;
-    json response = schemas.schema_of(*method.output_type());
+    Json response = schemas.schema_of(*method.output_type());
     if (method.server_streaming()) {
       response = {{"type", "object"},
                   {"title", "Stream result of " + type_name(method.output_type()->full_name())},
                   {"properties", {{"result", response}, {"error", reference("rpcStatus")}}}};
     }
-    const json request = {
+    const Json request = {
         {"name", "body"}, {"in", "body"}, {"required", true}, {"schema", schemas.schema_of(*method.input_type())}};
-    const json responses = {{"200", {{"description", "A successful response."}, {"schema", response}}},
+    const Json responses = {{"200", {{"description", "A successful response."}, {"schema", response}}},
                             {"default", {{"description", "An error."}, {"schema", reference("rpcStatus")}}}};
     std::string id = method.service()->name() + "_" + method.name();
     const int uses = ++ids[id];
     if (uses > 1) id += std::to_string(uses);  // a method may have more than one path
     path_items[path.path] = {{"post",
-                              {{"tags", json::array({method.service()->name()})},
+                              {{"tags", Json::array({method.service()->name()})},
                                {"operationId", id},
-                               {"parameters", json::array({request})},
+                               {"parameters", Json::array({request})},
                                {"responses", responses}}}};
   }
-  json definitions = schemas.take_definitions();
+  Json definitions = schemas.take_definitions();
   definitions["rpcStatus"] = {
       {"type", "object"},
       {"properties", {{"code", {{"type", "integer"}, {"format", "int32"}}}, {"message", {{"type", "string"}}}}}};
-  const json document = {{"swagger", "2.0"},
+  const Json document = {{"swagger", "2.0"},
                          {"info", {{"title", "etcd"}, {"version", version}}},
-                         {"consumes", json::array({"application/json"})},
-                         {"produces", json::array({"application/json"})},
+                         {"consumes", Json::array({"application/json"})},
+                         {"produces", Json::array({"application/json"})},
                          {"paths", path_items},
                          {"definitions", definitions}};
   return base::dump_json(document, 2) + "\n";
