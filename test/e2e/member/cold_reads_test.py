@@ -3,14 +3,17 @@
 
 import base64
 import json
+import signal
 import tempfile
+import time
 import unittest
 from concurrent.futures import ThreadPoolExecutor
 
 import harness
-from harness import Member, faulty_disk, wait_until
-from harness.store_damage import metric, put, text
-from harness.watch_client import Watch, create
+from harness import Cluster, Member, faulty_disk, wait_until
+from harness.raw_grpc import Connection, field
+from harness.store_damage import contents, metric, put, saved_snapshot_index, text
+from harness.watch_client import Watch, create, fields, one, pair_of
 
 COLD_READS = "etcd_debugging_mvcc_cold_reads_total"
 COMMITS = "etcd_disk_backend_commit_duration_seconds_count"
@@ -36,29 +39,50 @@ def get(member, key, **options):
     return values(call(member, "kv/range", key=text(key), **options)["kvs"])
 
 
+def stream(member, key, range_end):
+    """The values of a RangeStream."""
+    with Connection(member.client_url, window=1 << 24) as connection:
+        data = connection.call("/etcdserverpb.KV/RangeStream", field(1, key) + field(2, range_end))
+    found = []
+    while data:
+        end = 5 + int.from_bytes(data[1:5], "big")
+        found += [pair_of(pair)[1] for pair in fields(one(fields(data[5:end]), 1, b"")).get(2, ())]
+        data = data[end:]
+    return found
+
+
 def has_value(key):
     return [{"key": text(key), "target": "VALUE", "value": text(value_of(key))}]
 
 
-@unittest.skipUnless(harness.is_ours(), "Go etcd maps its database")
-class ColdReads(unittest.TestCase):
+class ColdMemberCase(unittest.TestCase):
     def setUp(self):
-        """A member whose values are only in its files."""
         self.disk = faulty_disk.FaultyDisk(self.enterContext(tempfile.TemporaryDirectory()))
         self.disk.set_reads(faulty_disk.CACHED)
         self.clients = self.enterContext(ThreadPoolExecutor(20))
-        self.member = self.enterContext(Member(environment=self.disk.environment))
+
+    def make_cold(self, member):
+        """Makes it the member under test, with values that are only in its files."""
+        self.member = member
         self.addCleanup(self.disk.set_reads, faulty_disk.CACHED)
         for key in KEYS:
-            self.assertTrue(put(self.member, key, value_of(key)))
-        self.member.stop()
-        self.member.start()
+            self.assertTrue(put(member, key, value_of(key)))
+        member.stop()
+        member.environment = self.disk.environment
+        member.start()
 
     def start_blocked(self, request, *arguments, **options):
         before = metric(self.member, COLD_READS)
         answer = self.clients.submit(request, self.member, *arguments, **options)
         wait_until("a read from the disk", lambda: metric(self.member, COLD_READS) > before)
         return answer
+
+
+@unittest.skipUnless(harness.is_ours(), "Go etcd maps its database")
+class ColdReads(ColdMemberCase):
+    def setUp(self):
+        super().setUp()
+        self.make_cold(self.enterContext(Member()))
 
     def test_cached_values_are_read_inline(self):
         self.assertEqual(get(self.member, KEYS[0]), [value_of(KEYS[0])])  # may open a table
@@ -105,6 +129,31 @@ class ColdReads(unittest.TestCase):
         self.assertTrue(written.result()["succeeded"])
         self.assertEqual(get(self.member, b"flag"), [b"after"])
 
+    def test_a_blocked_range_stream_keeps_its_revision(self):
+        self.disk.set_reads(faulty_disk.BLOCKED)
+        streamed = self.start_blocked(stream, KEYS[0], b"z")
+        for key in (KEYS[0], KEYS[-1]):
+            self.assertTrue(put(self.member, key, b"new"))
+        self.assertFalse(streamed.done())
+        self.disk.set_reads(faulty_disk.CACHED)
+        self.assertEqual(streamed.result(), [value_of(key) for key in KEYS])
+
+    def test_a_stop_during_blocked_reads_loses_nothing(self):
+        member = self.member
+        self.disk.set_reads(faulty_disk.BLOCKED)
+        self.start_blocked(get, KEYS[0])
+        self.start_blocked(stream, KEYS[10], b"z")
+        self.start_blocked(call, "kv/txn", compare=has_value(KEYS[1]))
+        self.start_blocked(call, "kv/put", key=text(KEYS[2]), value=text(b"new"), prev_kv=True)
+        write = [{"request_put": {"key": text(KEYS[3]), "value": text(b"new")}}]
+        self.start_blocked(call, "kv/txn", compare=has_value(KEYS[3]), success=write)
+        member.process.send_signal(signal.SIGTERM)
+        self.assertTrue(member.log.wait_for("received signal", 10))
+        self.disk.set_reads(faulty_disk.CACHED)
+        self.assertIn(member.wait(), (0, -signal.SIGTERM))
+        member.start()
+        self.assertEqual(contents(member), {key: b"new" if key in KEYS[2:4] else value_of(key) for key in KEYS})
+
     def check_slow_reads_use_the_pool(self, mode):
         self.disk.set_reads(mode)
         for key in KEYS:
@@ -116,6 +165,54 @@ class ColdReads(unittest.TestCase):
 
     def test_a_file_system_that_always_refuses_nowait(self):
         self.check_slow_reads_use_the_pool(faulty_disk.SLOW_ALWAYS_REFUSED)
+
+
+@unittest.skipUnless(harness.is_ours(), "Go etcd maps its database")
+class ColdFollower(ColdMemberCase):
+    def test_a_snapshot_is_installed_during_blocked_reads(self):
+        cluster = self.enterContext(Cluster("--snapshot-count=5", "--snapshot-catchup-entries=1"))
+        self.make_cold(cluster.followers()[0])
+        follower = self.member
+        # Half a second after its start a member hashes its store, on the thread that also saves a received snapshot.
+        time.sleep(1)
+        self.assertTrue(follower.hash())
+        self.disk.set_reads(faulty_disk.BLOCKED)
+        got = self.start_blocked(get, KEYS[0])
+        listed = self.start_blocked(get, KEYS[10], range_end=text(b"l"))
+        compared = self.start_blocked(call, "kv/txn", compare=has_value(KEYS[1]))
+        replaced = self.start_blocked(call, "kv/put", key=text(KEYS[2]), value=text(b"new"), prev_kv=True)
+
+        follower.pause()
+        others = [member for member in cluster.members if member is not follower]
+        self.restart(cluster, others)  # Nothing more is sent ahead to the follower.
+        for key in KEYS[:12]:
+            wait_until("a put", lambda: put(others[0], key, b"newer"))
+        last = int(others[0].status()["raftIndex"])
+        wait_until("recent snapshots", lambda: all(saved_snapshot_index(member) >= last - 6 for member in others))
+        self.restart(cluster, others)  # Each now has only the entries after its snapshot.
+        follower.resume()
+        self.assertTrue(follower.log.wait_for("receiving database snapshot", 20), follower.log.text())
+        follower.log.wait_for("applying snapshot", 2)  # It does not get that far if that thread is blocked too.
+        self.disk.set_reads(faulty_disk.CACHED)  # The installation reads the old values too.
+        self.assertTrue(follower.log.wait_for("applied snapshot", 20))
+
+        self.assertEqual(got.result(), [value_of(KEYS[0])])
+        self.assertEqual(listed.result(), [value_of(key) for key in KEYS[10:]])
+        # A read that is still on a fiber when the store is replaced fails.
+        if compared.exception() is None:
+            self.assertTrue(compared.result()["succeeded"])
+        if replaced.exception() is None:
+            self.assertEqual(values([replaced.result()["prev_kv"]]), [value_of(KEYS[2])])
+        for answer in (compared, replaced):
+            if answer.exception() is not None:
+                self.assertIn("the read was aborted", str(answer.exception()))
+        cluster.wait_for_equal_hashes()
+        self.assertEqual(contents(follower), {key: b"newer" if key in KEYS[:12] else value_of(key) for key in KEYS})
+
+    def restart(self, cluster, members):
+        for member in members:
+            member.kill()
+        cluster.start()
 
 
 if __name__ == "__main__":
