@@ -21,7 +21,7 @@ using namespace std::chrono_literals;
 
 namespace {
 
-constexpr Duration kReadyWithin = 20s;    // a new cluster, of virtual time
+constexpr Duration kFoundedWithin = 20s;  // a new cluster, of virtual time
 constexpr Duration kServiceWithin = 20s;  // after the end of all faults
 constexpr Duration kAgreeWithin = 30s;    // all members at the same entry, watchers included
 constexpr Duration kLook = 20ms;          // between looks at all members
@@ -89,7 +89,7 @@ class Story {
     const auto all_serve = [this] {
       return std::ranges::all_of(cluster_.members(), [](Machine* machine) { return machine->serves(); });
     };
-    if (!wait(kReadyWithin, all_serve)) return cluster_.fail("a new cluster did not get ready");
+    if (!wait(kFoundedWithin, all_serve)) return cluster_.fail("a new cluster did not get ready");
     if (history_.for_validator && !look_at_nothing()) return cluster_.fail("no first read");
     if (has_users() && !enable_users(cluster_)) return cluster_.fail("authentication did not come on");
     start_clients();
@@ -115,7 +115,7 @@ class Story {
     look_ = make_client(Work::kLook, cluster_, history_, static_cast<int>(plan_.clients), plan_.pace);
     look_->start();
     const auto seen = [this] { return !history_.operations.empty() && history_.operations.back().outcome == Operation::kOk; };
-    const bool looked = wait(kReadyWithin, seen);
+    const bool looked = wait(kFoundedWithin, seen);
     look_->stop();
     return looked && wait(kClientPatience, [this] { return look_->idle(); });
   }
