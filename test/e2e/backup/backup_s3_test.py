@@ -207,7 +207,7 @@ class S3(unittest.TestCase):
         for url, environment, error in (
                 ("s3://me:hushhush@bucket", {}, "must not contain credentials"),
                 ("s3://bucket?secret=hushhush", {}, "unknown option in the backup URL"),
-                ("s3://bucket", {"AWS_ACCESS_KEY_ID": "hushhush"}, "there are no credentials for S3"),
+                ("s3://bucket", {"AWS_ACCESS_KEY_ID": "hushhush"}, "AWS_SECRET_ACCESS_KEY is not"),
                 ("ftp://me:hushhush@host", {}, "s3://bucket/prefix")):
             with self.subTest(url=url):
                 done = utl("backup", "list", url,

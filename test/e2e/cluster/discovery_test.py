@@ -152,7 +152,7 @@ class Discovery(unittest.TestCase):
             member, = self.managed(founder("a", "--discovery=http://service.invalid/v2/keys/t",
                                            f"--discovery-proxy=http://user:p%40ss@127.0.0.1:{proxy.server_port}"))
             member.start()
-            self.assertIn("http://service.invalid:80/v2/keys/t/_config/size", proxy.paths)
+            self.assertIn("http://service.invalid/v2/keys/t/_config/size", proxy.paths)
             self.assertEqual(set(proxy.users), {"Basic " + base64.b64encode(b"user:p@ss").decode()})
 
     def test_bootstrap_through_srv_records(self):
