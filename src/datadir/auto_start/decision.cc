@@ -371,7 +371,7 @@ Decision decide_founding(const LocalState& local, const Contacts& contacts) {
   if (!local.backup->ok()) {
     return wait_for(
         "all founders are empty, but " + std::string(local.backup->text()),
-        "restore the backup with 'etcdutl snapshot restore --from', or make it readable; to found an empty cluster instead, "
+        "restore the backup with 'etcdutl restore' on one member, or make it readable; to found an empty cluster instead, "
         "set another --backup-url");
   }
   bootstrap.cluster_id = cluster::cluster_id(ids);

@@ -149,6 +149,7 @@ class OneCommand(RecoveryCase):
             for member in cluster.members:
                 member.launch()
             self.assertTrue(first.log.wait_for("the backup holds cluster", SECONDS_MAX), first.log.text())
+            self.assertIn("'etcdutl restore' on one member", first.log.text())
             self.succeeds("restore", f"--pid={first.process.pid}")
             wait_until("all have the key", lambda: all(value_at(member) == "value" for member in cluster.members), SECONDS_MAX)
             # The cluster has a new id now. Neither its own backup nor that of its predecessor needs --cluster-id.
