@@ -113,11 +113,12 @@ Result<std::optional<Rewind>> find_rewind(Archive& archive, uint64_t cluster_id)
 
 std::string rewind_text(const Rewind& rewind) {
   const Span& lost = rewind.lost;
-  const std::string cluster =
-      lost.cluster_id == rewind.start_over.cluster_id ? "" : " --cluster-id " + base::hex(lost.cluster_id);
+  const bool is_same_cluster = lost.cluster_id == rewind.start_over.cluster_id;
+  const std::string cluster = is_same_cluster ? "" : " --cluster-id " + base::hex(lost.cluster_id);
+  const std::string successor = is_same_cluster ? "" : " --cluster-id " + base::hex(rewind.start_over.cluster_id);
   return "the cluster is behind its backup: it started over without the data that the backup has up to " +
          revision_text(lost.last_revision, lost.end_ms) + "; restore that with" + cluster + " --timeline " +
-         timeline_text(lost.id) + ", or give it up with `etcdutl backup dismiss`";
+         timeline_text(lost.id) + ", or give it up with `etcdutl backup dismiss" + successor + "`";
 }
 
 Result<std::vector<Span>> dismiss_lost_timelines(Archive& archive, uint64_t cluster_id) {

@@ -112,6 +112,16 @@ class StartedOver(RecoveryCase):
             self.assertEqual(json.loads(utl("hashkv", self.dir / "saved.db", "-w", "json").stdout)["hash"], member.hash()[0])
             self.refusal("backup", "dismiss", self.url)
 
+    def test_the_advised_dismissal_works_for_a_cluster_with_another_id(self):
+        with Member(self.flag) as member:
+            for value in "abc":  # more revisions than the next cluster can have in its first copy
+                member.ctl("put", "key", value)
+            member.flags.append("--initial-cluster-token=other")  # from its next start on
+            self.start_over(member)
+            advice = re.search(r"`etcdutl (backup dismiss[^`]*)`", member.ctl("doctor", check=False).stdout)[1]
+            self.assertIn("dismissed", self.succeeds(*advice.split(), self.url))
+            wait_until_backed_up(member)
+
     def test_a_restore_to_a_lower_revision_is_no_alert(self):
         with Member(self.flag) as member:
             wait_until_backed_up(member)
