@@ -134,6 +134,7 @@ class Install(unittest.TestCase):
         for package in ("libc6", "libprotobuf32", "libsnappy1v5", "libssl3", "libnghttp2", "libleveldb", "libyaml",
                         "libdeflate"):
             self.assertIn(package, needs)
+        self.assertNotRegex(needs, r"libc6-|lib32|libx32|-cross", "a library of another architecture")
         with tempfile.TemporaryDirectory(prefix="etcd-install-") as root:
             subprocess.run(["dpkg-deb", "--extract", packages[0], root], check=True)
             program = Path(root, "usr/bin/etcd")
