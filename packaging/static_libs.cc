@@ -3,6 +3,7 @@
 // Debian ships spdlog and fmt only as shared libraries and headers, so the parts in use are compiled here from the headers.
 // This file also locates the system's CA certificates, since the linked OpenSSL looks only in Debian's location.
 #include <fmt/format-inl.h>
+#include <nss.h>
 #include <openssl/x509.h>
 #include <spdlog/async.h>
 #include <spdlog/async_logger-inl.h>
@@ -57,6 +58,14 @@ __attribute__((constructor)) void find_certificates() {
       return;
     }
   }
+}
+
+// Users and groups come from the files in /etc only. Other sources in nsswitch.conf are shared libraries, and systemd's crashes
+// a static program.
+__attribute__((constructor)) void read_users_from_files() {
+  (void)__nss_configure_lookup("passwd", "files");
+  (void)__nss_configure_lookup("group", "files");
+  (void)__nss_configure_lookup("initgroups", "files");
 }
 
 }  // namespace

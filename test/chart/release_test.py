@@ -51,6 +51,18 @@ class Release(unittest.TestCase):
             self.assertEqual(config["Healthcheck"]["Test"], ["CMD", *container_image.HEALTH_CHECK])
             self.assertEqual(dict(setting.split("=", 1) for setting in config["Env"]), container_image.ENVIRONMENT)
 
+    def test_the_static_etcdutl_looks_up_the_owner_of_a_data_directory(self):
+        """A static program crashes if nsswitch.conf makes it load systemd's module."""
+        run("tar", "-C", self.folder, "--strip-components=1", "--wildcards", "-xf", released("*.tar.gz"), "*/etcdutl")
+        config = self.folder / "member.yml"
+        config.write_text(json.dumps({"data-dir": str(self.folder / "data"), "initial-cluster-state": "auto"}))
+        for owner in (1, container_image.USER):  # with and without an entry in /etc/passwd
+            os.chown(self.folder, owner, owner)
+            done = subprocess.run([self.folder / "etcdutl", "restore", f"--config-file={config}", self.folder / "missing.db"],
+                                  capture_output=True, text=True)
+            self.assertEqual(done.returncode, 1, done.stderr)
+            self.assertIn("missing.db", done.stderr)
+
     def test_a_member_runs_from_the_unpacked_image(self):
         run("tar", "-C", self.folder, "-xf", self.archive)
         run("umoci", "unpack", "--image", f"{self.folder}:{self.name.rpartition(':')[2]}", self.folder / "bundle")
