@@ -33,8 +33,9 @@ bool is_restored(const Span& older, const Span& newer) {
 
 bool starts_over(const Span& older, const Span& newer) {
   const bool is_behind = newer.first_revision < older.last_revision;
-  if (newer.is_unrelated) return is_behind || !has_imported_data(newer.first_revision, newer.first_index);
-  return is_behind && (older.cluster_id != newer.cluster_id || newer.start_ms > older.end_ms + kPauseBeforeRewindMs);
+  const bool has_other_log = newer.is_unrelated || older.cluster_id != newer.cluster_id;
+  if (has_other_log) return is_behind || !has_imported_data(newer.first_revision, newer.first_index);
+  return is_behind && newer.start_ms > older.end_ms + kPauseBeforeRewindMs;
 }
 
 // The position of the timeline that the last one follows. A second writer's timeline may lie between the two.

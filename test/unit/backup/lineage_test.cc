@@ -65,6 +65,7 @@ TEST_CASE("lineage: a rewind lasts until a restore or a dismissal") {
            {"started empty, and has overtaken the old revision", {old, empty}, 500},
            {"overtook it before the timeline started", {old, unrelated(timeline(200, 300, 600, 700))}, 500},
            {"started empty under another id", {old, other_id(empty)}, 500},
+           {"overtook it at once, under another id", {old, other_id(timeline(200, 300, 600, 700))}, 500},
            {"a neighbour that kept writing", {timeline(0, 250, 1, 500), other_id(empty)}, 0},
            {"nothing was lost", {timeline(0, 100, 1, 1), unrelated(empty)}, 0},
            {"a gap after the rewind", {old, empty, timeline(400, 500, 950, 960)}, 500},
