@@ -330,7 +330,7 @@ class MemoryBudget(unittest.TestCase):
     def test_a_large_revision_reaches_stalled_watchers_of_every_front_end(self):
         self.start(values=12)
         create = {"create_request": dict(ALL_JSON, prev_kv=True)}
-        with self.bounded("watches") as check, contextlib.ExitStack() as stack:
+        with self.bounded("watches", reported_max=BUDGET) as check, contextlib.ExitStack() as stack:
             by_grpc, by_gateway, by_websocket, by_rest = (stack.enter_context(contextlib.closing(readers)) for readers in (
                 grpc_readers(self.url, WATCH, field(1, ALL + field(6, 1)), connections=8, ends=False),
                 Http1Readers(self.url, http_request("POST", "/v3/watch", create), 10),
