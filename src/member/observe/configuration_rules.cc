@@ -1,7 +1,10 @@
 #include "member/observe/configuration_rules.h"
 
+#include <absl/strings/str_join.h>
+
 #include <algorithm>
 #include <map>
+#include <set>
 
 #include "member/operations/quorum_check.h"
 
@@ -82,11 +85,10 @@ void check_key_files(const MemberState& state, std::vector<Observation>& out) {
 
 // Only members that report a setting are compared.
 void check_settings(const std::vector<MemberState>& members, std::vector<Observation>& out) {
-  std::map<std::string, std::map<std::string, std::string>> settings;  // flag -> value -> the names of its members
+  std::map<std::string, std::map<std::string, std::multiset<std::string>>> settings;  // flag -> value -> names of members
   for (const MemberState& state : members) {
     const auto add = [&](const std::string& flag, const std::string& value) {
-      std::string& names = settings[flag][value];
-      names += (names.empty() ? "" : ", ") + display_name(state.member());
+      settings[flag][value].insert(display_name(state.member()));
     };
     for (const browsepb::Setting& setting : state.settings()) add(setting.flag(), setting.value());
     const int64_t quota = state.status().dbsizequota();
@@ -99,7 +101,7 @@ void check_settings(const std::vector<MemberState>& members, std::vector<Observa
                                    ? "give all members the same --auth-token and JWT keys: they refuse each other's tokens"
                                    : "give all members the same value, and restart them one at a time";
     std::string list;
-    for (const auto& [value, names] : values) list += (list.empty() ? "" : "; ") + value + " on " + names;
+    for (const auto& [value, names] : values) list += (list.empty() ? "" : "; ") + value + " on " + absl::StrJoin(names, ", ");
     if (values.size() > 1) {
       out.push_back({"settings_differ", "cluster", "members differ in --" + flag + ": " + list, advice});
     } else if (skips_syncs) {
