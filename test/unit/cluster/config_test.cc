@@ -294,9 +294,10 @@ TEST_CASE("config: sizes for people") {
   }
 }
 
-TEST_CASE("version: four lines") {
+TEST_CASE("version: etcd's four lines, then the release") {
   const std::string text = cluster::version_text();
   CHECK(text.starts_with("etcd Version: 3.7.5\nGit SHA: "));
   CHECK(text.find("\nGo OS/Arch: linux/") != std::string::npos);
-  CHECK(std::count(text.begin(), text.end(), '\n') == 4);
+  CHECK(std::count(text.begin(), text.end(), '\n') == 5);
+  CHECK(text.ends_with("\n" + cluster::release_line()));
 }
