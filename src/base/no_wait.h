@@ -13,26 +13,26 @@ namespace base {
 
 class NoWait {
  public:
-  NoWait() : outer_(std::exchange(current_, this)) {}
-  ~NoWait() { current_ = outer_; }
+  NoWait() : outer_(std::exchange(innermost, this)) {}
+  ~NoWait() { innermost = outer_; }
   NoWait(const NoWait&) = delete;
   NoWait& operator=(const NoWait&) = delete;
 
-  static bool active() { return current_ != nullptr; }
+  static bool active() { return innermost != nullptr; }
   // Whether a read of the innermost scope was refused; false outside a scope.
-  static bool refused() { return current_ != nullptr && current_->is_refused_; }
+  static bool refused() { return innermost != nullptr && innermost->is_refused_; }
   // Records a refusal and returns error(). REQUIRES: active().
   static Status refuse() {
-    current_->is_refused_ = true;
+    innermost->is_refused_ = true;
     return error();
   }
   static const Status& error() {
-    static const Status would_block(Code::kUnavailable, "the read would wait for the disk");
-    return would_block;
+    static const Status kWouldBlock(Code::kUnavailable, "the read would wait for the disk");
+    return kWouldBlock;
   }
 
  private:
-  static inline thread_local NoWait* current_ = nullptr;
+  static inline thread_local NoWait* innermost = nullptr;
   NoWait* const outer_;
   bool is_refused_ = false;
 };

@@ -264,7 +264,7 @@ void Pages::serve_client(const ClientSite& site, HttpExchange exchange) {
 
 // Followers forward lease renewals and TTL queries to the leader here (wire-and-disk 3.8).
 void Pages::serve_leases(std::shared_ptr<HttpCall> call, bool renew) {
-  if (renew) {
+  if (renew) {  // NOLINT(bugprone-branch-clone): both are empty in a build without failpoints
     FAILPOINT(beforeServeHTTPLeaseRenew);
   } else {
     FAILPOINT(beforeLookupWhenForwardLeaseTimeToLive);

@@ -170,7 +170,7 @@ void write_load(const Load& load, base::JsonWriter& json) {
   json.key("writes").raw(fmt::format("{:.1f}", load.writes));
   json.key("bytes_in").raw(fmt::format("{:.0f}", load.bytes_in));
   json.key("bytes_out").raw(fmt::format("{:.0f}", load.bytes_out));
-  json.field("clients", static_cast<int64_t>(load.client_count()));
+  json.field("clients", load.client_count());
 }
 
 std::string json_of(const TrafficSample& sample, const TopOptions& options) {
