@@ -259,7 +259,7 @@ Status set_flag(Flag& flag, std::string_view value) {
 
 namespace {
 
-// pflag's words for the first flag that nobody knows.
+// pflag's error text for an unknown flag.
 Status unknown_flag(std::string_view word) {
   if (!word.starts_with("--")) {
     return bad_argument(std::string("unknown shorthand flag: '") + word[1] + "' in " + std::string(word));

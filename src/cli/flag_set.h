@@ -67,8 +67,8 @@ Flag* find_shorthand(const FlagSets& sets, char shorthand);
 // What read_arguments() has to know about the flags of a set.
 void add_known_flags(const FlagSet& flags, std::vector<KnownFlag>& known);
 
-// Reads `arguments` into the flags; what is no flag is added to `rest`. Error: one mistake of the line in pflag's words. A
-// value that does not fit is told before a flag that nobody knows. If the error is such a flag, `unknown` receives it:
+// Reads `arguments` into the flags; what is no flag is added to `rest`. Errors have pflag's texts. An invalid value is
+// reported before an unknown flag. If the error is an unknown flag, `unknown` receives the argument, such as
 // "--foo=1".
 base::Status parse_flags(const FlagSets& sets, const std::vector<std::string>& arguments, std::vector<std::string>& rest,
                          std::string* unknown = nullptr);
