@@ -44,7 +44,7 @@ constexpr std::string_view kRewrittenKey = "\xffrewritten";
 constexpr size_t kMarkTailBytes = 32;         // of the marker key at the end of a range that compact() rewrites
 constexpr size_t kGcStepsPerFile = 16;        // one GC step moves this fraction of a value file
 constexpr uint64_t kRunRows = 8;              // this many adjacent hits count as a run
-constexpr size_t kBatchKeptBytes = 1u << 20;  // a batch up to this size keeps its memory for the next write
+constexpr size_t kBatchKeptBytes = 4u << 20;  // a batch up to this size keeps its memory for the next write
 constexpr size_t kTablesTried = 2;            // recently read tables that are searched for a run
 constexpr size_t kTableBytes = 2u << 20;      // LevelDB's max_file_size
 
