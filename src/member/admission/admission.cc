@@ -31,6 +31,7 @@ constexpr base::Duration kSweepInterval = std::chrono::seconds(1);
 constexpr size_t kResponseBytesExpectedMax = 1u << 20;  // longer ones are produced in chunks
 constexpr size_t kResponseAverageWeight = 8;
 constexpr size_t kIdleCallsMax = 2048;
+constexpr size_t kNearlyEmptyRequests = 64;  // so few do not lengthen a request noticeably
 
 Status cancelled_by_client() { return Status(base::Code::kCancelled, "context canceled"); }
 
@@ -122,13 +123,16 @@ void Admission::defer_response(const rpc::CallContext& context) {
   if (queued(Lane::kWrite) > 0) schedule();
 }
 
-Admission::Slot Admission::take_slot(const Demand& demand, FairQueue::Flow* queued_flow) {
+Admission::Slot Admission::take_slot(const Demand& demand, FairQueue::Flow* queued_flow, base::Instant now) {
   LaneState& state = state_of(demand.lane);
   // A transaction's response may take long to read, and must not use up the bytes that bound the writes.
   const size_t further_bytes =
       demand.lane == Lane::kWrite ? std::min<uint64_t>(demand.apply_cost, state.limits.batch_bytes) : state.response_bytes;
   Slot::Hold hold{demand.lane, demand.bytes + further_bytes, state.batch_number, 0, queued_flow};
   if (state.batch.requests == 0) state.quiet_polls = 0;
+  // The other lanes' requests are long because of their own work.
+  const bool is_pipelined = demand.lane == Lane::kGet || demand.lane == Lane::kWrite;
+  if (is_pipelined && state.running.requests < kNearlyEmptyRequests) hold.timed_since = now;
   for (Load* load : {&state.batch, &state.running}) {
     ++load->requests;
     load->bytes += hold.bytes;
@@ -162,6 +166,8 @@ void Admission::leave_lane(const Slot::Hold& hold) {
   };
   subtract(state.running);
   if (hold.batch == state.batch_number) subtract(state.batch);
+  state.pipeline.count_finished();
+  if (hold.timed_since) state.pipeline.add_latency(clock_.now() - *hold.timed_since);
   state.quiet_polls = 0;
   if (state.limits.running_per_flow > 0) {
     const auto flow = state.running_by_flow.find(hold.flow);
@@ -190,7 +196,8 @@ Admission::~Admission() = default;
 
 bool Admission::has_room(const LaneState& state) const {
   const LaneLimits& limits = state.limits;
-  if (state.batch.requests >= limits.batch_requests || state.batch.bytes >= limits.batch_bytes) return false;
+  if (state.batch.requests >= limits.batch_requests + state.pipeline.requests()) return false;
+  if (state.batch.bytes >= limits.batch_bytes) return false;
   if (limits.running_per_flow > 0) return true;  // flow_may_run() decides.
   if (state.running.requests >= limits.running_requests || state.running.bytes >= limits.running_bytes) return false;
   if (state.lane != Lane::kWrite) return true;
@@ -267,7 +274,7 @@ void Admission::dispatch(LaneState& state) {
       job.refuse(cancelled_by_client());
     } else {
       metrics_.request_queue_wait.observe_ns(std::max<int64_t>((began - job.queued_at_).count(), 0));
-      job.start(take_slot(job.demand_, taken.flow));
+      job.start(take_slot(job.demand_, taken.flow, began));
     }
     const base::Instant ended = clock_.now();
     const base::Duration took = ended - std::exchange(began, ended);
@@ -287,6 +294,7 @@ void Admission::poll() {
   polling_ = false;
   for (LaneState& state : lanes_) {
     state.may_resume = true;
+    state.pipeline.update(clock_.now());
     if (state.queue.size() > 0 && ++state.quiet_polls >= kQuietPollsPerBatch) begin_batch(state);
   }
   schedule();

@@ -22,6 +22,7 @@
 #include "base/status.h"
 #include "member/admission/demand.h"
 #include "member/admission/fair_queue.h"
+#include "member/admission/pipeline_estimate.h"
 #include "net/lifetime.h"
 #include "rpc/memory_budget.h"
 #include "rpc/server.h"
@@ -32,7 +33,7 @@ struct Metrics;
 
 struct LaneLimits {
   // The batch: requests that have started and not finished. The bytes of reads include their expected responses, and
-  // those of writes their Demand::apply_cost.
+  // those of writes their Demand::apply_cost. Gets and writes may exceed batch_requests by the lane's PipelineEstimate.
   size_t batch_requests;
   size_t batch_bytes;
   // When no request of a batch finishes for a while, the member is waiting (for a slow disk or a distant leader) or
@@ -94,9 +95,10 @@ class Admission {
       Lane lane = Lane::kGet;
       size_t bytes = 0;
       uint64_t batch = 0;
-      uint64_t flow = 0;                       // flow_of(), in lanes with a limit per flow
-      FairQueue::Flow* queued_flow = nullptr;  // null: it was not queued
-      bool is_deferred = false;                // it counts in deferred_by_flow_ instead of its lane
+      uint64_t flow = 0;                                        // flow_of(), in lanes with a limit per flow
+      FairQueue::Flow* queued_flow = nullptr;                   // null: it was not queued
+      bool is_deferred = false;                                 // it counts in deferred_by_flow_ instead of its lane
+      std::optional<base::Instant> timed_since = std::nullopt;  // for the PipelineEstimate
     };
     Slot(Admission& admission, const Hold& hold) : admission_(&admission), hold_(hold) {}
     Admission* admission_ = nullptr;
@@ -130,7 +132,7 @@ class Admission {
   bool try_start(const Demand& demand, Start&& start) {
     if (!is_uncontended(demand)) return false;
     const base::Instant began = clock_.now();
-    start(take_slot(demand, nullptr));
+    start(take_slot(demand, nullptr, began));
     count_direct_start(demand.lane, began);
     return true;
   }
@@ -162,6 +164,7 @@ class Admission {
     LaneLimits limits{};
     FairQueue queue;
     Load batch, running;
+    PipelineEstimate pipeline;
     uint64_t batch_number = 0;
     absl::flat_hash_map<uint64_t, size_t> running_by_flow;
     size_t response_bytes = 0;  // moving average
@@ -174,7 +177,7 @@ class Admission {
   bool has_room(const LaneState& state) const;
   bool flow_may_run(const LaneState& state, const Demand& demand) const;
   bool is_uncontended(const Demand& demand);
-  Slot take_slot(const Demand& demand, FairQueue::Flow* queued_flow);
+  Slot take_slot(const Demand& demand, FairQueue::Flow* queued_flow, base::Instant now);
   void release_slot(const Slot::Hold& hold);
   void leave_lane(const Slot::Hold& hold);
   void count_direct_start(Lane lane, base::Instant began);

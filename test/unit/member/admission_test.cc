@@ -117,6 +117,29 @@ TEST_CASE("admission: while no write finishes, further batches start up to a bou
   CHECK(flood.running.size() == kWriteLimits.running_requests);
 }
 
+TEST_CASE("admission: a flood across a long round trip is limited by the member's speed, and queues one batch") {
+  constexpr auto kLatency = std::chrono::milliseconds(30), kStep = std::chrono::milliseconds(1);
+  constexpr size_t kFinishedPerStepMax = 50, kPipeline = kFinishedPerStepMax * (kLatency / kStep);
+  for (const Lane lane : {Lane::kWrite, Lane::kGet}) {
+    AdmissionRig rig;
+    AdmissionRig::Client& flood = rig.send("a:1", lane, 60'000);
+    std::deque<base::Instant> started;
+    size_t finished = 0;
+    for (int step = 0; step < 1000; ++step) {
+      started.resize(flood.running.size(), rig.clock.now());
+      rig.run_for(kStep);
+      for (finished = 0; finished < kFinishedPerStepMax && rig.clock.now() - started.front() >= kLatency; ++finished) {
+        started.pop_front();
+        flood.running.pop_front();
+      }
+      rig.settle();
+    }
+    CHECK(finished == kFinishedPerStepMax);
+    CHECK(flood.running.size() > kPipeline);
+    CHECK(flood.running.size() < kPipeline + kWriteLimits.batch_requests + 2 * kFinishedPerStepMax);
+  }
+}
+
 TEST_CASE("admission: few writes are in progress while applying is behind") {
   AdmissionRig rig;
   rig.backlog = member::kApplyBacklogMax;
