@@ -112,10 +112,10 @@ mvcc::Rules rules_of(const cluster::Membership& membership) {
 }
 
 void Applier::apply(base::Index index, base::Term term, const std::shared_ptr<const std::string>& data) {
-  owner_.begin_entry(index, term);
+  parts_.begin_entry(index, term);
   wire::InternalRequest request;
   if (data == nullptr || data->empty()) {
-    owner_.on_empty_entry(term);
+    parts_.on_empty_entry(term);
   } else if (wire::parse(*data, request) && (request.has_header || is_well_formed(*data))) {
     apply_request(index, term, *data, request);
   } else {
@@ -149,7 +149,7 @@ void Applier::apply_request(base::Index index, base::Term term, std::string_view
     duration = &parts_.metrics.apply_duration.with({"v3", std::string(op_name(request.op)), success ? "true" : "false"});
   }
   duration->observe_ns(took.count());
-  owner_.on_request_applied({data, request, std::move(outcome), took, !success}, std::move(waiter), deadline);
+  parts_.on_request_applied({data, request, std::move(outcome), took, !success}, std::move(waiter), deadline);
 }
 
 // What is added here is part of the protocol between members: see kChecksumsPage.
@@ -160,7 +160,7 @@ void Applier::finish_checksum(base::Index index) {
   checksums.add(parts_.store.index().totals().live);
   checksums.add(parts_.store.index().totals().bytes);
   checksums.add(parts_.alarms.all().size());
-  owner_.add_state_to(checksums);
+  parts_.add_state_to(checksums);
   checksums.finish_entry(index, parts_.membership.members());
 }
 
@@ -191,7 +191,7 @@ Status Applier::check_alarms(const wire::InternalRequest& request) const {
 Outcome Applier::execute(base::Index index, const wire::InternalRequest& request, mvcc::Answer answer) {
   using wire::Op;
   Status refused = check_alarms(request);
-  if (refused.ok()) refused = owner_.check_permissions(request);
+  if (refused.ok()) refused = parts_.check_permissions(request);
   if (!refused.ok()) return {std::move(refused), 0, {}};
   switch (request.op) {
     case Op::kRange:
@@ -203,7 +203,7 @@ Outcome Applier::execute(base::Index index, const wire::InternalRequest& request
     case Op::kLeaseGrant:
     case Op::kLeaseRevoke:
     case Op::kLeaseCheckpoint:
-      return owner_.apply_lease_request(request);
+      return parts_.apply_lease_request(request);
     case Op::kAlarm:
       return execute_alarm(request.body);
     case Op::kClusterMemberAttrSet:
@@ -218,7 +218,7 @@ Outcome Applier::execute(base::Index index, const wire::InternalRequest& request
       if (request.has_header) return execute_v2(request.body);
       [[fallthrough]];
     default:
-      if (auth::Store::owns(request.op)) return owner_.apply_auth_request(index, request);
+      if (auth::Store::owns(request.op)) return parts_.apply_auth_request(index, request);
       // A later version wrote it. Skipping it would make this member diverge.
       base::fatal("the log holds a request of a kind this version cannot apply (field " +
                   std::to_string(static_cast<uint32_t>(request.op)) +
@@ -287,7 +287,7 @@ Outcome Applier::set_member_attributes(std::string_view body) {
 Outcome Applier::set_cluster_version(base::Index index, std::string_view body) {
   membershippb::ClusterVersionSetRequest request;
   if (!read(body, &request)) return malformed();
-  owner_.apply_cluster_version(index, request.ver());
+  parts_.apply_cluster_version(index, request.ver());
   return {};
 }
 
@@ -314,7 +314,7 @@ void Applier::apply_legacy_request(base::Index index, base::Term term, std::stri
   // A later version that was set by a v3 request stays.
   const std::optional<datadir::MinorVersion> version = datadir::parse_minor_version(request->value);
   const std::optional<datadir::MinorVersion> current = datadir::parse_minor_version(parts_.membership.cluster_version());
-  if (version && (!current || *current < *version)) owner_.apply_cluster_version(index, request->value);
+  if (version && (!current || *current < *version)) parts_.apply_cluster_version(index, request->value);
 }
 
 raft::ConfChange Applier::apply_conf_change(base::Index index, base::Term term,
@@ -326,7 +326,7 @@ raft::ConfChange Applier::apply_conf_change(base::Index index, base::Term term,
   change.type = static_cast<raft::ConfChangeType>(message.type());
   change.node_id = NodeId(message.node_id());
   change.context = message.context();
-  owner_.begin_entry(index, term);
+  parts_.begin_entry(index, term);
   Status valid = parts_.membership.validate(change);
   if (valid.code() == Code::kDataLoss) stop_at(index, term, std::string(valid.text()));
   if (valid.ok()) {
@@ -337,7 +337,7 @@ raft::ConfChange Applier::apply_conf_change(base::Index index, base::Term term,
     change.node_id = base::kNoNode;
   }
   finish_checksum(index);
-  owner_.on_conf_change_applied(change, valid);
+  parts_.on_conf_change_applied(change, valid);
   return change;
 }
 

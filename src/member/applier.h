@@ -1,10 +1,11 @@
 // Applies committed entries: decodes each one and changes the store, the alarms or the membership. Leases and auth are reached
-// through the Owner. Invariant: the same entries have the same effects on every member, so no decision here depends on a flag,
+// through its Parts. Invariant: the same entries have the same effects on every member, so no decision here depends on a flag,
 // the clock or the size of the local store. An entry that cannot be decoded stops the process. Owner: core loop. Source:
 // wire-and-disk 5; etcd server/etcdserver/apply.
 #pragma once
 
 #include <array>
+#include <functional>
 #include <map>
 #include <memory>
 #include <string>
@@ -44,7 +45,6 @@ struct AppliedEntry {
 
 class Applier {
  public:
-  // All of it outlives the Applier.
   struct Parts {
     storage::Backend& backend;
     mvcc::Store& store;
@@ -55,31 +55,24 @@ class Applier {
     Waiters& waiters;
     Metrics& metrics;
     const base::Clock& clock;
-  };
 
-  // The rest of the member.
-  class Owner {
-   public:
     // Before any effect of the entry.
-    virtual void begin_entry(base::Index index, base::Term term) = 0;
-    virtual base::Status check_permissions(const wire::InternalRequest& request) const = 0;
-    virtual Outcome apply_lease_request(const wire::InternalRequest& request) = 0;
-    virtual Outcome apply_auth_request(base::Index index, const wire::InternalRequest& request) = 0;
-    virtual void apply_cluster_version(base::Index index, const std::string& version) = 0;
+    std::function<void(base::Index index, base::Term term)> begin_entry;
+    std::function<base::Status(const wire::InternalRequest& request)> check_permissions;
+    std::function<Outcome(const wire::InternalRequest& request)> apply_lease_request;
+    std::function<Outcome(base::Index index, const wire::InternalRequest& request)> apply_auth_request;
+    std::function<void(base::Index index, const std::string& version)> apply_cluster_version;
     // Adds a summary of the leases and the auth store. O(1).
-    virtual void add_state_to(AppliedChecksums& checksums) const = 0;
+    std::function<void(AppliedChecksums& checksums)> add_state_to;
 
-    virtual void on_empty_entry(base::Term term) = 0;
+    std::function<void(base::Term term)> on_empty_entry;
     // `waiter`: null unless this member proposed the entry and still waits for it; it was to wait until `deadline`.
-    virtual void on_request_applied(AppliedEntry entry, std::unique_ptr<Waiter> waiter, base::Instant deadline) = 0;
+    std::function<void(AppliedEntry&& entry, std::unique_ptr<Waiter> waiter, base::Instant deadline)> on_request_applied;
     // `result` not ok: the change was rejected.
-    virtual void on_conf_change_applied(const raft::ConfChange& change, const base::Status& result) = 0;
-
-   protected:
-    ~Owner() = default;
+    std::function<void(const raft::ConfChange& change, const base::Status& result)> on_conf_change_applied;
   };
 
-  Applier(const Parts& parts, Owner& owner) : parts_(parts), owner_(owner) {}
+  explicit Applier(Parts parts) : parts_(std::move(parts)) {}
 
   // REQUIRES: each index once, ascending, after the consistent index that the store was opened with.
   void apply(base::Index index, base::Term term, const std::shared_ptr<const std::string>& data);
@@ -103,7 +96,6 @@ class Applier {
   Outcome set_downgrade(std::string_view body);
 
   const Parts parts_;
-  Owner& owner_;
   std::map<wire::Op, OpMetrics> metrics_;
 };
 

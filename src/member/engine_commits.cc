@@ -34,9 +34,9 @@ struct CommitResult {
 }  // namespace
 
 Status EngineCommits::recover() {
-  Result<uint64_t> index = read_meta_number(backend_, "consistent_index");
+  Result<uint64_t> index = read_meta_number(parts_.backend, "consistent_index");
   if (!index.ok()) return index.status();
-  Result<uint64_t> term = read_meta_number(backend_, "term");
+  Result<uint64_t> term = read_meta_number(parts_.backend, "term");
   if (!term.ok()) return term.status();
   index_ = Index(*index);
   term_ = base::Term(*term);
@@ -50,35 +50,35 @@ void EngineCommits::set_applied(Index index, base::Term term) {
 }
 
 void EngineCommits::schedule() {
-  if (backend_.commit_running() || !has_uncommitted()) return;
-  if (owner_.may_write_ahead()) return write_ahead();
-  if (!owner_.may_commit()) return;
-  const base::Instant now = environment_.loop.clock().now();
-  if (backend_.commit_due(now) || backend_.must_wait() || owner_.awaits_commit()) {
+  if (parts_.backend.commit_running() || !has_uncommitted()) return;
+  if (parts_.may_write_ahead()) return write_ahead();
+  if (!parts_.may_commit()) return;
+  const base::Instant now = parts_.environment.loop.clock().now();
+  if (parts_.backend.commit_due(now) || parts_.backend.must_wait() || parts_.awaits_commit()) {
     (void)begin();
     return;
   }
   if (timer_ != base::kNoTimer) return;
-  const std::optional<base::Instant> deadline = backend_.commit_deadline(now);
+  const std::optional<base::Instant> deadline = parts_.backend.commit_deadline(now);
   const base::Instant when = deadline.value_or(now + storage::BackendOptions().commit_interval);
-  timer_ = environment_.loop.at(when, [this] {
+  timer_ = parts_.environment.loop.at(when, [this] {
     timer_ = base::kNoTimer;
-    if (!backend_.commit_running() && has_uncommitted() && owner_.may_commit()) (void)begin();
+    if (!parts_.backend.commit_running() && has_uncommitted() && parts_.may_commit()) (void)begin();
   });
 }
 
 void EngineCommits::write_ahead() {
-  const std::shared_ptr<storage::Commit> part = backend_.begin_ahead();
+  const std::shared_ptr<storage::Commit> part = parts_.backend.begin_ahead();
   if (part == nullptr) return;
   auto status = std::make_shared<Status>();
-  environment_.engine_writer().submit(
-      [this, part, status] { *status = backend_.run(*part); },
+  parts_.environment.engine_writer().submit(
+      [this, part, status] { *status = parts_.backend.run(*part); },
       [this, part, status] {
         if (!status->ok()) {
           base::fatal("store: the state of the disk is unknown after a failed write: " + status->to_string());
         }
-        backend_.finish_commit(part, *status);
-        owner_.on_written_ahead();
+        parts_.backend.finish_commit(part, *status);
+        parts_.on_written_ahead();
       });
 }
 
@@ -86,10 +86,10 @@ void EngineCommits::put_index() {
   if (!index_dirty_) return;
   std::string number;
   base::append_be64(number, index_.value());
-  storage::put_row(backend_, Bucket::kMeta, "consistent_index", number);
+  storage::put_row(parts_.backend, Bucket::kMeta, "consistent_index", number);
   number.clear();
   base::append_be64(number, term_.value());
-  storage::put_row(backend_, Bucket::kMeta, "term", number);
+  storage::put_row(parts_.backend, Bucket::kMeta, "term", number);
   index_dirty_ = false;
 }
 
@@ -101,14 +101,14 @@ void EngineCommits::request_commit() {
 std::shared_ptr<const storage::View> EngineCommits::applied_view() {
   put_index();
   schedule();
-  return backend_.view();
+  return parts_.backend.view();
 }
 
 bool EngineCommits::begin() {
   FAILPOINT(commitBeforePreCommitHook);
   put_index();
   FAILPOINT(commitAfterPreCommitHook);
-  std::shared_ptr<storage::Commit> commit = backend_.begin_commit(index_.value());
+  std::shared_ptr<storage::Commit> commit = parts_.backend.begin_commit(index_.value());
   if (commit == nullptr) return false;
   held_ = std::move(commit);
   held_term_ = term_;
@@ -117,21 +117,21 @@ bool EngineCommits::begin() {
 }
 
 void EngineCommits::on_saved() {
-  if (held_ == nullptr || (waits_for_wal_ && Index(held_->tag()) > owner_.saved_index())) return;
+  if (held_ == nullptr || (waits_for_wal_ && Index(held_->tag()) > parts_.saved_index())) return;
   run(std::exchange(held_, nullptr), held_term_);
 }
 
 void EngineCommits::run(std::shared_ptr<storage::Commit> commit, base::Term term) {
   auto result = std::make_shared<CommitResult>();
-  const base::Clock& clock = environment_.loop.clock();
-  environment_.engine_writer().submit(
+  const base::Clock& clock = parts_.environment.loop.clock();
+  parts_.environment.engine_writer().submit(
       [this, commit, result, &clock] {
         const base::Instant before = clock.now();
-        result->status = backend_.run(*commit);
+        result->status = parts_.backend.run(*commit);
         result->took = clock.now() - before;
       },
       [this, commit, result, term] {
-        Metrics& metrics = environment_.metrics;
+        Metrics& metrics = parts_.environment.metrics;
         metrics.backend_commit_duration.observe_ns(result->took.count());
         metrics.backend_commit_write_duration.observe_ns(result->took.count());
         metrics.backend_rebalance_duration.observe(0);
@@ -140,11 +140,11 @@ void EngineCommits::run(std::shared_ptr<storage::Commit> commit, base::Term term
           base::fatal("store: the state of the disk is unknown after a failed write: " + result->status.to_string());
         }
         const Index durable(commit->tag());
-        backend_.finish_commit(commit, result->status);
-        owner_.on_committed(durable, term);
+        parts_.backend.finish_commit(commit, result->status);
+        parts_.on_committed(durable, term);
       });
 }
 
-void EngineCommits::stop() { environment_.loop.cancel(timer_); }
+void EngineCommits::stop() { parts_.environment.loop.cancel(timer_); }
 
 }  // namespace member

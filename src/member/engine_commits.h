@@ -8,6 +8,7 @@
 // are written ahead of their commit; a start that finds them without the commit rolls them back.
 #pragma once
 
+#include <functional>
 #include <memory>
 
 #include "base/ids.h"
@@ -19,29 +20,25 @@ namespace member {
 
 class EngineCommits {
  public:
-  // The rest of the member.
-  class Owner {
-   public:
+  struct Parts {
+    storage::Backend& backend;
+    const Environment& environment;
     // False while an entry is partly applied or a snapshot is being installed.
-    virtual bool may_commit() const = 0;
+    std::function<bool()> may_commit;
     // An entry is partly applied, and its new rows may be written ahead of the next commit.
-    virtual bool may_write_ahead() const = 0;
+    std::function<bool()> may_write_ahead;
     // A request waits for the next commit, so it begins at once.
-    virtual bool awaits_commit() const = 0;
+    std::function<bool()> awaits_commit;
     // The last entry in the local WAL. Committed entries are applied before that, but the engine must not get ahead of the WAL,
     // or the member could not start after a power cut.
-    virtual base::Index saved_index() const = 0;
+    std::function<base::Index()> saved_index;
     // The engine durably holds everything up to `index`. Begins the next commit, if there should be one.
-    virtual void on_committed(base::Index index, base::Term term) = 0;
+    std::function<void(base::Index index, base::Term term)> on_committed;
     // The rows written ahead are in the engine; more may follow.
-    virtual void on_written_ahead() = 0;
-
-   protected:
-    ~Owner() = default;
+    std::function<void()> on_written_ahead;
   };
 
-  EngineCommits(storage::Backend& backend, const Environment& environment, Owner& owner)
-      : backend_(backend), environment_(environment), owner_(owner) {}
+  explicit EngineCommits(Parts parts) : parts_(std::move(parts)) {}
 
   // Reads the applied index and term from the store.
   base::Status recover();
@@ -67,14 +64,12 @@ class EngineCommits {
   void stop();
 
  private:
-  bool has_uncommitted() const { return index_dirty_ || backend_.pending_changes() > 0; }
+  bool has_uncommitted() const { return index_dirty_ || parts_.backend.pending_changes() > 0; }
   void write_ahead();
   void put_index();
   void run(std::shared_ptr<storage::Commit> commit, base::Term term);
 
-  storage::Backend& backend_;
-  const Environment& environment_;
-  Owner& owner_;
+  const Parts parts_;
   base::Index index_;
   base::Term term_;
   bool index_dirty_ = false;               // the stored index and term are out of date

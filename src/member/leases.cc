@@ -90,7 +90,7 @@ void Leases::on_cluster_version() {
                                   at_least_3_6(parts_.membership.cluster_version()));
 }
 
-bool Leases::may_work() const { return lessor_.is_primary() && !parts_.is_stopping(); }
+bool Leases::may_work() const { return lessor_.is_primary() && !parts_.consensus.stopping(); }
 
 // Renewals that arrive during a stall wait in the sockets, and the expiry timer may fire before they are read. One heartbeat
 // interval of each stall does count, so that leases still expire on a leader that stalls all the time.
@@ -187,12 +187,12 @@ void Leases::on_following() {
     for (const Continuation& resume : waits) resume(Status());
   }
   // Requests that waited for a leader are forwarded to it.
-  if (parts_.consensus.leader() != base::kNoNode && !parts_.is_stopping()) end_waits(leader_waits_, Status());
+  if (parts_.consensus.leader() != base::kNoNode && !parts_.consensus.stopping()) end_waits(leader_waits_, Status());
 }
 
 void Leases::on_applied() {
   if (applied_waits_.empty()) return;
-  const base::Index applied = parts_.applied_index();
+  const base::Index applied = parts_.consensus.applied_index();
   std::vector<Wait> all;
   all.swap(applied_waits_);
   for (Wait& wait : all) {
@@ -238,7 +238,7 @@ void Leases::stop() {
 // --- waiting ---
 
 void Leases::add_wait(std::vector<Wait>& waits, Wait wait) {
-  if (parts_.is_stopping()) return wait.resume(errors::stopped());
+  if (parts_.consensus.stopping()) return wait.resume(errors::stopped());
   if (waits.size() >= kWaitsMax) return wait.resume(errors::too_many_requests());
   waits.push_back(std::move(wait));
 }
@@ -250,8 +250,8 @@ void Leases::end_waits(std::vector<Wait>& waits, const Status& status) {
 
 // An entry that is committed but not applied may grant the requested lease.
 void Leases::wait_applied(Continuation resume) {
-  const base::Index committed = parts_.committed_index();
-  if (committed <= parts_.applied_index()) return resume(Status());
+  const base::Index committed = parts_.consensus.committed_index();
+  if (committed <= parts_.consensus.applied_index()) return resume(Status());
   add_wait(applied_waits_, {committed, loop_.clock().now() + kAppliedWaitMax, std::move(resume)});
 }
 
@@ -305,7 +305,7 @@ void Leases::renewed() {
 // Retries after a pause, unless the deadline would have passed by then.
 template <class Done>
 void Leases::ask_again(Instant deadline, const Done& done, std::function<void()> again) {
-  if (parts_.is_stopping()) return done(errors::stopped());
+  if (parts_.consensus.stopping()) return done(errors::stopped());
   if (loop_.clock().now() + kAskLeaderPause > deadline) return done(errors::timeout());
   loop_.after(kAskLeaderPause, std::move(again));
 }
@@ -344,7 +344,7 @@ void Leases::forward_renewal(const Renewal& renewal) {
       // An empty body parses too, so only a response with the lease's id counts.
       if (response.ParseFromString(*answer) && response.id() == renewal.id.value()) return renewal.done(response.ttl());
     } else if (const Code code = answer.status().code();
-               code == Code::kNotFound || code == Code::kPermissionDenied || parts_.is_stopping()) {
+               code == Code::kNotFound || code == Code::kPermissionDenied || parts_.consensus.stopping()) {
       return renewal.done(answer.status());
     }
     retry_renewal(renewal);
@@ -427,7 +427,7 @@ void Leases::find_until(LeaseId id, bool with_keys, Instant deadline, FoundDone 
             found.keys.assign(inner.keys().begin(), inner.keys().end());
             return done(std::move(found));
           }
-          if (!answer.ok() && (answer.status().code() == Code::kNotFound || parts_.is_stopping())) {
+          if (!answer.ok() && (answer.status().code() == Code::kNotFound || parts_.consensus.stopping())) {
             return done(answer.status());
           }
           ask_again(deadline, done, [this, id, with_keys, deadline, done] { find_until(id, with_keys, deadline, done); });
@@ -459,9 +459,9 @@ void Leases::find_here(LeaseId id, bool with_keys, FoundDone done) {
           while (!base::Fiber::cancelled() && more()) base::Fiber::worked(kKeysStep / 4);
           *is_complete = !base::Fiber::cancelled();
         },
-        [this] { return !parts_.is_stopping(); },
+        [this] { return !parts_.consensus.stopping(); },
         [this, done, collected, is_complete] {
-          if (parts_.is_stopping()) return done(errors::stopped());
+          if (parts_.consensus.stopping()) return done(errors::stopped());
           // A received snapshot cancels the listing. The caller then retries.
           *is_complete ? done(std::move(*collected)) : done(errors::not_primary());
         });
@@ -529,7 +529,7 @@ void Leases::revoke_done(LeaseId id, const Status& status) {
   expiring_.erase(id);
   if (status.ok()) {
     parts_.environment.metrics.lease_expired.add();
-  } else if (!parts_.is_stopping()) {
+  } else if (!parts_.consensus.stopping()) {
     base::log::warn("failed to revoke lease", {{"lease-id", id_text(id)}, {"error", status}});
     // A lease that a client revoked meanwhile is no reason to back off.
     if (status.code() != Code::kNotFound) paused_until_ = loop_.clock().now() + kRevokePause;

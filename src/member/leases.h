@@ -38,7 +38,7 @@ namespace member {
 
 class Turns;
 
-class Leases final : public mvcc::LeaseHooks {
+class Leases final : public mvcc::LeaseRegistry {
  public:
   // A batch that fits one WAL sync and is applied in about a millisecond.
   static constexpr size_t kRevokesInFlightMax = 512;
@@ -59,7 +59,6 @@ class Leases final : public mvcc::LeaseHooks {
   static constexpr base::Duration kAskLeaderPause = std::chrono::milliseconds(50);
   static constexpr base::Duration kAskLeaderTimeout = std::chrono::seconds(2);
 
-  // What the leases use of their member. All of it outlives them.
   struct Parts {
     const cluster::Config& config;
     const Environment& environment;
@@ -68,8 +67,6 @@ class Leases final : public mvcc::LeaseHooks {
     const cluster::Membership& membership;
     Turns& turns;
     Consensus& consensus;
-    std::function<base::Index()> committed_index, applied_index;
-    std::function<bool()> is_stopping;
     std::function<bool()> leads;            // RaftDriver::leads()
     std::function<bool()> is_transferring;  // a leadership transfer is in progress
     // Like Consensus::propose_message, but the request is never forwarded or queued: it is refused unless leads().
@@ -84,7 +81,7 @@ class Leases final : public mvcc::LeaseHooks {
   // the store attaches them afterwards.
   std::unique_ptr<lease::LessorImage> restart(std::unique_ptr<lease::LessorImage> image);
 
-  // --- mvcc::LeaseHooks
+  // --- mvcc::LeaseRegistry
   bool exists(base::LeaseId id) const override { return lessor_.exists(id); }
   void attach(base::LeaseId id, std::string_view key) override { lessor_.attach(id, key); }
   void detach(base::LeaseId id, std::string_view key) override { lessor_.detach(id, key); }

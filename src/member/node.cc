@@ -19,7 +19,6 @@
 #include "datadir/takeover/outdated_database.h"
 #include "member/access/access.h"
 #include "member/admission/admission.h"
-#include "member/driver_host.h"
 #include "member/errors.h"
 #include "member/leases.h"
 #include "member/maintenance/auto_compactor.h"
@@ -63,16 +62,8 @@ constexpr uint64_t kEngineBytesPerRow = 18 + 8 + 4 + 2;
 constexpr uint64_t kEngineBytesPerLease = 9 + 14 + 8 + 4 + 2;  // the same with the row's value
 constexpr uint64_t kSmallBucketsBytes = 4096;          // members, versions, the applied index: used even by an empty store
 constexpr uint64_t kLeaseBytesParallelMin = 1u << 20;  // above this, reading leases on a second thread is faster
-constexpr size_t kValueCacheDivisor = 4;               // the value cache may grow to this fraction of the memory budget
 constexpr base::Duration kPublishRetry = std::chrono::seconds(1);
 constexpr base::Duration kVerifyStoreDelay = std::chrono::milliseconds(500);  // so that the start itself is not delayed
-
-storage::BackendOptions backend_options(const cluster::Config& config) {
-  storage::BackendOptions options;
-  if (config.backend_batch_interval > base::Duration(0)) options.commit_interval = config.backend_batch_interval;
-  if (config.backend_batch_limit > 0) options.commit_changes_max = static_cast<uint64_t>(config.backend_batch_limit);
-  return options;
-}
 
 // Adapters for callbacks, used off the hot path.
 class CallbackWaiter final : public Waiter {
@@ -98,15 +89,6 @@ bool is_cluster_metadata(wire::Op op) {
   return op == wire::Op::kClusterMemberAttrSet || op == wire::Op::kClusterVersionSet || op == wire::Op::kDowngradeInfoSet;
 }
 
-// Clients' writes are delayed well before propose() would refuse them, which leaves room for revokes and compactions.
-Admission::Owner admission_owner(Node& node) {
-  const auto backlog = [&node]() -> uint64_t { return node.committed_index() - node.applied_index(); };
-  return {.has_leader = [&node] { return node.leader() != base::kNoNode; },
-          .has_room_for_writes = [&node, backlog] { return backlog() <= kCommitApplyGapMax / 2 && !node.driver().full(); },
-          .apply_backlog = backlog,
-          .store_room_bytes = [&node] { return node.backend().room_bytes(); }};
-}
-
 // Startup reads no value files, and no rows if there is a saved index. This reads them all afterwards, to detect corruption.
 void verify_store_once(Maintainer& maintainer, SelfRepair& repair) {
   maintainer.hash_kv(0, [&repair](const base::Result<HashAnswer>& read) {
@@ -130,54 +112,6 @@ void log_recovered(const cluster::Membership& membership, NodeId self) {
   }
 }
 
-// REQUIRES: the node's configuration, backend and membership are constructed.
-AccessHost access_host(Node& node) {
-  return {.config = node.config(),
-          .environment = node.environment(),
-          .backend = node.backend(),
-          .consensus = node,
-          .cluster_id = node.membership().cluster_id(),
-          .current_revision = [&node] { return node.store().current_revision(); },
-          .applied_index = [&node] { return node.applied_index(); },
-          .is_stopping = [&node] { return node.stopping(); },
-          .propose_own = std::bind_front(&Node::propose_own, &node),
-          .lease_keys = [&node](base::LeaseId lease, const auto& visit) { node.leases().lessor().for_each_key(lease, visit); }};
-}
-
-// REQUIRES: the node's store is constructed.
-Leases::Parts lease_parts(Node& node) {
-  return {.config = node.config(),
-          .environment = node.environment(),
-          .backend = node.backend(),
-          .store = node.store(),
-          .membership = node.membership(),
-          .turns = node.turns(),
-          .consensus = node,
-          .committed_index = [&node] { return node.committed_index(); },
-          .applied_index = [&node] { return node.applied_index(); },
-          .is_stopping = [&node] { return node.stopping(); },
-          .leads = [&node] { return node.driver().leads(); },
-          .is_transferring = [&node] { return node.driver().is_transferring(); },
-          .propose_in_term =
-              [&node](wire::Op op, const google::protobuf::Message& request, Consensus::Done done) {
-                node.propose_in_term(op, request.SerializeAsString(), std::make_unique<CallbackWaiter>(std::move(done)));
-              }};
-}
-
-IndexKeeper::Hooks index_hooks(Node& node) {
-  return {.run_task = [&node](std::unique_ptr<mvcc::Task> task) { node.maintainer().run(std::move(task)); },
-          .request_commit = [&node] { node.commits().request_commit(); },
-          .are_watchers_busy = [&node] { return node.watchers().is_busy(); },
-          .is_stopping = [&node] { return node.stopping(); },
-          .on_rebuilt = [&node](const Status& damage) { node.repair().on_file_replaced("rebuilt the index", damage); }};
-}
-
-Defragmenter::Hooks defragmenter_hooks(Node& node) {
-  return {.size_bytes = [&node] { return node.db_size_bytes(); },
-          .in_use_bytes = [&node] { return node.db_size_in_use_bytes(); },
-          .when_compacted = [&node](Defragmenter::Done done) { node.maintainer().when_compacted(std::move(done)); }};
-}
-
 void set_alarm_gauges(const Alarms& alarms, Metrics& metrics, bool active) {
   for (const Alarm& alarm : alarms.all()) {
     metrics.set_alarm(base::hex(alarm.member.value()), std::string(alarm_name(alarm.type)), active);
@@ -185,24 +119,6 @@ void set_alarm_gauges(const Alarms& alarms, Metrics& metrics, bool active) {
 }
 
 }  // namespace
-
-Node::Node(const cluster::Config& config, Environment environment, datadir::DataDir& data)
-    : config_(config),
-      environment_(environment),
-      admission_(std::make_unique<Admission>(environment.loop, environment.metrics, admission_owner(*this),
-                                             config.memory_budget_bytes, request_timeout())),
-      engine_(std::move(data.engine)),
-      backend_(*engine_, backend_options(config)),
-      membership_(backend_, data.self, data.cluster_id, static_cast<size_t>(std::max<int64_t>(config.max_learners, 0))),
-      alarms_(backend_),
-      v2_store_(std::make_unique<cluster::V2Store>(backend_)),
-      access_(std::make_unique<Access>(access_host(*this))),
-      request_ids_(environment.seed ^ data.self.value()),
-      lease_ids_(~environment.seed ^ data.self.value()),
-      reads_(request_ids_),
-      leader_guard_(std::make_unique<LeaderGuard>(std::chrono::milliseconds(config.election_ms))),
-      versions_(std::make_unique<VersionMonitor>(config_, environment_, backend_, membership_, *this)),
-      turns_(environment.loop) {}
 
 Node::~Node() = default;
 
@@ -256,20 +172,12 @@ base::Result<raft::ConfState> Node::recover_members(const datadir::DataDir& data
 }
 
 Status Node::recover_store() {
-  mvcc::Options options;
-  if (config_.compaction_batch_limit > 0) options.compaction_batch_rows = static_cast<size_t>(config_.compaction_batch_limit);
-  options.hot_bytes_max = environment_.value_cache_bytes.value_or(admission_->budget()->limit_bytes() / kValueCacheDivisor);
-  store_ = std::make_unique<mvcc::Store>(backend_, options);
-  if (environment_.add_read_worker) store_->set_fetcher(&read_pool_);
-  leases_ = std::make_unique<Leases>(lease_parts(*this));
-  store_->set_leases(leases_.get());
-  watchers_ = std::make_unique<Watchers>(environment_, config_, *store_, read_pool_, admission_->budget()->watch_bytes_max());
-  store_->set_observers({&checksums_, watchers_.get()});
-  index_ = std::make_unique<IndexKeeper>(environment_, *store_, config_.member_dir(), index_hooks(*this));
+  create_store();
   base::Result<std::unique_ptr<lease::LessorImage>> leases = Status(base::Code::kInternal, "not read");
   std::unique_ptr<mvcc::StoreImage> image;
   {
-    const auto read_leases = [&, view = backend_.view()] { leases = lease::LessorImage::read(*view, lease_ttl_min_s()); };
+    const int64_t ttl_min_s = leases_->lessor().ttl_seconds_min();
+    const auto read_leases = [&, view = backend_.view()] { leases = lease::LessorImage::read(*view, ttl_min_s); };
     const uint64_t bytes = engine_->range_bytes(storage::row_key(Bucket::kLease, ""), storage::bucket_end(Bucket::kLease));
     std::optional<std::jthread> reader;
     if (bytes >= kLeaseBytesParallelMin) {
@@ -289,34 +197,6 @@ Status Node::recover_store() {
   }
   base::log::info("kvstore restored", {{"current-rev", store_->current_revision()}});
   return {};
-}
-
-void Node::create_parts() {
-  const Applier::Parts parts{
-      backend_, *store_, alarms_, membership_, *v2_store_, checksums_, waiters_, metrics(), environment_.loop.clock()};
-  applier_ = std::make_unique<Applier>(parts, static_cast<Applier::Owner&>(*this));
-  maintainer_ = std::make_unique<Maintainer>(config_, environment_, *store_, commits_, static_cast<Maintainer::Owner&>(*this));
-  defragmenter_ = std::make_unique<Defragmenter>(environment_, config_, *engine_, defragmenter_hooks(*this));
-  auto_compactor_ = std::make_unique<AutoCompactor>(config_, environment_.loop, *store_, *this);
-  corruption_checker_ = std::make_unique<CorruptionChecker>(config_, environment_, membership_, *store_, *maintainer_, *this);
-  const DiskSpace::Hooks disk_hooks{
-      .store_used_bytes = [this] { return db_size_in_use_bytes(); },
-      .segment_left_bytes = [this] { return driver_->wal_segment_bytes_left(); },
-      .shrink_wal = [this] { driver_->shrink_wal(); },
-      .leads = [this] { return driver_->leads(); },
-      .hand_over = [this] { driver_->transfer_to_successor("the disk is nearly full; transferring the leadership"); }};
-  quota_ = std::make_unique<Quota>(config_, environment_, membership_, alarms_, *this, disk_hooks);
-  prefix_quotas_ = std::make_unique<QuotaTable>(*store_, environment_.loop);
-  divergence_ = std::make_unique<DivergenceMonitor>(config_, environment_, membership_, *store_, checksums_, *this,
-                                                    static_cast<DivergenceMonitor::Owner&>(*this));
-  releases_ = std::make_unique<ReleaseMonitor>(environment_, membership_, [this] {
-    return cluster::ClusterUse{.auth = access_->enabled(), .alarm = !alarms_.all().empty()};
-  });
-  GoComparison::Hooks comparison{.go_voters = [this] { return divergence_->go_voters(); },
-                                 .applied_index = [this] { return applied_index(); },
-                                 .hash_kv = std::bind_front(&Maintainer::hash_kv, maintainer_.get()),
-                                 .on_outvoted = [this](Index index) { divergence_->on_outvoted_by_go(index); }};
-  go_comparison_ = std::make_unique<GoComparison>(environment_, membership_, *store_, *this, std::move(comparison));
 }
 
 Status Node::recover(datadir::DataDir& data) {
@@ -348,22 +228,13 @@ Status Node::recover(datadir::DataDir& data) {
 
   // 3. Keys and leases.
   if (Status status = recover_store(); !status.ok()) return status;
-  create_parts();
+  create_applier();
+  create_maintenance();
   if (Status status = prefix_quotas_->recover(); !status.ok()) return status;
-  SelfRepair::Hooks repair_hooks{.saved_index = [this] { return driver_->saved(); },
-                                 .rebuild_index = [this](uint32_t file, const Status& why) { index_->rebuild(file, why); },
-                                 .take_snapshot = [this](Index index) { driver_->force_snapshot(index); }};
-  repair_ =
-      std::make_unique<SelfRepair>(config_, environment_, membership_, alarms_, health_, data.store, std::move(repair_hooks));
-  disk_liveness_ = std::make_unique<DiskLiveness>(config_, environment_);
+  create_repair(data);
 
   // 4. The log: entries after the applied index are applied again.
-  driver_ = std::make_unique<RaftDriver>(config_, environment_, membership_, make_driver_host(*this));
-  reconfiguration_ = std::make_unique<Reconfiguration>(config_, environment_, membership_, *driver_, *this,
-                                                       static_cast<Reconfiguration::Owner&>(*this));
-  fitness_ = std::make_unique<FitnessCheck>(
-      FitnessCheck::Parts{config_, environment_, membership_, alarms_, health_, *repair_, *driver_, *reconfiguration_, *this});
-  leader_priority_ = std::make_unique<LeaderPriority>(config_, environment_.loop.clock(), membership_, *driver_, *fitness_);
+  create_replication();
   return driver_->start(data, applied, commits_.term(), *members);
 }
 
@@ -490,8 +361,9 @@ void Node::propose_encoded(const auth::Identity& who, wire::Op op, std::string_v
   submit({.who = who, .op = op, .body = body, .cost = cost}, std::move(waiter));
 }
 
-void Node::propose_in_term(wire::Op op, std::string_view body, std::unique_ptr<Waiter> waiter) {
-  submit({.who = access_->own_identity(), .op = op, .body = body, .is_for_this_term = true}, std::move(waiter));
+void Node::propose_in_term(wire::Op op, const google::protobuf::Message& message, Done done) {
+  submit({.who = access_->own_identity(), .op = op, .body = message.SerializeAsString(), .is_for_this_term = true},
+         std::make_unique<CallbackWaiter>(std::move(done)));
 }
 
 void Node::submit(const Proposal& proposal, std::unique_ptr<Waiter> waiter) {
@@ -632,10 +504,6 @@ Index Node::applied_index() const { return driver_->applied(); }
 
 // --- the engine's commits ---------------------------------------------------------------------------------------------------
 
-bool Node::awaits_commit() const { return maintainer_->awaits_commit() || (driver_ != nullptr && driver_->awaits_commit()); }
-
-Index Node::saved_index() const { return driver_->saved(); }
-
 void Node::on_committed(Index index, Term term) {
   ++engine_writes_;
   maintainer_->on_commit();
@@ -669,18 +537,15 @@ bool Node::is_mid_entry() const { return driver_ != nullptr && driver_->is_mid_e
 
 // --- a received snapshot ----------------------------------------------------------------------------------------------------
 
-void Node::install_snapshot(Index index, Term term, std::string path, std::function<void()> done) {
-  VERIFY(index > commits_.index());
+void Node::install_snapshot(const raft::Snapshot& snapshot, std::string path, std::function<void()> done) {
+  VERIFY(snapshot.index > commits_.index());
   base::log::info("applying snapshot", {{"current-snapshot-index", commits_.index().value()},
                                         {"current-applied-index", commits_.index().value()},
-                                        {"incoming-leader-snapshot-index", index.value()},
-                                        {"incoming-leader-snapshot-term", term.value()}});
+                                        {"incoming-leader-snapshot-index", snapshot.index.value()},
+                                        {"incoming-leader-snapshot-term", snapshot.term.value()}});
   divergence_->on_snapshot_received();
-  installation_.start(index, term, std::move(path), std::move(done));
+  installation_.start(snapshot.index, snapshot.term, std::move(path), std::move(done));
 }
-
-void Node::pause_tasks(std::function<void()> on_paused) { maintainer_->hold(std::move(on_paused)); }
-int64_t Node::lease_ttl_min_s() const { return leases_->lessor().ttl_seconds_min(); }
 
 base::Result<StorePosition> Node::swap_images(Images& images) {
   const int64_t revision_before = store_->current_revision();
@@ -792,16 +657,17 @@ const std::string& Node::storage_version() const { return versions_->storage_ver
 
 // --- maintenance ---
 
-void Node::hash_kv(int64_t revision, std::function<void(const base::Result<HashAnswer>&)> done) {
-  maintainer_->hash_kv(revision, std::move(done));
+// The code is Unavailable, so that clients retry on another member.
+void Node::on_store_corrupt(const Status& error) {
+  repair_->on_damage(error);
+  if (!health_.failure().ok()) return;
+  health_.fail(Status(base::Code::kUnavailable, "etcdserver: this member's store is corrupt: " + std::string(error.text())));
 }
 
 void Node::on_diverged() {
   repair_->on_diverged(divergence_->state().index);
   health_.fail(errors::diverged());
 }
-
-std::unique_ptr<mvcc::Task> Node::prepare_compaction() { return index_->prepare_compaction(); }
 
 void Node::on_compacted() {
   quota_->on_space_freed();

@@ -16,6 +16,7 @@
 #include "cluster/config.h"
 #include "cluster/membership.h"
 #include "datadir/data_dir.h"
+#include "member/admission/admission.h"
 #include "member/alarms.h"
 #include "member/applied_checksums.h"
 #include "member/applier.h"
@@ -39,10 +40,6 @@
 #include "wire/canonical.h"
 #include "wire/codec.h"
 
-namespace auth {
-struct Identity;
-}
-
 namespace cluster {
 class V2Store;
 }
@@ -50,7 +47,7 @@ class V2Store;
 namespace member {
 
 class Access;
-class Admission;
+struct AccessParts;
 class AutoCompactor;
 class CorruptionChecker;
 class Defragmenter;
@@ -77,13 +74,7 @@ inline constexpr size_t kReadsMax = 500'000;
 // A membership change waits as long as its client does, but no longer than this.
 inline constexpr auto kConfChangeWaitMax = std::chrono::hours(1);
 
-class Node final : public Consensus,
-                   private Applier::Owner,
-                   private DivergenceMonitor::Owner,
-                   private EngineCommits::Owner,
-                   private Maintainer::Owner,
-                   private Reconfiguration::Owner,
-                   private SnapshotInstallation::Owner {
+class Node final : public Consensus {
  public:
   // Reads all state back into memory (store, members, alarms). REQUIRES: data from open_data_dir.
   static base::Result<std::unique_ptr<Node>> open(const cluster::Config& config, Environment environment,
@@ -100,35 +91,33 @@ class Node final : public Consensus,
   void on_removed(base::Duration delay);
   // Ends every wait with `server stopped`, makes what is applied durable, then runs `done`. Nothing may be called after.
   void stop(std::function<void()> done);
+
+  // --- Consensus ---
+  void propose(const auth::Identity& who, wire::Op op, std::string_view body, std::unique_ptr<Waiter> waiter) override;
+  void propose_encoded(const auth::Identity& who, wire::Op op, std::string_view body, int64_t cost,
+                       std::unique_ptr<Waiter> waiter) override;
+  void propose_own(wire::Op op, std::string_view body, std::unique_ptr<Waiter> waiter) override;
+  void propose_message(wire::Op op, const google::protobuf::Message& message, Done done) override;
+  void propose_conf_change(raft::ConfChange change, std::unique_ptr<Waiter> waiter) override;
+  base::LeaseId new_lease_id() override;
+  base::Duration request_timeout() const override;
+  void linearizable_read(std::unique_ptr<Reader> reader) override;
+  void linearizable_barrier(Done done) override;
+  wire::ResponseHeader header(int64_t revision) const override;
+  base::NodeId id() const override { return membership_.self(); }
+  base::NodeId leader() const override;
+  bool is_learner() const override { return membership_.is_learner(id()); }
+  base::Term term() const override;
+  base::Index committed_index() const override;
+  base::Index applied_index() const override;
+  bool is_mid_entry() const override;
+  bool installing() const override { return installation_.running(); }
   bool stopping() const override { return stopping_; }
 
-  // --- requests ---
-  // Proposes a request, in its canonical encoding. The permissions of `who` are checked when it is applied. `waiter` gets the
-  // outcome, or the reason why that will remain unknown. A refusal (size, quota, backpressure, shutdown) means that nothing was
-  // proposed; it may reach the waiter before this returns.
-  void propose(const auth::Identity& who, wire::Op op, std::string_view body, std::unique_ptr<Waiter> waiter);
-  // The same without parsing. REQUIRES: wire::is_canonical_request(op, body); `cost` is its mvcc::request_cost().
-  void propose_encoded(const auth::Identity& who, wire::Op op, std::string_view body, int64_t cost,
-                       std::unique_ptr<Waiter> waiter);
-  // The same for a request of this member's own, which has root's permissions.
-  void propose_own(wire::Op op, std::string_view body, std::unique_ptr<Waiter> waiter);
   // For a request that is valid only in the leader's current term: it is never forwarded or queued. It is refused at once
   // unless this member leads and is not transferring the leadership.
-  void propose_in_term(wire::Op op, std::string_view body, std::unique_ptr<Waiter> waiter);
-  void propose_message(wire::Op op, const google::protobuf::Message& message,
-                       std::function<void(const base::Status&)> done) override;
-  // Proposes a membership change and fills in its id. `waiter` gets the errors of cluster::Membership. Without a leader the
-  // change is queued until there is one or its client disconnects.
-  void propose_conf_change(raft::ConfChange change, std::unique_ptr<Waiter> waiter) override;
-  // Runs `reader` when the state machine holds everything that was acknowledged before this call.
-  void linearizable_read(std::unique_ptr<Reader> reader);
-  void linearizable_barrier(std::function<void(const base::Status&)> done) override;
+  void propose_in_term(wire::Op op, const google::protobuf::Message& message, Done done);
   base::Status serializable_read_check() const;
-  // Which unknown fields of a request may enter the log at the cluster's version.
-  wire::UnknownFields loggable_unknown_fields() const;
-
-  // --- response headers ---
-  wire::ResponseHeader header(int64_t revision) const;
   wire::ResponseHeader header() const { return header(store().current_revision()); }
 
   // --- state ---
@@ -141,8 +130,6 @@ class Node final : public Consensus,
   Applier& applier() { return *applier_; }
   mvcc::Store& store() { return *store_; }
   const mvcc::Store& store() const { return *store_; }
-  // An entry that takes several turns is partly applied, so the store is not a consistent snapshot.
-  bool is_mid_entry() const override;
   storage::Backend& backend() { return backend_; }
   const storage::Backend& backend() const { return backend_; }
   Maintainer& maintainer() { return *maintainer_; }
@@ -178,73 +165,56 @@ class Node final : public Consensus,
   ReadPool& read_pool() { return read_pool_; }
   ReadSlots& read_slots() { return read_slots_; }
 
-  base::NodeId id() const { return membership_.self(); }
-  base::NodeId leader() const override;
-  base::Term term() const;
-  base::Index committed_index() const;
-  base::Index applied_index() const;
-  bool is_leader() const override { return leader() == id(); }
-  base::LeaseId new_lease_id();  // positive, unused and random, so that no other member picks it
-  bool is_learner() const { return membership_.is_learner(id()); }
   const std::string& cluster_version() const { return membership_.cluster_version(); }
   const std::string& storage_version() const;
-  int64_t quota_bytes() const;              // as Status shows it; the default filled in
-  std::string raft_status_json() const;     // as /debug/vars shows it
-  uint64_t db_size_bytes() const override;  // the engine plus the uncommitted batch
-  uint64_t db_size_in_use_bytes() const override;
-
-  // Replaces the whole store by the received database at `path`, then runs `done`.
-  void install_snapshot(base::Index index, base::Term term, std::string path, std::function<void()> done);
-  bool installing() const { return installation_.running(); }
-
-  // --- for the Raft driver, through driver_host.cc ---
-  base::Duration request_timeout() const override;
-  void on_leader_change(base::NodeId from, base::NodeId to);
-  void on_read_state(std::string_view context, base::Index index) { reads_.confirm(context, index); }
+  int64_t quota_bytes() const;           // as Status shows it; the default filled in
+  std::string raft_status_json() const;  // as /debug/vars shows it
+  uint64_t db_size_bytes() const;        // the engine plus the uncommitted batch
+  uint64_t db_size_in_use_bytes() const;
+  // Ends each turn of the Raft driver.
   void after_turn();
 
  private:
+  // --- the wiring, in node_wiring.cc ---
   Node(const cluster::Config& config, Environment environment, datadir::DataDir& data);
+  Admission::Parts admission_parts();
+  AccessParts access_parts();
+  EngineCommits::Parts commit_parts();
+  SnapshotInstallation::Parts installation_parts();
+  // In this order, each after the state that it needs has been recovered.
+  void create_store();
+  void create_applier();
+  void create_maintenance();
+  void create_repair(const datadir::DataDir& data);
+  void create_replication();
 
-  // Applier::Owner, in node_apply.cc
-  void begin_entry(base::Index index, base::Term term) override;
-  base::Status check_permissions(const wire::InternalRequest& request) const override;
-  Outcome apply_lease_request(const wire::InternalRequest& request) override;
-  Outcome apply_auth_request(base::Index index, const wire::InternalRequest& request) override;
-  void apply_cluster_version(base::Index index, const std::string& version) override;
-  void add_state_to(AppliedChecksums& checksums) const override;
+  // --- for the Applier, in node_apply.cc ---
+  base::Status check_permissions(const wire::InternalRequest& request) const;
+  Outcome apply_lease_request(const wire::InternalRequest& request);
+  void apply_cluster_version(base::Index index, const std::string& version);
+  void add_state_to(AppliedChecksums& checksums) const;
   base::Status check_for_older_members(const wire::InternalRequest& request) const;
-  void on_empty_entry(base::Term term) override;
-  void on_request_applied(AppliedEntry entry, std::unique_ptr<Waiter> waiter, base::Instant deadline) override;
-  void on_conf_change_applied(const raft::ConfChange& change, const base::Status& result) override;
+  void on_empty_entry(base::Term term);
+  void on_request_applied(AppliedEntry&& entry, std::unique_ptr<Waiter> waiter, base::Instant deadline);
+  void on_conf_change_applied(const raft::ConfChange& change, const base::Status& result);
 
-  // DivergenceMonitor::Owner
-  void hash_kv(int64_t revision, std::function<void(const base::Result<HashAnswer>&)> done) override;
-  void on_diverged() override;
+  // --- events of the other parts ---
+  void on_leader_change(base::NodeId from, base::NodeId to);
+  void on_store_corrupt(const base::Status& error);
+  void on_diverged();
+  void on_compacted();
+  void on_committed(base::Index index, base::Term term);
+  void on_written_ahead();
+  void install_snapshot(const raft::Snapshot& snapshot, std::string path, std::function<void()> done);
+  base::Result<StorePosition> swap_images(Images& images);
+  void on_installed();
 
-  // Maintainer::Owner
-  std::unique_ptr<mvcc::Task> prepare_compaction() override;
-  void on_compacted() override;
-
-  // EngineCommits::Owner
-  bool may_commit() const override { return !installing() && !is_mid_entry(); }
-  bool may_write_ahead() const override { return !installing() && is_mid_entry(); }
-  bool awaits_commit() const override;
-  base::Index saved_index() const override;
-  void on_committed(base::Index index, base::Term term) override;
-  void on_written_ahead() override;
   void continue_shutdown();
   void read_when_confirmed(std::unique_ptr<Reader> reader, bool is_confirmed);
-
-  // SnapshotInstallation::Owner
-  void pause_tasks(std::function<void()> on_paused) override;
-  int64_t lease_ttl_min_s() const override;
-  base::Result<StorePosition> swap_images(Images& images) override;
-  void on_installed() override;
-
+  // Which unknown fields of a request may enter the log at the cluster's version.
+  wire::UnknownFields loggable_unknown_fields() const;
   base::Status recover(datadir::DataDir& data);
   base::Status recover_store();
-  void create_parts();  // those that need the store
   base::Result<raft::ConfState> recover_members(const datadir::DataDir& data);
   void tick();
   void expire_waits(base::Instant now);
@@ -306,8 +276,8 @@ class Node final : public Consensus,
   ReadSlots read_slots_{turns_};
   ReadPool read_pool_{environment_, turns_};  // after the store and the slots, which its queued jobs use
 
-  EngineCommits commits_{backend_, environment_, *this};
-  SnapshotInstallation installation_{backend_, *engine_, environment_, *this};
+  EngineCommits commits_{commit_parts()};
+  SnapshotInstallation installation_{installation_parts()};
 
   base::TimerId tick_timer_ = base::kNoTimer;
   base::Instant next_tick_{};

@@ -17,8 +17,6 @@
 
 namespace member {
 
-void Node::begin_entry(base::Index index, base::Term term) { commits_.set_applied(index, term); }
-
 base::Status Node::check_permissions(const wire::InternalRequest& request) const { return access_->check_entry(request); }
 
 // An incompatible member may apply an entry that we refuse, so such a request must not reach the log.
@@ -33,10 +31,6 @@ Outcome Node::apply_lease_request(const wire::InternalRequest& request) {
   if (request.op == wire::Op::kLeaseGrant) return leases_->grant(request.body);
   if (request.op == wire::Op::kLeaseRevoke) return leases_->revoke(request.body);
   return leases_->checkpoint(request.body);
-}
-
-Outcome Node::apply_auth_request(base::Index index, const wire::InternalRequest& request) {
-  return access_->apply(index, request);
 }
 
 void Node::apply_cluster_version(base::Index index, const std::string& version) {
@@ -72,7 +66,7 @@ void Node::on_empty_entry(base::Term term) {
   versions_->check();
 }
 
-void Node::on_request_applied(AppliedEntry entry, std::unique_ptr<Waiter> waiter, base::Instant deadline) {
+void Node::on_request_applied(AppliedEntry&& entry, std::unique_ptr<Waiter> waiter, base::Instant deadline) {
   // Before the answer: the client may kill this member as soon as the downgrade is enabled.
   if (entry.request.op == wire::Op::kDowngradeInfoSet)
     datadir::update_downgrade_guard(environment_.files, config_, membership_);

@@ -1,12 +1,295 @@
 #include "member/node_wiring.h"
 
+#include <algorithm>
 #include <functional>
 #include <utility>
 
+#include "cluster/v2_store.h"
+#include "member/access/access.h"
+#include "member/entry_check.h"
+#include "member/leases.h"
+#include "member/maintenance/auto_compactor.h"
+#include "member/maintenance/corruption_checker.h"
+#include "member/maintenance/defragmenter.h"
+#include "member/maintenance/go_comparison.h"
+#include "member/maintenance/index_keeper.h"
+#include "member/maintenance/quota.h"
+#include "member/maintenance/release_monitor.h"
+#include "member/maintenance/version_monitor.h"
 #include "member/node.h"
+#include "member/operations/fitness_check.h"
+#include "member/operations/leader_priority.h"
+#include "member/quota/quota_table.h"
+#include "member/repair/disk_liveness.h"
+#include "member/repair/self_repair.h"
 #include "member/repair/snapshot_donor.h"
+#include "member/replication/raft_driver.h"
+#include "member/replication/reconfiguration.h"
+#include "member/replication/snapshot_sender.h"
+#include "member/watch/leader_guard.h"
+#include "member/watch/watchers.h"
+#include "mvcc/task.h"
 
 namespace member {
+namespace {
+
+constexpr size_t kValueCacheDivisor = 4;  // the value cache may grow to this fraction of the memory budget
+
+storage::BackendOptions backend_options(const cluster::Config& config) {
+  storage::BackendOptions options;
+  if (config.backend_batch_interval > base::Duration(0)) options.commit_interval = config.backend_batch_interval;
+  if (config.backend_batch_limit > 0) options.commit_changes_max = static_cast<uint64_t>(config.backend_batch_limit);
+  return options;
+}
+
+}  // namespace
+
+// --- the components that the node owns ---
+
+Node::Node(const cluster::Config& config, Environment environment, datadir::DataDir& data)
+    : config_(config),
+      environment_(environment),
+      admission_(std::make_unique<Admission>(admission_parts(), config.memory_budget_bytes, request_timeout())),
+      engine_(std::move(data.engine)),
+      backend_(*engine_, backend_options(config)),
+      membership_(backend_, data.self, data.cluster_id, static_cast<size_t>(std::max<int64_t>(config.max_learners, 0))),
+      alarms_(backend_),
+      v2_store_(std::make_unique<cluster::V2Store>(backend_)),
+      access_(std::make_unique<Access>(access_parts())),
+      request_ids_(environment.seed ^ data.self.value()),
+      lease_ids_(~environment.seed ^ data.self.value()),
+      reads_(request_ids_),
+      leader_guard_(std::make_unique<LeaderGuard>(std::chrono::milliseconds(config.election_ms))),
+      versions_(std::make_unique<VersionMonitor>(config_, environment_, backend_, membership_, *this)),
+      turns_(environment.loop) {}
+
+// Clients' writes are delayed well before propose() would refuse them, which leaves room for revokes and compactions.
+Admission::Parts Node::admission_parts() {
+  const auto backlog = [this]() -> uint64_t { return driver_->committed() - driver_->applied(); };
+  return {.loop = environment_.loop,
+          .metrics = environment_.metrics,
+          .has_leader = [this] { return driver_->leader() != base::kNoNode; },
+          .has_room_for_writes = [this, backlog] { return backlog() <= kCommitApplyGapMax / 2 && !driver_->full(); },
+          .apply_backlog = backlog,
+          .store_room_bytes = [this] { return backend_.room_bytes(); }};
+}
+
+// REQUIRES: the membership is constructed.
+AccessParts Node::access_parts() {
+  return {.config = config_,
+          .environment = environment_,
+          .backend = backend_,
+          .consensus = *this,
+          .cluster_id = membership_.cluster_id(),
+          .current_revision = [this] { return store_->current_revision(); },
+          .lease_keys = [this](base::LeaseId lease, const auto& visit) { leases_->lessor().for_each_key(lease, visit); }};
+}
+
+EngineCommits::Parts Node::commit_parts() {
+  return {.backend = backend_,
+          .environment = environment_,
+          .may_commit = [this] { return !installing() && !is_mid_entry(); },
+          .may_write_ahead = [this] { return !installing() && is_mid_entry(); },
+          .awaits_commit = [this] { return maintainer_->awaits_commit() || (driver_ != nullptr && driver_->awaits_commit()); },
+          .saved_index = [this] { return driver_->saved(); },
+          .on_committed = std::bind_front(&Node::on_committed, this),
+          .on_written_ahead = [this] { on_written_ahead(); }};
+}
+
+SnapshotInstallation::Parts Node::installation_parts() {
+  return {.backend = backend_,
+          .engine = *engine_,
+          .environment = environment_,
+          .pause_tasks = [this](std::function<void()> on_paused) { maintainer_->hold(std::move(on_paused)); },
+          .lease_ttl_min_s = [this] { return leases_->lessor().ttl_seconds_min(); },
+          .swap_images = std::bind_front(&Node::swap_images, this),
+          .on_installed = [this] { on_installed(); }};
+}
+
+void Node::create_store() {
+  mvcc::Options options;
+  if (config_.compaction_batch_limit > 0) options.compaction_batch_rows = static_cast<size_t>(config_.compaction_batch_limit);
+  options.hot_bytes_max = environment_.value_cache_bytes.value_or(admission_->budget()->limit_bytes() / kValueCacheDivisor);
+  store_ = std::make_unique<mvcc::Store>(backend_, options);
+  if (environment_.add_read_worker) store_->set_fetcher(&read_pool_);
+  leases_ = std::make_unique<Leases>(Leases::Parts{
+      .config = config_,
+      .environment = environment_,
+      .backend = backend_,
+      .store = *store_,
+      .membership = membership_,
+      .turns = turns_,
+      .consensus = *this,
+      .leads = [this] { return driver_->leads(); },
+      .is_transferring = [this] { return driver_->is_transferring(); },
+      .propose_in_term = std::bind_front(&Node::propose_in_term, this),
+  });
+  store_->set_leases(leases_.get());
+  watchers_ = std::make_unique<Watchers>(environment_, config_, *store_, read_pool_, admission_->budget()->watch_bytes_max());
+  store_->set_observers({&checksums_, watchers_.get()});
+  IndexKeeper::Parts index_parts{
+      .environment = environment_,
+      .store = *store_,
+      .consensus = *this,
+      .run_task = [this](std::unique_ptr<mvcc::Task> task) { maintainer_->run(std::move(task)); },
+      .request_commit = [this] { commits_.request_commit(); },
+      .are_watchers_busy = [this] { return watchers_->is_busy(); },
+      .on_rebuilt = [this](const base::Status& damage) { repair_->on_file_replaced("rebuilt the index", damage); },
+  };
+  index_ = std::make_unique<IndexKeeper>(std::move(index_parts), config_.member_dir());
+}
+
+// The functions that run for every entry are lambdas, which the compiler can see through.
+void Node::create_applier() {
+  applier_ = std::make_unique<Applier>(Applier::Parts{
+      .backend = backend_,
+      .store = *store_,
+      .alarms = alarms_,
+      .membership = membership_,
+      .v2_store = *v2_store_,
+      .checksums = checksums_,
+      .waiters = waiters_,
+      .metrics = environment_.metrics,
+      .clock = environment_.loop.clock(),
+      .begin_entry = [this](base::Index index, base::Term term) { commits_.set_applied(index, term); },
+      .check_permissions = [this](const wire::InternalRequest& request) { return check_permissions(request); },
+      .apply_lease_request = std::bind_front(&Node::apply_lease_request, this),
+      .apply_auth_request = std::bind_front(&Access::apply, access_.get()),
+      .apply_cluster_version = std::bind_front(&Node::apply_cluster_version, this),
+      .add_state_to = [this](AppliedChecksums& checksums) { add_state_to(checksums); },
+      .on_empty_entry = std::bind_front(&Node::on_empty_entry, this),
+      .on_request_applied = [this](
+                                AppliedEntry&& entry, std::unique_ptr<Waiter> waiter,
+                                base::Instant deadline) { on_request_applied(std::move(entry), std::move(waiter), deadline); },
+      .on_conf_change_applied = std::bind_front(&Node::on_conf_change_applied, this),
+  });
+}
+
+void Node::create_maintenance() {
+  const auto size_bytes = [this] { return db_size_bytes(); };
+  const auto in_use_bytes = [this] { return db_size_in_use_bytes(); };
+  maintainer_ = std::make_unique<Maintainer>(Maintainer::Parts{
+      .config = config_,
+      .environment = environment_,
+      .store = *store_,
+      .commits = commits_,
+      .consensus = *this,
+      .prepare_compaction = [this] { return index_->prepare_compaction(); },
+      .on_compacted = [this] { on_compacted(); },
+      .db_size_bytes = size_bytes,
+      .db_size_in_use_bytes = in_use_bytes,
+  });
+  defragmenter_ = std::make_unique<Defragmenter>(Defragmenter::Parts{
+      .config = config_,
+      .environment = environment_,
+      .engine = *engine_,
+      .size_bytes = size_bytes,
+      .in_use_bytes = in_use_bytes,
+      .when_compacted = std::bind_front(&Maintainer::when_compacted, maintainer_.get()),
+  });
+  auto_compactor_ = std::make_unique<AutoCompactor>(config_, environment_.loop, *store_, *this);
+  corruption_checker_ = std::make_unique<CorruptionChecker>(config_, environment_, membership_, *store_, *maintainer_, *this);
+  quota_ = std::make_unique<Quota>(Quota::Parts{
+      .config = config_,
+      .environment = environment_,
+      .membership = membership_,
+      .alarms = alarms_,
+      .consensus = *this,
+      .disk = {.config = config_,
+               .environment = environment_,
+               .store_used_bytes = in_use_bytes,
+               .segment_left_bytes = [this] { return driver_->wal_segment_bytes_left(); },
+               .shrink_wal = [this] { driver_->shrink_wal(); }},
+      .leads = [this] { return driver_->leads(); },
+      .hand_over = [this] { driver_->transfer_to_successor("the disk is nearly full; transferring the leadership"); },
+  });
+  prefix_quotas_ = std::make_unique<QuotaTable>(*store_, environment_.loop);
+  divergence_ = std::make_unique<DivergenceMonitor>(DivergenceMonitor::Parts{
+      .config = config_,
+      .environment = environment_,
+      .membership = membership_,
+      .store = *store_,
+      .checksums = checksums_,
+      .consensus = *this,
+      .maintainer = *maintainer_,
+      .on_diverged = [this] { on_diverged(); },
+  });
+  releases_ = std::make_unique<ReleaseMonitor>(environment_, membership_, [this] {
+    return cluster::ClusterUse{.auth = access_->enabled(), .alarm = !alarms_.all().empty()};
+  });
+  go_comparison_ = std::make_unique<GoComparison>(GoComparison::Parts{
+      .environment = environment_,
+      .membership = membership_,
+      .store = *store_,
+      .consensus = *this,
+      .divergence = *divergence_,
+      .maintainer = *maintainer_,
+      .on_outvoted = [this](base::Index index) { divergence_->on_outvoted_by_go(index); },
+  });
+}
+
+void Node::create_repair(const datadir::DataDir& data) {
+  repair_ = std::make_unique<SelfRepair>(SelfRepair::Parts{
+      .config = config_,
+      .environment = environment_,
+      .membership = membership_,
+      .alarms = alarms_,
+      .health = health_,
+      .store = data.store,
+      .saved_index = [this] { return driver_->saved(); },
+      .rebuild_index = std::bind_front(&IndexKeeper::rebuild, index_.get()),
+      .take_snapshot = [this](base::Index index) { driver_->force_snapshot(index); },
+  });
+  disk_liveness_ = std::make_unique<DiskLiveness>(config_, environment_);
+}
+
+void Node::create_replication() {
+  // A very large entry is written in parts. While the engine writes one part, at most one more is built in memory.
+  const auto must_pause_entry = [this] {
+    return backend_.commit_running() && backend_.pending_bytes() >= 2 * storage::BackendOptions().commit_bytes_max;
+  };
+  const auto open_snapshot = [this]() -> base::Result<std::unique_ptr<peer::SnapshotBody>> {
+    if (base::Status source = divergence_->check_source(); !source.ok()) return source;
+    return open_snapshot_body(*maintainer_, *divergence_, environment_.helper);
+  };
+  driver_ = std::make_unique<RaftDriver>(RaftDriver::Parts{
+      .config = config_,
+      .environment = environment_,
+      .membership = membership_,
+      .consensus = *this,
+      .canonicalize = [this](raft::Entry& entry) { return canonicalize(entry, loggable_unknown_fields()); },
+      .apply = [this](const raft::Entry& entry) { applier_->apply(entry.index, entry.term, entry.data); },
+      .apply_conf_change =
+          [this](const raft::Entry& entry) { return applier_->apply_conf_change(entry.index, entry.term, entry.data); },
+      .save_conf_state = std::bind_front(&Applier::save_conf_state, applier_.get()),
+      .store_is_full = [this] { return backend_.must_wait(); },
+      .must_pause_entry = must_pause_entry,
+      .open_snapshot = open_snapshot,
+      .install_snapshot = std::bind_front(&Node::install_snapshot, this),
+      .on_leader_change = std::bind_front(&Node::on_leader_change, this),
+      .on_read_state = [this](std::string_view context, base::Index index) { reads_.confirm(context, index); },
+      .on_saved = [this] { commits_.on_saved(); },
+      .on_store_corrupt = std::bind_front(&Node::on_store_corrupt, this),
+      .on_removed = [this] { on_removed(base::Duration(0)); },
+      .after_turn = [this] { after_turn(); },
+  });
+  reconfiguration_ = std::make_unique<Reconfiguration>(Reconfiguration::Parts{
+      .config = config_, .environment = environment_, .membership = membership_, .driver = *driver_, .consensus = *this});
+  fitness_ = std::make_unique<FitnessCheck>(FitnessCheck::Parts{
+      .config = config_,
+      .environment = environment_,
+      .membership = membership_,
+      .alarms = alarms_,
+      .health = health_,
+      .repair = *repair_,
+      .driver = *driver_,
+      .reconfiguration = *reconfiguration_,
+      .consensus = *this,
+  });
+  leader_priority_ = std::make_unique<LeaderPriority>(config_, environment_.loop.clock(), membership_, *driver_, *fitness_);
+}
+
+// --- components that others own ---
 
 std::shared_ptr<WatchSession> make_watch_session(Node& node, std::shared_ptr<rpc::ServerStream> stream, Caller caller) {
   WatchSession::Parts parts{.config = node.config(),
@@ -15,7 +298,7 @@ std::shared_ptr<WatchSession> make_watch_session(Node& node, std::shared_ptr<rpc
                             .watchers = node.watchers(),
                             .access = node.access(),
                             .turns = node.turns(),
-                            .header = [&node](int64_t revision) { return node.header(revision); }};
+                            .consensus = node};
   return std::make_shared<WatchSession>(std::move(parts), std::move(stream), std::move(caller));
 }
 
@@ -27,23 +310,18 @@ std::unique_ptr<AutoMember> make_auto_member(Node& node) {
                           .driver = node.driver(),
                           .reconfiguration = node.reconfiguration(),
                           .consensus = node,
-                          .is_stopping = [&node] { return node.stopping(); },
-                          .leave = [&node] { node.on_removed(base::Duration(0)); },
-                          .propose_conf_change = std::bind_front(&Node::propose_conf_change, &node)};
+                          .leave = [&node] { node.on_removed(base::Duration(0)); }};
   return std::make_unique<AutoMember>(std::move(parts));
 }
 
 bool serve_repair_snapshot(asio::io_context& loop, Node& node, const std::shared_ptr<rpc::HttpCall>& call) {
-  const DonorParts parts{
-      .environment = node.environment(),
-      .membership = node.membership(),
-      .alarms = node.alarms(),
-      .health = node.health(),
-      .divergence = node.divergence(),
-      .maintainer = node.maintainer(),
-      .is_mid_entry = [&node] { return node.is_mid_entry() && !node.stopping(); },
-      .has_applied = [&node](base::Index index) { return !node.installing() && node.applied_index() >= index; },
-      .term = [&node] { return node.term(); }};
+  const DonorParts parts{.environment = node.environment(),
+                         .membership = node.membership(),
+                         .alarms = node.alarms(),
+                         .health = node.health(),
+                         .divergence = node.divergence(),
+                         .maintainer = node.maintainer(),
+                         .consensus = node};
   return donate_snapshot(loop, parts, call);
 }
 

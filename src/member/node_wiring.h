@@ -1,4 +1,4 @@
-// Creates the parts of a member that the Node does not own. Each receives only what it uses. Owner: core loop.
+// node_wiring.cc fills the Parts of the Node's components, and of these, which others own. Owner: core loop.
 #pragma once
 
 #include <asio.hpp>

@@ -49,9 +49,9 @@ struct Options {
 };
 
 // What the store needs of the lessor. Called from the core loop, in log order.
-class LeaseHooks {
+class LeaseRegistry {
  public:
-  virtual ~LeaseHooks() = default;
+  virtual ~LeaseRegistry() = default;
   virtual bool exists(base::LeaseId id) const = 0;
   virtual void attach(base::LeaseId id, std::string_view key) = 0;
   virtual void detach(base::LeaseId id, std::string_view key) = 0;
@@ -118,7 +118,7 @@ class Store {
   static constexpr size_t kEventsMax = 10'000;
 
   // Before recover(). Null: no leases exist. Observers are called in their order.
-  void set_leases(LeaseHooks* leases) { leases_ = leases; }
+  void set_leases(LeaseRegistry* leases) { leases_ = leases; }
   // Null: every read waits for the disk where it is.
   void set_fetcher(RowFetcher* fetcher) { fetcher_ = fetcher; }
   void set_observers(std::vector<Observer*> observers) { observers_ = std::move(observers); }
@@ -220,7 +220,7 @@ class Store {
 
   storage::Backend& backend_;
   const Options options_;
-  LeaseHooks* leases_ = nullptr;
+  LeaseRegistry* leases_ = nullptr;
   RowFetcher* fetcher_ = nullptr;
   std::vector<Observer*> observers_;
   KeyIndex index_;

@@ -134,7 +134,7 @@ void fill(Input& in, etcdserverpb::TxnRequest* r, int depth) {
 }
 
 // Leases 1 to 9 exist.
-class Leases final : public mvcc::LeaseHooks {
+class Leases final : public mvcc::LeaseRegistry {
  public:
   bool exists(base::LeaseId id) const override { return id.value() > 0 && id.value() < 10; }
   void attach(base::LeaseId, std::string_view) override {}

@@ -20,18 +20,18 @@ base::Duration AuditRunner::interval(bool is_busy, bool is_writer) const {
 
 void AuditRunner::step(AuditRequest request) {
   const bool is_busy = request.reach != audited_reach_;
-  if (running_ || (!is_due_ && host_.now() < finished_ + interval(is_busy, request.reads_contents))) return;
+  if (running_ || (!is_due_ && member_.now() < finished_ + interval(is_busy, request.reads_contents))) return;
   running_ = true;
   is_due_ = false;
   audited_reach_ = request.reach;
-  request.now = began_ = host_.now();
-  request.unix_ms = unix_ms(host_.loop().clock());
+  request.now = began_ = member_.now();
+  request.unix_ms = unix_ms(member_.loop().clock());
   request.scrubbed_files_max = is_busy ? kBusyScrubbedFilesMax : kIdleScrubbedFilesMax;
   const auto result = std::make_shared<AuditResult>();
   io_.submit([auditor = auditor_, request, result](Archive& archive) { *result = auditor->run(archive, request); },
              [this, request, result] {
                running_ = false;
-               finished_ = host_.now();
+               finished_ = member_.now();
                if (!is_due_) finish(request, *result);
              });
 }
@@ -62,7 +62,7 @@ void AuditRunner::finish(const AuditRequest& request, const AuditResult& result)
 }
 
 Status AuditRunner::verdict() const {
-  if (!running_ || host_.now() < began_ + kAuditOverdueAfter + listing_time_) return verdict_;
+  if (!running_ || member_.now() < began_ + kAuditOverdueAfter + listing_time_) return verdict_;
   return Status(base::Code::kDeadlineExceeded, "cannot read the backup back: the storage does not answer");
 }
 

@@ -25,7 +25,8 @@ inline constexpr size_t kBusyScrubbedFilesMax = 16, kIdleScrubbedFilesMax = 2;
 class AuditRunner {
  public:
   using OnResult = std::function<void(const AuditRequest&, const AuditResult&)>;
-  AuditRunner(Host& host, IoWorker& io, OnResult on_result) : host_(host), io_(io), on_result_(std::move(on_result)) {}
+  AuditRunner(LocalMember& member, IoWorker& io, OnResult on_result)
+      : member_(member), io_(io), on_result_(std::move(on_result)) {}
 
   // Starts an audit if one is due; fills in the time and the scrubbing bound. Call regularly.
   void step(AuditRequest request);
@@ -41,7 +42,7 @@ class AuditRunner {
   base::Duration interval(bool is_busy, bool is_writer) const;
   void finish(const AuditRequest& request, const AuditResult& result);
 
-  Host& host_;
+  LocalMember& member_;
   IoWorker& io_;
   const OnResult on_result_;
   const std::shared_ptr<Auditor> auditor_ = std::make_shared<Auditor>();  // used on the worker's thread

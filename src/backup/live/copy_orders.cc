@@ -47,8 +47,8 @@ void CopyOrders::begin(const CopyOrder& order, bool locally, Done done) {
   job_->order = order;
   job_->done = std::move(done);
   if (!locally) {
-    const base::NodeId leader = host_.state().leader;
-    for (const base::NodeId peer : host_.peers()) {
+    const base::NodeId leader = member_.state().leader;
+    for (const base::NodeId peer : member_.peers()) {
       if (peer != leader) job_->members.push_back(peer);
     }
   }
@@ -58,8 +58,8 @@ void CopyOrders::begin(const CopyOrder& order, bool locally, Done done) {
 void CopyOrders::dispatch(const std::shared_ptr<Job>& job) {
   if (job != job_) return;
   if (!job->members.empty()) {
-    return host_.send_request(job->members.front(), to_json(job->order), kOrderTimeout,
-                              [this, job](const Result<std::string>& reply) { on_reply(job, reply); });
+    return member_.send_request(job->members.front(), to_json(job->order), kOrderTimeout,
+                                [this, job](const Result<std::string>& reply) { on_reply(job, reply); });
   }
   writer_.cancel();  // a copy that the previous writer had ordered
   writer_.begin({job->order.timeline, job->order.after == Index(0), std::nullopt},
@@ -74,7 +74,7 @@ void CopyOrders::try_next_member(const std::shared_ptr<Job>& job) {
 }
 
 void CopyOrders::poll_later(const std::shared_ptr<Job>& job) {
-  host_.loop().after(kOrderPollInterval, [this, job] { dispatch(job); });
+  member_.loop().after(kOrderPollInterval, [this, job] { dispatch(job); });
 }
 
 void CopyOrders::on_reply(const std::shared_ptr<Job>& job, const Result<std::string>& text) {
@@ -91,10 +91,10 @@ void CopyOrders::on_reply(const std::shared_ptr<Job>& job, const Result<std::str
     return try_next_member(job);
   }
   if (reply->written != Index(0)) return read_back(job, reply->written);
-  if (job->bytes != reply->bytes) job->progressed_at = host_.now();
+  if (job->bytes != reply->bytes) job->progressed_at = member_.now();
   job->bytes = reply->bytes;
   job->failures = 0;
-  host_.now() < job->progressed_at + kCopyStalledAfter ? poll_later(job) : try_next_member(job);
+  member_.now() < job->progressed_at + kCopyStalledAfter ? poll_later(job) : try_next_member(job);
 }
 
 void CopyOrders::read_back(const std::shared_ptr<Job>& job, Index index) {
@@ -123,7 +123,7 @@ void CopyOrders::finish(const std::shared_ptr<Job>& job, const Result<CopyInfo>&
 
 CopyReply CopyOrders::handle_order(const CopyOrder& order) {
   const auto refuse = [](std::string_view reason) { return CopyReply{std::string(reason), 0, Index(0)}; };
-  if (order.cluster_id != host_.cluster_id()) return refuse("it belongs to another cluster");
+  if (order.cluster_id != member_.cluster_id()) return refuse("it belongs to another cluster");
   const bool is_same = accepted_timeline_ == order.timeline;
   if (job_ != nullptr || (writer_.running() && !is_same)) return refuse("it is busy with another full copy");
   if (writer_.running()) return {"", writer_.bytes(), Index(0)};
@@ -131,7 +131,7 @@ CopyReply CopyOrders::handle_order(const CopyOrder& order) {
     if (!outcome->ok()) return refuse(outcome->status().text());
     if (outcome->value() > order.after) return {"", 0, outcome->value()};
   }
-  const Index applied = host_.state().applied;
+  const Index applied = member_.state().applied;
   if (applied < order.not_before || applied <= order.after) return {};  // it begins when it has caught up
   accepted_timeline_ = order.timeline;
   writer_.begin({order.timeline, order.after == Index(0), order.key_id}, [this](const Result<Index>& index) {

@@ -22,7 +22,7 @@ class CopyOrders {
   // An error for which is_unreadable() holds means that the timeline has a bad file under the name of the new copy.
   using Done = std::function<void(const base::Result<CopyInfo>&)>;
 
-  CopyOrders(Host& host, IoWorker& io) : host_(host), io_(io), writer_(host, io) {}
+  CopyOrders(LocalMember& member, IoWorker& io) : member_(member), io_(io), writer_(member, io) {}
 
   // --- as the writer of the backup ---
   // With `locally`, no other member is asked. `done` runs once, later, unless cancel() is called first. REQUIRES: no order().
@@ -49,7 +49,7 @@ class CopyOrders {
   void read_back(const std::shared_ptr<Job>& job, base::Index index);
   void finish(const std::shared_ptr<Job>& job, const base::Result<CopyInfo>& copy);
 
-  Host& host_;
+  LocalMember& member_;
   IoWorker& io_;
   CopyWriter writer_;
   std::shared_ptr<Job> job_;

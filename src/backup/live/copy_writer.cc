@@ -62,33 +62,33 @@ void CopyWriter::begin(const Request& request, Done done) {
   job_ = std::make_shared<Job>();
   job_->request = request;
   job_->done = std::move(done);
-  host_.loop().post([this, job = job_] { open_snapshot(job); });
+  member_.loop().post([this, job = job_] { open_snapshot(job); });
 }
 
 void CopyWriter::open_snapshot(const std::shared_ptr<Job>& job) {
   if (job != job_) return;
-  const HostState state = host_.state();
+  const LocalMemberState state = member_.state();
   if (state.installing) return finish(job, Status(Code::kUnavailable, "the member is installing a snapshot"));
   if (state.mid_entry) {
-    host_.loop().after(kStableStorePoll, [this, job] { open_snapshot(job); });
+    member_.loop().after(kStableStorePoll, [this, job] { open_snapshot(job); });
     return;
   }
-  Result<std::unique_ptr<peer::SnapshotBody>> body = host_.open_snapshot(io_.worker());
+  Result<std::unique_ptr<peer::SnapshotBody>> body = member_.open_snapshot(io_.worker());
   if (!body.ok()) return finish(job, body.status());
   job->body = std::move(*body);
   Header& header = job->header;
   header.kind = Kind::kCopy;
-  header.cluster_id = host_.cluster_id();
+  header.cluster_id = member_.cluster_id();
   header.timeline = job->request.timeline;
   header.writer_term = state.term;
   header.first = header.last = state.applied;
   header.before_term = header.last_term = state.applied_term;
-  header.previous = fingerprint_of(host_.log(), header.last);
+  header.previous = fingerprint_of(member_.log(), header.last);
   header.revision = state.revision;
-  header.unix_ms = unix_ms(host_.loop().clock());
+  header.unix_ms = unix_ms(member_.loop().clock());
   job->body->open([this, job](const Result<uint64_t>& size) {
     if (job != job_) return;
-    job->begun = host_.now();
+    job->begun = member_.now();
     size.ok() ? next(job) : finish(job, size.status());
   });
 }
@@ -110,8 +110,8 @@ void CopyWriter::next(const std::shared_ptr<Job>& job) {
 
 void CopyWriter::throttle(const std::shared_ptr<Job>& job) {
   const base::Instant due = job->begun + std::chrono::milliseconds(1000 * job->bytes / kCopyBytesPerSecond);
-  if (job->request.urgent || due <= host_.now()) return next(job);
-  host_.loop().at(due, [this, job] {
+  if (job->request.urgent || due <= member_.now()) return next(job);
+  member_.loop().at(due, [this, job] {
     if (job == job_) next(job);
   });
 }

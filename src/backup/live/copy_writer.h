@@ -25,7 +25,7 @@ class CopyWriter {
   // The entry of the copy. A file of that name exists, but it has not been read back.
   using Done = std::function<void(const base::Result<base::Index>&)>;
 
-  CopyWriter(Host& host, IoWorker& io) : host_(host), io_(io) {}
+  CopyWriter(LocalMember& member, IoWorker& io) : member_(member), io_(io) {}
 
   // `done` runs once, later, unless cancel() is called first. REQUIRES: !running().
   void begin(const Request& request, Done done);
@@ -42,7 +42,7 @@ class CopyWriter {
   void throttle(const std::shared_ptr<Job>& job);
   void finish(const std::shared_ptr<Job>& job, const base::Status& done);
 
-  Host& host_;
+  LocalMember& member_;
   IoWorker& io_;
   std::shared_ptr<Job> job_;
 };

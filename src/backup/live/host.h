@@ -19,7 +19,7 @@ class BackupService;
 
 namespace backup {
 
-struct HostState {
+struct LocalMemberState {
   base::Term term;
   base::NodeId leader;
   size_t members = 1;
@@ -33,13 +33,13 @@ struct HostState {
   int64_t revision = 0;
 };
 
-class Host {
+class LocalMember {
  public:
-  virtual ~Host() = default;
+  virtual ~LocalMember() = default;
   virtual base::Loop& loop() = 0;
   virtual base::NodeId id() const = 0;
   virtual uint64_t cluster_id() const = 0;
-  virtual HostState state() const = 0;
+  virtual LocalMemberState state() const = 0;
   // Routes status requests and the messages of other members to `service`; null ends that.
   virtual void attach(member::BackupService* service) = 0;
 

@@ -15,11 +15,11 @@ constexpr size_t kAppendOnlyMergeAt = 16 * kMergedFiles;
 }  // namespace
 
 void Housekeeper::watch_clock() {
-  const int64_t offset = unix_ms(host_.loop().clock()) - to_ms(host_.now().time_since_epoch());
+  const int64_t offset = unix_ms(member_.loop().clock()) - to_ms(member_.now().time_since_epoch());
   const int64_t step = offset - clock_offset_ms_.value_or(offset);
   clock_offset_ms_ = offset;
   if (std::abs(step) < to_ms(kClockStep)) return;
-  no_pruning_until_ = host_.now() + kNoPruningAfterStep;
+  no_pruning_until_ = member_.now() + kNoPruningAfterStep;
   base::log::warn("the system clock jumped; times in the backup jump with it, and pruning is paused",
                   {{"step", base::log::duration_text(step * kNsPerMs)}});
 }
@@ -41,7 +41,8 @@ void Housekeeper::merge(const TimelineId& timeline) {
   const auto round = std::make_shared<Result<Merger::Round>>(Merger::Round());
   const auto is_append_only = std::make_shared<bool>(false);
   io_.submit(
-      [round, is_append_only, merger = merger_, keep_running = merging_, id = host_.cluster_id(), timeline](Archive& archive) {
+      [round, is_append_only, merger = merger_, keep_running = merging_, id = member_.cluster_id(),
+       timeline](Archive& archive) {
         const Result<Cluster> cluster = archive.list_cluster(id);
         *round = cluster.ok() ? merger->run(archive, *cluster, timeline, *keep_running) : cluster.status();
         *is_append_only = merger->append_only();
@@ -58,9 +59,9 @@ void Housekeeper::merge(const TimelineId& timeline) {
 }
 
 void Housekeeper::prune() {
-  if (keep_ == base::Duration(0) || host_.now() < no_pruning_until_) return;
+  if (keep_ == base::Duration(0) || member_.now() < no_pruning_until_) return;
   io_.submit(
-      [since_ms = unix_ms(host_.loop().clock()) - to_ms(keep_), id = host_.cluster_id()](Archive& archive) {
+      [since_ms = unix_ms(member_.loop().clock()) - to_ms(keep_), id = member_.cluster_id()](Archive& archive) {
         const Result<Cluster> cluster = archive.list_cluster(id);
         const Result<uint64_t> removed = cluster.ok() ? backup::prune(archive, *cluster, since_ms) : cluster.status();
         if (!removed.ok()) {

@@ -19,8 +19,8 @@ inline constexpr auto kNoPruningAfterStep = std::chrono::hours(1);
 class Housekeeper {
  public:
   // A `keep` of 0 keeps everything. `on_damage` is called when a merge meets a damaged file.
-  Housekeeper(Host& host, IoWorker& io, base::Duration keep, std::function<void()> on_damage)
-      : host_(host), io_(io), keep_(keep), on_damage_(std::move(on_damage)) {}
+  Housekeeper(LocalMember& member, IoWorker& io, base::Duration keep, std::function<void()> on_damage)
+      : member_(member), io_(io), keep_(keep), on_damage_(std::move(on_damage)) {}
 
   // Call regularly.
   void watch_clock();
@@ -33,7 +33,7 @@ class Housekeeper {
  private:
   void merge(const TimelineId& timeline);
 
-  Host& host_;
+  LocalMember& member_;
   IoWorker& io_;
   const base::Duration keep_;
   const std::function<void()> on_damage_;

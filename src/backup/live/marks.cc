@@ -21,48 +21,49 @@ void Marks::load() {
 
 void Marks::adopt_loaded() {
   std::vector<Mark> loaded = std::exchange(loaded_, {});
-  std::erase_if(loaded, [applied = host_.state().applied](const Mark& mark) { return mark.index > applied; });
+  std::erase_if(loaded, [applied = member_.state().applied](const Mark& mark) { return mark.index > applied; });
   if (loaded.empty()) return;
   // A restart applies the last entries again; the earlier times are the true ones.
   std::erase_if(marks_, [last = loaded.back().index](const Mark& mark) { return mark.index <= last; });
   marks_.insert(marks_.begin(), loaded.begin(), loaded.end());
 }
 
-bool Marks::is_disconnected() const { return host_.now() > connected_at_ + kDisconnectedAfter; }
+bool Marks::is_disconnected() const { return member_.now() > connected_at_ + kDisconnectedAfter; }
 
 void Marks::check_connectivity() {
-  const HostState state = host_.state();
+  const LocalMemberState state = member_.state();
   is_catching_up_ = is_catching_up_ || state.installing || is_disconnected();
   const bool has_leader = state.leader != base::kNoNode;
-  if (has_leader) connected_at_ = host_.now();
+  if (has_leader) connected_at_ = member_.now();
   // The first attempt waits for a leader, so that it ends before this member serves its first client.
   const bool is_first = next_catch_up_ == base::Instant();
-  if (!is_catching_up_ || host_.now() < next_catch_up_ || (!has_leader && !is_first)) return;
+  if (!is_catching_up_ || member_.now() < next_catch_up_ || (!has_leader && !is_first)) return;
   next_catch_up_ = base::Instant::max();
-  host_.catch_up([this](const base::Status& caught_up) {
-    next_catch_up_ = host_.now() + kCatchUpRetry;
+  member_.catch_up([this](const base::Status& caught_up) {
+    next_catch_up_ = member_.now() + kCatchUpRetry;
     if (!caught_up.ok()) return;
     record();
     is_catching_up_ = false;
-    connected_at_ = host_.now();
+    connected_at_ = member_.now();
   });
 }
 
 void Marks::record() {
-  const HostState state = host_.state();
+  const LocalMemberState state = member_.state();
   if (state.installing || (!marks_.empty() && marks_.back().index >= state.applied)) return;
   const base::Term term = state.mid_entry ? base::Term(0) : state.applied_term;
-  marks_.push_back({state.applied, unix_ms(host_.loop().clock()), state.revision, term, is_catching_up_ || is_disconnected()});
+  marks_.push_back(
+      {state.applied, unix_ms(member_.loop().clock()), state.revision, term, is_catching_up_ || is_disconnected()});
   if (marks_.size() <= kMarksMax) return;
   size_t remaining = marks_.size();
   std::erase_if(marks_, [&remaining](const Mark& mark) { return --remaining % 2 == 1 && !mark.is_late; });  // keeps the newest
 }
 
 void Marks::save() {
-  if (host_.now() < next_save_ || marks_.empty() || marks_.back().index <= saved_) return;
+  if (member_.now() < next_save_ || marks_.empty() || marks_.back().index <= saved_) return;
   // The file cannot hold late marks. Their entries get a late mark again after a restart, unless a newer mark was saved.
   if (marks_.back().is_late) return;
-  next_save_ = host_.now() + kSaveInterval;
+  next_save_ = member_.now() + kSaveInterval;
   saved_ = marks_.back().index;
   std::vector<Mark> marks{marks_.back()};
   const bool rewrite = ++marks_in_file_ > kMarksBeforeRewrite + 2 * (marks_.size() + loaded_.size());
@@ -75,7 +76,7 @@ void Marks::save() {
 }
 
 void Marks::trim(base::Index reach, bool keep_spare) {
-  const int64_t spare_since = unix_ms(host_.loop().clock()) - to_ms(kSpareMarkRetention);
+  const int64_t spare_since = unix_ms(member_.loop().clock()) - to_ms(kSpareMarkRetention);
   while (marks_.size() > 1 && marks_.front().index <= reach && (!keep_spare || marks_.front().unix_ms < spare_since)) {
     marks_.pop_front();
   }
@@ -87,7 +88,7 @@ std::vector<Mark> Marks::after(base::Index index) const {
 
 int64_t Marks::age_ms_after(base::Index index) const {
   const auto oldest = std::ranges::upper_bound(marks_, index, {}, &Mark::index);
-  return oldest == marks_.end() ? 0 : std::max<int64_t>(unix_ms(host_.loop().clock()) - oldest->unix_ms, 1);
+  return oldest == marks_.end() ? 0 : std::max<int64_t>(unix_ms(member_.loop().clock()) - oldest->unix_ms, 1);
 }
 
 }  // namespace backup

@@ -24,8 +24,8 @@ inline constexpr auto kDisconnectedAfter = std::chrono::seconds(5);
 class Marks {
  public:
   // The file at `path` is written on `worker`.
-  Marks(Host& host, io::Disk& disk, base::Worker& worker, const std::string& path)
-      : host_(host), worker_(worker), file_(std::make_shared<MarkFile>(disk, path)) {}
+  Marks(LocalMember& member, io::Disk& disk, base::Worker& worker, const std::string& path)
+      : member_(member), worker_(worker), file_(std::make_shared<MarkFile>(disk, path)) {}
 
   // Reads the marks of the previous run. They are set aside until the backup is known to be of the same history.
   void load();
@@ -48,7 +48,7 @@ class Marks {
  private:
   bool is_disconnected() const;
 
-  Host& host_;
+  LocalMember& member_;
   base::Worker& worker_;
   const std::shared_ptr<MarkFile> file_;
   std::deque<Mark> marks_;  // ascending by index

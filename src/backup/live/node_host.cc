@@ -18,18 +18,18 @@ using base::Status;
 constexpr size_t kReplyBytesMax = 16u << 10;
 constexpr int kHttpOk = 200;
 
-class NodeHost final : public Host {
+class RunningMember final : public LocalMember {
  public:
-  explicit NodeHost(member::Node& node) : node_(node) {}
+  explicit RunningMember(member::Node& node) : node_(node) {}
 
   base::Loop& loop() override { return node_.environment().loop; }
   NodeId id() const override { return node_.id(); }
   uint64_t cluster_id() const override { return node_.membership().cluster_id(); }
   void attach(member::BackupService* service) override { node_.maintainer().set_backup(service); }
 
-  HostState state() const override {
+  LocalMemberState state() const override {
     const member::RaftDriver& driver = node_.driver();
-    HostState state;
+    LocalMemberState state;
     state.term = node_.term();
     state.leader = node_.leader();
     state.installing = node_.installing();
@@ -95,7 +95,7 @@ std::unique_ptr<BackupScheduler> make_scheduler(member::Node& node, BackupSchedu
                                      config.member_dir() + "/backup-marks",
                                      config.backup_keep,
                                      std::chrono::milliseconds(config.election_ms)};
-  return std::make_unique<BackupScheduler>(std::make_unique<NodeHost>(node), std::move(workers), setup);
+  return std::make_unique<BackupScheduler>(std::make_unique<RunningMember>(node), std::move(workers), setup);
 }
 
 }  // namespace backup

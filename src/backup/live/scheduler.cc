@@ -20,8 +20,8 @@ constexpr auto kRepairPauseResetAfter = std::chrono::minutes(2);  // beyond the 
 
 }  // namespace
 
-BackupScheduler::BackupScheduler(std::unique_ptr<Host> host, Workers workers, const Setup& setup)
-    : host_(std::move(host)),
+BackupScheduler::BackupScheduler(std::unique_ptr<LocalMember> member, Workers workers, const Setup& setup)
+    : member_(std::move(member)),
       workers_(std::move(workers)),
       registry_(setup.registry),
       election_timeout_(setup.election_timeout),
@@ -39,24 +39,24 @@ BackupScheduler::BackupScheduler(std::unique_ptr<Host> host, Workers workers, co
       rewound_(registry_, "etcd_server_backup_rewound",
                "Whether the cluster is behind its backup, because it started over without being restored (1) or not (0)."),
       failures_(registry_, "etcd_server_backup_failures_total", "Failed writes to the backup storage, and damage found in it."),
-      marks_(*host_, setup.disk, setup.helper, setup.mark_file),
-      role_(*host_, workers_.chunks->key_id() != 0),
-      writer_(*host_, *workers_.chunks, marks_, {&setup.disk, setup.wal_dir}, failures_,
+      marks_(*member_, setup.disk, setup.helper, setup.mark_file),
+      role_(*member_, workers_.chunks->key_id() != 0),
+      writer_(*member_, *workers_.chunks, marks_, {&setup.disk, setup.wal_dir}, failures_,
               [this] {
                 update_reach();
                 copy_if_due();
               }),
-      copies_(*host_, *workers_.bulk),
-      housekeeper_(*host_, *workers_.bulk, setup.keep, [this] { audits_.invalidate(); }),
-      audits_(*host_, *workers_.audit,
+      copies_(*member_, *workers_.bulk),
+      housekeeper_(*member_, *workers_.bulk, setup.keep, [this] { audits_.invalidate(); }),
+      audits_(*member_, *workers_.audit,
               [this](const AuditRequest& request, const AuditResult& result) { on_audit(request, result); }) {
-  host_->attach(this);
+  member_->attach(this);
 }
 
 void BackupScheduler::start() {
   registry_.before_expose([this] { refresh_metrics(); });
-  starting_until_ = host_->now() + kStartingTimeMax;
-  had_leader_at_ = host_->now();
+  starting_until_ = member_->now() + kStartingTimeMax;
+  had_leader_at_ = member_->now();
   marks_.load();
   // A kill may have left an unfinished full copy, which is as large as the store.
   workers_.bulk->submit([](Archive& archive) { (void)archive.store().remove_unfinished(); }, [] {});
@@ -64,7 +64,7 @@ void BackupScheduler::start() {
 }
 
 void BackupScheduler::tick() {
-  timer_ = host_->loop().after(kMarkInterval, [this] { tick(); });
+  timer_ = member_->loop().after(kMarkInterval, [this] { tick(); });
   marks_.check_connectivity();
   marks_.record();
   marks_.save();
@@ -72,10 +72,10 @@ void BackupScheduler::tick() {
   record_leadership();
   update_reach();
   marks_.trim(reach_, writer_.position() == nullptr);
-  host_->keep_log_after(reach_);
+  member_->keep_log_after(reach_);
   update_role();
   if (is_writing_) {
-    wrote_at_ = host_->now();
+    wrote_at_ = member_->now();
     writer_.step();
     copy_if_due();
     if (const Position* position = writer_.position(); position != nullptr && position->copy) {
@@ -121,11 +121,11 @@ void BackupScheduler::update_role() {
 
 // A leader that was cut off notices within two election timeouts. Until then, another leader may commit entries.
 void BackupScheduler::record_leadership() {
-  const HostState state = host_->state();
-  if (state.leader != base::kNoNode) had_leader_at_ = host_->now();
+  const LocalMemberState state = member_->state();
+  if (state.leader != base::kNoNode) had_leader_at_ = member_->now();
   if (!state.leads) return;
   const int64_t uncertainty_ms = state.alone ? 0 : 2 * to_ms(election_timeout_);
-  last_leadership_ = Leadership{host_->now(), unix_ms(host_->loop().clock()) - uncertainty_ms, state.committed};
+  last_leadership_ = Leadership{member_->now(), unix_ms(member_->loop().clock()) - uncertainty_ms, state.committed};
 }
 
 Result<std::string> BackupScheduler::answer(std::string_view message) {
@@ -151,13 +151,13 @@ void BackupScheduler::copy_if_due() {
   if (position == nullptr) return;
   const TimelineId timeline = position->last.timeline;
   if (copies_.order() != nullptr && copies_.order()->timeline != timeline) copies_.cancel();
-  if (copies_.order() != nullptr || host_->now() < next_copy_) return;
+  if (copies_.order() != nullptr || member_->now() < next_copy_) return;
   if (const std::optional<CopyInfo>& copy = position->copy) {
-    const bool is_old = unix_ms(host_->loop().clock()) - copy->unix_ms > to_ms(kCopyInterval);
+    const bool is_old = unix_ms(member_->loop().clock()) - copy->unix_ms > to_ms(kCopyInterval);
     const bool is_outgrown = position->bytes_since_copy > std::max(kBytesBetweenCopiesMin, copy->bytes);
     if (position->last.last <= copy->index || (!is_old && !is_outgrown)) return;
   }
-  const CopyOrder order{host_->cluster_id(), timeline, position->copy ? position->copy->index : Index(0), position->last.last,
+  const CopyOrder order{member_->cluster_id(), timeline, position->copy ? position->copy->index : Index(0), position->last.last,
                         workers_.chunks->key_id()};
   copies_.begin(order, copies_locally_, [this, timeline](const Result<CopyInfo>& copy) { finish_copy(timeline, copy); });
 }
@@ -167,11 +167,11 @@ void BackupScheduler::finish_copy(const TimelineId& timeline, const Result<CopyI
   const bool is_current = position != nullptr && position->last.timeline == timeline;
   const bool is_first = is_current && !position->copy;
   copy_failure_ = copy.status();
-  next_copy_ = host_->now() + (is_first ? kFirstCopyRetry : kCopyRetry);
+  next_copy_ = member_->now() + (is_first ? kFirstCopyRetry : kCopyRetry);
   if (!copy.ok()) {
     failures_.add();
     base::log::warn("cannot write a full copy of the backup; retrying", {{"error", copy.status()}});
-    if (is_first && is_unreadable(copy.status()) && host_->now() >= next_repair_) restart_timeline(copy.status());
+    if (is_first && is_unreadable(copy.status()) && member_->now() >= next_repair_) restart_timeline(copy.status());
     return;
   }
   base::log::info("the backup has a new full copy",
@@ -189,7 +189,7 @@ void BackupScheduler::finish_copy(const TimelineId& timeline, const Result<CopyI
 
 void BackupScheduler::audit_if_due() {
   AuditRequest request;
-  request.cluster_id = host_->cluster_id();
+  request.cluster_id = member_->cluster_id();
   if (const Position* position = writer_.position()) {
     if (!position->copy) return;  // problem() reports that
     request.timeline = position->last.timeline;
@@ -224,7 +224,7 @@ void BackupScheduler::on_audit(const AuditRequest& request, const AuditResult& r
   if (position == nullptr) {
     // The reach is also what this member finds, but only in its own history. Unless a writer has named the timeline, the audit
     // has read the newest one, which may be from before a restore.
-    if (result.damage.ok() && (request.timeline.has_value() || host_->log().term(result.end.last) == result.end.last_term)) {
+    if (result.damage.ok() && (request.timeline.has_value() || member_->log().term(result.end.last) == result.end.last_term)) {
       if (!is_writing_) reach_ = std::max(reach_, result.end.last);
       newest_write_ms_ = std::max(newest_write_ms_, result.end.unix_ms);
     }
@@ -234,7 +234,7 @@ void BackupScheduler::on_audit(const AuditRequest& request, const AuditResult& r
   if (result.conflicting_timeline) {
     // A newer timeline may be this cluster's own, started by another member. Reading the end again settles that.
     const bool is_new = !conflicting_timeline_.is_watching(result.conflicting_timeline->id);
-    if (conflicting_timeline_.observe(*result.conflicting_timeline, host_->loop().clock())) {
+    if (conflicting_timeline_.observe(*result.conflicting_timeline, member_->loop().clock())) {
       return restart_timeline(Status(Code::kFailedPrecondition, "another cluster had written to this URL, and has stopped"));
     }
     if (is_new && result.conflicting_timeline->id > position->last.timeline) return writer_.drop_position();
@@ -247,11 +247,11 @@ void BackupScheduler::on_audit(const AuditRequest& request, const AuditResult& r
 
 // A new full copy makes all earlier files unnecessary. This member writes it, because it is known to be past the damage.
 void BackupScheduler::repair(const AuditResult& result) {
-  if (host_->now() < next_repair_) return;
+  if (member_->now() < next_repair_) return;
   failures_.add();
   copies_locally_ = true;
   // A copy of the same entry would have the name of the existing one.
-  if (!result.is_tail_sound || result.newest_copy >= host_->state().applied) return restart_timeline(result.damage);
+  if (!result.is_tail_sound || result.newest_copy >= member_->state().applied) return restart_timeline(result.damage);
   base::log::warn("repairing the backup with a new full copy", {{"error", result.damage}});
   pause_repairs();
   copies_.cancel();
@@ -268,8 +268,8 @@ void BackupScheduler::restart_timeline(const Status& reason) {
 }
 
 void BackupScheduler::pause_repairs() {
-  if (host_->now() > next_repair_ + kRepairPauseResetAfter) repair_pause_ = kRepairPauseMin;
-  next_repair_ = host_->now() + repair_pause_;
+  if (member_->now() > next_repair_ + kRepairPauseResetAfter) repair_pause_ = kRepairPauseMin;
+  next_repair_ = member_->now() + repair_pause_;
   repair_pause_ = std::min<base::Duration>(2 * repair_pause_, kRepairPauseMax);
 }
 
@@ -289,7 +289,7 @@ std::string BackupScheduler::problem() const {
   if (const Status verdict = audits_.verdict(); !verdict.ok()) return std::string(verdict.text());
   // A sound backup may still be that of another history, as after a restore.
   if (reach_ == Index(0)) return "no member has confirmed yet that the backup at this URL has this cluster's data";
-  if (host_->now() < had_leader_at_ + kBehindLimit) return "";
+  if (member_->now() < had_leader_at_ + kBehindLimit) return "";
   return "this member has no leader, so it cannot tell whether the cluster has writes that the backup lacks";
 }
 
@@ -301,8 +301,8 @@ browsepb::BackupState BackupScheduler::health() {
   if (error.empty()) {
     problem_since_.reset();
   } else {
-    if (!problem_since_) problem_since_ = host_->now() - std::chrono::milliseconds(behind_ms);
-    behind_ms = std::max({behind_ms, to_ms(host_->now() - *problem_since_), int64_t{1}});
+    if (!problem_since_) problem_since_ = member_->now() - std::chrono::milliseconds(behind_ms);
+    behind_ms = std::max({behind_ms, to_ms(member_->now() - *problem_since_), int64_t{1}});
   }
   if (error.empty() && behind_ms >= to_ms(kBehindLimit)) {
     error = "recent writes are not in the backup: ";
@@ -318,8 +318,8 @@ browsepb::BackupState BackupScheduler::health() {
   state.set_behind_ms(behind_ms);
   state.set_error(error);
   if (error.empty() || failures_.value() > 0 || state.rewound()) starting_until_ = {};
-  state.set_starting(host_->now() < starting_until_);
-  if (newest_write_ms_ != 0) state.set_newest_age_ms(std::max<int64_t>(unix_ms(host_->loop().clock()) - newest_write_ms_, 0));
+  state.set_starting(member_->now() < starting_until_);
+  if (newest_write_ms_ != 0) state.set_newest_age_ms(std::max<int64_t>(unix_ms(member_->loop().clock()) - newest_write_ms_, 0));
   return state;
 }
 
@@ -359,14 +359,14 @@ void BackupScheduler::log_lag() {
 // When all members stop at once, the one that acknowledged the last write may be neither the leader nor the writer. So every
 // member flushes what it has applied; TimelineWriter's fencing makes that safe.
 void BackupScheduler::stop(std::function<void()> done) {
-  const base::Instant now = host_->now();
+  const base::Instant now = member_->now();
   stopping_ = true;
   on_stopped_ = std::move(done);
-  host_->loop().cancel(timer_);
+  member_->loop().cancel(timer_);
   record_leadership();
   if (last_leadership_ && now > last_leadership_->seen_at + kFormerRoleTime) last_leadership_.reset();
   marks_.record();
-  flush_target_ = host_->state().applied;
+  flush_target_ = member_->state().applied;
   flush_deadline_ = now + kFlushTimeMax;
   finishes_copy_ = wrote_at_ && now <= *wrote_at_ + kFormerRoleTime;
   housekeeper_.cancel_merge();
@@ -384,12 +384,12 @@ bool BackupScheduler::is_flushed() const {
   if (reach_ < flush_target_) return false;
   const Position* position = writer_.position();
   if (position == nullptr) return !finishes_copy_ && !last_leadership_;
-  return position->copy || !finishes_copy_ || host_->now() < next_copy_;  // the last: the copy has failed
+  return position->copy || !finishes_copy_ || member_->now() < next_copy_;  // the last: the copy has failed
 }
 
 void BackupScheduler::flush() {
   update_reach();
-  if (host_->now() >= flush_deadline_) return finish_stop();
+  if (member_->now() >= flush_deadline_) return finish_stop();
   if (!is_flushed()) {
     marks_.record();
     writer_.step();
@@ -401,7 +401,7 @@ void BackupScheduler::flush() {
       writer_.write_last_heartbeat(leadership->unix_ms);
     if (!is_stuck()) return finish_stop();
   }
-  host_->loop().after(kFlushPoll, [this] { flush(); });
+  member_->loop().after(kFlushPoll, [this] { flush(); });
 }
 
 void BackupScheduler::finish_stop() {
@@ -414,7 +414,7 @@ void BackupScheduler::finish_stop() {
   workers_.chunks->abort();
   workers_.bulk->abort();
   workers_.audit->abort();
-  host_->attach(nullptr);
+  member_->attach(nullptr);
   std::exchange(on_stopped_, nullptr)();
 }
 

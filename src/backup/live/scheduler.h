@@ -50,7 +50,7 @@ class BackupScheduler final : public member::BackupService {
     base::Duration election_timeout;
   };
 
-  BackupScheduler(std::unique_ptr<Host> host, Workers workers, const Setup& setup);
+  BackupScheduler(std::unique_ptr<LocalMember> member, Workers workers, const Setup& setup);
   BackupScheduler(const BackupScheduler&) = delete;
   BackupScheduler& operator=(const BackupScheduler&) = delete;
 
@@ -91,7 +91,7 @@ class BackupScheduler final : public member::BackupService {
   bool is_flushed() const;
   void finish_stop();
 
-  const std::unique_ptr<Host> host_;
+  const std::unique_ptr<LocalMember> member_;
   const Workers workers_;
   base::metrics::Registry& registry_;
   const base::Duration election_timeout_;

@@ -40,11 +40,11 @@ Status create_timeline(Archive& archive, Position& position, bool is_unrelated) 
 }  // namespace
 
 void TimelineWriter::step() {
-  if (busy_ || given_up_ || (!flushing_ && host_.now() < next_step_)) return;
+  if (busy_ || given_up_ || (!flushing_ && member_.now() < next_step_)) return;
   if (needs_new_timeline_) return start_timeline();
   if (!position_) return find_position(0);
   if (marks_.age_ms_after(position_->last.last) > 0) return begin_chunk();
-  if (!flushing_ && position_->copy && host_.now() >= next_heartbeat_) begin_heartbeat();
+  if (!flushing_ && position_->copy && member_.now() >= next_heartbeat_) begin_heartbeat();
 }
 
 void TimelineWriter::drop_position() {
@@ -95,11 +95,11 @@ void TimelineWriter::run(std::function<void(Archive&)> work, std::function<void(
 void TimelineWriter::after_catching_up(std::function<void()> then) {
   if (flushing_) return then();
   busy_ = catching_up_ = true;
-  host_.catch_up([this, generation = generation_, then = std::move(then)](const Status& caught_up) {
+  member_.catch_up([this, generation = generation_, then = std::move(then)](const Status& caught_up) {
     if (generation != generation_) return;
     busy_ = catching_up_ = false;
     if (caught_up.ok()) return then();
-    next_step_ = host_.now() + kRetryMin;
+    next_step_ = member_.now() + kRetryMin;
   });
 }
 
@@ -111,12 +111,12 @@ void TimelineWriter::record_success() {
 
 void TimelineWriter::record_failure(const Status& reason) {
   failures_.add();
-  if (failure_.code() != reason.code() || host_.now() >= failure_logged_ + kFailureLogInterval) {
-    failure_logged_ = host_.now();
+  if (failure_.code() != reason.code() || member_.now() >= failure_logged_ + kFailureLogInterval) {
+    failure_logged_ = member_.now();
     base::log::warn("cannot write the backup; retrying", {{"error", reason}});
   }
   failure_ = reason;
-  next_step_ = host_.now() + retry_;
+  next_step_ = member_.now() + retry_;
   retry_ = std::min<base::Duration>(2 * retry_, kRetryMax);
   if (flushing_ && ++flush_failures_ >= kFlushFailuresMax) given_up_ = true;
 }
@@ -126,7 +126,7 @@ void TimelineWriter::record_failure(const Status& reason) {
 void TimelineWriter::find_position(size_t age) {
   const auto found = std::make_shared<Result<std::optional<Tail>>>(std::optional<Tail>());
   run(
-      [found, age, cluster_id = host_.cluster_id()](Archive& archive) {
+      [found, age, cluster_id = member_.cluster_id()](Archive& archive) {
         const Status cleaned = archive.store().remove_unfinished();
         *found = cleaned.ok() ? read_tail(archive, cluster_id, age) : cleaned;
       },
@@ -144,8 +144,8 @@ void TimelineWriter::find_position(size_t age) {
 
 void TimelineWriter::compare(const std::shared_ptr<Tail>& tail, size_t age) {
   const Index last = tail->position.last.last;
-  if (last > host_.log().last_index() && last <= host_.state().applied) return;  // not stored yet; the next step() retries
-  const bool is_in_memory = last + 1 >= host_.log().first_index() + std::min(tail->fingerprint_entries, last.value());
+  if (last > member_.log().last_index() && last <= member_.state().applied) return;  // not stored yet; the next step() retries
+  const bool is_in_memory = last + 1 >= member_.log().first_index() + std::min(tail->fingerprint_entries, last.value());
   if (!tail->unreadable.ok() || is_in_memory) return resolve(*tail, age);
   run([tail, wal = wal_](Archive&) { read_wal_entries(wal, *tail); }, [this, tail, age] { resolve(*tail, age); });
 }
@@ -156,12 +156,12 @@ void TimelineWriter::resolve(const Tail& tail, size_t age) {
         Status(Code::kFailedPrecondition, "the backup is encrypted, and this member has no --backup-key-file"));
   }
   if (age == 0 && tail.unreadable.code() == Code::kDataLoss) return restart_timeline(tail.unreadable);
-  const Index applied = host_.state().applied;
+  const Index applied = member_.state().applied;
   // A timeline under an unknown key may be another cluster's.
-  const HistoryMatch match = tail.unreadable.ok() ? compare_with_log(tail, host_.log(), applied) : HistoryMatch::kForeign;
+  const HistoryMatch match = tail.unreadable.ok() ? compare_with_log(tail, member_.log(), applied) : HistoryMatch::kForeign;
   const Header& last = tail.position.last;
   if (match == HistoryMatch::kOurs) {
-    VERIFY(last.last <= applied && last.cluster_id == host_.cluster_id());  // invariant 2
+    VERIFY(last.last <= applied && last.cluster_id == member_.cluster_id());  // invariant 2
     position_ = tail.position;
     marks_.adopt_loaded();
     foreign_ = {};
@@ -186,7 +186,7 @@ void TimelineWriter::resolve(const Tail& tail, size_t age) {
 }
 
 void TimelineWriter::wait_for_foreign(const Tail& tail) {
-  const bool is_abandoned = foreign_.observe(tail.span, host_.loop().clock());
+  const bool is_abandoned = foreign_.observe(tail.span, member_.loop().clock());
   rewind_.reset();
   if (tail.unreadable.ok() && (is_abandoned || !foreign_.has_grown())) check_for_rewind(tail);
   if (is_abandoned) {
@@ -197,15 +197,15 @@ void TimelineWriter::wait_for_foreign(const Tail& tail) {
   }
   if (foreign_.has_grown()) return record_failure(tail.unreadable.ok() ? second_writer_error() : tail.unreadable);
   failure_ = Status(Code::kUnavailable, "waiting to see whether another cluster still writes the backup at this URL");
-  next_step_ = host_.now() + kRetryMin;
+  next_step_ = member_.now() + kRetryMin;
 }
 
 // Compares the foreign timeline with the one that this member would start now.
 void TimelineWriter::check_for_rewind(const Tail& tail) {
-  const HostState state = host_.state();
+  const LocalMemberState state = member_.state();
   if (state.installing) return;
   Span own;
-  own.cluster_id = host_.cluster_id();
+  own.cluster_id = member_.cluster_id();
   own.first_revision = state.revision;
   own.first_index = state.applied;
   own.first_term = state.term;
@@ -215,14 +215,14 @@ void TimelineWriter::check_for_rewind(const Tail& tail) {
 
 // Everything before the new timeline's start is only in its first full copy.
 void TimelineWriter::start_timeline() {
-  const HostState state = host_.state();
+  const LocalMemberState state = member_.state();
   given_up_ = !may_start_timeline_;
   if (given_up_ || state.installing || state.mid_entry) return;
   marks_.discard_loaded();
   marks_.record();
   const auto position = std::make_shared<Position>();
   position->digest.assign(kDigestBytes, '\0');
-  position->last.cluster_id = host_.cluster_id();
+  position->last.cluster_id = member_.cluster_id();
   position->last.timeline = {state.term, state.applied};
   move_to_applied(*position);
   const auto created = std::make_shared<Status>();
@@ -233,31 +233,31 @@ void TimelineWriter::start_timeline() {
         needs_new_timeline_ = false;
         position_ = std::move(*position);
         move_to_applied(*position_);  // earlier entries would only fill a chunk that no restore reads
-        next_heartbeat_ = host_.now() + kFirstHeartbeatAfter;
+        next_heartbeat_ = member_.now() + kFirstHeartbeatAfter;
         record_success();
         on_new_timeline_();
       });
 }
 
 void TimelineWriter::move_to_applied(Position& position) {
-  const HostState state = host_.state();
+  const LocalMemberState state = member_.state();
   if (state.installing || state.mid_entry) return;
   position.last.last = state.applied;
   position.last.last_term = state.applied_term;
   position.last.revision = state.revision;
-  position.last.unix_ms = unix_ms(host_.loop().clock());
+  position.last.unix_ms = unix_ms(member_.loop().clock());
 }
 
 // --- chunks ---
 
 void TimelineWriter::begin_chunk() {
-  const HostState state = host_.state();
+  const LocalMemberState state = member_.state();
   if (state.installing) return;
   std::vector<Mark> marks = marks_.after(position_->last.last);
   // An entry that a quorum has may be applied before this member's own log has stored it.
-  while (!marks.empty() && marks.back().index > host_.log().last_index()) marks.pop_back();
+  while (!marks.empty() && marks.back().index > member_.log().last_index()) marks.pop_back();
   if (marks.empty()) return;
-  chunk_begun_ = host_.now();
+  chunk_begun_ = member_.now();
   const auto chunk = std::make_shared<LogChunk>(position_->last, position_->digest, state.term, std::move(marks));
   VERIFY(chunk->header.last <= state.applied);  // invariant 1
   collect_entries(chunk);
@@ -265,21 +265,21 @@ void TimelineWriter::begin_chunk() {
 
 // Takes the entries from memory in bounded turns of the loop.
 void TimelineWriter::collect_entries(const std::shared_ptr<LogChunk>& chunk) {
-  const raft::MemoryLog& log = host_.log();
+  const raft::MemoryLog& log = member_.log();
   const Index next = chunk->header.first + chunk->entries.size();
   if (next < log.first_index()) return begin_chunk_from_wal();
   const Index last = std::min(chunk->header.last, next + (kEntriesPerTurn - 1));
   VERIFY(log.entries(next, last + 1, raft::kNoLimit, chunk->entries));
   if (last == chunk->header.last) return submit(chunk, false);
   busy_ = true;
-  host_.loop().post([this, chunk, generation = generation_] {
+  member_.loop().post([this, chunk, generation = generation_] {
     busy_ = false;
     if (generation == generation_) collect_entries(chunk);
   });
 }
 
 void TimelineWriter::begin_chunk_from_wal() {
-  const HostState state = host_.state();
+  const LocalMemberState state = member_.state();
   std::vector<Mark> marks = marks_.after(position_->last.last);
   while (!marks.empty() && (marks.back().index > state.saved || marks.back().term == base::Term(0))) marks.pop_back();
   if (!marks.empty())
@@ -316,19 +316,19 @@ void TimelineWriter::finish_chunk(const LogChunk& chunk, const Result<std::strin
   position_->bytes_since_copy += chunk.bytes;
   collisions_ = 0;
   record_success();
-  next_heartbeat_ = host_.now() + kFirstHeartbeatAfter;
+  next_heartbeat_ = member_.now() + kFirstHeartbeatAfter;
   // The next chunk should be stored when the end of this one is kChunkInterval old. A backlog is written without a pause.
-  const base::Duration took = host_.now() - chunk_begun_;
+  const base::Duration took = member_.now() - chunk_begun_;
   const base::Duration pause = std::max<base::Duration>(kChunkInterval - kMarkInterval - took, kChunkIntervalMin);
-  next_step_ = from_wal ? host_.now() : chunk_begun_ + pause;
+  next_step_ = from_wal ? member_.now() : chunk_begun_ + pause;
   if (from_wal) step();
 }
 
 // --- heartbeats ---
 
 void TimelineWriter::begin_heartbeat() {
-  after_catching_up([this, began_ms = unix_ms(host_.loop().clock())] {
-    if (host_.state().applied == position_->last.last) submit_heartbeat(began_ms, false);
+  after_catching_up([this, began_ms = unix_ms(member_.loop().clock())] {
+    if (member_.state().applied == position_->last.last) submit_heartbeat(began_ms, false);
   });
 }
 
@@ -341,7 +341,7 @@ void TimelineWriter::submit_heartbeat(int64_t unix_ms, bool stopped) {
                             position_->previous_end_ms};
   const auto written = std::make_shared<Status>();
   run([heartbeat, written](Archive& archive) { *written = write_heartbeat(archive, heartbeat); },
-      [this, written, unix_ms, began = host_.now()] {
+      [this, written, unix_ms, began = member_.now()] {
         if (!written->ok()) return record_failure(*written);
         heartbeat_ms_ = unix_ms;
         next_heartbeat_ = began + kHeartbeatInterval;

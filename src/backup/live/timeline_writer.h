@@ -32,9 +32,9 @@ inline constexpr auto kRetryMin = std::chrono::seconds(1), kRetryMax = std::chro
 class TimelineWriter {
  public:
   // `on_new_timeline` is called when a timeline has been started, and so needs a full copy.
-  TimelineWriter(Host& host, IoWorker& io, Marks& marks, WalLocation wal, base::metrics::Counter& failures,
+  TimelineWriter(LocalMember& member, IoWorker& io, Marks& marks, WalLocation wal, base::metrics::Counter& failures,
                  std::function<void()> on_new_timeline)
-      : host_(host),
+      : member_(member),
         io_(io),
         marks_(marks),
         wal_(std::move(wal)),
@@ -93,7 +93,7 @@ class TimelineWriter {
   void begin_heartbeat();
   void submit_heartbeat(int64_t unix_ms, bool stopped);
 
-  Host& host_;
+  LocalMember& member_;
   IoWorker& io_;
   Marks& marks_;
   const WalLocation wal_;

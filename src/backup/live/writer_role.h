@@ -27,7 +27,8 @@ inline constexpr auto kPeerKeyTimeout = std::chrono::minutes(1);
 class WriterRole {
  public:
   // `has_key` never changes, because a member keeps its last keys if the key file becomes unreadable.
-  WriterRole(Host& host, bool has_key) : host_(host), has_key_(has_key), started_(host.now()), received_at_(started_) {}
+  WriterRole(LocalMember& member, bool has_key)
+      : member_(member), has_key_(has_key), started_(member.now()), received_at_(started_) {}
 
   // Call regularly. `own` describes the backup; it is sent if this member claims the role and an announcement is due.
   void update(Announcement own);
@@ -36,15 +37,15 @@ class WriterRole {
 
   bool is_writer() const { return claims_ && (has_key_ || peers_are_keyless_) && !lacks_key(); }
   // True if this member has no key although another member has one.
-  bool lacks_key() const { return !has_key_ && host_.now() < peer_has_key_until_; }
+  bool lacks_key() const { return !has_key_ && member_.now() < peer_has_key_until_; }
   // The last announcement of another writer; null if there is no recent one.
   const Announcement* other_writer() const;
 
  private:
-  bool should_claim(const HostState& state) const;
+  bool should_claim(const LocalMemberState& state) const;
   void announce(const Announcement& own);
 
-  Host& host_;
+  LocalMember& member_;
   const bool has_key_;
   const base::Instant started_;
   bool claims_ = false, claims_as_leader_ = false;

@@ -48,12 +48,12 @@ std::string_view token_of(const rpc::CallContext& context) {
   return token;
 }
 
-Access::Access(AccessHost host)
-    : host_(std::move(host)),
-      side_work_(side_workers(host_.environment)),
-      logins_(host_, store_, side_work_, tokens_, secret(host_.environment)),
-      store_(host_.backend, [this](std::string_view password) { return logins_.hash_now(password); }),
-      tokens_(host_, store_, side_work_) {}
+Access::Access(AccessParts parts)
+    : parts_(std::move(parts)),
+      side_work_(side_workers(parts_.environment)),
+      logins_(parts_, store_, side_work_, tokens_, secret(parts_.environment)),
+      store_(parts_.backend, [this](std::string_view password) { return logins_.hash_now(password); }),
+      tokens_(parts_, store_, side_work_) {}
 
 Access::~Access() = default;
 
@@ -91,7 +91,7 @@ std::optional<Status> Access::identify(const rpc::CallContext& context, Identity
     if (status && !status->ok()) base::log::warn("invalid auth token", {{"token-fingerprint", fingerprint(token)}});
     return status;
   }
-  const bool by_certificate = host_.config.client_tls.client_cert_auth && !context.tls_common_name.empty() &&
+  const bool by_certificate = parts_.config.client_tls.client_cert_auth && !context.tls_common_name.empty() &&
                               (context.metadata == nullptr || context.metadata->find(kGatewayField).data() == nullptr);
   if (!by_certificate) return Status();
   // As in etcd, a certificate without a name is a login without permissions. It gets `permission denied`, which
@@ -138,7 +138,7 @@ Status Access::check_login(Caller& caller) {
 
 Status Access::check_token(const Caller& caller) const {
   constexpr int64_t kNsPerSecond = 1'000'000'000;
-  const bool expired = enabled() && host_.environment.loop.clock().unix_ns() / kNsPerSecond >= caller.who.expires_s;
+  const bool expired = enabled() && parts_.environment.loop.clock().unix_ns() / kNsPerSecond >= caller.who.expires_s;
   return expired ? auth::errors::bad_token() : Status();
 }
 
@@ -163,7 +163,7 @@ base::Result<std::optional<auth::KeyRanges::Part>> Access::readable_from(Caller&
 Status Access::check_request(Caller& caller, Op op, std::string_view body) {
   if (!enabled()) return {};
   if (Status status = refresh(caller); !status.ok()) return status;
-  return auth::check_request(store_, caller.who, op, body, host_.lease_keys);
+  return auth::check_request(store_, caller.who, op, body, parts_.lease_keys);
 }
 
 Outcome Access::query(Caller& caller, Op op, std::string_view body) {
@@ -172,7 +172,7 @@ Outcome Access::query(Caller& caller, Op op, std::string_view body) {
   }
   base::Result<std::string> fields = store_.apply(caller.who, op, body);
   if (!fields.ok()) return {fields.status(), 0, {}};
-  return {Status(), host_.current_revision(), std::move(*fields)};
+  return {Status(), parts_.current_revision(), std::move(*fields)};
 }
 
 bool Access::has_right_on_all_keys(const Identity& who, Right right) const {
@@ -184,15 +184,15 @@ Status Access::check_lease(Caller& caller, Right right, base::LeaseId lease) {
   if (!enabled()) return {};
   if (Status status = check_login(caller); !status.ok()) return status;
   if (has_right_on_all_keys(caller.who, right)) return {};
-  return auth::check_lease(store_, caller.who, right, lease, host_.lease_keys);
+  return auth::check_lease(store_, caller.who, right, lease, parts_.lease_keys);
 }
 
 void Access::check_admin_after_barrier(std::shared_ptr<Caller> caller, std::function<void(const Status&)> done) {
   if (!enabled()) return done(Status());
   // A caller that is refused locally does not wait for a barrier.
-  if (Status local = check_admin(*caller); !local.ok() || host_.consensus.leader() == base::kNoNode) return done(local);
-  host_.consensus.linearizable_barrier([this, caller = std::move(caller), done = std::move(done)](const Status& read) {
-    const bool leaderless = !read.ok() && !host_.is_stopping() && host_.consensus.leader() == base::kNoNode;
+  if (Status local = check_admin(*caller); !local.ok() || parts_.consensus.leader() == base::kNoNode) return done(local);
+  parts_.consensus.linearizable_barrier([this, caller = std::move(caller), done = std::move(done)](const Status& read) {
+    const bool leaderless = !read.ok() && !parts_.consensus.stopping() && parts_.consensus.leader() == base::kNoNode;
     done(read.ok() || leaderless ? check_admin(*caller) : read);
   });
 }
@@ -231,7 +231,7 @@ void Access::schedule_rechecks() {
   ++changes_;
   const bool idle = rechecks_left_ == 0;
   rechecks_left_ = rechecks_.size();
-  if (idle && rechecks_left_ > 0) host_.environment.loop.post([this] { run_rechecks(); });
+  if (idle && rechecks_left_ > 0) parts_.environment.loop.post([this] { run_rechecks(); });
 }
 
 // Runs the callbacks round-robin, a batch per loop turn, until all have run since the last change.
@@ -246,7 +246,7 @@ void Access::run_rechecks() {
     const Recheck recheck = next->second;  // a copy, because it may unregister itself
     checks += 1 + recheck();
   }
-  if (rechecks_left_ > 0) host_.environment.loop.post([this] { run_rechecks(); });
+  if (rechecks_left_ > 0) parts_.environment.loop.post([this] { run_rechecks(); });
 }
 
 // --- log entries ---
@@ -254,7 +254,7 @@ void Access::run_rechecks() {
 Status Access::check_entry(const wire::InternalRequest& request) const {
   if (!enabled()) return {};
   const Identity who{std::string(request.header.username), request.header.auth_revision};
-  return auth::check_request(store_, who, request.op, request.body, host_.lease_keys);
+  return auth::check_request(store_, who, request.op, request.body, parts_.lease_keys);
 }
 
 Outcome Access::apply(base::Index index, const wire::InternalRequest& request) {
@@ -273,7 +273,7 @@ Outcome Access::apply(base::Index index, const wire::InternalRequest& request) {
   if (enabled() && !was_enabled) tokens_.on_enable(index);
   if (!enabled() && was_enabled) tokens_.on_disable();
   if (enabled() != was_enabled || store_.revision() != revision) schedule_rechecks();
-  return {Status(), host_.current_revision(), std::move(*answer)};
+  return {Status(), parts_.current_revision(), std::move(*answer)};
 }
 
 std::optional<Identity> Access::identity_for_retry(const wire::RequestHeader& header) const {

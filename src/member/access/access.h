@@ -42,7 +42,7 @@ class Access {
   // How many open streams and watchers are rechecked per loop turn after a change: about a millisecond.
   static constexpr size_t kChecksPerTurn = 2000;
 
-  explicit Access(AccessHost host);
+  explicit Access(AccessParts parts);
   ~Access();
   Access(const Access&) = delete;
   Access& operator=(const Access&) = delete;
@@ -134,7 +134,7 @@ class Access {
   void run_rechecks();
   bool has_right_on_all_keys(const auth::Identity& who, auth::Right right) const;
 
-  const AccessHost host_;
+  const AccessParts parts_;
   SideWork side_work_;
   Logins logins_;
   auth::Store store_;

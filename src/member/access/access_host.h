@@ -3,8 +3,6 @@
 
 #include <cstdint>
 #include <functional>
-#include <memory>
-#include <string_view>
 
 #include "auth/request_check.h"
 #include "cluster/config.h"
@@ -15,17 +13,13 @@
 
 namespace member {
 
-struct AccessHost {
+struct AccessParts {
   const cluster::Config& config;
   const Environment& environment;
   storage::Backend& backend;
   Consensus& consensus;
   uint64_t cluster_id = 0;
   std::function<int64_t()> current_revision;
-  std::function<base::Index()> applied_index;
-  std::function<bool()> is_stopping;
-  // Proposes a request with root's permissions.
-  std::function<void(wire::Op op, std::string_view body, std::unique_ptr<Waiter> waiter)> propose_own;
   auth::LeaseKeys lease_keys;
 };
 

@@ -27,13 +27,13 @@ int bcrypt_cost(const cluster::Config& config) {
 
 }  // namespace
 
-Logins::Logins(const AccessHost& host, const auth::Store& store, SideWork& side_work, Tokens& tokens, std::string secret)
-    : host_(host),
+Logins::Logins(const AccessParts& parts, const auth::Store& store, SideWork& side_work, Tokens& tokens, std::string secret)
+    : parts_(parts),
       store_(store),
       side_work_(side_work),
       tokens_(tokens),
       secret_(std::move(secret)),
-      cost_(bcrypt_cost(host.config)),
+      cost_(bcrypt_cost(parts.config)),
       remembered_(auth::mac(secret_, {"passwords"})) {}
 
 std::string Logins::new_salt() {
@@ -51,7 +51,7 @@ void Logins::hash(std::string password, std::function<void(Result<std::string>)>
   if (Status valid = auth::check_password(password); !valid.ok()) return done(valid);
   auto hashed = std::make_shared<Result<std::string>>(std::string());
   side_work_.run(
-      SideWork::Kind::kLong, {}, host_.environment.loop.clock().now() + host_.consensus.request_timeout(),
+      SideWork::Kind::kLong, {}, parts_.environment.loop.clock().now() + parts_.consensus.request_timeout(),
       [hashed, password = std::move(password), cost = cost_, salt = new_salt()] {
         *hashed = auth::hash_password(password, cost, salt);
       },
@@ -67,7 +67,7 @@ void Logins::hash(std::string password, std::function<void(Result<std::string>)>
 void Logins::log_in(std::string user, std::string password, std::string_view peer, Done done) {
   auto login = std::make_shared<Login>(Login{std::move(user), std::move(password), std::string(peer), std::move(done)});
   // A lagging member may not know the user yet, or may still have the old password.
-  host_.consensus.linearizable_barrier(
+  parts_.consensus.linearizable_barrier(
       [this, login = std::move(login)](const Status& read) { read.ok() ? check(login) : login->done({read, 0, {}}); });
 }
 
@@ -91,7 +91,7 @@ void Logins::compare(const LoginPtr& login, std::string hashed) {
   if (identical.size() > 1) return;
   auto matches = std::make_shared<bool>(false);
   side_work_.run(
-      SideWork::Kind::kLong, login->peer, host_.environment.loop.clock().now() + host_.consensus.request_timeout(),
+      SideWork::Kind::kLong, login->peer, parts_.environment.loop.clock().now() + parts_.consensus.request_timeout(),
       [matches, password = login->password, hashed, cost = cost_] {
         *matches = auth::password_matches(password, hashed, cost);
       },

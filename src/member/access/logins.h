@@ -26,7 +26,7 @@ class Logins {
   static constexpr size_t kWaitingMax = 50'000;
 
   // `secret` is random and private to this process.
-  Logins(const AccessHost& host, const auth::Store& store, SideWork& side_work, Tokens& tokens, std::string secret);
+  Logins(const AccessParts& parts, const auth::Store& store, SideWork& side_work, Tokens& tokens, std::string secret);
 
   // `done` receives the fields of an AuthenticateResponse, or etcd's error. `peer` is the client's address.
   using Done = std::function<void(Outcome)>;
@@ -50,7 +50,7 @@ class Logins {
   void refuse(const LoginPtr& login, const base::Status& why) const;
   std::string new_salt();
 
-  const AccessHost& host_;
+  const AccessParts& parts_;
   const auth::Store& store_;
   SideWork& side_work_;
   Tokens& tokens_;

@@ -29,10 +29,10 @@ Result<Index> read_enabled_at(const storage::Backend& backend) {
   return Index(row->has_value() && (*row)->size() == sizeof(uint64_t) ? base::load_be64((*row)->data()) : 0);
 }
 
-Outcome token_outcome(const AccessHost& host, const std::string& token) {
+Outcome token_outcome(const AccessParts& parts, const std::string& token) {
   etcdserverpb::AuthenticateResponse response;
   response.set_token(token);
-  return {Status(), host.current_revision(), response.SerializeAsString()};
+  return {Status(), parts.current_revision(), response.SerializeAsString()};
 }
 
 std::chrono::seconds simple_token_ttl(const cluster::Config& config) {
@@ -50,14 +50,14 @@ class IssueWaiter final : public Waiter {
 
 }  // namespace
 
-Tokens::Tokens(const AccessHost& host, const auth::Store& store, SideWork& side_work)
-    : host_(host), store_(store), side_work_(side_work), simple_(store, host.cluster_id, simple_token_ttl(host.config)) {}
+Tokens::Tokens(const AccessParts& parts, const auth::Store& store, SideWork& side_work)
+    : parts_(parts), store_(store), side_work_(side_work), simple_(store, parts.cluster_id, simple_token_ttl(parts.config)) {}
 
-base::Duration Tokens::ttl() const { return kind_ == Kind::kJwt ? jwt_options_.ttl : simple_token_ttl(host_.config); }
+base::Duration Tokens::ttl() const { return kind_ == Kind::kJwt ? jwt_options_.ttl : simple_token_ttl(parts_.config); }
 
 std::string Tokens::description() const {
   if (kind_ != Kind::kJwt) return kind_ == Kind::kSimple ? "simple" : "none";
-  return "jwt with the " + jwt_options_.sign_method + " key " + jwt_->fingerprint(base::hex(host_.cluster_id));
+  return "jwt with the " + jwt_options_.sign_method + " key " + jwt_->fingerprint(base::hex(parts_.cluster_id));
 }
 
 Result<Tokens::Keys> Tokens::read_keys(const auth::JwtOptions& options) {
@@ -73,7 +73,7 @@ Result<Tokens::Keys> Tokens::read_keys(const auth::JwtOptions& options) {
 }
 
 Status Tokens::open() {
-  const std::string& flag = host_.config.auth_token;
+  const std::string& flag = parts_.config.auth_token;
   if (flag.empty()) kind_ = Kind::kNone;
   if (!flag.starts_with("jwt,")) return {};
   kind_ = Kind::kJwt;
@@ -95,12 +95,12 @@ Status Tokens::open() {
 Status Tokens::on_recover(Index applied) {
   time_ = time();
   oldest_revision_ = store_.revision();
-  const Result<Index> stored = read_enabled_at(host_.backend);
+  const Result<Index> stored = read_enabled_at(parts_.backend);
   if (!stored.ok()) return stored.status();
   if (*stored <= applied) {
     simple_.set_enabled_at(*stored);
   } else {  // A restore started a new log.
-    storage::erase_row(host_.backend, storage::Bucket::kMeta, kEnabledAtRow);
+    storage::erase_row(parts_.backend, storage::Bucket::kMeta, kEnabledAtRow);
   }
   return {};
 }
@@ -113,13 +113,13 @@ void Tokens::set_enabled_at(Index index) {
 void Tokens::on_enable(Index index) {
   std::string row;
   base::append_be64(row, index.value());
-  storage::put_row(host_.backend, storage::Bucket::kMeta, kEnabledAtRow, row);
+  storage::put_row(parts_.backend, storage::Bucket::kMeta, kEnabledAtRow, row);
   set_enabled_at(index);
 }
 
 // Auth may have been disabled and enabled again in the entries that this member missed.
 Status Tokens::on_snapshot(bool was_enabled, Index index) {
-  const Result<Index> stored = read_enabled_at(host_.backend);
+  const Result<Index> stored = read_enabled_at(parts_.backend);
   if (!stored.ok()) return stored.status();
   if (!store_.enabled()) {
     simple_.clear();
@@ -174,11 +174,11 @@ void Tokens::reload_keys() {
 }
 
 auth::SimpleTokens::Time Tokens::time() const {
-  const base::Clock& clock = host_.environment.loop.clock();
+  const base::Clock& clock = parts_.environment.loop.clock();
   return {clock.now(), clock.unix_ns() / 1'000'000'000};
 }
 
-base::Instant Tokens::deadline() const { return host_.environment.loop.clock().now() + host_.consensus.request_timeout(); }
+base::Instant Tokens::deadline() const { return parts_.environment.loop.clock().now() + parts_.consensus.request_timeout(); }
 
 // --- verification ---
 
@@ -200,7 +200,7 @@ std::optional<Status> Tokens::find(std::string_view token, auth::Identity* who) 
     who->revision = store_.revision();
     return Status();
   }
-  const auth::SimpleTokens::Lookup found = simple_.find(token, host_.applied_index(), time_);
+  const auth::SimpleTokens::Lookup found = simple_.find(token, parts_.consensus.applied_index(), time_);
   if (found.state == auth::SimpleTokens::State::kNotApplied) return std::nullopt;
   if (found.state == auth::SimpleTokens::State::kInvalid) return auth::errors::bad_token();
   who->user = found.user;
@@ -220,7 +220,7 @@ Tokens::IdentityResult Tokens::identity_from_claims(const auth::JwtClaims& claim
 void Tokens::find_later(std::string token, std::string_view peer, std::function<void(IdentityResult)> done) {
   if (kind_ == Kind::kSimple) {
     // If the token is real, its entry is committed, and the barrier waits until it is applied.
-    return host_.consensus.linearizable_barrier([this, token = std::move(token), done = std::move(done)](const Status& read) {
+    return parts_.consensus.linearizable_barrier([this, token = std::move(token), done = std::move(done)](const Status& read) {
       auth::Identity who;
       const Status status = read.ok() ? find(token, &who).value_or(auth::errors::bad_token()) : read;
       done(status.ok() ? IdentityResult(std::move(who)) : IdentityResult(status));
@@ -253,8 +253,8 @@ void Tokens::issue(const std::string& user, std::string_view peer, std::function
     etcdserverpb::InternalAuthenticateRequest request;
     request.set_name(user);
     request.set_simple_token(simple_.make_prefix(user, time().unix_s));
-    return host_.propose_own(wire::Op::kAuthenticate, request.SerializeAsString(),
-                             std::make_unique<IssueWaiter>(std::move(done)));
+    return parts_.consensus.propose_own(wire::Op::kAuthenticate, request.SerializeAsString(),
+                                        std::make_unique<IssueWaiter>(std::move(done)));
   }
   const std::chrono::seconds ttl = std::chrono::duration_cast<std::chrono::seconds>(jwt_options_.ttl);
   const auth::JwtClaims claims{user, store_.revision(), time().unix_s + ttl.count()};
@@ -264,7 +264,7 @@ void Tokens::issue(const std::string& user, std::string_view peer, std::function
       [this, token, done = std::move(done)](const Status& job_status) {
         const Status result = job_status.ok() ? token->status() : job_status;
         if (!result.ok()) return done({result, 0, {}});
-        done(token_outcome(host_, **token));
+        done(token_outcome(parts_, **token));
       });
 }
 

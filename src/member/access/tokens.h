@@ -27,7 +27,7 @@ class Tokens {
 
   using IdentityResult = base::Result<auth::Identity>;
 
-  Tokens(const AccessHost& host, const auth::Store& store, SideWork& side_work);
+  Tokens(const AccessParts& parts, const auth::Store& store, SideWork& side_work);
 
   // The lifetime of a new token.
   base::Duration ttl() const;
@@ -72,7 +72,7 @@ class Tokens {
   auth::SimpleTokens::Time time() const;
   base::Instant deadline() const;
 
-  const AccessHost& host_;
+  const AccessParts& parts_;
   const auth::Store& store_;
   SideWork& side_work_;
   Kind kind_ = Kind::kSimple;

@@ -173,11 +173,11 @@ void Admission::leave_lane(const Slot::Hold& hold) {
 
 // --- starting requests ---
 
-Admission::Admission(base::Loop& loop, Metrics& metrics, Owner owner, size_t budget_bytes, base::Duration wait_timeout)
-    : loop_(loop),
-      clock_(loop.clock()),
-      metrics_(metrics),
-      owner_(std::move(owner)),
+Admission::Admission(Parts parts, size_t budget_bytes, base::Duration wait_timeout)
+    : loop_(parts.loop),
+      clock_(loop_.clock()),
+      metrics_(parts.metrics),
+      parts_(std::move(parts)),
       wait_timeout_(wait_timeout),
       budget_(std::make_shared<rpc::MemoryBudget>(budget_bytes)) {
   for (size_t i = 0; i < kLanes; ++i) {
@@ -194,14 +194,14 @@ bool Admission::has_room(const LaneState& state) const {
   if (limits.running_per_flow > 0) return true;  // flow_may_run() decides.
   if (state.running.requests >= limits.running_requests || state.running.bytes >= limits.running_bytes) return false;
   if (state.lane != Lane::kWrite) return true;
-  if (state.running.requests >= kBackloggedWritesMax && owner_.apply_backlog() >= kApplyBacklogMax) return false;
-  return owner_.has_room_for_writes();
+  if (state.running.requests >= kBackloggedWritesMax && parts_.apply_backlog() >= kApplyBacklogMax) return false;
+  return parts_.has_room_for_writes();
 }
 
 bool Admission::flow_may_run(const LaneState& state, const Demand& demand) const {
   if (demand.is_built_whole && demand.connection != nullptr && demand.connection->has_response_backlog()) return false;
   const bool is_large_write = state.lane == Lane::kWrite && demand.bytes > kSmallWriteBytes;
-  if (is_large_write && owner_.store_room_bytes() < state.running.bytes + kStoreReserveBytes) return false;
+  if (is_large_write && parts_.store_room_bytes() < state.running.bytes + kStoreReserveBytes) return false;
   if (state.lane == Lane::kWrite && !deferred_by_flow_.empty()) {
     const auto deferred = deferred_by_flow_.find(flow_of(demand));
     if (deferred != deferred_by_flow_.end() && deferred->second >= kDeferredPerFlowMax) return false;
@@ -305,11 +305,11 @@ Status Admission::reason_to_drop(const Job& job, base::Instant now) const {
   if (stopped_) return errors::stopped();
   if (job.abandoned()) return cancelled_by_client();
   const bool overdue = now - job.queued_at_ >= wait_timeout_;
-  if (!owner_.has_leader()) {
+  if (!parts_.has_leader()) {
     if (job.needs_leader()) return errors::no_leader();
     if (overdue) return errors::timeout();
   }
-  if (overdue && job.demand_.lane == Lane::kWrite && !owner_.has_room_for_writes()) return errors::too_many_requests();
+  if (overdue && job.demand_.lane == Lane::kWrite && !parts_.has_room_for_writes()) return errors::too_many_requests();
   return {};
 }
 

@@ -69,8 +69,9 @@ inline constexpr uint64_t kRowCost = 32;
 
 class Admission {
  public:
-  // The state of the member.
-  struct Owner {
+  struct Parts {
+    base::Loop& loop;
+    Metrics& metrics;
     std::function<bool()> has_leader;
     std::function<bool()> has_room_for_writes;
     std::function<uint64_t()> apply_backlog;   // committed entries that are not applied yet
@@ -120,7 +121,7 @@ class Admission {
   };
 
   // `wait_timeout`: how long a request waits for a member that cannot serve it.
-  Admission(base::Loop& loop, Metrics& metrics, Owner owner, size_t budget_bytes, base::Duration wait_timeout);
+  Admission(Parts parts, size_t budget_bytes, base::Duration wait_timeout);
   ~Admission();
   Admission(const Admission&) = delete;
   Admission& operator=(const Admission&) = delete;
@@ -190,7 +191,7 @@ class Admission {
   base::Loop& loop_;
   const base::Clock& clock_;
   Metrics& metrics_;
-  const Owner owner_;
+  const Parts parts_;
   const base::Duration wait_timeout_;
   const std::shared_ptr<rpc::MemoryBudget> budget_;
   std::vector<std::unique_ptr<AttachedCall>> idle_calls_;

@@ -175,7 +175,7 @@ void AutoMember::change_membership(const std::shared_ptr<Join>& join) {
 // --- promoting this member ---
 
 void AutoMember::tick() {
-  if (parts_.is_stopping()) return;
+  if (parts_.consensus.stopping()) return;
   parts_.environment.loop.after(kAutoTickInterval, [this] { tick(); });
   warn_without_quorum();
   if (now() >= next_look_) look_for_later_incarnation();
@@ -204,7 +204,8 @@ void AutoMember::propose_promotion() {
     base::log::warn("failed to promote this member; will retry", {{"local-member-id", id}, {"error", promoted}});
   };
   const std::string context = cluster::promotion_json(self());
-  parts_.propose_conf_change(
+  // This bypasses the checks of Reconfiguration.
+  parts_.consensus.propose_conf_change(
       {0, raft::ConfChangeType::kAddNode, self(), context},
       std::make_unique<PromotionWaiter>(parts_.environment.loop.clock(), parts_.consensus.request_timeout(), done));
 }
@@ -234,7 +235,7 @@ void AutoMember::look_for_later_incarnation() {
   for (const auto& [id, member] : parts_.membership.members()) {
     if (id == self() || member.peer_urls.empty() || parts_.environment.peers->active_since(id)) continue;
     request_report(member, [this, urls = member.peer_urls](const Result<peer::Answer>& answer) {
-      if (!parts_.is_stopping()) leave_if_superseded(urls, answer);
+      if (!parts_.consensus.stopping()) leave_if_superseded(urls, answer);
     });
   }
 }

@@ -44,10 +44,7 @@ class AutoMember {
     const RaftDriver& driver;
     Reconfiguration& reconfiguration;
     Consensus& consensus;
-    std::function<bool()> is_stopping;
     std::function<void()> leave;  // stops this member as a removal does
-    // Bypasses the checks of Reconfiguration. Fills in the change's id.
-    std::function<void(raft::ConfChange, std::unique_ptr<Waiter>)> propose_conf_change;
   };
 
   // The core loop must not run after this or one of its parts is destroyed.

@@ -19,8 +19,7 @@ int64_t difference(uint64_t now, uint64_t before) { return static_cast<int64_t>(
 
 }  // namespace
 
-Defragmenter::Defragmenter(const Environment& environment, const cluster::Config& config, storage::Engine& engine, Hooks hooks)
-    : environment_(environment), config_(config), engine_(engine), hooks_(std::move(hooks)) {}
+Defragmenter::Defragmenter(Parts parts) : parts_(std::move(parts)) {}
 
 Defragmenter::~Defragmenter() = default;
 
@@ -31,20 +30,20 @@ void Defragmenter::run(Done done) {
   if (running_) return;
   running_ = true;
   environment_.metrics.defrag_inflight.set(1);
-  hooks_.when_compacted([this](const Status&) {
+  parts_.when_compacted([this](const Status&) {
     if (!stopped_) begin();
   });
 }
 
 // Value files are left out: ValueLogGc reclaims their space.
 uint64_t Defragmenter::dead_bytes() const {
-  const uint64_t apart = engine_.apart_bytes(), rows = hooks_.size_bytes() - apart;
-  const uint64_t in_use = hooks_.in_use_bytes();
+  const uint64_t apart = engine_.apart_bytes(), rows = parts_.size_bytes() - apart;
+  const uint64_t in_use = parts_.in_use_bytes();
   return rows - std::min(rows, in_use - std::min(in_use, apart));
 }
 
 void Defragmenter::run_if_worthwhile(bool is_disk_short) {
-  const uint64_t in_use = hooks_.in_use_bytes();
+  const uint64_t in_use = parts_.in_use_bytes();
   const uint64_t worthwhile = is_disk_short ? kDeadBytesMin + in_use / 16 : std::max(kDeadBytesMax, in_use);
   if (running_ || dead_bytes() < worthwhile + unreclaimed_bytes_) return;
   run([](const Status&) {});
@@ -53,7 +52,7 @@ void Defragmenter::run_if_worthwhile(bool is_disk_short) {
 void Defragmenter::run_at_start() {
   const uint64_t threshold = config_.bootstrap_defrag_threshold_megabytes * 1024 * 1024;
   if (threshold == 0) return;
-  const uint64_t size = hooks_.size_bytes(), in_use = hooks_.in_use_bytes();
+  const uint64_t size = parts_.size_bytes(), in_use = parts_.in_use_bytes();
   if (size - in_use < threshold) {
     base::log::info("Skipping defragmentation", {{"current-db-size-bytes", size},
                                                  {"current-db-size", cluster::size_text(size)},
@@ -70,8 +69,8 @@ void Defragmenter::begin() {
   if (const std::optional<std::string> text = FAILPOINT_TEXT(defragOpenFileError))
     return fail(Status(base::Code::kUnknown, *text));
   began_ = environment_.loop.clock().now();
-  size_before_ = hooks_.size_bytes();
-  in_use_before_ = hooks_.in_use_bytes();
+  size_before_ = parts_.size_bytes();
+  in_use_before_ = parts_.in_use_bytes();
   base::log::info("defragmenting", {{"path", path_of(config_)},
                                     {"current-db-size-bytes", size_before_},
                                     {"current-db-size", cluster::size_text(size_before_)},
@@ -137,7 +136,7 @@ void Defragmenter::on_slice() {
 void Defragmenter::finish() {
   FAILPOINT(defragBeforeRename);
   const base::Duration took = environment_.loop.clock().now() - began_;
-  const uint64_t size = hooks_.size_bytes(), in_use = hooks_.in_use_bytes();
+  const uint64_t size = parts_.size_bytes(), in_use = parts_.in_use_bytes();
   unreclaimed_bytes_ = size - in_use;
   environment_.metrics.defrag_inflight.set(0);
   environment_.metrics.defrag_duration.observe_ns(took.count());

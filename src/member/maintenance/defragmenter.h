@@ -30,15 +30,17 @@ inline constexpr size_t kDefragmentsWaitingMax = 64;
 class Defragmenter {
  public:
   using Done = std::function<void(const base::Status&)>;
-  struct Hooks {
+  struct Parts {
+    const cluster::Config& config;
+    const Environment& environment;
+    storage::Engine& engine;
     std::function<uint64_t()> size_bytes;    // of the database, as reported to clients
     std::function<uint64_t()> in_use_bytes;  // likewise
     // Calls its argument once all compactions applied so far are durable.
     std::function<void(Done)> when_compacted;
   };
 
-  // `environment`, `config` and `engine` outlive this object.
-  Defragmenter(const Environment& environment, const cluster::Config& config, storage::Engine& engine, Hooks hooks);
+  explicit Defragmenter(Parts parts);
   ~Defragmenter();
   Defragmenter(const Defragmenter&) = delete;
   Defragmenter& operator=(const Defragmenter&) = delete;
@@ -64,10 +66,10 @@ class Defragmenter {
   void fail(const base::Status& error);  // the engine's contents are unchanged
   void notify_waiters(const base::Status& status);
 
-  const Environment& environment_;
-  const cluster::Config& config_;
-  storage::Engine& engine_;
-  const Hooks hooks_;
+  const Parts parts_;
+  const Environment& environment_ = parts_.environment;
+  const cluster::Config& config_ = parts_.config;
+  storage::Engine& engine_ = parts_.engine;
   std::vector<Done> waiting_;
   std::unique_ptr<storage::Slices> slices_;  // not null while ranges are being rewritten
   base::Instant began_{};

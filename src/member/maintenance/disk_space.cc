@@ -41,17 +41,14 @@ uint64_t writable_bytes(const DiskFacts& facts) {
   return facts.wal_free_bytes > facts.segment_bytes ? for_store : within_segment;
 }
 
-DiskSpace::DiskSpace(const cluster::Config& config, const Environment& environment, Hooks hooks)
-    : config_(config), environment_(environment), hooks_(std::move(hooks)) {}
-
 void DiskSpace::tick(base::Instant now) {
   if (measuring_ || (now < measure_at_ && has_room_for(kMeasureEachTickBelowBytes))) return;
   measuring_ = true;
   measure_at_ = now + kDiskCheckInterval;
   const auto facts = std::make_shared<DiskFacts>();
-  facts->store_used_bytes = hooks_.store_used_bytes();
+  facts->store_used_bytes = parts_.store_used_bytes();
   facts->segment_bytes = datadir::wal_options(config_).segment_bytes;
-  facts->segment_left_bytes = hooks_.segment_left_bytes();
+  facts->segment_left_bytes = parts_.segment_left_bytes();
   environment_.engine_writer().submit([this, facts] { measure_disk(environment_.files, config_, *facts); },
                                       [this, facts, written = written_since_] {
                                         written_before_ = written;
@@ -66,7 +63,7 @@ void DiskSpace::on_measured(const DiskFacts& facts) {
   const base::Instant now = environment_.loop.clock().now();
   if (facts.wal_free_bytes >= storage::kWalShortDiskSegments * facts.segment_bytes || now < shrink_at_) return;
   shrink_at_ = now + kDiskCheckInterval;
-  hooks_.shrink_wal();
+  parts_.shrink_wal();
 }
 
 }  // namespace member

@@ -27,16 +27,15 @@ uint64_t writable_bytes(const DiskFacts& facts);
 
 class DiskSpace {
  public:
-  struct Hooks {
+  struct Parts {
+    const cluster::Config& config;
+    const Environment& environment;
     std::function<uint64_t()> store_used_bytes;
     std::function<uint64_t()> segment_left_bytes;
     std::function<void()> shrink_wal;  // called once a second while the WAL's disk is short
-    std::function<bool()> leads;       // false during a transfer of the leadership
-    std::function<void()> hand_over;   // transfers the leadership
   };
 
-  // What the references point to outlives this.
-  DiskSpace(const cluster::Config& config, const Environment& environment, Hooks hooks);
+  explicit DiskSpace(Parts parts) : parts_(std::move(parts)) {}
 
   // True until the first measurement, and if the disk cannot be measured.
   bool has_room_for(uint64_t bytes) const { return written_before_ + written_since_ + bytes < writable_; }
@@ -46,9 +45,9 @@ class DiskSpace {
  private:
   void on_measured(const DiskFacts& facts);
 
-  const cluster::Config& config_;
-  const Environment& environment_;
-  const Hooks hooks_;
+  const Parts parts_;
+  const cluster::Config& config_ = parts_.config;
+  const Environment& environment_ = parts_.environment;
   uint64_t writable_ = UINT64_MAX;
   // The last measurement may have missed what was applied in the interval before it, since commits lag.
   uint64_t written_before_ = 0, written_since_ = 0;

@@ -41,18 +41,10 @@ std::string DivergenceState::text() const {
   return {};
 }
 
-DivergenceMonitor::DivergenceMonitor(const cluster::Config& config, const Environment& environment,
-                                     const cluster::Membership& membership, const mvcc::Store& store,
-                                     const AppliedChecksums& checksums, const Consensus& consensus, Owner& owner)
-    : config_(config),
-      environment_(environment),
-      membership_(membership),
-      store_(store),
-      checksums_(checksums),
-      consensus_(consensus),
-      owner_(owner),
-      verdict_(environment.files, environment.loop, io::join(config.member_dir() + "/store", kDivergenceFile)),
-      copy_(environment.files, environment.loop, io::join(config.member_dir() + "/store", datadir::kCopyVerdictFile)) {}
+DivergenceMonitor::DivergenceMonitor(Parts parts)
+    : parts_(std::move(parts)),
+      verdict_(environment_.files, environment_.loop, io::join(config_.member_dir() + "/store", kDivergenceFile)),
+      copy_(environment_.files, environment_.loop, io::join(config_.member_dir() + "/store", datadir::kCopyVerdictFile)) {}
 
 void DivergenceMonitor::start() {
   if (environment_.members == nullptr) return;
@@ -329,7 +321,7 @@ void DivergenceMonitor::request_hashes(HashPoint point) {
   // For the compacted revision itself a member may answer with a cached hash from before that compaction; for 0 it never does.
   const int64_t revision = point.revision > store_.compact_revision() ? point.revision : 0;
   for (const NodeId id : targets) ask_for_hash(round, id, revision);
-  owner_.hash_kv(revision, [this, round, began = now()](const Result<HashAnswer>& hash) {
+  parts_.maintainer.hash_kv(revision, [this, round, began = now()](const Result<HashAnswer>& hash) {
     if (hash.ok() && hash->revision == round->point.revision) round->own = *hash;
     if (stopped_) return;
     if (--round->pending == 0) return finish_hashes(*round);
@@ -437,7 +429,7 @@ void DivergenceMonitor::set_state(DivergenceState state, const char* evidence) {
   if (has_diverged()) {
     base::log::write_fields(base::log::Level::kError, "this member's data differs from the majority; refusing client requests",
                             fields);
-    return owner_.on_diverged();
+    return parts_.on_diverged();
   }
   const std::string remedy =
       "it sends no snapshots meanwhile; start any member that is down; if that does not decide, remove the wrong members, or "

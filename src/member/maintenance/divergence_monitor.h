@@ -60,19 +60,19 @@ class DivergenceMonitor {
   // Without a leader nothing can be compared. Snapshots for a repair wait this long for an election.
   static constexpr base::Duration kLeaderWaitMax = std::chrono::seconds(5);
 
-  class Owner {
-   public:
-    virtual void hash_kv(int64_t revision, std::function<void(const base::Result<HashAnswer>&)> done) = 0;
+  struct Parts {
+    const cluster::Config& config;
+    const Environment& environment;
+    const cluster::Membership& membership;
+    const mvcc::Store& store;
+    const AppliedChecksums& checksums;
+    const Consensus& consensus;
+    Maintainer& maintainer;
     // Called once.
-    virtual void on_diverged() = 0;
-
-   protected:
-    ~Owner() = default;
+    std::function<void()> on_diverged;
   };
 
-  // All arguments outlive this.
-  DivergenceMonitor(const cluster::Config& config, const Environment& environment, const cluster::Membership& membership,
-                    const mvcc::Store& store, const AppliedChecksums& checksums, const Consensus& consensus, Owner& owner);
+  explicit DivergenceMonitor(Parts parts);
 
   // Before the first entry is applied.
   void start();
@@ -142,13 +142,13 @@ class DivergenceMonitor {
   void set_state(DivergenceState state, const char* evidence);
   void save_verdict();
 
-  const cluster::Config& config_;
-  const Environment& environment_;
-  const cluster::Membership& membership_;
-  const mvcc::Store& store_;
-  const AppliedChecksums& checksums_;
-  const Consensus& consensus_;
-  Owner& owner_;
+  const Parts parts_;
+  const cluster::Config& config_ = parts_.config;
+  const Environment& environment_ = parts_.environment;
+  const cluster::Membership& membership_ = parts_.membership;
+  const mvcc::Store& store_ = parts_.store;
+  const AppliedChecksums& checksums_ = parts_.checksums;
+  const Consensus& consensus_ = parts_.consensus;
 
   DivergenceState state_;
   std::set<base::NodeId> opponents_;  // of the dispute

@@ -8,6 +8,7 @@
 #include "base/log.h"
 #include "cluster/member_client.h"
 #include "member/maintenance/corruption_checker.h"
+#include "member/maintenance/divergence_monitor.h"
 #include "mvcc/request.h"
 #include "mvcc/store.h"
 
@@ -89,9 +90,9 @@ void GoComparison::stop() {
 void GoComparison::check() {
   if (running_ || consensus_.leader() == base::kNoNode || membership_.find(membership_.self()) == nullptr) return;
   const auto round = std::make_shared<Round>();
-  round->voters = hooks_.go_voters();
+  round->voters = parts_.divergence.go_voters();
   round->began = environment_.loop.clock().now();
-  round->index = hooks_.applied_index();
+  round->index = consensus_.applied_index();
   round->is_probe = !suspect_ && (round->index == hashed_index_ || round->began < next_hash_at_);
   if (round->voters.empty() || (round->is_probe && round->index == probed_index_)) return;
   running_ = true;
@@ -118,7 +119,7 @@ void GoComparison::begin_hash_round(const RoundPtr& round) {
   round->requested_revision = revision > store_.compact_revision() ? revision : 0;
   // Without any keys, HashKV depends on how far a compaction has got.
   if (store_.keys() == 0 || !store_.is_present(revision)) return visit_next(round);
-  hooks_.hash_kv(*round->requested_revision, [this, round, revision](const Result<HashAnswer>& own) {
+  parts_.maintainer.hash_kv(*round->requested_revision, [this, round, revision](const Result<HashAnswer>& own) {
     if (stopped_) return;
     if (own.ok() && own->revision == revision) round->own = *own;
     visit_next(round);
@@ -200,7 +201,7 @@ void GoComparison::finish_hash_round(const Round& round) {
   suspect_.reset();
   if (is_outvoted(round.results, membership_.voter_count())) {
     stop();
-    return hooks_.on_outvoted(round.index);
+    return parts_.on_outvoted(round.index);
   }
   bool has_match = false;
   for (size_t i = 0; i < round.results.size(); ++i) {

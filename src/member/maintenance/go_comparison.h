@@ -29,6 +29,8 @@
 
 namespace member {
 
+class DivergenceMonitor;
+
 // How another member's data relates to ours.
 struct Comparison {
   enum class Kind { kUnknown, kEqual, kAhead, kBehind, kOtherHash };
@@ -58,18 +60,18 @@ class GoComparison {
   // A client port that refuses us logs each attempt.
   static constexpr base::Duration kMetricsRetryPause = std::chrono::minutes(10);
 
-  struct Hooks {
-    std::function<std::vector<base::NodeId>()> go_voters;
-    std::function<base::Index()> applied_index;
-    std::function<void(int64_t revision, std::function<void(const base::Result<HashAnswer>&)>)> hash_kv;
+  struct Parts {
+    const Environment& environment;
+    const cluster::Membership& membership;
+    const mvcc::Store& store;
+    Consensus& consensus;
+    const DivergenceMonitor& divergence;
+    Maintainer& maintainer;
     // Called once, with the last entry that was applied when the round began.
     std::function<void(base::Index)> on_outvoted;
   };
 
-  // The references outlive this.
-  GoComparison(const Environment& environment, const cluster::Membership& membership, const mvcc::Store& store,
-               Consensus& consensus, Hooks hooks)
-      : environment_(environment), membership_(membership), store_(store), consensus_(consensus), hooks_(std::move(hooks)) {}
+  explicit GoComparison(Parts parts) : parts_(std::move(parts)) {}
 
   void start();
   void stop();
@@ -88,11 +90,11 @@ class GoComparison {
   void finish_probe(const Round& round);
   void finish_hash_round(const Round& round);
 
-  const Environment& environment_;
-  const cluster::Membership& membership_;
-  const mvcc::Store& store_;
-  Consensus& consensus_;
-  const Hooks hooks_;
+  const Parts parts_;
+  const Environment& environment_ = parts_.environment;
+  const cluster::Membership& membership_ = parts_.membership;
+  const mvcc::Store& store_ = parts_.store;
+  Consensus& consensus_ = parts_.consensus;
 
   base::TimerId timer_ = base::kNoTimer;
   bool stopped_ = false;

@@ -42,7 +42,7 @@ class IndexKeeper::Task final : public mvcc::Task {
       keeper_.rows_ = rows_;
     }
     const bool has_rebuilt = kind_ != Kind::kRemoval && !keeper_.rebuild_cause_.ok() && !keeper_.files_.empty();
-    if (has_rebuilt) keeper_.hooks_.on_rebuilt(keeper_.rebuild_cause_);
+    if (has_rebuilt) keeper_.parts_.on_rebuilt(keeper_.rebuild_cause_);
     // A rebuild that cannot write its files is not retried: the index is only a cache.
     if (kind_ != Kind::kRemoval) keeper_.rebuild_cause_ = {};
     if (base::Status damage = keeper_.files_.take_damage(); !damage.ok()) {
@@ -51,7 +51,7 @@ class IndexKeeper::Task final : public mvcc::Task {
     }
     // The commit writes the seal, and schedule_work() follows it.
     const bool has_more_to_do = keeper_.reported_damage_ || !keeper_.rebuild_cause_.ok() || keeper_.files_.has_unused();
-    if (has_rebuilt || has_more_to_do) keeper_.hooks_.request_commit();
+    if (has_rebuilt || has_more_to_do) keeper_.parts_.request_commit();
     return true;
   }
   const base::Status& status() const override { return status_; }
@@ -78,12 +78,10 @@ class IndexKeeper::Task final : public mvcc::Task {
   const base::Status status_;
 };
 
-IndexKeeper::IndexKeeper(const Environment& environment, const mvcc::Store& store, std::string dir, Hooks hooks)
-    : loop_(environment.loop),
-      store_(store),
-      hooks_(std::move(hooks)),
+IndexKeeper::IndexKeeper(Parts parts, std::string dir)
+    : parts_(std::move(parts)),
       options_(g_options),
-      files_(store.backend(), environment.files, std::move(dir), options_) {}
+      files_(store_.backend(), parts_.environment.files, std::move(dir), options_) {}
 
 IndexKeeper::~IndexKeeper() { loop_.cancel(timer_); }
 
@@ -103,14 +101,14 @@ void IndexKeeper::begin_rows() {
 }
 
 void IndexKeeper::schedule_work() {
-  if (!load_damage_.ok()) hooks_.on_rebuilt(std::exchange(load_damage_, {}));
-  if (tasks_ > 0 || hooks_.is_stopping()) return;
-  if (reported_damage_) return hooks_.run_task(std::make_unique<Task>(*this, Task::Kind::kRemoval));
+  if (!load_damage_.ok()) parts_.on_rebuilt(std::exchange(load_damage_, {}));
+  if (tasks_ > 0 || parts_.consensus.stopping()) return;
+  if (reported_damage_) return parts_.run_task(std::make_unique<Task>(*this, Task::Kind::kRemoval));
   const bool writes = !rebuild_cause_.ok() || files_.needs_urgent_merge() ||
                       (store_.versions() >= options_.rows_min && unsaved_rows() >= options_.run_rows);
   if (!writes && !files_.has_unused()) return;
   // Watchers that are catching up on these rows have priority for a limited time.
-  if (writes && postponements_ < kPostponementsMax && hooks_.are_watchers_busy()) {
+  if (writes && postponements_ < kPostponementsMax && parts_.are_watchers_busy()) {
     if (timer_ != base::kNoTimer) return;
     timer_ = loop_.after(kPostponementDelay, [this] {
       timer_ = base::kNoTimer;
@@ -120,7 +118,7 @@ void IndexKeeper::schedule_work() {
     return;
   }
   postponements_ = 0;
-  hooks_.run_task(std::make_unique<Task>(*this, writes ? Task::Kind::kRowsAndMerge : Task::Kind::kRemoval));
+  parts_.run_task(std::make_unique<Task>(*this, writes ? Task::Kind::kRowsAndMerge : Task::Kind::kRemoval));
 }
 
 void IndexKeeper::rebuild(uint32_t number, const base::Status& damage) {

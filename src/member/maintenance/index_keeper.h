@@ -9,6 +9,7 @@
 #include <string>
 
 #include "base/loop.h"
+#include "member/consensus.h"
 #include "member/environment.h"
 #include "member/maintenance/index_files.h"
 
@@ -21,19 +22,21 @@ namespace member {
 
 class IndexKeeper {
  public:
-  struct Hooks {
+  struct Parts {
+    const Environment& environment;
+    const mvcc::Store& store;
+    const Consensus& consensus;
     // Queues a task. Tasks and compactions run one at a time.
     std::function<void(std::unique_ptr<mvcc::Task>)> run_task;
     // Requests a commit even if nothing changed, so that the new seal is written.
     std::function<void()> request_commit;
     std::function<bool()> are_watchers_busy;
-    std::function<bool()> is_stopping;
     // Damaged files have been replaced from the store's rows.
     std::function<void(const base::Status& damage)> on_rebuilt;
   };
 
-  // `dir` holds the files. `environment` and `store` outlive this object.
-  IndexKeeper(const Environment& environment, const mvcc::Store& store, std::string dir, Hooks hooks);
+  // `dir` holds the files.
+  IndexKeeper(Parts parts, std::string dir);
   ~IndexKeeper();
   IndexKeeper(const IndexKeeper&) = delete;
   IndexKeeper& operator=(const IndexKeeper&) = delete;
@@ -60,9 +63,9 @@ class IndexKeeper {
   uint64_t unsaved_rows() const;
   void begin_rows();
 
-  base::Loop& loop_;
-  const mvcc::Store& store_;
-  const Hooks hooks_;
+  const Parts parts_;
+  base::Loop& loop_ = parts_.environment.loop;
+  const mvcc::Store& store_ = parts_.store;
   const IndexOptions options_;
   IndexFiles files_;
   std::optional<DamagedFile> reported_damage_;  // by rebuild(), until a task takes it

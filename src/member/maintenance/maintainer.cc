@@ -42,9 +42,7 @@ struct Maintainer::Work {
   base::Instant began{};
 };
 
-Maintainer::Maintainer(const cluster::Config& config, const Environment& environment, mvcc::Store& store,
-                       EngineCommits& commits, Owner& owner)
-    : config_(config), environment_(environment), store_(store), commits_(commits), owner_(owner) {}
+Maintainer::Maintainer(Parts parts) : parts_(std::move(parts)) {}
 
 // A stream may hold its export longer than the store lives.
 Maintainer::~Maintainer() {
@@ -97,7 +95,7 @@ void Maintainer::hash_kv(int64_t revision, std::function<void(const Result<HashA
 
 void Maintainer::hash_database(std::function<void(const Result<DatabaseHashAnswer>&)> done) {
   if (stopped_) return done(errors::stopped());
-  if (owner_.is_mid_entry()) {
+  if (parts_.consensus.is_mid_entry()) {
     environment_.loop.after(kRetryDelay, [this, done = std::move(done)] { hash_database(done); });
     return;
   }
@@ -127,7 +125,7 @@ bool Maintainer::has_room_for_export() {
 Result<std::shared_ptr<DatabaseExport>> Maintainer::open_export() {
   if (stopped_) return errors::stopped();
   if (!has_room_for_export()) return errors::too_many_requests();
-  if (owner_.is_mid_entry()) return Status(base::Code::kUnavailable, "etcdserver: an entry is being applied");
+  if (parts_.consensus.is_mid_entry()) return Status(base::Code::kUnavailable, "etcdserver: an entry is being applied");
   auto opened = std::make_shared<DatabaseExport>(commits_.applied_view());
   exports_.push_back(opened);
   return opened;
@@ -165,7 +163,7 @@ void Maintainer::next() {
     running_ = std::move(queue_.front());
     queue_.pop_front();
     if (running_->task == nullptr) {
-      if (std::unique_ptr<mvcc::Task> before = owner_.prepare_compaction()) {
+      if (std::unique_ptr<mvcc::Task> before = parts_.prepare_compaction()) {
         queue_.push_front(std::exchange(running_, std::make_unique<Work>()));
         running_->task = std::move(before);
         break;
@@ -243,7 +241,7 @@ void Maintainer::finish() {
     metrics.compaction_total_ms.observe(static_cast<double>(took.count()) / 1e6);
     metrics.compaction_keys.add(work->compaction->erased());
     metrics.compaction_last.set(static_cast<double>(environment_.loop.clock().unix_ns() / 1'000'000'000));
-    const uint64_t size = owner_.db_size_bytes(), in_use = owner_.db_size_in_use_bytes();
+    const uint64_t size = parts_.db_size_bytes(), in_use = parts_.db_size_in_use_bytes();
     base::log::info("finished scheduled compaction", {{"compact-revision", work->compaction->revision()},
                                                       base::log::Field::duration("took", took.count()),
                                                       {"number-of-keys-compacted", work->compaction->erased()},
@@ -253,7 +251,7 @@ void Maintainer::finish() {
                                                       {"current-db-size-in-use-bytes", in_use},
                                                       {"current-db-size-in-use", cluster::size_text(in_use)}});
     settle();
-    owner_.on_compacted();
+    parts_.on_compacted();
   }
   next();
 }

@@ -10,6 +10,7 @@
 #include <vector>
 
 #include "base/status.h"
+#include "member/consensus.h"
 #include "member/environment.h"
 
 namespace base::metrics {
@@ -50,25 +51,21 @@ inline constexpr size_t kExportsMax = 8;
 
 class Maintainer {
  public:
-  // The rest of the member.
-  class Owner {
-   public:
-    // An entry is partly applied, so the store is not a consistent snapshot.
-    virtual bool is_mid_entry() const = 0;
+  struct Parts {
+    const cluster::Config& config;
+    const Environment& environment;
+    mvcc::Store& store;
+    EngineCommits& commits;
+    const Consensus& consensus;
     // A task that must run before the next physical compaction; null: none.
-    virtual std::unique_ptr<mvcc::Task> prepare_compaction() = 0;
+    std::function<std::unique_ptr<mvcc::Task>()> prepare_compaction;
     // A physical compaction has finished.
-    virtual void on_compacted() = 0;
-    virtual uint64_t db_size_bytes() const = 0;
-    virtual uint64_t db_size_in_use_bytes() const = 0;
-
-   protected:
-    ~Owner() = default;
+    std::function<void()> on_compacted;
+    std::function<uint64_t()> db_size_bytes;
+    std::function<uint64_t()> db_size_in_use_bytes;
   };
 
-  // All arguments outlive this.
-  Maintainer(const cluster::Config& config, const Environment& environment, mvcc::Store& store, EngineCommits& commits,
-             Owner& owner);
+  explicit Maintainer(Parts parts);
   ~Maintainer();
   Maintainer(const Maintainer&) = delete;
   Maintainer& operator=(const Maintainer&) = delete;
@@ -118,11 +115,11 @@ class Maintainer {
   void settle();
   void submit(std::unique_ptr<Work> work);
 
-  const cluster::Config& config_;
-  const Environment& environment_;
-  mvcc::Store& store_;
-  EngineCommits& commits_;
-  Owner& owner_;
+  const Parts parts_;
+  const cluster::Config& config_ = parts_.config;
+  const Environment& environment_ = parts_.environment;
+  mvcc::Store& store_ = parts_.store;
+  EngineCommits& commits_ = parts_.commits;
   BackupService* backup_ = nullptr;
   std::deque<std::unique_ptr<Work>> queue_;
   std::unique_ptr<Work> running_;

@@ -33,22 +33,14 @@ AlarmRequest no_space_request(NodeId member, AlarmRequest::AlarmAction action) {
 
 }  // namespace
 
-Quota::Quota(const cluster::Config& config, const Environment& environment, const cluster::Membership& membership,
-             const Alarms& alarms, Consensus& consensus, DiskSpace::Hooks hooks)
-    : limit_bytes_(config.quota_backend_bytes == 0 ? cluster::kQuotaBytesDefault : config.quota_backend_bytes),
-      environment_(environment),
-      membership_(membership),
-      alarms_(alarms),
-      consensus_(consensus),
-      used_bytes_(hooks.store_used_bytes),
-      leads_(hooks.leads),
-      hand_over_(hooks.hand_over),
-      disk_(config, environment, std::move(hooks)) {}
+Quota::Quota(Parts parts)
+    : parts_(std::move(parts)),
+      limit_bytes_(parts_.config.quota_backend_bytes == 0 ? cluster::kQuotaBytesDefault : parts_.config.quota_backend_bytes) {}
 
 bool Quota::has_room_for(uint64_t bytes) const { return is_below_limit(bytes) && (!guards_disk_ || disk_.has_room_for(bytes)); }
 
 bool Quota::is_below_limit(uint64_t bytes) const {
-  return limit_bytes_ < 0 || used_bytes_() + bytes < static_cast<uint64_t>(limit_bytes_);
+  return limit_bytes_ < 0 || parts_.disk.store_used_bytes() + bytes < static_cast<uint64_t>(limit_bytes_);
 }
 
 // --- raising the alarm ---
@@ -74,7 +66,7 @@ void Quota::raise_alarm() {
   may_clear_own_ = true;
   const bool is_disk = !disk_.has_room_for(refused_cost_ + kDiskMarginBytes);
   base::log::warn(is_disk ? "the disk is nearly full; raising alarm" : "message exceeded backend quota; raising alarm",
-                  {{"quota-size-bytes", limit_bytes_}, {"backend-size-in-use-bytes", used_bytes_()}});
+                  {{"quota-size-bytes", limit_bytes_}, {"backend-size-in-use-bytes", parts_.disk.store_used_bytes()}});
   const AlarmRequest request = no_space_request(membership_.self(), AlarmRequest::ACTIVATE);
   consensus_.propose_message(wire::Op::kAlarm, request, [this](const Status&) {
     raising_ = false;
@@ -104,9 +96,9 @@ bool Quota::others_form_quorum() const {
 // A leader whose disk is nearly full hands over once. If it leads again, the other disks are probably as full as its own.
 void Quota::update_disk_guard(base::Instant now) {
   guards_disk_ = !others_form_quorum();
-  if (guards_disk_ || disk_.has_room_for(kHandOverBelowBytes) || !leads_()) return;
+  if (guards_disk_ || disk_.has_room_for(kHandOverBelowBytes) || !parts_.leads()) return;
   guards_disk_ = now < std::exchange(next_hand_over_, now + kHandOverInterval);
-  if (!guards_disk_) hand_over_();
+  if (!guards_disk_) parts_.hand_over();
 }
 
 void Quota::tick(base::Instant now) {
@@ -151,9 +143,10 @@ void Quota::try_to_clear(NodeId member, base::Duration recovered_for) {
 
 void Quota::clear(NodeId member) {
   if (consensus_.leader() == base::kNoNode || !alarms_.all().contains({member, AlarmType::kNoSpace})) return;
-  base::log::info(
-      "enough space is free; clearing the NOSPACE alarm",
-      {{"from", base::hex(member.value())}, {"quota-size-bytes", limit_bytes_}, {"backend-size-in-use-bytes", used_bytes_()}});
+  base::log::info("enough space is free; clearing the NOSPACE alarm",
+                  {{"from", base::hex(member.value())},
+                   {"quota-size-bytes", limit_bytes_},
+                   {"backend-size-in-use-bytes", parts_.disk.store_used_bytes()}});
   ++attempts_running_;
   consensus_.propose_message(wire::Op::kAlarm, no_space_request(member, AlarmRequest::DEACTIVATE),
                              [this](const Status&) { --attempts_running_; });

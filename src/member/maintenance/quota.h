@@ -37,9 +37,18 @@ class Quota {
   // Refused writes that wait for the alarm to be applied; further ones are answered at once.
   static constexpr size_t kRefusalsWaitingMax = 10'000;
 
-  // What the references point to outlives this. The store's used bytes exclude what the engine reclaims by itself.
-  Quota(const cluster::Config& config, const Environment& environment, const cluster::Membership& membership,
-        const Alarms& alarms, Consensus& consensus, DiskSpace::Hooks hooks);
+  struct Parts {
+    const cluster::Config& config;
+    const Environment& environment;
+    const cluster::Membership& membership;
+    const Alarms& alarms;
+    Consensus& consensus;
+    DiskSpace::Parts disk;            // The store's used bytes exclude what the engine reclaims by itself.
+    std::function<bool()> leads;      // false during a transfer of the leadership
+    std::function<void()> hand_over;  // transfers the leadership
+  };
+
+  explicit Quota(Parts parts);
 
   int64_t limit_bytes() const { return limit_bytes_; }  // negative: unlimited
   // Whether `bytes` more stay below the limit and fit on the disk.
@@ -65,15 +74,13 @@ class Quota {
   void try_to_clear(base::NodeId member, base::Duration recovered_for);
   void clear(base::NodeId member);
 
+  const Parts parts_;
+  const Environment& environment_ = parts_.environment;
+  const cluster::Membership& membership_ = parts_.membership;
+  const Alarms& alarms_ = parts_.alarms;
+  Consensus& consensus_ = parts_.consensus;
   const int64_t limit_bytes_;
-  const Environment& environment_;
-  const cluster::Membership& membership_;
-  const Alarms& alarms_;
-  Consensus& consensus_;
-  const std::function<uint64_t()> used_bytes_;
-  const std::function<bool()> leads_;
-  const std::function<void()> hand_over_;
-  DiskSpace disk_;
+  DiskSpace disk_{parts_.disk};
   bool guards_disk_ = true;  // a write must fit on this member's disk
   base::Instant next_hand_over_{};
 

@@ -16,20 +16,15 @@ constexpr base::Duration kCorruptAlarmRestartDelay = std::chrono::seconds(10);
 
 }  // namespace
 
-SelfRepair::SelfRepair(const cluster::Config& config, const Environment& environment, const cluster::Membership& membership,
-                       const Alarms& alarms, Health& health, storage::LevelDbEngine* store, Hooks hooks)
-    : config_(config),
-      environment_(environment),
-      membership_(membership),
-      alarms_(alarms),
-      health_(health),
-      hooks_(std::move(hooks)),
-      history_(datadir::load_repair_history(environment.files, config.member_dir())),
-      earlier_mark_(datadir::read_damage_mark(environment.files, config.member_dir())),
-      was_declined_(earlier_mark_ && !config.force_new_cluster && membership.members().size() > 1),
-      scrubber_(config, environment, store, hooks_.saved_index, [this](const ScrubOutcome& outcome) { on_scrubbed(outcome); }) {
-  if (store != nullptr) store->set_damage_handler([this](const base::Status& damage) { on_damage(damage); });
-  environment.metrics.repairs.set_total(history_.total);
+SelfRepair::SelfRepair(Parts parts)
+    : parts_(std::move(parts)),
+      history_(datadir::load_repair_history(environment_.files, config_.member_dir())),
+      earlier_mark_(datadir::read_damage_mark(environment_.files, config_.member_dir())),
+      was_declined_(earlier_mark_ && !config_.force_new_cluster && membership_.members().size() > 1),
+      scrubber_(config_, environment_, parts_.store, parts_.saved_index,
+                [this](const ScrubOutcome& outcome) { on_scrubbed(outcome); }) {
+  if (parts_.store != nullptr) parts_.store->set_damage_handler([this](const base::Status& damage) { on_damage(damage); });
+  environment_.metrics.repairs.set_total(history_.total);
 }
 
 void SelfRepair::set_restart(std::function<void()> restart) {
@@ -135,13 +130,13 @@ void SelfRepair::replace_snap_file(const ScrubOutcome& outcome) {
   // The new snapshot needs a new entry, so an idle member keeps lacking the file. That counts once.
   if (snap_damaged_at_ == outcome.snapshot_index) return;
   snap_damaged_at_ = outcome.snapshot_index;
-  hooks_.take_snapshot(outcome.snapshot_index + 1);
+  parts_.take_snapshot(outcome.snapshot_index + 1);
   on_file_replaced("replacing a .snap file with the next snapshot", outcome.snap);
 }
 
 void SelfRepair::on_scrubbed(const ScrubOutcome& outcome) {
   if (!outcome.store.ok()) on_damage(outcome.store);
-  if (!outcome.index.ok()) hooks_.rebuild_index(outcome.index_file, outcome.index);
+  if (!outcome.index.ok()) parts_.rebuild_index(outcome.index_file, outcome.index);
   if (!outcome.snap.ok()) replace_snap_file(outcome);
   log_damage_ = datadir::cause_of(outcome.log);
   if (outcome.log.ok()) return;

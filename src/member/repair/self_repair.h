@@ -30,15 +30,19 @@ namespace member {
 
 class SelfRepair {
  public:
-  struct Hooks {
+  struct Parts {
+    const cluster::Config& config;
+    const Environment& environment;
+    const cluster::Membership& membership;
+    const Alarms& alarms;
+    Health& health;
+    storage::LevelDbEngine* store;             // null if the engine has no files
     std::function<base::Index()> saved_index;  // the log is written up to here
     std::function<void(uint32_t file, const base::Status& damage)> rebuild_index;
     std::function<void(base::Index)> take_snapshot;  // once that entry is durable
   };
 
-  // All references outlive this. `store` is null if the engine has no files.
-  SelfRepair(const cluster::Config& config, const Environment& environment, const cluster::Membership& membership,
-             const Alarms& alarms, Health& health, storage::LevelDbEngine* store, Hooks hooks);
+  explicit SelfRepair(Parts parts);
 
   // `restart` is called once, for step 3. Without it, damage is only reported.
   void set_restart(std::function<void()> restart);
@@ -69,12 +73,12 @@ class SelfRepair {
   void replace_snap_file(const ScrubOutcome& outcome);
   void restart_if_due(base::Instant now);
 
-  const cluster::Config& config_;
-  const Environment& environment_;
-  const cluster::Membership& membership_;
-  const Alarms& alarms_;
-  Health& health_;
-  const Hooks hooks_;
+  const Parts parts_;
+  const cluster::Config& config_ = parts_.config;
+  const Environment& environment_ = parts_.environment;
+  const cluster::Membership& membership_ = parts_.membership;
+  const Alarms& alarms_ = parts_.alarms;
+  Health& health_ = parts_.health;
   datadir::RepairHistory history_;
   const std::optional<datadir::DamageMark> earlier_mark_;  // from before this member was opened
   // The start could not repair this store, so another one would not either, unless the member was alone and gets peers.

@@ -90,7 +90,8 @@ asio::awaitable<void> donate(DonorParts parts, std::shared_ptr<Donation> donatio
 
 void begin_donation(asio::io_context& loop, const DonorParts& parts, const std::shared_ptr<rpc::HttpCall>& call,
                     base::NodeId to, base::Index applied_min) {
-  if (parts.is_mid_entry()) {
+  const Consensus& consensus = parts.consensus;
+  if (consensus.is_mid_entry() && !consensus.stopping()) {
     parts.environment.loop.after(kMidEntryRetry, [&loop, parts, call, to, applied_min] {
       if (!call->closed()) begin_donation(loop, parts, call, to, applied_min);
     });
@@ -100,12 +101,14 @@ void begin_donation(asio::io_context& loop, const DonorParts& parts, const std::
   if (parts.membership.find(to) == nullptr) return refuse_donation(*call, 403, "it does not know this member");
   if (const Status status = check_own_data(parts); !status.ok()) return refuse_donation(*call, 503, status.text());
   if (const Status status = parts.divergence.check_source(); !status.ok()) return refuse_donation(*call, 503, status.text());
-  if (!parts.has_applied(applied_min)) return refuse_donation(*call, 503, "it is still catching up");
+  if (consensus.installing() || consensus.applied_index() < applied_min) {
+    return refuse_donation(*call, 503, "it is still catching up");
+  }
   base::Result<std::shared_ptr<DatabaseExport>> database = parts.maintainer.open_export();
   if (!database.ok()) return refuse_donation(*call, 503, database.status().text());
   rpc::Metadata headers;
   headers.add("Content-Type", "application/octet-stream");
-  headers.add(std::string(datadir::kRepairTermHeader), base::hex(parts.term().value()));
+  headers.add(std::string(datadir::kRepairTermHeader), base::hex(consensus.term().value()));
   call->begin(200, std::move(headers));
   const auto donation = std::make_shared<Donation>(Donation{call, base::hex(to.value()), std::move(*database)});
   net::spawn(loop.get_executor(), "repair snapshot", donate(parts, donation));

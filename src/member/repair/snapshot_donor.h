@@ -3,11 +3,11 @@
 #pragma once
 
 #include <asio.hpp>
-#include <functional>
 #include <memory>
 
 #include "cluster/membership.h"
 #include "member/alarms.h"
+#include "member/consensus.h"
 #include "member/environment.h"
 #include "member/maintenance/divergence_monitor.h"
 #include "member/maintenance/maintainer.h"
@@ -23,9 +23,7 @@ struct DonorParts {
   const Health& health;
   DivergenceMonitor& divergence;
   Maintainer& maintainer;
-  std::function<bool()> is_mid_entry;            // an entry is partly applied, and will be completed
-  std::function<bool(base::Index)> has_applied;  // false while a snapshot is being installed
-  std::function<base::Term()> term;
+  const Consensus& consensus;
 };
 
 // Returns false, without responding, for any other path. What `parts` refers to must live as long as `loop` runs.

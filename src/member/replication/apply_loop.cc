@@ -31,7 +31,7 @@ bool ApplyLoop::run_turn() {
   (void)fiber_.resume();
   waits_for_disk_ = fiber_.notify_when_ready([this] {
     waits_for_disk_ = false;
-    owner_.wake();
+    parts_.wake();
   });
   mid_entry_ = in_entry_;
   return !mid_entry_ && batch_done_;
@@ -66,10 +66,10 @@ void ApplyLoop::run_fiber() {
 
 // False: a failpoint delays the next entry.
 bool ApplyLoop::apply_batch() {
-  const base::Clock& clock = loop_.clock();
+  const base::Clock& clock = parts_.loop.clock();
   const base::Instant end = clock.now() + kApplyTurn;
   size_t budget = kApplyEntriesPerTurn;
-  while (!empty() && budget > 0 && !owner_.store_is_full()) {
+  while (!empty() && budget > 0 && !parts_.store_is_full()) {
     Request& request = queue_.front();
     for (; request.next < request.entries.size() && budget > 0; ++request.next, --budget) {
       const raft::Entry& entry = request.entries[request.next];
@@ -86,9 +86,9 @@ bool ApplyLoop::apply_batch() {
 
 bool ApplyLoop::pass_failpoint(const raft::Entry& entry) {
   if (entry.type == raft::EntryType::kConfChange) {
-    return FAILPOINT_PASS(beforeApplyOneConfChange, before_conf_change_, loop_, [this] { owner_.wake(); });
+    return FAILPOINT_PASS(beforeApplyOneConfChange, before_conf_change_, parts_.loop, [this] { parts_.wake(); });
   }
-  return FAILPOINT_PASS(beforeApplyOneEntryNormal, before_entry_, loop_, [this] { owner_.wake(); });
+  return FAILPOINT_PASS(beforeApplyOneEntryNormal, before_entry_, parts_.loop, [this] { parts_.wake(); });
 }
 
 void ApplyLoop::apply(const raft::Entry& entry) {
@@ -96,14 +96,14 @@ void ApplyLoop::apply(const raft::Entry& entry) {
   index_ = entry.index;
   term_ = entry.term;
   in_entry_ = entry.type == raft::EntryType::kNormal;
-  owner_.apply(entry);
+  parts_.apply(entry);
   in_entry_ = false;
 }
 
 void ApplyLoop::finish_request() {
   std::vector<raft::Message> responses = std::move(queue_.front().responses);
   queue_.pop_front();
-  for (raft::Message& response : responses) owner_.deliver(std::move(response));
+  for (raft::Message& response : responses) parts_.deliver(std::move(response));
 }
 
 }  // namespace member

@@ -6,6 +6,7 @@
 
 #include <cstddef>
 #include <deque>
+#include <functional>
 #include <vector>
 
 #include "base/failpoint/failpoint.h"
@@ -19,21 +20,18 @@ inline constexpr size_t kApplyEntriesPerTurn = 2048;
 
 class ApplyLoop {
  public:
-  class Owner {
-   public:
+  struct Parts {
+    base::Loop& loop;
     // May pause through base::Fiber::worked() if the entry is a normal one.
-    virtual void apply(const raft::Entry& entry) = 0;
-    virtual void deliver(raft::Message response) = 0;
+    std::function<void(const raft::Entry& entry)> apply;
+    std::function<void(raft::Message&& response)> deliver;
     // Backpressure: the store must commit before it takes more entries.
-    virtual bool store_is_full() const = 0;
+    std::function<bool()> store_is_full;
     // A failpoint has stopped sleeping, or a read from the disk is done; run_turn() should be called again.
-    virtual void wake() = 0;
-
-   protected:
-    ~Owner() = default;
+    std::function<void()> wake;
   };
 
-  ApplyLoop(base::Loop& loop, Owner& owner) : loop_(loop), owner_(owner) {}
+  explicit ApplyLoop(Parts parts) : parts_(std::move(parts)) {}
 
   // The store is at this entry, after a start or a snapshot install. REQUIRES: empty().
   void reset(base::Index index, base::Term term);
@@ -48,7 +46,7 @@ class ApplyLoop {
   bool mid_entry() const { return mid_entry_; }
   // That entry waits for a read from the disk.
   bool waits_for_disk() const { return waits_for_disk_; }
-  // The entry that is being applied counts from inside Owner::apply(), but not while it is paused.
+  // The entry that is being applied counts from inside Parts::apply(), but not while it is paused.
   base::Index applied() const { return mid_entry_ ? base::Index(index_.value() - 1) : index_; }
   // The newest entry that was begun, and its term.
   base::Index index() const { return index_; }
@@ -69,8 +67,7 @@ class ApplyLoop {
   void apply(const raft::Entry& entry);
   void finish_request();
 
-  base::Loop& loop_;
-  Owner& owner_;
+  const Parts parts_;
   std::deque<Request> queue_;
   base::Fiber fiber_{[this] { run_fiber(); }};
   base::Index index_;

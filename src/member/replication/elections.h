@@ -3,6 +3,7 @@
 #pragma once
 
 #include <chrono>
+#include <functional>
 #include <optional>
 
 #include "base/clock.h"
@@ -10,6 +11,7 @@
 #include "base/raft_state.h"
 #include "base/rng.h"
 #include "cluster/config.h"
+#include "member/consensus.h"
 #include "member/environment.h"
 
 namespace raft {
@@ -29,19 +31,18 @@ inline constexpr auto kFirstElectionRetry = std::chrono::milliseconds(400);
 
 class Elections {
  public:
-  class Owner {
-   public:
-    virtual base::NodeId leader() const = 0;
-    virtual const base::ConfState& conf_state() const = 0;
-    virtual bool stopping() const = 0;
+  struct Parts {
+    const cluster::Config& config;
+    const Environment& environment;
+    const Consensus& consensus;
+    raft::RawNode& raft;
+    const base::NodeId& leader;  // as of the last turn
+    const base::ConfState& conf_state;
     // Raft may have output.
-    virtual void wake() = 0;
-
-   protected:
-    ~Owner() = default;
+    std::function<void()> wake;
   };
 
-  Elections(const cluster::Config& config, const Environment& environment, raft::RawNode& raft, Owner& owner);
+  explicit Elections(Parts parts);
 
   // The transport has started. `founding`: the cluster has never had a leader.
   void start(bool founding);
@@ -53,10 +54,7 @@ class Elections {
   void start_first_election(base::Instant deadline, std::optional<base::Instant> quorum_since);
   void campaign_after_leader_exit(base::NodeId dead_leader, base::Term term);
 
-  const cluster::Config& config_;
-  const Environment& environment_;
-  raft::RawNode& raft_;
-  Owner& owner_;
+  const Parts parts_;
   const base::NodeId self_;
   base::Rng rng_;
 };

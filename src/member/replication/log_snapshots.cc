@@ -33,27 +33,19 @@ Index last_unneeded(const raft::Raft& raft, const peer::Transport& peers, const 
 
 }  // namespace
 
-LogSnapshots::LogSnapshots(const cluster::Config& config, const Environment& environment, const cluster::Membership& membership,
-                           const raft::Raft& raft, raft::MemoryLog& log, Index index, Owner& owner)
-    : config_(config),
-      environment_(environment),
-      membership_(membership),
-      raft_(raft),
-      log_(log),
-      owner_(owner),
-      dir_(environment.files, config.snap_dir()),
-      index_(index) {}
+LogSnapshots::LogSnapshots(Parts parts, Index index)
+    : parts_(std::move(parts)), dir_(parts_.environment.files, parts_.config.snap_dir()), index_(index) {}
 
 bool LogSnapshots::is_due(Index index) const {
   if (index <= index_) return false;
-  return index - index_ > config_.snapshot_count || (forced_ > index_ && index >= forced_);
+  return index - index_ > parts_.config.snapshot_count || (forced_ > index_ && index >= forced_);
 }
 
 void LogSnapshots::take_if_due() {
-  if (is_saving_ || owner_.installing()) return;
+  if (is_saving_ || parts_.installing()) return;
   const bool due_by_size = durable_ > index_ && bytes_applied_ > limits_.snapshot_after_bytes;
   const bool forced = forced_ > index_ && durable_ >= forced_;
-  const bool urgent = forced || log_.size_bytes() > limits_.held_bytes_max;
+  const bool urgent = forced || parts_.log.size_bytes() > limits_.held_bytes_max;
   if (postponed_ != nullptr && (urgent || postponed_->index <= index_)) postponed_.reset();
   if (postponed_ == nullptr) {
     if (!is_due(durable_) && !due_by_size) return;
@@ -65,50 +57,51 @@ void LogSnapshots::take_if_due() {
 }
 
 std::shared_ptr<storage::SnapFile> LogSnapshots::make_snap_file() const {
-  base::log::info("triggering snapshot", {{"local-member-id", base::hex(raft_.id().value())},
+  base::log::info("triggering snapshot", {{"local-member-id", base::hex(parts_.raft.id().value())},
                                           {"local-member-applied-index", durable_.value()},
                                           {"local-member-snapshot-index", index_.value()},
-                                          {"local-member-snapshot-count", config_.snapshot_count},
+                                          {"local-member-snapshot-count", parts_.config.snapshot_count},
                                           {"snapshot-forced", forced_ > index_}});
   auto snap = std::make_shared<storage::SnapFile>();
   snap->index = durable_;
   snap->term = durable_term_;
-  snap->conf_state = owner_.conf_state();
-  snap->data = cluster::v2_store_json(membership_);
+  snap->conf_state = parts_.conf_state;
+  snap->data = cluster::v2_store_json(parts_.membership);
   return snap;
 }
 
 void LogSnapshots::save(std::shared_ptr<storage::SnapFile> snap) {
-  datadir::guard_before_snapshot(environment_.files, config_, membership_);
+  datadir::guard_before_snapshot(parts_.environment.files, parts_.config, parts_.membership);
   is_saving_ = true;
   auto saved = std::make_shared<Status>();
-  environment_.helper.submit([this, snap, saved] { *saved = dir_.save(*snap); },
-                             [this, snap, saved] {
-                               is_saving_ = false;
-                               if (!saved->ok()) base::fatal("cannot save a snapshot of the raft log: " + saved->to_string());
-                               purge_later();
-                               // A newer snapshot has been received, and perhaps not saved yet. The entries after it do not
-                               // continue from this one.
-                               const bool overtaken = raft_.log().pending_snapshot() != nullptr;
-                               if (snap->index < index_ || owner_.installing() || overtaken) return;
-                               index_ = snap->index;
-                               if (log_.first_index() <= snap->index + 1 && snap->index <= log_.last_index()) {
-                                 (void)log_.create_snapshot(snap->index, &snap->conf_state, "");
-                               }
-                               base::log::info("saved snapshot to disk", {{"snapshot-index", snap->index.value()}});
-                               compact_log(snap->index);
-                               owner_.on_snapshot_taken({snap->index, snap->term, snap->conf_state});
-                             });
+  parts_.environment.helper.submit(
+      [this, snap, saved] { *saved = dir_.save(*snap); },
+      [this, snap, saved] {
+        is_saving_ = false;
+        if (!saved->ok()) base::fatal("cannot save a snapshot of the raft log: " + saved->to_string());
+        purge_later();
+        // A newer snapshot has been received, and perhaps not saved yet. The entries after it do not
+        // continue from this one.
+        const bool overtaken = parts_.raft.log().pending_snapshot() != nullptr;
+        if (snap->index < index_ || parts_.installing() || overtaken) return;
+        index_ = snap->index;
+        if (parts_.log.first_index() <= snap->index + 1 && snap->index <= parts_.log.last_index()) {
+          (void)parts_.log.create_snapshot(snap->index, &snap->conf_state, "");
+        }
+        base::log::info("saved snapshot to disk", {{"snapshot-index", snap->index.value()}});
+        compact_log(snap->index);
+        parts_.on_snapshot_taken({snap->index, snap->term, snap->conf_state});
+      });
 }
 
 void LogSnapshots::purge_later() {
-  environment_.loop.after(kSnapshotPurgeDelay, [this] {
-    if (config_.max_snapshots == 0) return;
+  parts_.environment.loop.after(kSnapshotPurgeDelay, [this] {
+    if (parts_.config.max_snapshots == 0) return;
     const auto purge = [this] {
-      const Status purged = dir_.purge(config_.max_snapshots).status();
+      const Status purged = dir_.purge(parts_.config.max_snapshots).status();
       if (!purged.ok()) base::log::warn("failed to remove old snapshot files", {{"error", purged}});
     };
-    environment_.helper.submit(purge, [] {});
+    parts_.environment.helper.submit(purge, [] {});
   });
 }
 
@@ -118,28 +111,29 @@ void LogSnapshots::purge_later() {
 //   first_index ..... Raft's applied ..... durable_ ..... the driver's applied ..... committed
 //   |  may be dropped  |                   must stay                                 |
 void LogSnapshots::compact_log(Index snapshot_index) {
-  snapshot_index = std::min(snapshot_index, raft_.log().applied());
-  if (log_.size_bytes() <= limits_.held_bytes_max) snapshot_index = std::min(snapshot_index, retained_after_);
-  const bool alone = membership_.members().size() <= 1;
-  const uint64_t keep =
-      alone ? std::min(kSingleMemberEntriesKept, config_.snapshot_catchup_entries) : config_.snapshot_catchup_entries;
+  snapshot_index = std::min(snapshot_index, parts_.raft.log().applied());
+  if (parts_.log.size_bytes() <= limits_.held_bytes_max) snapshot_index = std::min(snapshot_index, retained_after_);
+  const bool alone = parts_.membership.members().size() <= 1;
+  const uint64_t keep = alone ? std::min(kSingleMemberEntriesKept, parts_.config.snapshot_catchup_entries)
+                              : parts_.config.snapshot_catchup_entries;
   Index to = snapshot_index.value() > keep ? Index(snapshot_index.value() - keep) : Index(0);
-  if (environment_.peers != nullptr && !alone) {
-    const bool leads = raft_.role() == raft::Role::kLeader;
-    if (leads) to = last_unneeded(raft_, *environment_.peers, log_, to);
-    if (!leads && log_.size_bytes() <= limits_.follower_kept_bytes) to = Index(0);
+  if (parts_.environment.peers != nullptr && !alone) {
+    const bool leads = parts_.raft.role() == raft::Role::kLeader;
+    if (leads) to = last_unneeded(parts_.raft, *parts_.environment.peers, parts_.log, to);
+    if (!leads && parts_.log.size_bytes() <= limits_.follower_kept_bytes) to = Index(0);
   }
   drop_entries(to, snapshot_index);
 }
 
 // Drops a limited number per turn, because freeing ten thousand entries takes many milliseconds.
 void LogSnapshots::drop_entries(Index to, Index snapshot_index) {
-  if (to < log_.first_index() && log_.size_bytes() > limits_.kept_bytes_max && log_.first_index() < snapshot_index) {
-    to = log_.first_index() + (snapshot_index - log_.first_index() + 1) / 2;
+  if (to < parts_.log.first_index() && parts_.log.size_bytes() > limits_.kept_bytes_max &&
+      parts_.log.first_index() < snapshot_index) {
+    to = parts_.log.first_index() + (snapshot_index - parts_.log.first_index() + 1) / 2;
   }
-  if (to < log_.first_index()) return base::log::info("compacted Raft logs", {{"compact-index", to.value()}});
-  (void)log_.compact(std::min(to, log_.first_index() + (kEntriesDroppedPerTurn - 1)));
-  environment_.loop.post([this, to, snapshot_index] { drop_entries(to, snapshot_index); });
+  if (to < parts_.log.first_index()) return base::log::info("compacted Raft logs", {{"compact-index", to.value()}});
+  (void)parts_.log.compact(std::min(to, parts_.log.first_index() + (kEntriesDroppedPerTurn - 1)));
+  parts_.environment.loop.post([this, to, snapshot_index] { drop_entries(to, snapshot_index); });
 }
 
 }  // namespace member

@@ -7,6 +7,7 @@
 
 #include <algorithm>
 #include <cstdint>
+#include <functional>
 #include <memory>
 
 #include "base/ids.h"
@@ -29,21 +30,21 @@ inline constexpr uint64_t kEntriesDroppedPerTurn = 1000;
 
 class LogSnapshots {
  public:
-  class Owner {
-   public:
-    virtual const raft::ConfState& conf_state() const = 0;
+  struct Parts {
+    const cluster::Config& config;
+    const Environment& environment;
+    const cluster::Membership& membership;
+    const raft::Raft& raft;
+    raft::MemoryLog& log;
+    const raft::ConfState& conf_state;  // as of the last applied entry
     // A received snapshot is being installed.
-    virtual bool installing() const = 0;
+    std::function<bool()> installing;
     // The .snap file is durable; `record` must go into the WAL.
-    virtual void on_snapshot_taken(storage::WalSnapshot record) = 0;
-
-   protected:
-    ~Owner() = default;
+    std::function<void(storage::WalSnapshot record)> on_snapshot_taken;
   };
 
   // `index`: that of the snapshot which the WAL starts from.
-  LogSnapshots(const cluster::Config& config, const Environment& environment, const cluster::Membership& membership,
-               const raft::Raft& raft, raft::MemoryLog& log, base::Index index, Owner& owner);
+  LogSnapshots(Parts parts, base::Index index);
 
   // The engine durably holds everything up to `index`.
   void set_durable(base::Index index, base::Term term) {
@@ -71,12 +72,7 @@ class LogSnapshots {
   void compact_log(base::Index snapshot_index);
   void drop_entries(base::Index to, base::Index snapshot_index);
 
-  const cluster::Config& config_;
-  const Environment& environment_;
-  const cluster::Membership& membership_;
-  const raft::Raft& raft_;
-  raft::MemoryLog& log_;
-  Owner& owner_;
+  const Parts parts_;
   const LogLimits limits_ = log_limits();
   storage::SnapDir dir_;
   base::Index index_;  // of the newest snapshot

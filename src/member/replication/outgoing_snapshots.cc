@@ -41,8 +41,8 @@ class ObservedBody final : public peer::SnapshotBody {
 }  // namespace
 
 Status OutgoingSnapshots::check_ready() const {
-  if (peers_ == nullptr) return Status(Code::kUnavailable, "this member has no peer transport");
-  if (loop_.clock().now() < paused_until_) return Status(Code::kUnavailable, "the local store was unreadable recently");
+  if (parts_.peers == nullptr) return Status(Code::kUnavailable, "this member has no peer transport");
+  if (parts_.loop.clock().now() < paused_until_) return Status(Code::kUnavailable, "the local store was unreadable recently");
   if (in_flight_.size() >= kSnapshotsInFlightMax) return Status(Code::kResourceExhausted, "too many snapshots in flight");
   return {};
 }
@@ -53,7 +53,7 @@ void OutgoingSnapshots::send(raft::Message message, std::unique_ptr<peer::Snapsh
                                               {"snapshot-index", message.snapshot->index.value()}});
   const auto read_error = std::make_shared<Status>();
   in_flight_.emplace(message.to, Transfer{message.term, read_error});
-  peers_->send_snapshot(std::move(message), std::make_unique<ObservedBody>(std::move(body), read_error));
+  parts_.peers->send_snapshot(std::move(message), std::make_unique<ObservedBody>(std::move(body), read_error));
 }
 
 void OutgoingSnapshots::refuse(const raft::Message& message, const Status& why) {
@@ -71,19 +71,19 @@ void OutgoingSnapshots::on_sent(NodeId to, bool sent) {
   in_flight_.erase(oldest);
   if (sent) {
     retry_delays_.erase(to);
-    return owner_.report_snapshot(to, term, false);
+    return parts_.report_snapshot(to, term, false);
   }
   const bool unreadable = !read_error.ok() && read_error.code() != Code::kUnavailable;  // kUnavailable: the member is stopping
-  if (unreadable) paused_until_ = loop_.clock().now() + kUnreadableStorePause;
+  if (unreadable) paused_until_ = parts_.loop.clock().now() + kUnreadableStorePause;
   report_failure_later(to, term);
-  if (unreadable) owner_.on_store_unreadable(read_error);
+  if (unreadable) parts_.on_store_unreadable(read_error);
 }
 
 void OutgoingSnapshots::report_failure_later(NodeId to, base::Term term) {
   base::Duration& delay = retry_delays_[to];
   delay = std::clamp<base::Duration>(2 * delay, kSnapshotRetryDelayMin, kSnapshotRetryDelayMax);
-  const base::Instant when = std::max(loop_.clock().now() + delay, paused_until_);
-  loop_.at(when, [this, to, term] { owner_.report_snapshot(to, term, true); });
+  const base::Instant when = std::max(parts_.loop.clock().now() + delay, paused_until_);
+  parts_.loop.at(when, [this, to, term] { parts_.report_snapshot(to, term, true); });
 }
 
 }  // namespace member

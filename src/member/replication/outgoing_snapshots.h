@@ -3,6 +3,7 @@
 #pragma once
 
 #include <chrono>
+#include <functional>
 #include <map>
 #include <memory>
 
@@ -22,18 +23,16 @@ inline constexpr auto kUnreadableStorePause = std::chrono::seconds(10);
 
 class OutgoingSnapshots {
  public:
-  class Owner {
-   public:
+  struct Parts {
+    base::Loop& loop;
+    peer::Transport* peers;  // null: there are no other members
     // Runs once for each send() and refuse(), never from inside them. `term`: that of the message.
-    virtual void report_snapshot(base::NodeId to, base::Term term, bool failed) = 0;
+    std::function<void(base::NodeId to, base::Term term, bool failed)> report_snapshot;
     // A transfer failed because the local store could not be read.
-    virtual void on_store_unreadable(const base::Status& error) = 0;
-
-   protected:
-    ~Owner() = default;
+    std::function<void(const base::Status& error)> on_store_unreadable;
   };
 
-  OutgoingSnapshots(base::Loop& loop, peer::Transport* peers, Owner& owner) : loop_(loop), peers_(peers), owner_(owner) {}
+  explicit OutgoingSnapshots(Parts parts) : parts_(std::move(parts)) {}
 
   // Ok if send() may be called now.
   base::Status check_ready() const;
@@ -50,9 +49,7 @@ class OutgoingSnapshots {
   };
   void report_failure_later(base::NodeId to, base::Term term);
 
-  base::Loop& loop_;
-  peer::Transport* const peers_;  // null: there are no other members
-  Owner& owner_;
+  const Parts parts_;
   std::multimap<base::NodeId, Transfer> in_flight_;      // the transfers to one follower are in the order of their start
   std::map<base::NodeId, base::Duration> retry_delays_;  // for followers whose last transfer failed
   base::Instant paused_until_{};

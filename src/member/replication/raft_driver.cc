@@ -96,20 +96,23 @@ std::string describe_position() {
 
 // --- start ---
 
-RaftDriver::RaftDriver(const cluster::Config& config, Environment environment, const cluster::Membership& membership,
-                       std::unique_ptr<Host> host)
-    : config_(config),
-      environment_(std::move(environment)),
-      membership_(membership),
-      host_(std::move(host)),
+RaftDriver::RaftDriver(Parts parts)
+    : parts_(std::move(parts)),
       logger_(std::make_unique<RaftLogger>()),
-      catch_up_(environment_, config.effective_wal_dir(), log_limits().catch_up_read_bytes, log_,
+      catch_up_(environment_, config_.effective_wal_dir(), log_limits().catch_up_read_bytes, log_,
                 [this](NodeId follower) {
                   raft_->resume_appends(follower);
                   wake();
                 }),
-      apply_(environment_.loop, *this),
-      outgoing_(environment_.loop, environment_.peers, *this) {}
+      apply_({.loop = environment_.loop,
+              .apply = [this](const raft::Entry& entry) { apply(entry); },
+              .deliver = [this](raft::Message&& response) { deliver(std::move(response)); },
+              .store_is_full = parts_.store_is_full,
+              .wake = [this] { wake(); }}),
+      outgoing_({.loop = environment_.loop,
+                 .peers = environment_.peers,
+                 .report_snapshot = std::bind_front(&RaftDriver::report_snapshot, this),
+                 .on_store_unreadable = std::bind_front(&RaftDriver::on_store_unreadable, this)}) {}
 
 RaftDriver::~RaftDriver() = default;
 
@@ -162,8 +165,12 @@ Status RaftDriver::start(datadir::DataDir& data, Index applied, Term applied_ter
   conf_state_ = conf_state;
   if (Status restored = restore_log(data); !restored.ok()) return restored;
   const storage::HardState& stored = data.log.state;
-  wal_ = std::make_unique<WalWriter>(config_, environment_, std::move(data.wal), stored, log_.last_index(),
-                                     static_cast<WalWriter::Owner&>(*this));
+  WalWriter::Parts wal_parts{.config = config_,
+                             .environment = environment_,
+                             .on_batch_saved = std::bind_front(&RaftDriver::on_batch_saved, this),
+                             .on_snapshot_saved = std::bind_front(&RaftDriver::on_snapshot_saved, this),
+                             .wal_needed_from = [this] { return wal_needed_from(); }};
+  wal_ = std::make_unique<WalWriter>(std::move(wal_parts), std::move(data.wal), stored, log_.last_index());
 
   // 2. Term, vote and commit index. The commit index is not always synced, but whatever the store has applied was committed.
   committed_ = std::max({stored.commit, applied, data.snapshot.index});
@@ -175,9 +182,22 @@ Status RaftDriver::start(datadir::DataDir& data, Index applied, Term applied_ter
   options.archive = &catch_up_;
   options.applied = applied;
   raft_ = std::make_unique<raft::RawNode>(options);
-  elections_ = std::make_unique<Elections>(config_, environment_, *raft_, static_cast<Elections::Owner&>(*this));
-  snapshots_ = std::make_unique<LogSnapshots>(config_, environment_, membership_, raft_->raft(), log_, data.snapshot.index,
-                                              static_cast<LogSnapshots::Owner&>(*this));
+  elections_ = std::make_unique<Elections>(Elections::Parts{.config = config_,
+                                                            .environment = environment_,
+                                                            .consensus = parts_.consensus,
+                                                            .raft = *raft_,
+                                                            .leader = leader_,
+                                                            .conf_state = conf_state_,
+                                                            .wake = [this] { wake(); }});
+  LogSnapshots::Parts snapshot_parts{.config = config_,
+                                     .environment = environment_,
+                                     .membership = membership_,
+                                     .raft = raft_->raft(),
+                                     .log = log_,
+                                     .conf_state = conf_state_,
+                                     .installing = [this] { return installing(); },
+                                     .on_snapshot_taken = std::bind_front(&RaftDriver::on_snapshot_taken, this)};
+  snapshots_ = std::make_unique<LogSnapshots>(std::move(snapshot_parts), data.snapshot.index);
   snapshots_->set_durable(applied, applied_term);
   roster_ = std::make_unique<PeerRoster>(environment_, membership_, std::move(data.existing_members));
   g_member = membership_.self().value();
@@ -387,7 +407,7 @@ void RaftDriver::propose_or_hold_change(HeldProposals::Held held, const raft::Co
 HeldProposals::Held RaftDriver::hold_forwarded(raft::Message message) {
   const size_t bytes = sizeof message + raft::payload_size(message.entries);
   const base::Clock& clock = environment_.loop.clock();
-  const auto awaited = [&clock, deadline = clock.now() + host_->request_timeout()] { return clock.now() < deadline; };
+  const auto awaited = [&clock, deadline = clock.now() + parts_.consensus.request_timeout()] { return clock.now() < deadline; };
   return {bytes, awaited, [this, message = std::move(message)] {
             if (!accepts_proposals()) return false;
             (void)raft_->step(raft::Message(message));
@@ -433,7 +453,7 @@ void RaftDriver::turn() {
     for (raft::Message& response : *responses) deliver(std::move(response));
     handle_ready();
   }
-  if (stopping()) wal_->save_commit_soon();
+  if (parts_.consensus.stopping()) wal_->save_commit_soon();
   wal_->start_batch();
   // 3. The store.
   apply_some();
@@ -441,7 +461,7 @@ void RaftDriver::turn() {
   g_committed.store(committed_.value(), std::memory_order_relaxed);
   g_applied.store(apply_.index().value(), std::memory_order_relaxed);
   // 4. Reads whose index is applied by now, proposals that waited for a leader, the engine's next commit.
-  host_->after_turn();
+  parts_.after_turn();
 }
 
 bool RaftDriver::handle_ready() {
@@ -454,10 +474,10 @@ bool RaftDriver::handle_ready() {
       log_leader(before, leader_);
       heartbeats_.clear();
       responded_at_.clear();
-      host_->on_leader_change(before, leader_);
+      parts_.on_leader_change(before, leader_);
     }
     if (ready.hard_state) committed_ = std::max(committed_, ready.hard_state->commit);
-    for (const raft::ReadState& read : ready.read_states) host_->on_read_state(read.context, read.index);
+    for (const raft::ReadState& read : ready.read_states) parts_.on_read_state(read.context, read.index);
     route(std::move(ready.messages));
   }
   if (any && raft_->raft().role() == raft::Role::kLeader) FAILPOINT(raftBeforeLeaderSend);
@@ -518,7 +538,7 @@ void RaftDriver::deliver(raft::Message response) {
 
 void RaftDriver::on_batch_saved(std::vector<raft::Message> responses) {
   stalled_ticks_ = 0;
-  host_->on_saved();
+  parts_.on_saved();
   for (raft::Message& response : responses) deliver(std::move(response));
   if (raft_->raft().role() != raft::Role::kLeader) FAILPOINT(raftBeforeFollowerSend);
   flush_outbox();
@@ -549,12 +569,12 @@ Index RaftDriver::wal_needed_from() const { return std::min(snapshots_->retained
 // --- applying ---
 
 void RaftDriver::apply_some() {
-  if (installing() || apply_.paused_by_failpoint() || (apply_.mid_entry() && host_->must_pause_entry())) return;
+  if (installing() || apply_.paused_by_failpoint() || (apply_.mid_entry() && parts_.must_pause_entry())) return;
   if (!apply_.run_turn()) {
     if (apply_.mid_entry() && (!apply_.waits_for_disk() || raft_->has_ready())) wake();
     return;
   }
-  if (raft_->has_ready() || (!apply_.empty() && !host_->store_is_full())) wake();
+  if (raft_->has_ready() || (!apply_.empty() && !parts_.store_is_full())) wake();
   snapshots_->take_if_due();
 }
 
@@ -564,11 +584,11 @@ void RaftDriver::apply(const raft::Entry& entry) {
   committed_ = std::max(committed_, entry.index);
   if (entry.type == raft::EntryType::kConfChange) return apply_conf_change(entry);
   VERIFY(entry.type == raft::EntryType::kNormal);  // etcd never writes ConfChangeV2 (wire-and-disk 4.9).
-  host_->apply(entry);
+  parts_.apply(entry);
 }
 
 void RaftDriver::apply_conf_change(const raft::Entry& entry) {
-  const raft::ConfChange change = host_->apply_conf_change(entry);
+  const raft::ConfChange change = parts_.apply_conf_change(entry);
   if (raft_->raft().log().pending_snapshot() == nullptr) {
     conf_state_ = raft_->apply_conf_change(change);
     commit_at_conf_change_ = raft_->raft().log().committed();
@@ -581,7 +601,7 @@ void RaftDriver::apply_conf_change(const raft::Entry& entry) {
     if (!changed.ok()) base::fatal("cannot apply a committed membership change: " + changed.status().to_string());
     conf_state_ = std::move(*changed);
   }
-  host_->save_conf_state(conf_state_);
+  parts_.save_conf_state(conf_state_);
   roster_->sync();
 }
 
@@ -592,7 +612,7 @@ void RaftDriver::send_snapshot(raft::Message message) {
   Status ready = outgoing_.check_ready();
   if (installing() || apply_.mid_entry())
     ready = Status(base::Code::kUnavailable, "an entry or a snapshot is only partly applied");
-  base::Result<std::unique_ptr<peer::SnapshotBody>> body = ready.ok() ? host_->open_snapshot() : ready;
+  base::Result<std::unique_ptr<peer::SnapshotBody>> body = ready.ok() ? parts_.open_snapshot() : ready;
   if (!body.ok()) return outgoing_.refuse(message, body.status());
   auto snapshot = std::make_shared<raft::Snapshot>();
   snapshot->index = applied();
@@ -622,7 +642,7 @@ void RaftDriver::report_snapshot(NodeId to, Term leader_term, bool failed) {
 void RaftDriver::on_store_unreadable(const Status& error) {
   base::log::error("cannot read the local store for a snapshot",
                    {{"local-member-id", base::hex(membership_.self().value())}, {"error", error}});
-  if (error.code() == base::Code::kDataLoss) host_->on_store_corrupt(error);
+  if (error.code() == base::Code::kDataLoss) parts_.on_store_corrupt(error);
   transfer_to_successor("the local store is unreadable; transferring the leadership");
 }
 
@@ -644,12 +664,12 @@ base::Result<bool> RaftDriver::step_snapshot(raft::Message message) {
 //
 //   1. the database file is durable under its final name      SnapshotReceiver
 //   2. the .snap file and then the WAL record are durable     WalWriter
-//   3. the store is replaced                                  Host; no entry is applied and no WAL batch is written meanwhile
+//   3. the store is replaced                                  the node; meanwhile nothing is applied or written to the WAL
 //   4. the leader gets the acknowledgement, and the WAL writer and the apply loop continue after the snapshot
 void RaftDriver::on_snapshot_saved(raft::SnapshotPtr snapshot, std::vector<raft::Message> responses) {
   VERIFY(!installing());
   stalled_ticks_ = 0;
-  host_->on_saved();
+  parts_.on_saved();
   FAILPOINT(raftBeforeApplySnap);
   snapshots_->on_received(snapshot->index);
   FAILPOINT(raftAfterApplySnap);
@@ -657,7 +677,7 @@ void RaftDriver::on_snapshot_saved(raft::SnapshotPtr snapshot, std::vector<raft:
   VERIFY(snapshot->index > applied());
   VERIFY(log_.first_index() > snapshot->index);
   installing_ = std::move(snapshot);
-  host_->install_snapshot(*installing_, datadir::received_database_path(config_.snap_dir(), installing_->index),
+  parts_.install_snapshot(*installing_, datadir::received_database_path(config_.snap_dir(), installing_->index),
                           [this, responses = std::move(responses)]() mutable { finish_install(std::move(responses)); });
 }
 
@@ -668,7 +688,7 @@ void RaftDriver::finish_install(std::vector<raft::Message> responses) {
   snapshots_->set_durable(snapshot->index, snapshot->term);
   committed_ = std::max(committed_, snapshot->index);
   conf_state_ = snapshot->conf_state;
-  host_->save_conf_state(conf_state_);
+  parts_.save_conf_state(conf_state_);
   wal_->resume();
   for (raft::Message& response : responses) deliver(std::move(response));
   flush_outbox();
@@ -702,7 +722,7 @@ void RaftDriver::on_messages(std::vector<raft::Message> messages) {
       responded_at_[message.from] = ticks_;
     }
     const bool is_proposal = message.type == raft::MessageType::kProp;
-    const auto accept = [this](raft::Entry& entry) { return can_apply(entry) && host_->canonicalize(entry); };
+    const auto accept = [this](raft::Entry& entry) { return can_apply(entry) && parts_.canonicalize(entry); };
     if (is_proposal && !std::ranges::all_of(message.entries, accept)) {
       base::log::warn("dropped a forwarded proposal that cannot be applied", {{"from", base::hex(message.from.value())}});
       continue;
@@ -758,7 +778,7 @@ void RaftDriver::on_unreachable(NodeId id) {
 }
 
 void RaftDriver::on_gone(NodeId id) { elections_->on_gone(id); }
-void RaftDriver::on_self_removed() { host_->on_removed(); }
+void RaftDriver::on_self_removed() { parts_.on_removed(); }
 
 void RaftDriver::log_leader(NodeId from, NodeId to) {
   const std::string self = base::hex(membership_.self().value()), term_text = std::to_string(term().value());

@@ -3,7 +3,7 @@
 // Owner: core loop.
 //
 //   turn():  Raft's Ready --> WalWriter (entries, votes)   --> responses back into Raft, or to the peers
-//                         --> ApplyLoop (committed entries) --> Host::apply
+//                         --> ApplyLoop (committed entries) --> Parts::apply
 //                         --> peer::Transport (messages), OutgoingSnapshots
 //
 // Invariant: no vote, acknowledgement or commit that needs an entry on disk leaves before its sync has returned.
@@ -22,6 +22,7 @@
 #include "cluster/config.h"
 #include "cluster/membership.h"
 #include "datadir/data_dir.h"
+#include "member/consensus.h"
 #include "member/environment.h"
 #include "member/replication/apply_loop.h"
 #include "member/replication/elections.h"
@@ -46,53 +47,45 @@ inline constexpr uint64_t kUncommittedBytesMax = 1u << 30;
 // rejection would make them send all of them again.
 inline constexpr auto kEarlyAppendWait = std::chrono::milliseconds(20);
 
-class RaftDriver final : public peer::Events,
-                         private ApplyLoop::Owner,
-                         private Elections::Owner,
-                         private LogSnapshots::Owner,
-                         private OutgoingSnapshots::Owner,
-                         private WalWriter::Owner {
+class RaftDriver final : public peer::Events {
  public:
   // The state machine that Raft replicates, and the rest of the member.
-  class Host {
-   public:
-    virtual ~Host() = default;
+  struct Parts {
+    const cluster::Config& config;
+    const Environment& environment;
+    const cluster::Membership& membership;
+    const Consensus& consensus;  // only for stopping() and request_timeout()
 
     // --- entries
     // Rewrites a forwarded proposal in the canonical encoding. False: it has none and must be dropped.
-    virtual bool canonicalize(raft::Entry& entry) const = 0;
+    std::function<bool(raft::Entry& entry)> canonicalize;
     // May pause through base::Fiber::worked().
-    virtual void apply(const raft::Entry& entry) = 0;
+    std::function<void(const raft::Entry& entry)> apply;
     // Applies the change to the membership. Returns the change for Raft; node 0 if it was rejected.
-    virtual raft::ConfChange apply_conf_change(const raft::Entry& entry) = 0;
-    virtual void save_conf_state(const raft::ConfState& state) = 0;
+    std::function<raft::ConfChange(const raft::Entry& entry)> apply_conf_change;
+    std::function<void(const raft::ConfState& state)> save_conf_state;
     // Backpressure: the store must commit before the next entry starts, or before a partly applied one continues.
-    virtual bool store_is_full() const = 0;
-    virtual bool must_pause_entry() const = 0;
+    std::function<bool()> store_is_full;
+    std::function<bool()> must_pause_entry;
 
     // --- snapshots
     // The store as of the last applied entry.
-    virtual base::Result<std::unique_ptr<peer::SnapshotBody>> open_snapshot() = 0;
+    std::function<base::Result<std::unique_ptr<peer::SnapshotBody>>()> open_snapshot;
     // Replaces the store by the database at `path`, then runs `done`.
-    virtual void install_snapshot(const raft::Snapshot& snapshot, std::string path, std::function<void()> done) = 0;
+    std::function<void(const raft::Snapshot& snapshot, std::string path, std::function<void()> done)> install_snapshot;
 
     // --- events
-    virtual void on_leader_change(base::NodeId from, base::NodeId to) = 0;
-    virtual void on_read_state(std::string_view context, base::Index index) = 0;
+    std::function<void(base::NodeId from, base::NodeId to)> on_leader_change;
+    std::function<void(std::string_view context, base::Index index)> on_read_state;
     // saved() has changed.
-    virtual void on_saved() = 0;
+    std::function<void()> on_saved;
     // Reading a snapshot found corrupt data in the store.
-    virtual void on_store_corrupt(const base::Status& error) = 0;
-    virtual void on_removed() = 0;
-    virtual void after_turn() = 0;
-
-    virtual bool stopping() const = 0;
-    virtual base::Duration request_timeout() const = 0;
+    std::function<void(const base::Status& error)> on_store_corrupt;
+    std::function<void()> on_removed;
+    std::function<void()> after_turn;
   };
 
-  // `config` and `membership` outlive the driver.
-  RaftDriver(const cluster::Config& config, Environment environment, const cluster::Membership& membership,
-             std::unique_ptr<Host> host);
+  explicit RaftDriver(Parts parts);
   ~RaftDriver() override;
   RaftDriver(const RaftDriver&) = delete;
   RaftDriver& operator=(const RaftDriver&) = delete;
@@ -105,7 +98,7 @@ class RaftDriver final : public peer::Events,
   // Starts an election at once if this member is the only voter and not yet the leader.
   void campaign_if_alone();
   // Schedules a turn. Several calls before it runs give one turn.
-  void wake() override;
+  void wake();
 
   // --- proposals and reads ---
   // kUnavailable without a leader, or without a connection to it.
@@ -138,7 +131,7 @@ class RaftDriver final : public peer::Events,
   bool leads() const;
   // A leadership transfer is in progress, so another member may already be the leader.
   bool is_transferring() const;
-  base::NodeId leader() const override { return leader_; }
+  base::NodeId leader() const { return leader_; }
   // There is a leader, and a connection to it.
   bool reaches_leader() const;
 
@@ -169,7 +162,7 @@ class RaftDriver final : public peer::Events,
   base::Index saved() const { return wal_->saved(); }
   // This member leads a group of one and has applied every acknowledged write, so a read needs no ReadIndex round.
   bool can_skip_read_index() const;
-  const raft::ConfState& conf_state() const override { return conf_state_; }
+  const raft::ConfState& conf_state() const { return conf_state_; }
   // This member is the only voter.
   bool alone() const { return conf_state_.voters.size() == 1 && conf_state_.voters[0] == membership_.self(); }
   // No committed entry waits to be applied and nothing waits to be written.
@@ -192,22 +185,16 @@ class RaftDriver final : public peer::Events,
   bool awaits_commit() const { return snapshots_->awaits_commit(apply_.index()); }
 
  private:
-  // ApplyLoop::Owner
-  void apply(const raft::Entry& entry) override;
-  void deliver(raft::Message response) override;
-  bool store_is_full() const override { return host_->store_is_full(); }
-  // Elections::Owner
-  bool stopping() const override { return host_->stopping(); }
-  // LogSnapshots::Owner
-  bool installing() const override { return installing_ != nullptr; }
-  void on_snapshot_taken(storage::WalSnapshot record) override;
-  // OutgoingSnapshots::Owner
-  void report_snapshot(base::NodeId to, base::Term term, bool failed) override;
-  void on_store_unreadable(const base::Status& error) override;
-  // WalWriter::Owner
-  void on_batch_saved(std::vector<raft::Message> responses) override;
-  void on_snapshot_saved(raft::SnapshotPtr snapshot, std::vector<raft::Message> responses) override;
-  base::Index wal_needed_from() const override;
+  // Called by the driver's own parts.
+  void apply(const raft::Entry& entry);
+  void deliver(raft::Message response);
+  bool installing() const { return installing_ != nullptr; }
+  void on_snapshot_taken(storage::WalSnapshot record);
+  void report_snapshot(base::NodeId to, base::Term term, bool failed);
+  void on_store_unreadable(const base::Status& error);
+  void on_batch_saved(std::vector<raft::Message> responses);
+  void on_snapshot_saved(raft::SnapshotPtr snapshot, std::vector<raft::Message> responses);
+  base::Index wal_needed_from() const;
 
   base::Status restore_log(datadir::DataDir& data);
   raft::Config raft_config() const;
@@ -238,10 +225,10 @@ class RaftDriver final : public peer::Events,
   // A sleeping failpoint stops the whole Raft loop.
   bool paused_by_failpoint() const { return before_save_.closed() || wal_->paused_by_failpoint(); }
 
-  const cluster::Config& config_;
-  const Environment environment_;
-  const cluster::Membership& membership_;
-  const std::unique_ptr<Host> host_;
+  const Parts parts_;
+  const cluster::Config& config_ = parts_.config;
+  const Environment& environment_ = parts_.environment;
+  const cluster::Membership& membership_ = parts_.membership;
   const std::unique_ptr<raft::Logger> logger_;
   raft::MemoryLog log_;
   WalCatchUp catch_up_;

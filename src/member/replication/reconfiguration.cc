@@ -116,39 +116,40 @@ bool may_make(const cluster::Membership& membership, const raft::ConfChange& cha
 
 // Voters that have been connected for kHealthInterval, including this member.
 size_t Reconfiguration::connected_voters() const {
-  const base::Instant since = environment_.loop.clock().now() - kHealthInterval;
+  const base::Instant since = parts_.environment.loop.clock().now() - kHealthInterval;
   size_t connected = 0;
-  for (const auto& [id, member] : membership_.members()) {
+  for (const auto& [id, member] : parts_.membership.members()) {
     if (member.is_learner) continue;
-    if (id == membership_.self()) {
+    if (id == parts_.membership.self()) {
       ++connected;
       continue;
     }
-    if (environment_.peers == nullptr) continue;
-    const std::optional<base::Instant> active = environment_.peers->active_since(id);
-    if (active && *active < since && environment_.peers->is_linked(id)) ++connected;
+    if (parts_.environment.peers == nullptr) continue;
+    const std::optional<base::Instant> active = parts_.environment.peers->active_since(id);
+    if (active && *active < since && parts_.environment.peers->is_linked(id)) ++connected;
   }
   return connected;
 }
 
 void Reconfiguration::propose(raft::ConfChange change, Done done, Gone gone) {
-  auto waiter = std::make_unique<ChangeWaiter>(environment_.loop, membership_.self(), change, std::move(done), std::move(gone));
-  owner_.propose_conf_change(std::move(change), std::move(waiter));
+  auto waiter = std::make_unique<ChangeWaiter>(parts_.environment.loop, parts_.membership.self(), change, std::move(done),
+                                               std::move(gone));
+  parts_.consensus.propose_conf_change(std::move(change), std::move(waiter));
 }
 
 // --- add, remove, update ----------------------------------------------------------------------------------------------------
 
 Status Reconfiguration::check_add(const cluster::Member& member) const {
-  if (!config_.strict_reconfig_check) return {};
-  const std::string self = base::hex(membership_.self().value());
-  if (!member.is_learner && !may_add_voter(membership_)) {
+  if (!parts_.config.strict_reconfig_check) return {};
+  const std::string self = base::hex(parts_.membership.self().value());
+  if (!member.is_learner && !may_add_voter(parts_.membership)) {
     base::log::warn("rejecting member add request; not enough healthy members",
                     {{"local-member-id", self},
                      {"requested-member-add", cluster::go_text(member)},
                      {"error", errors::not_enough_started_members()}});
     return errors::not_enough_started_members();
   }
-  const size_t voters = membership_.voter_count();
+  const size_t voters = parts_.membership.voter_count();
   if (voters > 1 && connected_voters() < quorum(voters + 1)) {
     base::log::warn(
         "rejecting member add request; local member has not been connected to majority peers, reconfigure breaks "
@@ -163,25 +164,26 @@ void Reconfiguration::add(const cluster::Member& member, Done done, Gone gone) {
   if (Status allowed = check_add(member); !allowed.ok()) return done(allowed);
   const auto type = member.is_learner ? raft::ConfChangeType::kAddLearnerNode : raft::ConfChangeType::kAddNode;
   std::optional<int64_t> learners_max;
-  if (member.is_learner) learners_max = std::max<int64_t>(config_.max_learners, 0);
+  if (member.is_learner) learners_max = std::max<int64_t>(parts_.config.max_learners, 0);
   std::string context = cluster::member_json(member, learners_max);
   propose({0, type, member.id, std::move(context)}, std::move(done), std::move(gone));
 }
 
 Status Reconfiguration::check_remove(NodeId id) const {
-  if (!config_.strict_reconfig_check || membership_.is_learner(id)) return {};
-  const std::string self = base::hex(membership_.self().value()), target = base::hex(id.value());
-  if (!may_remove_voter(membership_, id)) {
+  if (!parts_.config.strict_reconfig_check || parts_.membership.is_learner(id)) return {};
+  const std::string self = base::hex(parts_.membership.self().value()), target = base::hex(id.value());
+  if (!may_remove_voter(parts_.membership, id)) {
     base::log::warn(
         "rejecting member remove request; not enough healthy members",
         {{"local-member-id", self}, {"requested-member-remove-id", target}, {"error", errors::not_enough_started_members()}});
     return errors::not_enough_started_members();
   }
-  peer::Transport* peers = environment_.peers;
-  const bool is_down = id != membership_.self() && (peers == nullptr || !peers->active_since(id) || !peers->is_linked(id));
+  peer::Transport* peers = parts_.environment.peers;
+  const bool is_down =
+      id != parts_.membership.self() && (peers == nullptr || !peers->active_since(id) || !peers->is_linked(id));
   if (is_down) return {};  // it is not part of the active quorum
   const size_t active = connected_voters();
-  if (active < 2 + (membership_.voter_count() - 1) / 2) {
+  if (active < 2 + (parts_.membership.voter_count() - 1) / 2) {
     base::log::warn(
         "rejecting member remove request; local member has not been connected to all peers, reconfigure breaks "
         "active quorum",
@@ -204,15 +206,15 @@ void Reconfiguration::update(NodeId id, const std::vector<std::string>& peer_url
   member.id = id;
   member.peer_urls = peer_urls;
   // Without this field, etcd up to 3.5 would turn a learner into a voter.
-  member.is_learner = membership_.is_learner(id);
+  member.is_learner = parts_.membership.is_learner(id);
   propose({0, raft::ConfChangeType::kUpdateNode, id, cluster::member_json(member)}, std::move(done), std::move(gone));
 }
 
 // --- promotion --------------------------------------------------------------------------------------------------------------
 
 Status Reconfiguration::check_promote(NodeId id) const {
-  const raft::NodeStatus status = driver_.status();
-  const auto learner = status.progress.find(id), own = status.progress.find(membership_.self());
+  const raft::NodeStatus status = parts_.driver.status();
+  const auto learner = status.progress.find(id), own = status.progress.find(parts_.membership.self());
   if (learner == status.progress.end() || own == status.progress.end()) return errors::member_not_found();
   const double ready = static_cast<double>(learner->second.match.value()) /
                        static_cast<double>(std::max<uint64_t>(own->second.match.value(), 1));
@@ -221,9 +223,9 @@ Status Reconfiguration::check_promote(NodeId id) const {
                      {{"learner-ready-percent", ready}, {"ready-percent-threshold", kLearnerReadyPart}});
     return errors::learner_not_ready();
   }
-  if (config_.strict_reconfig_check && !may_promote(membership_)) {
+  if (parts_.config.strict_reconfig_check && !may_promote(parts_.membership)) {
     base::log::warn("rejecting member promote request; not enough healthy members",
-                    {{"local-member-id", base::hex(membership_.self().value())},
+                    {{"local-member-id", base::hex(parts_.membership.self().value())},
                      {"requested-member-remove-id", base::hex(id.value())},
                      {"error", errors::not_enough_started_members()}});
     return errors::not_enough_started_members();
@@ -232,10 +234,10 @@ Status Reconfiguration::check_promote(NodeId id) const {
 }
 
 void Reconfiguration::promote_as_leader(NodeId id, base::Instant deadline, Done done) {
-  if (!consensus_.is_leader()) return done(errors::not_leader());
+  if (!parts_.consensus.is_leader()) return done(errors::not_leader());
   if (Status allowed = check_promote(id); !allowed.ok()) return done(allowed);
   const std::string context = cluster::promotion_json(id);
-  const base::Clock& clock = environment_.loop.clock();
+  const base::Clock& clock = parts_.environment.loop.clock();
   propose({0, raft::ConfChangeType::kAddNode, id, context}, std::move(done),
           [&clock, deadline] { return clock.now() >= deadline; });
 }
@@ -249,28 +251,28 @@ struct Reconfiguration::Promotion {
 };
 
 void Reconfiguration::promote(NodeId id, const std::string& token, Done done) {
-  const base::Instant deadline = environment_.loop.clock().now() + consensus_.request_timeout();
+  const base::Instant deadline = parts_.environment.loop.clock().now() + parts_.consensus.request_timeout();
   ask_leader(std::make_shared<Promotion>(Promotion{id, token, deadline, std::move(done)}));
 }
 
 void Reconfiguration::ask_leader_again(std::shared_ptr<Promotion> promotion) {
-  environment_.loop.after(kPromoteRetry, [this, promotion = std::move(promotion)] { ask_leader(promotion); });
+  parts_.environment.loop.after(kPromoteRetry, [this, promotion = std::move(promotion)] { ask_leader(promotion); });
 }
 
 void Reconfiguration::ask_leader(std::shared_ptr<Promotion> promotion) {
-  const base::Instant now = environment_.loop.clock().now();
-  if (owner_.stopping()) return promotion->done(errors::stopped());
+  const base::Instant now = parts_.environment.loop.clock().now();
+  if (parts_.consensus.stopping()) return promotion->done(errors::stopped());
   if (now >= promotion->deadline) {
-    return promotion->done(consensus_.leader() == base::kNoNode ? errors::no_leader() : errors::timeout());
+    return promotion->done(parts_.consensus.leader() == base::kNoNode ? errors::no_leader() : errors::timeout());
   }
-  if (consensus_.is_leader()) return promote_as_leader(promotion->id, promotion->deadline, promotion->done);
-  const cluster::Member* leader = membership_.find(consensus_.leader());
-  if (leader == nullptr || environment_.members == nullptr) return ask_leader_again(std::move(promotion));
+  if (parts_.consensus.is_leader()) return promote_as_leader(promotion->id, promotion->deadline, promotion->done);
+  const cluster::Member* leader = parts_.membership.find(parts_.consensus.leader());
+  if (leader == nullptr || parts_.environment.members == nullptr) return ask_leader_again(std::move(promotion));
   peer::Question question;
   question.method = "POST";
   question.target = "/members/promote/" + std::to_string(promotion->id.value());
   if (!promotion->token.empty()) question.fields.emplace_back("Authorization", promotion->token);
-  environment_.members->ask(
+  parts_.environment.members->ask(
       *leader, std::move(question), promotion->deadline - now, [this, promotion](const Result<peer::Answer>& answer) {
         if (!answer.ok()) return ask_leader_again(promotion);
         const auto says = [&](const Status& status) { return answer->body.find(status.text()) != std::string::npos; };
@@ -286,8 +288,8 @@ void Reconfiguration::ask_leader(std::shared_ptr<Promotion> promotion) {
 // --- leadership -------------------------------------------------------------------------------------------------------------
 
 void Reconfiguration::move_leader(NodeId to, base::Duration timeout, Done done) {
-  if (!consensus_.is_leader()) return done(errors::not_leader());
-  const cluster::Member* member = membership_.find(to);
+  if (!parts_.consensus.is_leader()) return done(errors::not_leader());
+  const cluster::Member* member = parts_.membership.find(to);
   if (member == nullptr || member->is_learner) return done(errors::bad_leader_transferee());
   transfer(to, timeout, false, std::move(done));
 }
@@ -301,33 +303,33 @@ struct Reconfiguration::Transfer {
 };
 
 void Reconfiguration::transfer(NodeId to, base::Duration timeout, bool leaving, Done done) {
-  base::log::info("leadership transfer starting", {{"local-member-id", base::hex(membership_.self().value())},
-                                                   {"current-leader-member-id", base::hex(consensus_.leader().value())},
+  base::log::info("leadership transfer starting", {{"local-member-id", base::hex(parts_.membership.self().value())},
+                                                   {"current-leader-member-id", base::hex(parts_.consensus.leader().value())},
                                                    {"transferee-member-id", base::hex(to.value())}});
-  const base::Instant now = environment_.loop.clock().now();
-  driver_.transfer_leader(to);
+  const base::Instant now = parts_.environment.loop.clock().now();
+  parts_.driver.transfer_leader(to);
   wait_for_leader(std::make_shared<Transfer>(Transfer{to, now, now + timeout, leaving, std::move(done)}));
 }
 
 void Reconfiguration::wait_for_leader(std::shared_ptr<Transfer> transfer) {
-  base::Loop& loop = environment_.loop;
-  const NodeId leader = consensus_.leader();
-  const bool another = leader != base::kNoNode && leader != membership_.self();
+  base::Loop& loop = parts_.environment.loop;
+  const NodeId leader = parts_.consensus.leader();
+  const bool another = leader != base::kNoNode && leader != parts_.membership.self();
   if (leader == transfer->to || (transfer->leaving && another)) {
     const base::Duration took = loop.clock().now() - transfer->began;
-    base::log::info("leadership transfer finished", {{"local-member-id", base::hex(membership_.self().value())},
-                                                     {"old-leader-member-id", base::hex(membership_.self().value())},
+    base::log::info("leadership transfer finished", {{"local-member-id", base::hex(parts_.membership.self().value())},
+                                                     {"old-leader-member-id", base::hex(parts_.membership.self().value())},
                                                      {"new-leader-member-id", base::hex(leader.value())},
                                                      base::log::Field::duration("took", took.count())});
     return transfer->done(Status());
   }
   if (loop.clock().now() >= transfer->deadline) return transfer->done(errors::timeout_leader_transfer());
   // Raft has aborted the transfer, because the successor hangs or could not campaign.
-  if (transfer->leaving && driver_.leads()) {
-    const NodeId next = driver_.successor();
-    if (next != base::kNoNode) driver_.transfer_leader(transfer->to = next);
+  if (transfer->leaving && parts_.driver.leads()) {
+    const NodeId next = parts_.driver.successor();
+    if (next != base::kNoNode) parts_.driver.transfer_leader(transfer->to = next);
   }
-  if (transfer->leaving && !environment_.peers->reaches(transfer->to)) return transfer->done(errors::unhealthy());
+  if (transfer->leaving && !parts_.environment.peers->reaches(transfer->to)) return transfer->done(errors::unhealthy());
   // A transfer takes about one round trip. Polling every millisecond lasts a few seconds at most.
   loop.after(std::chrono::milliseconds(1),
              [this, transfer = std::move(transfer)]() mutable { wait_for_leader(std::move(transfer)); });
@@ -336,15 +338,15 @@ void Reconfiguration::wait_for_leader(std::shared_ptr<Transfer> transfer) {
 void Reconfiguration::hand_over(Done done) {
   leaving_ = true;
   const auto skip = [&](const char* why) {
-    base::log::info(why, {{"local-member-id", base::hex(membership_.self().value())},
-                          {"current-leader-member-id", base::hex(consensus_.leader().value())}});
+    base::log::info(why, {{"local-member-id", base::hex(parts_.membership.self().value())},
+                          {"current-leader-member-id", base::hex(parts_.consensus.leader().value())}});
     done(Status());
   };
-  if (!consensus_.is_leader()) return skip("skipped leadership transfer; local server is not leader");
-  if (membership_.voter_count() <= 1) return skip("skipped leadership transfer for single voting member cluster");
-  const NodeId next = driver_.successor();
+  if (!parts_.consensus.is_leader()) return skip("skipped leadership transfer; local server is not leader");
+  if (parts_.membership.voter_count() <= 1) return skip("skipped leadership transfer for single voting member cluster");
+  const NodeId next = parts_.driver.successor();
   if (next == base::kNoNode) return done(errors::unhealthy());
-  transfer(next, consensus_.request_timeout(), true, std::move(done));
+  transfer(next, parts_.consensus.request_timeout(), true, std::move(done));
 }
 
 }  // namespace member

@@ -39,25 +39,15 @@ class Reconfiguration {
   // Whether the client has stopped waiting.
   using Gone = std::function<bool()>;
 
-  class Owner {
-   public:
-    // Fills in the change's id. `waiter` gets the errors of cluster::Membership.
-    virtual void propose_conf_change(raft::ConfChange change, std::unique_ptr<Waiter> waiter) = 0;
-    virtual bool stopping() const = 0;
-
-   protected:
-    ~Owner() = default;
+  struct Parts {
+    const cluster::Config& config;
+    const Environment& environment;
+    const cluster::Membership& membership;
+    RaftDriver& driver;
+    Consensus& consensus;
   };
 
-  // All arguments outlive this.
-  Reconfiguration(const cluster::Config& config, const Environment& environment, const cluster::Membership& membership,
-                  RaftDriver& driver, const Consensus& consensus, Owner& owner)
-      : config_(config),
-        environment_(environment),
-        membership_(membership),
-        driver_(driver),
-        consensus_(consensus),
-        owner_(owner) {}
+  explicit Reconfiguration(const Parts& parts) : parts_(parts) {}
 
   // These wait for a leader, and to be applied, as long as their client does.
   void add(const cluster::Member& member, Done done, Gone gone = nullptr);
@@ -88,12 +78,7 @@ class Reconfiguration {
   base::Status check_promote(base::NodeId id) const;
   size_t connected_voters() const;
 
-  const cluster::Config& config_;
-  const Environment& environment_;
-  const cluster::Membership& membership_;
-  RaftDriver& driver_;
-  const Consensus& consensus_;
-  Owner& owner_;
+  const Parts parts_;
   bool leaving_ = false;
 };
 

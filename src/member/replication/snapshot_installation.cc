@@ -49,29 +49,30 @@ SnapshotInstallation::~SnapshotInstallation() = default;
 
 void SnapshotInstallation::start(Index index, base::Term term, std::string path, std::function<void()> done) {
   VERIFY(!running());
-  environment_.metrics.snapshot_apply_in_progress.set(1);
+  parts_.environment.metrics.snapshot_apply_in_progress.set(1);
   job_ = std::make_shared<Job>();
   job_->index = index;
   job_->term = term;
   job_->path = std::move(path);
   job_->done = std::move(done);
-  owner_.pause_tasks([this] {
+  parts_.pause_tasks([this] {
     job_->tasks_paused = true;
     start_if_idle();
   });
 }
 
 void SnapshotInstallation::start_if_idle() {
-  if (!job_->tasks_paused || backend_.commit_running() || job_->installer != nullptr) return;
-  backend_.freeze();
-  job_->installer = std::make_unique<datadir::SnapshotInstaller>(engine_, environment_.files, job_->path, job_->index);
+  if (!job_->tasks_paused || parts_.backend.commit_running() || job_->installer != nullptr) return;
+  parts_.backend.freeze();
+  job_->installer =
+      std::make_unique<datadir::SnapshotInstaller>(parts_.engine, parts_.environment.files, job_->path, job_->index);
   write_rows();
 }
 
 // One slice per job, so that other work on the commit thread is not starved.
 void SnapshotInstallation::write_rows() {
-  VERIFY(job_->tasks_paused && !backend_.commit_running());
-  environment_.engine_writer().submit(
+  VERIFY(job_->tasks_paused && !parts_.backend.commit_running());
+  parts_.environment.engine_writer().submit(
       [job = job_] { job->stepped = job->installer->step(); },
       [this] {
         const Result<bool>& stepped = job_->stepped;
@@ -83,8 +84,8 @@ void SnapshotInstallation::write_rows() {
 }
 
 void SnapshotInstallation::read_images() {
-  environment_.helper.submit(
-      [job = job_, engine = &engine_, ttl_min = owner_.lease_ttl_min_s()] { job->read_images(*engine, ttl_min); },
+  parts_.environment.helper.submit(
+      [job = job_, engine = &parts_.engine, ttl_min = parts_.lease_ttl_min_s()] { job->read_images(*engine, ttl_min); },
       [this] {
         if (!job_->read_status.ok()) base::fatal("store: a received snapshot cannot be read: " + job_->read_status.to_string());
         finish();
@@ -92,28 +93,29 @@ void SnapshotInstallation::read_images() {
 }
 
 void SnapshotInstallation::finish() {
-  VERIFY(!backend_.commit_running());
-  const base::Instant before = environment_.loop.clock().now();
-  const Result<StorePosition> position = owner_.swap_images(job_->images);
+  VERIFY(!parts_.backend.commit_running());
+  const base::Instant before = parts_.environment.loop.clock().now();
+  const Result<StorePosition> position = parts_.swap_images(job_->images);
   if (!position.ok()) base::fatal("store: a received snapshot cannot be read: " + position.status().to_string());
   VERIFY(position->applied >= job_->index);
   const std::shared_ptr<Job> job = std::exchange(job_, nullptr);
-  base::log::info("applied snapshot", {{"current-snapshot-index", job->index.value()},
-                                       {"current-applied-index", position->applied.value()},
-                                       {"incoming-leader-snapshot-index", job->index.value()},
-                                       {"incoming-leader-snapshot-term", job->term.value()},
-                                       {"rows-written", job->installer->rows_written()},
-                                       base::log::Field::duration("pause", (environment_.loop.clock().now() - before).count()),
-                                       {"current-rev", position->revision}});
-  environment_.helper.submit(
-      [&files = environment_.files, job] {
+  base::log::info("applied snapshot",
+                  {{"current-snapshot-index", job->index.value()},
+                   {"current-applied-index", position->applied.value()},
+                   {"incoming-leader-snapshot-index", job->index.value()},
+                   {"incoming-leader-snapshot-term", job->term.value()},
+                   {"rows-written", job->installer->rows_written()},
+                   base::log::Field::duration("pause", (parts_.environment.loop.clock().now() - before).count()),
+                   {"current-rev", position->revision}});
+  parts_.environment.helper.submit(
+      [&files = parts_.environment.files, job] {
         (void)files.unlink(job->path);
         job->images = {};  // The old key index is slow to destroy.
       },
       [] {});
-  environment_.metrics.snapshot_apply_in_progress.set(0);
+  parts_.environment.metrics.snapshot_apply_in_progress.set(0);
   std::exchange(job->done, nullptr)();
-  owner_.on_installed();
+  parts_.on_installed();
 }
 
 }  // namespace member

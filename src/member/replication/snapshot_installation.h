@@ -45,22 +45,20 @@ struct StorePosition {
 
 class SnapshotInstallation {
  public:
-  class Owner {
-   public:
+  struct Parts {
+    storage::Backend& backend;
+    storage::Engine& engine;
+    const Environment& environment;
     // Runs `on_paused` once no background task uses the store. No new task starts until on_installed().
-    virtual void pause_tasks(std::function<void()> on_paused) = 0;
-    virtual int64_t lease_ttl_min_s() const = 0;
+    std::function<void(std::function<void()> on_paused)> pause_tasks;
+    std::function<int64_t()> lease_ttl_min_s;
     // Step 5: swaps the new images in and leaves the old ones in `images`. Fails if rows cannot be read.
-    virtual base::Result<StorePosition> swap_images(Images& images) = 0;
+    std::function<base::Result<StorePosition>(Images& images)> swap_images;
     // Background tasks may run again.
-    virtual void on_installed() = 0;
-
-   protected:
-    ~Owner() = default;
+    std::function<void()> on_installed;
   };
 
-  SnapshotInstallation(storage::Backend& backend, storage::Engine& engine, const Environment& environment, Owner& owner)
-      : backend_(backend), engine_(engine), environment_(environment), owner_(owner) {}
+  explicit SnapshotInstallation(Parts parts) : parts_(std::move(parts)) {}
   ~SnapshotInstallation();
 
   // `path`: the database, as of entry `index`. Runs `done` when the store is that of the snapshot. REQUIRES: !running().
@@ -76,10 +74,7 @@ class SnapshotInstallation {
   void read_images();
   void finish();
 
-  storage::Backend& backend_;
-  storage::Engine& engine_;
-  const Environment& environment_;
-  Owner& owner_;
+  const Parts parts_;
   std::shared_ptr<Job> job_;  // null: none is running. Shared, because a step may outlive a stopping member
 };
 

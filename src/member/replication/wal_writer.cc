@@ -42,13 +42,10 @@ struct WalWriter::Job {
   base::Duration write_took{0}, sync_took{0};
 };
 
-WalWriter::WalWriter(const cluster::Config& config, const Environment& environment, std::unique_ptr<storage::Wal> wal,
-                     const storage::HardState& state, Index last, Owner& owner)
-    : config_(config),
-      environment_(environment),
-      owner_(owner),
+WalWriter::WalWriter(Parts parts, std::unique_ptr<storage::Wal> wal, const storage::HardState& state, Index last)
+    : parts_(std::move(parts)),
       wal_(std::move(wal)),
-      snap_dir_(environment.files, config.snap_dir()),
+      snap_dir_(parts_.environment.files, parts_.config.snap_dir()),
       job_(std::make_unique<Job>()),
       state_(state),
       saved_(last) {}
@@ -82,7 +79,7 @@ void WalWriter::start_batch() {
   wal_->encode(job.entries, state_unsaved_ ? state_ : storage::HardState(), &job.batch, job.record ? &*job.record : nullptr);
   state_unsaved_ = save_commit_ = false;
   busy_ = true;
-  environment_.disk.submit([this] { write(*job_); }, [this] { finish_batch(); });
+  parts_.environment.disk.submit([this] { write(*job_); }, [this] { finish_batch(); });
 }
 
 // A received snapshot is a batch of its own, because it is installed between the entries before and after it:
@@ -115,13 +112,13 @@ void WalWriter::fill(Job& job) {
 
 // Disk thread. The .snap file is written before the record that refers to it.
 void WalWriter::write(Job& job) {
-  const base::Clock& clock = environment_.loop.clock();
+  const base::Clock& clock = parts_.environment.loop.clock();
   const base::Instant before = clock.now();
   base::Instant written = before;
   job.result = Status();
   if (job.received != nullptr) {
     FAILPOINT(raftBeforeSaveSnap);
-    job.result = save_snap_file(environment_.files, snap_dir_, config_.snap_dir(), *job.received);
+    job.result = save_snap_file(parts_.environment.files, snap_dir_, parts_.config.snap_dir(), *job.received);
   }
   if (job.record) FAILPOINT(raftBeforeWALSaveSnaphot);
   if (job.result.ok()) job.result = wal_->write(job.batch, [&written, &clock] { written = clock.now(); });
@@ -136,13 +133,13 @@ void WalWriter::finish_batch() {
   if (!job.result.ok()) {
     base::fatal("raft log: the state of the disk is unknown after a failed write: " + job.result.to_string());
   }
-  if (!FAILPOINT_PASS(raftAfterSave, after_save_, environment_.loop, [this] { finish_batch(); })) return;
+  if (!FAILPOINT_PASS(raftAfterSave, after_save_, parts_.environment.loop, [this] { finish_batch(); })) return;
   record_metrics(job);
   update_saved(job);
   if (job.record) release_segments(job);
-  if (job.received != nullptr) return owner_.on_snapshot_saved(std::move(job.received), std::exchange(job.responses, {}));
+  if (job.received != nullptr) return parts_.on_snapshot_saved(std::move(job.received), std::exchange(job.responses, {}));
   busy_ = false;
-  owner_.on_batch_saved(std::exchange(job.responses, {}));
+  parts_.on_batch_saved(std::exchange(job.responses, {}));
   if (!busy_ && job.wants_preallocation) preallocate();
 }
 
@@ -163,7 +160,7 @@ void WalWriter::update_saved(const Job& job) {
 }
 
 void WalWriter::record_metrics(const Job& job) {
-  Metrics& metrics = environment_.metrics;
+  Metrics& metrics = parts_.environment.metrics;
   metrics.wal_write_duration.observe_ns(job.write_took.count());
   metrics.wal_write_bytes.add(static_cast<double>(job.batch.bytes()));
   if (!job.batch.must_sync()) return;
@@ -177,7 +174,7 @@ void WalWriter::record_metrics(const Job& job) {
 // Releases only up to the record that is durable. A newer one may still be queued.
 void WalWriter::release_segments(const Job& job) {
   auto first_locked = std::make_shared<uint64_t>(0);
-  environment_.disk.submit(
+  parts_.environment.disk.submit(
       [this, first_locked, index = job.record->index, received = job.received != nullptr] {
         const Status released = wal_->release_to(index);
         if (received) FAILPOINT(raftAfterWALRelease);
@@ -192,29 +189,32 @@ void WalWriter::release_segments(const Job& job) {
 
 // On the helper thread, because removing a segment takes as long as many syncs.
 void WalWriter::purge() {
-  if (config_.max_wals == 0) return;
-  const auto remove = [this, first_locked = first_locked_, needed = owner_.wal_needed_from()] {
-    const std::string dir = config_.effective_wal_dir();
-    const base::Result<uint64_t> room = environment_.files.free_bytes(dir);
-    const bool is_short = room.ok() && *room < storage::kWalShortDiskSegments * datadir::wal_options(config_).segment_bytes;
+  if (parts_.config.max_wals == 0) return;
+  const auto remove = [this, first_locked = first_locked_, needed = parts_.wal_needed_from()] {
+    const std::string dir = parts_.config.effective_wal_dir();
+    const base::Result<uint64_t> room = parts_.environment.files.free_bytes(dir);
+    const bool is_short =
+        room.ok() && *room < storage::kWalShortDiskSegments * datadir::wal_options(parts_.config).segment_bytes;
     Status purged =
-        storage::Wal::purge(environment_.files, dir, is_short ? 1 : config_.max_wals, first_locked, needed).status();
-    if (purged.ok() && is_short) purged = storage::Wal::drop_surplus_spare(environment_.files, dir);
+        storage::Wal::purge(parts_.environment.files, dir, is_short ? 1 : parts_.config.max_wals, first_locked, needed)
+            .status();
+    if (purged.ok() && is_short) purged = storage::Wal::drop_surplus_spare(parts_.environment.files, dir);
     if (!purged.ok()) base::log::warn("failed to purge WAL files", {{"error", purged}});
   };
-  environment_.helper.submit(remove, [] {});
+  parts_.environment.helper.submit(remove, [] {});
 }
 
 // While no batch waits, the WAL is zero-filled ahead of the writer, one slice at a time.
 void WalWriter::preallocate() {
   if (std::exchange(preallocating_, true)) return;
   auto more = std::make_shared<base::Result<bool>>(false);
-  environment_.disk.submit([this, more] { *more = wal_->prepare(); },
-                           [this, more] {
-                             preallocating_ = false;
-                             if (!more->ok()) base::fatal("raft log: cannot prepare space: " + more->status().to_string());
-                             if (**more && !busy_) preallocate();
-                           });
+  parts_.environment.disk.submit([this, more] { *more = wal_->prepare(); },
+                                 [this, more] {
+                                   preallocating_ = false;
+                                   if (!more->ok())
+                                     base::fatal("raft log: cannot prepare space: " + more->status().to_string());
+                                   if (**more && !busy_) preallocate();
+                                 });
 }
 
 }  // namespace member

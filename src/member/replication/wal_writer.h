@@ -6,6 +6,7 @@
 #pragma once
 
 #include <deque>
+#include <functional>
 #include <memory>
 #include <optional>
 #include <vector>
@@ -21,22 +22,19 @@ namespace member {
 
 class WalWriter {
  public:
-  class Owner {
-   public:
+  struct Parts {
+    const cluster::Config& config;
+    const Environment& environment;
     // A batch is durable and saved() is up to date. The writer is ready for the next batch.
-    virtual void on_batch_saved(std::vector<raft::Message> responses) = 0;
+    std::function<void(std::vector<raft::Message> responses)> on_batch_saved;
     // The record of a received snapshot is durable. Nothing more is written until resume().
-    virtual void on_snapshot_saved(raft::SnapshotPtr snapshot, std::vector<raft::Message> responses) = 0;
+    std::function<void(raft::SnapshotPtr snapshot, std::vector<raft::Message> responses)> on_snapshot_saved;
     // Segments with entries from this index on are not purged, up to storage::kWalSegmentsHeldMax.
-    virtual base::Index wal_needed_from() const = 0;
-
-   protected:
-    ~Owner() = default;
+    std::function<base::Index()> wal_needed_from;
   };
 
   // `state`, `last`: the hard state and the last entry in `wal`.
-  WalWriter(const cluster::Config& config, const Environment& environment, std::unique_ptr<storage::Wal> wal,
-            const storage::HardState& state, base::Index last, Owner& owner);
+  WalWriter(Parts parts, std::unique_ptr<storage::Wal> wal, const storage::HardState& state, base::Index last);
   ~WalWriter();
   WalWriter(const WalWriter&) = delete;
   WalWriter& operator=(const WalWriter&) = delete;
@@ -75,9 +73,7 @@ class WalWriter {
   void release_segments(const Job& job);
   void preallocate();
 
-  const cluster::Config& config_;
-  const Environment& environment_;
-  Owner& owner_;
+  const Parts parts_;
   const std::unique_ptr<storage::Wal> wal_;
   storage::SnapDir snap_dir_;
 

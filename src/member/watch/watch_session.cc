@@ -133,7 +133,7 @@ std::string WatchSession::refuse(std::string_view reason) const {
   return head({.header = current_header(), .watch_id = kNoWatcher, .created = true, .canceled = true, .cancel_reason = reason});
 }
 
-wire::ResponseHeader WatchSession::current_header() const { return parts_.header(parts_.store.current_revision()); }
+wire::ResponseHeader WatchSession::current_header() const { return parts_.consensus.header(parts_.store.current_revision()); }
 
 std::string WatchSession::head(const wire::WatchHead& head) const {
   std::string bytes;
@@ -199,7 +199,7 @@ bool WatchSession::has_missed(int64_t watch_id) const { return std::ranges::find
 
 void WatchSession::events(const mvcc::WatchEvents& events) {
   if (permissions_checked_at_ != parts_.access.changes() && !may_deliver(events.watch_id)) return;
-  const wire::WatchHead head{.header = parts_.header(events.revision), .watch_id = events.watch_id};
+  const wire::WatchHead head{.header = parts_.consensus.header(events.revision), .watch_id = events.watch_id};
   std::string prefix;
   wire::append(head, prefix);
   const size_t bytes_max = parts_.config.max_request_bytes + cluster::kRequestOverheadBytes;
@@ -236,7 +236,7 @@ void WatchSession::send_in_fragments(const mvcc::WatchEvents& events, wire::Watc
 void WatchSession::long_events(const mvcc::LongWatchEvents& events) {
   if (permissions_checked_at_ != parts_.access.changes() && !may_deliver(events.watch_id)) return;
   parts_.watchers.arm_long_revision_timer();
-  wire::WatchHead head{.header = parts_.header(events.revision), .watch_id = events.watch_id};
+  wire::WatchHead head{.header = parts_.consensus.header(events.revision), .watch_id = events.watch_id};
   const mvcc::WatchPages& pages = *events.pages;
   const size_t bytes_max = parts_.config.max_request_bytes + cluster::kRequestOverheadBytes;
   size_t begin = 0;
@@ -266,12 +266,14 @@ void WatchSession::send_pages(const wire::WatchHead& head, const std::shared_ptr
 void WatchSession::progress(int64_t watch_id, int64_t revision) {
   const bool is_for_all = watch_id == mvcc::WatchHub::kAllWatchers;
   if (is_for_all ? !denied_.empty() : has_missed(watch_id)) return;
-  send(head({.header = parts_.header(revision), .watch_id = watch_id}), nullptr, 0);
+  send(head({.header = parts_.consensus.header(revision), .watch_id = watch_id}), nullptr, 0);
 }
 
 void WatchSession::compacted(int64_t watch_id, int64_t compact_revision) {
-  send(head({.header = parts_.header(0), .watch_id = watch_id, .canceled = true, .compact_revision = compact_revision}),
-       nullptr, 0);
+  send(
+      head(
+          {.header = parts_.consensus.header(0), .watch_id = watch_id, .canceled = true, .compact_revision = compact_revision}),
+      nullptr, 0);
 }
 
 size_t WatchSession::own_bytes() const {

@@ -9,6 +9,7 @@
 #include <vector>
 
 #include "member/access/access.h"
+#include "member/consensus.h"
 #include "member/environment.h"
 #include "member/turns.h"
 #include "member/watch/watchers.h"
@@ -32,7 +33,7 @@ class WatchSession final : public mvcc::WatchSink, public std::enable_shared_fro
     Watchers& watchers;
     Access& access;
     Turns& turns;
-    std::function<wire::ResponseHeader(int64_t revision)> header;
+    const Consensus& consensus;
   };
 
   // The permissions of `caller` are checked for each watcher throughout its lifetime.

@@ -31,7 +31,7 @@ struct StoreImage {
   // Some rows that the last compaction erased are present. Earlier releases could lose deletions inside LevelDB.
   bool has_leftovers = false;
   // The keys that are attached to a lease, ascending; the views point into `index`. The store attaches them through its
-  // LeaseHooks. A caller that has attached them already clears this list.
+  // LeaseRegistry. A caller that has attached them already clears this list.
   std::vector<std::pair<std::string_view, int64_t>> leased;
 
   // The newest compaction, finished or not; -1 if there is none.

@@ -45,9 +45,7 @@ Status closing() { return Status(Code::kCancelled, "grpc: the client connection 
 
 }  // namespace
 
-class Channel::Impl final : public ClientConnection::Owner,
-                            public ClientCallPlace,
-                            public std::enable_shared_from_this<Channel::Impl> {
+class Channel::Impl final : public ClientCallPlace, public std::enable_shared_from_this<Channel::Impl> {
  public:
   Impl(asio::io_context& loop, const base::Clock& clock, ChannelOptions options)
       : shared_(std::make_shared<ClientShared>(loop, clock, std::move(options))),
@@ -66,11 +64,11 @@ class Channel::Impl final : public ClientConnection::Owner,
   void set_endpoints(std::vector<std::string> endpoints);
   void close();
 
-  // ClientConnection::Owner
-  void connection_ready(ClientConnection& connection) override;
-  void connection_draining(ClientConnection& connection) override;
-  void connection_lost(ClientConnection& connection, const Status& why) override;
-  void call_refused(std::shared_ptr<ClientCall> call) override;
+  // Events of the connections.
+  void connection_ready(ClientConnection& connection);
+  void connection_draining(ClientConnection& connection);
+  void connection_lost(ClientConnection& connection, const Status& why);
+  void call_refused(std::shared_ptr<ClientCall> call);
 
   // ClientCallPlace: the queue of calls that wait for a connection.
   void abandon(ClientCall& call) override;
@@ -283,7 +281,11 @@ void Channel::Impl::dial_idle() {
 void Channel::Impl::dial(Slot& slot) {
   // While it failed before, it counts as failed until it is ready: calls need not wait for another attempt.
   if (slot.state != State::kFailed) slot.state = State::kDialing;
-  slot.connection = std::make_shared<ClientConnection>(shared_, slot.endpoint, authority_, keepalive_time_, this);
+  ClientConnection::Parts parts{.connection_ready = std::bind_front(&Impl::connection_ready, this),
+                                .connection_draining = std::bind_front(&Impl::connection_draining, this),
+                                .connection_lost = std::bind_front(&Impl::connection_lost, this),
+                                .call_refused = std::bind_front(&Impl::call_refused, this)};
+  slot.connection = std::make_shared<ClientConnection>(shared_, slot.endpoint, authority_, keepalive_time_, std::move(parts));
   slot.connection->start(shared_->options.dial_timeout);
 }
 

@@ -38,12 +38,12 @@ std::string encode_binary(std::string_view value) {
 Status connection_error(std::string_view what) { return Status(Code::kUnavailable, "connection error: desc = " + quote(what)); }
 
 ClientConnection::ClientConnection(std::shared_ptr<ClientShared> shared, Endpoint endpoint, std::string authority,
-                                   std::chrono::nanoseconds keepalive_time, Owner* owner)
+                                   std::chrono::nanoseconds keepalive_time, Parts parts)
     : shared_(std::move(shared)),
       endpoint_(std::move(endpoint)),
       authority_(std::move(authority)),
       keepalive_time_(keepalive_time),
-      owner_(owner),
+      parts_(std::move(parts)),
       writer_wake_(shared_->loop),
       dial_timer_([](void* self) { static_cast<ClientConnection*>(self)->dial_timed_out(); }, this),
       keepalive_timer_([](void* self) { static_cast<ClientConnection*>(self)->keepalive_due(); }, this) {}
@@ -300,8 +300,8 @@ void ClientConnection::on_stream_close(void* stream, http2::ErrorCode error) {
   call->set_place(nullptr);
   if (call->finished()) return;
   const bool untouched = error == http2::ErrorCode::kRefusedStream || !call->headers_sent();
-  if (untouched && owner_ != nullptr && call->rewind()) {
-    return owner_->call_refused(std::move(call));
+  if (untouched && is_attached_ && call->rewind()) {
+    return parts_.call_refused(std::move(call));
   }
   if (untouched && state_ == State::kDraining) return call->finish(Status(Code::kUnavailable, "the connection is draining"));
   call->finish(status_of_reset(static_cast<uint32_t>(error)));
@@ -323,13 +323,13 @@ void ClientConnection::on_settings(uint32_t) {
   shared_->timers->disarm(dial_timer_);
   state_ = State::kReady;
   if (keepalive_time_.count() > 0 && shared_->options.keepalive_without_calls) arm_keepalive();
-  if (owner_ != nullptr) owner_->connection_ready(*this);
+  if (is_attached_) parts_.connection_ready(*this);
 }
 
 void ClientConnection::drain_away() {
   if (state_ != State::kReady) return;
   state_ = State::kDraining;
-  if (owner_ != nullptr) owner_->connection_draining(*this);
+  if (is_attached_) parts_.connection_draining(*this);
 }
 
 void ClientConnection::drain() {
@@ -363,8 +363,8 @@ void ClientConnection::end(std::string why) {
   if (stream_ != nullptr) stream_->close();
   writer_wake_.notify();
   // The owner first, so that calls made by the finished ones go elsewhere.
-  if (Owner* owner = std::exchange(owner_, nullptr)) {
-    owner->connection_lost(*this, got_settings_ ? Status(Code::kUnavailable, why) : connection_error(why));
+  if (std::exchange(is_attached_, false)) {
+    parts_.connection_lost(*this, got_settings_ ? Status(Code::kUnavailable, why) : connection_error(why));
   }
   finish_calls(Status(Code::kUnavailable, why));
   session_.reset();

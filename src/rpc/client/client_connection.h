@@ -3,6 +3,7 @@
 #pragma once
 
 #include <asio.hpp>
+#include <functional>
 #include <memory>
 #include <string>
 #include <vector>
@@ -42,22 +43,21 @@ class ClientConnection final : public http2::Events,
                                public ClientCallPlace,
                                public std::enable_shared_from_this<ClientConnection> {
  public:
-  class Owner {
-   public:
-    virtual ~Owner() = default;
+  // None of these is called after detach() or connection_lost.
+  struct Parts {
     // The server's SETTINGS have come: calls may start.
-    virtual void connection_ready(ClientConnection& connection) = 0;
+    std::function<void(ClientConnection& connection)> connection_ready;
     // No new calls here: the server has said goodbye, or stream ids are used up.
-    virtual void connection_draining(ClientConnection& connection) = 0;
+    std::function<void(ClientConnection& connection)> connection_draining;
     // The end, with the reason as grpc-go words it: `connection error: desc = "..."`.
-    virtual void connection_lost(ClientConnection& connection, const base::Status& why) = 0;
+    std::function<void(ClientConnection& connection, const base::Status& why)> connection_lost;
     // The server has not touched this call; another connection may have it. Called from the loop, never inside start().
-    virtual void call_refused(std::shared_ptr<ClientCall> call) = 0;
+    std::function<void(std::shared_ptr<ClientCall> call)> call_refused;
   };
 
   // `authority`: for the :authority field.
   ClientConnection(std::shared_ptr<ClientShared> shared, Endpoint endpoint, std::string authority,
-                   std::chrono::nanoseconds keepalive_time, Owner* owner);
+                   std::chrono::nanoseconds keepalive_time, Parts parts);
   ~ClientConnection() override;
 
   // Dials, for at most `timeout`.
@@ -69,7 +69,7 @@ class ClientConnection final : public http2::Events,
   void close(const base::Status& why);
   // No new calls; ends when those under way have.
   void drain();
-  void detach() { owner_ = nullptr; }
+  void detach() { is_attached_ = false; }
   // The server said that we ping too often.
   bool told_too_many_pings() const { return too_many_pings_; }
 
@@ -111,7 +111,8 @@ class ClientConnection final : public http2::Events,
   const Endpoint endpoint_;
   const std::string authority_;
   const std::chrono::nanoseconds keepalive_time_;
-  Owner* owner_;
+  const Parts parts_;
+  bool is_attached_ = true;
   State state_ = State::kIdle;
   base::Instant dial_deadline_{};
   std::unique_ptr<net::Stream> stream_;

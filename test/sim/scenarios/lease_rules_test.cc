@@ -357,8 +357,9 @@ TEST_CASE("lease rules: what a leader says of ends is for its own term, and is h
     std::optional<std::string> said;
     group.cluster.call(
         machine,
-        [body = revoke.SerializeAsString()](member::Node& node, const sim::Cluster::Reply& reply) {
-          node.propose_in_term(Op::kLeaseRevoke, body, std::make_unique<sim::ReplyWaiter>(reply));
+        [revoke](member::Node& node, const sim::Cluster::Reply& reply) {
+          node.propose_in_term(Op::kLeaseRevoke, revoke,
+                               [reply](const Status& status) { sim::ReplyWaiter(reply).done({status, 0, {}}); });
         },
         kPatience, [&said](const sim::Answer& answer) { said = answer.error; });
     group.run_for(1s);

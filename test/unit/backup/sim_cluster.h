@@ -128,7 +128,8 @@ class SimCluster {
     const auto io_worker = [&] { return std::make_unique<IoWorker>(thread(), archive_of(member)); };
     BackupScheduler::Workers workers{io_worker(), io_worker(), io_worker()};
     const BackupScheduler::Setup setup{member.disk, thread(), member.registry, "/wal", "/marks", {}, std::chrono::seconds(1)};
-    member.scheduler = std::make_unique<BackupScheduler>(std::make_unique<SimHost>(*this, member), std::move(workers), setup);
+    member.scheduler =
+        std::make_unique<BackupScheduler>(std::make_unique<FakeMember>(*this, member), std::move(workers), setup);
     member.scheduler->start();
   }
   void start_all() {
@@ -186,14 +187,14 @@ class SimCluster {
     std::string bytes_ = "the rows of the store";
   };
 
-  class SimHost final : public Host {
+  class FakeMember final : public LocalMember {
    public:
-    SimHost(SimCluster& cluster, Member& member) : cluster_(cluster), member_(member) {}
+    FakeMember(SimCluster& cluster, Member& member) : cluster_(cluster), member_(member) {}
     base::Loop& loop() override { return cluster_.time_.loop; }
     base::NodeId id() const override { return member_.id; }
     uint64_t cluster_id() const override { return kId; }
-    HostState state() const override {
-      HostState state;
+    LocalMemberState state() const override {
+      LocalMemberState state;
       state.term = cluster_.term_;
       state.leader = cluster_.leader_;
       state.leads = state.leader == member_.id;

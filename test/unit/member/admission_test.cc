@@ -67,9 +67,13 @@ struct AdmissionRig {
   bool has_leader = true, has_room = true;
   uint64_t backlog = 0;
   size_t store_room = SIZE_MAX;
-  const Admission::Owner owner = {[this] { return has_leader; }, [this] { return has_room; }, [this] { return backlog; },
+  const Admission::Parts parts = {loop,
+                                  metrics,
+                                  [this] { return has_leader; },
+                                  [this] { return has_room; },
+                                  [this] { return backlog; },
                                   [this] { return store_room; }};
-  Admission admission{loop, metrics, owner, 0, kQueueTimeout};
+  Admission admission{parts, 0, kQueueTimeout};
   std::map<std::string_view, Client> clients;
 };
 

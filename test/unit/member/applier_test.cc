@@ -19,7 +19,7 @@ namespace member {
 namespace {
 
 // An Applier on a store in memory, with a fake for the rest of the member.
-class ApplierRig final : public Applier::Owner {
+class ApplierRig {
  public:
   ApplierRig() {
     store.set_observers({&checksums});
@@ -42,22 +42,12 @@ class ApplierRig final : public Applier::Owner {
   }
   uint32_t last_checksum() const { return checksums.since(index).at(index); }
 
-  void begin_entry(base::Index, base::Term) override {}
-  base::Status check_permissions(const wire::InternalRequest&) const override { return permission; }
-  Outcome apply_lease_request(const wire::InternalRequest& request) override {
+  Outcome apply_lease_request(const wire::InternalRequest& request) {
     etcdserverpb::LeaseGrantRequest grant;
     if (!grant.ParseFromString(std::string(request.body))) return {errors::unmarshal(), 0, {}};
     lease_sum += static_cast<uint64_t>(grant.id());
     return {};
   }
-  Outcome apply_auth_request(base::Index, const wire::InternalRequest&) override { return {}; }
-  void apply_cluster_version(base::Index, const std::string&) override {}
-  void add_state_to(AppliedChecksums& to) const override { to.add(lease_sum); }
-  void on_empty_entry(base::Term) override {}
-  void on_request_applied(AppliedEntry entry, std::unique_ptr<Waiter>, base::Instant) override {
-    outcome = std::move(entry.outcome);
-  }
-  void on_conf_change_applied(const raft::ConfChange&, const base::Status&) override {}
 
   const QuietLog quiet;
   storage::MemoryEngine engine;
@@ -71,7 +61,25 @@ class ApplierRig final : public Applier::Owner {
   const cluster::Config config = cluster::Config::defaults();
   Metrics metrics{config};
   sim::SimClock clock;
-  Applier applier{{backend, store, alarms, membership, v2_store, checksums, waiters, metrics, clock}, *this};
+  Applier applier{{.backend = backend,
+                   .store = store,
+                   .alarms = alarms,
+                   .membership = membership,
+                   .v2_store = v2_store,
+                   .checksums = checksums,
+                   .waiters = waiters,
+                   .metrics = metrics,
+                   .clock = clock,
+                   .begin_entry = [](base::Index, base::Term) {},
+                   .check_permissions = [this](const wire::InternalRequest&) { return permission; },
+                   .apply_lease_request = std::bind_front(&ApplierRig::apply_lease_request, this),
+                   .apply_auth_request = [](base::Index, const wire::InternalRequest&) { return Outcome(); },
+                   .apply_cluster_version = [](base::Index, const std::string&) {},
+                   .add_state_to = [this](AppliedChecksums& to) { to.add(lease_sum); },
+                   .on_empty_entry = [](base::Term) {},
+                   .on_request_applied = [this](AppliedEntry&& entry, std::unique_ptr<Waiter>,
+                                                base::Instant) { outcome = std::move(entry.outcome); },
+                   .on_conf_change_applied = [](const raft::ConfChange&, const base::Status&) {}}};
 
   base::Index index;
   Outcome outcome;

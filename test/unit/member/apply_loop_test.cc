@@ -6,21 +6,22 @@ namespace replication_test {
 namespace {
 
 // Records entries as their index, and responses as 100 plus theirs.
-struct ApplyLoopRig final : member::ApplyLoop::Owner {
+struct ApplyLoopRig {
   ApplyLoopRig() {
     loop.enqueue({entry_at(1, 1), entry_at(1, 2)}, {response(2)});
     loop.enqueue({entry_at(2, 3)}, {response(3)});
   }
-  void apply(const raft::Entry& entry) override {
+  void apply(const raft::Entry& entry) {
     if (entry.index == long_entry) base::Fiber::worked(base::Fiber::kUnitsPerTurn + 1);
     events.push_back(entry.index.value());
   }
-  void deliver(raft::Message message) override { events.push_back(100 + message.index.value()); }
-  bool store_is_full() const override { return events.size() >= full_after; }
-  void wake() override {}
 
   Time time;
-  member::ApplyLoop loop{time.loop, *this};
+  member::ApplyLoop loop{{.loop = time.loop,
+                          .apply = [this](const raft::Entry& entry) { apply(entry); },
+                          .deliver = [this](raft::Message&& message) { events.push_back(100 + message.index.value()); },
+                          .store_is_full = [this] { return events.size() >= full_after; },
+                          .wake = [] {}}};
   std::vector<uint64_t> events;
   base::Index long_entry;
   size_t full_after = SIZE_MAX;

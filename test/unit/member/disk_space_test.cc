@@ -37,8 +37,8 @@ TEST_CASE("disk space: writes count until a measurement can have seen them") {
   REQUIRE(io::make_dirs(machine.disk, machine.config.effective_wal_dir()).ok());
   machine.disk.set_capacity(kStoreReserveBytesMin + 1000);
   int shrinks = 0;
-  DiskSpace space(machine.config, machine.environment,
-                  {[] { return uint64_t{0}; }, [] { return storage::kWalSegmentBytes; }, [&shrinks] { ++shrinks; }});
+  DiskSpace space({machine.config, machine.environment, [] { return uint64_t{0}; }, [] { return storage::kWalSegmentBytes; },
+                   [&shrinks] { ++shrinks; }});
   const auto measure = [&] {
     space.tick(time.clock.now());
     time.run_for(std::chrono::milliseconds(100));

@@ -10,6 +10,7 @@
 #include "member/maintenance/database_export.h"
 #include "member/maintenance/defragmenter.h"
 #include "storage/leveldb/leveldb_engine.h"
+#include "unit/member/fake_consensus.h"
 #include "unit/member/replication_world.h"
 #include "unit/mvcc/fixture.h"
 #include "unit/quiet_log.h"
@@ -21,7 +22,7 @@ using base::Result;
 using base::Status;
 using namespace std::chrono_literals;
 
-struct MaintainedStore final : member::EngineCommits::Owner, member::Maintainer::Owner {
+struct MaintainedStore {
   MaintainedStore() { open(); }
   void open() {
     auto opened = storage::LevelDbEngine::open(machine.disk, "/data/store");
@@ -30,8 +31,23 @@ struct MaintainedStore final : member::EngineCommits::Owner, member::Maintainer:
     db.store.reset();
     db.backend = std::make_unique<storage::Backend>(*engine, storage::BackendOptions{.commit_bytes_max = 4096});
     db.open();
-    commits.emplace(*db.backend, machine.environment, *this);
-    maintainer.emplace(machine.config, machine.environment, *db.store, *commits, *this);
+    commits.emplace(member::EngineCommits::Parts{.backend = *db.backend,
+                                                 .environment = machine.environment,
+                                                 .may_commit = [this] { return !consensus.mid_entry; },
+                                                 .may_write_ahead = [this] { return consensus.mid_entry; },
+                                                 .awaits_commit = [] { return false; },
+                                                 .saved_index = [this] { return commits->index(); },
+                                                 .on_committed = [this](base::Index, base::Term) { maintainer->on_commit(); },
+                                                 .on_written_ahead = [this] { ++writes_ahead; }});
+    maintainer.emplace(member::Maintainer::Parts{.config = machine.config,
+                                                 .environment = machine.environment,
+                                                 .store = *db.store,
+                                                 .commits = *commits,
+                                                 .consensus = consensus,
+                                                 .prepare_compaction = [] { return std::unique_ptr<mvcc::Task>(); },
+                                                 .on_compacted = [] {},
+                                                 .db_size_bytes = [] { return uint64_t{0}; },
+                                                 .db_size_in_use_bytes = [] { return uint64_t{0}; }});
   }
   void cut_power_and_open() {
     time.loop.clear();
@@ -51,18 +67,6 @@ struct MaintainedStore final : member::EngineCommits::Owner, member::Maintainer:
     maintainer->hash_kv(0, [this](const Result<member::HashAnswer>& answer) { hashes.push_back(answer); });
   }
 
-  bool may_commit() const override { return !mid_entry; }
-  bool may_write_ahead() const override { return mid_entry; }
-  bool awaits_commit() const override { return false; }
-  base::Index saved_index() const override { return commits->index(); }
-  void on_committed(base::Index, base::Term) override { maintainer->on_commit(); }
-  void on_written_ahead() override { ++writes_ahead; }
-  bool is_mid_entry() const override { return mid_entry; }
-  std::unique_ptr<mvcc::Task> prepare_compaction() override { return nullptr; }
-  void on_compacted() override {}
-  uint64_t db_size_bytes() const override { return 0; }
-  uint64_t db_size_in_use_bytes() const override { return 0; }
-
   const QuietLog quiet;
   replication_test::Time time;
   replication_test::Machine machine{time};
@@ -71,7 +75,7 @@ struct MaintainedStore final : member::EngineCommits::Owner, member::Maintainer:
   std::optional<member::EngineCommits> commits;
   std::optional<member::Maintainer> maintainer;
   std::vector<Result<member::HashAnswer>> hashes;
-  bool mid_entry = false;
+  member::FakeConsensus consensus;
   int writes_ahead = 0;
 };
 
@@ -144,13 +148,13 @@ TEST_CASE("maintainer: a hash of the database waits for the end of a partly appl
   };
   mvcc::Store::WriteTxn write(*world.db.store);
   write.put("a", "1", base::LeaseId());
-  world.mid_entry = true;
+  world.consensus.mid_entry = true;
   world.maintainer->hash_database(record_hash);
   world.time.run_for(1s);
   CHECK(sums.empty());
   write.put("b", "2", base::LeaseId());
   write.commit();
-  world.mid_entry = false;
+  world.consensus.mid_entry = false;
   world.maintainer->hash_database(record_hash);
   REQUIRE(world.time.run_until([&sums] { return sums.size() == 2; }));
   CHECK(sums[0] == sums[1]);
@@ -177,14 +181,14 @@ TEST_CASE("engine commits: rows written ahead of a long entry survive a power cu
     const std::vector<std::string> before = world.db.rows();
     {
       mvcc::Store::WriteTxn write(*world.db.store);
-      world.mid_entry = true;
+      world.consensus.mid_entry = true;
       for (int i = 0; i < 50; ++i) write.put("key" + std::to_string(i), std::string(200, 'v'), base::LeaseId());
       world.commits->schedule();
       REQUIRE(world.time.run_until([&world] { return world.writes_ahead == 1; }));
       REQUIRE(world.engine->compact("", "").ok());  // They are on disk now.
       write.put("last", "v", base::LeaseId());
       write.commit();
-      world.mid_entry = false;
+      world.consensus.mid_entry = false;
     }
     const std::vector<std::string> after = world.db.rows();
     REQUIRE(after.size() == before.size() + 51);
@@ -215,8 +219,10 @@ TEST_CASE("defragmenter: it starts by itself only above its thresholds, and keep
 
     world.machine.config.bootstrap_defrag_threshold_megabytes = 2;
     uint64_t dead_bytes = (at_start ? uint64_t{2} << 20 : member::kDeadBytesMax) - 1;
-    member::Defragmenter defragmenter(world.machine.environment, world.machine.config, *world.engine,
-                                      {.size_bytes = [&dead_bytes] { return dead_bytes; },
+    member::Defragmenter defragmenter({.config = world.machine.config,
+                                       .environment = world.machine.environment,
+                                       .engine = *world.engine,
+                                       .size_bytes = [&dead_bytes] { return dead_bytes; },
                                        .in_use_bytes = [] { return uint64_t{0}; },
                                        .when_compacted = [](const member::Defragmenter::Done& done) { done(Status()); }});
     const auto run = [&] {

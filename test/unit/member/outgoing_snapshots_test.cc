@@ -9,31 +9,27 @@
 namespace outgoing_snapshots_test {
 namespace {
 
-struct Reports final : member::OutgoingSnapshots::Owner {
-  void report_snapshot(base::NodeId to, base::Term term, bool failed) override {
-    CHECK((to == base::NodeId(2) && term == base::Term(3) && failed));
-    ++count;
-  }
-  void on_store_unreadable(const base::Status&) override { FAIL("a refusal is no read error"); }
-  int count = 0;
-};
-
 TEST_CASE("outgoing snapshots: each refusal is reported once, after a delay that doubles up to its bound") {
   const QuietLog quiet;
   replication_test::Time time;
-  Reports reports;
-  member::OutgoingSnapshots snapshots(time.loop, nullptr, reports);
+  int reports = 0;
+  const auto report = [&reports](base::NodeId to, base::Term term, bool failed) {
+    CHECK((to == base::NodeId(2) && term == base::Term(3) && failed));
+    ++reports;
+  };
+  const auto on_unreadable = [](const base::Status&) { FAIL("a refusal is no read error"); };
+  member::OutgoingSnapshots snapshots({time.loop, nullptr, report, on_unreadable});
   raft::Message request;
   request.to = base::NodeId(2);
   request.term = base::Term(3);
   for (const int delay_ms : {50, 100, 200, 400, 800, 800}) {
     const base::Instant began = time.clock.now();
-    reports.count = 0;
+    reports = 0;
     snapshots.refuse(request, snapshots.check_ready());
-    CHECK(reports.count == 0);
+    CHECK(reports == 0);
     while (time.loop.step()) {
     }
-    CHECK(reports.count == 1);
+    CHECK(reports == 1);
     CHECK((time.clock.now() - began == std::chrono::milliseconds(delay_ms)));
   }
 }

@@ -4,6 +4,7 @@
 
 #include "storage/backend.h"
 #include "storage/memory_engine.h"
+#include "unit/member/fake_consensus.h"
 #include "unit/member/replication_world.h"
 #include "unit/quiet_log.h"
 #include "wire/codec.h"
@@ -12,9 +13,8 @@ namespace member {
 namespace {
 
 // A leader whose proposals all time out.
-struct TimingOutConsensus final : Consensus {
+struct TimingOutConsensus final : FakeConsensus {
   base::NodeId leader() const override { return base::NodeId(1); }
-  bool is_leader() const override { return true; }
   base::Duration request_timeout() const override { return {}; }
   void propose_message(wire::Op, const google::protobuf::Message&, Done done) override {
     ++proposals;
@@ -36,8 +36,12 @@ TEST_CASE("quota: an alarm that commits after its proposal timed out is cleared,
   const cluster::Membership membership(backend, base::NodeId(1), 7, 1);
   TimingOutConsensus consensus;
   uint64_t used_bytes = 1000;
-  Quota quota(machine.config, machine.environment, membership, alarms, consensus,
-              {[&] { return used_bytes; }, [] { return uint64_t{0}; }, [] {}});
+  Quota quota({.config = machine.config,
+               .environment = machine.environment,
+               .membership = membership,
+               .alarms = alarms,
+               .consensus = consensus,
+               .disk = {machine.config, machine.environment, [&] { return used_bytes; }, [] { return uint64_t{0}; }, [] {}}});
   const auto wait_clear_delay = [&] {
     quota.tick(time.clock.now());
     time.run_for(Quota::kClearDelay);

@@ -5,6 +5,7 @@
 
 #include "storage/backend.h"
 #include "storage/memory_engine.h"
+#include "unit/member/fake_consensus.h"
 #include "unit/member/replication_world.h"
 #include "unit/quiet_log.h"
 
@@ -16,7 +17,6 @@ using base::Result;
 using base::Status;
 using namespace std::chrono_literals;
 
-struct Replica;
 struct Group;
 
 class FakeBody final : public peer::SnapshotBody {
@@ -46,28 +46,6 @@ struct FakeTransport final : peer::Transport {
   const NodeId self;
 };
 
-struct FakeHost final : member::RaftDriver::Host {
-  explicit FakeHost(Replica& owner) : replica(owner) {}
-  bool canonicalize(raft::Entry&) const override { return true; }
-  void apply(const raft::Entry& entry) override;
-  raft::ConfChange apply_conf_change(const raft::Entry& entry) override;
-  void save_conf_state(const raft::ConfState&) override {}
-  bool store_is_full() const override { return false; }
-  bool must_pause_entry() const override { return false; }
-  Result<std::unique_ptr<peer::SnapshotBody>> open_snapshot() override;
-  void install_snapshot(const raft::Snapshot& snapshot, std::string path, std::function<void()> done) override;
-  void on_leader_change(NodeId, NodeId) override {}
-  void on_read_state(std::string_view, base::Index) override {}
-  void on_saved() override {}
-  void on_store_corrupt(const Status&) override;
-  void on_removed() override {}
-  void after_turn() override {}
-  bool stopping() const override { return false; }
-  base::Duration request_timeout() const override { return 5s; }
-
-  Replica& replica;
-};
-
 struct Replica {
   Replica(Group& group, Time& shared_time, NodeId id)
       : time(shared_time), transport(group, id), machine(time, id.value(), &transport), membership(backend, id, 1, 1) {
@@ -90,6 +68,10 @@ struct Replica {
     if (!installing && driver.applied() <= driver.saved()) driver.on_durable(driver.applied(), driver.applied_term());
     time.loop.after(100ms, [this] { tick(); });
   }
+  void apply(const raft::Entry& entry);
+  raft::ConfChange apply_conf_change(const raft::Entry& entry);
+  Result<std::unique_ptr<peer::SnapshotBody>> open_snapshot() const;
+  void install_snapshot(const raft::Snapshot& snapshot, std::string path, std::function<void()> done);
 
   Time& time;
   FakeTransport transport;
@@ -97,7 +79,25 @@ struct Replica {
   storage::MemoryEngine engine;
   storage::Backend backend{engine};
   cluster::Membership membership;
-  member::RaftDriver driver{machine.config, machine.environment, membership, std::make_unique<FakeHost>(*this)};
+  member::FakeConsensus consensus;
+  member::RaftDriver driver{{.config = machine.config,
+                             .environment = machine.environment,
+                             .membership = membership,
+                             .consensus = consensus,
+                             .canonicalize = [](raft::Entry&) { return true; },
+                             .apply = std::bind_front(&Replica::apply, this),
+                             .apply_conf_change = std::bind_front(&Replica::apply_conf_change, this),
+                             .save_conf_state = [](const raft::ConfState&) {},
+                             .store_is_full = [] { return false; },
+                             .must_pause_entry = [] { return false; },
+                             .open_snapshot = std::bind_front(&Replica::open_snapshot, this),
+                             .install_snapshot = std::bind_front(&Replica::install_snapshot, this),
+                             .on_leader_change = [](NodeId, NodeId) {},
+                             .on_read_state = [](std::string_view, base::Index) {},
+                             .on_saved = [] {},
+                             .on_store_corrupt = [this](const Status&) { reported_corrupt = true; },
+                             .on_removed = [] {},
+                             .after_turn = [] {}}};
   uint64_t checksum = 0, received_checksum = 0;
   bool cut_off = false, installing = false, reported_corrupt = false, rejects_snapshots = false;
   Status read_error;
@@ -186,34 +186,32 @@ void FakeTransport::send_snapshot(raft::Message message, std::unique_ptr<peer::S
   });
 }
 
-void FakeHost::apply(const raft::Entry& entry) {
-  replica.checksum = replica.checksum * 1'000'003 + entry.index.value() * 1000 + entry.payload().size();
+void Replica::apply(const raft::Entry& entry) {
+  checksum = checksum * 1'000'003 + entry.index.value() * 1000 + entry.payload().size();
 }
 
-raft::ConfChange FakeHost::apply_conf_change(const raft::Entry& entry) {
+raft::ConfChange Replica::apply_conf_change(const raft::Entry& entry) {
   const raft::ConfChange change = raft::decode_conf_change(entry.payload()).value();
-  replica.membership.apply(change);
+  membership.apply(change);
   return change;
 }
 
-Result<std::unique_ptr<peer::SnapshotBody>> FakeHost::open_snapshot() {
-  Result<std::string> bytes = std::to_string(replica.checksum);
-  if (!replica.read_error.ok()) bytes = replica.read_error;
+Result<std::unique_ptr<peer::SnapshotBody>> Replica::open_snapshot() const {
+  Result<std::string> bytes = std::to_string(checksum);
+  if (!read_error.ok()) bytes = read_error;
   return std::unique_ptr<peer::SnapshotBody>(std::make_unique<FakeBody>(std::move(bytes)));
 }
 
 // Takes several heartbeats, during which the follower acknowledges nothing.
-void FakeHost::install_snapshot(const raft::Snapshot&, std::string, std::function<void()> done) {
-  replica.installing = true;
-  replica.time.loop.after(500ms, [this, checksum = replica.received_checksum, done = std::move(done)] {
-    replica.checksum = checksum;
-    replica.installing = false;
-    ++replica.snapshots_installed;
+void Replica::install_snapshot(const raft::Snapshot&, std::string, std::function<void()> done) {
+  installing = true;
+  time.loop.after(500ms, [this, received = received_checksum, done = std::move(done)] {
+    checksum = received;
+    installing = false;
+    ++snapshots_installed;
     done();
   });
 }
-
-void FakeHost::on_store_corrupt(const Status&) { replica.reported_corrupt = true; }
 
 TEST_CASE("raft driver: the requests of consecutive turns travel in one message, and a lone one does not wait") {
   Group group;

@@ -8,18 +8,11 @@
 
 #include "member/access/side_work.h"
 #include "unit/auth/auth_fixture.h"
+#include "unit/member/fake_consensus.h"
 #include "unit/member/replication_world.h"
 
 namespace member {
 namespace {
-
-struct IdleConsensus final : Consensus {
-  base::NodeId leader() const override { return base::kNoNode; }
-  bool is_leader() const override { return false; }
-  base::Duration request_timeout() const override { return std::chrono::hours(1); }
-  void propose_message(wire::Op, const google::protobuf::Message&, Done) override { FAIL("a JWT needs no proposal"); }
-  void linearizable_barrier(Done) override { FAIL("a JWT needs no barrier"); }
-};
 
 TEST_CASE("tokens: one client that fills its queue of JWTs to sign does not fail or delay another") {
   replication_test::Time time;
@@ -28,11 +21,11 @@ TEST_CASE("tokens: one client that fills its queue of JWTs to sign does not fail
   std::ofstream(key_file) << std::string(32, 'k');
   machine.config.auth_token = "jwt,sign-method=HS256,priv-key=" + key_file;
   auth_test::Fixture auth;
-  IdleConsensus consensus;
-  const AccessHost host{
-      machine.config, machine.environment, auth.backend, consensus, 7, [] { return int64_t{1}; }, {}, {}, {}, {}};
+  FakeConsensus consensus;  // A JWT needs no proposal and no barrier.
+  consensus.timeout = std::chrono::hours(1);
+  const AccessParts parts{machine.config, machine.environment, auth.backend, consensus, 7, [] { return int64_t{1}; }, {}};
   SideWork side_work({&machine.helper});
-  Tokens tokens(host, auth.store, side_work);
+  Tokens tokens(parts, auth.store, side_work);
   const base::Status opened = tokens.open();
   std::filesystem::remove(key_file);
   REQUIRE(opened.ok());

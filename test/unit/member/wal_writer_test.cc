@@ -6,14 +6,12 @@
 namespace replication_test {
 namespace {
 
-struct Writer final : member::WalWriter::Owner {
-  void on_batch_saved(std::vector<raft::Message> responses) override {
+struct Writer {
+  void on_batch_saved(std::vector<raft::Message> responses) {
     batches.emplace_back();
     for (const raft::Message& message : responses) batches.back().push_back(message.index.value());
     writer.start_batch();
   }
-  void on_snapshot_saved(raft::SnapshotPtr snapshot, std::vector<raft::Message>) override { received = std::move(snapshot); }
-  base::Index wal_needed_from() const override { return needed_from; }
 
   void append(uint64_t term, uint64_t index, size_t bytes = 1) {
     raft::Message request;
@@ -28,7 +26,15 @@ struct Writer final : member::WalWriter::Owner {
   QuietLog quiet;
   Time time;
   Machine machine{time};
-  member::WalWriter writer{machine.config, machine.environment, machine.create_wal(), {}, base::Index(0), *this};
+  member::WalWriter writer{
+      {.config = machine.config,
+       .environment = machine.environment,
+       .on_batch_saved = std::bind_front(&Writer::on_batch_saved, this),
+       .on_snapshot_saved = [this](raft::SnapshotPtr snapshot, std::vector<raft::Message>) { received = std::move(snapshot); },
+       .wal_needed_from = [this] { return needed_from; }},
+      machine.create_wal(),
+      {},
+      base::Index(0)};
   std::vector<std::vector<uint64_t>> batches;
   raft::SnapshotPtr received;
   base::Index needed_from{UINT64_MAX};

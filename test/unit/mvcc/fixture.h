@@ -36,7 +36,7 @@ Response parse_reply(const mvcc::Reply& reply) {
 
 class Fixture {
  public:
-  explicit Fixture(mvcc::LeaseHooks* leases = nullptr, mvcc::Observer* observer = nullptr, mvcc::Options options = {})
+  explicit Fixture(mvcc::LeaseRegistry* leases = nullptr, mvcc::Observer* observer = nullptr, mvcc::Options options = {})
       : leases_(leases), observer_(observer), options_(options) {
     backend = std::make_unique<storage::Backend>(engine);
     open();
@@ -120,7 +120,7 @@ class Fixture {
   std::unique_ptr<mvcc::Store> store;
 
  private:
-  mvcc::LeaseHooks* leases_;
+  mvcc::LeaseRegistry* leases_;
   mvcc::Observer* observer_;
   mvcc::Options options_;
 };
@@ -141,7 +141,7 @@ inline base::Result<bool> next_chunk(mvcc::RangeStream& stream, const wire::Resp
 }
 
 // Leases that exist because a test says so.
-class FakeLeases final : public mvcc::LeaseHooks {
+class FakeLeases final : public mvcc::LeaseRegistry {
  public:
   bool exists(LeaseId id) const override { return keys.contains(id.value()); }
   void attach(LeaseId id, std::string_view key) override { CHECK(keys[id.value()].insert(std::string(key)).second); }
