@@ -16,15 +16,15 @@
 
 namespace api {
 
-base::Status admit(std::string_view kind, const member::Node& node, const rpc::CallContext& context, OnLearner on_learner) {
-  if (node.stopping()) return member::errors::stopped();
-  if (node.cluster_version().empty()) return member::errors::not_capable();
-  if (on_learner == OnLearner::kRefused && node.is_learner()) return member::errors::learner_unsupported();
+base::Status admit(std::string_view kind, const EntryParts& parts, const rpc::CallContext& context, OnLearner on_learner) {
+  if (parts.consensus.stopping()) return member::errors::stopped();
+  if (parts.membership.cluster_version().empty()) return member::errors::not_capable();
+  if (on_learner == OnLearner::kRefused && parts.consensus.is_learner()) return member::errors::learner_unsupported();
   const std::string_view version =
       context.metadata == nullptr ? std::string_view() : context.metadata->find("client-api-version");
   if (!version.empty() && !base::valid_utf8(version)) return member::errors::invalid_client_api_version();
-  node.metrics().record_client_request(kind, version);
-  if (member::needs_leader(context) && node.leader() == base::kNoNode) return member::errors::no_leader();
+  parts.environment.metrics.record_client_request(kind, version);
+  if (member::needs_leader(context) && parts.consensus.leader() == base::kNoNode) return member::errors::no_leader();
   return {};
 }
 
@@ -43,10 +43,10 @@ bool is_diagnostic(std::string_view path) {
          path == "/browsepb.Browse/Members" || path == "/browsepb.Browse/Fitness";
 }
 
-Status admit_method(std::string_view kind, const member::Node& node, const rpc::CallContext& context, const Method& method) {
-  const Status& failure = node.health().failure();
-  if (failure.ok() || is_diagnostic(method.path)) return admit(kind, node, context, method.on_learner);
-  return node.alarms().any(member::AlarmType::kCorrupt) ? member::errors::corrupt() : failure;
+Status admit_method(std::string_view kind, const EntryParts& parts, const rpc::CallContext& context, const Method& method) {
+  const Status& failure = parts.health.failure();
+  if (failure.ok() || is_diagnostic(method.path)) return admit(kind, parts, context, method.on_learner);
+  return parts.alarms.any(member::AlarmType::kCorrupt) ? member::errors::corrupt() : failure;
 }
 
 // --- unary calls ------------------------------------------------------------------------------------------------------------
@@ -56,49 +56,49 @@ void attach_audit(AuditLog* audit, rpc::UnaryCall& call, const std::string& user
 }
 
 // `identified` is the result of identifying the caller.
-void serve_identified(member::Node& node, const Method& method, AuditLog* audit, const Status& identified, Caller&& caller,
+void serve_identified(const EntryParts& parts, const Method& method, AuditLog* audit, const Status& identified, Caller&& caller,
                       rpc::UnaryCall&& call) {
   attach_audit(audit, call, caller.who.user);
   if (!identified.ok()) return call.finish(identified);
   caller.context = &call.context();
-  if (method.needs == Needs::kRoot) return run_if_root(node, std::move(caller), std::move(call), method.unary);
+  if (method.needs == Needs::kRoot) return run_if_root(parts.access, std::move(caller), std::move(call), method.unary);
   if (method.needs == Needs::kLogin) {
-    if (Status logged_in = node.access().check_login(caller); !logged_in.ok()) return call.finish(std::move(logged_in));
+    if (Status logged_in = parts.access.check_login(caller); !logged_in.ok()) return call.finish(std::move(logged_in));
   }
-  method.unary(node, std::move(caller), std::move(call));
+  method.unary(std::move(caller), std::move(call));
 }
 
-void serve_unary(member::Node& node, const Method& method, AuditLog* audit, rpc::UnaryCall call) {
-  if (Status admitted = admit_method("unary", node, call.context(), method); !admitted.ok()) {
+void serve_unary(const EntryParts& parts, const Method& method, AuditLog* audit, rpc::UnaryCall call) {
+  if (Status admitted = admit_method("unary", parts, call.context(), method); !admitted.ok()) {
     attach_audit(audit, call, {});
     return call.finish(std::move(admitted));
   }
-  Access& access = node.access();
+  Access& access = parts.access;
   if (!access.enabled() || method.needs == Needs::kNothing) {
     attach_audit(audit, call, {});
     Caller anonymous{&call.context(), {}};
-    return method.unary(node, std::move(anonymous), std::move(call));
+    return method.unary(std::move(anonymous), std::move(call));
   }
   Caller caller{&call.context(), {}};
   if (const std::optional<Status> identified = access.identify(call.context(), &caller.who)) {
     if (identified->ok() && method.needs == Needs::kPermission && audit == nullptr) {  // most calls
-      return method.unary(node, std::move(caller), std::move(call));
+      return method.unary(std::move(caller), std::move(call));
     }
-    return serve_identified(node, method, audit, *identified, std::move(caller), std::move(call));
+    return serve_identified(parts, method, audit, *identified, std::move(caller), std::move(call));
   }
   const auto shared = std::make_shared<rpc::UnaryCall>(std::move(call));
-  access.identify_later(shared->context(), [&node, &method, audit, shared](Access::IdentityResult identity) {
+  access.identify_later(shared->context(), [&parts, &method, audit, shared](Access::IdentityResult identity) {
     Caller late_caller{&shared->context(), identity.ok() ? std::move(*identity) : auth::Identity()};
-    serve_identified(node, method, audit, identity.status(), std::move(late_caller), std::move(*shared));
+    serve_identified(parts, method, audit, identity.status(), std::move(late_caller), std::move(*shared));
   });
 }
 
 // --- the admission queue ---
 
 // The name under which a call is queued. A token that has not been verified yet gives none.
-std::string queue_name(member::Node& node, const rpc::CallContext& context) {
+std::string queue_name(const EntryParts& parts, const rpc::CallContext& context) {
   auth::Identity who;
-  const std::optional<Status> identified = node.access().enabled() ? node.access().identify(context, &who) : std::nullopt;
+  const std::optional<Status> identified = parts.access.enabled() ? parts.access.identify(context, &who) : std::nullopt;
   if (identified && identified->ok() && !who.user.empty()) return std::move(who.user);
   return std::string(context.tls_common_name == rpc::kUnnamedCertificate ? std::string_view() : context.tls_common_name);
 }
@@ -106,42 +106,42 @@ std::string queue_name(member::Node& node, const rpc::CallContext& context) {
 // All checks are made when the call starts, so that they hold for the state that it runs in.
 class QueuedCall final : public Admission::Job {
  public:
-  QueuedCall(member::Node& node, const Method& method, AuditLog* audit, rpc::UnaryCall call)
-      : node_(node), method_(method), audit_(audit), call_(std::move(call)) {}
+  QueuedCall(const EntryParts& parts, const Method& method, AuditLog* audit, rpc::UnaryCall call)
+      : parts_(parts), method_(method), audit_(audit), call_(std::move(call)) {}
   void start(Admission::Slot slot) override {
-    serve_unary(node_, method_, audit_, node_.admission().attach(std::move(call_), std::move(slot)));
+    serve_unary(parts_, method_, audit_, parts_.admission.attach(std::move(call_), std::move(slot)));
   }
   void refuse(Status reason) override {
     if (audit_ != nullptr)
-      attach_audit(audit_, call_, node_.access().enabled() ? queue_name(node_, call_.context()) : std::string());
+      attach_audit(audit_, call_, parts_.access.enabled() ? queue_name(parts_, call_.context()) : std::string());
     call_.finish(std::move(reason));
   }
   bool abandoned() const override { return call_.cancelled(); }
   bool needs_leader() const override { return member::needs_leader(call_.context()); }
 
  private:
-  member::Node& node_;
+  const EntryParts& parts_;
   const Method& method_;
   AuditLog* const audit_;
   rpc::UnaryCall call_;
 };
 
-void serve_or_enqueue(member::Node& node, const Method& method, member::RequestForm form, AuditLog* audit,
+void serve_or_enqueue(const EntryParts& parts, const Method& method, member::RequestForm form, AuditLog* audit,
                       rpc::UnaryCall call) {
-  Admission& admission = node.admission();
+  Admission& admission = parts.admission;
   const PreparedRequest* prepared = prepared_request(call.context());
   member::Demand demand = prepared != nullptr ? prepared->demand : member::demand_of(form, call.context(), call.request());
   if (demand.has_ranges && demand.lane == member::Lane::kWrite) {
     const wire::Op op = form == member::RequestForm::kTxn ? wire::Op::kTxn : wire::Op::kDeleteRange;
-    const mvcc::ApplyWork work = mvcc::apply_work(node.store(), op, call.request());
+    const mvcc::ApplyWork work = mvcc::apply_work(parts.store, op, call.request());
     demand.apply_cost = work.rows * member::kRowCost + work.bytes;
   }
   const auto start = [&](Admission::Slot slot) {
-    serve_unary(node, method, audit, admission.attach(std::move(call), std::move(slot)));
+    serve_unary(parts, method, audit, admission.attach(std::move(call), std::move(slot)));
   };
   if (admission.try_start(demand, start)) return;
-  const std::string name = queue_name(node, call.context());
-  admission.enqueue(demand, name, std::make_unique<QueuedCall>(node, method, audit, std::move(call)));
+  const std::string name = queue_name(parts, call.context());
+  admission.enqueue(demand, name, std::make_unique<QueuedCall>(parts, method, audit, std::move(call)));
 }
 
 // --- streams ----------------------------------------------------------------------------------------------------------------
@@ -169,13 +169,13 @@ Status check_requirement(Access& access, Needs needs, Caller& caller) {
 }
 
 // Stores the caller's name in `user`, unless that is null.
-asio::awaitable<Status> serve_stream(member::Node& node, std::shared_ptr<const Method> method,
+asio::awaitable<Status> serve_stream(const EntryParts& parts, std::shared_ptr<const Method> method,
                                      std::shared_ptr<rpc::ServerStream> stream, std::string* user) {
-  Status admitted = admit_method("stream", node, stream->context(), *method);
+  Status admitted = admit_method("stream", parts, stream->context(), *method);
   if (!admitted.ok()) co_return admitted;
-  if (!is_diagnostic(method->path)) node.health().end_on_failure(stream);
-  if (member::needs_leader(stream->context())) node.leader_guard().add(stream);
-  Access& access = node.access();
+  if (!is_diagnostic(method->path)) parts.health.end_on_failure(stream);
+  if (member::needs_leader(stream->context())) parts.leader_guard.add(stream);
+  Access& access = parts.access;
   Caller caller{&stream->context(), {}};
   if (access.enabled() && method->needs != Needs::kNothing) {
     std::optional<Status> identified = access.identify(stream->context(), &caller.who);
@@ -188,9 +188,9 @@ asio::awaitable<Status> serve_stream(member::Node& node, std::shared_ptr<const M
     if (user != nullptr) *user = caller.who.user;
     // With kPermission the handler reports the error itself; Watch does so in a response.
     if (!identified->ok() && method->needs != Needs::kPermission) co_return *identified;
-    if (method->needs == Needs::kRoot && node.leader() != base::kNoNode) {
-      Status read = co_await read_barrier(node);
-      if (!read.ok() && (node.stopping() || node.leader() != base::kNoNode)) co_return read;
+    if (method->needs == Needs::kRoot && parts.consensus.leader() != base::kNoNode) {
+      Status read = co_await read_barrier(parts.consensus);
+      if (!read.ok() && (parts.consensus.stopping() || parts.consensus.leader() != base::kNoNode)) co_return read;
     }
     Status allowed = check_requirement(access, method->needs, caller);
     if (!allowed.ok()) co_return allowed;
@@ -202,13 +202,13 @@ asio::awaitable<Status> serve_stream(member::Node& node, std::shared_ptr<const M
     };
     guard = end_when_denied(access, stream, check);
   }
-  Status done = co_await method->stream(node, std::move(caller), stream);
+  Status done = co_await method->stream(std::move(caller), stream);
   co_return done;
 }
 
-asio::awaitable<Status> serve_audited(member::Node& node, std::shared_ptr<const Method> method,
+asio::awaitable<Status> serve_audited(const EntryParts& parts, std::shared_ptr<const Method> method,
                                       std::shared_ptr<AuditLog::Stream> stream) {
-  Status ended = co_await serve_stream(node, method, stream, &stream->user);
+  Status ended = co_await serve_stream(parts, method, stream, &stream->user);
   stream->record_end(ended);
   co_return ended;
 }
@@ -226,13 +226,13 @@ asio::awaitable<Status> serve_traced(std::shared_ptr<rpc::ServerStream> stream, 
 
 }  // namespace
 
-void run_if_root(member::Node& node, Caller caller, rpc::UnaryCall call, UnaryHandler handler) {
-  if (!node.access().enabled()) return handler(node, std::move(caller), std::move(call));
+void run_if_root(Access& access, Caller caller, rpc::UnaryCall call, const UnaryHandler& handler) {
+  if (!access.enabled()) return handler(std::move(caller), std::move(call));
   const auto owned_caller = std::make_shared<Caller>(std::move(caller));
   const auto shared = std::make_shared<rpc::UnaryCall>(std::move(call));
-  node.access().check_admin_after_barrier(owned_caller, [&node, owned_caller, shared, handler](const Status& allowed) {
+  access.check_admin_after_barrier(owned_caller, [owned_caller, shared, handler](const Status& allowed) {
     if (!allowed.ok()) return shared->finish(allowed);
-    handler(node, std::move(*owned_caller), std::move(*shared));
+    handler(std::move(*owned_caller), std::move(*shared));
   });
 }
 
@@ -246,14 +246,14 @@ Access::Subscription end_when_denied(Access& access, const std::shared_ptr<rpc::
   });
 }
 
-asio::awaitable<Status> read_barrier(member::Node& node) {
+asio::awaitable<Status> read_barrier(member::Consensus& consensus) {
   struct Barrier {
     explicit Barrier(const asio::any_io_executor& executor) : signal(executor) {}
     Signal signal;
     std::optional<Status> read;
   };
   auto barrier = std::make_shared<Barrier>(co_await asio::this_coro::executor);
-  node.linearizable_barrier([barrier](const Status& status) {
+  consensus.linearizable_barrier([barrier](const Status& status) {
     barrier->read = status;
     barrier->signal.notify();
   });
@@ -261,30 +261,28 @@ asio::awaitable<Status> read_barrier(member::Node& node) {
   co_return *barrier->read;
 }
 
-Services::Services(rpc::Server& server, member::Node& node, AuditLog* audit, rpc::Tracer* tracer)
-    : server_(server), node_(node), audit_(audit), tracer_(tracer) {
-  server_.set_memory_budget(node_.admission().budget());
+Services::Services(rpc::Server& server, const EntryParts& parts, AuditLog* audit, rpc::Tracer* tracer)
+    : server_(server), parts_(std::make_shared<const EntryParts>(parts)), audit_(audit), tracer_(tracer) {
+  server_.set_memory_budget(parts.admission.budget());
 }
 
 void Services::unary(std::string path, Needs needs, UnaryHandler handler, OnLearner on_learner, rpc::Pace pace,
                      wire::Op kv_op) {
-  const auto method = std::make_shared<const Method>(Method{std::move(path), needs, on_learner, handler, nullptr});
-  methods_.push_back(method);
+  const auto method = std::make_shared<const Method>(Method{std::move(path), needs, on_learner, std::move(handler), nullptr});
   const std::optional<member::RequestForm> form = member::request_form(method->path);
-  const auto serve = [&node = node_, method, form, audit = audit_, tracer = tracer_](rpc::UnaryCall call) {
+  const auto serve = [parts = parts_, method, form, audit = audit_, tracer = tracer_](rpc::UnaryCall call) {
     if (tracer != nullptr) call = tracer->trace(std::move(call));
-    if (form) return serve_or_enqueue(node, *method, *form, audit, std::move(call));
-    serve_unary(node, *method, audit, std::move(call));
+    if (form) return serve_or_enqueue(*parts, *method, *form, audit, std::move(call));
+    serve_unary(*parts, *method, audit, std::move(call));
   };
-  server_.add_unary(method->path, serve, pace, form ? make_preparer(*form, kv_op, node_.config().max_txn_ops) : nullptr);
+  server_.add_unary(method->path, serve, pace, form ? make_preparer(*form, kv_op, parts_->config.max_txn_ops) : nullptr);
 }
 
 void Services::stream(std::string path, Needs needs, StreamHandler handler, OnLearner on_learner) {
-  const auto method = std::make_shared<const Method>(Method{std::move(path), needs, on_learner, nullptr, handler});
-  methods_.push_back(method);
-  const auto serve = [&node = node_, method, audit = audit_](std::shared_ptr<rpc::ServerStream> stream) {
-    if (audit != nullptr) return serve_audited(node, method, audit->wrap(std::move(stream)));
-    return serve_stream(node, method, std::move(stream), nullptr);
+  const auto method = std::make_shared<const Method>(Method{std::move(path), needs, on_learner, nullptr, std::move(handler)});
+  const auto serve = [parts = parts_, method, audit = audit_](std::shared_ptr<rpc::ServerStream> stream) {
+    if (audit != nullptr) return serve_audited(*parts, method, audit->wrap(std::move(stream)));
+    return serve_stream(*parts, method, std::move(stream), nullptr);
   };
   if (tracer_ == nullptr) return server_.add_stream(method->path, serve);
   server_.add_stream(method->path, [serve, tracer = tracer_](std::shared_ptr<rpc::ServerStream> stream) {
@@ -292,21 +290,6 @@ void Services::stream(std::string path, Needs needs, StreamHandler handler, OnLe
     if (!span) return serve(std::move(stream));
     return serve_traced(stream, std::make_shared<rpc::TraceSpan>(std::move(*span)), serve(stream));
   });
-}
-
-void add_all_services(Services& services) {
-  add_auth_service(services);
-  add_browse_service(services);
-  add_cluster_service(services);
-  add_election_service(services);
-  add_health_service(services);
-  add_kv_service(services);
-  add_lease_service(services);
-  add_lock_service(services);
-  add_maintenance_service(services);
-  add_quota_service(services);
-  add_snapshot_service(services);
-  add_watch_service(services);
 }
 
 }  // namespace api

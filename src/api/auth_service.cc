@@ -18,23 +18,24 @@ using base::Status;
 using member::Caller;
 using wire::Op;
 
-void answer_auth(const member::Node& node, rpc::UnaryCall& call, member::Outcome outcome) {
+void answer_auth(const AuthParts& parts, rpc::UnaryCall& call, member::Outcome outcome) {
   if (!outcome.status.ok()) return call.finish(std::move(outcome.status));
-  call.finish(with_header(node.header(outcome.revision), outcome.fields));
+  call.finish(with_header(parts.consensus.header(outcome.revision), outcome.fields));
 }
 
 class ChangeWaiter final : public member::Waiter {
  public:
-  ChangeWaiter(member::Node& node, rpc::UnaryCall call) : node_(node), call_(std::move(call)) {}
-  void done(member::Outcome outcome) override { answer_auth(node_, call_, std::move(outcome)); }
+  ChangeWaiter(const AuthParts& parts, rpc::UnaryCall call) : parts_(parts), call_(std::move(call)) {}
+  void done(member::Outcome outcome) override { answer_auth(parts_, call_, std::move(outcome)); }
 
  private:
-  member::Node& node_;
+  const AuthParts& parts_;
   rpc::UnaryCall call_;
 };
 
-void propose(member::Node& node, const Caller& caller, Op op, const google::protobuf::Message& request, rpc::UnaryCall call) {
-  propose_for(node, caller, op, request.SerializeAsString(), std::make_unique<ChangeWaiter>(node, std::move(call)));
+void propose(const AuthParts& parts, const Caller& caller, Op op, const google::protobuf::Message& request,
+             rpc::UnaryCall call) {
+  propose_for(parts.consensus, caller, op, request.SerializeAsString(), std::make_unique<ChangeWaiter>(parts, std::move(call)));
 }
 
 // --- size limits: oversized rows crash Go members ---
@@ -48,30 +49,30 @@ Status check_row_size(size_t bytes, size_t added_bytes) {
 }
 
 template <class Request>
-Status check_size(const member::Node&, const Request&) {
+Status check_size(const AuthParts&, const Request&) {
   return {};
 }
-Status check_size(const member::Node&, const etcdserverpb::AuthRoleAddRequest& request) {
+Status check_size(const AuthParts&, const etcdserverpb::AuthRoleAddRequest& request) {
   return check_name_length(request.name());
 }
-Status check_size(const member::Node& node, const etcdserverpb::AuthUserGrantRoleRequest& request) {
-  return check_row_size(node.access().store().user_bytes(request.user()), request.role().size());
+Status check_size(const AuthParts& parts, const etcdserverpb::AuthUserGrantRoleRequest& request) {
+  return check_row_size(parts.access.store().user_bytes(request.user()), request.role().size());
 }
 
 // Proposes the request unchanged.
 template <class Request, Op op>
-void propose_change(member::Node& node, Caller caller, rpc::UnaryCall call) {
+void propose_change(const AuthParts& parts, Caller caller, rpc::UnaryCall call) {
   Request request;
   if (!read_request(call, &request)) return;
-  if (Status fits = check_size(node, request); !fits.ok()) return call.finish(std::move(fits));
-  propose(node, caller, op, request, std::move(call));
+  if (Status fits = check_size(parts, request); !fits.ok()) return call.finish(std::move(fits));
+  propose(parts, caller, op, request, std::move(call));
 }
 
-void enable_auth(member::Node& node, Caller caller, rpc::UnaryCall call) {
+void enable_auth(const AuthParts& parts, Caller caller, rpc::UnaryCall call) {
   const auto waiting = std::make_shared<rpc::UnaryCall>(std::move(call));
-  node.releases().check_auth_enable([&node, who = std::move(caller), waiting](const Status& safe) {
+  parts.releases.check_auth_enable([&parts, who = std::move(caller), waiting](const Status& safe) {
     if (!safe.ok()) return waiting->finish(safe);
-    propose_change<etcdserverpb::AuthEnableRequest, Op::kAuthEnable>(node, who, std::move(*waiting));
+    propose_change<etcdserverpb::AuthEnableRequest, Op::kAuthEnable>(parts, who, std::move(*waiting));
   });
 }
 
@@ -79,46 +80,46 @@ void enable_auth(member::Node& node, Caller caller, rpc::UnaryCall call) {
 
 // The log entry holds the hash, never the password.
 template <class Request, Op op>
-void hash_and_propose(member::Node& node, Caller caller, Request request, rpc::UnaryCall call) {
+void hash_and_propose(const AuthParts& parts, Caller caller, Request request, rpc::UnaryCall call) {
   // Hashing is expensive, so check the permission first.
-  if (Status allowed = node.access().check_admin(caller); !allowed.ok()) return call.finish(std::move(allowed));
+  if (Status allowed = parts.access.check_admin(caller); !allowed.ok()) return call.finish(std::move(allowed));
   const std::string password = request.password();
   request.clear_password();
   const auto shared = std::make_shared<rpc::UnaryCall>(std::move(call));
-  node.access().logins().hash(password, [&node, caller, request, shared](const Result<std::string>& hashed) mutable {
+  parts.access.logins().hash(password, [&parts, caller, request, shared](const Result<std::string>& hashed) mutable {
     if (!hashed.ok()) return shared->finish(hashed.status());
     request.set_hashedpassword(*hashed);
-    propose(node, caller, op, request, std::move(*shared));
+    propose(parts, caller, op, request, std::move(*shared));
   });
 }
 
-void add_user(member::Node& node, Caller caller, rpc::UnaryCall call) {
+void add_user(const AuthParts& parts, Caller caller, rpc::UnaryCall call) {
   etcdserverpb::AuthUserAddRequest request;
   if (!read_request(call, &request)) return;
   if (Status fits = check_name_length(request.name()); !fits.ok()) return call.finish(std::move(fits));
   if (!request.options().no_password()) {
-    return hash_and_propose<etcdserverpb::AuthUserAddRequest, Op::kAuthUserAdd>(node, std::move(caller), std::move(request),
+    return hash_and_propose<etcdserverpb::AuthUserAddRequest, Op::kAuthUserAdd>(parts, std::move(caller), std::move(request),
                                                                                 std::move(call));
   }
   request.clear_password();
-  propose(node, caller, Op::kAuthUserAdd, request, std::move(call));
+  propose(parts, caller, Op::kAuthUserAdd, request, std::move(call));
 }
 
-void change_password(member::Node& node, Caller caller, rpc::UnaryCall call) {
+void change_password(const AuthParts& parts, Caller caller, rpc::UnaryCall call) {
   etcdserverpb::AuthUserChangePasswordRequest request;
   if (!read_request(call, &request)) return;
   constexpr Op kOp = Op::kAuthUserChangePassword;
-  if (request.password().empty()) return propose(node, caller, kOp, request, std::move(call));
-  hash_and_propose<etcdserverpb::AuthUserChangePasswordRequest, kOp>(node, std::move(caller), std::move(request),
+  if (request.password().empty()) return propose(parts, caller, kOp, request, std::move(call));
+  hash_and_propose<etcdserverpb::AuthUserChangePasswordRequest, kOp>(parts, std::move(caller), std::move(request),
                                                                      std::move(call));
 }
 
-void log_in(member::Node& node, Caller, rpc::UnaryCall call) {
+void log_in(const AuthParts& parts, Caller, rpc::UnaryCall call) {
   etcdserverpb::AuthenticateRequest request;
   if (!read_request(call, &request)) return;
   const auto shared = std::make_shared<rpc::UnaryCall>(std::move(call));
-  node.access().logins().log_in(request.name(), request.password(), shared->context().peer,
-                                [&node, shared](member::Outcome outcome) { answer_auth(node, *shared, std::move(outcome)); });
+  parts.access.logins().log_in(request.name(), request.password(), shared->context().peer,
+                               [&parts, shared](member::Outcome outcome) { answer_auth(parts, *shared, std::move(outcome)); });
 }
 
 // --- permissions ------------------------------------------------------------------------------------------------------------
@@ -127,61 +128,62 @@ void log_in(member::Node& node, Caller, rpc::UnaryCall call) {
 // one. Revoking it first removes it on all members.
 class GrantAfterRevoke final : public member::Waiter {
  public:
-  GrantAfterRevoke(member::Node& node, Caller caller, etcdserverpb::AuthRoleGrantPermissionRequest request, rpc::UnaryCall call)
-      : node_(node), caller_(std::move(caller)), request_(std::move(request)), call_(std::move(call)) {}
+  GrantAfterRevoke(const AuthParts& parts, Caller caller, etcdserverpb::AuthRoleGrantPermissionRequest request,
+                   rpc::UnaryCall call)
+      : parts_(parts), caller_(std::move(caller)), request_(std::move(request)), call_(std::move(call)) {}
   void done(member::Outcome outcome) override {
     const Status& status = outcome.status;
     if (!status.ok() && status != auth::errors::permission_not_granted()) return call_.finish(status);
-    if (Status allowed = node_.access().check_admin(caller_); !allowed.ok()) return call_.finish(std::move(allowed));
-    propose(node_, caller_, Op::kAuthRoleGrantPermission, request_, std::move(call_));
+    if (Status allowed = parts_.access.check_admin(caller_); !allowed.ok()) return call_.finish(std::move(allowed));
+    propose(parts_, caller_, Op::kAuthRoleGrantPermission, request_, std::move(call_));
   }
 
  private:
-  member::Node& node_;
+  const AuthParts& parts_;
   Caller caller_;
   const etcdserverpb::AuthRoleGrantPermissionRequest request_;
   rpc::UnaryCall call_;
 };
 
-void grant_permission(member::Node& node, Caller caller, rpc::UnaryCall call) {
+void grant_permission(const AuthParts& parts, Caller caller, rpc::UnaryCall call) {
   etcdserverpb::AuthRoleGrantPermissionRequest request;
   if (!read_request(call, &request)) return;
-  const auth::Store& store = node.access().store();
+  const auth::Store& store = parts.access.store();
   const authpb::Permission& permission = request.perm();
   if (Status fits = check_row_size(store.role_bytes(request.name()), permission.ByteSizeLong()); !fits.ok()) {
     return call.finish(std::move(fits));
   }
   const KeyRange range{permission.key(), permission.range_end()};
   if (!request.has_perm() || !store.grant_needs_revoke(request.name(), range)) {
-    return propose(node, caller, Op::kAuthRoleGrantPermission, request, std::move(call));
+    return propose(parts, caller, Op::kAuthRoleGrantPermission, request, std::move(call));
   }
   etcdserverpb::AuthRoleRevokePermissionRequest revoke;
   revoke.set_role(request.name());
   revoke.set_key(permission.key());
   revoke.set_range_end(permission.range_end());
   const auth::Identity who = caller.who;
-  node.propose(who, Op::kAuthRoleRevokePermission, revoke.SerializeAsString(),
-               std::make_unique<GrantAfterRevoke>(node, std::move(caller), std::move(request), std::move(call)));
+  parts.consensus.propose(who, Op::kAuthRoleRevokePermission, revoke.SerializeAsString(),
+                          std::make_unique<GrantAfterRevoke>(parts, std::move(caller), std::move(request), std::move(call)));
 }
 
 // --- queries ---
 
 template <class Request, Op op>
-void answer_query(member::Node& node, Caller caller, rpc::UnaryCall call) {
+void answer_query(const AuthParts& parts, Caller caller, rpc::UnaryCall call) {
   Request request;
   if (!read_request(call, &request)) return;
   const auto shared = std::make_shared<rpc::UnaryCall>(std::move(call));
-  node.linearizable_barrier([&node, caller, shared](const Status& read) mutable {
+  parts.consensus.linearizable_barrier([&parts, caller, shared](const Status& read) mutable {
     if (!read.ok()) return shared->finish(read);
-    answer_auth(node, *shared, node.access().query(caller, op, shared->request()));
+    answer_auth(parts, *shared, parts.access.query(caller, op, shared->request()));
   });
 }
 
 }  // namespace
 
-void add_auth_service(Services& services) {
-  const auto add = [&services](const std::string& name, Needs needs, UnaryHandler handler) {
-    services.unary("/etcdserverpb.Auth/" + name, needs, handler);
+void add_auth_service(Service<AuthParts> service) {
+  const auto add = [&service](const std::string& name, Needs needs, Service<AuthParts>::Unary handler) {
+    service.unary("/etcdserverpb.Auth/" + name, needs, handler);
   };
   using namespace etcdserverpb;
   add("AuthStatus", Needs::kPermission, answer_query<AuthStatusRequest, Op::kAuthStatus>);

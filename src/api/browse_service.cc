@@ -49,10 +49,11 @@ std::string_view min_range_end(std::string_view a, std::string_view b) { return 
 
 class Listing {
  public:
-  Listing(member::Node& node, member::Caller& caller, const browsepb::ListRequest& request, browsepb::ListResponse& response)
-      : access_(node.access()),
-        index_(node.store().index()),
-        compact_revision_(node.store().compact_revision()),
+  Listing(const BrowseParts& parts, member::Caller& caller, const browsepb::ListRequest& request,
+          browsepb::ListResponse& response)
+      : access_(parts.access),
+        index_(parts.store.index()),
+        compact_revision_(parts.store.compact_revision()),
         caller_(caller),
         request_(request),
         response_(response),
@@ -205,23 +206,24 @@ class Listing {
   const bool is_search_;
 };
 
-void answer_browse_list(member::Node& node, member::Caller& caller, const browsepb::ListRequest& request,
+void answer_browse_list(const BrowseParts& parts, member::Caller& caller, const browsepb::ListRequest& request,
                         rpc::UnaryCall& call) {
   browsepb::ListResponse response;
-  fill_header(node, node.store().current_revision(), response.mutable_header());
-  if (Status listed = Listing(node, caller, request, response).run(); !listed.ok()) return call.finish(std::move(listed));
+  fill_header(parts.consensus, parts.store.current_revision(), response.mutable_header());
+  if (Status listed = Listing(parts, caller, request, response).run(); !listed.ok()) return call.finish(std::move(listed));
   call.finish(response.SerializeAsString());
 }
 
-void answer_history(member::Node& node, member::Caller& caller, const browsepb::HistoryRequest& request, rpc::UnaryCall& call) {
+void answer_history(const BrowseParts& parts, member::Caller& caller, const browsepb::HistoryRequest& request,
+                    rpc::UnaryCall& call) {
   if (request.key().empty()) return call.finish(mvcc::errors::empty_key());
-  Status allowed = node.access().check_keys(caller, auth::Right::kRead, {request.key(), {}});
+  Status allowed = parts.access.check_keys(caller, auth::Right::kRead, {request.key(), {}});
   if (!allowed.ok()) return call.finish(std::move(allowed));
   browsepb::HistoryResponse response;
-  const int64_t compacted = std::max<int64_t>(0, node.store().compact_revision());
-  fill_header(node, node.store().current_revision(), response.mutable_header());
+  const int64_t compacted = std::max<int64_t>(0, parts.store.compact_revision());
+  fill_header(parts.consensus, parts.store.current_revision(), response.mutable_header());
   response.set_compact_revision(compacted);
-  const mvcc::KeyRecord* record = node.store().index().find(request.key());
+  const mvcc::KeyRecord* record = parts.store.index().find(request.key());
   for (size_t left = record == nullptr ? 0 : record->versions(); left > 0; --left) {
     const mvcc::Version& version = record->version(left - 1);
     const bool oldest = version.main <= compacted;  // earlier versions are compacted
@@ -245,26 +247,26 @@ void answer_history(member::Node& node, member::Caller& caller, const browsepb::
 // throttles itself to a twentieth of the time, which concurrent scans share, so that writes are barely delayed.
 class UsageScan : public std::enable_shared_from_this<UsageScan> {
  public:
-  UsageScan(member::Node& node, member::Caller caller, const browsepb::UsageRequest& request, rpc::UnaryCall call)
-      : node_(node),
+  UsageScan(const BrowseParts& parts, member::Caller caller, const browsepb::UsageRequest& request, rpc::UnaryCall call)
+      : parts_(parts),
         caller_(std::move(caller)),
-        loop_(node.environment().loop),
-        slot_(node),
+        loop_(parts.environment.loop),
+        slot_(parts.read_slots),
         prefix_(request.prefix()),
         end_(end_of_prefix(request.prefix())),
         depth_(request.depth()),
         call_(std::move(call)),
         next_key_(request.prefix()),
-        revision_(node.store().current_revision()) {}
+        revision_(parts.store.current_revision()) {}
 
   void step() {
-    if (node_.stopping()) return call_.finish(member::errors::stopped());
+    if (parts_.consensus.stopping()) return call_.finish(member::errors::stopped());
     if (call_.cancelled()) return call_.finish(Status(base::Code::kCancelled, "context canceled"));
     // Permissions may have changed.
     if (Status allowed = check_readable(prefix_); !allowed.ok()) return call_.finish(std::move(allowed));
     const base::Instant began = loop_.clock().now();
     const bool more = scan_batch();
-    if (parts_.size() > kUsagePartsMax) return call_.finish(member::errors::too_many_parts());
+    if (groups_.size() > kUsagePartsMax) return call_.finish(member::errors::too_many_parts());
     if (!more) return finish();
     const base::Instant end = loop_.clock().now();
     loop_.post([self = shared_from_this(), end, took = end - began] { self->throttle(end, took); });
@@ -282,22 +284,23 @@ class UsageScan : public std::enable_shared_from_this<UsageScan> {
   Status check_readable(std::string_view prefix) {
     const std::string_view unbounded("\0", 1);
     const std::string end = end_of_prefix(prefix);
-    return node_.access().check_keys(caller_, auth::Right::kRead,
-                                     {prefix.empty() ? unbounded : prefix, end.empty() ? unbounded : end});
+    return parts_.access.check_keys(caller_, auth::Right::kRead,
+                                    {prefix.empty() ? unbounded : prefix, end.empty() ? unbounded : end});
   }
 
   void throttle(base::Instant posted_at, base::Duration took) {
     const base::Instant now = loop_.clock().now();
-    const int64_t revision = node_.store().current_revision();
+    const int64_t revision = parts_.store.current_revision();
     if (std::exchange(revision_, revision) != revision || now - posted_at > kIdleTurnTime) busy_until_ = now + kBusyHoldTime;
     if (now >= busy_until_) return step();
-    loop_.after(std::min(took, kStepTimeMax) * kThrottleFactor * std::min(node_.usage_scans, kConcurrentScansCounted),
-                [self = shared_from_this()] { self->step(); });
+    loop_.after(
+        std::min(took, kStepTimeMax) * kThrottleFactor * std::min(parts_.read_slots.usage_scans, kConcurrentScansCounted),
+        [self = shared_from_this()] { self->step(); });
   }
 
   // Continues at next_key_. Returns false at the end of the range.
   bool scan_batch() {
-    mvcc::KeyIndex::Cursor cursor = node_.store().index().lower_bound(next_key_);
+    mvcc::KeyIndex::Cursor cursor = parts_.store.index().lower_bound(next_key_);
     for (size_t seen = 0; cursor.valid(); cursor.next()) {
       const mvcc::KeyRecord& record = cursor.record();
       if (!end_.empty() && record.key() >= end_) return false;
@@ -326,8 +329,8 @@ class UsageScan : public std::enable_shared_from_this<UsageScan> {
 
   void find_part(std::string_view key) {
     const std::string_view name = usage_part(key, prefix_.size(), depth_);
-    if (last_ != parts_.end() && last_->first == name) return;
-    last_ = parts_.try_emplace(std::string(name)).first;
+    if (last_ != groups_.end() && last_->first == name) return;
+    last_ = groups_.try_emplace(std::string(name)).first;
     last_covers_subfolders_ = usage_part(last_->first + "x/", prefix_.size(), depth_) == last_->first;
   }
 
@@ -348,7 +351,7 @@ class UsageScan : public std::enable_shared_from_this<UsageScan> {
 
   void add_quotas(browsepb::UsageResponse& response) {
     std::vector<const member::PrefixQuota*> quotas;
-    for (const auto& [prefix, quota] : node_.prefix_quotas().all()) {
+    for (const auto& [prefix, quota] : parts_.prefix_quotas.all()) {
       if (prefix.starts_with(prefix_) || (prefix_.starts_with(prefix) && check_readable(prefix).ok())) {
         quotas.push_back(quota.get());
       }
@@ -361,8 +364,8 @@ class UsageScan : public std::enable_shared_from_this<UsageScan> {
 
   void finish() {
     browsepb::UsageResponse response;
-    fill_header(node_, node_.store().current_revision(), response.mutable_header());
-    for (const auto& [name, usage] : parts_) {
+    fill_header(parts_.consensus, parts_.store.current_revision(), response.mutable_header());
+    for (const auto& [name, usage] : groups_) {
       browsepb::UsagePart& part = *response.add_parts();
       part.set_name(name);
       part.set_keys(usage.keys);
@@ -374,7 +377,7 @@ class UsageScan : public std::enable_shared_from_this<UsageScan> {
     call_.finish(response.SerializeAsString());
   }
 
-  member::Node& node_;
+  const BrowseParts& parts_;
   member::Caller caller_;
   base::Loop& loop_;
   const UsageScanSlot slot_;
@@ -384,24 +387,25 @@ class UsageScan : public std::enable_shared_from_this<UsageScan> {
   std::string next_key_;
   int64_t revision_;  // at the last pause
   base::Instant busy_until_{};
-  std::map<std::string, Usage> parts_;
-  std::map<std::string, Usage>::iterator last_ = parts_.end();
+  std::map<std::string, Usage> groups_;
+  std::map<std::string, Usage>::iterator last_ = groups_.end();
   bool last_covers_subfolders_ = false;  // last_ covers every key with its prefix, including deeper folders
 };
 
-void answer_usage(member::Node& node, member::Caller& caller, const browsepb::UsageRequest& request, rpc::UnaryCall& call) {
-  if (node.usage_scans >= kUsageScansMax) return call.finish(member::errors::too_many_requests());
-  std::make_shared<UsageScan>(node, caller, request, std::move(call))->step();
+void answer_usage(const BrowseParts& parts, member::Caller& caller, const browsepb::UsageRequest& request,
+                  rpc::UnaryCall& call) {
+  if (parts.read_slots.usage_scans >= kUsageScansMax) return call.finish(member::errors::too_many_requests());
+  std::make_shared<UsageScan>(parts, caller, request, std::move(call))->step();
 }
 
-void finish_members(member::Node& node, const member::Caller& caller, bool is_root, browsepb::MembersResponse response,
+void finish_members(const BrowseParts& parts, const member::Caller& caller, bool is_root, browsepb::MembersResponse response,
                     rpc::UnaryCall& call) {
-  fill_header(node, node.store().current_revision(), response.mutable_header());
-  response.set_auth_enabled(node.access().enabled());
+  fill_header(parts.consensus, parts.store.current_revision(), response.mutable_header());
+  response.set_auth_enabled(parts.access.enabled());
   response.set_user(caller.who.user);
   response.set_is_root(is_root);
   // A string field must be UTF-8, which a path need not be.
-  if (const cluster::Config& config = node.config(); is_root && base::valid_utf8(config.backup_url + config.backup_key_file)) {
+  if (const cluster::Config& config = parts.config; is_root && base::valid_utf8(config.backup_url + config.backup_key_file)) {
     response.set_backup_url(config.backup_url);
     response.set_backup_key_file(config.backup_key_file);
   }
@@ -409,33 +413,33 @@ void finish_members(member::Node& node, const member::Caller& caller, bool is_ro
 }
 
 // Uses only local state to check permissions, so that it works without a quorum.
-void answer_members(member::Node& node, member::Caller caller, rpc::UnaryCall call) {
+void answer_members(const BrowseParts& parts, member::Caller caller, rpc::UnaryCall call) {
   browsepb::MembersRequest request;
   if (!read_request(call, &request)) return;
-  const Status root = node.access().enabled() ? node.access().check_admin(caller) : Status();
-  if (request.caller_only()) return finish_members(node, caller, root.ok(), {}, call);
+  const Status root = parts.access.enabled() ? parts.access.check_admin(caller) : Status();
+  if (request.caller_only()) return finish_members(parts, caller, root.ok(), {}, call);
   if (request.compare_data() && !root.ok()) return call.finish(root);
   const auto shared = std::make_shared<rpc::UnaryCall>(std::move(call));
-  const auto done = [&node, caller, is_root = root.ok(), shared](std::vector<browsepb::MemberState> states) {
-    if (node.stopping()) return shared->finish(member::errors::stopped());
+  const auto done = [&parts, caller, is_root = root.ok(), shared](std::vector<browsepb::MemberState> states) {
+    if (parts.consensus.stopping()) return shared->finish(member::errors::stopped());
     if (!is_root) {
       for (browsepb::MemberState& state : states) {
         state.clear_settings();
         state.clear_full_quotas();
       }
     }
-    finish_members(node, caller, is_root, member::make_members_response(node, std::move(states)), *shared);
+    finish_members(parts, caller, is_root, member::make_members_response(parts.reports, std::move(states)), *shared);
   };
-  member::collect_states(node, request.compare_data(), done);
+  member::collect_states(parts.reports, request.compare_data(), done);
 }
 
-void answer_traffic(member::Node& node, member::Caller /*caller*/, rpc::UnaryCall call) {
-  const member::Traffic* const traffic = node.environment().traffic;
+void answer_traffic(const BrowseParts& parts, member::Caller /*caller*/, rpc::UnaryCall call) {
+  const member::Traffic* const traffic = parts.environment.traffic;
   const std::string client(call.context().peer);
   const auto shared = std::make_shared<rpc::UnaryCall>(std::move(call));
-  const auto answer = [&node, traffic, client, shared] {
+  const auto answer = [&parts, traffic, client, shared] {
     browsepb::TrafficResponse response;
-    fill_header(node, node.store().current_revision(), response.mutable_header());
+    fill_header(parts.consensus, parts.store.current_revision(), response.mutable_header());
     if (traffic != nullptr) traffic->report(response);
     // The caller's own login is not part of the load that it wants to see.
     auto& slowest = *response.mutable_slowest();
@@ -449,31 +453,30 @@ void answer_traffic(member::Node& node, member::Caller /*caller*/, rpc::UnaryCal
 }
 
 // Parses the request and answers it, after a read barrier unless it is serializable.
-template <class Request, void (*answer)(member::Node&, member::Caller&, const Request&, rpc::UnaryCall&)>
-void serve_read(member::Node& node, member::Caller caller, rpc::UnaryCall call) {
+template <class Request, void (*answer)(const BrowseParts&, member::Caller&, const Request&, rpc::UnaryCall&)>
+void serve_read(const BrowseParts& parts, member::Caller caller, rpc::UnaryCall call) {
   Request request;
   if (!read_request(call, &request)) return;
-  if (request.serializable()) return answer(node, caller, request, call);
-  if (node.is_learner()) return call.finish(member::errors::learner_unsupported());
+  if (request.serializable()) return answer(parts, caller, request, call);
+  if (parts.consensus.is_learner()) return call.finish(member::errors::learner_unsupported());
   const auto shared = std::make_shared<rpc::UnaryCall>(std::move(call));
-  node.linearizable_barrier([&node, caller, shared, request = std::move(request)](const Status& barrier) mutable {
+  parts.consensus.linearizable_barrier([&parts, caller, shared, request = std::move(request)](const Status& barrier) mutable {
     if (!barrier.ok()) return shared->finish(barrier);
-    answer(node, caller, request, *shared);
+    answer(parts, caller, request, *shared);
   });
 }
 
 }  // namespace
 
-void add_browse_service(Services& services) {
+void add_browse_service(Service<BrowseParts> service) {
   using browsepb::HistoryRequest;
   using browsepb::ListRequest;
   using browsepb::UsageRequest;
-  services.unary("/browsepb.Browse/List", Needs::kPermission, serve_read<ListRequest, answer_browse_list>, OnLearner::kServed);
-  services.unary("/browsepb.Browse/History", Needs::kPermission, serve_read<HistoryRequest, answer_history>,
-                 OnLearner::kServed);
-  services.unary("/browsepb.Browse/Members", Needs::kLogin, answer_members, OnLearner::kServed);
-  services.unary("/browsepb.Browse/Usage", Needs::kPermission, serve_read<UsageRequest, answer_usage>, OnLearner::kServed);
-  services.unary("/browsepb.Browse/Traffic", Needs::kRoot, answer_traffic, OnLearner::kServed);
+  service.unary("/browsepb.Browse/List", Needs::kPermission, serve_read<ListRequest, answer_browse_list>, OnLearner::kServed);
+  service.unary("/browsepb.Browse/History", Needs::kPermission, serve_read<HistoryRequest, answer_history>, OnLearner::kServed);
+  service.unary("/browsepb.Browse/Members", Needs::kLogin, answer_members, OnLearner::kServed);
+  service.unary("/browsepb.Browse/Usage", Needs::kPermission, serve_read<UsageRequest, answer_usage>, OnLearner::kServed);
+  service.unary("/browsepb.Browse/Traffic", Needs::kRoot, answer_traffic, OnLearner::kServed);
 }
 
 }  // namespace api

@@ -14,10 +14,10 @@ using member::fill_member;
 
 // Fills in the header (without a revision, as etcd does) and the current members.
 template <class Response>
-void fill_member_list(const member::Node& node, Response& response) {
-  fill_header(node, 0, response.mutable_header());
+void fill_member_list(const ClusterParts& parts, Response& response) {
+  fill_header(parts.consensus, 0, response.mutable_header());
   response.mutable_header()->clear_revision();
-  for (const auto& [id, member] : node.membership().members()) fill_member(member, response.add_members());
+  for (const auto& [id, member] : parts.membership.members()) fill_member(member, response.add_members());
 }
 
 using SharedCall = std::shared_ptr<rpc::UnaryCall>;
@@ -26,10 +26,10 @@ SharedCall share(rpc::UnaryCall call) { return std::make_shared<rpc::UnaryCall>(
 
 // Answers `call` with the contents of `response` plus the members after the change.
 template <class Response>
-member::Reconfiguration::Done answer_when_changed(member::Node& node, SharedCall call, Response response = {}) {
-  return [&node, call = std::move(call), response = std::move(response)](const Status& status) mutable {
+member::Reconfiguration::Done answer_when_changed(const ClusterParts& parts, SharedCall call, Response response = {}) {
+  return [&parts, call = std::move(call), response = std::move(response)](const Status& status) mutable {
     if (!status.ok()) return call->finish(status);
-    fill_member_list(node, response);
+    fill_member_list(parts, response);
     call->finish(response.SerializeAsString());
   };
 }
@@ -40,28 +40,28 @@ member::Reconfiguration::Gone make_cancel_check(SharedCall call) {
 
 class MemberListReader final : public member::Reader {
  public:
-  MemberListReader(member::Node& node, rpc::UnaryCall call) : node_(node), call_(std::move(call)) {}
+  MemberListReader(const ClusterParts& parts, rpc::UnaryCall call) : parts_(parts), call_(std::move(call)) {}
   void read(const base::Status& status) override {
     if (!status.ok()) return call_.finish(status);
     etcdserverpb::MemberListResponse response;
-    fill_member_list(node_, response);
+    fill_member_list(parts_, response);
     call_.finish(response.SerializeAsString());
   }
 
  private:
-  member::Node& node_;
+  const ClusterParts& parts_;
   rpc::UnaryCall call_;
 };
 
-void list_members(member::Node& node, member::Caller, rpc::UnaryCall call) {
+void list_members(const ClusterParts& parts, member::Caller, rpc::UnaryCall call) {
   etcdserverpb::MemberListRequest request;
   if (!read_request(call, &request)) return;
-  auto reader = std::make_unique<MemberListReader>(node, std::move(call));
-  if (request.linearizable()) return node.linearizable_read(std::move(reader));
+  auto reader = std::make_unique<MemberListReader>(parts, std::move(call));
+  if (request.linearizable()) return parts.consensus.linearizable_read(std::move(reader));
   reader->read(base::Status());
 }
 
-void add_member(member::Node& node, member::Caller, rpc::UnaryCall call) {
+void add_member(const ClusterParts& parts, member::Caller, rpc::UnaryCall call) {
   etcdserverpb::MemberAddRequest request;
   if (!read_request(call, &request)) return;
   base::Result<net::Urls> urls = net::parse_urls({request.peerurls().begin(), request.peerurls().end()});
@@ -69,60 +69,60 @@ void add_member(member::Node& node, member::Caller, rpc::UnaryCall call) {
   cluster::Member member;
   member.peer_urls = texts(*urls);
   member.is_learner = request.islearner();
-  member.id = cluster::member_id(member.peer_urls, "", node.environment().loop.clock().unix_ns() / 1'000'000'000);
+  member.id = cluster::member_id(member.peer_urls, "", parts.environment.loop.clock().unix_ns() / 1'000'000'000);
   etcdserverpb::MemberAddResponse response;
   fill_member(member, response.mutable_member());
   const SharedCall shared = share(std::move(call));
-  node.reconfiguration().add(member, answer_when_changed(node, shared, std::move(response)), make_cancel_check(shared));
+  parts.reconfiguration.add(member, answer_when_changed(parts, shared, std::move(response)), make_cancel_check(shared));
 }
 
-void remove_member(member::Node& node, member::Caller, rpc::UnaryCall call) {
+void remove_member(const ClusterParts& parts, member::Caller, rpc::UnaryCall call) {
   etcdserverpb::MemberRemoveRequest request;
   if (!read_request(call, &request)) return;
   const SharedCall shared = share(std::move(call));
-  node.reconfiguration().remove(NodeId(request.id()), answer_when_changed<etcdserverpb::MemberRemoveResponse>(node, shared),
-                                make_cancel_check(shared));
+  parts.reconfiguration.remove(NodeId(request.id()), answer_when_changed<etcdserverpb::MemberRemoveResponse>(parts, shared),
+                               make_cancel_check(shared));
 }
 
-void update_member(member::Node& node, member::Caller, rpc::UnaryCall call) {
+void update_member(const ClusterParts& parts, member::Caller, rpc::UnaryCall call) {
   etcdserverpb::MemberUpdateRequest request;
   if (!read_request(call, &request)) return;
   // Go etcd accepts any text here, and crashes when it dials it.
   const std::vector<std::string> urls(request.peerurls().begin(), request.peerurls().end());
   if (!net::parse_urls(urls).ok()) return call.finish(member::errors::bad_member_urls());
   const SharedCall shared = share(std::move(call));
-  node.reconfiguration().update(NodeId(request.id()), urls,
-                                answer_when_changed<etcdserverpb::MemberUpdateResponse>(node, shared),
-                                make_cancel_check(shared));
+  parts.reconfiguration.update(NodeId(request.id()), urls,
+                               answer_when_changed<etcdserverpb::MemberUpdateResponse>(parts, shared),
+                               make_cancel_check(shared));
 }
 
-void promote_member(member::Node& node, member::Caller caller, rpc::UnaryCall call) {
+void promote_member(const ClusterParts& parts, member::Caller caller, rpc::UnaryCall call) {
   etcdserverpb::MemberPromoteRequest request;
   if (!read_request(call, &request)) return;
   const SharedCall shared = share(std::move(call));
-  const auto promote = [&node, id = NodeId(request.id()), shared](const base::Result<std::string>& token) {
-    const auto done = answer_when_changed<etcdserverpb::MemberPromoteResponse>(node, shared);
-    token.ok() ? node.reconfiguration().promote(id, *token, done) : done(token.status());
+  const auto promote = [&parts, id = NodeId(request.id()), shared](const base::Result<std::string>& token) {
+    const auto done = answer_when_changed<etcdserverpb::MemberPromoteResponse>(parts, shared);
+    token.ok() ? parts.reconfiguration.promote(id, *token, done) : done(token.status());
   };
   // The leader authenticates the caller again.
-  node.is_leader() ? promote(std::string()) : node.access().token_for_members(caller, promote);
+  parts.consensus.is_leader() ? promote(std::string()) : parts.access.token_for_members(caller, promote);
 }
 
-void report_fitness(member::Node& node, member::Caller, rpc::UnaryCall call) {
-  node.fitness().survey([shared = share(std::move(call))](const base::Result<browsepb::FitnessResponse>& cluster) {
+void report_fitness(const ClusterParts& parts, member::Caller, rpc::UnaryCall call) {
+  parts.fitness.survey([shared = share(std::move(call))](const base::Result<browsepb::FitnessResponse>& cluster) {
     cluster.ok() ? shared->finish(cluster->SerializeAsString()) : shared->finish(cluster.status());
   });
 }
 
 }  // namespace
 
-void add_cluster_service(Services& services) {
-  services.unary("/etcdserverpb.Cluster/MemberList", Needs::kLogin, list_members);
-  services.unary("/etcdserverpb.Cluster/MemberAdd", Needs::kRoot, add_member);
-  services.unary("/etcdserverpb.Cluster/MemberRemove", Needs::kRoot, remove_member);
-  services.unary("/etcdserverpb.Cluster/MemberUpdate", Needs::kRoot, update_member);
-  services.unary("/etcdserverpb.Cluster/MemberPromote", Needs::kRoot, promote_member);
-  services.unary("/browsepb.Browse/Fitness", Needs::kLogin, report_fitness);
+void add_cluster_service(Service<ClusterParts> service) {
+  service.unary("/etcdserverpb.Cluster/MemberList", Needs::kLogin, list_members);
+  service.unary("/etcdserverpb.Cluster/MemberAdd", Needs::kRoot, add_member);
+  service.unary("/etcdserverpb.Cluster/MemberRemove", Needs::kRoot, remove_member);
+  service.unary("/etcdserverpb.Cluster/MemberUpdate", Needs::kRoot, update_member);
+  service.unary("/etcdserverpb.Cluster/MemberPromote", Needs::kRoot, promote_member);
+  service.unary("/browsepb.Browse/Fitness", Needs::kLogin, report_fitness);
 }
 
 }  // namespace api

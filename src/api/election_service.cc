@@ -46,14 +46,14 @@ bool succeeded(const member::Outcome& outcome) {
 
 // --- Campaign ---
 
-asio::awaitable<Status> run_campaign(member::Node& node, member::Caller& caller, WaitQueueEntry& queue_entry,
+asio::awaitable<Status> run_campaign(const ElectionParts& parts, member::Caller& caller, WaitQueueEntry& queue_entry,
                                      const v3electionpb::CampaignRequest& request) {
   const asio::any_io_executor executor = co_await asio::this_coro::executor;
   Status status = co_await queue_entry.enter(request.lease(), request.value());
   if (status.ok() && queue_entry.value() != request.value()) {
     const std::string body =
         proclaim_txn(queue_entry.key(), queue_entry.create_revision(), request.value()).SerializeAsString();
-    Proposal entry(node, caller, Op::kTxn, body, executor);
+    Proposal entry(parts.consensus, caller, Op::kTxn, body, executor);
     const member::Outcome outcome = co_await entry.outcome();
     if (!outcome.status.ok()) co_return outcome.status;
     if (!succeeded(outcome)) co_return not_leader_error();
@@ -62,15 +62,15 @@ asio::awaitable<Status> run_campaign(member::Node& node, member::Caller& caller,
   co_return status;
 }
 
-asio::awaitable<Status> campaign(member::Node& node, member::Caller caller, std::shared_ptr<rpc::ServerStream> stream) {
+asio::awaitable<Status> campaign(const ElectionParts& parts, member::Caller caller, std::shared_ptr<rpc::ServerStream> stream) {
   v3electionpb::CampaignRequest request;
   Status status = co_await read_single_request(stream, &request);
   if (!status.ok()) co_return status;
-  WaitQueueEntry queue_entry(node, caller, stream, request.name(), "election", co_await asio::this_coro::executor);
-  status = co_await run_campaign(node, caller, queue_entry, request);
+  WaitQueueEntry queue_entry(parts.queue, caller, stream, request.name(), "election", co_await asio::this_coro::executor);
+  status = co_await run_campaign(parts, caller, queue_entry, request);
   if (status.ok()) {
     v3electionpb::CampaignResponse response;
-    fill_header(node, queue_entry.revision(), response.mutable_header());
+    fill_header(parts.consensus, queue_entry.revision(), response.mutable_header());
     v3electionpb::LeaderKey& leader = *response.mutable_leader();
     leader.set_name(request.name());
     leader.set_key(queue_entry.key());
@@ -87,16 +87,16 @@ asio::awaitable<Status> campaign(member::Node& node, member::Caller caller, std:
 
 class LeaderTxnWaiter final : public member::Waiter {
  public:
-  LeaderTxnWaiter(member::Node& node, bool must_lead, rpc::UnaryCall call)
-      : node_(node), must_lead_(must_lead), call_(std::move(call)) {}
+  LeaderTxnWaiter(const ElectionParts& parts, bool must_lead, rpc::UnaryCall call)
+      : parts_(parts), must_lead_(must_lead), call_(std::move(call)) {}
   void done(member::Outcome outcome) override {
     if (!outcome.status.ok()) return call_.finish(std::move(outcome.status));
     if (must_lead_ && !succeeded(outcome)) return call_.finish(not_leader_error());
-    call_.finish(header_only_response(node_, outcome.revision));
+    call_.finish(header_only_response(parts_.consensus, outcome.revision));
   }
 
  private:
-  member::Node& node_;
+  const ElectionParts& parts_;
   const bool must_lead_;
   rpc::UnaryCall call_;
 };
@@ -107,17 +107,17 @@ bool was_elected(const v3electionpb::LeaderKey& leader) {
   return leader.rev() > 0 && leader.key().size() > prefix.size() && leader.key().starts_with(prefix);
 }
 
-void proclaim(member::Node& node, member::Caller caller, rpc::UnaryCall call) {
+void proclaim(const ElectionParts& parts, member::Caller caller, rpc::UnaryCall call) {
   v3electionpb::ProclaimRequest request;
   if (!read_request(call, &request)) return;
   if (!request.has_leader()) return call.finish(missing_leader_error());
   const v3electionpb::LeaderKey& leader = request.leader();
   if (!was_elected(leader)) return call.finish(not_leader_error());
   const std::string body = proclaim_txn(leader.key(), leader.rev(), request.value()).SerializeAsString();
-  propose_for(node, caller, Op::kTxn, body, std::make_unique<LeaderTxnWaiter>(node, true, std::move(call)));
+  propose_for(parts.consensus, caller, Op::kTxn, body, std::make_unique<LeaderTxnWaiter>(parts, true, std::move(call)));
 }
 
-void resign(member::Node& node, member::Caller caller, rpc::UnaryCall call) {
+void resign(const ElectionParts& parts, member::Caller caller, rpc::UnaryCall call) {
   v3electionpb::ResignRequest request;
   if (!read_request(call, &request)) return;
   if (!request.has_leader()) return call.finish(missing_leader_error());
@@ -125,30 +125,31 @@ void resign(member::Node& node, member::Caller caller, rpc::UnaryCall call) {
   if (!was_elected(leader)) return call.finish(not_leader_error());
   etcdserverpb::TxnRequest txn = fenced_txn(leader.key(), leader.rev());
   txn.add_success()->mutable_request_delete_range()->set_key(leader.key());
-  propose_for(node, caller, Op::kTxn, txn.SerializeAsString(), std::make_unique<LeaderTxnWaiter>(node, false, std::move(call)));
+  propose_for(parts.consensus, caller, Op::kTxn, txn.SerializeAsString(),
+              std::make_unique<LeaderTxnWaiter>(parts, false, std::move(call)));
 }
 
 // --- Leader, Observe ---
 
-Status check_election_readable(member::Node& node, member::Caller& caller, const std::string& name) {
-  return node.access().check_keys(caller, auth::Right::kRead, {queue_prefix(name), queue_range_end(name)});
+Status check_election_readable(const ElectionParts& parts, member::Caller& caller, const std::string& name) {
+  return parts.access.check_keys(caller, auth::Right::kRead, {queue_prefix(name), queue_range_end(name)});
 }
 
 // Null: there is no leader.
-const mvcc::KeyRecord* find_leader(const member::Node& node, const std::string& name) {
-  return mvcc::first_created(node.store().index(), queue_prefix(name));
+const mvcc::KeyRecord* find_leader(const ElectionParts& parts, const std::string& name) {
+  return mvcc::first_created(parts.store.index(), queue_prefix(name));
 }
 
 // A LeaderResponse, which has its pair in the same field as a RangeResponse.
-std::string leader_response(const member::Node& node, int64_t revision, std::string_view pair) {
-  std::string out = header_only_response(node, revision);
+std::string leader_response(const ElectionParts& parts, int64_t revision, std::string_view pair) {
+  std::string out = header_only_response(parts.consensus, revision);
   wire::append_kv_prefix(pair.size(), out);
   out += pair;
   return out;
 }
 
-std::string leader_response(const member::Node& node, const mvcc::KeyRecord& first) {
-  return leader_response(node, node.store().current_revision(), *node.store().load(first, first.newest));
+std::string leader_response(const ElectionParts& parts, const mvcc::KeyRecord& first) {
+  return leader_response(parts, parts.store.current_revision(), *parts.store.load(first, first.newest));
 }
 
 // The same without the header, read from the store as the client takes it.
@@ -163,46 +164,47 @@ std::shared_ptr<mvcc::DeferredReply> deferred_leader(const mvcc::Store& store, c
 
 class LeaderReader final : public member::Reader {
  public:
-  LeaderReader(member::Node& node, member::Caller caller, std::string name, rpc::UnaryCall call)
-      : node_(node), caller_(std::move(caller)), name_(std::move(name)), call_(std::move(call)) {}
+  LeaderReader(const ElectionParts& parts, member::Caller caller, std::string name, rpc::UnaryCall call)
+      : parts_(parts), caller_(std::move(caller)), name_(std::move(name)), call_(std::move(call)) {}
   void read(const Status& status) override {
     if (!status.ok()) return call_.finish(status);
-    if (Status allowed = check_election_readable(node_, caller_, name_); !allowed.ok()) return call_.finish(std::move(allowed));
-    const mvcc::KeyRecord* first = find_leader(node_, name_);
+    if (Status allowed = check_election_readable(parts_, caller_, name_); !allowed.ok())
+      return call_.finish(std::move(allowed));
+    const mvcc::KeyRecord* first = find_leader(parts_, name_);
     if (first == nullptr) return call_.finish(no_leader_error());
     if (first->newest.size <= mvcc::kShortAnswerBytesMax || answer_mode(call_.context()) != mvcc::Answer::kDeferred) {
-      return call_.finish(leader_response(node_, *first));
+      return call_.finish(leader_response(parts_, *first));
     }
-    answer_deferred_read(node_, client_of(caller_), std::move(call_), node_.store().current_revision(),
-                         deferred_leader(node_.store(), *first), nullptr);
+    answer_deferred_read(parts_.kv, client_of(caller_), std::move(call_), parts_.store.current_revision(),
+                         deferred_leader(parts_.store, *first), nullptr);
   }
 
  private:
-  member::Node& node_;
+  const ElectionParts& parts_;
   member::Caller caller_;
   const std::string name_;
   rpc::UnaryCall call_;
 };
 
-void leader(member::Node& node, member::Caller caller, rpc::UnaryCall call) {
+void leader(const ElectionParts& parts, member::Caller caller, rpc::UnaryCall call) {
   v3electionpb::LeaderRequest request;
   if (!read_request(call, &request)) return;
-  node.linearizable_read(
-      std::make_unique<LeaderReader>(node, std::move(caller), std::move(*request.mutable_name()), std::move(call)));
+  parts.consensus.linearizable_read(
+      std::make_unique<LeaderReader>(parts, std::move(caller), std::move(*request.mutable_name()), std::move(call)));
 }
 
 // Streams the current leader and its value, and every later change, to one client.
 class Observer {
  public:
-  Observer(member::Node& node, member::Caller caller, std::shared_ptr<rpc::ServerStream> stream, std::string name,
+  Observer(const ElectionParts& parts, member::Caller caller, std::shared_ptr<rpc::ServerStream> stream, std::string name,
            asio::any_io_executor executor)
-      : node_(node),
+      : parts_(parts),
         caller_(std::move(caller)),
         stream_(std::move(stream)),
         name_(std::move(name)),
         signal_(std::make_shared<Signal>(std::move(executor))),
-        watch_(node.watchers(), [signal = signal_] { signal->notify(); }),
-        on_change_(node.access().on_change([signal = signal_] {
+        watch_(parts.watchers, [signal = signal_] { signal->notify(); }),
+        on_change_(parts.access.on_change([signal = signal_] {
           signal->notify();
           return size_t{1};
         })) {
@@ -210,13 +212,13 @@ class Observer {
   }
 
   asio::awaitable<Status> run() {
-    Status status = co_await read_barrier(node_);
+    Status status = co_await read_barrier(parts_.consensus);
     while (status.ok()) {
-      status = check_election_readable(node_, caller_, name_);
+      status = check_election_readable(parts_, caller_, name_);
       if (!status.ok()) break;
-      const mvcc::KeyRecord* first = find_leader(node_, name_);
+      const mvcc::KeyRecord* first = find_leader(parts_, name_);
       const bool found = first != nullptr;
-      std::string response = found ? leader_response(node_, *first) : std::string();
+      std::string response = found ? leader_response(parts_, *first) : std::string();
       const std::string begin = found ? std::string(first->key()) : queue_prefix(name_),
                         end = found ? std::string() : queue_range_end(name_);
       mvcc::WatchRequest request;
@@ -242,7 +244,7 @@ class Observer {
     etcdserverpb::WatchResponse one;
     if (!one.ParseFromArray(field.data(), static_cast<int>(field.size()))) return {};
     if (one.events(0).type() == mvccpb::Event::DELETE) return {};
-    return leader_response(node_, events.revision, one.events(0).kv().SerializeAsString());
+    return leader_response(parts_, events.revision, one.events(0).kv().SerializeAsString());
   }
 
   // An error means that the stream has ended.
@@ -258,7 +260,7 @@ class Observer {
       std::optional<member::KeyWatch::Events> events = watch_.take();
       if (!events) {
         Status woken = co_await wait_for_change();
-        if (woken.ok()) woken = check_election_readable(node_, caller_, name_);
+        if (woken.ok()) woken = check_election_readable(parts_, caller_, name_);
         if (!woken.ok()) co_return woken;
         continue;
       }
@@ -266,7 +268,7 @@ class Observer {
       for (std::string_view rest = *events->body; !rest.empty();) {
         std::string response = take_proclamation(*events, &rest);
         if (response.empty()) co_return Status();
-        if (Status allowed = check_election_readable(node_, caller_, name_); !allowed.ok()) co_return allowed;
+        if (Status allowed = check_election_readable(parts_, caller_, name_); !allowed.ok()) co_return allowed;
         if (rest.empty()) events->body.reset();  // The wait for the client may be long.
         Status sent = co_await stream_->write(std::move(response));
         if (!sent.ok()) co_return sent;
@@ -274,7 +276,7 @@ class Observer {
     }
   }
 
-  member::Node& node_;
+  const ElectionParts& parts_;
   member::Caller caller_;
   const std::shared_ptr<rpc::ServerStream> stream_;
   const std::string name_;
@@ -283,23 +285,23 @@ class Observer {
   const member::Access::Subscription on_change_;
 };
 
-asio::awaitable<Status> observe(member::Node& node, member::Caller caller, std::shared_ptr<rpc::ServerStream> stream) {
+asio::awaitable<Status> observe(const ElectionParts& parts, member::Caller caller, std::shared_ptr<rpc::ServerStream> stream) {
   v3electionpb::LeaderRequest request;
   Status status = co_await read_single_request(stream, &request);
   if (!status.ok()) co_return status;
-  Observer observer(node, caller, stream, request.name(), co_await asio::this_coro::executor);
+  Observer observer(parts, caller, stream, request.name(), co_await asio::this_coro::executor);
   status = co_await observer.run();
   co_return status;
 }
 
 }  // namespace
 
-void add_election_service(Services& services) {
-  services.stream("/v3electionpb.Election/Campaign", Needs::kPermission, campaign);
-  services.unary("/v3electionpb.Election/Proclaim", Needs::kPermission, proclaim);
-  services.unary("/v3electionpb.Election/Leader", Needs::kPermission, leader);
-  services.stream("/v3electionpb.Election/Observe", Needs::kPermission, observe);
-  services.unary("/v3electionpb.Election/Resign", Needs::kPermission, resign);
+void add_election_service(Service<ElectionParts> service) {
+  service.stream("/v3electionpb.Election/Campaign", Needs::kPermission, campaign);
+  service.unary("/v3electionpb.Election/Proclaim", Needs::kPermission, proclaim);
+  service.unary("/v3electionpb.Election/Leader", Needs::kPermission, leader);
+  service.stream("/v3electionpb.Election/Observe", Needs::kPermission, observe);
+  service.unary("/v3electionpb.Election/Resign", Needs::kPermission, resign);
 }
 
 }  // namespace api

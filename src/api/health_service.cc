@@ -18,20 +18,20 @@ HealthCheckResponse::ServingStatus status_of(const member::Health& health) {
   return health.serving() ? HealthCheckResponse::SERVING : HealthCheckResponse::NOT_SERVING;
 }
 
-void answer_check(member::Node& node, member::Caller, rpc::UnaryCall call) {
+void answer_check(const HealthParts& parts, member::Caller, rpc::UnaryCall call) {
   HealthCheckRequest request;
   if (!read_request(call, &request)) return;
   if (!request.service().empty()) return call.finish(Status(Code::kNotFound, "unknown service"));
   HealthCheckResponse response;
-  response.set_status(status_of(node.health()));
+  response.set_status(status_of(parts.health));
   call.finish(response.SerializeAsString());
 }
 
-void answer_list(member::Node& node, member::Caller, rpc::UnaryCall call) {
+void answer_list(const HealthParts& parts, member::Caller, rpc::UnaryCall call) {
   grpc::health::v1::HealthListRequest request;
   if (!read_request(call, &request)) return;
   grpc::health::v1::HealthListResponse response;
-  (*response.mutable_statuses())[""].set_status(status_of(node.health()));
+  (*response.mutable_statuses())[""].set_status(status_of(parts.health));
   call.finish(response.SerializeAsString());
 }
 
@@ -53,12 +53,13 @@ class Subscription {
   uint64_t id_;
 };
 
-asio::awaitable<Status> serve_health_watch(member::Node& node, member::Caller, std::shared_ptr<rpc::ServerStream> stream) {
+asio::awaitable<Status> serve_health_watch(const HealthParts& parts, member::Caller,
+                                           std::shared_ptr<rpc::ServerStream> stream) {
   HealthCheckRequest request;
   const Status read = co_await read_single_request(stream, &request);
   if (!read.ok()) co_return read;
   asio::any_io_executor executor = co_await asio::this_coro::executor;
-  const auto subscription = std::make_shared<Subscription>(node.health(), std::move(executor));
+  const auto subscription = std::make_shared<Subscription>(parts.health, std::move(executor));
   stream->on_closed([weak = std::weak_ptr<Subscription>(subscription)] {
     if (const auto alive = weak.lock()) alive->timer().cancel();
   });
@@ -66,7 +67,7 @@ asio::awaitable<Status> serve_health_watch(member::Node& node, member::Caller, s
   const bool known = request.service().empty();
   std::optional<HealthCheckResponse::ServingStatus> sent;
   while (!stream->closed()) {
-    const auto now = known ? status_of(node.health()) : HealthCheckResponse::SERVICE_UNKNOWN;
+    const auto now = known ? status_of(parts.health) : HealthCheckResponse::SERVICE_UNKNOWN;
     if (sent != now) {
       HealthCheckResponse response;
       response.set_status(now);
@@ -84,11 +85,11 @@ asio::awaitable<Status> serve_health_watch(member::Node& node, member::Caller, s
 
 }  // namespace
 
-void add_health_service(Services& services) {
-  services.node().health().start_serving();
-  services.unary("/grpc.health.v1.Health/Check", Needs::kNothing, answer_check);
-  services.unary("/grpc.health.v1.Health/List", Needs::kNothing, answer_list);
-  services.stream("/grpc.health.v1.Health/Watch", Needs::kNothing, serve_health_watch);
+void add_health_service(Service<HealthParts> service) {
+  service.parts().health.start_serving();
+  service.unary("/grpc.health.v1.Health/Check", Needs::kNothing, answer_check);
+  service.unary("/grpc.health.v1.Health/List", Needs::kNothing, answer_list);
+  service.stream("/grpc.health.v1.Health/Watch", Needs::kNothing, serve_health_watch);
 }
 
 }  // namespace api

@@ -25,24 +25,24 @@ using base::Status;
 using wire::Op;
 
 // Answers with the header and the fields that the store returned.
-void answer(const member::Node& node, rpc::UnaryCall& call, int64_t revision, const std::string& fields) {
-  call.finish(with_header(node.header(revision), fields));
+void answer(const KvParts& parts, rpc::UnaryCall& call, int64_t revision, const std::string& fields) {
+  call.finish(with_header(parts.consensus.header(revision), fields));
 }
 
 class WriteWaiter final : public member::Waiter {
  public:
-  WriteWaiter(member::Node& node, member::ClientKey client, rpc::UnaryCall call)
-      : node_(node), client_(client), call_(std::move(call)) {}
+  WriteWaiter(const KvParts& parts, member::ClientKey client, rpc::UnaryCall call)
+      : parts_(parts), client_(client), call_(std::move(call)) {}
   bool accepts_deferred() const override { return true; }
   bool has_response_room() const override { return answer_mode(call_.context()) == mvcc::Answer::kDeferrable; }
   void done(member::Outcome outcome) override {
     if (!outcome.status.ok()) return call_.finish(std::move(outcome.status));
-    if (outcome.deferred == nullptr) return answer(node_, call_, outcome.revision, outcome.fields);
-    answer_deferred_write(node_, client_, std::move(call_), outcome.revision, std::move(outcome.deferred));
+    if (outcome.deferred == nullptr) return answer(parts_, call_, outcome.revision, outcome.fields);
+    answer_deferred_write(parts_, client_, std::move(call_), outcome.revision, std::move(outcome.deferred));
   }
 
  private:
-  member::Node& node_;
+  const KvParts& parts_;
   const member::ClientKey client_;
   rpc::UnaryCall call_;
 };
@@ -51,44 +51,47 @@ class WriteWaiter final : public member::Waiter {
 class ReadTxn : public std::enable_shared_from_this<ReadTxn> {
  public:
   // `began`: when the call arrived.
-  ReadTxn(member::Node& node, member::Caller caller, rpc::UnaryCall call, base::Instant began)
-      : node_(node),
+  ReadTxn(const KvParts& parts, member::Caller caller, rpc::UnaryCall call, base::Instant began)
+      : parts_(parts),
         caller_(std::move(caller)),
         call_(std::move(call)),
         request_(call_.request()),
         arrived_(began),
-        began_(node.environment().loop.clock().now()) {}
+        began_(parts.environment.loop.clock().now()) {}
 
   void run() {
     if (!check_permission()) return finish();
-    if (!mvcc::long_read(node_.store(), request_)) {
+    if (!mvcc::long_read(parts_.store, request_)) {
       execute();
       return finish();
     }
     const std::shared_ptr<ReadTxn> self = shared_from_this();
     const member::ClientKey client = client_of(caller_);
-    const std::function<bool()> still_needed = [self] { return !self->node_.stopping() && !self->call_.cancelled(); };
-    admit_read(node_, client, mvcc::SortSize::kSmall, still_needed, [self, client, still_needed](ReadPermit permit) {
-      self->permit_ = std::move(permit);
-      self->reply_ = read_aborted_error(self->node_);
-      if (!self->permit_) return self->finish();
-      self->node_.turns().add_long([self] { self->execute_long(); }, still_needed, [self] { self->finish(); }, client);
-    });
+    const std::function<bool()> still_needed = [self] {
+      return !self->parts_.consensus.stopping() && !self->call_.cancelled();
+    };
+    admit_read(
+        parts_.read_slots, client, mvcc::SortSize::kSmall, still_needed, [self, client, still_needed](ReadPermit permit) {
+          self->permit_ = std::move(permit);
+          self->reply_ = read_aborted_error(self->parts_.consensus);
+          if (!self->permit_) return self->finish();
+          self->parts_.turns.add_long([self] { self->execute_long(); }, still_needed, [self] { self->finish(); }, client);
+        });
   }
 
  private:
-  void execute() { reply_ = mvcc::execute_read(node_.store(), Op::kTxn, request_, answer_mode(call_.context())); }
+  void execute() { reply_ = mvcc::execute_read(parts_.store, Op::kTxn, request_, answer_mode(call_.context())); }
   bool check_permission() {
-    Status status = node_.access().check_request(caller_, Op::kTxn, request_);
+    Status status = parts_.access.check_request(caller_, Op::kTxn, request_);
     if (status.ok()) return true;
     reply_ = std::move(status);
     return false;
   }
   void execute_long() {
     if (!check_permission()) return;  // The permission may have been revoked while the read was queued.
-    hold_.emplace(node_.store(), mvcc::long_read(node_.store(), request_).value_or(node_.store().compact_revision()));
+    hold_.emplace(parts_.store, mvcc::long_read(parts_.store, request_).value_or(parts_.store.compact_revision()));
     execute();
-    if (base::Fiber::cancelled()) reply_ = read_aborted_error(node_);  // The result may be incomplete.
+    if (base::Fiber::cancelled()) reply_ = read_aborted_error(parts_.consensus);  // The result may be incomplete.
   }
   void finish() {
     hold_.reset();
@@ -99,22 +102,22 @@ class ReadTxn : public std::enable_shared_from_this<ReadTxn> {
     }
     if (reply_->deferred == nullptr) {
       record(Status(), reply_->fields);
-      return answer(node_, call_, reply_->revision, reply_->fields);
+      return answer(parts_, call_, reply_->revision, reply_->fields);
     }
     answer_deferred_read(
-        node_, client_of(caller_), std::move(call_), reply_->revision, std::move(reply_->deferred),
+        parts_, client_of(caller_), std::move(call_), reply_->revision, std::move(reply_->deferred),
         [self = shared_from_this()](const Status& status, std::string_view fields) { self->record(status, fields); });
   }
   // REQUIRES: the call is not finished yet.
   void record(const Status& status, std::string_view fields) {
-    const base::Duration took = node_.environment().loop.clock().now() - began_;
-    node_.metrics().record_request("ReadonlyTxn", status.ok(), took);
-    if (!member::is_slow(node_.config(), took) && began_ - arrived_ + took <= member::kTraceThreshold) return;
-    member::log_slow_read_txn(node_.config(), node_.environment(),
+    const base::Duration took = parts_.environment.loop.clock().now() - began_;
+    parts_.environment.metrics.record_request("ReadonlyTxn", status.ok(), took);
+    if (!member::is_slow(parts_.config, took) && began_ - arrived_ + took <= member::kTraceThreshold) return;
+    member::log_slow_read_txn(parts_.config, parts_.environment,
                               {request_, status, fields, status.ok() ? reply_->revision : 0, began_ - arrived_, took});
   }
 
-  member::Node& node_;
+  const KvParts& parts_;
   member::Caller caller_;
   rpc::UnaryCall call_;
   const std::string_view request_;
@@ -127,32 +130,32 @@ class ReadTxn : public std::enable_shared_from_this<ReadTxn> {
 // A Range, or a Txn that only reads: executed locally, without a log entry.
 class KvReader final : public member::Reader {
  public:
-  KvReader(member::Node& node, Op op, member::Caller caller, rpc::UnaryCall call)
-      : node_(node), op_(op), caller_(std::move(caller)), call_(std::move(call)), began_(clock().now()) {}
+  KvReader(const KvParts& parts, Op op, member::Caller caller, rpc::UnaryCall call)
+      : parts_(parts), op_(op), caller_(std::move(caller)), call_(std::move(call)), began_(clock().now()) {}
   void read(const Status& status) override {
     if (!status.ok()) {
       if (op_ == Op::kRange) record_failure(status);
       return call_.finish(status);
     }
     if (call_.cancelled()) return call_.finish(Status(Code::kCancelled, "context canceled"));
-    if (op_ == Op::kRange) return answer_range(node_, std::move(caller_), std::move(call_), began_);
-    std::make_shared<ReadTxn>(node_, std::move(caller_), std::move(call_), began_)->run();
+    if (op_ == Op::kRange) return answer_range(parts_, std::move(caller_), std::move(call_), began_);
+    std::make_shared<ReadTxn>(parts_, std::move(caller_), std::move(call_), began_)->run();
   }
 
  private:
-  const base::Clock& clock() const { return node_.environment().loop.clock(); }
+  const base::Clock& clock() const { return parts_.environment.loop.clock(); }
   void record_failure(const Status& status) {
     const base::Duration took = clock().now() - began_;
-    node_.metrics().record_request("Range", false, took);
-    if (!member::is_slow(node_.config(), took)) return;
+    parts_.environment.metrics.record_request("Range", false, took);
+    if (!member::is_slow(parts_.config, took)) return;
     member::FinishedRange finished;
     finished.request = call_.request();
     finished.status = status;
     finished.waited = finished.took = took;
-    member::log_slow_range(node_.config(), node_.environment(), finished);
+    member::log_slow_range(parts_.config, parts_.environment, finished);
   }
 
-  member::Node& node_;
+  const KvParts& parts_;
   const Op op_;
   member::Caller caller_;
   rpc::UnaryCall call_;
@@ -161,82 +164,82 @@ class KvReader final : public member::Reader {
 
 class CompactWaiter final : public member::Waiter {
  public:
-  CompactWaiter(member::Node& node, bool physical, rpc::UnaryCall call)
-      : node_(node), physical_(physical), call_(std::move(call)) {}
+  CompactWaiter(const KvParts& parts, bool physical, rpc::UnaryCall call)
+      : parts_(parts), physical_(physical), call_(std::move(call)) {}
   void done(member::Outcome outcome) override {
     if (!outcome.status.ok()) return call_.finish(std::move(outcome.status));
-    if (!physical_) return answer(node_, call_, outcome.revision, outcome.fields);
+    if (!physical_) return answer(parts_, call_, outcome.revision, outcome.fields);
     auto call = std::make_shared<rpc::UnaryCall>(std::move(call_));
-    node_.maintainer().when_compacted([&node = node_, call, outcome](const Status& status) {
+    parts_.maintainer.when_compacted([&parts = parts_, call, outcome](const Status& status) {
       if (!status.ok()) return call->finish(status);
-      answer(node, *call, outcome.revision, outcome.fields);
+      answer(parts, *call, outcome.revision, outcome.fields);
     });
   }
 
  private:
-  member::Node& node_;
+  const KvParts& parts_;
   const bool physical_;
   rpc::UnaryCall call_;
 };
 
 // The request as a network thread has checked it. If none has, checks it now and stores the result in `local`.
-const KvRequest& kv_request(const member::Node& node, const rpc::UnaryCall& call, Op op, KvRequest& local) {
+const KvRequest& kv_request(const KvParts& parts, const rpc::UnaryCall& call, Op op, KvRequest& local) {
   const PreparedRequest* prepared = prepared_request(call.context());
   if (prepared != nullptr && prepared->kv) return *prepared->kv;
-  local = read_kv_request(op, call.request(), node.config().max_txn_ops);
+  local = read_kv_request(op, call.request(), parts.config.max_txn_ops);
   return local;
 }
 
-void range(member::Node& node, member::Caller caller, rpc::UnaryCall call) {
+void range(const KvParts& parts, member::Caller caller, rpc::UnaryCall call) {
   KvRequest local;
-  const KvRequest& request = kv_request(node, call, Op::kRange, local);
+  const KvRequest& request = kv_request(parts, call, Op::kRange, local);
   if (!request.status.ok()) return call.finish(request.status);
   trace_read(call.context(), Op::kRange, call.request());
-  if (request.checked.serializable) return answer_range(node, std::move(caller), std::move(call), std::nullopt);
-  if (node.is_learner()) return call.finish(member::errors::learner_unsupported());
-  node.linearizable_read(std::make_unique<KvReader>(node, Op::kRange, std::move(caller), std::move(call)));
+  if (request.checked.serializable) return answer_range(parts, std::move(caller), std::move(call), std::nullopt);
+  if (parts.consensus.is_learner()) return call.finish(member::errors::learner_unsupported());
+  parts.consensus.linearizable_read(std::make_unique<KvReader>(parts, Op::kRange, std::move(caller), std::move(call)));
 }
 
 template <Op op>
-void write(member::Node& node, member::Caller caller, rpc::UnaryCall call) {
+void write(const KvParts& parts, member::Caller caller, rpc::UnaryCall call) {
   KvRequest local;
-  const KvRequest& request = kv_request(node, call, op, local);
+  const KvRequest& request = kv_request(parts, call, op, local);
   if (!request.status.ok()) return call.finish(request.status);
   const mvcc::Checked checked = request.checked;
   if (op == Op::kTxn && checked.read_only) {
     trace_read(call.context(), op, call.request());
-    auto reader = std::make_unique<KvReader>(node, op, std::move(caller), std::move(call));
+    auto reader = std::make_unique<KvReader>(parts, op, std::move(caller), std::move(call));
     if (checked.serializable) return reader->read(Status());
-    return node.linearizable_read(std::move(reader));
+    return parts.consensus.linearizable_read(std::move(reader));
   }
   const std::string_view body = call.request();
-  if (op == Op::kTxn && member::rules_of(node.membership()) == mvcc::Rules::kUpTo36) {
-    if (Status status = mvcc::check_ranges(node.store(), body); !status.ok()) return call.finish(std::move(status));
+  if (op == Op::kTxn && member::rules_of(parts.membership) == mvcc::Rules::kUpTo36) {
+    if (Status status = mvcc::check_ranges(parts.store, body); !status.ok()) return call.finish(std::move(status));
   }
   std::unique_ptr<member::Waiter> waiter;
   if (op == Op::kCompaction) {
-    waiter = std::make_unique<CompactWaiter>(node, checked.physical, std::move(call));
+    waiter = std::make_unique<CompactWaiter>(parts, checked.physical, std::move(call));
   } else {
-    waiter = std::make_unique<WriteWaiter>(node, client_of(caller), std::move(call));
+    waiter = std::make_unique<WriteWaiter>(parts, client_of(caller), std::move(call));
   }
-  if (is_traced(caller)) return propose_traced(node, caller, op, body, std::move(waiter));
-  if (!request.is_encoded) return node.propose(caller.who, op, body, std::move(waiter));
+  if (is_traced(caller)) return propose_traced(parts.consensus, caller, op, body, std::move(waiter));
+  if (!request.is_encoded) return parts.consensus.propose(caller.who, op, body, std::move(waiter));
   const std::string_view encoded = request.reencoded.empty() ? body : std::string_view(request.reencoded);
-  node.propose_encoded(caller.who, op, encoded, checked.cost, std::move(waiter));
+  parts.consensus.propose_encoded(caller.who, op, encoded, checked.cost, std::move(waiter));
 }
 
 }  // namespace
 
-void add_kv_service(Services& services) {
-  services.unary("/etcdserverpb.KV/Range", Needs::kPermission, range, OnLearner::kServed, rpc::Pace::kPrompt, Op::kRange);
-  services.stream("/etcdserverpb.KV/RangeStream", Needs::kPermission, serve_range_stream);
-  const auto add_write = [&services](const char* path, Op op, UnaryHandler handler) {
-    services.unary(path, Needs::kPermission, handler, OnLearner::kRefused, rpc::Pace::kPatient, op);
+void add_kv_service(Service<KvParts> service) {
+  service.unary("/etcdserverpb.KV/Range", Needs::kPermission, range, OnLearner::kServed, rpc::Pace::kPrompt, Op::kRange);
+  service.stream("/etcdserverpb.KV/RangeStream", Needs::kPermission, serve_range_stream);
+  const auto add_write = [&service](const char* path, Op op, Service<KvParts>::Unary handler) {
+    service.unary(path, Needs::kPermission, handler, OnLearner::kRefused, rpc::Pace::kPatient, op);
   };
   add_write("/etcdserverpb.KV/Put", Op::kPut, write<Op::kPut>);
   add_write("/etcdserverpb.KV/DeleteRange", Op::kDeleteRange, write<Op::kDeleteRange>);
   add_write("/etcdserverpb.KV/Txn", Op::kTxn, write<Op::kTxn>);
-  services.unary("/etcdserverpb.KV/Compact", Needs::kRoot, write<Op::kCompaction>);
+  service.unary("/etcdserverpb.KV/Compact", Needs::kRoot, write<Op::kCompaction>);
 }
 
 }  // namespace api

@@ -33,54 +33,54 @@ constexpr auth::KeyRange kAllKeys{{"\0", 1}, {"\0", 1}};
 
 class LeaseWaiter final : public member::Waiter {
  public:
-  LeaseWaiter(member::Node& node, rpc::UnaryCall call) : node_(node), call_(std::move(call)) {}
+  LeaseWaiter(const LeaseParts& parts, rpc::UnaryCall call) : parts_(parts), call_(std::move(call)) {}
   void done(member::Outcome outcome) override {
     if (!outcome.status.ok()) return call_.finish(std::move(outcome.status));
-    call_.finish(with_header(node_.header(outcome.revision), outcome.fields));
+    call_.finish(with_header(parts_.consensus.header(outcome.revision), outcome.fields));
   }
 
  private:
-  member::Node& node_;
+  const LeaseParts& parts_;
   rpc::UnaryCall call_;
 };
 
-void grant(member::Node& node, member::Caller caller, rpc::UnaryCall call) {
+void grant(const LeaseParts& parts, member::Caller caller, rpc::UnaryCall call) {
   etcdserverpb::LeaseGrantRequest request;
   if (!read_request(call, &request)) return;
   std::string body(call.request());
   if (request.id() == 0) {
     // The id is chosen before proposing, so that all members grant the same one. The last occurrence of a field wins.
     etcdserverpb::LeaseGrantRequest chosen;
-    chosen.set_id(node.new_lease_id().value());
+    chosen.set_id(parts.consensus.new_lease_id().value());
     body += chosen.SerializeAsString();
   }
-  propose_for(node, caller, wire::Op::kLeaseGrant, body, std::make_unique<LeaseWaiter>(node, std::move(call)));
+  propose_for(parts.consensus, caller, wire::Op::kLeaseGrant, body, std::make_unique<LeaseWaiter>(parts, std::move(call)));
 }
 
-void revoke(member::Node& node, member::Caller caller, rpc::UnaryCall call) {
+void revoke(const LeaseParts& parts, member::Caller caller, rpc::UnaryCall call) {
   etcdserverpb::LeaseRevokeRequest request;
   if (!read_request(call, &request)) return;
   const std::string body(call.request());
-  propose_for(node, caller, wire::Op::kLeaseRevoke, body, std::make_unique<LeaseWaiter>(node, std::move(call)));
+  propose_for(parts.consensus, caller, wire::Op::kLeaseRevoke, body, std::make_unique<LeaseWaiter>(parts, std::move(call)));
 }
 
-Status check_keys_readable(member::Node& node, member::Caller& caller, const std::vector<std::string>& keys) {
-  if (node.access().check_keys(caller, auth::Right::kRead, kAllKeys).ok()) return {};
+Status check_keys_readable(const LeaseParts& parts, member::Caller& caller, const std::vector<std::string>& keys) {
+  if (parts.access.check_keys(caller, auth::Right::kRead, kAllKeys).ok()) return {};
   for (const std::string& key : keys) {
-    if (Status allowed = node.access().check_keys(caller, auth::Right::kRead, {key, {}}); !allowed.ok()) return allowed;
+    if (Status allowed = parts.access.check_keys(caller, auth::Right::kRead, {key, {}}); !allowed.ok()) return allowed;
   }
   return {};
 }
 
 // Long lists are built whole, so only a few are built at a time.
-void wait_for_list_slot(member::Node& node, const member::Caller& caller, rpc::UnaryCall call,
-                        void (*answer)(member::Node&, member::Caller, rpc::UnaryCall, ReadPermit)) {
+void wait_for_list_slot(const LeaseParts& parts, const member::Caller& caller, rpc::UnaryCall call,
+                        void (*answer)(const LeaseParts&, member::Caller, rpc::UnaryCall, ReadPermit)) {
   const auto waiting = std::make_shared<rpc::UnaryCall>(std::move(call));
-  const auto still_needed = [&node, waiting] { return !node.stopping() && !waiting->cancelled(); };
-  admit_read(node, client_of(caller), mvcc::SortSize::kLargeInput, still_needed,
-             [&node, caller, waiting, answer](ReadPermit granted) {
-               if (!granted) return waiting->finish(read_aborted_error(node));
-               answer(node, caller, std::move(*waiting), std::move(granted));
+  const auto still_needed = [&parts, waiting] { return !parts.consensus.stopping() && !waiting->cancelled(); };
+  admit_read(parts.read_slots, client_of(caller), mvcc::SortSize::kLargeInput, still_needed,
+             [&parts, caller, waiting, answer](ReadPermit granted) {
+               if (!granted) return waiting->finish(read_aborted_error(parts.consensus));
+               answer(parts, caller, std::move(*waiting), std::move(granted));
              });
 }
 
@@ -93,7 +93,7 @@ bool has_long_key_list(const lease::Lessor& lessor, LeaseId id) {
   return bytes > kUnreservedListBytesMax;
 }
 
-void answer_with_keys(member::Node& node, const std::shared_ptr<rpc::UnaryCall>& call,
+void answer_with_keys(const LeaseParts& parts, const std::shared_ptr<rpc::UnaryCall>& call,
                       const etcdserverpb::LeaseTimeToLiveResponse& head, std::vector<std::string> keys, ReadPermit permit) {
   struct Job {
     etcdserverpb::LeaseTimeToLiveResponse response;
@@ -110,39 +110,39 @@ void answer_with_keys(member::Node& node, const std::shared_ptr<rpc::UnaryCall>&
     job->permit = {};  // here, because the helper thread may be the last to hold the job
     call->finish(std::move(job->encoded));
   };
-  if (job->keys.size() > kInlineListSizeMax) return node.environment().helper.submit([job] { job->encode(); }, finish);
+  if (job->keys.size() > kInlineListSizeMax) return parts.environment.helper.submit([job] { job->encode(); }, finish);
   job->encode();
   finish();
 }
 
 // If `permit` is empty, a long list waits for one first.
-void answer_time_to_live(member::Node& node, member::Caller caller, rpc::UnaryCall call, ReadPermit permit) {
+void answer_time_to_live(const LeaseParts& parts, member::Caller caller, rpc::UnaryCall call, ReadPermit permit) {
   etcdserverpb::LeaseTimeToLiveRequest request;
   if (!read_request(call, &request)) return;
-  if (request.keys() && !permit && has_long_key_list(node.leases().lessor(), LeaseId(request.id()))) {
-    return wait_for_list_slot(node, caller, std::move(call), answer_time_to_live);
+  if (request.keys() && !permit && has_long_key_list(parts.leases.lessor(), LeaseId(request.id()))) {
+    return wait_for_list_slot(parts, caller, std::move(call), answer_time_to_live);
   }
   auto shared = std::make_shared<rpc::UnaryCall>(std::move(call));
-  node.leases().find(LeaseId(request.id()), request.keys(),
-                     [&node, caller, shared, permit, id = request.id()](Result<member::Leases::Found> found) mutable {
-                       if (!found.ok() && found.status().code() != Code::kNotFound) return shared->finish(found.status());
-                       // Check the keys that are about to be returned, also if the leader supplied the list.
-                       if (found.ok()) {
-                         if (Status readable = check_keys_readable(node, caller, found->keys); !readable.ok())
-                           return shared->finish(readable);
-                       }
-                       etcdserverpb::LeaseTimeToLiveResponse response;
-                       fill_header(node, node.store().current_revision(), response.mutable_header());
-                       response.set_id(id);
-                       response.set_ttl(found.ok() ? found->remaining_s : -1);
-                       if (!found.ok()) return shared->finish(response.SerializeAsString());
-                       response.set_grantedttl(found->granted_ttl_s);
-                       answer_with_keys(node, shared, response, std::move(found->keys), std::move(permit));
-                     });
+  parts.leases.find(LeaseId(request.id()), request.keys(),
+                    [&parts, caller, shared, permit, id = request.id()](Result<member::Leases::Found> found) mutable {
+                      if (!found.ok() && found.status().code() != Code::kNotFound) return shared->finish(found.status());
+                      // Check the keys that are about to be returned, also if the leader supplied the list.
+                      if (found.ok()) {
+                        if (Status readable = check_keys_readable(parts, caller, found->keys); !readable.ok())
+                          return shared->finish(readable);
+                      }
+                      etcdserverpb::LeaseTimeToLiveResponse response;
+                      fill_header(parts.consensus, parts.store.current_revision(), response.mutable_header());
+                      response.set_id(id);
+                      response.set_ttl(found.ok() ? found->remaining_s : -1);
+                      if (!found.ok()) return shared->finish(response.SerializeAsString());
+                      response.set_grantedttl(found->granted_ttl_s);
+                      answer_with_keys(parts, shared, response, std::move(found->keys), std::move(permit));
+                    });
 }
 
-void time_to_live(member::Node& node, member::Caller caller, rpc::UnaryCall call) {
-  answer_time_to_live(node, std::move(caller), std::move(call), {});
+void time_to_live(const LeaseParts& parts, member::Caller caller, rpc::UnaryCall call) {
+  answer_time_to_live(parts, std::move(caller), std::move(call), {});
 }
 
 // Encodes a LeaseLeasesResponse.
@@ -153,16 +153,17 @@ std::string encode_list(const wire::ResponseHeader& header, const std::vector<le
 }
 
 // If `permit` is empty, a long list waits for one first.
-void answer_lease_list(member::Node& node, member::Caller caller, rpc::UnaryCall call, ReadPermit permit) {
-  const lease::Lessor& lessor = node.leases().lessor();
-  const base::Instant now = node.environment().loop.clock().now();
-  if (node.access().enabled()) {
+void answer_lease_list(const LeaseParts& parts, member::Caller caller, rpc::UnaryCall call, ReadPermit permit) {
+  const lease::Lessor& lessor = parts.leases.lessor();
+  const base::Instant now = parts.environment.loop.clock().now();
+  if (parts.access.enabled()) {
     for (const lease::Info& info : lessor.unsorted(now)) {
-      const Status allowed = node.access().check_lease(caller, auth::Right::kRead, info.id);
+      const Status allowed = parts.access.check_lease(caller, auth::Right::kRead, info.id);
       if (!allowed.ok()) return call.finish(allowed);
     }
   }
-  if (lessor.size() <= kInlineListSizeMax) return call.finish(encode_list(node.header(), lessor.list(now)));
+  if (lessor.size() <= kInlineListSizeMax)
+    return call.finish(encode_list(parts.consensus.header(parts.store.current_revision()), lessor.list(now)));
   struct Job {
     rpc::UnaryCall call;
     wire::ResponseHeader header;
@@ -170,9 +171,10 @@ void answer_lease_list(member::Node& node, member::Caller caller, rpc::UnaryCall
     std::string encoded;
     ReadPermit permit;
   };
-  if (!permit) return wait_for_list_slot(node, caller, std::move(call), answer_lease_list);
-  auto job = std::make_shared<Job>(Job{std::move(call), node.header(), lessor.unsorted(now), {}, std::move(permit)});
-  node.environment().helper.submit(
+  if (!permit) return wait_for_list_slot(parts, caller, std::move(call), answer_lease_list);
+  auto job = std::make_shared<Job>(Job{
+      std::move(call), parts.consensus.header(parts.store.current_revision()), lessor.unsorted(now), {}, std::move(permit)});
+  parts.environment.helper.submit(
       [job] {
         lease::sort_by_end(job->leases);
         job->encoded = encode_list(job->header, job->leases);
@@ -183,17 +185,17 @@ void answer_lease_list(member::Node& node, member::Caller caller, rpc::UnaryCall
       });
 }
 
-void list(member::Node& node, member::Caller caller, rpc::UnaryCall call) {
+void list(const LeaseParts& parts, member::Caller caller, rpc::UnaryCall call) {
   etcdserverpb::LeaseLeasesRequest request;
   if (!read_request(call, &request)) return;
-  answer_lease_list(node, std::move(caller), std::move(call), {});
+  answer_lease_list(parts, std::move(caller), std::move(call), {});
 }
 
 // --- LeaseKeepAlive ---------------------------------------------------------------------------------------------------------
 
-Status report_receive_failure(member::Node& node, const Status& status) {
+Status report_receive_failure(const LeaseParts& parts, const Status& status) {
   base::log::warn("failed to receive lease keepalive request from gRPC stream", {{"error", status}});
-  node.metrics().stream_failures.with({"receive", "lease-keepalive"}).add();
+  parts.environment.metrics.stream_failures.with({"receive", "lease-keepalive"}).add();
   return status;
 }
 
@@ -228,14 +230,15 @@ class RenewalPipeline : public std::enable_shared_from_this<RenewalPipeline> {
   }
 
   // `user`: see Leases::renew().
-  void renew(member::Node& node, LeaseId id, std::optional<std::string> user) {
+  void renew(const LeaseParts& parts, LeaseId id, std::optional<std::string> user) {
     // Take the revision first: a client must not see a keepalive succeed at a revision that already revoked its lease.
-    Renewal& renewal = renewals_.emplace_back(id, node.header(), trace_renewal(stream_->context(), id.value()));
-    if (std::optional<Result<int64_t>> ttl = node.leases().renew_now(id)) return finish(renewal, std::move(*ttl));
+    Renewal& renewal = renewals_.emplace_back(id, parts.consensus.header(parts.store.current_revision()),
+                                              trace_renewal(stream_->context(), id.value()));
+    if (std::optional<Result<int64_t>> ttl = parts.leases.renew_now(id)) return finish(renewal, std::move(*ttl));
     const auto done = [weak = weak_from_this(), &renewal](Result<int64_t> ttl) {
       if (const std::shared_ptr<RenewalPipeline> self = weak.lock()) self->finish(renewal, std::move(ttl));
     };
-    node.leases().renew(id, done, std::move(user));
+    parts.leases.renew(id, done, std::move(user));
   }
 
   bool is_full() const { return renewals_.size() >= kInFlightMax || stream_->queued_bytes() > rpc::kStreamQueuedBytesMax; }
@@ -310,7 +313,7 @@ class RenewalGuard {
 };
 
 // Starts the stream's renewals until it has no more requests, or one is refused.
-asio::awaitable<Status> start_renewals(member::Node& node, member::Caller& caller, rpc::ServerStream& stream,
+asio::awaitable<Status> start_renewals(const LeaseParts& parts, member::Caller& caller, rpc::ServerStream& stream,
                                        RenewalPipeline& pipeline, RenewalGuard& guard) {
   for (;;) {
     if (pipeline.is_full()) co_await pipeline.wait_for_room();
@@ -320,30 +323,30 @@ asio::awaitable<Status> start_renewals(member::Node& node, member::Caller& calle
       if (message.status().code() == Code::kCancelled || message.status().code() == Code::kDeadlineExceeded) {
         co_return message.status();
       }
-      co_return report_receive_failure(node, message.status());
+      co_return report_receive_failure(parts, message.status());
     }
     if (!message->has_value()) co_return Status();
     etcdserverpb::LeaseKeepAliveRequest request;
-    if (!request.ParseFromString(**message)) co_return report_receive_failure(node, member::errors::unmarshal());
+    if (!request.ParseFromString(**message)) co_return report_receive_failure(parts, member::errors::unmarshal());
     const LeaseId id(request.id());
     std::optional<std::string> user;
-    if (member::Access& access = node.access(); access.enabled()) {
+    if (member::Access& access = parts.access; access.enabled()) {
       Status allowed = access.check_token(caller);
       if (allowed.ok()) allowed = access.check_lease(caller, auth::Right::kWrite, id);
       if (!allowed.ok()) co_return allowed;
       guard.renewed(id);
       user = caller.who.user;
     }
-    pipeline.renew(node, id, std::move(user));
+    pipeline.renew(parts, id, std::move(user));
   }
 }
 
-asio::awaitable<Status> keep_alive(member::Node& node, member::Caller caller, std::shared_ptr<rpc::ServerStream> stream) {
+asio::awaitable<Status> keep_alive(const LeaseParts& parts, member::Caller caller, std::shared_ptr<rpc::ServerStream> stream) {
   const asio::any_io_executor executor = co_await asio::this_coro::executor;
   const auto pipeline = std::make_shared<RenewalPipeline>(stream, executor);
   pipeline->start();
-  RenewalGuard guard(node.access(), caller, stream);
-  Status ended = co_await start_renewals(node, caller, *stream, *pipeline, guard);
+  RenewalGuard guard(parts.access, caller, stream);
+  Status ended = co_await start_renewals(parts, caller, *stream, *pipeline, guard);
   co_await pipeline->wait_until_answered();
   if (!pipeline->failure().ok()) co_return pipeline->failure();
   if (!ended.ok() || !stream->closed()) co_return ended;
@@ -354,12 +357,12 @@ asio::awaitable<Status> keep_alive(member::Node& node, member::Caller caller, st
 
 }  // namespace
 
-void add_lease_service(Services& services) {
-  services.unary("/etcdserverpb.Lease/LeaseGrant", Needs::kLogin, grant);
-  services.unary("/etcdserverpb.Lease/LeaseRevoke", Needs::kLogin, revoke);
-  services.unary("/etcdserverpb.Lease/LeaseTimeToLive", Needs::kLogin, time_to_live);
-  services.unary("/etcdserverpb.Lease/LeaseLeases", Needs::kLogin, list);
-  services.stream("/etcdserverpb.Lease/LeaseKeepAlive", Needs::kLogin, keep_alive);
+void add_lease_service(Service<LeaseParts> service) {
+  service.unary("/etcdserverpb.Lease/LeaseGrant", Needs::kLogin, grant);
+  service.unary("/etcdserverpb.Lease/LeaseRevoke", Needs::kLogin, revoke);
+  service.unary("/etcdserverpb.Lease/LeaseTimeToLive", Needs::kLogin, time_to_live);
+  service.unary("/etcdserverpb.Lease/LeaseLeases", Needs::kLogin, list);
+  service.stream("/etcdserverpb.Lease/LeaseKeepAlive", Needs::kLogin, keep_alive);
 }
 
 }  // namespace api

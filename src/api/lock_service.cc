@@ -10,16 +10,16 @@ namespace {
 using base::Status;
 
 // One request, a wait for as long as others hold the lock, then one response.
-asio::awaitable<Status> lock(member::Node& node, member::Caller caller, std::shared_ptr<rpc::ServerStream> stream) {
+asio::awaitable<Status> lock(const QueueParts& parts, member::Caller caller, std::shared_ptr<rpc::ServerStream> stream) {
   v3lockpb::LockRequest request;
   Status status = co_await read_single_request(stream, &request);
   if (!status.ok()) co_return status;
-  WaitQueueEntry queue_entry(node, caller, stream, request.name(), "mutex", co_await asio::this_coro::executor);
+  WaitQueueEntry queue_entry(parts, caller, stream, request.name(), "mutex", co_await asio::this_coro::executor);
   status = co_await queue_entry.enter(request.lease(), std::string());
   if (status.ok()) status = co_await queue_entry.wait_until_first();
   if (status.ok()) {
     v3lockpb::LockResponse response;
-    fill_header(node, queue_entry.revision(), response.mutable_header());
+    fill_header(parts.consensus, queue_entry.revision(), response.mutable_header());
     response.set_key(queue_entry.key());
     std::string bytes = response.SerializeAsString();
     status = co_await stream->write(std::move(bytes));
@@ -30,32 +30,32 @@ asio::awaitable<Status> lock(member::Node& node, member::Caller caller, std::sha
 
 class UnlockWaiter final : public member::Waiter {
  public:
-  UnlockWaiter(member::Node& node, rpc::UnaryCall call) : node_(node), call_(std::move(call)) {}
+  UnlockWaiter(const QueueParts& parts, rpc::UnaryCall call) : parts_(parts), call_(std::move(call)) {}
   void done(member::Outcome outcome) override {
     if (!outcome.status.ok()) return call_.finish(std::move(outcome.status));
-    call_.finish(header_only_response(node_, outcome.revision));
+    call_.finish(header_only_response(parts_.consensus, outcome.revision));
   }
 
  private:
-  member::Node& node_;
+  const QueueParts& parts_;
   rpc::UnaryCall call_;
 };
 
-void unlock(member::Node& node, member::Caller caller, rpc::UnaryCall call) {
+void unlock(const QueueParts& parts, member::Caller caller, rpc::UnaryCall call) {
   v3lockpb::UnlockRequest request;
   if (!read_request(call, &request)) return;
   etcdserverpb::DeleteRangeRequest deletion;
   deletion.set_key(std::move(*request.mutable_key()));
   const std::string body = deletion.SerializeAsString();
   if (Status status = mvcc::check_request(wire::Op::kDeleteRange, body, 1); !status.ok()) return call.finish(std::move(status));
-  propose_for(node, caller, wire::Op::kDeleteRange, body, std::make_unique<UnlockWaiter>(node, std::move(call)));
+  propose_for(parts.consensus, caller, wire::Op::kDeleteRange, body, std::make_unique<UnlockWaiter>(parts, std::move(call)));
 }
 
 }  // namespace
 
-void add_lock_service(Services& services) {
-  services.stream("/v3lockpb.Lock/Lock", Needs::kPermission, lock);
-  services.unary("/v3lockpb.Lock/Unlock", Needs::kPermission, unlock);
+void add_lock_service(Service<QueueParts> service) {
+  service.stream("/v3lockpb.Lock/Lock", Needs::kPermission, lock);
+  service.unary("/v3lockpb.Lock/Unlock", Needs::kPermission, unlock);
 }
 
 }  // namespace api

@@ -24,12 +24,12 @@ std::pair<SlotPool::Slot*, SlotPool*> missing_slot(member::ReadSlots& pools, mvc
 
 // Takes the slots one after the other.
 struct ReadAdmission : std::enable_shared_from_this<ReadAdmission> {
-  ReadAdmission(member::Node& n, member::ClientKey c, mvcc::SortSize s, std::function<bool()> w,
+  ReadAdmission(member::ReadSlots& p, member::ClientKey c, mvcc::SortSize s, std::function<bool()> w,
                 std::function<void(ReadPermit)> a)
-      : node(n), client(c), sort(s), still_needed(std::move(w)), admitted(std::move(a)) {}
+      : slots(p), client(c), sort(s), still_needed(std::move(w)), admitted(std::move(a)) {}
 
   void take_next() {
-    const auto [slot, pool] = missing_slot(node.read_slots(), sort, permit);
+    const auto [slot, pool] = missing_slot(slots, sort, permit);
     if (slot == nullptr) return admitted(std::move(permit));
     pool->take(client, still_needed, [self = shared_from_this(), target = slot](SlotPool::Slot granted) {
       if (granted == nullptr || !self->still_needed()) return self->admitted({});
@@ -38,7 +38,7 @@ struct ReadAdmission : std::enable_shared_from_this<ReadAdmission> {
     });
   }
 
-  member::Node& node;
+  member::ReadSlots& slots;
   const member::ClientKey client;
   const mvcc::SortSize sort;
   const std::function<bool()> still_needed;
@@ -55,23 +55,23 @@ member::ClientKey client_of(const member::Caller& caller) {
   return member::ClientKey::of(name, context.peer, context.connection);
 }
 
-ReadPermit try_admit_read(member::Node& node, member::ClientKey client, mvcc::SortSize sort) {
+ReadPermit try_admit_read(member::ReadSlots& slots, member::ClientKey client, mvcc::SortSize sort) {
   ReadPermit permit;
   for (;;) {
-    const auto [slot, pool] = missing_slot(node.read_slots(), sort, permit);
+    const auto [slot, pool] = missing_slot(slots, sort, permit);
     if (slot == nullptr) return permit;
     *slot = pool->try_take(client);
     if (*slot == nullptr) return {};
   }
 }
 
-void admit_read(member::Node& node, member::ClientKey client, mvcc::SortSize sort, const std::function<bool()>& still_needed,
-                const std::function<void(ReadPermit)>& admitted) {
-  std::make_shared<ReadAdmission>(node, client, sort, still_needed, admitted)->take_next();
+void admit_read(member::ReadSlots& slots, member::ClientKey client, mvcc::SortSize sort,
+                const std::function<bool()>& still_needed, const std::function<void(ReadPermit)>& admitted) {
+  std::make_shared<ReadAdmission>(slots, client, sort, still_needed, admitted)->take_next();
 }
 
-base::Status read_aborted_error(const member::Node& node) {
-  if (node.stopping()) return member::errors::stopped();
+base::Status read_aborted_error(const member::Consensus& consensus) {
+  if (consensus.stopping()) return member::errors::stopped();
   return base::Status(base::Code::kUnavailable, "etcdserver: the read was aborted");
 }
 

@@ -6,7 +6,7 @@
 
 #include "base/status.h"
 #include "member/access/access.h"
-#include "member/node.h"
+#include "member/consensus.h"
 #include "member/read_slots.h"
 #include "mvcc/request.h"
 #include "rpc/memory_budget.h"
@@ -29,12 +29,12 @@ struct ReadPermit {
 };
 
 // Empty: the read must wait.
-ReadPermit try_admit_read(member::Node& node, member::ClientKey client, mvcc::SortSize sort);
+ReadPermit try_admit_read(member::ReadSlots& slots, member::ClientKey client, mvcc::SortSize sort);
 // `admitted` runs once, in a later turn. Its permit is empty if `still_needed` has returned false.
-void admit_read(member::Node& node, member::ClientKey client, mvcc::SortSize sort, const std::function<bool()>& still_needed,
-                const std::function<void(ReadPermit)>& admitted);
+void admit_read(member::ReadSlots& slots, member::ClientKey client, mvcc::SortSize sort,
+                const std::function<bool()>& still_needed, const std::function<void(ReadPermit)>& admitted);
 
 // The error of a long read that was ended early, by a shutdown, a received snapshot or its client.
-base::Status read_aborted_error(const member::Node& node);
+base::Status read_aborted_error(const member::Consensus& consensus);
 
 }  // namespace api

@@ -15,21 +15,21 @@ namespace {
 using base::Code;
 using base::Status;
 
-void answer_status(member::Node& node, member::Caller, rpc::UnaryCall call) {
+void answer_status(const MaintenanceParts& parts, member::Caller, rpc::UnaryCall call) {
   etcdserverpb::StatusRequest request;
   if (!read_request(call, &request)) return;
-  const etcdserverpb::StatusResponse response = member::status_of(node);
+  const etcdserverpb::StatusResponse response = member::status_of(parts.reports);
   call.finish(response.SerializeAsString());
 }
 
-void answer_hash_kv(member::Node& node, member::Caller, rpc::UnaryCall call) {
+void answer_hash_kv(const MaintenanceParts& parts, member::Caller, rpc::UnaryCall call) {
   etcdserverpb::HashKVRequest request;
   if (!read_request(call, &request)) return;
   auto shared = std::make_shared<rpc::UnaryCall>(std::move(call));
-  node.maintainer().hash_kv(request.revision(), [&node, shared](const base::Result<member::HashAnswer>& hash) {
+  parts.maintainer.hash_kv(request.revision(), [&parts, shared](const base::Result<member::HashAnswer>& hash) {
     if (!hash.ok()) return shared->finish(hash.status());
     etcdserverpb::HashKVResponse response;
-    fill_header(node, hash->current_revision, response.mutable_header());
+    fill_header(parts.consensus, hash->current_revision, response.mutable_header());
     response.set_hash(hash->hash);
     response.set_compact_revision(hash->compact_revision);
     response.set_hash_revision(hash->revision);
@@ -37,28 +37,28 @@ void answer_hash_kv(member::Node& node, member::Caller, rpc::UnaryCall call) {
   });
 }
 
-void answer_hash(member::Node& node, member::Caller, rpc::UnaryCall call) {
+void answer_hash(const MaintenanceParts& parts, member::Caller, rpc::UnaryCall call) {
   etcdserverpb::HashRequest request;
   if (!read_request(call, &request)) return;
   auto shared = std::make_shared<rpc::UnaryCall>(std::move(call));
-  node.maintainer().hash_database([&node, shared](const base::Result<member::DatabaseHashAnswer>& hash) {
+  parts.maintainer.hash_database([&parts, shared](const base::Result<member::DatabaseHashAnswer>& hash) {
     if (!hash.ok()) return shared->finish(hash.status());
     etcdserverpb::HashResponse response;
-    fill_header(node, hash->current_revision, response.mutable_header());
+    fill_header(parts.consensus, hash->current_revision, response.mutable_header());
     response.set_hash(hash->hash);
     shared->finish(response.SerializeAsString());
   });
 }
 
-void answer_defragment(member::Node& node, member::Caller, rpc::UnaryCall call) {
+void answer_defragment(const MaintenanceParts& parts, member::Caller, rpc::UnaryCall call) {
   etcdserverpb::DefragmentRequest request;
   if (!read_request(call, &request)) return;
   base::log::info("starting defragment");
-  if (node.config().feature_gates.enabled(cluster::Feature::kStopGrpcServiceOnDefrag))
-    node.health().stop_serving("defrag is active");
+  if (parts.config.feature_gates.enabled(cluster::Feature::kStopGrpcServiceOnDefrag))
+    parts.health.stop_serving("defrag is active");
   auto shared = std::make_shared<rpc::UnaryCall>(std::move(call));
-  node.defragmenter().run([&node, shared](const Status& done) {
-    node.health().start_serving();
+  parts.defragmenter.run([&parts, shared](const Status& done) {
+    parts.health.start_serving();
     if (!done.ok()) {
       base::log::warn("failed to defragment", {{"error", done}});
       return shared->finish(done);
@@ -68,38 +68,39 @@ void answer_defragment(member::Node& node, member::Caller, rpc::UnaryCall call) 
   });
 }
 
-void answer_move_leader(member::Node& node, member::Caller, rpc::UnaryCall call) {
+void answer_move_leader(const MaintenanceParts& parts, member::Caller, rpc::UnaryCall call) {
   etcdserverpb::MoveLeaderRequest request;
   if (!read_request(call, &request)) return;
   auto shared = std::make_shared<rpc::UnaryCall>(std::move(call));
-  node.reconfiguration().move_leader(base::NodeId(request.targetid()), node.request_timeout(), [shared](const Status& done) {
-    if (!done.ok()) return shared->finish(done);
-    shared->finish(etcdserverpb::MoveLeaderResponse().SerializeAsString());
-  });
+  parts.reconfiguration.move_leader(base::NodeId(request.targetid()), parts.consensus.request_timeout(),
+                                    [shared](const Status& done) {
+                                      if (!done.ok()) return shared->finish(done);
+                                      shared->finish(etcdserverpb::MoveLeaderResponse().SerializeAsString());
+                                    });
 }
 
-void answer_downgrade(member::Node& node, member::Caller, rpc::UnaryCall call) {
+void answer_downgrade(const MaintenanceParts& parts, member::Caller, rpc::UnaryCall call) {
   using etcdserverpb::DowngradeRequest;
   DowngradeRequest request;
   if (!read_request(call, &request)) return;
   auto shared = std::make_shared<rpc::UnaryCall>(std::move(call));
-  const auto done = [&node, shared](const base::Result<std::string>& version) {
+  const auto done = [&parts, shared](const base::Result<std::string>& version) {
     if (!version.ok()) {
       base::log::warn("reject downgrade request", {{"error", version.status()}});
       return shared->finish(version.status());
     }
     etcdserverpb::DowngradeResponse response;
-    fill_header(node, node.store().current_revision(), response.mutable_header());
+    fill_header(parts.consensus, parts.store.current_revision(), response.mutable_header());
     response.set_version(*version);
     shared->finish(response.SerializeAsString());
   };
   switch (request.action()) {
     case DowngradeRequest::VALIDATE:
-      return node.versions().validate_downgrade(request.version(), done);
+      return parts.versions.validate_downgrade(request.version(), done);
     case DowngradeRequest::ENABLE:
-      return node.versions().enable_downgrade(request.version(), done);
+      return parts.versions.enable_downgrade(request.version(), done);
     case DowngradeRequest::CANCEL:
-      return node.versions().cancel_downgrade(done);
+      return parts.versions.cancel_downgrade(done);
     default:
       return shared->finish(Status(Code::kUnknown, "etcdserver: unknown method"));
   }
@@ -108,47 +109,47 @@ void answer_downgrade(member::Node& node, member::Caller, rpc::UnaryCall call) {
 // The answer of an applied alarm request; the header's revision is the store's.
 class AlarmWaiter final : public member::Waiter {
  public:
-  AlarmWaiter(member::Node& node, rpc::UnaryCall call) : node_(node), call_(std::move(call)) {}
+  AlarmWaiter(const MaintenanceParts& parts, rpc::UnaryCall call) : parts_(parts), call_(std::move(call)) {}
   void done(member::Outcome outcome) override {
     if (!outcome.status.ok()) return call_.finish(std::move(outcome.status));
     etcdserverpb::AlarmResponse response;
     VERIFY(response.ParseFromString(outcome.fields));
-    fill_header(node_, node_.store().current_revision(), response.mutable_header());
+    fill_header(parts_.consensus, parts_.store.current_revision(), response.mutable_header());
     call_.finish(response.SerializeAsString());
   }
 
  private:
-  member::Node& node_;
+  const MaintenanceParts& parts_;
   rpc::UnaryCall call_;
 };
 
-void propose_alarm(member::Node& node, member::Caller caller, rpc::UnaryCall call) {
+void propose_alarm(const MaintenanceParts& parts, member::Caller caller, rpc::UnaryCall call) {
   const std::string body(call.request());
-  propose_for(node, caller, wire::Op::kAlarm, body, std::make_unique<AlarmWaiter>(node, std::move(call)));
+  propose_for(parts.consensus, caller, wire::Op::kAlarm, body, std::make_unique<AlarmWaiter>(parts, std::move(call)));
 }
 
 // Any authenticated user may list alarms; only root may change them.
-void answer_alarm(member::Node& node, member::Caller caller, rpc::UnaryCall call) {
+void answer_alarm(const MaintenanceParts& parts, member::Caller caller, rpc::UnaryCall call) {
   etcdserverpb::AlarmRequest request;
   if (!read_request(call, &request)) return;
   if (!etcdserverpb::AlarmRequest::AlarmAction_IsValid(request.action())) {  // Go members would crash on it.
     return call.finish(Status(Code::kInvalidArgument, "etcdserver: unknown alarm action " + std::to_string(request.action())));
   }
   const bool changes = request.action() != etcdserverpb::AlarmRequest::GET;
-  changes ? run_if_root(node, std::move(caller), std::move(call), propose_alarm)
-          : propose_alarm(node, std::move(caller), std::move(call));
+  changes ? run_if_root(parts.access, std::move(caller), std::move(call), std::bind_front(propose_alarm, std::cref(parts)))
+          : propose_alarm(parts, std::move(caller), std::move(call));
 }
 
 }  // namespace
 
-void add_maintenance_service(Services& services) {
-  services.unary("/etcdserverpb.Maintenance/Status", Needs::kLogin, answer_status, OnLearner::kServed);
-  services.unary("/etcdserverpb.Maintenance/HashKV", Needs::kRoot, answer_hash_kv);
-  services.unary("/etcdserverpb.Maintenance/Hash", Needs::kRoot, answer_hash);
-  services.unary("/etcdserverpb.Maintenance/Defragment", Needs::kRoot, answer_defragment);
-  services.unary("/etcdserverpb.Maintenance/MoveLeader", Needs::kRoot, answer_move_leader);
-  services.unary("/etcdserverpb.Maintenance/Downgrade", Needs::kRoot, answer_downgrade);
-  services.unary("/etcdserverpb.Maintenance/Alarm", Needs::kLogin, answer_alarm);
+void add_maintenance_service(Service<MaintenanceParts> service) {
+  service.unary("/etcdserverpb.Maintenance/Status", Needs::kLogin, answer_status, OnLearner::kServed);
+  service.unary("/etcdserverpb.Maintenance/HashKV", Needs::kRoot, answer_hash_kv);
+  service.unary("/etcdserverpb.Maintenance/Hash", Needs::kRoot, answer_hash);
+  service.unary("/etcdserverpb.Maintenance/Defragment", Needs::kRoot, answer_defragment);
+  service.unary("/etcdserverpb.Maintenance/MoveLeader", Needs::kRoot, answer_move_leader);
+  service.unary("/etcdserverpb.Maintenance/Downgrade", Needs::kRoot, answer_downgrade);
+  service.unary("/etcdserverpb.Maintenance/Alarm", Needs::kLogin, answer_alarm);
 }
 
 }  // namespace api

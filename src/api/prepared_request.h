@@ -20,7 +20,7 @@ namespace api {
 struct KvRequest {
   base::Status status;  // of mvcc::check_request(); unless it is ok, the other fields mean nothing
   mvcc::Checked checked;
-  // For a write: whether its encoding for the log is known. Otherwise Node::propose() has to make it.
+  // For a write: whether its encoding for the log is known. Otherwise propose() has to make it.
   bool is_encoded = false;
   std::string reencoded;  // empty if the client's bytes are that encoding
 };

@@ -6,7 +6,6 @@
 #include "api/request_spans.h"
 #include "api/services.h"
 #include "member/errors.h"
-#include "member/node.h"
 #include "member/observe/state_report.h"
 #include "rpc.pb.h"
 #include "rpc/server.h"
@@ -30,19 +29,19 @@ inline asio::awaitable<base::Status> read_single_request(std::shared_ptr<rpc::Se
   co_return request->ParseFromString(**first) ? base::Status() : member::errors::unmarshal();
 }
 
-// Node::propose() on behalf of a caller.
-inline void propose_for(member::Node& node, const member::Caller& caller, wire::Op op, std::string_view body,
+// Consensus::propose() on behalf of a caller.
+inline void propose_for(member::Consensus& consensus, const member::Caller& caller, wire::Op op, std::string_view body,
                         std::unique_ptr<member::Waiter> waiter) {
-  if (is_traced(caller)) return propose_traced(node, caller, op, body, std::move(waiter));
-  node.propose(caller.who, op, body, std::move(waiter));
+  if (is_traced(caller)) return propose_traced(consensus, caller, op, body, std::move(waiter));
+  consensus.propose(caller.who, op, body, std::move(waiter));
 }
 
 using member::fill_header;
 
 // A response whose only field is the header.
-inline std::string header_only_response(const member::Node& node, int64_t revision) {
+inline std::string header_only_response(const member::Consensus& consensus, int64_t revision) {
   std::string out;
-  wire::append_range_head(node.header(revision), out);
+  wire::append_range_head(consensus.header(revision), out);
   return out;
 }
 

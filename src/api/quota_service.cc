@@ -37,14 +37,14 @@ class RoleChanges final : public member::Waiter {
     std::function<void()> on_success;
   };
 
-  RoleChanges(member::Node& node, auth::Identity who, QuotaCall call, Plan plan)
-      : node_(node), who_(std::move(who)), call_(std::move(call)), plan_(std::move(plan)) {}
+  RoleChanges(const QuotaParts& parts, auth::Identity who, QuotaCall call, Plan plan)
+      : parts_(parts), who_(std::move(who)), call_(std::move(call)), plan_(std::move(plan)) {}
 
-  static void run(member::Node& node, const auth::Identity& who, const QuotaCall& call, Plan plan) {
+  static void run(const QuotaParts& parts, const auth::Identity& who, const QuotaCall& call, Plan plan) {
     if (!plan.add && plan.remove.empty()) return plan.on_success();
     const wire::Op op = plan.add ? wire::Op::kAuthRoleAdd : wire::Op::kAuthRoleDelete;
     const std::string body = take_request(plan);
-    node.propose(who, op, body, std::make_unique<RoleChanges>(node, who, call, std::move(plan)));
+    parts.consensus.propose(who, op, body, std::make_unique<RoleChanges>(parts, who, call, std::move(plan)));
   }
 
   void done(member::Outcome outcome) override {
@@ -52,7 +52,7 @@ class RoleChanges final : public member::Waiter {
     const Status& status = outcome.status;
     const bool is_applied = status.ok() || status == auth::errors::role_exists() || status == auth::errors::role_not_found();
     if (!is_applied) return call_->finish(status);
-    run(node_, who_, call_, std::move(plan_));
+    run(parts_, who_, call_, std::move(plan_));
   }
 
  private:
@@ -69,62 +69,63 @@ class RoleChanges final : public member::Waiter {
     return request.SerializeAsString();
   }
 
-  member::Node& node_;
+  const QuotaParts& parts_;
   const auth::Identity who_;
   const QuotaCall call_;
   Plan plan_;
 };
 
 // A concurrent call may have removed the quota again; the response then has none.
-void answer_set_quota(member::Node& node, const std::string& prefix, const QuotaCall& call) {
-  node.prefix_quotas().when_counted([&node, prefix, call](const Status& counted) {
+void answer_set_quota(const QuotaParts& parts, const std::string& prefix, const QuotaCall& call) {
+  parts.prefix_quotas.when_counted([&parts, prefix, call](const Status& counted) {
     if (!counted.ok()) return call->finish(counted);
     quotapb::SetResponse response;
-    fill_header(node, node.store().current_revision(), response.mutable_header());
-    if (const PrefixQuota* quota = node.prefix_quotas().find(prefix)) member::describe_quota(*quota, *response.mutable_quota());
+    fill_header(parts.consensus, parts.store.current_revision(), response.mutable_header());
+    if (const PrefixQuota* quota = parts.prefix_quotas.find(prefix)) member::describe_quota(*quota, *response.mutable_quota());
     call->finish(response.SerializeAsString());
   });
 }
 
-void set_quota(member::Node& node, const auth::Identity& who, const quotapb::SetRequest& request, const QuotaCall& call) {
+void set_quota(const QuotaParts& parts, const auth::Identity& who, const quotapb::SetRequest& request, const QuotaCall& call) {
   const quotapb::Definition& requested = request.definition();
   // The auth revision grows with every role change, so a version is not used again after its quota was removed.
   QuotaDefinition definition{requested.prefix(),     requested.bytes(),   requested.keys(),
-                             requested.write_rate(), requested.observe(), node.access().store().revision()};
+                             requested.write_rate(), requested.observe(), parts.access.store().revision()};
   RoleChanges::Plan plan;
-  if (const PrefixQuota* old = node.prefix_quotas().find(definition.prefix)) {
+  if (const PrefixQuota* old = parts.prefix_quotas.find(definition.prefix)) {
     // Tools repeat their settings, and each role change makes logged-in clients repeat their writes in flight.
     QuotaDefinition same = definition;
     same.version = old->definition().version;
-    if (old->definitions().size() == 1 && same == old->definition()) return answer_set_quota(node, definition.prefix, call);
+    if (old->definitions().size() == 1 && same == old->definition()) return answer_set_quota(parts, definition.prefix, call);
     plan.remove.assign(old->definitions().begin(), old->definitions().end());
     definition.version = std::max(definition.version, old->definition().version + 1);
-  } else if (node.prefix_quotas().all().size() >= QuotaTable::kQuotasMax) {
+  } else if (parts.prefix_quotas.all().size() >= QuotaTable::kQuotasMax) {
     return call->finish(Status(base::Code::kResourceExhausted,
                                "etcdserver: too many quotas; the limit is " + std::to_string(QuotaTable::kQuotasMax)));
   }
   if (Status valid = member::check_definition(definition); !valid.ok()) return call->finish(std::move(valid));
   plan.add = definition;
-  plan.on_success = [&node, prefix = definition.prefix, call] { answer_set_quota(node, prefix, call); };
-  RoleChanges::run(node, who, call, std::move(plan));
+  plan.on_success = [&parts, prefix = definition.prefix, call] { answer_set_quota(parts, prefix, call); };
+  RoleChanges::run(parts, who, call, std::move(plan));
 }
 
-void remove_quota(member::Node& node, const auth::Identity& who, const quotapb::RemoveRequest& request, const QuotaCall& call) {
-  const PrefixQuota* quota = node.prefix_quotas().find(request.prefix());
+void remove_quota(const QuotaParts& parts, const auth::Identity& who, const quotapb::RemoveRequest& request,
+                  const QuotaCall& call) {
+  const PrefixQuota* quota = parts.prefix_quotas.find(request.prefix());
   if (quota == nullptr) return call->finish(quota_not_found(request.prefix().substr(0, member::kQuotaPrefixBytesMax)));
   RoleChanges::Plan plan;
   plan.remove.assign(quota->definitions().begin(), quota->definitions().end());
-  plan.on_success = [&node, call] { call->finish(header_only_response(node, node.store().current_revision())); };
-  RoleChanges::run(node, who, call, std::move(plan));
+  plan.on_success = [&parts, call] { call->finish(header_only_response(parts.consensus, parts.store.current_revision())); };
+  RoleChanges::run(parts, who, call, std::move(plan));
 }
 
-void list_quotas(member::Node& node, const auth::Identity& /*who*/, const quotapb::ListRequest& request,
+void list_quotas(const QuotaParts& parts, const auth::Identity& /*who*/, const quotapb::ListRequest& request,
                  const QuotaCall& call) {
-  node.prefix_quotas().when_counted([&node, request, call](const Status& counted) {
+  parts.prefix_quotas.when_counted([&parts, request, call](const Status& counted) {
     if (!counted.ok()) return call->finish(counted);
     quotapb::ListResponse response;
-    fill_header(node, node.store().current_revision(), response.mutable_header());
-    const QuotaTable::Quotas& all = node.prefix_quotas().all();
+    fill_header(parts.consensus, parts.store.current_revision(), response.mutable_header());
+    const QuotaTable::Quotas& all = parts.prefix_quotas.all();
     auto at = request.after() < request.prefix() ? all.lower_bound(request.prefix()) : all.upper_bound(request.after());
     for (; at != all.end() && at->first.starts_with(request.prefix()); ++at) {
       if (response.quotas_size() == kQuotasPerPage) {
@@ -138,23 +139,24 @@ void list_quotas(member::Node& node, const auth::Identity& /*who*/, const quotap
 }
 
 // Parses the request, and handles it once this member knows every change that was acknowledged before.
-template <class Request, void (*handle)(member::Node&, const auth::Identity&, const Request&, const QuotaCall&)>
-void with_current_quotas(member::Node& node, member::Caller caller, rpc::UnaryCall call) {
+template <class Request, void (*handle)(const QuotaParts&, const auth::Identity&, const Request&, const QuotaCall&)>
+void with_current_quotas(const QuotaParts& parts, member::Caller caller, rpc::UnaryCall call) {
   Request request;
   if (!read_request(call, &request)) return;
   const auto shared = std::make_shared<rpc::UnaryCall>(std::move(call));
-  node.linearizable_barrier([&node, who = std::move(caller.who), request = std::move(request), shared](const Status& barrier) {
-    if (!barrier.ok()) return shared->finish(barrier);
-    handle(node, who, request, shared);
-  });
+  parts.consensus.linearizable_barrier(
+      [&parts, who = std::move(caller.who), request = std::move(request), shared](const Status& barrier) {
+        if (!barrier.ok()) return shared->finish(barrier);
+        handle(parts, who, request, shared);
+      });
 }
 
 }  // namespace
 
-void add_quota_service(Services& services) {
-  services.unary("/quotapb.Quota/Set", Needs::kRoot, with_current_quotas<quotapb::SetRequest, set_quota>);
-  services.unary("/quotapb.Quota/List", Needs::kRoot, with_current_quotas<quotapb::ListRequest, list_quotas>);
-  services.unary("/quotapb.Quota/Remove", Needs::kRoot, with_current_quotas<quotapb::RemoveRequest, remove_quota>);
+void add_quota_service(Service<QuotaParts> service) {
+  service.unary("/quotapb.Quota/Set", Needs::kRoot, with_current_quotas<quotapb::SetRequest, set_quota>);
+  service.unary("/quotapb.Quota/List", Needs::kRoot, with_current_quotas<quotapb::ListRequest, list_quotas>);
+  service.unary("/quotapb.Quota/Remove", Needs::kRoot, with_current_quotas<quotapb::RemoveRequest, remove_quota>);
 }
 
 }  // namespace api

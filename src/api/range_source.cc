@@ -96,11 +96,11 @@ class StreamChunk final : public rpc::PartSource {
 struct RangeTiming {
   base::Instant request, range;
   // Records the metrics. The reader in `answer`, if any, has been measured.
-  void record(member::Node& node, const rpc::UnaryCall& call, const Status& status, const mvcc::RangeAnswer* answer) const {
-    const base::Instant now = node.environment().loop.clock().now();
-    node.metrics().record_range(status.ok(), now - range);
-    node.metrics().record_request("Range", status.ok(), now - request);
-    if (!member::is_slow(node.config(), now - request)) return;
+  void record(const KvParts& parts, const rpc::UnaryCall& call, const Status& status, const mvcc::RangeAnswer* answer) const {
+    const base::Instant now = parts.environment.loop.clock().now();
+    parts.environment.metrics.record_range(status.ok(), now - range);
+    parts.environment.metrics.record_request("Range", status.ok(), now - request);
+    if (!member::is_slow(parts.config, now - request)) return;
     member::FinishedRange finished;
     finished.request = call.request();
     finished.status = status;
@@ -111,26 +111,27 @@ struct RangeTiming {
       finished.revision = answer->reply.revision;
       if (answer->reader != nullptr) finished.pairs = answer->reader->pairs(), finished.bytes = answer->reader->size();
     }
-    member::log_slow_range(node.config(), node.environment(), finished);
+    member::log_slow_range(parts.config, parts.environment, finished);
   }
 };
 
 // The request is parsed once, for both the permission check and the read.
-Result<mvcc::RangeAnswer> open_range(member::Node& node, member::Caller& caller, std::string_view bytes) {
+Result<mvcc::RangeAnswer> open_range(const KvParts& parts, member::Caller& caller, std::string_view bytes) {
   wire::RangeRequest request;
   if (!wire::parse(bytes, request)) return mvcc::errors::malformed();
-  if (node.access().enabled()) {
-    Status allowed = node.access().check_keys(caller, auth::Right::kRead, {request.key, request.range_end});
+  if (parts.access.enabled()) {
+    Status allowed = parts.access.check_keys(caller, auth::Right::kRead, {request.key, request.range_end});
     if (!allowed.ok()) return allowed;
   }
-  const wire::ResponseHeader header = node.header();
-  return mvcc::open_range(node.store(), request, &header, answer_mode(*caller.context));
+  const wire::ResponseHeader header = parts.consensus.header(parts.store.current_revision());
+  return mvcc::open_range(parts.store, request, &header, answer_mode(*caller.context));
 }
 
 // Returns false, without answering, if the response needs a reader.
-bool try_answer_inline(member::Node& node, rpc::UnaryCall& call, const RangeTiming& timing, Result<mvcc::RangeAnswer>& answer) {
+bool try_answer_inline(const KvParts& parts, rpc::UnaryCall& call, const RangeTiming& timing,
+                       Result<mvcc::RangeAnswer>& answer) {
   if (answer.ok() && answer->reader != nullptr) return false;
-  timing.record(node, call, answer.status(), answer.ok() ? &*answer : nullptr);
+  timing.record(parts, call, answer.status(), answer.ok() ? &*answer : nullptr);
   if (answer.ok()) {
     call.finish(std::move(answer->reply.fields));
   } else {
@@ -142,29 +143,29 @@ bool try_answer_inline(member::Node& node, rpc::UnaryCall& call, const RangeTimi
 // A Range that needs a reader: it waits for its slots, is measured and sorted over several loop turns, and is then streamed.
 class LongRange : public std::enable_shared_from_this<LongRange> {
  public:
-  LongRange(member::Node& node, member::Caller caller, rpc::UnaryCall call, RangeTiming timing)
-      : node_(node), caller_(std::move(caller)), client_(client_of(caller_)), call_(std::move(call)), timing_(timing) {}
+  LongRange(const KvParts& parts, member::Caller caller, rpc::UnaryCall call, RangeTiming timing)
+      : parts_(parts), caller_(std::move(caller)), client_(client_of(caller_)), call_(std::move(call)), timing_(timing) {}
 
   void start(mvcc::RangeAnswer answer) {
     if (answer.reader->measured()) return measure(std::move(answer));
     const mvcc::SortSize sort = answer.reader->sort_size();
-    permit_ = try_admit_read(node_, client_, sort);
+    permit_ = try_admit_read(parts_.read_slots, client_, sort);
     if (permit_) return measure(std::move(answer));
     // A waiting read pins nothing. It starts over later, at the revision and with the permissions of that time.
-    --node_.store().counters().ranges;
-    admit_read(node_, client_, sort, still_needed(),
+    --parts_.store.counters().ranges;
+    admit_read(parts_.read_slots, client_, sort, still_needed(),
                [self = shared_from_this()](ReadPermit permit) { self->reopen(std::move(permit)); });
   }
 
  private:
   std::function<bool()> still_needed() {
-    return [self = shared_from_this()] { return !self->node_.stopping() && !self->call_.cancelled(); };
+    return [self = shared_from_this()] { return !self->parts_.consensus.stopping() && !self->call_.cancelled(); };
   }
   void reopen(ReadPermit permit) {
     permit_ = std::move(permit);
-    if (!permit_) return finish(read_aborted_error(node_));
-    Result<mvcc::RangeAnswer> answer = open_range(node_, caller_, call_.request());
-    if (!try_answer_inline(node_, call_, timing_, answer)) measure(std::move(*answer));
+    if (!permit_) return finish(read_aborted_error(parts_.consensus));
+    Result<mvcc::RangeAnswer> answer = open_range(parts_, caller_, call_.request());
+    if (!try_answer_inline(parts_, call_, timing_, answer)) measure(std::move(*answer));
   }
   void measure(mvcc::RangeAnswer answer) {
     answer_ = std::move(answer);
@@ -172,25 +173,25 @@ class LongRange : public std::enable_shared_from_this<LongRange> {
     // A short answer is fetched before its response begins, so that the call keeps its admission slot and can be cancelled.
     if (const std::shared_ptr<mvcc::ColdRows> rows = answer_.reader->cold_rows()) {
       const std::function<bool()> wanted = still_needed();
-      const auto done = [self, wanted] { self->finish(wanted() ? Status() : read_aborted_error(self->node_)); };
-      return node_.read_pool().fetch(client_, rows, done, wanted);
+      const auto done = [self, wanted] { self->finish(wanted() ? Status() : read_aborted_error(self->parts_.consensus)); };
+      return parts_.read_pool.fetch(client_, rows, done, wanted);
     }
     if (answer_.reader->measured()) return finish(Status());  // The index's counts usually suffice.
-    node_.turns().add_long([self] { self->status_ = self->answer_.reader->measure_all(); }, still_needed(),
-                           [self] { self->finish(self->status_); }, client_);
+    parts_.turns.add_long([self] { self->status_ = self->answer_.reader->measure_all(); }, still_needed(),
+                          [self] { self->finish(self->status_); }, client_);
   }
   void finish(Status status) {
-    if (status.code() == Code::kCancelled) status = read_aborted_error(node_);
-    timing_.record(node_, call_, status, &answer_);
+    if (status.code() == Code::kCancelled) status = read_aborted_error(parts_.consensus);
+    timing_.record(parts_, call_, status, &answer_);
     if (!status.ok()) return call_.finish(std::move(status));
     const int64_t count = answer_.reader->count();
-    const auto producer = std::make_shared<ResponseProducer>(node_, client_, std::move(answer_.reader));
+    const auto producer = std::make_shared<ResponseProducer>(parts_, client_, std::move(answer_.reader));
     producer->adopt(std::exchange(permit_, {}));
-    call_.finish(std::make_unique<RangeSource>(producer, node_.header(answer_.reply.revision), /*is_write=*/false, count,
-                                               std::string()));
+    call_.finish(std::make_unique<RangeSource>(producer, parts_.consensus.header(answer_.reply.revision), /*is_write=*/false,
+                                               count, std::string()));
   }
 
-  member::Node& node_;
+  const KvParts& parts_;
   member::Caller caller_;
   const member::ClientKey client_;
   rpc::UnaryCall call_;
@@ -203,33 +204,33 @@ class LongRange : public std::enable_shared_from_this<LongRange> {
 // The same for the deferred reads of a Txn, DeleteRange or Put, whose revision is fixed already.
 class DeferredAnswer : public std::enable_shared_from_this<DeferredAnswer> {
  public:
-  DeferredAnswer(member::Node& node, member::ClientKey client, rpc::UnaryCall call, ResponseOrigin origin,
+  DeferredAnswer(const KvParts& parts, member::ClientKey client, rpc::UnaryCall call, ResponseOrigin origin,
                  std::shared_ptr<mvcc::DeferredReply> reply, OnMeasured measured)
-      : node_(node),
+      : parts_(parts),
         call_(std::move(call)),
         origin_(origin),
         reply_(std::move(reply)),
-        producer_(std::make_shared<ResponseProducer>(node, client, reply_)),
+        producer_(std::make_shared<ResponseProducer>(parts, client, reply_)),
         measured_(std::move(measured)) {}
 
   void start() {
     const std::shared_ptr<DeferredAnswer> self = shared_from_this();
     const std::function<bool()> still_needed = [self] {
-      return !self->node_.stopping() && (!self->call_.cancelled() || (self->origin_.is_write && self->is_audited()));
+      return !self->parts_.consensus.stopping() && (!self->call_.cancelled() || (self->origin_.is_write && self->is_audited()));
     };
-    if (is_audited()) outline_ = with_header(node_.header(origin_.revision), reply_->outline());
+    if (is_audited()) outline_ = with_header(parts_.consensus.header(origin_.revision), reply_->outline());
     producer_->measure([this] { return build_response(); }, still_needed, [self](const Status& built) { self->finish(built); });
   }
 
  private:
   // The audit log finds out from the response what was written, so it needs one even if the client has gone.
-  bool is_audited() const { return !node_.config().audit.outputs.empty(); }
+  bool is_audited() const { return !parts_.config.audit.outputs.empty(); }
 
   // On a fiber.
   Status build_response() {
     if (Status status = reply_->measure_all(); !status.ok()) return status;
     if (reply_->size() > kUnstreamedResponseBytesMax || answer_mode(call_.context()) == mvcc::Answer::kDeferred) return {};
-    wire::append_range_head(node_.header(origin_.revision), response_);
+    wire::append_range_head(parts_.consensus.header(origin_.revision), response_);
     head_bytes_ = response_.size();
     // Counted at once, because other responses are made while this fiber pauses.
     if (account_ != nullptr) account_->hold_response(reply_->size(), held_bytes_);
@@ -240,18 +241,18 @@ class DeferredAnswer : public std::enable_shared_from_this<DeferredAnswer> {
       if (!more.ok() || !*more) return more.status();
       base::Fiber::worked(mvcc::kStepUnits / 2 + (response_.size() - before) / mvcc::kBytesPerUnit);
     }
-    return read_aborted_error(node_);
+    return read_aborted_error(parts_.consensus);
   }
   void finish(const Status& status) {
     if (account_ != nullptr) account_->hold_response(0, held_bytes_);
     if (measured_) measured_(status, std::string_view(response_).substr(head_bytes_));
     if (!status.ok()) return call_.finish(origin_.failure(status));
     if (!response_.empty()) return call_.finish(std::move(response_));
-    call_.finish(
-        std::make_unique<RangeSource>(producer_, node_.header(origin_.revision), origin_.is_write, 0, std::move(outline_)));
+    call_.finish(std::make_unique<RangeSource>(producer_, parts_.consensus.header(origin_.revision), origin_.is_write, 0,
+                                               std::move(outline_)));
   }
 
-  member::Node& node_;
+  const KvParts& parts_;
   rpc::UnaryCall call_;
   const rpc::MemoryAccount* const account_ = call_.context().connection;
   const ResponseOrigin origin_;
@@ -264,7 +265,7 @@ class DeferredAnswer : public std::enable_shared_from_this<DeferredAnswer> {
 };
 
 // Measures the next chunk of a RangeStream. False: it is the last.
-asio::awaitable<Result<bool>> begin_chunk(member::Node& node, std::shared_ptr<ResponseProducer> producer,
+asio::awaitable<Result<bool>> begin_chunk(const KvParts& parts, std::shared_ptr<ResponseProducer> producer,
                                           std::shared_ptr<mvcc::RangeStream> range, std::function<bool()> still_needed) {
   struct Outcome {
     explicit Outcome(const asio::any_io_executor& executor) : known(executor) {}
@@ -272,8 +273,8 @@ asio::awaitable<Result<bool>> begin_chunk(member::Node& node, std::shared_ptr<Re
     Result<bool> has_more = false;
   };
   const auto outcome = std::make_shared<Outcome>(co_await asio::this_coro::executor);
-  const auto work = [&node, range, outcome] {
-    outcome->has_more = range->begin_chunk(node.header());
+  const auto work = [&parts, range, outcome] {
+    outcome->has_more = range->begin_chunk(parts.consensus.header(parts.store.current_revision()));
     return outcome->has_more.status();
   };
   producer->measure(work, std::move(still_needed), [outcome](const Status& status) {
@@ -294,28 +295,28 @@ std::string with_header(const wire::ResponseHeader& header, std::string_view fie
   return out;
 }
 
-void answer_range(member::Node& node, member::Caller caller, rpc::UnaryCall call, std::optional<base::Instant> began) {
-  const base::Instant now = node.environment().loop.clock().now();
+void answer_range(const KvParts& parts, member::Caller caller, rpc::UnaryCall call, std::optional<base::Instant> began) {
+  const base::Instant now = parts.environment.loop.clock().now();
   const RangeTiming timing{began.value_or(now), now};
-  Result<mvcc::RangeAnswer> answer = open_range(node, caller, call.request());
-  if (try_answer_inline(node, call, timing, answer)) return;
-  std::make_shared<LongRange>(node, std::move(caller), std::move(call), timing)->start(std::move(*answer));
+  Result<mvcc::RangeAnswer> answer = open_range(parts, caller, call.request());
+  if (try_answer_inline(parts, call, timing, answer)) return;
+  std::make_shared<LongRange>(parts, std::move(caller), std::move(call), timing)->start(std::move(*answer));
 }
 
-void answer_deferred_write(member::Node& node, member::ClientKey client, rpc::UnaryCall call, int64_t revision,
+void answer_deferred_write(const KvParts& parts, member::ClientKey client, rpc::UnaryCall call, int64_t revision,
                            std::shared_ptr<mvcc::DeferredReply> reply) {
-  node.admission().defer_response(call.context());
+  parts.admission.defer_response(call.context());
   const ResponseOrigin origin{revision, /*is_write=*/true};
-  std::make_shared<DeferredAnswer>(node, client, std::move(call), origin, std::move(reply), nullptr)->start();
+  std::make_shared<DeferredAnswer>(parts, client, std::move(call), origin, std::move(reply), nullptr)->start();
 }
 
-void answer_deferred_read(member::Node& node, member::ClientKey client, rpc::UnaryCall call, int64_t revision,
+void answer_deferred_read(const KvParts& parts, member::ClientKey client, rpc::UnaryCall call, int64_t revision,
                           std::shared_ptr<mvcc::DeferredReply> reply, OnMeasured measured) {
   const ResponseOrigin origin{revision, /*is_write=*/false};
-  std::make_shared<DeferredAnswer>(node, client, std::move(call), origin, std::move(reply), std::move(measured))->start();
+  std::make_shared<DeferredAnswer>(parts, client, std::move(call), origin, std::move(reply), std::move(measured))->start();
 }
 
-asio::awaitable<Status> serve_range_stream(member::Node& node, member::Caller caller,
+asio::awaitable<Status> serve_range_stream(const KvParts& parts, member::Caller caller,
                                            std::shared_ptr<rpc::ServerStream> stream) {
   Result<std::optional<std::string>> first = co_await stream->read();
   if (!first.ok()) co_return first.status();
@@ -327,24 +328,24 @@ asio::awaitable<Status> serve_range_stream(member::Node& node, member::Caller ca
   if (!wire::parse(bytes, request)) co_return member::errors::unmarshal();
   trace_read(stream->context(), wire::Op::kRange, bytes, true);
   if (!request.serializable) {
-    Status read = co_await read_barrier(node);
+    Status read = co_await read_barrier(parts.consensus);
     if (!read.ok()) co_return read;
   }
-  const auto range = std::make_shared<mvcc::RangeStream>(node.store(), request, node.config().max_request_bytes);
-  const std::function<Status()> check = [&access = node.access(), owned_caller = member::Caller(caller),
+  const auto range = std::make_shared<mvcc::RangeStream>(parts.store, request, parts.config.max_request_bytes);
+  const std::function<Status()> check = [&access = parts.access, owned_caller = member::Caller(caller),
                                          key = std::string(request.key), end = std::string(request.range_end)]() mutable {
     return access.check_keys(owned_caller, auth::Right::kRead, {key, end});
   };
-  const member::Access::Subscription guard = end_when_denied(node.access(), stream, check);
-  const std::function<bool()> still_needed = [&node, stream] { return !node.stopping() && !stream->closed(); };
+  const member::Access::Subscription guard = end_when_denied(parts.access, stream, check);
+  const std::function<bool()> still_needed = [&parts, stream] { return !parts.consensus.stopping() && !stream->closed(); };
   if (Status allowed = check(); !allowed.ok()) co_return allowed;
-  const auto producer = std::make_shared<ResponseProducer>(node, client_of(caller), range);
+  const auto producer = std::make_shared<ResponseProducer>(parts, client_of(caller), range);
   const auto chunk_ended = std::make_shared<Signal>(co_await asio::this_coro::executor);
   stream->on_closed([chunk_ended] { chunk_ended->notify(); });
   for (bool more = true; more && !stream->closed();) {
-    const base::Instant before = node.environment().loop.clock().now();
-    const Result<bool> begun = co_await begin_chunk(node, producer, range, still_needed);
-    node.metrics().record_range(begun.ok(), node.environment().loop.clock().now() - before);
+    const base::Instant before = parts.environment.loop.clock().now();
+    const Result<bool> begun = co_await begin_chunk(parts, producer, range, still_needed);
+    parts.environment.metrics.record_range(begun.ok(), parts.environment.loop.clock().now() - before);
     // The permission may have been revoked during the read.
     if (Status allowed = check(); !allowed.ok()) co_return allowed;
     if (stream->closed()) break;

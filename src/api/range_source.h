@@ -6,8 +6,8 @@
 #include <memory>
 #include <string>
 
+#include "api/parts.h"
 #include "member/access/access.h"
-#include "member/node.h"
 #include "rpc/server.h"
 #include "wire/codec.h"
 
@@ -18,27 +18,27 @@ inline constexpr size_t kUsageScansMax = 4096;
 // Holds one of those slots for its lifetime.
 class UsageScanSlot {
  public:
-  explicit UsageScanSlot(member::Node& node) : node_(&node) { ++node.usage_scans; }
-  ~UsageScanSlot() { --node_->usage_scans; }
+  explicit UsageScanSlot(member::ReadSlots& slots) : slots_(slots) { ++slots.usage_scans; }
+  ~UsageScanSlot() { --slots_.usage_scans; }
   UsageScanSlot(const UsageScanSlot&) = delete;
   UsageScanSlot& operator=(const UsageScanSlot&) = delete;
 
  private:
-  member::Node* const node_;
+  member::ReadSlots& slots_;
 };
 
 // A response message: the header in front of the fields.
 std::string with_header(const wire::ResponseHeader& header, std::string_view fields);
 // Executes the call's RangeRequest now and responds, at once or in chunks. `began`: its arrival, if that was earlier.
-void answer_range(member::Node& node, member::Caller caller, rpc::UnaryCall call, std::optional<base::Instant> began);
+void answer_range(const KvParts& parts, member::Caller caller, rpc::UnaryCall call, std::optional<base::Instant> began);
 // Completes the response to an applied write off the apply path, and sends it.
-void answer_deferred_write(member::Node& node, member::ClientKey client, rpc::UnaryCall call, int64_t revision,
+void answer_deferred_write(const KvParts& parts, member::ClientKey client, rpc::UnaryCall call, int64_t revision,
                            std::shared_ptr<mvcc::DeferredReply> reply);
 // The same for a read-only Txn. `measured` is called first; its `fields` are empty if the response is sent in chunks.
 using OnMeasured = std::function<void(const base::Status& status, std::string_view fields)>;
-void answer_deferred_read(member::Node& node, member::ClientKey client, rpc::UnaryCall call, int64_t revision,
+void answer_deferred_read(const KvParts& parts, member::ClientKey client, rpc::UnaryCall call, int64_t revision,
                           std::shared_ptr<mvcc::DeferredReply> reply, OnMeasured measured);
-asio::awaitable<base::Status> serve_range_stream(member::Node& node, member::Caller caller,
+asio::awaitable<base::Status> serve_range_stream(const KvParts& parts, member::Caller caller,
                                                  std::shared_ptr<rpc::ServerStream> stream);
 
 }  // namespace api

@@ -132,14 +132,14 @@ class TracedWaiter final : public member::Waiter {
 
 }  // namespace
 
-void propose_traced(member::Node& node, const member::Caller& caller, Op op, std::string_view body,
+void propose_traced(member::Consensus& consensus, const member::Caller& caller, Op op, std::string_view body,
                     std::unique_ptr<member::Waiter> waiter) {
   TraceSpan& call = *rpc::span_of(*caller.context);
   const auto proposing = std::make_shared<bool>(true);
   const bool ends_with_call = op == Op::kCompaction;  // A physical compaction continues after its entry is applied.
-  node.propose(caller.who, op, body,
-               std::make_unique<TracedWaiter>(node.environment().loop.clock(), call, begin_write(call, op, body),
-                                              ends_with_call, proposing, std::move(waiter)));
+  consensus.propose(caller.who, op, body,
+                    std::make_unique<TracedWaiter>(call.clock(), call, begin_write(call, op, body), ends_with_call, proposing,
+                                                   std::move(waiter)));
   *proposing = false;
 }
 

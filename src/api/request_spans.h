@@ -9,7 +9,7 @@
 #include <string_view>
 
 #include "member/access/access.h"
-#include "member/node.h"
+#include "member/consensus.h"
 #include "member/waiters.h"
 #include "rpc/trace/tracer.h"
 #include "wire/codec.h"
@@ -17,8 +17,8 @@
 namespace api {
 
 inline bool is_traced(const member::Caller& caller) { return rpc::span_of(*caller.context) != nullptr; }
-// Node::propose() inside a span. A `waiter` that owns the call ends the call's span too. REQUIRES: is_traced(caller).
-void propose_traced(member::Node& node, const member::Caller& caller, wire::Op op, std::string_view body,
+// Consensus::propose() inside a span. A `waiter` that owns the call ends the call's span too. REQUIRES: is_traced(caller).
+void propose_traced(member::Consensus& consensus, const member::Caller& caller, wire::Op op, std::string_view body,
                     std::unique_ptr<member::Waiter> waiter);
 
 // Traces a Range or a read-only Txn until the call ends. REQUIRES: `body` is such a request.

@@ -14,17 +14,17 @@ using base::Result;
 using base::Status;
 using Trim = mvcc::ResponseReader::Trim;
 
-ResponseProducer::ResponseProducer(member::Node& node, member::ClientKey client, std::shared_ptr<mvcc::ResponseReader> reader)
-    : node_(node),
-      loop_(node.environment().loop),
+ResponseProducer::ResponseProducer(const KvParts& parts, member::ClientKey client, std::shared_ptr<mvcc::ResponseReader> reader)
+    : parts_(parts),
+      loop_(parts.environment.loop),
       client_(client),
       reader_(std::move(reader)),
-      cache_(node.admission().budget()) {
-  ++node_.read_slots().open_responses;
+      cache_(parts.admission.budget()) {
+  ++parts_.read_slots.open_responses;
 }
 
 ResponseProducer::~ResponseProducer() {
-  --node_.read_slots().open_responses;
+  --parts_.read_slots.open_responses;
   if (trim_timer_ != base::kNoTimer) loop_.cancel(trim_timer_);
 }
 
@@ -42,15 +42,16 @@ void ResponseProducer::measure(std::function<Status()> work, std::function<bool(
     if (base::Fiber::cancelled()) job->status = Status(base::Code::kCancelled, "context canceled");
   };
   const auto finish = [self = shared_from_this(), job] {
-    if (!job->permit || job->status.code() == base::Code::kCancelled) job->status = read_aborted_error(self->node_);
+    if (!job->permit || job->status.code() == base::Code::kCancelled) job->status = read_aborted_error(self->parts_.consensus);
     self->adopt(std::exchange(job->permit, {}));
     std::exchange(job->done, nullptr)(job->status);
   };
   is_busy_ = true;
-  admit_read(node_, client_, reader_->sort_size(), still_needed, [this, job, run, finish, still_needed](ReadPermit permit) {
-    job->permit = std::move(permit);
-    job->permit ? node_.turns().add_long(run, still_needed, finish, client_) : finish();
-  });
+  admit_read(parts_.read_slots, client_, reader_->sort_size(), still_needed,
+             [this, job, run, finish, still_needed](ReadPermit permit) {
+               job->permit = std::move(permit);
+               job->permit ? parts_.turns.add_long(run, still_needed, finish, client_) : finish();
+             });
 }
 
 void ResponseProducer::adopt(ReadPermit permit) {
@@ -71,9 +72,9 @@ uint64_t ResponseProducer::begin(std::string head) {
 void ResponseProducer::next(size_t max, rpc::ChunkSource::Done done) {
   is_busy_ = true;
   if (!has_more_ || reader_->measured()) {
-    return node_.turns().add(client_, [self = shared_from_this(), max, done = std::move(done)] { self->produce(max, done); });
+    return parts_.turns.add(client_, [self = shared_from_this(), max, done = std::move(done)] { self->produce(max, done); });
   }
-  measure([this] { return reader_->measure_all(); }, [this] { return !node_.stopping(); },
+  measure([this] { return reader_->measure_all(); }, [this] { return !parts_.consensus.stopping(); },
           [this, max, done = std::move(done)](const Status& sorted) { sorted.ok() ? next(max, done) : done(sorted); });
 }
 
@@ -90,8 +91,8 @@ void ResponseProducer::produce(size_t max, const rpc::ChunkSource::Done& done) {
     const Result<bool> more = reader_->read(&chunk, leaves_headroom ? room - kHeadroomBytes : room);
     if (!more.ok() && more.status() == base::NoWait::error()) {
       buffer_.assign(chunk);
-      return node_.read_pool().fetch(client_, reader_->cold_rows(),
-                                     [self = shared_from_this(), max, done] { self->produce(max, done); });
+      return parts_.read_pool.fetch(client_, reader_->cold_rows(),
+                                    [self = shared_from_this(), max, done] { self->produce(max, done); });
     }
     if (!more.ok()) return done(more.status());
     has_more_ = *more;
@@ -121,7 +122,7 @@ void ResponseProducer::trim() {
   reader_->trim(Trim::kView);
   const base::Instant now = loop_.clock().now();
   const bool is_stalled = now - idle_since_ >= kTrimInterval;
-  const bool is_slot_wanted = sorted_slot_ != nullptr && node_.read_slots().sorted_responses.is_wanted_from(client_);
+  const bool is_slot_wanted = sorted_slot_ != nullptr && parts_.read_slots.sorted_responses.is_wanted_from(client_);
   const bool fits = reserve_held();
   if (is_stalled ? is_slot_wanted || !fits : is_slot_wanted && now - sorted_at_ >= kSortedSlotTime) {
     reader_->trim(Trim::kOrder);

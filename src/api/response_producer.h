@@ -13,8 +13,8 @@
 #include <string>
 
 #include "api/long_read.h"
+#include "api/parts.h"
 #include "base/status.h"
-#include "member/node.h"
 #include "mvcc/response_reader.h"
 #include "rpc/memory_budget.h"
 
@@ -27,7 +27,7 @@ class ResponseProducer : public std::enable_shared_from_this<ResponseProducer> {
   // A client that reads slowly keeps a wanted slot for this long.
   static constexpr base::Duration kSortedSlotTime = std::chrono::seconds(10);
 
-  ResponseProducer(member::Node& node, member::ClientKey client, std::shared_ptr<mvcc::ResponseReader> reader);
+  ResponseProducer(const KvParts& parts, member::ClientKey client, std::shared_ptr<mvcc::ResponseReader> reader);
   ~ResponseProducer();
   ResponseProducer(const ResponseProducer&) = delete;
   ResponseProducer& operator=(const ResponseProducer&) = delete;
@@ -49,7 +49,7 @@ class ResponseProducer : public std::enable_shared_from_this<ResponseProducer> {
   bool reserve_held() { return cache_.resize(reader_->held_bytes() + buffer_.size()); }
   void trim();
 
-  member::Node& node_;
+  const KvParts& parts_;
   base::Loop& loop_;
   const member::ClientKey client_;
   const std::shared_ptr<mvcc::ResponseReader> reader_;

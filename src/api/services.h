@@ -1,4 +1,4 @@
-// The gRPC services of a member, between a call on the wire and the node. Services is the single entry point: it admits each
+// The gRPC services of a member, between a call on the wire and its parts. Services is the single entry point: it admits each
 // call once, authenticates the caller and passes both to the handler. An unregistered method answers Unimplemented. Owner: core
 // loop. Source: etcd server/etcdserver/api/v3rpc.
 #pragma once
@@ -8,11 +8,9 @@
 #include <memory>
 #include <string>
 #include <string_view>
-#include <vector>
 
 #include "api/audit_log.h"
-#include "member/access/access.h"
-#include "member/node.h"
+#include "api/parts.h"
 #include "rpc/server.h"
 
 namespace rpc {
@@ -31,9 +29,9 @@ enum class Needs : uint8_t {
   kRoot,
 };
 
-using UnaryHandler = void (*)(member::Node& node, member::Caller caller, rpc::UnaryCall call);
-using StreamHandler = asio::awaitable<base::Status> (*)(member::Node& node, member::Caller caller,
-                                                        std::shared_ptr<rpc::ServerStream> stream);
+using UnaryHandler = std::function<void(member::Caller&& caller, rpc::UnaryCall&& call)>;
+using StreamHandler =
+    std::function<asio::awaitable<base::Status>(member::Caller&& caller, std::shared_ptr<rpc::ServerStream> stream)>;
 
 struct Method {
   std::string path;
@@ -45,12 +43,12 @@ struct Method {
 
 // The checks for every call: a valid client version, a member that may serve it, and a leader if the caller requires one.
 // `kind`: "unary" or "stream", for the metric.
-base::Status admit(std::string_view kind, const member::Node& node, const rpc::CallContext& context, OnLearner on_learner);
+base::Status admit(std::string_view kind, const EntryParts& parts, const rpc::CallContext& context, OnLearner on_learner);
 
 class Services {
  public:
-  // The arguments outlive this and its handlers. `audit` and `tracer` may be null.
-  Services(rpc::Server& server, member::Node& node, AuditLog* audit = nullptr, rpc::Tracer* tracer = nullptr);
+  // The handlers stay with `server` when this is gone. `audit` and `tracer` may be null.
+  Services(rpc::Server& server, const EntryParts& parts, AuditLog* audit = nullptr, rpc::Tracer* tracer = nullptr);
 
   // `kv_op`: the request of a KV method, so that a network thread can check it (prepared_request.h).
   void unary(std::string path, Needs needs, UnaryHandler handler, OnLearner on_learner = OnLearner::kRefused,
@@ -58,37 +56,62 @@ class Services {
   // The stream ends when its caller loses what it needs; with kPermission, the handler is responsible for that.
   void stream(std::string path, Needs needs, StreamHandler handler, OnLearner on_learner = OnLearner::kRefused);
 
-  const std::vector<std::shared_ptr<const Method>>& methods() const { return methods_; }
-  member::Node& node() const { return node_; }
-
  private:
   rpc::Server& server_;
-  member::Node& node_;
+  const std::shared_ptr<const EntryParts> parts_;
   AuditLog* const audit_;
   rpc::Tracer* const tracer_;
-  std::vector<std::shared_ptr<const Method>> methods_;
+};
+
+// Registers the methods of one service, whose handlers receive its parts. The parts live as long as the server.
+template <class Parts>
+class Service {
+ public:
+  using Unary = void (*)(const Parts& parts, member::Caller caller, rpc::UnaryCall call);
+  using Stream = asio::awaitable<base::Status> (*)(const Parts& parts, member::Caller caller,
+                                                   std::shared_ptr<rpc::ServerStream> stream);
+
+  Service(Services& services, Parts parts) : services_(services), parts_(std::make_shared<const Parts>(std::move(parts))) {}
+
+  // `options`: the further arguments of Services::unary() and Services::stream().
+  void unary(std::string path, Needs needs, Unary handler, auto... options) {
+    const auto bound = [parts = parts_, handler](member::Caller&& caller, rpc::UnaryCall&& call) {
+      handler(*parts, std::move(caller), std::move(call));
+    };
+    services_.unary(std::move(path), needs, bound, options...);
+  }
+  void stream(std::string path, Needs needs, Stream handler, auto... options) {
+    const auto bound = [parts = parts_, handler](member::Caller&& caller, std::shared_ptr<rpc::ServerStream> call) {
+      return handler(*parts, std::move(caller), std::move(call));
+    };
+    services_.stream(std::move(path), needs, bound, options...);
+  }
+  const Parts& parts() const { return *parts_; }
+
+ private:
+  Services& services_;
+  const std::shared_ptr<const Parts> parts_;
 };
 
 // Runs `handler` if the caller has the root role according to the cluster's current state.
-void run_if_root(member::Node& node, member::Caller caller, rpc::UnaryCall call, UnaryHandler handler);
+void run_if_root(member::Access& access, member::Caller caller, rpc::UnaryCall call, const UnaryHandler& handler);
 // Ends the stream as soon as `check` fails, even while it is idle, for as long as the returned object lives.
 member::Access::Subscription end_when_denied(member::Access& access, const std::shared_ptr<rpc::ServerStream>& stream,
                                              std::function<base::Status()> check);
 // Waits until this member has applied every write that was acknowledged before the call.
-asio::awaitable<base::Status> read_barrier(member::Node& node);
+asio::awaitable<base::Status> read_barrier(member::Consensus& consensus);
 
-void add_all_services(Services& services);
-void add_auth_service(Services& services);
-void add_browse_service(Services& services);
-void add_cluster_service(Services& services);
-void add_election_service(Services& services);
-void add_health_service(Services& services);
-void add_kv_service(Services& services);
-void add_lease_service(Services& services);
-void add_lock_service(Services& services);
-void add_maintenance_service(Services& services);
-void add_quota_service(Services& services);
-void add_snapshot_service(Services& services);
-void add_watch_service(Services& services);
+void add_auth_service(Service<AuthParts> service);
+void add_browse_service(Service<BrowseParts> service);
+void add_cluster_service(Service<ClusterParts> service);
+void add_election_service(Service<ElectionParts> service);
+void add_health_service(Service<HealthParts> service);
+void add_kv_service(Service<KvParts> service);
+void add_lease_service(Service<LeaseParts> service);
+void add_lock_service(Service<QueueParts> service);
+void add_maintenance_service(Service<MaintenanceParts> service);
+void add_quota_service(Service<QuotaParts> service);
+void add_snapshot_service(Service<SnapshotParts> service);
+void add_watch_service(Service<WatchParts> service);
 
 }  // namespace api

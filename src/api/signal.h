@@ -9,7 +9,6 @@
 
 #include "api/proto_call.h"
 #include "base/clock.h"
-#include "member/node.h"
 
 namespace api {
 
@@ -43,9 +42,10 @@ class Signal {
 // A proposal on behalf of a caller. It is proposed on construction and awaited when its outcome is needed.
 class Proposal {
  public:
-  Proposal(member::Node& node, const member::Caller& caller, wire::Op op, std::string_view body, asio::any_io_executor executor)
+  Proposal(member::Consensus& consensus, const member::Caller& caller, wire::Op op, std::string_view body,
+           asio::any_io_executor executor)
       : state_(std::make_shared<State>(std::move(executor))) {
-    propose_for(node, caller, op, body, std::make_unique<Waiter>(state_));
+    propose_for(consensus, caller, op, body, std::make_unique<Waiter>(state_));
   }
 
   asio::awaitable<member::Outcome> outcome() {

@@ -87,38 +87,38 @@ std::function<void()> end_still(std::weak_ptr<rpc::ServerStream> weak) {
   };
 }
 
-asio::awaitable<Status> send_snapshot(member::Node& node, std::shared_ptr<rpc::ServerStream> stream,
+asio::awaitable<Status> send_snapshot(const SnapshotParts& parts, std::shared_ptr<rpc::ServerStream> stream,
                                       std::shared_ptr<member::StallDetector> still) {
   etcdserverpb::SnapshotRequest request;
   const Status read = co_await read_single_request(stream, &request);
   if (!read.ok()) co_return read;
   asio::steady_timer pause(co_await asio::this_coro::executor);
-  while ((node.is_mid_entry() || !node.maintainer().has_room_for_export()) && !node.stopping()) {
+  while ((parts.consensus.is_mid_entry() || !parts.maintainer.has_room_for_export()) && !parts.consensus.stopping()) {
     if (stream->closed()) co_return Status(base::Code::kCancelled, "context canceled");
     pause.expires_after(kRetryInterval);
     co_await pause.async_wait(asio::use_awaitable);
   }
-  Result<std::shared_ptr<member::DatabaseExport>> opened = node.maintainer().open_export();
+  Result<std::shared_ptr<member::DatabaseExport>> opened = parts.maintainer.open_export();
   if (!opened.ok()) co_return opened.status();
   const std::shared_ptr<member::DatabaseExport> database = std::move(*opened);
-  const std::string version = node.storage_version();
-  const base::Clock& clock = node.environment().loop.clock();
+  const std::string version = parts.versions.storage_version();
+  const base::Clock& clock = parts.environment.loop.clock();
   const base::Instant began = clock.now();
   // Runs on the helper thread while the coroutine waits. It keeps the export alive even if the stream ends.
   const std::function<void()> step = [database] { database->step(); };
 
   while (!database->measured()) {
-    co_await member::await_worker(node.environment().helper, step);
+    co_await member::await_worker(parts.environment.helper, step);
     if (!database->status().ok()) co_return database->status();
     if (stream->closed()) co_return Status(base::Code::kCancelled, "context canceled");
   }
   const uint64_t total = database->size();
   log_begin(total, version);
   TransferWatch watch(clock, total);
-  rpc::HeldBytes held(node.admission().budget());
+  rpc::HeldBytes held(parts.admission.budget());
   uint64_t sent = 0;
   while (sent < total) {
-    co_await member::await_worker(node.environment().helper, step);
+    co_await member::await_worker(parts.environment.helper, step);
     if (!database->status().ok()) co_return database->status();
     held.resize(kCopiesPerExport * database->buffer().capacity());
     size_t taken = 0;
@@ -141,24 +141,24 @@ asio::awaitable<Status> send_snapshot(member::Node& node, std::shared_ptr<rpc::S
   const Status written = co_await stream->write(std::move(last));
   if (!written.ok()) co_return written;
   const base::Duration took = clock.now() - began;
-  node.metrics().backend_snapshot_duration.observe_ns(took.count());
+  parts.environment.metrics.backend_snapshot_duration.observe_ns(took.count());
   log_end(total, took, version);
   co_return Status();
 }
 
-asio::awaitable<Status> serve_snapshot(member::Node& node, member::Caller, std::shared_ptr<rpc::ServerStream> stream) {
+asio::awaitable<Status> serve_snapshot(const SnapshotParts& parts, member::Caller, std::shared_ptr<rpc::ServerStream> stream) {
   // A client may pause for any time, unless that keeps others from downloading.
   const std::shared_ptr<member::StallDetector> still = member::StallDetector::watch(
-      node.environment().loop, end_still(stream), [&node] { return !node.maintainer().has_room_for_export(); });
-  Status done = co_await send_snapshot(node, std::move(stream), still);
+      parts.environment.loop, end_still(stream), [&parts] { return !parts.maintainer.has_room_for_export(); });
+  Status done = co_await send_snapshot(parts, std::move(stream), still);
   still->stop();
   co_return done;
 }
 
 }  // namespace
 
-void add_snapshot_service(Services& services) {
-  services.stream("/etcdserverpb.Maintenance/Snapshot", Needs::kRoot, serve_snapshot, OnLearner::kServed);
+void add_snapshot_service(Service<SnapshotParts> service) {
+  service.stream("/etcdserverpb.Maintenance/Snapshot", Needs::kRoot, serve_snapshot, OnLearner::kServed);
 }
 
 }  // namespace api

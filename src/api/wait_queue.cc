@@ -33,25 +33,25 @@ bool is_in_doubt(const Status& status) {
 // A request that must succeed although no client waits for it. It is retried while there is no leader.
 class RetriedProposal final : public member::Waiter {
  public:
-  RetriedProposal(member::Node& node, auth::Identity who, Op op, std::string body, int attempts)
-      : node_(node), who_(std::move(who)), op_(op), body_(std::move(body)), attempts_left_(attempts) {}
+  RetriedProposal(const QueueParts& parts, auth::Identity who, Op op, std::string body, int attempts)
+      : parts_(parts), who_(std::move(who)), op_(op), body_(std::move(body)), attempts_left_(attempts) {}
 
-  static void propose(member::Node& node, auth::Identity who, Op op, std::string body, int attempts) {
-    auto waiter = std::make_unique<RetriedProposal>(node, who, op, body, attempts);
-    node.propose(who, op, body, std::move(waiter));
+  static void propose(const QueueParts& parts, auth::Identity who, Op op, std::string body, int attempts) {
+    auto waiter = std::make_unique<RetriedProposal>(parts, who, op, body, attempts);
+    parts.consensus.propose(who, op, body, std::move(waiter));
   }
 
   void done(member::Outcome outcome) override {
     const bool is_retryable = is_in_doubt(outcome.status) || outcome.status.code() == Code::kResourceExhausted;
-    if (!is_retryable || attempts_left_ <= 1 || node_.stopping()) return;
-    node_.environment().loop.after(kLeaveRetryDelay,
-                                   [&node = node_, who = who_, op = op_, body = body_, left = attempts_left_ - 1] {
-                                     if (!node.stopping()) propose(node, who, op, body, left);
-                                   });
+    if (!is_retryable || attempts_left_ <= 1 || parts_.consensus.stopping()) return;
+    parts_.environment.loop.after(kLeaveRetryDelay,
+                                  [&parts = parts_, who = who_, op = op_, body = body_, left = attempts_left_ - 1] {
+                                    if (!parts.consensus.stopping()) propose(parts, who, op, body, left);
+                                  });
   }
 
  private:
-  member::Node& node_;
+  const QueueParts& parts_;
   const auth::Identity who_;
   const Op op_;
   const std::string body_;
@@ -78,9 +78,9 @@ asio::awaitable<Status> close_status(rpc::ServerStream& stream) {
 std::string queue_prefix(std::string_view name) { return std::string(name) + '/'; }
 std::string queue_range_end(std::string_view name) { return std::string(name) + static_cast<char>('/' + 1); }
 
-WaitQueueEntry::WaitQueueEntry(member::Node& node, const member::Caller& caller, std::shared_ptr<rpc::ServerStream> stream,
+WaitQueueEntry::WaitQueueEntry(const QueueParts& parts, const member::Caller& caller, std::shared_ptr<rpc::ServerStream> stream,
                                std::string_view name, const char* kind, asio::any_io_executor executor)
-    : node_(node),
+    : parts_(parts),
       caller_(caller),
       stream_(std::move(stream)),
       prefix_(queue_prefix(name)),
@@ -88,7 +88,7 @@ WaitQueueEntry::WaitQueueEntry(member::Node& node, const member::Caller& caller,
       kind_(kind),
       executor_(std::move(executor)),
       signal_(std::make_shared<Signal>(executor_)),
-      on_change_(node.access().on_change([signal = signal_] {
+      on_change_(parts.access.on_change([signal = signal_] {
         signal->notify();
         return size_t{1};
       })) {
@@ -96,11 +96,11 @@ WaitQueueEntry::WaitQueueEntry(member::Node& node, const member::Caller& caller,
 }
 
 Status WaitQueueEntry::check_read_permission() {
-  return node_.access().check_keys(caller_, auth::Right::kRead, {prefix_, end_});
+  return parts_.access.check_keys(caller_, auth::Right::kRead, {prefix_, end_});
 }
 
 bool WaitQueueEntry::holds_key() const {
-  const mvcc::KeyRecord* record = node_.store().index().find(key_);
+  const mvcc::KeyRecord* record = parts_.store.index().find(key_);
   return record != nullptr && record->live() && record->created == created_;
 }
 
@@ -109,10 +109,10 @@ Status WaitQueueEntry::session_expired() const { return Status(Code::kUnknown, s
 // --- entering ---
 
 asio::awaitable<Status> WaitQueueEntry::enter(int64_t lease, std::string value) {
-  const int64_t id = lease != 0 ? lease : node_.new_lease_id().value();
+  const int64_t id = lease != 0 ? lease : parts_.consensus.new_lease_id().value();
   key_ = prefix_ + lease_id_hex(id);
   Status allowed = check_read_permission();
-  if (allowed.ok()) allowed = node_.access().check_keys(caller_, auth::Right::kWrite, {key_, {}});
+  if (allowed.ok()) allowed = parts_.access.check_keys(caller_, auth::Right::kWrite, {key_, {}});
   if (!allowed.ok()) co_return allowed;
   lease_ = id;
 
@@ -122,7 +122,7 @@ asio::awaitable<Status> WaitQueueEntry::enter(int64_t lease, std::string value) 
     etcdserverpb::LeaseGrantRequest request;
     request.set_id(lease_);
     request.set_ttl(kImplicitLeaseSeconds);
-    grant.emplace(node_, caller_, Op::kLeaseGrant, request.SerializeAsString(), executor_);
+    grant.emplace(parts_.consensus, caller_, Op::kLeaseGrant, request.SerializeAsString(), executor_);
     granted_lease_ = true;
   }
   etcdserverpb::TxnRequest request;
@@ -133,8 +133,8 @@ asio::awaitable<Status> WaitQueueEntry::enter(int64_t lease, std::string value) 
   put.set_lease(lease_);
   request.add_failure()->mutable_request_range()->set_key(key_);
   const std::string body = request.SerializeAsString();
-  const int64_t revision_before = node_.store().current_revision();
-  Proposal entry(node_, caller_, Op::kTxn, body, executor_);
+  const int64_t revision_before = parts_.store.current_revision();
+  Proposal entry(parts_.consensus, caller_, Op::kTxn, body, executor_);
   if (grant) {
     const member::Outcome granted = co_await grant->outcome();
     if (!granted.status.ok()) co_return granted.status;
@@ -142,7 +142,7 @@ asio::awaitable<Status> WaitQueueEntry::enter(int64_t lease, std::string value) 
   member::Outcome entered = co_await entry.outcome();
   if (grant && entered.status.code() == Code::kNotFound) {
     // The two proposals reached a new leader in the wrong order.
-    Proposal retry(node_, caller_, Op::kTxn, body, executor_);
+    Proposal retry(parts_.consensus, caller_, Op::kTxn, body, executor_);
     entered = co_await retry.outcome();
   }
   if (!entered.status.ok()) {
@@ -170,7 +170,7 @@ asio::awaitable<Status> WaitQueueEntry::enter(int64_t lease, std::string value) 
 // --- waiting ---
 
 asio::awaitable<Status> WaitQueueEntry::wait_until_first() {
-  member::KeyWatch watch(node_.watchers(), [signal = signal_] { signal->notify(); });
+  member::KeyWatch watch(parts_.watchers, [signal = signal_] { signal->notify(); });
   mvcc::WatchRequest deletion;
   deletion.no_put = true;
   mvcc::QueuePosition position(prefix_, created_);
@@ -178,7 +178,7 @@ asio::awaitable<Status> WaitQueueEntry::wait_until_first() {
     if (stream_->closed()) co_return co_await close_status(*stream_);
     if (Status allowed = check_read_permission(); !allowed.ok()) co_return allowed;
     if (!holds_key()) co_return session_expired();
-    const mvcc::KeyRecord* blocker = position.step(node_.store().index());
+    const mvcc::KeyRecord* blocker = position.step(parts_.store.index());
     if (position.at_front()) break;
     if (blocker == nullptr) {
       co_await asio::post(executor_, asio::use_awaitable);
@@ -197,15 +197,15 @@ asio::awaitable<Status> WaitQueueEntry::wait_until_first() {
     co_await signal_->wait(timeout);
     while (watch.take()) continue;
     watch.remove(*id);
-    if (granted_lease_) node_.leases().renew(LeaseId(lease_), [](const base::Result<int64_t>&) {});
+    if (granted_lease_) parts_.leases.renew(LeaseId(lease_), [](const base::Result<int64_t>&) {});
   }
   if (created_key_ && !waited_) co_return Status();
   // This member may lag: the key may already be deleted on the others.
-  Status read = co_await read_barrier(node_);
+  Status read = co_await read_barrier(parts_.consensus);
   if (!read.ok()) co_return read;
   if (stream_->closed()) co_return co_await close_status(*stream_);
   if (!holds_key()) co_return session_expired();
-  revision_ = node_.store().current_revision();
+  revision_ = parts_.store.current_revision();
   co_return Status();
 }
 
@@ -215,7 +215,7 @@ void WaitQueueEntry::leave() {
     etcdserverpb::LeaseRevokeRequest request;
     request.set_id(lease_);
     // The caller never received it, so it is revoked regardless of the caller's current permissions.
-    return RetriedProposal::propose(node_, node_.access().own_identity(), Op::kLeaseRevoke, request.SerializeAsString(),
+    return RetriedProposal::propose(parts_, parts_.access.own_identity(), Op::kLeaseRevoke, request.SerializeAsString(),
                                     kLeaveAttemptsMax);
   }
   etcdserverpb::TxnRequest request;
@@ -227,7 +227,7 @@ void WaitQueueEntry::leave() {
     return;
   }
   request.add_success()->mutable_request_delete_range()->set_key(key_);
-  RetriedProposal::propose(node_, caller_.who, Op::kTxn, request.SerializeAsString(), kLeaveAttemptsMax);
+  RetriedProposal::propose(parts_, caller_.who, Op::kTxn, request.SerializeAsString(), kLeaveAttemptsMax);
 }
 
 }  // namespace api

@@ -7,7 +7,6 @@
 #include "client/go_client.h"
 #include "member/errors.h"
 #include "member/metrics.h"
-#include "member/node_wiring.h"
 #include "member/watch/watch_session.h"
 #include "rpc.pb.h"
 
@@ -30,14 +29,14 @@ asio::awaitable<void> wait_for_end(std::shared_ptr<rpc::ServerStream> stream) {
 // watch up for good, so the stream is ended instead: the client logs in again and resumes all of its watches. Other clients
 // would lose their open watches that way, so they get etcd's refusal. So does a stream that starts with an expired token: a
 // client that does not log in cannot loop.
-bool needs_new_token(member::Node& node, const member::Caller& caller, const std::string& message) {
-  if (node.access().check_token(caller).ok() || !client::is_go_client(caller.context->metadata)) return false;
+bool needs_new_token(const WatchParts& parts, const member::Caller& caller, const std::string& message) {
+  if (parts.access.check_token(caller).ok() || !client::is_go_client(caller.context->metadata)) return false;
   etcdserverpb::WatchRequest request;
   return request.ParseFromString(message) && request.has_create_request();
 }
 
 // Handles requests in order until the stream ends, and returns why it ended.
-asio::awaitable<Status> serve(member::Node& node, member::Caller caller, std::shared_ptr<member::WatchSession> session,
+asio::awaitable<Status> serve(const WatchParts& parts, member::Caller caller, std::shared_ptr<member::WatchSession> session,
                               std::shared_ptr<rpc::ServerStream> stream) {
   WatchSpans spans(stream->context());
   for (;;) {
@@ -48,11 +47,11 @@ asio::awaitable<Status> serve(member::Node& node, member::Caller caller, std::sh
       Result<std::optional<std::string>> end = co_await stream->read();
       co_return end.status();
     }
-    if (needs_new_token(node, caller, **message)) co_return auth::errors::stream_token_expired();
+    if (needs_new_token(parts, caller, **message)) co_return auth::errors::stream_token_expired();
     Result<std::string> answer = session->handle(**message);
     if (!answer.ok()) {
       base::log::warn("failed to receive watch request from gRPC stream", {{"error", answer.status()}});
-      node.metrics().stream_failures.with({"receive", "watch"}).add();
+      parts.environment.metrics.stream_failures.with({"receive", "watch"}).add();
       co_return answer.status();
     }
     spans.answered(**message, *answer);
@@ -63,15 +62,15 @@ asio::awaitable<Status> serve(member::Node& node, member::Caller caller, std::sh
   }
 }
 
-asio::awaitable<Status> serve_watch(member::Node& node, member::Caller caller, std::shared_ptr<rpc::ServerStream> stream) {
-  auto session = member::make_watch_session(node, stream, caller);
+asio::awaitable<Status> serve_watch(const WatchParts& parts, member::Caller caller, std::shared_ptr<rpc::ServerStream> stream) {
+  auto session = std::make_shared<member::WatchSession>(parts, stream, caller);
   // Posted, because the hub may be in the middle of writing to the stream.
-  stream->on_drained([&loop = node.environment().loop, weak = std::weak_ptr<member::WatchSession>(session)] {
+  stream->on_drained([&loop = parts.environment.loop, weak = std::weak_ptr<member::WatchSession>(session)] {
     loop.post([weak] {
       if (const auto alive = weak.lock()) alive->drained();
     });
   });
-  Status ended = co_await serve(node, std::move(caller), session, stream);
+  Status ended = co_await serve(parts, std::move(caller), session, stream);
   session->close();
   if (ended.code() == Code::kCancelled) co_return Status(Code::kCancelled, "etcdserver: watch canceled");
   co_return ended;
@@ -79,6 +78,8 @@ asio::awaitable<Status> serve_watch(member::Node& node, member::Caller caller, s
 
 }  // namespace
 
-void add_watch_service(Services& services) { services.stream("/etcdserverpb.Watch/Watch", Needs::kPermission, serve_watch); }
+void add_watch_service(Service<WatchParts> service) {
+  service.stream("/etcdserverpb.Watch/Watch", Needs::kPermission, serve_watch);
+}
 
 }  // namespace api

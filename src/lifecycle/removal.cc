@@ -6,31 +6,34 @@
 #include <vector>
 
 #include "cluster/member_client.h"
+#include "cluster/membership.h"
 #include "datadir/auto_start/exclusion.h"
 #include "datadir/auto_start/protocol.h"
 #include "datadir/verdict.h"
+#include "member/consensus.h"
+#include "member/environment.h"
 #include "member/replication/raft_driver.h"
 
 namespace lifecycle {
 namespace {
 
 // A forced start writes its removals into no other member's log.
-bool log_removes_self(member::Node& node) {
-  if (node.membership().is_removed(node.id())) return true;
-  const raft::MemoryLog& log = node.driver().log();
-  const base::Index first = std::max(log.first_index(), node.applied_index() + 1);
+bool log_removes_self(const RemovalParts& parts) {
+  if (parts.membership.is_removed(parts.consensus.id())) return true;
+  const raft::MemoryLog& log = parts.driver.log();
+  const base::Index first = std::max(log.first_index(), parts.consensus.applied_index() + 1);
   std::vector<raft::Entry> entries;
   if (first > log.last_index() || !log.entries(first, log.last_index() + 1, UINT64_MAX, entries)) return false;
-  return std::ranges::any_of(entries, [&node](const raft::Entry& entry) {
+  return std::ranges::any_of(entries, [&parts](const raft::Entry& entry) {
     if (entry.type != raft::EntryType::kConfChange) return false;
     const base::Result<raft::ConfChange> change = raft::decode_conf_change(entry.payload());
-    return change.ok() && change->type == raft::ConfChangeType::kRemoveNode && change->node_id == node.id();
+    return change.ok() && change->type == raft::ConfChangeType::kRemoveNode && change->node_id == parts.consensus.id();
   });
 }
 
-bool is_superseded(member::Node& node) {
+bool is_superseded(const RemovalParts& parts) {
   namespace auto_start = datadir::auto_start;
-  const auto exclusion = datadir::read_verdict(node.environment().files, auto_start::exclusion_path(node.config()));
+  const auto exclusion = datadir::read_verdict(parts.environment.files, auto_start::exclusion_path(parts.config));
   return exclusion && auto_start::parse_exclusion(*exclusion).volume == auto_start::VolumeState::kSuperseded;
 }
 
@@ -52,16 +55,16 @@ bool has_term_of_forced_start(base::Term own, base::Term reported) {
   return reported >= raft::kRestoredTermMin && reported > own + kMissedElectionsMax;
 }
 
-void check_forced_out(member::Node& node, std::function<void(bool is_forced_out)> done) {
-  if (is_superseded(node)) return done(true);
-  const auto& members = node.membership().members();
-  if (log_removes_self(node) || members.size() <= 1) return done(false);
+void check_forced_out(const RemovalParts& parts, std::function<void(bool is_forced_out)> done) {
+  if (is_superseded(parts)) return done(true);
+  const auto& members = parts.membership.members();
+  if (log_removes_self(parts) || members.size() <= 1) return done(false);
   const auto inquiry = std::make_shared<RemovalInquiry>(RemovalInquiry{{}, 0, std::move(done)});
   for (const auto& [id, member] : members) {
     if (!member.is_learner) inquiry->voters.insert(id);
-    if (id != node.id()) ++inquiry->pending;
+    if (id != parts.consensus.id()) ++inquiry->pending;
   }
-  const auto on_answer = [inquiry, term = node.term()](const base::Result<peer::Answer>& answer) {
+  const auto on_answer = [inquiry, term = parts.consensus.term()](const base::Result<peer::Answer>& answer) {
     const auto report = datadir::auto_start::parse_report(answer.ok() ? answer->body : std::string());
     const bool is_forced_out =
         report.ok() && (has_lost_quorum_of(inquiry->voters, report->removed) || has_term_of_forced_start(term, report->term));
@@ -70,7 +73,8 @@ void check_forced_out(member::Node& node, std::function<void(bool is_forced_out)
   peer::Question question;
   question.target = datadir::auto_start::kReportPath;
   for (const auto& [id, member] : members) {
-    if (id != node.id()) node.environment().members->ask(member, question, datadir::auto_start::kReportTimeout, on_answer);
+    if (id != parts.consensus.id())
+      parts.environment.members->ask(member, question, datadir::auto_start::kReportTimeout, on_answer);
   }
 }
 

@@ -8,7 +8,17 @@
 #include <set>
 
 #include "base/ids.h"
-#include "member/node.h"
+
+namespace cluster {
+struct Config;
+class Membership;
+}  // namespace cluster
+
+namespace member {
+class Consensus;
+struct Environment;
+class RaftDriver;
+}  // namespace member
 
 namespace lifecycle {
 
@@ -20,7 +30,15 @@ bool has_lost_quorum_of(const std::set<base::NodeId>& voters, const std::set<bas
 // removed no voter, such as that of a single voter with a learner.
 bool has_term_of_forced_start(base::Term own, base::Term reported);
 
+struct RemovalParts {
+  const cluster::Config& config;
+  const member::Environment& environment;
+  const member::Consensus& consensus;
+  const cluster::Membership& membership;
+  const member::RaftDriver& driver;
+};
+
 // Asks the other members, and calls `done` once. Without an answer, a removal counts as an operator's.
-void check_forced_out(member::Node& node, std::function<void(bool is_forced_out)> done);
+void check_forced_out(const RemovalParts& parts, std::function<void(bool is_forced_out)> done);
 
 }  // namespace lifecycle

@@ -6,7 +6,6 @@
 #include <algorithm>
 #include <utility>
 
-#include "api/services.h"
 #include "backup/live/node_host.h"
 #include "base/bytes.h"
 #include "base/log.h"
@@ -18,6 +17,9 @@
 #include "lifecycle/probes.h"
 #include "lifecycle/removal.h"
 #include "lifecycle/tracing.h"
+#include "lifecycle/wiring.h"
+#include "member/access/access.h"
+#include "member/errors.h"
 #include "member/maintenance/corruption_checker.h"
 #include "member/node_wiring.h"
 #include "member/repair/self_repair.h"
@@ -94,11 +96,11 @@ Event Service::open() {
   }
   if (Status opened = open_node(); !opened.ok()) return event::OpenFailed{opened};
   if (had_log_ && config_.force_new_cluster && !datadir::auto_start::is_enabled(config_)) {
-    datadir::warn_of_running_members(node_->membership(), datadir::make_peer_getter(context_.ports.dial_options()));
+    datadir::warn_of_running_members(node_->components().membership, datadir::make_peer_getter(context_.ports.dial_options()));
   }
-  node_->repair().set_restart([this] { on_repair_due(); });
+  node_->components().repair.set_restart([this] { on_repair_due(); });
   fatal_handler_.emplace([this] { return on_fatal_error(); });
-  if (audit_ != nullptr) audit_->observe(node_->leases());
+  if (audit_ != nullptr) audit_->observe(node_->components().leases);
   if (Status opened = open_backup(); !opened.ok()) return Failure{opened, "cannot open the backup storage"};
   open_frontends();
   file_watch_.emplace(config_, runtime_.loop(), disk_worker_, runtime_.disk());
@@ -185,30 +187,30 @@ Status Service::open_backup() {
     worker.submit(lower_priority, [] {});
     *io_worker = std::make_unique<backup::IoWorker>(worker, std::move(*archive));
   }
-  backup_ = backup::make_scheduler(*node_, std::move(workers));
+  backup_ = backup::make_scheduler(backup_parts(*node_), std::move(workers));
   return {};
 }
 
 void Service::open_frontends() {
+  const member::Components& all = node_->components();
   asio::io_context& home = runtime_.home();
   for (const Ports::Group& group : context_.ports.groups()) {
     // Peer connections run on the core loop with Raft: a thread hop per message would cost more than the I/O.
     const auto loops = group.kind == web::Port::kPeer ? std::vector<asio::io_context*>() : runtime_.net_loops();
     frontends_.push_back({group, std::make_unique<rpc::Server>(home, loops, runtime_.clock(), group.options), nullptr});
   }
-  const auto step = [this](raft::Message message) { return node_->driver().step_snapshot(std::move(message)); };
-  receiver_ =
-      std::make_unique<member::SnapshotReceiver>(home, node_->environment(), config_.snap_dir(), link_->transport(), step);
+  const auto step = [this](raft::Message message) { return node_->components().driver.step_snapshot(std::move(message)); };
+  receiver_ = std::make_unique<member::SnapshotReceiver>(home, all.environment, config_.snap_dir(), link_->transport(), step);
   if (datadir::auto_start::is_enabled(config_)) auto_member_ = member::make_auto_member(*node_);
   peer_port_ = std::make_unique<web::PeerPort>(runtime_.clock(), link_->transport(), receiver_.get(), auto_member_.get());
-  pages_ = std::make_unique<web::Pages>(home, *node_, config_);
-  recorder_ = std::make_unique<member::HistoryRecorder>(*node_, history_);
-  history_pages_ = std::make_unique<web::HistoryPages>(*node_, *recorder_);
+  pages_ = make_pages(home, *node_);
+  recorder_ = std::make_unique<member::HistoryRecorder>(recorder_parts(*node_), history_);
+  history_pages_ = std::make_unique<web::HistoryPages>(all.environment, all.membership, *recorder_);
   metrics_.registry.before_expose([this] {
     uint64_t tasks = calls_.calls_in_flight();
     for (const Frontend& frontend : frontends_) tasks += frontend.server->stats().connections;
     metrics_.tasks.set(static_cast<double>(tasks));
-    auth_revision_.set(static_cast<double>(node_->access().store().revision()));
+    auth_revision_.set(static_cast<double>(node_->components().access.store().revision()));
   });
 }
 
@@ -216,7 +218,7 @@ void Service::open_frontends() {
 Event Service::check_initially() {
   Status checked;
   runtime_.loop().post([this, &checked] {
-    node_->corruption_checker().check_initially([this, &checked](const Status& status) {
+    node_->components().corruption_checker.check_initially([this, &checked](const Status& status) {
       checked = status;
       if (!result_) runtime_.stop();  // Otherwise the member is closing, which ends the loop.
     });
@@ -225,7 +227,7 @@ Event Service::check_initially() {
   if (result_) return *result_;
   if (checked.ok()) return event::Done();
   base::log::error("checkInitialHashKV failed", {{"error", checked}});
-  if (node_->repair().is_due()) return event::Damaged{node_->repair().verdict()};
+  if (node_->components().repair.is_due()) return event::Damaged{node_->components().repair.verdict()};
   return Failure{checked};
 }
 
@@ -285,8 +287,7 @@ void Service::serve_ports(Frontend& frontend) {
   if (std::exchange(frontend.is_serving, true)) return;
   const Ports::Group& group = frontend.group;
   if (group.kind == web::Port::kClient) {  // Also on HTTP-only ports: the JSON gateway calls the services.
-    api::Services services(*frontend.server, *node_, audit_ == nullptr ? nullptr : &audit_->log(), tracer_.get());
-    api::add_all_services(services);
+    add_services(*frontend.server, *node_, audit_ == nullptr ? nullptr : &audit_->log(), tracer_.get());
     calls_.observe(*frontend.server, pages_->recent_requests());
   }
   if (group.options.serve_http) add_http_handler(frontend);
@@ -309,7 +310,8 @@ void Service::add_http_handler(Frontend& frontend) {
     if (config_.enable_grpc_gateway) site.gateway = gateway;
     if (config_.enable_console) site.console = std::make_unique<web::Console>(gateway, server.local(), *history_pages_);
   }
-  if (kind == web::Port::kClient && config_.enable_rest) site.rest = std::make_unique<web::Rest>(home, server.local(), *node_);
+  if (kind == web::Port::kClient && config_.enable_rest)
+    site.rest = std::make_unique<web::Rest>(home, server.local(), rest_parts(*node_));
   server.set_http_handler([this, kind, &site](std::shared_ptr<rpc::HttpCall> call) {
     if (kind == web::Port::kPeer && peer_port_->serve(call)) return;
     if (kind == web::Port::kPeer && member::serve_repair_snapshot(runtime_.home(), *node_, call)) return;
@@ -350,14 +352,14 @@ void Service::on_stop_request() {
 void Service::on_repair_due() {
   if (result_) return;
   base::log::warn("restarting for a repair", {{"local-member-id", base::hex(node_->id().value())}});
-  hand_over_and_close(event::Damaged{node_->repair().verdict()});
+  hand_over_and_close(event::Damaged{node_->components().repair.verdict()});
 }
 
 // Runs in the middle of the task that failed, so the member is closed in a later turn.
 bool Service::on_fatal_error() {
   if (is_halted_) return true;
-  if (!node_->repair().is_due()) return false;
-  halt_and_close(event::Damaged{node_->repair().verdict()});
+  if (!node_->components().repair.is_due()) return false;
+  halt_and_close(event::Damaged{node_->components().repair.verdict()});
   return true;
 }
 
@@ -366,7 +368,7 @@ void Service::on_files_lost(const FileWatch::Loss& loss) {
   base::log::error("the member's files are gone; it stops serving", {{"error", loss.error}});
   // The files that took their place are not this member's to judge.
   if (loss.is_replaced) return halt_and_close(Failure{loss.error, "the data directory is gone"});
-  halt_and_close(event::FilesLost{loss.error, node_->membership().members().size() > 1});
+  halt_and_close(event::FilesLost{loss.error, node_->components().membership.members().size() > 1});
 }
 
 void Service::on_removed() {
@@ -379,14 +381,14 @@ void Service::on_removed() {
     result_ = event::Removed{is_forced_out};
     close();
   };
-  auto_member_ != nullptr ? check_forced_out(*node_, on_checked) : on_checked(false);
+  auto_member_ != nullptr ? check_forced_out(removal_parts(*node_), on_checked) : on_checked(false);
 }
 
 // Clients are served during the handover; their requests go to the new leader.
 void Service::hand_over_and_close(Event result) {
   if (result_) return;
   result_ = std::move(result);
-  node_->reconfiguration().hand_over([this](const Status& done) {
+  node_->components().reconfiguration.hand_over([this](const Status& done) {
     if (!done.ok()) {
       base::log::warn("leadership transfer failed", {{"local-member-id", base::hex(node_->id().value())}, {"error", done}});
     }
@@ -399,10 +401,10 @@ void Service::halt_and_close(Event result) {
   is_halted_ = true;
   if (!result_) result_ = std::move(result);
   runtime_.loop().post([this] {
-    if (node_->health().failure().ok()) node_->health().fail(member::errors::stopped());
+    if (node_->components().health.failure().ok()) node_->components().health.fail(member::errors::stopped());
     stop_transport([] {});
-    node_->turns().add([] {});  // The aborted task may have been the one that schedules the next turn.
-    end_after(kStopTimeout);    // An aborted task may never finish what the stop waits for.
+    node_->components().turns.add([] {});  // The aborted task may have been the one that schedules the next turn.
+    end_after(kStopTimeout);               // An aborted task may never finish what the stop waits for.
     close();
   });
 }
@@ -462,7 +464,7 @@ void Service::end_after(base::Duration timeout) {
 }
 
 bool Service::may_be_downgraded() const {
-  const auto cluster = datadir::parse_minor_version(node_->membership().cluster_version());
+  const auto cluster = datadir::parse_minor_version(node_->components().membership.cluster_version());
   return !is_halted_ && cluster.has_value() && *cluster < *datadir::parse_minor_version(cluster::kVersion);
 }
 

@@ -235,6 +235,7 @@ Status Node::recover(datadir::DataDir& data) {
 
   // 4. The log: entries after the applied index are applied again.
   create_replication();
+  list_components();
   return driver_->start(data, applied, commits_.term(), *members);
 }
 
@@ -467,11 +468,6 @@ void Node::read_when_confirmed(std::unique_ptr<Reader> reader, bool is_confirmed
   driver_->wake();
 }
 
-Status Node::serializable_read_check() const {
-  if (stopping_) return errors::stopped();
-  return {};
-}
-
 // Ends each turn of the driver: runs confirmed reads, starts the next ReadIndex round, and schedules the next commit.
 void Node::after_turn() {
   // A single voter need not wait for an election timeout.
@@ -499,7 +495,6 @@ LeaseId Node::new_lease_id() {
 NodeId Node::leader() const { return driver_->leader(); }
 Term Node::term() const { return driver_->term(); }
 Index Node::committed_index() const { return driver_->committed(); }
-std::string Node::raft_status_json() const { return driver_->status_json(); }
 Index Node::applied_index() const { return driver_->applied(); }
 
 // --- the engine's commits ---------------------------------------------------------------------------------------------------
@@ -653,8 +648,6 @@ void Node::report_if_ready() {
   if (published_ && on_ready_ != nullptr && !membership_.cluster_version().empty()) std::exchange(on_ready_, nullptr)();
 }
 
-const std::string& Node::storage_version() const { return versions_->storage_version(); }
-
 // --- maintenance ---
 
 // The code is Unavailable, so that clients retry on another member.
@@ -675,7 +668,6 @@ void Node::on_compacted() {
   value_log_gc_.on_rows_erased();
 }
 
-int64_t Node::quota_bytes() const { return quota_->limit_bytes(); }
 uint64_t Node::db_size_bytes() const { return engine_->size_bytes() + backend_.pending_row_bytes(); }
 // Estimates the size after a defragmentation from the index. The rest is garbage that LevelDB has not dropped yet.
 uint64_t Node::db_size_in_use_bytes() const {
@@ -726,16 +718,16 @@ std::string Node::metrics_text() {
   metrics.compact_revision.set(static_cast<double>(store_->compact_revision()));
   metrics.db_total_size.set(static_cast<double>(db_size_bytes()));
   metrics.db_total_size_in_use.set(static_cast<double>(db_size_in_use_bytes()));
-  const size_t long_reads = usage_scans + read_slots_.reads.used() + read_slots_.open_responses;
+  const size_t long_reads = read_slots_.usage_scans + read_slots_.reads.used() + read_slots_.open_responses;
   metrics.db_open_read_transactions.set(static_cast<double>(1 + long_reads));  // As in etcd, one is always open.
   watchers_->refresh_metrics();
   admission_->refresh_metrics();
   metrics.known_peers.clear();
-  for (const auto& [member, ignored] : membership().members()) {
+  for (const auto& [member, ignored] : membership_.members()) {
     metrics.known_peers.with({base::hex(id().value()), base::hex(member.value())}).set(1);
   }
   metrics.is_learner.set(is_learner() ? 1 : 0);
-  metrics.quota_backend_bytes.set(static_cast<double>(quota_bytes()));
+  metrics.quota_backend_bytes.set(static_cast<double>(quota_->limit_bytes()));
   refresh_quota_metrics(*prefix_quotas_, metrics);
   metrics.proposals_committed.set(static_cast<double>(committed_index().value()));
   metrics.proposals_applied.set(static_cast<double>(applied_index().value()));

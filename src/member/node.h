@@ -9,6 +9,7 @@
 
 #include <functional>
 #include <memory>
+#include <optional>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -74,6 +75,45 @@ inline constexpr size_t kReadsMax = 500'000;
 // A membership change waits as long as its client does, but no longer than this.
 inline constexpr auto kConfChangeWaitMax = std::chrono::hours(1);
 
+// The components of a Node, from which the Parts of everything outside it are filled. Nothing keeps this struct or takes it
+// instead of its own Parts.
+struct Components {
+  const cluster::Config& config;
+  const Environment& environment;
+  Consensus& consensus;
+  const cluster::Membership& membership;
+  const Alarms& alarms;
+  storage::Backend& backend;
+  mvcc::Store& store;
+  cluster::V2Store& v2_store;
+  Access& access;
+  Leases& leases;
+  Watchers& watchers;
+  LeaderGuard& leader_guard;
+  Admission& admission;
+  Turns& turns;
+  ReadSlots& read_slots;
+  ReadPool& read_pool;
+  Applier& applier;
+  AppliedChecksums& checksums;
+  EngineCommits& commits;
+  RaftDriver& driver;
+  Reconfiguration& reconfiguration;
+  Maintainer& maintainer;
+  Defragmenter& defragmenter;
+  Quota& quota;
+  QuotaTable& prefix_quotas;
+  DivergenceMonitor& divergence;
+  CorruptionChecker& corruption_checker;
+  VersionMonitor& versions;
+  ReleaseMonitor& releases;
+  Health& health;
+  SelfRepair& repair;
+  DiskLiveness& disk_liveness;
+  FitnessCheck& fitness;
+  LeaderPriority& leader_priority;
+};
+
 class Node final : public Consensus {
  public:
   // Reads all state back into memory (store, members, alarms). REQUIRES: data from open_data_dir.
@@ -117,59 +157,11 @@ class Node final : public Consensus {
   // For a request that is valid only in the leader's current term: it is never forwarded or queued. It is refused at once
   // unless this member leads and is not transferring the leadership.
   void propose_in_term(wire::Op op, const google::protobuf::Message& message, Done done);
-  base::Status serializable_read_check() const;
-  wire::ResponseHeader header() const { return header(store().current_revision()); }
 
-  // --- state ---
-  const cluster::Config& config() const { return config_; }
-  const Environment& environment() const { return environment_; }
-  Metrics& metrics() const { return environment_.metrics; }
+  // --- for the wiring and tests ---
+  const Components& components() const { return *components_; }
   std::string metrics_text();
-  const cluster::Membership& membership() const { return membership_; }
-  const Alarms& alarms() const { return alarms_; }
-  Applier& applier() { return *applier_; }
-  mvcc::Store& store() { return *store_; }
-  const mvcc::Store& store() const { return *store_; }
-  storage::Backend& backend() { return backend_; }
-  const storage::Backend& backend() const { return backend_; }
-  Maintainer& maintainer() { return *maintainer_; }
-  Defragmenter& defragmenter() { return *defragmenter_; }
-  IndexKeeper& index() { return *index_; }
-  Health& health() { return health_; }
-  const Health& health() const { return health_; }
-  SelfRepair& repair() { return *repair_; }
-  DiskLiveness& disk_liveness() const { return *disk_liveness_; }
-  Quota& quota() { return *quota_; }
-  QuotaTable& prefix_quotas() { return *prefix_quotas_; }
-  AppliedChecksums& checksums() { return checksums_; }
-  DivergenceMonitor& divergence() { return *divergence_; }
-  const DivergenceMonitor& divergence() const { return *divergence_; }
-  // Exports use commits().applied_view(), which must be released before the node is. REQUIRES: !is_mid_entry().
-  EngineCommits& commits() { return commits_; }
-  Watchers& watchers() { return *watchers_; }
-  RaftDriver& driver() { return *driver_; }
-  Reconfiguration& reconfiguration() { return *reconfiguration_; }
-  FitnessCheck& fitness() { return *fitness_; }
-  LeaderPriority& leader_priority() { return *leader_priority_; }
-  Leases& leases() { return *leases_; }
-  CorruptionChecker& corruption_checker() { return *corruption_checker_; }
-  LeaderGuard& leader_guard() { return *leader_guard_; }
-  Admission& admission() { return *admission_; }
-  Access& access() { return *access_; }
-  const Access& access() const { return *access_; }
-  VersionMonitor& versions() { return *versions_; }
-  ReleaseMonitor& releases() { return *releases_; }
-  cluster::V2Store& v2_store() { return *v2_store_; }
-  size_t usage_scans = 0;  // usage scans in progress
-  Turns& turns() { return turns_; }
-  ReadPool& read_pool() { return read_pool_; }
-  ReadSlots& read_slots() { return read_slots_; }
-
-  const std::string& cluster_version() const { return membership_.cluster_version(); }
-  const std::string& storage_version() const;
-  int64_t quota_bytes() const;           // as Status shows it; the default filled in
-  std::string raft_status_json() const;  // as /debug/vars shows it
-  uint64_t db_size_bytes() const;        // the engine plus the uncommitted batch
+  uint64_t db_size_bytes() const;  // the engine plus the uncommitted batch
   uint64_t db_size_in_use_bytes() const;
   // Ends each turn of the Raft driver.
   void after_turn();
@@ -187,6 +179,7 @@ class Node final : public Consensus {
   void create_maintenance();
   void create_repair(const datadir::DataDir& data);
   void create_replication();
+  void list_components();
 
   // --- for the Applier, in node_apply.cc ---
   base::Status check_permissions(const wire::InternalRequest& request) const;
@@ -209,6 +202,7 @@ class Node final : public Consensus {
   base::Result<StorePosition> swap_images(Images& images);
   void on_installed();
 
+  Metrics& metrics() const { return environment_.metrics; }
   void continue_shutdown();
   void read_when_confirmed(std::unique_ptr<Reader> reader, bool is_confirmed);
   // Which unknown fields of a request may enter the log at the cluster's version.
@@ -278,6 +272,7 @@ class Node final : public Consensus {
 
   EngineCommits commits_{commit_parts()};
   SnapshotInstallation installation_{installation_parts()};
+  std::optional<Components> components_;  // set once all exist
 
   base::TimerId tick_timer_ = base::kNoTimer;
   base::Instant next_tick_{};

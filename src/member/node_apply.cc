@@ -34,7 +34,7 @@ Outcome Node::apply_lease_request(const wire::InternalRequest& request) {
 }
 
 void Node::apply_cluster_version(base::Index index, const std::string& version) {
-  const std::string before = cluster_version();
+  const std::string before = membership_.cluster_version();
   if (!versions_->adopt(version)) return;
   leases_->on_cluster_version();
   if (datadir::parse_minor_version(version) < datadir::parse_minor_version(before)) {
@@ -76,7 +76,8 @@ void Node::on_request_applied(AppliedEntry&& entry, std::unique_ptr<Waiter> wait
     prefix_quotas_->on_applied(request.op, request.body);
     quota_->on_applied(request.op, request.body);
   }
-  if (entry.took > config_.warning_apply_duration || entry.failed) log_applied(config_, metrics(), header(), entry);
+  if (entry.took > config_.warning_apply_duration || entry.failed)
+    log_applied(config_, metrics(), header(store_->current_revision()), entry);
   if (waiter == nullptr) return;
   if (entry.failed && entry.outcome.status == auth::errors::old_revision()) {
     // Another user's permissions changed in the meantime. Every member skipped the entry, so it is safe to propose it again.

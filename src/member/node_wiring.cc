@@ -289,38 +289,77 @@ void Node::create_replication() {
   leader_priority_ = std::make_unique<LeaderPriority>(config_, environment_.loop.clock(), membership_, *driver_, *fitness_);
 }
 
+void Node::list_components() {
+  components_.emplace(Components{.config = config_,
+                                 .environment = environment_,
+                                 .consensus = *this,
+                                 .membership = membership_,
+                                 .alarms = alarms_,
+                                 .backend = backend_,
+                                 .store = *store_,
+                                 .v2_store = *v2_store_,
+                                 .access = *access_,
+                                 .leases = *leases_,
+                                 .watchers = *watchers_,
+                                 .leader_guard = *leader_guard_,
+                                 .admission = *admission_,
+                                 .turns = turns_,
+                                 .read_slots = read_slots_,
+                                 .read_pool = read_pool_,
+                                 .applier = *applier_,
+                                 .checksums = checksums_,
+                                 .commits = commits_,
+                                 .driver = *driver_,
+                                 .reconfiguration = *reconfiguration_,
+                                 .maintainer = *maintainer_,
+                                 .defragmenter = *defragmenter_,
+                                 .quota = *quota_,
+                                 .prefix_quotas = *prefix_quotas_,
+                                 .divergence = *divergence_,
+                                 .corruption_checker = *corruption_checker_,
+                                 .versions = *versions_,
+                                 .releases = *releases_,
+                                 .health = health_,
+                                 .repair = *repair_,
+                                 .disk_liveness = *disk_liveness_,
+                                 .fitness = *fitness_,
+                                 .leader_priority = *leader_priority_});
+}
+
 // --- components that others own ---
 
-std::shared_ptr<WatchSession> make_watch_session(Node& node, std::shared_ptr<rpc::ServerStream> stream, Caller caller) {
-  WatchSession::Parts parts{.config = node.config(),
-                            .environment = node.environment(),
-                            .store = node.store(),
-                            .watchers = node.watchers(),
-                            .access = node.access(),
-                            .turns = node.turns(),
-                            .consensus = node};
-  return std::make_shared<WatchSession>(std::move(parts), std::move(stream), std::move(caller));
+WatchSession::Parts watch_session_parts(const Node& node) {
+  const Components& all = node.components();
+  return {.config = all.config,
+          .environment = all.environment,
+          .store = all.store,
+          .watchers = all.watchers,
+          .access = all.access,
+          .turns = all.turns,
+          .consensus = all.consensus};
 }
 
 std::unique_ptr<AutoMember> make_auto_member(Node& node) {
-  AutoMember::Parts parts{.config = node.config(),
-                          .environment = node.environment(),
-                          .membership = node.membership(),
-                          .health = node.health(),
-                          .driver = node.driver(),
-                          .reconfiguration = node.reconfiguration(),
+  const Components& all = node.components();
+  AutoMember::Parts parts{.config = all.config,
+                          .environment = all.environment,
+                          .membership = all.membership,
+                          .health = all.health,
+                          .driver = all.driver,
+                          .reconfiguration = all.reconfiguration,
                           .consensus = node,
                           .leave = [&node] { node.on_removed(base::Duration(0)); }};
   return std::make_unique<AutoMember>(std::move(parts));
 }
 
 bool serve_repair_snapshot(asio::io_context& loop, Node& node, const std::shared_ptr<rpc::HttpCall>& call) {
-  const DonorParts parts{.environment = node.environment(),
-                         .membership = node.membership(),
-                         .alarms = node.alarms(),
-                         .health = node.health(),
-                         .divergence = node.divergence(),
-                         .maintainer = node.maintainer(),
+  const Components& all = node.components();
+  const DonorParts parts{.environment = all.environment,
+                         .membership = all.membership,
+                         .alarms = all.alarms,
+                         .health = all.health,
+                         .divergence = all.divergence,
+                         .maintainer = all.maintainer,
                          .consensus = node};
   return donate_snapshot(loop, parts, call);
 }

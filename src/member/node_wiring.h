@@ -12,7 +12,7 @@ namespace member {
 
 class Node;
 
-std::shared_ptr<WatchSession> make_watch_session(Node& node, std::shared_ptr<rpc::ServerStream> stream, Caller caller);
+WatchSession::Parts watch_session_parts(const Node& node);
 std::unique_ptr<AutoMember> make_auto_member(Node& node);
 // donate_snapshot() for this node, which must live as long as `loop` runs.
 bool serve_repair_snapshot(asio::io_context& loop, Node& node, const std::shared_ptr<rpc::HttpCall>& call);

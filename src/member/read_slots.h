@@ -79,6 +79,7 @@ struct ReadSlots {
   SlotPool sorts;             // kLargeInput and kLargeOutput, until the pairs are sorted
   SlotPool whole_values;      // while REST collects a long value, which it needs whole to choose its encoding
   size_t open_responses = 0;  // that are being streamed; they need no slot
+  size_t usage_scans = 0;     // in progress; they need no slot either
 };
 
 }  // namespace member

@@ -5,7 +5,6 @@
 
 #include "base/bytes.h"
 #include "member/access/access.h"
-#include "member/node.h"
 #include "member/operations/fitness_check.h"
 #include "member/operations/quorum_check.h"
 
@@ -35,18 +34,18 @@ rpc::HttpResponse can_stop_verdict(const base::Result<browsepb::FitnessResponse>
 
 }  // namespace
 
-void serve_can_stop(member::Node& node, const Target& target, std::function<void(rpc::HttpResponse)> respond) {
+void serve_can_stop(base::NodeId self, const member::Access& access, member::FitnessCheck& fitness, const Target& target,
+                    std::function<void(rpc::HttpResponse)> respond) {
   // A misspelled parameter must not yield the answer for another member.
   if (!target.raw_query.empty() && (target.query.size() != 1 || !target.has("member"))) {
     return respond(can_stop_response(400, member::cannot_stop_json("the only parameter is member=ID or member=NAME")));
   }
-  const std::string name = target.has("member") ? std::string(target.value("member")) : base::hex(node.id().value());
+  const std::string name = target.has("member") ? std::string(target.value("member")) : base::hex(self.value());
   // The page needs no login, and the details contain addresses.
-  const bool with_details = !node.access().enabled();
-  node.fitness().survey(
-      [name, with_details, respond = std::move(respond)](const base::Result<browsepb::FitnessResponse>& cluster) {
-        respond(can_stop_verdict(cluster, name, with_details));
-      });
+  const bool with_details = !access.enabled();
+  fitness.survey([name, with_details, respond = std::move(respond)](const base::Result<browsepb::FitnessResponse>& cluster) {
+    respond(can_stop_verdict(cluster, name, with_details));
+  });
 }
 
 }  // namespace web

@@ -5,17 +5,20 @@
 #include <functional>
 #include <string_view>
 
+#include "base/ids.h"
 #include "rpc/server.h"
 #include "web/http_access.h"
 
 namespace member {
-class Node;
+class Access;
+class FitnessCheck;
 }  // namespace member
 
 namespace web {
 
 inline constexpr std::string_view kCanStopPage = "/health/can-stop";
 
-void serve_can_stop(member::Node& node, const Target& target, std::function<void(rpc::HttpResponse)> respond);
+void serve_can_stop(base::NodeId self, const member::Access& access, member::FitnessCheck& fitness, const Target& target,
+                    std::function<void(rpc::HttpResponse)> respond);
 
 }  // namespace web

@@ -4,8 +4,9 @@
 
 #include "browse.pb.h"
 #include "member/access/access.h"
+#include "member/consensus.h"
+#include "member/environment.h"
 #include "member/metrics.h"
-#include "member/node.h"
 #include "member/observe/state_report.h"
 #include "web/http_access.h"
 #include "wire/json.h"
@@ -44,21 +45,21 @@ rpc::HttpResponse report_response(const browsepb::MembersResponse& report) {
 
 }  // namespace
 
-HealthMonitor::HealthMonitor(member::Node& node)
-    : node_(node),
-      findings_(node.metrics().registry, "etcd_server_health_finding",
+HealthMonitor::HealthMonitor(const member::ReportParts& parts)
+    : parts_(parts),
+      findings_(parts.environment.metrics.registry, "etcd_server_health_finding",
                 "1 for each problem that this member sees in the cluster; etcdctl doctor explains it.",
                 {"check", "member", "severity"}),
-      failures_tolerated_(node.metrics().registry, "etcd_server_failures_tolerated",
+      failures_tolerated_(parts.environment.metrics.registry, "etcd_server_failures_tolerated",
                           "How many more voters may fail, as this member sees it; -1 if the cluster cannot commit.", {}) {}
 
 void HealthMonitor::on_scrape() {
-  if (!started_ || node_.environment().loop.clock().now() - *started_ >= kAssessmentIntervalMin) assess();
+  if (!started_ || parts_.environment.loop.clock().now() - *started_ >= kAssessmentIntervalMin) assess();
 }
 
 void HealthMonitor::serve_report(std::function<void(rpc::HttpResponse)> respond) {
-  if (node_.stopping()) return respond(plain_error(503, "the member is stopping"));
-  if (node_.access().enabled() && node_.leader() != base::kNoNode) {
+  if (parts_.consensus.stopping()) return respond(plain_error(503, "the member is stopping"));
+  if (parts_.access.enabled() && parts_.consensus.leader() != base::kNoNode) {
     return respond(plain_error(401, "authentication is on: log in and use /v3/browse/members"));
   }
   if (waiting_.size() >= kReportsWaitingMax) return respond(plain_error(429, "too many health reports are pending"));
@@ -67,10 +68,10 @@ void HealthMonitor::serve_report(std::function<void(rpc::HttpResponse)> respond)
 }
 
 void HealthMonitor::assess() {
-  if (running_ || node_.stopping()) return;
+  if (running_ || parts_.consensus.stopping()) return;
   running_ = true;
-  started_ = node_.environment().loop.clock().now();
-  member::collect_states(node_, /*compare_data=*/false, [weak = weak_from_this()](std::vector<browsepb::MemberState> states) {
+  started_ = parts_.environment.loop.clock().now();
+  member::collect_states(parts_, /*compare_data=*/false, [weak = weak_from_this()](std::vector<browsepb::MemberState> states) {
     if (const std::shared_ptr<HealthMonitor> self = weak.lock()) self->publish(std::move(states));
   });
 }
@@ -78,20 +79,20 @@ void HealthMonitor::assess() {
 void HealthMonitor::publish(std::vector<browsepb::MemberState> states) {
   running_ = false;
   const auto waiting = std::exchange(waiting_, {});
-  if (node_.stopping()) {
+  if (parts_.consensus.stopping()) {
     for (const auto& respond : waiting) respond(plain_error(503, "the member is stopping"));
     return;
   }
-  browsepb::MembersResponse report = member::make_members_response(node_, states);
+  browsepb::MembersResponse report = member::make_members_response(parts_, states);
   findings_.clear();
   for (const browsepb::Finding& finding : report.health().findings()) {
     findings_.with({finding.check(), finding.where(), finding.severity()}).set(1);
   }
   failures_tolerated_.with({}).set(report.health().failures_tolerated());
   if (waiting.empty()) return;
-  if (node_.access().enabled()) {
+  if (parts_.access.enabled()) {
     for (browsepb::MemberState& state : states) state = connectivity_of(state);
-    report = member::make_members_response(node_, std::move(states));
+    report = member::make_members_response(parts_, std::move(states));
     report.mutable_header()->clear_revision();
     report.set_auth_enabled(true);
   }

@@ -67,10 +67,11 @@ void HistoryPages::serve_cluster(rpc::LocalCalls& services, const std::shared_pt
     if (!answer.status.ok()) return respond(history_error(answer.status));
     if (collections_ >= kCollectionsMax) return respond(plain_error(429, "too many requests for the history are pending"));
     ++collections_;
-    member::collect_history(node_, recorder_, seconds, [this, respond](const historypb::ClusterHistory& history) {
-      --collections_;
-      respond(history_response(history));
-    });
+    member::collect_history(environment_, membership_, recorder_, seconds,
+                            [this, respond](const historypb::ClusterHistory& history) {
+                              --collections_;
+                              respond(history_response(history));
+                            });
   };
   browsepb::MembersRequest check;
   check.set_caller_only(true);

@@ -9,9 +9,13 @@
 #include "rpc/server.h"
 #include "web/http_access.h"
 
+namespace cluster {
+class Membership;
+}
+
 namespace member {
 class HistoryRecorder;
-class Node;
+struct Environment;
 }  // namespace member
 
 namespace web {
@@ -20,8 +24,9 @@ class HistoryPages {
  public:
   static constexpr size_t kCollectionsMax = 32;  // in progress; further requests get 429
 
-  // Both outlive this, and this outlives the calls.
-  HistoryPages(member::Node& node, member::HistoryRecorder& recorder) : node_(node), recorder_(recorder) {}
+  // The arguments outlive this, and this outlives the calls.
+  HistoryPages(const member::Environment& environment, const cluster::Membership& membership, member::HistoryRecorder& recorder)
+      : environment_(environment), membership_(membership), recorder_(recorder) {}
 
   // Returns false, without responding, if the call is not for member::kHistoryPage.
   bool serve_peer(const std::shared_ptr<rpc::HttpCall>& call);
@@ -31,7 +36,8 @@ class HistoryPages {
                      const rpc::Metadata& headers);
 
  private:
-  member::Node& node_;
+  const member::Environment& environment_;
+  const cluster::Membership& membership_;
   member::HistoryRecorder& recorder_;
   size_t collections_ = 0;
 };

@@ -10,11 +10,14 @@
 #include "base/json/document.h"
 #include "base/json/writer.h"
 #include "base/log.h"
+#include "cluster/membership.h"
 #include "member/access/access.h"
 #include "member/backup_service.h"
+#include "member/consensus.h"
+#include "member/environment.h"
 #include "member/errors.h"
+#include "member/maintenance/divergence_monitor.h"
 #include "member/maintenance/maintainer.h"
-#include "member/node.h"
 #include "member/observe/state_report.h"
 #include "member/operations/fitness_check.h"
 #include "member/operations/leader_priority.h"
@@ -34,18 +37,18 @@ constexpr std::string_view kPromotePrefix = "/members/promote/";
 constexpr base::Duration kMembersWaitMax = std::chrono::milliseconds(700);
 
 // Every response carries the cluster id, except for a rejected method or hash request.
-void send_response(member::Node& node, rpc::HttpCall& call, int status, std::string_view type, std::string body) {
+void send_response(const MemberPageParts& parts, rpc::HttpCall& call, int status, std::string_view type, std::string body) {
   rpc::HttpResponse response;
   response.status = status;
   response.headers.add("Content-Type", std::string(type));
   if (status >= 400) response.headers.add("X-Content-Type-Options", "nosniff");
-  response.headers.add("X-Etcd-Cluster-ID", base::hex(node.membership().cluster_id()));
+  response.headers.add("X-Etcd-Cluster-ID", base::hex(parts.membership.cluster_id()));
   response.body = std::move(body);
   call.finish(std::move(response));
 }
 
-void send_error(member::Node& node, rpc::HttpCall& call, int status, std::string_view text) {
-  send_response(node, call, status, "text/plain; charset=utf-8", std::string(text) + "\n");
+void send_error(const MemberPageParts& parts, rpc::HttpCall& call, int status, std::string_view text) {
+  send_response(parts, call, status, "text/plain; charset=utf-8", std::string(text) + "\n");
 }
 
 void send_error_without_cluster_id(rpc::HttpCall& call, int status, std::string_view text) {
@@ -59,24 +62,24 @@ bool require_method(rpc::HttpCall& call, std::string_view method) {
   return false;
 }
 
-std::string members_json(const member::Node& node) {
+std::string members_json(const MemberPageParts& parts) {
   std::string out = "[";
-  for (const auto& [id, member] : node.membership().members()) out += (out.size() > 1 ? "," : "") + member_json(member);
+  for (const auto& [id, member] : parts.membership.members()) out += (out.size() > 1 ? "," : "") + member_json(member);
   return out + "]";
 }
 
 // Whether a member may give out its list although no leader confirms it. A voter that was added but has never started may be
 // what the cluster needs for a quorum, as when a single member grows to two, and it cannot start without the list.
-bool needs_no_confirmation(const member::Node& node) {
-  const cluster::Membership& membership = node.membership();
-  const peer::Transport* peers = node.environment().peers;
+bool needs_no_confirmation(const MemberPageParts& parts) {
+  const cluster::Membership& membership = parts.membership;
+  const peer::Transport* peers = parts.environment.peers;
   size_t available = 0;
   bool any_unstarted = false;
   for (const auto& [id, member] : membership.members()) {
     if (member.is_learner) continue;
     const bool unstarted = member.name.empty();
     any_unstarted = any_unstarted || unstarted;
-    if (id == node.id() || unstarted || (peers != nullptr && peers->reaches(id))) ++available;
+    if (id == parts.consensus.id() || unstarted || (peers != nullptr && peers->reaches(id))) ++available;
   }
   return available > membership.voter_count() / 2 && (any_unstarted || membership.voter_count() == 1);
 }
@@ -84,40 +87,40 @@ bool needs_no_confirmation(const member::Node& node) {
 // A joining member exits if the list does not name it, so the list is read linearizably. If that fails, the answer is an error
 // and the joiner asks the next member. The error carries the last known list in a form that etcd does not accept as one: our
 // own members use it to find out that they have run before and lost their data.
-void serve_members(member::Node& node, const Call& call) {
+void serve_members(const MemberPageParts& parts, const Call& call) {
   if (!require_method(*call, "GET")) return;
-  const auto reply = [&node, call, answered = std::make_shared<bool>(false)](bool confirmed) {
+  const auto reply = [&parts, call, answered = std::make_shared<bool>(false)](bool confirmed) {
     if (std::exchange(*answered, true)) return;
-    const std::string list = members_json(node);
-    if (confirmed || needs_no_confirmation(node)) return send_response(node, *call, 200, "application/json", list + "\n");
-    send_response(node, *call, 503, "application/json",
+    const std::string list = members_json(parts);
+    if (confirmed || needs_no_confirmation(parts)) return send_response(parts, *call, 200, "application/json", list + "\n");
+    send_response(parts, *call, 503, "application/json",
                   R"({"error":"etcdserver: no leader has confirmed the member list","lastKnownMembers":)" + list + "}\n");
   };
-  if (node.leader() == base::kNoNode && needs_no_confirmation(node)) return reply(false);
-  node.environment().loop.after(kMembersWaitMax, [reply] { reply(false); });
-  node.linearizable_barrier([reply](const Status& read) { reply(read.ok()); });
+  if (parts.consensus.leader() == base::kNoNode && needs_no_confirmation(parts)) return reply(false);
+  parts.environment.loop.after(kMembersWaitMax, [reply] { reply(false); });
+  parts.consensus.linearizable_barrier([reply](const Status& read) { reply(read.ok()); });
 }
 
 // A former leader forwards the request to the current one, as it does for its own clients.
-void promote(member::Node& node, const Call& call, uint64_t id, const std::string& token) {
-  node.reconfiguration().promote(base::NodeId(id), token, [&node, call, id](const Status& result) {
-    if (result.ok()) return send_response(node, *call, 200, "application/json", members_json(node) + "\n");
+void promote(const MemberPageParts& parts, const Call& call, uint64_t id, const std::string& token) {
+  parts.reconfiguration.promote(base::NodeId(id), token, [&parts, call, id](const Status& result) {
+    if (result.ok()) return send_response(parts, *call, 200, "application/json", members_json(parts) + "\n");
     base::log::warn("failed to promote a member", {{"member-id", base::hex(id)}, {"error", result}});
-    if (result == member::errors::member_not_found()) return send_error(node, *call, 404, "membership: ID not found");
+    if (result == member::errors::member_not_found()) return send_error(parts, *call, 404, "membership: ID not found");
     if (result == member::errors::member_not_learner())
-      return send_error(node, *call, 412, member::errors::member_not_learner_inside().text());
-    if (result == member::errors::learner_not_ready()) return send_error(node, *call, 412, result.text());
-    if (result == member::errors::timeout()) return send_error(node, *call, 408, result.text());
-    send_response(node, *call, 500, "application/json", "{\"message\":\"Internal Server Error\"}");
+      return send_error(parts, *call, 412, member::errors::member_not_learner_inside().text());
+    if (result == member::errors::learner_not_ready()) return send_error(parts, *call, 412, result.text());
+    if (result == member::errors::timeout()) return send_error(parts, *call, 408, result.text());
+    send_response(parts, *call, 500, "application/json", "{\"message\":\"Internal Server Error\"}");
   });
 }
 
-void serve_promotion(member::Node& node, const Call& call, std::string_view id_text) {
+void serve_promotion(const MemberPageParts& parts, const Call& call, std::string_view id_text) {
   if (!require_method(*call, "POST")) return;
   uint64_t id = 0;
   const auto [end, error] = std::from_chars(id_text.data(), id_text.data() + id_text.size(), id);
   if (error != std::errc() || end != id_text.data() + id_text.size() || id_text.empty()) {
-    return send_error(node, *call, 404, "member " + std::string(id_text) + " not found in cluster");
+    return send_error(parts, *call, 404, "member " + std::string(id_text) + " not found in cluster");
   }
   // A follower forwards its client's token.
   struct ForwardedCaller {
@@ -129,12 +132,12 @@ void serve_promotion(member::Node& node, const Call& call, std::string_view id_t
     rpc::CallContext context;
   };
   const auto caller = std::make_shared<ForwardedCaller>(call->request().headers.find("authorization"));
-  node.access().check_admin_after_barrier(caller->context, [&node, call, id, caller](const Status& allowed) {
+  parts.access.check_admin_after_barrier(caller->context, [&parts, call, id, caller](const Status& allowed) {
     if (!allowed.ok()) {
       base::log::warn("refused to promote a member", {{"member-id", base::hex(id)}, {"error", allowed}});
-      return send_response(node, *call, 500, "application/json", "{\"message\":\"Internal Server Error\"}");
+      return send_response(parts, *call, 500, "application/json", "{\"message\":\"Internal Server Error\"}");
     }
-    promote(node, call, id, std::string(member::token_of(caller->context)));
+    promote(parts, call, id, std::string(member::token_of(caller->context)));
   });
 }
 
@@ -152,17 +155,17 @@ std::optional<int64_t> parse_revision(const nlohmann::json& body) {
   return revision;
 }
 
-void serve_hash(member::Node& node, const Call& call) {
+void serve_hash(const MemberPageParts& parts, const Call& call) {
   if (!require_method(*call, "GET")) return;
   const rpc::HttpRequest& request = call->request();
   const std::string_view cluster = request.headers.find("x-etcd-cluster-id");
-  if (!cluster.empty() && cluster != base::hex(node.membership().cluster_id())) {
+  if (!cluster.empty() && cluster != base::hex(parts.membership.cluster_id())) {
     return send_error_without_cluster_id(*call, 412, "cluster ID mismatch");
   }
   const nlohmann::json body = base::parse_json(request.body);
   const std::optional<int64_t> revision = parse_revision(body);
   if (!revision) return send_error_without_cluster_id(*call, 400, "error unmarshalling request");
-  node.maintainer().hash_kv(*revision, [&node, call](const base::Result<member::HashAnswer>& hash) {
+  parts.maintainer.hash_kv(*revision, [&parts, call](const base::Result<member::HashAnswer>& hash) {
     if (!hash.ok()) {
       // Peers expect the text without the prefix that clients see.
       std::string text(hash.status().text());
@@ -176,74 +179,75 @@ void serve_hash(member::Node& node, const Call& call) {
     if (hash->hash != 0) json.field("hash", hash->hash);
     if (hash->compact_revision != 0) json.field("compact_revision", hash->compact_revision);
     if (hash->revision != 0) json.field("hash_revision", hash->revision);
-    send_response(node, *call, 200, "application/json", json.end_object().take());
+    send_response(parts, *call, 200, "application/json", json.end_object().take());
   });
 }
 
-void serve_checksums(member::Node& node, const Call& call, member::ChecksumsVersion version, std::string_view from_text) {
+void serve_checksums(const MemberPageParts& parts, const Call& call, member::ChecksumsVersion version,
+                     std::string_view from_text) {
   if (!require_method(*call, "GET")) return;
   const std::optional<uint64_t> from = base::parse_hex(from_text);
-  if (!from) return send_error(node, *call, 400, "the index is not a hexadecimal number");
+  if (!from) return send_error(parts, *call, 400, "the index is not a hexadecimal number");
   const std::string_view target = call->request().target;
   if (const size_t query = target.find(member::kDisputeQuery); query != std::string_view::npos) {
     const std::optional<uint64_t> index = base::parse_hex(target.substr(query + member::kDisputeQuery.size()));
-    if (index) node.divergence().on_dispute_notice(base::Index(*index));
+    if (index) parts.divergence.on_dispute_notice(base::Index(*index));
   }
-  std::optional<std::string> body = node.divergence().serve_checksums(version, base::Index(*from));
-  if (!body) return send_error(node, *call, 404, "this member's store is a copy that has not been compared yet");
-  send_response(node, *call, 200, "application/octet-stream", std::move(*body));
+  std::optional<std::string> body = parts.divergence.serve_checksums(version, base::Index(*from));
+  if (!body) return send_error(parts, *call, 404, "this member's store is a copy that has not been compared yet");
+  send_response(parts, *call, 200, "application/octet-stream", std::move(*body));
 }
 
-void serve_fitness(member::Node& node, const Call& call, bool uses_priorities) {
+void serve_fitness(const MemberPageParts& parts, const Call& call, bool uses_priorities) {
   if (!require_method(*call, "GET")) return;
-  if (uses_priorities) node.leader_priority().on_priorities_in_use();
-  node.fitness().check_self([&node, call](const browsepb::MemberFitness& fitness) {
-    send_response(node, *call, 200, "application/protobuf", fitness.SerializeAsString());
+  if (uses_priorities) parts.leader_priority.on_priorities_in_use();
+  parts.fitness.check_self([&parts, call](const browsepb::MemberFitness& fitness) {
+    send_response(parts, *call, 200, "application/protobuf", fitness.SerializeAsString());
   });
 }
 
-void serve_downgrade(member::Node& node, const Call& call) {
+void serve_downgrade(const MemberPageParts& parts, const Call& call) {
   if (!require_method(*call, "GET")) return;
-  node.linearizable_barrier([&node, call](const Status& read) {
-    if (!read.ok()) return send_error(node, *call, 500, "failed linearized read: " + std::string(read.text()));
-    send_response(node, *call, 200, "text/plain", node.membership().downgrade_target().empty() ? "false" : "true");
+  parts.consensus.linearizable_barrier([&parts, call](const Status& read) {
+    if (!read.ok()) return send_error(parts, *call, 500, "failed linearized read: " + std::string(read.text()));
+    send_response(parts, *call, 200, "text/plain", parts.membership.downgrade_target().empty() ? "false" : "true");
   });
 }
 
-void serve_backup(member::Node& node, const Call& call) {
+void serve_backup(const MemberPageParts& parts, const Call& call) {
   if (!require_method(*call, "POST")) return;
-  member::BackupService* backup = node.maintainer().backup();
-  if (backup == nullptr) return send_error(node, *call, 404, "this member keeps no backup");
+  member::BackupService* backup = parts.maintainer.backup();
+  if (backup == nullptr) return send_error(parts, *call, 404, "this member keeps no backup");
   const base::Result<std::string> response = backup->answer(call->request().body);
-  if (!response.ok()) return send_error(node, *call, 400, response.status().text());
-  send_response(node, *call, 200, "application/json", *response);
+  if (!response.ok()) return send_error(parts, *call, 400, response.status().text());
+  send_response(parts, *call, 200, "application/json", *response);
 }
 
 }  // namespace
 
-bool serve_member_page(member::Node& node, const Call& call, const std::string& path) {
+bool serve_member_page(const MemberPageParts& parts, const Call& call, const std::string& path) {
   if (path == "/members") {
-    serve_members(node, call);
+    serve_members(parts, call);
   } else if (path == "/members/hashkv") {
-    serve_hash(node, call);
+    serve_hash(parts, call);
   } else if (path.starts_with(member::kChecksumsPage)) {
-    serve_checksums(node, call, member::ChecksumsVersion::kV2, std::string_view(path).substr(member::kChecksumsPage.size()));
+    serve_checksums(parts, call, member::ChecksumsVersion::kV2, std::string_view(path).substr(member::kChecksumsPage.size()));
   } else if (path.starts_with(member::kChecksumsPageV1)) {
-    serve_checksums(node, call, member::ChecksumsVersion::kV1, std::string_view(path).substr(member::kChecksumsPageV1.size()));
+    serve_checksums(parts, call, member::ChecksumsVersion::kV1, std::string_view(path).substr(member::kChecksumsPageV1.size()));
   } else if (path.starts_with(kPromotePrefix)) {
-    serve_promotion(node, call, std::string_view(path).substr(kPromotePrefix.size()));
+    serve_promotion(parts, call, std::string_view(path).substr(kPromotePrefix.size()));
   } else if (path == member::kFitnessPage || path == member::kPriorityPage) {
-    serve_fitness(node, call, path == member::kPriorityPage);
+    serve_fitness(parts, call, path == member::kPriorityPage);
   } else if (path == member::kStatePage) {
     if (require_method(*call, "GET")) {
-      member::read_state(node, [&node, call](const browsepb::MemberState& state) {
-        send_response(node, *call, 200, "application/protobuf", state.SerializeAsString());
+      member::read_state(parts.reports, [&parts, call](const browsepb::MemberState& state) {
+        send_response(parts, *call, 200, "application/protobuf", state.SerializeAsString());
       });
     }
   } else if (path == member::kBackupPage) {
-    serve_backup(node, call);
+    serve_backup(parts, call);
   } else if (path == "/downgrade/enabled") {
-    serve_downgrade(node, call);
+    serve_downgrade(parts, call);
   } else {
     return false;
   }

@@ -5,15 +5,30 @@
 #include <memory>
 #include <string>
 
+#include "member/observe/report_parts.h"
 #include "rpc/server.h"
 
 namespace member {
-class Node;
+class LeaderPriority;
+class Reconfiguration;
 }  // namespace member
 
 namespace web {
 
-// Returns false, without responding, if the path is not one of them.
-bool serve_member_page(member::Node& node, const std::shared_ptr<rpc::HttpCall>& call, const std::string& path);
+struct MemberPageParts {
+  const member::Environment& environment;
+  member::Consensus& consensus;
+  const cluster::Membership& membership;
+  member::Access& access;
+  member::Reconfiguration& reconfiguration;
+  member::Maintainer& maintainer;
+  member::DivergenceMonitor& divergence;
+  member::FitnessCheck& fitness;
+  member::LeaderPriority& leader_priority;
+  member::ReportParts reports;
+};
+
+// `parts` outlives the call. Returns false, without responding, if the path is not one of them.
+bool serve_member_page(const MemberPageParts& parts, const std::shared_ptr<rpc::HttpCall>& call, const std::string& path);
 
 }  // namespace web

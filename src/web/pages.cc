@@ -6,14 +6,22 @@
 #include "base/failpoint/failpoint.h"
 #include "base/json/writer.h"
 #include "base/log.h"
+#include "cluster/config.h"
+#include "cluster/membership.h"
 #include "lease.pb.h"
 #include "member/access/access.h"
+#include "member/alarms.h"
+#include "member/consensus.h"
+#include "member/environment.h"
 #include "member/errors.h"
 #include "member/leases.h"
+#include "member/maintenance/version_monitor.h"
 #include "member/metrics.h"
-#include "member/node.h"
+#include "member/observe/health.h"
 #include "member/operations/fitness_check.h"
 #include "member/repair/disk_liveness.h"
+#include "member/replication/raft_driver.h"
+#include "mvcc/store.h"
 #include "rpc/gzip_response.h"
 #include "web/can_stop_page.h"
 #include "web/gateway.h"
@@ -41,30 +49,34 @@ bool may_renew(member::Access& access, const rpc::HttpRequest& request, base::Le
   return access.check_lease(caller, auth::Right::kWrite, id).ok();
 }
 
-// A check that reads counts as a Range, as etcd's do.
-void count_read(const member::Node& node, base::Instant began, bool good) {
-  const base::Duration took = node.environment().loop.clock().now() - began;
-  node.metrics().record_request("Range", good, took);
-  if (!good) return;
-  ++node.store().counters().ranges;
-  node.metrics().record_range(true, took);
+Status check_serializable_read(const member::Consensus& consensus) {
+  return consensus.stopping() ? member::errors::stopped() : Status();
 }
 
-std::function<void(const Status&)> counted(const member::Node& node, base::Instant began,
+// A check that reads counts as a Range, as etcd's do.
+void count_read(const Pages::Parts& parts, base::Instant began, bool good) {
+  const base::Duration took = parts.environment.loop.clock().now() - began;
+  parts.environment.metrics.record_request("Range", good, took);
+  if (!good) return;
+  ++parts.store.counters().ranges;
+  parts.environment.metrics.record_range(true, took);
+}
+
+std::function<void(const Status&)> counted(const Pages::Parts& parts, base::Instant began,
                                            std::function<void(const Status&)> done) {
-  return [&node, began, done = std::move(done)](const Status& read) {
-    count_read(node, began, read.ok());
+  return [&parts, began, done = std::move(done)](const Status& read) {
+    count_read(parts, began, read.ok());
     done(read);
   };
 }
 
-std::string version_json(const member::Node& node) {
+std::string version_json(const Pages::Parts& parts) {
   base::JsonWriter json;
   json.begin_object();
   json.field("etcdserver", cluster::kVersion);
-  json.field("etcdcluster", node.cluster_version().empty() ? "not_decided" : node.cluster_version());
-  json.field("storage", node.storage_version().empty() ? "unknown" : node.storage_version());
-  if (node.config().hold_cluster_version) json.field("holdsClusterVersion", true);
+  json.field("etcdcluster", parts.membership.cluster_version().empty() ? "not_decided" : parts.membership.cluster_version());
+  json.field("storage", parts.versions.storage_version().empty() ? "unknown" : parts.versions.storage_version());
+  if (parts.config.hold_cluster_version) json.field("holdsClusterVersion", true);
   return json.end_object().take();
 }
 
@@ -86,14 +98,15 @@ constexpr Check kReadyzChecks[] = {{"data_corruption", Check::kDataCorruption},
                                    {"linearizable_read", Check::kLinearizableRead},
                                    {"non_learner", Check::kNonLearner}};
 
-Status run_local_check(const member::Node& node, Check::Kind kind) {
-  if (kind == Check::kDataCorruption && node.alarms().any(member::AlarmType::kCorrupt)) {
+Status run_local_check(const Pages::Parts& parts, Check::Kind kind) {
+  if (kind == Check::kDataCorruption && parts.alarms.any(member::AlarmType::kCorrupt)) {
     return Status(base::Code::kUnknown, "alarm activated: CORRUPT");
   }
-  if (kind == Check::kDataCorruption) return node.health().failure();
-  if (kind == Check::kNonLearner && node.is_learner()) return Status(base::Code::kUnknown, "not supported for learner");
-  if (kind == Check::kSerializableRead) return node.serializable_read_check();
-  if (kind == Check::kDisk) return node.disk_liveness().check();
+  if (kind == Check::kDataCorruption) return parts.health.failure();
+  if (kind == Check::kNonLearner && parts.consensus.is_learner())
+    return Status(base::Code::kUnknown, "not supported for learner");
+  if (kind == Check::kSerializableRead) return check_serializable_read(parts.consensus);
+  if (kind == Check::kDisk) return parts.disk_liveness.check();
   return {};
 }
 
@@ -128,7 +141,7 @@ bool Pages::is_trusted(const rpc::HttpRequest& request) const {
   const rpc::Metadata& headers = request.headers;
   const bool has_token = !request.upgrade && !headers.find("authorization").empty();
   const bool is_identified_by_certificate =
-      node_.access().enabled() && !request.tls_common_name.empty() && request.method != "OPTIONS" && !has_token;
+      parts_.access.enabled() && !request.tls_common_name.empty() && request.method != "OPTIONS" && !has_token;
   if (is_identified_by_certificate) return may_use_certificate(headers, config_.cors);
   if (!is_cross_origin(headers)) return true;
   const std::string_view origin = headers.find("origin");
@@ -150,10 +163,11 @@ bool Pages::admit_origin(HttpExchange& exchange) const {
   return false;
 }
 
-Pages::Pages(asio::io_context& home, member::Node& node, const cluster::Config& config)
-    : node_(node), config_(config), profiles_(home), health_monitor_(std::make_shared<HealthMonitor>(node)) {
-  if (config.enable_v2) v2_keys_ = std::make_unique<V2Keys>(home, node);
-}
+Pages::Pages(asio::io_context& home, Parts parts, std::unique_ptr<V2Keys> v2_keys)
+    : parts_(std::move(parts)),
+      profiles_(home),
+      health_monitor_(std::make_shared<HealthMonitor>(parts_.reports)),
+      v2_keys_(std::move(v2_keys)) {}
 
 Pages::~Pages() = default;
 
@@ -210,10 +224,10 @@ void Pages::serve(Port port, const ClientSite& site, std::shared_ptr<HttpCall> c
   if (port == Port::kMetrics) return serve_monitoring_pages(exchange);
   if (redirect_to_clean_path(exchange, path == "/members/promote" || path == "/raft/stream")) return;
   if (path == "/version") {
-    return exchange.finish(exchange.is_get() ? with_body("application/json", version_json(node_)) : method_not_allowed("GET"));
+    return exchange.finish(exchange.is_get() ? with_body("application/json", version_json(parts_)) : method_not_allowed("GET"));
   }
   if (path == "/leases" || path == "/leases/internal") return serve_leases(std::move(exchange.call), path == "/leases");
-  if (!serve_member_page(node_, exchange.call, path)) exchange.finish(not_found());
+  if (!serve_member_page(parts_.member_pages, exchange.call, path)) exchange.finish(not_found());
 }
 
 void Pages::serve_client(const ClientSite& site, HttpExchange exchange) {
@@ -228,7 +242,7 @@ void Pages::serve_client(const ClientSite& site, HttpExchange exchange) {
   }
   if (v2_keys_ != nullptr && V2Keys::owns(path)) {
     if (!admit_host(exchange) || !admit_origin(exchange)) return;
-    if (const Status& failure = node_.health().failure(); !failure.ok()) {
+    if (const Status& failure = parts_.health.failure(); !failure.ok()) {
       return exchange.finish(plain_error(503, std::string(failure.text())));
     }
     return v2_keys_->serve(exchange.call, exchange.target, exchange.cors);
@@ -245,7 +259,7 @@ void Pages::serve_client(const ClientSite& site, HttpExchange exchange) {
     return site.gateway->serve(std::move(exchange.call), exchange.target, std::move(exchange.cors), by_certificate);
   }
   if (path == "/version") {
-    return exchange.finish(exchange.is_get() ? with_body("application/json", version_json(node_)) : method_not_allowed("GET"));
+    return exchange.finish(exchange.is_get() ? with_body("application/json", version_json(parts_)) : method_not_allowed("GET"));
   }
   if (path == kHealthReportPage) {
     exchange.cors = {};
@@ -290,7 +304,7 @@ void Pages::serve_leases(std::shared_ptr<HttpCall> call, bool renew) {
     etcdserverpb::LeaseKeepAliveRequest asked;
     if (!asked.ParseFromString(request.body)) return call->finish(plain_error(400, "error unmarshalling request"));
     const base::LeaseId id(asked.id());
-    if (!may_renew(node_.access(), request, id)) return call->finish(plain_error(403, "permission denied"));
+    if (!may_renew(parts_.access, request, id)) return call->finish(plain_error(403, "permission denied"));
     const auto respond = [answer, refuse, id](base::Result<int64_t> ttl) {
       if (!ttl.ok()) return refuse(ttl.status(), 400);
       etcdserverpb::LeaseKeepAliveResponse response;
@@ -300,8 +314,8 @@ void Pages::serve_leases(std::shared_ptr<HttpCall> call, bool renew) {
     };
     // A renewal need not wait for our backlog of entries, unless the sender may have applied a revoke that is among them.
     const bool may_overtake = !request.headers.find(member::Leases::kLeaseExistsField).empty();
-    const std::optional<base::Result<int64_t>> ttl = may_overtake ? node_.leases().renew_now(id) : std::nullopt;
-    return ttl ? respond(*ttl) : node_.leases().renew_here(id, respond);
+    const std::optional<base::Result<int64_t>> ttl = may_overtake ? parts_.leases.renew_now(id) : std::nullopt;
+    return ttl ? respond(*ttl) : parts_.leases.renew_here(id, respond);
   }
   leasepb::LeaseInternalRequest asked;
   if (!asked.ParseFromString(request.body)) return call->finish(plain_error(400, "error unmarshalling request"));
@@ -317,24 +331,25 @@ void Pages::serve_leases(std::shared_ptr<HttpCall> call, bool renew) {
     for (std::string& key : found->keys) response.add_keys(std::move(key));
     answer(out);
   };
-  node_.leases().find_here(base::LeaseId(inner.id()), inner.keys(), tell);
+  parts_.leases.find_here(base::LeaseId(inner.id()), inner.keys(), tell);
 }
 
 void Pages::serve_monitoring_pages(const HttpExchange& exchange) {
   const std::string& path = exchange.target.path;
   if (path == "/metrics") {
     health_monitor_->on_scrape();
-    HttpResponse page = with_body("text/plain; version=0.0.4; charset=utf-8; escaping=underscores", node_.metrics_text());
+    HttpResponse page = with_body("text/plain; version=0.0.4; charset=utf-8; escaping=underscores", parts_.metrics_text());
     return exchange.finish(rpc::gzip_if_accepted(exchange.call->request(), std::move(page)));
   }
   if (path == "/health") return serve_health(exchange);
   if (path == kCanStopPage) {
     if (!exchange.is_get()) return exchange.finish(method_not_allowed("GET"));
     // Without CORS headers: the page names members, which other origins must not read.
-    return serve_can_stop(node_, exchange.target, [call = exchange.call](HttpResponse page) { call->finish(std::move(page)); });
+    return serve_can_stop(parts_.consensus.id(), parts_.access, parts_.fitness, exchange.target,
+                          [call = exchange.call](HttpResponse page) { call->finish(std::move(page)); });
   }
   if (path == "/readyz" && exchange.target.has("peers") && exchange.is_get()) {
-    return node_.fitness().check_joined([this, exchange](const Status& joined) {
+    return parts_.fitness.check_joined([this, exchange](const Status& joined) {
       if (joined.ok()) return serve_checks(exchange, "/readyz");
       exchange.finish(plain_error(503, "[-]peers failed: " + std::string(joined.text())));
     });
@@ -349,7 +364,7 @@ void Pages::serve_debug(HttpExchange exchange) {
   const std::string& path = exchange.target.path;
   if (path == "/debug/vars") {
     if (!exchange.is_get()) return exchange.finish(method_not_allowed("GET"));
-    return exchange.finish(with_body("application/json; charset=utf-8", variables_json(node_.raft_status_json())));
+    return exchange.finish(with_body("application/json; charset=utf-8", variables_json(parts_.driver.status_json())));
   }
   if (path == "/debug/requests" && config_.log.level == "debug") {
     if (!admit_origin(exchange)) return;  // The page shows keys, and any site could make a local browser request it.
@@ -379,19 +394,19 @@ void Pages::serve_health(const HttpExchange& exchange) {
   const auto answer = [this, exchange](const std::string& reason) {
     const bool healthy = reason.empty();
     std::string json = health_json(healthy, reason);
-    (healthy ? node_.metrics().health_success : node_.metrics().health_failures).add();
+    (healthy ? parts_.environment.metrics.health_success : parts_.environment.metrics.health_failures).add();
     if (healthy) return exchange.finish(with_body("text/plain; charset=utf-8", std::move(json)));
     base::log::warn("/health error", {{"output", json}, {"status-code", 503}});
     exchange.finish(plain_error(503, std::move(json)));
   };
-  for (const member::Alarm& alarm : node_.alarms().all()) {
+  for (const member::Alarm& alarm : parts_.alarms.all()) {
     if (excluded(alarm.type)) continue;
     base::log::warn("serving /health false due to an alarm", {{"alarm", "memberID:" + std::to_string(alarm.member.value()) +
                                                                             " alarm:" + std::string(alarm_name(alarm.type))}});
     return answer("ALARM " + std::string(alarm_name(alarm.type)));
   }
-  if (const Status& failure = node_.health().failure(); !failure.ok()) return answer(std::string(failure.text()));
-  if (!serializable && node_.leader() == base::kNoNode) {
+  if (const Status& failure = parts_.health.failure(); !failure.ok()) return answer(std::string(failure.text()));
+  if (!serializable && parts_.consensus.leader() == base::kNoNode) {
     base::log::warn("serving /health false; no leader");
     return answer("RAFT NO LEADER");
   }
@@ -400,9 +415,9 @@ void Pages::serve_health(const HttpExchange& exchange) {
     base::log::warn("serving /health false; Range fails", {{"error", read}});
     answer("RANGE ERROR:" + std::string(read.text()));
   };
-  const base::Instant began = node_.environment().loop.clock().now();
-  if (!serializable) return node_.linearizable_barrier(counted(node_, began, on_read));
-  counted(node_, began, on_read)(node_.serializable_read_check());
+  const base::Instant began = parts_.environment.loop.clock().now();
+  if (!serializable) return parts_.consensus.linearizable_barrier(counted(parts_, began, on_read));
+  counted(parts_, began, on_read)(check_serializable_read(parts_.consensus));
 }
 
 void Pages::serve_checks(const HttpExchange& exchange, std::string_view root) {
@@ -413,7 +428,7 @@ void Pages::serve_checks(const HttpExchange& exchange, std::string_view root) {
   else
     checks.assign(std::begin(kReadyzChecks), std::end(kReadyzChecks));
   // Listed only when it fails, so that the page of a healthy member equals etcd's.
-  if (root == "/livez" && !node_.disk_liveness().check().ok()) checks.push_back({"disk", Check::kDisk});
+  if (root == "/livez" && !parts_.disk_liveness.check().ok()) checks.push_back({"disk", Check::kDisk});
   if (target.path != root) {
     const std::string_view name = std::string_view(target.path).substr(root.size() + 1);
     std::erase_if(checks, [&](const Check& check) { return check.name != name; });
@@ -437,13 +452,13 @@ void Pages::serve_checks(const HttpExchange& exchange, std::string_view root) {
     std::string lines;
     bool healthy = true;
     for (const Check& check : checks) {
-      const base::Instant began = node_.environment().loop.clock().now();
-      const Status result = check.kind == Check::kLinearizableRead ? linearizable : run_local_check(node_, check.kind);
-      if (check.kind == Check::kSerializableRead) count_read(node_, began, result.ok());
+      const base::Instant began = parts_.environment.loop.clock().now();
+      const Status result = check.kind == Check::kLinearizableRead ? linearizable : run_local_check(parts_, check.kind);
+      if (check.kind == Check::kSerializableRead) count_read(parts_, began, result.ok());
       lines += result.ok() ? "[+]" + std::string(check.name) + " ok\n"
                            : "[-]" + std::string(check.name) + " failed: " + std::string(result.text()) + "\n";
       healthy = healthy && result.ok();
-      node_.metrics().record_health_check(type, check.name, result.ok());
+      parts_.environment.metrics.record_health_check(type, check.name, result.ok());
     }
     if (!healthy) {
       base::log::error("Health check error", {{"path", path}, {"reason", lines}, {"status-code", 503}});
@@ -455,7 +470,7 @@ void Pages::serve_checks(const HttpExchange& exchange, std::string_view root) {
   };
   const bool wants_read =
       std::any_of(checks.begin(), checks.end(), [](const Check& check) { return check.kind == Check::kLinearizableRead; });
-  if (wants_read) return node_.linearizable_barrier(counted(node_, node_.environment().loop.clock().now(), answer));
+  if (wants_read) return parts_.consensus.linearizable_barrier(counted(parts_, parts_.environment.loop.clock().now(), answer));
   answer(Status());
 }
 

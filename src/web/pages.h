@@ -3,6 +3,7 @@
 // Go's ServeMux. Feature map 5.1, 5.3, 5.4. Owner: core loop.
 #pragma once
 
+#include <functional>
 #include <memory>
 #include <optional>
 #include <string>
@@ -15,10 +16,13 @@
 #include "web/debug/recent_requests.h"
 #include "web/gateway.h"
 #include "web/http_access.h"
+#include "web/member_pages.h"
 #include "web/rest/rest.h"
 
 namespace member {
-class Node;
+class DiskLiveness;
+class Health;
+class Leases;
 }  // namespace member
 
 namespace web {
@@ -49,7 +53,27 @@ rpc::HttpResponse answer_during_outage(const cluster::Config& config, const Outa
 
 class Pages {
  public:
-  Pages(asio::io_context& home, member::Node& node, const cluster::Config& config);
+  struct Parts {
+    const cluster::Config& config;
+    const member::Environment& environment;
+    member::Consensus& consensus;
+    const cluster::Membership& membership;
+    const member::Alarms& alarms;
+    mvcc::Store& store;
+    member::Access& access;
+    member::Leases& leases;
+    const member::RaftDriver& driver;
+    const member::VersionMonitor& versions;
+    const member::Health& health;
+    member::DiskLiveness& disk_liveness;
+    member::FitnessCheck& fitness;
+    member::ReportParts reports;
+    MemberPageParts member_pages;
+    std::function<std::string()> metrics_text;
+  };
+
+  // `v2_keys` is null if the v2 API is not served.
+  Pages(asio::io_context& home, Parts parts, std::unique_ptr<V2Keys> v2_keys);
   ~Pages();
   // `site` belongs to the port that received the call.
   void serve(Port port, const ClientSite& site, std::shared_ptr<rpc::HttpCall> call);
@@ -81,8 +105,8 @@ class Pages {
   void serve_debug(HttpExchange exchange);
   void serve_leases(std::shared_ptr<rpc::HttpCall> call, bool renew);
 
-  member::Node& node_;
-  const cluster::Config& config_;
+  const Parts parts_;
+  const cluster::Config& config_ = parts_.config;
   Profiles profiles_;
   RecentRequests recent_requests_;
   const std::shared_ptr<HealthMonitor> health_monitor_;

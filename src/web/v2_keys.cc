@@ -9,8 +9,12 @@
 #include "base/json/document.h"
 #include "base/json/writer.h"
 #include "base/text/clean_path.h"
+#include "cluster/config.h"
+#include "cluster/membership.h"
 #include "member/access/access.h"
-#include "member/node.h"
+#include "member/admission/admission.h"
+#include "member/consensus.h"
+#include "member/environment.h"
 #include "member/replication/reconfiguration.h"
 #include "net/url.h"
 #include "web/rest/rest_request.h"
@@ -182,8 +186,8 @@ class V2Keys::QueuedCall final : public member::Admission::Job {
   const bool writes_;
 };
 
-V2Keys::V2Keys(asio::io_context& home, member::Node& node)
-    : node_(node), store_(node.v2_store()), timer_(home), stats_(node.environment().loop.clock().unix_ns()) {
+V2Keys::V2Keys(asio::io_context& home, const Parts& parts)
+    : parts_(parts), store_(parts.v2_store), timer_(home), stats_(parts.environment.loop.clock().unix_ns()) {
   store_.set_on_change([this] { notify_all(); });
   tick();
 }
@@ -193,10 +197,10 @@ V2Keys::~V2Keys() { store_.set_on_change(nullptr); }
 void V2Keys::add_headers(const V2Call& v2_call, uint64_t index, rpc::Metadata* headers) const {
   *headers = v2_call.cors;
   headers->add("Content-Type", "application/json");
-  headers->add("X-Etcd-Cluster-Id", base::hex(node_.membership().cluster_id()));
+  headers->add("X-Etcd-Cluster-Id", base::hex(parts_.membership.cluster_id()));
   headers->add("X-Etcd-Index", std::to_string(index));
-  headers->add("X-Raft-Index", std::to_string(node_.committed_index().value()));
-  headers->add("X-Raft-Term", std::to_string(node_.term().value()));
+  headers->add("X-Raft-Index", std::to_string(parts_.consensus.committed_index().value()));
+  headers->add("X-Raft-Term", std::to_string(parts_.consensus.term().value()));
 }
 
 void V2Keys::answer(const V2Call& v2_call, V2Response answer) const {
@@ -212,7 +216,7 @@ void V2Keys::serve(const std::shared_ptr<HttpCall>& call, const Target& target, 
   V2Call v2_call{call, cors, {}, false};
   const std::string& path = target.path;
   const std::string& method = call->request().method;
-  if (node_.access().enabled()) return answer(v2_call, unauthorized());
+  if (parts_.access.enabled()) return answer(v2_call, unauthorized());
   if (path == kKeys || path.starts_with(std::string(kKeys) + "/")) return serve_keys(std::move(v2_call), target);
   if (path.starts_with(kStats)) return serve_stats(v2_call, std::string_view(path).substr(kStats.size()));
   if (path == "/new") return serve_new(v2_call, target);
@@ -221,7 +225,7 @@ void V2Keys::serve(const std::shared_ptr<HttpCall>& call, const Target& target, 
   if (path != kMachines) return finish_with(*call, cors, not_found());
   if (method != "GET" && method != "HEAD") return finish_with(*call, cors, method_not_allowed("GET"));
   std::string urls;
-  for (const auto& [id, member] : node_.membership().members()) {
+  for (const auto& [id, member] : parts_.membership.members()) {
     for (const std::string& url : member.client_urls) urls += (urls.empty() ? "" : ", ") + url;
   }
   finish_with(*call, cors, with_body("text/plain; charset=utf-8", urls));
@@ -236,14 +240,14 @@ void V2Keys::serve_new(const V2Call& v2_call, const Target& target) {
   const bool is_valid =
       size.size() <= 2 && size.find_first_not_of('0') != size.npos && size.find_first_not_of("0123456789") == size.npos;
   if (!is_valid) return finish_with(*v2_call.call, v2_call.cors, plain_error(400, "size must be a number from 1 to 99"));
-  const auto random_hex = [this] { return base::hex(static_cast<uint64_t>(node_.new_lease_id().value())); };
+  const auto random_hex = [this] { return base::hex(static_cast<uint64_t>(parts_.consensus.new_lease_id().value())); };
   const std::string path = "/discovery/" + random_hex() + random_hex();
   Request request;
   request.set_method("PUT");
   request.set_path("/1" + path + "/_config/size");
   request.set_val(std::string(size));
   const std::string url = (http.secure ? "https://" : "http://") + std::string(http.headers.find("host")) + "/v2/keys" + path;
-  node_.propose_message(wire::Op::kV2, request, [v2_call, url](const base::Status& done) {
+  parts_.consensus.propose_message(wire::Op::kV2, request, [v2_call, url](const base::Status& done) {
     HttpResponse response =
         done.ok() ? with_body("text/plain; charset=utf-8", url) : plain_error(503, std::string(done.text()));
     finish_with(*v2_call.call, v2_call.cors, std::move(response));
@@ -253,7 +257,7 @@ void V2Keys::serve_new(const V2Call& v2_call, const Target& target) {
 void V2Keys::respond_members(const V2Call& v2_call, int status, std::string body) const {
   HttpResponse response = with_body("application/json", std::move(body));
   response.status = status;
-  response.headers.add("X-Etcd-Cluster-Id", base::hex(node_.membership().cluster_id()));
+  response.headers.add("X-Etcd-Cluster-Id", base::hex(parts_.membership.cluster_id()));
   finish_with(*v2_call.call, v2_call.cors, std::move(response));
 }
 
@@ -286,21 +290,21 @@ void V2Keys::serve_members(const V2Call& v2_call, std::string_view subpath) {
     };
   };
   const base::NodeId target(id.value_or(0));
-  if (removes) return node_.reconfiguration().remove(target, responder(204, ""), is_abandoned);
-  if (updates) return node_.reconfiguration().update(target, member.peer_urls, responder(204, ""), is_abandoned);
-  member.id = cluster::member_id(member.peer_urls, "", node_.environment().loop.clock().unix_ns() / kSecond);
-  node_.reconfiguration().add(member, responder(201, v2_member(member) + "\n"), is_abandoned);
+  if (removes) return parts_.reconfiguration.remove(target, responder(204, ""), is_abandoned);
+  if (updates) return parts_.reconfiguration.update(target, member.peer_urls, responder(204, ""), is_abandoned);
+  member.id = cluster::member_id(member.peer_urls, "", parts_.environment.loop.clock().unix_ns() / kSecond);
+  parts_.reconfiguration.add(member, responder(201, v2_member(member) + "\n"), is_abandoned);
 }
 
 void V2Keys::list_members(const V2Call& v2_call, std::string_view subpath) const {
   if (subpath.empty() || subpath == "/") {
     base::JsonWriter json;
     json.begin_object().key("members").begin_array();
-    for (const auto& [id, member] : node_.membership().members()) json.raw(v2_member(member));
+    for (const auto& [id, member] : parts_.membership.members()) json.raw(v2_member(member));
     return respond_members(v2_call, 200, json.end_array().end_object().take() + "\n");
   }
   if (subpath != "/leader") return respond_members(v2_call, 404, message_json("Not found"));
-  const cluster::Member* leader = node_.membership().find(node_.leader());
+  const cluster::Member* leader = parts_.membership.find(parts_.consensus.leader());
   if (leader == nullptr) return respond_members(v2_call, 503, message_json("During election"));
   respond_members(v2_call, 200, v2_member(*leader) + "\n");
 }
@@ -309,11 +313,12 @@ void V2Keys::serve_stats(const V2Call& v2_call, std::string_view which) {
   const auto respond = [&](HttpResponse response) { finish_with(*v2_call.call, v2_call.cors, std::move(response)); };
   if (which != "self" && which != "leader" && which != "store") return respond(not_found());
   if (v2_call.call->request().method != "GET") return respond(method_not_allowed("GET"));
-  const int64_t now_ns = node_.environment().loop.clock().unix_ns();
-  stats_.observe_leader(node_.leader(), now_ns);
-  if (which == "leader" && !node_.is_leader()) return respond_members(v2_call, 403, message_json("not current leader"));
-  respond(with_body("application/json", which == "self"     ? stats_.self_json(node_.membership(), node_.config().name, now_ns)
-                                        : which == "leader" ? V2Stats::leader_json(node_.membership())
+  const int64_t now_ns = parts_.environment.loop.clock().unix_ns();
+  stats_.observe_leader(parts_.consensus.leader(), now_ns);
+  if (which == "leader" && !parts_.consensus.is_leader())
+    return respond_members(v2_call, 403, message_json("not current leader"));
+  respond(with_body("application/json", which == "self"     ? stats_.self_json(parts_.membership, parts_.config.name, now_ns)
+                                        : which == "leader" ? V2Stats::leader_json(parts_.membership)
                                                             : stats_.store_json(store_.expired_count(), watches_.size())));
 }
 
@@ -327,7 +332,7 @@ void V2Keys::serve_keys(V2Call v2_call, const Target& target) {
   request.set_method(http.method);
   request.set_path(base::clean_path(std::string_view(target.path).substr(kKeys.size())));
   Form form(http, target);
-  read_form(form, node_.environment().loop.clock().unix_ns(), &request);
+  read_form(form, parts_.environment.loop.clock().unix_ns(), &request);
   v2_call.no_value = form.flag("noValueOnSuccess");
   if (form.error() != 0) return answer(v2_call, v2_error(form.error(), form.cause(), 0));
   const bool writes = http.method != "GET" && http.method != "HEAD";
@@ -346,24 +351,24 @@ void V2Keys::admit(V2Call v2_call, bool writes) {
                               http.peer,
                               http.connection.get(),
                               /*is_built_whole=*/true};
-  if (node_.admission().try_start(demand, [&job](member::Admission::Slot slot) { job->start(std::move(slot)); })) return;
-  node_.admission().enqueue(demand, http.tls_common_name, std::move(job));
+  if (parts_.admission.try_start(demand, [&job](member::Admission::Slot slot) { job->start(std::move(slot)); })) return;
+  parts_.admission.enqueue(demand, http.tls_common_name, std::move(job));
 }
 
 void V2Keys::run(V2Call v2_call, bool writes, member::Admission::Slot slot) {
-  if (node_.access().enabled()) return answer(v2_call, unauthorized());  // enabled while the request was queued
+  if (parts_.access.enabled()) return answer(v2_call, unauthorized());  // enabled while the request was queued
   v2_call.slot = std::make_shared<member::Admission::Slot>(std::move(slot));
   if (writes) return propose(std::move(v2_call));
   if (!v2_call.request.quorum()) return read(v2_call);
-  node_.linearizable_barrier([this, v2_call = std::move(v2_call)](const base::Status& barrier) {
+  parts_.consensus.linearizable_barrier([this, v2_call = std::move(v2_call)](const base::Status& barrier) {
     if (barrier.ok()) return read(v2_call);
     answer(v2_call, v2_error(cluster::v2::kRaftInternal, std::string(barrier.text()), 0));
   });
 }
 
 void V2Keys::read(const V2Call& v2_call) {
-  if (node_.access().enabled()) return answer(v2_call, unauthorized());  // enabled since the request arrived
-  const int64_t now_ns = node_.environment().loop.clock().unix_ns();
+  if (parts_.access.enabled()) return answer(v2_call, unauthorized());  // enabled since the request arrived
+  const int64_t now_ns = parts_.environment.loop.clock().unix_ns();
   V2Response found = store_.get(v2_call.request.path(), v2_call.request.recursive(), now_ns);
   stats_.count_read(found.status < 300);
   answer(v2_call, std::move(found));
@@ -372,7 +377,7 @@ void V2Keys::read(const V2Call& v2_call) {
 void V2Keys::propose(V2Call v2_call) {
   Request request = v2_call.request;
   request.set_path("/1" + request.path());  // the prefix under which etcd up to 3.5 stores v2 keys
-  node_.propose_own(wire::Op::kV2, request.SerializeAsString(), std::make_unique<Waiter>(*this, std::move(v2_call)));
+  parts_.consensus.propose_own(wire::Op::kV2, request.SerializeAsString(), std::make_unique<Waiter>(*this, std::move(v2_call)));
 }
 
 // --- waiting ---
@@ -385,7 +390,7 @@ void V2Keys::wait(const V2Call& v2_call) {
   watch.wait.recursive = request.recursive();
   watch.wait.since = request.since() == 0 ? store_.index() + 1 : request.since();
   watch.stream = request.stream();
-  watch.deadline = node_.environment().loop.clock().now() + kV2WaitTime;
+  watch.deadline = parts_.environment.loop.clock().now() + kV2WaitTime;
   const auto found = store_.find_event(watch.wait);
   if (!found.ok()) {
     return answer(v2_call, v2_error(cluster::v2::kEventIndexCleared, std::string(found.status().text()), store_.index()));
@@ -404,14 +409,14 @@ void V2Keys::wait(const V2Call& v2_call) {
 }
 
 bool V2Keys::notify(PendingWatch& watch) const {
-  if (node_.access().enabled()) {  // enabled since the wait began
+  if (parts_.access.enabled()) {  // enabled since the wait began
     watch.call->end();
     return true;
   }
   for (;;) {
     const auto found = store_.find_event(watch.wait);
     if (found.ok() && *found == nullptr) return false;
-    const int64_t now_ns = node_.environment().loop.clock().unix_ns();
+    const int64_t now_ns = parts_.environment.loop.clock().unix_ns();
     const bool sent = found.ok() && watch.call->try_write(cluster::V2Store::event_json(**found, now_ns));
     if (!sent || !watch.stream) {
       watch.call->end();
@@ -429,21 +434,21 @@ void V2Keys::notify_all() {
 void V2Keys::tick() {
   timer_.expires_after(kTick);
   timer_.async_wait(lifetime_.guard([this](const asio::error_code& error) {
-    if (error || node_.stopping()) return;
-    const base::Clock& clock = node_.environment().loop.clock();
+    if (error || parts_.consensus.stopping()) return;
+    const base::Clock& clock = parts_.environment.loop.clock();
     std::erase_if(watches_, [now = clock.now()](const PendingWatch& watch) {
       if (watch.deadline > now) return false;
       watch.call->end();
       return true;
     });
     const int64_t next_ns = store_.next_expiration(), now_ns = clock.unix_ns();
-    stats_.observe_leader(node_.leader(), now_ns);
-    const int64_t delay_ns = node_.is_leader() ? 0 : kFollowerExpiryDelay.count();
+    stats_.observe_leader(parts_.consensus.leader(), now_ns);
+    const int64_t delay_ns = parts_.consensus.is_leader() ? 0 : kFollowerExpiryDelay.count();
     if (next_ns != 0 && next_ns + delay_ns <= now_ns) {
       Request sync;
       sync.set_method("SYNC");
       sync.set_time(now_ns);
-      node_.propose_message(wire::Op::kV2, sync, [](const base::Status&) {});
+      parts_.consensus.propose_message(wire::Op::kV2, sync, [](const base::Status&) {});
     }
     tick();
   }));

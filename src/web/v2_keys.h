@@ -17,8 +17,16 @@
 #include "web/http_access.h"
 #include "web/v2_stats.h"
 
+namespace cluster {
+struct Config;
+class Membership;
+}  // namespace cluster
+
 namespace member {
-class Node;
+class Access;
+class Consensus;
+struct Environment;
+class Reconfiguration;
 }  // namespace member
 
 namespace web {
@@ -28,7 +36,18 @@ inline constexpr auto kV2WaitTime = std::chrono::minutes(5);  // then the respon
 
 class V2Keys {
  public:
-  V2Keys(asio::io_context& home, member::Node& node);
+  struct Parts {
+    const cluster::Config& config;
+    const member::Environment& environment;
+    member::Consensus& consensus;
+    const cluster::Membership& membership;
+    cluster::V2Store& v2_store;
+    const member::Access& access;
+    member::Admission& admission;
+    member::Reconfiguration& reconfiguration;
+  };
+
+  V2Keys(asio::io_context& home, const Parts& parts);
   ~V2Keys();
   V2Keys(const V2Keys&) = delete;
   V2Keys& operator=(const V2Keys&) = delete;
@@ -74,7 +93,7 @@ class V2Keys {
   void notify_all();
   void tick();
 
-  member::Node& node_;
+  const Parts parts_;
   cluster::V2Store& store_;
   std::list<PendingWatch> watches_;
   asio::steady_timer timer_;

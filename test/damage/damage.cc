@@ -110,7 +110,7 @@ class Machine {
   }
   // Whether all rows are what they were: all but where the log is.
   uint32_t digest() {
-    const std::shared_ptr<const storage::View> view = node_->backend().view();
+    const std::shared_ptr<const storage::View> view = node_->components().backend.view();
     const std::unique_ptr<storage::bolt::Rows> rows = storage::bolt::rows_of(*view);
     uint32_t crc = 0;
     while (rows->next()) {
@@ -200,7 +200,7 @@ void write_history(Machine& machine) {
     }
     if (i == kPutsSettled / 2) {
       etcdserverpb::CompactionRequest compaction;
-      compaction.set_revision(machine.node().store().current_revision() - 20);
+      compaction.set_revision(machine.node().components().store.current_revision() - 20);
       machine.propose(wire::Op::kCompaction, compaction.SerializeAsString());
     }
   }
@@ -232,7 +232,7 @@ Image make_snapshot(uint64_t seed) {
   auto* machine = new Machine(disk, seed);
   if (Status booted = machine->boot(); !booted.ok()) stop(booted.to_string());
   write_history(*machine);
-  member::DatabaseExport saved(machine->node().backend().view());
+  member::DatabaseExport saved(machine->node().components().backend.view());
   while (saved.status().ok() && saved.more()) saved.step();
   if (!saved.status().ok()) stop(saved.status().to_string());
   const std::string bytes = saved.buffer() + saved.digest();

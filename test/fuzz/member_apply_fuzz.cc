@@ -116,16 +116,16 @@ class Member {
     config_.quota_backend_bytes = -1;
     config_.feature_gates = cluster::FeatureGates();
     open();
-    if (lives_on_) node_->leases().on_leading(Term(1));
+    if (lives_on_) node_->components().leases.on_leading(Term(1));
   }
 
   // The words it stopped with; empty: it goes on.
   std::string apply(Index index, const Entry& entry) {
     try {
       if (entry.is_conf_change)
-        (void)node_->applier().apply_conf_change(index, Term(1), entry.data);
+        (void)node_->components().applier.apply_conf_change(index, Term(1), entry.data);
       else
-        node_->applier().apply(index, Term(1), entry.data);
+        node_->components().applier.apply(index, Term(1), entry.data);
       if (lives_on_) {
         node_->after_turn();
         for (int i = 0; i < kEventsPerEntryMax && loop_->step(); ++i) continue;
@@ -137,18 +137,18 @@ class Member {
   }
 
   void restart() {
-    require(node_->backend().commit_now().ok());
+    require(node_->components().backend.commit_now().ok());
     close();
     open();
   }
 
   std::string state() const {
-    std::string all = std::to_string(node_->store().current_revision()) + "\n";
+    std::string all = std::to_string(node_->components().store.current_revision()) + "\n";
     for (const storage::Bucket bucket : storage::kBuckets) {
       if (bucket == storage::Bucket::kMeta) continue;  // how far it is durable: each member's own
       all += storage::bucket_name(bucket);
       const base::Status read =
-          storage::for_each_row(node_->backend(), bucket, [&all](std::string_view key, std::string_view value) {
+          storage::for_each_row(node_->components().backend, bucket, [&all](std::string_view key, std::string_view value) {
             ((((all += ' ') += base::hex_bytes(key)) += '=') += base::hex_bytes(value)) += '\n';
           });
       require(read.ok());
@@ -161,22 +161,23 @@ class Member {
   std::string held() const {
     std::string all;
     std::vector<std::pair<int64_t, int64_t>> leases;
-    for (const lease::Info& info : node_->leases().lessor().unsorted(clock_.now()))
+    for (const lease::Info& info : node_->components().leases.lessor().unsorted(clock_.now()))
       leases.emplace_back(info.id.value(), info.granted_ttl_s);
     std::sort(leases.begin(), leases.end());
     for (const auto& [id, ttl] : leases) {
       all += "lease " + std::to_string(id) + " " + std::to_string(ttl);
-      const base::Result<std::vector<std::string>> keys = node_->leases().lessor().keys(base::LeaseId(id));
+      const base::Result<std::vector<std::string>> keys = node_->components().leases.lessor().keys(base::LeaseId(id));
       require(keys.ok());
       for (const std::string& key : *keys) all += " " + base::hex_bytes(key);
       all += "\n";
     }
-    for (const member::Alarm& alarm : node_->alarms().all()) {
+    for (const member::Alarm& alarm : node_->components().alarms.all()) {
       all += "alarm " + std::to_string(alarm.member.value()) + " " + std::to_string(static_cast<int>(alarm.type)) + "\n";
     }
-    for (const auto& [id, member] : node_->membership().members()) all += cluster::go_text(member) + "\n";
-    for (const NodeId id : node_->membership().removed()) all += "removed " + std::to_string(id.value()) + "\n";
-    return all + node_->cluster_version() + "\n" + node_->membership().downgrade_target() + "\n";
+    for (const auto& [id, member] : node_->components().membership.members()) all += cluster::go_text(member) + "\n";
+    for (const NodeId id : node_->components().membership.removed()) all += "removed " + std::to_string(id.value()) + "\n";
+    return all + node_->components().membership.cluster_version() + "\n" + node_->components().membership.downgrade_target() +
+           "\n";
   }
 
   void open() {

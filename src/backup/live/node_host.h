@@ -1,17 +1,40 @@
-// Connects the backup to a real member. This is the only part of live/ that knows member::Node. Owner: core loop.
+// Connects the backup to a real member. Owner: core loop.
 #pragma once
 
 #include <memory>
 
 #include "backup/live/scheduler.h"
 
+namespace cluster {
+struct Config;
+class Membership;
+}  // namespace cluster
+
 namespace member {
-class Node;
+class Consensus;
+class DivergenceMonitor;
+struct Environment;
+class Maintainer;
+class RaftDriver;
+}  // namespace member
+
+namespace mvcc {
+class Store;
 }
 
 namespace backup {
 
-// `node` outlives the result.
-std::unique_ptr<BackupScheduler> make_scheduler(member::Node& node, BackupScheduler::Workers workers);
+struct MemberParts {
+  const cluster::Config& config;
+  const member::Environment& environment;
+  member::Consensus& consensus;
+  const cluster::Membership& membership;
+  const mvcc::Store& store;
+  member::RaftDriver& driver;
+  member::Maintainer& maintainer;
+  member::DivergenceMonitor& divergence;
+};
+
+std::unique_ptr<BackupScheduler> make_scheduler(const MemberParts& parts, BackupScheduler::Workers workers);
 
 }  // namespace backup

@@ -97,8 +97,8 @@ Result<std::unique_ptr<ReplayMember>> ReplayMember::open(std::unique_ptr<Runtime
   Result<std::unique_ptr<member::Node>> node = member::Node::open(runtime->config, environment, std::move(data));
   if (!node.ok()) return node.status();
   runtime->node = std::move(*node);
-  runtime->node->commits().disable_wal_wait();
-  runtime->conf_state = runtime->node->driver().conf_state();
+  runtime->node->components().commits.disable_wal_wait();
+  runtime->conf_state = runtime->node->components().driver.conf_state();
   return std::unique_ptr<ReplayMember>(new ReplayMember(std::move(runtime)));
 }
 
@@ -106,23 +106,23 @@ void ReplayMember::apply(const raft::Entry& entry) {
   Runtime& runtime = *runtime_;
   member::Node& node = *runtime.node;
   if (entry.type == raft::EntryType::kConfChange) {
-    const raft::ConfChange change = node.applier().apply_conf_change(entry.index, entry.term, entry.data);
+    const raft::ConfChange change = node.components().applier.apply_conf_change(entry.index, entry.term, entry.data);
     Result<raft::ConfState> changed = raft::changed(runtime.conf_state, raft::as_v2(change));
     if (!changed.ok()) base::fatal("cannot apply a membership change: " + changed.status().to_string());
     runtime.conf_state = std::move(*changed);
-    node.applier().save_conf_state(runtime.conf_state);
+    node.components().applier.save_conf_state(runtime.conf_state);
   } else {
-    node.applier().apply(entry.index, entry.term, entry.data);
+    node.components().applier.apply(entry.index, entry.term, entry.data);
   }
   if (++runtime.entries_since_poll < kEntriesBetweenTurns) return;
   runtime.entries_since_poll = 0;
-  node.commits().schedule();
+  node.components().commits.schedule();
   runtime.io_context.poll();
-  while (node.backend().must_wait()) runtime.io_context.run_one();
+  while (node.components().backend.must_wait()) runtime.io_context.run_one();
 }
 
 base::Status ReplayMember::read(const std::string& key, const std::string& range_end, const VisitPair& visit) const {
-  const mvcc::Store& store = runtime_->node->store();
+  const mvcc::Store& store = runtime_->node->components().store;
   wire::RangeRequest request;
   request.key = key;
   request.range_end = range_end;
@@ -139,14 +139,14 @@ base::Status ReplayMember::read(const std::string& key, const std::string& range
   }
 }
 
-int64_t ReplayMember::revision() const { return runtime_->node->store().current_revision(); }
+int64_t ReplayMember::revision() const { return runtime_->node->components().store.current_revision(); }
 
-uint64_t ReplayMember::store_bytes() const { return runtime_->node->backend().engine().size_bytes(); }
+uint64_t ReplayMember::store_bytes() const { return runtime_->node->components().backend.engine().size_bytes(); }
 
 Status ReplayMember::finish_compactions() {
   std::optional<Status> compacted;
-  runtime_->node->commits().schedule();
-  runtime_->node->maintainer().when_compacted([&compacted](const Status& status) { compacted = status; });
+  runtime_->node->components().commits.schedule();
+  runtime_->node->components().maintainer.when_compacted([&compacted](const Status& status) { compacted = status; });
   while (!compacted) runtime_->io_context.run_one();
   return *compacted;
 }
@@ -162,7 +162,7 @@ Result<std::string> ReplayMember::digest_unversioned_rows() const {
       digest.add(key);
       digest.add(value);
     };
-    if (Status read = storage::for_each_row(runtime_->node->backend(), bucket, add); !read.ok()) return read;
+    if (Status read = storage::for_each_row(runtime_->node->components().backend, bucket, add); !read.ok()) return read;
   }
   return digest.finish();
 }

@@ -8,7 +8,6 @@
 #include "cluster/member_client.h"
 #include "member/history/cluster_events.h"
 #include "member/history/recorder.h"
-#include "member/node.h"
 
 namespace member {
 namespace {
@@ -68,17 +67,16 @@ struct HistoryCollection {
 
 }  // namespace
 
-void collect_history(Node& node, HistoryRecorder& recorder, std::chrono::seconds range,
-                     std::function<void(const historypb::ClusterHistory&)> done) {
-  const cluster::Membership& membership = node.membership();
+void collect_history(const Environment& environment, const cluster::Membership& membership, HistoryRecorder& recorder,
+                     std::chrono::seconds range, std::function<void(const historypb::ClusterHistory&)> done) {
   const auto collection = std::make_shared<HistoryCollection>(
-      HistoryCollection{node.environment().loop.clock(), membership.members().size(), std::move(done), {}});
+      HistoryCollection{environment.loop.clock(), membership.members().size(), std::move(done), {}});
   if (membership.members().empty()) return collection->finish();
   peer::Question question;
   question.target = std::string(kHistoryPage) + "?range_s=" + std::to_string(range.count());
   question.answer_bytes_max = kHistoryBytesMax;
   for (const auto& [id, member] : membership.members()) {
-    if (id == node.id()) {
+    if (id == membership.self()) {
       collection->add(member, recorder.report(range));
       continue;
     }
@@ -86,7 +84,7 @@ void collect_history(Node& node, HistoryRecorder& recorder, std::chrono::seconds
                             cluster_id = membership.cluster_id()](const base::Result<peer::Answer>& answer) {
       collection->add(asked, parse_history(answer, cluster_id, asked.id));
     };
-    node.environment().members->ask(member, question, kHistoryRequestTimeout, on_answer);
+    environment.members->ask(member, question, kHistoryRequestTimeout, on_answer);
   }
 }
 

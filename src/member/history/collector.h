@@ -5,19 +5,20 @@
 #include <functional>
 #include <string_view>
 
+#include "cluster/membership.h"
 #include "history.pb.h"
+#include "member/environment.h"
 
 namespace member {
 
 class HistoryRecorder;
-class Node;
 
 // On the peer port, with the query ?range_s=N; returns a MemberHistory.
 inline constexpr std::string_view kHistoryPage = "/members/history";
 
 // Calls `done` once, within a few seconds. All ages refer to the moment of that call.
-// REQUIRES: the node's environment has a member client.
-void collect_history(Node& node, HistoryRecorder& recorder, std::chrono::seconds range,
-                     std::function<void(const historypb::ClusterHistory&)> done);
+// REQUIRES: `environment` has a member client.
+void collect_history(const Environment& environment, const cluster::Membership& membership, HistoryRecorder& recorder,
+                     std::chrono::seconds range, std::function<void(const historypb::ClusterHistory&)> done);
 
 }  // namespace member

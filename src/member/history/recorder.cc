@@ -7,9 +7,14 @@
 #include <utility>
 
 #include "base/debug/process_metrics.h"
+#include "cluster/config.h"
+#include "cluster/membership.h"
+#include "member/alarms.h"
 #include "member/backup_service.h"
+#include "member/consensus.h"
+#include "member/environment.h"
+#include "member/maintenance/maintainer.h"
 #include "member/metrics.h"
-#include "member/node.h"
 #include "member/repair/self_repair.h"
 #include "peer/transport.h"
 
@@ -49,14 +54,14 @@ uint32_t p99_us_between(std::span<const double> bounds, std::span<const uint64_t
   return saturated(1e6 * lower + 0.5);
 }
 
-base::Instant HistoryRecorder::now() const { return node_.environment().loop.clock().now(); }
+base::Instant HistoryRecorder::now() const { return parts_.environment.loop.clock().now(); }
 
 void HistoryRecorder::start() {
   is_running_ = true;
   last_ = read_metrics();
   measure_process();
   record_repairs();
-  history_.add(now(), {historypb::Event::START, node_.config().name + " started", ""});
+  history_.add(now(), {historypb::Event::START, parts_.config.name + " started", ""});
   poll();
 }
 
@@ -72,7 +77,7 @@ void HistoryRecorder::stop(const std::string& damage) {
   if (!std::exchange(is_running_, false)) return;
   finish_sample();
   if (damage.empty()) return;
-  history_.add(now(), {historypb::Event::REPAIR, node_.config().name + " closed for a repair: " + damage, ""});
+  history_.add(now(), {historypb::Event::REPAIR, parts_.config.name + " closed for a repair: " + damage, ""});
 }
 
 historypb::MemberHistory HistoryRecorder::report(base::Duration range) {
@@ -80,9 +85,9 @@ historypb::MemberHistory HistoryRecorder::report(base::Duration range) {
   const Reading reading = read_metrics();
   const std::optional<History::Sample> unfinished = is_running_ ? sample_until(reading) : std::nullopt;
   historypb::MemberHistory out = history_.report(reading.at, range, unfinished ? &*unfinished : nullptr);
-  out.set_cluster_id(node_.membership().cluster_id());
-  out.set_id(node_.id().value());
-  out.set_has_backup(node_.maintainer().backup() != nullptr);
+  out.set_cluster_id(parts_.membership.cluster_id());
+  out.set_id(parts_.consensus.id().value());
+  out.set_has_backup(parts_.maintainer.backup() != nullptr);
   return out;
 }
 
@@ -93,17 +98,17 @@ void HistoryRecorder::poll() {
   const base::Duration left = last_.at + History::kSampleInterval - now();
   if (left <= kProcessMeasurementLead && !std::exchange(is_process_measured_, true)) measure_process();
   if (left <= base::Duration::zero()) finish_sample();
-  node_.environment().loop.after(kPollInterval, [this] { poll(); });
+  parts_.environment.loop.after(kPollInterval, [this] { poll(); });
 }
 
 // --- events ---
 
 // The repairs are read from the data directory, so they include those of earlier processes.
 void HistoryRecorder::record_repairs() {
-  const datadir::RepairHistory& repairs = node_.repair().history();
+  const datadir::RepairHistory& repairs = parts_.repair.history();
   if (std::exchange(repairs_recorded_, repairs.total) == repairs.total) return;
-  const std::string& name = node_.config().name;
-  const int64_t unix_ms = node_.environment().loop.clock().unix_ns() / 1'000'000;
+  const std::string& name = parts_.config.name;
+  const int64_t unix_ms = parts_.environment.loop.clock().unix_ns() / 1'000'000;
   for (const datadir::RepairRecord& repair : repairs.recent) {
     const std::chrono::milliseconds age(unix_ms - std::clamp<int64_t>(repair.unix_ms, 0, unix_ms));
     history_.add(now() - age, {historypb::Event::REPAIR, name + " was repaired from " + repair.source + ": " + repair.cause,
@@ -119,11 +124,11 @@ void HistoryRecorder::record_changes() {
 }
 
 ClusterView HistoryRecorder::current_view() {
-  ClusterView view{{}, node_.leader(), node_.term().value(), node_.alarms().all()};
+  ClusterView view{{}, parts_.consensus.leader(), parts_.consensus.term().value(), parts_.alarms.all()};
   if (view.leader == base::kNoNode && view_) view.term = view_->term;
-  const peer::Transport* const peers = node_.environment().peers;
-  for (const auto& [id, member] : node_.membership().members()) {
-    const bool is_reached = id == node_.id() || (peers != nullptr && peers->reaches(id));
+  const peer::Transport* const peers = parts_.environment.peers;
+  for (const auto& [id, member] : parts_.membership.members()) {
+    const bool is_reached = id == parts_.consensus.id() || (peers != nullptr && peers->reaches(id));
     if (is_reached) ever_reached_.insert(id);
     view.members[id] = {member.name, member.is_learner, !is_reached && ever_reached_.contains(id)};
   }
@@ -134,7 +139,7 @@ ClusterView HistoryRecorder::current_view() {
 
 // Reading /proc takes milliseconds if there are many connections, so a worker does it.
 void HistoryRecorder::measure_process() {
-  const Environment& environment = node_.environment();
+  const Environment& environment = parts_.environment;
   base::Worker& worker = environment.side_workers.empty() ? environment.helper : *environment.side_workers.front();
   const auto figures = std::make_shared<base::metrics::ProcessFigures>();
   const auto on_measured = [this, figures] {
@@ -150,19 +155,19 @@ void HistoryRecorder::measure_process() {
 HistoryRecorder::Reading HistoryRecorder::read_metrics() const {
   Reading reading;
   reading.at = now();
-  for (const auto& [labels, histogram] : node_.metrics().request_durations()) {
+  for (const auto& [labels, histogram] : parts_.environment.metrics.request_durations()) {
     const std::string_view type = labels.first;
     if (type == "Range" || type == "ReadonlyTxn") add_bucket_counts(*histogram, reading.reads);
     if (type == "Put" || type == "DeleteRange" || type == "Txn") add_bucket_counts(*histogram, reading.writes);
   }
-  add_bucket_counts(node_.metrics().wal_fsync_duration, reading.syncs);
+  add_bucket_counts(parts_.environment.metrics.wal_fsync_duration, reading.syncs);
   return reading;
 }
 
 std::optional<History::Sample> HistoryRecorder::sample_until(const Reading& reading) const {
   const base::Duration span = reading.at - last_.at;
   if (span < kSampleSpanMin || span > kSampleSpanMax) return std::nullopt;
-  const Metrics& metrics = node_.metrics();
+  const Metrics& metrics = parts_.environment.metrics;
   History::Sample sample;
   sample.begin = last_.at;
   sample.end = reading.at;
@@ -174,10 +179,10 @@ std::optional<History::Sample> HistoryRecorder::sample_until(const Reading& read
     sample.write_p99_us = p99_us_between(bounds, last_.writes, reading.writes);
   }
   sample.sync_p99_us = p99_us_between(metrics.wal_fsync_duration.bounds(), last_.syncs, reading.syncs);
-  sample.store_kib = saturated(node_.db_size_bytes() >> 10);
+  sample.store_kib = saturated(parts_.db_size_bytes() >> 10);
   sample.memory_kib = memory_kib_;
   sample.cpu_permille = cpu_permille_;
-  BackupService* const backup = node_.maintainer().backup();
+  BackupService* const backup = parts_.maintainer.backup();
   const std::optional<browsepb::BackupState> state = backup != nullptr ? backup->state() : std::nullopt;
   if (state) sample.backup_lag_ms = saturated(state->behind_ms());
   return sample;

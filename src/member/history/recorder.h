@@ -3,6 +3,7 @@
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <optional>
 #include <set>
 #include <span>
@@ -13,9 +14,18 @@
 #include "member/history/cluster_events.h"
 #include "member/history/history.h"
 
+namespace cluster {
+struct Config;
+class Membership;
+}  // namespace cluster
+
 namespace member {
 
-class Node;
+class Alarms;
+class Consensus;
+struct Environment;
+class Maintainer;
+class SelfRepair;
 
 // The 99th percentile of the observations between two readings of a histogram, interpolated within its bucket as by Prometheus;
 // 0 if there were none. `bounds` are in seconds. A reading has a count for each bound and one for +Inf, or is empty if all are
@@ -26,8 +36,19 @@ class HistoryRecorder {
  public:
   static constexpr base::Duration kPollInterval = std::chrono::milliseconds(250);
 
-  // Both outlive this, and the node's loop does not run once this is gone.
-  HistoryRecorder(Node& node, History& history) : node_(node), history_(history) {}
+  struct Parts {
+    const cluster::Config& config;
+    const Environment& environment;
+    const Consensus& consensus;
+    const cluster::Membership& membership;
+    const Alarms& alarms;
+    const Maintainer& maintainer;
+    const SelfRepair& repair;
+    std::function<uint64_t()> db_size_bytes;
+  };
+
+  // `history` outlives this, and the core loop does not run once this is gone.
+  HistoryRecorder(Parts parts, History& history) : parts_(std::move(parts)), history_(history) {}
 
   void start();
   // Changes of the cluster are recorded from now on. Earlier ones are old entries that the member catches up with.
@@ -55,7 +76,7 @@ class HistoryRecorder {
   std::optional<History::Sample> sample_until(const Reading& reading) const;
   void finish_sample();
 
-  Node& node_;
+  const Parts parts_;
   History& history_;
   bool is_running_ = false;
   Reading last_;

@@ -11,22 +11,29 @@
 #include "base/json/document.h"
 #include "base/json/writer.h"
 #include "base/log.h"
+#include "cluster/config.h"
 #include "cluster/member_client.h"
+#include "cluster/membership.h"
 #include "member/access/access.h"
+#include "member/alarms.h"
 #include "member/backup_service.h"
+#include "member/consensus.h"
+#include "member/environment.h"
 #include "member/errors.h"
 #include "member/maintenance/corruption_checker.h"
 #include "member/maintenance/divergence_monitor.h"
 #include "member/maintenance/maintainer.h"
+#include "member/maintenance/quota.h"
 #include "member/maintenance/release_monitor.h"
+#include "member/maintenance/version_monitor.h"
 #include "member/metrics.h"
-#include "member/node.h"
 #include "member/observe/health_model.h"
 #include "member/operations/fitness_check.h"
 #include "member/quota/quota_report.h"
 #include "member/quota/quota_table.h"
 #include "member/repair/self_repair.h"
 #include "member/replication/raft_driver.h"
+#include "mvcc/store.h"
 #include "net/tls/certificate.h"
 #include "net/tls/tls_policy.h"
 #include "peer/transport.h"
@@ -43,7 +50,7 @@ constexpr auto kHashRequestTimeout = std::chrono::seconds(60);
 constexpr size_t kStateBytesMax = 256u << 10;
 constexpr int kFullQuotasMax = 10;
 
-int64_t unix_ms_of(const Node& node) { return node.environment().loop.clock().unix_ns() / 1'000'000; }
+int64_t unix_ms_of(const ReportParts& parts) { return parts.environment.loop.clock().unix_ns() / 1'000'000; }
 
 // --- this member ---
 
@@ -109,18 +116,18 @@ void fill_tls(const std::string& side, net::TlsPolicy* policy, MemberState& stat
 
 // The settings with which a cluster behaves differently depending on the member that a client uses, or the member that leads.
 // The quota is part of the status.
-void fill_settings(const Node& node, MemberState& state) {
-  const cluster::Config& config = node.config();
+void fill_settings(const ReportParts& parts, MemberState& state) {
+  const cluster::Config& config = parts.config;
   const auto text = [](base::Duration duration) { return base::log::duration_text(duration.count()); };
   const auto on_off = [](bool value) { return value ? "true" : "false"; };
   std::map<std::string, std::string> settings;
-  settings["auth-token"] = node.access().tokens().description();
+  settings["auth-token"] = parts.access.tokens().description();
   settings["auto-compaction-retention"] = config.auto_compaction_revisions != 0
                                               ? std::to_string(config.auto_compaction_revisions) + " revisions"
                                               : text(config.auto_compaction_period);
   if (!config.backup_url.empty())
     settings["backup-url"] = printable(config.backup_url.substr(0, config.backup_url.find_last_not_of('/') + 1));
-  if (node.environment().client_tls != nullptr) settings["client-cert-auth"] = on_off(config.client_tls.client_cert_auth);
+  if (parts.environment.client_tls != nullptr) settings["client-cert-auth"] = on_off(config.client_tls.client_cert_auth);
   settings["election-timeout"] = std::to_string(config.election_ms);
   settings["heartbeat-interval"] = std::to_string(config.heartbeat_ms);
   settings["max-learners"] = std::to_string(config.max_learners);
@@ -144,34 +151,34 @@ void fill_full_quotas(const QuotaTable& table, MemberState& state) {
 }
 
 // Everything that the core loop knows.
-MemberState state_in_memory(Node& node) {
+MemberState state_in_memory(const ReportParts& parts) {
   MemberState state;
-  *state.mutable_status() = status_of(node);
-  state.set_unix_ms(unix_ms_of(node));
-  if (const peer::Transport* peers = node.environment().peers) {
+  *state.mutable_status() = status_of(parts);
+  state.set_unix_ms(unix_ms_of(parts));
+  if (const peer::Transport* peers = parts.environment.peers) {
     state.set_peers_known(true);
-    for (const auto& [id, member] : node.membership().members()) {
+    for (const auto& [id, member] : parts.membership.members()) {
       if (peers->is_linked(id)) state.add_connected_peers(id.value());
     }
   }
-  fill_latencies(node.metrics().wal_fsync_duration, *state.mutable_wal_syncs());
-  fill_latencies(node.metrics().backend_commit_duration, *state.mutable_commits());
+  fill_latencies(parts.environment.metrics.wal_fsync_duration, *state.mutable_wal_syncs());
+  fill_latencies(parts.environment.metrics.backend_commit_duration, *state.mutable_commits());
   const base::metrics::ProcessFigures process = base::metrics::read_process_figures();
   state.set_open_fds(process.open_fds);
   state.set_max_fds(process.max_fds);
-  fill_repairs(node.repair(), state.unix_ms(), *state.mutable_repair());
-  state.mutable_repair()->set_automatic(node.config().self_repair);
-  *state.mutable_condition() = node.fitness().condition();
+  fill_repairs(parts.repair, state.unix_ms(), *state.mutable_repair());
+  state.mutable_repair()->set_automatic(parts.config.self_repair);
+  *state.mutable_condition() = parts.fitness.condition();
   state.mutable_condition()->set_refusal(printable(state.condition().refusal()));
   state.mutable_condition()->set_store_damage(state.repair().store_damage());
-  fill_tls("clients", node.environment().client_tls, state);
-  fill_tls("members", node.environment().peer_tls, state);
-  fill_reload_failure("jwt", node.access().tokens().reload_error(), state);
-  fill_settings(node, state);
-  fill_full_quotas(node.prefix_quotas(), state);
-  state.set_force_new_cluster(node.config().was_forced);
-  if (node.config().hold_cluster_version) state.set_held_cluster_version(node.cluster_version());
-  state.set_backup_configured(node.maintainer().backup() != nullptr);
+  fill_tls("clients", parts.environment.client_tls, state);
+  fill_tls("members", parts.environment.peer_tls, state);
+  fill_reload_failure("jwt", parts.access.tokens().reload_error(), state);
+  fill_settings(parts, state);
+  fill_full_quotas(parts.prefix_quotas, state);
+  state.set_force_new_cluster(parts.config.was_forced);
+  if (parts.config.hold_cluster_version) state.set_held_cluster_version(parts.membership.cluster_version());
+  state.set_backup_configured(parts.maintainer.backup() != nullptr);
   if (const std::optional<browsepb::BackupState> backup = find_backup_state(state.status())) *state.mutable_backup() = *backup;
   return state;
 }
@@ -202,19 +209,19 @@ MemberState state_on_disk(const cluster::Config& config, const Environment& envi
 // Waits until the helper thread has read the files and a pending WAL write has finished, but no longer than kDiskWaitTimeout.
 class LocalStateReader : public std::enable_shared_from_this<LocalStateReader> {
  public:
-  LocalStateReader(Node& node, std::function<void(MemberState)> done)
-      : node_(node),
+  LocalStateReader(const ReportParts& parts, std::function<void(MemberState)> done)
+      : parts_(parts),
         done_(std::move(done)),
-        state_(state_in_memory(node)),
-        saved_(node.driver().saved()),
-        deadline_(node.environment().loop.clock().now() + kDiskWaitTimeout) {}
+        state_(state_in_memory(parts)),
+        saved_(parts.driver.saved()),
+        deadline_(parts.environment.loop.clock().now() + kDiskWaitTimeout) {}
 
   void start() {
     const auto self = shared_from_this();
     const auto files = std::make_shared<MemberState>();
     state_.set_files_unchecked(true);
-    node_.environment().helper.submit(
-        [files, &config = node_.config(), &environment = node_.environment()] { *files = state_on_disk(config, environment); },
+    parts_.environment.helper.submit(
+        [files, &config = parts_.config, &environment = parts_.environment] { *files = state_on_disk(config, environment); },
         [self, files] {
           self->state_.MergeFrom(*files);
           self->state_.set_files_unchecked(false);
@@ -224,9 +231,9 @@ class LocalStateReader : public std::enable_shared_from_this<LocalStateReader> {
 
  private:
   void poll() {
-    base::Loop& loop = node_.environment().loop;
-    if (node_.stopping()) return done_(state_);
-    const RaftDriver& driver = node_.driver();
+    base::Loop& loop = parts_.environment.loop;
+    if (parts_.consensus.stopping()) return done_(state_);
+    const RaftDriver& driver = parts_.driver;
     wal_progressed_ = wal_progressed_ || driver.saved() != saved_ || driver.saved() >= driver.log().last_index();
     if ((!wal_progressed_ || state_.files_unchecked()) && loop.clock().now() < deadline_) {
       loop.after(kDiskPollInterval, [self = shared_from_this()] { self->poll(); });
@@ -236,7 +243,7 @@ class LocalStateReader : public std::enable_shared_from_this<LocalStateReader> {
     done_(state_);
   }
 
-  Node& node_;
+  const ReportParts parts_;
   const std::function<void(MemberState)> done_;
   MemberState state_;
   const base::Index saved_;  // at the start
@@ -249,9 +256,9 @@ class LocalStateReader : public std::enable_shared_from_this<LocalStateReader> {
 // Two rounds of parallel requests: the states, then optionally the hashes at a revision that all members have.
 class ClusterStateCollector : public std::enable_shared_from_this<ClusterStateCollector> {
  public:
-  ClusterStateCollector(Node& node, bool compare_data, std::function<void(std::vector<MemberState>)> done)
-      : node_(node), compare_data_(compare_data), done_(std::move(done)) {
-    for (const auto& [id, member] : node.membership().members()) {
+  ClusterStateCollector(const ReportParts& parts, bool compare_data, std::function<void(std::vector<MemberState>)> done)
+      : parts_(parts), compare_data_(compare_data), done_(std::move(done)) {
+    for (const auto& [id, member] : parts.membership.members()) {
       members_.push_back(member);
       fill_member(member, states_.emplace_back().mutable_member());
     }
@@ -265,8 +272,8 @@ class ClusterStateCollector : public std::enable_shared_from_this<ClusterStateCo
 
  private:
   void send_request(size_t slot, peer::Question question, base::Duration timeout, cluster::MemberClient::Done done) {
-    cluster::MemberClient* const client = node_.environment().members;
-    if (client == nullptr || node_.stopping()) return done(errors::stopped());
+    cluster::MemberClient* const client = parts_.environment.members;
+    if (client == nullptr || parts_.consensus.stopping()) return done(errors::stopped());
     question.answer_bytes_max = kStateBytesMax;
     client->ask(members_[slot], std::move(question), timeout, std::move(done));
   }
@@ -295,11 +302,11 @@ class ClusterStateCollector : public std::enable_shared_from_this<ClusterStateCo
 
   void request_state(size_t slot) {
     const auto self = shared_from_this();
-    if (members_[slot].id == node_.id()) {
-      return read_state(node_, [self, slot](MemberState state) { self->store_state(slot, std::move(state)); });
+    if (members_[slot].id == parts_.consensus.id()) {
+      return read_state(parts_, [self, slot](MemberState state) { self->store_state(slot, std::move(state)); });
     }
     send_request(slot, get_page(kStatePage), kStateRequestTimeout,
-                 [self, slot, sent_ms = unix_ms_of(node_)](const base::Result<peer::Answer>& answer) {
+                 [self, slot, sent_ms = unix_ms_of(parts_)](const base::Result<peer::Answer>& answer) {
                    self->on_state(slot, sent_ms, answer);
                  });
   }
@@ -312,11 +319,11 @@ class ClusterStateCollector : public std::enable_shared_from_this<ClusterStateCo
       return fail(slot, "unexpected response with HTTP status " + std::to_string(answer->status));
     }
     const etcdserverpb::ResponseHeader& header = state.status().header();
-    if (header.cluster_id() != node_.membership().cluster_id() || header.member_id() != members_[slot].id.value()) {
+    if (header.cluster_id() != parts_.membership.cluster_id() || header.member_id() != members_[slot].id.value()) {
       return fail(slot, "member " + base::hex(header.member_id()) + " of cluster " + base::hex(header.cluster_id()) +
                             " answers there instead");
     }
-    if (state.unix_ms() != 0) state.set_clock_ahead_ms(clock_ahead_ms(state.unix_ms(), sent_ms, unix_ms_of(node_)));
+    if (state.unix_ms() != 0) state.set_clock_ahead_ms(clock_ahead_ms(state.unix_ms(), sent_ms, unix_ms_of(parts_)));
     store_state(slot, std::move(state));
   }
 
@@ -335,7 +342,7 @@ class ClusterStateCollector : public std::enable_shared_from_this<ClusterStateCo
   }
 
   void request_hash(size_t slot, int64_t revision) {
-    if (!states_[slot].has_status() || node_.stopping()) return finish_one();
+    if (!states_[slot].has_status() || parts_.consensus.stopping()) return finish_one();
     const auto on_hash = [self = shared_from_this(), slot, revision](const base::Result<HashAnswer>& answer) {
       MemberState& state = self->states_[slot];
       if (answer.ok()) {
@@ -348,10 +355,10 @@ class ClusterStateCollector : public std::enable_shared_from_this<ClusterStateCo
       }
       self->finish_one();
     };
-    if (members_[slot].id == node_.id()) return node_.maintainer().hash_kv(revision, on_hash);
+    if (members_[slot].id == parts_.consensus.id()) return parts_.maintainer.hash_kv(revision, on_hash);
     peer::Question question = get_page("/members/hashkv");
     question.fields.emplace_back("Content-Type", "application/json");
-    question.fields.emplace_back("X-Etcd-Cluster-ID", base::hex(node_.membership().cluster_id()));
+    question.fields.emplace_back("X-Etcd-Cluster-ID", base::hex(parts_.membership.cluster_id()));
     question.body = base::flat_json({{"revision", revision}});
     send_request(slot, std::move(question), kHashRequestTimeout, [on_hash](const base::Result<peer::Answer>& answer) {
       on_hash(answer.ok() ? parse_hash_answer(*answer) : base::Result<HashAnswer>(answer.status()));
@@ -367,7 +374,7 @@ class ClusterStateCollector : public std::enable_shared_from_this<ClusterStateCo
     finish_one();
   }
 
-  Node& node_;
+  const ReportParts parts_;
   bool compare_data_;
   const std::function<void(std::vector<MemberState>)> done_;
   std::vector<cluster::Member> members_;  // a copy: the membership may change meanwhile
@@ -377,8 +384,8 @@ class ClusterStateCollector : public std::enable_shared_from_this<ClusterStateCo
 
 }  // namespace
 
-void fill_header(const Node& node, int64_t revision, etcdserverpb::ResponseHeader* header) {
-  const wire::ResponseHeader from = node.header(revision);
+void fill_header(const Consensus& consensus, int64_t revision, etcdserverpb::ResponseHeader* header) {
+  const wire::ResponseHeader from = consensus.header(revision);
   header->set_cluster_id(from.cluster_id);
   header->set_member_id(from.member_id);
   header->set_revision(from.revision);
@@ -393,53 +400,53 @@ void fill_member(const cluster::Member& member, etcdserverpb::Member* out) {
   out->set_islearner(member.is_learner);
 }
 
-etcdserverpb::StatusResponse status_of(Node& node) {
+etcdserverpb::StatusResponse status_of(const ReportParts& parts) {
   etcdserverpb::StatusResponse response;
-  fill_header(node, node.store().current_revision(), response.mutable_header());
+  fill_header(parts.consensus, parts.store.current_revision(), response.mutable_header());
   response.set_version(std::string(cluster::kVersion));
-  response.set_leader(node.leader().value());
-  response.set_raftindex(node.committed_index().value());
-  response.set_raftappliedindex(node.applied_index().value());
-  response.set_raftterm(node.term().value());
-  response.set_dbsize(static_cast<int64_t>(node.db_size_bytes()));
-  response.set_dbsizeinuse(static_cast<int64_t>(node.db_size_in_use_bytes()));
-  response.set_islearner(node.is_learner());
-  response.set_dbsizequota(node.quota_bytes());
-  response.set_storageversion(node.storage_version());
-  const std::string& downgrade = node.membership().downgrade_target();
+  response.set_leader(parts.consensus.leader().value());
+  response.set_raftindex(parts.consensus.committed_index().value());
+  response.set_raftappliedindex(parts.consensus.applied_index().value());
+  response.set_raftterm(parts.consensus.term().value());
+  response.set_dbsize(static_cast<int64_t>(parts.db_size_bytes()));
+  response.set_dbsizeinuse(static_cast<int64_t>(parts.db_size_in_use_bytes()));
+  response.set_islearner(parts.consensus.is_learner());
+  response.set_dbsizequota(parts.quota.limit_bytes());
+  response.set_storageversion(parts.versions.storage_version());
+  const std::string& downgrade = parts.membership.downgrade_target();
   response.mutable_downgradeinfo()->set_enabled(!downgrade.empty());
   response.mutable_downgradeinfo()->set_targetversion(downgrade);
-  if (node.leader() == base::kNoNode) response.add_errors(std::string(errors::no_leader().text()));
-  for (const Alarm& alarm : node.alarms().all()) {
+  if (parts.consensus.leader() == base::kNoNode) response.add_errors(std::string(errors::no_leader().text()));
+  for (const Alarm& alarm : parts.alarms.all()) {
     // Protobuf's text format omits a field that is zero.
     const std::string member = alarm.member == base::kNoNode ? "" : "memberID:" + std::to_string(alarm.member.value()) + " ";
     response.add_errors(member + "alarm:" + std::string(alarm_name(alarm.type)));
   }
-  if (const std::string problem = node.divergence().state().text(); !problem.empty()) response.add_errors(problem);
-  if (const std::string problem = node.releases().problem(); !problem.empty()) {
+  if (const std::string problem = parts.divergence.state().text(); !problem.empty()) response.add_errors(problem);
+  if (const std::string problem = parts.releases.problem(); !problem.empty()) {
     response.add_errors(std::string(kIncompatibleMemberPrefix) + problem);
   }
-  BackupService* backup = node.maintainer().backup();
+  BackupService* backup = parts.maintainer.backup();
   const std::optional<browsepb::BackupState> backup_state = backup != nullptr ? backup->state() : std::nullopt;
   if (backup_state) put_backup_state(*backup_state, response);
   return response;
 }
 
-void read_state(Node& node, std::function<void(MemberState)> done) {
-  std::make_shared<LocalStateReader>(node, std::move(done))->start();
+void read_state(const ReportParts& parts, std::function<void(MemberState)> done) {
+  std::make_shared<LocalStateReader>(parts, std::move(done))->start();
 }
 
-void collect_states(Node& node, bool compare_data, std::function<void(std::vector<MemberState>)> done) {
-  std::make_shared<ClusterStateCollector>(node, compare_data, std::move(done))->start();
+void collect_states(const ReportParts& parts, bool compare_data, std::function<void(std::vector<MemberState>)> done) {
+  std::make_shared<ClusterStateCollector>(parts, compare_data, std::move(done))->start();
 }
 
-browsepb::MembersResponse make_members_response(const Node& node, std::vector<MemberState> states) {
+browsepb::MembersResponse make_members_response(const ReportParts& parts, std::vector<MemberState> states) {
   ClusterFacts facts;
   facts.members = std::move(states);
-  facts.unix_s = unix_ms_of(node) / 1000;
-  facts.observer = node.config().name;
+  facts.unix_s = unix_ms_of(parts) / 1000;
+  facts.observer = parts.config.name;
   browsepb::MembersResponse response;
-  fill_header(node, node.store().current_revision(), response.mutable_header());
+  fill_header(parts.consensus, parts.store.current_revision(), response.mutable_header());
   *response.mutable_health() = assess_health(facts);
   for (MemberState& state : facts.members) *response.add_members() = std::move(state);
   return response;

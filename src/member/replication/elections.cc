@@ -14,7 +14,7 @@ using base::NodeId;
 using base::Term;
 
 Elections::Elections(Parts parts)
-    : parts_(std::move(parts)), self_(parts_.raft.raft().id()), rng_(parts_.environment.seed ^ 0x70656572) {}
+    : parts_(std::move(parts)), self_(parts_.raw_node.raft().id()), rng_(parts_.environment.seed ^ 0x70656572) {}
 
 void Elections::start(bool founding) {
   if (!parts_.config.initial_election_tick_advance) return;
@@ -33,7 +33,7 @@ void Elections::fast_start(base::Instant deadline) {
                     {{"local-member-id", base::hex(self_.value())},
                      {"forward-ticks", ticks - std::min(ticks, kFastStartTicksLeft)},
                      {"active-remote-members", active}});
-    for (uint32_t i = kFastStartTicksLeft; i < ticks; ++i) parts_.raft.tick();
+    for (uint32_t i = kFastStartTicksLeft; i < ticks; ++i) parts_.raw_node.tick();
     return parts_.wake();
   }
   if (parts_.environment.loop.clock().now() >= deadline) return;
@@ -56,7 +56,7 @@ void Elections::start_first_election(base::Instant deadline, std::optional<base:
     quorum_since = now + lower_ids * kFirstElectionStagger;
   }
   if (quorum_since && now >= *quorum_since) {
-    parts_.raft.campaign();
+    parts_.raw_node.campaign();
     parts_.wake();
     wait = kFirstElectionRetry + lower_ids * kFirstElectionStagger;
   }
@@ -66,20 +66,21 @@ void Elections::start_first_election(base::Instant deadline, std::optional<base:
 // The leader lease protects a slow leader from elections; a dead one needs no protection. A mistake is harmless, because
 // members that still receive heartbeats ignore a pre-vote.
 void Elections::on_gone(NodeId id) {
-  if (id != parts_.leader || !parts_.config.pre_vote || parts_.raft.raft().role() != raft::Role::kFollower) return;
-  if (!parts_.raft.forget_leader().ok()) return;
+  if (id != parts_.leader || !parts_.config.pre_vote || parts_.raw_node.raft().role() != raft::Role::kFollower) return;
+  if (!parts_.raw_node.forget_leader().ok()) return;
   parts_.wake();
   const auto range = static_cast<uint64_t>(base::Duration(kDeadLeaderWaitMax - kDeadLeaderWaitMin).count());
   const base::Duration wait = kDeadLeaderWaitMin + base::Duration(rng_.below(range));
-  parts_.environment.loop.after(wait, [this, id, term = parts_.raft.raft().term()] { campaign_after_leader_exit(id, term); });
+  parts_.environment.loop.after(wait,
+                                [this, id, term = parts_.raw_node.raft().term()] { campaign_after_leader_exit(id, term); });
 }
 
 void Elections::campaign_after_leader_exit(NodeId dead_leader, Term term) {
-  const raft::Raft& raft = parts_.raft.raft();
+  const raft::Raft& raft = parts_.raw_node.raft();
   if (raft.leader() != base::kNoNode || raft.role() != raft::Role::kFollower || raft.term() != term) return;
   base::log::info("the leader's process has exited; starting a pre-vote immediately",
                   {{"local-member-id", base::hex(self_.value())}, {"leader", base::hex(dead_leader.value())}});
-  parts_.raft.campaign();
+  parts_.raw_node.campaign();
   parts_.wake();
 }
 

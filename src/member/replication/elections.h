@@ -35,7 +35,7 @@ class Elections {
     const cluster::Config& config;
     const Environment& environment;
     const Consensus& consensus;
-    raft::RawNode& raft;
+    raft::RawNode& raw_node;
     const base::NodeId& leader;  // as of the last turn
     const base::ConfState& conf_state;
     // Raft may have output.

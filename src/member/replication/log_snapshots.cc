@@ -57,7 +57,7 @@ void LogSnapshots::take_if_due() {
 }
 
 std::shared_ptr<storage::SnapFile> LogSnapshots::make_snap_file() const {
-  base::log::info("triggering snapshot", {{"local-member-id", base::hex(parts_.raft.id().value())},
+  base::log::info("triggering snapshot", {{"local-member-id", base::hex(parts_.raft_state.id().value())},
                                           {"local-member-applied-index", durable_.value()},
                                           {"local-member-snapshot-index", index_.value()},
                                           {"local-member-snapshot-count", parts_.config.snapshot_count},
@@ -82,7 +82,7 @@ void LogSnapshots::save(std::shared_ptr<storage::SnapFile> snap) {
         purge_later();
         // A newer snapshot has been received, and perhaps not saved yet. The entries after it do not
         // continue from this one.
-        const bool overtaken = parts_.raft.log().pending_snapshot() != nullptr;
+        const bool overtaken = parts_.raft_state.log().pending_snapshot() != nullptr;
         if (snap->index < index_ || parts_.installing() || overtaken) return;
         index_ = snap->index;
         if (parts_.log.first_index() <= snap->index + 1 && snap->index <= parts_.log.last_index()) {
@@ -111,15 +111,15 @@ void LogSnapshots::purge_later() {
 //   first_index ..... Raft's applied ..... durable_ ..... the driver's applied ..... committed
 //   |  may be dropped  |                   must stay                                 |
 void LogSnapshots::compact_log(Index snapshot_index) {
-  snapshot_index = std::min(snapshot_index, parts_.raft.log().applied());
+  snapshot_index = std::min(snapshot_index, parts_.raft_state.log().applied());
   if (parts_.log.size_bytes() <= limits_.held_bytes_max) snapshot_index = std::min(snapshot_index, retained_after_);
   const bool alone = parts_.membership.members().size() <= 1;
   const uint64_t keep = alone ? std::min(kSingleMemberEntriesKept, parts_.config.snapshot_catchup_entries)
                               : parts_.config.snapshot_catchup_entries;
   Index to = snapshot_index.value() > keep ? Index(snapshot_index.value() - keep) : Index(0);
   if (parts_.environment.peers != nullptr && !alone) {
-    const bool leads = parts_.raft.role() == raft::Role::kLeader;
-    if (leads) to = last_unneeded(parts_.raft, *parts_.environment.peers, parts_.log, to);
+    const bool leads = parts_.raft_state.role() == raft::Role::kLeader;
+    if (leads) to = last_unneeded(parts_.raft_state, *parts_.environment.peers, parts_.log, to);
     if (!leads && parts_.log.size_bytes() <= limits_.follower_kept_bytes) to = Index(0);
   }
   drop_entries(to, snapshot_index);

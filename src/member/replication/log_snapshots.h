@@ -34,7 +34,7 @@ class LogSnapshots {
     const cluster::Config& config;
     const Environment& environment;
     const cluster::Membership& membership;
-    const raft::Raft& raft;
+    const raft::Raft& raft_state;
     raft::MemoryLog& log;
     const raft::ConfState& conf_state;  // as of the last applied entry
     // A received snapshot is being installed.

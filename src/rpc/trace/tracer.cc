@@ -150,6 +150,8 @@ void TraceSpan::record_error(const Status& why, Instant at) {
   attribute(attributes, "exception.message").set_string_value(attribute_text(why.text()));
 }
 
+const base::Clock& TraceSpan::clock() const { return tracer_.lock()->clock_; }
+
 TraceSpan TraceSpan::begin(const char* name) const {
   const std::shared_ptr<Tracer> tracer = tracer_.lock();
   otlp::Span child;

@@ -37,6 +37,8 @@ class TraceSpan {
   // Records an exception event, in addition to the call's status.
   void record_error(const base::Status& why, base::Instant at);
 
+  // REQUIRES: the tracer exists.
+  const base::Clock& clock() const;
   // Starts a child span.
   TraceSpan begin(const char* name) const;
   // `child` ends when this span ends.

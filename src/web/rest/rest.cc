@@ -9,9 +9,10 @@
 #include "base/text/split.h"
 #include "base/text/utf8.h"
 #include "browse.pb.h"
+#include "cluster/config.h"
 #include "member/access/access.h"
+#include "member/environment.h"
 #include "member/errors.h"
-#include "member/node.h"
 #include "mvcc/request.h"
 #include "net/spawn.h"
 #include "rpc.pb.h"
@@ -387,7 +388,7 @@ void put(const SitePtr& site, const RestRequestPtr& request) {
   const rpc::HttpRequest& http = request->http();
   const Result<Precondition> precondition = read_precondition(http.headers);
   if (!precondition.ok()) return request->fail(precondition.status());
-  if (http.body.size() > site->node.config().max_request_bytes) return request->fail(member::errors::request_too_large());
+  if (http.body.size() > site->parts.config.max_request_bytes) return request->fail(member::errors::request_too_large());
   if (request->target.has("ttl")) {
     const Result<int64_t> ttl_s = read_ttl(request->target.value("ttl"));
     if (!ttl_s.ok()) return request->fail(ttl_s.status());
@@ -459,9 +460,9 @@ void dispatch_by_method(const SitePtr& site, const RestRequestPtr& request) {
 
 }  // namespace
 
-Rest::Rest(asio::io_context& home, rpc::LocalCalls& calls, member::Node& node)
+Rest::Rest(asio::io_context& home, rpc::LocalCalls& calls, const Parts& parts)
     : site_(std::make_shared<RestSite>(
-          RestSite{home, calls, node, BasicLogins(node.environment().secret, node.access().token_ttl())})) {}
+          RestSite{home, calls, parts, BasicLogins(parts.environment.secret, parts.access.token_ttl())})) {}
 
 Rest::~Rest() = default;
 
@@ -480,13 +481,13 @@ void Rest::serve(std::shared_ptr<rpc::HttpCall> call, Target target, rpc::Metada
   }
   if (Status valid = check_parameters(*request); !valid.ok()) return request->fail(valid);
   const std::string_view authorization = request->http().headers.find("authorization");
-  if (!BasicLogins::is_basic(authorization) || !site_->node.access().enabled()) return dispatch_by_method(site_, request);
+  if (!BasicLogins::is_basic(authorization) || !site_->parts.access.enabled()) return dispatch_by_method(site_, request);
   const auto logged_in = [site = site_, request](Result<std::string> token) {
     if (!token.ok()) return request->fail(token.status());
     request->token = std::move(*token);
     dispatch_by_method(site, request);
   };
-  site_->logins.log_in(site_->calls, site_->node.environment().loop.clock(), request->http(), logged_in);
+  site_->logins.log_in(site_->calls, site_->parts.environment.loop.clock(), request->http(), logged_in);
 }
 
 }  // namespace web

@@ -18,9 +18,20 @@
 #include "rpc/server.h"
 #include "web/http_access.h"
 
+namespace cluster {
+struct Config;
+}
+
 namespace member {
-class Node;
+class Access;
+class Consensus;
+struct Environment;
+struct ReadSlots;
 }  // namespace member
+
+namespace mvcc {
+class Store;
+}
 
 namespace web {
 
@@ -48,8 +59,17 @@ struct RestSite;
 
 class Rest {
  public:
+  struct Parts {
+    const cluster::Config& config;
+    const member::Environment& environment;
+    member::Consensus& consensus;
+    const mvcc::Store& store;
+    const member::Access& access;
+    member::ReadSlots& read_slots;
+  };
+
   // `calls` reaches the gRPC services.
-  Rest(asio::io_context& home, rpc::LocalCalls& calls, member::Node& node);
+  Rest(asio::io_context& home, rpc::LocalCalls& calls, const Parts& parts);
   ~Rest();
 
   // Answers a request for a path below /kv/; `headers` are added to every response.

@@ -3,8 +3,8 @@
 // the connection alive and the position current. If the history after that id is compacted, a reconnecting client gets 410, and
 // a lagging one gets a final `compacted` event.
 #include "member/errors.h"
-#include "member/node.h"
 #include "mvcc/request.h"
+#include "mvcc/store.h"
 #include "net/spawn.h"
 #include "rpc.pb.h"
 #include "rpc/shared_response.h"
@@ -141,7 +141,7 @@ asio::awaitable<bool> start_response(std::shared_ptr<EventFeed> feed) {
     request.fail(parse_cancel_reason(created.cancel_reason()));
     co_return false;
   }
-  if (feed->start_revision > 0 && feed->start_revision < feed->site->node.store().compact_revision()) {
+  if (feed->start_revision > 0 && feed->start_revision < feed->site->parts.store.compact_revision()) {
     request.fail(mvcc::errors::compacted());
     co_return false;
   }

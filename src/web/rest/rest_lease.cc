@@ -8,7 +8,9 @@
 
 #include "auth/mac.h"
 #include "base/bytes.h"
-#include "member/node.h"
+#include "cluster/config.h"
+#include "member/consensus.h"
+#include "member/environment.h"
 #include "mvcc/request.h"
 #include "rpc.pb.h"
 #include "web/rest/rest_request.h"
@@ -33,8 +35,9 @@ int64_t lease_id(uint64_t random, std::string_view key, int64_t ttl_s) {
   return static_cast<int64_t>(random << kDigestBits | base::load_be64(digest.data()) >> (64 - kDigestBits));
 }
 
-int64_t fresh_lease_id(member::Node& node, std::string_view key, int64_t ttl_s) {
-  const std::string random = auth::mac(node.environment().secret, {"rest lease", std::to_string(node.new_lease_id().value())});
+int64_t fresh_lease_id(const Rest::Parts& parts, std::string_view key, int64_t ttl_s) {
+  const std::string random =
+      auth::mac(parts.environment.secret, {"rest lease", std::to_string(parts.consensus.new_lease_id().value())});
   return lease_id(std::max<uint64_t>(1, base::load_be64(random.data()) >> (kDigestBits + 1)), key, ttl_s);
 }
 
@@ -80,9 +83,9 @@ asio::awaitable<void> put_with_ttl(SitePtr site, RestRequestPtr request, Precond
   int64_t lease = co_await reusable_lease(site, request, ttl_s);
   bool is_reused = lease != 0;
   // The write is tried before the grant, so that a refused write leaves no lease behind.
-  if (!is_reused) lease = fresh_lease_id(site->node, request->key, ttl_s);
+  if (!is_reused) lease = fresh_lease_id(site->parts, request->key, ttl_s);
   // Leases are granted for at least 1.5 election timeouts.
-  const int64_t granted_s_max = std::max(ttl_s, static_cast<int64_t>(site->node.config().election_ms) * 3 / 2000 + 1);
+  const int64_t granted_s_max = std::max(ttl_s, static_cast<int64_t>(site->parts.config.election_ms) * 3 / 2000 + 1);
   int64_t written_revision = 0;  // the revision of an earlier round's write, whose lease turned out to be unusable
   for (int round = 0; round < kRoundsMax; ++round) {
     std::string message;
@@ -99,10 +102,10 @@ asio::awaitable<void> put_with_ttl(SitePtr site, RestRequestPtr request, Precond
     const char* method = conditional ? "/etcdserverpb.KV/Txn" : "/etcdserverpb.KV/Put";
     const LocalAnswer answer = co_await call_service(site, request, method, std::move(message));
     if (answer.status == mvcc::errors::lease_not_found()) {
-      lease = fresh_lease_id(site->node, request->key, ttl_s);
+      lease = fresh_lease_id(site->parts, request->key, ttl_s);
       is_reused = false;
       const Status granted = co_await grant(site, request, lease, ttl_s);
-      if (wire::etcd_errors::kLeaseExists.matches(granted)) lease = fresh_lease_id(site->node, request->key, ttl_s);
+      if (wire::etcd_errors::kLeaseExists.matches(granted)) lease = fresh_lease_id(site->parts, request->key, ttl_s);
       if (!granted.ok() && !wire::etcd_errors::kLeaseExists.matches(granted)) co_return request->fail(granted);
       continue;
     }
@@ -128,7 +131,7 @@ asio::awaitable<void> put_with_ttl(SitePtr site, RestRequestPtr request, Precond
     written_revision = revision;
     precondition.kind = is_foreign ? Precondition::Kind::kRevisionEquals : Precondition::Kind::kAbsent;
     precondition.revision = revision;
-    lease = fresh_lease_id(site->node, request->key, ttl_s);
+    lease = fresh_lease_id(site->parts, request->key, ttl_s);
     is_reused = false;
   }
   request->fail(Status(Code::kUnavailable, "the key's lease repeatedly expired before it could be renewed"));

@@ -8,7 +8,7 @@
 #include "base/text/prefix.h"
 #include "base/text/split.h"
 #include "member/errors.h"
-#include "member/node.h"
+#include "member/read_slots.h"
 #include "mvcc/request.h"
 #include "net/wake.h"
 #include "rpc.pb.h"
@@ -152,7 +152,7 @@ asio::awaitable<member::SlotPool::Slot> take_value_slot(RestRequestPtr request) 
     grant->slot = std::move(slot);
     grant->given.notify();
   };
-  request->site->node.read_slots().whole_values.take(client, [] { return true; }, granted);
+  request->site->parts.read_slots.whole_values.take(client, [] { return true; }, granted);
   co_await grant->given.wait();
   co_return std::move(grant->slot);
 }

@@ -22,7 +22,7 @@ namespace web {
 struct RestSite {
   asio::io_context& home;
   rpc::LocalCalls& calls;
-  member::Node& node;
+  const Rest::Parts parts;
   BasicLogins logins;
   size_t event_streams = 0;
 };

@@ -20,8 +20,8 @@ std::string CatchUpCheck::on_started(member::Node& leader, const raft::Message& 
       std::exchange(latest_[{leader.id(), snapshot.to}], Transfer{snapshot.term, snapshot.snapshot->index, now});
   if (!previous.needs_wal || previous.term != snapshot.term || now - previous.started > kCatchUpTimeChecked) return {};
   if (!leader.is_leader() || leader.term() != snapshot.term) return {};
-  if (leader.driver().log().last_index() > previous.index + kCatchUpEntriesChecked) return {};
-  const raft::NodeStatus status = leader.driver().status();
+  if (leader.components().driver.log().last_index() > previous.index + kCatchUpEntriesChecked) return {};
+  const raft::NodeStatus status = leader.components().driver.status();
   const auto progress = status.progress.find(snapshot.to);
   if (progress == status.progress.end() || progress->second.match != previous.index) return {};
   return "a follower that installed the snapshot at " + std::to_string(previous.index.value()) +
@@ -30,7 +30,7 @@ std::string CatchUpCheck::on_started(member::Node& leader, const raft::Message& 
 
 void CatchUpCheck::on_delivered(member::Node& leader, base::NodeId follower, base::Index index) {
   Transfer& transfer = latest_[{leader.id(), follower}];
-  if (transfer.index != index || leader.driver().log().first_index() <= index + 1) return;
+  if (transfer.index != index || leader.components().driver.log().first_index() <= index + 1) return;
   transfer.needs_wal = true;
   probe("threshold: the log in memory moved on during a snapshot transfer");
 }

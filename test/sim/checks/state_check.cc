@@ -21,7 +21,7 @@ std::map<int64_t, int64_t> ttl_by_lease(const lease::Lessor& lessor) {
 }
 
 std::string compare_keys(member::Node& node) {
-  const lease::Lessor& lessor = node.leases().lessor();
+  const lease::Lessor& lessor = node.components().leases.lessor();
   std::multimap<std::string, int64_t, std::less<>> attached;
   for (const lease::Info& info : lessor.unsorted({})) {
     lessor.for_each_key(info.id, [&](std::string_view key) {
@@ -30,7 +30,7 @@ std::string compare_keys(member::Node& node) {
     });
   }
   // Each live key takes one entry out, so what remains is attached in error.
-  const base::Status same = mvcc::compare_with_rows(node.store(), [&attached](std::string_view key) -> int64_t {
+  const base::Status same = mvcc::compare_with_rows(node.components().store, [&attached](std::string_view key) -> int64_t {
     const auto found = attached.find(key);
     return found == attached.end() ? 0 : attached.extract(found).mapped();
   });
@@ -39,18 +39,19 @@ std::string compare_keys(member::Node& node) {
 }
 
 std::string compare_leases(member::Node& node) {
-  const lease::Lessor& lessor = node.leases().lessor();
+  const lease::Lessor& lessor = node.components().leases.lessor();
   base::Result<std::unique_ptr<lease::LessorImage>> image =
-      lease::LessorImage::read(*node.backend().view(), lessor.ttl_seconds_min());
+      lease::LessorImage::read(*node.components().backend.view(), lessor.ttl_seconds_min());
   if (!image.ok()) return image.status().to_string();
-  lease::Lessor rebuilt(node.backend(), {});
+  lease::Lessor rebuilt(node.components().backend, {});
   (void)rebuilt.restart(std::move(*image));
   return ttl_by_lease(rebuilt) == ttl_by_lease(lessor) && rebuilt.id_checksum() == lessor.id_checksum() ? "" : "the leases";
 }
 
 std::string compare_membership(member::Node& node) {
-  const cluster::Membership& live = node.membership();
-  cluster::Membership rebuilt(node.backend(), live.self(), live.cluster_id(), static_cast<size_t>(node.config().max_learners));
+  const cluster::Membership& live = node.components().membership;
+  cluster::Membership rebuilt(node.components().backend, live.self(), live.cluster_id(),
+                              static_cast<size_t>(node.components().config.max_learners));
   if (const base::Status read = rebuilt.recover(); !read.ok()) return read.to_string();
   if (rebuilt.members() != live.members() || rebuilt.removed() != live.removed()) return "the members";
   const bool same_versions =
@@ -59,18 +60,18 @@ std::string compare_membership(member::Node& node) {
 }
 
 std::string compare_alarms(member::Node& node) {
-  member::Alarms rebuilt(node.backend());
+  member::Alarms rebuilt(node.components().backend);
   if (const base::Status read = rebuilt.recover(); !read.ok()) return read.to_string();
-  return rebuilt.all() == node.alarms().all() ? "" : "the alarms";
+  return rebuilt.all() == node.components().alarms.all() ? "" : "the alarms";
 }
 
 // Every change of a user or a role increments the auth revision.
 std::string compare_auth(member::Node& node) {
-  base::Result<std::unique_ptr<auth::Image>> image = auth::Image::read(*node.backend().view());
+  base::Result<std::unique_ptr<auth::Image>> image = auth::Image::read(*node.components().backend.view());
   if (!image.ok()) return image.status().to_string();
-  auth::Store rebuilt(node.backend(), nullptr);
+  auth::Store rebuilt(node.components().backend, nullptr);
   (void)rebuilt.restart(std::move(*image));
-  const auth::Store& live = node.access().store();
+  const auth::Store& live = node.components().access.store();
   return rebuilt.enabled() == live.enabled() && rebuilt.revision() == live.revision() ? "" : "the auth state";
 }
 

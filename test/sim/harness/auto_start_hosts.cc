@@ -15,6 +15,7 @@
 #include "datadir/small_files.h"
 #include "lifecycle/removal.h"
 #include "lifecycle/steps.h"
+#include "lifecycle/wiring.h"
 #include "member/maintenance/database_export.h"
 #include "member/node_wiring.h"
 #include "member/repair/self_repair.h"
@@ -99,7 +100,7 @@ Host::Process::Process(Host& host)
       client(std::make_unique<Client>(host)) {}
 
 bool Host::is_voter() const {
-  const cluster::Member* self = node() == nullptr ? nullptr : node()->membership().find(node()->id());
+  const cluster::Member* self = node() == nullptr ? nullptr : node()->components().membership.find(node()->id());
   return self != nullptr && !self->is_learner && process_->is_ready;
 }
 
@@ -223,16 +224,18 @@ void Host::serve() {
   process.auto_member = member::make_auto_member(*process.node);
   process.auto_member->set_start_over([this] { close(event::Removed{true}); });
   site_.apply_partitions();
-  node()->repair().set_restart([this] { close(event::Damaged{node()->repair().verdict()}); });
-  node()->set_on_removed(
-      [this] { lifecycle::check_forced_out(*node(), [this](bool is_forced_out) { close(event::Removed{is_forced_out}); }); });
+  node()->components().repair.set_restart([this] { close(event::Damaged{node()->components().repair.verdict()}); });
+  node()->set_on_removed([this] {
+    lifecycle::check_forced_out(lifecycle::removal_parts(*node()),
+                                [this](bool is_forced_out) { close(event::Removed{is_forced_out}); });
+  });
   node()->start([&process] { process.is_ready = !process.is_closing; });
 }
 
 void Host::close(const lifecycle::Event& result) {
   if (std::exchange(process_->is_closing, true)) return;
   process_->is_ready = false;
-  node()->reconfiguration().hand_over([this, result](const Status&) {
+  node()->components().reconfiguration.hand_over([this, result](const Status&) {
     site_.network_.unplug(node()->id(), true);
     loop().post([this, result] { node()->stop([this, result] { finish_step(result); }); });
   });
@@ -255,7 +258,7 @@ datadir::RepairResult Host::fetch(const datadir::SnapshotRequest& request) {
   Host* const donor = request.peer.peer_urls.empty() ? nullptr : site_.find(request.peer.peer_urls.front());
   if (donor == nullptr || !donor->is_voter() || donor->partition != partition || donor->node()->is_mid_entry()) return refused;
   if (donor->volume().cluster_id != request.plan.cluster_id) return {Outcome::kOtherCluster, refused};
-  if (donor->node()->membership().is_removed(request.plan.self)) return {Outcome::kRemoved, refused};
+  if (donor->node()->components().membership.is_removed(request.plan.self)) return {Outcome::kRemoved, refused};
   return copy_database(*donor->node(), *volume_.disk, request);
 }
 
@@ -263,7 +266,7 @@ datadir::RepairResult Host::fetch(const datadir::SnapshotRequest& request) {
 
 void Host::take_snapshot(const raft::Message& message, const std::string& database, const std::function<void(bool)>& done) {
   const std::string path = datadir::received_database_path(config_.snap_dir(), message.snapshot->index);
-  done(io::write_file_durably(*volume_.disk, path, database).ok() && node()->driver().step_snapshot(message).ok());
+  done(io::write_file_durably(*volume_.disk, path, database).ok() && node()->components().driver.step_snapshot(message).ok());
 }
 
 void Host::stop() {
@@ -422,7 +425,7 @@ void Site::tick() {
       fail(host->config().name + " was promoted too early");
     }
     // A member keeps trying to open streams to its peers.
-    for (const auto& [peer_id, member] : host->node()->membership().members()) {
+    for (const auto& [peer_id, member] : host->node()->components().membership.members()) {
       Host* peer = find(member.peer_urls.front());
       if (peer->is_waiting() && peer->partition == host->partition) peer->starter().on_peer_request({host->url()});
     }
@@ -436,7 +439,7 @@ void Site::write() {
   host.loop().post([this, &host] {
     etcdserverpb::PutRequest put;
     put.set_key("key" + std::to_string(++writes_));
-    const uint64_t cluster_id = host.node()->membership().cluster_id();
+    const uint64_t cluster_id = host.node()->components().membership.cluster_id();
     host.node()->propose_message(wire::Op::kPut, put, [this, &host, cluster_id, key = put.key()](const Status& written) {
       if (!written.ok()) return;
       if ((has_cluster() && cluster_id != cluster_id_) || host.volume().incarnation != incarnation_)
@@ -485,7 +488,7 @@ void Site::check_start(Host& host, const datadir::DataDir& data) {
 bool Site::is_complete() const {
   return has_cluster() && std::ranges::all_of(hosts_, [this](const auto& host) {
            if (!host->is_voter() || host->node()->leader() == base::kNoNode) return false;
-           const cluster::Membership& membership = host->node()->membership();
+           const cluster::Membership& membership = host->node()->components().membership;
            const auto is_listed = [&](const auto& other) { return membership.find(other->volume().id) != nullptr; };
            return membership.voter_count() == hosts_.size() && std::ranges::all_of(hosts_, is_listed);
          });
@@ -494,7 +497,7 @@ bool Site::is_complete() const {
 bool Site::has_key(Host& host, const std::string& key) {
   wire::RangeRequest request;
   request.key = key;
-  const auto reply = mvcc::execute_read(host.node()->store(), wire::Op::kRange, wire::encode(request));
+  const auto reply = mvcc::execute_read(host.node()->components().store, wire::Op::kRange, wire::encode(request));
   etcdserverpb::RangeResponse response;
   return reply.ok() && response.ParseFromString(reply->fields) && response.kvs_size() == 1;
 }
@@ -506,7 +509,7 @@ void Site::check_data(Host& host) {
 }
 
 Backup Site::save_backup(Host& host) {
-  const std::shared_ptr<member::DatabaseExport> database = host.node()->maintainer().open_export().value();
+  const std::shared_ptr<member::DatabaseExport> database = host.node()->components().maintainer.open_export().value();
   while (database->more() && database->status().ok()) database->step();
   VERIFY(database->status().ok());
   Backup backup{database->buffer(), acknowledged_};

@@ -5,6 +5,7 @@
 
 #include "api/services.h"
 #include "base/verify.h"
+#include "lifecycle/wiring.h"
 #include "member/leases.h"
 #include "member/node_wiring.h"
 #include "member/watch/watch_session.h"
@@ -468,10 +469,11 @@ class LeaseClient final : public Client {
       call(
           machine,
           [id](member::Node& node, const Cluster::Reply& reply) {
-            const Status admitted = api::admit("unary", node, rpc::CallContext(), api::OnLearner::kRefused);
+            const Status admitted =
+                api::admit("unary", lifecycle::entry_parts(node), rpc::CallContext(), api::OnLearner::kRefused);
             if (!admitted.ok()) return reply(admitted, 0, {});
-            node.leases().renew(base::LeaseId(id),
-                                [reply](const base::Result<int64_t>& ttl) { reply(ttl.status(), ttl.ok() ? *ttl : 0, {}); });
+            node.components().leases.renew(
+                base::LeaseId(id), [reply](const base::Result<int64_t>& ttl) { reply(ttl.status(), ttl.ok() ? *ttl : 0, {}); });
           },
           [this, at, ttl_s, times, asked, follower](const Answer& answer) {
             LeaseRecord& lease = history_.leases[at];
@@ -594,7 +596,7 @@ class WatchClient::Stream final : public rpc::ServerStream {
     }
     connection->last_arrival = std::max(connection->last_arrival, world.now() + delay);
     connection->queued += prefix.size();
-    const int64_t sent_at = connection->machine->node().store().current_revision();
+    const int64_t sent_at = connection->machine->node().components().store.current_revision();
     (void)world.at(connection->last_arrival, nullptr, [&client = client_, connection, sent_at, bytes = std::move(prefix)] {
       const bool was_full = connection->queued > kWatchBytesHeld / 2;
       connection->queued -= bytes.size();
@@ -701,8 +703,9 @@ void WatchClient::connect() {
   (void)world.after(200us, &machine.loop(), [this, connection, user, bytes = request.SerializeAsString()] {
     if (connection->closed) return;
     connection->stream = std::make_shared<Stream>(*this, connection, user);
-    connection->session = member::make_watch_session(connection->machine->node(), connection->stream,
-                                                                    member::Caller{&connection->stream->context(), {}});
+    connection->session =
+        std::make_shared<member::WatchSession>(member::watch_session_parts(connection->machine->node()), connection->stream,
+                                               member::Caller{&connection->stream->context(), {}});
     base::Result<std::string> answer = connection->session->handle(bytes);
     VERIFY(answer.ok());
     (void)connection->stream->try_write(std::move(*answer), nullptr);

@@ -6,11 +6,11 @@
 #include <future>
 #include <utility>
 
-#include "api/services.h"
 #include "base/bytes.h"
 #include "base/debug/stop_hook.h"
 #include "datadir/data_dir.h"
 #include "datadir/received_database.h"
+#include "lifecycle/wiring.h"
 #include "member/replication/peer_messages.h"
 #include "member/replication/raft_driver.h"
 #include "member/watch/watchers.h"
@@ -98,9 +98,9 @@ peer::Answer to_answer(const rpc::HttpResponse& response) {
 rpc::HttpResponse members_known_to(const member::Node& node) {
   rpc::HttpResponse response;
   response.status = 200;
-  response.headers.add("X-Etcd-Cluster-ID", base::hex(node.membership().cluster_id()));
+  response.headers.add("X-Etcd-Cluster-ID", base::hex(node.components().membership.cluster_id()));
   response.body = "[";
-  for (const auto& [id, member] : node.membership().members()) {
+  for (const auto& [id, member] : node.components().membership.members()) {
     response.body += (response.body.size() > 1 ? "," : "") + cluster::member_json(member);
   }
   response.body += "]";
@@ -144,7 +144,7 @@ class Machine::Tap final : public mvcc::Observer {
     const std::string wrong = cluster.oracle().record(main, std::move(changes), cluster.world().now());
     if (!wrong.empty()) cluster.fail("member " + std::to_string(machine_.number_) + " applied: " + wrong);
     if (cluster.oracle().again() > again && !machine_.ready_) probe("a member applied entries again after a restart");
-    if (const std::string problem = machine_.node_->divergence().state().text(); !problem.empty()) {
+    if (const std::string problem = machine_.node_->components().divergence.state().text(); !problem.empty()) {
       cluster.fail("member " + std::to_string(machine_.number_) + " reports: " + problem);
     }
     cluster.world().trace(static_cast<uint64_t>(main));
@@ -290,11 +290,10 @@ bool Machine::start(std::string* why) {
   }
   node_ = std::move(*node);
   tap_ = std::make_unique<Tap>(*this);
-  node_->store().set_observers({tap_.get(), &node_->checksums(), &node_->watchers()});
-  pages_ = std::make_unique<web::Pages>(io_, *node_, config_);
+  node_->components().store.set_observers({tap_.get(), &node_->components().checksums, &node_->components().watchers});
+  pages_ = lifecycle::make_pages(io_, *node_);
   server_ = std::make_unique<rpc::Server>(io_, std::vector<asio::io_context*>(), *loop_, rpc::ServerOptions());
-  api::Services services(*server_, *node_);
-  api::add_all_services(services);
+  lifecycle::add_services(*server_, *node_);
   node_->set_on_removed([this] {
     gone = true;
     cluster_.tell("member " + std::to_string(number_) + " leaves: it was removed");
@@ -485,7 +484,7 @@ void Machine::take_snapshot(raft::Message message, std::string database, std::fu
         if (!saved->ok() || !member::is_valid_from_peer(*arrived)) return done(false);
         probe("a database was installed");
         check_state_once_installed(arrived->snapshot->index);
-        done(node_->driver().step(std::move(*arrived)).ok());
+        done(node_->components().driver.step(std::move(*arrived)).ok());
       });
 }
 
@@ -594,10 +593,10 @@ void Cluster::sent(NodeId from, const raft::Message& message) {
   member::Node& node = machine->node();
   // What Raft itself holds for committed when it asks for votes; the driver may still have to take note of it.
   const bool asks = message.type == raft::MessageType::kVote;
-  const base::Index committed = asks ? node.driver().status().hard_state.commit : node.committed_index();
+  const base::Index committed = asks ? node.components().driver.status().hard_state.commit : node.committed_index();
   const RaftWatch::Sender sender{from, committed, node.applied_index()};
   if (std::string wrong = raft_watch_.sent(sender, message); !wrong.empty()) fail(wrong);
-  if (message.type == raft::MessageType::kApp && message.index + 1 < node.driver().log().first_index()) {
+  if (message.type == raft::MessageType::kApp && message.index + 1 < node.components().driver.log().first_index()) {
     probe("a leader sent entries that had left its memory");
   }
   if (on_sent_) on_sent_(from, message);

@@ -22,7 +22,9 @@ constexpr size_t kMachinesMax = 12;
 constexpr Duration kSnapshotDelayMax = 3s;
 std::string name_of(const Machine& machine) { return "member " + std::to_string(machine.number()); }
 // As it knows them. REQUIRES: up.
-std::vector<NodeId> voters_of(Machine& machine) { return machine.node().driver().status().config.conf_state().voters; }
+std::vector<NodeId> voters_of(Machine& machine) {
+  return machine.node().components().driver.status().config.conf_state().voters;
+}
 }  // namespace
 
 void Nemesis::start() {
@@ -185,8 +187,8 @@ bool Nemesis::may_lose_state(const Machine& machine) {
   Machine* leader = cluster_.leader();
   // A change of the members that is under way could leave it as one of two.
   if (leader == nullptr || leader == &machine || changing_ || cluster_.network().any_cut()) return false;
-  const raft::NodeStatus status = leader->node().driver().status();
-  for (const auto& [id, member] : leader->node().membership().members()) {
+  const raft::NodeStatus status = leader->node().components().driver.status();
+  for (const auto& [id, member] : leader->node().components().membership.members()) {
     Machine* other = cluster_.by_id(id);
     if (other == nullptr || other->gone || other->damaged() || !other->serves() || other->paused() || other->fault_planned()) {
       return false;
@@ -198,7 +200,7 @@ bool Nemesis::may_lose_state(const Machine& machine) {
       return false;
     }
   }
-  return leader->node().membership().voter_count() >= 3;
+  return leader->node().components().membership.voter_count() >= 3;
 }
 
 bool Nemesis::may_start_anew(const Machine& machine) {
@@ -329,7 +331,7 @@ void Nemesis::act() {
       cluster_.tell(name_of(*leader) + " hands over");
       probe("a leader was asked to hand over");
       (void)cluster_.world().after(1us, &leader->loop(), [leader] {
-        if (leader->serves()) leader->node().reconfiguration().hand_over([](const Status&) {});
+        if (leader->serves()) leader->node().components().reconfiguration.hand_over([](const Status&) {});
       });
       break;
     }
@@ -345,7 +347,7 @@ void Nemesis::change_members() {
   Machine* leader = cluster_.leader();
   if (leader == nullptr) return;
   base::Rng& rng = cluster_.world().rng();
-  const cluster::Membership& membership = leader->node().membership();
+  const cluster::Membership& membership = leader->node().components().membership;
   for (const auto& [id, member] : membership.members()) {
     Machine* machine = cluster_.by_id(id);
     if (machine == nullptr || machine->gone) return remove(id);  // One that never came, or never will.
@@ -374,7 +376,7 @@ void Nemesis::add() {
   cluster_.call(
       *through,
       [member](member::Node& node, const Cluster::Reply& reply) {
-        node.reconfiguration().add(member, [reply](const Status& status) { reply(status, 0, {}); });
+        node.components().reconfiguration.add(member, [reply](const Status& status) { reply(status, 0, {}); });
       },
       10s,
       [this, member](const Answer& answer) {
@@ -388,12 +390,12 @@ void Nemesis::change_nothing() {
   Machine* through = any_server();
   Machine* leader = cluster_.leader();
   if (through == nullptr || leader == nullptr) return;
-  const cluster::Member* member = leader->node().membership().find(leader->id());
+  const cluster::Member* member = leader->node().components().membership.find(leader->id());
   if (member == nullptr) return;
   cluster_.call(
       *through,
       [id = member->id, urls = member->peer_urls](member::Node& node, const Cluster::Reply& reply) {
-        node.reconfiguration().update(id, urls, [reply](const Status& status) { reply(status, 0, {}); });
+        node.components().reconfiguration.update(id, urls, [reply](const Status& status) { reply(status, 0, {}); });
       },
       10s, [](const Answer&) {});
 }
@@ -402,7 +404,7 @@ void Nemesis::join(NodeId, const std::string& url) {
   Machine* through = any_server();
   if (through == nullptr) return;
   std::string initial;
-  for (const auto& [id, member] : through->node().membership().members()) {
+  for (const auto& [id, member] : through->node().components().membership.members()) {
     Machine* machine = cluster_.by_url(member.peer_urls.front());
     const size_t number = machine != nullptr ? machine->number() : cluster_.machines().size();
     initial += (initial.empty() ? "m" : ",m") + std::to_string(number) + "=" + member.peer_urls.front();
@@ -432,7 +434,7 @@ void Nemesis::promote(Machine& machine, int tries) {
     cluster_.call(
         *through,
         [id = machine.id()](member::Node& node, const Cluster::Reply& reply) {
-          node.reconfiguration().promote(id, "", [reply](const Status& status) { reply(status, 0, {}); });
+          node.components().reconfiguration.promote(id, "", [reply](const Status& status) { reply(status, 0, {}); });
         },
         10s,
         [this, &machine, tries](const Answer& answer) {
@@ -453,7 +455,7 @@ void Nemesis::remove(NodeId id) {
   cluster_.call(
       *through,
       [id](member::Node& node, const Cluster::Reply& reply) {
-        node.reconfiguration().remove(id, [reply](const Status& status) { reply(status, 0, {}); });
+        node.components().reconfiguration.remove(id, [reply](const Status& status) { reply(status, 0, {}); });
       },
       10s,
       [this, machine](const Answer& answer) {

@@ -320,7 +320,7 @@ void Plots::deposed_leader() {
   // The second time that it leads, and with company, but too little of it: nothing of the first time may count.
   std::vector<Machine*> voters, company;
   for (Machine* machine : cluster_.members()) {
-    const cluster::Member* member = leader->node().membership().find(machine->id());
+    const cluster::Member* member = leader->node().components().membership.find(machine->id());
     if (machine == leader || member == nullptr) continue;
     (member->is_learner ? company : voters).push_back(machine);
   }
@@ -355,7 +355,7 @@ void Plots::ask_cut_off(Machine& leader, const std::vector<Machine*>& company) {
 
 void Plots::lead(Machine& from, Machine& to) {
   (void)cluster_.world().after(1us, &from.loop(), [&from, id = to.id()] {
-    if (from.serves()) from.node().reconfiguration().move_leader(id, 2s, [](const base::Status&) {});
+    if (from.serves()) from.node().components().reconfiguration.move_leader(id, 2s, [](const base::Status&) {});
   });
 }
 
@@ -379,7 +379,7 @@ void Plots::stale_commit() {
         }
         after(50ms, [this, leader, others] {
           if (!leader->up()) return finish();
-          const int64_t applied = leader->node().store().current_revision();
+          const int64_t applied = leader->node().components().store.current_revision();
           const auto another_leads = [this, leader] {
             const Machine* now = cluster_.leader();
             return now != nullptr && now != leader;

@@ -64,11 +64,11 @@ lifecycle::Event done_or_failed(const base::Status& status) {
 }  // namespace
 
 base::Result<base::Term> copy_database(member::Node& donor, io::Disk& to, const datadir::SnapshotRequest& request) {
-  if (base::Status verdict = donor.divergence().check_verdict(); !verdict.ok()) return verdict;
-  if (!donor.health().failure().ok() || donor.installing() || donor.applied_index() < request.applied_min) {
+  if (base::Status verdict = donor.components().divergence.check_verdict(); !verdict.ok()) return verdict;
+  if (!donor.components().health.failure().ok() || donor.installing() || donor.applied_index() < request.applied_min) {
     return base::Status(base::Code::kUnavailable, "it has no usable store");
   }
-  const base::Result<std::shared_ptr<member::DatabaseExport>> opened = donor.maintainer().open_export();
+  const base::Result<std::shared_ptr<member::DatabaseExport>> opened = donor.components().maintainer.open_export();
   if (!opened.ok()) return opened.status();
   member::DatabaseExport& database = **opened;
   while (database.more() && database.status().ok()) database.step();

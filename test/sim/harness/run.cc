@@ -35,17 +35,17 @@ constexpr Duration kStaleRenewalMax = 1100ms;  // a leader that is none any more
 uint64_t state_of(member::Node& node) {
   uint64_t hash = 0xcbf29ce484222325;
   const auto mix = [&hash](uint64_t what) { hash = (hash ^ what) * 0x100000001b3; };
-  mix(static_cast<uint64_t>(node.store().current_revision()));
-  mix(static_cast<uint64_t>(node.store().compact_revision()));
-  mix(node.store().keys());
-  mix(node.leases().lessor().size());
-  mix(node.access().store().revision());
-  for (const auto& [id, member] : node.membership().members()) {
+  mix(static_cast<uint64_t>(node.components().store.current_revision()));
+  mix(static_cast<uint64_t>(node.components().store.compact_revision()));
+  mix(node.components().store.keys());
+  mix(node.components().leases.lessor().size());
+  mix(node.components().access.store().revision());
+  for (const auto& [id, member] : node.components().membership.members()) {
     mix(id.value());
     mix(member.is_learner);
   }
-  for (const NodeId id : node.membership().removed()) mix(id.value());
-  for (const NodeId id : node.driver().conf_state().voters) mix(id.value());
+  for (const NodeId id : node.components().membership.removed()) mix(id.value());
+  for (const NodeId id : node.components().driver.conf_state().voters) mix(id.value());
   return hash;
 }
 
@@ -183,7 +183,7 @@ class Story {
     add_client(Work::kCleanup, kCleanupPace);
     const auto has_ended = [this] {
       Machine* leader = cluster_.leader();
-      return leader != nullptr && !leader->node().alarms().any(member::AlarmType::kNoSpace);
+      return leader != nullptr && !leader->node().components().alarms.any(member::AlarmType::kNoSpace);
     };
     bool ended = wait(kAlarmEndsWithin, has_ended);
     if (dead != nullptr) {
@@ -204,10 +204,10 @@ class Story {
     member::Node& leader = cluster_.leader()->node();
     const std::vector<Machine*> all = present();
     const bool is_complete =
-        all.size() == leader.membership().members().size() && std::ranges::none_of(all, &Machine::damaged);
-    if (!is_complete || leader.membership().voter_count() < 3) return nullptr;
+        all.size() == leader.components().membership.members().size() && std::ranges::none_of(all, &Machine::damaged);
+    if (!is_complete || leader.components().membership.voter_count() < 3) return nullptr;
     for (Machine* machine : all) {
-      if (!leader.alarms().all().contains({machine->id(), member::AlarmType::kNoSpace})) continue;
+      if (!leader.components().alarms.all().contains({machine->id(), member::AlarmType::kNoSpace})) continue;
       cluster_.tell("member " + std::to_string(machine->number()) + ", which raised NOSPACE, is killed");
       machine->kill();
       return machine;
@@ -232,7 +232,7 @@ class Story {
     std::vector<Machine*> all;
     Machine* leader = cluster_.leader();
     if (leader == nullptr) return all;
-    for (const auto& [id, member] : leader->node().membership().members()) {
+    for (const auto& [id, member] : leader->node().components().membership.members()) {
       Machine* machine = cluster_.by_id(id);
       if (machine != nullptr && !machine->gone) all.push_back(machine);
     }
@@ -287,7 +287,7 @@ class Story {
     for (Machine* machine : present()) {
       ++asked;
       (void)world().after(1ms, &machine->loop(), [&, machine] {
-        machine->node().maintainer().hash_kv(final_, [&, machine](const base::Result<member::HashAnswer>& hash) {
+        machine->node().components().maintainer.hash_kv(final_, [&, machine](const base::Result<member::HashAnswer>& hash) {
           ++answered;
           if (!hash.ok()) return cluster_.fail("no hash: " + hash.status().to_string());
           seen[hash->compact_revision][hash->hash] += " " + std::to_string(machine->number());
@@ -339,14 +339,14 @@ class Story {
     }
     for (Machine* machine : present()) {
       machine->check_state("at the end");
-      const std::vector<NodeId>& voters = machine->node().driver().conf_state().voters;
-      for (const auto& [id, member] : machine->node().membership().members()) {
+      const std::vector<NodeId>& voters = machine->node().components().driver.conf_state().voters;
+      for (const auto& [id, member] : machine->node().components().membership.members()) {
         const bool votes = std::ranges::count(voters, id) > 0;
         if (member.is_learner != votes) continue;
         return cluster_.fail("member " + std::to_string(machine->number()) + " lists as a " +
                              (member.is_learner ? "learner one that votes" : "voter one that has no vote"));
       }
-      const size_t left = machine->node().leases().lessor().size();
+      const size_t left = machine->node().components().leases.lessor().size();
       if (left > 0)
         return cluster_.fail("member " + std::to_string(machine->number()) + " still has " + std::to_string(left) + " leases");
     }

@@ -77,7 +77,7 @@ class SimMember {
     request.key = key;
     request.revision = revision;
     const std::string bytes = wire::encode(request);
-    auto reply = mvcc::execute_read(node_->store(), wire::Op::kRange, bytes);
+    auto reply = mvcc::execute_read(node_->components().store, wire::Op::kRange, bytes);
     if (!reply.ok()) return "error: " + std::string(reply.status().text());
     etcdserverpb::RangeResponse response;
     REQUIRE(response.ParseFromString(reply->fields));

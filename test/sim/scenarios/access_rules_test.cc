@@ -116,10 +116,10 @@ struct AuthGroup : sim::Three {
           const std::string bytes = revoke.SerializeAsString();
           wire::InternalRequest entry;
           entry.header.username = "root";
-          entry.header.auth_revision = node.access().store().revision();
+          entry.header.auth_revision = node.components().access.store().revision();
           entry.op = wire::Op::kAuthUserRevokeRole;
           entry.body = bytes;
-          REQUIRE(node.access().apply(node.applied_index(), entry).status.ok());
+          REQUIRE(node.components().access.apply(node.applied_index(), entry).status.ok());
         },
         sim::kPatience, [&answer](Answer got) { answer = std::move(got); });
     REQUIRE(cluster.world().run_while_not(2 * sim::kPatience, [&answer] { return answer.has_value(); }));
@@ -142,7 +142,7 @@ TEST_CASE("access rules: a lagging member refuses a user whose root role was rev
   revoke.set_name("boss");
   revoke.set_role("root");
   group.as_root("Auth/UserRevokeRole", revoke);
-  const auth::Store& store = lagging.node().access().store();
+  const auth::Store& store = lagging.node().components().access.store();
   REQUIRE(store.check_admin({"boss", store.revision()}).ok());
   CHECK(error_contains(
       group.call_lagging(lagging, "Maintenance/HashKV", etcdserverpb::HashKVRequest(), with_certificate("boss")), kDenied));
@@ -175,7 +175,7 @@ TEST_CASE("access rules: a lagging member accepts a token whose login or user it
   Machine& lagging = group.partition_follower();
   group.add_user("bob", "r");
   const std::string token = group.log_in("bob");
-  REQUIRE_FALSE(lagging.node().access().store().credentials("bob").has_value());
+  REQUIRE_FALSE(lagging.node().components().access.store().credentials("bob").has_value());
   etcdserverpb::RangeRequest request;
   request.set_key("k");
   CHECK(group.call_lagging(lagging, "KV/Range", request, with_token(token)).error.empty());
@@ -213,7 +213,7 @@ TEST_CASE("access rules: the leader checks a forwarded renewal against keys that
   const auto renew_as = [&](const std::string& user) {
     std::optional<base::Status> result;
     group.cluster.at_once(lagging, [&](member::Node& node) {
-      node.leases().renew(id, [&result](const base::Result<int64_t>& ttl) { result = ttl.status(); }, user);
+      node.components().leases.renew(id, [&result](const base::Result<int64_t>& ttl) { result = ttl.status(); }, user);
     });
     REQUIRE(group.cluster.world().run_while_not(sim::kPatience, [&result] { return result.has_value(); }));
     return *result;
@@ -225,10 +225,10 @@ TEST_CASE("access rules: the leader checks a forwarded renewal against keys that
   put.set_lease(id.value());
   group.as_root("KV/Put", put);
   group.cluster.network().heal();
-  REQUIRE(lagging.node().leases().lessor().keys(id)->empty());
-  const uint64_t renewed = leader.node().metrics().lease_renewed.value();
+  REQUIRE(lagging.node().components().leases.lessor().keys(id)->empty());
+  const uint64_t renewed = leader.node().components().environment.metrics.lease_renewed.value();
   CHECK(renew_as("ann").text() == kDenied);
-  CHECK(leader.node().metrics().lease_renewed.value() == renewed);
+  CHECK(leader.node().components().environment.metrics.lease_renewed.value() == renewed);
   CHECK(renew_as("root").ok());
 }
 

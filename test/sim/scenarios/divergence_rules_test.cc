@@ -17,14 +17,15 @@ base::Index diverge(Three& group, Machine& machine) {
   etcdserverpb::LeaseGrantRequest grant;
   grant.set_id(99);
   grant.set_ttl(1000);
-  group.at(machine, [&grant](member::Node& node) { REQUIRE(node.leases().grant(grant.SerializeAsString()).status.ok()); });
+  group.at(machine,
+           [&grant](member::Node& node) { REQUIRE(node.components().leases.grant(grant.SerializeAsString()).status.ok()); });
   etcdserverpb::PutRequest put;
   put.set_key("key");
   REQUIRE(group.propose(wire::Op::kPut, put).empty());
   return group.cluster.leader()->node().applied_index();
 }
 
-Divergence divergence_of(Machine& machine) { return machine.node().divergence().state().kind; }
+Divergence divergence_of(Machine& machine) { return machine.node().components().divergence.state().kind; }
 
 TEST_CASE("divergence: a leader that differs finds the entry, stops serving and hands over") {
   Three group;
@@ -32,8 +33,8 @@ TEST_CASE("divergence: a leader that differs finds the entry, stops serving and 
   const base::Index index = diverge(group, altered);
   REQUIRE(
       group.cluster.world().run_while_not(kDetectedWithin, [&] { return divergence_of(altered) == Divergence::kDiverged; }));
-  CHECK(altered.node().divergence().state().index.value() == index.value());
-  CHECK_FALSE(altered.node().health().serving());
+  CHECK(altered.node().components().divergence.state().index.value() == index.value());
+  CHECK_FALSE(altered.node().components().health.serving());
   group.cluster.world().run_for(kDetectedWithin);
   CHECK(group.cluster.leader() != &altered);
   for (Machine* other : group.others(altered)) CHECK((divergence_of(*other) == Divergence::kNone));
@@ -48,7 +49,7 @@ TEST_CASE("divergence: without a majority both sides keep serving, until the thi
   group.cluster.world().run_for(kDetectedWithin);
   for (Machine* machine : {&healthy, &altered}) {
     CHECK((divergence_of(*machine) == Divergence::kDisputed));
-    CHECK(machine->node().health().serving());
+    CHECK(machine->node().components().health.serving());
   }
   group.cluster.start(absent);
   CHECK(group.cluster.world().run_while_not(kDetectedWithin, [&] { return divergence_of(altered) == Divergence::kDiverged; }));
@@ -61,7 +62,8 @@ TEST_CASE("leases: a member that does not lead refuses a forwarded renewal witho
   group.leave_alone(alone);
   std::optional<base::Status> answer;
   group.at(alone, [&answer](member::Node& node) {
-    node.leases().renew_here(base::LeaseId(5), [&answer](const base::Result<int64_t>& ttl) { answer = ttl.status(); });
+    node.components().leases.renew_here(base::LeaseId(5),
+                                        [&answer](const base::Result<int64_t>& ttl) { answer = ttl.status(); });
   });
   CHECK((answer == member::errors::not_primary()));
 }

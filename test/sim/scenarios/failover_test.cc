@@ -131,7 +131,7 @@ TEST_CASE("failover: who believes a living leader gone disturbs nobody and finds
     Machine& mistaken = trial.other_than(leader);
     const base::Term term = leader.node().term();
     for (int i = 0; i < 10; ++i) {
-      trial.cluster.at_once(mistaken, [&leader](member::Node& node) { node.driver().on_gone(leader.id()); });
+      trial.cluster.at_once(mistaken, [&leader](member::Node& node) { node.components().driver.on_gone(leader.id()); });
       trial.put(mistaken);
       trial.put(leader);
       trial.cluster.world().run_for(700ms);
@@ -153,7 +153,7 @@ TEST_CASE("failover: while the leadership is handed over every request is answer
     for (int i = 0; i < 200; ++i) {
       if (i == 50) {
         trial.cluster.at_once(*trial.cluster.leader(), [&handed_over](member::Node& node) {
-          node.reconfiguration().hand_over([&handed_over](const base::Status& done) { handed_over = done.ok(); });
+          node.components().reconfiguration.hand_over([&handed_over](const base::Status& done) { handed_over = done.ok(); });
         });
       }
       for (const auto& machine : trial.cluster.machines()) trial.put(*machine);
@@ -174,7 +174,7 @@ TEST_CASE("failover: a leader that stops while the others do does not wait for o
     Machine& leader = *trial.cluster.leader();
     bool over = false, refused = false;
     trial.cluster.at_once(leader, [&](member::Node& node) {
-      node.reconfiguration().hand_over([&](const base::Status& done) {
+      node.components().reconfiguration.hand_over([&](const base::Status& done) {
         over = true;
         refused = !done.ok();
       });
@@ -236,12 +236,12 @@ TEST_CASE("failover: a leader that was removed reads nothing old while the one t
   Machine& removed = *cluster.leader();
   Machine& left = cluster.machine(1 - removed.number());
   cluster.at_once(removed, [](member::Node& node) {
-    node.reconfiguration().remove(node.id(), [](const base::Status&) {}, nullptr);
+    node.components().reconfiguration.remove(node.id(), [](const base::Status&) {}, nullptr);
   });
-  REQUIRE(cluster.world().run_while_not(1s, [&left] { return left.node().driver().alone(); }));
+  REQUIRE(cluster.world().run_while_not(1s, [&left] { return left.node().components().driver.alone(); }));
   cluster.network().cut(removed.id(), left.id());
   cluster.network().cut(left.id(), removed.id());
-  cluster.at_once(left, [&removed](member::Node& node) { node.driver().on_gone(removed.id()); });
+  cluster.at_once(left, [&removed](member::Node& node) { node.components().driver.on_gone(removed.id()); });
   REQUIRE(cluster.world().run_while_not(500ms, [&left] { return left.node().is_leader(); }));
   const auto ask = [&cluster](Machine& machine, wire::Op op, const google::protobuf::Message& request) {
     auto revision = std::make_shared<int64_t>(0);  // 0: no answer
@@ -292,8 +292,8 @@ TEST_CASE("failover: a leader that stood still renews no lease before a quorum s
       trial.cluster.call(
           leader,
           [](member::Node& node, const sim::Cluster::Reply& reply) {
-            node.leases().renew(base::LeaseId(77),
-                                [reply](const base::Result<int64_t>& ttl) { reply(ttl.status(), ttl.ok() ? *ttl : 0, {}); });
+            node.components().leases.renew(
+                base::LeaseId(77), [reply](const base::Result<int64_t>& ttl) { reply(ttl.status(), ttl.ok() ? *ttl : 0, {}); });
           },
           kFailoverPatience, [&answered](const sim::Answer& answer) { answered |= answer.kind == sim::Answer::kOk; });
     };

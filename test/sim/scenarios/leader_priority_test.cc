@@ -36,12 +36,14 @@ struct PriorityGroup : Three {
   }
   // As `etcdctl move-leader` does.
   void move_to(size_t number) {
-    cluster.at_once(*cluster.leader(), [id = (*this)[number].id()](member::Node& node) { node.driver().transfer_leader(id); });
+    cluster.at_once(*cluster.leader(),
+                    [id = (*this)[number].id()](member::Node& node) { node.components().driver.transfer_leader(id); });
     REQUIRE(leads_within(number, 1s));
     transfers.clear();
   }
   void begin_shutdown(size_t number) {
-    cluster.at_once((*this)[number], [](member::Node& node) { node.reconfiguration().hand_over([](const base::Status&) {}); });
+    cluster.at_once((*this)[number],
+                    [](member::Node& node) { node.components().reconfiguration.hand_over([](const base::Status&) {}); });
   }
   void run_for(base::Duration span) { cluster.world().run_for(span); }
   void write() {
@@ -50,7 +52,7 @@ struct PriorityGroup : Three {
     REQUIRE(propose(wire::Op::kPut, put).empty());
   }
   void fail_store(size_t number) {
-    at((*this)[number], [](member::Node& node) { node.health().fail(member::errors::diverged()); });
+    at((*this)[number], [](member::Node& node) { node.components().health.fail(member::errors::diverged()); });
   }
 
   std::vector<base::NodeId> transfers;  // their targets
@@ -195,7 +197,7 @@ TEST_CASE("leader priority: the best follower asks a leader that knows no priori
   PriorityGroup group({1, 5, 9});
   REQUIRE(group.leads_within(2, 10s));
   // Member 0 now acts like Go etcd: it checks no other member, and has no fitness page.
-  group.at(group[0], [](member::Node& node) { node.fitness().stop(); });
+  group.at(group[0], [](member::Node& node) { node.components().fitness.stop(); });
   group.cluster.set_on_answer([id = group[0].id()](peer::Answer& answer) {
     browsepb::MemberFitness fitness;
     if (fitness.ParseFromString(answer.body) && fitness.member().id() == id.value()) answer.status = 404;
@@ -214,14 +216,15 @@ TEST_CASE("successor: a follower that lags is never preferred to one with the wh
   put.set_key("key");
   REQUIRE(group.propose(wire::Op::kPut, put).empty());
   // The condition is evaluated after every event, so also between the two heartbeat responses after a quorum check.
-  CHECK_FALSE(group.cluster.world().run_while_not(20s, [&] { return leader.node().driver().successor() != complete.id(); }));
+  CHECK_FALSE(
+      group.cluster.world().run_while_not(20s, [&] { return leader.node().components().driver.successor() != complete.id(); }));
 }
 
 // What /health/can-stop at `queried` says about `subject`.
 bool may_stop(PriorityGroup& group, size_t queried, size_t subject) {
   std::optional<bool> verdict;
   group.cluster.at_once(group[queried], [&verdict, id = group[subject].id()](member::Node& node) {
-    node.fitness().survey([&verdict, id](const base::Result<browsepb::FitnessResponse>& cluster) {
+    node.components().fitness.survey([&verdict, id](const base::Result<browsepb::FitnessResponse>& cluster) {
       verdict = cluster.ok() && member::judge_stop(*cluster, id.value()).safe();
     });
   });

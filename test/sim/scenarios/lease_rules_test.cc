@@ -43,7 +43,7 @@ struct Holders : sim::Three {
   };
   void renew(Machine& machine, LeaseId id, std::shared_ptr<Renewal> out) {
     cluster.at_once(machine, [this, id, out, asked = cluster.world().now()](member::Node& node) {
-      node.leases().renew(id, [this, out, asked](Result<int64_t> ttl) {
+      node.components().leases.renew(id, [this, out, asked](Result<int64_t> ttl) {
         out->ttl = std::move(ttl);
         out->after = cluster.world().now() - asked;
       });
@@ -66,7 +66,7 @@ struct Holders : sim::Three {
   int64_t remaining_s(Machine& machine, LeaseId id) {
     std::optional<Result<member::Leases::Found>> found;
     cluster.at_once(machine, [&](member::Node& node) {
-      node.leases().find(id, false, [&found](Result<member::Leases::Found> answer) { found = std::move(answer); });
+      node.components().leases.find(id, false, [&found](Result<member::Leases::Found> answer) { found = std::move(answer); });
     });
     REQUIRE(cluster.world().run_while_not(kReadyWithin, [&] { return found.has_value(); }));
     REQUIRE(found->ok());
@@ -83,7 +83,7 @@ TEST_CASE("lease rules: whoever is asked while nobody leads answers when somebod
   dead.kill();
   const auto knows_no_leader = [](Machine* machine) { return machine->node().leader() == base::kNoNode; };
   for (Machine* machine : group.others(dead)) {
-    group.cluster.at_once(*machine, [&dead](member::Node& node) { node.driver().on_gone(dead.id()); });
+    group.cluster.at_once(*machine, [&dead](member::Node& node) { node.components().driver.on_gone(dead.id()); });
   }
   std::vector<std::shared_ptr<Holders::Renewal>> renewals;
   bool asked_without = false;
@@ -128,7 +128,7 @@ TEST_CASE("lease rules: a leader that does not know yet that another one leads c
   Machine& old = *group.cluster.leader();
   group.cut_off(old);
   for (Machine* other : group.others(old)) {
-    group.cluster.at_once(*other, [&old](member::Node& node) { node.driver().on_gone(old.id()); });
+    group.cluster.at_once(*other, [&old](member::Node& node) { node.components().driver.on_gone(old.id()); });
   }
   REQUIRE(group.cluster.world().run_while_not(800ms, [&] { return group.cluster.leader() != &old; }));
   group.grant(kLease, 60);
@@ -136,7 +136,7 @@ TEST_CASE("lease rules: a leader that does not know yet that another one leads c
   const auto renewal = group.renew(old, kLease);
   std::optional<Result<member::Leases::Found>> found;
   group.cluster.at_once(old, [&found](member::Node& node) {
-    node.leases().find(kLease, false, [&found](Result<member::Leases::Found> answer) { found = std::move(answer); });
+    node.components().leases.find(kLease, false, [&found](Result<member::Leases::Found> answer) { found = std::move(answer); });
   });
   group.run_for(50ms);
   group.cluster.network().heal();
@@ -158,7 +158,7 @@ TEST_CASE("lease rules: what a leader promised while another one led already is 
     group.grant(kLease, kTtl);
     group.cut_off(old);
     for (Machine* other : group.others(old)) {
-      group.cluster.at_once(*other, [&old](member::Node& node) { node.driver().on_gone(old.id()); });
+      group.cluster.at_once(*other, [&old](member::Node& node) { node.components().driver.on_gone(old.id()); });
     }
     Instant promised{};
     while (old.node().is_leader()) {
@@ -168,7 +168,7 @@ TEST_CASE("lease rules: what a leader promised while another one led already is 
     }
     REQUIRE(group.cluster.leader() != &old);
     group.run_for(promised - kDrift - group.cluster.world().now());
-    CHECK(group.cluster.leader()->node().leases().exists(kLease));
+    CHECK(group.cluster.leader()->node().components().leases.exists(kLease));
   }
 }
 
@@ -206,7 +206,7 @@ TEST_CASE("lease rules: those who waited for an end leave room for as many other
     size_t told = 0, not_found = 0;
     group.cluster.at_once(leader, [&](member::Node& node) {
       for (size_t i = 0; i < kEach; ++i) {
-        node.leases().renew_here(id, [&](const Result<int64_t>& ttl) {
+        node.components().leases.renew_here(id, [&](const Result<int64_t>& ttl) {
           ++told;
           not_found += !ttl.ok() && ttl.status().code() == base::Code::kNotFound ? 1 : 0;
         });
@@ -235,17 +235,17 @@ TEST_CASE("lease rules: while ends are refused they are asked for at a rate; whe
   }
   group.run_for(1s);
   member::Node& node = group.cluster.leader()->node();
-  REQUIRE(node.leases().lessor().size() == kLeases);
+  REQUIRE(node.components().leases.lessor().size() == kLeases);
   REQUIRE(group.alarm(etcdserverpb::AlarmRequest::ACTIVATE, etcdserverpb::CORRUPT).empty());
   group.run_for(3s);
   const base::Index before = node.applied_index();
   group.run_for(kRefused);
   const uint64_t asked = node.applied_index().value() - before.value();
-  CHECK(node.leases().lessor().size() == kLeases);
+  CHECK(node.components().leases.lessor().size() == kLeases);
   CHECK(asked > 0);
   CHECK(asked <= (kRefused / member::Leases::kRevokePause + 1) * member::Leases::kRevokesInFlightMax);
   REQUIRE(group.alarm(etcdserverpb::AlarmRequest::DEACTIVATE, etcdserverpb::CORRUPT).empty());
-  CHECK(group.cluster.world().run_while_not(5s, [&] { return node.leases().lessor().size() == 0; }));
+  CHECK(group.cluster.world().run_while_not(5s, [&] { return node.components().leases.lessor().size() == 0; }));
 }
 
 // As at the beginning of a term. Raft also puts one in the place of a change of the members that it refuses.
@@ -254,10 +254,10 @@ TEST_CASE("lease rules: an empty entry in the middle of a term gives no lease mo
   group.grant(kLease, 10);
   group.run_for(9500ms);
   group.cluster.at_once(*group.cluster.leader(), [](member::Node& node) {
-    CHECK(node.driver().propose(std::make_shared<const std::string>()).ok());
+    CHECK(node.components().driver.propose(std::make_shared<const std::string>()).ok());
   });
   group.run_for(800ms);
-  CHECK_FALSE(group.cluster.leader()->node().leases().exists(kLease));
+  CHECK_FALSE(group.cluster.leader()->node().components().leases.exists(kLease));
 }
 
 TEST_CASE("lease rules: what is left is told to the others again and again, and a renewal takes it back") {
@@ -314,7 +314,7 @@ TEST_CASE("lease rules: no time is promised that the others do not hear of") {
   Machine& leader = *group.cluster.leader();
   group.at(leader, [](member::Node& node) {
     const auto data = std::make_shared<const std::string>(1 << 20, 'x');
-    while (node.driver().propose(data).ok()) {
+    while (node.components().driver.propose(data).ok()) {
     }
   });
   const auto renewal = group.renew(leader, kLease);
@@ -341,7 +341,8 @@ TEST_CASE("lease rules: what a quorum said before a leader stood still again doe
   leader.resume();
   group.run_for(50ms);
   std::optional<bool> certain;
-  group.cluster.at_once(leader, [&certain](member::Node& node) { certain = node.leases().renew_now(kLease).has_value(); });
+  group.cluster.at_once(leader,
+                        [&certain](member::Node& node) { certain = node.components().leases.renew_now(kLease).has_value(); });
   group.run_for(1ms);
   REQUIRE(certain.has_value());
   CHECK_FALSE(*certain);
@@ -367,18 +368,18 @@ TEST_CASE("lease rules: what a leader says of ends is for its own term, and is h
   };
   CHECK(say(group.follower()) == member::errors::not_leader().to_string());
   group.run_for(kPatience);
-  CHECK(leader.node().leases().exists(kLease));
+  CHECK(leader.node().components().leases.exists(kLease));
   // Nobody is there to take the leadership, and what clients ask is held back meanwhile.
   group.cut_off(leader);
-  group.cluster.at_once(leader, [](member::Node& node) { node.reconfiguration().hand_over([](const Status&) {}); });
+  group.cluster.at_once(leader, [](member::Node& node) { node.components().reconfiguration.hand_over([](const Status&) {}); });
   group.run_for(100us);
   CHECK(say(leader) == member::errors::not_leader().to_string());
   group.cluster.network().heal();
   group.settle();
   group.run_for(1s);
-  CHECK(group.cluster.leader()->node().leases().exists(kLease));
+  CHECK(group.cluster.leader()->node().components().leases.exists(kLease));
   CHECK(say(*group.cluster.leader()) == "");
-  CHECK_FALSE(group.cluster.leader()->node().leases().exists(kLease));
+  CHECK_FALSE(group.cluster.leader()->node().components().leases.exists(kLease));
 }
 
 TEST_CASE("lease rules: time in which the leader is frozen does not count against leases") {
@@ -397,12 +398,12 @@ TEST_CASE("lease rules: time in which the leader is frozen does not count agains
   REQUIRE(group.cluster.leader() == &leader);
   REQUIRE(renewal->ttl.has_value());
   CHECK(renewal->ttl->ok());
-  CHECK(leader.node().leases().exists(kAbandoned));
+  CHECK(leader.node().components().leases.exists(kAbandoned));
   group.run_for(1s);
-  CHECK(leader.node().leases().exists(kLease));
-  CHECK_FALSE(leader.node().leases().exists(kAbandoned));
+  CHECK(leader.node().components().leases.exists(kLease));
+  CHECK_FALSE(leader.node().components().leases.exists(kAbandoned));
   group.run_for(1s);
-  CHECK_FALSE(leader.node().leases().exists(kLease));
+  CHECK_FALSE(leader.node().components().leases.exists(kLease));
 }
 
 TEST_CASE("lease rules: leases expire on a leader that stalls again and again") {
@@ -416,5 +417,5 @@ TEST_CASE("lease rules: leases expire on a leader that stalls again and again") 
     group.run_for(5ms);
   }
   REQUIRE(group.cluster.leader() == &leader);
-  CHECK_FALSE(leader.node().leases().exists(kLease));
+  CHECK_FALSE(leader.node().components().leases.exists(kLease));
 }

@@ -49,7 +49,7 @@ struct MembershipGroup : sim::Three {
   std::shared_ptr<std::string> submit(Machine& machine, Change change) {
     auto result = std::make_shared<std::string>("pending");
     cluster.at_once(machine, [change = std::move(change), result](member::Node& node) {
-      change(node.reconfiguration(), [result](const Status& status) { *result = status.text(); });
+      change(node.components().reconfiguration, [result](const Status& status) { *result = status.text(); });
     });
     return result;
   }
@@ -82,7 +82,7 @@ TEST_CASE("membership rules: concurrent additions keep a quorum of started membe
   for (uint64_t id = 97; id <= 99; ++id) results.push_back(group.add(id == 98 ? group.follower() : leader, id, false));
   group.cluster.world().run_for(kPatience);
   CHECK(std::ranges::count(results, std::string(), [](const auto& one) { return *one; }) == 2);
-  CHECK(leader.node().membership().voter_count() == 5);
+  CHECK(leader.node().components().membership.voter_count() == 5);
   CHECK(group.propose(wire::Op::kPut, sample_put()) == "");
 }
 
@@ -96,7 +96,7 @@ TEST_CASE("membership rules: a change requested without a leader is made once th
   }
   dead.kill();
   for (Machine* machine : others) {
-    group.cluster.at_once(*machine, [&dead](member::Node& node) { node.driver().on_gone(dead.id()); });
+    group.cluster.at_once(*machine, [&dead](member::Node& node) { node.components().driver.on_gone(dead.id()); });
   }
   REQUIRE(group.cluster.world().run_while_not(1s, [&] { return others[0]->node().leader() == base::kNoNode; }));
   const auto result = group.update(*others[0], *others[1]);
@@ -108,7 +108,7 @@ TEST_CASE("membership rules: a change requested without a leader is made once th
 TEST_CASE("membership rules: a change requested during a leadership transfer is made by the next leader") {
   MembershipGroup group;
   Machine& leader = *group.cluster.leader();
-  group.cluster.at_once(leader, [](member::Node& node) { node.reconfiguration().hand_over([](const Status&) {}); });
+  group.cluster.at_once(leader, [](member::Node& node) { node.components().reconfiguration.hand_over([](const Status&) {}); });
   const auto result = group.add_learner(leader, 99), update_result = group.update(group.follower(), leader);
   group.cluster.world().run_for(1s);
   CHECK(group.cluster.leader() != &leader);
@@ -127,7 +127,7 @@ TEST_CASE("membership rules: changes are forwarded to a new leader only after a 
     if (message.type == raft::MessageType::kProp && message.entries[0].type != raft::EntryType::kNormal)
       forwarded_at = group.cluster.world().now();
   });
-  group.cluster.at_once(before, [](member::Node& node) { node.reconfiguration().hand_over([](const Status&) {}); });
+  group.cluster.at_once(before, [](member::Node& node) { node.components().reconfiguration.hand_over([](const Status&) {}); });
   const auto result = group.update(before, before);
   REQUIRE(group.cluster.world().run_while_not(1s, another_leads));
   const base::Instant elected = group.cluster.world().now();
@@ -167,7 +167,7 @@ TEST_CASE("membership rules: a stopping leader skips a successor that hangs") {
     Machine& leader = *group.cluster.leader();
     group.others(leader)[hung]->pause();
     group.cluster.at_once(leader, [&handed_over](member::Node& node) {
-      node.reconfiguration().hand_over([&handed_over](const Status& done) { handed_over = done.ok(); });
+      node.components().reconfiguration.hand_over([&handed_over](const Status& done) { handed_over = done.ok(); });
     });
     CHECK(group.cluster.world().run_while_not(4s, [&handed_over] { return handed_over; }));
   }

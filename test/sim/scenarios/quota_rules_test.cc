@@ -33,10 +33,10 @@ struct FullCluster : Three {
   }
   void compact() {
     etcdserverpb::CompactionRequest compaction;
-    compaction.set_revision(cluster.leader()->node().store().current_revision());
+    compaction.set_revision(cluster.leader()->node().components().store.current_revision());
     REQUIRE(propose(wire::Op::kCompaction, compaction).empty());
   }
-  bool alarmed() { return cluster.leader()->node().alarms().any(member::AlarmType::kNoSpace); }
+  bool alarmed() { return cluster.leader()->node().components().alarms.any(member::AlarmType::kNoSpace); }
   bool alarm_ends() {
     return cluster.world().run_while_not(kLongEnough, [this] { return cluster.leader() != nullptr && !alarmed(); });
   }
@@ -96,7 +96,7 @@ TEST_CASE("quota: the alarm starts the configured compaction, which keeps the re
   }
   group.fill(group.follower());
   CHECK(group.alarm_ends());
-  const mvcc::Store& store = group.cluster.leader()->node().store();
+  const mvcc::Store& store = group.cluster.leader()->node().components().store;
   CHECK(store.compact_revision() == store.current_revision() - 3);
 }
 

@@ -25,7 +25,7 @@ struct ReadGroup : sim::Three {
     const Seen seen = std::make_shared<std::optional<int64_t>>();
     cluster.at_once(machine, [seen](member::Node& node) {
       node.linearizable_barrier([seen, &node](const base::Status& status) {
-        if (status.ok()) *seen = node.store().current_revision();
+        if (status.ok()) *seen = node.components().store.current_revision();
       });
     });
     cluster.world().run_for(20ms);
@@ -36,14 +36,14 @@ struct ReadGroup : sim::Three {
     etcdserverpb::PutRequest put;
     put.set_key("key");
     REQUIRE(propose(wire::Op::kPut, put).empty());
-    return cluster.leader()->node().store().current_revision();
+    return cluster.leader()->node().components().store.current_revision();
   }
   void expect_revision(const Seen& seen, int64_t revision) {
     REQUIRE(cluster.world().run_while_not(sim::kPatience, [&seen] { return seen->has_value(); }));
     CHECK(**seen >= revision);
   }
   void deliver(Machine& machine, const raft::Message& message) {
-    cluster.at_once(machine, [message](member::Node& node) { node.driver().on_messages({message}); });
+    cluster.at_once(machine, [message](member::Node& node) { node.components().driver.on_messages({message}); });
     cluster.world().run_for(20ms);
   }
   Machine& add_learner() {
@@ -53,7 +53,7 @@ struct ReadGroup : sim::Three {
     learner.peer_urls = {"http://10.0.0.4:2380"};
     learner.is_learner = true;
     at(*cluster.leader(), [&learner](member::Node& node) {
-      node.reconfiguration().add(learner, [](const base::Status& added) { CHECK(added.ok()); }, nullptr);
+      node.components().reconfiguration.add(learner, [](const base::Status& added) { CHECK(added.ok()); }, nullptr);
     });
     settle();
     Machine& machine = cluster.add_machine(cluster.machine(0).config().initial_cluster + ",m3=" + learner.peer_urls.front());
@@ -70,7 +70,7 @@ struct ReadGroup : sim::Three {
         cluster.network().cut(isolated->id(), other->id());
         cluster.network().cut(other->id(), isolated->id());
       }
-      cluster.at_once(*other, [&old](member::Node& node) { node.driver().on_gone(old.id()); });
+      cluster.at_once(*other, [&old](member::Node& node) { node.components().driver.on_gone(old.id()); });
     }
     REQUIRE(cluster.world().run_while_not(800ms, [&] { return cluster.leader() != &old; }));
   }
@@ -129,17 +129,18 @@ TEST_CASE("read rules: a voter that has elected a successor ignores the response
       if (message.type == raft::MessageType::kReadIndexResp && from == old.id()) response = message;
     });
     if (by_transfer) {
-      group.cluster.at_once(old, [&successor](member::Node& node) { node.driver().transfer_leader(successor.id()); });
+      group.cluster.at_once(old,
+                            [&successor](member::Node& node) { node.components().driver.transfer_leader(successor.id()); });
     } else {
       for (Machine* other : group.others(old)) {
-        group.cluster.at_once(*other, [&old](member::Node& node) { node.driver().on_gone(old.id()); });
+        group.cluster.at_once(*other, [&old](member::Node& node) { node.components().driver.on_gone(old.id()); });
       }
     }
     group.cluster.world().run_for(1us);
     group.cut_off(old);
     REQUIRE(group.cluster.world().run_while_not(800ms, [&] { return group.cluster.leader() != &old; }));
     if (group.cluster.leader() == &asker) {
-      group.at(asker, [&successor](member::Node& node) { node.driver().transfer_leader(successor.id()); });
+      group.at(asker, [&successor](member::Node& node) { node.components().driver.transfer_leader(successor.id()); });
     }
     REQUIRE(group.cluster.leader() == &successor);
     (void)group.write();

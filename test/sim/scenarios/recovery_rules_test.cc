@@ -64,7 +64,7 @@ class LoneMember : public SimMember {
     run_a_second();
   }
   void check_keys() {
-    CHECK(node().store().keys() == keys_);
+    CHECK(node().components().store.keys() == keys_);
     for (size_t i = 0; i < keys_; ++i) CHECK(value_at("key" + std::to_string(i), 0) == std::to_string(i));
   }
   FileContents read_folder(const std::string& dir) {
@@ -146,11 +146,12 @@ TEST_CASE("recovery: the members decide who votes if the stored configuration is
     CAPTURE(is_missing);
     LoneMember lone;
     if (is_missing) {
-      storage::erase_row(lone.node().backend(), storage::Bucket::kMeta, "confState");
+      storage::erase_row(lone.node().components().backend, storage::Bucket::kMeta, "confState");
     } else {
       raft::ConfState foreign;
       foreign.voters = {base::NodeId(1), base::NodeId(2), base::NodeId(3)};
-      storage::put_row(lone.node().backend(), storage::Bucket::kMeta, "confState", cluster::conf_state_json(foreign));
+      storage::put_row(lone.node().components().backend, storage::Bucket::kMeta, "confState",
+                       cluster::conf_state_json(foreign));
     }
     for (int start = 0; start < 2; ++start) {
       lone.put_keys(2);
@@ -181,7 +182,7 @@ TEST_CASE("repair: a donor refuses while an alarm names it, survives a broken tr
   damaged.kill();
   group.cluster.world().run_for(10s);  // The donor has noticed.
   const auto download = [&](bool breaks) {
-    auto call = std::make_shared<Download>(damaged.id(), donor.node().membership().cluster_id());
+    auto call = std::make_shared<Download>(damaged.id(), donor.node().components().membership.cluster_id());
     call->breaks = breaks;
     group.at(donor, [&](member::Node& node) { CHECK(member::serve_repair_snapshot(sockets, node, call)); });
     for (int turn = 0; turn < 100 && call.use_count() > 1; ++turn) {
@@ -235,9 +236,9 @@ TEST_CASE("lease rules: a lookup waits for a long entry, and lists all keys even
   lone.propose(wire::Op::kDeleteRange, half);
   lone.run_until([&lone] { return lone.node().is_mid_entry(); });
   std::optional<size_t> keys_when_answered;
-  lone.node().leases().find(kHeldLease, false, [&](const Result<member::Leases::Found>& answer) {
+  lone.node().components().leases.find(kHeldLease, false, [&](const Result<member::Leases::Found>& answer) {
     CHECK(answer.ok());
-    keys_when_answered = lone.node().store().keys();
+    keys_when_answered = lone.node().components().store.keys();
   });
   lone.run_until([&keys_when_answered] { return keys_when_answered.has_value(); });
   CHECK(*keys_when_answered == kKeptKeys);
@@ -245,9 +246,10 @@ TEST_CASE("lease rules: a lookup waits for a long entry, and lists all keys even
   for (const bool cancels : {false, true}) {
     CAPTURE(cancels);
     FoundLease found;
-    lone.node().leases().find(kHeldLease, true, [&found](Result<member::Leases::Found> answer) { found = std::move(answer); });
+    lone.node().components().leases.find(kHeldLease, true,
+                                         [&found](Result<member::Leases::Found> answer) { found = std::move(answer); });
     CHECK_FALSE(found.has_value());
-    if (cancels) lone.node().turns().cancel_long();
+    if (cancels) lone.node().components().turns.cancel_long();
     lone.run_until([&found] { return found.has_value(); });
     REQUIRE(found->ok());
     CHECK((*found)->keys.size() == kKeptKeys);
@@ -261,7 +263,8 @@ TEST_CASE("lease rules: a lookup while there is no leader is answered by the nex
   group.leave_alone(queried);
   FoundLease found;
   group.at(queried, [&found](member::Node& node) {
-    node.leases().find(kHeldLease, false, [&found](Result<member::Leases::Found> answer) { found = std::move(answer); });
+    node.components().leases.find(kHeldLease, false,
+                                  [&found](Result<member::Leases::Found> answer) { found = std::move(answer); });
   });
   CHECK_FALSE(found.has_value());
   group.bring_back();
@@ -280,12 +283,12 @@ TEST_CASE("rules: a forwarded proposal that cannot be applied never enters the l
   proposal.from = group.follower().id();
   proposal.to = leader.id();
   proposal.entries.push_back(raft::make_entry("\xff\xff"));
-  group.at(leader, [&proposal](member::Node& node) { node.driver().on_messages({proposal}); });
+  group.at(leader, [&proposal](member::Node& node) { node.components().driver.on_messages({proposal}); });
   REQUIRE(group.propose(wire::Op::kLeaseGrant, grant_request()).empty());
   group.settle();
   for (const auto& machine : group.cluster.machines()) {
     CHECK(machine->node().applied_index() == before + 1);
-    CHECK(machine->node().leases().exists(kHeldLease));
+    CHECK(machine->node().components().leases.exists(kHeldLease));
   }
   CHECK(group.cluster.failure() == "");
 }

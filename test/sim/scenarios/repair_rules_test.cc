@@ -40,7 +40,7 @@ struct RepairGroup : Three {
   }
   void check_all_have_the_keys() {
     settle();
-    for (const auto& machine : cluster.machines()) CHECK(machine->node().store().keys() == keys);
+    for (const auto& machine : cluster.machines()) CHECK(machine->node().components().store.keys() == keys);
     CHECK(cluster.failure() == "");
   }
   size_t keys = 0;
@@ -57,7 +57,7 @@ TEST_CASE("repair: a power cut at any step leaves a member that repairs itself a
   RepairGroup group;
   group.put_keys(8);
   Machine& damaged = group.follower();
-  const raft::HardState before = damaged.node().driver().status().hard_state;
+  const raft::HardState before = damaged.node().components().driver.status().hard_state;
   RepairGroup::lose_current_file(damaged);
   group.put_keys(2);  // The database is ahead of the log.
   const std::unique_ptr<io::MemDisk> original = damaged.disk().clone();
@@ -74,9 +74,9 @@ TEST_CASE("repair: a power cut at any step leaves a member that repairs itself a
     was_cut = damaged.disk().lost_power();
     damaged.cut_power();
     group.repair_and_start(damaged);
-    const raft::HardState after = damaged.node().driver().status().hard_state;
+    const raft::HardState after = damaged.node().components().driver.status().hard_state;
     CHECK((after.term == before.term && after.vote == before.vote));
-    CHECK(damaged.node().store().keys() == group.keys);
+    CHECK(damaged.node().components().store.keys() == group.keys);
     CHECK(damaged.disk().stat(damaged.config().member_dir() + "/store.set-aside-1").ok());
     if (was_cut) damaged.kill();
   }
@@ -95,7 +95,7 @@ TEST_CASE("repair: two members keep the writes that only they acknowledged, alth
   group.cluster.world().run_for(1s);
   for (Machine* machine : group.others(lagging)) {
     group.repair_and_start(*machine);
-    CHECK(machine->node().repair().history().recent.back().replays_log);
+    CHECK(machine->node().components().repair.history().recent.back().replays_log);
   }
   group.check_all_have_the_keys();
 }
@@ -135,21 +135,22 @@ TEST_CASE("repair: the verdict on a diverged member outlasts a restart, until th
   etcdserverpb::LeaseGrantRequest grant;
   grant.set_id(99);
   grant.set_ttl(1000);
-  group.at(altered, [&grant](member::Node& node) { REQUIRE(node.leases().grant(grant.SerializeAsString()).status.ok()); });
+  group.at(altered,
+           [&grant](member::Node& node) { REQUIRE(node.components().leases.grant(grant.SerializeAsString()).status.ok()); });
   group.put_keys(1);
-  REQUIRE(group.cluster.world().run_while_not(10s, [&] { return altered.node().divergence().has_diverged(); }));
+  REQUIRE(group.cluster.world().run_while_not(10s, [&] { return altered.node().components().divergence.has_diverged(); }));
   altered.cut_power();
   group.cluster.start(altered);
-  CHECK_FALSE(altered.node().health().serving());
+  CHECK_FALSE(altered.node().components().health.serving());
   // This start has not repaired the store, as when the log names no peer. Opening the member again would not either.
   bool restarts = false;
-  group.at(altered, [&](member::Node& node) { node.repair().set_restart([&restarts] { restarts = true; }); });
+  group.at(altered, [&](member::Node& node) { node.components().repair.set_restart([&restarts] { restarts = true; }); });
   group.cluster.world().run_for(12s);
   CHECK_FALSE(restarts);
   altered.kill();
   group.repair_and_start(altered);
-  CHECK(altered.node().health().serving());
-  CHECK(altered.node().leases().lessor().size() == 0);
+  CHECK(altered.node().components().health.serving());
+  CHECK(altered.node().components().leases.lessor().size() == 0);
   group.check_all_have_the_keys();
 }
 
@@ -161,20 +162,20 @@ TEST_CASE("scrub: it finds a damaged value that no client reads, and a damaged l
   group.bring_back();
   group.put_keys(20);
   group.cluster.world().run_for(5s);
-  member::SelfRepair& repair = machine.node().repair();
-  REQUIRE(machine.node().metrics().scrub_read_bytes.value() > 0);
+  member::SelfRepair& repair = machine.node().components().repair;
+  REQUIRE(machine.node().components().environment.metrics.scrub_read_bytes.value() > 0);
   REQUIRE(repair.store_damage() + repair.log_damage() == "");
 
   machine.disk().damage_for_test(file_ending_in(machine, ".wal"), 300, 1);
   CHECK(group.cluster.world().run_while_not(10s, [&] { return !repair.log_damage().empty(); }));
-  CHECK(machine.node().health().serving());
+  CHECK(machine.node().components().health.serving());
 
   bool restarts = false;
   group.at(machine, [&](member::Node&) { repair.set_restart([&restarts] { restarts = true; }); });
   const std::string values = file_ending_in(machine, ".values");
   machine.disk().damage_for_test(values, 1000, 1);
   CHECK(group.cluster.world().run_while_not(10s, [&] { return restarts; }));
-  CHECK_FALSE(machine.node().health().serving());
+  CHECK_FALSE(machine.node().components().health.serving());
   CHECK(datadir::read_damage_mark(machine.disk(), machine.config().member_dir()).value().cause.find(values) !=
         std::string::npos);
 }
@@ -187,19 +188,19 @@ TEST_CASE("repair: a verdict that cannot be written holds in memory, and is writ
   const auto is_marked = [&] { return datadir::read_damage_mark(machine.disk(), machine.config().member_dir()).has_value(); };
   bool restarts = false;
   group.at(machine, [&](member::Node& node) {
-    node.repair().set_restart([&restarts] { restarts = true; });
+    node.components().repair.set_restart([&restarts] { restarts = true; });
     machine.disk().set_capacity(0);
-    node.repair().on_damage({base::Code::kDataLoss, "a bad checksum"});
+    node.components().repair.on_damage({base::Code::kDataLoss, "a bad checksum"});
   });
   group.cluster.world().run_for(3s);
   CHECK_FALSE(is_marked());
-  CHECK_FALSE(machine.node().health().serving());
+  CHECK_FALSE(machine.node().components().health.serving());
   CHECK(restarts);
   machine.disk().set_capacity(io::MemDisk::kDefaultCapacityBytes);
   REQUIRE(group.cluster.world().run_while_not(3s, is_marked));
   machine.cut_power();
   group.repair_and_start(machine);
-  CHECK(machine.node().repair().history().recent.back().cause == "a bad checksum");
+  CHECK(machine.node().components().repair.history().recent.back().cause == "a bad checksum");
   group.check_all_have_the_keys();
 }
 
@@ -211,7 +212,7 @@ TEST_CASE("liveness: a disk counts as stalled after 20 seconds, with or without 
     Machine& machine = group.follower();
     const auto is_live = [&] {
       bool live = false;
-      group.at(machine, [&live](member::Node& node) { live = node.disk_liveness().check().ok(); });
+      group.at(machine, [&live](member::Node& node) { live = node.components().disk_liveness.check().ok(); });
       return live;
     };
     machine.disk_worker().stall(30s);

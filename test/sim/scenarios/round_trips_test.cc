@@ -195,7 +195,8 @@ TEST_CASE("round trips: each kind of call, at the leader and at a follower") {
       CAPTURE(is_leader);
       const auto wal_syncs = [&group] {
         uint64_t sum = 0;
-        for (const auto& one : group.cluster.machines()) sum += one->node().metrics().wal_fsync_duration.count();
+        for (const auto& one : group.cluster.machines())
+          sum += one->node().components().environment.metrics.wal_fsync_duration.count();
         return sum;
       };
       const uint64_t before = wal_syncs();

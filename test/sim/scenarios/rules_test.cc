@@ -98,9 +98,9 @@ TEST_CASE("rules: what an alarm forbids and what it leaves") {
 TEST_CASE("rules: who gets the store of another member has its alarms, no more and no less") {
   Three group;
   const auto has = [](Machine& machine, member::AlarmType type) {
-    const bool is_active = machine.node().alarms().any(type);
+    const bool is_active = machine.node().components().alarms.any(type);
     std::string gauges;
-    machine.node().metrics().alarms.print(gauges);
+    machine.node().components().environment.metrics.alarms.print(gauges);
     CHECK((gauges.find("} 1\n") != std::string::npos) == is_active);
     return is_active;
   };
@@ -198,7 +198,7 @@ TEST_CASE("rules: what a leader cannot commit has a bound, and who comes then he
   const std::shared_ptr<const std::string> data = entry_of(1, kValueBytes);
   uint64_t taken = 0;
   group.at(leader, [&](member::Node& node) {
-    while (taken < 2 * member::kUncommittedBytesMax && node.driver().propose(data).ok()) taken += data->size();
+    while (taken < 2 * member::kUncommittedBytesMax && node.components().driver.propose(data).ok()) taken += data->size();
   });
   CHECK(taken >= member::kUncommittedBytesMax - kValueBytes);
   CHECK(taken <= member::kUncommittedBytesMax + kValueBytes);
@@ -221,12 +221,12 @@ TEST_CASE("rules: what other members propose to one that knows no leader is kept
       message.to = asked.id();
       message.entries.emplace_back().data = entry_of(id++, value_bytes);
     }
-    group.at(asked, [&](member::Node& node) { node.driver().on_messages(std::move(messages)); });
+    group.at(asked, [&](member::Node& node) { node.components().driver.on_messages(std::move(messages)); });
   };
   // How many of them are done once there is a leader again.
   auto written = [&, before = int64_t{0}]() mutable {
     group.bring_back();
-    const int64_t revision = group.cluster.leader()->node().store().current_revision();
+    const int64_t revision = group.cluster.leader()->node().components().store.current_revision();
     return revision - std::exchange(before, revision);
   };
   REQUIRE(written() == 1);
@@ -270,7 +270,7 @@ TEST_CASE("rules: a snapshot of the log says the term of its last entry, also wh
     Machine& leader = *group.cluster.leader();
     const std::vector<Machine*> others = group.others(leader);
     Machine& next = others.front() == &slow ? *others.back() : *others.front();
-    group.at(leader, [&](member::Node& node) { node.driver().transfer_leader(next.id()); });
+    group.at(leader, [&](member::Node& node) { node.components().driver.transfer_leader(next.id()); });
     REQUIRE(group.cluster.world().run_while_not(kReadyWithin, [&] { return group.cluster.leader() == &next; }));
     group.settle();
     const base::Result<std::vector<std::string>> files = slow.disk().list(slow.config().snap_dir());
@@ -335,7 +335,7 @@ TEST_CASE("rules: with one member down, one that is up may not be removed") {
   const auto remove = [&](base::NodeId id) {
     std::string said = "nothing";
     group.at(leader, [&](member::Node& node) {
-      node.reconfiguration().remove(id, [&said](const Status& status) { said = status.text(); }, nullptr);
+      node.components().reconfiguration.remove(id, [&said](const Status& status) { said = status.text(); }, nullptr);
     });
     group.cluster.world().run_for(1s);
     return said;
@@ -356,7 +356,7 @@ TEST_CASE("rules: with one member down, one that is up may not be removed") {
 TEST_CASE("rules: a change that the members refuse changes nothing for Raft either") {
   Three group;
   Machine& leader = *group.cluster.leader();
-  const raft::ConfState before = leader.node().driver().status().config.conf_state();
+  const raft::ConfState before = leader.node().components().driver.status().config.conf_state();
   cluster::Member twin;
   twin.id = base::NodeId(99);
   twin.peer_urls = {group.follower().url()};
@@ -364,12 +364,12 @@ TEST_CASE("rules: a change that the members refuse changes nothing for Raft eith
   std::string said = "nothing";
   group.cluster.world().run_for(kPatience);  // Connections count when they have lasted.
   group.at(leader, [&](member::Node& node) {
-    node.reconfiguration().add(twin, [&said](const Status& status) { said = status.text(); }, nullptr);
+    node.components().reconfiguration.add(twin, [&said](const Status& status) { said = status.text(); }, nullptr);
   });
   group.cluster.world().run_for(1s);
   CHECK(said == member::errors::peer_urls_exist().text());
   for (const auto& machine : group.cluster.machines()) {
-    CHECK(machine->node().driver().status().config.conf_state() == before);
+    CHECK(machine->node().components().driver.status().config.conf_state() == before);
   }
 }
 
@@ -394,7 +394,7 @@ TEST_CASE("rules: a vote in a term that is known already is on disk before it le
     m.log_term = good_log ? term : base::Term(0);
     m.index = base::Index(good_log ? 1'000'000 : 0);
     m.context = "CampaignTransfer";
-    (void)voter.node().driver().step(std::move(m));
+    (void)voter.node().components().driver.step(std::move(m));
   };
   bool given = false, answered = false;
   group.cluster.set_on_sent([&](base::NodeId from, const raft::Message& message) {
@@ -412,7 +412,7 @@ TEST_CASE("rules: a vote in a term that is known already is on disk before it le
   REQUIRE_FALSE(voter.up());
   group.cluster.start(voter);
   group.cluster.world().run_for(100ms);
-  const raft::HardState state = voter.node().driver().status().hard_state;
+  const raft::HardState state = voter.node().components().driver.status().hard_state;
   CHECK(state.term == term);
   CHECK(state.vote == first);
 }
@@ -423,7 +423,7 @@ TEST_CASE("rules: who waits for a compaction hears of it when its rows are off t
   group.cluster.world().run_for(1s);
   etcdserverpb::CompactionRequest compaction;
   Machine& leader = *group.cluster.leader();
-  compaction.set_revision(leader.node().store().current_revision());
+  compaction.set_revision(leader.node().components().store.current_revision());
   REQUIRE(group.propose(Op::kCompaction, compaction).empty());
   // Together with writes that have just begun to wait for their batch.
   for (const uint64_t expected_rows : {2, 3}) {
@@ -433,12 +433,12 @@ TEST_CASE("rules: who waits for a compaction hears of it when its rows are off t
     base::Instant told = base::Instant::max();
     uint64_t rows = 0, left = 0;
     group.at(leader, [&](member::Node& node) {
-      node.maintainer().when_compacted([&](const Status& status) {
+      node.components().maintainer.when_compacted([&](const Status& status) {
         CHECK(status.ok());
         told = group.cluster.world().now();
-        left = node.backend().pending_changes();
-        CHECK(node.store().finished_compact_revision() == compaction.revision());
-        const auto on_disk = node.backend().engine().iterate();
+        left = node.components().backend.pending_changes();
+        CHECK(node.components().store.finished_compact_revision() == compaction.revision());
+        const auto on_disk = node.components().backend.engine().iterate();
         for (on_disk->seek(storage::row_key(storage::Bucket::kKey, "")); on_disk->valid(); on_disk->next()) {
           if (on_disk->key() >= storage::bucket_end(storage::Bucket::kKey)) break;
           ++rows;
@@ -485,10 +485,11 @@ TEST_CASE("rules: writes in flight count against the quota, and a refused write 
   CHECK(std::ranges::count(told, true) < kWrites / 2);
   for (const auto& machine : group.cluster.machines()) {
     CAPTURE(machine->number());
-    CHECK(machine->node().alarms().all().size() == 1);
-    CHECK(machine->node().alarms().all().contains({group.cluster.leader()->id(), member::AlarmType::kNoSpace}));
-    CHECK(machine->node().store().current_revision() == 1 + std::ranges::count(told, true));
-    CHECK(machine->node().store().current_revision() == group.cluster.leader()->node().store().current_revision());
+    CHECK(machine->node().components().alarms.all().size() == 1);
+    CHECK(machine->node().components().alarms.all().contains({group.cluster.leader()->id(), member::AlarmType::kNoSpace}));
+    CHECK(machine->node().components().store.current_revision() == 1 + std::ranges::count(told, true));
+    CHECK(machine->node().components().store.current_revision() ==
+          group.cluster.leader()->node().components().store.current_revision());
   }
   CHECK(group.propose(Op::kPut, put_request("x")) == text);
 }
@@ -500,12 +501,13 @@ TEST_CASE("rules: a disk that has no room for a defragmentation ends it, and not
   }
   Machine& leader = *group.cluster.leader();
   etcdserverpb::CompactionRequest compaction;
-  compaction.set_revision(leader.node().store().current_revision());
+  compaction.set_revision(leader.node().components().store.current_revision());
   REQUIRE(group.propose(Op::kCompaction, compaction).empty());
   const uint64_t used = io::MemDisk::kDefaultCapacityBytes - *leader.disk().free_bytes("/");
   leader.disk().set_capacity(used + member::kDefragmentFreeBytesMin / 2);
   std::optional<base::Status> done;
-  group.at(leader, [&](member::Node& node) { node.defragmenter().run([&done](const base::Status& how) { done = how; }); });
+  group.at(leader,
+           [&](member::Node& node) { node.components().defragmenter.run([&done](const base::Status& how) { done = how; }); });
   group.cluster.world().run_for(kPatience);
   REQUIRE(done.has_value());
   CHECK(done->code() == base::Code::kResourceExhausted);
@@ -519,20 +521,23 @@ TEST_CASE("rules: an alarm that got lost on its way is raised again by the next 
   small.next_config().quota_backend_bytes = 1;
   group.cluster.start(small);
   group.settle();
-  const auto raised = [&] { return !group.cluster.leader()->node().alarms().all().empty(); };
+  const auto raised = [&] { return !group.cluster.leader()->node().components().alarms.all().empty(); };
   for (const auto& machine : group.cluster.machines()) {
     if (machine.get() != &small) group.cluster.network().cut(small.id(), machine->id());
   }
   REQUIRE(group.propose(Op::kPut, put_request("a")).empty());
-  REQUIRE(group.cluster.world().run_while_not(kReadyWithin, [&] { return small.node().quota().is_raising_alarm(); }));
-  REQUIRE(group.cluster.world().run_while_not(kReadyWithin, [&] { return !small.node().quota().is_raising_alarm(); }));
+  REQUIRE(
+      group.cluster.world().run_while_not(kReadyWithin, [&] { return small.node().components().quota.is_raising_alarm(); }));
+  REQUIRE(
+      group.cluster.world().run_while_not(kReadyWithin, [&] { return !small.node().components().quota.is_raising_alarm(); }));
   group.cluster.network().heal();
   group.settle();
   group.cluster.world().run_for(kPatience);
   CHECK_FALSE(raised());
   REQUIRE(group.propose(Op::kPut, put_request("b")).empty());
   CHECK(group.cluster.world().run_while_not(kReadyWithin, raised));
-  CHECK(*group.cluster.leader()->node().alarms().all().begin() == member::Alarm{small.id(), member::AlarmType::kNoSpace});
+  CHECK(*group.cluster.leader()->node().components().alarms.all().begin() ==
+        member::Alarm{small.id(), member::AlarmType::kNoSpace});
 }
 
 TEST_CASE("rules: whoever dies while a database is on its way to it, again and again, gets one in the end") {
@@ -631,10 +636,10 @@ TEST_CASE("rules: a member that lags names a member that the leader has just add
   added.is_learner = true;
   std::string said = "nothing", answer;
   group.at(*group.cluster.leader(), [&](member::Node& node) {
-    node.reconfiguration().add(added, [&said](const Status& status) { said = status.text(); }, nullptr);
+    node.components().reconfiguration.add(added, [&said](const Status& status) { said = status.text(); }, nullptr);
   });
   REQUIRE(group.cluster.world().run_while_not(kReadyWithin, [&] { return said.empty(); }));
-  REQUIRE(late.node().membership().find(added.id) == nullptr);
+  REQUIRE(late.node().components().membership.find(added.id) == nullptr);
   rpc::HttpRequest request;
   request.method = "GET";
   request.target = "/members";
@@ -650,9 +655,9 @@ TEST_CASE("rules: changes of the members that are applied behind a received snap
   Machine& late = group.follower();
   Machine& leader = *group.cluster.leader();
   group.cluster.world().run_for(kPatience);  // Connections count when they have lasted.
-  const raft::ConfState three = leader.node().driver().status().config.conf_state();
+  const raft::ConfState three = leader.node().components().driver.status().config.conf_state();
   late.set_slowness(1, 100'000);  // Its engine gets nothing done, so it soon stops applying.
-  while (!late.node().backend().must_wait()) {
+  while (!late.node().components().backend.must_wait()) {
     REQUIRE(group.propose(Op::kPut, put_request(std::string(1 << 20, 'x'))).empty());
     group.cluster.world().run_for(10ms);
   }
@@ -660,10 +665,10 @@ TEST_CASE("rules: changes of the members that are applied behind a received snap
   added.id = base::NodeId(99);
   added.peer_urls = {"http://10.0.0.99:2380"};
   added.is_learner = true;
-  group.at(leader, [&](member::Node& node) { node.reconfiguration().add(added, [](const Status&) {}, nullptr); });
+  group.at(leader, [&](member::Node& node) { node.components().reconfiguration.add(added, [](const Status&) {}, nullptr); });
   group.cluster.world().run_for(1s);
-  REQUIRE(leader.node().membership().find(added.id) != nullptr);
-  REQUIRE(late.node().membership().find(added.id) == nullptr);
+  REQUIRE(leader.node().components().membership.find(added.id) != nullptr);
+  REQUIRE(late.node().components().membership.find(added.id) == nullptr);
   REQUIRE(late.node().committed_index() == leader.node().committed_index());
   // By the time of the snapshot it has been removed again.
   auto snapshot = std::make_shared<raft::Snapshot>();
@@ -677,12 +682,12 @@ TEST_CASE("rules: changes of the members that are applied behind a received snap
     m.to = late.id();
     m.term = node.term();
     m.snapshot = snapshot;
-    CHECK(node.driver().step_snapshot(std::move(m)).ok());
+    CHECK(node.components().driver.step_snapshot(std::move(m)).ok());
   });
   REQUIRE(late.node().installing());
-  REQUIRE(late.node().membership().find(added.id) != nullptr);
-  CHECK(late.node().driver().conf_state().learners == std::vector{added.id});
-  CHECK(late.node().driver().status().config.conf_state() == three);
+  REQUIRE(late.node().components().membership.find(added.id) != nullptr);
+  CHECK(late.node().components().driver.conf_state().learners == std::vector{added.id});
+  CHECK(late.node().components().driver.status().config.conf_state() == three);
 }
 
 TEST_CASE("rules: an entry that cannot be applied stops the member, which names it") {
@@ -717,14 +722,14 @@ TEST_CASE("rules: an entry that cannot be applied stops the member, which names 
     const std::string attributes = "/0/members/" + base::hex(machine.id().value()) + "/attributes";
     const auto data = std::make_shared<const std::string>(renames ? old_request(attributes, R"({"name":"new"})") : row.data);
     const base::Index index = machine.node().committed_index() + 1;
-    cluster.at_once(machine, [&](member::Node& node) { CHECK(node.driver().propose(data).ok()); });
+    cluster.at_once(machine, [&](member::Node& node) { CHECK(node.components().driver.propose(data).ok()); });
     cluster.world().run_for(1s);
     CAPTURE(cluster.failure());
     REQUIRE(machine.up() == row.said.empty());
     CHECK(cluster.failure().empty() == row.said.empty());
     if (machine.up()) {
-      CHECK(machine.node().cluster_version() == "3.7.0");
-      CHECK((machine.node().membership().find(machine.id())->name == "new") == renames);
+      CHECK(machine.node().components().membership.cluster_version() == "3.7.0");
+      CHECK((machine.node().components().membership.find(machine.id())->name == "new") == renames);
     } else {
       CHECK(cluster.failure().find(row.said) != std::string::npos);
       CHECK(cluster.failure().find("entry " + std::to_string(index.value()) + " ") != std::string::npos);

@@ -61,7 +61,8 @@ struct Crowd : sim::Three {
     at(leader, [&, bytes = request.SerializeAsString()](member::Node& node) {
       for (size_t i = 0; i < count; ++i) {
         const auto stream = std::make_shared<Unread>();
-        const auto session = member::make_watch_session(node, stream, member::Caller{&stream->context(), {}});
+        const auto session = std::make_shared<member::WatchSession>(member::watch_session_parts(node), stream,
+                                                                    member::Caller{&stream->context(), {}});
         REQUIRE(session->handle(bytes).ok());
         all.push_back({stream, session});
       }
@@ -104,10 +105,10 @@ void apply_as_root(member::Node& node, Op op, const google::protobuf::Message& r
   const std::string bytes = request.SerializeAsString();
   wire::InternalRequest entry;
   entry.header.username = "root";
-  entry.header.auth_revision = node.access().store().revision();
+  entry.header.auth_revision = node.components().access.store().revision();
   entry.op = op;
   entry.body = bytes;
-  REQUIRE(node.access().apply(node.applied_index(), entry).status.ok());
+  REQUIRE(node.components().access.apply(node.applied_index(), entry).status.ok());
 }
 
 }  // namespace
@@ -167,8 +168,8 @@ TEST_CASE("watch rules: a watch that reuses the id of one that was denied an eve
     grant.set_user("ann");
     grant.set_role("r");
     apply_as_root(node, Op::kAuthUserGrantRole, grant);
-    member::Caller ann{&stream->context(), {"ann", node.access().store().revision()}};
-    session = member::make_watch_session(node, stream, std::move(ann));
+    member::Caller ann{&stream->context(), {"ann", node.components().access.store().revision()}};
+    session = std::make_shared<member::WatchSession>(member::watch_session_parts(node), stream, std::move(ann));
     REQUIRE(create("lost") == "");
 
     // All of this happens before the session's next permission check.

@@ -304,7 +304,7 @@ void restart_founder_that_waits(Site& site) {
   hold_down(learner);
   const base::NodeId old_self = founder.replace_volume().id;
   if (!expect(site, "a wait for the slot", [&] { return waits_for(founder, "--max-learners"); })) return;
-  if (witness.node()->membership().find(old_self) == nullptr) return site.fail("a member was removed to no purpose");
+  if (witness.node()->components().membership.find(old_self) == nullptr) return site.fail("a member was removed to no purpose");
   founder.partition = 1;
   site.apply_partitions();
   founder.cut_power();
@@ -345,11 +345,11 @@ void damage_stores(Site& site) {
     if (!settle(site)) return;
     Host& host = site.random_host();
     const base::NodeId id = host.volume().id;
-    const uint64_t repairs = host.node()->repair().history().total;
+    const uint64_t repairs = host.node()->components().repair.history().total;
     host.is_held = true;
     if (is_serving) {
-      host.node()->repair().on_damage({base::Code::kDataLoss, "a bad checksum"});
-      const auto is_repaired = [&] { return host.is_voter() && host.node()->repair().history().total > repairs; };
+      host.node()->components().repair.on_damage({base::Code::kDataLoss, "a bad checksum"});
+      const auto is_repaired = [&] { return host.is_voter() && host.node()->components().repair.history().total > repairs; };
       if (!expect(site, "a repair", is_repaired)) return;
     } else {
       host.cut_power();
@@ -414,7 +414,9 @@ void force_beside_a_learner(Site& site) {
   if (!settle(site)) return;
   Host& learner = site.add_host("m1");
   learner.config().initial_cluster = site.all_hosts();
-  const auto follows = [&] { return learner.node() != nullptr && learner.node()->membership().members().size() == 2; };
+  const auto follows = [&] {
+    return learner.node() != nullptr && learner.node()->components().membership.members().size() == 2;
+  };
   if (!expect(site, "a learner", follows)) return;
   learner.is_held = true;
   site.has_slow_answers = false;

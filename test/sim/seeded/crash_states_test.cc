@@ -89,8 +89,8 @@ class CrashMachine final : public sim::SimMember {
       for (uint64_t i = 0; i < kEvents && !disk_.lost_power(); ++i) {
         if (in_flight < kInFlightMax && rng_.one_in(3)) put(history, in_flight);
         if (rng_.one_in(30)) create_and_delete();
-        if (rng_.one_in(150) && node_->store().current_revision() > 3) compact(history);
-        if (rng_.one_in(400)) node_->defragmenter().run([](const Status&) {});
+        if (rng_.one_in(150) && node_->components().store.current_revision() > 3) compact(history);
+        if (rng_.one_in(400)) node_->components().defragmenter.run([](const Status&) {});
         if (!loop_->step()) break;
       }
     });
@@ -105,7 +105,7 @@ class CrashMachine final : public sim::SimMember {
 
   // What `etcdctl snapshot save` would write of it.
   std::string saved() {
-    member::DatabaseExport database(node_->backend().view());
+    member::DatabaseExport database(node_->components().backend.view());
     while (database.status().ok() && database.more()) database.step();
     REQUIRE(database.status().ok());
     return database.buffer() + database.digest();
@@ -169,7 +169,7 @@ class CrashMachine final : public sim::SimMember {
 
   void compact(Acknowledged& history) {
     wire::CompactionRequest request;
-    request.revision = node_->store().current_revision() - 1;
+    request.revision = node_->components().store.current_revision() - 1;
     history.compaction_proposed = std::max(history.compaction_proposed, request.revision);
     node_->propose_own(wire::Op::kCompaction, wire::encode(request),
                        std::make_unique<CompactWaiter>(history, request.revision));
@@ -208,9 +208,9 @@ std::vector<std::pair<std::string, Choice>> choices(size_t pieces) {
 }
 
 void check(CrashMachine& machine, const Acknowledged& history) {
-  const int64_t current = machine.node().store().current_revision();
+  const int64_t current = machine.node().components().store.current_revision();
   if (!history.puts.empty()) REQUIRE(current >= history.puts.rbegin()->first);
-  const int64_t compacted = machine.node().store().compact_revision();
+  const int64_t compacted = machine.node().components().store.compact_revision();
   REQUIRE(compacted >= history.compacted);
   REQUIRE(compacted <= history.compaction_proposed);
   for (const auto& [revision, pair] : history.puts) {

@@ -40,7 +40,7 @@ class Dispute : public Three {
   void leave_absent_behind(bool compacts) {
     write_a_lot();
     etcdserverpb::CompactionRequest compaction;
-    compaction.set_revision(cluster.leader()->node().store().current_revision() - 1);
+    compaction.set_revision(cluster.leader()->node().components().store.current_revision() - 1);
     if (compacts) REQUIRE(propose(wire::Op::kCompaction, compaction).empty());
     cluster.world().run_for(1s);
   }
@@ -82,7 +82,7 @@ class Dispute : public Three {
       for (const auto& machine : cluster.machines()) check(*machine);
       if (condition()) return true;
       for (Machine* machine : supervised) {
-        if (machine->up() && machine->node().divergence().has_diverged() && world.rng().one_in(50)) machine->kill();
+        if (machine->up() && machine->node().components().divergence.has_diverged() && world.rng().one_in(50)) machine->kill();
         if (!machine->up() && world.rng().one_in(3)) start(*machine);
       }
       let_wrong_lead();
@@ -95,11 +95,13 @@ class Dispute : public Three {
 
   void let_wrong_lead() {
     Machine* const leader = cluster.leader();
-    if (leader == nullptr || leader == &wrong || !wrong.serves() || !wrong.node().health().serving()) return;
-    cluster.at_once(*leader, [id = wrong.id()](member::Node& node) { node.driver().transfer_leader(id); });
+    if (leader == nullptr || leader == &wrong || !wrong.serves() || !wrong.node().components().health.serving()) return;
+    cluster.at_once(*leader, [id = wrong.id()](member::Node& node) { node.components().driver.transfer_leader(id); });
   }
 
-  static bool has_doubts(Machine& machine) { return machine.up() && !machine.node().divergence().state().text().empty(); }
+  static bool has_doubts(Machine& machine) {
+    return machine.up() && !machine.node().components().divergence.state().text().empty();
+  }
   bool is_resolved() {
     return right_copies_.size() == 3 && std::ranges::all_of(cluster.machines(), [](const auto& machine) {
              return machine->serves() && !has_doubts(*machine);
@@ -131,13 +133,14 @@ class Dispute : public Three {
     if (!machine.up() || machine.node().installing() || machine.node().is_mid_entry()) return;
     wire::RangeRequest request;
     request.key = kDisputedKey;
-    const auto reply = mvcc::execute_read(machine.node().store(), wire::Op::kRange, wire::encode(request));
+    const auto reply = mvcc::execute_read(machine.node().components().store, wire::Op::kRange, wire::encode(request));
     if (!reply.ok()) return;
     const bool is_right = reply->fields.find(kRightValue) != std::string::npos;
     if (!is_right && reply->fields.find(kWrongValue) == std::string::npos) return;  // It has not applied the put again yet.
     const std::string name = "member " + std::to_string(machine.number());
     if (failure.empty() && !is_right && right_copies_.contains(&machine)) failure = name + " has lost its right copy";
-    if (failure.empty() && is_right && machine.node().divergence().has_diverged()) failure = name + " was outvoted wrongly";
+    if (failure.empty() && is_right && machine.node().components().divergence.has_diverged())
+      failure = name + " was outvoted wrongly";
     if (is_right) right_copies_.insert(&machine);
   }
 
@@ -173,7 +176,7 @@ TEST_CASE("dispute: a lagging member decides it, also if its release reports no 
   Dispute group(1);
   group.leave_absent_behind(/*compacts=*/false);
   group.alter_wrong_store();
-  const uint64_t cluster_id = group.right.node().membership().cluster_id();
+  const uint64_t cluster_id = group.right.node().components().membership.cluster_id();
   group.cluster.set_on_answer([cluster_id](peer::Answer& answer) {
     if (answer.body.size() < kHeadBytes || base::load_be64(answer.body.data()) != cluster_id) return;
     answer.body.replace(kRevisionAt, sizeof(int64_t), sizeof(int64_t), '\0');

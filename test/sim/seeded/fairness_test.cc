@@ -66,7 +66,7 @@ void check_store_against(const LoadClient& client, member::Node& node) {
   if (client.kind == LoadClient::Kind::kList) return;
   size_t wrong = 0;
   for (const auto& [key, outcome] : client.outcomes) {
-    const bool stored = node.store().index().find(key) != nullptr;
+    const bool stored = node.components().store.index().find(key) != nullptr;
     if (outcome != sim::Answer::kUnknown && stored != (outcome == sim::Answer::kOk)) ++wrong;
   }
   CHECK(wrong == 0);
@@ -96,7 +96,7 @@ void run_flood(uint64_t seed) {
   polite.repeats = false;
   polite.neighbour = &flood;
 
-  const member::Admission& admission = flood.machine->node().admission();
+  const member::Admission& admission = flood.machine->node().components().admission;
   size_t queued_max = 0, running_max = 0;
   const auto run_until = [&](const std::function<bool()>& condition) {
     REQUIRE(world.run_while_not(6 * sim::kPatience, [&] {

@@ -99,7 +99,7 @@ class Holder final : public sim::SimMember {
   };
 
   Instant now() const { return clock_.now(); }
-  bool exists(int64_t id) { return node_->leases().lessor().exists(LeaseId(id)); }
+  bool exists(int64_t id) { return node_->components().leases.lessor().exists(LeaseId(id)); }
   static std::string key(int64_t id) { return "key" + std::to_string(id); }
 
   void act() {
@@ -133,7 +133,7 @@ class Holder final : public sim::SimMember {
 
   void renew(int64_t id) {
     const Instant asked = now();
-    node_->leases().renew(LeaseId(id), [=, this](const base::Result<int64_t>& ttl_s) {
+    node_->components().leases.renew(LeaseId(id), [=, this](const base::Result<int64_t>& ttl_s) {
       const auto lease = leases_.find(id);
       if (!ttl_s.ok() || lease == leases_.end()) return;
       CHECK(*ttl_s == lease->second.ttl_s);

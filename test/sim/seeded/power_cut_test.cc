@@ -66,7 +66,7 @@ class PowerCutMachine final : public sim::SimMember {
     until_power_fails([&] {
       for (uint64_t i = 0; i < events && !disk_.lost_power(); ++i) {
         if (in_flight < kPutsInFlightMax && rng_.below(3) > 0) put(history, in_flight);
-        if (rng_.one_in(200) && node_->store().current_revision() > 5) compact(history);
+        if (rng_.one_in(200) && node_->components().store.current_revision() > 5) compact(history);
         if (!loop_->step()) break;
       }
     });
@@ -87,7 +87,7 @@ class PowerCutMachine final : public sim::SimMember {
 
   void compact(History& history) {
     wire::CompactionRequest request;
-    request.revision = node_->store().current_revision() - static_cast<int64_t>(rng_.below(5));
+    request.revision = node_->components().store.current_revision() - static_cast<int64_t>(rng_.below(5));
     history.compaction_proposed = std::max(history.compaction_proposed, request.revision);
     node_->propose_own(wire::Op::kCompaction, wire::encode(request),
                        std::make_unique<PowerCutCompactWaiter>(history, request.revision));
@@ -106,9 +106,9 @@ void run_seed(uint64_t seed) {
     machine.power_cut();
     booted = machine.boot();
     REQUIRE_MESSAGE(booted.ok(), booted.to_string());
-    const int64_t current = machine.node().store().current_revision();
+    const int64_t current = machine.node().components().store.current_revision();
     if (!history.acknowledged.empty()) CHECK(current >= history.acknowledged.rbegin()->first);
-    const int64_t compacted = machine.node().store().compact_revision();
+    const int64_t compacted = machine.node().components().store.compact_revision();
     CHECK(compacted >= history.compacted);
     CHECK(compacted <= history.compaction_proposed);
     for (const auto& [revision, pair] : history.acknowledged) {

@@ -1,0 +1,27 @@
+// Gives the services, the pages and the backup the components of a Node that they use. The node outlives every use of the
+// results. Owner: core loop.
+#pragma once
+
+#include <asio.hpp>
+#include <memory>
+
+#include "api/services.h"
+#include "backup/live/node_host.h"
+#include "lifecycle/removal.h"
+#include "member/history/recorder.h"
+#include "member/node.h"
+#include "web/pages.h"
+
+namespace lifecycle {
+
+// Registers all gRPC services. `audit` and `tracer` may be null.
+void add_services(rpc::Server& server, const member::Node& node, api::AuditLog* audit = nullptr, rpc::Tracer* tracer = nullptr);
+std::unique_ptr<web::Pages> make_pages(asio::io_context& home, member::Node& node);
+
+api::EntryParts entry_parts(const member::Node& node);
+web::Rest::Parts rest_parts(const member::Node& node);
+member::HistoryRecorder::Parts recorder_parts(const member::Node& node);
+backup::MemberParts backup_parts(const member::Node& node);
+RemovalParts removal_parts(const member::Node& node);
+
+}  // namespace lifecycle
