@@ -17,8 +17,6 @@
 
 namespace member {
 
-void Node::begin_entry(base::Index index, base::Term term) { commits_.set_applied(index, term); }
-
 base::Status Node::check_permissions(const wire::InternalRequest& request) const { return access_->check_entry(request); }
 
 // An incompatible member may apply an entry that we refuse, so such a request must not reach the log.
@@ -35,12 +33,8 @@ Outcome Node::apply_lease_request(const wire::InternalRequest& request) {
   return leases_->checkpoint(request.body);
 }
 
-Outcome Node::apply_auth_request(base::Index index, const wire::InternalRequest& request) {
-  return access_->apply(index, request);
-}
-
 void Node::apply_cluster_version(base::Index index, const std::string& version) {
-  const std::string before = cluster_version();
+  const std::string before = membership_.cluster_version();
   if (!versions_->adopt(version)) return;
   leases_->on_cluster_version();
   if (datadir::parse_minor_version(version) < datadir::parse_minor_version(before)) {
@@ -72,7 +66,7 @@ void Node::on_empty_entry(base::Term term) {
   versions_->check();
 }
 
-void Node::on_request_applied(AppliedEntry entry, std::unique_ptr<Waiter> waiter, base::Instant deadline) {
+void Node::on_request_applied(AppliedEntry&& entry, std::unique_ptr<Waiter> waiter, base::Instant deadline) {
   // Before the answer: the client may kill this member as soon as the downgrade is enabled.
   if (entry.request.op == wire::Op::kDowngradeInfoSet)
     datadir::update_downgrade_guard(environment_.files, config_, membership_);
@@ -82,7 +76,8 @@ void Node::on_request_applied(AppliedEntry entry, std::unique_ptr<Waiter> waiter
     prefix_quotas_->on_applied(request.op, request.body);
     quota_->on_applied(request.op, request.body);
   }
-  if (entry.took > config_.warning_apply_duration || entry.failed) log_applied(config_, metrics(), header(), entry);
+  if (entry.took > config_.warning_apply_duration || entry.failed)
+    log_applied(config_, metrics(), header(store_->current_revision()), entry);
   if (waiter == nullptr) return;
   if (entry.failed && entry.outcome.status == auth::errors::old_revision()) {
     // Another user's permissions changed in the meantime. Every member skipped the entry, so it is safe to propose it again.
