@@ -42,6 +42,7 @@ bool CompactionTask::step() {
 bool CompactionTask::step_index() {
   if (!has_swept_) has_swept_ = store_.sweep_dropped();
   if (!has_swept_) return false;
+  store_.trimmed_ = std::max(store_.trimmed_, revision_);
   KeyIndex& index = store_.index_;
   KeyIndex::Cursor at = index.lower_bound(position_);
   for (size_t seen = 0; at.valid() && seen < kIndexStep; ++seen) {

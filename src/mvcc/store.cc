@@ -73,6 +73,7 @@ void Store::adopt(StoreImage& image) {
   } else if (image.has_leftovers) {
     scheduled_ = Scheduled{finished_, finished_, false};
   }
+  trimmed_ = compacted_;
   if (leases_ == nullptr) return;
   for (const auto& [key, lease] : image.leased) leases_->attach(LeaseId(lease), key);
 }

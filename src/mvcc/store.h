@@ -138,6 +138,7 @@ class Store {
   int64_t current_revision() const { return current_; }
   int64_t compact_revision() const { return compacted_; }          // reads below fail; -1: never compacted
   int64_t finished_compact_revision() const { return finished_; }  // rows below are gone; -1: none finished
+  int64_t trimmed_revision() const { return trimmed_; }            // what exists at it and later is still whole
   size_t keys() const { return index_.live(); }                    // keys that exist now
   size_t versions() const { return index_.versions(); }            // rows in memory's view, tombstones included
   uint64_t row_bytes() const { return index_.row_bytes(); }        // bytes of their values
@@ -230,6 +231,7 @@ class Store {
 
   int64_t current_ = 1;
   int64_t compacted_ = -1;
+  int64_t trimmed_ = -1;
   int64_t finished_ = -1;
   bool recovered_ = false;
   bool in_write_ = false;

@@ -50,7 +50,7 @@ class WatchSession final : public mvcc::WatchSink, public std::enable_shared_fro
   void progress(int64_t watch_id, int64_t revision) override;
   void compacted(int64_t watch_id, int64_t compact_revision) override;
 
-  size_t queued_bytes() const { return stream_->queued_bytes(); }
+  size_t queued_bytes() const override { return stream_->queued_bytes(); }
   // The part of queued_bytes() that is in memory.
   size_t held_bytes() const { return stream_->queued_bytes() - stream_->unmade_bytes(); }
   // About how much of held_bytes() is not in bodies of events, which streams share.

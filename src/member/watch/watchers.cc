@@ -65,6 +65,7 @@ void Watchers::stop() {
   stopped_ = true;
   environment_.loop.cancel(relief_timer_);
   environment_.loop.cancel(rest_timer_);
+  environment_.loop.cancel(late_timer_);
   last_shared_.reset();
   while (!sessions_.empty()) sessions_.begin()->second->close();  // close() removes it from the map.
   while (!own_.empty()) (*own_.begin())->close();
@@ -81,6 +82,7 @@ void Watchers::schedule() {
 void Watchers::work() {
   scheduled_ = false;
   if (stopped_) return;
+  arm_late_stream_timer();
   std::unique_ptr<mvcc::WatchCatchUp> catch_up = hub_.work();
   if (catch_up != nullptr) {
     catch_up_ = std::move(catch_up);
@@ -168,6 +170,15 @@ void Watchers::arm_long_revision_timer() {
   rest_timer_ = environment_.loop.after(kLongRevisionRest, [this] {
     rest_timer_ = base::kNoTimer;
     if (hub_.rest_long_revisions()) arm_long_revision_timer();
+  });
+}
+
+void Watchers::arm_late_stream_timer() {
+  if (late_timer_ != base::kNoTimer || !hub_.has_late_streams()) return;
+  late_timer_ = environment_.loop.after(kLateStreamInterval, [this] {
+    late_timer_ = base::kNoTimer;
+    hub_.charge_late_streams();
+    arm_late_stream_timer();
   });
 }
 

@@ -37,6 +37,8 @@ inline constexpr size_t kWatchQueuedBytesShort = 16u << 10;
 inline constexpr auto kWatchReliefInterval = std::chrono::milliseconds(100);
 // A long revision (mvcc/watch/watch_pages.h) releases its view of the store when no page was read for this long.
 inline constexpr auto kLongRevisionRest = std::chrono::seconds(10);
+// The interval of mvcc::WatchHub::charge_late_streams(). A client that does not read delays a compaction by 2 s at most.
+inline constexpr auto kLateStreamInterval = std::chrono::milliseconds(250);
 
 class Watchers final : public mvcc::Observer {
  public:
@@ -85,6 +87,7 @@ class Watchers final : public mvcc::Observer {
   void resume();
   void step();
   void relieve();
+  void arm_late_stream_timer();
   size_t count_queued() const;
   void note_body(const mvcc::WatchBody& body);
   size_t count_held() const;
@@ -110,6 +113,7 @@ class Watchers final : public mvcc::Observer {
   std::unique_ptr<rpc::SharedResponse> last_shared_;
   base::TimerId relief_timer_ = base::kNoTimer;
   base::TimerId rest_timer_ = base::kNoTimer;  // for long revisions
+  base::TimerId late_timer_ = base::kNoTimer;  // for late streams
 };
 
 }  // namespace member

@@ -42,6 +42,7 @@ void WatchCatchUp::add(Watcher& watcher) {
     matcher_.find_or_make(watcher.entry->range()).value.push_back(known->second);
     begin_ = interests_.size() == 1 ? watcher.next_revision : std::min(begin_, watcher.next_revision);
   }
+  has_owed_ = has_owed_ || watcher.is_owed;
   watcher.unlink();
   watcher.state = Watcher::State::kCatchUp;
   interests_[known->second].watchers.push_back(watcher);
@@ -269,7 +270,7 @@ void WatchCatchUp::lookup_prevs() {
   for (size_t left = limits_.prev_step; left > 0 && prev_at_ < chunk_.size(); --left, ++prev_at_) {
     ChunkEvent& event = chunk_[prev_at_];
     if (std::exchange(prev_main_, event.main) != event.main) prev_bytes_of_main_ = 0;
-    if (!event.wants_prev || event.main - 1 < store.compact_revision()) continue;
+    if (!event.wants_prev || event.main - 1 < hub_.oldest_revision(has_owed_)) continue;
     const KeyRecord* record = store.index().find(event.key);
     if (record == nullptr) continue;
     const std::optional<Located> before = record->find(event.main - 1);
@@ -362,7 +363,7 @@ void WatchCatchUp::begin_long() {
   rows_.reset();
   const bool with_prevs = std::any_of(interests_.begin(), interests_.end(),
                                       [](const Interest& one) { return (one.variant & Watcher::kPrevKv) != 0 && !one.idle; });
-  long_ = std::make_shared<LongRevision>(hub_.store_, view_, begin_, with_prevs, hub_.page_budget_);
+  long_ = std::make_shared<LongRevision>(hub_.store_, view_, begin_, with_prevs, has_owed_, hub_.page_budget_);
   pages_.assign(interests_.size(), nullptr);
   phase_ = Phase::kLong;
 }
@@ -416,7 +417,7 @@ void WatchCatchUp::deliver_long() {
 void WatchCatchUp::step_tail() {
   if (tail_lost_) {
     // Too much was committed meanwhile: another walk, over that.
-    if (chunks_ >= limits_.chunks_max || end_ < hub_.store_.compact_revision()) return hand_back();
+    if (chunks_ >= limits_.chunks_max || end_ < hub_.oldest_revision(has_owed_)) return hand_back();
     begin_ = end_;
     return take_view();  // Which may begin at a long revision.
   }

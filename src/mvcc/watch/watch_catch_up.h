@@ -104,6 +104,7 @@ class WatchCatchUp final : public Task {
   WatchHub& hub_;
   const WatchLimits& limits_;
   base::Status status_;
+  bool has_owed_ = false;  // one of the watchers was owed its events at the start
   Phase phase_ = Phase::kRows;
   std::deque<Interest> interests_;
   RangeMap<std::vector<uint32_t>> matcher_;

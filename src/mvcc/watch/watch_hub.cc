@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <array>
+#include <utility>
 
 #include "base/verify.h"
 #include "mvcc/watch/watch_catch_up.h"
@@ -100,7 +101,7 @@ WatchHub::~WatchHub() {
 void WatchHub::on_commit(int64_t main, std::span<const Event> events) {
   if (events.empty()) {  // Too many: everybody reads them from the rows.
     long_main_ = main;
-    return on_restart(main - 1);
+    return restart_watchers(main - 1, /*is_owed=*/true);
   }
   if (catch_up_ != nullptr) catch_up_->record(main, events);
   if (synced_ == 0) return;
@@ -133,7 +134,7 @@ void WatchHub::on_commit(int64_t main, std::span<const Event> events) {
     one.events.clear();
   }
   if (touched_.size() > kTouchedKeptMax) touched_.resize(kTouchedKeptMax);
-  if (too_many) on_restart(main - 1);
+  if (too_many) restart_watchers(main - 1, /*is_owed=*/true);
 }
 
 WatchHub::Previous WatchHub::previous_of(int64_t main, const Event& event) const {
@@ -144,7 +145,8 @@ WatchHub::Previous WatchHub::previous_of(int64_t main, const Event& event) const
   return before ? Previous{before->version.revision(), nullptr} : Previous{};
 }
 
-void WatchHub::on_restart(int64_t revision_before) {
+// What was committed after `revision_before` was sent to no watcher.
+void WatchHub::restart_watchers(int64_t revision_before, bool is_owed) {
   if (catch_up_ != nullptr) catch_up_->lose_tail();
   const int64_t current = store_.current_revision();
   index_.for_each([&](WatchIndex::Entry& entry) {
@@ -152,7 +154,8 @@ void WatchHub::on_restart(int64_t revision_before) {
       auto& watcher = static_cast<Watcher&>(*at);
       at = at->next;
       const int64_t next = std::max(watcher.next_revision, revision_before + 1);
-      if (next <= current) make_ready(watcher, next);  // Else it waits for the future.
+      if (next > current) continue;  // It waits for the future.
+      is_owed ? postpone(watcher, next) : make_ready(watcher, next);
     }
   });
 }
@@ -169,14 +172,14 @@ void WatchHub::deliver(WatchedRange& range, Commit& commit, std::span<const uint
     if (!body.made) {
       Commit::Body made;
       if (!commit.make(selected, variant, &made)) {
-        make_ready(watcher, commit.main);
+        postpone(watcher, commit.main);
         continue;
       }
       body = std::move(made);
     }
     if (body.bytes == nullptr) continue;
     if (commit.sends_left == 0) {
-      make_ready(watcher, commit.main);
+      postpone(watcher, commit.main);
       continue;
     }
     --commit.sends_left;
@@ -229,6 +232,7 @@ bool WatchHub::sends_long_revisions() const {
 
 void WatchHub::leave(Watcher& watcher) {
   watcher.unlink();
+  set_owed(watcher, false);
   if ((watcher.flags & Watcher::kHeld) != 0) {
     watcher.flags &= static_cast<uint8_t>(~Watcher::kHeld);
     if (--watcher.stream->held.watchers == 0) watcher.stream->held = {};
@@ -252,10 +256,12 @@ void WatchHub::make_synced(Watcher& watcher) {
 }
 
 void WatchHub::make_ready(Watcher& watcher, int64_t next_revision) {
+  const bool is_owed = watcher.is_owed;
   leave(watcher);
   watcher.state = Watcher::State::kReady;
   watcher.flags &= static_cast<uint8_t>(~Watcher::kFuture);
   watcher.next_revision = next_revision;
+  set_owed(watcher, is_owed);
   ready_[next_revision].push_back(watcher);
   ++watcher.stream->unsynced;
   ++statistics_.slow_watchers;
@@ -263,10 +269,13 @@ void WatchHub::make_ready(Watcher& watcher, int64_t next_revision) {
 }
 
 void WatchHub::make_blocked(Watcher& watcher, int64_t next_revision) {
+  // A late stream is probably full of what was owed to it, so a watcher that has just become synced again counts too.
+  const bool is_owed = (watcher.is_owed || watcher.state == Watcher::State::kSynced) && late_streams_.contains(watcher.stream);
   leave(watcher);
   watcher.state = Watcher::State::kBlocked;
   watcher.flags &= static_cast<uint8_t>(~Watcher::kFuture);
   watcher.next_revision = next_revision;
+  set_owed(watcher, is_owed);
   watcher.stream->blocked.push_back(watcher);
   ++watcher.stream->unsynced;
   ++statistics_.slow_watchers;
@@ -276,6 +285,44 @@ void WatchHub::make_compacted(Watcher& watcher) {
   leave(watcher);
   watcher.state = Watcher::State::kCompacted;
   ++watcher.stream->compacted;
+}
+
+void WatchHub::postpone(Watcher& watcher, int64_t next_revision) {
+  make_ready(watcher, next_revision);
+  if (watcher.stream->sink == nullptr) return;
+  set_owed(watcher, true);
+  late_streams_.try_emplace(watcher.stream);
+}
+
+// REQUIRES: the next_revision of an owed watcher does not change.
+void WatchHub::set_owed(Watcher& watcher, bool is_owed) {
+  if (std::exchange(watcher.is_owed, is_owed) == is_owed) return;
+  size_t& count = owed_[watcher.next_revision];
+  count = is_owed ? count + 1 : count - 1;
+  if (count > (is_owed ? 1u : 0u)) return;  // The revisions in owed_ stay the same.
+  if (!is_owed) owed_.erase(watcher.next_revision);
+  hold_.reset();
+  if (!owed_.empty()) hold_.emplace(store_, owed_.begin()->first - 1);
+}
+
+void WatchHub::charge_late_streams() {
+  for (auto at = late_streams_.begin(); at != late_streams_.end();) {
+    const auto entry = at++;
+    WatchStream& stream = *entry->first;
+    LateStream& late = entry->second;
+    if (!stream.sink->full() && stream.blocked.alone()) {
+      late.queued_bytes = SIZE_MAX;
+      if (stream.unsynced == 0) late_streams_.erase(entry);
+      continue;
+    }
+    const size_t queued_before = std::exchange(late.queued_bytes, stream.sink->queued_bytes());
+    ++(late.queued_bytes != queued_before ? late.reading_charges : late.stalled_charges);
+    if (late.reading_charges < limits_.reading_charges_max && late.stalled_charges < limits_.stalled_charges_max) continue;
+    for (WatchLink* link = stream.blocked.next; link != &stream.blocked; link = link->next) {
+      set_owed(static_cast<Watcher&>(*link), false);
+    }
+    late_streams_.erase(entry);  // Its other watchers follow when they block.
+  }
 }
 
 void WatchHub::drained(WatchStream* stream) {
@@ -306,6 +353,7 @@ WatchStream* WatchHub::open(WatchSink& sink) {
 void WatchHub::close(WatchStream* stream) {
   VERIFY(stream->sink != nullptr);
   stream->sink = nullptr;
+  late_streams_.erase(stream);
   stream->closing.assign(stream->watchers.begin(), stream->watchers.end());
   stream->watchers.clear();
   closing_.push_back(stream);
@@ -476,7 +524,7 @@ std::unique_ptr<WatchCatchUp> WatchHub::choose() {
       make_blocked(watcher, watcher.next_revision);  // Until it is freed.
     } else if (watcher.stream->sink->full()) {
       make_blocked(watcher, watcher.next_revision);
-    } else if (watcher.next_revision < compacted) {
+    } else if (watcher.next_revision < oldest_revision(watcher.is_owed)) {
       make_compacted(watcher);
       watcher.stream->sink->compacted(watcher.id, compacted);
     } else {

@@ -9,7 +9,13 @@
 // Promises to each watcher: its events are ordered by revision and place, each comes once, all of a revision come in one
 // response, none is left out; or it is told that a compaction took them. The revision of a response is one up to which the
 // watcher now has all its events, so a client may resume from the next one.
+//
+// A synced watcher can also fall behind because of the member: a previous pair needs the disk, or a revision has too many
+// events or watchers. etcd would have sent those events, so they are owed: the physical part of a compaction waits until the
+// watcher has them. That ends when its client has kept the stream full for too long (charge_late_streams()).
 #pragma once
+
+#include <absl/container/flat_hash_map.h>
 
 #include <cstddef>
 #include <cstdint>
@@ -53,6 +59,8 @@ class WatchSink {
   virtual ~WatchSink() = default;
   // No more now. Who says so tells the hub by drained() when that has changed.
   virtual bool full() const = 0;
+  // What the client has not taken yet. While the sink is full, a change shows that the client reads.
+  virtual size_t queued_bytes() const { return 0; }
   virtual void events(const WatchEvents& events) = 0;
   // By default all are made at once and go to events().
   virtual void long_events(const LongWatchEvents& events);
@@ -82,6 +90,9 @@ struct WatchLimits {
   size_t live_prev_loads_max = 64;   // previous pairs read from the engine
   size_t live_matches_max = 65'536;  // events times ranges that hold them
   size_t live_sends_max = 16'384;    // watchers
+  // --- calls of charge_late_streams() that may find a stream full, before its watchers are owed nothing
+  size_t reading_charges_max = 40;  // while its client reads
+  size_t stalled_charges_max = 8;   // while it does not
   // --- of one catch-up
   size_t watchers_max = 8192;
   int64_t near_revisions = 16384;        // watchers so near to each other are caught up together
@@ -117,9 +128,8 @@ class WatchHub final : public Observer {
   void on_commit(int64_t main, std::span<const Event> events) override;
   void on_compact(int64_t) override {}  // looked at when a watcher that is behind gets its turn
 
-  // What was committed after `revision_before` came to nobody and is caught up with: the store began anew from a snapshot, or
-  // it was too much.
-  void on_restart(int64_t revision_before);
+  // A snapshot has replaced the store. Watchers catch up with what it has after `revision_before`.
+  void on_restart(int64_t revision_before) { restart_watchers(revision_before, /*is_owed=*/false); }
 
   // --- from the clients ---
   // `sink` lives until close().
@@ -141,6 +151,10 @@ class WatchHub final : public Observer {
   bool wants_ticks(const WatchStream* stream) const;
   // The sink takes more. May send to it.
   void drained(WatchStream* stream);
+
+  // Call a few times a second while there are late streams: those that recently had a watcher with owed events.
+  void charge_late_streams();
+  bool has_late_streams() const { return !late_streams_.empty(); }
 
   // A while has passed, as some ten seconds: long revisions of which nobody took a page in it give back what they hold. False:
   // there are none.
@@ -180,6 +194,12 @@ class WatchHub final : public Observer {
   void make_ready(Watcher& watcher, int64_t next_revision);
   void make_blocked(Watcher& watcher, int64_t next_revision);
   void make_compacted(Watcher& watcher);
+  // As make_ready(), for a synced watcher that the member cannot serve now.
+  void postpone(Watcher& watcher, int64_t next_revision);
+  void set_owed(Watcher& watcher, bool is_owed);
+  void restart_watchers(int64_t revision_before, bool is_owed);
+  // A watcher that is behind this revision has lost events.
+  int64_t oldest_revision(bool is_owed) const { return is_owed ? store_.trimmed_revision() : store_.compact_revision(); }
   // What a watcher gets as prev_kv of an event of revision `main`: the version before that revision, also if the transaction
   // wrote the key twice. `pair` may be null although there is a version.
   struct Previous {
@@ -205,6 +225,14 @@ class WatchHub final : public Observer {
   int64_t long_main_ = 0;                                    // the last revision that came without its events
   std::vector<std::weak_ptr<LongRevision>> long_revisions_;  // that were handed out
   const std::shared_ptr<PageBudget> page_budget_;
+
+  struct LateStream {
+    size_t reading_charges = 0, stalled_charges = 0;
+    size_t queued_bytes = SIZE_MAX;  // at the last charge
+  };
+  absl::flat_hash_map<WatchStream*, LateStream> late_streams_;
+  std::map<int64_t, size_t> owed_;   // the number of owed watchers, by next_revision
+  std::optional<Store::Hold> hold_;  // of the revision before the first in owed_, for the previous pairs
 
   struct Touched {
     WatchedRange* range = nullptr;

@@ -91,8 +91,13 @@ class SequentialLookup {
 // --- LongRevision -----------------------------------------------------------------------------------------------------------
 
 LongRevision::LongRevision(const Store& store, std::shared_ptr<const storage::View> view, int64_t main, bool with_prevs,
-                           std::shared_ptr<PageBudget> budget)
-    : store_(store), main_(main), with_prevs_(with_prevs), budget_(std::move(budget)), view_(std::move(view)) {}
+                           bool is_owed, std::shared_ptr<PageBudget> budget)
+    : store_(store),
+      main_(main),
+      with_prevs_(with_prevs),
+      is_owed_(is_owed),
+      budget_(std::move(budget)),
+      view_(std::move(view)) {}
 
 LongRevision::~LongRevision() { budget_->spare = {}; }
 
@@ -186,7 +191,7 @@ void LongRevision::visit_row(Row row, const KeyRecord* record, const std::functi
   if (with_prevs_) {
     Prev prev;
     // A put that follows a delete in the same revision creates the key, so it has no previous pair.
-    const bool has_prevs = record != nullptr && main_ - 1 >= store_.compact_revision() &&
+    const bool has_prevs = record != nullptr && main_ > (is_owed_ ? store_.trimmed_revision() : store_.compact_revision()) &&
                            (row.is_delete || record->find_before({main_, row.position.sub}).has_value());
     if (const std::optional<Located> before = has_prevs ? record->find(main_ - 1) : std::nullopt;
         before && !before->version.tombstone) {

@@ -59,8 +59,9 @@ class LongRevision {
     size_t prev_bytes = 0;  // 0: there is no previous pair, or it is compacted
   };
 
-  // `view` has the rows of `main`. `with_prevs`: a watcher asked for prev_kv. `store` outlives this object.
-  LongRevision(const Store& store, std::shared_ptr<const storage::View> view, int64_t main, bool with_prevs,
+  // `view` has the rows of `main`. `with_prevs`: a watcher asked for prev_kv. `is_owed`: see watch_hub.h. `store` outlives
+  // this object.
+  LongRevision(const Store& store, std::shared_ptr<const storage::View> view, int64_t main, bool with_prevs, bool is_owed,
                std::shared_ptr<PageBudget> budget);
   ~LongRevision();
   LongRevision(const LongRevision&) = delete;
@@ -91,7 +92,7 @@ class LongRevision {
 
   const Store& store_;
   const int64_t main_;
-  const bool with_prevs_;
+  const bool with_prevs_, is_owed_;
   const std::shared_ptr<PageBudget> budget_;
   // For each row, the version that it replaced, as varints: 0 for none, or the distance from the previous note's main (zigzag,
   // plus 1), the sub, the size, and the key's size if the row is a delete.

@@ -51,6 +51,20 @@ def stream(member, key, range_end):
     return found
 
 
+def revision_of(member):
+    return int(call(member, "kv/range", key=text(b"none"))["header"]["revision"])
+
+
+def events_of(watch, count):
+    events = []
+    while len(events) < count:
+        response = watch.next(30)
+        if response is None or response.canceled:
+            raise AssertionError(f"the watch has ended: {response}")
+        events += response.events
+    return events
+
+
 def has_value(key):
     return [{"key": text(key), "target": "VALUE", "value": text(value_of(key))}]
 
@@ -118,6 +132,32 @@ class ColdReads(ColdMemberCase):
         self.assertEqual(values([replaced.result()["prev_kv"]]), [value_of(KEYS[2])])
         self.assertEqual(values(deleted.result()["prev_kvs"]), [value_of(KEYS[3])])
         self.assertEqual(listed.result(), [value_of(key) for key in KEYS[10:]])
+
+    def test_a_compaction_does_not_cancel_a_watch_that_waits_for_a_previous_value(self):
+        member = self.member
+        with Watch(member.client_url, create(KEYS[0], prev=True)) as first, \
+                Watch(member.client_url, create(KEYS[1], prev=True)) as second:
+            self.assertTrue(first.next().created and second.next().created)
+            self.disk.set_reads(faulty_disk.BLOCKED)
+            for key in (KEYS[0], KEYS[1], KEYS[0], KEYS[1], b"other"):
+                self.assertTrue(put(member, key, b"new"))
+            call(member, "kv/compaction", revision=revision_of(member))
+            self.disk.set_reads(faulty_disk.CACHED)
+            for watch, key in ((first, KEYS[0]), (second, KEYS[1])):
+                self.assertEqual([prev and prev[1] for _, _, prev in events_of(watch, 2)], [value_of(key), b"new"])
+        self.assertTrue(member.log.wait_for("finished scheduled compaction", 20))
+
+    def test_a_client_that_does_not_read_does_not_hold_a_compaction_back(self):
+        member = self.member
+        with Watch(member.client_url, create(b"k", b"l", prev=True), window=1 << 16) as watch:
+            self.assertTrue(watch.next().created)
+            self.disk.set_reads(faulty_disk.BLOCKED)
+            for key in KEYS[:12]:
+                self.assertTrue(put(member, key, b"n" * 300_000))
+            self.disk.set_reads(faulty_disk.CACHED)
+            call(member, "kv/compaction", revision=revision_of(member))
+            self.assertTrue(member.log.wait_for("finished scheduled compaction", 20))
+        self.assertEqual(get(member, KEYS[0]), [b"n" * 300_000])
 
     def test_reads_are_served_while_an_entry_waits_for_the_disk(self):
         self.assertTrue(put(self.member, b"flag", b"before"))

@@ -37,6 +37,7 @@ class Sink final : public mvcc::WatchSink {
 
   explicit Sink(size_t room = SIZE_MAX) : room_(room) {}
   bool full() const override { return queue.size() >= room_; }
+  size_t queued_bytes() const override { return is_trickling ? --trickled_ : 0; }
   void events(const mvcc::WatchEvents& in) override {
     CHECK_FALSE(full());
     etcdserverpb::WatchResponse parsed;
@@ -65,9 +66,11 @@ class Sink final : public mvcc::WatchSink {
   }
 
   std::deque<Response> queue;
+  bool is_trickling = false;  // the client reads, but the sink stays full
 
  private:
   const size_t room_;
+  mutable size_t trickled_ = SIZE_MAX;
 };
 
 // The hub needs the store, and the store its observer.

@@ -190,6 +190,89 @@ TEST_CASE("watch: compacted watchers end, keep their id and silence progress") {
   world.hub.close(stream);
 }
 
+namespace {
+
+// Runs the pending compaction as the member does. False: it has to wait.
+bool try_compaction(WatchFixture& world) {
+  if (!world.db.store->may_step_compaction(world.db.store->compact_revision())) return false;
+  world.db.run_compactions();
+  return true;
+}
+
+mvcc::WatchRequest watch_with_prev(int64_t start_revision = 0) {
+  mvcc::WatchRequest request = watch_of("a", "z", start_revision);
+  request.prev_kv = true;
+  return request;
+}
+
+}  // namespace
+
+TEST_CASE("watch: a compaction waits for a watcher that fell behind because of the member, and for no other") {
+  mvcc::WatchLimits limits;
+  SUBCASE("a previous pair is not at hand") { limits.live_prev_loads_max = 0; }
+  SUBCASE("too many watchers") { limits.live_sends_max = 0; }
+  SUBCASE("too many events") { limits.live_matches_max = 1; }
+  SUBCASE("a long revision") { limits.live_matches_max = limits.long_rows = 1; }
+  WatchFixture world(limits, {0, 0});
+  Sink sink, late;
+  mvcc::WatchStream *stream = world.hub.open(sink), *late_stream = world.hub.open(late);
+  for (const char* key : {"a", "b"}) world.db.put(key, "old");
+  world.watch(stream, watch_with_prev());
+  world.db.erase("a", "z");
+  REQUIRE(sink.queue.empty());
+  REQUIRE(world.db.store->compact(world.db.put("z", "unwatched")).ok());
+  world.watch(late_stream, watch_with_prev(4));
+  CHECK_FALSE(try_compaction(world));
+  while (world.step()) {
+    if (!sink.queue.empty()) (void)try_compaction(world);
+  }
+  REQUIRE(sink.queue.size() == 1);
+  CHECK(sink.take()[0].ends_with(" DEL a=/4(old) DEL b=/4(old)"));
+  CHECK(late.take() == Texts{"0@0 compacted 5"});
+  CHECK(try_compaction(world));
+  CHECK(world.db.rows().size() == 1);
+  world.hub.close(stream);
+  world.hub.close(late_stream);
+}
+
+TEST_CASE("watch: a compaction waits only briefly for a stream that is full of owed events") {
+  mvcc::WatchLimits limits;
+  limits.live_prev_loads_max = 0;
+  WatchFixture world(limits, {0, 0});
+  Sink sink(1);
+  mvcc::WatchStream* stream = world.hub.open(sink);
+  world.db.put("a", "1");
+  world.watch(stream, watch_with_prev());
+  world.db.put("a", "2");
+  world.run();
+  world.db.put("b", "1");
+  REQUIRE(world.db.store->compact(world.db.put("b", "2")).ok());
+  const auto charge_until_released = [&world] {
+    size_t charges = 0;
+    for (; !try_compaction(world) && charges < 1000; ++charges) world.hub.charge_late_streams();
+    return charges;
+  };
+  Texts rest{"0@0 compacted 5"};
+  SUBCASE("the client reads in time") {
+    world.hub.charge_late_streams();
+    CHECK_FALSE(try_compaction(world));
+    rest = {"0@5 PUT b=1/4 PUT b=2/5(1)"};
+  }
+  SUBCASE("it reads nothing") { CHECK(charge_until_released() == limits.stalled_charges_max + 1); }
+  SUBCASE("it reads too slowly") {
+    sink.is_trickling = true;
+    CHECK(charge_until_released() == limits.reading_charges_max);
+  }
+  CHECK(sink.take() == Texts{"0@3 PUT a=2/3(1)"});
+  world.hub.drained(stream);
+  world.run();
+  CHECK(sink.take() == rest);
+  CHECK(try_compaction(world));
+  world.hub.charge_late_streams();
+  CHECK_FALSE(world.hub.has_late_streams());
+  world.hub.close(stream);
+}
+
 TEST_CASE("watch: progress is told when nothing is outstanding") {
   WatchFixture world;
   Sink sink;
