@@ -30,7 +30,7 @@ class Traffic;
 struct Environment {
   base::Loop& loop;      // the core loop
   base::Worker& disk;    // the log's appends and syncs
-  base::Worker& helper;  // compaction walks, hashes, index and snapshot files
+  base::Worker& helper;  // compaction walks, index and snapshot files
   io::Disk& files;
   uint64_t seed;
   Metrics& metrics;
@@ -42,7 +42,7 @@ struct Environment {
   net::TlsPolicy* client_tls = nullptr;         // for reports; null: that side has no TLS
   net::TlsPolicy* peer_tls = nullptr;
   base::Worker* commit_worker = nullptr;  // null: `helper` does its work
-  // Starts a thread for the ReadPool, or returns null if it cannot. Null: reads wait for the disk on the core loop.
+  // Starts a thread for the ReadPool or for hashes; returns null if it cannot. Null: reads wait for the disk on the core loop.
   std::function<base::Worker*()> add_read_worker = nullptr;
   std::optional<size_t> value_cache_bytes = std::nullopt;  // nullopt: derived from the memory budget
 

@@ -7,6 +7,7 @@
 //   }
 //   look at task.status()
 //
+// A hash uses only its view from the first read() on, so other tasks may run beside it from then on.
 // A task may be destroyed at any moment when read() is not running; a compaction then runs again after the next start.
 #pragma once
 

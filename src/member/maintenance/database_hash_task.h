@@ -1,5 +1,5 @@
 // Maintenance.Hash: a checksum over all rows but those that differ between healthy members (wire-and-disk 6.9). All of it is
-// reading, in bounded steps on the helper thread.
+// reading, in bounded steps on another thread.
 #pragma once
 
 #include <memory>

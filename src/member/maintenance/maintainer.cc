@@ -40,6 +40,8 @@ struct Maintainer::Work {
   std::function<void(const Status&)> done;       // of hashes
   base::metrics::Histogram* duration = nullptr;  // of hashes
   base::Instant began{};
+
+  bool is_hash() const { return duration != nullptr; }
 };
 
 Maintainer::Maintainer(const cluster::Config& config, const Environment& environment, mvcc::Store& store,
@@ -146,6 +148,7 @@ void Maintainer::give_up() {
   std::deque<std::unique_ptr<Work>> given_up;
   given_up.swap(queue_);
   if (running_ != nullptr) given_up.push_back(std::move(running_));
+  abandon_hash(errors::leader_changed());
   for (const std::unique_ptr<Work>& work : given_up) {
     if (work->done) work->done(errors::leader_changed());
   }
@@ -161,9 +164,11 @@ void Maintainer::resume() {
 
 void Maintainer::next() {
   if (running_ != nullptr || stopped_ || holding_) return;
-  while (!queue_.empty()) {
-    running_ = std::move(queue_.front());
-    queue_.pop_front();
+  const auto may_run = [this](const std::unique_ptr<Work>& work) { return hashing_ == nullptr || !work->is_hash(); };
+  for (auto first = std::ranges::find_if(queue_, may_run); first != queue_.end();
+       first = std::ranges::find_if(queue_, may_run)) {
+    running_ = std::move(*first);
+    queue_.erase(first);
     if (running_->task == nullptr) {
       if (std::unique_ptr<mvcc::Task> before = owner_.prepare_compaction()) {
         queue_.push_front(std::exchange(running_, std::make_unique<Work>()));
@@ -190,6 +195,11 @@ void Maintainer::go_on() {
       if (at == generation_) step();
     });
   }
+  if (running_->is_hash()) {
+    hashing_ = std::move(running_);
+    read_hash();
+    return next();
+  }
   reading_ = true;
   environment_.helper.submit([task] { task->read(); },
                              [this] {
@@ -197,6 +207,32 @@ void Maintainer::go_on() {
                                if (holding_) return held_();
                                step();
                              });
+}
+
+void Maintainer::read_hash() {
+  if (hash_worker_ == nullptr && environment_.add_read_worker) hash_worker_ = environment_.add_read_worker();
+  base::Worker& worker = hash_worker_ != nullptr ? *hash_worker_ : environment_.helper;
+  worker.submit([task = hashing_->task.get()] { task->read(); }, [this] { on_hash_read(); });
+}
+
+void Maintainer::on_hash_read() {
+  const bool is_wanted = hashing_->done != nullptr;
+  if (is_wanted && !hashing_->task->step()) return read_hash();
+  const std::unique_ptr<Work> work = std::move(hashing_);
+  if (is_wanted) report(*work);
+  next();
+}
+
+// The task stays until its read has returned.
+void Maintainer::abandon_hash(const Status& why) {
+  if (hashing_ != nullptr && hashing_->done) std::exchange(hashing_->done, nullptr)(why);
+}
+
+// Reports the end of a task that is not a compaction.
+void Maintainer::report(Work& work) {
+  const Status& status = work.task->status();
+  if (status.ok() && work.is_hash()) work.duration->observe_ns((environment_.loop.clock().now() - work.began).count());
+  if (work.done) work.done(status);
 }
 
 void Maintainer::step() {
@@ -234,8 +270,7 @@ void Maintainer::finish() {
   const base::Duration took = environment_.loop.clock().now() - work->began;
   const Status& status = work->task->status();
   if (work->compaction == nullptr) {
-    if (status.ok() && work->duration != nullptr) work->duration->observe_ns(took.count());
-    if (work->done) work->done(status);
+    report(*work);
   } else if (!status.ok()) {
     base::fatal("store: compaction found corrupt data: " + status.to_string());
   } else {
@@ -294,6 +329,7 @@ void Maintainer::stop() {
     if (work->done) work->done(errors::stopped());
   }
   queue_.clear();
+  abandon_hash(errors::stopped());
   // The helper thread may still use the task, so it stays. Its completion goes, or give_up() would run it again.
   if (running_ != nullptr && running_->done) std::exchange(running_->done, nullptr)(errors::stopped());
 }

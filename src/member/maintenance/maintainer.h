@@ -1,6 +1,9 @@
 // Runs the store's background tasks: physical compactions, hashes and index files. One task runs at a time, in bounded steps:
 // the helper thread reads rows from a view, and the core loop acts on the result. Owner: core loop. Source: etcd mvcc
 // compaction and hash; wire-and-disk 6.6-6.8.
+//
+// A hash reads every value, which may take long. So once it needs only its view, it makes way for the next task and continues
+// on a thread of its own. Only other hashes wait for it.
 #pragma once
 
 #include <cstdint>
@@ -75,7 +78,8 @@ class Maintainer {
 
   void start();  // resumes a compaction that a restart interrupted
   void stop();
-  // Pauses between two steps, then calls `held`. Tasks that are submitted meanwhile are queued.
+  // Pauses between two steps, then calls `held`; a hash may still be reading its view. Tasks that are submitted meanwhile are
+  // queued.
   void hold(std::function<void()> held);
   // Aborts the running task and the queued ones; hashes fail. REQUIRES: held.
   void give_up();
@@ -115,6 +119,10 @@ class Maintainer {
   void go_on();
   void step();
   void finish();
+  void read_hash();
+  void on_hash_read();
+  void report(Work& work);
+  void abandon_hash(const base::Status& why);
   void settle();
   void submit(std::unique_ptr<Work> work);
 
@@ -126,6 +134,8 @@ class Maintainer {
   BackupService* backup_ = nullptr;
   std::deque<std::unique_ptr<Work>> queue_;
   std::unique_ptr<Work> running_;
+  std::unique_ptr<Work> hashing_;  // hash_worker_ has its task
+  base::Worker* hash_worker_ = nullptr;
   std::vector<Waiting> waiting_;
   std::vector<std::weak_ptr<DatabaseExport>> exports_;
   bool reading_ = false;  // the helper thread has running_'s task

@@ -5,7 +5,6 @@ import base64
 import json
 import signal
 import tempfile
-import time
 import unittest
 from concurrent.futures import ThreadPoolExecutor
 
@@ -91,6 +90,14 @@ class ColdMemberCase(unittest.TestCase):
         wait_until("a read from the disk", lambda: metric(self.member, COLD_READS) > before)
         return answer
 
+    def start_blocked_hash(self):
+        """Either it waits for the disk, or the hash does with which a member checks its store after a start."""
+        started = 'grpc_server_started_total{grpc_method="HashKV"'
+        answer = self.clients.submit(call, self.member, "maintenance/hashkv")
+        wait_until("the hash", lambda: any(line.startswith(started) and not line.endswith(" 0")
+                                           for line in self.member.get("/metrics")[2].splitlines()))
+        return answer
+
 
 @unittest.skipUnless(harness.is_ours(), "Go etcd maps its database")
 class ColdReads(ColdMemberCase):
@@ -159,6 +166,18 @@ class ColdReads(ColdMemberCase):
             self.assertTrue(member.log.wait_for("finished scheduled compaction", 20))
         self.assertEqual(get(member, KEYS[0]), [b"n" * 300_000])
 
+    def test_a_blocked_hash_does_not_hold_up_a_compaction(self):
+        member = self.member
+        self.disk.set_reads(faulty_disk.BLOCKED)
+        hashed = self.start_blocked_hash()
+        for value in (b"1", b"2"):
+            self.assertTrue(put(member, b"other", value))
+        call(member, "kv/compaction", revision=revision_of(member), physical=True)
+        self.assertFalse(hashed.done())
+        self.disk.set_reads(faulty_disk.CACHED)
+        self.assertIn("hash", hashed.result())
+        self.assertEqual(contents(member), {b"other": b"2"} | {key: value_of(key) for key in KEYS})
+
     def test_reads_are_served_while_an_entry_waits_for_the_disk(self):
         self.assertTrue(put(self.member, b"flag", b"before"))
         self.disk.set_reads(faulty_disk.BLOCKED)
@@ -213,10 +232,8 @@ class ColdFollower(ColdMemberCase):
         cluster = self.enterContext(Cluster("--snapshot-count=5", "--snapshot-catchup-entries=1"))
         self.make_cold(cluster.followers()[0])
         follower = self.member
-        # Half a second after its start a member hashes its store, on the thread that also saves a received snapshot.
-        time.sleep(1)
-        self.assertTrue(follower.hash())
         self.disk.set_reads(faulty_disk.BLOCKED)
+        hashed = self.start_blocked_hash()
         got = self.start_blocked(get, KEYS[0])
         listed = self.start_blocked(get, KEYS[10], range_end=text(b"l"))
         compared = self.start_blocked(call, "kv/txn", compare=has_value(KEYS[1]))
@@ -232,12 +249,14 @@ class ColdFollower(ColdMemberCase):
         self.restart(cluster, others)  # Each now has only the entries after its snapshot.
         follower.resume()
         self.assertTrue(follower.log.wait_for("receiving database snapshot", 20), follower.log.text())
-        follower.log.wait_for("applying snapshot", 2)  # It does not get that far if that thread is blocked too.
+        self.assertTrue(follower.log.wait_for("applying snapshot", 20))
         self.disk.set_reads(faulty_disk.CACHED)  # The installation reads the old values too.
         self.assertTrue(follower.log.wait_for("applied snapshot", 20))
 
         self.assertEqual(got.result(), [value_of(KEYS[0])])
         self.assertEqual(listed.result(), [value_of(key) for key in KEYS[10:]])
+        if hashed.exception() is not None:
+            self.assertIn("leader changed", str(hashed.exception()))
         # A read that is still on a fiber when the store is replaced fails.
         if compared.exception() is None:
             self.assertTrue(compared.result()["succeeded"])

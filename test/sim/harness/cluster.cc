@@ -277,7 +277,7 @@ bool Machine::start(std::string* why) {
                                   *metrics_, members_.get(), transport_.get()};
   environment.commit_worker = commit_worker_.get();
   environment.add_read_worker = [this, &world] {
-    probe("a read waited for the disk");
+    if (!read_workers_.empty()) probe("a read waited for the disk");  // One of them may be for hashes.
     return read_workers_.emplace_back(std::make_unique<MachineWorker>(world, loop_.get(), 5ms)).get();
   };
   draw_cold_reads(*disk_, environment);

@@ -21,6 +21,23 @@ using base::Result;
 using base::Status;
 using namespace std::chrono_literals;
 
+// A thread that waits for the disk until release().
+struct StalledWorker final : base::Worker {
+  explicit StalledWorker(base::Worker& to) : real(to) {}
+  void submit(std::function<void()> work, std::function<void()> done) override {
+    if (is_released) return real.submit(std::move(work), std::move(done));
+    jobs.emplace_back(std::move(work), std::move(done));
+  }
+  void release() {
+    is_released = true;
+    for (auto& [work, done] : std::exchange(jobs, {})) submit(std::move(work), std::move(done));
+  }
+
+  base::Worker& real;
+  std::vector<std::pair<std::function<void()>, std::function<void()>>> jobs;
+  bool is_released = false;
+};
+
 struct MaintainedStore final : member::EngineCommits::Owner, member::Maintainer::Owner {
   MaintainedStore() { open(); }
   void open() {
@@ -75,7 +92,7 @@ struct MaintainedStore final : member::EngineCommits::Owner, member::Maintainer:
   int writes_ahead = 0;
 };
 
-TEST_CASE("maintainer: a snapshot waits for the running read, fails the hashes, and later hashes are of the new store") {
+TEST_CASE("maintainer: a snapshot does not wait for a hash but fails it, and later hashes are of the new store") {
   MaintainedStore world;
   world.write_history();
   Status running;
@@ -84,8 +101,7 @@ TEST_CASE("maintainer: a snapshot waits for the running read, fails the hashes, 
   world.request_hash();
   bool held = false;
   world.maintainer->hold([&held] { held = true; });
-  CHECK_FALSE(held);
-  REQUIRE(world.time.run_until([&held] { return held; }));
+  REQUIRE(held);
   world.maintainer->give_up();
   CHECK(running.text() == member::errors::leader_changed().text());
   REQUIRE(world.hashes.size() == 2);
@@ -112,6 +128,29 @@ TEST_CASE("maintainer: a stop during the installation of a snapshot answers each
   world.time.run_for(1s);
   CHECK(world.hashes.size() == 2);
   for (const auto& hash : world.hashes) CHECK(hash.status().text() == member::errors::stopped().text());
+}
+
+TEST_CASE("maintainer: a compaction passes hashes that wait for the disk, and they are still right") {
+  MaintainedStore world;
+  StalledWorker reader(world.machine.disk_worker);
+  world.machine.environment.add_read_worker = [&reader] { return &reader; };
+  world.write_history();
+  const uint32_t before = world.db.hash(0)->hash;
+  world.request_hash();
+  world.request_hash();
+  REQUIRE(world.time.run_until([&reader] { return !reader.jobs.empty(); }));
+  REQUIRE(world.db.store->compact(6).ok());
+  world.maintainer->on_compaction();
+  bool compacted = false;
+  world.maintainer->when_compacted([&compacted](const Status& status) { compacted = status.ok(); });
+  REQUIRE(world.time.run_until([&compacted] { return compacted; }));
+  CHECK(world.hashes.empty());
+  reader.release();
+  REQUIRE(world.time.run_until([&world] { return world.hashes.size() == 2; }));
+  CHECK(world.hashes[0]->hash == before);
+  CHECK(world.hashes[0]->compact_revision == -1);
+  CHECK(world.hashes[1]->hash == world.db.hash(0)->hash);
+  CHECK(world.hashes[1]->compact_revision == 6);
 }
 
 TEST_CASE("maintainer: a compaction erases nothing while a read holds an older revision") {
