@@ -104,8 +104,9 @@ Event Runner::serve() {
     if (may_be_downgraded || was_just_taken_over) write_database_for_downgrade();
     return result;
   }
-  if (is_stopped || std::holds_alternative<event::Removed>(result)) return event::Stopped();
-  return Failure{{base::Code::kUnavailable, "a thread is blocked on the backup storage"}, "cannot close the member"};
+  if (context_.stop.stop_requested() || std::holds_alternative<event::Removed>(result)) return event::Stopped();
+  return Failure{{base::Code::kUnavailable, "a thread is blocked on the disk or the backup storage"},
+                 "cannot close the member"};
 }
 
 // A thread that is blocked in a file system call cannot be cancelled, so all that it may still use must stay.

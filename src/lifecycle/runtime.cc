@@ -43,11 +43,11 @@ std::vector<asio::io_context*> Runtime::net_loops() {
   return loops;
 }
 
-base::Worker& Runtime::add_worker(const char* name) {
+net::WorkerThread& Runtime::add_worker(const char* name) {
   return *workers_.emplace_back(std::make_unique<net::WorkerThread>(home_, name));
 }
 
-base::Worker* Runtime::try_add_worker(const char* name) {
+net::WorkerThread* Runtime::try_add_worker(const char* name) {
   try {
     return &add_worker(name);
   } catch (const std::system_error&) {

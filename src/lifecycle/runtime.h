@@ -33,9 +33,9 @@ class Runtime {
   // Empty: the core loop owns the connections.
   std::vector<asio::io_context*> net_loops();
   // A thread that lives as long as this.
-  base::Worker& add_worker(const char* name);
+  net::WorkerThread& add_worker(const char* name);
   // The same; null if the process may start no more threads.
-  base::Worker* try_add_worker(const char* name);
+  net::WorkerThread* try_add_worker(const char* name);
 
   // Runs the core loop until stop(). A task that is unwound by base::TaskAborted does not end it.
   void run();

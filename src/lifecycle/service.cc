@@ -36,6 +36,7 @@ constexpr auto kMemoryReleaseInterval = std::chrono::seconds(10);              /
 constexpr auto kStopTimeout = std::chrono::seconds(5);
 // How long a backup job may take to notice that it was aborted. Giving up before a next step costs the process.
 constexpr auto kStuckAfterStop = std::chrono::seconds(2), kStuckBeforeNextStep = std::chrono::seconds(60);
+constexpr auto kReadStuckAfterStop = std::chrono::seconds(5);  // the same for a read, which cannot be aborted
 constexpr auto kTraceFlushTimeout = std::chrono::seconds(2);  // for the last spans
 constexpr size_t kSecretBytes = 32;
 constexpr unsigned kSideWorkersMax = 16;
@@ -129,7 +130,7 @@ Status Service::open_node() {
   member::Environment environment{runtime_.loop(), disk_worker_,        helper_worker_,  runtime_.disk(), seed,     metrics_,
                                   &member_client_, &link_->transport(), random_secret(), side_workers_,   &traffic_};
   environment.commit_worker = &commit_worker_;
-  environment.add_read_worker = [this] { return runtime_.try_add_worker("etcd-read"); };
+  environment.add_read_worker = [this] { return add_read_worker(); };
   environment.client_tls = context_.ports.client_tls().get();
   environment.peer_tls = dial_options.tls.get();
   base::Result<std::unique_ptr<member::Node>> node = member::Node::open(config_, environment, std::move(*data));
@@ -170,6 +171,13 @@ void Service::start_side_workers() {
     side_workers_.push_back(&runtime_.add_worker("etcd-side"));
     if (i > 0) side_workers_.back()->submit(lower_priority, [] {});
   }
+}
+
+base::Worker* Service::add_read_worker() {
+  net::WorkerThread* const worker = runtime_.try_add_worker("etcd-read");
+  if (worker == nullptr) return nullptr;
+  read_workers_.push_back(worker);
+  return worker;
 }
 
 Status Service::open_backup() {
@@ -466,20 +474,28 @@ bool Service::may_be_downgraded() const {
   return !is_halted_ && cluster.has_value() && *cluster < *datadir::parse_minor_version(cluster::kVersion);
 }
 
+// The helper reads values for snapshots. Nothing that it writes is needed to recover the applied state.
+bool Service::is_reading() const {
+  return !helper_worker_.is_idle() || !std::ranges::all_of(read_workers_, &net::WorkerThread::is_idle);
+}
+
 bool Service::drain() {
   // After a timeout, these may not have been stopped yet.
   stop_transport([] {});
   if (!node_->stopping()) node_->stop([] {});
   member_client_.stop();
   const auto is_stuck = [this] { return backup_ != nullptr && backup_->is_stuck(); };
-  const bool is_stopped = std::holds_alternative<event::Stopped>(*result_);
-  const base::Instant deadline = runtime_.clock().now() + (is_stopped ? kStuckAfterStop : kStuckBeforeNextStep);
+  const auto may_wait = [this, began = runtime_.clock().now()](std::chrono::seconds after_stop) {
+    return runtime_.clock().now() - began < (context_.stop.stop_requested() ? after_stop : kStuckBeforeNextStep);
+  };
   do {
     runtime_.drain();
-  } while (is_stuck() && runtime_.clock().now() < deadline);
+  } while ((is_stuck() && may_wait(kStuckAfterStop)) || (is_reading() && may_wait(kReadStuckAfterStop)));
   fatal_handler_.reset();
-  if (is_stuck()) base::log::warn("a thread is blocked on the backup storage; the member's files stay open");
-  return !is_stuck();
+  if (!is_stuck() && !is_reading()) return true;
+  base::log::warn(is_stuck() ? "a thread is blocked on the backup storage; the member's files stay open"
+                             : "a thread is blocked on the disk; the member's files stay open");
+  return false;
 }
 
 }  // namespace lifecycle

@@ -57,6 +57,7 @@ class Service {
   net::UrlsMap configured_initial_members() const;
   datadir::PeerGetter refusing_peers_during(datadir::PeerGetter query);
   void start_side_workers();
+  base::Worker* add_read_worker();
   base::Status open_backup();
   void open_frontends();
   Event check_initially();
@@ -82,6 +83,7 @@ class Service {
   void stop_transport(const std::function<void()>& done);
   void stop_node();
   void end_after(base::Duration timeout);
+  bool is_reading() const;
   void log_with_addresses(std::string_view message) const;
 
   const StepContext& context_;
@@ -89,9 +91,10 @@ class Service {
   const cluster::Config config_;
   Runtime runtime_;  // first: everything below uses it
   base::Worker& disk_worker_ = runtime_.add_worker("etcd-disk");
-  base::Worker& helper_worker_ = runtime_.add_worker("etcd-helper");
+  net::WorkerThread& helper_worker_ = runtime_.add_worker("etcd-helper");
   base::Worker& commit_worker_ = runtime_.add_worker("etcd-commit");
   std::vector<base::Worker*> side_workers_;
+  std::vector<const net::WorkerThread*> read_workers_;
 
   member::Metrics metrics_{config_};
   member::Metrics::Gauge auth_revision_{metrics_.registry, "etcd_debugging_auth_revision", "Revision of users and roles."};

@@ -197,7 +197,7 @@ class ColdReads(ColdMemberCase):
         self.disk.set_reads(faulty_disk.CACHED)
         self.assertEqual(streamed.result(), [value_of(key) for key in KEYS])
 
-    def test_a_stop_during_blocked_reads_loses_nothing(self):
+    def test_a_stop_waits_for_reads_that_end_soon(self):
         member = self.member
         self.disk.set_reads(faulty_disk.BLOCKED)
         self.start_blocked(get, KEYS[0])
@@ -212,6 +212,20 @@ class ColdReads(ColdMemberCase):
         self.assertIn(member.wait(), (0, -signal.SIGTERM))
         member.start()
         self.assertEqual(contents(member), {key: b"new" if key in KEYS[2:4] else value_of(key) for key in KEYS})
+
+    def test_a_stop_ends_although_reads_stay_blocked(self):
+        member = self.member
+        self.disk.set_reads(faulty_disk.BLOCKED)
+        self.start_blocked_hash()
+        self.start_blocked(get, KEYS[0])
+        self.assertTrue(put(member, KEYS[1], b"new"))
+        member.process.send_signal(signal.SIGTERM)
+        self.assertEqual(member.process.wait(40), -signal.SIGTERM)
+        self.assertTrue(member.log.wait_for("a thread is blocked on the disk", 10))
+        self.assertNotIn("timed out waiting for the final store commit", member.log.text())
+        self.disk.set_reads(faulty_disk.CACHED)
+        member.start()
+        self.assertEqual(contents(member), {key: b"new" if key == KEYS[1] else value_of(key) for key in KEYS})
 
     def check_slow_reads_use_the_pool(self, mode):
         self.disk.set_reads(mode)
