@@ -5,6 +5,7 @@
 #include "api/range_source.h"
 #include "api/wait_queue.h"
 #include "member/errors.h"
+#include "member/read_pool.h"
 #include "mvcc/deferred_reply.h"
 #include "mvcc/index/creation_order.h"
 #include "v3election.pb.h"
@@ -147,10 +148,6 @@ std::string leader_response(const member::Node& node, int64_t revision, std::str
   return out;
 }
 
-std::string leader_response(const member::Node& node, const mvcc::KeyRecord& first) {
-  return leader_response(node, node.store().current_revision(), *node.store().load(first, first.newest));
-}
-
 // The same without the header, read from the store as the client takes it.
 std::shared_ptr<mvcc::DeferredReply> deferred_leader(const mvcc::Store& store, const mvcc::KeyRecord& first) {
   wire::RangeRequest request;
@@ -171,7 +168,9 @@ class LeaderReader final : public member::Reader {
     const mvcc::KeyRecord* first = find_leader(node_, name_);
     if (first == nullptr) return call_.finish(no_leader_error());
     if (first->newest.size <= mvcc::kShortAnswerBytesMax || answer_mode(call_.context()) != mvcc::Answer::kDeferred) {
-      return call_.finish(leader_response(node_, *first));
+      if (const mvcc::PairBytes pair = node_.store().try_load(*first, first->newest)) {
+        return call_.finish(leader_response(node_, node_.store().current_revision(), *pair));
+      }
     }
     answer_deferred_read(node_, client_of(caller_), std::move(call_), node_.store().current_revision(),
                          deferred_leader(node_.store(), *first), nullptr);
@@ -216,7 +215,11 @@ class Observer {
       if (!status.ok()) break;
       const mvcc::KeyRecord* first = find_leader(node_, name_);
       const bool found = first != nullptr;
-      std::string response = found ? leader_response(node_, *first) : std::string();
+      std::string response = found ? try_leader_response(*first) : std::string();
+      if (found && response.empty()) {
+        status = co_await wait_for_change();
+        continue;
+      }
       const std::string begin = found ? std::string(first->key()) : queue_prefix(name_),
                         end = found ? std::string() : queue_range_end(name_);
       mvcc::WatchRequest request;
@@ -235,6 +238,22 @@ class Observer {
   }
 
  private:
+  // Empty: the value needs the disk. The signal comes when it has been fetched.
+  std::string try_leader_response(const mvcc::KeyRecord& first) {
+    if (cold_ != nullptr && !cold_->is_fetched) return {};
+    const mvcc::Store& store = node_.store();
+    const std::shared_ptr<mvcc::ColdRows> fetched = std::exchange(cold_, nullptr);
+    const bool was_fetched = fetched != nullptr && fetched->rows.front().version.revision() == first.newest.revision();
+    mvcc::PairBytes pair = was_fetched ? fetched->find(first.newest, /*needs_value=*/true) : store.try_load(first, first.newest);
+    if (pair == nullptr && was_fetched) pair = store.load(first, first.newest);  // It reports the damage.
+    if (pair != nullptr) return leader_response(node_, store.current_revision(), *pair);
+    cold_ = std::make_shared<mvcc::ColdRows>();
+    cold_->rows.push_back({first.newest});
+    cold_->view = store.backend().view();
+    node_.read_pool().fetch(client_of(caller_), cold_, [signal = signal_] { signal->notify(); });
+    return {};
+  }
+
   // Takes the next event of the leader's key, as a response. Empty: the key was deleted.
   std::string take_proclamation(const member::KeyWatch::Events& events, std::string_view* rest) const {
     const std::string_view field = wire::first_watch_event(*rest);
@@ -281,6 +300,7 @@ class Observer {
   const std::shared_ptr<Signal> signal_;
   member::KeyWatch watch_;
   const member::Access::Subscription on_change_;
+  std::shared_ptr<mvcc::ColdRows> cold_;  // the leader's pair, if it needs the disk
 };
 
 asio::awaitable<Status> observe(member::Node& node, member::Caller caller, std::shared_ptr<rpc::ServerStream> stream) {

@@ -7,6 +7,7 @@
 #include "cluster/config.h"
 #include "member/errors.h"
 #include "member/metrics.h"
+#include "member/read_pool.h"
 #include "mvcc/request.h"
 #include "mvcc/store.h"
 #include "rpc.pb.h"
@@ -32,21 +33,28 @@ std::string cancel_reason(const Status& refused) {
 // Produces the events of a long response as its stream drains, taking turns with other long reads.
 class PagedEvents final : public rpc::PartSource {
  public:
-  PagedEvents(Turns& turns, mvcc::PageReader reader) : turns_(turns), reader_(std::move(reader)) {}
+  PagedEvents(Turns& turns, ReadPool& pool, mvcc::PageReader reader) : turns_(turns), pool_(pool), reader_(std::move(reader)) {}
   uint64_t size() const override { return reader_.bytes(); }
-  std::unique_ptr<rpc::PartSource> copy() const override { return std::make_unique<PagedEvents>(turns_, reader_.copy()); }
+  std::unique_ptr<rpc::PartSource> copy() const override {
+    return std::make_unique<PagedEvents>(turns_, pool_, reader_.copy());
+  }
   void next(size_t, Done done) override {
     turns_.add([this, done = std::move(done)] { read_page(done); });
   }
 
  private:
   void read_page(const Done& done) {
-    Result<mvcc::WatchBody> page = reader_.next();
-    if (page.ok() && *page == nullptr) return turns_.add([this, done] { read_page(done); });
-    done(std::move(page));
+    const auto offload = [this](std::function<void()> work, std::function<void()> then) {
+      pool_.submit(kNoClient, std::move(work), std::move(then));
+    };
+    reader_.next(offload, [this, done](Result<mvcc::WatchBody> page) {
+      if (page.ok() && *page == nullptr) return turns_.add([this, done] { read_page(done); });
+      done(std::move(page));
+    });
   }
 
   Turns& turns_;
+  ReadPool& pool_;
   mvcc::PageReader reader_;
 };
 
@@ -258,7 +266,7 @@ void WatchSession::send_pages(const wire::WatchHead& head, const std::shared_ptr
   FAILPOINT(beforeSendWatchResponse);
   std::string prefix;
   wire::append(head, prefix);
-  auto events = std::make_unique<PagedEvents>(parts_.turns, mvcc::PageReader(pages, begin, end));
+  auto events = std::make_unique<PagedEvents>(parts_.turns, parts_.watchers.read_pool(), mvcc::PageReader(pages, begin, end));
   count_queued(prefix.size() + events->size(), pages->count() * (end - begin) / pages->pages());
   (void)stream_->try_write_long(std::move(prefix), std::move(events));
 }

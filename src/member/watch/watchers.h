@@ -63,6 +63,7 @@ class Watchers final : public mvcc::Observer {
     return last_session_;
   }
   void remove(uint64_t session) { sessions_.erase(session); }
+  ReadPool& read_pool() { return read_pool_; }
   // --- for KeyWatch ---
   void add(KeyWatch* watch) { own_.insert(watch); }
   void remove(KeyWatch* watch) { own_.erase(watch); }

@@ -69,7 +69,7 @@ void WatchCatchUp::take_view() {
   if (hub_.long_main_ < begin_ || hub_.long_main_ >= end_) return;
   stop_ = hub_.long_main_;
   stops_at_long_ = true;
-  if (stop_ == begin_) begin_long();  // At once, and without the other thread, which may be writing just those rows to disk.
+  if (stop_ == begin_) begin_long();
 }
 
 void WatchCatchUp::record(int64_t main, std::span<const Event> events) {
@@ -93,7 +93,15 @@ void WatchCatchUp::lose_tail() {
 
 // --- the other thread -------------------------------------------------------------------------------------------------------
 
+bool WatchCatchUp::wants_read() const {
+  return phase_ == Phase::kRows || phase_ == Phase::kPrevRows || (phase_ == Phase::kLong && long_->wants_read());
+}
+
 void WatchCatchUp::read() {
+  if (phase_ == Phase::kLong) {
+    read_status_ = long_->read_ahead(limits_.long_step);
+    return;
+  }
   if (phase_ == Phase::kPrevRows) return read_prev_rows();
   while (!read_chunk()) {
   }
@@ -369,7 +377,7 @@ void WatchCatchUp::begin_long() {
 }
 
 void WatchCatchUp::step_long() {
-  const base::Result<bool> more = long_->walk(limits_.long_step, [this](const LongRevision::Row& row) {
+  const bool more = long_->walk(limits_.long_step, [this](const LongRevision::Row& row) {
     matcher_.visit(row.key, [&](RangeMap<std::vector<uint32_t>>::Entry& entry) {
       for (const uint32_t i : entry.value) {
         const Interest& interest = interests_[i];
@@ -381,11 +389,7 @@ void WatchCatchUp::step_long() {
       }
     });
   });
-  if (!more.ok()) {
-    status_ = more.status();
-    return hand_back();
-  }
-  if (*more) return;
+  if (more) return;
   deliver_long();
   long_.reset();
   pages_.clear();

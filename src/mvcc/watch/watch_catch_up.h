@@ -42,7 +42,7 @@ struct WatchLimits;
 class WatchCatchUp final : public Task {
  public:
   ~WatchCatchUp() override;
-  bool wants_read() const override { return phase_ == Phase::kRows || phase_ == Phase::kPrevRows; }
+  bool wants_read() const override;
   void read() override;
   bool step() override;
   const base::Status& status() const override { return status_; }

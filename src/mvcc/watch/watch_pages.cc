@@ -28,6 +28,8 @@ constexpr size_t kWindowGrowth = 1024;       // the first window has one page
 constexpr size_t kWindowBudgetDivisor = 16;  // a window may always use this fraction of the budget
 constexpr size_t kIdleWindows = 2;           // see Window::idle_windows
 constexpr size_t kWaitsMax = 64;
+constexpr size_t kAheadBytesMax = 1u << 20;  // of the keys of one read_ahead()
+constexpr size_t kStepsPerJob = 16;          // on another thread
 constexpr size_t kRowsPerCall = 2048, kPrevsPerCall = 512, kPrevsPerBatch = 32;
 constexpr size_t kNotesPerRow = 2;        // notes that are processed in the time of one row
 constexpr size_t kPageSlackBytes = 1024;  // spare capacity of a page, so that its buffer can be reused
@@ -113,7 +115,7 @@ Status LongRevision::open() {
 }
 
 void LongRevision::release_if_idle() {
-  if (std::exchange(used_, false)) return;
+  if (!encoding_.expired() || std::exchange(used_, false)) return;
   for (const WatchPages* pages : pages_) {
     while (!pages->windows_.empty()) pages->release(pages->windows_.back().get());
   }
@@ -157,32 +159,45 @@ LongRevision::Prev LongRevision::take_note(Position* position) const {
 }
 
 // The rows usually belong to consecutive keys. Then they are taken from the index instead of the engine.
-Result<bool> LongRevision::walk(size_t rows_max, const std::function<void(const Row&)>& visit) {
+bool LongRevision::walk(size_t rows_max, const std::function<void(const Row&)>& visit) {
   SequentialLookup index(store_.index());
   if (!last_key_.empty()) (void)index.find(last_key_);
   for (; rows_max > 0; --rows_max) {
+    while (!ahead_.empty() && ahead_.front().sub < end_.sub) ahead_.pop_front();
     if (const KeyRecord* record = index.find_next({main_, end_.sub})) {
       const Version& version = *find_version(*record, {main_, end_.sub});
       visit_row({end_, record->key(), version.tombstone != 0, version.size, 0}, record, visit);
       continue;
     }
-    storage::EngineIterator& rows = rows_at(end_.sub);
-    rows_sub_ = -1;
-    if (!at_row()) {
-      if (!rows.status().ok()) return rows.status();
-      return false;
+    if (ahead_.empty()) {
+      wants_read_ = !has_read_all_;
+      return wants_read_;
     }
-    const std::optional<ParsedRowKey> parsed = parse_row_key(rows.key());
-    wire::KeyValue pair;
-    if (parsed) {
-      if (!wire::parse(rows.value(), pair)) return report_damaged_row(store_, main_);
-      end_.sub = parsed->revision.sub;
-      visit_row({end_, pair.key, parsed->tombstone, rows.value_bytes(), 0}, index.find(pair.key), visit);
-    }
-    rows.next();
-    rows_sub_ = end_.sub;
+    const StoredRow& row = ahead_.front();
+    end_.sub = row.sub;
+    visit_row({end_, row.key, row.is_delete, row.pair_bytes, 0}, index.find(row.key), visit);
   }
   return true;
+}
+
+Status LongRevision::read_ahead(size_t rows_max) {
+  wants_read_ = false;
+  storage::EngineIterator& rows = rows_at(end_.sub);
+  rows_sub_ = -1;
+  for (size_t bytes = 0; at_row(); rows.next()) {
+    const std::optional<ParsedRowKey> parsed = parse_row_key(rows.key());
+    if (!parsed) continue;
+    if (ahead_.size() >= rows_max || bytes >= kAheadBytesMax) {
+      rows_sub_ = parsed->revision.sub;
+      return {};
+    }
+    wire::KeyValue pair;
+    if (!wire::parse(rows.value(), pair)) return report_damaged_row(store_, main_);
+    ahead_.push_back({parsed->revision.sub, std::string(pair.key), parsed->tombstone, rows.value_bytes()});
+    bytes += pair.key.size();
+  }
+  has_read_all_ = true;
+  return rows.status();
 }
 
 // `record` belongs to the row's key; null if the index no longer has it.
@@ -320,14 +335,24 @@ WatchPages::Window* WatchPages::begin_window(size_t page, bool may_wait) const {
   return windows_.emplace_back(std::move(window)).get();
 }
 
-// Does one step of encoding; true when the window is complete.
-Result<bool> WatchPages::encode_step(Window& window) const {
-  Status done = revision_->open();
-  if (done.ok()) done = window.page < window.bodies.size() ? encode_events(window) : fill_gaps(window);
-  if (!done.ok()) return done;
+// Any thread.
+Status WatchPages::encode(Window& window, size_t steps_max) const {
+  Status done;
+  for (; done.ok() && steps_max > 0 && (window.page < window.bodies.size() || !window.runs.empty()); --steps_max) {
+    done = window.page < window.bodies.size() ? encode_events(window) : fill_gaps(window);
+  }
+  return done;
+}
+
+// Returns `status`. After an error the window is gone.
+Status WatchPages::after_encoding(Window& window, const Status& status) const {
+  if (!status.ok()) {
+    release(&window);
+    return status;
+  }
   window.is_encoded = window.page == window.bodies.size() && window.runs.empty();
   if (window.is_encoded) std::vector<Gap>().swap(window.gaps);
-  return window.is_encoded;
+  return {};
 }
 
 // Encodes the events, leaving gaps for the previous pairs.
@@ -466,26 +491,55 @@ PageReader::~PageReader() {
   if (is_registered_) std::erase(pages_->readers_, this);
 }
 
-// A reader that asks for an unfinished page does a step of the work on its window instead of waiting.
+void PageReader::next(const Offload& offload, const Done& done) { advance(offload, kStepsPerJob, done); }
+
 Result<WatchBody> PageReader::next() {
+  VERIFY(pages_->revision_->encoding_.expired());
+  const auto run_here = [](const std::function<void()>& work, const std::function<void()>& then) {
+    work();
+    then();
+  };
+  Result<WatchBody> page = WatchBody();
+  advance(run_here, 1, [&page](Result<WatchBody> result) { page = std::move(result); });
+  return page;
+}
+
+// A reader that asks for an unfinished page starts the next job on its window, or waits for the revision's running job.
+void PageReader::advance(const Offload& offload, size_t steps_max, const Done& done) {
   VERIFY(!at_end());
   if (!std::exchange(is_registered_, true)) pages_->readers_.push_back(this);
-  pages_->revision_->used_ = true;
+  LongRevision& revision = *pages_->revision_;
+  revision.used_ = true;
   WatchPages::Window* window = pages_->window_of(at_);
+  if (const auto running = revision.encoding_.lock(); running != nullptr && (window == nullptr || !window->is_encoded)) {
+    return running->push_back([done] { done(WatchBody()); });
+  }
   if (window == nullptr) window = pages_->begin_window(at_, /*may_wait=*/waits_ < kWaitsMax);
   if (window == nullptr) {
     ++waits_;
-    return WatchBody();
+    return done(WatchBody());
   }
   waits_ = 0;
   window->idle_windows = 0;
-  if (!window->is_encoded) {
-    const Result<bool> complete = pages_->encode_step(*window);
-    if (!complete.ok()) pages_->release(window);
-    if (!complete.ok()) return complete.status();
-    if (!*complete) return WatchBody();
-  }
-  return WatchBody(window->bodies[at_++ - window->begin]);
+  if (window->is_encoded) return done(WatchBody(window->bodies[at_++ - window->begin]));
+  if (const Status opened = revision.open(); !opened.ok()) return done(pages_->after_encoding(*window, opened));
+
+  const auto waiters = std::make_shared<LongRevision::Waiters>();
+  const auto status = std::make_shared<Status>();
+  revision.encoding_ = waiters;
+  // Only the completion owns the pages, so that they are destroyed on this thread.
+  offload([pages = pages_.get(), window, steps_max, status] { *status = pages->encode(*window, steps_max); },
+          [this, pages = pages_, window, status, waiters, done] {
+            pages->revision_->encoding_.reset();
+            Result<WatchBody> page = WatchBody();
+            if (Status encoded = pages->after_encoding(*window, *status); !encoded.ok()) {
+              page = std::move(encoded);
+            } else if (window->is_encoded) {
+              page = WatchBody(window->bodies[at_++ - window->begin]);
+            }
+            for (const std::function<void()>& wake : *waiters) wake();
+            done(std::move(page));
+          });
 }
 
 }  // namespace mvcc

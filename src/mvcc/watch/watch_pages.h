@@ -2,11 +2,15 @@
 // scan of its rows computes the sizes. The events are then encoded on demand, in windows of many pages, which all watchers of
 // the same range share. This costs a few bytes per row and a bounded number of pages, however many or slow the watchers are. No
 // view of the store is held while no stream reads. Owner: core loop.
+//
+// The rows are read on other threads, one job per revision at a time. That job alone uses the revision's view and iterators,
+// and the encoding state of one window; meanwhile no window is begun or released.
 #pragma once
 
 #include <algorithm>
 #include <cstddef>
 #include <cstdint>
+#include <deque>
 #include <functional>
 #include <memory>
 #include <string>
@@ -68,8 +72,11 @@ class LongRevision {
   LongRevision& operator=(const LongRevision&) = delete;
 
   int64_t main() const { return main_; }
-  // Visits up to `rows_max` more rows; false at the end. kDataLoss: a row is corrupt.
-  base::Result<bool> walk(size_t rows_max, const std::function<void(const Row&)>& visit);
+  // Visits up to `rows_max` more rows; false at the end. Reads nothing: it stops early if it wants_read().
+  bool walk(size_t rows_max, const std::function<void(const Row&)>& visit);
+  bool wants_read() const { return wants_read_; }
+  // Reads up to `rows_max` rows for walk(). Any thread. kDataLoss: a row is corrupt.
+  base::Status read_ahead(size_t rows_max);
   // Call periodically. If no page was read since the last call, releases what can be recreated.
   void release_if_idle();
 
@@ -82,6 +89,14 @@ class LongRevision {
     size_t bytes = 0;
     size_t deleted_key_bytes = 0;  // 0: the row is a put
   };
+
+  struct StoredRow {
+    int64_t sub;
+    std::string key;
+    bool is_delete;
+    size_t pair_bytes;
+  };
+  using Waiters = std::vector<std::function<void()>>;
 
   base::Status open();
   storage::EngineIterator& rows_at(int64_t sub);
@@ -99,6 +114,9 @@ class LongRevision {
   std::string notes_;
   Position end_;          // where walk() continues
   std::string last_key_;  // of the last visited row
+  std::deque<StoredRow> ahead_;
+  bool wants_read_ = false, has_read_all_ = false;
+  std::weak_ptr<Waiters> encoding_;  // not expired: another thread encodes a window, and these wait for it
 
   std::shared_ptr<const storage::View> view_;  // null: released
   std::unique_ptr<storage::EngineIterator> rows_;
@@ -167,7 +185,8 @@ class WatchPages {
   Window* window_of(size_t page) const;
   std::shared_ptr<std::string> take_body(const Page& page) const;
   Window* begin_window(size_t page, bool may_wait) const;
-  base::Result<bool> encode_step(Window& window) const;
+  base::Status encode(Window& window, size_t steps_max) const;
+  base::Status after_encoding(Window& window, const base::Status& status) const;
   base::Status encode_events(Window& window) const;
   void lay_out_deletes(Window& window) const;
   static const Gap& take_gap(Window& window);
@@ -200,12 +219,19 @@ class PageReader {
   bool at_end() const { return at_ == end_; }
   // Another reader of the pages that are left.
   PageReader copy() const { return PageReader(pages_, at_, end_); }
-  // The next page. Null: a bounded step of work was done; call again. kUnavailable: a compaction erased rows that were not read
-  // yet. REQUIRES: not at_end().
+  // Runs `work` on another thread, and then `done` on this one.
+  using Offload = std::function<void(std::function<void()> work, std::function<void()> done)>;
+  using Done = std::function<void(base::Result<WatchBody>)>;
+  // Passes the next page to `done`, at once or later. Null: a bounded step of work was done; call again in a later turn.
+  // kUnavailable: a compaction erased rows that were not read yet. REQUIRES: not at_end(); the reader lives until `done`.
+  void next(const Offload& offload, const Done& done);
+  // The same, on this thread. REQUIRES: no other thread works for the revision.
   base::Result<WatchBody> next();
 
  private:
   friend class WatchPages;
+  void advance(const Offload& offload, size_t steps_max, const Done& done);
+
   const std::shared_ptr<const WatchPages> pages_;
   size_t at_;
   const size_t end_;

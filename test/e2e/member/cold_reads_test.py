@@ -6,6 +6,7 @@ import json
 import signal
 import tempfile
 import unittest
+import urllib.request
 from concurrent.futures import ThreadPoolExecutor
 
 import harness
@@ -16,7 +17,8 @@ from harness.watch_client import Watch, create, fields, one, pair_of
 
 COLD_READS = "etcd_debugging_mvcc_cold_reads_total"
 COMMITS = "etcd_disk_backend_commit_duration_seconds_count"
-KEYS = [b"key%02d" % i for i in range(40)]
+ELECTION = b"key"  # Its leader is the first of the keys.
+KEYS = [b"key/%02d" % i for i in range(40)]
 
 
 def value_of(key):
@@ -48,6 +50,12 @@ def stream(member, key, range_end):
         found += [pair_of(pair)[1] for pair in fields(one(fields(data[5:end]), 1, b"")).get(2, ())]
         data = data[end:]
     return found
+
+
+def first_observed(member, name):
+    request = json.dumps({"name": text(name)}).encode()
+    with urllib.request.urlopen(f"{member.client_url}/v3/election/observe", request, timeout=30) as response:
+        return json.loads(response.readline())["result"]
 
 
 def revision_of(member):
@@ -177,6 +185,33 @@ class ColdReads(ColdMemberCase):
         self.disk.set_reads(faulty_disk.CACHED)
         self.assertIn("hash", hashed.result())
         self.assertEqual(contents(member), {b"other": b"2"} | {key: value_of(key) for key in KEYS})
+
+    def test_an_election_waits_for_its_value_alone(self):
+        member = self.member
+        self.disk.set_reads(faulty_disk.BLOCKED)
+        asked = self.start_blocked(call, "election/leader", name=text(ELECTION))
+        observed = self.start_blocked(first_observed, ELECTION)
+        self.assertTrue(put(member, b"other", b"new"))
+        self.assertFalse(asked.done() or observed.done())
+        self.disk.set_reads(faulty_disk.CACHED)
+        self.assertEqual(values([asked.result()["kv"], observed.result()["kv"]]), [value_of(KEYS[0])] * 2)
+
+    def test_a_long_revision_waits_for_its_previous_values_alone(self):
+        member = self.member
+        large = {b"large%d" % i: b"%d" % i * 900_000 for i in range(10)}  # too many bytes for a single chunk
+        for key, value in large.items():
+            self.assertTrue(put(member, key, value))
+        member.stop()
+        member.start()
+        with Watch(member.client_url, create(b"large", b"largf", prev=True)) as watch:
+            self.assertTrue(watch.next().created)
+            self.disk.set_reads(faulty_disk.BLOCKED)
+            call(member, "kv/deleterange", key=text(b"large"), range_end=text(b"largf"))
+            wait_until("the events are measured", lambda: metric(member, "etcd_debugging_mvcc_events_total") == len(large))
+            self.assertTrue(put(member, b"other", b"new"))
+            call(member, "kv/compaction", revision=revision_of(member), physical=True)
+            self.disk.set_reads(faulty_disk.CACHED)
+            self.assertTrue({prev[0]: prev[1] for _, _, prev in events_of(watch, len(large))} == large)
 
     def test_reads_are_served_while_an_entry_waits_for_the_disk(self):
         self.assertTrue(put(self.member, b"flag", b"before"))

@@ -257,6 +257,81 @@ TEST_CASE("cold rows: previous values reach a watcher through a catch-up, also t
   hub.close(stream);
 }
 
+// Keeps the pages of a long revision for the test to read.
+struct PageKeeper final : mvcc::WatchSink {
+  bool full() const override { return false; }
+  void events(const mvcc::WatchEvents&) override { FAIL("the revision came whole"); }
+  void long_events(const mvcc::LongWatchEvents& events) override { pages = events.pages; }
+  void progress(int64_t, int64_t) override {}
+  void compacted(int64_t, int64_t) override { FAIL("the watcher was cancelled"); }
+  std::shared_ptr<const mvcc::WatchPages> pages;
+};
+
+// A stream that reads pages as the member does.
+struct PageStream {
+  explicit PageStream(const std::shared_ptr<const mvcc::WatchPages>& pages) : reader(pages, 0, pages->pages()) {}
+  void ask(ColdStore& cold) {
+    if (reader.at_end() || std::exchange(is_waiting, true)) return;
+    const auto offload = [&cold](const std::function<void()>& work, const std::function<void()>& done) {
+      cold.jobs.insert(cold.jobs.end(), {work, done});
+    };
+    reader.next(offload, [this](const Result<mvcc::WatchBody>& page) {
+      REQUIRE(page.ok());
+      if (*page != nullptr) events += **page;
+      is_waiting = false;
+    });
+  }
+  mvcc::PageReader reader;
+  std::string events;
+  bool is_waiting = false;
+};
+
+TEST_CASE("cold rows: a long revision is measured and encoded without blocking, for streams that share the work") {
+  constexpr int kKeys = 300;
+  const auto key_of = [](int i) { return "k" + std::to_string(1000 + i * 7 % kKeys); };
+  Forward forward;
+  ColdStore cold(1, &forward);
+  for (int i = 0; i < kKeys; ++i) cold.f.put(key_of(i), std::string(2000, 'o') + std::to_string(i));
+  mvcc::Store::WriteTxn write(*cold.f.store);
+  for (int i = 0; i < kKeys; ++i) write.put(key_of(i), std::string(2000, 'n') + std::to_string(i), LeaseId());
+  write.commit();
+  cold.flush();
+  mvcc::WatchLimits limits;
+  limits.long_rows = limits.long_step = 50;
+  PageKeeper sink;
+  mvcc::WatchHub hub(*cold.f.store, 1, limits);
+  mvcc::WatchStream* const stream = hub.open(sink);
+  mvcc::WatchRequest request = watch_of("k", "l", cold.f.store->current_revision());
+  request.prev_kv = true;
+  REQUIRE(hub.watch(stream, request).ok());
+  const std::unique_ptr<mvcc::WatchCatchUp> catch_up = hub.work();
+  do {
+    t_is_core_loop = false;
+    if (catch_up->wants_read()) catch_up->read();
+    t_is_core_loop = true;
+  } while (!catch_up->step());
+  PageStream first(sink.pages), second(sink.pages);
+  while (!first.reader.at_end() || !second.reader.at_end()) {
+    first.ask(cold);
+    second.ask(cold);
+    CHECK(cold.jobs.size() <= 2);
+    // A revision whose job waits for the disk is not idle.
+    for (int i = 0; i < 2 && !cold.jobs.empty(); ++i) CHECK(hub.rest_long_revisions());
+    cold.run_jobs();
+  }
+  t_is_core_loop = false;
+  CHECK(g_blocking_reads == 0);
+  CHECK((first.events == second.events));
+  etcdserverpb::WatchResponse response;
+  REQUIRE(response.ParseFromString(first.events));
+  REQUIRE(response.events_size() == kKeys);
+  for (int i = 0; i < kKeys; ++i) {
+    CHECK(response.events(i).kv().value() == std::string(2000, 'n') + std::to_string(i));
+    CHECK(response.events(i).prev_kv().value() == std::string(2000, 'o') + std::to_string(i));
+  }
+  hub.close(stream);
+}
+
 TEST_CASE("hot values: only reads make the cache grow beyond its initial size") {
   constexpr size_t kInitial = mvcc::HotValues::kInitialBytesMax, kLimit = kInitial + (8u << 20);
   Fixture f(nullptr, nullptr, {kLimit, 0});
