@@ -153,6 +153,34 @@ TEST_CASE("maintainer: a compaction passes hashes that wait for the disk, and th
   CHECK(world.hashes[1]->compact_revision == 6);
 }
 
+TEST_CASE("maintainer: a compaction pauses behind a slow commit, and then erases the right rows") {
+  constexpr uint64_t kRows = 42'000, kPendingErasuresMax = 40'000;
+  MaintainedStore world;
+  mvcc::Store::WriteTxn write(*world.db.store);
+  for (uint64_t i = 0; i < kRows; ++i) write.put("key", "old", base::LeaseId());
+  write.commit();
+  world.db.put("key", "new");
+  REQUIRE(world.db.backend->commit_now().ok());
+  StalledWorker writer(world.machine.disk_worker);
+  world.machine.environment.commit_worker = &writer;
+  REQUIRE(world.db.store->compact(3).ok());
+  world.maintainer->on_compaction();
+  bool compacted = false;
+  world.maintainer->when_compacted([&compacted](const Status& status) { compacted = status.ok(); });
+  world.time.run_for(5s);
+  CHECK(world.db.backend->pending_erasures() >= kPendingErasuresMax);
+  CHECK(world.db.backend->pending_erasures() < kPendingErasuresMax + mvcc::CompactionTask::kEraseStep);
+  CHECK(world.db.store->finished_compact_revision() == -1);
+  writer.release();
+  REQUIRE(world.time.run_until([&compacted] { return compacted; }));
+  world.cut_power_and_open();
+  CHECK(world.db.store->finished_compact_revision() == 3);
+  CHECK(world.db.rows().size() == 1);
+  etcdserverpb::RangeRequest request;
+  request.set_key("key");
+  CHECK(world.db.range(request)->kvs(0).value() == "new");
+}
+
 TEST_CASE("maintainer: a compaction erases nothing while a read holds an older revision") {
   MaintainedStore world;
   world.write_history();

@@ -5,7 +5,10 @@
 #include <deque>
 #include <string>
 
+#include "mvcc/range_reader.h"
+#include "storage/leveldb/leveldb_engine.h"
 #include "unit/member/replication_world.h"
+#include "unit/mvcc/fixture.h"
 
 namespace read_pool_test {
 namespace {
@@ -65,6 +68,40 @@ TEST_CASE("read pool: clients take turns and unwanted work is skipped, even if n
     CHECK(rig.worked.find('c') == std::string::npos);
     CHECK(rig.finished == 22);
   }
+}
+
+TEST_CASE("read pool: long work that is cancelled while it waits for the disk ends once, and the late rows do no harm") {
+  Rig rig(1);
+  const auto engine = std::move(storage::LevelDbEngine::open(rig.machine.disk, "/data/store").value());
+  mvcc_test::Fixture db(nullptr, nullptr, {0, 0});
+  db.store.reset();
+  db.backend = std::make_unique<storage::Backend>(*engine);
+  db.open();
+  db.store->set_fetcher(&rig.pool);
+  db.put("key", std::string(5000, 'o'));
+  REQUIRE(db.backend->commit_now().ok());
+  rig.machine.disk.set_cold_reads([] { return true; });
+  etcdserverpb::RangeRequest request;
+  request.set_key("key");
+  std::vector<base::Result<etcdserverpb::RangeResponse>> results;
+  const auto read = [&] {
+    rig.turns.add_long([&] { results.push_back(db.range(request)); }, [] { return true; }, [&rig] { ++rig.finished; });
+  };
+
+  read();
+  REQUIRE(rig.time.run_until([&db] { return db.store->statistics().waits == 1; }));
+  rig.turns.cancel_long();
+  REQUIRE(rig.finished == 1);
+  CHECK(results.at(0).status().code() == base::Code::kCancelled);
+
+  db.put("key", std::string(5000, 'n'));
+  REQUIRE(db.backend->commit_now().ok());
+  read();  // It queues behind the abandoned fetch.
+  rig.run();
+  CHECK(rig.finished == 2);
+  CHECK(db.store->statistics().waits == 2);
+  REQUIRE(results.size() == 2);
+  CHECK(results[1]->kvs(0).value() == std::string(5000, 'n'));
 }
 
 }  // namespace
