@@ -176,6 +176,8 @@ void Service::start_side_workers() {
 base::Worker* Service::add_read_worker() {
   net::WorkerThread* const worker = runtime_.try_add_worker("etcd-read");
   if (worker == nullptr) return nullptr;
+  // It would inherit the core loop's short slice, and preempt that loop and the WAL thread whenever a read ends.
+  worker->submit(base::mark_batch_thread, [] {});
   read_workers_.push_back(worker);
   return worker;
 }

@@ -33,8 +33,12 @@ void mark_latency_sensitive() {
 }
 
 void mark_batch_thread() {
-  const sched_param parameters{};
-  if (::sched_getscheduler(0) == SCHED_OTHER) (void)::sched_setscheduler(0, SCHED_BATCH, &parameters);
+  SchedAttributes attributes;
+  if (::syscall(SYS_sched_getattr, 0, &attributes, sizeof attributes, 0) != 0 || attributes.policy != SCHED_OTHER) return;
+  attributes.policy = SCHED_BATCH;
+  attributes.flags = 0;
+  attributes.runtime = 0;  // the default slice, in place of a short one that it has inherited
+  (void)::syscall(SYS_sched_setattr, 0, &attributes, 0);
 }
 
 }  // namespace base
