@@ -41,9 +41,11 @@ constexpr auto kTraceFlushTimeout = std::chrono::seconds(2);  // for the last sp
 constexpr size_t kSecretBytes = 32;
 constexpr unsigned kSideWorkersMax = 16;
 constexpr int kSideNiceness = 10;
+constexpr int kReadNiceness = 5;  // a third of the normal share each: there may be 32 of them, but writes can wait for one
 
 // On Linux, niceness is per thread.
-void lower_priority() { (void)setpriority(PRIO_PROCESS, static_cast<id_t>(gettid()), kSideNiceness); }
+void set_niceness(int niceness) { (void)setpriority(PRIO_PROCESS, static_cast<id_t>(gettid()), niceness); }
+void lower_priority() { set_niceness(kSideNiceness); }
 
 std::string random_secret() {
   std::string secret;
@@ -178,6 +180,7 @@ base::Worker* Service::add_read_worker() {
   if (worker == nullptr) return nullptr;
   // It would inherit the core loop's short slice, and preempt that loop and the WAL thread whenever a read ends.
   worker->submit(base::mark_batch_thread, [] {});
+  worker->submit([] { set_niceness(kReadNiceness); }, [] {});
   read_workers_.push_back(worker);
   return worker;
 }
