@@ -172,12 +172,27 @@ class LongRange : public std::enable_shared_from_this<LongRange> {
     // A short answer is fetched before its response begins, so that the call keeps its admission slot and can be cancelled.
     if (const std::shared_ptr<mvcc::ColdRows> rows = answer_.reader->cold_rows()) {
       const std::function<bool()> wanted = still_needed();
-      const auto done = [self, wanted] { self->finish(wanted() ? Status() : read_aborted_error(self->node_)); };
+      const auto done = [self, wanted] { wanted() ? self->on_fetched() : self->finish(read_aborted_error(self->node_)); };
       return node_.read_pool().fetch(client_, rows, done, wanted);
     }
     if (answer_.reader->measured()) return finish(Status());  // The index's counts usually suffice.
     node_.turns().add_long([self] { self->status_ = self->answer_.reader->measure_all(); }, still_needed(),
                            [self] { self->finish(self->status_); }, client_);
+  }
+  // A short pair is sent whole, as from memory, which spares the loop turns and the timer of a streamed response.
+  void on_fetched() {
+    mvcc::RangeReader& reader = *answer_.reader;
+    wire::RangeRequest request;
+    const bool is_get = wire::parse(call_.request(), request) && request.range_end.empty();
+    if (!is_get || reader.size() > mvcc::kInlineAnswerBytesMax || answer_mode(call_.context()) == mvcc::Answer::kDeferred) {
+      return finish(Status());
+    }
+    std::string response = with_header(node_.header(answer_.reply.revision), {});
+    response.reserve(response.size() + reader.size());
+    Result<bool> more = true;
+    while (more.ok() && *more) more = reader.read(&response, SIZE_MAX);
+    timing_.record(node_, call_, more.status(), &answer_);
+    more.ok() ? call_.finish(std::move(response)) : call_.finish(more.status());
   }
   void finish(Status status) {
     if (status.code() == Code::kCancelled) status = read_aborted_error(node_);
