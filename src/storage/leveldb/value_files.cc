@@ -68,22 +68,21 @@ struct ValueFiles::HandleCache {
     std::shared_ptr<const io::File> file;
   };
 
-  Result<std::shared_ptr<const io::File>> get(io::Disk& disk, const std::string& path, uint32_t number, size_t open_max) {
+  // Null: it is not open.
+  std::shared_ptr<const io::File> find(uint32_t number) {
     const std::lock_guard hold(mutex);
-    ++now;
     for (Handle& handle : handles) {
       if (handle.number != number) continue;
-      handle.read_at = now;
+      handle.read_at = ++now;
       return handle.file;
     }
-    Result<std::unique_ptr<io::File>> opened = disk.open(path, io::OpenMode::kRead);
-    if (!opened.ok()) return opened.status();
-    if (handles.size() >= open_max) {
-      handles.erase(std::min_element(handles.begin(), handles.end(),
-                                     [](const Handle& a, const Handle& b) { return a.read_at < b.read_at; }));
-    }
-    handles.push_back({number, now, std::move(*opened)});
-    return handles.back().file;
+    return nullptr;
+  }
+  void add(uint32_t number, const std::shared_ptr<const io::File>& file, size_t open_max) {
+    const std::lock_guard hold(mutex);
+    if (std::ranges::find(handles, number, &Handle::number) != handles.end()) return;  // Another thread was faster.
+    if (handles.size() >= open_max) handles.erase(std::ranges::min_element(handles, {}, &Handle::read_at));
+    handles.push_back({number, ++now, file});
   }
   void close(uint32_t number) {
     const std::lock_guard hold(mutex);
@@ -226,16 +225,20 @@ std::vector<std::string> ValueFiles::check_records() {
 // --- reading ---
 
 Status ValueFiles::read(const Set& set, const ValueLocation& location, char* into) const {
-  const std::string path = path_of(location.file);
-  const std::string where = path + " at offset " + std::to_string(location.offset);
-  if (!set.contains(location.file)) return corrupt_value_file("file " + path + " is missing");
-  const auto open_max = static_cast<size_t>(std::max(options_.open_files_max / 4, 1));  // LevelDB has the other three quarters
-  const Result<std::shared_ptr<const io::File>> file = handles_->get(disk_, path, location.file, open_max);
-  if (!file.ok()) return file.status();
-  const Result<size_t> got = (*file)->read_at(location.offset, into, location.bytes);
+  if (!set.contains(location.file)) return corrupt_value_file("file " + path_of(location.file) + " is missing");
+  std::shared_ptr<const io::File> file = handles_->find(location.file);
+  if (file == nullptr) {
+    // Opening may wait for the disk, so it holds no lock that the core loop needs. `set` keeps the file from being removed.
+    Result<std::unique_ptr<io::File>> opened = disk_.open(path_of(location.file), io::OpenMode::kRead);
+    if (!opened.ok()) return opened.status();
+    file = std::move(*opened);
+    const auto open_max = static_cast<size_t>(std::max(options_.open_files_max / 4, 1));  // LevelDB has the other three quarters
+    handles_->add(location.file, file, open_max);
+  }
+  const Result<size_t> got = file->read_at(location.offset, into, location.bytes);
   if (!got.ok()) return got.status();
   if (*got == location.bytes && base::crc32c({into, location.bytes}) == location.crc) return {};
-  return corrupt_value_file("damaged value in " + where);
+  return corrupt_value_file("damaged value in " + path_of(location.file) + " at offset " + std::to_string(location.offset));
 }
 
 // --- writing ---
