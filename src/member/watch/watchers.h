@@ -37,7 +37,7 @@ inline constexpr size_t kWatchQueuedBytesShort = 16u << 10;
 inline constexpr auto kWatchReliefInterval = std::chrono::milliseconds(100);
 // A long revision (mvcc/watch/watch_pages.h) releases its view of the store when no page was read for this long.
 inline constexpr auto kLongRevisionRest = std::chrono::seconds(10);
-// The interval of mvcc::WatchHub::charge_late_streams(). A client that does not read delays a compaction by 2 s at most.
+// The interval of mvcc::WatchHub::charge_late_streams(). A client that does not read delays a compaction by about 2 s.
 inline constexpr auto kLateStreamInterval = std::chrono::milliseconds(250);
 
 class Watchers final : public mvcc::Observer {

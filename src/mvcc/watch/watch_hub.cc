@@ -256,7 +256,7 @@ void WatchHub::make_synced(Watcher& watcher) {
 }
 
 void WatchHub::make_ready(Watcher& watcher, int64_t next_revision) {
-  const bool is_owed = watcher.is_owed;
+  const bool is_owed = watcher.is_owed && late_streams_.contains(watcher.stream);
   leave(watcher);
   watcher.state = Watcher::State::kReady;
   watcher.flags &= static_cast<uint8_t>(~Watcher::kFuture);
@@ -310,18 +310,16 @@ void WatchHub::charge_late_streams() {
     const auto entry = at++;
     WatchStream& stream = *entry->first;
     LateStream& late = entry->second;
-    if (!stream.sink->full() && stream.blocked.alone()) {
-      late.queued_bytes = SIZE_MAX;
-      if (stream.unsynced == 0) late_streams_.erase(entry);
-      continue;
-    }
+    const bool is_full = stream.sink->full() || !stream.blocked.alone();
     const size_t queued_before = std::exchange(late.queued_bytes, stream.sink->queued_bytes());
-    ++(late.queued_bytes != queued_before ? late.reading_charges : late.stalled_charges);
-    if (late.reading_charges < limits_.reading_charges_max && late.stalled_charges < limits_.stalled_charges_max) continue;
+    if (is_full) ++(late.queued_bytes != queued_before ? late.reading_charges : late.stalled_charges);
+    const bool has_time = ++late.charges < limits_.charges_max && late.reading_charges < limits_.reading_charges_max &&
+                          late.stalled_charges < limits_.stalled_charges_max;
+    if (has_time && (is_full || stream.unsynced > 0)) continue;
     for (WatchLink* link = stream.blocked.next; link != &stream.blocked; link = link->next) {
       set_owed(static_cast<Watcher&>(*link), false);
     }
-    late_streams_.erase(entry);  // Its other watchers follow when they block.
+    late_streams_.erase(entry);  // Its other watchers follow when they block or their catch-up ends.
   }
 }
 

@@ -12,7 +12,7 @@
 //
 // A synced watcher can also fall behind because of the member: a previous pair needs the disk, or a revision has too many
 // events or watchers. etcd would have sent those events, so they are owed: the physical part of a compaction waits until the
-// watcher has them. That ends when its client has kept the stream full for too long (charge_late_streams()).
+// watcher has them. That ends after a limited time, and sooner if the stream is full (charge_late_streams()).
 #pragma once
 
 #include <absl/container/flat_hash_map.h>
@@ -90,9 +90,10 @@ struct WatchLimits {
   size_t live_prev_loads_max = 64;   // previous pairs read from the engine
   size_t live_matches_max = 65'536;  // events times ranges that hold them
   size_t live_sends_max = 16'384;    // watchers
-  // --- calls of charge_late_streams() that may find a stream full, before its watchers are owed nothing
-  size_t reading_charges_max = 40;  // while its client reads
-  size_t stalled_charges_max = 8;   // while it does not
+  // --- calls of charge_late_streams() after which the watchers of a stream are owed nothing
+  size_t charges_max = 240;         // in all: the member cannot keep up
+  size_t reading_charges_max = 40;  // that find it full, while its client reads
+  size_t stalled_charges_max = 8;   // the same, while it does not
   // --- of one catch-up
   size_t watchers_max = 8192;
   int64_t near_revisions = 16384;        // watchers so near to each other are caught up together
@@ -227,7 +228,7 @@ class WatchHub final : public Observer {
   const std::shared_ptr<PageBudget> page_budget_;
 
   struct LateStream {
-    size_t reading_charges = 0, stalled_charges = 0;
+    size_t charges = 0, reading_charges = 0, stalled_charges = 0;
     size_t queued_bytes = SIZE_MAX;  // at the last charge
   };
   absl::flat_hash_map<WatchStream*, LateStream> late_streams_;

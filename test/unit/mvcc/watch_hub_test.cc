@@ -273,6 +273,23 @@ TEST_CASE("watch: a compaction waits only briefly for a stream that is full of o
   world.hub.close(stream);
 }
 
+TEST_CASE("watch: a compaction does not wait forever for a watcher that the member cannot catch up") {
+  mvcc::WatchLimits limits;
+  limits.live_sends_max = 0;
+  limits.charges_max = limits.chunks_max = limits.chunk_rows = 1;
+  WatchFixture world(limits);
+  Sink sink;
+  mvcc::WatchStream* stream = world.hub.open(sink);
+  world.watch(stream, watch_of("k"));
+  for (int i = 2; i <= 9; ++i) world.db.put("k", std::to_string(i));
+  REQUIRE(world.db.store->compact(9).ok());
+  world.hub.charge_late_streams();
+  world.run();
+  CHECK(sink.take() == Texts{"0@2 PUT k=2/2", "0@0 compacted 9"});
+  CHECK(try_compaction(world));
+  world.hub.close(stream);
+}
+
 TEST_CASE("watch: progress is told when nothing is outstanding") {
   WatchFixture world;
   Sink sink;
