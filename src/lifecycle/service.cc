@@ -37,7 +37,7 @@ constexpr auto kStopTimeout = std::chrono::seconds(5);
 // How long a backup job may take to notice that it was aborted. Giving up before a next step costs the process.
 constexpr auto kStuckAfterStop = std::chrono::seconds(2), kStuckBeforeNextStep = std::chrono::seconds(60);
 constexpr auto kReadStuckAfterStop = std::chrono::seconds(5);  // the same for a read, which cannot be aborted
-constexpr auto kTraceFlushTimeout = std::chrono::seconds(2);  // for the last spans
+constexpr auto kTraceFlushTimeout = std::chrono::seconds(2);   // for the last spans
 constexpr size_t kSecretBytes = 32;
 constexpr unsigned kSideWorkersMax = 16;
 constexpr int kSideNiceness = 10;
