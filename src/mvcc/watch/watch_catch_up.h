@@ -42,7 +42,7 @@ struct WatchLimits;
 class WatchCatchUp final : public Task {
  public:
   ~WatchCatchUp() override;
-  bool wants_read() const override { return phase_ == Phase::kRows || phase_ == Phase::kPrevRows; }
+  bool wants_read() const override;
   void read() override;
   bool step() override;
   const base::Status& status() const override { return status_; }
@@ -104,6 +104,7 @@ class WatchCatchUp final : public Task {
   WatchHub& hub_;
   const WatchLimits& limits_;
   base::Status status_;
+  bool has_owed_ = false;  // one of the watchers was owed its events at the start
   Phase phase_ = Phase::kRows;
   std::deque<Interest> interests_;
   RangeMap<std::vector<uint32_t>> matcher_;

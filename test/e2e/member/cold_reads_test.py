@@ -5,8 +5,8 @@ import base64
 import json
 import signal
 import tempfile
-import time
 import unittest
+import urllib.request
 from concurrent.futures import ThreadPoolExecutor
 
 import harness
@@ -17,7 +17,8 @@ from harness.watch_client import Watch, create, fields, one, pair_of
 
 COLD_READS = "etcd_debugging_mvcc_cold_reads_total"
 COMMITS = "etcd_disk_backend_commit_duration_seconds_count"
-KEYS = [b"key%02d" % i for i in range(40)]
+ELECTION = b"key"  # Its leader is the first of the keys.
+KEYS = [b"key/%02d" % i for i in range(40)]
 
 
 def value_of(key):
@@ -51,6 +52,26 @@ def stream(member, key, range_end):
     return found
 
 
+def first_observed(member, name):
+    request = json.dumps({"name": text(name)}).encode()
+    with urllib.request.urlopen(f"{member.client_url}/v3/election/observe", request, timeout=30) as response:
+        return json.loads(response.readline())["result"]
+
+
+def revision_of(member):
+    return int(call(member, "kv/range", key=text(b"none"))["header"]["revision"])
+
+
+def events_of(watch, count):
+    events = []
+    while len(events) < count:
+        response = watch.next(30)
+        if response is None or response.canceled:
+            raise AssertionError(f"the watch has ended: {response}")
+        events += response.events
+    return events
+
+
 def has_value(key):
     return [{"key": text(key), "target": "VALUE", "value": text(value_of(key))}]
 
@@ -75,6 +96,14 @@ class ColdMemberCase(unittest.TestCase):
         before = metric(self.member, COLD_READS)
         answer = self.clients.submit(request, self.member, *arguments, **options)
         wait_until("a read from the disk", lambda: metric(self.member, COLD_READS) > before)
+        return answer
+
+    def start_blocked_hash(self):
+        """Either it waits for the disk, or the hash does with which a member checks its store after a start."""
+        started = 'grpc_server_started_total{grpc_method="HashKV"'
+        answer = self.clients.submit(call, self.member, "maintenance/hashkv")
+        wait_until("the hash", lambda: any(line.startswith(started) and not line.endswith(" 0")
+                                           for line in self.member.get("/metrics")[2].splitlines()))
         return answer
 
 
@@ -119,6 +148,71 @@ class ColdReads(ColdMemberCase):
         self.assertEqual(values(deleted.result()["prev_kvs"]), [value_of(KEYS[3])])
         self.assertEqual(listed.result(), [value_of(key) for key in KEYS[10:]])
 
+    def test_a_compaction_does_not_cancel_a_watch_that_waits_for_a_previous_value(self):
+        member = self.member
+        with Watch(member.client_url, create(KEYS[0], prev=True)) as first, \
+                Watch(member.client_url, create(KEYS[1], prev=True)) as second:
+            self.assertTrue(first.next().created and second.next().created)
+            self.disk.set_reads(faulty_disk.BLOCKED)
+            for key in (KEYS[0], KEYS[1], KEYS[0], KEYS[1], b"other"):
+                self.assertTrue(put(member, key, b"new"))
+            call(member, "kv/compaction", revision=revision_of(member))
+            self.disk.set_reads(faulty_disk.CACHED)
+            for watch, key in ((first, KEYS[0]), (second, KEYS[1])):
+                self.assertEqual([prev and prev[1] for _, _, prev in events_of(watch, 2)], [value_of(key), b"new"])
+        self.assertTrue(member.log.wait_for("finished scheduled compaction", 20))
+
+    def test_a_client_that_does_not_read_does_not_hold_a_compaction_back(self):
+        member = self.member
+        with Watch(member.client_url, create(b"k", b"l", prev=True), window=1 << 16) as watch:
+            self.assertTrue(watch.next().created)
+            self.disk.set_reads(faulty_disk.BLOCKED)
+            for key in KEYS[:12]:
+                self.assertTrue(put(member, key, b"n" * 300_000))
+            self.disk.set_reads(faulty_disk.CACHED)
+            call(member, "kv/compaction", revision=revision_of(member))
+            self.assertTrue(member.log.wait_for("finished scheduled compaction", 20))
+        self.assertEqual(get(member, KEYS[0]), [b"n" * 300_000])
+
+    def test_a_blocked_hash_does_not_hold_up_a_compaction(self):
+        member = self.member
+        self.disk.set_reads(faulty_disk.BLOCKED)
+        hashed = self.start_blocked_hash()
+        for value in (b"1", b"2"):
+            self.assertTrue(put(member, b"other", value))
+        call(member, "kv/compaction", revision=revision_of(member), physical=True)
+        self.assertFalse(hashed.done())
+        self.disk.set_reads(faulty_disk.CACHED)
+        self.assertIn("hash", hashed.result())
+        self.assertEqual(contents(member), {b"other": b"2"} | {key: value_of(key) for key in KEYS})
+
+    def test_an_election_waits_for_its_value_alone(self):
+        member = self.member
+        self.disk.set_reads(faulty_disk.BLOCKED)
+        asked = self.start_blocked(call, "election/leader", name=text(ELECTION))
+        observed = self.start_blocked(first_observed, ELECTION)
+        self.assertTrue(put(member, b"other", b"new"))
+        self.assertFalse(asked.done() or observed.done())
+        self.disk.set_reads(faulty_disk.CACHED)
+        self.assertEqual(values([asked.result()["kv"], observed.result()["kv"]]), [value_of(KEYS[0])] * 2)
+
+    def test_a_long_revision_waits_for_its_previous_values_alone(self):
+        member = self.member
+        large = {b"large%d" % i: b"%d" % i * 900_000 for i in range(10)}  # too many bytes for a single chunk
+        for key, value in large.items():
+            self.assertTrue(put(member, key, value))
+        member.stop()
+        member.start()
+        with Watch(member.client_url, create(b"large", b"largf", prev=True)) as watch:
+            self.assertTrue(watch.next().created)
+            self.disk.set_reads(faulty_disk.BLOCKED)
+            call(member, "kv/deleterange", key=text(b"large"), range_end=text(b"largf"))
+            wait_until("the events are measured", lambda: metric(member, "etcd_debugging_mvcc_events_total") == len(large))
+            self.assertTrue(put(member, b"other", b"new"))
+            call(member, "kv/compaction", revision=revision_of(member), physical=True)
+            self.disk.set_reads(faulty_disk.CACHED)
+            self.assertTrue({prev[0]: prev[1] for _, _, prev in events_of(watch, len(large))} == large)
+
     def test_reads_are_served_while_an_entry_waits_for_the_disk(self):
         self.assertTrue(put(self.member, b"flag", b"before"))
         self.disk.set_reads(faulty_disk.BLOCKED)
@@ -138,7 +232,7 @@ class ColdReads(ColdMemberCase):
         self.disk.set_reads(faulty_disk.CACHED)
         self.assertEqual(streamed.result(), [value_of(key) for key in KEYS])
 
-    def test_a_stop_during_blocked_reads_loses_nothing(self):
+    def test_a_stop_waits_for_reads_that_end_soon(self):
         member = self.member
         self.disk.set_reads(faulty_disk.BLOCKED)
         self.start_blocked(get, KEYS[0])
@@ -153,6 +247,20 @@ class ColdReads(ColdMemberCase):
         self.assertIn(member.wait(), (0, -signal.SIGTERM))
         member.start()
         self.assertEqual(contents(member), {key: b"new" if key in KEYS[2:4] else value_of(key) for key in KEYS})
+
+    def test_a_stop_ends_although_reads_stay_blocked(self):
+        member = self.member
+        self.disk.set_reads(faulty_disk.BLOCKED)
+        self.start_blocked_hash()
+        self.start_blocked(get, KEYS[0])
+        self.assertTrue(put(member, KEYS[1], b"new"))
+        member.process.send_signal(signal.SIGTERM)
+        self.assertEqual(member.process.wait(40), -signal.SIGTERM)
+        self.assertTrue(member.log.wait_for("a thread is blocked on the disk", 10))
+        self.assertNotIn("timed out waiting for the final store commit", member.log.text())
+        self.disk.set_reads(faulty_disk.CACHED)
+        member.start()
+        self.assertEqual(contents(member), {key: b"new" if key == KEYS[1] else value_of(key) for key in KEYS})
 
     def check_slow_reads_use_the_pool(self, mode):
         self.disk.set_reads(mode)
@@ -173,10 +281,8 @@ class ColdFollower(ColdMemberCase):
         cluster = self.enterContext(Cluster("--snapshot-count=5", "--snapshot-catchup-entries=1"))
         self.make_cold(cluster.followers()[0])
         follower = self.member
-        # Half a second after its start a member hashes its store, on the thread that also saves a received snapshot.
-        time.sleep(1)
-        self.assertTrue(follower.hash())
         self.disk.set_reads(faulty_disk.BLOCKED)
+        hashed = self.start_blocked_hash()
         got = self.start_blocked(get, KEYS[0])
         listed = self.start_blocked(get, KEYS[10], range_end=text(b"l"))
         compared = self.start_blocked(call, "kv/txn", compare=has_value(KEYS[1]))
@@ -192,12 +298,14 @@ class ColdFollower(ColdMemberCase):
         self.restart(cluster, others)  # Each now has only the entries after its snapshot.
         follower.resume()
         self.assertTrue(follower.log.wait_for("receiving database snapshot", 20), follower.log.text())
-        follower.log.wait_for("applying snapshot", 2)  # It does not get that far if that thread is blocked too.
+        self.assertTrue(follower.log.wait_for("applying snapshot", 20))
         self.disk.set_reads(faulty_disk.CACHED)  # The installation reads the old values too.
         self.assertTrue(follower.log.wait_for("applied snapshot", 20))
 
         self.assertEqual(got.result(), [value_of(KEYS[0])])
         self.assertEqual(listed.result(), [value_of(key) for key in KEYS[10:]])
+        if hashed.exception() is not None:
+            self.assertIn("leader changed", str(hashed.exception()))
         # A read that is still on a fiber when the store is replaced fails.
         if compared.exception() is None:
             self.assertTrue(compared.result()["succeeded"])
