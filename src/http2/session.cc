@@ -577,6 +577,10 @@ void Session::widen_window(StreamId id, uint32_t bytes) {
   (void)nghttp2_session_set_local_window_size(impl_->session, NGHTTP2_FLAG_NONE, id, size + static_cast<int32_t>(bytes));
 }
 
+void Session::set_connection_window(uint32_t bytes) {
+  (void)nghttp2_session_set_local_window_size(impl_->session, NGHTTP2_FLAG_NONE, 0, static_cast<int32_t>(bytes));
+}
+
 void Session::reset(StreamId id, ErrorCode error) {
   (void)nghttp2_submit_rst_stream(impl_->session, NGHTTP2_FLAG_NONE, id, static_cast<uint32_t>(error));
 }

@@ -148,6 +148,8 @@ class Session {
   void set_stream_windows(uint32_t bytes);
   // Enlarges the receive window of one stream.
   void widen_window(StreamId id, uint32_t bytes);
+  // Sets the receive window of the connection.
+  void set_connection_window(uint32_t bytes);
   void reset(StreamId id, ErrorCode error);
 
   void ping(std::string_view eight_bytes);

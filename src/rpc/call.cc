@@ -249,6 +249,7 @@ void Call::dispatch() {
   }
   if (method_->stream) {
     phase_ = Phase::kStreaming;
+    connection_->backlog().add_urgent_stream(id_);
     home_active_ = true;
     tell_home(CallMessage::Kind::kStream);
   } else {
@@ -549,9 +550,15 @@ void Call::queue_chunk(std::string own, std::shared_ptr<const std::string> share
   source_left_ -= piece.size();
   has_shared_bytes_ |= piece.size() > requested_bytes_;
   set_ahead(0, promised_bytes_ + std::min(piece.size(), requested_bytes_));
+  send_window_changed();
   if (unbegun_) queue(*std::exchange(unbegun_, std::nullopt));
   queue(std::move(piece));
   if (source_left_ == 0 && (has_source_ || !close_why_.ok())) end_with(close_why_);
+}
+
+// What the window no longer covers waits for this stream alone, and must not take the room of the connection's other streams.
+void Call::send_window_changed() {
+  if (promised_bytes_ > 0) set_ahead(requested_bytes_, std::min(promised_bytes_, connection_->session().send_window(id_)));
 }
 
 void Call::set_ahead(size_t requested, size_t promised) {
@@ -707,6 +714,7 @@ void Call::stop(const Status& why) {
 //   2. who may still send more (a stream's handler, a source) is told kDead, and answers kReleased.
 void Call::stream_closed(const Status& why) {
   if (http_ != nullptr) http_->stream_closed();
+  if (method_ != nullptr && method_->stream) connection_->backlog().remove_urgent_stream(id_);
   give_back_reservation();
   count_incomplete(0);
   note_answered();

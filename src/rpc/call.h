@@ -58,6 +58,8 @@ class Call final : public detail::UnaryState, public http2::Body {
   void grant();
   // The connection's first_window_bytes() has shrunk.
   void window_narrowed();
+  // The client may have lowered the stream's send window.
+  void send_window_changed();
   // The connection has room for `bytes_max` more of a message that is made as it is sent.
   void request_chunk(size_t bytes_max);
   http2::StreamId id() const { return id_; }

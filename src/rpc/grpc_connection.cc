@@ -59,12 +59,14 @@ GrpcConnection::GrpcConnection(std::shared_ptr<NetLoop> loop, std::shared_ptr<Se
       unblocked_(loop_->io()),
       my_turn_(loop_->io()),
       timer_([](void* self) { static_cast<GrpcConnection*>(self)->fire_timer(); }, this),
-      pause_timer_([](void* self) { static_cast<GrpcConnection*>(self)->unblocked_.notify(); }, this) {}
+      pause_timer_([](void* self) { static_cast<GrpcConnection*>(self)->unblocked_.notify(); }, this),
+      backlog_timer_([](void* self) { static_cast<GrpcConnection*>(self)->fire_backlog_timer(); }, this) {}
 
 GrpcConnection::~GrpcConnection() {
   VERIFY(calls_.empty());
   loop_->timers().disarm(timer_);
   loop_->timers().disarm(pause_timer_);
+  loop_->timers().disarm(backlog_timer_);
   PeerInfo::release(peer_);
 }
 
@@ -82,7 +84,11 @@ asio::awaitable<void> GrpcConnection::run(std::string first) {
       co_await unblocked_.wait();
       continue;
     }
-    if (should_pause()) co_await pause();
+    if (is_backlog_full()) {
+      co_await pause();
+      continue;
+    }
+    if (should_pause() && !backlog_.has_urgent_streams()) co_await pause();
     if (closed_) break;
     const Status waited = co_await stream_->readable();
     if (!waited.ok() || closed_) break;
@@ -123,6 +129,18 @@ bool GrpcConnection::feed(std::string_view bytes) {
   loop_->counters.bytes_received.fetch_add(bytes.size(), std::memory_order_relaxed);
   last_read_ = loop_->clock().now();
   ping_unanswered_ = false;
+  if (backlog_.empty() && !(backlog_.has_urgent_streams() && should_pause())) {
+    backlog_.pass(bytes);
+    return feed_session(bytes);
+  }
+  // The session returns credit only for what it has seen, and urgent streams need some too.
+  constexpr uint32_t kWindowWithBacklogBytes = 1u << 30;
+  if (backlog_.empty()) session_.set_connection_window(kWindowWithBacklogBytes);
+  backlog_.add(bytes);
+  return serve_backlog(0);
+}
+
+bool GrpcConnection::feed_session(std::string_view bytes) {
   in_turn_ = true;
   const Status fed = session_.feed(bytes, last_read_);
   if (fed.ok() && should_narrow_windows()) narrow_windows();
@@ -252,6 +270,8 @@ void GrpcConnection::abort() {
 // The session still knows the calls, which are others' after this: nothing may come out of it any more.
 void GrpcConnection::close_all(const Status& why) {
   over_ = true;
+  loop_->timers().disarm(backlog_timer_);
+  peer_->account->release_request(backlog_held_bytes_);
   while (!calls_.empty()) {
     Call* call = calls_.back();
     calls_.pop_back();
@@ -291,6 +311,9 @@ void GrpcConnection::on_stream_close(void* stream, ErrorCode) {
 }
 
 void GrpcConnection::on_settings(uint32_t) {
+  if (ahead_bytes_ > 0) {
+    for (Call* call : calls_) call->send_window_changed();
+  }
   if (stage_ != Stage::kOpening) return;
   stage_ = Stage::kOpen;
   loop_->timers().arm(timer_, loop_->clock().now() + options_->keepalive_interval);
@@ -346,7 +369,8 @@ void GrpcConnection::narrow_windows() {
   for (Call* call : calls_) call->window_narrowed();
 }
 
-// The last resort, for requests that are too small for a window to hold them back, since it also delays keep-alives.
+// The last resort, for requests that are too small for a window to hold them back. A connection with streaming calls, such as
+// keep-alives, is still read, and its new requests wait in the backlog.
 // Only complete requests count: they are answered without further input, so the pause ends. A client with unread responses is
 // not paused, because they may need its window updates.
 bool GrpcConnection::should_pause() const {
@@ -363,6 +387,41 @@ asio::awaitable<void> GrpcConnection::pause() {
 void GrpcConnection::remove_unanswered(size_t bytes) {
   unanswered_bytes_ -= bytes;
   if (pause_timer_.armed() && !should_pause()) unblocked_.notify();
+  if (!backlog_.empty()) schedule_backlog();
+}
+
+// A full backlog stops the reading before any request has to be refused.
+bool GrpcConnection::is_backlog_full() const {
+  if (backlog_.size() < kLightConnectionBytes) return false;
+  const MemoryBudget& budget = *core_->budget;
+  return backlog_.size() > budget.request_bytes_max() / 2 || budget.request_bytes() > budget.request_bytes_max() / 4 * 3;
+}
+
+// Gives the session the oldest `bytes_min` bytes, and the urgent frames. False: the connection is broken.
+bool GrpcConnection::serve_backlog(size_t bytes_min) {
+  const bool is_intact = feed_session(backlog_.take(bytes_min)) && feed_session(backlog_.take_urgent());
+  (void)peer_->account->hold_request(backlog_.size(), backlog_held_bytes_);
+  if (is_intact && !backlog_.empty()) schedule_backlog();
+  return is_intact;
+}
+
+void GrpcConnection::schedule_backlog() {
+  constexpr base::Duration kYieldTime = std::chrono::microseconds(200);  // for the loop's other connections
+  if (over_ || is_backlog_due_) return;
+  is_backlog_due_ = !should_pause();
+  if (!is_backlog_due_ && backlog_timer_.armed()) return;
+  loop_->timers().arm(backlog_timer_, loop_->clock().now() + (is_backlog_due_ ? kYieldTime : base::Duration(kReadPauseMax)));
+}
+
+// Even a paused connection advances a little, because the calls that it waits for may need a frame from the backlog.
+void GrpcConnection::fire_backlog_timer() {
+  constexpr size_t kPausedStepBytes = 1024, kStepBytes = 16 * 1024;
+  is_backlog_due_ = false;
+  if (closed_) return;
+  const bool is_intact = serve_backlog(should_pause() ? kPausedStepBytes : kStepBytes);
+  flush();
+  if (!is_intact) return abort();
+  if (pause_timer_.armed() && !is_backlog_full()) unblocked_.notify();
 }
 
 // --- time and the end -----------------------------------------------------------------------------------------------------

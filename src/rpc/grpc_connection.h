@@ -7,6 +7,7 @@
 #include <string>
 #include <vector>
 
+#include "http2/frame_backlog.h"
 #include "http2/session.h"
 #include "net/timer_queue.h"
 #include "net/wake.h"
@@ -44,6 +45,7 @@ class GrpcConnection final : public Connection, private http2::Events {
 
   // --- for Call
   http2::Session& session() { return session_; }
+  http2::FrameBacklog& backlog() { return backlog_; }
   ServerCore& core() { return *core_; }
   // As Registry::find; most calls of a connection are of the method of the one before.
   const Method* find_method(std::string_view path) {
@@ -91,9 +93,14 @@ class GrpcConnection final : public Connection, private http2::Events {
   void narrow_windows();
   bool should_pause() const;
   asio::awaitable<void> pause();
+  bool is_backlog_full() const;
+  bool serve_backlog(size_t bytes_min);
+  void schedule_backlog();
+  void fire_backlog_timer();
   void request_chunks();
   bool read_some();
   bool feed(std::string_view bytes);
+  bool feed_session(std::string_view bytes);
   bool send(std::string_view bytes, const http2::SharedParts& shared);
   asio::awaitable<void> send_rest();
   void begin_linger();
@@ -117,6 +124,9 @@ class GrpcConnection final : public Connection, private http2::Events {
   size_t unanswered_bytes_ = 0;
   std::list<Call*> chunk_turns_;
   size_t ahead_bytes_ = 0;
+  http2::FrameBacklog backlog_;
+  size_t backlog_held_bytes_ = 0;  // counted in the account
+  bool is_backlog_due_ = false;    // backlog_timer_ is set to the shorter of its delays
 
   bool reading_ = false;  // go_on() has not seen the end
   bool in_turn_ = false;  // feed or drain is running: no second one inside
@@ -130,6 +140,7 @@ class GrpcConnection final : public Connection, private http2::Events {
   net::Wake unblocked_, my_turn_;
   net::Timer timer_;  // first bytes, then keepalive, then drain, then linger
   net::Timer pause_timer_;  // armed while reading is paused
+  net::Timer backlog_timer_;
 
   enum class Stage { kOpening, kOpen, kDraining, kDrained, kLingering };
   Stage stage_ = Stage::kOpening;

@@ -153,6 +153,35 @@ class Isolation(unittest.TestCase):
             self.assertLess(revision_of(other.finish()[0]), before + 10)
             self.assertEqual(flood.finish().count(b""), 0)
 
+    def test_keep_alives_overtake_a_flood_of_tiny_requests_on_their_own_connection(self):
+        flags = f"--net-threads={self.NET_THREADS}", "--election-timeout=50000", f"--memory-budget-bytes={64 * MB}"
+        count, renewal = 18_000, frame(DATA, 0, 1, grpc(field(1, 7)))
+        with harness.Cluster(*flags, size=2) as cluster:
+            leader, follower = cluster.leader(), cluster.followers()[0]
+            with Connection(leader.client_url, window=2 ** 30, seconds=120) as client:
+                leader.get("/v3/lease/grant", "POST", json.dumps({"ID": 7, "TTL": 600}))
+                client.send(frame(HEADERS, END_HEADERS, 1, call_headers("/etcdserverpb.Lease/LeaseKeepAlive")))
+                headers, request = call_headers(PUT), grpc(put(b"k" * 60))
+                follower.pause()
+                try:
+                    client.send(*(frame(HEADERS, END_HEADERS, stream, headers) + frame(DATA, END_STREAM, stream, request)
+                                  for stream in range(3, 2 * count + 3, 2)), renewal)
+                    credit = 65535
+                    while (got := client.read_frame())[0] != DATA:
+                        credit += int.from_bytes(got[3], "big") if (got[0], got[2]) == (WINDOW_UPDATE, 0) else 0
+                        self.assertIn(got[2], (0, 1), "a put was refused")
+                    self.assertEqual(dict(fields(got[3][5:]))[3], 600)
+                    self.assertLess(queued(leader, "write") + running(leader, "write"), count * 3 // 4)
+                    self.assertGreater(credit, 4 * count * len(request), "a real client could not have sent the renewal")
+                finally:
+                    follower.resume()
+                answered = ended = 0
+                while ended < count:
+                    kind, flags, _, payload = client.read_frame()
+                    answered += kind == DATA and len(payload) > 0
+                    ended += kind == HEADERS and flags & END_STREAM
+                self.assertEqual(answered, count)
+
     def test_more_connections_give_a_user_no_larger_share(self):
         flags = f"--net-threads={self.NET_THREADS}", "--election-timeout=50000", "--bcrypt-cost=4"
         with harness.Cluster(*flags) as cluster, contextlib.ExitStack() as connections:
