@@ -32,15 +32,13 @@ constexpr size_t kUnstreamedResponseBytesMax = 1u << 20;
 struct ResponseOrigin {
   int64_t revision;
   bool is_write;
-
-  // The error for a response that cannot be completed. Clients and proxies repeat requests that fail with kUnavailable,
-  // kCancelled or kDeadlineExceeded, so an applied write gets none of these.
-  Status failure(Status cause) const {
-    if (!is_write) return cause;
-    return Status(Code::kUnknown, "etcdserver: the request was applied at revision " + std::to_string(revision) +
-                                      ", but its response could not be completed: " + std::string(cause.text()));
-  }
 };
+
+// The error of an applied write whose response could not begin. Its code is none that clients or proxies retry.
+Status unanswered_write(int64_t revision, const Status& cause) {
+  return Status(Code::kUnknown, "etcdserver: the request was applied at revision " + std::to_string(revision) +
+                                    ", but its response could not be completed: " + std::string(cause.text()));
+}
 
 // A unary response. REQUIRES: the producer's reader is measured.
 class RangeSource final : public rpc::ChunkSource {
@@ -48,23 +46,19 @@ class RangeSource final : public rpc::ChunkSource {
   RangeSource(std::shared_ptr<ResponseProducer> producer, const wire::ResponseHeader& header, bool is_write, int64_t count,
               std::string outline)
       : producer_(std::move(producer)),
-        origin_{header.revision, is_write},
         size_(producer_->begin(with_header(header, {}))),
         count_(count),
-        outline_(std::move(outline)) {}
+        outline_(std::move(outline)) {
+    set_safe_to_retry(!is_write);
+  }
 
   uint64_t size() const override { return size_; }
   int64_t count() const override { return count_; }
   std::string_view outline() const override { return outline_; }
-  void next(size_t max, Done done) override {
-    producer_->next(max, [origin = origin_, done = std::move(done)](Result<std::string> chunk) {
-      done(chunk.ok() ? std::move(chunk) : Result<std::string>(origin.failure(chunk.status())));
-    });
-  }
+  void next(size_t max, Done done) override { producer_->next(max, std::move(done)); }
 
  private:
   const std::shared_ptr<ResponseProducer> producer_;
-  const ResponseOrigin origin_;
   const uint64_t size_;
   const int64_t count_;
   const std::string outline_;
@@ -245,7 +239,7 @@ class DeferredAnswer : public std::enable_shared_from_this<DeferredAnswer> {
   void finish(const Status& status) {
     if (account_ != nullptr) account_->hold_response(0, held_bytes_);
     if (measured_) measured_(status, std::string_view(response_).substr(head_bytes_));
-    if (!status.ok()) return call_.finish(origin_.failure(status));
+    if (!status.ok()) return call_.finish(origin_.is_write ? unanswered_write(origin_.revision, status) : status);
     if (!response_.empty()) return call_.finish(std::move(response_));
     call_.finish(
         std::make_unique<RangeSource>(producer_, node_.header(origin_.revision), origin_.is_write, 0, std::move(outline_)));

@@ -24,6 +24,11 @@ Status too_large_to_send(uint64_t size) {
                 "grpc: trying to send message larger than max (" + std::to_string(size) + " vs. 4294967295)");
 }
 
+Status incomplete_response(const Status& cause) {
+  return Status(Code::kUnknown,
+                "the request may have been applied, but its response could not be completed: " + std::string(cause.text()));
+}
+
 }  // namespace
 
 namespace detail {
@@ -133,7 +138,7 @@ void Call::chunk_done(Result<std::string> chunk) {
     out.bytes = std::move(*chunk);
   } else {
     out.kind = Kind::kChunkError;
-    out.status = chunk.status();
+    out.status = source_->is_safe_to_retry() ? chunk.status() : incomplete_response(chunk.status());
   }
   loop_->to_owner(std::move(out));
 }

@@ -47,7 +47,7 @@ struct CallMessage {
     kFailure,     // status: instead of an answer; the home half is done
     kSource,      // number: size of an answer that follows in chunks
     kChunk,       // bytes
-    kChunkError,  // status
+    kChunkError,  // status: kUnavailable only if the source is safe to retry
     kSend,        // bytes, shared: one message of a stream; number: its size if more of it follows as kPart, else 0
     kPart,        // shared
     kConsumed,    // number: window credit to give back; one message was read

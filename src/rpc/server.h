@@ -33,13 +33,20 @@ class ChunkSource {
   // Bytes of the whole message.
   virtual uint64_t size() const = 0;
   // Hands over the next 1..max bytes (at most `max`), at once or later, on the home loop. Never called while one is under
-  // way, nor after size() bytes. An error ends the stream with that status in the trailers. kUnavailable tells the client
-  // that the call is safe to repeat.
+  // way, nor after size() bytes. An error ends the call; see is_safe_to_retry().
   virtual void next(size_t max, Done done) = 0;
   // How many things the message tells of, for logs.
   virtual int64_t count() const { return 0; }
   // The message without its key-value pairs, for the audit log; may be empty.
   virtual std::string_view outline() const { return {}; }
+
+  // Whether the call has changed nothing, so that its client may repeat it if next() fails. Otherwise the client gets kUnknown
+  // for any such error, because clients and proxies repeat calls that end with some other codes.
+  bool is_safe_to_retry() const { return is_safe_to_retry_; }
+  void set_safe_to_retry(bool is_safe) { is_safe_to_retry_ = is_safe; }
+
+ private:
+  bool is_safe_to_retry_ = false;
 };
 
 // The end of a stream's message, made while the client takes what is before it. Parts may be shared with other streams.

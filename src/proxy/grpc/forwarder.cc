@@ -36,22 +36,6 @@ std::string coalescing_key(const rpc::CallContext& context, const std::string& r
   return out;
 }
 
-// The response to a call that may have written. If it breaks off, the client must not repeat the call.
-class WriteResponse final : public rpc::ChunkSource {
- public:
-  explicit WriteResponse(std::unique_ptr<rpc::ChunkSource> source) : source_(std::move(source)) {}
-  uint64_t size() const override { return source_->size(); }
-  void next(size_t max, Done done) override {
-    source_->next(max, [done = std::move(done)](Result<std::string> chunk) {
-      if (chunk.ok()) return done(std::move(chunk));
-      done(Status(Code::kUnknown, "the member's response is incomplete: " + std::string(chunk.status().text())));
-    });
-  }
-
- private:
-  const std::unique_ptr<rpc::ChunkSource> source_;
-};
-
 bool is_read(std::string_view method, std::string_view request) {
   wire::TxnRequest txn;
   if (method != kTxn || !wire::parse(request, txn)) return method == kRange;
@@ -82,9 +66,7 @@ void Forwarder::start(std::shared_ptr<rpc::UnaryCall> call, std::string request)
   };
   options.on_long_response = [this, call, method](std::unique_ptr<rpc::ChunkSource> source) {
     forget_written(method, call->request());
-    if (may_relay(method) && !is_read(method, call->request())) {
-      source = std::make_unique<WriteResponse>(std::move(source));
-    }
+    source->set_safe_to_retry(is_read(method, call->request()));
     if (may_relay(method)) return call->finish(std::move(source));
     collect(std::move(source), [this, call, method](Result<std::string> answer) { finish(*call, method, std::move(answer)); });
   };
@@ -213,6 +195,7 @@ void Forwarder::on_long_shared_read(const std::string& question, std::unique_ptr
     return collect(std::move(source), [this, question](const Result<std::string>& answer) { answered(question, answer); });
   }
   shared_reads_.erase(question);
+  source->set_safe_to_retry(true);
   reading->calls.front()->finish(std::move(source));
 }
 
