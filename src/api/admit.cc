@@ -13,6 +13,7 @@
 #include "mvcc/request.h"
 #include "rpc/trace/tracer.h"
 #include "rpc/unnamed_certificate.h"
+#include "rpc/whole_read.h"
 
 namespace api {
 
@@ -276,6 +277,7 @@ void Services::unary(std::string path, Needs needs, UnaryHandler handler, OnLear
     if (form) return serve_or_enqueue(node, *method, *form, audit, std::move(call));
     serve_unary(node, *method, audit, std::move(call));
   };
+  if (rpc::is_whole_read(method->path)) return server_.add_unary(method->path, rpc::with_reserved_response(serve), pace);
   server_.add_unary(method->path, serve, pace, form ? make_preparer(*form, kv_op, node_.config().max_txn_ops) : nullptr);
 }
 

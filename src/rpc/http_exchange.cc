@@ -46,12 +46,21 @@ void HttpExchange::send_waiting() {
   if (waiting_.empty() || queued_ > 0) return;
   WaitingChunk& first = waiting_.front();
   if (std::exchange(first.needs_size, false)) send_chunk_size(first.bytes->size());
-  std::string piece = first.bytes->take(request_.connection->has_response_room() ? kChunkBytesMax : kChunkBytesMin);
+  const size_t piece_bytes_max = request_.connection->has_response_room() ? kChunkBytesMax : kChunkBytesMin;
+  base::Result<std::string> piece = first.bytes->take(piece_bytes_max);
+  if (!piece.ok()) return abort_response();
   if (first.bytes->left() == 0) waiting_.pop_front();
-  waiting_bytes_ -= piece.size();
-  set_queued(piece.size());
-  send_chunk(std::move(piece), /*at_once=*/false);
+  waiting_bytes_ -= piece->size();
+  set_queued(piece->size());
+  send_chunk(std::move(*piece), /*at_once=*/false);
   if (waiting_.empty() && stage_ == Stage::kDone) send_end();
+}
+
+// The handler then sees its client go.
+void HttpExchange::abort_response() {
+  stage_ = Stage::kDone;
+  waiting_.clear();
+  loop_->on_owner([self = shared_from_this()] { self->carrier_->answer_broken(self.get()); });
 }
 
 void HttpExchange::send_head(int status, const Metadata& headers, std::optional<size_t> length) {

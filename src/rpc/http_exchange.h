@@ -209,6 +209,7 @@ class HttpExchange final : public HttpCall, public std::enable_shared_from_this<
   void add_chunk(std::string chunk, bool at_once);
   void add_waiting(std::string_view bytes, bool needs_size);
   void send_waiting();
+  void abort_response();
   void send_head(int status, const Metadata& headers, std::optional<size_t> length);
   void send_chunk_size(uint64_t bytes);
   void send_end();

@@ -13,17 +13,20 @@
 //   caches    what speeds up the next chunk is kept only if a CacheReservation covers it
 //   shared    what can only be built whole, and has no room, is kept once for all its clients (shared_response.h)
 //
-// No response waits for another connection, and none fails for lack of memory. When half of the share is used, responses come
-// in small chunks, so a client that does not read holds about one such chunk.
+// When half of the share is used, responses come in small chunks, so a client that does not read holds about one such chunk.
+// Shared responses come on top of the shares. Only they ever wait for another connection (response_queue.h), or are aborted.
 #pragma once
 
 #include <atomic>
 #include <cstddef>
 #include <cstdint>
+#include <list>
 #include <memory>
 #include <string_view>
 #include <unordered_map>
 #include <utility>
+
+#include "base/clock.h"
 
 namespace rpc {
 
@@ -37,6 +40,16 @@ inline constexpr size_t kChunkBytesMax = size_t{128} << 10, kChunkBytesMin = siz
 size_t default_memory_budget(uint64_t memory_bytes);
 
 class ResponseBlock;
+class ResponseQueue;
+class SharedResponse;
+
+// The shared responses of a budget. Home loop only.
+struct WholeResponses {
+  std::unordered_map<std::string_view, std::weak_ptr<const ResponseBlock>> blocks;  // by content
+  size_t block_bytes = 0, reserved_bytes = 0;
+  std::list<SharedResponse*> responses;  // that hold blocks; the least recently read is first
+  ResponseQueue* queue = nullptr;
+};
 
 // Any thread.
 class MemoryBudget {
@@ -51,6 +64,10 @@ class MemoryBudget {
   size_t watch_bytes_max() const { return limit_bytes_ / 4; }
   // The part of the request share for messages that are larger than a stream's window.
   size_t reserved_bytes_max() const { return limit_bytes_ / 16; }
+  // Shared responses wait while they take the first amount. Those that cannot wait abort others beyond the second.
+  size_t whole_bytes_before_wait() const { return limit_bytes_ / 2; }
+  size_t whole_bytes_max() const { return limit_bytes_ / 4 * 3; }
+  WholeResponses& whole() const { return whole_; }
 
   size_t request_bytes() const { return request_bytes_.load(std::memory_order_relaxed); }
   size_t response_bytes() const {
@@ -65,7 +82,6 @@ class MemoryBudget {
   friend class CacheReservation;
   friend class HeldBytes;
   friend class MemoryAccount;
-  friend class ResponseBlock;
   size_t cached_bytes() const { return cached_bytes_.load(std::memory_order_relaxed); }
 
   const size_t limit_bytes_, response_bytes_max_;
@@ -74,7 +90,7 @@ class MemoryBudget {
   std::atomic<size_t> heavy_connections_{0};               // that hold more than kLightConnectionBytes of requests
   std::atomic<size_t> held_bytes_{0};
   std::atomic<uint64_t> refusals_{0};
-  std::unordered_map<std::string_view, std::weak_ptr<const ResponseBlock>> blocks_;  // by content; home loop only
+  mutable WholeResponses whole_;
 };
 
 // Memory that a response keeps between two chunks.
@@ -146,6 +162,7 @@ class MemoryAccount : public std::enable_shared_from_this<MemoryAccount> {
   size_t request_bytes_ = 0;
   mutable std::atomic<size_t> response_bytes_{0};
   mutable std::atomic<size_t> backlog_bytes_{0};  // of the blocks that its unread SharedResponses added
+  mutable base::Instant read_at_{};               // when the client last took a block of one; home loop only
 };
 
 }  // namespace rpc

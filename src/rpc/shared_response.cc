@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "base/verify.h"
+#include "rpc/response_queue.h"
 
 namespace rpc {
 
@@ -13,15 +14,20 @@ class ResponseBlock {
   ResponseBlock(std::shared_ptr<MemoryBudget> budget, std::string_view content)
       : bytes_(content), budget_(std::move(budget)), held_(budget_) {
     held_.resize(bytes_.size());
+    budget_->whole().block_bytes += bytes_.size();
   }
-  ~ResponseBlock() { budget_->blocks_.erase(bytes_); }
+  ~ResponseBlock() {
+    budget_->whole().blocks.erase(bytes_);
+    budget_->whole().block_bytes -= bytes_.size();
+  }
   ResponseBlock(const ResponseBlock&) = delete;
   ResponseBlock& operator=(const ResponseBlock&) = delete;
 
   static std::shared_ptr<const ResponseBlock> of(const std::shared_ptr<MemoryBudget>& budget, std::string_view content) {
-    if (const auto known = budget->blocks_.find(content); known != budget->blocks_.end()) return known->second.lock();
+    auto& blocks = budget->whole().blocks;
+    if (const auto known = blocks.find(content); known != blocks.end()) return known->second.lock();
     auto block = std::make_shared<const ResponseBlock>(budget, content);
-    budget->blocks_.emplace(block->bytes(), block);
+    blocks.emplace(block->bytes(), block);
     return block;
   }
   std::string_view bytes() const { return bytes_; }
@@ -32,6 +38,13 @@ class ResponseBlock {
   HeldBytes held_;
 };
 
+bool SharedResponse::is_kept(const MemoryBudget& budget, std::string_view bytes) {
+  for (; bytes.size() > kStreamWholeBytesMax; bytes.remove_suffix(kBlockBytes)) {
+    if (!budget.whole().blocks.contains(bytes.substr(bytes.size() - kBlockBytes))) return false;
+  }
+  return true;
+}
+
 SharedResponse::SharedResponse(const MemoryAccount& account, std::string_view bytes)
     : account_(account.shared_from_this()), size_(bytes.size()), left_(bytes.size()) {
   while (!bytes.empty()) {
@@ -41,13 +54,52 @@ SharedResponse::SharedResponse(const MemoryAccount& account, std::string_view by
     bytes.remove_suffix(block_bytes);
   }
   account.backlog_bytes_.fetch_add(backlog_bytes_, std::memory_order_relaxed);
+  enlist();
+  enforce_limit();
 }
 
-SharedResponse::~SharedResponse() {
-  if (account_ != nullptr) account_->backlog_bytes_.fetch_sub(backlog_bytes_, std::memory_order_relaxed);
+SharedResponse::SharedResponse(const MemoryAccount& account, Blocks blocks, uint64_t bytes)
+    : account_(account.shared_from_this()), blocks_(std::move(blocks)), size_(bytes), left_(bytes) {
+  enlist();
 }
 
-std::string SharedResponse::take(size_t max) {
+SharedResponse::~SharedResponse() { delist(); }
+
+base::Instant SharedResponse::now() const { return whole().queue != nullptr ? whole().queue->now() : base::Instant{}; }
+
+base::Instant SharedResponse::active_at() const { return std::max(began_at_, account_->read_at_); }
+
+void SharedResponse::enlist() {
+  if (!blocks_.empty()) place_ = whole().responses.insert(whole().responses.end(), this);
+}
+
+void SharedResponse::delist() {
+  if (place_) whole().responses.erase(*place_);
+  place_.reset();
+  account_->backlog_bytes_.fetch_sub(std::exchange(backlog_bytes_, 0), std::memory_order_relaxed);
+}
+
+void SharedResponse::abort() {
+  blocks_.clear();
+  delist();
+}
+
+// The largest response does not count, so that it may have any size.
+void SharedResponse::enforce_limit() {
+  const std::list<SharedResponse*>& responses = whole().responses;
+  const size_t bytes_max = account_->budget().whole_bytes_max();
+  while (whole().block_bytes > bytes_max && responses.front() != this) {
+    const uint64_t largest = (*std::ranges::max_element(responses, {}, &SharedResponse::left))->left();
+    if (whole().block_bytes <= bytes_max + largest) break;
+    responses.front()->abort();
+  }
+}
+
+base::Result<std::string> SharedResponse::take(size_t max) {
+  if (blocks_.empty() && left_ > 0) {
+    return base::Status(base::Code::kUnavailable, "the response was aborted, because it was not read and memory is short");
+  }
+  const size_t blocks_before = blocks_.size();
   std::string chunk;
   chunk.reserve(std::min<uint64_t>(max, left_));
   while (chunk.size() < max && !blocks_.empty()) {
@@ -59,12 +111,22 @@ std::string SharedResponse::take(size_t max) {
     offset_ = 0;
   }
   left_ -= chunk.size();
+  if (blocks_.size() < blocks_before) {
+    account_->read_at_ = now();
+    blocks_.empty() ? delist() : whole().responses.splice(whole().responses.end(), whole().responses, *place_);
+  }
   return chunk;
 }
 
-std::unique_ptr<PartSource> SharedResponse::copy() const {
+void SharedResponse::next(size_t max, PartSource::Done done) {
+  base::Result<std::string> chunk = take(max);
+  if (!chunk.ok()) return done(chunk.status());
+  done(std::make_shared<const std::string>(std::move(*chunk)));
+}
+
+std::unique_ptr<PartSource> SharedResponse::copy_for(const MemoryAccount& account) const {
   VERIFY(left_ == size_);
-  return std::unique_ptr<PartSource>(new SharedResponse(blocks_, size_));
+  return std::unique_ptr<PartSource>(new SharedResponse(account, blocks_, size_));
 }
 
 }  // namespace rpc

@@ -5,12 +5,15 @@
 //   [header 1 ..][ block ][ block ][ block ]
 //     [header 2 ]    "        "        "
 //
-// Owner: the home loop.
+// Invariant: the blocks take at most MemoryBudget::whole_bytes_max() and one response. A new response aborts the least recently
+// read ones to keep that true, so a handler that can wait should do so first (response_queue.h). Owner: the home loop.
 #pragma once
 
 #include <cstddef>
 #include <cstdint>
+#include <list>
 #include <memory>
+#include <optional>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -32,6 +35,8 @@ class SharedResponse final : public ChunkSource, public PartSource {
   static bool is_needed(const MemoryAccount* account, size_t bytes) {
     return bytes > kUnsharedBytesMax && account != nullptr && !account->has_response_room();
   }
+  // Whether other responses hold all of these bytes but the first few blocks.
+  static bool is_kept(const MemoryBudget& budget, std::string_view bytes);
 
   // The blocks that no other response has count as the backlog of `account`. REQUIRES: a std::shared_ptr owns `account`.
   SharedResponse(const MemoryAccount& account, std::string_view bytes);
@@ -41,24 +46,36 @@ class SharedResponse final : public ChunkSource, public PartSource {
 
   uint64_t size() const override { return size_; }
   uint64_t left() const { return left_; }
-  // The next `max` bytes, or all that are left.
-  std::string take(size_t max);
+  // The next `max` bytes, or all that are left. kUnavailable after abort().
+  base::Result<std::string> take(size_t max);
+  // Releases the blocks.
+  void abort();
+  // When this response began, or its connection last took a block of any response.
+  base::Instant active_at() const;
 
   void next(size_t max, ChunkSource::Done done) override { done(take(max)); }
-  void next(size_t max, PartSource::Done done) override { done(std::make_shared<const std::string>(take(max))); }
-  // The copy is in no connection's backlog.
-  std::unique_ptr<PartSource> copy() const override;
+  void next(size_t max, PartSource::Done done) override;
+  // A copy is in no connection's backlog. REQUIRES: nothing has been taken.
+  std::unique_ptr<PartSource> copy_for(const MemoryAccount& account) const;
+  std::unique_ptr<PartSource> copy() const override { return copy_for(*account_); }
 
  private:
   using Blocks = std::vector<std::shared_ptr<const ResponseBlock>>;
-  SharedResponse(Blocks blocks, uint64_t bytes) : blocks_(std::move(blocks)), size_(bytes), left_(bytes) {}
+  SharedResponse(const MemoryAccount& account, Blocks blocks, uint64_t bytes);
+  WholeResponses& whole() const { return account_->budget().whole(); }
+  base::Instant now() const;
+  void enlist();
+  void delist();
+  void enforce_limit();
 
-  const std::shared_ptr<const MemoryAccount> account_;  // null in a copy
+  const std::shared_ptr<const MemoryAccount> account_;
+  const base::Instant began_at_ = now();
   size_t backlog_bytes_ = 0;
   Blocks blocks_;      // the next to be read is at the back
   size_t offset_ = 0;  // in that block
   const uint64_t size_;
   uint64_t left_;
+  std::optional<std::list<SharedResponse*>::iterator> place_;  // in WholeResponses::responses
 };
 
 }  // namespace rpc

@@ -13,6 +13,7 @@
 #include "member/node.h"
 #include "member/replication/reconfiguration.h"
 #include "net/url.h"
+#include "rpc/response_queue.h"
 #include "web/rest/rest_request.h"
 
 namespace web {
@@ -361,10 +362,18 @@ void V2Keys::run(V2Call v2_call, bool writes, member::Admission::Slot slot) {
   });
 }
 
-void V2Keys::read(const V2Call& v2_call) {
+void V2Keys::read(const V2Call& v2_call, bool has_waited) {
   if (node_.access().enabled()) return answer(v2_call, unauthorized());  // enabled since the request arrived
   const int64_t now_ns = node_.environment().loop.clock().unix_ns();
   V2Response found = store_.get(v2_call.request.path(), v2_call.request.recursive(), now_ns);
+  const rpc::MemoryAccount* account = v2_call.call->request().connection.get();
+  if (!has_waited && !rpc::ResponseQueue::has_room_for(account, found.body)) {
+    V2Call waiting = v2_call;
+    waiting.slot.reset();
+    const auto repeat = [this, waiting](const rpc::ResponseQueue::Reservation&) { read(waiting, /*has_waited=*/true); };
+    const auto is_wanted = [call = v2_call.call] { return !call->closed(); };
+    return rpc::ResponseQueue::wait(*account, found.body.size(), is_wanted, lifetime_.guard(repeat));
+  }
   stats_.count_read(found.status < 300);
   answer(v2_call, std::move(found));
 }

@@ -64,7 +64,8 @@ class V2Keys {
   // Passes a read or write through admission control, then runs it.
   void admit(V2Call v2_call, bool writes);
   void run(V2Call v2_call, bool writes, member::Admission::Slot slot);
-  void read(const V2Call& v2_call);
+  // `has_waited`: for room for the response.
+  void read(const V2Call& v2_call, bool has_waited = false);
   void wait(const V2Call& v2_call);
   void propose(V2Call v2_call);
   void answer(const V2Call& v2_call, cluster::V2Response answer) const;

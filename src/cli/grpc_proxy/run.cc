@@ -9,6 +9,7 @@
 #include "cli/stop_signal.h"
 #include "client/client_tls.h"
 #include "client/srv_endpoints.h"
+#include "net/asio_loop.h"
 #include "net/listener.h"
 #include "net/spawn.h"
 #include "net/sys.h"
@@ -18,6 +19,7 @@
 #include "peer/fetch.h"
 #include "proxy/grpc/proxy.h"
 #include "rpc/memory_budget.h"
+#include "rpc/response_queue.h"
 #include "rpc/server.h"
 #include "web/debug/profiles.h"
 #include "web/http_access.h"
@@ -60,6 +62,11 @@ class Process {
   peer::DialOptions dial_options_;       // for metrics_url_
   std::unique_ptr<proxy::grpc::Proxy> proxy_;
   std::unique_ptr<rpc::Server> server_;
+  // The proxy relays long responses, so it needs little room for whole ones.
+  const std::shared_ptr<rpc::MemoryBudget> budget_ =
+      std::make_shared<rpc::MemoryBudget>(rpc::default_memory_budget(base::usable_memory_bytes()), rpc::kMemoryBudgetMin / 4);
+  net::AsioLoop tasks_{loop_, clock_};
+  rpc::ResponseQueue response_queue_{tasks_, budget_};
   int stop_signal_ = 0;
 };
 
@@ -216,6 +223,7 @@ Status Process::open() {
 
   proxy::grpc::Config config;
   if (Status status = configure_members(config); !status.ok()) return status;
+  config.members.budget = budget_;
   config.sync_interval = options_.auto_sync_interval;
   config.advertise_url = options_.advertise_client_url;
   config.resolver_prefix = options_.resolver_prefix;
@@ -227,9 +235,7 @@ Status Process::open() {
   config.member_metrics = [this] { return member_metrics(); };
   proxy_ = std::make_unique<proxy::grpc::Proxy>(loop_, clock_, std::move(config));
   server_ = std::make_unique<rpc::Server>(loop_, std::vector<asio::io_context*>(), clock_, server_options());
-  // The proxy relays long responses, so it needs little room for whole ones.
-  server_->set_memory_budget(
-      std::make_shared<rpc::MemoryBudget>(rpc::default_memory_budget(base::usable_memory_bytes()), rpc::kMemoryBudgetMin / 4));
+  server_->set_memory_budget(budget_);
   proxy_->add_services(*server_);
   server_->set_http_handler([this](std::shared_ptr<rpc::HttpCall> call) { serve_page(std::move(call)); });
   server_->listen(std::move(*listener), server_options());
@@ -242,6 +248,7 @@ Status Process::open() {
 
 asio::awaitable<void> Process::stop_on_signal() {
   stop_signal_ = co_await wait_for_stop_signal();
+  response_queue_.stop();
   proxy_->stop();
   co_await server_->stop(kDrainTimeout);
   co_await proxy_->wait_for_leases(kRevokeTimeout);

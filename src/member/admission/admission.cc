@@ -344,6 +344,7 @@ void Admission::tick() {
 
 void Admission::stop() {
   stopped_ = true;
+  response_queue_.stop();
   for (LaneState& state : lanes_) drop_unservable(state);
 }
 

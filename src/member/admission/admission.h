@@ -24,6 +24,7 @@
 #include "member/admission/fair_queue.h"
 #include "net/lifetime.h"
 #include "rpc/memory_budget.h"
+#include "rpc/response_queue.h"
 #include "rpc/server.h"
 
 namespace member {
@@ -197,6 +198,7 @@ class Admission {
   std::vector<AttachedCall*> writes_;  // the unfinished calls that were attached in the write lane
   absl::flat_hash_map<uint64_t, size_t> deferred_by_flow_;
   std::array<LaneState, kLanes> lanes_;
+  rpc::ResponseQueue response_queue_{loop_, budget_};
   base::Instant swept_at_{};
   bool scheduled_ = false;
   bool polling_ = false;

@@ -41,7 +41,16 @@ bool KeyWatch::full() const {
   return events_.size() >= kQueuedEventsMax || bytes >= kQueuedBytesMax;
 }
 
+bool KeyWatch::accepts(const mvcc::WatchBody& body) {
+  if (is_awaited_ || body->size() <= rpc::kStreamWholeBytesMax) return true;
+  has_declined_ = true;
+  on_events_();
+  return false;
+}
+
 std::optional<KeyWatch::Events> KeyWatch::take() {
+  is_awaited_ = events_.empty();
+  if (is_awaited_ && std::exchange(has_declined_, false) && stream_ != nullptr) watchers_.hub().drained(stream_);
   if (events_.empty()) return std::nullopt;
   const bool was_full = full();
   Events first = std::move(events_.front());

@@ -39,6 +39,8 @@ class KeyWatch final : public mvcc::WatchSink {
   void close();
 
   bool full() const override;
+  // Long events are taken only while the owner waits for some, because it may be writing to a client that does not read.
+  bool accepts(const mvcc::WatchBody& body) override;
   void events(const mvcc::WatchEvents& events) override;
   void progress(int64_t, int64_t) override {}
   void compacted(int64_t watch_id, int64_t compact_revision) override;
@@ -50,6 +52,8 @@ class KeyWatch final : public mvcc::WatchSink {
   const std::function<void()> on_events_;
   mvcc::WatchStream* stream_;  // null: closed
   std::deque<Events> events_;
+  bool is_awaited_ = false;  // the last take() found nothing
+  bool has_declined_ = false;
 };
 
 }  // namespace member

@@ -10,6 +10,7 @@
 #include "mvcc/request.h"
 #include "mvcc/store.h"
 #include "rpc.pb.h"
+#include "rpc/response_queue.h"
 #include "wire/watch.h"
 
 namespace member {
@@ -29,25 +30,57 @@ std::string cancel_reason(const Status& refused) {
   return client::rpc_error_text(shown);
 }
 
+// Whether a long body must wait in the rpc::ResponseQueue.
+bool lacks_room(const Watchers& watchers, const rpc::MemoryAccount* account) {
+  return watchers.queue_limit() < kWatchQueuedBytesMax && !rpc::ResponseQueue::has_room(account);
+}
+
 // Produces the events of a long response as its stream drains, taking turns with other long reads.
 class PagedEvents final : public rpc::PartSource {
  public:
-  PagedEvents(Turns& turns, mvcc::PageReader reader) : turns_(turns), reader_(std::move(reader)) {}
+  // `account` may be null.
+  PagedEvents(Turns& turns, Watchers& watchers, std::shared_ptr<const rpc::MemoryAccount> account, mvcc::PageReader reader)
+      : turns_(turns), watchers_(watchers), account_(std::move(account)), reader_(std::move(reader)) {}
   uint64_t size() const override { return reader_.bytes(); }
-  std::unique_ptr<rpc::PartSource> copy() const override { return std::make_unique<PagedEvents>(turns_, reader_.copy()); }
-  void next(size_t, Done done) override {
-    turns_.add([this, done = std::move(done)] { read_page(done); });
+  std::unique_ptr<rpc::PartSource> copy() const override {
+    return std::make_unique<PagedEvents>(turns_, watchers_, account_, reader_.copy());
+  }
+  void next(size_t max, Done done) override {
+    if (shared_bytes_left_ > 0) return take_shared(max, done);
+    turns_.add([this, max, done = std::move(done)] { read_page(max, done, nullptr); });
   }
 
  private:
-  void read_page(const Done& done) {
+  void read_page(size_t max, const Done& done, const rpc::ResponseQueue::Reservation& room) {
+    constexpr size_t kPageBytesExpected = 1 << 20;
+    const auto again = [this, max, done](const rpc::ResponseQueue::Reservation& granted) {
+      turns_.add([this, max, done, granted] { read_page(max, done, granted); });
+    };
+    if (room == nullptr && lacks_room(watchers_, account_.get())) {
+      return rpc::ResponseQueue::wait(*account_, kPageBytesExpected, [] { return true; }, again);
+    }
     Result<mvcc::WatchBody> page = reader_.next();
-    if (page.ok() && *page == nullptr) return turns_.add([this, done] { read_page(done); });
+    if (!page.ok()) return done(page.status());
+    if (*page == nullptr) return again(room);
+    shared_page_ = watchers_.share(account_.get(), *page);
+    if (shared_page_ != nullptr) {
+      shared_bytes_left_ = shared_page_->size();
+      return take_shared(max, done);
+    }
+    watchers_.queued((*page)->size(), *page);
     done(std::move(page));
+  }
+  void take_shared(size_t max, const Done& done) {
+    shared_bytes_left_ -= std::min(shared_bytes_left_, max);
+    shared_page_->next(max, done);
   }
 
   Turns& turns_;
+  Watchers& watchers_;
+  const std::shared_ptr<const rpc::MemoryAccount> account_;
   mvcc::PageReader reader_;
+  std::unique_ptr<rpc::PartSource> shared_page_;  // the current page, while the watch queues are over their share
+  size_t shared_bytes_left_ = 0;
 };
 
 }  // namespace
@@ -197,6 +230,30 @@ bool WatchSession::may_deliver(int64_t watch_id) {
 
 bool WatchSession::has_missed(int64_t watch_id) const { return std::ranges::find(denied_, watch_id) != denied_.end(); }
 
+bool WatchSession::accepts(const mvcc::WatchBody& body) {
+  if (body->size() <= rpc::kStreamWholeBytesMax) return true;
+  const rpc::MemoryAccount* account = stream_->context().connection;
+  if (std::exchange(room_, nullptr) != nullptr || !lacks_room(parts_.watchers, account)) return true;
+  if (std::exchange(awaits_room_, true)) return false;
+  const std::weak_ptr<WatchSession> weak = weak_from_this();
+  const auto granted = [weak](rpc::ResponseQueue::Reservation room) {
+    if (const auto self = weak.lock()) self->on_room(std::move(room));
+  };
+  rpc::ResponseQueue::wait(*account, body->size(), [weak] { return !weak.expired(); }, granted);
+  return false;
+}
+
+// The room is given up after a while, because the watcher that needed it may have been cancelled.
+void WatchSession::on_room(std::shared_ptr<const void> room) {
+  awaits_room_ = false;
+  room_ = std::move(room);
+  const auto expire = [weak = weak_from_this(), unused = std::weak_ptr<const void>(room_)] {
+    if (const auto self = weak.lock(); self != nullptr && !unused.expired()) self->room_.reset();
+  };
+  parts_.environment.loop.after(rpc::ResponseQueue::kStallTime, expire);
+  drained();
+}
+
 void WatchSession::events(const mvcc::WatchEvents& events) {
   if (permissions_checked_at_ != parts_.access.changes() && !may_deliver(events.watch_id)) return;
   const wire::WatchHead head{.header = parts_.header(events.revision), .watch_id = events.watch_id};
@@ -258,7 +315,9 @@ void WatchSession::send_pages(const wire::WatchHead& head, const std::shared_ptr
   FAILPOINT(beforeSendWatchResponse);
   std::string prefix;
   wire::append(head, prefix);
-  auto events = std::make_unique<PagedEvents>(parts_.turns, mvcc::PageReader(pages, begin, end));
+  const rpc::MemoryAccount* account = stream_->context().connection;
+  auto events = std::make_unique<PagedEvents>(parts_.turns, parts_.watchers, account ? account->shared_from_this() : nullptr,
+                                              mvcc::PageReader(pages, begin, end));
   count_queued(prefix.size() + events->size(), pages->count() * (end - begin) / pages->pages());
   (void)stream_->try_write_long(std::move(prefix), std::move(events));
 }

@@ -44,7 +44,9 @@ class WatchSession final : public mvcc::WatchSink, public std::enable_shared_fro
   // Removes the session's watchers from the hub.
   void close();
 
-  bool full() const override { return queued_bytes() > parts_.watchers.queue_limit(); }
+  bool full() const override { return awaits_room_ || queued_bytes() > parts_.watchers.queue_limit(); }
+  // A long body that fits neither the watch queues nor the shared responses is declined, and room for it is requested.
+  bool accepts(const mvcc::WatchBody& body) override;
   void events(const mvcc::WatchEvents& events) override;
   void long_events(const mvcc::LongWatchEvents& events) override;
   void progress(int64_t watch_id, int64_t revision) override;
@@ -73,6 +75,7 @@ class WatchSession final : public mvcc::WatchSink, public std::enable_shared_fro
   void count_queued(size_t bytes, size_t count);
   void send_pages(const wire::WatchHead& head, const std::shared_ptr<const mvcc::WatchPages>& pages, size_t begin, size_t end);
   void send_in_fragments(const mvcc::WatchEvents& events, wire::WatchHead head);
+  void on_room(std::shared_ptr<const void> room);
   void arm_progress();
   void tick_progress();
 
@@ -85,6 +88,8 @@ class WatchSession final : public mvcc::WatchSink, public std::enable_shared_fro
   mvcc::WatchStream* watch_stream_;  // null: closed
   uint64_t number_ = 0;              // among the sessions
   bool ticking_ = false;
+  bool awaits_room_ = false;
+  std::shared_ptr<const void> room_;  // an rpc::ResponseQueue::Reservation for the next long body
   uint64_t queue_events_ = 0, queue_bytes_ = 0;  // put into the queue since it was last seen empty
   uint64_t queue_body_bytes_ = 0;                // of queue_bytes_
 };

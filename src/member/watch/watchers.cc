@@ -139,7 +139,7 @@ std::unique_ptr<rpc::PartSource> Watchers::share(const rpc::MemoryAccount* accou
     last_shared_ = std::make_unique<rpc::SharedResponse>(*account, *body);
     last_shared_body_ = body;
   }
-  return last_shared_->copy();
+  return last_shared_->copy_for(*account);
 }
 
 void Watchers::queued(size_t bytes, const mvcc::WatchBody& body) {

@@ -325,6 +325,10 @@ void WatchCatchUp::deliver(int64_t next_revision) {
             body = encode(interest);
             encoded_bytes += body->size();
           }
+          if (!stream.sink->accepts(body)) {
+            hub_.make_blocked(watcher, first);
+            continue;
+          }
           hub_.send(watcher, revision, body, interest.events.size());
           queued.insert({&stream, body.get()});
         }

@@ -180,7 +180,7 @@ void WatchHub::deliver(WatchedRange& range, Commit& commit, std::span<const uint
       continue;
     }
     --commit.sends_left;
-    if (watcher.stream->sink->full()) {
+    if (watcher.stream->sink->full() || !watcher.stream->sink->accepts(body.bytes)) {
       make_blocked(watcher, commit.main);
     } else {
       send(watcher, commit.main, body.bytes, body.count);

@@ -53,6 +53,8 @@ class WatchSink {
   virtual ~WatchSink() = default;
   // No more now. Who says so tells the hub by drained() when that has changed.
   virtual bool full() const = 0;
+  // Asked before events(). False: the watcher falls behind, and waits for drained() as if the sink were full.
+  virtual bool accepts(const WatchBody& /*body*/) { return true; }
   virtual void events(const WatchEvents& events) = 0;
   // By default all are made at once and go to events().
   virtual void long_events(const LongWatchEvents& events);

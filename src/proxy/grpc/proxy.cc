@@ -8,6 +8,7 @@
 #include "quota.pb.h"
 #include "rpc.pb.h"
 #include "rpc/gzip_response.h"
+#include "rpc/whole_read.h"
 #include "v3election.pb.h"
 #include "v3lock.pb.h"
 #include "wire/etcd_errors.h"
@@ -81,7 +82,8 @@ void Proxy::add_services(rpc::Server& server) {
         const bool streams = method.client_streaming() || method.server_streaming();
         const bool quick = !streams && std::ranges::count(kQuickServices, std::string_view(service.full_name())) > 0;
         if (path == "/etcdserverpb.KV/Range") {
-          server.add_unary(path, [this](rpc::UnaryCall call) { forwarder_.range(std::move(call)); });
+          const auto range = [this](rpc::UnaryCall call) { forwarder_.range(std::move(call)); };
+          server.add_unary(path, rpc::with_reserved_response(range));
         } else if (path == "/etcdserverpb.KV/RangeStream") {
           server.add_stream(path, [](std::shared_ptr<rpc::ServerStream>) -> asio::awaitable<Status> {
             co_return Status(Code::kUnimplemented, "RangeStream is not supported by the gRPC proxy");
@@ -97,7 +99,8 @@ void Proxy::add_services(rpc::Server& server) {
               path, [this](std::shared_ptr<rpc::ServerStream> client) { return registration_.list(std::move(client)); });
         } else if (quick) {
           const rpc::Pace pace = std::ranges::count(kWrites, path) > 0 ? rpc::Pace::kPatient : rpc::Pace::kPrompt;
-          server.add_unary(path, [this](rpc::UnaryCall call) { forwarder_.unary(std::move(call)); }, pace);
+          const rpc::UnaryHandler unary = [this](rpc::UnaryCall call) { forwarder_.unary(std::move(call)); };
+          server.add_unary(path, rpc::is_whole_read(path) ? rpc::with_reserved_response(unary) : unary, pace);
         } else {
           server.add_stream(path, forward);
         }

@@ -234,7 +234,7 @@ void WatchFeed::tell(const pb::WatchResponse& response) {
       continue;
     }
     if (blocks == nullptr) blocks = std::make_unique<rpc::SharedResponse>(*account, *all);
-    (void)listener.client->try_write_long(own.SerializeAsString(), blocks->copy());
+    (void)listener.client->try_write_long(own.SerializeAsString(), blocks->copy_for(*account));
   }
   for (const auto& client : too_slow) client->end(Status(Code::kUnavailable, "the client is not reading its watch events"));
 }

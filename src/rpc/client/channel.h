@@ -21,6 +21,7 @@ class TlsPolicy;
 namespace rpc {
 
 class ChunkSource;
+class MemoryBudget;
 
 struct ChannelOptions {
   // "127.0.0.1:2379", "http://host:port", "https://host:port", "unix:///path", "unixs:///path".
@@ -36,6 +37,8 @@ struct ChannelOptions {
   // The domain whose records named the endpoints; empty: none. A certificate for it does for all of them. Their own names do
   // only below that domain, or if a file says who signs: whoever forges records may have a good certificate of his own.
   std::string tls_server_name;
+  // May be null. With a budget, a call's window is small, and grows only if its response is being read and the budget has room.
+  std::shared_ptr<MemoryBudget> budget = nullptr;
   std::string user_agent = "grpc-go/1.82.1";
   // Told the outcome of each attempt to connect, with the endpoint as it was given. May be null.
   std::function<void(const std::string& endpoint, const base::Status& outcome)> on_dialed;

@@ -12,6 +12,7 @@
 #include "net/wake.h"
 #include "rpc/client/channel.h"
 #include "rpc/client/client_response.h"
+#include "rpc/memory_budget.h"
 #include "rpc/message_reader.h"
 #include "rpc/server.h"
 
@@ -73,6 +74,8 @@ class ClientCall : public http2::Body, public std::enable_shared_from_this<Clien
   // The connection's own notes.
   http2::StreamId stream_id = 0;
   size_t slot = 0;
+  size_t consumed_bytes = 0;
+  std::optional<HeldBytes> wide_window;  // see ChannelOptions::budget
 
  protected:
   virtual void on_message(std::string message) = 0;

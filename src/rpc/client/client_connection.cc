@@ -101,6 +101,7 @@ asio::awaitable<std::string> ClientConnection::open() {
     if (!shaken.ok() || too_late) co_return "transport: authentication handshake failed: " + trouble;
   }
   http2::SessionOptions session_options;
+  if (options.budget != nullptr) session_options.stream_window_bytes = kLongResponseBytes;
   session_ = std::make_unique<http2::Session>(http2::Role::kClient, *this, session_options);
   const bool path_has_host = !endpoint_.unix_socket && !authority_.empty();
   fields_ = {{":method", "POST", true},
@@ -255,6 +256,13 @@ void ClientConnection::body_ready(ClientCall& call) {
 void ClientConnection::consumed(ClientCall& call, size_t bytes) {
   if (session_ == nullptr || state_ == State::kClosed) return;
   session_->consumed(call.stream_id, bytes);
+  call.consumed_bytes += bytes;
+  const std::shared_ptr<MemoryBudget>& budget = shared_->options.budget;
+  const bool wants_wide_window = budget != nullptr && !call.wide_window && call.consumed_bytes >= kLongResponseBytes;
+  if (wants_wide_window && budget->response_bytes() + http2::kStreamWindowBytes <= budget->limit_bytes() / 4) {
+    call.wide_window.emplace(budget).resize(http2::kStreamWindowBytes);
+    session_->widen_window(call.stream_id, http2::kStreamWindowBytes - kLongResponseBytes);
+  }
   flush_later();
 }
 

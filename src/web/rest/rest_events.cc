@@ -159,7 +159,9 @@ asio::awaitable<Result<std::string>> print_next_events(RestRequestPtr request, s
   const Result<std::string> fields = co_await read_fields(request, reader, unparsed);
   if (!fields.ok()) co_return fields.status();
   etcdserverpb::WatchResponse part;
-  if (!part.ParseFromString(*unsent ? (*unsent)->take(SIZE_MAX) + *fields : *fields)) co_return mvcc::errors::malformed();
+  const Result<std::string> kept = *unsent ? (*unsent)->take(SIZE_MAX) : Result<std::string>(std::string());
+  if (!kept.ok()) co_return kept.status();
+  if (!part.ParseFromString(*kept + *fields)) co_return mvcc::errors::malformed();
   std::string out = print_events(part, /*is_part=*/reader->left() > 0);
   if (part.events_size() > 1) part.mutable_events()->DeleteSubrange(0, part.events_size() - 1);
   unsent->reset();

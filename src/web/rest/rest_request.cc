@@ -12,6 +12,7 @@
 #include "mvcc/request.h"
 #include "net/wake.h"
 #include "rpc.pb.h"
+#include "rpc/response_queue.h"
 #include "web/gateway.h"
 #include "wire/json.h"
 
@@ -152,9 +153,18 @@ asio::awaitable<member::SlotPool::Slot> take_value_slot(RestRequestPtr request) 
     grant->slot = std::move(slot);
     grant->given.notify();
   };
-  request->site->node.read_slots().whole_values.take(client, [] { return true; }, granted);
-  co_await grant->given.wait();
-  co_return std::move(grant->slot);
+  rpc::ResponseQueue::Reservation room;
+  for (bool has_waited = false;; has_waited = true) {
+    request->site->node.read_slots().whole_values.take(client, [] { return true; }, granted);
+    co_await grant->given.wait();
+    if (has_waited || rpc::ResponseQueue::has_room(http.connection.get())) break;
+    constexpr size_t kValueBytesExpected = 1 << 20;
+    grant->slot.reset();
+    rpc::ResponseQueue::wait(*http.connection, kValueBytesExpected, [request] { return !request->call->closed(); }, granted);
+    co_await grant->given.wait();
+    room = std::move(grant->slot);
+  }
+  co_return std::make_shared<std::pair<member::SlotPool::Slot, decltype(room)>>(std::move(grant->slot), std::move(room));
 }
 
 asio::awaitable<Result<std::string>> read_all_chunks(std::shared_ptr<SourceReader> source) {

@@ -9,16 +9,21 @@ import contextlib
 import http.client
 import json
 import os
+import random
 import re
 import socket
 import struct
 import subprocess
+import tempfile
 import unittest
+from pathlib import Path
 
 import harness
-from harness.raw_grpc import (DATA, END_HEADERS, END_STREAM, HEADERS, RST_STREAM, Connection, call_at_once, call_headers, field,
-                              frame, grpc, http_headers)
+from harness.certificates import Authority
+from harness.raw_grpc import (DATA, END_HEADERS, END_STREAM, HEADERS, INITIAL_WINDOW_SIZE, RST_STREAM, SETTINGS, Connection,
+                              call_at_once, call_headers, field, frame, grpc, http_headers)
 from harness.stalled_clients import MB, metric, open_window, put_values, text, wait_for_headers
+from harness.tls_client import LOCAL, context_for
 
 BUDGET = 64 * MB
 UNREPORTED_MAX = 40 * MB  # calls, connections, the store's caches, and what the allocator keeps
@@ -29,6 +34,8 @@ WATCH, SNAPSHOT = "/etcdserverpb.Watch/Watch", "/etcdserverpb.Maintenance/Snapsh
 REFUSED_STREAM = struct.pack(">I", 7)  # which clients report as Unavailable
 WATCHERS = "etcd_debugging_mvcc_watcher_total"
 OPEN_READS = "etcd_mvcc_db_open_read_transactions"
+RESPONSES = 'etcd_server_memory_budget_used_bytes{kind="responses"}'
+RUNNING_GETS = 'etcd_server_request_queue_running{lane="get"}'
 ALL, ONE = field(1, b"k") + field(2, b"l"), field(1, b"k00003")
 ALL_JSON = {"key": text(b"k"), "range_end": text(b"l")}
 
@@ -61,8 +68,8 @@ class Readers:
 class Http2Readers(Readers):
     """Streams that have received the beginning of their responses, or all of a short first message, and read no further."""
 
-    def __init__(self, url, headers, body, connections=READERS, streams=2, ends=True):
-        self.connections = [Connection(url, window=1000, seconds=300) for _ in range(connections)]
+    def __init__(self, url, headers, body, connections=READERS, streams=2, ends=True, wrap=None):
+        self.connections = [Connection(url, window=1000, seconds=300, wrap=wrap) for _ in range(connections)]
         self.streams, flags = range(1, 2 * streams, 2), END_STREAM if ends else 0
         for connection in self.connections:
             open_window(connection, 0)
@@ -84,22 +91,24 @@ class Http2Readers(Readers):
                 return
 
 
-def grpc_readers(url, path, request, **options):
-    return Http2Readers(url, call_headers(path), grpc(request), **options)
+def grpc_readers(url, path, request, metadata=(), **options):
+    return Http2Readers(url, call_headers(path, metadata), grpc(request), **options)
 
 
 class Http1Readers(Readers):
     """Connections whose kernel buffers are small, so that their responses stay in the member."""
 
-    def __init__(self, url, request, connections=READERS):
+    def __init__(self, url, request, connections=READERS, wrap=None):
         host, port = url.split("//")[1].split(":")
-        self.connections = [socket.socket() for _ in range(connections)]
-        for one in self.connections:
+        self.connections = []
+        for _ in range(connections):
+            one = socket.socket()
             one.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 16 << 10)
             one.setsockopt(socket.IPPROTO_TCP, socket.TCP_MAXSEG, 536)
             one.settimeout(300)
             one.connect((host, int(port)))
-            one.sendall(request)
+            self.connections.append(wrap(one) if wrap else one)
+            self.connections[-1].sendall(request)
 
     def wait_until_begun(self, marker=b"HTTP/1.1", size=4000):
         def has_begun(one):
@@ -125,9 +134,9 @@ class WebSocketReaders(Http1Readers):
                 yield read_websocket_message(stream)
 
 
-def http_request(method, path, document=None):
+def http_request(method, path, document=None, headers=""):
     body = json.dumps(document).encode() if document else b""
-    return f"{method} {path} HTTP/1.1\r\nHost: x\r\nContent-Length: {len(body)}\r\n\r\n".encode() + body
+    return f"{method} {path} HTTP/1.1\r\nHost: x\r\n{headers}Content-Length: {len(body)}\r\n\r\n".encode() + body
 
 
 def websocket_request(path, document):
@@ -156,7 +165,9 @@ def in_json(part):
 
 
 @unittest.skipUnless(harness.is_ours(), "etcd has no memory budget")
-class MemoryBudget(unittest.TestCase):
+class BudgetCase(unittest.TestCase):
+    login = None  # HTTP headers
+
     def start(self, *flags, values=VALUES):
         self.member = self.enterContext(harness.Member(f"--memory-budget-bytes={BUDGET}", *flags))
         self.url = self.member.client_url
@@ -175,10 +186,10 @@ class MemoryBudget(unittest.TestCase):
         return f"http://{address}"
 
     def post(self, route, document):
-        self.assertEqual(self.member.get(route, "POST", json.dumps(document))[0], 200)
+        self.assertEqual(self.member.get(route, "POST", json.dumps(document), self.login)[0], 200)
 
     @contextlib.contextmanager
-    def bounded(self, name, reported_max=BUDGET // 2):
+    def bounded(self, name, reported_max=BUDGET // 2, proxy_max=BUDGET):
         """Yields a function to call while readers are stalled."""
         before = list(map(anonymous_bytes, self.processes))
 
@@ -191,13 +202,15 @@ class MemoryBudget(unittest.TestCase):
             self.assertLess(reported, reported_max)
             if not harness.SANITIZED:
                 self.assertLess(growth, reported + UNREPORTED_MAX)
-                self.assertLess(of_proxy, BUDGET)
+                self.assertLess(of_proxy, proxy_max)
             return reported
 
         with self.subTest(name):
             yield check
             harness.wait_until("the memory is returned", lambda: reported_bytes(self.member) < MB, 120)
 
+
+class MemoryBudget(BudgetCase):
     def check_row(self, name, parts, open_readers):
         with self.bounded(name) as check, contextlib.closing(open_readers()) as readers:
             readers.wait_until_begun()
@@ -242,7 +255,7 @@ class MemoryBudget(unittest.TestCase):
             Call("watch from the past", values, WATCH, field(1, ALL + field(3, 1))),
         ), proxy)
         self.check_row("gRPC get", one, lambda: grpc_readers(url, KV + "Range", ONE, connections=2, streams=750))
-        self.check_row("proxy get", one, lambda: grpc_readers(proxy, KV + "Range", ONE, connections=2, streams=64))
+        self.check_row("proxy get", one, lambda: grpc_readers(proxy, KV + "Range", ONE, connections=2, streams=200))
         namespace = self.start_proxy("--namespace=k")
         self.check_row("proxy get in a namespace", one, lambda: grpc_readers(namespace, KV + "Range", field(1, b"00003")))
         self.check_row("gateway get over HTTP/2", [in_json(values[3])], lambda: Http2Readers(
@@ -307,6 +320,21 @@ class MemoryBudget(unittest.TestCase):
                 if kind == RST_STREAM or kind == HEADERS and flags & END_STREAM:
                     ends[stream] = payload if kind == RST_STREAM else "trailers"
         self.assertEqual(ends, {read: REFUSED_STREAM, write: "trailers"})
+
+    def test_chunks_behind_a_lowered_window_do_not_hold_up_other_streams(self):
+        self.start()
+        with Connection(self.url, window=65535) as client:
+            client.send(frame(SETTINGS, 0, 0, struct.pack(">HI", INITIAL_WINDOW_SIZE, 8 * MB)))
+            for _ in range(8):
+                client.start(KV + "Range", ALL)
+            harness.wait_until("chunks wait for the connection's window", lambda: metric(self.member, RESPONSES) >= MB // 2)
+            client.send(frame(SETTINGS, 0, 0, struct.pack(">HI", INITIAL_WINDOW_SIZE, 0)))
+            last = client.start(KV + "Range", ALL)
+            for stream in 0, last:
+                open_window(client, stream)
+            self.assertTrue(self.values[-1] in client.finish(last))
+            open_window(client, 1)
+            self.assertTrue(self.values[-1] in client.finish(1))
 
     def test_events_that_watchers_share_are_reported_once(self):
         self.start(values=0)
@@ -382,6 +410,110 @@ class MemoryBudget(unittest.TestCase):
             self.member.ctl("compact", self.member.status()["header"]["revision"], "--physical", "--command-timeout=60s")
             check()
             self.assertTrue(b"k%060d" % 9999 in readers.read_until(b"k%060d" % 9999))
+
+
+class DifferentResponses(BudgetCase):
+    """Each stalled reader asks for another 1.4 MB that can only be built whole. One more reader then must get its own."""
+
+    COUNT = 72
+    wrap, metadata, headers = None, (), ""
+
+    def fill(self):
+        generator = random.Random(1)
+        self.texts = [generator.randbytes(700_000).hex().encode() for _ in range(self.COUNT)]
+        for i, value in enumerate(self.texts):
+            self.assertLess(self.member.get(f"/kv/e{i}/1", "PUT", value)[0], 300)
+
+    def fill_leases(self):
+        for i, key in enumerate(self.texts):
+            self.post("/v3/lease/grant", {"ID": i + 1, "TTL": 1000})
+            self.post("/v3/kv/put", {"key": text(b"z" + key), "lease": i + 1})
+
+    def fill_v2(self):
+        form = {"Content-Type": "application/x-www-form-urlencoded"}
+        self.assertEqual(self.member.get("/v2/keys" + "/d" * self.COUNT, "PUT", b"value=" + self.texts[0], form)[0], 201)
+
+    def by_grpc(self, url, path, request):
+        return grpc_readers(url, path, request, self.metadata, connections=1, streams=1, ends=path != WATCH, wrap=self.wrap)
+
+    def by_http(self, method, path, document=None):
+        return Http1Readers(self.url, http_request(method, path, document, self.headers), 1, self.wrap)
+
+    def rows(self):
+        url = self.url
+        return {
+            "watch": lambda i: self.by_grpc(url, WATCH, field(1, field(1, b"e%d/1" % i) + field(3, 1))),
+            "REST get": lambda i: self.by_http("GET", f"/kv/e{i}/1"),
+            "keys of a lease": lambda i: self.by_grpc(url, LEASE + "LeaseTimeToLive", field(1, i + 1) + field(2, 1)),
+            "gateway keys of a lease": lambda i: self.by_http("POST", "/v3/lease/timetolive", {"ID": i + 1, "keys": True}),
+            "gateway watch": lambda i: self.by_http(
+                "POST", "/v3/watch", {"create_request": {"key": text(b"e%d/1" % i), "start_revision": 1}}),
+            "observe": lambda i: self.by_grpc(url, ELECTION + "Observe", field(1, b"e%d" % i)),
+            "REST list": lambda i: self.by_http("GET", f"/kv/e{i}/?prefix"),
+            "REST watch": lambda i: self.by_http("GET", f"/kv/e{i}/1?watch&rev=1"),
+        }
+
+    def check_rows(self, rows, sample):
+        """CI runs only the rows in `sample`."""
+        for name in sample if os.environ.get("CI") else rows:
+            with self.bounded(f"different: {name}", BUDGET + 4 * MB) as check, contextlib.ExitStack() as stack:
+                for i in range(1, self.COUNT):
+                    stack.enter_context(contextlib.closing(rows[name](i)))
+                if not name.startswith("proxy"):
+                    harness.wait_until("memory is short", lambda: reported_bytes(self.member) >= BUDGET // 2, 120)
+                check()
+                self.post("/v3/lease/timetolive", {"ID": 1})
+                expected = self.texts[0]
+                if name.startswith("gateway"):
+                    expected = in_json(b"z" + expected if "lease" in name else expected)
+                self.assertTrue(expected in stack.enter_context(contextlib.closing(rows[name](0))).read_until(expected))
+                check()
+
+    def test_one_member(self):
+        self.start("--enable-v2", values=0)
+        self.fill()
+        self.fill_leases()
+        self.fill_v2()
+        proxy = self.start_proxy("--namespace=e")
+        self.check_rows(self.rows() | {
+            # The v2 store is small. Each directory has the same value, but at another offset, so that no block is shared.
+            "v2 get": lambda i: self.by_http("GET", "/v2/keys" + "/d" * (i + 1) + "?recursive=true"),
+            "proxy get in a namespace": lambda i: self.by_grpc(proxy, KV + "Range", field(1, b"%d/1" % i)),
+        }, sample=("keys of a lease", "v2 get", "observe"))
+
+    def test_a_follower_with_tls_and_authentication(self):
+        authority = Authority(Path(self.enterContext(tempfile.TemporaryDirectory())))
+        pair = authority.sign("server", names=LOCAL)
+        cluster = self.enterContext(harness.Cluster(
+            f"--memory-budget-bytes={BUDGET}", f"--cert-file={pair[0]}", f"--key-file={pair[1]}", "--bcrypt-cost=4",
+            "--election-timeout=10000", "--net-threads=2", size=2, credentials=harness.Credentials(authority.file, pair)))
+        self.member = cluster.followers()[0]
+        self.url, self.processes = self.member.client_url, [self.member.process]
+        self.fill()
+        if not os.environ.get("CI"):
+            self.fill_leases()
+        for command in "user add root:secret", "user grant-role root root", "auth enable":
+            self.member.ctl(*command.split())
+        token = json.loads(self.member.get("/v3/auth/authenticate", "POST", '{"name":"root","password":"secret"}')[2])["token"]
+        self.login, self.metadata = {"Authorization": token}, [(b"token", token.encode())]
+        self.headers = f"Authorization: {token}\r\n"
+        context = context_for(authority)
+        context.set_alpn_protocols(["h2", "http/1.1"])
+        self.wrap = lambda plain: context.wrap_socket(plain, server_hostname="localhost")
+        self.check_rows(self.rows(), sample=("watch", "REST get"))
+
+        # While the leader is paused, one batch of reads after the other starts. All are then answered at once.
+        with self.bounded("gets that wait for the leader") as check:
+            leader = next(member for member in cluster.members if member is not self.member)
+            leader.pause()
+            with contextlib.closing(grpc_readers(self.url, KV + "Range", field(1, b"e0/1"), self.metadata, connections=1,
+                                                 streams=1500, wrap=self.wrap)) as readers:
+                try:
+                    harness.wait_until("all have started", lambda: metric(self.member, RUNNING_GETS) == 1500)
+                finally:
+                    leader.resume()
+                self.assertTrue(self.texts[0] in readers.read_until(self.texts[0]))
+                check()
 
 
 @unittest.skipUnless(harness.is_ours(), "etcd has no limit on downloads")

@@ -21,11 +21,11 @@ void add_echo(rpc::Server& server) {
 // Answers `size` bytes; counts what it has produced.
 class Counting final : public rpc::ChunkSource {
  public:
-  Counting(uint64_t size, uint64_t* produced, uint64_t fail_at = UINT64_MAX)
-      : size_(size), produced_(produced), fail_at_(fail_at) {}
+  Counting(uint64_t size, uint64_t* produced, uint64_t fail_at = UINT64_MAX, base::Code code = base::Code::kDataLoss)
+      : size_(size), produced_(produced), fail_at_(fail_at), code_(code) {}
   uint64_t size() const override { return size_; }
   void next(size_t max, Done done) override {
-    if (*produced_ >= fail_at_) return done(base::Status(base::Code::kDataLoss, "source broke"));
+    if (*produced_ >= fail_at_) return done(base::Status(code_, "source broke"));
     const auto n = static_cast<size_t>(std::min<uint64_t>(max, size_ - *produced_));
     *produced_ += n;
     done(std::string(n, 'c'));
@@ -35,6 +35,7 @@ class Counting final : public rpc::ChunkSource {
   uint64_t size_;
   uint64_t* produced_;
   uint64_t fail_at_;
+  base::Code code_;
 };
 
 // Reads all once it is told to go.
@@ -426,7 +427,9 @@ TEST_CASE("rpc: a big answer is produced only as the client takes it") {
     constexpr uint64_t kSize = 20000000;
     uint64_t produced = 0, fail_at = UINT64_MAX;
     server->add_unary("/t.T/Big", [&](rpc::UnaryCall call) {
-      call.finish(std::unique_ptr<rpc::ChunkSource>(std::make_unique<Counting>(kSize, &produced, fail_at)));
+      std::unique_ptr<rpc::ChunkSource> source = std::make_unique<Counting>(kSize, &produced, fail_at);
+      source->set_safe_to_retry(true);
+      call.finish(std::move(source));
     });
     auto client = Client::connect(world, *server);
     SUBCASE("whole") {
@@ -451,6 +454,29 @@ TEST_CASE("rpc: a big answer is produced only as the client takes it") {
       CHECK(reply.messages.empty());
       CHECK(reply.field("grpc-status") == "15");
       CHECK(reply.field("grpc-message") == "source broke");
+    }
+  }
+}
+
+TEST_CASE("rpc: a failed source invites a retry only if it is marked as safe to retry") {
+  for (const bool is_safe : {false, true}) {
+    for (const uint64_t fail_at : {0, 1'000'000}) {
+      CAPTURE(is_safe);
+      CAPTURE(fail_at);
+      World world;
+      auto server = world.make_server();
+      uint64_t produced = 0;
+      server->add_unary("/t.T/Big", [&](rpc::UnaryCall call) {
+        std::unique_ptr<rpc::ChunkSource> source =
+            std::make_unique<Counting>(2'000'000, &produced, fail_at, base::Code::kUnavailable);
+        if (is_safe) source->set_safe_to_retry(true);
+        call.finish(std::move(source));
+      });
+      auto client = Client::connect(world, *server);
+      const Reply& reply = client->finish("/t.T/Big", framed("x"));
+      const bool is_reset = is_safe && fail_at > 0;
+      CHECK((reply.error == http2::ErrorCode::kRefusedStream) == is_reset);
+      CHECK(reply.field("grpc-status") == std::string(is_reset ? "(none)" : is_safe ? "14" : "2"));
     }
   }
 }

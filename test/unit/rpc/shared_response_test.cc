@@ -2,6 +2,8 @@
 
 #include <doctest/doctest.h>
 
+#include "unit/rpc/full_budget.h"
+
 namespace {
 
 std::string numbered_text(size_t bytes) {
@@ -21,7 +23,7 @@ TEST_CASE("shared response: chunks of any size give the bytes back") {
       rpc::SharedResponse response(*account, text);
       std::string read;
       while (response.left() > 0) {
-        const std::string chunk = response.take(max);
+        const std::string chunk = *response.take(max);
         REQUIRE(chunk.size() == std::min(max, text.size() - read.size()));
         read += chunk;
       }
@@ -43,5 +45,18 @@ TEST_CASE("shared response: equal bodies behind different headers are held once,
   CHECK(!second->has_response_backlog());
   one.reset();
   CHECK(!first->has_response_backlog());
-  CHECK(other.take(SIZE_MAX) == "longer header" + body);
+  CHECK(*other.take(SIZE_MAX) == "longer header" + body);
+}
+
+TEST_CASE("shared response: beyond the limit, a new response aborts the one that was read least recently") {
+  rpc_test::FullBudget rig;
+  const size_t bytes_max = rig.budget->whole_bytes_max() + rig.kResponseBytes;
+  rpc::SharedResponse& reading = rig.add_unread();
+  for (size_t added = 0; added < 2 * bytes_max; added += rig.kResponseBytes) {
+    rig.add_unread();
+    REQUIRE(rig.budget->response_bytes() <= bytes_max);
+    REQUIRE(reading.take(rpc::SharedResponse::kBlockBytes).ok());
+  }
+  CHECK(rig.unread[1].take(1).status().code() == base::Code::kUnavailable);
+  CHECK(rig.unread.back().take(1).ok());
 }

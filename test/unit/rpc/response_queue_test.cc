@@ -1,0 +1,71 @@
+#include "rpc/response_queue.h"
+
+#include <doctest/doctest.h>
+
+#include <algorithm>
+#include <vector>
+
+#include "unit/rpc/full_budget.h"
+
+namespace {
+
+using rpc::ResponseQueue;
+
+struct QueueRig : rpc_test::FullBudget {
+  void wait(const rpc::MemoryAccount& account, char name, bool is_wanted = true) {
+    const auto granted = [this, name](ResponseQueue::Reservation room) {
+      order += room != nullptr ? name : '-';
+      rooms.push_back(std::move(room));
+    };
+    ResponseQueue::wait(account, kResponseBytes, [is_wanted] { return is_wanted; }, granted);
+  }
+  size_t count_aborted() {
+    return std::ranges::count_if(unread, [](rpc::SharedResponse& response) { return !response.take(1).ok(); });
+  }
+
+  const std::shared_ptr<rpc::MemoryAccount> first = connect(), second = connect();
+  std::string order;
+  std::vector<ResponseQueue::Reservation> rooms;
+};
+
+}  // namespace
+
+TEST_CASE("response queue: connections take turns at the room that readers free, and a slow reader is not aborted") {
+  QueueRig rig;
+  rig.fill();
+  rig.wait(*rig.first, 'a');
+  rig.wait(*rig.first, 'a');
+  rig.wait(*rig.second, 'b');
+  for (int i = 0; i < 10; ++i) {
+    rig.run_for(ResponseQueue::kStallTime / 2);
+    for (rpc::SharedResponse& response : rig.unread) REQUIRE(response.take(rpc::SharedResponse::kBlockBytes).ok());
+  }
+  CHECK(rig.order == "a");
+  rig.unread.clear();
+  rig.run_for(std::chrono::milliseconds(50));
+  CHECK(rig.order == "aba");
+  CHECK(ResponseQueue::has_room(rig.first.get()));
+}
+
+TEST_CASE("response queue: stalled responses are aborted only for one that waits, and the newest connection gets their room") {
+  QueueRig rig;
+  rig.fill();
+  rig.wait(*rig.first, 'a', /*is_wanted=*/false);
+  rig.run_for(10 * ResponseQueue::kStallTime);
+  CHECK(rig.order == "-");
+  CHECK(rig.count_aborted() == 0);
+  rig.wait(*rig.first, 'a');
+  rig.wait(*rig.second, 'b');
+  rig.run_for(std::chrono::milliseconds(50));
+  CHECK(rig.order == "-ba");
+  CHECK(rig.count_aborted() == 2);
+}
+
+TEST_CASE("response queue: a stop ends all waiting") {
+  QueueRig rig;
+  rig.fill();
+  rig.wait(*rig.first, 'a');
+  rig.queue.stop();
+  CHECK(rig.order == "-");
+  CHECK(ResponseQueue::has_room(rig.first.get()));
+}
