@@ -25,6 +25,7 @@
 #include "member/admission/pipeline_estimate.h"
 #include "net/lifetime.h"
 #include "rpc/memory_budget.h"
+#include "rpc/response_queue.h"
 #include "rpc/server.h"
 
 namespace member {
@@ -201,6 +202,7 @@ class Admission {
   std::vector<AttachedCall*> writes_;  // the unfinished calls that were attached in the write lane
   absl::flat_hash_map<uint64_t, size_t> deferred_by_flow_;
   std::array<LaneState, kLanes> lanes_;
+  rpc::ResponseQueue response_queue_{loop_, budget_};
   base::Instant swept_at_{};
   bool scheduled_ = false;
   bool polling_ = false;

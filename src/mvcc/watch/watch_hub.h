@@ -61,6 +61,8 @@ class WatchSink {
   virtual bool full() const = 0;
   // What the client has not taken yet. While the sink is full, a change shows that the client reads.
   virtual size_t queued_bytes() const { return 0; }
+  // Asked before events(). False: the watcher falls behind, and waits for drained() as if the sink were full.
+  virtual bool accepts(const WatchBody& /*body*/) { return true; }
   virtual void events(const WatchEvents& events) = 0;
   // By default all are made at once and go to events().
   virtual void long_events(const LongWatchEvents& events);
