@@ -152,7 +152,7 @@ groups:
         for: 30s
         labels: {severity: critical}
         annotations:
-          summary: "The cluster started over without data that its backup has"
+          summary: "The cluster started empty or on old volumes, without data that its backup has"
           action: "etcdctl doctor names the timeline with the data. Restore it, or give it up with etcdutl backup dismiss."
       - alert: EtcdBackupBehind
         expr: etcd_server_backup_behind_seconds{job="etcd"} > 30

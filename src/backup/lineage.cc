@@ -46,7 +46,9 @@ std::optional<size_t> predecessor_of_last(std::span<const Span> spans) {
     if (spans[i].cluster_id != newer.cluster_id) continue;
     if (previous != nullptr && !were_concurrent(spans[i], *previous)) break;
     if (previous == nullptr) previous = &spans[i];
-    if (!is_restored(spans[i], newer) && !starts_over(spans[i], newer)) return i;
+    if (is_restored(spans[i], newer) || starts_over(spans[i], newer)) continue;
+    const Span* replacement = find_replacement(spans[i], spans.first(spans.size() - 1));
+    return replacement != nullptr ? static_cast<size_t>(replacement - spans.data()) : i;
   }
   for (size_t i = spans.size() - 1; i-- > 0;) {
     if (!were_concurrent(spans[i], newer)) return i;
@@ -93,6 +95,28 @@ bool loses_data(const Span& older, const Span& newer) {
   return older.last_revision > kEmptyRevision && !older.is_dismissed && !is_restored(older, newer) && starts_over(older, newer);
 }
 
+const Span* find_replacement(const Span& older, std::span<const Span> spans) {
+  const Span* found = nullptr;
+  for (const Span& span : spans) {
+    if (span.is_dismissed || !is_restored(older, span)) continue;
+    const bool has_same_id = span.cluster_id == older.cluster_id;
+    const Span& first = has_same_id ? span : *std::ranges::find(spans, span.cluster_id, &Span::cluster_id);
+    if (first.start_ms > older.start_ms && !were_concurrent(older, first)) found = &span;
+  }
+  return found;
+}
+
+Result<std::optional<Span>> find_replacement(Archive& archive, const Span& older) {
+  const Result<std::vector<Cluster>> clusters = archive.clusters();
+  if (!clusters.ok()) return clusters.status();
+  const auto is_later = [&older](const Timeline& timeline) { return timeline.id > older.id; };
+  if (clusters->size() == 1 && std::ranges::none_of(clusters->front().timelines, is_later)) return std::optional<Span>();
+  const Result<std::vector<Span>> spans = read_spans(archive, *clusters);
+  if (!spans.ok()) return spans.status();
+  const Span* found = find_replacement(older, *spans);
+  return found != nullptr ? std::optional(*found) : std::nullopt;
+}
+
 std::optional<Rewind> find_rewind(std::span<const Span> spans) {
   std::optional<Rewind> found;
   while (spans.size() > 1) {
@@ -117,7 +141,7 @@ std::string rewind_text(const Rewind& rewind) {
   const bool is_same_cluster = lost.cluster_id == rewind.start_over.cluster_id;
   const std::string cluster = is_same_cluster ? "" : " --cluster-id " + base::hex(lost.cluster_id);
   const std::string successor = is_same_cluster ? "" : " --cluster-id " + base::hex(rewind.start_over.cluster_id);
-  return "the cluster is behind its backup: it started over without the data that the backup has up to " +
+  return "the cluster is behind its backup: it started empty or on old volumes, without the backup's data up to " +
          revision_text(lost.last_revision, lost.end_ms) + "; restore that with" + cluster + " --timeline " +
          timeline_text(lost.id) + ", or give it up with `etcdutl backup dismiss" + successor + "`";
 }

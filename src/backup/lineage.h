@@ -4,6 +4,8 @@
 //   it was restored               someone chose its state, so it replaces the earlier ones, also under a new cluster id
 //   it rewinds an earlier one     the cluster lost data that the backup has, for example because all members restarted empty
 //
+// Volumes from before a restore also rewind the restored cluster's timeline, although they continue their own.
+//
 // A rewind lasts until the cluster is restored or an operator dismisses the lost data. Meanwhile the members report it, nothing
 // is pruned, and a restore asks which timeline to use.
 //
@@ -29,6 +31,12 @@ base::Result<std::vector<Span>> read_spans(Archive& archive, std::span<const Clu
 
 // True if `newer`, which follows `older`, lacks data of it although nobody restored it or dismissed that data.
 bool loses_data(const Span& older, const Span& newer);
+
+// The last of `spans` that descends from a restore which took the place of `older`, unless its data was dismissed; or null. A
+// cluster that was restored while `older` still grew, as for a drill, has not taken its place.
+const Span* find_replacement(const Span& older, std::span<const Span> spans);
+// The same among all timelines at the URL. Blocking. Errors: the store's.
+base::Result<std::optional<Span>> find_replacement(Archive& archive, const Span& older);
 
 struct Rewind {
   Span lost;        // the timeline with the data

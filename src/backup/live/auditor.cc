@@ -1,6 +1,7 @@
 #include "backup/live/auditor.h"
 
 #include <algorithm>
+#include <set>
 
 namespace backup {
 namespace {
@@ -227,8 +228,13 @@ Status Auditor::check_ancestry(Archive& archive, const std::vector<Cluster>& clu
   });
   if (!spans.ok()) return spans.status();
   while (!is_own(spans->back())) spans->pop_back();
+  std::set<uint64_t> related{own.cluster_id};
+  for (const Span& span : *spans) {
+    const Span* replacement = span.cluster_id == own.cluster_id ? find_replacement(span, *spans) : nullptr;
+    if (replacement != nullptr) related.insert(replacement->cluster_id);
+  }
   // An idle neighbour at this URL looks like a predecessor until its next heartbeat.
-  std::erase_if(*spans, [&](const Span& span) { return span.cluster_id != own.cluster_id && !has_ended(span, now_ms); });
+  std::erase_if(*spans, [&](const Span& span) { return !related.contains(span.cluster_id) && !has_ended(span, now_ms); });
   result.rewind = find_rewind(*spans);
   return {};
 }

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <deque>
 
+#include "backup/lineage.h"
 #include "backup/live/log_fingerprint.h"
 #include "member/replication/log_entries.h"
 #include "storage/wal/wal.h"
@@ -52,7 +53,7 @@ Status read_newest_copy(Archive& archive, const Timeline& timeline, Position& po
 
 }  // namespace
 
-Result<std::optional<Tail>> read_tail(Archive& archive, uint64_t cluster_id, size_t age) {
+Result<std::optional<Tail>> read_tail(Archive& archive, uint64_t cluster_id, size_t age, int64_t live_ms) {
   const Result<Cluster> cluster = archive.list_cluster(cluster_id);
   if (!cluster.ok()) return cluster.status();
   const size_t count = cluster->timelines.size();
@@ -62,6 +63,11 @@ Result<std::optional<Tail>> read_tail(Archive& archive, uint64_t cluster_id, siz
   if (!span.ok()) return span.status();
   Tail tail;
   tail.span = *span;
+  if (span->end_ms < live_ms) {
+    const Result<std::optional<Span>> replacement = find_replacement(archive, *span);
+    if (!replacement.ok()) return replacement.status();
+    tail.replacement = *replacement;
+  }
   tail.has_older = age + 1 < count;
   tail.position.previous_end_ms = span->previous_end_ms;
   Status read = read_last_file(archive, timeline, tail);

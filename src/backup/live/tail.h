@@ -31,13 +31,15 @@ struct Tail {
   bool has_older = false;   // the cluster has an older timeline
   base::Status unreadable;  // why the last file cannot be read; the fields below are then empty
   Position position;
-  std::string fingerprint;  // of the last `fingerprint_entries` entries; zeros if unknown
+  std::optional<Span> replacement;  // of the cluster that was restored in this timeline's place
+  std::string fingerprint;          // of the last `fingerprint_entries` entries; zeros if unknown
   uint64_t fingerprint_entries = 0;
   std::vector<raft::Entry> wal_entries;  // the same entries from this member's WAL, as far as it has them
 };
 
-// Blocking. `age` 0 is the newest timeline, 1 the one before it. nullopt if there is none. Errors: the store's.
-base::Result<std::optional<Tail>> read_tail(Archive& archive, uint64_t cluster_id, size_t age);
+// Blocking. `age` 0 is the newest timeline, 1 the one before it. nullopt if there is none. A timeline that reaches `live_ms`
+// counts as running, and so has no replacement. Errors: the store's.
+base::Result<std::optional<Tail>> read_tail(Archive& archive, uint64_t cluster_id, size_t age, int64_t live_ms = 0);
 // Blocking. Fills tail.wal_entries.
 void read_wal_entries(const WalLocation& wal, Tail& tail);
 

@@ -125,10 +125,12 @@ void TimelineWriter::record_failure(const Status& reason) {
 
 void TimelineWriter::find_position(size_t age) {
   const auto found = std::make_shared<Result<std::optional<Tail>>>(std::optional<Tail>());
+  // An idle timeline grows rarely. It was not abandoned if this member has been running since it last grew.
+  const int64_t live_ms = std::max(created_ms_, unix_ms(host_.loop().clock()) - to_ms(kAbandonedAfter));
   run(
-      [found, age, cluster_id = host_.cluster_id()](Archive& archive) {
+      [found, age, live_ms, cluster_id = host_.cluster_id()](Archive& archive) {
         const Status cleaned = archive.store().remove_unfinished();
-        *found = cleaned.ok() ? read_tail(archive, cluster_id, age) : cleaned;
+        *found = cleaned.ok() ? read_tail(archive, cluster_id, age, live_ms) : cleaned;
       },
       [this, found, age] {
         if (!found->ok()) return record_failure(found->status());
@@ -160,6 +162,11 @@ void TimelineWriter::resolve(const Tail& tail, size_t age) {
   // A timeline under an unknown key may be another cluster's.
   const HistoryMatch match = tail.unreadable.ok() ? compare_with_log(tail, host_.log(), applied) : HistoryMatch::kForeign;
   const Header& last = tail.position.last;
+  // Continuing a replaced timeline would hide that it had ended before the restore. A new one shows the rewind (lineage.h).
+  if (match == HistoryMatch::kOurs && tail.replacement && !foreign_.has_grown()) {
+    if (age > 0) return;  // wait_for_foreign() starts it
+    return restart_timeline(Status(Code::kFailedPrecondition, "the cluster was restored after this member's data was written"));
+  }
   if (match == HistoryMatch::kOurs) {
     VERIFY(last.last <= applied && last.cluster_id == host_.cluster_id());  // invariant 2
     position_ = tail.position;
@@ -180,9 +187,11 @@ void TimelineWriter::resolve(const Tail& tail, size_t age) {
     return;
   }
   const bool is_newly_seen = age > 0 || !foreign_.is_watching(tail.span.id);
+  const bool had_grown = foreign_.has_grown();
   if (age == 0) wait_for_foreign(tail);
+  const bool has_news = is_newly_seen || (!had_grown && foreign_.has_grown());
   // If another cluster has put its timeline on top of ours, ours is still continued, so that no write is lost.
-  if (is_newly_seen && tail.has_older && age < kOwnTimelineAgeMax) find_position(age + 1);
+  if (has_news && tail.has_older && age < kOwnTimelineAgeMax) find_position(age + 1);
 }
 
 void TimelineWriter::wait_for_foreign(const Tail& tail) {

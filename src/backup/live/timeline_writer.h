@@ -20,6 +20,7 @@
 #include "backup/live/io_worker.h"
 #include "backup/live/marks.h"
 #include "backup/live/tail.h"
+#include "backup/time_text.h"
 #include "base/metrics.h"
 
 namespace backup {
@@ -39,7 +40,8 @@ class TimelineWriter {
         marks_(marks),
         wal_(std::move(wal)),
         failures_(failures),
-        on_new_timeline_(std::move(on_new_timeline)) {}
+        on_new_timeline_(std::move(on_new_timeline)),
+        created_ms_(unix_ms(host.loop().clock())) {}
 
   // Starts the next operation if one is due. Call regularly while this member is the writer.
   void step();
@@ -99,6 +101,7 @@ class TimelineWriter {
   const WalLocation wal_;
   base::metrics::Counter& failures_;
   const std::function<void()> on_new_timeline_;
+  const int64_t created_ms_;
 
   std::optional<Position> position_;
   uint64_t generation_ = 0;  // rises when the position is dropped; results of earlier operations are ignored

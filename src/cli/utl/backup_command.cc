@@ -1,5 +1,7 @@
+#include <algorithm>
 #include <array>
 #include <iomanip>
+#include <map>
 #include <ostream>
 
 #include "backup/check.h"
@@ -53,20 +55,25 @@ void warn_if_stale(const Invocation& invocation, const backup::Report& report) {
                           << "; if the cluster has run since then, its later writes are not in the backup\n";
 }
 
-void print_row(std::ostream& out, const std::array<std::string, 8>& cells) {
-  out << std::left << std::setw(18) << cells[0] << std::setw(14) << cells[1] << std::setw(26) << cells[2] << std::setw(14)
-      << cells[3] << std::setw(26) << cells[4] << std::right << std::setw(7) << cells[5] << std::setw(14) << cells[6] << "  "
-      << cells[7] << "\n";
+using RangeRow = std::array<std::string, 8>;
+
+void print_row(std::ostream& out, const RangeRow& cells) {
+  out << std::left << std::setw(18) << cells[0] << std::setw(14) << cells[1] + " " << std::setw(26) << cells[2] << std::setw(14)
+      << cells[3] + " " << std::setw(26) << cells[4] << std::right << std::setw(7) << cells[5] << std::setw(14) << cells[6]
+      << "  " << cells[7] << "\n";
 }
 
-void print_ranges(const Invocation& invocation, const backup::Report& report) {
+// `rows` are by start time. The ranges of one cluster keep their order, whatever the clocks said.
+void add_ranges(const Invocation& invocation, const backup::Report& report, std::multimap<int64_t, RangeRow>& rows) {
   const backup::Header* before = nullptr;
+  int64_t start_ms = 0;
   for (const backup::Range& range : report.ranges) {
     const backup::Header& from = range.copies.front();
-    print_row(invocation.terminal.out,
-              {base::hex(from.cluster_id), std::to_string(from.revision), backup::time_text(from.unix_ms),
-               std::to_string(range.to.revision), backup::time_text(range.to.unix_ms), std::to_string(range.files),
-               std::to_string(range.bytes), backup::timeline_text(from.timeline)});
+    start_ms = std::max(start_ms, from.unix_ms);
+    rows.emplace(start_ms,
+                 RangeRow{base::hex(from.cluster_id), std::to_string(from.revision), backup::time_text(from.unix_ms),
+                          std::to_string(range.to.revision), backup::time_text(range.to.unix_ms), std::to_string(range.files),
+                          std::to_string(range.bytes), backup::timeline_text(from.timeline)});
     // After a restore, a range may also start at a lower revision than the one before.
     if (before != nullptr && from.revision > before->revision) {
       invocation.terminal.err << "a gap: nothing can be restored between revisions " << before->revision << " and "
@@ -80,21 +87,23 @@ Exit list(const Invocation& invocation, backup::Archive& archive, const BackupFl
   const Result<std::vector<backup::Cluster>> clusters = archive.clusters();
   if (!clusters.ok()) return fail(kExitError, std::string(clusters.status().text()));
   if (clusters->empty()) return fail(kExitError, "there is no backup at this URL");
-  print_row(invocation.terminal.out,
-            {"CLUSTER", "REVISION FROM", "WRITTEN AT", "TO", "WRITTEN AT", "FILES", "BYTES", "TIMELINE"});
   const Result<backup::Cluster> current = backup::current_cluster(archive, "");
   std::string broken;
+  std::multimap<int64_t, RangeRow> rows;
   for (const backup::Cluster& cluster : *clusters) {
     const bool is_replaced = current.ok() && current->id != cluster.id;
     const backup::Depth depth = flags.headers_only ? backup::Depth::kHeaders : backup::Depth::kContents;
     const Result<backup::Report> report = check_files(invocation, archive, cluster, depth, is_replaced);
     if (!report.ok()) return fail(kExitError, std::string(report.status().text()));
-    print_ranges(invocation, *report);
+    add_ranges(invocation, *report, rows);
     for (const std::string& problem : report->problems) invocation.terminal.err << "problem: " << problem << "\n";
     if (is_replaced) continue;
     warn_if_stale(invocation, *report);
     if (!report->restores_newest) broken += (broken.empty() ? "" : ", ") + base::hex(cluster.id);
   }
+  print_row(invocation.terminal.out,
+            {"CLUSTER", "REVISION FROM", "WRITTEN AT", "TO", "WRITTEN AT", "FILES", "BYTES", "TIMELINE"});
+  for (const auto& [start_ms, row] : rows) print_row(invocation.terminal.out, row);
   return broken.empty() ? Exit() : fail(kExitError, "the newest state cannot be restored for cluster " + broken);
 }
 

@@ -459,7 +459,7 @@ class Assessment {
       } else if (backup.rewound()) {
         add("behind_backup", name_of(state), backup.error(),
             "stop the members and restore that timeline with `etcdutl restore` or `etcdutl snapshot restore`, unless the "
-            "cluster was meant to start over");
+            "cluster was meant to start over or to go back");
       } else if (!backup.error().empty()) {
         add("backup_failing", name_of(state), "the backup is failing: " + backup.error(), advice);
       } else if (backup.behind_ms() > kBackupBehindMsMax) {  // older releases report no error

@@ -58,6 +58,7 @@ TEST_CASE("lineage: a rewind lasts until a restore or a dismissal") {
     int64_t lost_revision;  // 0: no rewind
   };
   const Span old = timeline(0, 100, 1, 500), empty = timeline(200, 300, 1, 900);
+  const Span successor = other_id(restored_at(110, timeline(120, 150, 9000, 9001))), returned = timeline(200, 300, 500, 600);
   for (const Row& row : std::vector<Row>{
            {"one timeline", {old}, 0},
            {"a gap", {old, timeline(200, 300, 600, 700)}, 0},
@@ -77,6 +78,17 @@ TEST_CASE("lineage: a rewind lasts until a restore or a dismissal") {
             {restored_at(-50, old), restored_at(-49, timeline(200, 300, 40, 50))},
             500},
            {"dismissed", {dismissed(old), empty}, 0},
+           {"old volumes after a restore", {old, successor, returned}, 9001},
+           {"old volumes beside the restored cluster",
+            {old, other_id(restored_at(110, timeline(120, 900, 9000, 9002))), returned},
+            9002},
+           {"old volumes after a gap in the restored cluster",
+            {old, successor, other_id(restored_at(110, timeline(160, 170, 9005, 9006))), returned},
+            9006},
+           {"old volumes that were chosen", {dismissed(old), dismissed(successor), returned}, 0},
+           {"a gap after a drill with another id",
+            {old, other_id(restored_at(40, timeline(50, 60, 9000, 9001))), successor, returned},
+            0},
            {"taken back from a drill", {old, restored_at(40, timeline(50, 110, 9000, 9001)), timeline(200, 300, 500, 600)}, 0},
        }) {
     const std::string rule = row.rule;
