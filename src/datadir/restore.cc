@@ -302,14 +302,15 @@ Status write_store(io::Disk& disk, const std::string& dir, const RestoreOptions&
     if (!adopted.ok()) return adopted.status();
     *old = *adopted;
   }
-  if (options.mark_compacted && options.bump_revision > 0) {
+  if (options.choose_bump || (options.mark_compacted && options.bump_revision > 0)) {
     const int64_t latest = old->latest_revision;
-    if (options.bump_revision > static_cast<uint64_t>(kBumpedRevisionMax - std::min(latest, kBumpedRevisionMax))) {
-      return invalid_restore("--bump-revision " + std::to_string(options.bump_revision) + " leaves no revisions to write to");
+    const uint64_t bump = options.choose_bump ? options.choose_bump(latest) : options.bump_revision;
+    if (bump > static_cast<uint64_t>(kBumpedRevisionMax - std::min(latest, kBumpedRevisionMax))) {
+      return invalid_restore("--bump-revision " + std::to_string(bump) + " leaves no revisions to write to");
     }
-    const int64_t bumped = latest + static_cast<int64_t>(options.bump_revision);
+    const int64_t bumped = latest + static_cast<int64_t>(bump);
     base::log::info("bumping latest revision",
-                    {{"latest-revision", latest}, {"bump-amount", options.bump_revision}, {"new-latest-revision", bumped}});
+                    {{"latest-revision", latest}, {"bump-amount", bump}, {"new-latest-revision", bumped}});
     storage::put_row(backend, Bucket::kKey, revision_key(bumped), "");
     base::log::info("marking revision compacted", {{"revision", bumped}});
     storage::put_row(backend, Bucket::kMeta, "scheduledCompactRev", revision_key(bumped));

@@ -35,6 +35,8 @@ struct RestoreOptions {
   uint64_t initial_memory_map_bytes = 0;  // only logged
   uint64_t bump_revision = 0;             // both or neither
   bool mark_compacted = false;
+  // If set, it replaces those two: it gets the snapshot's revision, and returns a positive bump that is marked compacted.
+  std::function<uint64_t(int64_t revision)> choose_bump;
   WaitForLock wait;  // the file may be the database of a running member
 };
 

@@ -133,6 +133,25 @@ Result<std::optional<std::string>> StoppedMember::meta(std::string_view key) con
   return *found ? std::optional<std::string>(std::move(value)) : std::nullopt;
 }
 
+Result<int64_t> StoppedMember::revision() const {
+  std::unique_ptr<storage::bolt::DatabaseEngine> database;
+  if (engine_ == nullptr) {
+    Result<std::unique_ptr<storage::bolt::DatabaseEngine>> opened = storage::bolt::DatabaseEngine::open(disk_, database_path());
+    if (!opened.ok()) return opened.status();
+    database = std::move(*opened);
+  }
+  const std::unique_ptr<storage::EngineIterator> row = engine_ != nullptr ? engine_->iterate_outlines() : database->iterate();
+  row->seek_to_last_before(storage::bucket_end(Bucket::kKey));
+  if (Status read = row->status(); !read.ok()) return read;
+  const Result<std::optional<std::string>> compacted = meta("scheduledCompactRev");
+  if (!compacted.ok()) return compacted.status();
+  const auto main_of = [](std::string_view bytes) {
+    return bytes.size() < sizeof(uint64_t) ? 0 : static_cast<int64_t>(base::load_be64(bytes.data()));
+  };
+  const bool has_write = row->valid() && row->key().starts_with(static_cast<char>(Bucket::kKey));
+  return std::max(has_write ? main_of(row->key().substr(1)) : 0, main_of(compacted->value_or("")));
+}
+
 Status StoppedMember::set_storage_version(const std::string& version, const Progress& progress) {
   if (engine_ != nullptr) {
     storage::WriteBatch batch;
@@ -216,10 +235,9 @@ Status StoppedMember::save(const DatabaseFile& file, const Progress& progress) {
   const Result<std::optional<std::string>> installing = meta(kInstallingRow);
   if (!installing.ok()) return installing.status();
   if (installing->has_value()) {
-    return Status(
-        Code::kFailedPrecondition,
-        "the member was killed while it installed a snapshot: its store mixes old and new rows until it has been "
-        "started again");
+    return Status(Code::kFailedPrecondition,
+                  "the member was killed while it installed a snapshot: its store mixes old and new rows until it has been "
+                  "started again");
   }
   const storage::View view({}, *engine_, engine_->snapshot());
   storage::bolt::Writer writer(storage::bolt::bucket_names(), [&] { return storage::bolt::rows_of(view); });

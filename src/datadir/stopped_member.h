@@ -29,6 +29,8 @@ class StoppedMember {
   storage::Engine& engine() { return *engine_; }
   // A row of bucket `meta`.
   base::Result<std::optional<std::string>> meta(std::string_view key) const;
+  // The revision of the last applied write, or that of a later compaction. Reads all keys of a database.
+  base::Result<int64_t> revision() const;
   // Empty: removes the row.
   base::Status set_storage_version(const std::string& version, const Progress& progress = nullptr);
   // Rewrites everything, so that what was erased takes no space.

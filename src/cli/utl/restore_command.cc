@@ -15,9 +15,11 @@
 #include <fstream>
 #include <ostream>
 
+#include "backup/time_text.h"
 #include "cli/utl/commands.h"
 #include "cli/utl/member_settings.h"
 #include "cli/utl/restore_flags.h"
+#include "cli/utl/restored_revision.h"
 #include "datadir/auto_start/volume.h"
 #include "datadir/restore.h"
 #include "io/real_disk.h"
@@ -120,14 +122,12 @@ Status check_snapshot(io::Disk& disk, const std::string& path) {
 }
 
 // `input` is null if the restore can open the file by its name.
-Exit restore_file(const Invocation& invocation, RestoreFlags flags, std::istream* input) {
+Exit restore_file(const Invocation& invocation, const RestoreFlags& flags, std::istream* input) {
   io::RealDisk disk;
   const std::string scratch = io::join(flags.data_dir, datadir::kReplayedFolder);
   const std::string path = input != nullptr ? io::join(scratch, "snapshot.db") : invocation.arguments[0];
   Status usable = input != nullptr ? copy_to_file(*input, disk, path) : Status();
   if (usable.ok()) usable = check_snapshot(disk, path);  // before the old data is moved
-  flags.bump_revision = kBumpStep;
-  flags.mark_compacted = true;
   const Invocation with_path{invocation.command, {path}, invocation.terminal};
   Exit exit = usable.ok() ? run_snapshot_restore(with_path, flags) : fail(kExitError, std::string(usable.text()));
   (void)io::remove_tree(disk, scratch);
@@ -144,10 +144,16 @@ RestoreFlags flags_for(const cluster::Config& config, RestoreFlags flags, bool f
   flags.initial_cluster_token = config.initial_cluster_token;
   if (flags.from.empty() && !from_file) flags.from = config.backup_url;
   if (flags.key_file.empty()) flags.key_file = config.backup_key_file;
-  flags.make_room = [&config] {
+  const auto highest = std::make_shared<int64_t>(0);
+  flags.make_room = [&config, from = flags.from, highest] {
     io::RealDisk disk;
-    const Status stopped = check_not_running(config, disk);
-    return stopped.ok() ? datadir::auto_start::set_member_aside(config, disk) : stopped;
+    if (Status stopped = check_not_running(config, disk); !stopped.ok()) return stopped;
+    *highest = highest_known_revision(disk, config.data_dir, {config.backup_url, from});
+    return datadir::auto_start::set_member_aside(config, disk);
+  };
+  flags.choose_bump = [highest](int64_t revision) {
+    return static_cast<uint64_t>(restored_revision(std::max(revision, *highest), backup::unix_ms(base::RealClock())) -
+                                 revision);
   };
   return flags;
 }

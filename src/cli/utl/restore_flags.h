@@ -29,6 +29,7 @@ struct RestoreFlags {
   backup::MomentFlags moment;
   // If set, the data directory may hold a member. This moves it away, and is called only after the replay has succeeded.
   std::function<base::Status()> make_room;
+  std::function<uint64_t(int64_t revision)> choose_bump;  // as in datadir::RestoreOptions; called after make_room
 };
 
 // The only argument of `invocation` is the snapshot file; with `from` there is none.

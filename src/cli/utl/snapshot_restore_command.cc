@@ -115,6 +115,7 @@ Exit run_snapshot_restore(const Invocation& invocation, const RestoreFlags& flag
   options.initial_memory_map_bytes = flags.initial_memory_map_bytes;
   options.bump_revision = flags.bump_revision;
   options.mark_compacted = flags.mark_compacted;
+  options.choose_bump = flags.choose_bump;
   options.wait = wait_for_lock(lock_timeout(invocation.command));
   io::RealDisk real_disk;
   io::StoppableDisk disk(real_disk);
