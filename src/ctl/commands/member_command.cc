@@ -12,6 +12,7 @@
 #include "ctl/membership/member_operations.h"
 #include "ctl/requests.h"
 #include "ctl/session.h"
+#include "member/errors.h"
 #include "net/url.h"
 
 namespace ctl {
@@ -131,16 +132,16 @@ template <class Request, class Response>
 Exit change_member(const Invocation& invocation, const char* method, const char* what, Request request) {
   Setup setup;
   Connection connection;
-  uint64_t id = 0;
+  if (Exit exit = open_session(invocation, setup, connection); exit.code != kExitOk) return exit;
+  const auto change = [&](uint64_t id) {
+    request.set_id(id);
+    Response response;
+    const base::Status status = connection.client->call(method, request, client::Retry::kWrite, connection.end, response);
+    if (!status.ok()) return failed(status);
+    return setup.printer->member_change({id, what, response.header(), response.members(), nullptr, response});
+  };
   const std::string& text = invocation.arguments[0];
-  Exit exit = open_session(invocation, setup, connection);
-  if (exit.code == kExitOk) exit = find_member_id(text, bad_member_id(text), connection, invocation.terminal, id);
-  if (exit.code != kExitOk) return exit;
-  request.set_id(id);
-  Response response;
-  const base::Status status = connection.client->call(method, request, client::Retry::kWrite, connection.end, response);
-  if (!status.ok()) return failed(status);
-  return setup.printer->member_change({id, what, response.header(), response.members(), nullptr, response});
+  return with_member_id(text, bad_member_id(text), member::errors::member_not_found(), setup, invocation.terminal, change);
 }
 
 Exit run_remove(const Invocation& invocation) {

@@ -4,6 +4,7 @@
 #include "ctl/commands/commands.h"
 #include "ctl/membership/member_argument.h"
 #include "ctl/session.h"
+#include "member/errors.h"
 
 namespace ctl {
 namespace {
@@ -14,21 +15,11 @@ using cli::kExitOk;
 using cli::parse_hex_id;
 
 // Asks each endpoint whether it leads; the first that does is told.
-Exit run_move_leader(const Invocation& invocation) {
-  if (invocation.arguments.size() != 1) return fail(kExitBadArguments, "move-leader command needs 1 argument");
-  const std::string& text = invocation.arguments[0];
-  const Exit not_an_id = fail(kExitBadArguments, std::string(parse_hex_id(text).status().text()));
-  Setup setup;
-  Connection lookup;
-  uint64_t target = 0;
-  Exit exit = open_session(invocation, setup, lookup);
-  if (exit.code == kExitOk) exit = find_member_id(text, not_an_id, lookup, invocation.terminal, target);
-  if (exit.code != kExitOk) return exit;
-  const client::Client::Deadline deadline = lookup.deadline(setup);
+Exit move_leader_to(const Setup& setup, uint64_t target) {
+  const client::Client::Deadline deadline = base::RealClock().now() + setup.command_timeout;
   for (const std::string& endpoint : setup.config.endpoints) {
     Connection connection;
-    exit = connect(config_for(setup, endpoint), connection);
-    if (exit.code != kExitOk) return exit;
+    if (Exit exit = connect(config_for(setup, endpoint), connection); exit.code != kExitOk) return exit;
     etcdserverpb::StatusResponse status;
     base::Status called = connection.client->call("/etcdserverpb.Maintenance/Status", etcdserverpb::StatusRequest(),
                                                   client::Retry::kRead, deadline, status);
@@ -42,6 +33,16 @@ Exit run_move_leader(const Invocation& invocation) {
     return called.ok() ? setup.printer->move_leader(status.leader(), target, response) : failed(called);
   }
   return fail(kExitBadArguments, "no leader endpoint given at [" + absl::StrJoin(setup.config.endpoints, " ") + "]");
+}
+
+Exit run_move_leader(const Invocation& invocation) {
+  if (invocation.arguments.size() != 1) return fail(kExitBadArguments, "move-leader command needs 1 argument");
+  const std::string& text = invocation.arguments[0];
+  const Exit not_an_id = fail(kExitBadArguments, std::string(parse_hex_id(text).status().text()));
+  Setup setup;
+  if (Exit exit = prepare(invocation, setup); exit.code != kExitOk) return exit;
+  return with_member_id(text, not_an_id, member::errors::bad_leader_transferee(), setup, invocation.terminal,
+                        [&setup](uint64_t id) { return move_leader_to(setup, id); });
 }
 
 }  // namespace

@@ -2,16 +2,19 @@
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <string>
 
 #include "ctl/session.h"
 
 namespace ctl {
 
-// Looks `text` up in the member list as an ID, or else as a name or peer URL. A name that several members have is an error.
-// Text that matches no member is treated as by Go's etcdctl: a hexadecimal number is the ID, and anything else gives
-// `not_an_id`.
-Exit find_member_id(const std::string& text, const Exit& not_an_id, Connection& connection, cli::Terminal& terminal,
-                    uint64_t& id);
+// Runs `act` with the ID of the member that `text` names, and returns its result.
+//
+// A hexadecimal number is an ID, as in Go's etcdctl, and is passed on without a lookup. It counts as a name only after the
+// server has refused it with `unknown_id`, and only if a member has that name. Other text is looked up as a name or peer URL,
+// and gives `not_an_id` if no member has it. A name that several members have is an error.
+Exit with_member_id(const std::string& text, const Exit& not_an_id, const base::Status& unknown_id, const Setup& setup,
+                    cli::Terminal& terminal, const std::function<Exit(uint64_t id)>& act);
 
 }  // namespace ctl

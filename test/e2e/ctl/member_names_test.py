@@ -58,13 +58,30 @@ class Names(unittest.TestCase):
         self.first.ctl("member", "remove", unstarted.peer_url)
         self.assertNotIn(unstarted.peer_url, self.ctl("member", "list").stdout)
 
-    def test_an_id_means_what_it_does_in_etcd_and_a_clash_is_reported(self):
+    def test_an_id_means_what_it_does_in_etcd_even_if_it_is_also_a_name(self):
         self.start("one")
         owner = self.start_learner("two")
         namesake = self.start_learner(owner)
         done = self.ctl("member", "remove", owner)
         self.assertIn(f"{owner} removed", done.stdout)
-        self.assertIn(f"also the name of member {namesake}", done.stderr)
+        self.assertIn(f"{namesake}, started", self.ctl("member", "list").stdout)
+
+    def test_an_id_needs_no_member_list(self):
+        def lists():
+            lines = self.first.get("/metrics")[2].decode().splitlines()
+            return [line for line in lines if line.startswith("grpc_server_started_total") and '"MemberList"' in line]
+        self.start("one")
+        own, learner = self.cluster.id_of(self.first), self.start_learner("two")
+        before = lists()
+        self.assertTrue(before)
+        self.assertIn("bad leader transferee", self.ctl("move-leader", "abc").stderr)
+        self.assertNotEqual(lists(), before)  # That may have been a name.
+        before = lists()
+        self.first.ctl("move-leader", own)
+        self.first.ctl("member", "update", learner, f"--peer-urls={self.cluster.members[1].peer_url}")
+        self.assertIn("can only promote a learner", self.ctl("member", "promote", own).stderr)
+        self.first.ctl("member", "remove", learner)
+        self.assertEqual(lists(), before)
 
 
 if __name__ == "__main__":
