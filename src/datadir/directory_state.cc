@@ -49,8 +49,8 @@ std::map<NodeId, cluster::Member> members_outside_store(const cluster::Config& c
 }
 
 // Empty if the log names no other member.
-std::vector<cluster::Member> find_peers(const cluster::Config& config, io::Disk& disk, const storage::WalContents& log,
-                                        NodeId self) {
+std::vector<cluster::Member> find_peers(const cluster::Config& config, std::map<NodeId, cluster::Member> members,
+                                        const storage::WalContents& log, NodeId self) {
   Result<raft::ConfState> state = conf_state_after(log.start.conf_state, log.start.index, log.entries);
   if (!state.ok()) return {};
   std::vector<NodeId>& ids = state->voters;
@@ -59,7 +59,7 @@ std::vector<cluster::Member> find_peers(const cluster::Config& config, io::Disk&
   if (ids.empty()) return {};
 
   std::vector<cluster::Member> peers;
-  for (auto& [id, member] : members_outside_store(config, disk, log)) {
+  for (auto& [id, member] : members) {
     if (std::ranges::count(ids, id) > 0) peers.push_back(std::move(member));
   }
   const Result<net::UrlsMap> configured = net::parse_urls_map(config.initial_cluster);
@@ -123,7 +123,9 @@ Result<DirectoryState> classify_with_log(const cluster::Config& config, io::Disk
     state.last_index = log.entries.empty() ? log.start.index : log.entries.back().index;
     state.log_is_empty = log.entries.empty() && log.state.empty() && log.start.index == base::Index(0);
     if (log.entries.empty() && log.start.term == base::Term(1)) state.restored_voters = log.start.conf_state.voters;
-    state.peers = find_peers(config, disk, log, state.self);
+    std::map<NodeId, cluster::Member> members = members_outside_store(config, disk, log);
+    state.own_peer_urls = members[state.self].peer_urls;
+    state.peers = find_peers(config, std::move(members), log, state.self);
     state.store_damage = find_store_damage(config, disk, store, log, open_error);
     return Status();
   });

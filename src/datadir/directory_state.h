@@ -42,6 +42,7 @@ struct DirectoryState {
   // The other members, as far as the log, the .snap files and --initial-cluster name them. The id is kNoNode for those that
   // only the flag names. Empty if the log says that this member is alone.
   std::vector<cluster::Member> peers;
+  std::vector<std::string> own_peer_urls;  // this member's in the membership, with earlier ones; empty if unknown
   // Why the store must be replaced. nullopt: it is usable, or its fault is one that a new copy would not cure.
   std::optional<DamageMark> store_damage;
 };

@@ -138,6 +138,23 @@ class Release(unittest.TestCase):
         data = {key: base64.b64encode(value).decode() for key, value in entries.items()}
         self.create(f"{self.objects}/secrets", {"metadata": {"name": name}, "data": data})
 
+    def issue_certificates(self):
+        """Signs what the chart would ask of cert-manager, and returns the values that use the results as existing secrets."""
+        self.authority = Authority(tempfile.mkdtemp())
+        issuer_values = {"tls": {port: {"issuerRef": {"name": "ca"}} for port in ("client", "peer")}}
+        tls, self.pairs = {}, {}
+        for port, request in zip(("client", "peer"), of_kind("Certificate", render(issuer_values, namespace=self.namespace))):
+            spec = request["spec"]
+            self.assertEqual(spec["secretName"], f"etcd-{port}-tls")
+            usage = ",".join(usage.replace(" auth", "Auth") for usage in spec["usages"] if usage.endswith(" auth"))
+            pair = self.authority.sign(port, names=",".join(f"DNS:{name}" for name in spec["dnsNames"]), usage=usage,
+                                       subject="/", key_usage="digitalSignature")
+            self.pairs[port] = pair
+            files = {"tls.crt": pair[0], "tls.key": pair[1], "ca.crt": self.authority.file}
+            self.create_secret(f"my-{port}", {name: file.read_bytes() for name, file in files.items()})
+            tls[port] = {"existingSecret": f"my-{port}"}
+        return tls
+
     def helm(self, *arguments, **options):
         try:
             return helm(*arguments, f"--namespace={self.namespace}", **options)
@@ -208,6 +225,12 @@ class Release(unittest.TestCase):
         for pod in self.wait(f"{names} are waiting", poll):
             self.assertEqual((pod.is_ready, pod.restarts), (False, 0))
 
+    def check_the_survivor_is_saved(self):
+        (save,) = re.findall(r"kubectl exec etcd-2 -- (etcdctl snapshot save .*) > ", MANUAL)
+        saved = self.members()[2].execute_beside_member(*shlex.split(save))
+        self.assertEqual(saved.returncode, 0, saved.stderr)
+        self.assertEqual(hashlib.sha256(saved.stdout[:-32]).digest(), saved.stdout[-32:])
+
 
 class Plain(Release):
     def test_founding_with_late_names_a_lost_volume_and_a_rolling_update(self):
@@ -273,10 +296,7 @@ class Plain(Release):
         self.wait_until_waiting(["etcd-0", "etcd-1"])
         self.wait("no member is ready", lambda: not any(pod.is_ready for pod in self.members()))
 
-        (save,) = re.findall(r"kubectl exec etcd-2 -- (etcdctl snapshot save .*) > ", MANUAL)
-        saved = self.members()[2].execute_beside_member(*shlex.split(save))
-        self.assertEqual(saved.returncode, 0, saved.stderr)
-        self.assertEqual(hashlib.sha256(saved.stdout[:-32]).digest(), saved.stdout[-32:])
+        self.check_the_survivor_is_saved()
         ((name, key, value),) = re.findall(r"kubectl create configmap (\S+) --from-literal (\S+)=(\S+)", MANUAL)
         self.create(f"{self.objects}/configmaps", {"metadata": {"name": name}, "data": {key: value}})
         self.delete_pod(self.members()[2])
@@ -329,6 +349,16 @@ class Plain(Release):
         self.wait("the member fails", lambda: any(pod.restarts for pod in self.members()))
         self.helm("rollback", "etcd", 1)
         self.assertEqual(self.wait_for_cluster(1), before)
+
+    def test_an_atomic_upgrade_of_three_members_that_does_not_start_is_rolled_back(self):
+        self.deploy()
+        before, pods = self.wait_for_cluster(3), self.members()
+        self.ctl("put", "key", "value")
+        done = self.helm("upgrade", "etcd", CHART, "--atomic", "--timeout=60s", values={"flags": {"no-such-flag": True}},
+                         check=False)
+        self.assertIn("has been rolled back", done.stderr)
+        self.assertEqual((self.wait_for_cluster(3), self.members()[:2]), (before, pods[:2]))
+        self.assertEqual(self.ctl("get", "key", "--print-value-only", pod=self.members()[2]), "value\n")
 
     def test_the_released_chart_upgrades_in_place_while_dns_caches_for_30_seconds(self):
         self.helm("install", "etcd", released_chart(tempfile.mkdtemp()))
@@ -387,6 +417,22 @@ class WithoutLookup(Release):
         self.assertEqual(self.sync(replicas=1), [])
         self.assertEqual(self.wait_for_cluster(1)[0], before[0])
 
+    def test_argo_cd_turns_on_peer_tls_over_volumes_that_no_config_map_describes(self):
+        def delete_guard():
+            self.node.request_with_retries("DELETE", f"{self.objects}/configmaps/etcd-peer-urls")
+        self.assertEqual(self.sync(), [])
+        before, pods = self.wait_for_cluster(3), self.members()
+        delete_guard()
+        self.assertEqual(self.sync(tls={"peer": self.issue_certificates()["peer"]}), [])
+        self.wait("the new pod says why it waits", lambda: any("undo the change of tls.peer" in pod.log() for pod in self.members()))
+        self.wait_until_waiting(["etcd-2"])
+        self.ctl("put", "key", "value")
+        self.assertEqual(self.members()[:2], pods[:2])
+        delete_guard()
+        self.assertEqual(self.sync(), [])
+        self.assertEqual(self.wait_for_cluster(3), before)
+        self.assertEqual(self.ctl("get", "key", "--print-value-only", pod=self.members()[2]), "value\n")
+
     def test_kubectl_applies_a_change_and_peer_tls_stops_one_pod_only(self):
         def apply(**changes):
             return self.apply(render(self.values | changes, namespace=self.namespace))
@@ -402,23 +448,6 @@ class WithoutLookup(Release):
 
 
 class Secure(Release):
-    def issue_certificates(self):
-        """Signs what the chart would ask of cert-manager, and returns the values that use the results as existing secrets."""
-        self.authority = Authority(tempfile.mkdtemp())
-        issuer_values = {"tls": {port: {"issuerRef": {"name": "ca"}} for port in ("client", "peer")}}
-        tls, self.pairs = {}, {}
-        for port, request in zip(("client", "peer"), of_kind("Certificate", render(issuer_values, namespace=self.namespace))):
-            spec = request["spec"]
-            self.assertEqual(spec["secretName"], f"etcd-{port}-tls")
-            usage = ",".join(usage.replace(" auth", "Auth") for usage in spec["usages"] if usage.endswith(" auth"))
-            pair = self.authority.sign(port, names=",".join(f"DNS:{name}" for name in spec["dnsNames"]), usage=usage,
-                                       subject="/", key_usage="digitalSignature")
-            self.pairs[port] = pair
-            files = {"tls.crt": pair[0], "tls.key": pair[1], "ca.crt": self.authority.file}
-            self.create_secret(f"my-{port}", {name: file.read_bytes() for name, file in files.items()})
-            tls[port] = {"existingSecret": f"my-{port}"}
-        return tls
-
     def peer_port_accepts(self, pair):
         credentials = harness.Credentials(self.authority.file, pair)
         credentials.context.check_hostname = False
@@ -448,6 +477,15 @@ class Secure(Release):
         self.assertEqual(self.wait_for_cluster(1)[0], cluster)
         self.assertEqual(self.ctl("get", "key", "--print-value-only"), "value\n")
 
+    def test_a_survivor_is_saved_with_the_password_of_root(self):
+        self.create_secret("root", {"password": b"secret"})
+        self.deploy(tls=self.issue_certificates(), auth={"existingSecret": "root"})
+        self.wait_for_cluster(3)
+        self.lose_volumes(*self.members()[:2])
+        self.wait_until_waiting(["etcd-0", "etcd-1"])
+        self.wait("no member is ready", lambda: not any(pod.is_ready for pod in self.members()))
+        self.check_the_survivor_is_saved()
+
     def test_all_volumes_lost_wait_until_the_backup_is_restored(self):
         claim = {"accessModes": ["ReadWriteMany"], "resources": {"requests": {"storage": "1Gi"}}}
         self.create(f"{self.objects}/persistentvolumeclaims", {"metadata": {"name": "shared"}, "spec": claim})
@@ -461,6 +499,15 @@ class Secure(Release):
         code, output = self.members()[0].execute(
             "etcdutl", "backup", "verify", "file:///backup/etcd", "--backup-key-file=/etc/etcd/backup/keys")
         self.assertEqual(code, 0, output)
+        self.ctl("put", "key", "mistake")
+        code, output = self.members()[0].execute("etcdctl", "restore", f"--revision={revision}", "--prefix=key")
+        self.assertIn("changed 1 keys", output)
+        # Without the chart's TMPDIR, the read-only root has no room for the replay.
+        code, output = self.members()[0].execute("etcdctl", "restore", f"--revision={revision}", "--prefix=key",
+                                                 variables={"TMPDIR": "/tmp"})
+        self.assertIn("set TMPDIR", output)
+        self.wait("the backup has the restored key", lambda: self.members()[0].execute(
+            "etcdctl", "restore", f"--revision={revision + 2}", "--prefix=key", "--dry-run")[0] == 0)
 
         self.lose_volumes(*self.members())
         self.wait_until_waiting(["etcd-0", "etcd-1", "etcd-2"])

@@ -1,5 +1,7 @@
 #include "datadir/auto_start/decision.h"
 
+#include <absl/strings/str_join.h>
+
 #include <algorithm>
 #include <tuple>
 
@@ -179,6 +181,35 @@ Decision decide_restored(const LocalState& local, const Contacts& contacts, cons
                   "or, to join a cluster that runs already, move this data directory away");
 }
 
+// Whether a member that dials one of `urls` speaks a protocol that this member expects. A proxy may terminate TLS, and the
+// advertised URLs may be outdated, so either flag counts.
+bool has_our_scheme(const LocalState& local, const std::vector<std::string>& urls) {
+  return std::ranges::any_of(urls, [&](const std::string& url) {
+    const auto is_alike = [scheme = url.substr(0, url.find(':') + 1)](const std::string& own) {
+      return own.starts_with(scheme);
+    };
+    return std::ranges::any_of(local.peer_urls, is_alike) || std::ranges::any_of(local.listen_peer_urls, is_alike);
+  });
+}
+
+// Flags do not change the URLs in the membership. With peer TLS turned on or off, no member could connect to this one. Waiting
+// stops a rolling update at its first member. The others may know of a `member update` that this log lacks.
+Decision run_if_reachable(const LocalState& local, const Responders& same_cluster) {
+  const bool was_updated = std::ranges::any_of(same_cluster, [&](const Contact* contact) {
+    const cluster::Member* entry = find_member(*contact->answer, local.id);
+    return entry != nullptr && has_our_scheme(local, entry->peer_urls);
+  });
+  if (local.known_peer_urls.empty() || has_our_scheme(local, local.known_peer_urls) || was_updated) return act(Action::kRun);
+  const std::string configured = absl::StrJoin(local.peer_urls, ",");
+  return act(
+      local.peers.empty() ? Action::kRun : Action::kWait,
+      "the scheme of the peer URLs has changed: the cluster knows this member as " + local.known_peer_urls.front() +
+          ", but it is configured as " + configured,
+      "restart it with its former peer URLs and TLS settings (in the Helm chart, undo the change of tls.peer); or, while "
+      "the cluster has a quorum and all members have peer certificates, run 'etcdctl member update " +
+          base::hex(local.id.value()) + " --peer-urls " + configured + "'");
+}
+
 Decision decide_restart(const LocalState& local, const Contacts& contacts) {
   if (std::optional<Decision> duplicate = avoid_duplicate_id(local, contacts)) return std::move(*duplicate);
   const Responders same_cluster =
@@ -202,7 +233,7 @@ Decision decide_restart(const LocalState& local, const Contacts& contacts) {
                         " runs cluster " + base::hex(rivals[0]->answer->cluster_id) + " with a member at this address",
                     "stop the other cluster to use this data, or move this data directory away to join that cluster");
   }
-  return act(Action::kRun);
+  return run_if_reachable(local, same_cluster);
 }
 
 // --- joining ---

@@ -21,7 +21,8 @@ enum class VolumeState {
 struct LocalState {
   std::string name;
   std::vector<std::string> peer_urls;  // as advertised
-  net::UrlsMap founders;               // --initial-cluster
+  std::vector<std::string> listen_peer_urls;
+  net::UrlsMap founders;  // --initial-cluster
   std::string token_digest;
 
   VolumeState volume = VolumeState::kEmpty;
@@ -32,6 +33,7 @@ struct LocalState {
   base::Term last_term;                       // kLog: of the last entry
   base::Index last_index;                     // kLog
   std::vector<cluster::Member> peers;         // the other members that the log names
+  std::vector<std::string> known_peer_urls;   // kLog: this member's, as the log has or had them; empty if unknown
   std::vector<base::NodeId> restored_voters;  // kLog: set while the log has no entry since its restore
   bool is_forced = false;                     // --force-new-cluster is set, and there is a log, sound or not
   std::string damage;                         // kDamaged, kRemoved and kSuperseded: what is wrong
@@ -51,7 +53,7 @@ struct Contact {
 struct Decision {
   enum class Action {
     kWait,
-    kRun,          // start on the existing log
+    kRun,          // start on the existing log; `reason`, if any, is a warning
     kRunFirst,     // the same, as one of the first of a restored cluster: at the term of a new incarnation
     kRename,       // give the restored log the id `cluster_id`
     kBootstrap,    // set old data aside, create a log for `bootstrap`, and start

@@ -70,6 +70,7 @@ Status Starter::open(const WaitForLock& wait_for_lock) {
   log_fingerprint_ = log_fingerprint(config_, parts_.disk);
   local_.name = config_.name;
   local_.peer_urls = net::texts(config_.advertise_peer_urls);
+  local_.listen_peer_urls = net::texts(config_.listen_peer_urls);
   local_.founders = std::move(*founders);
   local_.token_digest = token_digest(config_.initial_cluster_token);
   for (const auto& [name, urls] : local_.founders) contacts_.push_back({.founder_name = name, .urls = net::texts(urls)});
@@ -240,6 +241,9 @@ void Starter::step() {
     case Decision::Action::kWait:
       return wait(decision.reason, decision.remedy);
     case Decision::Action::kRun:
+      if (!decision.reason.empty()) {
+        base::log::warn("no other member can join", {{"reason", decision.reason}, {"remedy", decision.remedy}});
+      }
       if (!local_.is_forced || local_.volume != VolumeState::kLog || local_.log_is_empty) return finish(Status());
       return finish(raise_term(config_, parts_.disk, term_of_the_time()));
     case Decision::Action::kRunFirst:

@@ -119,6 +119,7 @@ Status inspect_volume(const cluster::Config& config, io::Disk& disk, const WaitF
     local->last_index = state->last_index;
     local->last_term = state->last_term;
     local->peers = state->peers;
+    local->known_peer_urls = state->own_peer_urls;
     if (!read_first_start(config, disk).ok()) local->restored_voters = state->restored_voters;
     std::erase_if(local->peers, [](const cluster::Member& peer) { return peer.id == base::kNoNode || peer.peer_urls.empty(); });
   }

@@ -2,6 +2,7 @@
 """--initial-cluster-state auto with real processes: founding, lost volumes and logs, growing, and starts that must wait."""
 
 import json
+import re
 import shutil
 import signal
 import tempfile
@@ -112,6 +113,41 @@ class AutoStart(unittest.TestCase):
             listed = json.loads(lost.ctl(root, "member", "list", "-w", "json").stdout)["members"]
             self.assertEqual(sorted(member["name"] for member in listed), ["m0", "m1", "m2"])
             self.assertNotIn(old_id, [member["ID"] for member in listed])
+
+    def test_peer_tls_over_old_volumes_waits_until_the_membership_is_updated(self):
+        authority = certificates.Authority(self.enterContext(tempfile.TemporaryDirectory()))
+        pair = authority.sign("member", "member", "IP:127.0.0.1")
+        tls = [f"--peer-cert-file={pair[0]}", f"--peer-key-file={pair[1]}", f"--peer-trusted-ca-file={authority.file}"]
+        reason = "the scheme of the peer URLs has changed"
+
+        def relaunch(member, scheme):
+            member.kill()
+            member.peer_url = scheme + member.peer_url[member.peer_url.index(":"):]
+            return member.launch()
+        # In the second cluster, the URLs are no longer in the log, but in a snapshot.
+        for flags in ([], ["--snapshot-count=2", "--snapshot-catchup-entries=1"]):
+            with self.subTest(flags), Cluster(AUTO, *tls, *flags) as cluster:
+                for _ in range(5):
+                    cluster.put("key", "value")
+                for member in cluster.members:
+                    member.kill()
+                for member in cluster.members:
+                    self.assert_waiting(relaunch(member, "https"), reason)
+                *others, last = cluster.members
+                for member in others:
+                    relaunch(member, "http")
+                self.wait_for_key(others[0])
+                self.assertNotIn(harness.READY, last.log.text())
+                update = re.search("'etcdctl (member update[^']*)'", json.loads(self.wait_for_log(last, reason))["remedy"])[1]
+                others[0].ctl(*update.split())
+                self.wait_for_key(last)
+                others[0].kill()
+                cluster.put("with", "tls", at=last)
+
+    def test_a_single_member_with_another_peer_scheme_runs_and_warns(self):
+        member = self.member(AUTO, "--peer-auto-tls").start()
+        member.peer_url = member.peer_url.replace("http:", "https:")
+        self.assertIn("the scheme of the peer URLs has changed", member.restart().log.text())
 
     def test_damaged_log_is_set_aside(self):
         with Cluster(AUTO) as cluster:

@@ -103,6 +103,11 @@ struct Round {
     if (with_us) report.members[0].client_urls = {"http://client"};
     return report;
   }
+  void turns_on_tls() {
+    has_log();
+    local.known_peer_urls = local.peer_urls;
+    local.peer_urls = local.listen_peer_urls = {"https://10.0.0.1:2380"};
+  }
   void is_forced() {
     has_log();
     local.is_forced = true;
@@ -208,6 +213,13 @@ TEST_CASE("auto start: what a member does after a round") {
        "superseded"},
       {"a removed log", [](Round& r) { r.has_log(), r.runs(2, kOldSelf).removed = {NodeId(1)}; }, Action::kExclude, "removed"},
       {"a log of another cluster", [](Round& r) { r.has_log(), r.runs(2, kOldSelf).cluster_id = 5; }, Action::kWait, "belongs"},
+      {"peer TLS was turned on", [](Round& r) { r.turns_on_tls(), r.runs(2, NodeId(1)); }, Action::kWait, "scheme"},
+      {"and no member answers", [](Round& r) { r.turns_on_tls(), r.time_out(2), r.time_out(3); }, Action::kWait, "scheme"},
+      {"another member knows of the update",
+       [](Round& r) { r.turns_on_tls(), r.runs(2, NodeId(1)).members[0].peer_urls = r.local.peer_urls; }, Action::kRun, ""},
+      {"a proxy terminates TLS", [](Round& r) { r.turns_on_tls(), r.local.listen_peer_urls = {peer_url(1)}; }, Action::kRun,
+       ""},
+      {"a single member is only warned", [](Round& r) { r.turns_on_tls(), r.local.peers.clear(); }, Action::kRun, "scheme"},
   };
   for (const Row& row : rows) {
     Round round;
