@@ -117,7 +117,7 @@ void log_in(member::Node& node, Caller, rpc::UnaryCall call) {
   etcdserverpb::AuthenticateRequest request;
   if (!read_request(call, &request)) return;
   const auto shared = std::make_shared<rpc::UnaryCall>(std::move(call));
-  node.access().logins().log_in(request.name(), request.password(), shared->context().peer,
+  node.access().logins().log_in(request.name(), request.password(), shared->context(),
                                 [&node, shared](member::Outcome outcome) { answer_auth(node, *shared, std::move(outcome)); });
 }
 

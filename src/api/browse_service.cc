@@ -414,6 +414,7 @@ void answer_members(member::Node& node, member::Caller caller, rpc::UnaryCall ca
   if (!read_request(call, &request)) return;
   const Status root = node.access().enabled() ? node.access().check_admin(caller) : Status();
   if (request.caller_only()) return finish_members(node, caller, root.ok(), {}, call);
+  if (Status known = node.access().check_user(caller); !known.ok()) return call.finish(std::move(known));
   if (request.compare_data() && !root.ok()) return call.finish(root);
   const auto shared = std::make_shared<rpc::UnaryCall>(std::move(call));
   const auto done = [&node, caller, is_root = root.ok(), shared](std::vector<browsepb::MemberState> states) {

@@ -13,6 +13,7 @@
 #include "net/wake.h"
 #include "rpc.pb.h"
 #include "rpc/client/channel.h"
+#include "rpc/snapshot_login.h"
 #include "wire/etcd_errors.h"
 
 namespace client {
@@ -237,6 +238,7 @@ class Client::Impl : public std::enable_shared_from_this<Client::Impl> {
   void attempt(std::shared_ptr<Call> call) {
     rpc::CallOptions options = call_options(call->deadline);
     options.peer = call->peer;
+    if (config_.only_for_snapshot) options.metadata.add(std::string(rpc::kSnapshotLoginField), "true");
     call->login = logins_;
     auto done = [self = shared_from_this(), call](Result<std::string> answer) { self->answered(call, std::move(answer)); };
     channel_.unary(call->method, call->request, std::move(options), std::move(done));
@@ -303,7 +305,7 @@ class Client::Impl : public std::enable_shared_from_this<Client::Impl> {
   const ClientConfig config_;
   rpc::Channel channel_;
   std::string target_, token_;
-  uint64_t logins_ = 0;  // that succeeded
+  uint64_t logins_ = 0;     // that succeeded
   bool abandoned_ = false;  // the Client is destroyed; its callers get no callbacks
   std::vector<Done> renewing_;
   base::Rng random_;

@@ -21,7 +21,7 @@ class MessageLite;
 namespace rpc {
 class Channel;
 struct CallOptions;
-}
+}  // namespace rpc
 
 namespace client {
 
@@ -33,8 +33,9 @@ struct ClientConfig {
   size_t send_bytes_max = 0;     // 0: etcd's default
   size_t receive_bytes_max = 0;  // 0: no limit but the format's
   TlsFiles tls;
-  std::string user, password;  // both given: logs in first
-  std::string token;           // sent instead of logging in
+  std::string user, password;      // both given: logs in first
+  std::string token;               // sent instead of logging in
+  bool only_for_snapshot = false;  // the login then needs no quorum (rpc/snapshot_login.h)
   std::string logger = "etcd-client";
   bool quiet = false;  // no log lines about failed attempts
   // Told the outcome of each attempt to connect. May be null.

@@ -3,9 +3,12 @@
 #include <optional>
 #include <utility>
 
+#include "auth/errors.h"
 #include "browse.pb.h"
+#include "member/access/access.h"
 #include "member/history/collector.h"
 #include "member/history/recorder.h"
+#include "member/node.h"
 #include "web/gateway.h"
 #include "web/rest/rest.h"
 #include "web/rest/rest_request.h"
@@ -31,6 +34,14 @@ std::optional<std::chrono::seconds> admit_history_request(rpc::HttpCall& call, c
 
 rpc::HttpResponse history_error(const base::Status& status) {
   return plain_error(rest_status(status), std::string(status.text()));
+}
+
+// With caller_only, Browse/Members also answers a certificate whose name is no user, so that the console can offer a login.
+bool is_user(member::Access& access, const std::string& members_response) {
+  browsepb::MembersResponse response;
+  if (!response.ParseFromString(members_response)) return false;
+  member::Caller caller{nullptr, {response.user(), access.store().revision()}};
+  return access.check_user(caller).ok();
 }
 
 rpc::HttpResponse history_response(const historypb::ClusterHistory& history) {
@@ -65,6 +76,7 @@ void HistoryPages::serve_cluster(rpc::LocalCalls& services, const std::shared_pt
   if (!caller.ok()) return respond(history_error(caller.status()));
   const auto on_checked = [this, respond, seconds = *range](const rpc::LocalAnswer& answer) {
     if (!answer.status.ok()) return respond(history_error(answer.status));
+    if (!is_user(node_.access(), answer.message)) return respond(history_error(auth::errors::denied()));
     if (collections_ >= kCollectionsMax) return respond(plain_error(429, "too many requests for the history are pending"));
     ++collections_;
     member::collect_history(node_, recorder_, seconds, [this, respond](const historypb::ClusterHistory& history) {

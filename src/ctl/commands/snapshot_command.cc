@@ -285,6 +285,7 @@ Exit run_save(const Invocation& invocation) {
     return fail(kExitInterrupted,
                 "snapshot must be requested to one selected node, not multiple [" + absl::StrJoin(endpoints, " ") + "]");
   }
+  setup.config.only_for_snapshot = true;
   exit = connect(setup.config, connection);
   if (exit.code != kExitOk) return exit.code == kExitBadConnection ? fail(kExitInterrupted, exit.error) : exit;
   std::string version;

@@ -86,6 +86,7 @@ void Access::stop() {
 std::optional<Status> Access::identify(const rpc::CallContext& context, Identity* who) {
   if (!enabled()) return Status();
   const std::string_view token = token_of(context);
+  if (Logins::is_snapshot_token(token)) return logins_.find_snapshot_token(token, context.path, who);
   if (token.data() != nullptr) {
     std::optional<Status> status = tokens_.find(token, who);
     if (status && !status->ok()) base::log::warn("invalid auth token", {{"token-fingerprint", fingerprint(token)}});
@@ -134,6 +135,11 @@ Status Access::refresh(Caller& caller) {
 Status Access::check_login(Caller& caller) {
   if (Status status = refresh(caller); !status.ok()) return status;
   return store_.check_login(caller.who);
+}
+
+Status Access::check_user(Caller& caller) {
+  if (Status status = check_login(caller); !status.ok()) return status;
+  return !enabled() || store_.credentials(caller.who.user) ? Status() : auth::errors::denied();
 }
 
 Status Access::check_token(const Caller& caller) const {

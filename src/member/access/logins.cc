@@ -1,5 +1,8 @@
 #include "member/access/logins.h"
 
+#include <openssl/crypto.h>
+#include <openssl/sha.h>
+
 #include "auth/errors.h"
 #include "auth/mac.h"
 #include "base/bytes.h"
@@ -7,6 +10,9 @@
 #include "member/access/side_work.h"
 #include "member/access/tokens.h"
 #include "member/errors.h"
+#include "rpc.pb.h"
+#include "rpc/server.h"
+#include "rpc/snapshot_login.h"
 
 namespace member {
 
@@ -64,11 +70,19 @@ void Logins::hash(std::string password, std::function<void(Result<std::string>)>
 
 // --- logins ---
 
-void Logins::log_in(std::string user, std::string password, std::string_view peer, Done done) {
-  auto login = std::make_shared<Login>(Login{std::move(user), std::move(password), std::string(peer), std::move(done)});
+void Logins::log_in(std::string user, std::string password, const rpc::CallContext& context, Done done) {
+  auto login = std::make_shared<Login>(Login{std::move(user), std::move(password), std::string(context.peer), std::move(done)});
+  const bool for_snapshot = context.metadata != nullptr && !context.metadata->find(rpc::kSnapshotLoginField).empty();
+  const auto may_be_local = [this, for_snapshot] {
+    return for_snapshot && host_.consensus.leader() == base::kNoNode && !host_.is_stopping();
+  };
+  login->is_local = may_be_local();
+  if (login->is_local) return check(login);
   // A lagging member may not know the user yet, or may still have the old password.
-  host_.consensus.linearizable_barrier(
-      [this, login = std::move(login)](const Status& read) { read.ok() ? check(login) : login->done({read, 0, {}}); });
+  host_.consensus.linearizable_barrier([this, login = std::move(login), may_be_local](const Status& read) {
+    login->is_local = !read.ok() && may_be_local();
+    read.ok() || login->is_local ? check(login) : login->done({read, 0, {}});
+  });
 }
 
 // Checks against the current state. Runs again if the credentials change during the login.
@@ -119,6 +133,11 @@ void Logins::on_compared(const std::string& key, const std::string& hashed, cons
 }
 
 void Logins::issue(const LoginPtr& login, std::string hashed) {
+  if (login->is_local) {
+    etcdserverpb::AuthenticateResponse response;
+    response.set_token(snapshot_token(login->user, hashed, unix_s() + kSnapshotTokenSeconds));
+    return login->done({Status(), host_.current_revision(), response.SerializeAsString()});
+  }
   tokens_.issue(login->user, login->peer, [this, login, hashed = std::move(hashed)](Outcome outcome) {
     const std::optional<auth::Store::Credentials> current = store_.credentials(login->user);
     // The password changed meanwhile, and the token would be valid for the new one.
@@ -130,6 +149,35 @@ void Logins::issue(const LoginPtr& login, std::string hashed) {
 void Logins::refuse(const LoginPtr& login, const Status& why) const {
   base::log::warn("invalid authentication was requested", {{"user", login->user}, {"error", why}});
   login->done({why, 0, {}});
+}
+
+// --- snapshot tokens ---
+
+uint64_t Logins::unix_s() const { return static_cast<uint64_t>(host_.environment.loop.clock().unix_ns() / 1'000'000'000); }
+
+// The prefix, then in base64: the expiry (8 bytes), a MAC that also covers the password's hash, and the user.
+std::string Logins::snapshot_token(std::string_view user, std::string_view hashed, uint64_t expires_s) const {
+  std::string bytes;
+  base::append_be64(bytes, expires_s);
+  bytes += auth::mac(secret_, {"snapshot token", bytes, user, hashed});
+  bytes += user;
+  return std::string(kSnapshotTokenPrefix) + base::base64_encode(bytes);
+}
+
+Status Logins::find_snapshot_token(std::string_view token, std::string_view path, auth::Identity* who) const {
+  constexpr size_t kUserOffset = sizeof(uint64_t) + SHA256_DIGEST_LENGTH;
+  const std::string bytes = base::base64_decode(token.substr(kSnapshotTokenPrefix.size())).value_or("");
+  if (path != "/etcdserverpb.Maintenance/Snapshot" || bytes.size() < kUserOffset) return auth::errors::bad_token();
+  const uint64_t expires_s = base::load_be64(bytes.data());
+  const std::string user = bytes.substr(kUserOffset);
+  const std::optional<auth::Store::Credentials> credentials = store_.credentials(user);
+  if (!credentials || unix_s() >= expires_s) return auth::errors::bad_token();
+  const std::string expected = snapshot_token(user, credentials->password, expires_s);
+  if (token.size() != expected.size() || CRYPTO_memcmp(token.data(), expected.data(), token.size()) != 0) {
+    return auth::errors::bad_token();
+  }
+  *who = auth::Identity{user, store_.revision()};
+  return {};
 }
 
 }  // namespace member

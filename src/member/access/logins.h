@@ -16,6 +16,10 @@
 #include "member/access/access_host.h"
 #include "member/waiters.h"
 
+namespace rpc {
+struct CallContext;
+}
+
 namespace member {
 
 class SideWork;
@@ -24,13 +28,21 @@ class Tokens;
 class Logins {
  public:
   static constexpr size_t kWaitingMax = 50'000;
+  static constexpr std::string_view kSnapshotTokenPrefix = "snapshot:";
+  static constexpr int64_t kSnapshotTokenSeconds = 60;
 
   // `secret` is random and private to this process.
   Logins(const AccessHost& host, const auth::Store& store, SideWork& side_work, Tokens& tokens, std::string secret);
 
-  // `done` receives the fields of an AuthenticateResponse, or etcd's error. `peer` is the client's address.
+  // `done` receives the fields of an AuthenticateResponse, or etcd's error. If the call has rpc::kSnapshotLoginField and there
+  // is no leader, the local state counts, as it does for tokens and certificates. The result is then a snapshot token.
   using Done = std::function<void(Outcome)>;
-  void log_in(std::string user, std::string password, std::string_view peer, Done done);
+  void log_in(std::string user, std::string password, const rpc::CallContext& context, Done done);
+
+  // A snapshot token is valid only in this process, only to begin Maintenance.Snapshot, and only briefly.
+  static bool is_snapshot_token(std::string_view token) { return token.starts_with(kSnapshotTokenPrefix); }
+  // `path` is the method of the call. kUnauthenticated: the token is not valid for it.
+  base::Status find_snapshot_token(std::string_view token, std::string_view path, auth::Identity* who) const;
 
   // Computes an entry's `hashedPassword`. Errors: the password cannot be hashed, or the queue is full.
   void hash(std::string password, std::function<void(base::Result<std::string>)> done);
@@ -41,6 +53,7 @@ class Logins {
   struct Login {
     std::string user, password, peer;
     Done done;
+    bool is_local = false;  // no quorum has confirmed the state
   };
   using LoginPtr = std::shared_ptr<Login>;
   void check(const LoginPtr& login);
@@ -48,6 +61,8 @@ class Logins {
   void on_compared(const std::string& key, const std::string& hashed, const base::Result<bool>& matched);
   void issue(const LoginPtr& login, std::string hashed);
   void refuse(const LoginPtr& login, const base::Status& why) const;
+  std::string snapshot_token(std::string_view user, std::string_view hashed, uint64_t expires_s) const;
+  uint64_t unix_s() const;
   std::string new_salt();
 
   const AccessHost& host_;

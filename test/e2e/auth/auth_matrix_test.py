@@ -60,7 +60,7 @@ ROWS = {
     # Lists show each caller only the keys it may read.
     "Browse.List": [(USER, {}, ""), (USER, {"prefix": text(IN)}, "")],
     "Browse.History": [(READ, encoded(key=IN), ""), (READ, dict(encoded(key=IN), serializable=True), "")],
-    "Browse.Members": [(LOGIN, {}, "")],
+    "Browse.Members": [(USER, {}, ""), (LOGIN, {"caller_only": True}, "")],
     "Browse.Fitness": [(LOGIN, {}, "")],
     "Browse.Usage": [(READ, {"prefix": text(IN)}, "")],
     "Browse.Traffic": [(ROOT, {}, "")],
@@ -129,7 +129,7 @@ PAGES = [
     # The gateway's alias prefixes, and the console's route into it.
     (READ, "POST", "/v3beta/kv/range"), (READ, "POST", "/v3alpha/kv/range"), (READ, "POST", "/ui/v3/kv/range"),
     (WRITE, "POST", "/ui/v3/kv/put"), (ROOT, "POST", "/ui/v3/auth/user/list"),
-    (USER, "POST", "/v3/browse/list"),
+    (USER, "POST", "/v3/browse/list"), (USER, "GET", "/ui/history"),
     # The v2 keys API has no users.
     *((CLOSED, "GET", page) for page in ("/v2/keys/", "/v2/members", "/v2/machines", "/v2/stats/self", "/new")),
     (CLOSED, "PUT", "/v2/keys/a"),

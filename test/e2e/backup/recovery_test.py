@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """Emergencies: members that restart empty, `etcdutl restore`, and commands whose input probably means something else."""
 
+import base64
 import json
 import os
 import pty
@@ -13,8 +14,10 @@ from pathlib import Path
 
 import harness
 from harness import Cluster, Member, wait_until
+from harness.auth_client import User, enable
 from harness.backup_load import backup_lag
 from harness.etcdutl import UTL, utl
+from harness.initialized import InitializedCluster
 
 AUTO = "--initial-cluster-state=auto"
 SECONDS_MAX = 90
@@ -38,6 +41,10 @@ def wait_until_backed_up(member):
 
 def value_at(member, key="key"):
     return member.ctl("get", key, "--print-value-only", check=False).stdout.strip()
+
+
+def revision_after_put(member):
+    return int(User(member).put("key", "later")["header"]["revision"])
 
 
 class RecoveryCase(unittest.TestCase):
@@ -141,6 +148,163 @@ class StartedOver(RecoveryCase):
             self.succeeds("snapshot", "restore", "--from", self.url, "--output", self.dir / "newest.db")
             refused = self.refusal("snapshot", "restore", "--from", self.url, "--revision=3", "--output", self.dir / "3.db")
             self.assertIn("several timelines have revision 3", refused)
+
+
+class OldVolumes(RecoveryCase):
+    def restore_and_put_back(self, member, restore, end):
+        """Returns the finding of `doctor`."""
+        member.ctl("put", "key", "old")
+        wait_until_backed_up(member)
+        end(member)
+        member.data_dir.rename(self.dir / "old")
+        restore()
+        member.start()
+        member.ctl("put", "key", "restored")
+        wait_until_backed_up(member)
+        end(member)
+        shutil.rmtree(member.data_dir)
+        (self.dir / "old").rename(member.data_dir)
+        member.start()
+        member.ctl("put", "other", "value")
+
+        def finding():
+            self.assertEqual(backup_metric(member, "healthy"), 0)
+            return "has lost data" in member.log.text() and "has a new full copy" in member.log.text()
+        wait_until("the finding", finding, SECONDS_MAX)
+        self.assertEqual((backup_metric(member, "rewound"), value_at(member)), (1, "old"))
+        doctor = member.ctl("doctor", check=False)
+        self.assertNotEqual(doctor.returncode, 0)
+        return doctor.stdout
+
+    def follow_the_remedy(self, member, finding):
+        member.stop()
+        self.assertIn("choose one with", self.refusal("restore", self.config_of(member)))
+        self.succeeds("restore", self.config_of(member), *re.search("restore that with ([^,]*),", finding)[1].split())
+        member.start()
+        self.assertEqual(value_at(member), "restored")
+        wait_until_backed_up(member)
+
+    def test_after_a_restore_under_a_new_id(self):
+        with Member(AUTO, self.flag) as member:
+            finding = self.restore_and_put_back(member, lambda: self.succeeds("restore", self.config_of(member)), Member.kill)
+            self.follow_the_remedy(member, finding)
+            rows = [line.split() for line in utl("backup", "list", self.url).stdout.splitlines()[1:]]
+            self.assertEqual([len(row) for row in rows], [8] * 4)
+            self.assertEqual([row[2] for row in rows], sorted(row[2] for row in rows))
+            self.assertEqual([row[0] == rows[0][0] for row in rows], [True, False, True, False])
+
+    def test_after_a_restore_under_the_same_id(self):
+        with Member(self.flag) as member:
+            def restore():
+                self.succeeds("snapshot", "restore", "--from", self.url, f"--data-dir={member.data_dir}",
+                              f"--initial-cluster=default={member.peer_url}", f"--initial-advertise-peer-urls={member.peer_url}")
+            self.follow_the_remedy(member, self.restore_and_put_back(member, restore, Member.stop))
+
+    def test_they_may_be_chosen(self):
+        with Member(AUTO, self.flag) as member:
+            finding = self.restore_and_put_back(member, lambda: self.succeeds("restore", self.config_of(member)), Member.stop)
+            self.succeeds(*re.search(r"`etcdutl (backup dismiss[^`]*)`", finding)[1].split(), self.url)
+            wait_until_backed_up(member)
+            member.restart()
+            wait_until_backed_up(member)
+            self.assertNotIn("has lost data", member.log.text())
+
+
+class RisingRevision(RecoveryCase):
+    def save(self, member):
+        member.ctl("put", "key", "value")
+        member.ctl("snapshot", "save", str(self.dir / "saved.db"))
+
+    def check_restore(self, member, highest):
+        """Returns the revision of the next write."""
+        self.succeeds("restore", self.config_of(member), self.dir / "saved.db")
+        member.start()
+        self.assertEqual(value_at(member), "value")
+        self.assertGreater(int(member.status()["header"]["revision"]), highest)
+        self.assertIn("compacted", member.ctl("watch", "key", f"--rev={highest}", check=False).stderr)
+        return revision_after_put(member)
+
+    def test_one_file_is_restored_again_after_all_is_lost(self):
+        with Member(AUTO) as member:
+            self.save(member)
+            highest = revision_after_put(member)
+            for _ in range(3):
+                member.kill()
+                shutil.rmtree(member.data_dir)
+                highest = self.check_restore(member, highest)
+
+    def test_a_cluster_that_is_ahead_of_the_clock_is_known_by_its_store_or_its_backup(self):
+        with Member() as member:
+            self.save(member)
+            member.stop()
+            shutil.rmtree(member.data_dir)
+            self.succeeds("snapshot", "restore", self.dir / "saved.db", f"--data-dir={member.data_dir}", "--mark-compacted",
+                          f"--bump-revision={10 ** 17}", f"--initial-cluster=default={member.peer_url}",
+                          f"--initial-advertise-peer-urls={member.peer_url}")
+            highest = revision_after_put(member.start())
+            member.stop()
+            member.flags.append(self.flag)  # There is no backup yet.
+            highest = self.check_restore(member, highest)
+            wait_until_backed_up(member)
+            member.kill()
+            shutil.rmtree(member.data_dir)
+            self.check_restore(member, highest)
+
+    def test_an_unreadable_store_and_backup_do_not_prevent_the_restore(self):
+        with Member() as member:
+            self.save(member)
+            highest = revision_after_put(member)
+            member.stop()
+            (member.data_dir / "member/store/CURRENT").write_text("damaged")
+            member.flags.append(f"--backup-url=file://{self.dir}/saved.db/kept")
+            done = utl("restore", self.config_of(member), self.dir / "saved.db")
+            self.assertEqual((done.returncode, done.stderr.count("cannot read the last revision")), (0, 2), done.stderr)
+            member.flags.pop()
+            self.assertEqual(value_at(member.start()), "value")
+            self.assertGreater(revision_after_put(member), highest + 1)
+
+
+class SnapshotWithoutQuorum(RecoveryCase):
+    def check_restores(self, saved, *login):
+        with Member() as member:
+            member.stop()
+            self.succeeds("restore", self.config_of(member), saved)
+            self.assertEqual(member.start().ctl(*login, "get", "key", "--print-value-only").stdout, "value\n")
+
+    def test_with_a_password(self):
+        (self.dir / "secret").write_text("5e" * 32)
+        for tokens in ("simple", f"jwt,priv-key={self.dir}/secret,sign-method=HS256"):
+            with self.subTest(tokens), Cluster("--bcrypt-cost=4", f"--auth-token={tokens}", size=2) as cluster:
+                survivor, lost = cluster.members
+                cluster.put("key", "value", at=survivor)
+                enable(survivor).add_user("ann")
+                lost.kill()
+                wait_until("no leader", lambda: "etcd_server_has_leader 0" in survivor.get("/metrics")[2].decode())
+                save = ["snapshot", "save", str(self.dir / "saved.db")]
+                for login, error in (("root:wrong", "authentication failed"), ("ann:ann", "permission denied")):
+                    self.assertIn(error, survivor.ctl(f"--user={login}", *save, check=False).stderr)
+                survivor.ctl("--user=root:root", *save)
+                self.check_restores(self.dir / "saved.db", "--user=root:root")
+                # Such a login is good for nothing else, and its token cannot be altered.
+                answer = survivor.get("/v3/auth/authenticate", "POST", '{"name": "root", "password": "root"}',
+                                      {"Grpc-Metadata-Etcd-Snapshot-Login": "true"})[2]
+                root = User(survivor)
+                root.token = json.loads(answer)["token"]
+                self.assertEqual(root.refusal("kv/range", key="a2V5", serializable=True), "etcdserver: invalid auth token")
+                survivor.ctl(f"--auth-jwt-token={root.token}", *save)
+                prefix, encoded = root.token.split(":")
+                later = f"{prefix}:{base64.b64encode(bytes([1]) + base64.b64decode(encoded)[1:]).decode()}"
+                for token in (later, f"{prefix}:", f"{prefix}:?"):
+                    self.assertIn("invalid auth token", survivor.ctl(f"--auth-jwt-token={token}", *save, check=False).stderr)
+
+    def test_with_the_certificate_of_root(self):
+        with InitializedCluster("127.0.0.1", "127.0.0.1") as cluster:
+            survivor, lost = cluster.members
+            cluster.ctl("put", "key", "value")
+            lost.kill()
+            wait_until("no leader", lambda: b"has_leader 0" in harness.http_request(survivor.metrics_url, "/metrics")[2])
+            cluster.ctl(f"--endpoints={survivor.client_url}", "snapshot", "save", self.dir / "saved.db")
+            self.assertEqual(json.loads(self.succeeds("snapshot", "status", self.dir / "saved.db", "-w", "json"))["totalKey"], 1)
 
 
 class OneCommand(RecoveryCase):

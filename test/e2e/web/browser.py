@@ -161,6 +161,9 @@ class SecureCluster(unittest.TestCase):
             if common_name:
                 browser.wait_for(".login", "names m0, who has no role")
                 browser.screenshot("login")
+                browser.click("Continue with the certificate")
+                browser.wait_for("main", "permission denied")
+                browser.click("Log in")
             browser.log_in("root", "wrong")
             browser.wait_for(".login", "Wrong user name or password")
             browser.log_in("root", "root")
