@@ -118,7 +118,7 @@ void log_in(const AuthParts& parts, Caller, rpc::UnaryCall call) {
   etcdserverpb::AuthenticateRequest request;
   if (!read_request(call, &request)) return;
   const auto shared = std::make_shared<rpc::UnaryCall>(std::move(call));
-  parts.access.logins().log_in(request.name(), request.password(), shared->context().peer,
+  parts.access.logins().log_in(request.name(), request.password(), shared->context(),
                                [&parts, shared](member::Outcome outcome) { answer_auth(parts, *shared, std::move(outcome)); });
 }
 

@@ -418,6 +418,7 @@ void answer_members(const BrowseParts& parts, member::Caller caller, rpc::UnaryC
   if (!read_request(call, &request)) return;
   const Status root = parts.access.enabled() ? parts.access.check_admin(caller) : Status();
   if (request.caller_only()) return finish_members(parts, caller, root.ok(), {}, call);
+  if (Status known = parts.access.check_user(caller); !known.ok()) return call.finish(std::move(known));
   if (request.compare_data() && !root.ok()) return call.finish(root);
   const auto shared = std::make_shared<rpc::UnaryCall>(std::move(call));
   const auto done = [&parts, caller, is_root = root.ok(), shared](std::vector<browsepb::MemberState> states) {
