@@ -1,5 +1,7 @@
 #include "base/status.h"
 
+#include <cerrno>
+
 namespace base {
 
 std::string_view code_name(Code code) {
@@ -11,13 +13,33 @@ std::string_view code_name(Code code) {
   return i < std::size(kNames) ? kNames[i] : std::string_view("Unknown");
 }
 
-Status::Status(Code code, std::string text) : state_(std::make_shared<const State>(State{code, std::move(text)})) {
+Cause cause_of_errno(int error) {
+  switch (error) {
+    case ENOENT:
+      return Cause::kNoSuchFile;
+    case EIO:
+      return Cause::kIoError;
+    case EROFS:
+      return Cause::kReadOnlyFileSystem;
+    case ECONNREFUSED:
+      return Cause::kConnectionRefused;
+    default:
+      return Cause::kOther;
+  }
+}
+
+Status::Status(Code code, std::string text, Cause cause)
+    : state_(std::make_shared<const State>(State{code, cause, std::move(text)})) {
   VERIFY(code != Code::kOk);
 }
 
 std::string Status::to_string() const {
   if (ok()) return "OK";
   return std::string(code_name(code())) + ": " + std::string(text());
+}
+
+Status Status::with_context(std::string_view context) const {
+  return Status(code(), std::string(context) + ": " + std::string(text()), cause());
 }
 
 }  // namespace base

@@ -2,6 +2,7 @@
 // translates nothing. What *we* did wrong is not a Status but a VERIFY (base/verify.h). Cost: an ok Status is one pointer.
 #pragma once
 
+#include <cstdint>
 #include <memory>
 #include <optional>
 #include <string>
@@ -36,24 +37,55 @@ enum class Code : int {
 // gRPC's spelling, as in Go's codes.Code.String(): "OK", "InvalidArgument", "DeadlineExceeded", ...
 std::string_view code_name(Code code);
 
+// What failed, for callers to whom the code is too coarse; they must not search the text. A cause never leaves the process, so
+// the errors of another server are identified with wire/etcd_errors.h.
+enum class Cause : uint8_t {
+  kOther,
+  // Files and sockets
+  kNoSuchFile,
+  kIoError,
+  kReadOnlyFileSystem,
+  kConnectionRefused,
+  kEndOfStream,
+  // The server that was dialed
+  kNoSuchHost,  // DNS responded that the name has no such records
+  kNoResponse,
+  kClosedWithoutResponse,
+  kNotHttp2,
+  // TLS
+  kNotTls,
+  kUnknownAuthority,     // of the other side's certificate
+  kCertificateRequired,  // by the other side
+  kCertificateRejected,  // by the other side
+  // A discovery service
+  kDiscoveryFailed,
+  kClusterFull,
+};
+
+Cause cause_of_errno(int error);
+
 class [[nodiscard]] Status {
  public:
   Status() = default;  // ok
   // REQUIRES: code != kOk.
-  Status(Code code, std::string text);
+  Status(Code code, std::string text, Cause cause = Cause::kOther);
 
   bool ok() const { return state_ == nullptr; }
   Code code() const { return ok() ? Code::kOk : state_->code; }
+  Cause cause() const { return ok() ? Cause::kOther : state_->cause; }
   // Empty when ok. Lives as long as this Status or a copy of it.
   std::string_view text() const { return ok() ? std::string_view{} : std::string_view(state_->text); }
   // "OutOfRange: etcdserver: mvcc: required revision has been compacted", for logs.
   std::string to_string() const;
+  // The same code and cause, with the text "context: text". REQUIRES: !ok().
+  Status with_context(std::string_view context) const;
 
   friend bool operator==(const Status& a, const Status& b) { return a.code() == b.code() && a.text() == b.text(); }
 
  private:
   struct State {
     Code code;
+    Cause cause;
     std::string text;
   };
   std::shared_ptr<const State> state_;

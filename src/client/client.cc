@@ -10,6 +10,7 @@
 #include "base/verify.h"
 #include "net/run_until.h"
 #include "net/spawn.h"
+#include "net/url.h"
 #include "net/wake.h"
 #include "rpc.pb.h"
 #include "rpc/client/channel.h"
@@ -102,10 +103,7 @@ std::string peer_text(const rpc::CallPeer& peer) {
 
 std::string_view authority_of(std::string_view endpoint) {
   if (const size_t scheme = endpoint.find("://"); scheme != std::string_view::npos) return endpoint.substr(scheme + 3);
-  for (const std::string_view prefix : {"unix:", "unixs:"}) {
-    if (endpoint.starts_with(prefix)) return endpoint.substr(prefix.size());
-  }
-  return endpoint;
+  return net::split_scheme(endpoint).rest;
 }
 
 rpc::ChannelOptions channel_options(const ClientConfig& config, std::shared_ptr<net::TlsPolicy> tls) {

@@ -41,16 +41,12 @@ using base::Status;
 constexpr size_t kWriteBufferBytes = 8u << 20;
 constexpr size_t kBlockCacheBytes = 16u << 20;
 
-Status with_context(const Status& status, std::string_view context) {
-  return Status(status.code(), std::string(context) + ": " + std::string(status.text()));
-}
-
 // Go etcd uses the same name for its probe, and removes the file.
 std::string probe_path(const cluster::Config& config) { return config.snap_dir() + "/.touch"; }
 
 Status make_member_dirs(const cluster::Config& config, io::Disk& disk) {
   Status status = io::make_dirs(disk, config.data_dir);
-  if (!status.ok()) return with_context(status, "cannot access data directory");
+  if (!status.ok()) return status.with_context("cannot access data directory");
   Result<io::FileInfo> info = disk.stat(config.data_dir);
   if (info.ok() && (info->mode & 077) != 0) {
     base::log::warn("check file permission",
@@ -59,12 +55,12 @@ Status make_member_dirs(const cluster::Config& config, io::Disk& disk) {
   }
   for (const std::string& dir : {config.member_dir(), config.snap_dir()}) {
     status = io::make_dirs(disk, dir);
-    if (!status.ok()) return with_context(status, "cannot access member directory");
+    if (!status.ok()) return status.with_context("cannot access member directory");
   }
   const Result<bool> probe_exists = io::exists(disk, probe_path(config));
   status = probe_exists.ok() ? io::write_file_durably(disk, probe_path(config), "") : probe_exists.status();
   if (status.ok() && !*probe_exists) status = disk.unlink(probe_path(config));
-  if (!status.ok()) return with_context(status, "cannot write to member directory");
+  if (!status.ok()) return status.with_context("cannot write to member directory");
   return {};
 }
 
@@ -102,7 +98,7 @@ Result<DataDir> create(const cluster::Config& config, io::Disk& disk, Bootstrap 
   out.existing_members = std::move(identity.existing);
   Result<std::unique_ptr<storage::Wal>> wal =
       storage::Wal::create(disk, config.effective_wal_dir(), metadata_of(out.self, out.cluster_id), wal_options(config));
-  if (!wal.ok()) return with_context(wal.status(), "cannot write to WAL directory");
+  if (!wal.ok()) return wal.status().with_context("cannot write to WAL directory");
   out.wal = std::move(*wal);
   return out;
 }
@@ -172,7 +168,7 @@ Status take_over(const FoundStore& database, io::Disk& disk, const std::string& 
   Result<std::unique_ptr<io::File>> file = disk.open(database.path, io::OpenMode::kRead);
   if (!file.ok()) return file.status();
   Result<std::unique_ptr<storage::bolt::Reader>> rows = storage::bolt::Reader::open(std::move(*file));
-  if (!rows.ok()) return with_context(rows.status(), "cannot take over " + database.path);
+  if (!rows.ok()) return rows.status().with_context("cannot take over " + database.path);
   const std::string unfinished = store + kImportingSuffix, outdated = store + kOutdatedSuffix;
   Status done = io::remove_tree(disk, unfinished);
   if (done.ok()) done = io::remove_tree(disk, outdated);
@@ -180,7 +176,7 @@ Status take_over(const FoundStore& database, io::Disk& disk, const std::string& 
   const Result<uint64_t> count = import_database(**rows, disk, unfinished, legacy);
   if (!count.ok()) {
     (void)io::remove_tree(disk, unfinished);  // the disk may be full
-    return with_context(count.status(), "cannot take over " + database.path);
+    return count.status().with_context("cannot take over " + database.path);
   }
   Result<bool> has_outdated = io::exists(disk, store);
   if (!has_outdated.ok()) return has_outdated.status();

@@ -148,7 +148,7 @@ class Check {
       Result<std::unique_ptr<storage::bolt::DatabaseEngine>> database =
           storage::bolt::DatabaseEngine::open(disk_, store_path());
       if (!database.ok()) {
-        return Status(database.status().code(), store_path() + ": " + std::string(database.status().text()));
+        return database.status().with_context(store_path());
       }
       engine_ = std::move(*database);
       store_bytes_ = engine_->size_bytes();

@@ -34,7 +34,6 @@ using base::Code;
 using base::Result;
 using base::Status;
 
-constexpr std::string_view kFailurePrefix = "failed to join discovery cluster (";
 constexpr auto kSrvWaitMax = std::chrono::seconds(30);  // for all SRV targets to resolve
 constexpr auto kSrvRetryInterval = std::chrono::seconds(1);
 constexpr auto kHttpTimeout = std::chrono::seconds(5);
@@ -92,7 +91,7 @@ asio::awaitable<Result<SrvResult>> look_up_members(net::Dns& dns, const cluster:
   const auto records = co_await dns.srv("_" + service.name + "._tcp." + config->discovery_srv);
   if (!records.ok()) {
     fail(records.status().text());
-    out.is_complete = net::is_no_such_host(records.status());
+    out.is_complete = records.status().cause() == base::Cause::kNoSuchHost;
     co_return out;
   }
   out.has_records = true;
@@ -392,7 +391,7 @@ class HttpRegistry final : public Registry {
   Result<std::string> size() override {
     const Result<nlohmann::json> node = request("GET", "/_config/size", "");
     if (!node.ok()) return node.status();
-    return text(*node, "value");
+    return base::string_field(*node, "value");
   }
 
   Result<std::vector<Founder>> founders() override {
@@ -403,10 +402,10 @@ class HttpRegistry final : public Registry {
     const auto nodes = node->find("nodes");
     if (nodes == node->end() || !nodes->is_array()) return out;
     for (const nlohmann::json& entry : *nodes) {
-      const std::string key = text(entry, "key"), id = key.substr(key.rfind('/') + 1);
+      const std::string key = base::string_field(entry, "key"), id = key.substr(key.rfind('/') + 1);
       const auto created = entry.find("createdIndex");
       const bool has_index = created != entry.end() && created->is_number_unsigned();
-      if (id != "_config") out.push_back({id, text(entry, "value"), has_index ? created->get<uint64_t>() : 0});
+      if (id != "_config") out.push_back({id, base::string_field(entry, "value"), has_index ? created->get<uint64_t>() : 0});
     }
     return out;
   }
@@ -429,7 +428,7 @@ class HttpRegistry final : public Registry {
       return invalid_discovery("invalid proxy address " + base::flags::quote(text) + ": " + why);
     }
     base::log::info("running proxy with discovery", {{"proxy-url", url->text}});
-    const std::string authorization = rpc::proxy_authorization(url->userinfo);
+    const std::string authorization = net::proxy_authorization(url->userinfo);
     if (address_.is_tls()) {
       const rpc::HttpProxy tunnel{proxy->host, proxy->port, authorization};
       make_dialer_ = [tls = dial_options_.tls, tunnel](asio::io_context& loop) {
@@ -443,11 +442,6 @@ class HttpRegistry final : public Registry {
     address_.port = proxy->port;
     if (!authorization.empty()) fields_.emplace_back("Proxy-Authorization", authorization);
     return {};
-  }
-
-  static std::string text(const nlohmann::json& node, const char* key) {
-    const auto found = node.find(key);
-    return found != node.end() && found->is_string() ? found->get<std::string>() : std::string();
   }
 
   // Returns the node in the response. kNotFound: there is no such key.
@@ -474,7 +468,8 @@ class HttpRegistry final : public Registry {
       const int64_t code = part->get<int64_t>();
       if (code == 100) return Status(Code::kNotFound, "Key not found");
       if (code == 105) return Status(Code::kAlreadyExists, "Key already exists");
-      const std::string why = std::to_string(code) + ": " + text(body, "message") + " (" + text(body, "cause") + ")";
+      const std::string why =
+          std::to_string(code) + ": " + base::string_field(body, "message") + " (" + base::string_field(body, "cause") + ")";
       return code == 300 || code == 301 ? Status(Code::kUnavailable, why) : invalid_discovery(why);
     }
     if (answer->status >= 500) return Status(Code::kUnavailable, "the service answers " + std::to_string(answer->status));
@@ -512,14 +507,15 @@ Result<Discovered> discover(const cluster::Config& config, DiscoveryRole role) {
   const std::string& token = config.discovery.endpoints.empty() ? config.discovery.v2_url : config.discovery.token;
   const base::NodeId self = cluster::member_id(net::texts(config.advertise_peer_urls), token);
   Result<std::string> cluster = join(config, base::hex(self.value()), role);
-  if (!cluster.ok()) return invalid_discovery(std::string(kFailurePrefix) + std::string(cluster.status().text()) + ")");
-  return Discovered{std::move(*cluster), token, nullptr};
+  if (cluster.ok()) return Discovered{std::move(*cluster), token, nullptr};
+  return Status(Code::kInvalidArgument, "failed to join discovery cluster (" + std::string(cluster.status().text()) + ")",
+                is_full_cluster(cluster.status()) ? base::Cause::kClusterFull : base::Cause::kDiscoveryFailed);
 }
 
-bool is_discovery_failure(const Status& status) { return status.text().starts_with(kFailurePrefix); }
-
-bool is_full_cluster(const Status& status) {
-  return is_discovery_failure(status) && status.text().substr(kFailurePrefix.size()).starts_with(kClusterFull);
+bool is_discovery_failure(const Status& status) {
+  return status.cause() == base::Cause::kDiscoveryFailed || is_full_cluster(status);
 }
+
+bool is_full_cluster(const Status& status) { return status.cause() == base::Cause::kClusterFull; }
 
 }  // namespace datadir

@@ -60,7 +60,7 @@ Status check_members(const cluster::Config& config, const FoundStore& store, con
 Result<StoreHead> head_of_database(io::Disk& disk, const std::string& path) {
   Result<std::unique_ptr<storage::bolt::DatabaseEngine>> engine = storage::bolt::DatabaseEngine::open_unchecked(disk, path);
   if (!engine.ok()) {
-    return Status(engine.status().code(), "cannot take over " + path + ": " + std::string(engine.status().text()));
+    return engine.status().with_context("cannot take over " + path);
   }
   return read_store_head(**engine);
 }

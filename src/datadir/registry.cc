@@ -76,7 +76,9 @@ class RegistryClient {
       Result<Founders> found = read_founders();
       if (!found.ok()) return found.status();
       const auto self = std::ranges::find(*found, self_.id, &Registry::Founder::id);
-      if (static_cast<size_t>(self - found->begin()) >= *size) return discovery_error(std::string(kClusterFull));
+      if (static_cast<size_t>(self - found->begin()) >= *size) {
+        return Status(Code::kInvalidArgument, "discovery: cluster is full", base::Cause::kClusterFull);
+      }
       if (self == found->end() || self->urls != self_.urls) {
         if (Status added = add_self(*found, self - found->begin()); !added.ok()) return added;
         continue;  // Others may have come first.

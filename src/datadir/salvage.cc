@@ -178,7 +178,7 @@ Result<std::unique_ptr<Salvage>> Salvage::open(io::Disk& disk, const std::string
     // On a read-only file system no process can have the store open.
     Result<std::unique_ptr<io::File>> lock = open_locked(disk, salvage->store_dir_ + "/LOCK", io::OpenMode::kReadWrite, wait);
     const bool needs_no_lock =
-        lock.status().code() == Code::kNotFound || lock.status().text().ends_with("read-only file system");
+        lock.status().code() == Code::kNotFound || lock.status().cause() == base::Cause::kReadOnlyFileSystem;
     if (!lock.ok() && !needs_no_lock) return lock.status();
     if (lock.ok()) salvage->lock_ = std::move(*lock);
   }

@@ -23,13 +23,6 @@ constexpr size_t kWriteBytes = 8u << 20;  // of one engine write
 
 std::string marker_key() { return storage::row_key(Bucket::kMeta, kInstallingRow); }
 
-std::optional<Bucket> bucket_of(std::string_view name) {
-  for (const Bucket bucket : storage::kBuckets) {
-    if (storage::bucket_name(bucket) == name) return bucket;
-  }
-  return std::nullopt;
-}
-
 }  // namespace
 
 SnapshotInstaller::SnapshotInstaller(storage::Engine& engine, io::Disk& disk, std::string path, Index index)
@@ -60,7 +53,7 @@ Status SnapshotInstaller::open() {
 void SnapshotInstaller::next_new() {
   new_key_.clear();
   while (new_->next()) {
-    const std::optional<Bucket> bucket = bucket_of(new_->bucket());
+    const std::optional<Bucket> bucket = storage::bucket_named(new_->bucket());
     seen_bytes_ += new_->key().size() + new_->value().size();
     if (!bucket) continue;
     new_key_ = storage::row_key(*bucket, new_->key());

@@ -69,12 +69,6 @@ class OtherVersion final : public Rows {
   bool more_ = false, on_version_ = false, written_ = false;
 };
 
-Result<std::unique_ptr<storage::bolt::Reader>> read_database(io::Disk& disk, const std::string& path) {
-  Result<std::unique_ptr<io::File>> file = disk.open(path, io::OpenMode::kRead);
-  if (!file.ok()) return file.status();
-  return storage::bolt::Reader::open(std::move(*file));
-}
-
 std::unique_ptr<Rows> unchanged(std::unique_ptr<storage::bolt::Reader> rows) { return rows; }
 
 }  // namespace
@@ -252,10 +246,10 @@ Status StoppedMember::rewrite_database(const Change& change, const Progress& pro
 }
 
 Status StoppedMember::copy_database(const Change& change, const DatabaseFile& file, const Progress& progress) {
-  Result<std::unique_ptr<storage::bolt::Reader>> reader = read_database(disk_, database_path());
+  Result<std::unique_ptr<storage::bolt::Reader>> reader = storage::bolt::Reader::open(disk_, database_path());
   if (!reader.ok()) return reader.status();
   storage::bolt::Writer writer((*reader)->buckets(), [&]() -> std::unique_ptr<Rows> {
-    Result<std::unique_ptr<storage::bolt::Reader>> rows = read_database(disk_, database_path());
+    Result<std::unique_ptr<storage::bolt::Reader>> rows = storage::bolt::Reader::open(disk_, database_path());
     if (!rows.ok()) return std::make_unique<storage::bolt::NoRows>(rows.status());
     return change(std::move(*rows));
   });

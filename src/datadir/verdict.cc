@@ -48,10 +48,7 @@ void Verdict::save() {
   if (saved_.ok() && on_saved_) on_saved_();
   if (saved_.ok()) return;
   if (before.ok()) base::log::error("cannot save a verdict; it holds, and the write is retried", {{"error", saved_}});
-  retry_ = std::make_shared<Verdict*>(this);
-  loop_.after(kVerdictRetryInterval, [pending = std::weak_ptr(retry_)] {
-    if (const std::shared_ptr<Verdict*> verdict = pending.lock()) (*verdict)->save();
-  });
+  loop_.after(kVerdictRetryInterval, retry_.emplace().guard([this] { save(); }));
 }
 
 }  // namespace datadir

@@ -6,13 +6,13 @@
 #pragma once
 
 #include <functional>
-#include <memory>
 #include <optional>
 #include <string>
 #include <string_view>
 
 #include "base/loop.h"
 #include "io/disk.h"
+#include "net/lifetime.h"
 
 namespace datadir {
 
@@ -63,7 +63,7 @@ class Verdict {
   std::function<void()> on_saved_;
   std::optional<std::string> text_;
   base::Status saved_;
-  std::shared_ptr<Verdict*> retry_;  // the pending retry does nothing once this is released
+  std::optional<net::Lifetime> retry_;  // the pending retry does nothing once this is reset
 };
 
 }  // namespace datadir

@@ -42,11 +42,11 @@ std::vector<std::string> split(std::string_view path) {
 }
 
 Status missing(std::string_view call, const std::string& path) {
-  return Status(Code::kNotFound, std::string(call) + " " + path + ": no such file or directory");
+  return Status(Code::kNotFound, std::string(call) + " " + path + ": no such file or directory", base::Cause::kNoSuchFile);
 }
 
 Status io_error(std::string_view call, const std::string& path) {
-  return Status(Code::kInternal, std::string(call) + " " + path + ": input/output error");
+  return Status(Code::kInternal, std::string(call) + " " + path + ": input/output error", base::Cause::kIoError);
 }
 
 }  // namespace

@@ -13,7 +13,7 @@ namespace {
 constexpr size_t kPieceBytes = 64u << 10;
 
 Status not_found(const char* what, const std::string& path) {
-  return Status(Code::kNotFound, std::string(what) + " " + path + ": no such file or directory");
+  return Status(Code::kNotFound, std::string(what) + " " + path + ": no such file or directory", base::Cause::kNoSuchFile);
 }
 
 // MemDisk knows only what is below its root.

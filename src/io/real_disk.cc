@@ -45,7 +45,7 @@ Code code_of(int error) {
 
 // "open /data/x: no such file or directory", as in Go.
 Status trouble(const char* call, const std::string& path, int error) {
-  return Status(code_of(error), std::string(call) + " " + path + ": " + base::errno_text(error));
+  return Status(code_of(error), std::string(call) + " " + path + ": " + base::errno_text(error), base::cause_of_errno(error));
 }
 
 template <class Call>

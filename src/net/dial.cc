@@ -13,6 +13,7 @@
 #include "net/spawn.h"
 #include "net/stream.h"
 #include "net/sys.h"
+#include "net/timeout.h"
 #include "net/wake.h"
 
 namespace net {
@@ -35,29 +36,11 @@ struct Target {
 
 using Descriptor = asio::posix::basic_stream_descriptor<asio::io_context::executor_type>;
 
-// Cancels the wait on a descriptor if the deadline passes before this object is destroyed.
-class ConnectTimeout {
- public:
-  ConnectTimeout(asio::io_context& loop, base::Instant deadline, Descriptor* waiting)
-      : shared_(std::make_shared<Descriptor*>(waiting)), timer_(loop) {
-    timer_.expires_at(deadline);
-    timer_.async_wait([shared = shared_](const asio::error_code& error) {
-      asio::error_code ignored;
-      if (!error && *shared != nullptr) (*shared)->cancel(ignored);
-    });
-  }
-  ~ConnectTimeout() { *shared_ = nullptr; }
-
- private:
-  std::shared_ptr<Descriptor*> shared_;
-  asio::steady_timer timer_;
-};
-
 Status dial_error(const Target& target, const char* call, int error_number) {
   const bool is_local = error_number == EMFILE || error_number == ENFILE || error_number == ENOBUFS || error_number == ENOMEM ||
                         error_number == EADDRNOTAVAIL;
   return Status(is_local ? Code::kResourceExhausted : Code::kUnavailable,
-                target.text + ": " + call + ": " + errno_text(error_number));
+                target.text + ": " + call + ": " + errno_text(error_number), base::cause_of_errno(error_number));
 }
 
 // If not null, `pending` holds the descriptor while the kernel connects, so that the caller can cancel the attempt.
@@ -75,7 +58,10 @@ asio::awaitable<Result<Socket>> dial(asio::io_context& loop, Target target, base
   Descriptor waiting(loop, socket.fd());
   asio::error_code wait_error;
   {
-    ConnectTimeout timeout(loop, deadline, &waiting);
+    const Timeout timeout(loop, deadline, [&waiting] {
+      asio::error_code ignored;
+      waiting.cancel(ignored);
+    });
     if (pending != nullptr) *pending = &waiting;
     const auto [error] = co_await waiting.async_wait(Descriptor::wait_write, kAwait);
     wait_error = error;
@@ -198,7 +184,7 @@ asio::awaitable<Result<Socket>> connect_socket(asio::io_context& loop, std::stri
 asio::awaitable<Result<std::unique_ptr<Stream>>> connect_tcp(asio::io_context& loop, std::string host, uint16_t port,
                                                              base::Instant deadline, std::string from) {
   Result<Socket> socket = co_await connect_socket(loop, std::move(host), port, deadline, std::move(from));
-  if (!socket.ok()) co_return Status(Code::kUnavailable, std::string(socket.status().text()));
+  if (!socket.ok()) co_return Status(Code::kUnavailable, std::string(socket.status().text()), socket.status().cause());
   std::string peer = peer_text(socket->fd());
   co_return make_socket_stream(loop, socket->release(), std::move(peer));
 }

@@ -24,7 +24,6 @@ using base::Status;
 
 namespace {
 
-constexpr const char* kNoSuchHost = "no such host";
 
 }  // namespace
 
@@ -46,8 +45,6 @@ bool is_in_hosts_file(const std::string& name) {
   ares_destroy(channel);
   return found;
 }
-
-bool is_no_such_host(const Status& status) { return status.text().ends_with(kNoSuchHost); }
 
 std::string dialable_name(const std::string& target) {
   if (!target.ends_with('.')) return target;
@@ -160,11 +157,12 @@ struct Dns::Channel : std::enable_shared_from_this<Dns::Channel> {
   }
 
   Status failed(const std::string& name, int why) const {
-    const char* text = "server misbehaving";
-    if (why == ARES_ENOTFOUND || why == ARES_ENODATA || why == ARES_EBADNAME) text = kNoSuchHost;
+    const bool is_unknown = why == ARES_ENOTFOUND || why == ARES_ENODATA || why == ARES_EBADNAME;
+    const char* text = is_unknown ? "no such host" : "server misbehaving";
     if (why == ARES_ETIMEOUT) text = "i/o timeout";
     if (why == ARES_ECONNREFUSED) text = "connection refused or server misbehaving";  // c-ares tells no difference
-    return Status(Code::kUnavailable, "lookup " + name + " on " + first_server() + ": " + text);
+    return Status(Code::kUnavailable, "lookup " + name + " on " + first_server() + ": " + text,
+                  is_unknown ? base::Cause::kNoSuchHost : base::Cause::kOther);
   }
 
   asio::io_context& loop;

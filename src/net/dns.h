@@ -27,9 +27,6 @@ struct SrvRecord {
 // By priority; within one at random, heavy ones likely first (RFC 2782).
 void order_by_priority(std::vector<SrvRecord>& records, base::Rng& rng);
 
-// Whether a lookup failed because the name has no such records, and not because DNS was unreachable or failed.
-bool is_no_such_host(const base::Status& status);
-
 // "localhost" in any case, with or without a final dot.
 bool is_localhost(const std::string& name);
 // Blocks to read the file.
@@ -46,7 +43,7 @@ class Dns {
   ~Dns();  // ends lookups under way
 
   // Of "_service._tcp.domain", in the answer's order. Errors as Go words them, kUnavailable:
-  // "lookup _x._tcp.y on 10.0.0.1:53: no such host", "...: i/o timeout", "...: server misbehaving".
+  // "lookup _x._tcp.y on 10.0.0.1:53: no such host" (Cause::kNoSuchHost), "...: i/o timeout", "...: server misbehaving".
   asio::awaitable<base::Result<std::vector<SrvRecord>>> srv(std::string name);
   // Numeric addresses of a host, IPv4 first, from the hosts file or DNS. A final dot disables search domains. Errors likewise.
   asio::awaitable<base::Result<std::vector<std::string>>> host(std::string name, base::Instant deadline = base::Instant::max());

@@ -42,7 +42,7 @@ asio::awaitable<Result<size_t>> Stream::read_some(char* to, size_t size_max) {
   for (;;) {
     const IoResult result = try_read(to, size_max);
     if (result.state == IoState::kDone) co_return result.bytes;
-    if (result.state == IoState::kEnd) co_return Status(Code::kOutOfRange, "EOF");
+    if (result.state == IoState::kEnd) co_return Status(Code::kOutOfRange, "EOF", base::Cause::kEndOfStream);
     if (result.state == IoState::kFailed) co_return error();
     Status waited = co_await readable();
     if (!waited.ok()) co_return waited;

@@ -6,14 +6,12 @@
 
 namespace storage {
 
-// A file is corrupt or missing. LevelDB passes on only the text of a disk error.
+// A file is corrupt or missing.
 inline bool is_damage(const base::Status& error) {
-  return error.code() == base::Code::kDataLoss || error.text().find("no such file or directory") != std::string_view::npos;
+  return error.code() == base::Code::kDataLoss || error.cause() == base::Cause::kNoSuchFile;
 }
 
 // For the error of a read, where an unreadable sector counts too.
-inline bool is_unreadable(const base::Status& error) {
-  return is_damage(error) || error.text().find("input/output error") != std::string_view::npos;
-}
+inline bool is_unreadable(const base::Status& error) { return is_damage(error) || error.cause() == base::Cause::kIoError; }
 
 }  // namespace storage

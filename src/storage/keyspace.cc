@@ -34,6 +34,13 @@ void put_row(Backend& backend, Bucket bucket, std::string_view key, std::string_
   backend.put(row_key(bucket, key), value);
 }
 
+std::optional<Bucket> bucket_named(std::string_view name) {
+  for (const Bucket bucket : kBuckets) {
+    if (bucket_name(bucket) == name) return bucket;
+  }
+  return std::nullopt;
+}
+
 void erase_row(Backend& backend, Bucket bucket, std::string_view key) { backend.erase(row_key(bucket, key)); }
 
 base::Result<std::optional<std::string>> read_row(const Backend& backend, Bucket bucket, std::string_view key) {

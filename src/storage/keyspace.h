@@ -32,6 +32,7 @@ inline constexpr Bucket kBuckets[] = {Bucket::kAlarm,          Bucket::kAuth, Bu
 
 // etcd's name of the bucket: "alarm", "authRoles", "key", ...
 std::string_view bucket_name(Bucket bucket);
+std::optional<Bucket> bucket_named(std::string_view name);
 
 inline std::string row_key(Bucket bucket, std::string_view key) {
   std::string out;

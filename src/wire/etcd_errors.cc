@@ -1,5 +1,6 @@
 #include "wire/etcd_errors.h"
 
+#include <cstdlib>
 #include <string>
 
 namespace wire {
@@ -21,10 +22,22 @@ std::optional<base::Status> parse_rpc_error(std::string_view text) {
   return base::Status(code, std::string(text.substr(at + kSeparator.size())));
 }
 
-bool is_alarm_text(std::string_view error) { return error.find("alarm:") != std::string_view::npos; }
-
-bool is_corrupt_alarm_text(std::string_view error, uint64_t member_id) {
-  return error.find("CORRUPT") != std::string_view::npos && error.find(std::to_string(member_id)) != std::string_view::npos;
+StatusProblem parse_status_problem(std::string_view error) {
+  using Kind = StatusProblem::Kind;
+  // The text after the first `begin`, up to `end`. Empty if there is no `begin`.
+  const auto between = [error](std::string_view begin, char end) {
+    const size_t at = error.find(begin);
+    const std::string_view rest = at == std::string_view::npos ? std::string_view() : error.substr(at + begin.size());
+    return std::string(rest.substr(0, rest.find(end)));
+  };
+  if (etcd_errors::kNoLeader.matches(error)) return {Kind::kNoLeader, ""};
+  if (error.starts_with("data diverged:")) return {Kind::kDiverged, between("(", ')')};
+  if (error.starts_with("data disputed:")) return {Kind::kDisputed, between("(", ')')};
+  if (error.starts_with(kIncompatibleMemberPrefix)) {
+    return {Kind::kIncompatibleMember, std::string(error.substr(kIncompatibleMemberPrefix.size()))};
+  }
+  if (error.find("alarm:") == std::string_view::npos) return {};
+  return {Kind::kAlarm, between("alarm:", ' '), std::strtoull(between("memberID:", ' ').c_str(), nullptr, 10)};
 }
 
 }  // namespace wire

@@ -4,6 +4,7 @@
 
 #include <cstdint>
 #include <optional>
+#include <string>
 #include <string_view>
 
 #include "base/status.h"
@@ -33,6 +34,8 @@ inline constexpr EtcdError kPermissionDenied{"etcdserver: permission denied"};
 inline constexpr EtcdError kUserExists{"etcdserver: user name already exists"};
 inline constexpr EtcdError kRoleExists{"etcdserver: role name already exists"};
 inline constexpr EtcdError kRootRoleMissing{"etcdserver: root user does not have root role"};
+inline constexpr EtcdError kTooManyLearners{"etcdserver: too many learner members in cluster"};
+inline constexpr EtcdError kLearnerNotReady{"etcdserver: can only promote a learner member which is in sync with leader"};
 
 // A watch's cancel reason has these after "rpc error: code = ... desc = ".
 inline constexpr EtcdError kInvalidToken{"etcdserver: invalid auth token", EtcdError::Match::kEnd};
@@ -56,8 +59,23 @@ inline constexpr EtcdError kNoConnection{"there is no connection available"};
 // Reads "rpc error: code = X desc = Y", which is how a watch's cancel reason carries an error. nullopt: it has another form.
 std::optional<base::Status> parse_rpc_error(std::string_view text);
 
-// Maintenance.Status lists all alarms of the cluster among its errors, as "memberID:7 alarm:CORRUPT".
-bool is_alarm_text(std::string_view error);
-bool is_corrupt_alarm_text(std::string_view error, uint64_t member_id);
+// One of the errors of Maintenance.Status, which reports a member's problems only as text.
+struct StatusProblem {
+  enum class Kind : uint8_t {
+    kOther,
+    kNoLeader,
+    kAlarm,               // of any member: "memberID:7 alarm:CORRUPT"; detail: "CORRUPT"
+    kDiverged,            // detail: "log index 9", or empty
+    kDisputed,            // detail: the same
+    kIncompatibleMember,  // detail: why
+  };
+  Kind kind = Kind::kOther;
+  std::string detail;
+  uint64_t member_id = 0;  // that an alarm names
+
+  bool is_corrupt_alarm_of(uint64_t id) const { return kind == Kind::kAlarm && detail == "CORRUPT" && member_id == id; }
+};
+inline constexpr std::string_view kIncompatibleMemberPrefix = "incompatible member: ";
+StatusProblem parse_status_problem(std::string_view error);
 
 }  // namespace wire

@@ -223,7 +223,7 @@ Status check_index_file(io::Disk& disk, const std::string& dir, const IndexFile&
 }
 
 Status with_index_file_path(const std::string& dir, const IndexFile& file, const Status& error) {
-  return Status(error.code(), index_file_path(dir, file.number) + ": " + std::string(error.text()));
+  return error.with_context(index_file_path(dir, file.number));
 }
 
 SavedIndex load_saved_index(const storage::View& view, io::Disk& disk, const std::string& dir, std::vector<IndexFile> files,

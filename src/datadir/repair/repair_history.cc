@@ -24,11 +24,6 @@ int64_t number_in(const nlohmann::json& object, const char* name) {
   return is_valid ? found->get<int64_t>() : 0;
 }
 
-std::string text_in(const nlohmann::json& object, const char* name) {
-  const auto found = object.find(name);
-  return found != object.end() && found->is_string() ? found->get<std::string>() : std::string();
-}
-
 }  // namespace
 
 void RepairHistory::add(RepairRecord repair) {
@@ -61,8 +56,8 @@ RepairHistory load_repair_history(io::Disk& disk, const std::string& member_dir)
   if (recent == file.end() || !recent->is_array()) return history;
   for (const nlohmann::json& item : *recent) {
     const auto replays = item.find("replays_log");
-    history.add({number_in(item, "unix_ms"), number_in(item, "took_ms"), text_in(item, "cause"), text_in(item, "source"),
-                 replays != item.end() && *replays == true});
+    history.add({number_in(item, "unix_ms"), number_in(item, "took_ms"), base::string_field(item, "cause"),
+                 base::string_field(item, "source"), replays != item.end() && *replays == true});
   }
   history.total = std::max(history.total, static_cast<uint64_t>(number_in(file, "total")));
   return history;

@@ -135,10 +135,11 @@ RepairResult fetch_from_peer_port(io::Disk& disk, const peer::DialOptions& dial_
 
 // --- the client port ---
 
-// Maintenance.Status reports problems only as text. These say nothing against the member's own data. Any other may.
+// These errors of Maintenance.Status say nothing against the member's own data. Any other may.
 bool is_harmless(std::string_view error, uint64_t member_id) {
-  if (wire::is_alarm_text(error)) return !wire::is_corrupt_alarm_text(error, member_id);
-  return wire::etcd_errors::kNoLeader.matches(error);
+  const wire::StatusProblem problem = wire::parse_status_problem(error);
+  if (problem.kind == wire::StatusProblem::Kind::kAlarm) return !problem.is_corrupt_alarm_of(member_id);
+  return problem.kind == wire::StatusProblem::Kind::kNoLeader;
 }
 
 Result<Term> term_of_healthy_member(client::Client& client, const base::Clock& clock, uint64_t cluster_id) {

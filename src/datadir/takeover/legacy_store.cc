@@ -93,8 +93,10 @@ struct Replay {
 Result<cluster::V2Snapshot> read_v2_snapshot(io::Disk& disk, const std::string& snap_dir, const storage::WalSnapshot& at) {
   const std::string path = io::join(snap_dir, storage::snap_file_name(at.term, at.index));
   const auto unreadable = [&](const Status& status) {
-    return Status(status.code(), "cannot read " + path + ", which holds the members and v2 keys of the old etcd: " +
-                                     std::string(status.text()) + "; " + std::string(storage::kRecoveryAdvice));
+    return Status(status.code(),
+                  "cannot read " + path + ", which holds the members and v2 keys of the old etcd: " +
+                      std::string(status.text()) + "; " + std::string(storage::kRecoveryAdvice),
+                  status.cause());
   };
   const Result<std::string> bytes = io::read_file(disk, path, storage::kSnapFileBytesMax);
   if (!bytes.ok()) return unreadable(bytes.status());

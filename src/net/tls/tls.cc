@@ -10,6 +10,7 @@
 #include <string_view>
 
 #include "base/bytes.h"
+#include "base/flags.h"
 #include "base/verify.h"
 #include "net/resolve.h"
 #include "net/sys.h"
@@ -19,6 +20,7 @@
 
 namespace net {
 
+using base::Cause;
 using base::Code;
 using base::Status;
 
@@ -138,27 +140,35 @@ const char* alert_text(int alert) {
   }
 }
 
-std::string ssl_error_text() {
+Status tls_error(std::string text, Cause cause = Cause::kOther) { return Status(Code::kUnavailable, std::move(text), cause); }
+
+Cause alert_cause(int alert) {
+  if (alert == SSL_AD_CERTIFICATE_REQUIRED) return Cause::kCertificateRequired;
+  return alert == SSL_AD_BAD_CERTIFICATE || alert == SSL_AD_UNKNOWN_CA ? Cause::kCertificateRejected : Cause::kOther;
+}
+
+// Takes the last error from OpenSSL's queue.
+Status take_ssl_error() {
   const unsigned long code = ERR_peek_last_error();
   ERR_clear_error();
-  if (code == 0) return "tls: connection broken";
+  if (code == 0) return tls_error("tls: connection broken");
   const int why = ERR_GET_REASON(code);
   // What a peer that speaks no TLS says, in Go's words.
   if (why == SSL_R_WRONG_VERSION_NUMBER || why == SSL_R_HTTP_REQUEST) {
-    return "tls: first record does not look like a TLS handshake";
+    return tls_error("tls: first record does not look like a TLS handshake", Cause::kNotTls);
   }
-  if (why == SSL_R_PEER_DID_NOT_RETURN_A_CERTIFICATE) return "tls: client didn't provide a certificate";
-  if (why == SSL_R_NO_SHARED_CIPHER) return "tls: no cipher suite supported by both client and server";
-  if (why == SSL_R_UNSUPPORTED_PROTOCOL) return "tls: client offered only unsupported versions";
-  if (why > SSL_AD_REASON_OFFSET) {
-    if (const char* alert = alert_text(why - SSL_AD_REASON_OFFSET)) return std::string("remote error: tls: ") + alert;
+  if (why == SSL_R_PEER_DID_NOT_RETURN_A_CERTIFICATE) return tls_error("tls: client didn't provide a certificate");
+  if (why == SSL_R_NO_SHARED_CIPHER) return tls_error("tls: no cipher suite supported by both client and server");
+  if (why == SSL_R_UNSUPPORTED_PROTOCOL) return tls_error("tls: client offered only unsupported versions");
+  if (const int alert = why - SSL_AD_REASON_OFFSET; alert > 0 && alert_text(alert) != nullptr) {
+    return tls_error(std::string("remote error: tls: ") + alert_text(alert), alert_cause(alert));
   }
   const char* reason = ERR_reason_error_string(code);
-  return std::string("tls: ") + (reason != nullptr ? reason : "failed");
+  return tls_error(std::string("tls: ") + (reason != nullptr ? reason : "failed"));
 }
 
-// Why a certificate was not believed, in Go's words where it has any.
-std::string verify_text(long why) {
+// Why a certificate was not believed, in Go's words where it has any. `detail` follows the text.
+Status verify_error(long why, const std::string& detail = "") {
   switch (why) {
     case X509_V_ERR_UNABLE_TO_GET_ISSUER_CERT:
     case X509_V_ERR_UNABLE_TO_GET_ISSUER_CERT_LOCALLY:
@@ -166,23 +176,18 @@ std::string verify_text(long why) {
     case X509_V_ERR_SELF_SIGNED_CERT_IN_CHAIN:
     case X509_V_ERR_UNABLE_TO_VERIFY_LEAF_SIGNATURE:
     case X509_V_ERR_CERT_UNTRUSTED:
-      return "tls: failed to verify certificate: x509: certificate signed by unknown authority";
+      return tls_error("tls: failed to verify certificate: x509: certificate signed by unknown authority" + detail,
+                       Cause::kUnknownAuthority);
     case X509_V_ERR_CERT_HAS_EXPIRED:
     case X509_V_ERR_CERT_NOT_YET_VALID:
-      return "tls: failed to verify certificate: x509: certificate has expired or is not yet valid";
+      return tls_error("tls: failed to verify certificate: x509: certificate has expired or is not yet valid" + detail);
     case X509_V_ERR_INVALID_PURPOSE:
-      return "tls: failed to verify certificate: x509: certificate specifies an incompatible key usage";
+      return tls_error("tls: failed to verify certificate: x509: certificate specifies an incompatible key usage" + detail);
     case X509_V_ERR_CERT_REJECTED:
-      return "client certificate authentication failed";
+      return tls_error("client certificate authentication failed" + detail);
     default:
-      return std::string("tls: failed to verify certificate: ") + X509_verify_cert_error_string(why);
+      return tls_error(std::string("tls: failed to verify certificate: ") + X509_verify_cert_error_string(why) + detail);
   }
-}
-
-std::string quoted_list(const std::vector<std::string>& names) {
-  std::string out = "[";
-  for (const std::string& name : names) out += (out.size() > 1 ? " \"" : "\"") + name + "\"";
-  return out + "]";
 }
 
 constexpr auto kClientNameTimeout = std::chrono::seconds(10);  // for the lookups that match a client with its certificate
@@ -253,7 +258,7 @@ class TlsStream final : public Stream {
         if (!waited.ok()) co_return waited;
       } else {
         if (server_ && ERR_GET_REASON(ERR_peek_last_error()) == SSL_R_HTTP_REQUEST) answer_in_clear_text();
-        co_return Status(Code::kUnavailable, handshake_error());
+        co_return handshake_error();
       }
     }
   }
@@ -373,7 +378,7 @@ class TlsStream final : public Stream {
         return {IoState::kEnd, 0};
       default:
         // Nothing in OpenSSL's queue: it is the stream below that failed, and knows why.
-        if (ERR_peek_last_error() != 0 || below_->error().ok()) error_ = Status(Code::kUnavailable, ssl_error_text());
+        if (ERR_peek_last_error() != 0 || below_->error().ok()) error_ = take_ssl_error();
         return {IoState::kFailed, 0};
     }
   }
@@ -386,20 +391,20 @@ class TlsStream final : public Stream {
     below_->shutdown_write();
   }
 
-  std::string handshake_error() const {
+  Status handshake_error() const {
     if (server_ && beneath_.announces_too_much()) {
       ERR_clear_error();
-      return "tls: handshake message of length " + std::to_string(beneath_.hello_bytes()) + " bytes exceeds maximum of " +
-             std::to_string(kHelloBytesMax) + " bytes";
+      return tls_error("tls: handshake message of length " + std::to_string(beneath_.hello_bytes()) +
+                       " bytes exceeds maximum of " + std::to_string(kHelloBytesMax) + " bytes");
     }
     const long verified = SSL_get_verify_mode(ssl_) == SSL_VERIFY_NONE ? X509_V_OK : SSL_get_verify_result(ssl_);
     if (verified != X509_V_OK) {
       ERR_clear_error();
-      return misnamed_.empty() ? verify_text(verified) + validity_error_detail(ssl_)
-                               : "tls: failed to verify certificate: " + misnamed_;
+      return misnamed_.empty() ? verify_error(verified, validity_error_detail(ssl_))
+                               : tls_error("tls: failed to verify certificate: " + misnamed_);
     }
-    if (ERR_peek_last_error() == 0) return "EOF";  // the peer left in the middle, as Go words it
-    return ssl_error_text();
+    if (ERR_peek_last_error() == 0) return tls_error("EOF", Cause::kEndOfStream);  // the peer left; Go's text
+    return take_ssl_error();
   }
 
   // What is left for a server to check once the handshake is done.
@@ -409,7 +414,7 @@ class TlsStream final : public Stream {
     if (Status revoked = check_revoked(certificate); !revoked.ok()) co_return revoked;
     // A resumed session's certificate was verified when it was new.
     if (SSL_session_reused(ssl_) == 1 && X509_cmp_current_time(X509_get0_notAfter(certificate)) < 0) {
-      co_return Status(Code::kUnavailable, verify_text(X509_V_ERR_CERT_HAS_EXPIRED));
+      co_return verify_error(X509_V_ERR_CERT_HAS_EXPIRED);
     }
     if (!material_->options().check_client_names) co_return Status();
     const TlsPeer names = subject_alt_names(certificate);
@@ -431,7 +436,7 @@ class TlsStream final : public Stream {
     const bool called = co_await address_has_name(address, std::move(dns_names), deadline);
     if (called) co_return Status();
     co_return Status(Code::kUnavailable,
-                     "tls: \"" + host + "\" does not match any of DNSNames " + quoted_list(names.dns_names));
+                     "tls: \"" + host + "\" does not match any of DNSNames " + base::flags::quote_list(names.dns_names));
   }
 
   Status check_revoked(X509* certificate) const {

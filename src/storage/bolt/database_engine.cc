@@ -15,13 +15,6 @@ namespace {
 
 constexpr size_t kMetaRowsMax = 1024;  // etcd has six
 
-std::optional<Bucket> bucket_named(std::string_view name) {
-  for (const Bucket bucket : kBuckets) {
-    if (bucket_name(bucket) == name) return bucket;
-  }
-  return std::nullopt;
-}
-
 Status read_only() { return Status(Code::kFailedPrecondition, "the database is read-only"); }
 
 class Nothing final : public EngineSnapshot {};
@@ -101,9 +94,7 @@ Result<std::unique_ptr<DatabaseEngine>> DatabaseEngine::open_unchecked(io::Disk&
 
 Result<std::unique_ptr<DatabaseEngine>> DatabaseEngine::open(io::Disk& disk, const std::string& path, bool whole) {
   std::unique_ptr<DatabaseEngine> engine(new DatabaseEngine(disk, path));
-  Result<std::unique_ptr<io::File>> file = disk.open(path, io::OpenMode::kRead);
-  if (!file.ok()) return file.status();
-  Result<std::unique_ptr<Reader>> reader = Reader::open(std::move(*file));
+  Result<std::unique_ptr<Reader>> reader = Reader::open(disk, path);
   if (!reader.ok()) return reader.status();
   engine->size_bytes_ = (*reader)->size_bytes();
   if (!whole) (*reader)->skip_to(bucket_name(Bucket::kMeta));

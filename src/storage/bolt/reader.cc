@@ -212,6 +212,12 @@ class Reader::Walk {
 Reader::Reader(std::unique_ptr<io::File> file) : file_(std::move(file)) {}
 Reader::~Reader() = default;
 
+Result<std::unique_ptr<Reader>> Reader::open(io::Disk& disk, const std::string& path) {
+  Result<std::unique_ptr<io::File>> file = disk.open(path, io::OpenMode::kRead);
+  if (!file.ok()) return file.status();
+  return open(std::move(*file));
+}
+
 Result<std::unique_ptr<Reader>> Reader::open(std::unique_ptr<io::File> file) {
   std::unique_ptr<Reader> reader(new Reader(std::move(file)));
   Status done = reader->read_meta();

@@ -27,6 +27,7 @@ class Reader final : public Rows {
   // Chooses the newer good meta and lists the buckets. What is behind the last page (a snapshot's digest) is ignored.
   // kDataLoss: no database, cut off, or damaged.
   static base::Result<std::unique_ptr<Reader>> open(std::unique_ptr<io::File> file);
+  static base::Result<std::unique_ptr<Reader>> open(io::Disk& disk, const std::string& path);
   ~Reader() override;
 
   // Names of all buckets, ascending, empty ones too.

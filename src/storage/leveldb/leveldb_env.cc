@@ -1,6 +1,7 @@
 #include "storage/leveldb/leveldb_env.h"
 
 #include <algorithm>
+#include <cerrno>
 #include <cstdarg>
 #include <cstdio>
 #include <cstring>
@@ -10,6 +11,7 @@
 #include "base/failpoint/failpoint.h"
 #include "base/log.h"
 #include "base/no_wait.h"
+#include "base/text/errno_text.h"
 
 namespace storage {
 
@@ -454,5 +456,13 @@ leveldb::Status LevelDbEnv::NewLogger(const std::string& /*path*/, leveldb::Logg
 
 uint64_t LevelDbEnv::NowMicros() { return leveldb::Env::Default()->NowMicros(); }
 void LevelDbEnv::SleepForMicroseconds(int micros) { leveldb::Env::Default()->SleepForMicroseconds(micros); }
+
+base::Status disk_error(const leveldb::Status& status) {
+  const std::string text = status.ToString();
+  for (const int error : {ENOENT, EIO}) {
+    if (text.find(base::errno_text(error)) != std::string::npos) return {Code::kInternal, text, base::cause_of_errno(error)};
+  }
+  return {Code::kInternal, text};
+}
 
 }  // namespace storage

@@ -110,4 +110,7 @@ class LevelDbEnv final : public leveldb::Env {
   const std::shared_ptr<BackgroundReads> background_reads_;
 };
 
+// A disk error that has passed through LevelDB, as kInternal. LevelDB keeps only the text, so the cause is read from that.
+base::Status disk_error(const leveldb::Status& status);
+
 }  // namespace storage

@@ -26,7 +26,7 @@ base::Status leveldb_data_loss(const std::string& what) {
 
 base::Status from_leveldb(const leveldb::Status& status) {
   if (status.ok()) return {};
-  if (!status.IsCorruption()) return base::Status(base::Code::kInternal, "leveldb: " + status.ToString());
+  if (!status.IsCorruption()) return disk_error(status).with_context("leveldb");
   const std::string where = LevelDbEnv::last_read();
   return leveldb_data_loss(status.ToString() + (where.empty() ? "" : " in " + where));
 }

@@ -9,9 +9,9 @@
 
 #include "base/bytes.h"
 #include "base/log.h"
+#include "storage/leveldb/leveldb_handle.h"
 #include "storage/leveldb/leveldb_records.h"
 #include "storage/leveldb/value_files.h"
-#include "storage/recovery_advice.h"
 
 namespace storage {
 
@@ -22,10 +22,6 @@ using base::Status;
 namespace {
 
 constexpr uint64_t kSequenceStepMax = 1ULL << 40;
-
-Status corrupt_log(const std::string& what) {
-  return Status(Code::kDataLoss, "leveldb: " + what + "; this member's database is damaged: " + std::string(kRecoveryAdvice));
-}
 
 std::vector<std::string> find_split_keys(const Manifest& manifest) {
   std::vector<const Manifest::Table*> tables;
@@ -79,7 +75,7 @@ class Checker {
   Result<LevelDbFiles> check_new() const {
     for (const std::string& name : names_) {
       if (name.ends_with(".ldb") || name.ends_with(".sst") || name.ends_with(".log")) {
-        return corrupt_log("file CURRENT is missing in " + dir_ + " though there is data (" + name + ")");
+        return leveldb_data_loss("file CURRENT is missing in " + dir_ + " though there is data (" + name + ")");
       }
     }
     return LevelDbFiles();
@@ -90,7 +86,7 @@ class Checker {
                               const std::function<bool(std::string_view)>& plausible) {
     const std::string where = path(name) + " at offset " + std::to_string(reader.start());
     if (reader.has_later_record(plausible)) {
-      return corrupt_log("damaged record in " + where + ", although later records were synced");
+      return leveldb_data_loss("damaged record in " + where + ", although later records were synced");
     }
     torn_records_.push_back({path(name), reader.start(), file_bytes - reader.start()});
     return {};
@@ -112,23 +108,24 @@ class Checker {
 
   Status read_manifest() {
     const Result<io::FileInfo> info = disk_.stat(path("CURRENT"));
-    if (info.ok() && info->size_bytes > kCurrentBytesMax) return corrupt_log("damaged file " + path("CURRENT"));
+    if (info.ok() && info->size_bytes > kCurrentBytesMax) return leveldb_data_loss("damaged file " + path("CURRENT"));
     const Result<std::string> current = io::read_file(disk_, path("CURRENT"), kCurrentBytesMax);
     if (!current.ok()) return current.status();
-    if (!current->starts_with("MANIFEST-") || current->back() != '\n') return corrupt_log("damaged file " + path("CURRENT"));
+    if (!current->starts_with("MANIFEST-") || current->back() != '\n')
+      return leveldb_data_loss("damaged file " + path("CURRENT"));
     const std::string name = current->substr(0, current->size() - 1);
-    if (names_.count(name) == 0) return corrupt_log("file " + path(name) + " is missing");
+    if (names_.count(name) == 0) return leveldb_data_loss("file " + path(name) + " is missing");
     const Result<std::string> bytes = io::read_file(disk_, path(name), kLogFileBytesMax);
     if (!bytes.ok()) return bytes.status();
     RecordReader reader(*bytes);
     bool any = false;
     for (; reader.next(); any = true) {
       if (!manifest_.apply(reader.record())) {
-        return corrupt_log("not a version edit in " + path(name) + " at offset " + std::to_string(reader.start()));
+        return leveldb_data_loss("not a version edit in " + path(name) + " at offset " + std::to_string(reader.start()));
       }
     }
     // The first record was synced before CURRENT named the file.
-    if (!any) return corrupt_log("damaged record in " + path(name) + " at offset 0");
+    if (!any) return leveldb_data_loss("damaged record in " + path(name) + " at offset 0");
     if (!reader.broken()) return {};
     return handle_broken_record(reader, name, bytes->size(), [](std::string_view data) { return !data.empty(); });
   }
@@ -136,12 +133,12 @@ class Checker {
   Status check_tables() const {
     for (const auto& [number, table] : manifest_.tables) {
       const std::string name = table_name(number);
-      if (names_.count(name) == 0) return corrupt_log("file " + path(name) + " is missing");
+      if (names_.count(name) == 0) return leveldb_data_loss("file " + path(name) + " is missing");
       const Result<io::FileInfo> info = disk_.stat(path(name));
       if (!info.ok()) return info.status();
       if (info->size_bytes != table.bytes) {
-        return corrupt_log("file " + path(name) + " has " + std::to_string(info->size_bytes) + " bytes instead of " +
-                           std::to_string(table.bytes));
+        return leveldb_data_loss("file " + path(name) + " has " + std::to_string(info->size_bytes) + " bytes instead of " +
+                                 std::to_string(table.bytes));
       }
     }
     return {};
@@ -171,13 +168,13 @@ class Checker {
     }
     std::sort(numbers.begin(), numbers.end());
     if (manifest_.log_number != 0 && std::find(numbers.begin(), numbers.end(), manifest_.log_number) == numbers.end()) {
-      return corrupt_log("file " + path(leveldb_file_name(manifest_.log_number, ".log")) + " is missing");
+      return leveldb_data_loss("file " + path(leveldb_file_name(manifest_.log_number, ".log")) + " is missing");
     }
     for (const uint64_t number : numbers) {
       if (Status done = read_log(leveldb_file_name(number, ".log")); !done.ok()) return done;
     }
     if (next_sequence_.has_value() && *next_sequence_ <= manifest_.last_sequence) {
-      return corrupt_log("the logs in " + dir_ + " end before sequence " + std::to_string(manifest_.last_sequence));
+      return leveldb_data_loss("the logs in " + dir_ + " end before sequence " + std::to_string(manifest_.last_sequence));
     }
     return {};
   }
@@ -187,16 +184,16 @@ class Checker {
     if (!bytes.ok()) return bytes.status();
     // A new log starts only after the last write to the previous one was synced.
     if (!torn_log_.empty() && !bytes->empty()) {
-      return corrupt_log("damaged record in " + path(torn_log_) + ", though " + path(name) + " has data");
+      return leveldb_data_loss("damaged record in " + path(torn_log_) + ", though " + path(name) + " has data");
     }
     RecordReader reader(*bytes);
     while (reader.next()) {
       const std::string where = path(name) + " at offset " + std::to_string(reader.start());
-      if (reader.record().size() < kBatchHeaderBytes) return corrupt_log("not a write batch in " + where);
+      if (reader.record().size() < kBatchHeaderBytes) return leveldb_data_loss("not a write batch in " + where);
       const uint64_t sequence = base::load_le64(reader.record().data());
       const uint64_t count = base::load_le32(reader.record().data() + 8);
       const bool follows = next_sequence_.has_value() ? sequence == *next_sequence_ : sequence <= manifest_.last_sequence + 1;
-      if (!follows) return corrupt_log("writes are missing before " + where);
+      if (!follows) return leveldb_data_loss("writes are missing before " + where);
       next_sequence_ = sequence + count;
     }
     if (!reader.broken()) return {};

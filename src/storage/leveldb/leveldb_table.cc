@@ -42,7 +42,7 @@ class CheckedFile final : public leveldb::RandomAccessFile {
 };
 
 Status table_status(const leveldb::Status& status, const std::string& path, const std::optional<uint64_t>& damaged_at) {
-  if (!status.IsCorruption() && !status.IsInvalidArgument()) return Status(Code::kInternal, status.ToString());
+  if (!status.IsCorruption() && !status.IsInvalidArgument()) return disk_error(status);
   const std::string where = damaged_at ? path + " at offset " + std::to_string(*damaged_at) : LevelDbEnv::last_read();
   return Status(Code::kDataLoss, "damaged block in " + (where.empty() ? path : where) + ": " + status.ToString());
 }

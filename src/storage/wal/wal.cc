@@ -251,7 +251,7 @@ Wal::~Wal() {
 Result<std::vector<WalEntry>> Wal::entries_from(io::Disk& disk, const std::string& dir, Index first, const Enough& enough,
                                                 WalCursor* cursor) {
   const Result<std::vector<SegmentName>> names = list_from(disk, dir, first);
-  if (!names.ok()) return Status(Code::kNotFound, std::string(names.status().text()));
+  if (!names.ok()) return Status(Code::kNotFound, std::string(names.status().text()), names.status().cause());
   std::vector<std::unique_ptr<io::File>> files;
   std::vector<LogReader::Source> sources;
   for (const SegmentName& name : *names) {

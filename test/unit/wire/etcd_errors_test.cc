@@ -23,10 +23,32 @@ TEST_CASE("etcd errors: a cancel reason becomes a Status again") {
   CHECK_FALSE(wire::parse_rpc_error("mvcc: watcher range is empty").has_value());
 }
 
-TEST_CASE("etcd errors: alarms among the errors of Status") {
-  CHECK(wire::is_alarm_text("memberID:7 alarm:NOSPACE"));
-  CHECK_FALSE(wire::is_alarm_text("etcdserver: no leader"));
-  CHECK(wire::is_corrupt_alarm_text("memberID:7 alarm:CORRUPT", 7));
-  CHECK_FALSE(wire::is_corrupt_alarm_text("memberID:7 alarm:CORRUPT", 8));
-  CHECK_FALSE(wire::is_corrupt_alarm_text("memberID:7 alarm:NOSPACE", 7));
+TEST_CASE("etcd errors: the errors of Status become typed problems") {
+  using Kind = wire::StatusProblem::Kind;
+  struct Row {
+    const char* error;
+    Kind kind;
+    const char* detail;
+    uint64_t member_id;
+  };
+  for (const Row& row : {Row{"memberID:7 alarm:NOSPACE", Kind::kAlarm, "NOSPACE", 7},
+                         Row{"memberID:18446744073709551615  alarm:CORRUPT ", Kind::kAlarm, "CORRUPT", UINT64_MAX},
+                         Row{"alarm:NOSPACE", Kind::kAlarm, "NOSPACE", 0}, Row{"etcdserver: no leader", Kind::kNoLeader, "", 0},
+                         Row{"data diverged: it differs (log index 9); replace it", Kind::kDiverged, "log index 9", 0},
+                         Row{"data disputed: it differs", Kind::kDisputed, "", 0},
+                         Row{"incompatible member: alarm:1 runs 3.5.1", Kind::kIncompatibleMember, "alarm:1 runs 3.5.1", 0},
+                         Row{"something new", Kind::kOther, "", 0}}) {
+    CAPTURE(row.error);
+    const wire::StatusProblem problem = wire::parse_status_problem(row.error);
+    CHECK(problem.kind == row.kind);
+    CHECK(problem.detail == row.detail);
+    CHECK(problem.member_id == row.member_id);
+  }
+}
+
+TEST_CASE("etcd errors: a CORRUPT alarm names one member") {
+  CHECK(wire::parse_status_problem("memberID:7 alarm:CORRUPT").is_corrupt_alarm_of(7));
+  CHECK_FALSE(wire::parse_status_problem("memberID:7 alarm:CORRUPT").is_corrupt_alarm_of(8));
+  CHECK_FALSE(wire::parse_status_problem("memberID:17 alarm:CORRUPT").is_corrupt_alarm_of(7));
+  CHECK_FALSE(wire::parse_status_problem("memberID:7 alarm:NOSPACE").is_corrupt_alarm_of(7));
 }
