@@ -1,7 +1,6 @@
 // One HTTP page of a member, read whole: what commands need of its /metrics and /health.
 #pragma once
 
-#include <asio.hpp>
 #include <cstdint>
 #include <optional>
 #include <string>
@@ -21,10 +20,9 @@ struct PageFacts {
   std::optional<net::CertificateValidity> certificate;  // the server's
 };
 
-// The body of http(s)://host:port/path; `endpoint` without a scheme is clear text. Runs the loop. Any answer's body counts,
-// whatever its status. Errors: as net::connect_tcp words them; kResourceExhausted if it is larger than kPageBytesMax.
-base::Result<std::string> read_page(asio::io_context& loop, const base::Clock& clock, const std::string& endpoint,
-                                    const std::string& path, const client::TlsFiles& tls, base::Duration timeout,
-                                    PageFacts* facts = nullptr);
+// The body of http(s)://host:port/path; `endpoint` without a scheme is clear text. Blocks. Any answer's body counts, whatever
+// its status. Errors: as peer::fetch(); kResourceExhausted if it is larger than kPageBytesMax.
+base::Result<std::string> read_page(const std::string& endpoint, const std::string& path, const client::TlsFiles& tls,
+                                    base::Duration timeout, PageFacts* facts = nullptr);
 
 }  // namespace cli

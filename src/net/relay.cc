@@ -50,7 +50,6 @@ Relay::Relay(asio::io_context& loop, const base::Clock& clock)
 }
 
 Relay::~Relay() {
-  on_empty_ = nullptr;
   for (const auto& pair : pairs_) {  // The pipes go with the flows.
     pair->client.close();
     pair->backend.close();
@@ -276,7 +275,6 @@ void Relay::end(Pair& pair) {
     pairs_[slot]->slot = slot;
   }
   pairs_.pop_back();
-  if (pairs_.empty() && on_empty_) on_empty_();
 }
 
 void Relay::close_quiet(base::Instant since) {

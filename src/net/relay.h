@@ -46,8 +46,6 @@ class Relay {
   uint64_t bytes_spliced() const { return bytes_spliced_; }  // of these
   // Ends the pairs that moved nothing since then.
   void close_quiet(base::Instant since);
-  // Called when the last pair has ended.
-  void on_empty(std::function<void()> callback) { on_empty_ = std::move(callback); }
 
  private:
   struct Pair;
@@ -86,7 +84,6 @@ class Relay {
   std::array<epoll_event, 256> batch_;
   base::Instant now_{};
   uint64_t bytes_moved_ = 0, bytes_spliced_ = 0;
-  std::function<void()> on_empty_;
 };
 
 }  // namespace net

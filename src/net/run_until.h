@@ -2,6 +2,7 @@
 #pragma once
 
 #include <asio.hpp>
+#include <functional>
 #include <optional>
 #include <utility>
 
@@ -11,15 +12,10 @@
 
 namespace net {
 
-// Runs handlers until `is_done()` or the deadline. REQUIRES: the loop is not running, and has pending work until then.
-template <typename Condition>
-void run_until(asio::io_context& loop, const Condition& is_done, base::Instant deadline = base::Instant::max()) {
-  const bool has_deadline = deadline != base::Instant::max();
-  while (!is_done() && (!has_deadline || base::RealClock().now() < deadline)) {
-    if (loop.stopped()) loop.restart();
-    has_deadline ? loop.run_one_until(deadline) : loop.run_one();
-  }
-}
+// Runs handlers until `is_done()` or the deadline, and returns `is_done()`. The condition is checked after each handler.
+// REQUIRES: the loop is not running.
+bool run_until(asio::io_context& loop, const std::function<bool()>& is_done, base::Instant deadline = base::Instant::max());
+bool run_until(asio::io_context& loop, const std::function<bool()>& is_done, base::Duration timeout);
 
 namespace detail {
 template <typename Value>

@@ -1,11 +1,15 @@
 #include "net/url.h"
 
 #include <arpa/inet.h>
+#include <strings.h>
 
 #include <algorithm>
+#include <charconv>
 
 #include "base/bytes.h"
 #include "base/flags.h"
+#include "base/text/percent.h"
+#include "base/text/split.h"
 #include "base/text/trimmed.h"
 
 namespace net {
@@ -258,11 +262,9 @@ std::string Url::port() const {
 
 Result<uint16_t> Url::port_number() const {
   const std::string digits = port();
-  constexpr uint32_t kPortMax = 65535;
-  uint32_t number = 0;
-  for (const char c : digits) number = std::min(kPortMax + 1, number * 10 + static_cast<uint32_t>(c - '0'));
-  if (number > kPortMax) return invalid("listen tcp: address " + digits + ": invalid port");
-  return static_cast<uint16_t>(number);
+  const std::optional<uint16_t> number = parse_port(digits.empty() ? "0" : digits);
+  if (!number) return invalid("listen tcp: address " + digits + ": invalid port");
+  return *number;
 }
 
 Result<Url> parse_url(std::string_view text) {
@@ -303,22 +305,11 @@ Result<Urls> parse_urls(const std::vector<std::string>& list) {
   return urls;
 }
 
-Result<Urls> parse_url_list(std::string_view text) {
-  std::vector<std::string> list;
-  for (;;) {
-    const size_t comma = text.find(',');
-    list.emplace_back(text.substr(0, comma));
-    if (comma == std::string_view::npos) return parse_urls(list);
-    text.remove_prefix(comma + 1);
-  }
-}
+Result<Urls> parse_url_list(std::string_view text) { return parse_urls(base::split(text, ',')); }
 
 Result<UrlsMap> parse_urls_map(std::string_view text) {
   std::map<std::string, std::vector<std::string>> named;
-  while (!text.empty()) {
-    const size_t comma = text.find(',');
-    const std::string_view pair = text.substr(0, comma);
-    text = comma == std::string_view::npos ? std::string_view{} : text.substr(comma + 1);
+  for (const std::string_view pair : base::split(text, ',')) {
     if (pair.empty()) continue;
     const size_t equals = pair.find('=');
     const std::string_view value = equals == std::string_view::npos ? std::string_view{} : pair.substr(equals + 1);
@@ -342,6 +333,24 @@ std::string urls_map_text(const UrlsMap& map) {
   std::string out;
   for (const std::string& pair : pairs) out += (out.empty() ? "" : ",") + pair;
   return out;
+}
+
+SchemeAndRest split_scheme(std::string_view endpoint) {
+  for (const std::string_view prefix : {"http://", "https://", "unix://", "unixs://", "unix:", "unixs:"}) {
+    if (endpoint.size() < prefix.size() || ::strncasecmp(endpoint.data(), prefix.data(), prefix.size()) != 0) continue;
+    return {prefix.substr(0, prefix.find(':')), endpoint.substr(prefix.size())};
+  }
+  return {{}, endpoint};
+}
+
+std::string with_default_scheme(std::string_view text) {
+  return (text.find("://") == std::string_view::npos ? "http://" : "") + std::string(text);
+}
+
+std::string proxy_authorization(std::string_view userinfo) {
+  if (userinfo.empty()) return {};
+  const bool has_password = userinfo.find(':') != std::string_view::npos;
+  return "Basic " + base::base64_encode(base::percent_decoded(userinfo) + (has_password ? "" : ":"));
 }
 
 std::vector<std::string> texts(const Urls& urls) {
@@ -381,6 +390,13 @@ Result<HostPort> split_host_port(std::string_view text) {
   if (text.find(']', close_from) != std::string_view::npos) return bad("unexpected ']' in address");
   out.port = text.substr(colon + 1);
   return out;
+}
+
+std::optional<uint16_t> parse_port(std::string_view text) {
+  uint16_t port = 0;
+  const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), port);
+  if (error != std::errc() || end != text.data() + text.size()) return std::nullopt;
+  return port;
 }
 
 bool is_ip(std::string_view host) { return is_ipv4(host) || (host.find('%') == std::string_view::npos && is_ipv6(host)); }

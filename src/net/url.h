@@ -4,6 +4,7 @@
 
 #include <cstdint>
 #include <map>
+#include <optional>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -49,6 +50,20 @@ base::Result<UrlsMap> parse_urls_map(std::string_view initial_cluster);
 // "a=url,b=url", pairs sorted as text.
 std::string urls_map_text(const UrlsMap& map);
 
+// An endpoint as users write it, which need not be a URL: "127.0.0.1:2379", "HTTP://host", "unix:path", "unixs:///path".
+struct SchemeAndRest {
+  std::string_view scheme;  // "http", "https", "unix" or "unixs"; empty: none of these, and `rest` is the whole text
+  std::string_view rest;    // after "://", or after the colon of "unix:path"
+
+  bool is_unix() const { return scheme.starts_with("unix"); }
+  bool is_tls() const { return scheme.ends_with('s'); }
+};
+SchemeAndRest split_scheme(std::string_view endpoint);
+// Puts "http://" before a text without "://".
+std::string with_default_scheme(std::string_view text);
+// The value of a Proxy-Authorization header for Url::userinfo. Empty if that is empty.
+std::string proxy_authorization(std::string_view userinfo);
+
 std::vector<std::string> texts(const Urls& urls);
 std::string joined(const Urls& urls);  // comma between
 
@@ -58,6 +73,8 @@ struct HostPort {
   std::string port;
 };
 base::Result<HostPort> split_host_port(std::string_view host_port);
+// nullopt unless `text` is a decimal number below 65536.
+std::optional<uint16_t> parse_port(std::string_view text);
 // An IPv4 or IPv6 address as text (Go's net.ParseIP: no zone, no leading zeros).
 bool is_ip(std::string_view host);
 

@@ -9,23 +9,31 @@
 namespace peer {
 namespace {
 
-constexpr size_t kPooledReadBytes = 8 << 10;  // there may be hundreds of connections, and most responses are tiny
+using base::Code;
+using base::Status;
+
+// An error of HttpClient in Go's words.
+Status fetch_error(Status error, base::Instant deadline) {
+  const Code code = error.code();
+  if (code == Code::kDeadlineExceeded && base::RealClock().now() >= deadline) return Status(code, "context deadline exceeded");
+  return code == Code::kOutOfRange ? Status(Code::kUnavailable, "EOF", base::Cause::kClosedWithoutResponse) : std::move(error);
+}
 
 bool is_same_server(const PeerUrl& a, const PeerUrl& b) { return a.scheme == b.scheme && a.authority == b.authority; }
 
 }  // namespace
 
 struct ConnectionPool::Connection {
-  Connection(Dialer& dialer, net::TimerQueue& timers, PeerUrl server)
-      : client(dialer, timers, kPooledReadBytes), address(std::move(server)) {}
+  Connection(Dialer& dialer, net::TimerQueue& timers, PeerUrl server, size_t read_bytes)
+      : client(dialer, timers, read_bytes), address(std::move(server)) {}
   HttpClient client;
   const PeerUrl address;
   base::Instant used_at;      // by a caller
   base::Instant answered_at;  // probes included
 };
 
-ConnectionPool::ConnectionPool(asio::io_context& loop, std::unique_ptr<Dialer> dialer, PoolTimes times)
-    : loop_(loop), dialer_(std::move(dialer)), times_(times) {}
+ConnectionPool::ConnectionPool(asio::io_context& loop, std::unique_ptr<Dialer> dialer, PoolTimes times, size_t read_bytes)
+    : loop_(loop), dialer_(std::move(dialer)), times_(times), read_bytes_(read_bytes) {}
 
 ConnectionPool::~ConnectionPool() { close(); }
 
@@ -43,12 +51,13 @@ asio::awaitable<base::Result<Answer>> ConnectionPool::fetch(Question question, b
     connection->used_at = clock_.now();
     base::Result<Answer> answer = co_await exchange(std::move(connection), &question, deadline);
     if (answer.ok()) co_return answer;
-    if (question.method != "GET" || clock_.now() >= deadline) co_return fetch_error(answer.status(), deadline);
+    const bool timed_out = answer.status().code() == Code::kDeadlineExceeded || clock_.now() >= deadline;
+    if (question.method != "GET" || timed_out) co_return fetch_error(answer.status(), deadline);
   }
-  connection = std::make_unique<Connection>(*dialer_, timers_, question.address);
+  connection = std::make_unique<Connection>(*dialer_, timers_, question.address, read_bytes_);
   connection->used_at = clock_.now();
   connection->client.set_deadline(deadline);
-  const base::Status opened = co_await connection->client.open(question.address, std::min(deadline, connected_by));
+  const Status opened = co_await connection->client.open_for(&question, std::min(deadline, connected_by));
   if (!opened.ok()) co_return fetch_error(opened, deadline);
   base::Result<Answer> answer = co_await exchange(std::move(connection), &question, deadline);
   if (!answer.ok()) co_return fetch_error(answer.status(), deadline);
@@ -69,7 +78,7 @@ std::unique_ptr<ConnectionPool::Connection> ConnectionPool::take_idle(const Peer
 asio::awaitable<base::Result<Answer>> ConnectionPool::exchange(std::unique_ptr<Connection> connection, const Question* question,
                                                                base::Instant deadline) {
   connection->client.set_deadline(deadline);
-  base::Result<Answer> answer = co_await connection->client.exchange(question, base::Duration::max());
+  base::Result<Answer> answer = co_await connection->client.exchange(question);
   if (!answer.ok()) {
     // The server may have vanished without a reset. Each of its other connections would then cost a request its whole timeout.
     std::erase_if(idle_, [question](const auto& other) { return is_same_server(other->address, question->address); });

@@ -1,12 +1,12 @@
-// One HTTP/1.1 question to another member, on a connection of its own: its members, version or hash, a promotion. For what
-// is asked seldom; messages of Raft have connections that stay. Everything is bounded: the deadline covers dialling, sending
-// and the whole answer. Source: wire-and-disk 2.4, 3.8.
+// An HTTP/1.1 request and its response, and the way to send a single one: through a ConnectionPool that keeps no connection.
+// Everything is bounded: the deadline covers dialling, sending and the whole answer. Source: wire-and-disk 2.4, 3.8.
 #pragma once
 
 #include <asio.hpp>
 #include <cstdint>
 #include <functional>
 #include <memory>
+#include <optional>
 #include <string>
 #include <string_view>
 
@@ -20,6 +20,13 @@ namespace peer {
 
 inline constexpr size_t kFetchAnswerBytesMax = 4u << 20;
 
+// A request without TLS is sent to the proxy itself, and one with TLS through a CONNECT tunnel.
+struct Proxy {
+  PeerUrl address;
+  std::string authorization;            // the value of Proxy-Authorization, or empty
+  std::shared_ptr<net::TlsPolicy> tls;  // for the server at the end of a tunnel
+};
+
 struct Question {
   PeerUrl address;
   std::string method = "GET";
@@ -27,6 +34,8 @@ struct Question {
   http1::Fields fields;
   std::string body;  // sent with a Content-Length when not empty, with any method
   size_t answer_bytes_max = kFetchAnswerBytesMax;
+  std::optional<Proxy> proxy;
+  base::Duration stall_timeout = base::Duration::max();  // for connecting, and for each read and write
 };
 
 struct Answer {
@@ -40,9 +49,7 @@ struct Answer {
 
 // Errors: kUnavailable with Go's text of what failed; kDeadlineExceeded `context deadline exceeded`; kInvalidArgument for an
 // answer that is not HTTP; kResourceExhausted for one over `answer_bytes_max`. Any HTTP status is an answer.
-// `connected_by`: an earlier end of the time to connect.
-asio::awaitable<base::Result<Answer>> fetch(asio::io_context& loop, DialOptions how, Question question, base::Instant deadline,
-                                            base::Instant connected_by = base::Instant::max());
+asio::awaitable<base::Result<Answer>> fetch(asio::io_context& loop, DialOptions how, Question question, base::Instant deadline);
 
 // The same before there is a loop: blocks the calling thread. `make_dialer`: another way to the address than a connection of
 // our own; null: none.

@@ -2,6 +2,7 @@
 
 #include "net/sys.h"
 #include "net/tls/tls.h"
+#include "net/tls/tls_policy.h"
 
 namespace peer {
 namespace {
@@ -12,13 +13,11 @@ using base::Status;
 
 constexpr size_t kBodySliceBytes = 256u << 10;  // the stall timeout applies to each slice of a request body
 
-}  // namespace
-
-Status fetch_error(Status error, base::Instant deadline) {
-  const Code code = error.code();
-  if (code == Code::kDeadlineExceeded && base::RealClock().now() >= deadline) return Status(code, "context deadline exceeded");
-  return code == Code::kOutOfRange ? Status(Code::kUnavailable, "EOF") : std::move(error);
+void add_proxy_authorization(const Proxy& proxy, http1::Fields& fields) {
+  if (!proxy.authorization.empty()) fields.emplace_back("Proxy-Authorization", proxy.authorization);
 }
+
+}  // namespace
 
 asio::awaitable<Status> HttpClient::open(std::string url, base::Duration timeout) {
   stream_.reset();
@@ -38,6 +37,15 @@ asio::awaitable<Status> HttpClient::open(PeerUrl address, base::Instant connecte
   co_return co_await start();
 }
 
+asio::awaitable<Status> HttpClient::open_for(const Question* question, base::Instant connected_by) {
+  const base::Instant now = timers_.clock().now();
+  if (question->stall_timeout < connected_by - now) connected_by = now + question->stall_timeout;
+  PeerUrl first_hop = question->proxy ? question->proxy->address : question->address;
+  Status opened = co_await open(std::move(first_hop), connected_by);
+  if (!opened.ok() || !question->proxy || !question->address.is_tls()) co_return opened;
+  co_return co_await open_tunnel(question);
+}
+
 asio::awaitable<Status> HttpClient::start() {
   http1::Limits limits;
   limits.body_bytes_max = UINT64_MAX;
@@ -50,8 +58,11 @@ asio::awaitable<Status> HttpClient::start() {
   co_return timed_out_ ? Status(Code::kDeadlineExceeded, "net/http: TLS handshake timeout") : shaken;
 }
 
-asio::awaitable<Status> HttpClient::tunnel(PeerUrl target, http1::Fields fields, std::shared_ptr<const net::TlsMaterial> tls,
-                                           base::Duration stall) {
+asio::awaitable<Status> HttpClient::open_tunnel(const Question* question) {
+  const PeerUrl& target = question->address;
+  const base::Duration stall = question->stall_timeout;
+  http1::Fields fields;
+  add_proxy_authorization(*question->proxy, fields);
   authority_ = net::join_host_port(target.host, target.port);
   Status sent = co_await request("CONNECT", authority_, std::move(fields), 0, stall);
   if (!sent.ok()) co_return sent;
@@ -62,7 +73,7 @@ asio::awaitable<Status> HttpClient::tunnel(PeerUrl target, http1::Fields fields,
                      "CONNECT " + authority_ + " refused: " + std::to_string(status) + " " + http1::reason_phrase(status));
   }
   authority_ = target.authority;
-  stream_ = net::make_tls_client(std::move(stream_), std::move(tls), target.host);
+  stream_ = net::make_tls_client(std::move(stream_), question->proxy->tls->current(), target.host);
   co_return co_await start();
 }
 
@@ -151,15 +162,27 @@ asio::awaitable<Result<Answer>> HttpClient::answer(base::Duration stall, size_t 
   }
 }
 
-asio::awaitable<Result<Answer>> HttpClient::exchange(const Question* question, base::Duration stall) {
+asio::awaitable<Status> HttpClient::send(const Question* question) {
   authority_ = question->address.authority;
-  Status sent = co_await request(question->method, question->target, question->fields, question->body.size(), stall);
+  std::string target = question->target;
+  http1::Fields fields = question->fields;
+  if (question->proxy && !question->address.is_tls()) {
+    target.insert(0, "http://" + authority_);
+    add_proxy_authorization(*question->proxy, fields);
+  }
+  const base::Duration stall = question->stall_timeout;
+  Status sent = co_await request(question->method, std::move(target), std::move(fields), question->body.size(), stall);
   for (size_t at = 0; sent.ok() && at < question->body.size(); at += kBodySliceBytes) {
     std::string slice = question->body.substr(at, kBodySliceBytes);
     sent = co_await write(std::move(slice), stall);
   }
+  co_return sent;
+}
+
+asio::awaitable<Result<Answer>> HttpClient::exchange(const Question* question) {
+  Status sent = co_await send(question);
   // A server that rejects a request may respond and close before it has read the body.
-  Result<Answer> response = co_await answer(stall, question->answer_bytes_max);
+  Result<Answer> response = co_await answer(question->stall_timeout, question->answer_bytes_max);
   if (!sent.ok() || !response.ok()) stream_->close();
   if (!sent.ok() && !response.ok()) co_return sent;
   co_return response;

@@ -1,6 +1,6 @@
-// The HTTP/1.1 client: one outgoing connection, used by one coroutine at a time. Raft streams use it directly; single requests
-// (fetch.h), the tools and S3 backups are built on it. Every wait is bounded: connecting has a deadline, and a read or write
-// that stalls closes the connection. Owner: one loop.
+// One outgoing HTTP/1.1 connection, used by one coroutine at a time. Use it directly only to stream; ConnectionPool sends whole
+// requests with it. Every wait is bounded: connecting has a deadline, and a read or write that stalls closes the connection.
+// Owner: one loop.
 #pragma once
 
 #include <asio.hpp>
@@ -17,17 +17,10 @@
 #include "peer/dialer.h"
 #include "peer/fetch.h"
 
-namespace net {
-class TlsMaterial;
-}
-
 namespace peer {
 
 inline constexpr size_t kClientReadBytes = 64 * 1024;    // one read
 inline constexpr size_t kAnswerBodyBytesMax = 64 << 10;  // default bound of a buffered response body
-
-// An error of HttpClient as fetch() reports it, in Go's words.
-base::Status fetch_error(base::Status error, base::Instant deadline);
 
 class HttpClient {
  public:
@@ -41,9 +34,8 @@ class HttpClient {
   // The limit covers connecting; the TLS handshake may take kHandshakeTimeout more.
   asio::awaitable<base::Status> open(std::string url, base::Duration timeout);
   asio::awaitable<base::Status> open(PeerUrl address, base::Instant connected_by);
-  // Asks the proxy that this client is connected to for a tunnel (CONNECT), then starts TLS with `target` through it.
-  asio::awaitable<base::Status> tunnel(PeerUrl target, http1::Fields fields, std::shared_ptr<const net::TlsMaterial> tls,
-                                       base::Duration stall);
+  // Connects to the question's address, or to its proxy. `question` outlives the call.
+  asio::awaitable<base::Status> open_for(const Question* question, base::Instant connected_by);
   // No read, write or handshake waits beyond `deadline`, whatever its stall timeout.
   void set_deadline(base::Instant deadline) { deadline_ = deadline; }
   // See net::Stream. REQUIRES: open.
@@ -55,9 +47,11 @@ class HttpClient {
   void close();
 
   // Sends a whole request and reads the whole response. `question` outlives the call. Any error closes the connection.
-  asio::awaitable<base::Result<Answer>> exchange(const Question* question, base::Duration stall);
+  asio::awaitable<base::Result<Answer>> exchange(const Question* question);
 
   // --- streaming ---
+  // Sends a whole request. `question` outlives the call.
+  asio::awaitable<base::Status> send(const Question* question);
   // Sends the head of a request. The caller then writes `length` bytes of body.
   asio::awaitable<base::Status> request(std::string method, std::string path, http1::Fields fields, uint64_t length,
                                         base::Duration stall);
@@ -74,6 +68,7 @@ class HttpClient {
 
  private:
   asio::awaitable<base::Status> start();
+  asio::awaitable<base::Status> open_tunnel(const Question* question);
   void arm(base::Duration stall);
   void stalled();
   base::Status why(base::Status status);

@@ -74,8 +74,6 @@ Status log_stream_refusal(const Identity& us, NodeId remote, const std::string& 
   return Status(Code::kUnavailable, reason.empty() ? "unhandled stream status Precondition Failed" : reason);
 }
 
-bool is_refused(const Status& status) { return status.text().find("connection refused") != std::string_view::npos; }
-
 }  // namespace
 
 // One stream that the other side opened, and what waits for it.
@@ -567,7 +565,7 @@ asio::awaitable<void> Peer::read_streams(std::shared_ptr<Peer>, Channel channel)
     if (closed_) break;
     rotate(used);
     set_inactive(ended);
-    if (!was_open && is_refused(ended))
+    if (!was_open && ended.cause() == base::Cause::kConnectionRefused)
       refused_urls_.insert(used);
     else
       refused_urls_.erase(used);

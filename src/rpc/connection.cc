@@ -56,7 +56,7 @@ class Opening final : public Connection {
 // As etcd tells it. Who leaves in the middle is no news.
 void log_rejected(const ServerOptions& options, const net::Stream& stream, const Status& why) {
   const net::TlsPeer peer = stream.tls_peer();
-  const base::log::Level level = why.text() == "EOF" ? base::log::Level::kDebug : base::log::Level::kWarn;
+  const base::log::Level level = why.cause() == base::Cause::kEndOfStream ? base::log::Level::kDebug : base::log::Level::kWarn;
   if (peer.has_certificate) {
     base::log::write(level, options.rejected_text,
                      {{"remote-addr", stream.peer()},

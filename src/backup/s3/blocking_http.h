@@ -1,10 +1,9 @@
-// Blocking HTTP requests for a worker thread: runs peer::HttpClient on a private loop, chooses the proxy, and keeps
-// connections open between requests. One thread at a time, except for abort().
+// Blocking HTTP requests for a worker thread: chooses the proxy, and runs a peer::ConnectionPool on a private loop. One thread
+// at a time, except for abort().
 #pragma once
 
 #include <asio.hpp>
 #include <atomic>
-#include <map>
 #include <memory>
 #include <optional>
 #include <string>
@@ -12,8 +11,7 @@
 #include "backup/s3/http_route.h"
 #include "base/clock.h"
 #include "base/status.h"
-#include "net/timer_queue.h"
-#include "peer/http_client.h"
+#include "peer/connection_pool.h"
 
 namespace backup {
 
@@ -30,8 +28,8 @@ class BlockingHttp {
 
   // Checks the proxy settings and the CA file for `address`, without connecting.
   base::Status check(const peer::PeerUrl& address);
-  // Sends the request once. Any HTTP status is a result. Errors: kUnavailable, kDeadlineExceeded for a stall, kInvalidArgument
-  // for a response that is not HTTP, kResourceExhausted for one over its bound, kCancelled after abort().
+  // Any HTTP status is a result. Errors: kUnavailable, kDeadlineExceeded for a stall, kInvalidArgument for a response that is
+  // not HTTP, kResourceExhausted for one over its bound, kCancelled after abort().
   base::Result<peer::Answer> call(peer::Question question, const HttpOptions& options);
   // Blocks for `time`, or until abort().
   void pause(base::Duration time);
@@ -40,32 +38,16 @@ class BlockingHttp {
   const std::atomic<bool>& aborted() const { return aborted_; }
 
  private:
-  struct Connection {
-    Connection(std::unique_ptr<peer::Dialer> owned_dialer, net::TimerQueue& timers)
-        : dialer(std::move(owned_dialer)), client(*dialer, timers) {}
-    std::unique_ptr<peer::Dialer> dialer;
-    peer::HttpClient client;
-  };
-  struct Exchange {
-    peer::Question question;
-    std::optional<HttpUrl> proxy;
-    base::Duration stall_timeout;
-    std::optional<base::Result<peer::Answer>> result;
-  };
+  using Outcome = std::optional<base::Result<peer::Answer>>;
 
   base::Status load_tls();
-  void run(asio::awaitable<void> work);
-  asio::awaitable<void> wait(base::Duration time);
-  asio::awaitable<void> perform(peer::HttpClient* client, Exchange* exchange);
-  asio::awaitable<base::Status> connect(peer::HttpClient* client, const Exchange* exchange);
+  asio::awaitable<void> perform(peer::Question question, bool keep_alive, Outcome* outcome);
 
   const Variable variable_;
   const std::string ca_file_;
-  const base::RealClock clock_{};
   asio::io_context loop_{1};
-  net::TimerQueue timers_{loop_, clock_};
-  std::shared_ptr<net::TlsPolicy> tls_;                             // null until the first TLS connection
-  std::map<std::string, std::unique_ptr<Connection>> connections_;  // by scheme and authority
+  peer::DialOptions dial_options_;              // without TLS until a connection needs it
+  std::shared_ptr<peer::ConnectionPool> pool_;  // null until the next request that keeps its connection
   std::atomic<bool> aborted_{false};
 };
 

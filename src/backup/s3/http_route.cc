@@ -77,7 +77,7 @@ Result<std::optional<HttpUrl>> find_proxy(const Variable& variable, const peer::
   for (const std::string& entry : base::split(exceptions, ',')) {
     if (no_proxy_matches(entry, absl::AsciiStrToLower(address.host), address.port)) return std::optional<HttpUrl>();
   }
-  std::optional<HttpUrl> proxy = parse_http_url(value.find("://") == std::string::npos ? "http://" + value : value);
+  std::optional<HttpUrl> proxy = parse_http_url(net::with_default_scheme(value));
   if (!proxy) return Status(Code::kInvalidArgument, absl::AsciiStrToUpper(name) + " is not an http:// or https:// URL");
   return proxy;
 }

@@ -1,7 +1,6 @@
 // The gateway's start, in etcd's order: discover, look at addresses, listen, serve. Source of behaviour: etcd
 // server/etcdmain/gateway.go.
 #include <algorithm>
-#include <charconv>
 #include <cstdio>
 #include <random>
 
@@ -27,13 +26,6 @@ constexpr const char* kPortDefault = ":2379";  // of members, for their clients
 std::string without_scheme(const std::string& endpoint) {
   const Result<net::Url> url = net::parse_url(endpoint);
   return url.ok() && !url->host.empty() ? url->host : endpoint;
-}
-
-std::optional<uint16_t> port_of(const std::string& text) {
-  uint16_t port = 0;
-  const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), port);
-  if (error != std::errc() || end != text.data() + text.size()) return std::nullopt;
-  return port;
 }
 
 class Gateway {
@@ -102,7 +94,7 @@ std::string Gateway::read_backends(const std::vector<std::string>& endpoints) {
     const std::string address = without_scheme(endpoint);
     const bool lacks_port = !address.empty() && (address.ends_with(']') || address.find(':') == std::string::npos);
     const Result<net::HostPort> parts = net::split_host_port(lacks_port ? address + kPortDefault : address);
-    const std::optional<uint16_t> port = parts.ok() ? port_of(parts->port) : std::nullopt;
+    const std::optional<uint16_t> port = parts.ok() ? net::parse_port(parts->port) : std::nullopt;
     if (!port) return "error parsing endpoint \"" + address + "\"";
     backends_.push_back({parts->host, *port, Rank()});
   }
@@ -174,7 +166,7 @@ int fail(std::string_view why) {
 
 Result<std::unique_ptr<net::Listener>> Gateway::listen(const std::string& address) {
   const net::HostPort at = net::split_host_port(address).value();
-  const std::optional<uint16_t> port = port_of(at.port);
+  const std::optional<uint16_t> port = net::parse_port(at.port);
   if (!port) return Status(Code::kInvalidArgument, "listen tcp: address " + at.port + ": invalid port");
   net::ListenOptions listening;
   listening.descriptors_kept = 2 * dials_max(net::descriptor_limit()) + kDescriptorsOfOwn;

@@ -7,10 +7,10 @@
 #include "base/log.h"
 #include "cli/server/notify.h"
 #include "cli/stop_signal.h"
-#include "http1/writer.h"
 #include "net/listener.h"
 #include "net/spawn.h"
 #include "net/sys.h"
+#include "peer/http_client.h"
 #include "rpc/server.h"
 
 namespace cli {
@@ -77,6 +77,7 @@ class ReadOnlyProxy {
   const ReadOnlyProxyOptions options_;
   base::RealClock clock_;
   asio::io_context loop_{1};
+  net::TimerQueue timers_{loop_, clock_};
   asio::steady_timer refresh_timer_;
   const std::unique_ptr<peer::Dialer> dialer_;
   size_t next_endpoint_ = 0;
@@ -155,79 +156,61 @@ asio::awaitable<void> ReadOnlyProxy::forward(std::shared_ptr<rpc::HttpCall> call
 }
 
 // The request as the member gets it, on a connection of its own.
-std::string request_bytes(const rpc::HttpRequest& request, const peer::PeerUrl& url) {
+peer::Question forwarded_request(const rpc::HttpRequest& request, const peer::PeerUrl& url) {
   constexpr std::string_view kForwarded = "x-forwarded-for";
-  http1::Fields fields;
-  std::string host = url.authority, forwarded;
+  peer::Question question;
+  question.address = url;
+  question.method = request.method;
+  question.target = request.target;
+  question.body = request.body;
+  std::string forwarded;
   for (const auto& [name, value] : request.headers.fields()) {
     if (name == "host") {
-      host = value;
+      question.address.authority = value;
     } else if (name == kForwarded) {
       forwarded += value + ", ";
     } else if (!is_hop_by_hop(name)) {
-      fields.emplace_back(name, value);
+      question.fields.emplace_back(name, value);
     }
   }
-  fields.emplace_back(kForwarded, forwarded + request.peer.substr(0, request.peer.rfind(':')));
-  fields.emplace_back("Connection", "close");
-  std::string bytes;
-  const auto framing = request.body.empty() ? http1::Framing::kNone : http1::Framing::kLength;
-  http1::append_request_head(request.method, request.target, host, fields, framing, request.body.size(), bytes);
-  return bytes + request.body;
+  question.fields.emplace_back(kForwarded, forwarded + request.peer.substr(0, request.peer.rfind(':')));
+  question.fields.emplace_back("Connection", "close");
+  return question;
 }
 
 // On an error nothing was sent to the client yet, so another member can be tried.
 asio::awaitable<Status> ReadOnlyProxy::forward_to(std::shared_ptr<rpc::HttpCall> call, peer::PeerUrl url) {
-  asio::steady_timer dial_timer(loop_, kDialTimeout);
-  Result<std::unique_ptr<net::Stream>> dialled = co_await dialer_->dial(url, dial_timer.expiry());
-  if (!dialled.ok()) co_return dialled.status();
-  const std::shared_ptr<net::Stream> stream = std::move(*dialled);
-  const auto close = [stream] { stream->close(); };
-  call->on_closed(close);
-  dial_timer.async_wait([close](const asio::error_code& error) {
-    if (!error) close();
-  });
-  Status status = co_await stream->handshake();
-  dial_timer.cancel();
-  const std::string bytes = request_bytes(call->request(), url);
-  if (status.ok()) status = co_await stream->write_all(bytes);
+  const peer::Question question = forwarded_request(call->request(), url);
+  const auto member = std::make_shared<peer::HttpClient>(*dialer_, timers_, kReadBytes);
+  const base::Instant connected_by = clock_.now() + kDialTimeout;
+  member->set_deadline(connected_by);
+  Status status = co_await member->open(url, connected_by);
+  if (!status.ok()) co_return status;
+  member->set_deadline(base::Instant::max());  // a watch may wait for any time
+  call->on_closed([member] { member->close(); });
+  status = co_await member->send(&question);
 
-  http1::Limits limits;
-  limits.body_bytes_max = UINT64_MAX;
-  http1::Parser parser(http1::Role::kClient, limits);
-  std::array<char, kReadBytes> buffer;
-  std::string_view input;
   bool response_started = false;
   while (status.ok()) {
-    const http1::Event event = parser.next(&input);
-    if (event == http1::Event::kHead) {
+    const Result<http1::Event> event = co_await member->next(base::Duration::max());
+    if (!event.ok()) {
+      status = event.status();
+    } else if (*event == http1::Event::kHead) {
       rpc::Metadata fields;
-      for (const auto& [name, value] : parser.head().fields) {
+      for (const auto& [name, value] : member->head().fields) {
         if (!is_hop_by_hop(name) && name != "date") fields.add(canonical_header_name(name), value);
       }
-      call->begin(parser.head().status, std::move(fields));
+      call->begin(member->head().status, std::move(fields));
       response_started = true;
-    } else if (event == http1::Event::kBody) {
-      std::string part(parser.body());
+    } else if (*event == http1::Event::kBody) {
+      std::string part(member->body());
       status = co_await call->write(std::move(part));
-    } else if (event == http1::Event::kError) {
-      status = parser.error();
-    } else if (event == http1::Event::kEnd) {
+    } else {
       call->end();
       break;
-    } else {
-      const Result<size_t> read = co_await stream->read_some(buffer.data(), buffer.size());
-      if (read.ok()) {
-        input = std::string_view(buffer.data(), *read);
-      } else if (read.status().code() == Code::kOutOfRange && parser.finish() == http1::Event::kEnd) {
-        call->end();
-        break;
-      } else {
-        status = read.status();
-      }
     }
   }
-  stream->close();
+  member->close();
   // A truncated response is left unfinished, so that the client notices.
   co_return response_started ? Status() : status;
 }

@@ -171,7 +171,9 @@ int server_main(int argc, char** argv) {
   std::error_code absent;
   const bool fell_back = config.discovery.fallback == "proxy" && std::filesystem::exists(config.data_dir + "/proxy", absent);
   if ((line.proxy.on || fell_back) && type != "member") return run_proxy(config, line.proxy);
-  if (const Status ready = cluster::check_start(config); !ready.ok()) cluster::exit_after_failed_start(config, ready);
+  if (const Status ready = cluster::check_start(config); !ready.ok()) {
+    base::log::exit_fatal("failed to start etcd", {{"error", ready}});
+  }
   check_compaction_unit(config);
   if (config.memory_mlock) lock_memory();
   if (!config.set_explicitly.contains("net-threads")) config.net_threads = default_net_threads(base::usable_cpus());

@@ -226,7 +226,7 @@ void Channel::Impl::set_endpoints(std::vector<std::string> endpoints) {
     } else {
       slot->usable = false;
       slot->state = State::kFailed;
-      slot->last_error = connection_error("transport: Error while dialing: dial tcp: " + std::string(parsed.status().text()));
+      slot->last_error = connection_error(parsed.status().with_context("transport: Error while dialing: dial tcp"));
     }
     slots_.push_back(std::move(slot));
   }

@@ -35,7 +35,9 @@ std::string encode_binary(std::string_view value) {
 
 }  // namespace
 
-Status connection_error(std::string_view what) { return Status(Code::kUnavailable, "connection error: desc = " + quote(what)); }
+Status connection_error(const Status& why) {
+  return Status(Code::kUnavailable, "connection error: desc = " + quote(why.text()), why.cause());
+}
 
 ClientConnection::ClientConnection(std::shared_ptr<ClientShared> shared, Endpoint endpoint, std::string authority,
                                    std::chrono::nanoseconds keepalive_time, Owner* owner)
@@ -63,12 +65,12 @@ void ClientConnection::start(base::Duration timeout) {
 
 asio::awaitable<void> ClientConnection::run() {
   const std::shared_ptr<ClientConnection> self = shared_from_this();
-  std::string why = co_await open();
-  if (why.empty()) {
+  Status why = co_await open();
+  if (why.ok()) {
     net::spawn(shared_->loop.get_executor(), "client connection writer", write_when_blocked());
     why = co_await serve();
   }
-  end(std::move(why));
+  end(why);
 }
 
 asio::awaitable<Result<std::unique_ptr<net::Stream>>> ClientConnection::dial() {
@@ -80,14 +82,17 @@ asio::awaitable<Result<std::unique_ptr<net::Stream>>> ClientConnection::dial() {
                                        dial_deadline_);
 }
 
-// Empty when the connection is made: TCP, TLS, our first frames queued.
-asio::awaitable<std::string> ClientConnection::open() {
+// Ok when the connection is made: TCP, TLS, our first frames queued.
+asio::awaitable<Status> ClientConnection::open() {
+  constexpr std::string_view kHandshake = "transport: authentication handshake failed";
   const ChannelOptions& options = shared_->options;
   const bool tls = endpoint_.tls == Endpoint::Tls::kAlways || (endpoint_.tls == Endpoint::Tls::kIfGiven && options.tls);
   if (state_ == State::kClosed) co_return close_reason_;
-  if (tls && !options.tls) co_return "transport: authentication handshake failed: no TLS configuration for an https endpoint";
+  if (tls && !options.tls) {
+    co_return Status(Code::kUnavailable, "no TLS configuration for an https endpoint").with_context(kHandshake);
+  }
   Result<std::unique_ptr<net::Stream>> dialed = co_await dial();
-  if (!dialed.ok()) co_return "transport: Error while dialing: " + std::string(dialed.status().text());
+  if (!dialed.ok()) co_return dialed.status().with_context("transport: Error while dialing");
   stream_ = std::move(*dialed);
   if (state_ == State::kClosed) co_return close_reason_;
   if (tls) {
@@ -96,9 +101,8 @@ asio::awaitable<std::string> ClientConnection::open() {
         domain.empty() || endpoint_.host.ends_with("." + domain) || !options.tls->options().trusted_ca_file.empty();
     stream_ = net::make_tls_client(std::move(stream_), options.tls->current(), for_itself ? endpoint_.host : domain, domain);
     Status shaken = co_await stream_->handshake();
-    const bool too_late = state_ == State::kClosed;
-    const std::string trouble = too_late ? "context deadline exceeded" : std::string(shaken.text());
-    if (!shaken.ok() || too_late) co_return "transport: authentication handshake failed: " + trouble;
+    if (state_ == State::kClosed) shaken = Status(Code::kUnavailable, "context deadline exceeded");
+    if (!shaken.ok()) co_return shaken.with_context(kHandshake);
   }
   http2::SessionOptions session_options;
   session_ = std::make_unique<http2::Session>(http2::Role::kClient, *this, session_options);
@@ -111,46 +115,55 @@ asio::awaitable<std::string> ClientConnection::open() {
              {"user-agent", options.user_agent},
              {"te", "trailers", true}};
   VERIFY(fields_.size() == kFixedFields);
-  co_return std::string();
+  co_return Status();
+}
+
+Status ClientConnection::read_error(const Status& error, bool before_settings) {
+  if (!before_settings) return error.with_context("error reading from server");
+  const base::Cause cause = error.cause() == base::Cause::kOther ? base::Cause::kClosedWithoutResponse : error.cause();
+  return Status(error.code(), "error reading server preface: " + std::string(error.text()), cause);
 }
 
 // Reads until the connection ends; says why.
-asio::awaitable<std::string> ClientConnection::serve() {
+asio::awaitable<Status> ClientConnection::serve() {
   std::string& buffer = shared_->read_buffer;
-  const std::string prefix_before_settings = "error reading server preface: ";
   int reads = 0;
   flush();
   while (state_ != State::kClosed) {
     const net::IoResult got = stream_->try_read(buffer.data(), buffer.size());
-    const std::string prefix = got_settings_ ? "error reading from server: " : prefix_before_settings;
-    if (got.state == net::IoState::kEnd) co_return prefix + "EOF";
-    if (got.state == net::IoState::kFailed) co_return prefix + std::string(stream_->error().text());
+    const bool before_settings = !got_settings_;
+    if (got.state == net::IoState::kEnd) co_return read_error(Status(Code::kUnavailable, "EOF"), before_settings);
+    if (got.state == net::IoState::kFailed) co_return read_error(stream_->error(), before_settings);
     if (got.state == net::IoState::kDone) {
-      const std::string broken = feed(std::string_view(buffer.data(), got.bytes));
+      const Status fed = feed(std::string_view(buffer.data(), got.bytes));
       flush();
-      if (!broken.empty()) co_return prefix + broken;
-      if (state_ == State::kDraining && calls_.empty()) co_return "received goaway and there are no active streams";
+      if (!fed.ok()) co_return read_error(fed, before_settings);
+      if (state_ == State::kDraining && calls_.empty()) {
+        co_return Status(Code::kUnavailable, "received goaway and there are no active streams");
+      }
       if (++reads % kClientReadsPerTurn == 0) co_await asio::post(shared_->loop, asio::use_awaitable);
       continue;
     }
     Status waited = co_await stream_->readable();
     if (!waited.ok()) break;
   }
-  co_return close_reason_.empty() ? "transport is closing" : close_reason_;
+  co_return close_reason_.ok() ? Status(Code::kUnavailable, "transport is closing") : close_reason_;
 }
 
-std::string ClientConnection::feed(std::string_view bytes) {
+Status ClientConnection::feed(std::string_view bytes) {
   // The port of the other members, or a web server. As etcd's client words it.
   if (!got_settings_ && bytes.starts_with("HTTP/1.")) {
-    return "http2: failed reading the frame payload: http2: frame too large, note that the frame header looked like an "
-           "HTTP/1.1 header";
+    return Status(Code::kUnavailable,
+                  "http2: failed reading the frame payload: http2: frame too large, note that the frame header looked like an "
+                  "HTTP/1.1 header",
+                  base::Cause::kNotHttp2);
   }
   last_read_ = shared_->clock.now();
   ping_sent_ = false;
   in_session_ = true;
   Status fed = session_->feed(bytes, last_read_);
   in_session_ = false;
-  return fed.ok() ? std::string() : std::string(fed.text());
+  return fed;
 }
 
 // Makes frames and gives them to the socket until nothing is left or it is full.
@@ -338,12 +351,12 @@ void ClientConnection::drain() {
 }
 
 void ClientConnection::dial_timed_out() {
-  close(Status(Code::kUnavailable, "error reading server preface: context deadline exceeded"));
+  close(Status(Code::kUnavailable, "error reading server preface: context deadline exceeded", base::Cause::kNoResponse));
 }
 
 void ClientConnection::close(const Status& why) {
   if (state_ == State::kClosed) return;
-  close_reason_ = std::string(why.text());
+  close_reason_ = why;
   if (got_settings_ && !in_session_) {
     session_->terminate(http2::ErrorCode::kNoError, "client transport shutdown");
     flush();
@@ -355,8 +368,10 @@ void ClientConnection::close(const Status& why) {
 }
 
 // The last act, in run(): nobody is inside the session.
-void ClientConnection::end(std::string why) {
-  if (!goaway_text_.empty()) why = "closing transport due to: " + why + ", received prior goaway: " + goaway_text_;
+void ClientConnection::end(const Status& reason) {
+  std::string text(reason.text());
+  if (!goaway_text_.empty()) text = "closing transport due to: " + text + ", received prior goaway: " + goaway_text_;
+  const Status why(Code::kUnavailable, std::move(text), reason.cause());
   state_ = State::kClosed;
   shared_->timers->disarm(dial_timer_);
   shared_->timers->disarm(keepalive_timer_);
@@ -364,9 +379,9 @@ void ClientConnection::end(std::string why) {
   writer_wake_.notify();
   // The owner first, so that calls made by the finished ones go elsewhere.
   if (Owner* owner = std::exchange(owner_, nullptr)) {
-    owner->connection_lost(*this, got_settings_ ? Status(Code::kUnavailable, why) : connection_error(why));
+    owner->connection_lost(*this, got_settings_ ? why : connection_error(why));
   }
-  finish_calls(Status(Code::kUnavailable, why));
+  finish_calls(why);
   session_.reset();
   calls_.clear();
 }

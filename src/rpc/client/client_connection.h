@@ -92,17 +92,18 @@ class ClientConnection final : public http2::Events,
   enum class State { kIdle, kDialing, kReady, kDraining, kClosed };
 
   asio::awaitable<void> run();
-  asio::awaitable<std::string> open();
-  asio::awaitable<std::string> serve();
+  asio::awaitable<base::Status> open();
+  static base::Status read_error(const base::Status& error, bool before_settings);
+  asio::awaitable<base::Status> serve();
   asio::awaitable<void> write_when_blocked();
   asio::awaitable<base::Result<std::unique_ptr<net::Stream>>> dial();
-  std::string feed(std::string_view bytes);
+  base::Status feed(std::string_view bytes);
   void flush();
   void flush_later();
   void answered(ClientCall& call, bool end_stream);
   void drain_away();
   void dial_timed_out();
-  void end(std::string why);
+  void end(const base::Status& reason);
   void finish_calls(const base::Status& why);
   void arm_keepalive();
   void keepalive_due();
@@ -125,8 +126,8 @@ class ClientConnection final : public http2::Events,
   bool in_session_ = false;  // an event is being told
   bool got_settings_ = false;
   bool too_many_pings_ = false;
-  std::string close_reason_;  // why we end it ourselves
-  std::string goaway_text_;   // what the server gave as its reason
+  base::Status close_reason_;  // why we end it ourselves
+  std::string goaway_text_;    // what the server gave as its reason
   net::Wake writer_wake_;
   net::Timer dial_timer_;
   net::Timer keepalive_timer_;
@@ -135,6 +136,6 @@ class ClientConnection final : public http2::Events,
 };
 
 // `connection error: desc = "..."`, with Go's quoting.
-base::Status connection_error(std::string_view what);
+base::Status connection_error(const base::Status& why);
 
 }  // namespace rpc

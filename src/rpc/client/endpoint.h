@@ -1,5 +1,5 @@
 // Where a client connects to, as users write it: "127.0.0.1:2379", "http://host:port", "https://host:port", "unix:///path",
-// "unix:path", "unixs:///path". Pure; the forms are those of etcd's Go client.
+// "unix:path", "unixs:///path". Pure; the forms are those of etcd's Go client, and net/url.h takes them apart.
 #pragma once
 
 #include <cstdint>
@@ -20,9 +20,6 @@ struct Endpoint {
   std::string path;       // unix socket
   std::string authority;  // what goes into :authority: all after the scheme
 };
-
-// "HTTP://a:1" -> "http://a:1": a scheme may stand in any case.
-std::string with_lower_scheme(std::string_view endpoint);
 
 // kInvalidArgument with Go's text when there is neither host nor port, the port is no number below 65536, or the rest is no
 // host, as in "a:1;b:2".

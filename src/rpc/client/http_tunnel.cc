@@ -5,12 +5,11 @@
 #include <algorithm>
 #include <cstdlib>
 
-#include "base/bytes.h"
 #include "base/log.h"
-#include "base/text/percent.h"
 #include "base/text/trimmed.h"
 #include "http1/writer.h"
 #include "net/sys.h"
+#include "net/timeout.h"
 #include "net/url.h"
 #include "rpc/grpc_text.h"
 
@@ -52,16 +51,9 @@ const char* environment(const char* name, const char* other_name) {
 
 }  // namespace
 
-std::string proxy_authorization(std::string_view userinfo) {
-  if (userinfo.empty()) return {};
-  const std::string user = base::percent_decoded(userinfo);
-  return "Basic " + base::base64_encode(user.find(':') == std::string::npos ? user + ":" : user);
-}
-
 ProxyRules::ProxyRules(std::string_view https_proxy, std::string_view no_proxy) {
   if (https_proxy.empty()) return;
-  Result<net::Url> url = net::parse_url(https_proxy);
-  if (https_proxy.find("://") == https_proxy.npos) url = net::parse_url("http://" + std::string(https_proxy));
+  const Result<net::Url> url = net::parse_url(net::with_default_scheme(https_proxy));
   const Result<uint16_t> port = url.ok() ? url->port_number() : Result<uint16_t>(url.status());
   if (!port.ok() || url->hostname().empty()) {
     base::log::warn("HTTPS_PROXY is not a valid URL; connecting without a proxy");  // The value may contain a password.
@@ -69,7 +61,7 @@ ProxyRules::ProxyRules(std::string_view https_proxy, std::string_view no_proxy) 
   }
   proxy_.host = url->hostname();
   proxy_.port = *port == 0 ? kDefaultPort : *port;
-  proxy_.authorization = proxy_authorization(url->userinfo);
+  proxy_.authorization = net::proxy_authorization(url->userinfo);
   all_direct_ = false;
 
   while (!no_proxy.empty()) {
@@ -136,23 +128,6 @@ bool ProxyRules::bypasses_proxy(const std::string& host, uint16_t port) const {
 
 namespace {
 
-// Closes a stream if the deadline passes before this object is destroyed.
-class StreamTimeout {
- public:
-  StreamTimeout(asio::io_context& loop, net::Stream& stream, base::Instant deadline)
-      : stream_(std::make_shared<net::Stream*>(&stream)), timer_(loop) {
-    timer_.expires_at(deadline);
-    timer_.async_wait([stream = stream_](const asio::error_code& error) {
-      if (!error && *stream != nullptr) (*stream)->close();
-    });
-  }
-  ~StreamTimeout() { *stream_ = nullptr; }
-
- private:
-  std::shared_ptr<net::Stream*> stream_;
-  asio::steady_timer timer_;
-};
-
 // Sends `request` and reads the response header byte by byte, because the bytes after it belong to the tunnel.
 asio::awaitable<Result<std::string>> request_tunnel(net::Stream& stream, std::string request) {
   const Status written = co_await stream.write_all(request);
@@ -187,7 +162,7 @@ asio::awaitable<Result<std::unique_ptr<net::Stream>>> connect_via_proxy(asio::io
   http1::append_request_head("CONNECT", target, target, fields, http1::Framing::kNone, 0, request);
   Result<std::string> response = std::string();
   {
-    const StreamTimeout timeout(loop, **stream, deadline);
+    const net::Timeout timeout(loop, deadline, [&stream] { (*stream)->close(); });
     response = co_await request_tunnel(**stream, std::move(request));
   }
   if (!response.ok()) co_return response.status();

@@ -20,9 +20,6 @@ struct HttpProxy {
   std::string authorization;  // value of Proxy-Authorization, or empty
 };
 
-// The Proxy-Authorization value for the percent-encoded `userinfo` of a proxy URL. Empty if `userinfo` is empty.
-std::string proxy_authorization(std::string_view userinfo);
-
 class ProxyRules {
  public:
   // `https_proxy` is a URL or host:port. `no_proxy` lists domains (including subdomains; ".a.org" matches only subdomains),

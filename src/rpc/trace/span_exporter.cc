@@ -132,9 +132,7 @@ void SpanExporter::send_next() {
 
 void SpanExporter::send_batch() {
   sending_ = true;
-  send_(batch_, [self = std::weak_ptr(self_)](const Result<std::string>& result) {
-    if (const auto alive = self.lock()) (*alive)->on_response(result);
-  });
+  send_(batch_, lifetime_.guard([this](const Result<std::string>& result) { on_response(result); }));
 }
 
 void SpanExporter::on_response(const Result<std::string>& result) {
@@ -184,9 +182,7 @@ void SpanExporter::drop(size_t spans, const Status& why) {
 void SpanExporter::stop(base::Duration timeout) {
   if (state_ != State::kRunning) return;
   state_ = State::kStopping;
-  loop_.after(timeout, [self = std::weak_ptr(self_)] {
-    if (const auto alive = self.lock()) (*alive)->finish_stop();
-  });
+  loop_.after(timeout, lifetime_.guard([this] { finish_stop(); }));
   if (batch_ == nullptr) return send_next();
   if (sending_) return;
   loop_.cancel(std::exchange(timer_, base::kNoTimer));

@@ -13,6 +13,7 @@
 #include "base/loop.h"
 #include "base/metrics.h"
 #include "base/status.h"
+#include "net/lifetime.h"
 #include "otlp.pb.h"
 #include "rpc/metadata.h"
 
@@ -93,7 +94,7 @@ class SpanExporter {
   base::Instant dropped_logged_at_{};
   enum class State { kRunning, kStopping, kStopped } state_ = State::kRunning;
   std::function<void()> when_stopped_;
-  const std::shared_ptr<SpanExporter*> self_ = std::make_shared<SpanExporter*>(this);  // responses may arrive after destruction
+  net::Lifetime lifetime_;  // responses may arrive after destruction
 };
 
 }  // namespace rpc

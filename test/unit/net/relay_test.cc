@@ -134,8 +134,6 @@ TEST_CASE("relay: a reset on one side ends the other") {
 
 TEST_CASE("relay: the silent ones end when asked for") {
   Setup setup;
-  int empty = 0;
-  setup.relay.on_empty([&] { ++empty; });
   setup.turn();
   setup.clock.at += std::chrono::seconds(10);
   REQUIRE(::send(setup.client.fd(), "x", 1, 0) == 1);
@@ -145,7 +143,6 @@ TEST_CASE("relay: the silent ones end when asked for") {
   setup.clock.at += std::chrono::seconds(10);
   setup.relay.close_quiet(setup.clock.at - std::chrono::seconds(1));
   CHECK(setup.relay.pairs() == 0);
-  CHECK(empty == 1);
   CHECK(ended(setup.client.fd()));
   char byte = 0;
   CHECK(::recv(setup.backend.fd(), &byte, 1, 0) == 1);

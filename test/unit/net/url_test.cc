@@ -148,3 +148,28 @@ TEST_CASE("url: port numbers") {
   CHECK(parse_url("http://a:99999999999999")->port_number().status().text() ==
         "listen tcp: address 99999999999999: invalid port");
 }
+
+TEST_CASE("url: the scheme of an endpoint") {
+  struct Row {
+    const char* endpoint;
+    const char* scheme;
+    const char* rest;
+  };
+  for (const Row& row : {Row{"a:1", "", "a:1"}, Row{"", "", ""}, Row{"http:1", "", "http:1"}, Row{"tcp://a:1", "", "tcp://a:1"},
+                         Row{"HTTPS://A:1", "https", "A:1"}, Row{"http://unix:1", "http", "unix:1"},
+                         Row{"unix:a:1", "unix", "a:1"}, Row{"unixs:///a", "unixs", "/a"}}) {
+    CAPTURE(row.endpoint);
+    CHECK(net::split_scheme(row.endpoint).scheme == row.scheme);
+    CHECK(net::split_scheme(row.endpoint).rest == row.rest);
+  }
+  CHECK(net::with_default_scheme("a:1") == "http://a:1");
+  CHECK(net::with_default_scheme("socks5://a:1") == "socks5://a:1");
+}
+
+TEST_CASE("url: ports and the login at a proxy") {
+  CHECK(net::parse_port("65535") == 65535);
+  for (const char* wrong : {"", "65536", "-1", "+1", "1 ", "http"}) CHECK(!net::parse_port(wrong).has_value());
+  CHECK(net::proxy_authorization("").empty());
+  CHECK(net::proxy_authorization("a") == "Basic YTo=");      // "a:"
+  CHECK(net::proxy_authorization("a:%40") == "Basic YTpA");  // "a:@"
+}

@@ -27,7 +27,8 @@ class RefusingDialer final : public Dialer {
       co_return std::move(ours);
     }
     if (url.port == silent_port) co_return Status(base::Code::kDeadlineExceeded, "dial tcp 127.0.0.1:3: i/o timeout");
-    co_return Status(base::Code::kUnavailable, "dial tcp 127.0.0.1:1: connect: connection refused");
+    co_return Status(base::Code::kUnavailable, "dial tcp 127.0.0.1:1: connect: connection refused",
+                     base::Cause::kConnectionRefused);
   }
   int dials = 0;
   uint16_t silent_port = 0;    // where nobody answers
