@@ -282,10 +282,9 @@ void AuditLog::write(const Entry& entry) {
   const std::string time = base::log::timestamp(clock_.unix_ns());
   size_t next = 0;  // in entry.written
   for (size_t part = 1; part == 1 || next < entry.written.size(); ++part) {
-    std::string written;
-    while (next < entry.written.size() && written.size() < kWrittenBytesMax) {
-      written.append(written.empty() ? "[" : ",").append(entry.written[next++]);
-    }
+    base::JsonWriter written;
+    written.begin_array();
+    while (next < entry.written.size() && written.size() < kWrittenBytesMax) written.raw(entry.written[next++]);
     audit::Object line;
     line.add({"ts", time}).add({"method", entry.method}).add({"user", audit::printable(entry.user)});
     line.add({"common-name", audit::printable(entry.common_name)}).add({"address", entry.address});
@@ -294,7 +293,7 @@ void AuditLog::write(const Entry& entry) {
     if (!entry.response.empty()) line.add(Field::json("response", entry.response));
     if (!entry.branch.empty()) line.add({"branch", entry.branch});
     if (part > 1 || next < entry.written.size()) line.add({"part", part});
-    if (!written.empty() || !entry.branch.empty()) line.add(Field::json("written", written.empty() ? "[]" : written + "]"));
+    if (!entry.written.empty() || !entry.branch.empty()) line.add(Field::json("written", written.end_array().take()));
     if (entry.revision > 0) line.add({"revision", entry.revision});
     line.add({"outcome", entry.outcome});
     if (!entry.error.empty()) line.add({"error", entry.error});

@@ -34,41 +34,37 @@ bool is_id(const FieldDescriptor& field) { return std::ranges::count(kIdFields, 
 class MessagePrinter {
  public:
   void append(const Message& message) {
-    text_ += '{';
+    json_.begin_object();
     std::vector<const FieldDescriptor*> fields;
     message.GetReflection()->ListFields(message, &fields);
     for (const FieldDescriptor* field : fields) {
       if (!is_printed(*field)) continue;
       if (is_full()) break;
-      if (text_.back() != '{') text_ += ',';
-      text_ += '"' + field->name() + "\":";
+      json_.key(field->name());
       if (field->is_repeated()) {
         append_all(message, field);
       } else {
         append(message, field, kNotRepeated);
       }
     }
-    text_ += '}';
+    json_.end_object();
   }
-  const std::string& text() const { return text_; }
+  std::string take() { return json_.take(); }
   bool truncated() const { return truncated_; }
 
  private:
   static constexpr int kNotRepeated = -1;
 
   bool is_full() {
-    truncated_ = truncated_ || text_.size() > kMessageBytesMax;
+    truncated_ = truncated_ || json_.size() > kMessageBytesMax;
     return truncated_;
   }
 
   void append_all(const Message& message, const FieldDescriptor* field) {
-    text_ += '[';
+    json_.begin_array();
     const int size = message.GetReflection()->FieldSize(message, field);
-    for (int i = 0; i < size && !is_full(); ++i) {
-      if (i > 0) text_ += ',';
-      append(message, field, i);
-    }
-    text_ += ']';
+    for (int i = 0; i < size && !is_full(); ++i) append(message, field, i);
+    json_.end_array();
   }
 
   void append(const Message& message, const FieldDescriptor* field, int at) {
@@ -103,15 +99,15 @@ class MessagePrinter {
         return is_id(*field) ? value(base::hex(number)) : value(number);
       }
       default:
-        text_ += "null";  // etcd's messages have no other types
+        json_.null();  // etcd's messages have no other types
     }
   }
   template <class Value>
   void value(const Value& scalar) {
-    text_ += Field("", scalar).value_json();
+    json_.raw(Field("", scalar).value_json());
   }
 
-  std::string text_;
+  base::JsonWriter json_;
   bool truncated_ = false;
 };
 
@@ -195,14 +191,14 @@ std::string lease_id_text(int64_t id) {
 }
 
 Object& Object::add(const Field& field) {
-  fields_.append(fields_.empty() ? "\"" : ",\"").append(field.key()).append("\":").append(field.value_json());
+  json_.key(field.key()).raw(field.value_json());
   return *this;
 }
 
 Description describe(const Message& message) {
   MessagePrinter text;
   text.append(message);
-  return {text.text(), text.truncated()};
+  return {text.take(), text.truncated()};
 }
 
 Object write_of(std::string_view op, std::string_view key) { return Object().add({"op", op}).add({"key", printable(key)}); }

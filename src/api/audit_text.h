@@ -10,6 +10,7 @@
 #include <string_view>
 #include <vector>
 
+#include "base/json/writer.h"
 #include "base/log.h"
 
 namespace google::protobuf {
@@ -27,11 +28,12 @@ std::string lease_id_text(int64_t id);
 
 class Object {
  public:
+  Object() { json_.begin_object(); }
   Object& add(const base::log::Field& field);
-  std::string text() const { return "{" + fields_ + "}"; }
+  std::string text() const { return base::JsonWriter(json_).end_object().take(); }
 
  private:
-  std::string fields_;
+  base::JsonWriter json_;
 };
 
 struct Description {

@@ -30,11 +30,6 @@ base::Code v2_code(int http_status, bool is_json) {
   return http_status < 500 ? base::Code::kFailedPrecondition : base::Code::kUnavailable;
 }
 
-std::string string_field(const nlohmann::json& object, const char* name) {
-  const auto found = object.find(name);
-  return found != object.end() && found->is_string() ? found->get<std::string>() : std::string();
-}
-
 class AuditedV2Call final : public rpc::HttpCall {
  public:
   AuditedV2Call(AuditLog& log, std::shared_ptr<rpc::HttpCall> call, std::string path)
@@ -83,12 +78,12 @@ void AuditLog::record_v2(const rpc::HttpRequest& request, std::string_view path,
   entry.address = request.peer;
   entry.outcome = http_status == kPreconditionFailed ? kCompareFailed : std::string_view(base::code_name(code));
   const nlohmann::json response = base::parse_json(is_read && is_ok ? std::string_view() : body);
-  if (!is_ok) entry.error = "HTTP " + std::to_string(http_status) + " " + string_field(response, "message");
+  if (!is_ok) entry.error = "HTTP " + std::to_string(http_status) + " " + base::string_field(response, "message");
   if (entry.error.ends_with(' ')) entry.error.pop_back();
 
   if (!path.starts_with(kV2KeysPath)) {
     entry.request = audit::Object().add({"path", audit::printable(path)}).text();
-    if (const std::string id = string_field(response, "id"); !id.empty())
+    if (const std::string id = base::string_field(response, "id"); !id.empty())
       entry.response = audit::Object().add({"ID", id}).text();
     return write(entry);
   }
@@ -101,7 +96,7 @@ void AuditLog::record_v2(const rpc::HttpRequest& request, std::string_view path,
     const auto node = response.find("node");  // absent with noValueOnSuccess
     const bool has_node = node != response.end();
     // POST creates a key below the one in the request.
-    const std::string written_key = has_node && request.method == "POST" ? string_field(*node, "key") : key;
+    const std::string written_key = has_node && request.method == "POST" ? base::string_field(*node, "key") : key;
     audit::Object written = audit::write_of(request.method == "DELETE" ? "delete" : "put", written_key);
     for (const char* name : {"dir", "ttl"}) {
       if (has_node && node->contains(name)) written.add(base::log::Field::json(name, base::dump_json(node->at(name))));

@@ -9,6 +9,7 @@
 
 #include "base/flags.h"
 #include "base/log.h"
+#include "base/metrics.h"
 #include "base/verify.h"
 #include "cli/text.h"
 #include "cluster/config_limits.h"
@@ -173,14 +174,14 @@ Flag& FlagSet::add(std::string name, uint64_t* target, std::string usage, char s
 
 Flag& FlagSet::add(std::string name, double* target, std::string usage, char shorthand) {
   Flag flag{.name = std::move(name), .shorthand = shorthand, .type = "float", .usage = std::move(usage)};
-  if (*target != 0) flag.default_text = float_text(*target);
+  if (*target != 0) flag.default_text = base::metrics::number_text(*target);
   flag.set = [target](std::string_view text) {
     const Result<double> value = parse_float(text);
     if (!value.ok()) return value.status();
     *target = *value;
     return Status();
   };
-  flag.text = [target] { return float_text(*target); };
+  flag.text = [target] { return base::metrics::number_text(*target); };
   return insert(std::move(flag));
 }
 

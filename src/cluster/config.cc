@@ -526,22 +526,6 @@ Result<net::UrlsMap> initial_members(const Config& config, const ResolveHost& re
   return members;
 }
 
-void exit_after_failed_start(const Config& config, const Status& why) {
-  const std::string_view text = why.text();
-  if (text.find("include") == std::string_view::npos || text.find("--initial-cluster") == std::string_view::npos) {
-    base::log::exit_fatal("failed to start etcd", {{"error", why}});
-  }
-  base::log::warn("failed to start", {{"error", why}});
-  const bool is_unset = config.initial_cluster == initial_cluster_from_name(config, config.name);
-  if (is_unset) base::log::warn("forgot to set --initial-cluster?");
-  if (net::joined(config.advertise_peer_urls) == kDefaultPeerUrl)
-    base::log::warn("forgot to set --initial-advertise-peer-urls?");
-  if (is_unset && config.discovery.endpoints.empty()) {
-    base::log::warn("V3 discovery settings (i.e., --discovery-token, --discovery-endpoints) are not set");
-  }
-  base::log::flush_and_exit(1);
-}
-
 std::string size_text(uint64_t bytes) {
   constexpr std::array kUnits{"B", "kB", "MB", "GB", "TB", "PB", "EB"};
   if (bytes < 10) return std::to_string(bytes) + " B";

@@ -244,9 +244,6 @@ base::Result<net::UrlsMap> initial_members(const Config& config, const ResolveHo
 // not resolve.
 base::Result<std::string> urls_difference(const net::Urls& a, const net::Urls& b, const ResolveHost& resolve = nullptr);
 
-// Logs a failed start as etcd does, with hints where it has some, flushes the log and exits.
-[[noreturn]] void exit_after_failed_start(const Config& config, const base::Status& why);
-
 // Logs the `starting an etcd server` line and the lines about request and store limits. `members` is empty for a member that
 // has a log.
 void log_start(const Config& config, bool member_initialized, const net::UrlsMap& members = {});

@@ -4,6 +4,7 @@
 #include <map>
 
 #include "base/flags.h"
+#include "base/text/split.h"
 #include "base/text/trimmed.h"
 
 namespace cluster {
@@ -37,10 +38,7 @@ const FeatureSpec& FeatureGates::spec(Feature feature) { return kSpecs.at(static
 
 Status FeatureGates::set(std::string_view text) {
   std::map<std::string, bool> pairs;
-  while (!text.empty()) {
-    const size_t comma = text.find(',');
-    const std::string_view pair = text.substr(0, comma);
-    text = comma == std::string_view::npos ? std::string_view{} : text.substr(comma + 1);
+  for (const std::string_view pair : base::split(text, ',')) {
     if (pair.empty()) continue;
     const size_t equals = pair.find('=');
     const std::string name(base::trimmed(pair.substr(0, equals)));

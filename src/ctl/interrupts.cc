@@ -22,19 +22,6 @@ void Interrupts::wait() {
   }));
 }
 
-void run_loop(asio::io_context& loop, const std::function<bool()>& done) {
-  const auto work = asio::make_work_guard(loop);
-  net::run_until(loop, done);
-}
-
-bool run_loop_for(asio::io_context& loop, base::Duration timeout, const std::function<bool()>& done) {
-  asio::steady_timer timer(loop, timeout);
-  const auto expired = std::make_shared<bool>(false);
-  timer.async_wait([expired](const asio::error_code&) { *expired = true; });
-  run_loop(loop, [&] { return *expired || done(); });
-  return done();
-}
-
 Status call_interruptible(asio::io_context& loop, client::Client& client, const Interrupts& interrupts, std::string_view method,
                           const google::protobuf::MessageLite& request, client::Retry retry,
                           google::protobuf::MessageLite& response) {
@@ -42,7 +29,7 @@ Status call_interruptible(asio::io_context& loop, client::Client& client, const 
   const auto pending = std::make_shared<std::optional<Result<std::string>>>();
   client.unary(method, request.SerializeAsString(), retry, std::nullopt,
                [pending](Result<std::string> result) { *pending = std::move(result); });
-  run_loop(loop, [&] { return pending->has_value() || interrupts.interrupted(); });
+  net::run_until(loop, [&] { return pending->has_value() || interrupts.interrupted(); });
   if (!pending->has_value()) return Status(Code::kCancelled, "context canceled");
   if (!(*pending)->ok()) return (*pending)->status();
   return response.ParseFromString(***pending) ? Status()

@@ -26,12 +26,6 @@ class Interrupts {
   bool interrupted_ = false;
 };
 
-// Runs the loop until `done` returns true.
-void run_loop(asio::io_context& loop, const std::function<bool()>& done);
-// The same with a timeout; returns false when it expires. Use it for calls that are in flight while we block on a pipe: an
-// ordinary deadline would expire meanwhile, even though the response has arrived.
-bool run_loop_for(asio::io_context& loop, base::Duration timeout, const std::function<bool()>& done);
-
 // Like Client::call, but without a deadline. An interrupt ends it with kCancelled.
 base::Status call_interruptible(asio::io_context& loop, client::Client& client, const Interrupts& interrupts,
                                 std::string_view method, const google::protobuf::MessageLite& request, client::Retry retry,

@@ -295,7 +295,7 @@ asio::awaitable<void> send_source(std::shared_ptr<Exchange> exchange, std::uniqu
 // Some clients parse each HTTP chunk as one document, so the JSON's length is found first, from the preview.
 asio::awaitable<Status> send_long_answer(std::shared_ptr<Exchange> exchange, std::unique_ptr<rpc::ChunkSource> source,
                                          std::unique_ptr<rpc::ChunkSource> preview) {
-  const JsonFormat format{exchange->route.response, {.escape_html = true}, "{\"result\":", "}\n", false};
+  const JsonFormat format = stream_result_format(exchange->route.response, false);
   if (preview != nullptr) {
     const Result<uint64_t> bytes = co_await measure_json(exchange->call, std::move(preview), format);
     if (!bytes.ok()) co_return bytes.status();
@@ -317,19 +317,15 @@ asio::awaitable<void> send_answers(std::shared_ptr<Exchange> exchange, std::shar
       stream->cancel(sent);
       co_return exchange->call->break_off();
     }
-    std::string json = "{\"result\":";
-    wire::JsonStyle style;
-    style.escape_html = true;
-    const Status printed =
-        wire::message_to_json(std::exchange(answer->message, std::string()), *exchange->route.response, style, &json);
-    if (!printed.ok()) {
-      stream->cancel(printed);
+    Result<std::string> json =
+        format_json(std::exchange(answer->message, std::string()), stream_result_format(exchange->route.response, false));
+    if (!json.ok()) {
+      stream->cancel(json.status());
       break;
     }
-    json += "}\n";
     if (!begun) exchange->call->begin(200, exchange->answer_headers());
     begun = true;
-    const Status written = co_await exchange->call->write(std::move(json));
+    const Status written = co_await exchange->call->write(std::move(*json));
     if (!written.ok()) {
       stream->cancel(Status(Code::kCancelled, "context canceled"));
       co_return;
@@ -337,11 +333,7 @@ asio::awaitable<void> send_answers(std::shared_ptr<Exchange> exchange, std::shar
   }
   const Status& status = stream->status();
   if (!status.ok()) {
-    std::string json = "{\"error\":";
-    wire::JsonStyle style;
-    style.escape_html = true;
-    if (!append_status_json(status, style, &json)) json = R"({"error":{"code":13)";
-    json += "}\n";
+    std::string json = stream_error_json(base::valid_utf8(status.text()) ? status : Status(Code::kInternal, "")) + "\n";
     Metadata headers = exchange->cors;
     headers.add("Content-Type", "application/json");
     if (!begun) exchange->call->begin(http_status(status.code()), std::move(headers));
@@ -427,6 +419,13 @@ bool append_status_json(const Status& status, wire::JsonStyle style, std::string
   if (!status.text().empty()) writer.field("message", status.text());
   *json += writer.end_object().take();
   return true;
+}
+
+std::string stream_error_json(const Status& status) {
+  std::string error;
+  const bool is_text = append_status_json(status, {.escape_html = true}, &error);
+  VERIFY(is_text);
+  return base::JsonWriter().begin_object().key("error").raw(error).end_object().take();
 }
 
 Result<rpc::LocalCaller> gateway_caller(const rpc::HttpRequest& request, bool by_certificate) {

@@ -60,6 +60,8 @@ class Gateway {
 int http_status(base::Code code);
 // `{"code":3,"message":"..."}`; false when the text is not UTF-8.
 bool append_status_json(const base::Status& status, wire::JsonStyle style, std::string* json);
+// The last document of a stream that failed: {"error":STATUS}. REQUIRES: the text is UTF-8.
+std::string stream_error_json(const base::Status& status);
 // Derives a call's metadata, deadline and peer from a request. Errors: kInvalidArgument with grpc-gateway's texts.
 base::Result<rpc::LocalCaller> gateway_caller(const rpc::HttpRequest& request, bool by_certificate);
 

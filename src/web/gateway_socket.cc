@@ -2,6 +2,7 @@
 // writing responses, and lives until both have ended.
 #include <algorithm>
 
+#include "base/text/utf8.h"
 #include "http1/websocket.h"
 #include "net/spawn.h"
 #include "web/gateway.h"
@@ -190,27 +191,23 @@ class GatewaySocket : public std::enable_shared_from_this<GatewaySocket> {
   }
 
   static asio::awaitable<void> write_answers(std::shared_ptr<GatewaySocket> self) {
-    wire::JsonStyle style;
-    style.escape_html = true;
     for (;;) {
       std::optional<rpc::LocalAnswer> answer = co_await self->stream_->receive_in_chunks();
       if (!answer) break;
+      const JsonFormat format = stream_result_format(self->route_.response, true);
       if (answer->source != nullptr) {
-        const JsonFormat format{self->route_.response, style, "{\"result\":", "}", true};
         const Status sent = co_await send_json(self->call_, std::move(answer->source), format);
         if (sent.ok()) continue;
         self->stream_->cancel(sent);
         co_return self->close(kWebSocketInternalError, sent.text());
       }
-      std::string json = "{\"result\":";
-      const Status printed = wire::message_to_json(answer->message, *self->route_.response, style, &json);
-      if (!printed.ok()) {
-        self->stream_->cancel(printed);
+      const base::Result<std::string> json = format_json(answer->message, format);
+      if (!json.ok()) {
+        self->stream_->cancel(json.status());
         break;
       }
-      json += '}';
       std::string frame;
-      http1::append_websocket_frame(WebSocketOpcode::kText, json, &frame);
+      http1::append_websocket_frame(WebSocketOpcode::kText, *json, &frame);
       const Status written = co_await self->call_->write(std::move(frame));
       if (!written.ok()) {
         self->stream_->cancel(cancelled());
@@ -218,10 +215,7 @@ class GatewaySocket : public std::enable_shared_from_this<GatewaySocket> {
       }
     }
     const Status& status = self->stream_->status();
-    if (!status.ok()) {
-      std::string json = "{\"error\":";
-      if (append_status_json(status, style, &json)) self->send_text(json + '}');
-    }
+    if (!status.ok() && base::valid_utf8(status.text())) self->send_text(stream_error_json(status));
     self->close(http1::kWebSocketNormal, "");
   }
 

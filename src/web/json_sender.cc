@@ -70,4 +70,15 @@ asio::awaitable<base::Result<uint64_t>> measure_json(std::shared_ptr<rpc::HttpCa
   co_return bytes;
 }
 
+JsonFormat stream_result_format(const wire::JsonType* type, bool is_websocket) {
+  return {type, {.escape_html = true}, R"({"result":)", is_websocket ? "}" : "}\n", is_websocket};
+}
+
+base::Result<std::string> format_json(std::string_view message, const JsonFormat& format) {
+  std::string json(format.prefix);
+  if (base::Status printed = wire::message_to_json(message, *format.type, format.style, &json); !printed.ok()) return printed;
+  json += format.suffix;
+  return json;
+}
+
 }  // namespace web

@@ -1,4 +1,4 @@
-// Sends a long message of the gateway as JSON, chunk by chunk as its client reads. Owner: core loop.
+// Turns the responses of the gateway into JSON, a long one chunk by chunk as its client reads. Owner: core loop.
 #pragma once
 
 #include <asio.hpp>
@@ -18,6 +18,11 @@ struct JsonFormat {
   std::string_view prefix, suffix;  // literals that surround the message
   bool is_websocket = false;        // one text message in fragments
 };
+
+// A response of a streaming method is sent as {"result":RESPONSE}. Outside a WebSocket, a newline follows.
+JsonFormat stream_result_format(const wire::JsonType* type, bool is_websocket);
+// The whole document for a message that is in memory.
+base::Result<std::string> format_json(std::string_view message, const JsonFormat& format);
 
 // After an error the client has an incomplete document, so the caller must break off the connection.
 asio::awaitable<base::Status> send_json(std::shared_ptr<rpc::HttpCall> call, std::unique_ptr<rpc::ChunkSource> source,

@@ -60,9 +60,10 @@ bool require_method(rpc::HttpCall& call, std::string_view method) {
 }
 
 std::string members_json(const member::Node& node) {
-  std::string out = "[";
-  for (const auto& [id, member] : node.membership().members()) out += (out.size() > 1 ? "," : "") + member_json(member);
-  return out + "]";
+  base::JsonWriter json;
+  json.begin_array();
+  for (const auto& [id, member] : node.membership().members()) json.raw(member_json(member));
+  return json.end_array().take();
 }
 
 // Whether a member may give out its list although no leader confirms it. A voter that was added but has never started may be
@@ -90,8 +91,10 @@ void serve_members(member::Node& node, const Call& call) {
     if (std::exchange(*answered, true)) return;
     const std::string list = members_json(node);
     if (confirmed || needs_no_confirmation(node)) return send_response(node, *call, 200, "application/json", list + "\n");
-    send_response(node, *call, 503, "application/json",
-                  R"({"error":"etcdserver: no leader has confirmed the member list","lastKnownMembers":)" + list + "}\n");
+    base::JsonWriter error;
+    error.begin_object().field("error", "etcdserver: no leader has confirmed the member list");
+    error.key("lastKnownMembers").raw(list).end_object();
+    send_response(node, *call, 503, "application/json", error.take() + "\n");
   };
   if (node.leader() == base::kNoNode && needs_no_confirmation(node)) return reply(false);
   node.environment().loop.after(kMembersWaitMax, [reply] { reply(false); });

@@ -18,10 +18,7 @@ Number number_field(const Json& json, const char* name) {
   return found != json.end() && found->is_number_integer() ? found->get<Number>() : 0;
 }
 
-std::string text_field(const Json& json, const char* name) {
-  const auto found = json.find(name);
-  return found != json.end() && found->is_string() ? found->get<std::string>().substr(0, kErrorBytesMax) : "";
-}
+std::string text_field(const Json& json, const char* name) { return base::string_field(json, name).substr(0, kErrorBytesMax); }
 
 bool is_true(const Json& json, const char* name) {
   const auto found = json.find(name);

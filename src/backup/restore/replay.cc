@@ -183,9 +183,7 @@ class Replay {
     Status done = io::remove_tree(disk, scratch_ + "/member");
     if (done.ok()) done = write_copy(database);
     if (!done.ok()) return done;
-    Result<std::unique_ptr<io::File>> file = disk.open(database, io::OpenMode::kRead);
-    if (!file.ok()) return file.status();
-    const Result<std::unique_ptr<storage::bolt::Reader>> rows = storage::bolt::Reader::open(std::move(*file));
+    const Result<std::unique_ptr<storage::bolt::Reader>> rows = storage::bolt::Reader::open(disk, database);
     if (!rows.ok()) return rows.status();
     Result<std::unique_ptr<ReplayMember>> replay_member = ReplayMember::open(scratch_, **rows, copy_);
     done = disk.unlink(database);

@@ -14,6 +14,7 @@
 #include "member/replication/raft_driver.h"
 #include "mvcc/range_reader.h"
 #include "net/asio_loop.h"
+#include "net/run_until.h"
 #include "raft/group.h"
 #include "storage/bolt/buckets.h"
 #include "storage/keyspace.h"
@@ -118,7 +119,7 @@ void ReplayMember::apply(const raft::Entry& entry) {
   runtime.entries_since_poll = 0;
   node.commits().schedule();
   runtime.io_context.poll();
-  while (node.backend().must_wait()) runtime.io_context.run_one();
+  net::run_until(runtime.io_context, [&node] { return !node.backend().must_wait(); });
 }
 
 base::Status ReplayMember::read(const std::string& key, const std::string& range_end, const VisitPair& visit) const {
@@ -147,7 +148,7 @@ Status ReplayMember::finish_compactions() {
   std::optional<Status> compacted;
   runtime_->node->commits().schedule();
   runtime_->node->maintainer().when_compacted([&compacted](const Status& status) { compacted = status; });
-  while (!compacted) runtime_->io_context.run_one();
+  net::run_until(runtime_->io_context, [&compacted] { return compacted.has_value(); });
   return *compacted;
 }
 
@@ -170,7 +171,7 @@ Result<std::string> ReplayMember::digest_unversioned_rows() const {
 void ReplayMember::close() {
   bool stopped = false;
   runtime_->node->stop([&stopped] { stopped = true; });
-  while (!stopped) runtime_->io_context.run_one();
+  net::run_until(runtime_->io_context, [&stopped] { return stopped; });
   runtime_.reset();
 }
 

@@ -75,6 +75,11 @@ void append_json_string(std::string& out, std::string_view text, const JsonEscap
   out += '"';
 }
 
+JsonWriter& JsonWriter::indent(size_t spaces) {
+  indent_ = spaces;
+  return *this;
+}
+
 JsonWriter& JsonWriter::begin_object() { return open('{'); }
 JsonWriter& JsonWriter::end_object() { return close('}'); }
 JsonWriter& JsonWriter::begin_array() { return open('['); }
@@ -83,6 +88,8 @@ JsonWriter& JsonWriter::end_array() { return close(']'); }
 JsonWriter& JsonWriter::key(std::string_view name) {
   value(name);
   out_ += ':';
+  if (indent_) out_ += ' ';
+  follows_key_ = true;
   needs_comma_ = false;
   return *this;
 }
@@ -110,18 +117,27 @@ JsonWriter& JsonWriter::new_line() {
 
 void JsonWriter::begin_value() {
   if (std::exchange(needs_comma_, true)) out_ += ',';
-  if (std::exchange(needs_new_line_, false)) out_ += '\n';
+  const bool is_item = !std::exchange(follows_key_, false) && depth_ > 0;
+  if (needs_new_line_ || (indent_ && is_item)) break_line();
+}
+
+void JsonWriter::break_line() {
+  needs_new_line_ = false;
+  out_ += '\n';
+  out_.append(depth_ * indent_.value_or(0), ' ');
 }
 
 JsonWriter& JsonWriter::open(char bracket) {
   begin_value();
   out_ += bracket;
+  ++depth_;
   needs_comma_ = false;
   return *this;
 }
 
 JsonWriter& JsonWriter::close(char bracket) {
-  if (std::exchange(needs_new_line_, false)) out_ += '\n';
+  --depth_;
+  if (needs_new_line_ || (indent_ && needs_comma_)) break_line();
   out_ += bracket;
   needs_comma_ = true;
   return *this;

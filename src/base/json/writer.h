@@ -1,10 +1,11 @@
-// The one JSON writer: it escapes strings, and places commas, colons and brackets. The output has no white space. Pure; any
-// thread. To read JSON, see document.h.
+// The one JSON writer: it escapes strings, and places commas, colons and brackets. By default the output has no white space.
+// Pure; any thread. To read JSON, see document.h.
 #pragma once
 
 #include <concepts>
 #include <cstdint>
 #include <initializer_list>
+#include <optional>
 #include <string>
 #include <string_view>
 #include <utility>
@@ -50,6 +51,9 @@ class JsonWriter {
   // The output starts with `text`, which need not be JSON.
   explicit JsonWriter(const JsonEscaping& escaping = {}, std::string text = {}) : escaping_(escaping), out_(std::move(text)) {}
 
+  // Puts each member and element on its own line, indented by `spaces` for each level, and a space after each colon.
+  JsonWriter& indent(size_t spaces);
+
   JsonWriter& begin_object();
   JsonWriter& end_object();
   JsonWriter& begin_array();
@@ -87,16 +91,21 @@ class JsonWriter {
 
   // Puts the next value or closing bracket on a new line.
   JsonWriter& new_line();
+  size_t size() const { return out_.size(); }  // of what take() would return
   // Returns the text since the last take(). Writing may continue, so a long document can be sent in parts.
   std::string take() { return std::exchange(out_, {}); }
 
  private:
   void begin_value();
+  void break_line();
   JsonWriter& open(char bracket);
   JsonWriter& close(char bracket);
 
   JsonEscaping escaping_;
   std::string out_;
+  std::optional<size_t> indent_;
+  size_t depth_ = 0;
+  bool follows_key_ = false;
   bool needs_comma_ = false;
   bool needs_new_line_ = false;
 };

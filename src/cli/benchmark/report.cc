@@ -8,7 +8,9 @@
 #include <cctype>
 #include <cmath>
 
+#include "base/json/writer.h"
 #include "base/log.h"
+#include "base/metrics.h"
 #include "cli/text.h"
 
 namespace cli::benchmark {
@@ -31,7 +33,7 @@ std::array<double, kPercentiles.size()> pick_percentiles(const std::vector<int64
 }
 
 // Milliseconds with four digits.
-std::string perfdash_ms(double seconds) { return float_text(std::round(seconds * 1000 * 10000) / 10000); }
+std::string perfdash_ms(double seconds) { return base::metrics::number_text(std::round(seconds * 1000 * 10000) / 10000); }
 
 }  // namespace
 
@@ -52,7 +54,9 @@ void Report::sort() {
   sorted_ = true;
 }
 
-std::string Report::number(double value) const { return options_.precise ? float_text(value) : fmt::format("{:4.4f}", value); }
+std::string Report::number(double value) const {
+  return options_.precise ? base::metrics::number_text(value) : fmt::format("{:4.4f}", value);
+}
 
 base::Duration Report::percentile(double percent) {
   if (took_ns_.empty()) return base::Duration(0);
@@ -108,7 +112,7 @@ std::string Report::percentiles() const {
   std::string out = "\nLatency distribution:\n";
   const auto picked = pick_percentiles(took_ns_);
   for (size_t i = 0; i < picked.size(); ++i) {
-    if (picked[i] > 0) out += "  " + float_text(kPercentiles[i]) + "% in " + seconds(picked[i]) + ".\n";
+    if (picked[i] > 0) out += "  " + base::metrics::number_text(kPercentiles[i]) + "% in " + seconds(picked[i]) + ".\n";
   }
   return out;
 }
@@ -147,11 +151,17 @@ std::string Report::perfdash(std::string_view operation) {
   const auto picked = pick_percentiles(took_ns_);
   std::string name(operation);
   absl::AsciiStrToUpper(&name);
-  return "{\n  \"version\": \"v1\",\n  \"dataItems\": [\n    {\n      \"data\": {\n        \"Perc50\": " +
-         perfdash_ms(picked[2]) + ",\n        \"Perc90\": " + perfdash_ms(picked[4]) +
-         ",\n        \"Perc99\": " + perfdash_ms(picked[6]) +
-         "\n      },\n      \"labels\": {\n        \"Operation\": \"" + name +
-         "\"\n      },\n      \"unit\": \"ms\"\n    }\n  ]\n}";
+  base::JsonWriter json;
+  json.indent(2).begin_object().field("version", "v1");
+  json.key("dataItems").begin_array().begin_object();
+  json.key("data").begin_object();
+  json.key("Perc50").raw(perfdash_ms(picked[2]));
+  json.key("Perc90").raw(perfdash_ms(picked[4]));
+  json.key("Perc99").raw(perfdash_ms(picked[6]));
+  json.end_object();
+  json.key("labels").begin_object().field("Operation", name).end_object();
+  json.field("unit", "ms");
+  return json.end_object().end_array().end_object().take();
 }
 
 }  // namespace cli::benchmark

@@ -128,8 +128,8 @@ Exit run_watch_latency(const Invocation& invocation, const LatencyOptions& optio
   net::spawn(load.loop().get_executor(), "puts",
              put_all(load, **put_client, options, put.SerializeAsString(), times, receiving));
   base::Status status = receiving.run();
-  while (status.ok() && times.put_ended.size() < puts) {  // an event may come before the answer to its put
-    load.loop().run_one();
+  if (status.ok()) {  // an event may come before the answer to its put
+    net::run_until(load.loop(), [&] { return times.put_ended.size() >= puts || !receiving.failure().ok(); });
     status = receiving.failure();
   }
   if (!status.ok()) return fail(kExitError, std::string(status.text()));

@@ -18,6 +18,7 @@
 #include "ctl/interrupts.h"
 #include "ctl/session.h"
 #include "net/lifetime.h"
+#include "net/run_until.h"
 
 namespace ctl {
 namespace {
@@ -109,7 +110,7 @@ class Writers {
     }));
     began_ = next_slot_ = clock_.now();
     refill();
-    run_loop(loop_, [this] { return stopped_ && idle_.size() >= clients_.size(); });
+    net::run_until(loop_, [this] { return stopped_ && idle_.size() >= clients_.size(); });
     slot_timer_.cancel();
     elapsed_ = clock_.now() - began_;
   }
@@ -329,10 +330,9 @@ Exit run_perf(const Invocation& invocation, const CheckOptions& options) {
 }
 
 // Bytes of memory of the first endpoint's member; 0, with the reason on standard output, if that cannot be found out.
-double resident_bytes(Writers& writers, const Setup& setup, std::ostream& out) {
+double resident_bytes(const Setup& setup, std::ostream& out) {
   const std::string& endpoint = setup.config.endpoints[0];
-  const Result<std::string> page =
-      read_page(writers.loop(), writers.clock(), endpoint, "/metrics", setup.config.tls, kPageTimeout);
+  const Result<std::string> page = read_page(endpoint, "/metrics", setup.config.tls, kPageTimeout);
   if (!page.ok()) {
     out << "fetch error: " << page.status().text() << "\n";
     return 0;
@@ -369,7 +369,7 @@ Exit run_datascale(const Invocation& invocation, const CheckOptions& options) {
     exit = check_prefix(writers.first(), options.prefix, "etcdctl del --prefix " + options.prefix);
   }
   if (exit.code != kExitOk) return exit;
-  const double before = resident_bytes(writers, setup, out);
+  const double before = resident_bytes(setup, out);
   if (before == 0) return no_memory("before", out);
   out << "Start data scale check for work load [" << model->scale_keys << " key-value pairs, " << kPairBytes
       << " bytes per key-value, " << model->scale_clients << " concurrent clients].\n"
@@ -386,7 +386,7 @@ Exit run_datascale(const Invocation& invocation, const CheckOptions& options) {
     bar.draw(done, now - began);
   });
   bar.finish(done, writers.elapsed());
-  const double after = resident_bytes(writers, setup, out);
+  const double after = resident_bytes(setup, out);
   int64_t revision = 0;
   const Status deleted = delete_prefix(writers.first(), options.prefix, std::nullopt, revision);
   if (!deleted.ok()) return failed(deleted);

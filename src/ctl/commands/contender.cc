@@ -3,6 +3,7 @@
 #include "base/bytes.h"
 #include "base/log.h"
 #include "client/key_requests.h"
+#include "net/run_until.h"
 #include "wire/etcd_errors.h"
 
 namespace ctl {
@@ -109,7 +110,7 @@ Status Contender::wait_for_deletion(const mvccpb::KeyValue& pair, int64_t revisi
   const auto deletion = std::make_shared<DeletionWatch>();
   watcher_.watch(
       request, [deletion](std::optional<client::WatchUpdate> update) { return record_deletion(deletion, std::move(update)); });
-  run_loop(connection_.loop, [&] { return deletion->done || interrupts_.interrupted() || lost(); });
+  net::run_until(connection_.loop, [&] { return deletion->done || interrupts_.interrupted() || lost(); });
   if (interrupts_.interrupted()) return interrupted();
   if (lost()) return Status(Code::kUnknown, kind_ + ": session is expired");
   return deletion->error.empty() ? Status() : Status(Code::kUnknown, deletion->error);

@@ -4,6 +4,7 @@
 #include "client/key_requests.h"
 #include "ctl/commands/commands.h"
 #include "ctl/commands/contender.h"
+#include "net/run_until.h"
 
 namespace ctl {
 namespace {
@@ -35,7 +36,7 @@ Exit campaign(Setup& setup, Connection& connection, const std::string& name, con
   Exit exit = setup.printer->range(candidate.pair());
   terminal.out << std::flush;
   if (exit.code == kExitOk) {
-    run_loop(connection.loop, [&] { return candidate.interrupts().interrupted() || candidate.lost(); });
+    net::run_until(connection.loop, [&] { return candidate.interrupts().interrupted() || candidate.lost(); });
     if (!candidate.interrupts().interrupted()) return fail(kExitError, "elect: session expired");
   }
   const Status released = candidate.release();
@@ -61,7 +62,7 @@ class LeaderObserver {
       exit = read_leader();
       if (exit.code == kExitOk && !watching_) watch();
       while (exit.code == kExitOk && !must_reread_ && !interrupts_.interrupted()) {
-        run_loop(connection_.loop, [&] { return !updates_.empty() || interrupts_.interrupted(); });
+        net::run_until(connection_.loop, [&] { return !updates_.empty() || interrupts_.interrupted(); });
         if (!interrupts_.interrupted()) exit = handle_next_update();
       }
     }

@@ -2,8 +2,8 @@
 
 #include "base/log.h"
 #include "ctl/commands/commands.h"
-#include "ctl/interrupts.h"
 #include "ctl/session.h"
+#include "net/run_until.h"
 #include "wire/etcd_errors.h"
 
 namespace ctl {
@@ -112,7 +112,7 @@ Exit run_health(const Invocation& invocation) {
       results.push_back({endpoint, false, "", std::string(client.status().text())});
     }
   }
-  run_loop(loop, [&] { return results.size() >= endpoints.size(); });
+  net::run_until(loop, [&] { return results.size() >= endpoints.size(); });
   exit = setup.printer->endpoint_health(results);
   if (exit.code != kExitOk) return exit;
   for (const EndpointHealth& health : results) {

@@ -2,8 +2,8 @@
 
 #include "client/lease_keeper.h"
 #include "ctl/commands/commands.h"
-#include "ctl/interrupts.h"
 #include "ctl/session.h"
+#include "net/run_until.h"
 #include "net/spawn.h"
 #include "rpc/client/channel.h"
 
@@ -143,7 +143,7 @@ OnceAnswer keep_alive_once(Connection& connection, int64_t id) {
   for (;;) {
     OnceAnswer answer;
     net::spawn(connection.loop.get_executor(), "keep-alive once", keep_alive_once(*connection.client, id, answer));
-    run_loop(connection.loop, [&answer] { return answer.done; });
+    net::run_until(connection.loop, [&answer] { return answer.done; });
     const base::Code code = answer.status.code();
     if (answer.status.ok() || (code != base::Code::kUnavailable && code != base::Code::kInternal)) return answer;
   }
@@ -173,7 +173,7 @@ Exit run_keep_alive(const Invocation& invocation, const KeepAliveOptions& option
                  invocation.terminal.out << std::flush;
                  return exit.code == kExitOk;
                });
-  run_loop(connection.loop, [&keeper] { return keeper.stopped(); });
+  net::run_until(connection.loop, [&keeper] { return keeper.stopped(); });
   if (exit.code == kExitOk && setup.printer->format() == Format::kSimple) {
     invocation.terminal.out << "lease " << lease_text(id) << " expired or revoked.\n" << std::flush;
   }

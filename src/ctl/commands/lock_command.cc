@@ -7,6 +7,7 @@
 #include "cli/process_tree.h"
 #include "ctl/commands/commands.h"
 #include "ctl/commands/contender.h"
+#include "net/run_until.h"
 #include "net/spawn.h"
 
 namespace ctl {
@@ -58,13 +59,14 @@ Exit hold_for_program(Connection& connection, Contender& lock, std::vector<std::
              run_lock_program(connection.loop, std::move(command_line), std::move(variables), child, failure));
   lock.watch_own_key();
   const auto exited = [&] { return failure.has_value(); };
-  run_loop(connection.loop, [&] { return exited() || lock.lost(); });
+  net::run_until(connection.loop, [&] { return exited() || lock.lost(); });
   const bool interrupted = !exited();
   if (interrupted) {
     err << "the lock was lost; terminating the command\n" << std::flush;
     if (child.pid != 0) cli::signal_process_tree(child.pid, SIGTERM);
-    if (!run_loop_for(connection.loop, kLostLockGrace, exited) && child.pid != 0) cli::signal_process_tree(child.pid, SIGKILL);
-    run_loop(connection.loop, exited);
+    if (!net::run_until(connection.loop, exited, kLostLockGrace) && child.pid != 0)
+      cli::signal_process_tree(child.pid, SIGKILL);
+    net::run_until(connection.loop, exited);
   }
   // The command may have exited before we noticed the loss.
   const base::Result<bool> held = interrupted ? base::Result<bool>(false) : lock.still_holds();
@@ -83,7 +85,7 @@ Exit hold_until_signal(Setup& setup, Connection& connection, Contender& lock, Te
     return exit;
   }
   if (::isatty(STDERR_FILENO) != 0) terminal.err << "locked, fencing revision " << lock.revision() << "\n" << std::flush;
-  run_loop(connection.loop, [&] { return lock.interrupts().interrupted() || lock.lost(); });
+  net::run_until(connection.loop, [&] { return lock.interrupts().interrupted() || lock.lost(); });
   if (!lock.interrupts().interrupted()) return fail(kExitError, "session expired");
   const Status released = lock.release();
   return released.ok() ? Exit() : failed(released);

@@ -12,6 +12,7 @@
 #include "client/key_requests.h"
 #include "ctl/extra/readable.h"
 #include "io/real_disk.h"
+#include "net/run_until.h"
 #include "net/spawn.h"
 #include "wire/etcd_errors.h"
 
@@ -198,7 +199,7 @@ void Mirror::pause() {
   bool expired = false;
   asio::steady_timer timer(loop_, kRetryInterval);
   timer.async_wait([&expired](const std::error_code&) { expired = true; });
-  run_loop(loop_, [&] { return expired; });
+  net::run_until(loop_, [&] { return expired; });
 }
 
 // Retries for as long as the cluster is unavailable.
@@ -469,7 +470,7 @@ asio::awaitable<void> Mirror::deliver_update(std::optional<WatchUpdate> update, 
 Status Mirror::follow() {
   watch();
   for (;;) {
-    run_loop(loop_, [this] { return update_.has_value() || history_check_due_ || interrupts_.interrupted(); });
+    net::run_until(loop_, [this] { return update_.has_value() || history_check_due_ || interrupts_.interrupted(); });
     if (interrupts_.interrupted()) return Status();
     if (std::exchange(history_check_due_, false)) {
       if (Status status = check_source_history(); !status.ok()) return status;

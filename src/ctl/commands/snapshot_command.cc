@@ -14,6 +14,7 @@
 #include "ctl/interrupts.h"
 #include "ctl/session.h"
 #include "io/real_disk.h"
+#include "net/run_until.h"
 #include "net/spawn.h"
 #include "rpc/client/channel.h"
 
@@ -86,7 +87,7 @@ class Download {
   // Runs the loop until all is in the file. kCancelled: interrupted, and the loop must not run again.
   Status run(const Interrupts& interrupts) {
     net::spawn(connection_.loop.get_executor(), "snapshot", receive());
-    run_loop(connection_.loop, [&] { return done_ || interrupts.interrupted(); });
+    net::run_until(connection_.loop, [&] { return done_ || interrupts.interrupted(); });
     return done_ ? status_ : Status(Code::kCancelled, "interrupted");
   }
   uint64_t size_bytes() const { return size_; }

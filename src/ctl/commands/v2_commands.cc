@@ -68,7 +68,7 @@ class V2Client {
     if (!policy.ok()) return fail(kExitBadArguments, std::string(policy.status().text()));
     dial_options_.tls = std::move(*policy);
     for (const std::string& endpoint : client::with_scheme(setup.config.endpoints, dial_options_.tls != nullptr)) {
-      const std::string url = endpoint.find("://") == std::string::npos ? "http://" + endpoint : endpoint;
+      const std::string url = net::with_default_scheme(endpoint);
       const std::optional<peer::PeerUrl> address = peer::parse_peer_url(url);
       if (!address) return fail(kExitBadArguments, "bad endpoint " + url);
       members_.push_back(*address);
@@ -288,9 +288,7 @@ bool check_member(const Setup& setup, const etcdserverpb::Member& member, std::o
   std::string urls;
   for (const std::string& url : member.clienturls()) {
     urls += (urls.empty() ? "" : " ") + url;
-    asio::io_context loop{1};
-    const base::RealClock clock;
-    const Result<std::string> page = read_page(loop, clock, url, "/health", setup.config.tls, setup.command_timeout);
+    const Result<std::string> page = read_page(url, "/health", setup.config.tls, setup.command_timeout);
     if (!page.ok()) {
       out << "failed to check the health of member " << id << " on " << url << ": " << page.status().text() << '\n';
       continue;

@@ -7,9 +7,9 @@
 #include "client/watch_client.h"
 #include "ctl/commands/commands.h"
 #include "ctl/commands/watch_grammar.h"
-#include "ctl/interrupts.h"
 #include "ctl/session.h"
 #include "net/asio_loop.h"
+#include "net/run_until.h"
 #include "net/spawn.h"
 
 namespace ctl {
@@ -81,7 +81,7 @@ class Session {
   }
 
   Exit run() {
-    run_loop(loop_, [this] { return ended_.has_value(); });
+    net::run_until(loop_, [this] { return ended_.has_value(); });
     return *ended_;
   }
 

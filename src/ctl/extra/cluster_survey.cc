@@ -7,8 +7,8 @@
 
 #include "base/bytes.h"
 #include "cli/page_reader.h"
+#include "ctl/endpoint_connection.h"
 #include "ctl/extra/metrics_facts.h"
-#include "ctl/interrupts.h"
 #include "wire/json.h"
 
 namespace ctl {
@@ -37,13 +37,7 @@ class MemberProbe {
  public:
   MemberProbe(const Setup& setup, const std::string& url, bool is_explicit)
       : setup_(setup), url_(url), is_explicit_(is_explicit) {
-    client::ClientConfig config = config_for(setup, url);
-    config.quiet = true;  // failures become findings
-    config.on_dialed = [this, next_handler = setup.config.on_dialed](const std::string& endpoint, const Status& outcome) {
-      dial_status_ = outcome;
-      if (next_handler) next_handler(endpoint, outcome);
-    };
-    failure_ = connect(config, connection_);
+    failure_ = connection_.open(setup, url);
     refresh();
   }
 
@@ -58,20 +52,10 @@ class MemberProbe {
   const etcdserverpb::StatusResponse& status() const { return state_.status(); }
   uint64_t id() const { return status().header().member_id(); }
 
-  // Unlike Client::call, fails as soon as the connection is refused.
   Status call(const char* method, const google::protobuf::MessageLite& request, google::protobuf::MessageLite& response,
               base::Duration extra_time = {}) {
     if (failure_.code != cli::kExitOk) return Status(Code::kUnavailable, failure_.error);
-    const auto pending = std::make_shared<std::optional<Result<std::string>>>();
-    dial_status_ = Status();
-    connection_.client->unary(method, request.SerializeAsString(), client::Retry::kRead,
-                              connection_.clock.now() + setup_.command_timeout + extra_time,
-                              [pending](Result<std::string> result) { *pending = std::move(result); });
-    run_loop(connection_.loop, [&] { return pending->has_value() || !dial_status_.ok(); });
-    if (!pending->has_value()) return dial_status_;
-    const Result<std::string>& result = pending->value();
-    if (!result.ok()) return result.status();
-    return response.ParseFromString(*result) ? Status() : Status(Code::kInternal, "malformed response");
+    return connection_.call(method, request, client::Retry::kRead, response, extra_time);
   }
 
   // Reads the status and the metrics again.
@@ -81,8 +65,9 @@ class MemberProbe {
     const Status status = call("/etcdserverpb.Maintenance/Status", etcdserverpb::StatusRequest(), response);
     const bool was_connected = failure_.code == cli::kExitOk;
     if (!status.ok() && was_connected) failure_ = failed(status);
-    if (!dial_status_.ok()) failure_.error = dial_status_.text();
-    if (!dial_status_.ok() || (was_connected && status.code() == Code::kDeadlineExceeded)) return;
+    const Status& dialed = connection_.dial_status();
+    if (!dialed.ok()) failure_.error = dialed.text();
+    if (!dialed.ok() || (was_connected && status.code() == Code::kDeadlineExceeded)) return;
     read_metrics();
     if (status.ok()) {
       if (response.dbsizequota() == 0) response.set_dbsizequota(metrics_.quota_bytes);  // before etcd 3.6
@@ -122,7 +107,7 @@ class MemberProbe {
 
  private:
   Result<std::string> read(const std::string& path, base::Duration timeout, cli::PageFacts* facts) {
-    return cli::read_page(connection_.loop, connection_.clock, url_, path, setup_.config.tls, timeout, facts);
+    return cli::read_page(url_, path, setup_.config.tls, timeout, facts);
   }
 
   void read_metrics() {
@@ -159,8 +144,7 @@ class MemberProbe {
   const Setup& setup_;
   const std::string url_;
   const bool is_explicit_;  // named by the user, not taken from the member list
-  Status dial_status_;      // the last attempt to connect; outlives the connection, which writes it
-  Connection connection_;
+  EndpointConnection connection_;
   Exit failure_;
   MetricsFacts metrics_;
   MemberState state_;

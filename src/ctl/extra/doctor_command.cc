@@ -1,11 +1,12 @@
 #include <algorithm>
 #include <ostream>
 
-#include "base/bytes.h"
+#include "base/json/writer.h"
 #include "ctl/extra/cluster_survey.h"
 #include "ctl/extra/metrics_facts.h"
 #include "ctl/extra/own_commands.h"
 #include "ctl/extra/readable.h"
+#include "member/operations/quorum_check.h"
 
 namespace ctl {
 namespace {
@@ -24,30 +25,30 @@ struct DoctorOptions {
   bool skip_hash = false;
 };
 
-std::string findings_json(const google::protobuf::RepeatedPtrField<browsepb::Finding>& findings) {
-  std::string json = "[";
+void write_findings(base::JsonWriter& json, const google::protobuf::RepeatedPtrField<browsepb::Finding>& findings) {
+  json.begin_array();
   for (const browsepb::Finding& finding : findings) {
-    if (!json.ends_with('[')) json += ',';
-    append_json_bytes(json += '{', "where", finding.where());
-    append_json_bytes(json += ',', "what", finding.what());
-    append_json_bytes(json += ',', "advice", finding.advice());
-    append_json_bytes(json += ',', "check", finding.check());
-    append_json_bytes(json += ',', "severity", finding.severity());
-    json += '}';
+    json.begin_object();
+    json.bytes_field("where", finding.where());
+    json.bytes_field("what", finding.what());
+    json.bytes_field("advice", finding.advice());
+    json.bytes_field("check", finding.check());
+    json.bytes_field("severity", finding.severity());
+    json.end_object();
   }
-  return json + "]";
+  json.end_array();
 }
 
-std::string member_json(const browsepb::MemberState& state, int64_t unix_s) {
+void write_member(base::JsonWriter& json, const browsepb::MemberState& state, int64_t unix_s) {
   constexpr double kQuantile = 0.99;
-  std::string json = "{";
-  append_json_bytes(json, "name", state.member().name().empty() ? base::hex(state.member().id()) : state.member().name());
-  append_json_bytes(json += ',', "endpoint", state.endpoint());
-  if (!state.has_status() && !state.error().empty()) append_json_bytes(json += ',', "error", state.error());
-  if (!state.status().version().empty()) append_json_bytes(json += ',', "version", state.status().version());
-  if (state.member().islearner()) json += ",\"learner\":true";
+  json.begin_object();
+  json.bytes_field("name", member::display_name(state.member()));
+  json.bytes_field("endpoint", state.endpoint());
+  if (!state.has_status() && !state.error().empty()) json.bytes_field("error", state.error());
+  if (!state.status().version().empty()) json.bytes_field("version", state.status().version());
+  if (state.member().islearner()) json.field("learner", true);
   const auto add = [&json](const char* name, const std::optional<double>& value) {
-    if (value) json.append(",\"").append(name).append("\":").append(std::to_string(*value));
+    if (value) json.key(name).raw(std::to_string(*value));
   };
   add("wal_fsync_p99_seconds", quantile(state.wal_syncs(), kQuantile));
   add("backend_commit_p99_seconds", quantile(state.commits(), kQuantile));
@@ -55,17 +56,22 @@ std::string member_json(const browsepb::MemberState& state, int64_t unix_s) {
   const auto served = std::ranges::find(state.certificates(), "clients", &browsepb::Certificate::use);
   if (served != state.certificates().end())
     add("certificate_ends_in_seconds", static_cast<double>(served->not_after() - unix_s));
-  return json + "}";
+  json.end_object();
 }
 
 void print_report_json(const member::ClusterFacts& facts, const browsepb::HealthReport& report, std::ostream& out) {
-  out << "{\"findings\":" << findings_json(report.findings()) << ",\"members\":[";
-  for (const browsepb::MemberState& state : facts.members) {
-    out << (&state == facts.members.data() ? "" : ",") << member_json(state, facts.unix_s);
-  }
-  out << "],\"notes\":" << findings_json(report.notes()) << ",\"voters\":" << report.voters()
-      << ",\"working_voters\":" << report.working_voters() << ",\"failures_tolerated\":" << report.failures_tolerated()
-      << ",\"members_compared\":" << report.members_compared() << "}\n";
+  base::JsonWriter json(base::kTerminalJson);
+  json.begin_object();
+  write_findings(json.key("findings"), report.findings());
+  json.key("members").begin_array();
+  for (const browsepb::MemberState& state : facts.members) write_member(json, state, facts.unix_s);
+  json.end_array();
+  write_findings(json.key("notes"), report.notes());
+  json.field("voters", report.voters());
+  json.field("working_voters", report.working_voters());
+  json.field("failures_tolerated", report.failures_tolerated());
+  json.field("members_compared", report.members_compared());
+  out << json.end_object().take() << "\n";
 }
 
 void print_report(size_t members, const browsepb::HealthReport& report, std::ostream& out) {

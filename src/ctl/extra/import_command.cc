@@ -13,7 +13,8 @@
 #include "ctl/extra/readable.h"
 #include "ctl/extra/records.h"
 #include "ctl/extra/snapshot_pairs.h"
-#include "ctl/interrupts.h"
+#include "net/run_until.h"
+#include "wire/etcd_errors.h"
 
 namespace ctl {
 namespace {
@@ -58,8 +59,8 @@ struct ImportWrites {
 size_t pair_bytes(const mvccpb::KeyValue& pair) { return pair.key().size() + pair.value().size(); }
 
 bool exceeds_request_limits(const Status& status) {
-  const auto contains = [text = status.text()](std::string_view part) { return text.find(part) != std::string_view::npos; };
-  return contains("request is too large") || contains("message larger than max") || contains("too many operations");
+  using namespace wire::etcd_errors;
+  return kRequestTooLarge.matches(status) || kMessageTooLarge.matches(status) || kTooManyOperations.matches(status);
 }
 
 class Import {
@@ -200,7 +201,7 @@ class Import {
       for (ImportBatch& batch : std::exchange(writes_->too_large, {})) split_and_send(std::move(batch));
       if (writes_->in_flight <= count) continue;
       const auto one_completed = [this, before = writes_->in_flight] { return writes_->in_flight < before; };
-      if (!run_loop_for(connection_.loop, setup_.command_timeout, one_completed)) {
+      if (!net::run_until(connection_.loop, one_completed, setup_.command_timeout)) {
         return Status(base::Code::kDeadlineExceeded, "context deadline exceeded");
       }
     }

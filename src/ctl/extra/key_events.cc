@@ -1,6 +1,6 @@
 #include "ctl/extra/key_events.h"
 
-#include "ctl/interrupts.h"
+#include "net/run_until.h"
 #include "net/spawn.h"
 
 namespace ctl {
@@ -28,7 +28,7 @@ Status KeyEvents::read(const std::string& key, const std::string& range_end, int
   net::spawn(connection_.loop.get_executor(), "progress", poll_progress());
   while (!ended_) {
     const auto has_update = [this, before = updates_] { return ended_ || updates_ != before; };
-    if (run_loop_for(connection_.loop, idle_timeout_, has_update)) continue;
+    if (net::run_until(connection_.loop, has_update, idle_timeout_)) continue;
     end(Status(Code::kDeadlineExceeded,
                "no watch progress notification arrived; if this is a proxy, connect to a member directly"));
   }

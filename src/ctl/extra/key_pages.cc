@@ -1,7 +1,7 @@
 #include "ctl/extra/key_pages.h"
 
 #include "client/key_requests.h"
-#include "ctl/interrupts.h"
+#include "net/run_until.h"
 
 namespace ctl {
 
@@ -38,7 +38,7 @@ Status KeyPages::next(etcdserverpb::RangeResponse& page) {
   page.Clear();
   if (ended_) return Status();
   if (response_ == nullptr) request_page();
-  if (!run_loop_for(connection_.loop, page_timeout_, [this] { return response_->has_value(); })) {
+  if (!net::run_until(connection_.loop, [this] { return response_->has_value(); }, page_timeout_)) {
     return Status(Code::kDeadlineExceeded, "context deadline exceeded");
   }
   const Result<std::string> response = std::move(**response_);

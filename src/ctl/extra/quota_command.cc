@@ -136,9 +136,8 @@ Exit run_quota_remove(const Invocation& invocation) {
       connection.client->call("/quotapb.Quota/Remove", request, client::Retry::kWrite, connection.deadline(setup), response);
   if (!status.ok()) return quota_call_failed(status);
   if (setup.printer->format() == Format::kJson) {
-    std::string json = "{";
-    append_json_bytes(json, "removed", request.prefix());
-    invocation.terminal.out << json << "}\n";
+    base::JsonWriter json(base::kTerminalJson);
+    invocation.terminal.out << json.begin_object().bytes_field("removed", request.prefix()).end_object().take() << "\n";
   } else {
     invocation.terminal.out << "Quota of " << escape_name(request.prefix()) << " removed\n";
   }

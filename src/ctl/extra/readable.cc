@@ -4,7 +4,6 @@
 
 #include <algorithm>
 
-#include "base/json/writer.h"
 #include "base/text/utf8.h"
 #include "cli/text.h"
 
@@ -51,9 +50,5 @@ std::string escape_for_terminal(std::string_view bytes, bool is_name) {
 
 std::string escape_name(std::string_view bytes) { return escape_for_terminal(bytes, true); }
 std::string escape_line(std::string_view text) { return escape_for_terminal(text, false); }
-
-void append_json_bytes(std::string& json, std::string_view name, std::string_view bytes) {
-  json += base::JsonWriter(base::kTerminalJson).bytes_field(name, bytes).take();
-}
 
 }  // namespace ctl

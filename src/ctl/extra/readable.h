@@ -1,4 +1,4 @@
-// Escapes user data for terminals and JSON. Control codes never reach a terminal, and binary data is never shown as text. Pure.
+// Escapes user data for terminals. Control codes never reach a terminal, and binary data is never shown as text. Pure.
 #pragma once
 
 #include <string>
@@ -11,9 +11,5 @@ namespace ctl {
 std::string escape_name(std::string_view bytes);
 // The same for one line of a value, but backslashes and tabs are kept. A newline in it is escaped.
 std::string escape_line(std::string_view text);
-
-// Appends a JSON member: `"key":"text"`, or `"key_base64":"AP8="` if the bytes are not UTF-8. Only control codes, quotes and
-// backslashes are escaped.
-void append_json_bytes(std::string& json, std::string_view name, std::string_view bytes);
 
 }  // namespace ctl

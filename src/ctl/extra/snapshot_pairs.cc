@@ -30,12 +30,6 @@ KeyHash hash_of(std::string_view key) { return {absl::HashOf(1, key), absl::Hash
 
 Status damaged(const std::string& what) { return Status(Code::kDataLoss, "the snapshot is damaged: " + what); }
 
-Result<std::unique_ptr<Reader>> open_snapshot(io::Disk& disk, const std::string& path) {
-  Result<std::unique_ptr<io::File>> file = disk.open(path, io::OpenMode::kRead);
-  if (!file.ok()) return file.status();
-  return Reader::open(std::move(*file));
-}
-
 Status check_file(io::Disk& disk, const std::string& path) {
   Result<std::unique_ptr<io::File>> file = disk.open(path, io::OpenMode::kRead);
   if (!file.ok()) return file.status();
@@ -78,7 +72,7 @@ Status read_snapshot(const std::string& path, std::string_view prefix, const std
   io::RealDisk disk;
   if (Status checked = check_file(disk, path); !checked.ok()) return checked;
   absl::flat_hash_map<KeyHash, mvcc::Revision> newest;
-  Result<std::unique_ptr<Reader>> rows = open_snapshot(disk, path);
+  Result<std::unique_ptr<Reader>> rows = Reader::open(disk, path);
   if (!rows.ok()) return rows.status();
   Status status = for_each_revision_row(**rows, [&](const mvcc::ParsedRowKey& row, const mvccpb::KeyValue& pair) {
     if (!pair.key().starts_with(prefix)) return Status();
@@ -89,7 +83,7 @@ Status read_snapshot(const std::string& path, std::string_view prefix, const std
     return Status();
   });
   if (!status.ok()) return status;
-  rows = open_snapshot(disk, path);
+  rows = Reader::open(disk, path);
   if (!rows.ok()) return rows.status();
   return for_each_revision_row(**rows, [&](const mvcc::ParsedRowKey& row, mvccpb::KeyValue pair) {
     if (row.tombstone || !pair.key().starts_with(prefix)) return Status();

@@ -20,6 +20,7 @@
 #include "ctl/extra/own_commands.h"
 #include "ctl/extra/readable.h"
 #include "ctl/interrupts.h"
+#include "net/run_until.h"
 
 namespace ctl {
 namespace {
@@ -315,7 +316,7 @@ void watch(const Invocation& invocation, const Setup& setup, const TopOptions& o
   };
   const auto wait = [&](base::Duration time, const std::function<bool()>& done) {
     const base::Instant end = connection.clock.now() + time;
-    while (!done() && connection.clock.now() < end) run_loop_for(connection.loop, kKeyInterval, done);
+    while (!done() && connection.clock.now() < end) net::run_until(connection.loop, done, kKeyInterval);
   };
   TrafficSample last;
   base::Instant last_answer = connection.clock.now();
@@ -371,8 +372,8 @@ Exit run_top(const Invocation& invocation, const TopOptions& options) {
   const auto in_flight = [](const std::unique_ptr<Member>& member) { return member->in_flight; };
   const auto has_traffic = [](const std::unique_ptr<Member>& member) { return member->traffic.has_value(); };
   const auto answered = [&] { return (interrupts && interrupts->interrupted()) || std::ranges::none_of(members, in_flight); };
-  if (is_interactive) run_loop_for(connection.loop, kFirstPollTimeout, answered);
-  run_loop(connection.loop, [&] { return answered() || (is_interactive && std::ranges::any_of(members, has_traffic)); });
+  if (is_interactive) net::run_until(connection.loop, answered, kFirstPollTimeout);
+  net::run_until(connection.loop, [&] { return answered() || (is_interactive && std::ranges::any_of(members, has_traffic)); });
   if (interrupts && interrupts->interrupted()) leave(invocation, Exit());
   const TrafficSample sample = gather(members, prefix, options);
   if (sample.answered == 0)

@@ -1,10 +1,10 @@
 #include "ctl/membership/cluster_access.h"
 
 #include <algorithm>
-#include <optional>
 #include <utility>
 
-#include "ctl/interrupts.h"
+#include "ctl/endpoint_connection.h"
+#include "member/operations/quorum_check.h"
 #include "wire/etcd_errors.h"
 
 namespace ctl {
@@ -26,56 +26,41 @@ etcdserverpb::MemberListRequest linearizable_list() {
   return request;
 }
 
-bool has_corrupt_alarm(const etcdserverpb::StatusResponse& status, uint64_t id) {
-  return std::ranges::any_of(status.errors(),
-                             [id](const std::string& error) { return wire::is_corrupt_alarm_text(error, id); });
+// What any member's status says about the member `id`.
+browsepb::Condition condition_in(const etcdserverpb::StatusResponse& status, uint64_t id) {
+  browsepb::Condition condition;
+  for (const std::string& error : status.errors()) {
+    if (wire::parse_status_problem(error).is_corrupt_alarm_of(id)) condition.set_corrupt_alarm(true);
+  }
+  return condition;
 }
 
 }  // namespace
 
-// The connection to one URL. Unlike Client::call, a call fails as soon as the connection is refused.
+// After a failure to connect, all calls fail at once.
 class ClusterAccess::EndpointClient {
  public:
   // Logs in, unless a token is given.
-  EndpointClient(const Setup& setup, const std::string& url, const std::string& token = "") : timeout_(setup.command_timeout) {
-    client::ClientConfig config = config_for(setup, url);
-    config.quiet = true;
-    config.on_dialed = [this, next_handler = setup.config.on_dialed](const std::string& endpoint, const Status& outcome) {
-      dial_status_ = outcome;
-      if (next_handler) next_handler(endpoint, outcome);
-    };
-    if (!token.empty()) {
-      config.token = token;
-      config.user = config.password = "";
-    }
-    if (const Exit exit = connect(config, connection_); exit.code != cli::kExitOk) {
+  EndpointClient(const Setup& setup, const std::string& url, const std::string& token = "") {
+    if (const Exit exit = connection_.open(setup, url, token); exit.code != cli::kExitOk) {
       failure_ = Status(exit.code == cli::kExitBadArguments ? Code::kInvalidArgument : Code::kUnavailable, exit.error);
     }
   }
 
-  std::string token() const { return failure_.ok() ? connection_.client->token() : ""; }
+  std::string token() const { return failure_.ok() ? connection_.token() : ""; }
 
   // The caller decides about retries, so every request is sent at most once.
   Status call(const char* method, const google::protobuf::MessageLite& request, google::protobuf::MessageLite& response,
               base::Duration extra_time = {}) {
     if (!failure_.ok()) return failure_;
-    const auto pending = std::make_shared<std::optional<Result<std::string>>>();
-    dial_status_ = Status();
-    connection_.client->unary(method, request.SerializeAsString(), client::Retry::kWrite,
-                              connection_.clock.now() + timeout_ + extra_time,
-                              [pending](Result<std::string> result) { *pending = std::move(result); });
-    run_loop(connection_.loop, [&] { return pending->has_value() || !dial_status_.ok(); });
-    if (!pending->has_value()) return failure_ = Status(Code::kUnavailable, std::string(dial_status_.text()));
-    const Result<std::string>& result = pending->value();
-    if (!result.ok()) return result.status();
-    return response.ParseFromString(*result) ? Status() : Status(Code::kInternal, "malformed response");
+    Status status = connection_.call(method, request, client::Retry::kWrite, response, extra_time);
+    if (status == connection_.dial_status()) failure_ = status;
+    return status;
   }
 
  private:
-  const base::Duration timeout_;
-  Status dial_status_;  // the last attempt to connect; outlives the connection, which writes it
   Status failure_;
-  Connection connection_;
+  EndpointConnection connection_;
 };
 
 ClusterAccess::ClusterAccess(const Setup& setup) : setup_(setup), endpoints_(setup.config.endpoints) {}
@@ -137,7 +122,9 @@ Status ClusterAccess::survey_directly(EndpointClient& endpoint_client, browsepb:
 std::string ClusterAccess::problem_at(const std::string& url, browsepb::MemberFitness& fitness,
                                       const etcdserverpb::StatusResponse& reference) {
   const etcdserverpb::Member& member = fitness.member();
-  if (has_corrupt_alarm(reference, member.id())) return "has a CORRUPT alarm";
+  const browsepb::Condition condition = condition_in(reference, member.id());
+  const auto problem = [&condition](bool has_caught_up) { return member::judge_fitness(condition, has_caught_up).problem(); };
+  if (!problem(true).empty()) return problem(true);
   // A learner accepts no login, and does not know the tokens that are older than its snapshot.
   EndpointClient endpoint_client(setup_, url, member.islearner() ? EndpointClient(setup_, endpoints_[current_]).token() : "");
   etcdserverpb::StatusResponse status;
@@ -150,7 +137,7 @@ std::string ClusterAccess::problem_at(const std::string& url, browsepb::MemberFi
   browsepb::FitnessResponse view;
   if (!member.islearner()) {
     const Status surveyed = endpoint_client.call(kFitnessMethod, browsepb::FitnessRequest(), view, kSurveyTimeout);
-    if (!surveyed.ok() && surveyed.code() != Code::kUnimplemented) return "has not caught up with a leader";
+    if (!surveyed.ok() && surveyed.code() != Code::kUnimplemented) return problem(false);
   }
   for (const browsepb::MemberFitness& own : view.members()) {
     if (own.member().id() != member.id()) continue;
@@ -161,7 +148,7 @@ std::string ClusterAccess::problem_at(const std::string& url, browsepb::MemberFi
   etcdserverpb::MemberListResponse list;
   const bool caught_up = member.islearner() ? status.leader() != 0 && status.raftappliedindex() >= reference.raftindex()
                                             : endpoint_client.call(kMemberListMethod, linearizable_list(), list).ok();
-  return caught_up ? "" : "has not caught up with a leader";
+  return problem(caught_up);
 }
 
 Status ClusterAccess::change(const char* method, const google::protobuf::MessageLite& request,

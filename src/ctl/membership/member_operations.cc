@@ -11,11 +11,10 @@
 #include "base/text/trimmed.h"
 #include "cli/full_names.h"
 #include "ctl/extra/readable.h"
-#include "ctl/interrupts.h"
 #include "ctl/membership/cluster_access.h"
 #include "ctl/membership/member_plan.h"
-#include "member/errors.h"
 #include "member/operations/quorum_check.h"
+#include "net/run_until.h"
 #include "net/url.h"
 #include "wire/etcd_errors.h"
 
@@ -51,12 +50,12 @@ that do not exist are skipped, so the command can be repeated.)";
 
 void pause_between_steps() {
   asio::io_context loop(1);
-  run_loop_for(loop, kStepInterval, [] { return false; });
+  net::run_until(loop, [] { return false; }, kStepInterval);
 }
 
 bool is_permanent(const Status& error) {
   return error.code() == Code::kInvalidArgument || wire::etcd_errors::kAnyPermissionDenied.matches(error) ||
-         wire::etcd_errors::kUserNotFound.matches(error) || error.text() == member::errors::too_many_learners().text();
+         wire::etcd_errors::kUserNotFound.matches(error) || wire::etcd_errors::kTooManyLearners.matches(error);
 }
 
 // Repeats "survey the cluster, take the next step" until the goal is reached. A change whose outcome is unknown needs no
@@ -187,7 +186,7 @@ class MemberOperation {
     request.set_id(new_id_);
     etcdserverpb::MemberPromoteResponse response;
     Status status = access_.change("/etcdserverpb.Cluster/MemberPromote", request, response);
-    if (status.text() == member::errors::learner_not_ready().text()) return wait("is not in sync with the leader");
+    if (wire::etcd_errors::kLearnerNotReady.matches(status)) return wait("is not in sync with the leader");
     if (!status.ok()) return status;
     waiting_for_.clear();
     const Exit printed =

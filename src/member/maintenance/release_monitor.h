@@ -15,9 +15,6 @@
 
 namespace member {
 
-// The start of the problem's text in the errors of Status.
-inline constexpr std::string_view kIncompatibleMemberPrefix = "incompatible member: ";
-
 class ReleaseMonitor {
  public:
   static constexpr base::Duration kInterval = std::chrono::seconds(4);

@@ -1,7 +1,6 @@
 #include "member/observe/health_model.h"
 
 #include <algorithm>
-#include <cstdlib>
 #include <map>
 #include <set>
 #include <string_view>
@@ -10,15 +9,16 @@
 #include "base/bytes.h"
 #include "base/verify.h"
 #include "datadir/repair/repair_history.h"
-#include "member/maintenance/release_monitor.h"
 #include "member/observe/configuration_rules.h"
 #include "member/operations/quorum_check.h"
 #include "member/quota/definition.h"
+#include "wire/etcd_errors.h"
 
 namespace member {
 namespace {
 
 using browsepb::MemberState;
+using ProblemKind = wire::StatusProblem::Kind;
 
 enum class Severity : uint8_t { kCritical, kWarning, kNote };
 
@@ -75,9 +75,6 @@ constexpr HealthCheck kHealthChecks[] = {
     {"expired_authority", Severity::kNote},
     {"unchecked", Severity::kNote},
 };
-
-// Of the errors in a status.
-constexpr std::string_view kDivergedPrefix = "data diverged:", kDisputedPrefix = "data disputed:";
 
 constexpr int64_t kClockSkewMsMax = 2000;
 constexpr int64_t kSecondsPerDay = 86'400;
@@ -237,7 +234,7 @@ class Assessment {
   browsepb::MemberFitness fitness_of(const MemberState& state) const {
     browsepb::Condition condition = state.condition();
     for (const std::string& error : state.status().errors()) {
-      if (error.starts_with(kDivergedPrefix)) condition.set_refusal(error);
+      if (wire::parse_status_problem(error).kind == ProblemKind::kDiverged) condition.set_refusal(error);
     }
     condition.set_store_damage(state.repair().store_damage());
     condition.set_corrupt_alarm(alarms_.contains({state.member().id(), "CORRUPT"}));
@@ -315,7 +312,8 @@ class Assessment {
         holders += (holders.empty() ? "" : ", ") + name_of(state);
       }
       for (const std::string& error : status.errors()) {
-        if (error.starts_with(kIncompatibleMemberPrefix)) incompatible = error.substr(kIncompatibleMemberPrefix.size());
+        const wire::StatusProblem problem = wire::parse_status_problem(error);
+        if (problem.kind == ProblemKind::kIncompatibleMember) incompatible = problem.detail;
       }
     }
     if (!held.empty()) {
@@ -347,20 +345,16 @@ class Assessment {
 
   // --- alarms and data ---
 
-  // A status lists alarms as "memberID:123 alarm:NOSPACE". Unlike the Alarm call, that needs no quorum.
+  // A status lists the alarms too. Unlike the Alarm call, that needs no quorum.
   void find_alarms() {
-    constexpr std::string_view kMember = "memberID:", kAlarm = "alarm:";
     for (const etcdserverpb::AlarmMember& alarm : facts_.alarms) {
       const bool is_known = etcdserverpb::AlarmType_IsValid(alarm.alarm());
       alarms_.emplace(alarm.memberid(), is_known ? etcdserverpb::AlarmType_Name(alarm.alarm()) : "UNKNOWN");
     }
     for (const MemberState& state : members_) {
       for (const std::string& error : state.status().errors()) {
-        const size_t at = error.find(kAlarm);
-        if (at == std::string::npos) continue;
-        const uint64_t id = error.starts_with(kMember) ? std::strtoull(error.c_str() + kMember.size(), nullptr, 10) : 0;
-        const std::string type = error.substr(at + kAlarm.size());
-        alarms_.emplace(id, type.substr(0, type.find(' ')));
+        const wire::StatusProblem problem = wire::parse_status_problem(error);
+        if (problem.kind == ProblemKind::kAlarm) alarms_.emplace(problem.member_id, problem.detail);
       }
     }
   }
@@ -407,10 +401,10 @@ class Assessment {
   // Members of this server compare their data continuously and report the verdict in their status.
   void check_own_verdict(const MemberState& state) {
     for (const std::string& error : state.status().errors()) {
-      const bool is_diverged = error.starts_with(kDivergedPrefix);
-      if (!is_diverged && !error.starts_with(kDisputedPrefix)) continue;
-      const size_t open = error.find('('), close = error.find(')', open);  // "(log index N)"
-      const std::string where = close == std::string::npos ? "" : " at " + error.substr(open + 1, close - open - 1);
+      const wire::StatusProblem problem = wire::parse_status_problem(error);
+      const bool is_diverged = problem.kind == ProblemKind::kDiverged;
+      if (!is_diverged && problem.kind != ProblemKind::kDisputed) continue;
+      const std::string where = problem.detail.empty() ? "" : " at " + problem.detail;
       report_mismatch(state, is_diverged, "the member detected it" + where, state.repair().automatic());
     }
   }

@@ -9,7 +9,6 @@
 #include "base/bytes.h"
 #include "base/debug/process_metrics.h"
 #include "base/json/document.h"
-#include "base/json/writer.h"
 #include "base/log.h"
 #include "cluster/member_client.h"
 #include "member/access/access.h"
@@ -30,6 +29,7 @@
 #include "net/tls/certificate.h"
 #include "net/tls/tls_policy.h"
 #include "peer/transport.h"
+#include "wire/etcd_errors.h"
 
 namespace member {
 namespace {
@@ -349,10 +349,7 @@ class ClusterStateCollector : public std::enable_shared_from_this<ClusterStateCo
       self->finish_one();
     };
     if (members_[slot].id == node_.id()) return node_.maintainer().hash_kv(revision, on_hash);
-    peer::Question question = get_page("/members/hashkv");
-    question.fields.emplace_back("Content-Type", "application/json");
-    question.fields.emplace_back("X-Etcd-Cluster-ID", base::hex(node_.membership().cluster_id()));
-    question.body = base::flat_json({{"revision", revision}});
+    peer::Question question = hash_question(node_.membership().cluster_id(), revision);
     send_request(slot, std::move(question), kHashRequestTimeout, [on_hash](const base::Result<peer::Answer>& answer) {
       on_hash(answer.ok() ? parse_hash_answer(*answer) : base::Result<HashAnswer>(answer.status()));
     });
@@ -417,7 +414,7 @@ etcdserverpb::StatusResponse status_of(Node& node) {
   }
   if (const std::string problem = node.divergence().state().text(); !problem.empty()) response.add_errors(problem);
   if (const std::string problem = node.releases().problem(); !problem.empty()) {
-    response.add_errors(std::string(kIncompatibleMemberPrefix) + problem);
+    response.add_errors(std::string(wire::kIncompatibleMemberPrefix) + problem);
   }
   BackupService* backup = node.maintainer().backup();
   const std::optional<browsepb::BackupState> backup_state = backup != nullptr ? backup->state() : std::nullopt;

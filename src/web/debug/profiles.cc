@@ -258,9 +258,13 @@ std::string variables_json(const std::string& raft_status) {
   memory.key("BySize").begin_array().end_array();
   rlimit files = {};
   (void)getrlimit(RLIMIT_NOFILE, &files);
-  // The layout of Go's expvar.
-  return "{\n\"cmdline\": " + arguments.end_array().take() + ",\n\"file_descriptor_limit\": " + std::to_string(files.rlim_cur) +
-         ",\n\"memstats\": " + memory.end_object().take() + ",\n\"raft.status\": " + raft_status + "\n}\n";
+  base::JsonWriter json;
+  json.indent(0).begin_object();  // the layout of Go's expvar
+  json.key("cmdline").raw(arguments.end_array().take());
+  json.field("file_descriptor_limit", files.rlim_cur);
+  json.key("memstats").raw(memory.end_object().take());
+  json.key("raft.status").raw(raft_status);
+  return json.end_object().take() + "\n";
 }
 
 }  // namespace web

@@ -75,3 +75,10 @@ TEST_CASE("json document: parse and dump") {
   CHECK(base::is_json("[]"));
   CHECK_FALSE(base::is_json("[] x"));
 }
+
+TEST_CASE("json writer: indentation as in Go's MarshalIndent") {
+  base::JsonWriter json;
+  json.indent(2).begin_object().field("a", 1).key("b").begin_array().begin_object().field("c", "d").end_object().value(2);
+  json.end_array().key("e").begin_array().end_array().end_object();
+  CHECK(json.take() == "{\n  \"a\": 1,\n  \"b\": [\n    {\n      \"c\": \"d\"\n    },\n    2\n  ],\n  \"e\": []\n}");
+}

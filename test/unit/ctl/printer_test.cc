@@ -1,4 +1,5 @@
 #include "ctl/print/printer.h"
+#include "base/metrics.h"
 
 #include <doctest/doctest.h>
 #include <google/protobuf/text_format.h>
@@ -10,8 +11,8 @@
 namespace ctl {
 namespace {
 
+using base::metrics::number_text;
 using cli::draw_table;
-using cli::float_text;
 using cli::hex_escaped;
 using cli::humanize_bytes;
 using cli::kExitBadFeature;
@@ -192,12 +193,12 @@ TEST_CASE("texts: sizes, escapes and literals as Go has them") {
     CAPTURE(wrong);
     CHECK(!unquote(wrong).ok());
   }
-  CHECK(float_text(0.5) == "0.5");
-  CHECK(float_text(2466.7111168009915) == "2466.7111168009915");
-  CHECK(float_text(1e6) == "1e+06");
-  CHECK(float_text(0.00001) == "1e-05");
-  CHECK(float_text(0.0001) == "0.0001");
-  CHECK(float_text(0) == "0");
+  CHECK(number_text(0.5) == "0.5");
+  CHECK(number_text(2466.7111168009915) == "2466.7111168009915");
+  CHECK(number_text(1e6) == "1e+06");
+  CHECK(number_text(0.00001) == "1e-05");
+  CHECK(number_text(0.0001) == "0.0001");
+  CHECK(number_text(0) == "0");
 }
 
 TEST_CASE("printers: a watch") {

@@ -21,6 +21,11 @@ TEST_CASE("gateway: routes") {
   CHECK(!Gateway::is_duplex("POST", "/v3/kv/put"));
 }
 
+TEST_CASE("gateway: the error that ends a stream") {
+  CHECK(stream_error_json(base::Status(base::Code::kNotFound, "a<b")) == R"({"error":{"code":5,"message":"a\u003cb"}})");
+  CHECK(stream_error_json(base::Status(base::Code::kInternal, "")) == R"({"error":{"code":13}})");
+}
+
 TEST_CASE("gateway: headers become metadata") {
   CHECK(caller_with("authorization", "token")->metadata.find("authorization") == "token");
   CHECK(caller_with("grpc-metadata-hasleader", "true")->metadata.find("hasleader") == "true");

@@ -81,7 +81,6 @@ class Benchmark {
   base::Status populate();
   base::Status start_watchers();
   // Runs the loop until `condition` holds or `deadline` has passed.
-  void run_until(const std::function<bool()>& condition, base::Instant deadline = base::Instant::max());
   client::Client& take_client() { return *clients_.at(clients_taken_++); }
 
   Load& load_;
@@ -93,11 +92,6 @@ class Benchmark {
   size_t clients_taken_ = 0;
   std::vector<std::unique_ptr<client::Client>> clients_;  // last: closing them calls back into the members above
 };
-
-void Benchmark::run_until(const std::function<bool()>& condition, base::Instant deadline) {
-  const auto work = asio::make_work_guard(run_.loop);
-  net::run_until(run_.loop, condition, deadline);
-}
 
 base::Status Benchmark::prepare() {
   if (base::Status status = refuse_real_cluster(); !status.ok()) return status;
@@ -132,7 +126,7 @@ base::Status Benchmark::refuse_real_cluster() {
 base::Status Benchmark::populate() {
   for (Writer& writer : writers_) {
     writer.populate();
-    run_until([&writer] { return writer.done(); });
+    net::run_until(run_.loop, [&writer] { return writer.done(); });
     if (!writer.failure().ok()) return writer.failure();
   }
   return {};
@@ -142,7 +136,9 @@ base::Status Benchmark::start_watchers() {
   for (const Writer& writer : writers_) {
     for (int i = 0; i < kWatchersPerResource; ++i) {
       const Watcher& watcher = watchers_.emplace_back(run_, writer, take_client());
-      run_until([&watcher] { return watcher.created() || !watcher.failure().ok(); }, run_.clock.now() + run_.options.timeout);
+      net::run_until(
+          run_.loop, [&watcher] { return watcher.created() || !watcher.failure().ok(); },
+          run_.clock.now() + run_.options.timeout);
       if (!watcher.failure().ok()) return watcher.failure();
       if (!watcher.created()) return base::Status(base::Code::kDeadlineExceeded, "context deadline exceeded");
     }
@@ -157,11 +153,13 @@ void Benchmark::start() {
 }
 
 void Benchmark::finish() {
-  run_until([this] { return std::ranges::all_of(writers_, &Writer::done); });
+  net::run_until(run_.loop, [this] { return std::ranges::all_of(writers_, &Writer::done); });
   elapsed_ = std::max(run_.options.duration, run_.clock.now() - run_.began);
-  run_until([this] { return housekeeper_->done(); });
+  net::run_until(run_.loop, [this] { return housekeeper_->done(); });
   const auto settled = [](const Watcher& watcher) { return watcher.missing() == 0 || !watcher.failure().ok(); };
-  run_until([&] { return std::ranges::all_of(watchers_, settled); }, run_.began + run_.options.duration + run_.options.timeout);
+  net::run_until(
+      run_.loop, [&] { return std::ranges::all_of(watchers_, settled); },
+      run_.began + run_.options.duration + run_.options.timeout);
   for (const Watcher& watcher : watchers_) {
     if (!watcher.failure().ok()) run_.watch_delays.add_error(std::string(watcher.failure().text()));
     for (uint64_t i = 0; i < watcher.missing(); ++i) run_.watch_delays.add_error("an event did not arrive");

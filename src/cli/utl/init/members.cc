@@ -14,6 +14,7 @@
 #include "base/text/split.h"
 #include "base/text/trimmed.h"
 #include "base/text/utf8.h"
+#include "net/sys.h"
 #include "net/url.h"
 
 namespace cli::utl {
@@ -31,10 +32,6 @@ bool is_plain_word(std::string_view text, std::string_view also_allowed) {
 }
 
 bool is_loopback_ip(const std::string& host) { return host == "::1" || (net::is_ip(host) && host.starts_with("127.")); }
-
-std::string with_port(const std::string& host, uint16_t port) {
-  return (host.find(':') == std::string::npos ? host : "[" + host + "]") + ":" + std::to_string(port);
-}
 
 std::string listen_host(const std::string& host) { return net::is_ip(host) || host == "localhost" ? host : "0.0.0.0"; }
 
@@ -91,14 +88,15 @@ base::Result<InitMember> parse_member(std::string_view text) {
 }  // namespace
 
 std::string InitMember::text() const {
-  return name + "=" + with_port(host, client_port) + ":" + std::to_string(peer_port) + ":" + std::to_string(metrics_port);
+  return name + "=" + net::join_host_port(host, client_port) + ":" + std::to_string(peer_port) + ":" +
+         std::to_string(metrics_port);
 }
-std::string InitMember::client_url() const { return "https://" + with_port(host, client_port); }
-std::string InitMember::peer_url() const { return "https://" + with_port(host, peer_port); }
-std::string InitMember::listen_client_url() const { return "https://" + with_port(listen_host(host), client_port); }
-std::string InitMember::listen_peer_url() const { return "https://" + with_port(listen_host(host), peer_port); }
+std::string InitMember::client_url() const { return "https://" + net::join_host_port(host, client_port); }
+std::string InitMember::peer_url() const { return "https://" + net::join_host_port(host, peer_port); }
+std::string InitMember::listen_client_url() const { return "https://" + net::join_host_port(listen_host(host), client_port); }
+std::string InitMember::listen_peer_url() const { return "https://" + net::join_host_port(listen_host(host), peer_port); }
 std::string InitMember::listen_metrics_url() const {
-  return "http://" + with_port(is_loopback_ip(host) ? host : "127.0.0.1", metrics_port);
+  return "http://" + net::join_host_port(is_loopback_ip(host) ? host : "127.0.0.1", metrics_port);
 }
 
 base::Result<std::string> canonical_host(std::string_view text) {
@@ -142,7 +140,7 @@ base::Status check_distinct(const InitMembers& members) {
   for (const InitMember& member : members) {
     if (!names.insert(absl::AsciiStrToLower(member.name)).second) return bad_member("two members are named " + member.name);
     for (const uint16_t port : {member.client_port, member.peer_port, member.metrics_port}) {
-      const std::string address = with_port(member.host == "localhost" ? "127.0.0.1" : member.host, port);
+      const std::string address = net::join_host_port(member.host == "localhost" ? "127.0.0.1" : member.host, port);
       const auto [user, is_new] = users.emplace(address, member.text());
       if (is_new) continue;
       const std::string who = user->second == member.text() ? member.text() : user->second + " and " + member.text();
