@@ -63,9 +63,10 @@ bool require_method(rpc::HttpCall& call, std::string_view method) {
 }
 
 std::string members_json(const MemberPageParts& parts) {
-  std::string out = "[";
-  for (const auto& [id, member] : parts.membership.members()) out += (out.size() > 1 ? "," : "") + member_json(member);
-  return out + "]";
+  base::JsonWriter json;
+  json.begin_array();
+  for (const auto& [id, member] : parts.membership.members()) json.raw(member_json(member));
+  return json.end_array().take();
 }
 
 // Whether a member may give out its list although no leader confirms it. A voter that was added but has never started may be
@@ -93,8 +94,10 @@ void serve_members(const MemberPageParts& parts, const Call& call) {
     if (std::exchange(*answered, true)) return;
     const std::string list = members_json(parts);
     if (confirmed || needs_no_confirmation(parts)) return send_response(parts, *call, 200, "application/json", list + "\n");
-    send_response(parts, *call, 503, "application/json",
-                  R"({"error":"etcdserver: no leader has confirmed the member list","lastKnownMembers":)" + list + "}\n");
+    base::JsonWriter error;
+    error.begin_object().field("error", "etcdserver: no leader has confirmed the member list");
+    error.key("lastKnownMembers").raw(list).end_object();
+    send_response(parts, *call, 503, "application/json", error.take() + "\n");
   };
   if (parts.consensus.leader() == base::kNoNode && needs_no_confirmation(parts)) return reply(false);
   parts.environment.loop.after(kMembersWaitMax, [reply] { reply(false); });
