@@ -94,13 +94,6 @@ TEST_CASE("audit: a long list of writes continues on further lines") {
   CHECK(logged == keys);
 }
 
-TEST_CASE("audit: lease IDs are printed as etcdctl prints them") {
-  CHECK(audit::lease_id_text(0x694d77aa9e38260f) == "694d77aa9e38260f");
-  CHECK(audit::lease_id_text(255) == "00000000000000ff");
-  CHECK(audit::lease_id_text(-255) == "-0000000000000ff");
-  CHECK(audit::lease_id_text(INT64_MIN) == "-8000000000000000");
-}
-
 TEST_CASE("audit: the prefix filter covers ranges and nested operations") {
   Fixture fixture;
   AuditLog log = fixture.log({{"KV"}, {"m/"}});

@@ -7,21 +7,12 @@
 
 #include <filesystem>
 #include <fstream>
-#include <map>
 
 #include "backup/s3/s3_credentials.h"
+#include "unit/backup/test_variables.h"
 
 namespace backup {
 namespace {
-
-using Variables = std::map<std::string, std::string>;
-
-Variable from(Variables variables) {
-  return [variables = std::move(variables)](const char* name) {
-    const auto found = variables.find(name);
-    return found == variables.end() ? std::string() : found->second;
-  };
-}
 
 base::Result<CredentialSource> source_of(const Variables& variables, const std::string& url = "s3://b") {
   return find_credential_source(from(variables), *read_s3_settings(url, from(variables)));
@@ -257,29 +248,6 @@ TEST_CASE("s3: container credentials need https or a local agent") {
     CAPTURE(url);
     CHECK(!source_of({{"AWS_CONTAINER_CREDENTIALS_FULL_URI", url}}).ok());
   }
-}
-
-TEST_CASE("s3: NO_PROXY lists the hosts that are reached directly") {
-  struct Row {
-    const char* no_proxy;
-    const char* url;
-    bool direct;
-  };
-  for (const Row& row :
-       {Row{"", "https://s3.invalid", false}, Row{"", "http://s3.invalid", true}, Row{"*", "https://s3.invalid", true},
-        Row{"a, S3.invalid", "https://b.s3.invalid", true}, Row{".s3.invalid", "https://s3.invalid", true},
-        Row{"*.invalid", "https://s3.invalid", true}, Row{"3.invalid", "https://s3.invalid", false},
-        Row{"s3.invalid:443", "https://s3.invalid", true}, Row{"s3.invalid:9000", "https://s3.invalid", false},
-        Row{"127.0.0.0/9", "https://127.127.0.1", true}, Row{"127.0.0.0/9", "https://127.128.0.1", false},
-        Row{"0.1", "https://127.0.0.1", false}, Row{"::1", "https://[::1]:9", true}, Row{"::/64", "https://[::1]", true}}) {
-    CAPTURE(row.no_proxy);
-    CAPTURE(row.url);
-    const auto proxy =
-        find_proxy(from({{"HTTPS_PROXY", "proxy.invalid:3128"}, {"NO_PROXY", row.no_proxy}}), parse_http_url(row.url)->address);
-    CHECK(proxy->has_value() == !row.direct);
-  }
-  const auto socks = find_proxy(from({{"https_proxy", "socks5://me:hush@h"}}), parse_http_url("https://s3.invalid")->address);
-  CHECK(socks.status().text() == "HTTPS_PROXY is not an http:// or https:// URL");
 }
 
 }  // namespace backup

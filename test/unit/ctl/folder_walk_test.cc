@@ -4,8 +4,6 @@
 
 #include <map>
 
-#include "ctl/extra/readable.h"
-
 using ctl::FolderEntry;
 
 namespace {
@@ -75,16 +73,4 @@ TEST_CASE("folder walk: a folder's cost is independent of its size, and no key i
   CHECK(walked(keys, "b", 1) == "big/:20000 big0:1 ");
   CHECK(keys.requests == 3);
   CHECK(walked(keys, "b", 1, true) == "big/:20000:168890 big0:1:4 ");
-}
-
-TEST_CASE("readable: terminal control characters are escaped, and JSON is lossless") {
-  using namespace ctl;
-  CHECK(escape_name("a\x1b[31m\n\\ \xff é \xc2\x9b \xe2\x80\xae") == "a\\x1b[31m\\n\\\\ \\xff é \\u009b \\u202e");
-  CHECK(escape_line("a\\b\tc\r") == "a\\b\tc\\x0d");
-  std::string json;
-  append_json_bytes(json, "key", "\"é\\\x1b\n\xc2\x9b");
-  CHECK(json == R"("key":"\"é\\\u001b\n\u009b")");
-  json.clear();
-  append_json_bytes(json, "key", std::string_view("\0\xff", 2));
-  CHECK(json == R"("key_base64":"AP8=")");
 }

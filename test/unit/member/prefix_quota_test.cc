@@ -111,22 +111,6 @@ std::string random_name(base::Rng& rng, uint64_t bytes_max) {
   return name;
 }
 
-TEST_CASE("prefix quota: a role name holds the definition, and other names are no quota") {
-  const std::string name = "etcd-quota:/registry/events/,bytes=2000,keys=10,write-rate=5,mode=enforce,version=7";
-  CHECK(member::parse_quota_role_name(name) == QuotaDefinition{"/registry/events/", 2000, 10, 5, false, 7});
-  const QuotaDefinition binary{std::string("a,%\0\xff=", 6), 0, 0, 0, true, 1};
-  CHECK(member::parse_quota_role_name(member::quota_role_name(binary)) == binary);
-  for (const char* other : {"root", "etcd-quota:", "etcd-quota:,bytes=1,keys=0,write-rate=0,mode=enforce,version=1",
-                            "etcd-quota:a,bytes=0,keys=0,write-rate=0,mode=enforce,version=1",
-                            "etcd-quota:a,bytes=1k,keys=1,write-rate=0,mode=enforce,version=1",
-                            "etcd-quota:a,keys=1,bytes=0,write-rate=0,mode=enforce,version=1",
-                            "etcd-quota:a,bytes=1,keys=0,write-rate=0,mode=other,version=1",
-                            "etcd-quota:a,bytes=18446744073709551615,keys=0,write-rate=0,mode=enforce,version=1"}) {
-    CAPTURE(other);
-    CHECK_FALSE(member::parse_quota_role_name(other).has_value());
-  }
-}
-
 TEST_CASE("prefix quota: the highest version is in force, in whatever order the roles arrive") {
   QuotaWorld world;
   const QuotaDefinition older{"a", 0, 5, 0, false, 9}, newer{"a", 0, 1, 0, false, 10}, rival{"a", 0, 2, 0, false, 10};
